@@ -11,7 +11,7 @@
  *       | /
  *       +---------- time
  *
- * Pure. One proxy of the process has it.
+ * Pure. Only the first proxy of the process trims the heap.
  */
 #ifndef GV_PROXY_HEAP_TRIM_H
 #define GV_PROXY_HEAP_TRIM_H

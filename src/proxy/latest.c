@@ -9,7 +9,7 @@
 
 struct gv_latest {
     _Atomic(const struct gv_proxy_shared *) shared; /* NULL: there was no reload */
-    struct gv_mutex lock; /* for a change of `shared`, and for the count */
+    struct gv_mutex lock; /* guards `confirmed_count`, and writes to `shared` */
     uint32_t confirmed_count;
 };
 

@@ -266,7 +266,9 @@ static void open_port(struct gv_proxy *proxy)
         !shared->events->has_started(shared->owner)) {
         return;
     }
-    enum gv_err err = GV_OK; /* only a socket of its own can fail, and that is the only one */
+    /* An inherited socket cannot fail here. A socket that the proxy has opened can, but it is then
+     * the only listener, so the next tick never begins a listener twice. */
+    enum gv_err err = GV_OK;
     for (uint32_t i = 0; err == GV_OK && i < proxy->listener_count; i++) {
         err = gv_listener_begin(proxy->listeners[i]);
     }
@@ -362,7 +364,7 @@ static enum gv_err open_parts(struct gv_proxy *proxy)
         err = gv_mooncake_open(proxy, &proxy->mooncake);
     }
     if (err == GV_OK) {
-        /* One place each for the messages of registry and queues, a drain and a close. */
+        /* The 4 is for the messages REGISTRY, WAKEUP, DRAIN and CLOSE, one of each at most. */
         uint32_t most = GV_LOCAL_CALLS_MAX + GV_CONCURRENCY_WAITING_MAX + GV_TICKETS_EXTRA +
                         GV_TICKETS_RETURN_MAX + 4;
         err = gv_inbox_open(proxy->loop, most, on_message, proxy, &proxy->inbox);
@@ -384,7 +386,7 @@ static enum gv_err open_parts(struct gv_proxy *proxy)
     return err;
 }
 
-/* One for each inherited socket, or else one on `addr`. */
+/* Open a listener for each inherited socket, or a single one on `addr` if none was inherited. */
 static enum gv_err open_listeners(struct gv_proxy *proxy, const struct gv_addr *addr)
 {
     const struct gv_proxy_shared *shared = proxy->shared;

@@ -9,9 +9,8 @@
  *
  * An object that ends inside a callback is taken out of its lists at once. Its memory is freed when
  * no callback is on the stack any more: that of a client in the last event of its connection or
- * HTTP/2 stream, that of
- * requests and of the proxy at the end of the loop's turn (on_turn_end() in proxy.c). So a function
- * may use its arguments until it returns, whatever it has called.
+ * HTTP/2 stream, that of requests and of the proxy at the end of the loop's turn (on_turn_end() in
+ * proxy.c). So a function may use its arguments until it returns, whatever it has called.
  */
 #ifndef GV_PROXY_PROXY_INTERNAL_H
 #define GV_PROXY_PROXY_INTERNAL_H
@@ -49,8 +48,12 @@
 #define GV_CLIENT_DRAIN_IDLE_MS     1000u  /* in a drain, for requests that are on their way */
 #define GV_CLIENT_WORKER_WAIT_MS    2000u  /* for the first health check of the only workers */
 #define GV_FREE_LIST_MAX            64u    /* requests whose memory a loop keeps for reuse */
-#define GV_TICKETS_EXTRA            1024u  /* admitted, but not yet delivered to the loop */
-#define GV_TICKETS_RETURN_MAX       64u /* of requests that have waited for room; more ask later */
+/* Tickets (gate.c) that a loop may have beyond --queue-size. A ticket that was granted its permit
+ * has left the queue, but lives until its message reaches the loop. */
+#define GV_TICKETS_EXTRA 1024u
+/* Tickets of a loop for requests that need a permit again after waiting for room at a worker.
+ * Further such requests ask when they are next woken. */
+#define GV_TICKETS_RETURN_MAX 64u
 /* Limit of routing: Retries that a thread has before any traffic. Beyond: Further ones have to
  * be earned by first attempts. */
 #define GV_RETRY_RESERVE 10u
@@ -66,9 +69,9 @@ struct gv_mooncake;
 /* Every message to a proxy's inbox begins with struct gv_proxy_message. */
 enum gv_proxy_message_kind {
     GV_MESSAGE_CALL = 0, /* the admin API has answered a call */
-    GV_MESSAGE_ADMITTED, /* admission lets a waiting request through */
+    GV_MESSAGE_ADMITTED, /* the concurrency limiter lets a waiting request through */
     GV_MESSAGE_REGISTRY, /* the worker registry has changed */
-    GV_MESSAGE_FIRST,    /* requests have become the first of their queues */
+    GV_MESSAGE_FIRST,    /* waiting requests have reached the head of a queue, or were shed */
     GV_MESSAGE_DRAIN,
     GV_MESSAGE_CLOSE
 };
@@ -80,7 +83,7 @@ struct gv_proxy_message {
 struct gv_proxy {
     struct gv_loop *loop;                    /* borrowed */
     const struct gv_proxy_shared *shared;    /* borrowed */
-    const struct gv_proxy_shared *confirmed; /* only compared; see gv_latest_confirm() */
+    const struct gv_proxy_shared *confirmed; /* last given to gv_latest_confirm(); only compared */
     struct gv_listener *listeners[GV_PROXY_SOCKETS_MAX]; /* owned */
     uint32_t listener_count;                             /* 0 once they are closed */
     struct gv_addr addr;
@@ -92,7 +95,7 @@ struct gv_proxy {
     struct gv_buf frames;            /* owned: frames being written to an HTTP/2 client */
     struct gv_buf corrected;         /* owned: bytes of a response, see cached_tokens.h */
     struct gv_buf header_lines;      /* owned: header lines of the router being written */
-    struct gv_placement placement;   /* owns its working memory; follows `shared` */
+    struct gv_placement placement;   /* owns its working memory; rebuilt when `shared` changes */
     struct gv_request *free_requests[GV_FREE_LIST_MAX]; /* owned; see lifetime.h */
     uint32_t free_count;
     struct gv_inbox *inbox;              /* owned */
@@ -121,9 +124,9 @@ struct gv_proxy {
     uint32_t http2_count;    /* of them, those that speak HTTP/2 */
     uint32_t active_count;   /* requests and pending calls */
     uint32_t call_count;     /* pending calls */
-    uint32_t ticket_count;   /* places in the queue of admission, see gate.h */
-    uint32_t return_count;   /* of them, those of requests that have had a permit before */
-    uint32_t planning_count; /* bodies that are read on another thread, see planning.h */
+    uint32_t ticket_count;   /* requests queued at the concurrency limiter, see gate.c */
+    uint32_t return_count;   /* those of `ticket_count` that have had a permit before */
+    uint32_t planning_count; /* bodies being read or unpacked on another thread, see planning.h */
     uint64_t request_count;
     uint64_t serial; /* of the last request */
     struct gv_prng prng;
@@ -155,16 +158,17 @@ struct gv_proxy {
 
 /* ---- shared.c ---- */
 
-/** Work with these parts and options from now on. */
+/** Make the proxy use `shared` from now on, and update what is derived from it. */
 void gv_proxy_use_shared(struct gv_proxy *proxy, const struct gv_proxy_shared *shared);
 
-/** Set proxy->view, which holds no reference. */
+/** Set proxy->view to the current registry view. The caller has released the previous view. */
 void gv_proxy_acquire_view(struct gv_proxy *proxy);
 
 /** Change over to the options of the last reload, see latest.h. */
 void gv_proxy_follow_reload(struct gv_proxy *proxy);
 
-/** The same, and tell the node so. Only from a timer, where no caller has read the old options. */
+/** Call gv_proxy_follow_reload(), then gv_latest_confirm(), which allows the old table of keys to
+ * be freed. Call this only from a timer, where no function on the stack uses the old options. */
 void gv_proxy_confirm_reload(struct gv_proxy *proxy);
 
 /** The current registry view; borrowed until the next call. */
@@ -179,7 +183,8 @@ bool gv_proxy_runs_pairs(struct gv_proxy *proxy);
  * steering, asks_description and keeps_body. */
 enum gv_problem gv_request_head_judge(struct gv_client *client, const struct gv_head *head);
 
-/** What is taken out of the current request, by its key and the workers that there are now. */
+/** Which steering fields (api/steering.h) must be removed from the current request. That depends on
+ * whether its API key is a tenant's, and on whether the router runs prefill/decode pairs now. */
 enum gv_steering gv_request_head_steering(const struct gv_client *client);
 
 /** Set client->request_id: the client's own, or a random one. `head` NULL: it could not be parsed.
@@ -196,7 +201,7 @@ bool gv_request_head_hides_key(const struct gv_client *client);
 /** The name of the tenant that sent the current request; "" for others. */
 const char *gv_request_head_tenant(const struct gv_client *client);
 
-/** The name or digest of the API key of the current request; "" if it has shown none. */
+/** The name or digest of the API key of the current request; "" if no key was verified. */
 const char *gv_request_head_key_name(const struct gv_client *client);
 
 /** Append the header lines that every response to the current request carries; `problem` is the

@@ -1,8 +1,8 @@
 /*
  * registry_watch.h - posts a message to a loop when the worker registry has changed.
  *
- * Requests that wait use it to try a worker as soon as it becomes eligible. Messages are posted
- * only while the watcher is enabled. On the loop.
+ * This lets waiting requests try a worker as soon as it becomes eligible. Messages are posted only
+ * while the watcher is enabled. One thread: that of the loop.
  */
 #ifndef GV_PROXY_REGISTRY_WATCH_H
 #define GV_PROXY_REGISTRY_WATCH_H

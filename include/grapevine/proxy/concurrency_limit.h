@@ -11,9 +11,9 @@
  * response is complete), and requests per second (a token bucket that holds the tokens of one
  * second). Requests above a limit wait in a queue, first in, first out.
  *
- * This limiter counts requests and knows nothing of engines. The wait for room at a worker
- * (--admission, src/proxy/place/queue/queueing.h) comes after it. A request gives its permit back
- * for that time, and returns for another.
+ * This limiter counts requests and knows nothing of engines. A request that has passed it may still
+ * have to wait for room at a worker (--admission, src/proxy/place/queue/queueing.h). The request
+ * gives its permit back during that wait, and gets a new one from gv_concurrency_reenter().
  *
  * A node has one instance. Any thread.
  */
@@ -25,7 +25,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define GV_CONCURRENCY_WAITING_MAX 1000000u /* the highest waiting_max, and so --queue-size */
+#define GV_CONCURRENCY_WAITING_MAX 1000000u /* the largest value of --queue-size */
 
 struct gv_concurrency_limiter;
 
@@ -42,7 +42,7 @@ struct gv_waiter {
     /** The waiter holds a permit now. Called on any thread, under the lock: it may only post a
      * message. */
     void (*on_admitted)(struct gv_waiter *waiter);
-    bool has_returned; /* set by the limiter */
+    bool has_returned; /* set by the limiter: the waiter was queued by gv_concurrency_reenter() */
 };
 
 enum gv_concurrency_verdict {
@@ -72,8 +72,9 @@ GV_MUST_USE enum gv_concurrency_verdict gv_concurrency_enter(struct gv_concurren
                                                              struct gv_waiter *waiter,
                                                              uint64_t now_us);
 
-/** Ask again, after a permit was given back before the request reached a worker. Only the limit on
- * concurrent requests applies, and the waiter goes before all new ones. Never FULL. */
+/** Ask for a new permit for a request that gave its permit back before it reached a worker. The
+ * request has passed the rate limit already, so only the limit on concurrent requests applies, and
+ * it is served before all new requests. Never returns FULL. */
 GV_MUST_USE enum gv_concurrency_verdict
 gv_concurrency_return(struct gv_concurrency_limiter *limiter, struct gv_waiter *waiter);
 

@@ -16,30 +16,29 @@ struct gv_explain_leg {
     enum gv_pool pool;
     char key[GV_KEY_MAX];           /* "pool::model" */
     char worker[GV_WORKER_URL_MAX]; /* the chosen one; "" when the rule is NONE */
-    bool panics;                    /* it is unhealthy, as are all others */
-    struct gv_decision decision;    /* owns its candidates */
-    uint64_t
-        context_tokens; /* that the request seems to need at the chosen worker; 0: there is none */
+    bool panics; /* no worker is healthy, so an unhealthy one was chosen (panic.h) */
+    struct gv_decision decision; /* owns its candidates */
+    uint64_t context_tokens; /* estimated context that the request needs; 0: no worker was chosen */
     uint32_t passed_count;
     struct gv_passed_over passed[GV_PASSED_OVER_MAX];
 };
 
-/* Of the head of the request; each may be empty. */
+/* The parts of the request head that affect the decision. Each may be empty. */
 struct gv_explain_headers {
     struct gv_slice path;
     struct gv_slice routing_key; /* X-SMG-Routing-Key */
     struct gv_slice target;      /* X-SMG-Target-Worker */
     struct gv_slice priority;    /* X-SMG-Priority */
-    struct gv_slice tenant;      /* the name that its key or a trusted header would give */
+    struct gv_slice tenant;      /* the tenant that an API key or a trusted header would name */
 };
 
-/* Would the request wait in the router? Its legs have the workers that it would get if it did not.
- */
+/* Whether the request would wait in the router, and for how long. Even if it would, the legs of
+ * struct gv_explain name the workers that it would get without waiting. */
 struct gv_explain_wait {
-    enum gv_priority priority; /* the class that it would get */
-    const char *reason;        /* static: what it would wait for; NULL: it would go at once */
-    const char *meaning;       /* static: the same as a sentence */
-    uint64_t ahead_count; /* requests of its class and of higher ones that wait, at all nodes */
+    enum gv_priority priority; /* the priority class that the request would get */
+    const char *reason;   /* static: what the request would wait for; NULL: it would not wait */
+    const char *meaning;  /* static: `reason` as a sentence */
+    uint64_t ahead_count; /* waiting requests of the same or a higher class, at all nodes */
     uint64_t longest_ms;  /* for how long the oldest request of its queue has waited */
     uint64_t expected_ms; /* see gv_queues_expected_wait() */
 };
@@ -48,11 +47,12 @@ struct gv_explain {
     enum gv_problem problem; /* the error that the client would get, or GV_PROBLEM_NONE */
     char detail[GV_PLACEMENT_DETAIL_BYTES]; /* explains `problem`; "" without */
     char model[GV_WORKER_MODEL_MAX];
-    char asked_model[GV_WORKER_MODEL_MAX]; /* the name whose rule led to `model`; "": none did */
-    bool is_fallback; /* `model` stands in for the one that the rule prefers, */
-    char preferred_model[GV_WORKER_MODEL_MAX]; /* which is this one */
+    /* The requested name, if a rule applies to it; else "". */
+    char asked_model[GV_WORKER_MODEL_MAX];
+    bool is_fallback;                          /* `model` is used in place of `preferred_model` */
+    char preferred_model[GV_WORKER_MODEL_MAX]; /* the first choice of that rule */
     uint32_t leg_count; /* 1; 2 with prefill and decode, in this order; 0 with some problems */
-    enum gv_skip skip;  /* why a pair has only the leg of decode */
+    enum gv_skip skip;  /* why prefill is skipped, so that a pair has only its decode leg */
     struct gv_explain_leg legs[2];
     struct gv_explain_wait wait;
     const struct gv_registry_view *view; /* a reference: the candidates point to its workers */

@@ -59,7 +59,7 @@ struct gv_local_answer {
 void gv_local_reply(struct gv_local_call *call, const struct gv_local_answer *answer);
 
 /** Answer with the status of `problem` and an error body in OpenAI's format; `detail` may be NULL.
- * `headers` are additional ones, fewer than GV_LOCAL_HEADERS_MAX. */
+ * `headers` are additional header fields, fewer than GV_LOCAL_HEADERS_MAX. */
 void gv_local_reply_problem(struct gv_local_call *call, enum gv_problem problem, const char *detail,
                             const struct gv_local_header *headers, size_t header_count);
 

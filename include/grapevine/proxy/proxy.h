@@ -67,8 +67,8 @@ struct gv_proxy_shared {
     struct gv_breakers *breakers;
     struct gv_activity *activity;
     struct gv_panic *panic;                    /* NULL: panic_per_second is 0 */
-    struct gv_queues *queues;                  /* NULL: no request waits for room */
-    struct gv_waiters *waiters;                /* NULL: none of those that wait is ever shed */
+    struct gv_queues *queues;                  /* NULL: requests never wait for room at a worker */
+    struct gv_waiters *waiters;                /* NULL: waiting requests are never shed */
     struct gv_policy *policies[GV_POOL_COUNT]; /* one per pool; all set */
     struct gv_policy
         *keyed[GV_POOL_COUNT]; /* for requests with a routing key; NULL: as `policies` */
@@ -78,12 +78,11 @@ struct gv_proxy_shared {
     struct gv_tenants *tenants;                 /* NULL: there are none */
     struct gv_latest *latest;                   /* NULL: there are no reloads. See latest.h */
     struct gv_rate_limiter *rate_limiter;       /* NULL: no tenant has a rate limit */
-    struct gv_token_limiter
-        *token_limiter;        /* may be NULL if the configuration has no limit_rules */
-    struct gv_recent *recent;  /* NULL: no requests are kept for the dashboard */
-    struct gv_tls *client_tls; /* for the port; NULL: plain HTTP */
-    struct gv_tls *worker_tls; /* for https:// workers; NULL: there are none */
-    int inherited_fds[GV_PROXY_SOCKETS_MAX]; /* listening sockets in place of the address */
+    struct gv_token_limiter *token_limiter;     /* may be NULL if no limit_rules are configured */
+    struct gv_recent *recent;                   /* NULL: no requests are kept for the dashboard */
+    struct gv_tls *client_tls;                  /* for the port; NULL: plain HTTP */
+    struct gv_tls *worker_tls;                  /* for https:// workers; NULL: there are none */
+    int inherited_fds[GV_PROXY_SOCKETS_MAX];    /* listening sockets in place of the address */
     uint32_t inherited_count;
     uint32_t loop_count;                  /* proxies that share the port; at least 1 */
     atomic_uint *connection_count;        /* of all proxies, for --max-connections */
@@ -91,8 +90,9 @@ struct gv_proxy_shared {
     void *owner;                          /* first argument of the events */
 };
 
-/** A placement that works on the parts of `shared`. The caller adds its callbacks. `eligible` is
- * its working memory. */
+/** Make a struct gv_placement that uses the registry, tries, loads and policies of `shared`. The
+ * caller sets the callbacks. `eligible` is working memory for picks, with GV_WORKERS_MAX
+ * entries. */
 struct gv_placement gv_proxy_placement(const struct gv_proxy_shared *shared,
                                        const struct gv_worker **eligible);
 
@@ -109,7 +109,7 @@ typedef void (*gv_proxy_fn)(void *owner);
 GV_MUST_USE enum gv_err gv_proxy_open(struct gv_loop *loop, const struct gv_proxy_shared *shared,
                                       const struct gv_addr *addr, struct gv_proxy **proxy);
 
-/** The address bound, with the real port; of several inherited sockets, that of the first. */
+/** The address bound, with the real port. With several inherited sockets, that of the first. */
 struct gv_addr gv_proxy_address(const struct gv_proxy *proxy);
 
 /**

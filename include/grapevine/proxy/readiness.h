@@ -16,8 +16,9 @@
 /** Can the ready workers of `view` serve requests? */
 bool gv_readiness_has_workers(const struct gv_config *config, const struct gv_registry_view *view);
 
-/** That, or may requests wait for a worker? No request could reach a node that is not ready, and so
- * none could have an engine started. */
+/** Can the ready workers serve requests, or may requests wait for a worker (--worker-wait-secs)? In
+ * the second case the node must be ready even without workers. Otherwise load balancers would send
+ * it no request, and an autoscaler would never see the demand that makes it start an engine. */
 bool gv_readiness_takes_requests(const struct gv_config *config,
                                  const struct gv_registry_view *view);
 

@@ -1,8 +1,8 @@
 /*
- * sender.h - whose request it is, how urgent, and how long it may wait: what its header fields ask
- * for, within what the operator allows (config/terms.h).
+ * sender.h - finds the tenant, the priority class and the wait limit of a request. Header fields
+ * ask for them, and the operator's options bound what is granted (config/terms.h).
  *
- * These fields are hints. One that cannot be read is ignored, and never refuses a request. Pure.
+ * These header fields are hints: a malformed value is ignored, and never causes an error. Pure.
  */
 #ifndef GV_PROXY_SENDER_H
 #define GV_PROXY_SENDER_H
@@ -13,21 +13,24 @@
 #define GV_SENDER_TTL_HEADER "x-llm-d-inference-ttl"
 
 struct gv_wait_limit {
-    uint64_t ms;        /* 0: there is none */
-    const char *source; /* static: the header field or the option that sets it */
+    uint64_t ms;        /* the longest total wait; 0: no limit */
+    const char *source; /* static: the name of the header field or option that sets the limit */
 };
 
-/** The tenant that a header field names, if the operator trusts that; else empty. Borrowed. */
+/** The tenant that a header field names, borrowed from `head`. Empty without
+ * --trust-tenant-header. */
 struct gv_slice gv_sender_named_tenant(const struct gv_config *config, const struct gv_head *head);
 
 /** The class that the header fields ask for; GV_PRIORITY_DEFAULT if they ask for none. */
 enum gv_priority gv_sender_asked_class(const struct gv_config *config, const struct gv_head *head);
 
-/** The sender of a request of `tenant` (empty: none) that asks for a class. */
+/** The tenant, weight and class by which the queues order a request of `tenant` (empty: none). The
+ * class is `asked`, or the highest class that the tenant may use if `asked` is above that. */
 struct gv_sender gv_sender_of(const struct gv_config *config, struct gv_slice tenant,
                               enum gv_priority asked);
 
-/** The shortest of the limits of the client, of its tenant and of the operator. */
+/** How long the request may wait: the shortest of the client's GV_SENDER_TTL_HEADER,
+ * --tenant-max-wait-secs and --max-wait-secs. */
 struct gv_wait_limit gv_sender_wait_limit(const struct gv_config *config, struct gv_slice tenant,
                                           const struct gv_head *head);
 

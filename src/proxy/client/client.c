@@ -140,7 +140,9 @@ static void write_access_log(struct gv_client *client, uint16_t status, enum gv_
         .protocol = gv_client_protocol(client),
     };
     gv_access_write(&record);
-    if (to_worker || record.tenant[0] != '\0') { /* it shows that the key is still in use */
+    /* Count even a request that used no tokens, so that operators see which keys are still in
+     * use. */
+    if (to_worker || record.tenant[0] != '\0') {
         const struct gv_usage_totals_request ended = {.tenant = gv_slice_text(record.tenant),
                                                       .key = gv_slice_text(record.api_key)};
         gv_usage_totals_add(&ended, client->proxy->shared->config->tenant_metrics_max,
@@ -244,7 +246,7 @@ void gv_client_reply(struct gv_client *client, uint16_t status, const char *cont
     gv_client_done(client, close);
 }
 
-/* ---- the flow of a body ---- */
+/* ---- flow control of the request body ---- */
 
 void gv_client_pause_body(struct gv_client *client)
 {

@@ -92,9 +92,11 @@ struct gv_client_connection {
     struct gv_proxy *proxy;   /* borrowed */
     struct gv_stream *stream; /* owned */
     const struct gv_client_protocol *protocol;
-    bool is_refused;  /* beyond --max-connections, and not counted towards it */
-    bool is_on_trial; /* the same, but a request on it may yet displace one that waits */
-    bool was_spared;  /* idle for too long, but with unread data at that time */
+    bool is_refused; /* beyond --max-connections, and not counted towards it */
+    /* The connection is_refused, but is kept open until a request head shows whether its class can
+     * displace a waiting request (waiters.h). */
+    bool is_on_trial;
+    bool was_spared; /* idle for too long, but with unread data at that time */
 };
 
 enum gv_client_state {
@@ -125,21 +127,21 @@ struct gv_client {
     enum gv_client_state state;
     enum gv_client_route route;
     enum gv_api api;
-    enum gv_steering steering; /* what is taken out of the request */
-    enum gv_coding coding;     /* in which the router unpacks the body; IDENTITY: it does not */
-    uint8_t form_matched;      /* see gv_steering_is_in_form() */
-    const struct gv_tenant *tenant;     /* `key_owner`; NULL: the API key is not a tenant's */
-    struct gv_tenant key_owner;         /* copied, as the next: a reload frees the table of keys */
-    char key_name[GV_API_KEY_NAME_MAX]; /* "": no key was shown */
-    uint32_t retry_after_s;             /* sent with TENANT_LIMIT and WAIT_LIMIT */
+    enum gv_steering steering;      /* which steering fields are removed from the request */
+    enum gv_coding coding;          /* the compression that the router undoes; IDENTITY: none */
+    uint8_t form_matched;           /* see gv_steering_is_in_form() */
+    const struct gv_tenant *tenant; /* points to `key_owner`; NULL: the key is not a tenant's */
+    struct gv_tenant key_owner;     /* a copy, like `key_name`: a reload frees the table of keys */
+    char key_name[GV_API_KEY_NAME_MAX]; /* "": no API key was verified */
+    uint32_t retry_after_s;          /* Retry-After for GV_PROBLEM_TENANT_LIMIT and _WAIT_LIMIT */
     enum gv_problem request_problem; /* why the request that arrives is refused; NONE: it is not */
-    const char *problem_detail;      /* static; what request_problem leaves open; NULL: nothing */
-    uint64_t since_ms;               /* when the state began, or a request head last progressed */
-    uint64_t started_us;             /* when the last byte of the request arrived */
+    const char *problem_detail; /* static: explains request_problem to the client; may be NULL */
+    uint64_t since_ms;          /* when the state began, or a request head last progressed */
+    uint64_t started_us;        /* when the last byte of the request arrived */
     char request_id[GV_REQUEST_ID_BYTES];
-    bool asks_description; /* of an engine; the answer is filtered, see description.h */
+    bool asks_description; /* the path makes an engine describe itself, see description.h */
     bool has_head;
-    bool owes_access_line; /* its head has arrived, and no struct gv_request will write the line */
+    bool owes_access_line; /* the request is not logged yet, and no struct gv_request will log it */
     bool keeps_body;       /* a handler will read the body; else it is dropped as it arrives */
     bool is_complete;      /* the whole request has arrived */
     bool is_paused; /* nothing more is received: too many bytes wait to be parsed or sent on */
@@ -180,19 +182,21 @@ void gv_client_refuse(struct gv_client *client, enum gv_problem problem, const c
 /** The client has disconnected: end what it waits for. */
 void gv_client_cancel(struct gv_client *client);
 
-/** Write the access line of a request that got no answer and has no struct gv_request: its body was
- * still arriving, or the admin API had it. */
+/** The client has disconnected: write the access log line of a request that has no struct
+ * gv_request to do so, because its body was still arriving or the admin API was handling it. */
 void gv_client_log_departure(struct gv_client *client);
 
 /** Count a new connection. false: the node has --max-connections already, and it must be refused.
  */
 bool gv_client_connection_count(struct gv_client_connection *connection);
 
-/** Count the connection of a client that is on trial, if there is room by now or its request can
- * make some. */
+/** Make the client's provisional connection a regular one, which counts towards --max-connections.
+ * false: the node is still at that limit, and the client's request cannot displace a waiting
+ * one. */
 bool gv_client_connection_end_trial(struct gv_client *client);
 
-/** The request on this connection was shed. It ends with the response, and no longer counts. */
+/** The request on this connection was shed. Stop counting the connection towards --max-connections
+ * at once, and have it closed after the response. */
 void gv_client_connection_give_up(struct gv_client_connection *connection);
 
 /** The connection has closed, refused or not. */
@@ -252,7 +256,7 @@ enum gv_access_protocol gv_client_protocol(const struct gv_client *client);
  * client->request_problem then has the error for the client. */
 GV_MUST_USE enum gv_err gv_client_store_body(struct gv_client *client, struct gv_slice bytes);
 
-/** Must the body be searched by gv_steering_is_in_form()? */
+/** Is the body a multipart form that must be searched for steering fields (api/steering.h)? */
 bool gv_client_has_guarded_form(const struct gv_client *client);
 
 /** Has enough of a large body without a prompt arrived to send the request? The rest then follows,

@@ -1,4 +1,4 @@
-/* client_address.h - who has sent a request, also from behind proxies. One thread. */
+/* client_address.h - the IP address of a client, also behind reverse proxies. One thread. */
 #ifndef GV_PROXY_CLIENT_ADDRESS_H
 #define GV_PROXY_CLIENT_ADDRESS_H
 
@@ -6,11 +6,9 @@
 
 struct gv_client;
 
-/**
- * The peer of the connection, unless that is one of --trusted-proxies. Then it is the last address
- * in X-Forwarded-For that is not one of them, with the port 0 if the header names none. Each proxy
- * appends its own peer to that header, so all before that address may be the client's invention.
- */
+/** The address of the connection's peer. If the peer is one of --trusted-proxies, the result is the
+ * last address in X-Forwarded-For that is not a trusted proxy, with port 0 if the header has no
+ * port. Each proxy appends its own peer, so the client could have forged any earlier address. */
 struct gv_addr gv_client_address(const struct gv_client *client);
 
 #endif

@@ -10,8 +10,8 @@
 #include "proxy/place/queue/shedding.h"
 #include "proxy/read/upload.h"
 
-/* Limit of requests: A body that is held whole may take one part in so many of the memory of the
- * machine or container, since reading it takes as much again. Beyond: 413, also below
+/* Limit of requests: A body that is held whole may take the memory of the machine or container
+ * divided by this number, since reading it takes as much again. Beyond: 413, also below
  * `--max-payload-size`. */
 #define BODY_MEMORY_PARTS 3u
 
@@ -34,7 +34,8 @@ static enum gv_err reserve_body(struct gv_client *client, size_t arrived)
     return reserve_bytes(client, has_enough ? (size_t)announced : arrived);
 }
 
-/* The last step by which a body grows ends at its announced length, not beyond. */
+/* If the buffer must grow when little of the body is missing, grow it to the announced length. The
+ * usual growth step would allocate memory beyond the end of the body. */
 static enum gv_err reserve_rest(struct gv_client *client, size_t arrived)
 {
     struct gv_buf *body = &client->body;
@@ -52,13 +53,14 @@ static bool is_whole_body(const struct gv_client *client, struct gv_slice bytes)
            client->head.content_length == bytes.len && client->data_end == bytes.data + bytes.len;
 }
 
-/* Can `bytes` be freed, by waiting requests that have to give way to this one? */
+/* Free `bytes` by shedding waiting requests of lower classes. false: they do not hold that much. */
 static bool make_room(const struct gv_client *client, uint64_t bytes)
 {
     return bytes == 0 || gv_shedding_make_room(client, (struct gv_footprint){.bytes = bytes});
 }
 
-/* Others have used up --max-buffer-memory. A body that is alone may grow beyond it. */
+/* Have other requests used up --max-buffer-memory, even after shedding? The client's own body is
+ * not counted, so that a single body may be larger than the budget. */
 static bool is_budget_spent(const struct gv_client *client)
 {
     size_t used = gv_mem_used(GV_MEM_BUFFER);
@@ -67,7 +69,9 @@ static bool is_budget_spent(const struct gv_client *client)
     return others >= budget && !make_room(client, others - budget + 1);
 }
 
-/* Of a body that is passed on while it arrives, only a part is ever held. */
+/* Would the body take more than 1/BODY_MEMORY_PARTS of the memory? A body with a prompt is held
+ * whole, so its announced length counts. Other bodies may be forwarded while they arrive, so only
+ * their buffered bytes count. */
 static bool exceeds_its_share(const struct gv_client *client, size_t arrived)
 {
     bool is_held_whole = !gv_api_get(client->api)->is_opaque && client->head.has_content_length;
@@ -75,7 +79,7 @@ static bool exceeds_its_share(const struct gv_client *client, size_t arrived)
     return bytes > gv_mem_limit() / BODY_MEMORY_PARTS;
 }
 
-/* false: the node has no memory for `arrived` more bytes, and the request has its problem. */
+/* Is there memory for `arrived` more bytes of the body? If not, set client->request_problem. */
 static bool has_memory(struct gv_client *client, size_t arrived)
 {
     if (client->route == GV_ROUTE_WORKER && exceeds_its_share(client, arrived)) {

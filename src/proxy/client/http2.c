@@ -435,7 +435,7 @@ static void shut(struct gv_client_connection *connection)
 {
     struct gv_http2 *http2 = (struct gv_http2 *)(void *)connection;
     cancel_all(http2);
-    write_frames(http2); /* the error events of its streams */
+    write_frames(http2); /* sends the error events that cancel_all() has queued */
     gv_stream_close(connection->stream);
 }
 

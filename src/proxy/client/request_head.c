@@ -142,7 +142,8 @@ static enum gv_problem find_engine_route(struct gv_client *client, const struct 
     if (!gv_path_normalise(head->path, normal)) {
         return GV_PROBLEM_NO_ROUTE;
     }
-    bool is_opened = is_opened_to_tenants(client, head); /* and so to every other client */
+    /* A path that --open-tenant-paths opens to tenants is open to all other clients too. */
+    bool is_opened = is_opened_to_tenants(client, head);
     switch (gv_path_reach(head->method, normal)) {
     case GV_PATH_ALL:
         return GV_PROBLEM_NONE;
@@ -194,8 +195,9 @@ static enum gv_problem find_route(struct gv_client *client, const struct gv_head
     return GV_PROBLEM_NONE;
 }
 
-/* Set client->coding. The router has to read the body, and engines would not unpack it either. A
- * body for an unknown path is the engine's to judge, unless fields have to be taken out of it. */
+/* Check Content-Encoding, and set client->coding if the router is to unpack the body. It does so
+ * for known paths: it reads those bodies, and engines do not unpack them. A body for an unknown
+ * path is forwarded as it is, unless steering fields have to be removed from it. */
 static enum gv_problem judge_coding(struct gv_client *client, const struct gv_head *head)
 {
     struct gv_slice name = gv_head_find(head, "content-encoding");
@@ -235,7 +237,8 @@ enum gv_problem gv_request_head_judge(struct gv_client *client, const struct gv_
     client->steering = gv_request_head_steering(client);
     client->form_matched = 0;
     client->coding = GV_CODING_IDENTITY;
-    if (gv_head_opens_websocket(head)) { /* clients fall back at once only after this status */
+    /* This error precedes those of the route: only 426 makes clients fall back to HTTP at once. */
+    if (gv_head_opens_websocket(head)) {
         client->problem_detail = NULL;
         return GV_PROBLEM_WEBSOCKET;
     }
@@ -394,7 +397,8 @@ enum gv_err gv_request_head_lines(const struct gv_client *client, enum gv_proble
     struct gv_cors cors = cors_of(client);
     enum gv_err err =
         gv_writer_header(out, gv_slice_text("x-request-id"), gv_slice_text(client->request_id));
-    /* A head that the parser has refused, as for the length of its body, may be any client's. */
+    /* Some clients read the id from "request-id". If the parser has refused the head, for example
+     * for too long a body, the kind of client is unknown, so that field is sent as well. */
     if (err == GV_OK &&
         (!client->has_head || gv_quirk_applies(GV_QUIRK_READS_REQUEST_ID, &client->head))) {
         err = gv_writer_header(out, gv_slice_text("request-id"), gv_slice_text(client->request_id));

@@ -1,5 +1,5 @@
 /*
- * serving.c - passes what a client does on to the part that serves its request; see client.h.
+ * serving.c - dispatches a client's request to a worker, a probe or the admin API; see client.h.
  *
  * A request is judged by its head. The body of a refused request is not stored, nor is one that no
  * handler would read. If a refused request has arrived whole, the connection can be used again.
@@ -17,7 +17,8 @@ enum gv_err gv_client_take_head(struct gv_client *client, const struct gv_head *
     gv_minimum_rate_begin(&client->body_rate, client->since_ms);
     client->request_problem = gv_request_head_judge(client, head);
     gv_request_head_name(client, head);
-    /* A probe is answered all the same: a full queue must not get the node restarted. */
+    /* A health probe is answered even beyond --max-connections: a node must not be restarted
+     * because its queue is full. */
     if (client->connection->is_on_trial && client->request_problem == GV_PROBLEM_NONE &&
         client->route != GV_ROUTE_PROBE && !gv_client_connection_end_trial(client)) {
         client->request_problem = GV_PROBLEM_OVERLOADED;

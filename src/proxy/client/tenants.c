@@ -18,8 +18,10 @@ struct entry {
 struct gv_tenants {
     struct gv_tenant *tenants; /* owned */
     size_t tenant_count;
-    uint32_t *slots;  /* owned: 1 + an index in `entries`; 0: free, as at least half of them are */
-    size_t slot_mask; /* their number, a power of two, less one */
+    /* Owned: a hash table with linear probing, at most half full. A slot has 1 + an index in
+     * `entries`, or 0 if it is free. */
+    uint32_t *slots;
+    size_t slot_mask; /* the number of slots, which is a power of two, minus 1 */
     uint32_t count;
     struct entry entries[];
 };
@@ -33,7 +35,8 @@ uint32_t gv_tenants_limits(const struct gv_config *config,
         return 0;
     }
     uint32_t count = 0;
-    for (size_t i = 0; i < list->count; i++) { /* limit_rules.h has the default */
+    /* The item with the default limit names no tenant and is skipped; limit_rules.h applies it. */
+    for (size_t i = 0; i < list->count; i++) {
         if (gv_tenant_limit_parse(list->items[i], names[count], &limits[count].per_second)) {
             limits[count].tenant = names[count];
             count += 1;
@@ -74,7 +77,7 @@ static void add_key(struct gv_tenants *tenants, struct gv_slice key, struct gv_s
     }
 }
 
-/* The keys of one tenant follow each other in the configuration. */
+/* The keys of a tenant are adjacent in the configuration, so a new name begins a new tenant. */
 static void add_tenant_key(struct gv_tenants *tenants, const char *item,
                            struct gv_rate_limiter *rate_limiter)
 {

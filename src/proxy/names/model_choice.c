@@ -12,7 +12,7 @@
 #include "proxy/read/body.h"
 #include "proxy/read/limits/tenant_limits.h"
 
-/* As gv_body_replace(), and keep track of where the body has the name. */
+/* Call gv_body_replace(), and adjust the offset of the model name if the change lies before it. */
 static enum gv_err replace(struct gv_request *request, size_t at, size_t bytes,
                            struct gv_slice text)
 {
@@ -23,8 +23,9 @@ static enum gv_err replace(struct gv_request *request, size_t at, size_t bytes,
     return err;
 }
 
-/* The body of an upload of unknown length has the size lines of its chunks (upload.c). Correct the
- * one of the chunk with the name, which is about to have `name_bytes`. */
+/* The body of a chunked upload includes the size lines of its chunks (upload.c). The model name is
+ * about to become `name_bytes` long, so correct the size line of the chunk that contains it.
+ * Errors: GV_EINVAL the name spans two chunks; as gv_body_replace(). */
 static enum gv_err resize_chunk(struct gv_request *request, size_t name_bytes)
 {
     const struct gv_model_plans *model_plans = request->model_plans;
@@ -95,7 +96,8 @@ static enum gv_err write_name(struct gv_request *request, const char *model)
     return err;
 }
 
-/* The model in use has no pair: the members that were taken out for one go back into the body. */
+/* The request has changed from a prefill/decode pair to a model with a single worker. Put the JSON
+ * members that gv_pair_split() took out back into the body. */
 static enum gv_err leave_pair(struct gv_request *request)
 {
     const struct gv_buf *members = &request->handover->members;
@@ -111,6 +113,7 @@ static enum gv_err leave_pair(struct gv_request *request)
     return err;
 }
 
+/* The request has changed from a single worker to a model that a prefill/decode pair serves. */
 static enum gv_err enter_pair(struct gv_request *request)
 {
     struct gv_buf members;
@@ -124,7 +127,7 @@ static enum gv_err enter_pair(struct gv_request *request)
     return err;
 }
 
-/* Legs cannot be added after the first attempt, so there is room for those of any option. */
+/* Legs cannot be added after the first attempt, so allocate as many as any of the models needs. */
 static enum gv_err reserve_legs(struct gv_request *request)
 {
     const struct gv_model_plans *model_plans = request->model_plans;
@@ -165,6 +168,7 @@ enum gv_problem gv_model_choice_choose(struct gv_request *request)
     }
     uint32_t option = model_plans->count > 1 ? pick(request) : 0;
     if (option != model_plans->current) {
+        /* A model that is left because its context is too short does not lack workers. */
         if (request->plan.min_context_tokens > 0) {
             model_plans->returned_attempt = request->retry.attempt;
         } else {

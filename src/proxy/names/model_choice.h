@@ -1,9 +1,9 @@
 /*
- * model_choice.h - gives a request with a naming (model_plans.h) its model for the next attempt,
- * and writes the name of that model into its body.
+ * model_choice.h - chooses the model for the next attempt of a request whose model name has a rule
+ * (model_plans.h), and writes the name of that model into the body.
  *
- * The name is replaced in request->body itself. So both legs of a pair, retries, continuations and
- * their probes have it without knowing of rules. An answer that has begun keeps its model.
+ * The name is replaced in request->body itself, so the code for pairs, retries and continuations
+ * needs to know nothing of rules. Once the answer has begun, the model no longer changes.
  *
  * One thread.
  */
@@ -13,11 +13,12 @@
 #include "proxy/names/model_plans.h"
 #include "proxy/request/request_internal.h"
 
-/* A model and its adapter, with every byte escaped. */
+/* Room for the names of a model and an adapter, if every byte needs a JSON escape of six bytes. */
 #define GV_MODEL_CHOICE_NAME_BYTES_MAX (12u * GV_WORKER_MODEL_MAX)
 
-/** Call this before each look for workers. It may replace request->plan, and take the request out
- * of its queue. Returns the error for the client, or GV_PROBLEM_NONE. */
+/** Choose the model, and adapt the body and the tenant's reservation to it. Call this before each
+ * try to place a request that has model_plans. A change of model replaces request->plan, and takes
+ * the request out of its queue. Returns the error for the client, or GV_PROBLEM_NONE. */
 enum gv_problem gv_model_choice_choose(struct gv_request *request);
 
 /** Append the name that the client has asked for, as the content of a JSON string. Errors: as

@@ -9,7 +9,8 @@
 
 /* ---- the plans ---- */
 
-/* The secret of the cluster is left out, so that a new key moves no conversation. */
+/* The hash does not use the cluster's secret, so that changing the secret moves no conversation to
+ * another model. */
 uint64_t gv_model_plans_session(struct gv_slice routing_key)
 {
     return routing_key.len > 0 ? gv_fingerprint_rendezvous(0, routing_key) : 0;
@@ -19,18 +20,22 @@ static void resolve(const struct gv_model_plans_input *input, const struct gv_na
                     struct gv_name_choices *choices)
 {
     const struct gv_names *names = input->view->names;
-    if (input->prompt->previous.len > 0) { /* a side may have stored it before its weight was 0 */
+    /* The request follows up a stored response. Include the targets of weight 0, because one of
+     * them may have stored the response before its weight was lowered. */
+    if (input->prompt->previous.len > 0) {
         gv_names_reach(names, rule, choices);
         return;
     }
     gv_names_resolve(names, rule, input->session, choices);
+    /* Without a routing key, a conversation is identified by its opening. */
     if (choices->count > 1 && input->session == 0) {
         struct gv_slice opening = gv_conversation_find(input->prompt, input->body);
         gv_names_resolve(names, rule, gv_model_plans_session(opening), choices);
     }
 }
 
-/* A name with escapes was decoded, so the prompt does not say where it is. */
+/* Set name_at and name_bytes. `name` usually points into `body`. A name with JSON escapes was
+ * decoded into other memory, and the body must be searched for it. false: it was not found. */
 static bool locate(struct gv_model_plans *model_plans, struct gv_slice name, struct gv_slice body)
 {
     if ((uintptr_t)name.data - (uintptr_t)body.data >= body.len) {
@@ -59,7 +64,7 @@ static enum gv_err add_option(struct gv_model_plans *model_plans,
     if (err != GV_OK) {
         return err;
     }
-    /* The caller checks the preferred plan, and tells the client. */
+    /* The plan of the preferred model is checked later, where its error can go to the client. */
     if (model_plans->count > 0 && gv_plan_check_pair(&option->plan, input->shared->config, &prompt,
                                                      detail) != GV_PROBLEM_NONE) {
         gv_plan_deinit(&option->plan);
@@ -72,17 +77,20 @@ static enum gv_err add_option(struct gv_model_plans *model_plans,
     return GV_OK;
 }
 
-/* A later choice that cannot serve this kind of request is left out. */
+/* Make an option for each of `choices`. It is an error if the preferred model cannot serve this
+ * kind of request; any other model that cannot is left out. */
 static enum gv_err add_options(struct gv_model_plans *model_plans,
                                const struct gv_model_plans_input *input,
                                const struct gv_name_choices *choices, enum gv_problem *problem)
 {
-    uint32_t options[GV_NAMES_CHOICES_MAX]; /* by choice: its option, or the next one */
+    /* The index of each choice's option. A choice that is left out maps to the next option. */
+    uint32_t options[GV_NAMES_CHOICES_MAX];
     for (uint32_t i = 0; i < choices->count; i++) {
         struct gv_name_choice choice = choices->list[i];
         enum gv_problem ignored;
         options[i] = model_plans->count;
-        if (strcmp(choice.model, model_plans->rule) == 0) { /* that differs for a pattern */
+        /* A rule that targets its own name means the requested name, also if it is a pattern. */
+        if (strcmp(choice.model, model_plans->rule) == 0) {
             choice.model = model_plans->name;
         }
         choice.relieves_from = options[choice.relieves_from];
@@ -141,7 +149,7 @@ void gv_model_plans_free(struct gv_model_plans *model_plans)
     gv_mem_free(GV_MEM_REQUEST, model_plans);
 }
 
-/* ---- which one is used ---- */
+/* ---- picking a model ---- */
 
 static const struct gv_plan *plan_of(const struct gv_model_plans *model_plans,
                                      const struct gv_model_plans_scene *scene, uint32_t option)
@@ -163,7 +171,8 @@ static bool has_worker(const struct gv_model_plans *model_plans,
     return true;
 }
 
-/* A prompt that is too long for the preferred model gets that answer, and not another model. */
+/* May the request change its model? Not after a worker of the preferred model has refused the
+ * prompt as too long, which sets min_context_tokens: no fallback is used to hide that error. */
 static bool may_move(const struct gv_model_plans *model_plans,
                      const struct gv_model_plans_scene *scene)
 {
@@ -171,7 +180,7 @@ static bool may_move(const struct gv_model_plans *model_plans,
            plan_of(model_plans, scene, 0)->min_context_tokens == 0;
 }
 
-/* The worker of `option` with the longest context; NULL: that of none is known. */
+/* The worker of `option` with the longest context; NULL: no worker's context length is known. */
 static const struct gv_worker *find_longest(const struct gv_model_plans *model_plans,
                                             const struct gv_model_plans_scene *scene,
                                             uint32_t option)
@@ -188,8 +197,9 @@ static const struct gv_worker *find_longest(const struct gv_model_plans *model_p
     return longest;
 }
 
-/* Can the model of `option` hold the prompt, and with `needs_answer` the longest answer, too? The
- * tokens are estimated, so a model passes anyway if its context is that of the preferred one. */
+/* Does the prompt, plus max_tokens if `needs_answer`, fit into the context of `option`? The token
+ * count is only an estimate, so a context at least as long as the preferred model's counts as
+ * sufficient. So does a context of unknown length. */
 static bool can_hold(const struct gv_model_plans *model_plans,
                      const struct gv_model_plans_scene *scene, uint32_t option, bool needs_answer)
 {
@@ -199,7 +209,7 @@ static bool can_hold(const struct gv_model_plans *model_plans,
     }
     for (uint32_t i = 0; i < model_plans->count; i++) {
         if (worker->context_tokens < plan_of(model_plans, scene, i)->min_context_tokens) {
-            return false; /* a context of this length has refused the request */
+            return false; /* a worker with at least this context found the prompt too long */
         }
     }
     const struct gv_worker *preferred = find_longest(model_plans, scene, 0);
@@ -210,8 +220,9 @@ static bool can_hold(const struct gv_model_plans *model_plans,
            (preferred != NULL && worker->context_tokens >= preferred->context_tokens);
 }
 
-/* A request that a fallback has refused as too long returns to the preferred model even if that has
- * no worker. It then fares as it would have without the fallback. */
+/* The first other option that has a worker and enough context; the current option if none has. A
+ * request that a fallback has refused as too long returns to the preferred model even if that has
+ * no worker, and then waits or fails as it would have without the fallback. */
 static uint32_t find_other(const struct gv_model_plans *model_plans,
                            const struct gv_model_plans_scene *scene)
 {
@@ -240,7 +251,7 @@ static uint64_t longest_wait_ms(const struct gv_model_plans *model_plans,
     return gv_queues_view(scene->queues, key, scene->query.wall_ms, &view) ? view.longest_ms : 0;
 }
 
-/* Relief leads only to later options, so a request cannot swing between two queues. */
+/* A long wait moves a request only to later options, so it cannot oscillate between two queues. */
 uint32_t gv_model_plans_pick(const struct gv_model_plans *model_plans,
                              const struct gv_model_plans_scene *scene)
 {

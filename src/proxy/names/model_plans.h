@@ -1,10 +1,11 @@
 /*
- * model_plans.h - the models that a request may get when a rule applies to its name
- * (routing/names/names.h).
+ * model_plans.h - the models that can serve a request whose model name has a rule: an alias, a
+ * weighted split or fallbacks (routing/names/names.h).
  *
- * A plan is made for each of them while the prompt is at hand, so a request can change its model
- * without reading its body again. The plan in use is the caller's; the others are kept here.
- * model_choice.h fits the request to the plan in use. Any thread, one at a time.
+ * Each such model is an "option". All options get their plans while the parsed prompt is available,
+ * so the request can change its model without parsing its body again. The caller owns the plan of
+ * the current option, and the other plans are kept here. model_choice.h adapts the request to the
+ * current option. Any thread, one at a time.
  */
 #ifndef GV_PROXY_MODEL_PLANS_H
 #define GV_PROXY_MODEL_PLANS_H
@@ -13,24 +14,24 @@
 #include "grapevine/routing/names/names.h"
 
 struct gv_model_plans_option {
-    struct gv_plan plan;             /* owned; empty while the caller has it */
-    struct gv_name_choice choice;    /* its `model` is the text below */
+    struct gv_plan plan; /* owned; empty for the current option, whose plan the caller has */
+    struct gv_name_choice choice;    /* choice.model points to `model` */
     char model[GV_WORKER_MODEL_MAX]; /* without the adapter */
 };
 
 struct gv_model_plans {
-    char rule[GV_WORKER_MODEL_MAX];    /* its name, which may be a pattern */
-    char name[GV_WORKER_MODEL_MAX];    /* in the request, without the adapter */
-    char adapter[GV_WORKER_MODEL_MAX]; /* what follows the name in the request, with its colon */
+    char rule[GV_WORKER_MODEL_MAX];    /* the name of the rule, which may be a pattern */
+    char name[GV_WORKER_MODEL_MAX];    /* the name that the client sent, without the adapter */
+    char adapter[GV_WORKER_MODEL_MAX]; /* the ":adapter" after that name, or "" */
     bool is_form;                      /* the name is a field of a form, and not a JSON string */
-    bool is_bound;                     /* the model in use has stored what the request needs */
-    bool restores_name;                /* the answer gets the name of the request */
-    uint32_t
-        returned_attempt; /* after it the request left a fallback that was too short; 0: none */
-    size_t name_at, name_bytes; /* where the body has the name */
-    const char *written;        /* the model in the body; NULL: the client's name */
-    uint64_t moved_us;          /* when the request last changed its model; 0: never */
-    uint32_t current;           /* the option in use */
+    bool is_bound;      /* the request needs a stored response, so its model must not change */
+    bool restores_name; /* the answer shows `name` in place of the model that served it */
+    /* The attempt after which the request left a fallback whose context was too short; 0: none. */
+    uint32_t returned_attempt;
+    size_t name_at, name_bytes; /* offset and length of the model name in the body */
+    const char *written; /* the model now in the body; NULL: the body still has the client's name */
+    uint64_t moved_us;   /* when the request last changed its model; 0: never */
+    uint32_t current;    /* index in `options` of the model in use */
     uint32_t count;
     struct gv_model_plans_option options[]; /* the preferred one first */
 };
@@ -46,11 +47,13 @@ struct gv_model_plans_input {
     uint64_t session; /* gv_model_plans_session() */
 };
 
-/** The identity of a conversation whose requests have this routing key; 0: the key is empty. */
+/** Hash a routing key to the number that keeps its conversation on one target of a weighted split.
+ * Returns 0 for an empty key. */
 uint64_t gv_model_plans_session(struct gv_slice routing_key);
 
-/** As gv_plan_make(), for the preferred model. `*model_plans` is NULL unless a rule applies;
- * otherwise the caller owns it. */
+/** Make `*plan` as gv_plan_make() does. If a rule applies to the model name, that plan is for the
+ * preferred model, and `*model_plans`, which the caller owns, has the plans of the other models.
+ * Otherwise `*model_plans` is NULL. */
 GV_MUST_USE enum gv_err gv_model_plans_plan(const struct gv_model_plans_input *input,
                                             struct gv_plan *plan,
                                             struct gv_model_plans **model_plans,
@@ -59,37 +62,38 @@ GV_MUST_USE enum gv_err gv_model_plans_plan(const struct gv_model_plans_input *i
 /** NULL is fine. */
 void gv_model_plans_free(struct gv_model_plans *model_plans);
 
-/* The situation in which a model is picked. */
+/* The state of workers and queues by which a model is picked. All pointers are borrowed. */
 struct gv_model_plans_scene {
     const struct gv_placement *placement;
     const struct gv_registry_view *view;
-    struct gv_queues *queues;        /* NULL: no request waits */
-    struct gv_placement_query query; /* of the plan in use */
-    uint64_t waited_ms;              /* for the model in use */
+    struct gv_queues *queues;        /* NULL: waiting times are not considered */
+    struct gv_placement_query query; /* query.plan is the plan of the current option */
+    uint64_t waited_ms;              /* how long the request has waited for the current model */
 };
 
-/** Can the request go to another model than the one in use, which has no worker left for it? */
+/** The current model has no worker left for the request. Can the request change to another one? */
 bool gv_model_plans_has_other(const struct gv_model_plans *model_plans,
                               const struct gv_model_plans_scene *scene);
 
-/** The option to use now. It is the present one unless that lacks a worker or is relieved, and
- * never a later one whose context is too short. */
+/** The index of the option to use now. The request stays with the current option unless that has no
+ * eligible worker, or the wait for it has reached the fallback_wait_ms of a rule. A fallback whose
+ * context is too short for the request is never picked. */
 uint32_t gv_model_plans_pick(const struct gv_model_plans *model_plans,
                              const struct gv_model_plans_scene *scene);
 
-/** Exchange `*plan`, which is the one in use, for that of `option`. */
+/** Make `option` the current one: store `*plan`, and replace it by the plan of `option`. */
 void gv_model_plans_use(struct gv_model_plans *model_plans, uint32_t option, struct gv_plan *plan);
 
-/** The first option whose model `worker` serves; naming->count: there is none. */
+/** The index of the first option whose model `worker` serves, or model_plans->count if none. */
 uint32_t gv_model_plans_find_served(const struct gv_model_plans *model_plans,
                                     const struct gv_worker *worker);
 
-/** Use the model of `holder`, which has stored a response, and no other. `model_plans` may be NULL.
- */
+/** Change to the model of `holder`, the worker with the stored response that the request needs, and
+ * forbid further changes. `model_plans` may be NULL. */
 void gv_model_plans_bind(struct gv_model_plans *model_plans, const struct gv_worker *holder,
                          struct gv_plan *plan);
 
-/** Is the answer to have the name of the request (--answer-model)? `model_plans` may be NULL. */
+/** Must the answer show the model name that the client sent (--answer-model)? NULL is fine. */
 static inline bool gv_model_plans_restores_name(const struct gv_model_plans *model_plans)
 {
     return model_plans != NULL && model_plans->restores_name;

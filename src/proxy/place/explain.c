@@ -45,7 +45,7 @@ static enum gv_err explain_leg(struct gv_explain *explain, const struct gv_place
     return GV_OK;
 }
 
-/* Let `plan` be that of the model which the request would get now. */
+/* Replace `*plan` by the plan of the model that the request would get now. */
 static void pick_model(struct gv_explain *explain, const struct gv_proxy_shared *shared,
                        struct gv_model_plans *model_plans, struct gv_plan *plan)
 {
@@ -66,7 +66,7 @@ static void pick_model(struct gv_explain *explain, const struct gv_proxy_shared 
     explain->is_fallback = gv_model_plans_is_fallback(model_plans);
 }
 
-/* Errors: GV_EINVAL `explain` says why the request has no plan; GV_ENOMEM. */
+/* Errors: GV_EINVAL the request would be refused, and explain->problem says why; GV_ENOMEM. */
 static enum gv_err make_plan(struct gv_explain *explain, struct gv_model_plans_input input,
                              struct gv_prompt_reader *reader, struct gv_plan *plan)
 {
@@ -103,7 +103,8 @@ static enum gv_err make_plan(struct gv_explain *explain, struct gv_model_plans_i
     return GV_OK;
 }
 
-/* Without prefill it does not matter whether there is a worker for it. */
+/* Drop the prefill leg if a real request would skip it (skipping.h). The lack of a prefill worker
+ * is then no error. */
 static void skip_prefill(struct gv_explain *explain, const struct gv_proxy_shared *shared,
                          struct gv_plan *plan)
 {
@@ -118,7 +119,8 @@ static void skip_prefill(struct gv_explain *explain, const struct gv_proxy_share
     explain->skip = plan->skip;
 }
 
-/* The class of the request, and where it would stand. false: it could not wait. */
+/* Fill in the request's class and the figures of its queue in explain->wait, and set
+ * query->queue_status. Returns false if the request is exempt from waiting. */
 static bool find_standing(struct gv_explain *explain, const struct gv_proxy_shared *shared,
                           struct gv_explain_headers headers, struct gv_placement_query *query)
 {
@@ -146,8 +148,8 @@ static bool find_standing(struct gv_explain *explain, const struct gv_proxy_shar
     return true;
 }
 
-/* As in queueing.c: a leg has no room, or each leg without a worker has an engine that is
- * paused or may be started. */
+/* Set explain->wait.reason by the rules of queueing.c. A request waits if a leg's worker has no
+ * room, or if every leg without a worker has an engine that is paused or may be started. */
 static void find_wait(struct gv_explain *explain, const struct gv_proxy_shared *shared,
                       const struct gv_plan *plan)
 {

@@ -65,13 +65,14 @@ void gv_leg_report_ranks(struct gv_request *request, const struct gv_leg *leg)
 
 /* ---- release ---- */
 
-/* Has the engine computed the prompt of a leg that ends? Output shows that it has. An answer in one
- * piece shows nothing before its end, so if the router gives up waiting, the prompt is taken to be
- * computed: the client is likely to ask again. */
+/* Has the engine probably computed the prompt of this leg, which is ending? If not, the prompt is
+ * withdrawn from the trie. Any output proves that it has. An answer that is not streamed shows
+ * nothing before its end, so if such a leg is cancelled, the prompt is assumed to be computed: the
+ * client is likely to retry, and should reach the same cache. */
 static bool may_be_computed(const struct gv_request *request, const struct gv_leg *leg)
 {
     if (request->plan.leg_count == 2 && request->legs[GV_LEG_DECODE].reader.has_output) {
-        return true; /* decode's answer may be over before that of prefill is read */
+        return true; /* covers the prefill leg, whose response may not have been read yet */
     }
     if (leg->head_at_ms > 0) {
         return leg->reader.has_output;
@@ -79,11 +80,9 @@ static bool may_be_computed(const struct gv_request *request, const struct gv_le
     return !request->plan.stream && leg->upstream.sent_us > 0 && leg->cause == GV_CAUSE_NONE;
 }
 
-/*
- * What the breaker is told, unless the leg was reported before: with a response head, its verdict.
- * A leg that was cancelled without one says nothing about the worker; but a breaker on trial needs
- * an outcome, and a trial request without a response has failed.
- */
+/* Unless the leg's outcome was reported before, the circuit breaker gets it here. If a response
+ * head has arrived, its verdict decides. A leg that was cancelled earlier says nothing about the
+ * worker; but a half-open breaker (TRIAL) needs an outcome, so there it counts as a failure. */
 void gv_leg_release(struct gv_request *request, struct gv_leg *leg)
 {
     bool is_unfinished =
@@ -142,7 +141,8 @@ static bool goes_on(void *owner, const struct gv_worker *worker)
            can_continue(owner, worker);
 }
 
-/* A replay takes long and may differ, so workers that have only this way come last. */
+/* A replay generates the broken answer again from its start, which is slow and may give other text.
+ * So leave out workers that can continue only by replay, unless that leaves none. */
 static void avoid_replay(const struct gv_request *request, struct gv_placement_query *query)
 {
     struct gv_placement_query narrow = *query;
@@ -211,7 +211,7 @@ struct gv_placement_query gv_legs_query(struct gv_request *request, uint32_t leg
     };
 }
 
-/* An unknown path may do something that must not be done twice. */
+/* Is it safe to send the request twice? A request to an unknown path may have side effects. */
 static bool is_repeatable(const struct gv_head *head)
 {
     enum gv_api api;
@@ -266,7 +266,8 @@ void gv_legs_find_alternatives(struct gv_request *request, uint32_t but,
         event->may_recover = has_another || gv_placement_may_recover(placement, view, &query);
     }
     event->has_another = event->has_another && event->may_recover;
-    if (!event->has_another && may_move) { /* to a fallback, or to another side of a split */
+    /* Another model may have a worker: a fallback, or another target of a split. */
+    if (!event->has_another && may_move) {
         struct gv_model_plans_scene scene = {.placement = placement, .view = view, .query = query};
         event->has_another = gv_model_plans_has_other(request->model_plans, &scene);
         event->may_recover = event->may_recover || event->has_another;
@@ -289,11 +290,12 @@ uint32_t gv_leg_exclusion(const struct gv_request *request, const struct gv_leg 
 /* What the picks of one attempt share. */
 struct choice {
     const struct gv_queue_status *queue_status;
-    struct gv_hold *hold; /* of the leg that has to wait, or else of the one that costs most */
+    struct gv_hold *hold; /* from the leg that must wait, or else that with the highest cost_ms */
     const struct gv_worker *workers[GV_PLAN_LEGS_MAX];
 };
 
-/* Pick the worker of leg `i`. The legs of an attempt use the same view. */
+/* Pick and reserve the worker of query->leg. proxy->view is not refreshed here, so that all legs of
+ * an attempt see the same workers. */
 static enum gv_problem pick_leg(struct gv_request *request, const struct gv_placement_query *query,
                                 struct choice *choice)
 {
@@ -355,7 +357,7 @@ static void warn_of_idle_workers(struct gv_proxy *proxy, enum gv_pool pool,
 void gv_leg_on_success(struct gv_request *request, uint32_t i)
 {
     struct gv_reservation *reservation = &request->legs[i].reservation;
-    if (reservation->is_unrecorded) { /* most requests are spared the search for the key */
+    if (reservation->is_unrecorded) { /* saves most requests the search for their routing key */
         gv_placement_accepted(&request->proxy->placement, &request->plan,
                               gv_legs_routing_key(request), reservation);
     }
@@ -373,7 +375,9 @@ static enum gv_problem pick_for(struct gv_request *request, uint32_t i, struct c
     return pick_leg(request, &query, choice);
 }
 
-/* Only a first attempt goes without prefill: a failed one may have left entries in the trie. */
+/* Pick the workers of all legs. If prefill might be skipped, decode is picked first, because its
+ * cache decides that (skipping.h). Only a first attempt skips prefill: a failed attempt may have
+ * left trie entries for a prompt that the decode worker does not have. */
 static enum gv_problem pick_legs(struct gv_request *request, struct choice *choice)
 {
     const struct gv_plan *plan = &request->plan;
@@ -400,7 +404,7 @@ static enum gv_problem pick_legs(struct gv_request *request, struct choice *choi
 }
 
 /* A decode worker of vLLM is sent the prompt only after prefill. Until then, another request must
- * not count on its cache, so only the routing key is recorded. */
+ * not expect the prompt in that worker's cache, so only the routing key is recorded. */
 static void record_leg(struct gv_request *request, uint32_t i, const struct gv_worker *worker)
 {
     const struct gv_plan *plan = &request->plan;

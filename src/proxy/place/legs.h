@@ -1,7 +1,7 @@
 /*
  * legs.h - the proxy's side of placement (routing/placement/placement.h): picks the workers of a
- * request's legs, finds out whether others are left, and logs what their breakers do. What a leg
- * holds is given back exactly once, by gv_leg_release(). One thread.
+ * request's legs, finds out whether other workers are left for a retry, and reports outcomes to the
+ * circuit breakers. What a leg holds is given back exactly once, by gv_leg_release(). One thread.
  */
 #ifndef GV_PROXY_LEGS_H
 #define GV_PROXY_LEGS_H
@@ -11,10 +11,11 @@
 /** Report the outcome of this leg to the breaker of its worker. Only the first report counts. */
 void gv_leg_report(struct gv_request *request, struct gv_leg *leg, enum gv_breaker_outcome outcome);
 
-/** What a verdict means to the breaker. Only a fault of the engine is a failure. */
+/** The outcome that a circuit breaker records for a response with this verdict. Only a fault of the
+ * engine counts as a failure. */
 enum gv_breaker_outcome gv_leg_outcome(struct gv_verdict verdict);
 
-/** Retries that the budget allows this request now. */
+/** The number of retries that the retry budget of the request's loop allows now. */
 uint32_t gv_legs_budget(struct gv_request *request);
 
 /** The response to leg `i` has a status of success: the model exists, so record the decision unless
@@ -46,24 +47,25 @@ void gv_legs_find_alternatives(struct gv_request *request, uint32_t but,
  * other ranks, too. */
 void gv_leg_report_ranks(struct gv_request *request, const struct gv_leg *leg);
 
-/**
- * Choose the workers of all legs, write their requests, and count and record the decisions. Returns
- * GV_PROBLEM_NONE, or the error for the client, explained in request->detail; then nothing was
- * counted. The same holds if `*hold` has a reason: by its `queue_status` in the queue, the request
- * has to wait for room at one of the legs.
- */
+/** Choose the workers of all legs, write their requests, and count and record the decisions.
+ * Returns GV_PROBLEM_NONE, or the error for the client, explained in request->detail; then nothing
+ * was counted. If hold->reason is set, the error is not for the client: the request has to wait for
+ * room at a worker. `queue_status` is its position in the queue, on which that decision depends. */
 enum gv_problem gv_legs_choose(struct gv_request *request,
                                const struct gv_queue_status *queue_status, struct gv_hold *hold);
 
-/** vLLM: decode has been sent its request; record in the trie that it has the prompt. */
+/** Record in the trie that the decode worker of a vLLM pair has the prompt. Call this once that
+ * worker has been sent its request, which happens only after prefill. */
 void gv_legs_record_decode(struct gv_request *request);
 
-/** May the next attempt use this worker although it has just failed? That is so if its partner in a
- * pair may be at fault, or if it has another method to continue the answer. */
+/** May the next attempt use the worker with this index although it has just failed? That is so if
+ * the other worker of its pair may be at fault, or if the worker has another method left by which
+ * to continue the answer. */
 bool gv_legs_may_reuse_worker(const struct gv_request *request, uint32_t index);
 
-/** While its report is deferred, a leg tells its breaker nothing, even when it is released. Defer
- * only a report that is still owed (reservation.is_admitted). */
+/** Suspend or resume the leg's report to its circuit breaker. While the report is deferred, not
+ * even gv_leg_release() makes it. Defer only a report that is still due
+ * (reservation.is_admitted). */
 static inline void gv_leg_defer_report(struct gv_leg *leg, bool is_deferred)
 {
     leg->reservation.is_admitted = !is_deferred;

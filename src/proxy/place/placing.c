@@ -6,7 +6,8 @@
 enum gv_phase_result gv_placing_try(struct gv_request *request, struct gv_retry_event *failure)
 {
     bool is_first = request->placing.decided_us == 0;
-    if (is_first && request->plan.is_unlisted) { /* an engine may have just loaded the model */
+    /* No worker lists the model, but an engine may have just loaded it: have the lists renewed. */
+    if (is_first && request->plan.is_unlisted) {
         gv_activity_miss_model(request->proxy->shared->activity, gv_request_now_ms(request));
     }
     enum gv_problem problem =
@@ -18,7 +19,8 @@ enum gv_phase_result gv_placing_try(struct gv_request *request, struct gv_retry_
     if (problem == GV_PROBLEM_NONE) {
         return gv_queueing_is_waiting(&request->queueing) ? GV_PHASE_WAITING : GV_PHASE_DONE;
     }
-    /* The client gets the error of a limit even if an earlier attempt has left another one. */
+    /* After NOT_PICKED, the client may get the error of an earlier attempt. REFUSED makes sure that
+     * it gets the error of an exceeded limit. */
     bool is_final = problem == GV_PROBLEM_WAIT_LIMIT || problem == GV_PROBLEM_TENANT_LIMIT;
     *failure = (struct gv_retry_event){.kind = is_final ? GV_RETRY_REFUSED : GV_RETRY_NOT_PICKED,
                                        .problem = problem};

@@ -8,7 +8,7 @@
 
 #include "proxy/request/request_internal.h"
 
-/** Look for the workers of the next attempt. DONE: they are reserved, and their requests are
+/** Try to get the workers of the next attempt. DONE: they are reserved, and their requests are
  * written. WAITING: call this again at the event on_wake. FAILED: the request is refused. */
 enum gv_phase_result gv_placing_try(struct gv_request *request, struct gv_retry_event *failure);
 

@@ -14,7 +14,7 @@ void gv_wait_until(struct gv_request *request, uint64_t until_ms)
     uint64_t now_ms = gv_request_now_ms(request);
     if (placing->timer == NULL &&
         gv_timer_open(request->proxy->loop, on_timer, request, &placing->timer) != GV_OK) {
-        return; /* the tick wakes it a little later */
+        return; /* without a timer, the proxy's tick wakes the request a little later */
     }
     gv_timer_start(placing->timer, until_ms > now_ms ? until_ms - now_ms : 0, 0);
 }

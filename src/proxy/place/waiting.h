@@ -1,11 +1,10 @@
 /*
- * waiting.h - the one way in which a request waits: for the start of its node or for a permit
- * (gate.h), for room at a worker (queueing.h), or for a worker after a failure (BACKOFF in
- * retry.h).
+ * waiting.h - wakes waiting requests. All waits use this: for the start of the node or a permit
+ * (gate.h), for room at a worker (queueing.h), and for a worker after a failure (retry.h).
  *
- * A request that cannot go on returns to the loop. Whatever may have changed that wakes it, and it
- * looks for itself whether it can go on now; so a needless wake is harmless. Every tick of the
- * proxy wakes it, too. One thread.
+ * A request that cannot proceed returns to the event loop. It is woken by any event that may have
+ * unblocked it, and periodically by the proxy's tick. The request then checks its own condition
+ * again, so a spurious wakeup is harmless. One thread.
  */
 #ifndef GV_PROXY_WAITING_H
 #define GV_PROXY_WAITING_H
@@ -17,16 +16,17 @@ static inline void gv_wait_wake(struct gv_request *request)
     request->events->on_wake(request);
 }
 
-/** Also wake the request at `until_ms`. */
+/** Set the request's timer to wake it at `until_ms` of the loop's clock. */
 void gv_wait_until(struct gv_request *request, uint64_t until_ms);
 
-/** The same, and whenever a worker may have become eligible. */
+/** Wake the request at `until_ms`, and also whenever a worker may have become eligible. */
 void gv_wait_for_worker(struct gv_request *request, uint64_t until_ms);
 
-/** It waits for a worker no more. Harmless when it does not. */
+/** Stop waking the request when workers change. Harmless without gv_wait_for_worker() before. */
 void gv_wait_end(struct gv_request *request);
 
-/** The registry has changed, or a reservation was released: wake all that wait for a worker. */
+/** Wake all requests that wait for a worker: the registry has changed, or a worker has room
+ * again. */
 void gv_wait_wake_all(struct gv_proxy *proxy);
 
 #endif

@@ -21,7 +21,8 @@ void gv_body_remember(struct gv_request *request)
     }
 }
 
-/* The limit of a body is for what the client sends, so it grows with the text. */
+/* The size limit of the body is meant for what the client sends, so it is raised by the number of
+ * bytes that the router adds. */
 enum gv_err gv_body_replace(struct gv_request *request, size_t at, size_t bytes,
                             struct gv_slice text)
 {
@@ -56,7 +57,7 @@ void gv_body_note_model(struct gv_request *request, const char *model, size_t ol
     if (request->upload.body_bytes > 0) {
         request->upload.body_bytes = request->upload.body_bytes + new_bytes - old_bytes;
     }
-    request->prompt.model = gv_slice_text(model); /* it pointed into the body */
+    request->prompt.model = gv_slice_text(model); /* the old slice pointed into the body */
 }
 
 void gv_body_swap(struct gv_request *request, struct gv_buf *other)

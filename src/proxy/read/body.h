@@ -1,9 +1,10 @@
 /*
  * body.h - the body of a request, and the changes that later phases make to it.
  *
- * request->body begins as the client sent it. The name of its model and some options may be
- * rewritten, and a broken answer replaces it by the request that continues it. It is empty while
- * another thread reads it, and once no attempt can follow. One thread.
+ * request->body begins as the client sent it. The model name and some options in it may be
+ * rewritten. When a streamed answer breaks off, the body is replaced by a request to continue that
+ * answer. The buffer is empty while another thread reads the body, and once no further attempt is
+ * possible. One thread.
  */
 #ifndef GV_PROXY_BODY_H
 #define GV_PROXY_BODY_H
@@ -16,11 +17,13 @@ uint64_t gv_body_fingerprint(const struct gv_fingerprint_secret *secret, struct 
 /** Compute the fingerprint of request->body, if that was not done, before the body changes. */
 void gv_body_remember(struct gv_request *request);
 
-/** Replace `bytes` at the offset `at` by `text`. Errors: as gv_buf_reserve(). */
+/** Replace the `bytes` bytes at offset `at` by `text`. The body may move in memory;
+ * request->prompt.previous, which points into it, is adjusted. Errors: as gv_buf_reserve(). */
 GV_MUST_USE enum gv_err gv_body_replace(struct gv_request *request, size_t at, size_t bytes,
                                         struct gv_slice text);
 
-/** The body now names `model`, which is borrowed, in `new_bytes` where it had `old_bytes`. */
+/** Update the prompt, and the announced length of an upload, after a model name of `old_bytes` in
+ * the body was replaced by a name of `new_bytes`. `model` is the new model, and is borrowed. */
 void gv_body_note_model(struct gv_request *request, const char *model, size_t old_bytes,
                         size_t new_bytes);
 
@@ -32,8 +35,9 @@ GV_MUST_USE enum gv_err gv_body_clear(struct gv_request *request);
 
 void gv_body_free(struct gv_request *request);
 
-/** Lend the JSON object that has the request's "stream_options" to a caller that rewrites them.
- * That is the body, unless a pair of vLLM has taken them out of it (pair.h). */
+/** The buffer with the JSON object that contains the request's "stream_options", for a caller that
+ * rewrites them. That is the body, except with a prefill/decode pair of vLLM: there the members
+ * that differ between the two legs were moved to a separate object (pair.h). */
 struct gv_buf *gv_body_lend_options(struct gv_request *request);
 
 #endif

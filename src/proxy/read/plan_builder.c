@@ -54,7 +54,8 @@ static bool find_default_model(const struct gv_registry_view *view, const char *
     return true;
 }
 
-/* Is no model but `model` known without a worker? If that is "", it becomes the first of them. */
+/* Is every model that is known without a worker (departed_models.h) equal to `model`? If `model` is
+ * "", the first such model is copied to it, and the others are compared with that. */
 static bool knows_no_other(const struct gv_proxy_shared *shared, char model[GV_WORKER_MODEL_MAX])
 {
     struct gv_departed_models *departed = gv_registry_departed_models(shared->registry);
@@ -70,8 +71,9 @@ static bool knows_no_other(const struct gv_proxy_shared *shared, char model[GV_W
     return true;
 }
 
-/* While no worker tells a model, a request that names none can wait for the only one that is known.
- * Returns its name, which is in `room`, or "". */
+/* The default model while no worker lists any: with --worker-wait-secs, a request that names no
+ * model can wait for a worker if exactly one model is known. Returns the name of that model, which
+ * is written to `room`, or "". */
 static const char *find_awaited_model(const struct gv_proxy_shared *shared,
                                       char room[GV_WORKER_MODEL_MAX])
 {
@@ -109,7 +111,8 @@ static bool is_listed(const struct gv_registry_view *view, struct gv_slice model
     return false;
 }
 
-/* May a worker serve a model that it does not list? The engine of one that drains is not asked. */
+/* Is there a worker whose models are not known, and which may therefore serve any name? Draining
+ * workers do not count, because their engines are no longer asked for their models. */
 static bool has_unknown_models(const struct gv_registry_view *view)
 {
     for (uint32_t i = 0; i < view->count; i++) {
@@ -138,13 +141,11 @@ static bool is_only_model(const struct gv_registry_view *view, const char *model
     return view->count > 0;
 }
 
-/*
- * A name that no worker lists may still be served. Ollama takes "name" for "name:latest". SGLang
+/* A name that no worker lists may still be served. Ollama takes "name" for "name:latest". SGLang
  * takes "base:adapter" for a LoRA adapter of the model `base`; both parts may contain colons, so
  * the longest base that is served counts. Where there is only one model, engines may accept any
- * name for it (--unknown-model). But a model whose workers have gone lately, or that a rule
- * mentions, is no other name for one that is left.
- */
+ * name for it (--unknown-model). But a name is never taken to mean that one model if it belongs to
+ * a model whose workers have recently gone, or if a rule mentions it. */
 static struct named_model resolve_model(const struct gv_proxy_shared *shared,
                                         const struct gv_registry_view *view, struct gv_slice name)
 {
@@ -221,7 +222,8 @@ static bool serves_pairs(const struct gv_registry_view *view, struct gv_slice mo
 static bool wants_pair(const struct gv_proxy_shared *shared, const struct gv_registry_view *view,
                        struct gv_slice model)
 {
-    /* A regular worker that lists no models does not take away those that pairs list. */
+    /* A regular worker that lists no models counts as serving any model, except a model that a
+     * decode worker lists and a prefill worker serves. */
     bool alone = pool_lists(view, GV_POOL_REGULAR, model) ||
                  (pool_serves(view, GV_POOL_REGULAR, model) &&
                   !(model.len > 0 && pool_lists(view, GV_POOL_DECODE, model) &&
@@ -232,7 +234,8 @@ static bool wants_pair(const struct gv_proxy_shared *shared, const struct gv_reg
     return !alone && serves_pairs(view, model);
 }
 
-/* A decode worker of vLLM can compute a prompt itself, and has to where no KV cache reaches it. */
+/* Should the request go through a prefill worker? With SGLang, always. A decode worker of vLLM can
+ * compute a prompt itself, so prefill is skipped if its KV cache could not be handed over. */
 static bool needs_prefill(const struct gv_config *config, enum gv_api api,
                           const struct gv_prompt *prompt, struct gv_slice body)
 {
@@ -367,7 +370,7 @@ enum gv_err gv_plan_make(struct gv_plan *plan, const struct gv_proxy_shared *sha
     plan->max_tokens = prompt->max_tokens;
     plan->leg_count = 1;
     if (wants_pair(shared, view, model.routed)) {
-        /* Two workers of any model may have different ones. */
+        /* If any model will do, the two legs could get different models, so use one leg. */
         if (spec->pair_use == GV_PAIR_USE_BOTH && !is_any_model &&
             needs_prefill(shared->config, api, prompt, body)) {
             plan->leg_count = 2;
@@ -375,7 +378,9 @@ enum gv_err gv_plan_make(struct gv_plan *plan, const struct gv_proxy_shared *sha
             single = is_sequential ? GV_POOL_DECODE : GV_POOL_PREFILL;
             plan->skip = spec->pair_use == GV_PAIR_USE_BOTH ? GV_SKIP_UNFIT : GV_SKIP_NONE;
         } else if (!model.is_unlisted || !has_departed(shared, model.routed)) {
-            *problem = GV_PROBLEM_NOT_IMPLEMENTED; /* no regular worker has served it either */
+            /* Pairs cannot serve this API, and the model is not one whose regular workers have gone
+             * and may return. */
+            *problem = GV_PROBLEM_NOT_IMPLEMENTED;
             return GV_EINVAL;
         }
     }

@@ -32,10 +32,10 @@ struct reading {
     bool removes_billing_line;
     uint64_t salt_owner; /* see salt_owner_of() */
     struct gv_buf *body;
-    struct gv_buf *pair_members; /* see struct gv_handover; NULL: leave them in the body */
+    struct gv_buf *pair_members; /* receives the members of split_for_pair(); NULL: do not split */
     struct gv_prompt *prompt;
     struct gv_plan *plan;                /* set when the result is GV_PROBLEM_NONE */
-    struct gv_model_plans **model_plans; /* may be set with any result */
+    struct gv_model_plans **model_plans; /* may be set even if the reading fails */
     uint64_t session;                    /* see session_of() */
     char *detail;                        /* GV_PROMPT_DETAIL_BYTES, for the client; "" without */
 };
@@ -89,7 +89,8 @@ static enum gv_problem read_body(const struct reading *reading)
                  gv_prompt_reader_detail(reading->reader));
         return problem_of(err, problem);
     }
-    /* An engine may find fields in a body that is not JSON for the router. */
+    /* Refuse a body that the router cannot parse to remove its steering fields: the more lenient
+     * parser of an engine might still find them. */
     if (reading->steering != GV_STEERING_NONE && reading->prompt->may_steer &&
         !gv_steering_remove(reading->steering, reading->body)) {
         return GV_PROBLEM_BAD_JSON;
@@ -113,7 +114,8 @@ static enum gv_problem read_body(const struct reading *reading)
     return split_for_pair(reading);
 }
 
-/* The head stays on the loop, so its routing key is hashed before the body is read. */
+/* The hash of the routing key, which keeps a conversation on one target of a split; 0: none. It is
+ * computed before the body is read, because only the loop's thread may access the request head. */
 static uint64_t session_of(const struct gv_request *request, const struct gv_registry_view *view)
 {
     return view->names != NULL ? gv_model_plans_session(gv_legs_routing_key(request)) : 0;
@@ -130,7 +132,8 @@ static uint64_t salt_owner_of(const struct gv_request *request)
 
 /* ---- the end; on the loop ---- */
 
-/* The plan is made, or `problem` and `detail` say why not. */
+/* Store the result of a reading: the request has its plan, or `problem` and `detail` say why not.
+ * `members` are those that split_for_pair() took out of the body, and are moved. */
 static void finish(struct gv_request *request, enum gv_problem problem, const char *detail,
                    struct gv_buf *members)
 {
@@ -157,8 +160,8 @@ struct gv_planning {
     const struct gv_proxy_shared *shared; /* borrowed; a reload may replace that of the proxy */
     const struct gv_registry_view *view;  /* a reference */
     struct gv_buf body;                   /* owned: that of the request, until it is read */
-    struct gv_buf pair_members;           /* owned: what is taken out of it */
-    bool is_early;                        /* the gate was not open at the start */
+    struct gv_buf pair_members; /* owned: the members that split_for_pair() takes out of `body` */
+    bool is_early;              /* the gate was not open at the start */
     enum gv_api api;
     enum gv_steering steering;
     bool removes_billing_line;
@@ -203,10 +206,10 @@ static void read_once(struct gv_planning *planning)
     gv_prompt_reader_free(reader);
 }
 
-/* Large bodies that arrive together may each lack the memory that the others hold. So those that
- * fail try again one at a time, and one that fails again frees its body before the next has its
- * turn. An early reading must keep its body, and one that has taken members out cannot be repeated.
- */
+/* Large bodies that are read at the same time can all run out of memory, although each would fit
+ * alone. So readings that fail for lack of memory are repeated one at a time, and a reading that
+ * fails again frees its body before the next begins. Two kinds are not repeated: an early reading,
+ * whose body must be kept, and a reading that has already taken members out of the body. */
 static void run(void *owner)
 {
     static struct gv_mutex turn = {PTHREAD_MUTEX_INITIALIZER};
@@ -290,8 +293,8 @@ static bool start_elsewhere(struct gv_request *request)
 /* Is the body JSON that a prompt is looked for in? For the APIs that have one it must be; elsewhere
  * it may be anything, also compressed, and passes as it is. Reading converts a body to UTF-8. So
  * another encoding counts only at a known path, and not in an upload, whose end is still to come.
- * Where fields are taken out, all counts that an engine could take for JSON; that is no upload.
- */
+ * If steering fields must be removed, every body counts that an engine could take for JSON. Such a
+ * body is never forwarded as an upload (gv_client_can_start()). */
 static bool is_json(const struct gv_request *request)
 {
     const struct gv_head *head = &request->client->head;
@@ -336,7 +339,8 @@ static enum gv_problem plan_without_prompt(struct gv_request *request)
         input.is_form
             ? gv_model_plans_plan(&input, &request->plan, &request->model_plans, &problem)
             : gv_plan_make(&request->plan, shared, view, input.api, &prompt, body, &problem);
-    if (err == GV_OK && request->upload.is_open) { /* the body moves as it grows */
+    /* The plan must not point into the body of an upload, which moves in memory as it grows. */
+    if (err == GV_OK && request->upload.is_open) {
         err = gv_plan_own_model(&request->plan);
     }
     return err == GV_OK ? GV_PROBLEM_NONE : problem_of(err, problem);
@@ -386,7 +390,7 @@ void gv_planning_start(struct gv_request *request)
         reading->early_shared = request->proxy->shared;
         reading->early_version = gv_proxy_view(request->proxy)->version;
     }
-    /* Pairs may have been added while the body arrived. */
+    /* Decide again: prefill or decode workers may have been added since the head arrived. */
     request->client->steering = gv_request_head_steering(request->client);
     if (!is_json(request)) {
         finish(request, plan_without_prompt(request), "", NULL);
@@ -395,8 +399,9 @@ void gv_planning_start(struct gv_request *request)
     }
 }
 
-/* An early reading leaves the body whole, so that it can be read again. With the protocol of vLLM
- * it must be, to take the members out. An error is reported only by a reading that counts. */
+/* Besides a change of options or workers, there are two reasons to read again. An error of an early
+ * reading is never reported, since only the state after the wait counts. And an early reading skips
+ * split_for_pair() to keep the body whole, so a pair of vLLM still needs that step. */
 bool gv_planning_is_outdated(struct gv_request *request)
 {
     const struct gv_reading *reading = &request->reading;

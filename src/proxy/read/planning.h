@@ -1,13 +1,13 @@
 /*
- * planning.h - reads the body of a request and makes its plan (plan.h).
+ * planning.h - parses the body of a request and makes its plan (plan_builder.h).
  *
  * Reading and hashing takes milliseconds per megabyte. So that one client with a large body does
- * not hold up the others of the loop, such a body (http/effort.h) is read on another thread.
- * Until then its body belongs to that thread. A compressed one is unpacked first (unpacking.h).
+ * not hold up the others of the loop, such a body (api/effort.h) is read on another thread, which
+ * owns the body meanwhile. A compressed body is unpacked first (unpacking.h).
  *
- * A request that waits at the gate is read meanwhile, so that its model and its prompt are known. A
- * plan rests on the workers and the options; if those change before the gate opens, it is made
- * again.
+ * The body of a request that waits at the gate (gate.h) is read during that wait; this is called an
+ * early reading. A plan depends on the workers and the options, so it is made again if either has
+ * changed by the time the gate opens.
  */
 #ifndef GV_PROXY_PLANNING_H
 #define GV_PROXY_PLANNING_H
@@ -23,10 +23,11 @@ static inline bool gv_planning_is_running(const struct gv_request *request)
     return request->reading.job != NULL || request->reading.unpacking != NULL;
 }
 
-/** The gate is open: must the body be read again? true at most once for a request. */
+/** Must an early reading be repeated, now that the gate is open? true at most once per request. */
 bool gv_planning_is_outdated(struct gv_request *request);
 
-/** Free the plan, or forget the reading that is under way. Harmless when repeated. */
+/** Free the plan. If another thread still reads the body, its result will be discarded. Harmless
+ * when repeated. */
 void gv_planning_drop(struct gv_request *request);
 
 #endif

@@ -1,9 +1,9 @@
 /*
- * reading.h - the read phase: the limits of the node judge the head (gate.h), the body becomes a
- * plan (planning.h), and the limits of the tenant judge that plan (tenant_limits.h).
+ * reading.h - the read phase: checks the head against the limits of the node (gate.h), makes a plan
+ * from the body (planning.h), and checks the plan against the tenant's limits (tenant_limits.h).
  *
- * The body is read even while the request waits at the gate. The phase is done when both have
- * ended, in either order. One thread.
+ * The body is read even while the request waits at the gate. The phase is done when the gate is
+ * open and the body is read, which can happen in either order. One thread.
  */
 #ifndef GV_PROXY_READING_H
 #define GV_PROXY_READING_H

@@ -11,7 +11,8 @@
 #include "proxy/send/abort.h"
 #include <stdio.h>
 
-/* The key of the fingerprints is none of a trie, so no prompt has the same ones. */
+/* The blocks that stand for the response `id` of `tenant` in a trie. They are hashed under a key
+ * that no trie has, so they cannot equal the fingerprints of a prompt. */
 static struct gv_stored_chain chain_of(const struct gv_proxy_shared *shared, struct gv_slice id,
                                        struct gv_slice tenant)
 {
@@ -36,7 +37,7 @@ static bool key_of(const struct gv_worker *worker, char key[GV_KEY_MAX])
     return gv_key_compose(worker->pool, gv_slice_text(model), key) == GV_OK;
 }
 
-/* Returns the stamp of the operation; 0: there is none. */
+/* Insert `chain` for `worker`, and publish the operation. Returns its stamp; 0: none was made. */
 static uint32_t record(struct gv_proxy *proxy, const struct gv_worker *worker,
                        const struct gv_stored_chain *chain)
 {
@@ -74,10 +75,10 @@ static bool has_same_trie(const struct gv_worker *a, const struct gv_worker *b)
     return a->pool == b->pool && strcmp(first, second) == 0;
 }
 
-/* What the tries have of a chain. */
+/* The result of searching the tries for the chain of a response. */
 struct finding {
-    const struct gv_worker *holder; /* NULL: none, or several */
-    uint32_t depth;                 /* the most blocks that any worker has */
+    const struct gv_worker *holder; /* has the response; NULL: no engine has it, or several do */
+    uint32_t depth;                 /* the longest match at any worker, in blocks */
 };
 
 /* Search the trie of view->workers[from] for all workers that have the same. `indexes` and `depths`
@@ -99,7 +100,10 @@ static struct finding search_trie(const struct gv_proxy_shared *shared,
         return finding;
     }
     gv_tries_match(shared->tries, key, chain->fingerprints, chain->count, indexes, count, depths);
-    bool has_moved = false; /* and old nodes allow no withdrawal, so the engines are asked */
+    /* Two engines have the id if the answer was replayed and the first entry was not withdrawn,
+     * which old nodes in the cluster prevent. Then no holder is named, and the engines are
+     * asked. */
+    bool has_moved = false;
     for (uint32_t i = 0; i < count; i++) {
         const struct gv_worker *worker =
             depths[i] > 0 ? gv_registry_find_index(view, indexes[i]) : NULL;
@@ -175,8 +179,9 @@ enum gv_err gv_stored_response_name(struct gv_request *request, const struct gv_
     uint64_t random;
     gv_random_bytes(&random, sizeof random);
     request->stored.has_own_id = true;
-    gv_body_remember(request); /* a client's retry must not look like another request */
-    /* The body may move, and these point into it. */
+    /* Take the fingerprint first: with the random id, a client's retry would not be recognised. */
+    gv_body_remember(request);
+    /* Adding the id may move the body, into which prompt.previous and plan.model point. */
     struct gv_slice *previous = &request->prompt.previous;
     size_t at =
         previous->len > 0 ? (size_t)(previous->data - gv_buf_slice(&request->body).data) : 0;
@@ -189,7 +194,8 @@ enum gv_err gv_stored_response_name(struct gv_request *request, const struct gv_
     return err;
 }
 
-/* Engines decode the escapes in an id, so they must be no way around its owner. */
+/* JSON escapes in the id are decoded first, as an engine would do. Otherwise a tenant could evade
+ * the check by spelling another tenant's id with escapes. */
 bool gv_stored_response_is_foreign(struct gv_request *request)
 {
     const struct gv_client *client = request->client;
@@ -276,8 +282,9 @@ static void free_lookup(struct gv_stored_lookup *lookup)
 
 static void on_answer(void *owner, const struct gv_http_call_response *response);
 
-/* Can this worker have it? Of the ranks of an engine, only the first one is asked. One that is not
- * ready is asked too, or another engine would tell the client that the response does not exist. */
+/* Should the worker at `place` in the view be asked for the response? Of the ranks of an engine,
+ * only the first is asked. A worker that is not ready is asked too: otherwise the request would go
+ * to another engine, which would wrongly answer that the response does not exist. */
 static bool may_have(const struct gv_stored_lookup *lookup, uint32_t place)
 {
     const struct gv_worker *worker = &lookup->view->workers[place];

@@ -10,10 +10,11 @@
  * it as they forget prompts. A node that does not know an id, because the operation is on its way
  * or the entry was evicted, asks all engines at once, and records who has it.
  *
- * A tenant gets only its own responses. Most ids tell their owner (isolation.h). Where an engine
- * chooses the id itself, two more blocks are recorded behind it: one that says that it has an
- * owner, and one that names the tenant. A tenant that matches the first of these but not the second
- * is another one. That protects the response for as long as the tries remember it.
+ * A tenant may access only its own responses. Where the node can choose the id, the id encodes its
+ * owner (isolation.h). Where the engine chooses it, a chain of three blocks is recorded: the id, a
+ * marker "owned", and the tenant's name. If the chain of a later request matches exactly two
+ * blocks, the response belongs to another tenant. This protection lasts as long as the tries keep
+ * the entry.
  *
  * One thread.
  */
@@ -27,20 +28,22 @@
 #define GV_STORED_MODELS_MAX   256u  /* in whose tries an id is looked up */
 #define GV_STORED_ASK_LIMIT_MS 3000u /* for the answer of one engine */
 
-/** Record that the worker of the answer has stored the response `id`. If it replays the answer of
- * another worker, that one no longer has it. */
+/** Record that the answering worker has stored the response `id`. If the request has recorded the
+ * same id for another worker, whose broken answer is now replayed, that entry is withdrawn. */
 void gv_stored_response_record(struct gv_request *request, struct gv_slice id);
 
-/** Before an attempt at `worker`: if it will store a tenant's response and lets the node choose the
- * id, add one to the body. Errors: GV_ENOMEM. */
+/** Add a response id that encodes the tenant to the body, if the request of a tenant creates a
+ * stored response and the engine of `worker` accepts an id. Call this before each attempt; the id
+ * is added only once. Errors: GV_ENOMEM. */
 GV_MUST_USE enum gv_err gv_stored_response_name(struct gv_request *request,
                                                 const struct gv_worker *worker);
 
 /** Does the request of a tenant name a stored response of another tenant? */
 bool gv_stored_response_is_foreign(struct gv_request *request);
 
-/** Bind `plan` to the engine that the tries have for `id`, and `model_plans`, which may be NULL, to
- * its model. false: they have none. Any thread. */
+/** Restrict `plan` to the engine that has stored the response `id` according to the tries, and
+ * `model_plans`, which may be NULL, to the model of that engine. false: the tries name no engine
+ * for the id, or several. Any thread. */
 bool gv_stored_response_bind(const struct gv_proxy_shared *shared,
                              const struct gv_registry_view *view, struct gv_slice id,
                              struct gv_plan *plan, struct gv_model_plans *model_plans);
@@ -52,7 +55,7 @@ bool gv_stored_response_bind(const struct gv_proxy_shared *shared,
  */
 bool gv_stored_response_find(struct gv_request *request, gv_request_fn on_done);
 
-/** The request has ended: ask no more. Harmless when nobody is asked. */
+/** Cancel the calls that gv_stored_response_find() has made to engines, if any are under way. */
 void gv_stored_response_cancel(struct gv_request *request);
 
 #endif

@@ -4,19 +4,20 @@
 #include "grapevine/net/work_queue.h"
 
 struct gv_unpacking {
-    struct gv_proxy *proxy;     /* borrowed; closes after the last job of planning_count */
+    struct gv_proxy *proxy;     /* borrowed; stays open while its planning_count is above 0 */
     struct gv_request *request; /* borrowed; NULL once it has ended; used by the loop */
-    struct gv_buf body;         /* owned: that of the request, until it is unpacked */
+    struct gv_buf body;         /* owned: the request's body, which on_done() gives back */
     gv_request_fn on_unpacked;
     enum gv_coding coding;
     size_t max_bytes;
-    size_t budget_bytes; /* of all buffers of the node */
+    size_t budget_bytes; /* --max-buffer-memory, for all buffers of the node */
     bool has_guarded_form;
     enum gv_problem problem;
     const char *detail; /* static */
 };
 
-/* The rules for a body that arrives (client_body.c) hold for what it unpacks to. */
+/* Unpack the body, with the checks that client_body.c makes on an uncompressed body: the memory
+ * budget, the size limit, and the search for steering fields in a form. */
 static enum gv_problem unpack(struct gv_unpacking *job)
 {
     size_t used = gv_mem_used(GV_MEM_BUFFER);

@@ -1,9 +1,9 @@
 /*
  * unpacking.h - unpacks the compressed body of a request before it is read.
  *
- * A few bytes can unpack to many megabytes, so this always runs on another thread, and one body at
- * a time on each. From then on the request is like one that came plain. The functions are called on
- * the loop of the request.
+ * A few bytes can unpack to many megabytes, so this always runs in the thread pool, where each
+ * thread unpacks one body at a time. Afterwards the request is treated as if it had arrived
+ * uncompressed. The functions are called on the loop of the request.
  */
 #ifndef GV_PROXY_UNPACKING_H
 #define GV_PROXY_UNPACKING_H

@@ -22,12 +22,12 @@ bool gv_exemption_has_paused(const struct gv_proxy_shared *shared,
 uint64_t gv_exemption_start_wait_ms(const struct gv_proxy_shared *shared,
                                     const struct gv_registry_view *view, const struct gv_plan *plan)
 {
-    /* No new engine has a stored response. */
+    /* A request for a stored response (has_holder) gains nothing from a newly started engine. */
     if (shared->config->worker_wait_ms == 0 || shared->queues == NULL || plan->has_holder) {
         return 0;
     }
     enum gv_pool pool;
-    struct gv_slice model; /* the key also has the default model of a request that names none */
+    struct gv_slice model; /* from the key, which has the default model if the request names none */
     if (gv_key_split(gv_slice_text(plan->legs[0].key), &pool, &model) != GV_OK) {
         return 0;
     }

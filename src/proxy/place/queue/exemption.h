@@ -1,17 +1,20 @@
 /*
- * exemption.h - when nothing may wait at this node, and what a request waits for that finds no
- * worker. Requests and `explain` ask the same questions. Any thread.
+ * exemption.h - the conditions under which requests are exempt from waiting, and under which a
+ * request that finds no worker may wait for one. queueing.c and explain.c share them, so that a dry
+ * run agrees with a real request. Any thread.
  */
 #ifndef GV_PROXY_EXEMPTION_H
 #define GV_PROXY_EXEMPTION_H
 
 #include "grapevine/proxy/proxy.h"
 
-/* In logs, metrics and `explain`, beside the names of enum gv_hold_reason. */
+/* The reason shown for a request that waits because no worker is eligible. Logs, metrics and
+ * `explain` use it like the names of enum gv_hold_reason. */
 #define GV_AWAITS_WORKER "worker"
 #define GV_AWAITS_WORKER_MEANING                                                                   \
     "no worker is eligible now, and an engine is paused, sleeps or may be started"
 
+/** Is admission control off, so that no request waits for room at a worker? */
 static inline bool gv_exemption_is_off(const struct gv_proxy_shared *shared)
 {
     return shared->queues == NULL || shared->config->admission_off;

@@ -17,17 +17,18 @@
 _Static_assert(2 * GV_QUEUEING_RETRY_AFTER_MAX_S * 1000 <= GV_QUEUE_PLACE_MS,
                "a client that obeys Retry-After and adds its own pause still finds its place");
 
-/* ---- whose request it is, and its service ---- */
+/* ---- the tenant of a request, and the service that is charged to it ---- */
 
-/* Any thread, under the lock of the queues. */
+/* The request has become the head of its queue. Called on any thread, under the queues' lock. */
 static void on_first(struct gv_queued *queued)
 {
     struct gv_request *request = GV_CONTAINER(queued, struct gv_request, queueing.queued);
     gv_wakeups_add(&request->proxy->wakeups, &request->queueing.wakeup);
 }
 
-/* Names from header fields could be endless, so a tenant has a series only if the options name it.
- */
+/* Set the request's queue key, tenant and class, before it is first placed. Clients can put any
+ * number of tenant names into header fields, so only tenants that the configuration names get a
+ * metric series of their own. */
 static void identify(struct gv_request *request)
 {
     struct gv_queueing *queueing = &request->queueing;
@@ -39,7 +40,8 @@ static void identify(struct gv_request *request)
         gv_sender_of(config, queueing->tenant, gv_sender_asked_class(config, &client->head));
     queueing->computes_nothing = !gv_route_needs_slot(request->route);
     queueing->queued.on_first = on_first;
-    /* Counting the tokens of a prompt must not use up the place of that prompt. */
+    /* The queues keep the place of an unserved request under the fingerprint of its prompt. A
+     * request that only counts the tokens of the same prompt must not use that place up. */
     queueing->queued.fingerprint =
         queueing->computes_nothing ? 0 : gv_plan_fingerprint(&request->plan);
     gv_list_init(&queueing->wakeup);
@@ -53,6 +55,8 @@ static void identify(struct gv_request *request)
     }
 }
 
+/* Count `tokens` as service to the request's tenant. Within a class, the queues prefer the tenant
+ * that has had the least service for its weight. */
 static void charge(struct gv_request *request, uint64_t tokens)
 {
     struct gv_queueing *queueing = &request->queueing;
@@ -68,7 +72,8 @@ static void charge(struct gv_request *request, uint64_t tokens)
     }
 }
 
-/* The first leg is the one that computes the prompt, also where prefill is skipped. */
+/* Charge the part of the prompt that the worker has not cached. Leg 0 always computes the prompt:
+ * it is the prefill leg of a pair, or else the only leg. */
 static void charge_prompt(struct gv_request *request)
 {
     const struct gv_decision *decision = &request->legs[0].reservation.decision;
@@ -86,7 +91,8 @@ static void ignore_first(struct gv_queued *queued)
     (void)queued;
 }
 
-/* All nodes count parked requests as demand. One that finds no place there waits all the same. */
+/* Add the request to, or remove it from, a separate queue that exists only so that all nodes count
+ * parked requests as demand. If adding fails, the request still waits, but is not counted. */
 static void publish_parked(struct gv_request *request, bool is_parked)
 {
     struct gv_queueing *queueing = &request->queueing;
@@ -128,7 +134,7 @@ static void begin_wait(struct gv_request *request)
     gv_queue_metrics_begin(queueing->queued.sender.priority, queueing->reason);
 }
 
-/* `hold` is the verdict with which it was placed; NULL: it was not. */
+/* `hold` is the admission decision with which the request was placed; NULL: it leaves unserved. */
 static void leave_queue(struct gv_request *request, const struct gv_hold *hold)
 {
     struct gv_queueing *queueing = &request->queueing;
@@ -144,7 +150,8 @@ static void leave_queue(struct gv_request *request, const struct gv_hold *hold)
 static void end_wait(struct gv_request *request, enum gv_wait_end end, const struct gv_hold *hold)
 {
     struct gv_queueing *queueing = &request->queueing;
-    gv_shedding_leave(request); /* first, since until then it may be woken */
+    /* Must come first: shedding could add a wakeup after the next line. */
+    gv_shedding_leave(request);
     leave_queue(request, hold);
     set_state(request, GV_QUEUEING_FREE);
     queueing->last_us = gv_clock_us() - queueing->began_us;
@@ -154,8 +161,8 @@ static void end_wait(struct gv_request *request, enum gv_wait_end end, const str
                          queueing->last_us);
 }
 
-/* In whole seconds. A request that waits for a worker is in no queue, and all that is known is how
- * long it has waited itself. */
+/* How much longer the request would have to wait, in whole seconds and at least 1. A parked request
+ * has no queue to estimate from, so the time that it has waited so far is used. */
 static uint64_t expected_wait_s(const struct gv_request *request)
 {
     const struct gv_queueing *queueing = &request->queueing;
@@ -190,9 +197,9 @@ static enum gv_problem shed(struct gv_request *request)
     return GV_PROBLEM_OVERLOADED;
 }
 
-/* The request waits, or goes on doing so, unless it is shed or its time is up. `again_ms` as of
- * gv_queues_hold().
- */
+/* Begin or continue to wait in `state`, and arrange the next wakeup. `again_ms` is the delay that
+ * gv_queues_hold() has asked for; 0: none. Returns an error if the request was shed or has reached
+ * its wait limit. */
 static enum gv_problem wait_on(struct gv_request *request, enum gv_queueing_state state,
                                uint32_t again_ms)
 {
@@ -226,9 +233,14 @@ static enum gv_problem wait_on(struct gv_request *request, enum gv_queueing_stat
 
 /* ---- who may wait ---- */
 
-/* A worker that refuses or fails a request looks as if it had room, and no wait would change that.
- * And a retry that waits may come back to the lost worker, so it needs an attempt to spare. The
- * refusal of a fallback whose context is too short says nothing of the model that it stood in for.
+/*
+ * May a retry wait for room? Only if its worker was lost, which is when the retry budget does not
+ * apply. A worker that answers with errors seems to have room, so waiting would not help there. A
+ * fallback that refused the prompt as too long is an exception: that says nothing about the model
+ * to which the request has returned.
+ *
+ * After a wait the retry may get the lost worker again (readmit_workers()), so it must have two
+ * attempts left. Once it has been placed after such a readmission, it does not wait again.
  */
 static bool may_wait_again(const struct gv_request *request)
 {
@@ -241,8 +253,9 @@ static bool may_wait_again(const struct gv_request *request)
            (!request->queueing.has_readmitted || gv_queueing_is_waiting(&request->queueing));
 }
 
-/* Why the request must go now, whatever --admission says; ROOM: it may wait. One without a body
- * only asks about an engine or what that has stored, and must not have an engine started. */
+/* The reason why the request must not wait, whatever --admission says; GV_WAIT_END_ROOM if it may
+ * wait. A request without input only asks about an engine or a stored response. It is exempt
+ * because waiting counts as demand, and could make an autoscaler start an engine. */
 static enum gv_wait_end find_exemption(const struct gv_request *request)
 {
     const struct gv_proxy *proxy = request->proxy;
@@ -255,8 +268,9 @@ static enum gv_wait_end find_exemption(const struct gv_request *request)
     return proxy->draining ? GV_WAIT_END_DRAINING : GV_WAIT_END_ROOM;
 }
 
-/* A retry avoids the worker that it has lost only until a health check can have judged that. After
- * a restart it may be the only one with room, and the retry would hold up all behind it. */
+/* Let a waiting retry use the workers that failed it again, once health checks have had time to
+ * mark them as down. A restarted worker may be the only one with room, and a retry that still
+ * excluded it would block all requests behind it in the queue. */
 static void readmit_workers(struct gv_request *request)
 {
     struct gv_queueing *queueing = &request->queueing;
@@ -268,10 +282,17 @@ static void readmit_workers(struct gv_request *request)
     }
 }
 
-/* Is a leg without a healthy worker, and is it worth waiting for one? A request that waits already
- * outlasts a short outage. For a paused engine any request waits as long as it could have there.
- * For an engine that may be started it waits for --worker-wait-secs, also without admission.
- * Meanwhile only new requests try unhealthy workers (panic.h), since they have no place to lose. */
+/*
+ * Should the request be parked? That is so if a leg has no healthy worker, and the request has been
+ * parked for less than one of these times:
+ *
+ * - --worker-wait-secs, if an engine may be started for the model. This holds without --admission.
+ * - Otherwise --queue-timeout-secs, if the request waits already, to outlast a short outage.
+ * - --request-timeout-secs, if an engine is paused: the request could have waited that long there.
+ *
+ * A waiting request does not try unhealthy workers (panic.h) meanwhile, since a failure would cost
+ * it its place. Only new requests do.
+ */
 static bool awaits_worker(struct gv_request *request)
 {
     struct gv_proxy *proxy = request->proxy;
@@ -307,7 +328,7 @@ static bool awaits_worker(struct gv_request *request)
     return lacks;
 }
 
-/* ---- one look ---- */
+/* ---- one try to place the request ---- */
 
 static enum gv_problem park(struct gv_request *request)
 {
@@ -318,13 +339,14 @@ static enum gv_problem park(struct gv_request *request)
     return wait_on(request, GV_QUEUEING_PARKED, 0);
 }
 
-/* Join the queue, or stay in it. false: there is none for this request. */
+/* Join the queue or stay in it, and set `*problem` to the result of wait_or_refuse(). Returns false
+ * if the request cannot be queued, because there are too many queues or memory is short. */
 static bool hold_in_queue(struct gv_request *request, const struct gv_queue_status *queue_status,
                           enum gv_hold_reason reason, enum gv_problem *problem)
 {
     struct gv_queueing *queueing = &request->queueing;
     uint32_t again_ms = 0;
-    if (queueing->queued.fingerprint == 0) { /* its policy has not hashed the prompt */
+    if (queueing->queued.fingerprint == 0) { /* the routing policy needed no hash of the prompt */
         queueing->queued.fingerprint =
             gv_body_fingerprint(request->proxy->shared->secret, gv_buf_slice(&request->body));
     }
@@ -332,7 +354,8 @@ static bool hold_in_queue(struct gv_request *request, const struct gv_queue_stat
                        gv_clock_wall_ms(), &again_ms) != GV_OK) {
         return false;
     }
-    /* What the first waits for tells an operator more than that this one is behind it. */
+    /* If the request only waits for its turn, report what the head of the queue waits for: that is
+     * more useful to an operator. */
     reason = queueing->queued.reason;
     bool is_behind = reason == GV_HOLD_TURN && queue_status->first_reason != GV_HOLD_NONE;
     queueing->reason = gv_hold_name(is_behind ? queue_status->first_reason : reason);
@@ -340,19 +363,21 @@ static bool hold_in_queue(struct gv_request *request, const struct gv_queue_stat
     return true;
 }
 
-/* The request has asked for workers with this result, and does not wait. */
+/* The request was placed, or has failed with `problem`, which is returned. Charge a placed request
+ * for its prompt, and end the wait if there was one; `end` is the reason for the metrics. */
 static enum gv_problem go(struct gv_request *request, enum gv_problem problem, enum gv_wait_end end,
                           const struct gv_hold *hold)
 {
     bool is_placed = problem == GV_PROBLEM_NONE;
     if (is_placed && !request->retry.has_begun) {
-        charge_prompt(request); /* before the next one is found, whom it may change */
+        /* Charge before leaving the queue, since the charge affects which request is next. */
+        charge_prompt(request);
     }
     if (gv_queueing_is_waiting(&request->queueing)) {
         end = hold->is_forced ? GV_WAIT_END_FORCED : end;
         end_wait(request, is_placed ? end : GV_WAIT_END_FAILED, is_placed ? hold : NULL);
     } else if (is_placed && request->proxy->shared->queues != NULL) {
-        /* It may be the retry of one that has waited. */
+        /* If this is a client's retry of a request that waited, use up the place kept for it. */
         gv_queues_release(request->proxy->shared->queues, &request->queueing.queued, hold,
                           gv_clock_wall_ms());
     }
@@ -376,7 +401,7 @@ enum gv_problem gv_queueing_choose(struct gv_request *request)
     }
     enum gv_wait_end end = find_exemption(request);
     bool may_park = end == GV_WAIT_END_ROOM;
-    /* Room is measured in prompts, so other requests wait only for a worker. */
+    /* Admission needs the size of a prompt. A request without one can be parked, but not queued. */
     bool has_prompt = request->plan.text_bytes > 0 && !request->upload.is_open;
     end = !has_prompt || gv_exemption_is_off(request->proxy->shared) ? GV_WAIT_END_OFF : end;
     bool may_wait = end == GV_WAIT_END_ROOM && !queueing->computes_nothing;
@@ -405,7 +430,7 @@ enum gv_problem gv_queueing_choose(struct gv_request *request)
         if (hold_in_queue(request, &queue_status, hold.reason, &problem)) {
             return problem;
         }
-        end = GV_WAIT_END_OFF; /* there is no queue for it */
+        end = GV_WAIT_END_OFF; /* the request cannot be queued, so it is sent at once */
         problem = gv_legs_choose(request, &exempt, &hold);
     }
     bool has_none = problem == GV_PROBLEM_NO_AVAILABLE || problem == GV_PROBLEM_NO_PAIR;
@@ -427,7 +452,7 @@ void gv_queueing_follow_plan(struct gv_request *request)
         queueing->key = request->plan.legs[0].key;
     }
     queueing->has_lacked_worker = false;
-    if (queueing->state == GV_QUEUEING_PARKED) { /* it is demand for the new model now */
+    if (queueing->state == GV_QUEUEING_PARKED) { /* count it as demand for the new model */
         publish_parked(request, false);
         publish_parked(request, true);
     }
@@ -439,7 +464,8 @@ void gv_queueing_finish(struct gv_request *request, bool is_unserved)
     if (gv_queueing_is_waiting(&request->queueing)) {
         end_wait(request, GV_WAIT_END_GONE, NULL);
     } else if (request->queueing.key != NULL) {
-        /* Without a count from the engine, as when the client has left, an event is one token. */
+        /* If the engine has reported no count, for example because the client left early, each
+         * event of the stream counts as one token. */
         uint64_t pieces = request->plan.stream ? usage->piece_count : 0;
         uint64_t tokens = usage->found[GV_USAGE_OUTPUT] ? usage->tokens[GV_USAGE_OUTPUT] : pieces;
         charge(request, (tokens < UINT32_MAX ? tokens : UINT32_MAX) * GV_QUEUE_OUTPUT_WEIGHT);

@@ -1,6 +1,7 @@
 /*
- * queueing.h - lets a request wait in the router until a worker has room for it (--admission). The
- * rules and the order are those of routing/admission/queues.h; this is the side of the request.
+ * queueing.h - lets a request wait in the router until a worker has room for it (--admission).
+ * routing/admission/ decides which requests are held, and in which order they are released
+ * (queues.h). This file keeps the state of one request, and wakes it.
  *
  *                 held                         no worker is eligible
  *     FREE ----------------> QUEUED ---------------------------------> PARKED
@@ -9,14 +10,17 @@
  *      | +--------------------|------- no engine runs, or all are paused -+
  *      +----------------------+--- from both: placed, out of time, shed, client gone
  *
- * A request that waits has no worker and no permit of --max-concurrent-requests, and none of its
- * timeouts runs. Whenever it is woken it tries the place phase again. The first of a queue is woken
- * by a timer, and whichever thread makes another one the first wakes that (wakeups.h). A parked
- * request is not in the queue of its key, so that it holds up nobody at a node that still has
- * workers; it keeps its rank, and any change of the workers wakes it.
+ * A waiting request holds no worker and no permit of --max-concurrent-requests, and its timeouts
+ * are suspended. Whenever it is woken, it runs the place phase again. The request at the head of a
+ * queue is woken by a timer, and also at the moment it becomes the head, which any thread can cause
+ * (wakeups.h). The other requests are woken every GV_QUEUEING_POLL_MS.
  *
- * A retry waits, too, if its worker was lost: the sessions of that engine are cold at all others.
- * One thread.
+ * A request is parked while this node has no eligible worker for it. It leaves the cluster-wide
+ * queue of its key, where it would block the requests of nodes that still reach workers. It keeps
+ * the start time of its wait, by which queues are ordered, and any change of the workers wakes it.
+ *
+ * A retry may wait too, if its worker was lost: no other engine has cached the sessions of that
+ * worker, so they need room like new sessions. One thread.
  */
 #ifndef GV_PROXY_QUEUEING_H
 #define GV_PROXY_QUEUEING_H
@@ -25,7 +29,7 @@
 #include "grapevine/proxy/sender.h"
 #include "grapevine/proxy/waiters.h"
 
-#define GV_QUEUEING_LOOK_MS 400u /* between the looks of a request that is not the first */
+#define GV_QUEUEING_LOOK_MS 400u /* a waiting request is woken at about this interval */
 /* Limit of waiting, in seconds: The `Retry-After` of 429 `max_wait_exceeded`. Beyond: It says this
  * time, because SDKs ignore a minute or more. */
 #define GV_QUEUEING_RETRY_AFTER_MAX_S 59u
@@ -43,23 +47,23 @@ enum gv_queueing_state {
 /* All zero: the request has not reached the place phase. */
 struct gv_queueing {
     enum gv_queueing_state state;
-    bool has_readmitted;   /* it has forgotten the workers that failed it */
-    bool computes_nothing; /* so it needs neither a slot nor room, and is no service */
-    uint64_t tick_at_ms;   /* while it waits: until then the tick has nothing to do for it */
+    bool has_readmitted;   /* the workers that failed this request are no longer excluded */
+    bool computes_nothing; /* its path needs no room at a worker, and is not charged as service */
+    uint64_t tick_at_ms;   /* the proxy's tick does not wake the waiting request before this time */
     struct gv_queued queued;
-    struct gv_queued parked;              /* under gv_queues_parked_key(), while PARKED */
-    struct gv_waiters_entry waiter;       /* see shedding.h */
-    bool has_lacked_worker;               /* it was counted in unserved.h */
-    struct gv_list wakeup;                /* in proxy->wakeups, under its lock */
-    const char *key;                      /* borrowed from the plan: that of its first leg */
-    struct gv_slice tenant;               /* borrowed from the head or the options; empty: none */
-    struct gv_metric *service;            /* of the tenant; NULL: there is none */
-    const char *reason;                   /* static: what it last waited for; NULL: it never has */
-    char tenant_name[GV_TENANT_NAME_MAX]; /* for operators; a longer one is cut */
+    struct gv_queued parked;        /* the entry under gv_queues_parked_key(), while PARKED */
+    struct gv_waiters_entry waiter; /* see shedding.h */
+    bool has_lacked_worker;    /* already counted as unserved for its current model (unserved.h) */
+    struct gv_list wakeup;     /* in proxy->wakeups, under its lock */
+    const char *key;           /* borrowed from the plan: "pool::model" of the first leg */
+    struct gv_slice tenant;    /* borrowed from the head or the options; empty: none */
+    struct gv_metric *service; /* counts the tokens served to the tenant; NULL: no tenant */
+    const char *reason;        /* static: what the request last waited for; NULL: it never waited */
+    char tenant_name[GV_TENANT_NAME_MAX]; /* a copy of `tenant` for display; may be truncated */
     struct gv_wait_limit limit;
-    uint64_t began_us;     /* of the present or last wait */
-    uint64_t waited_us;    /* in waits that have ended */
-    uint64_t last_us;      /* the length of the last of them */
+    uint64_t began_us;     /* when the current or last wait began */
+    uint64_t waited_us;    /* the total length of the waits that have ended */
+    uint64_t last_us;      /* the length of the last wait that has ended */
     uint64_t parked_at_ms; /* meaningful while PARKED */
 };
 
@@ -68,25 +72,27 @@ static inline bool gv_queueing_is_waiting(const struct gv_queueing *queueing)
     return queueing->state != GV_QUEUEING_FREE;
 }
 
-/**
- * gv_legs_choose() for an attempt that may have to wait. Returns the error for the client, or
- * GV_PROBLEM_NONE: then the request has its workers, or gv_queueing_is_waiting() and it will be
- * woken (waiting.h).
- */
+/** Choose the workers with gv_legs_choose(), or make the request wait. Returns the error for the
+ * client, or GV_PROBLEM_NONE. Without an error, either the request has its workers, or
+ * gv_queueing_is_waiting() is true and the request will be woken (waiting.h). */
 enum gv_problem gv_queueing_choose(struct gv_request *request);
 
-/** request->plan is now that of another model. A request that waits leaves its queue, and keeps its
- * rank for gv_queueing_choose(), which must follow. */
+/** Call this after request->plan was replaced by the plan of another model. A waiting request
+ * leaves the old model's queue, but keeps the start time of its wait. gv_queueing_choose() must
+ * follow. */
 void gv_queueing_follow_plan(struct gv_request *request);
 
-/** The model of the plan does not serve the request now. It is counted once for each model. */
+/** Count the request as demand that its current model could not serve (unserved.h). Further calls
+ * do nothing until the model changes. */
 void gv_queueing_note_unserved(struct gv_request *request);
 
-/** The request ends: it leaves its queue, and its answer counts as service. Before it is logged.
- * `is_unserved`: its client has nothing of an answer, and may try again. */
+/** The request ends: take it out of its queue, or charge its output tokens to its tenant's fair
+ * share. Call this before the request is logged. `is_unserved`: the client got no part of an answer
+ * and may retry, so the request's place in the queue is kept for that retry. */
 void gv_queueing_finish(struct gv_request *request, bool is_unserved);
 
-/** GV_MESSAGE_FIRST has arrived. */
+/** Handle GV_MESSAGE_WAKEUP: wake the requests that have become the head of a queue or were
+ * shed. */
 void gv_queueing_wake_firsts(struct gv_proxy *proxy);
 
 #endif

@@ -18,7 +18,8 @@ struct gv_slice gv_sender_named_tenant(const struct gv_config *config, const str
     return name;
 }
 
-/* In Dynamo a higher number goes first, and a request without one has 0. */
+/* Map the number in x-dynamo-request-priority to a class. In Dynamo a higher number is more urgent,
+ * and the default is 0. Returns GV_PRIORITY_COUNT if `text` is not a number. */
 static enum gv_priority class_of_number(struct gv_slice text)
 {
     size_t sign_len = text.data[0] == '-' || text.data[0] == '+' ? 1 : 0;

@@ -4,7 +4,8 @@
 #include "grapevine/base/mem.h"
 #include "proxy/request/request_internal.h"
 
-/* Any thread, under the lock of the waiters. */
+/* Wake a request that was shed, so that its loop refuses it. Any thread, under the waiters'
+ * lock. */
 static void on_shed(struct gv_waiters_entry *waiter)
 {
     struct gv_request *request = GV_CONTAINER(waiter, struct gv_request, queueing.waiter);
@@ -33,7 +34,7 @@ bool gv_shedding_stay(struct gv_request *request)
     struct gv_footprint excess = {
         above_mark(gv_mem_used(GV_MEM_BUFFER), request->proxy->buffer_budget_bytes),
         above_mark(atomic_load(shared->connection_count), shared->config->max_connections)};
-    /* One that has only waited for a worker has no rank in a queue. */
+    /* A request that was parked but never queued has no start time from a queue. */
     uint64_t since_ms =
         queueing->queued.since_ms > 0 ? queueing->queued.since_ms : gv_clock_wall_ms();
     if (gv_waiters_stay(shared->waiters, &queueing->waiter, since_ms, excess)) {

@@ -6,9 +6,9 @@
 
 struct gv_waiters {
     struct gv_mutex lock;
-    struct gv_list lines[GV_PRIORITY_COUNT];     /* borrowed: those not shed, the oldest first */
-    struct gv_footprint held[GV_PRIORITY_COUNT]; /* by each of these lines */
-    struct gv_footprint freed;                   /* by those that were shed and have not left */
+    struct gv_list lines[GV_PRIORITY_COUNT]; /* waiting requests by class, oldest first; borrowed */
+    struct gv_footprint held[GV_PRIORITY_COUNT]; /* the resources that each class holds */
+    struct gv_footprint freed; /* held by requests that were shed but have not left yet */
     uint64_t trial_count;
 };
 
@@ -17,7 +17,7 @@ static struct gv_footprint plus(struct gv_footprint a, struct gv_footprint b)
     return (struct gv_footprint){a.bytes + b.bytes, a.connections + b.connections};
 }
 
-/* No part falls below 0. */
+/* Saturating subtraction: neither member falls below 0. */
 static struct gv_footprint minus(struct gv_footprint a, struct gv_footprint b)
 {
     return (struct gv_footprint){a.bytes > b.bytes ? a.bytes - b.bytes : 0,
@@ -58,7 +58,7 @@ void gv_waiters_free(struct gv_waiters *waiters)
 
 /* ---- under the lock ---- */
 
-/* What the classes from `highest` down hold. */
+/* The resources held by the waiting requests of class `highest` and of all less urgent classes. */
 static struct gv_footprint held_from(const struct gv_waiters *waiters, int highest)
 {
     struct gv_footprint sum = {0, 0};
@@ -88,8 +88,8 @@ static void line_up(struct gv_waiters *waiters, struct gv_waiters_entry *waiter)
     gv_list_add(before->next, &waiter->link);
 }
 
-/* Shed from the end of the line until `need` is met, but never `spared`, which may be NULL. A
- * stream of HTTP/2 frees no connection, so it is not shed for one. */
+/* Shed requests, the newest of the lowest class first, until `need` is freed. `spared`, which may
+ * be NULL, is never shed. Nor is an HTTP/2 stream if only connections are needed: it frees none. */
 static void shed(struct gv_waiters *waiters, struct gv_footprint need, const struct gv_list *spared)
 {
     for (int i = GV_PRIORITY_COUNT; i-- > 0;) {
@@ -122,7 +122,8 @@ bool gv_waiters_stay(struct gv_waiters *waiters, struct gv_waiters_entry *waiter
     }
     if (joins) {
         waiters->held[waiter->priority] = plus(waiters->held[waiter->priority], waiter->holds);
-        /* It makes up for no more than it holds itself, so nobody ahead of it is shed. */
+        /* Free the smaller of `need` and what the new request holds. Shedding that request is then
+         * always enough, so no request ahead of it is shed. */
         struct gv_footprint need = minus(excess, waiters->freed);
         shed(waiters, minus(need, minus(need, waiter->holds)), find_first(waiters));
     }

@@ -19,7 +19,8 @@ void gv_wakeups_open(struct gv_wakeups *wakeups, struct gv_inbox *inbox, void *m
     wakeups->message = message;
 }
 
-/* Under the lock. If an inbox has no memory to grow, the tick of the proxy wakes the requests. */
+/* Called under the lock. If posting fails for lack of memory, the proxy's tick wakes the
+ * requests. */
 static void post_if_due(struct gv_wakeups *wakeups)
 {
     if (!wakeups->is_posted && !gv_list_is_empty(&wakeups->due)) {

@@ -1,8 +1,9 @@
 /*
  * wakeups.h - lets any thread wake requests of one loop.
  *
- * The requests are collected in a list, and one message tells the loop that it is not empty. A
- * request that ends takes itself out, so no message ever refers to one.
+ * The requests to wake are collected in a list, and a single message tells the loop that the list
+ * is not empty. A request that ends removes itself from the list. The message names no request, so
+ * it cannot point to freed memory.
  */
 #ifndef GV_PROXY_WAKEUPS_H
 #define GV_PROXY_WAKEUPS_H
@@ -11,9 +12,8 @@
 #include "grapevine/base/lock.h"
 #include "grapevine/net/inbox.h"
 
-#define GV_WAKEUPS_BATCH                                                                           \
-    32u /* are woken for one message, so that a turn of the loop stays short                       \
-         */
+/* At most this many requests are woken per message, so that a turn of the loop stays short. */
+#define GV_WAKEUPS_BATCH 32u
 
 struct gv_wakeups {
     struct gv_inbox *inbox; /* borrowed */
@@ -29,13 +29,15 @@ void gv_wakeups_deinit(struct gv_wakeups *wakeups);
 /** `message` will be posted to `inbox`, which keeps one place for it. */
 void gv_wakeups_open(struct gv_wakeups *wakeups, struct gv_inbox *inbox, void *message);
 
-/** Add `link`, which is initialised, unless it is due already. Any thread. */
+/** Have the request with `link` woken. `link` is initialised, and may be due already. Any
+ * thread. */
 void gv_wakeups_add(struct gv_wakeups *wakeups, struct gv_list *link);
 
-/** Take it out, if it is due. On the loop. */
+/** Cancel the wakeup of the request with `link`, if one is due. On the loop's thread. */
 void gv_wakeups_remove(struct gv_wakeups *wakeups, struct gv_list *link);
 
-/** The message has arrived: call `wake` with the links that are due. It may add and remove some. */
+/** Handle the message: call `wake` for up to GV_WAKEUPS_BATCH links, and post the message again if
+ * more are due. `wake` runs without the lock, and may add and remove links. */
 void gv_wakeups_deliver(struct gv_wakeups *wakeups, void (*wake)(struct gv_list *link));
 
 #endif

@@ -1,10 +1,8 @@
 /*
- * concurrency_limit.c - see concurrency_limit.h. Counters, a token bucket and a queue under one
- * lock.
+ * concurrency_limit.c - counters, a token bucket and a queue under one lock; see the header.
  *
  * The lock is held for a few instructions, and while a message is posted to the loop of a waiter
- * that is admitted. Without a configured limit there is no struct gv_concurrency_limiter, and no
- * lock.
+ * that is admitted. Without a configured limit there is no limiter, and no lock.
  */
 #include "grapevine/proxy/concurrency_limit.h"
 
@@ -42,8 +40,9 @@ GV_METRIC(waiting_family, GAUGE, "gv_admission_waiting", "Requests that wait for
 struct gv_concurrency_limiter {
     struct gv_mutex lock; /* guards everything below */
     struct gv_concurrency_limits limits;
-    struct gv_list waiting;  /* oldest first */
-    struct gv_list returned; /* the same; they are not in `waiting_count` or any metric */
+    struct gv_list waiting; /* oldest first */
+    /* Waiters of gv_concurrency_reenter(), oldest first. Not in `waiting_count` or any metric. */
+    struct gv_list returned;
     uint32_t running_count;
     uint32_t waiting_count;
     double tokens; /* in the bucket; below 1 the next request must wait */
@@ -204,7 +203,8 @@ enum gv_concurrency_verdict gv_concurrency_return(struct gv_concurrency_limiter 
                                                   struct gv_waiter *waiter)
 {
     gv_mutex_lock(&limiter->lock);
-    bool is_admitted = has_permit(limiter); /* then no other one waits to return */
+    /* A permit is free only while `reentering` is empty, so this request overtakes none there. */
+    bool is_admitted = has_permit(limiter);
     if (is_admitted) {
         limiter->running_count += 1;
     } else {

@@ -1,9 +1,10 @@
 /*
  * gate.c - see gate.h.
  *
- * A ticket is a request's place in the queue of admission. Its permit may be granted on any thread,
- * and comes to the loop as a message. If the request finishes before, a ticket that is still queued
- * is withdrawn; otherwise its message is on the way, and the permit is given back when it arrives.
+ * A ticket is a request's place in the queue of the concurrency limiter. The permit may be granted
+ * on any thread, and comes to the loop as a message. If the request finishes before that, a ticket
+ * that is still queued is withdrawn; otherwise its message is on the way, and the permit is given
+ * back when it arrives.
  */
 #include "proxy/read/limits/gate.h"
 
@@ -33,8 +34,8 @@ static uint64_t age_ms_of(const struct gv_request *request)
 /* ---- the start of the node, and the tenant ---- */
 
 /* A node that has just started does not know the tries and the workers yet, and would choose the
- * wrong ones. It needs a fraction of a second, so its first requests wait. So do requests while the
- * only workers were just added, for one health check. */
+ * wrong ones. It needs a fraction of a second, so its first requests wait. Requests also wait while
+ * the only workers are new and await their first health check. */
 static bool awaits_start(struct gv_request *request)
 {
     struct gv_proxy *proxy = request->proxy;
@@ -67,9 +68,9 @@ static enum gv_problem take_quota(struct gv_request *request)
     return GV_PROBLEM_TENANT_LIMIT;
 }
 
-/* ---- admission ---- */
+/* ---- the concurrency limit ---- */
 
-/* Called on any thread, under the lock of admission. */
+/* Called on any thread, under the lock of the concurrency limiter. */
 static void on_admitted(struct gv_waiter *waiter)
 {
     struct gv_ticket *ticket = GV_CONTAINER(waiter, struct gv_ticket, waiter);
@@ -154,7 +155,8 @@ static enum gv_problem ask_for_permit(struct gv_request *request)
     return GV_PROBLEM_NONE;
 }
 
-/* true: it was in the queue for too long, and has left it. */
+/* If the request has waited --queue-timeout-secs for a permit, take it out of the queue and return
+ * true. A request whose permit is already on the way does not time out. */
 static bool has_timed_out(struct gv_request *request)
 {
     const struct gv_proxy_shared *shared = request->proxy->shared;
@@ -177,7 +179,7 @@ void gv_gate_deliver(struct gv_ticket *ticket)
         return;
     }
     request->gate.holds_permit = true;
-    if (request->client->state == GV_CLIENT_BUSY) { /* else the end of its connection is next */
+    if (request->client->state == GV_CLIENT_BUSY) { /* otherwise the client is being closed */
         gv_wait_wake(request);
     }
 }

@@ -3,7 +3,8 @@
 
 #include <math.h>
 
-/* Bytes per token are learnt for a model, and can be read at any of its workers. */
+/* The ratio of bytes to tokens is learnt per model. So before the request has a worker, any ready
+ * worker of its model gives the right value. */
 static double bytes_per_token(const struct gv_request *request)
 {
     const struct gv_load_table *load = request->proxy->shared->load;
@@ -22,7 +23,8 @@ static double bytes_per_token(const struct gv_request *request)
     return GV_LOAD_BYTES_PER_TOKEN;
 }
 
-/* A file is sent on while it arrives, so the node may hold only a part of it. */
+/* An upload is forwarded while it arrives, so request->body may hold only a part of it. Use the
+ * announced length, or the bytes received so far if no length was announced. */
 static uint64_t upload_tokens(const struct gv_request *request)
 {
     const struct gv_upload *upload = &request->upload;

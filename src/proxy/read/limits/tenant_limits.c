@@ -17,7 +17,8 @@ struct gv_slice gv_tenant_limits_tenant(const struct gv_request *request)
                : gv_sender_named_tenant(request->proxy->shared->config, &client->head);
 }
 
-/* A request that any worker may serve has the model of its key, "pool::model". */
+/* plan->model is empty if any worker may serve the request. The model is then taken from the trie
+ * key, "pool::model", which has the default model. */
 struct gv_slice gv_tenant_limits_model(const struct gv_request *request)
 {
     const struct gv_plan *plan = &request->plan;
@@ -42,7 +43,7 @@ static void explain(struct gv_request *request)
     bool is_tokens = part->limit.counts_tokens;
     request->client->retry_after_s = (uint32_t)((charge->wait_ms + 999) / 1000);
     double needed = is_tokens ? (double)charge->prompt_tokens + part->held : 1;
-    /* token_limit.h has the rules that refuse a request which would fit. */
+    /* A request can be refused although enough seems to be left; token_limit.h says when. */
     const char *kept = needed <= part->left
                            ? "; what is left is kept for a larger request that was refused, for "
                              "other nodes, or for answers under way that may still grow"
@@ -93,7 +94,8 @@ enum gv_problem gv_tenant_limits_ask(struct gv_request *request)
     return GV_PROBLEM_TENANT_LIMIT;
 }
 
-/* Describe the limit of which the least is left. */
+/* Append the three x-ratelimit-* fields for tokens (`is_tokens`) or for requests. If several such
+ * limits apply, the fields describe the limit with the smallest remainder. */
 static enum gv_err append_limit(const struct gv_charge *charge, bool is_tokens, struct gv_buf *out)
 {
     const struct gv_token_limiter_part *least = NULL;
@@ -113,7 +115,7 @@ static enum gv_err append_limit(const struct gv_charge *charge, bool is_tokens, 
          GV_SLICE("\r\nx-ratelimit-reset-tokens: ")}};
     uint64_t numbers[3] = {(uint64_t)least->limit.most, (uint64_t)least->left,
                            (least->reset_ms + 999) / 1000};
-    char lines[192]; /* printf() would cost as much as the limit itself */
+    char lines[192]; /* filled by hand: printf() would take as long as checking the limit */
     size_t len = 0;
     for (size_t i = 0; i < 3; i++) {
         memcpy(lines + len, texts[is_tokens][i].data, texts[is_tokens][i].len);

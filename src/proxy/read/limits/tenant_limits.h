@@ -1,18 +1,20 @@
 /*
- * tenant_limits.h - holds a request to the limits of its tenant that need its body: tokens, and
- * rules by model (token_limit.h). One thread.
+ * tenant_limits.h - enforces those limits of a tenant that depend on the body of a request: limits
+ * on tokens, and limits for single models (routing/tenants/token_limit.h). An estimate is reserved
+ * in request->charge first, and corrected when the request finishes. One thread.
  */
 #ifndef GV_PROXY_TENANT_LIMITS_H
 #define GV_PROXY_TENANT_LIMITS_H
 
 #include "proxy/request/request_internal.h"
 
-/** The request has its plan: reserve what it is expected to spend. Returns GV_PROBLEM_NONE, or the
- * error for the client, explained in request->detail. Call it again when the model may have
- * changed. */
+/** Reserve the tokens that the request is expected to use; it must have its plan. Call this again
+ * whenever the model may have changed, since other limits may then apply. Returns GV_PROBLEM_NONE,
+ * or the error for the client, explained in request->detail. */
 enum gv_problem gv_tenant_limits_ask(struct gv_request *request);
 
-/** The tenant of the request's key, or else of a trusted header; empty: none. Borrowed. */
+/** The name of the tenant that owns the request's API key, or else the name in a trusted header
+ * field. Empty: the request has no tenant. Borrowed. */
 struct gv_slice gv_tenant_limits_tenant(const struct gv_request *request);
 
 /** The model that a request is charged to, in limits and in the log. Borrowed from its plan. */
@@ -22,15 +24,16 @@ struct gv_slice gv_tenant_limits_model(const struct gv_request *request);
 GV_MUST_USE enum gv_err gv_tenant_limits_lines(const struct gv_request *request,
                                                struct gv_buf *out);
 
-/** Does gv_tenant_limits_lines() take the place of the engine's header field `name`? */
+/** Must the engine's header field `name` be dropped, because gv_tenant_limits_lines() writes the
+ * router's own x-ratelimit-* fields? */
 bool gv_tenant_limits_replaces(const struct gv_request *request, struct gv_slice name);
 
-/** The request has finished, and has spent these tokens. Frees request->charge. */
+/** Replace the reservation of a finished request by the tokens it used. Frees request->charge. */
 void gv_tenant_limits_settle(struct gv_request *request, uint64_t prompt_tokens,
                              uint64_t output_tokens);
 
-/** Take request->charge, which may be NULL, for work that outlives the request. The caller settles
- * and frees it. */
+/** Take request->charge, which may be NULL, for a background response, which the engine generates
+ * after the request has ended. The caller settles and frees the charge. */
 struct gv_charge *gv_tenant_limits_take_charge(struct gv_request *request);
 
 #endif
