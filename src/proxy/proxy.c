@@ -7,7 +7,6 @@
 #include "grapevine/base/log.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/proxy/concurrency_limit.h"
-#include "proxy/continuation/continuation.h"
 #include "proxy/finish/background.h"
 #include "proxy/pd/mooncake.h"
 #include "proxy/place/queue/queueing.h"
@@ -216,8 +215,8 @@ static void on_message(void *owner, void *message)
         gv_registry_watcher_rearm(&proxy->watcher);
         gv_wait_wake_all(proxy);
         return;
-    case GV_MESSAGE_FIRST:
-        gv_queueing_wake_firsts(proxy);
+    case GV_MESSAGE_WAKEUP:
+        gv_queueing_deliver_wakeups(proxy);
         return;
     case GV_MESSAGE_DRAIN:
         begin_drain(proxy, message);
@@ -366,12 +365,12 @@ static enum gv_err open_parts(struct gv_proxy *proxy)
     if (err == GV_OK) {
         /* The 4 is for the messages REGISTRY, WAKEUP, DRAIN and CLOSE, one of each at most. */
         uint32_t most = GV_LOCAL_CALLS_MAX + GV_CONCURRENCY_WAITING_MAX + GV_TICKETS_EXTRA +
-                        GV_TICKETS_RETURN_MAX + 4;
+                        GV_TICKETS_REENTRY_MAX + 4;
         err = gv_inbox_open(proxy->loop, most, on_message, proxy, &proxy->inbox);
     }
     if (err == GV_OK) {
-        proxy->first_message.kind = GV_MESSAGE_FIRST;
-        gv_wakeups_open(&proxy->wakeups, proxy->inbox, &proxy->first_message);
+        proxy->wakeup_message.kind = GV_MESSAGE_WAKEUP;
+        gv_wakeups_open(&proxy->wakeups, proxy->inbox, &proxy->wakeup_message);
         proxy->registry_message.kind = GV_MESSAGE_REGISTRY;
         gv_registry_watcher_open(&proxy->watcher, proxy->shared->registry, proxy->inbox,
                                  &proxy->registry_message);

@@ -53,7 +53,7 @@
 #define GV_TICKETS_EXTRA 1024u
 /* Tickets of a loop for requests that need a permit again after waiting for room at a worker.
  * Further such requests ask when they are next woken. */
-#define GV_TICKETS_RETURN_MAX 64u
+#define GV_TICKETS_REENTRY_MAX 64u
 /* Limit of routing: Retries that a thread has before any traffic. Beyond: Further ones have to
  * be earned by first attempts. */
 #define GV_RETRY_RESERVE 10u
@@ -71,7 +71,7 @@ enum gv_proxy_message_kind {
     GV_MESSAGE_CALL = 0, /* the admin API has answered a call */
     GV_MESSAGE_ADMITTED, /* the concurrency limiter lets a waiting request through */
     GV_MESSAGE_REGISTRY, /* the worker registry has changed */
-    GV_MESSAGE_FIRST,    /* waiting requests have reached the head of a queue, or were shed */
+    GV_MESSAGE_WAKEUP,   /* waiting requests have reached the head of a queue, or were shed */
     GV_MESSAGE_DRAIN,
     GV_MESSAGE_CLOSE
 };
@@ -115,7 +115,7 @@ struct gv_proxy {
     struct gv_registry_watcher watcher;
     struct gv_proxy_message registry_message; /* posted by `watcher` */
     struct gv_wakeups wakeups;                /* of requests that wait for room, see queueing.h */
-    struct gv_proxy_message first_message;    /* posted by `wakeups` */
+    struct gv_proxy_message wakeup_message;   /* posted by `wakeups` */
     struct gv_queue_metrics queue_metrics;
     struct gv_http_calls aborts; /* owned, see abort.h; and questions of stored_response.h */
     struct gv_list backgrounds;  /* owned, see background.h */
@@ -125,7 +125,7 @@ struct gv_proxy {
     uint32_t active_count;   /* requests and pending calls */
     uint32_t call_count;     /* pending calls */
     uint32_t ticket_count;   /* requests queued at the concurrency limiter, see gate.c */
-    uint32_t return_count;   /* those of `ticket_count` that have had a permit before */
+    uint32_t reentry_count;  /* those of `ticket_count` that have had a permit before */
     uint32_t planning_count; /* bodies being read or unpacked on another thread, see planning.h */
     uint64_t request_count;
     uint64_t serial; /* of the last request */

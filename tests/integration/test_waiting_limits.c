@@ -38,11 +38,11 @@ static void await_connections(int count)
 static uint32_t judged(void)
 {
     uint32_t count = 0;
-    while (gv_waiters_begin_trial(rig.shared.waiters)) {
+    while (gv_waiters_begin_provisional(rig.shared.waiters)) {
         count += 1;
     }
     for (uint32_t i = 0; i < count; i++) {
-        gv_waiters_end_trial(rig.shared.waiters);
+        gv_waiters_end_provisional(rig.shared.waiters);
     }
     return count;
 }

@@ -42,7 +42,7 @@ struct gv_waiter {
     /** The waiter holds a permit now. Called on any thread, under the lock: it may only post a
      * message. */
     void (*on_admitted)(struct gv_waiter *waiter);
-    bool has_returned; /* set by the limiter: the waiter was queued by gv_concurrency_reenter() */
+    bool is_reentering; /* set by the limiter: the waiter was queued by gv_concurrency_reenter() */
 };
 
 enum gv_concurrency_verdict {
@@ -76,7 +76,7 @@ GV_MUST_USE enum gv_concurrency_verdict gv_concurrency_enter(struct gv_concurren
  * request has passed the rate limit already, so only the limit on concurrent requests applies, and
  * it is served before all new requests. Never returns FULL. */
 GV_MUST_USE enum gv_concurrency_verdict
-gv_concurrency_return(struct gv_concurrency_limiter *limiter, struct gv_waiter *waiter);
+gv_concurrency_reenter(struct gv_concurrency_limiter *limiter, struct gv_waiter *waiter);
 
 /** Give a permit back, exactly once. The oldest waiter gets it. */
 void gv_concurrency_leave(struct gv_concurrency_limiter *limiter, uint64_t now_us);

@@ -22,8 +22,8 @@ struct gv_tenants;
 
 struct gv_tenant {
     char name[GV_TENANT_NAME_MAX];
-    struct gv_rate_limiter *limits; /* borrowed; may be NULL */
-    uint32_t rate_limiter;          /* in `rate_limiter`; GV_RATE_LIMITER_NONE: no limit */
+    struct gv_rate_limiter *rate_limiter; /* borrowed; may be NULL */
+    uint32_t limit_index;                 /* in `rate_limiter`; GV_RATE_LIMITER_NONE: no limit */
 };
 
 struct gv_api_key {

@@ -47,7 +47,7 @@ void gv_waiters_free(struct gv_waiters *waiters);
  * it forward in case `since_ms` is earlier now. `excess` is by how much the node is above its
  * shedding threshold. This never sheds the first request of the list, so that a request of any size
  * can wait. Returns false if `waiter` was shed, now or earlier. */
-bool gv_waiters_stay(struct gv_waiters *waiters, struct gv_waiters_entry *waiter, uint64_t since_ms,
+bool gv_waiters_join(struct gv_waiters *waiters, struct gv_waiters_entry *waiter, uint64_t since_ms,
                      struct gv_footprint excess);
 
 /** Remove the request from the list. Harmless if it has not joined. */
@@ -62,7 +62,7 @@ bool gv_waiters_displace(struct gv_waiters *waiters, enum gv_priority priority,
  * displaces a waiting request, but that is not known before the head arrives. One provisional
  * connection is allowed for each connection that a waiting request holds. false: no more are
  * allowed. After true, gv_waiters_end_provisional() must follow. */
-bool gv_waiters_begin_trial(struct gv_waiters *waiters);
-void gv_waiters_end_trial(struct gv_waiters *waiters);
+bool gv_waiters_begin_provisional(struct gv_waiters *waiters);
+void gv_waiters_end_provisional(struct gv_waiters *waiters);
 
 #endif

@@ -150,7 +150,7 @@ static void write_access_log(struct gv_client *client, uint16_t status, enum gv_
     }
 }
 
-void gv_client_log_departure(struct gv_client *client)
+void gv_client_log_disconnect(struct gv_client *client)
 {
     if (client->owes_access_line) {
         write_access_log(client, STATUS_CLIENT_GONE, GV_PROBLEM_NONE, 0);
@@ -280,11 +280,12 @@ bool gv_client_connection_count(struct gv_client_connection *connection)
         }
     }
     connection->is_refused = true;
-    connection->is_on_trial = shared->waiters != NULL && gv_waiters_begin_trial(shared->waiters);
-    return connection->is_on_trial;
+    connection->is_provisional =
+        shared->waiters != NULL && gv_waiters_begin_provisional(shared->waiters);
+    return connection->is_provisional;
 }
 
-bool gv_client_connection_end_trial(struct gv_client *client)
+bool gv_client_connection_confirm(struct gv_client *client)
 {
     const struct gv_proxy_shared *shared = client->proxy->shared;
     uint64_t count = (uint64_t)atomic_fetch_add(shared->connection_count, 1) + 1;
@@ -295,12 +296,12 @@ bool gv_client_connection_end_trial(struct gv_client *client)
         return false;
     }
     client->connection->is_refused = false;
-    client->connection->is_on_trial = false;
-    gv_waiters_end_trial(shared->waiters);
+    client->connection->is_provisional = false;
+    gv_waiters_end_provisional(shared->waiters);
     return true;
 }
 
-void gv_client_connection_give_up(struct gv_client_connection *connection)
+void gv_client_connection_shed(struct gv_client_connection *connection)
 {
     if (!connection->is_refused) {
         connection->is_refused = true;
@@ -311,8 +312,8 @@ void gv_client_connection_give_up(struct gv_client_connection *connection)
 void gv_client_connection_uncount(const struct gv_client_connection *connection)
 {
     connection->proxy->client_count -= 1;
-    if (connection->is_on_trial) {
-        gv_waiters_end_trial(connection->proxy->shared->waiters);
+    if (connection->is_provisional) {
+        gv_waiters_end_provisional(connection->proxy->shared->waiters);
     }
     if (!connection->is_refused) {
         atomic_fetch_sub(connection->proxy->shared->connection_count, 1);

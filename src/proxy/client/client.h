@@ -95,7 +95,7 @@ struct gv_client_connection {
     bool is_refused; /* beyond --max-connections, and not counted towards it */
     /* The connection is_refused, but is kept open until a request head shows whether its class can
      * displace a waiting request (waiters.h). */
-    bool is_on_trial;
+    bool is_provisional;
     bool was_spared; /* idle for too long, but with unread data at that time */
 };
 
@@ -184,7 +184,7 @@ void gv_client_cancel(struct gv_client *client);
 
 /** The client has disconnected: write the access log line of a request that has no struct
  * gv_request to do so, because its body was still arriving or the admin API was handling it. */
-void gv_client_log_departure(struct gv_client *client);
+void gv_client_log_disconnect(struct gv_client *client);
 
 /** Count a new connection. false: the node has --max-connections already, and it must be refused.
  */
@@ -193,11 +193,11 @@ bool gv_client_connection_count(struct gv_client_connection *connection);
 /** Make the client's provisional connection a regular one, which counts towards --max-connections.
  * false: the node is still at that limit, and the client's request cannot displace a waiting
  * one. */
-bool gv_client_connection_end_trial(struct gv_client *client);
+bool gv_client_connection_confirm(struct gv_client *client);
 
 /** The request on this connection was shed. Stop counting the connection towards --max-connections
  * at once, and have it closed after the response. */
-void gv_client_connection_give_up(struct gv_client_connection *connection);
+void gv_client_connection_shed(struct gv_client_connection *connection);
 
 /** The connection has closed, refused or not. */
 void gv_client_connection_uncount(const struct gv_client_connection *connection);

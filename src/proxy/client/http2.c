@@ -476,7 +476,7 @@ bool gv_http2_open(const struct gv_client_connection *old, struct gv_slice first
                                                       .stream = old->stream,
                                                       .protocol = &protocol,
                                                       .is_refused = old->is_refused,
-                                                      .is_on_trial = old->is_on_trial};
+                                                      .is_provisional = old->is_provisional};
     http2->since_ms = gv_loop_now_ms(proxy->loop);
     gv_list_init(&http2->connection.link);
     gv_list_init(&http2->streams);

@@ -6,7 +6,6 @@
 #include "grapevine/api/quirk.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/config/control.h"
-#include "grapevine/crypto/token.h"
 #include "grapevine/http/cors.h"
 #include "grapevine/http/writer.h"
 #include "grapevine/proxy/tenants.h"

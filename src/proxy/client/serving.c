@@ -19,8 +19,8 @@ enum gv_err gv_client_take_head(struct gv_client *client, const struct gv_head *
     gv_request_head_name(client, head);
     /* A health probe is answered even beyond --max-connections: a node must not be restarted
      * because its queue is full. */
-    if (client->connection->is_on_trial && client->request_problem == GV_PROBLEM_NONE &&
-        client->route != GV_ROUTE_PROBE && !gv_client_connection_end_trial(client)) {
+    if (client->connection->is_provisional && client->request_problem == GV_PROBLEM_NONE &&
+        client->route != GV_ROUTE_PROBE && !gv_client_connection_confirm(client)) {
         client->request_problem = GV_PROBLEM_OVERLOADED;
         client->problem_detail = "it has reached --max-connections";
     }
@@ -114,7 +114,7 @@ void gv_client_serve(struct gv_client *client)
 
 void gv_client_cancel(struct gv_client *client)
 {
-    gv_client_log_departure(client);
+    gv_client_log_disconnect(client);
     if (client->request != NULL) {
         gv_request_client_gone(client->request);
     }

@@ -86,9 +86,9 @@ static void add_tenant_key(struct gv_tenants *tenants, const char *item,
     bool is_key = gv_tenant_key_parse(item, next->name, &key);
     GV_ASSERT(is_key);
     if (tenants->tenant_count == 0 || !gv_slice_is(gv_slice_text(next[-1].name), next->name)) {
-        next->limits = rate_limiter;
-        next->rate_limiter = rate_limiter == NULL ? GV_RATE_LIMITER_NONE
-                                                  : gv_rate_limiter_find(rate_limiter, next->name);
+        next->rate_limiter = rate_limiter;
+        next->limit_index = rate_limiter == NULL ? GV_RATE_LIMITER_NONE
+                                                 : gv_rate_limiter_find(rate_limiter, next->name);
         tenants->tenant_count += 1;
     }
     add_key(tenants, key, gv_tenant_key_name(item), &tenants->tenants[tenants->tenant_count - 1]);

@@ -28,19 +28,18 @@ static enum gv_err replace(struct gv_request *request, size_t at, size_t bytes,
  * Errors: GV_EINVAL the name spans two chunks; as gv_body_replace(). */
 static enum gv_err resize_chunk(struct gv_request *request, size_t name_bytes)
 {
-    const struct gv_model_plans *model_plans = request->model_plans;
+    const struct gv_model_plans *plans = request->model_plans;
     const uint8_t *data = request->body.data + request->body.start;
-    for (size_t at = 0; at < model_plans->name_at;) {
+    for (size_t at = 0; at < plans->name_at;) {
         size_t size = 0;
         size_t end = at;
         for (; data[end] != '\r'; end++) {
             size = size * 16 + (size_t)gv_encoding_hex_digit(data[end]);
         }
         end += 2;
-        if (model_plans->name_at >= end &&
-            model_plans->name_at + model_plans->name_bytes <= end + size) {
+        if (plans->name_at >= end && plans->name_at + plans->name_bytes <= end + size) {
             char line[20];
-            size_t len = gv_writer_chunk_line(line, size - model_plans->name_bytes + name_bytes);
+            size_t len = gv_writer_chunk_line(line, size - plans->name_bytes + name_bytes);
             return replace(request, at, end - at, gv_slice_of(line, len));
         }
         at = end + size + 2;
@@ -59,7 +58,7 @@ static enum gv_err append_name(struct gv_buf *out, const char *text, bool is_jso
     return err;
 }
 
-enum gv_err gv_model_choice_append_asked(const struct gv_request *request, struct gv_buf *out)
+enum gv_err gv_model_choice_append_client_name(const struct gv_request *request, struct gv_buf *out)
 {
     enum gv_err err = append_name(out, request->model_plans->name, true);
     return err == GV_OK ? append_name(out, request->model_plans->adapter, true) : err;
@@ -76,21 +75,21 @@ static bool wants_asked_name(const struct gv_request *request)
 
 static enum gv_err write_name(struct gv_request *request, const char *model)
 {
-    struct gv_model_plans *model_plans = request->model_plans;
+    struct gv_model_plans *plans = request->model_plans;
     struct gv_buf name;
     gv_buf_init(&name, GV_MEM_REQUEST, GV_MODEL_CHOICE_NAME_BYTES_MAX);
-    enum gv_err err = append_name(&name, model, !model_plans->is_form);
-    err = err == GV_OK ? append_name(&name, model_plans->adapter, !model_plans->is_form) : err;
+    enum gv_err err = append_name(&name, model, !plans->is_form);
+    err = err == GV_OK ? append_name(&name, plans->adapter, !plans->is_form) : err;
     if (err == GV_OK && request->upload.is_chunked) {
         err = resize_chunk(request, name.len);
     }
     if (err == GV_OK) {
-        err = replace(request, model_plans->name_at, model_plans->name_bytes, gv_buf_slice(&name));
+        err = replace(request, plans->name_at, plans->name_bytes, gv_buf_slice(&name));
     }
     if (err == GV_OK) {
-        gv_body_note_model(request, model, model_plans->name_bytes, name.len);
-        model_plans->name_bytes = name.len;
-        model_plans->written = model;
+        gv_body_note_model(request, model, plans->name_bytes, name.len);
+        plans->name_bytes = name.len;
+        plans->written = model;
     }
     gv_buf_deinit(&name);
     return err;
@@ -130,10 +129,10 @@ static enum gv_err enter_pair(struct gv_request *request)
 /* Legs cannot be added after the first attempt, so allocate as many as any of the models needs. */
 static enum gv_err reserve_legs(struct gv_request *request)
 {
-    const struct gv_model_plans *model_plans = request->model_plans;
+    const struct gv_model_plans *plans = request->model_plans;
     uint32_t most = request->plan.leg_count;
-    for (uint32_t i = 0; i < model_plans->count; i++) {
-        uint32_t count = model_plans->options[i].plan.leg_count;
+    for (uint32_t i = 0; i < plans->count; i++) {
+        uint32_t count = plans->options[i].plan.leg_count;
         most = count > most ? count : most;
     }
     return most > request->leg_room ? gv_request_reserve_legs(request, most) : GV_OK;
@@ -141,50 +140,50 @@ static enum gv_err reserve_legs(struct gv_request *request)
 
 static uint32_t pick(struct gv_request *request)
 {
-    const struct gv_model_plans *model_plans = request->model_plans;
+    const struct gv_model_plans *plans = request->model_plans;
     const struct gv_queueing *queueing = &request->queueing;
     uint64_t since_us =
-        model_plans->moved_us > queueing->began_us ? model_plans->moved_us : queueing->began_us;
-    struct gv_model_plans_scene scene = {
+        plans->changed_at_us > queueing->began_us ? plans->changed_at_us : queueing->began_us;
+    struct gv_model_conditions conditions = {
         .placement = &request->proxy->placement,
         .view = gv_proxy_view(request->proxy),
         .queues = request->proxy->shared->queues,
         .query = gv_legs_query(request, 0),
         .waited_ms = gv_queueing_is_waiting(queueing) ? (gv_clock_us() - since_us) / 1000 : 0,
     };
-    return gv_model_plans_pick(model_plans, &scene);
+    return gv_model_plans_pick(plans, &conditions);
 }
 
-enum gv_problem gv_model_choice_choose(struct gv_request *request)
+enum gv_problem gv_model_choice_update(struct gv_request *request)
 {
-    struct gv_model_plans *model_plans = request->model_plans;
+    struct gv_model_plans *plans = request->model_plans;
     if (request->retry.has_begun) {
         return GV_PROBLEM_NONE;
     }
-    model_plans->restores_name = wants_asked_name(request);
+    plans->restores_name = wants_asked_name(request);
     gv_skipping_undo(&request->plan);
     if (reserve_legs(request) != GV_OK) {
         return GV_PROBLEM_OVERLOADED;
     }
-    uint32_t option = model_plans->count > 1 ? pick(request) : 0;
-    if (option != model_plans->current) {
+    uint32_t option = plans->count > 1 ? pick(request) : 0;
+    if (option != plans->current) {
         /* A model that is left because its context is too short does not lack workers. */
         if (request->plan.min_context_tokens > 0) {
-            model_plans->returned_attempt = request->retry.attempt;
+            plans->returned_attempt = request->retry.attempt;
         } else {
             gv_queueing_note_unserved(request);
         }
-        gv_model_plans_use(model_plans, option, &request->plan);
-        model_plans->moved_us = gv_clock_us();
+        gv_model_plans_use(plans, option, &request->plan);
+        plans->changed_at_us = gv_clock_us();
         gv_queueing_follow_plan(request);
     }
-    const char *model = model_plans->options[option].model;
-    enum gv_err err = model_plans->written != model ? write_name(request, model) : GV_OK;
+    const char *model = plans->options[option].model;
+    enum gv_err err = plans->written != model ? write_name(request, model) : GV_OK;
     bool is_pair = request->plan.leg_count == 2;
     if (err == GV_OK && is_pair != (request->handover != NULL)) {
         err = is_pair ? enter_pair(request) : leave_pair(request);
     }
-    return err == GV_OK       ? gv_tenant_limits_ask(request)
+    return err == GV_OK       ? gv_tenant_limits_reserve(request)
            : err == GV_EINVAL ? GV_PROBLEM_BAD_JSON
                               : GV_PROBLEM_OVERLOADED;
 }

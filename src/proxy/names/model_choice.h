@@ -19,12 +19,12 @@
 /** Choose the model, and adapt the body and the tenant's reservation to it. Call this before each
  * try to place a request that has model_plans. A change of model replaces request->plan, and takes
  * the request out of its queue. Returns the error for the client, or GV_PROBLEM_NONE. */
-enum gv_problem gv_model_choice_choose(struct gv_request *request);
+enum gv_problem gv_model_choice_update(struct gv_request *request);
 
 /** Append the name that the client has asked for, as the content of a JSON string. Errors: as
  * gv_buf_append(). */
-GV_MUST_USE enum gv_err gv_model_choice_append_asked(const struct gv_request *request,
-                                                     struct gv_buf *out);
+GV_MUST_USE enum gv_err gv_model_choice_append_client_name(const struct gv_request *request,
+                                                           struct gv_buf *out);
 
 /** Give the request `plans`, which may be NULL, and free those that it had. */
 static inline void gv_model_choice_set_plans(struct gv_request *request,

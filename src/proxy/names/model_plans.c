@@ -36,7 +36,7 @@ static void resolve(const struct gv_model_plans_input *input, const struct gv_na
 
 /* Set name_at and name_bytes. `name` usually points into `body`. A name with JSON escapes was
  * decoded into other memory, and the body must be searched for it. false: it was not found. */
-static bool locate(struct gv_model_plans *model_plans, struct gv_slice name, struct gv_slice body)
+static bool locate_name(struct gv_model_plans *plans, struct gv_slice name, struct gv_slice body)
 {
     if ((uintptr_t)name.data - (uintptr_t)body.data >= body.len) {
         if (!gv_splice_find(body, "model", &name) || name.data[0] != '"') {
@@ -44,20 +44,20 @@ static bool locate(struct gv_model_plans *model_plans, struct gv_slice name, str
         }
         name = gv_slice_of(name.data + 1, name.len - 2);
     }
-    model_plans->name_at = (size_t)(name.data - body.data);
-    model_plans->name_bytes = name.len;
+    plans->name_at = (size_t)(name.data - body.data);
+    plans->name_bytes = name.len;
     return true;
 }
 
-static enum gv_err add_option(struct gv_model_plans *model_plans,
+static enum gv_err add_option(struct gv_model_plans *plans,
                               const struct gv_model_plans_input *input,
                               struct gv_name_choice choice, enum gv_problem *problem)
 {
-    struct gv_model_plans_option *option = &model_plans->options[model_plans->count];
+    struct gv_model_option *option = &plans->options[plans->count];
     struct gv_prompt prompt = *input->prompt;
     char name[2 * GV_WORKER_MODEL_MAX];
     char detail[GV_PROMPT_DETAIL_BYTES];
-    snprintf(name, sizeof name, "%s%s", choice.model, model_plans->adapter);
+    snprintf(name, sizeof name, "%s%s", choice.model, plans->adapter);
     prompt.model = gv_slice_text(name);
     enum gv_err err = gv_plan_make(&option->plan, input->shared, input->view, input->api, &prompt,
                                    input->body, problem);
@@ -65,21 +65,21 @@ static enum gv_err add_option(struct gv_model_plans *model_plans,
         return err;
     }
     /* The plan of the preferred model is checked later, where its error can go to the client. */
-    if (model_plans->count > 0 && gv_plan_check_pair(&option->plan, input->shared->config, &prompt,
-                                                     detail) != GV_PROBLEM_NONE) {
+    if (plans->count > 0 && gv_plan_check_pair(&option->plan, input->shared->config, &prompt,
+                                               detail) != GV_PROBLEM_NONE) {
         gv_plan_deinit(&option->plan);
         return GV_EINVAL;
     }
     (void)gv_slice_copy_text(gv_slice_text(choice.model), option->model, sizeof option->model);
     option->choice = choice;
     option->choice.model = option->model;
-    model_plans->count += 1;
+    plans->count += 1;
     return GV_OK;
 }
 
 /* Make an option for each of `choices`. It is an error if the preferred model cannot serve this
  * kind of request; any other model that cannot is left out. */
-static enum gv_err add_options(struct gv_model_plans *model_plans,
+static enum gv_err add_options(struct gv_model_plans *plans,
                                const struct gv_model_plans_input *input,
                                const struct gv_name_choices *choices, enum gv_problem *problem)
 {
@@ -88,13 +88,13 @@ static enum gv_err add_options(struct gv_model_plans *model_plans,
     for (uint32_t i = 0; i < choices->count; i++) {
         struct gv_name_choice choice = choices->list[i];
         enum gv_problem ignored;
-        options[i] = model_plans->count;
+        options[i] = plans->count;
         /* A rule that targets its own name means the requested name, also if it is a pattern. */
-        if (strcmp(choice.model, model_plans->rule) == 0) {
-            choice.model = model_plans->name;
+        if (strcmp(choice.model, plans->rule) == 0) {
+            choice.model = plans->name;
         }
         choice.relieves_from = options[choice.relieves_from];
-        enum gv_err err = add_option(model_plans, input, choice, i == 0 ? problem : &ignored);
+        enum gv_err err = add_option(plans, input, choice, i == 0 ? problem : &ignored);
         if (err != GV_OK && (i == 0 || err != GV_EINVAL)) {
             return err;
         }
@@ -102,12 +102,12 @@ static enum gv_err add_options(struct gv_model_plans *model_plans,
     return GV_OK;
 }
 
-enum gv_err gv_model_plans_plan(const struct gv_model_plans_input *input, struct gv_plan *plan,
-                                struct gv_model_plans **model_plans, enum gv_problem *problem)
+enum gv_err gv_model_plans_make(const struct gv_model_plans_input *input, struct gv_plan *plan,
+                                struct gv_model_plans **plans, enum gv_problem *problem)
 {
     struct gv_slice name = input->prompt->model;
     const struct gv_name_rule *rule = gv_plan_find_rule(input->shared, input->view, name);
-    *model_plans = NULL;
+    *plans = NULL;
     if (rule == NULL) {
         return gv_plan_make(plan, input->shared, input->view, input->api, input->prompt,
                             input->body, problem);
@@ -126,7 +126,7 @@ enum gv_err gv_model_plans_plan(const struct gv_model_plans_input *input, struct
                              sizeof made->adapter);
     made->is_form = input->is_form;
     enum gv_err err = GV_EINVAL;
-    if (locate(made, name, input->body)) {
+    if (locate_name(made, name, input->body)) {
         err = add_options(made, input, &choices, problem);
     } else {
         *problem = GV_PROBLEM_BAD_JSON;
@@ -137,34 +137,34 @@ enum gv_err gv_model_plans_plan(const struct gv_model_plans_input *input, struct
     }
     *plan = made->options[0].plan;
     made->options[0].plan = (struct gv_plan){.leg_count = 0};
-    *model_plans = made;
+    *plans = made;
     return GV_OK;
 }
 
-void gv_model_plans_free(struct gv_model_plans *model_plans)
+void gv_model_plans_free(struct gv_model_plans *plans)
 {
-    for (uint32_t i = 0; model_plans != NULL && i < model_plans->count; i++) {
-        gv_plan_deinit(&model_plans->options[i].plan);
+    for (uint32_t i = 0; plans != NULL && i < plans->count; i++) {
+        gv_plan_deinit(&plans->options[i].plan);
     }
-    gv_mem_free(GV_MEM_REQUEST, model_plans);
+    gv_mem_free(GV_MEM_REQUEST, plans);
 }
 
 /* ---- picking a model ---- */
 
-static const struct gv_plan *plan_of(const struct gv_model_plans *model_plans,
-                                     const struct gv_model_plans_scene *scene, uint32_t option)
+static const struct gv_plan *plan_of(const struct gv_model_plans *plans,
+                                     const struct gv_model_conditions *conditions, uint32_t option)
 {
-    return option == model_plans->current ? scene->query.plan : &model_plans->options[option].plan;
+    return option == plans->current ? conditions->query.plan : &plans->options[option].plan;
 }
 
-static bool has_worker(const struct gv_model_plans *model_plans,
-                       const struct gv_model_plans_scene *scene, uint32_t option)
+static bool has_worker(const struct gv_model_plans *plans,
+                       const struct gv_model_conditions *conditions, uint32_t option)
 {
-    struct gv_placement_query query = scene->query;
-    query.plan = plan_of(model_plans, scene, option);
+    struct gv_placement_query query = conditions->query;
+    query.plan = plan_of(plans, conditions, option);
     query.has_panicked = false;
     for (query.leg = 0; query.leg < query.plan->leg_count; query.leg++) {
-        if (!gv_placement_has_another(scene->placement, scene->view, &query)) {
+        if (!gv_placement_has_another(conditions->placement, conditions->view, &query)) {
             return false;
         }
     }
@@ -173,22 +173,22 @@ static bool has_worker(const struct gv_model_plans *model_plans,
 
 /* May the request change its model? Not after a worker of the preferred model has refused the
  * prompt as too long, which sets min_context_tokens: no fallback is used to hide that error. */
-static bool may_move(const struct gv_model_plans *model_plans,
-                     const struct gv_model_plans_scene *scene)
+static bool may_change_model(const struct gv_model_plans *plans,
+                             const struct gv_model_conditions *conditions)
 {
-    return model_plans->count > 1 && !model_plans->is_bound &&
-           plan_of(model_plans, scene, 0)->min_context_tokens == 0;
+    return plans->count > 1 && !plans->is_bound &&
+           plan_of(plans, conditions, 0)->min_context_tokens == 0;
 }
 
 /* The worker of `option` with the longest context; NULL: no worker's context length is known. */
-static const struct gv_worker *find_longest(const struct gv_model_plans *model_plans,
-                                            const struct gv_model_plans_scene *scene,
-                                            uint32_t option)
+static const struct gv_worker *find_longest_context(const struct gv_model_plans *plans,
+                                                    const struct gv_model_conditions *conditions,
+                                                    uint32_t option)
 {
-    const struct gv_plan *plan = plan_of(model_plans, scene, option);
+    const struct gv_plan *plan = plan_of(plans, conditions, option);
     const struct gv_worker *longest = NULL;
-    for (uint32_t i = 0; i < scene->view->count; i++) {
-        const struct gv_worker *worker = &scene->view->workers[i];
+    for (uint32_t i = 0; i < conditions->view->count; i++) {
+        const struct gv_worker *worker = &conditions->view->workers[i];
         if (worker->context_tokens > (longest != NULL ? longest->context_tokens : 0) &&
             gv_worker_serves(worker, plan->model)) {
             longest = worker;
@@ -200,21 +200,22 @@ static const struct gv_worker *find_longest(const struct gv_model_plans *model_p
 /* Does the prompt, plus max_tokens if `needs_answer`, fit into the context of `option`? The token
  * count is only an estimate, so a context at least as long as the preferred model's counts as
  * sufficient. So does a context of unknown length. */
-static bool can_hold(const struct gv_model_plans *model_plans,
-                     const struct gv_model_plans_scene *scene, uint32_t option, bool needs_answer)
+static bool fits_context(const struct gv_model_plans *plans,
+                         const struct gv_model_conditions *conditions, uint32_t option,
+                         bool needs_answer)
 {
-    const struct gv_worker *worker = find_longest(model_plans, scene, option);
+    const struct gv_worker *worker = find_longest_context(plans, conditions, option);
     if (worker == NULL) {
         return true;
     }
-    for (uint32_t i = 0; i < model_plans->count; i++) {
-        if (worker->context_tokens < plan_of(model_plans, scene, i)->min_context_tokens) {
+    for (uint32_t i = 0; i < plans->count; i++) {
+        if (worker->context_tokens < plan_of(plans, conditions, i)->min_context_tokens) {
             return false; /* a worker with at least this context found the prompt too long */
         }
     }
-    const struct gv_worker *preferred = find_longest(model_plans, scene, 0);
-    const struct gv_plan *plan = plan_of(model_plans, scene, option);
-    uint64_t tokens = gv_placement_context_needed(scene->placement, plan, worker);
+    const struct gv_worker *preferred = find_longest_context(plans, conditions, 0);
+    const struct gv_plan *plan = plan_of(plans, conditions, option);
+    uint64_t tokens = gv_placement_context_needed(conditions->placement, plan, worker);
     tokens -= needs_answer ? 0 : plan->max_tokens;
     return worker->context_tokens >= tokens ||
            (preferred != NULL && worker->context_tokens >= preferred->context_tokens);
@@ -223,88 +224,88 @@ static bool can_hold(const struct gv_model_plans *model_plans,
 /* The first other option that has a worker and enough context; the current option if none has. A
  * request that a fallback has refused as too long returns to the preferred model even if that has
  * no worker, and then waits or fails as it would have without the fallback. */
-static uint32_t find_other(const struct gv_model_plans *model_plans,
-                           const struct gv_model_plans_scene *scene)
+static uint32_t find_other(const struct gv_model_plans *plans,
+                           const struct gv_model_conditions *conditions)
 {
-    for (uint32_t i = 0; i < model_plans->count; i++) {
-        if (i != model_plans->current && !model_plans->options[i].choice.is_idle &&
-            has_worker(model_plans, scene, i) && can_hold(model_plans, scene, i, false)) {
+    for (uint32_t i = 0; i < plans->count; i++) {
+        if (i != plans->current && !plans->options[i].choice.is_idle &&
+            has_worker(plans, conditions, i) && fits_context(plans, conditions, i, false)) {
             return i;
         }
     }
     bool returns =
-        scene->query.plan->min_context_tokens > 0 && can_hold(model_plans, scene, 0, false);
-    return returns ? 0 : model_plans->current;
+        conditions->query.plan->min_context_tokens > 0 && fits_context(plans, conditions, 0, false);
+    return returns ? 0 : plans->current;
 }
 
-bool gv_model_plans_has_other(const struct gv_model_plans *model_plans,
-                              const struct gv_model_plans_scene *scene)
+bool gv_model_plans_has_other(const struct gv_model_plans *plans,
+                              const struct gv_model_conditions *conditions)
 {
-    return may_move(model_plans, scene) && find_other(model_plans, scene) != model_plans->current;
+    return may_change_model(plans, conditions) && find_other(plans, conditions) != plans->current;
 }
 
-static uint64_t longest_wait_ms(const struct gv_model_plans *model_plans,
-                                const struct gv_model_plans_scene *scene, uint32_t option)
+static uint64_t longest_wait_ms(const struct gv_model_plans *plans,
+                                const struct gv_model_conditions *conditions, uint32_t option)
 {
     struct gv_queue_view view;
-    const char *key = plan_of(model_plans, scene, option)->legs[0].key;
-    return gv_queues_view(scene->queues, key, scene->query.wall_ms, &view) ? view.longest_ms : 0;
+    const char *key = plan_of(plans, conditions, option)->legs[0].key;
+    return gv_queues_view(conditions->queues, key, conditions->query.wall_ms, &view)
+               ? view.longest_ms
+               : 0;
 }
 
 /* A long wait moves a request only to later options, so it cannot oscillate between two queues. */
-uint32_t gv_model_plans_pick(const struct gv_model_plans *model_plans,
-                             const struct gv_model_plans_scene *scene)
+uint32_t gv_model_plans_pick(const struct gv_model_plans *plans,
+                             const struct gv_model_conditions *conditions)
 {
-    uint32_t at = model_plans->current;
-    if (!may_move(model_plans, scene)) {
+    uint32_t at = plans->current;
+    if (!may_change_model(plans, conditions)) {
         return at;
     }
-    if (!has_worker(model_plans, scene, at)) {
-        at = find_other(model_plans, scene);
+    if (!has_worker(plans, conditions, at)) {
+        at = find_other(plans, conditions);
     }
-    for (uint32_t i = at + 1; i < model_plans->count && scene->queues != NULL; i++) {
-        const struct gv_name_choice *choice = &model_plans->options[i].choice;
+    for (uint32_t i = at + 1; i < plans->count && conditions->queues != NULL; i++) {
+        const struct gv_name_choice *choice = &plans->options[i].choice;
         if (choice->wait_ms == 0 || choice->relieves_from > at || choice->is_idle) {
             continue;
         }
-        uint64_t wait_ms = longest_wait_ms(model_plans, scene, at);
-        if (at == model_plans->current && scene->waited_ms > wait_ms) {
-            wait_ms = scene->waited_ms;
+        uint64_t wait_ms = longest_wait_ms(plans, conditions, at);
+        if (at == plans->current && conditions->waited_ms > wait_ms) {
+            wait_ms = conditions->waited_ms;
         }
-        if (wait_ms >= choice->wait_ms && longest_wait_ms(model_plans, scene, i) < wait_ms &&
-            has_worker(model_plans, scene, i) && can_hold(model_plans, scene, i, true)) {
+        if (wait_ms >= choice->wait_ms && longest_wait_ms(plans, conditions, i) < wait_ms &&
+            has_worker(plans, conditions, i) && fits_context(plans, conditions, i, true)) {
             at = i;
         }
     }
     return at;
 }
 
-void gv_model_plans_use(struct gv_model_plans *model_plans, uint32_t option, struct gv_plan *plan)
+void gv_model_plans_use(struct gv_model_plans *plans, uint32_t option, struct gv_plan *plan)
 {
-    model_plans->options[model_plans->current].plan = *plan;
-    *plan = model_plans->options[option].plan;
-    model_plans->options[option].plan = (struct gv_plan){.leg_count = 0};
-    model_plans->current = option;
+    plans->options[plans->current].plan = *plan;
+    *plan = plans->options[option].plan;
+    plans->options[option].plan = (struct gv_plan){.leg_count = 0};
+    plans->current = option;
 }
 
-uint32_t gv_model_plans_find_served(const struct gv_model_plans *model_plans,
+uint32_t gv_model_plans_find_served(const struct gv_model_plans *plans,
                                     const struct gv_worker *worker)
 {
     uint32_t i = 0;
-    while (i < model_plans->count &&
-           !gv_worker_serves(worker, gv_slice_text(model_plans->options[i].model))) {
+    while (i < plans->count && !gv_worker_serves(worker, gv_slice_text(plans->options[i].model))) {
         i += 1;
     }
     return i;
 }
 
-void gv_model_plans_bind(struct gv_model_plans *model_plans, const struct gv_worker *holder,
+void gv_model_plans_bind(struct gv_model_plans *plans, const struct gv_worker *holder,
                          struct gv_plan *plan)
 {
-    if (model_plans != NULL) {
-        uint32_t option = gv_model_plans_find_served(model_plans, holder);
-        gv_model_plans_use(model_plans, option < model_plans->count ? option : model_plans->current,
-                           plan);
-        model_plans->is_bound = true;
+    if (plans != NULL) {
+        uint32_t option = gv_model_plans_find_served(plans, holder);
+        gv_model_plans_use(plans, option < plans->count ? option : plans->current, plan);
+        plans->is_bound = true;
     }
 }

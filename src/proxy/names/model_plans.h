@@ -13,7 +13,7 @@
 #include "grapevine/proxy/plan_builder.h"
 #include "grapevine/routing/names/names.h"
 
-struct gv_model_plans_option {
+struct gv_model_option {
     struct gv_plan plan; /* owned; empty for the current option, whose plan the caller has */
     struct gv_name_choice choice;    /* choice.model points to `model` */
     char model[GV_WORKER_MODEL_MAX]; /* without the adapter */
@@ -30,10 +30,10 @@ struct gv_model_plans {
     uint32_t returned_attempt;
     size_t name_at, name_bytes; /* offset and length of the model name in the body */
     const char *written; /* the model now in the body; NULL: the body still has the client's name */
-    uint64_t moved_us;   /* when the request last changed its model; 0: never */
-    uint32_t current;    /* index in `options` of the model in use */
+    uint64_t changed_at_us; /* when the request last changed its model; 0: never */
+    uint32_t current;       /* index in `options` of the model in use */
     uint32_t count;
-    struct gv_model_plans_option options[]; /* the preferred one first */
+    struct gv_model_option options[]; /* the preferred one first */
 };
 
 /* What a plan is made of; everything is borrowed. */
@@ -52,18 +52,17 @@ struct gv_model_plans_input {
 uint64_t gv_model_plans_session(struct gv_slice routing_key);
 
 /** Make `*plan` as gv_plan_make() does. If a rule applies to the model name, that plan is for the
- * preferred model, and `*model_plans`, which the caller owns, has the plans of the other models.
- * Otherwise `*model_plans` is NULL. */
-GV_MUST_USE enum gv_err gv_model_plans_plan(const struct gv_model_plans_input *input,
-                                            struct gv_plan *plan,
-                                            struct gv_model_plans **model_plans,
+ * preferred model, and `*plans`, which the caller owns, has the plans of the other models.
+ * Otherwise `*plans` is NULL. */
+GV_MUST_USE enum gv_err gv_model_plans_make(const struct gv_model_plans_input *input,
+                                            struct gv_plan *plan, struct gv_model_plans **plans,
                                             enum gv_problem *problem);
 
 /** NULL is fine. */
-void gv_model_plans_free(struct gv_model_plans *model_plans);
+void gv_model_plans_free(struct gv_model_plans *plans);
 
 /* The state of workers and queues by which a model is picked. All pointers are borrowed. */
-struct gv_model_plans_scene {
+struct gv_model_conditions {
     const struct gv_placement *placement;
     const struct gv_registry_view *view;
     struct gv_queues *queues;        /* NULL: waiting times are not considered */
@@ -72,37 +71,37 @@ struct gv_model_plans_scene {
 };
 
 /** The current model has no worker left for the request. Can the request change to another one? */
-bool gv_model_plans_has_other(const struct gv_model_plans *model_plans,
-                              const struct gv_model_plans_scene *scene);
+bool gv_model_plans_has_other(const struct gv_model_plans *plans,
+                              const struct gv_model_conditions *conditions);
 
 /** The index of the option to use now. The request stays with the current option unless that has no
  * eligible worker, or the wait for it has reached the fallback_wait_ms of a rule. A fallback whose
  * context is too short for the request is never picked. */
-uint32_t gv_model_plans_pick(const struct gv_model_plans *model_plans,
-                             const struct gv_model_plans_scene *scene);
+uint32_t gv_model_plans_pick(const struct gv_model_plans *plans,
+                             const struct gv_model_conditions *conditions);
 
 /** Make `option` the current one: store `*plan`, and replace it by the plan of `option`. */
-void gv_model_plans_use(struct gv_model_plans *model_plans, uint32_t option, struct gv_plan *plan);
+void gv_model_plans_use(struct gv_model_plans *plans, uint32_t option, struct gv_plan *plan);
 
-/** The index of the first option whose model `worker` serves, or model_plans->count if none. */
-uint32_t gv_model_plans_find_served(const struct gv_model_plans *model_plans,
+/** The index of the first option whose model `worker` serves, or plans->count if none. */
+uint32_t gv_model_plans_find_served(const struct gv_model_plans *plans,
                                     const struct gv_worker *worker);
 
 /** Change to the model of `holder`, the worker with the stored response that the request needs, and
- * forbid further changes. `model_plans` may be NULL. */
-void gv_model_plans_bind(struct gv_model_plans *model_plans, const struct gv_worker *holder,
+ * forbid further changes. `plans` may be NULL. */
+void gv_model_plans_bind(struct gv_model_plans *plans, const struct gv_worker *holder,
                          struct gv_plan *plan);
 
 /** Must the answer show the model name that the client sent (--answer-model)? NULL is fine. */
-static inline bool gv_model_plans_restores_name(const struct gv_model_plans *model_plans)
+static inline bool gv_model_plans_restores_name(const struct gv_model_plans *plans)
 {
-    return model_plans != NULL && model_plans->restores_name;
+    return plans != NULL && plans->restores_name;
 }
 
 /** Does another model stand in for the preferred one? */
-static inline bool gv_model_plans_is_fallback(const struct gv_model_plans *model_plans)
+static inline bool gv_model_plans_is_fallback(const struct gv_model_plans *plans)
 {
-    return model_plans->current > 0 && !model_plans->is_bound;
+    return plans->current > 0 && !plans->is_bound;
 }
 
 #endif

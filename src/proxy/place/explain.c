@@ -50,7 +50,7 @@ static void pick_model(struct gv_explain *explain, const struct gv_proxy_shared 
                        struct gv_model_plans *model_plans, struct gv_plan *plan)
 {
     struct gv_placement placement = gv_proxy_placement(shared, NULL);
-    struct gv_model_plans_scene scene = {
+    struct gv_model_conditions conditions = {
         .placement = &placement,
         .view = explain->view,
         .queues = shared->queues,
@@ -59,7 +59,7 @@ static void pick_model(struct gv_explain *explain, const struct gv_proxy_shared 
                   .wall_ms = gv_clock_wall_ms(),
                   .dry = true},
     };
-    gv_model_plans_use(model_plans, gv_model_plans_pick(model_plans, &scene), plan);
+    gv_model_plans_use(model_plans, gv_model_plans_pick(model_plans, &conditions), plan);
     memcpy(explain->asked_model, model_plans->name, sizeof explain->asked_model);
     memcpy(explain->preferred_model, model_plans->options[0].model,
            sizeof explain->preferred_model);
@@ -80,7 +80,7 @@ static enum gv_err make_plan(struct gv_explain *explain, struct gv_model_plans_i
         gv_prompt_read(reader, input.api, input.body, &text, &prompt, &explain->problem);
     if (err == GV_OK) {
         input.prompt = &prompt;
-        err = gv_model_plans_plan(&input, plan, &model_plans, &explain->problem);
+        err = gv_model_plans_make(&input, plan, &model_plans, &explain->problem);
     }
     gv_buf_deinit(&text);
     if (err != GV_OK) {
@@ -121,8 +121,8 @@ static void skip_prefill(struct gv_explain *explain, const struct gv_proxy_share
 
 /* Fill in the request's class and the figures of its queue in explain->wait, and set
  * query->queue_status. Returns false if the request is exempt from waiting. */
-static bool find_standing(struct gv_explain *explain, const struct gv_proxy_shared *shared,
-                          struct gv_explain_headers headers, struct gv_placement_query *query)
+static bool describe_queue(struct gv_explain *explain, const struct gv_proxy_shared *shared,
+                           struct gv_explain_headers headers, struct gv_placement_query *query)
 {
     const char *key = query->plan->legs[0].key;
     enum gv_priority asked = gv_terms_class(headers.priority);
@@ -131,7 +131,7 @@ static bool find_standing(struct gv_explain *explain, const struct gv_proxy_shar
                                asked < GV_PRIORITY_COUNT ? asked : GV_PRIORITY_DEFAULT),
         .fingerprint = gv_plan_fingerprint(query->plan)};
     explain->wait.priority = queued.sender.priority;
-    if (gv_exemption_is_off(shared) || query->plan->text_bytes == 0) {
+    if (gv_exemption_covers_all(shared) || query->plan->text_bytes == 0) {
         return false;
     }
     struct gv_queue_view view;
@@ -153,15 +153,15 @@ static bool find_standing(struct gv_explain *explain, const struct gv_proxy_shar
 static void find_wait(struct gv_explain *explain, const struct gv_proxy_shared *shared,
                       const struct gv_plan *plan)
 {
-    bool has_none =
+    bool has_no_worker =
         explain->problem == GV_PROBLEM_NO_AVAILABLE || explain->problem == GV_PROBLEM_NO_PAIR;
-    bool awaits_worker = has_none;
+    bool awaits_worker = has_no_worker;
     for (uint32_t i = 0; i < explain->leg_count; i++) {
         const struct gv_explain_leg *leg = &explain->legs[i];
         enum gv_hold_reason reason = leg->decision.hold.reason;
         if (leg->worker[0] == '\0') {
             awaits_worker =
-                awaits_worker && (gv_exemption_has_paused(shared, explain->view, plan, i) ||
+                awaits_worker && (gv_exemption_has_paused_engine(shared, explain->view, plan, i) ||
                                   gv_exemption_start_wait_ms(shared, explain->view, plan) > 0);
         } else if (reason != GV_HOLD_NONE && explain->problem == GV_PROBLEM_NONE &&
                    explain->wait.reason == NULL) {
@@ -201,7 +201,7 @@ static enum gv_err explain_plan(struct gv_explain *explain, const struct gv_prox
                                        .now_ms = gv_clock_us() / 1000,
                                        .wall_ms = gv_clock_wall_ms(),
                                        .dry = true};
-    bool may_wait = find_standing(explain, shared, headers, &query);
+    bool may_wait = describe_queue(explain, shared, headers, &query);
     for (; query.leg < plan.leg_count && err == GV_OK; query.leg++) {
         err = explain_leg(explain, &placement, query);
     }

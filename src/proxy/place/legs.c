@@ -1,20 +1,18 @@
 /* legs.c - see legs.h. */
 #include "proxy/place/legs.h"
 
+#include "grapevine/base/log.h"
+#include "grapevine/engines/engine.h"
 #include "proxy/continuation/stall.h"
 #include "proxy/names/model_plans.h"
 #include "proxy/pd/handover.h"
 #include "proxy/pd/skipping.h"
 #include "proxy/relay/abort_check.h"
+#include "proxy/relay/leg_answer.h"
 #include "proxy/send/abort.h"
 #include "proxy/send/sending.h"
 #include "proxy/telemetry/leg_metrics.h"
 #include "proxy/telemetry/trace.h"
-
-#include "grapevine/base/assert.h"
-#include "grapevine/base/log.h"
-#include "grapevine/engines/engine.h"
-#include "proxy/relay/leg_answer.h"
 
 /* ---- circuit breakers ---- */
 
@@ -135,7 +133,7 @@ static bool has_room(void *owner, const struct gv_worker *worker)
            (!request->retry.has_begun || can_continue(owner, worker));
 }
 
-static bool goes_on(void *owner, const struct gv_worker *worker)
+static bool can_continue_without_replay(void *owner, const struct gv_worker *worker)
 {
     return (gv_continuation_methods(owner, worker) & ~GV_RESUME_BIT(GV_RESUME_REPLAY)) != 0 &&
            can_continue(owner, worker);
@@ -146,7 +144,7 @@ static bool goes_on(void *owner, const struct gv_worker *worker)
 static void avoid_replay(const struct gv_request *request, struct gv_placement_query *query)
 {
     struct gv_placement_query narrow = *query;
-    narrow.allows = goes_on;
+    narrow.allows = can_continue_without_replay;
     if (gv_placement_has_another(&request->proxy->placement, request->proxy->view, &narrow)) {
         *query = narrow;
     }
@@ -254,7 +252,8 @@ void gv_legs_find_alternatives(struct gv_request *request, uint32_t but,
     excluded[request->failures.excluded_count] = but;
     event->has_another = true;
     event->may_recover = may_repeat(request);
-    bool may_move = event->may_recover && request->model_plans != NULL && !request->retry.has_begun;
+    bool may_change_model =
+        event->may_recover && request->model_plans != NULL && !request->retry.has_begun;
     struct gv_placement_query query = {.plan = &request->plan};
     for (uint32_t i = 0; i < request->plan.leg_count && event->may_recover; i++) {
         query = gv_legs_query(request, i);
@@ -267,9 +266,10 @@ void gv_legs_find_alternatives(struct gv_request *request, uint32_t but,
     }
     event->has_another = event->has_another && event->may_recover;
     /* Another model may have a worker: a fallback, or another target of a split. */
-    if (!event->has_another && may_move) {
-        struct gv_model_plans_scene scene = {.placement = placement, .view = view, .query = query};
-        event->has_another = gv_model_plans_has_other(request->model_plans, &scene);
+    if (!event->has_another && may_change_model) {
+        struct gv_model_conditions conditions = {
+            .placement = placement, .view = view, .query = query};
+        event->has_another = gv_model_plans_has_other(request->model_plans, &conditions);
         event->may_recover = event->may_recover || event->has_another;
     }
     event->budget_spent = gv_legs_budget(request) == 0;

@@ -11,7 +11,7 @@ enum gv_phase_result gv_placing_try(struct gv_request *request, struct gv_retry_
         gv_activity_miss_model(request->proxy->shared->activity, gv_request_now_ms(request));
     }
     enum gv_problem problem =
-        request->model_plans != NULL ? gv_model_choice_choose(request) : GV_PROBLEM_NONE;
+        request->model_plans != NULL ? gv_model_choice_update(request) : GV_PROBLEM_NONE;
     problem = problem == GV_PROBLEM_NONE ? gv_queueing_choose(request) : problem;
     if (is_first) {
         request->placing.decided_us = gv_clock_us();

@@ -56,7 +56,8 @@ static bool find_default_model(const struct gv_registry_view *view, const char *
 
 /* Is every model that is known without a worker (departed_models.h) equal to `model`? If `model` is
  * "", the first such model is copied to it, and the others are compared with that. */
-static bool knows_no_other(const struct gv_proxy_shared *shared, char model[GV_WORKER_MODEL_MAX])
+static bool is_only_departed_model(const struct gv_proxy_shared *shared,
+                                   char model[GV_WORKER_MODEL_MAX])
 {
     struct gv_departed_models *departed = gv_registry_departed_models(shared->registry);
     char other[GV_WORKER_MODEL_MAX];
@@ -78,7 +79,7 @@ static const char *find_awaited_model(const struct gv_proxy_shared *shared,
                                       char room[GV_WORKER_MODEL_MAX])
 {
     room[0] = '\0';
-    return shared->config->worker_wait_ms > 0 && knows_no_other(shared, room) ? room : "";
+    return shared->config->worker_wait_ms > 0 && is_only_departed_model(shared, room) ? room : "";
 }
 
 bool gv_plan_needs_model(const struct gv_proxy_shared *shared, const struct gv_registry_view *view)
@@ -89,7 +90,7 @@ bool gv_plan_needs_model(const struct gv_proxy_shared *shared, const struct gv_r
         return true;
     }
     snprintf(model, sizeof model, "%s", served);
-    return !knows_no_other(shared, model);
+    return !is_only_departed_model(shared, model);
 }
 
 /* ---- the name of the model ---- */
@@ -378,7 +379,7 @@ enum gv_err gv_plan_make(struct gv_plan *plan, const struct gv_proxy_shared *sha
             single = is_sequential ? GV_POOL_DECODE : GV_POOL_PREFILL;
             plan->skip = spec->pair_use == GV_PAIR_USE_BOTH ? GV_SKIP_UNFIT : GV_SKIP_NONE;
         } else if (!model.is_unlisted || !has_departed(shared, model.routed)) {
-            /* Pairs cannot serve this API, and the model is not one whose regular workers have gone
+            /* Pairs cannot serve this API, and the model is not one whose workers have gone
              * and may return. */
             *problem = GV_PROBLEM_NOT_IMPLEMENTED;
             return GV_EINVAL;

@@ -101,7 +101,7 @@ static enum gv_problem read_body(const struct reading *reading)
                                          .prompt = reading->prompt,
                                          .body = body,
                                          .session = reading->session};
-    err = gv_model_plans_plan(&input, reading->plan, reading->model_plans, &problem);
+    err = gv_model_plans_make(&input, reading->plan, reading->model_plans, &problem);
     if (err != GV_OK) {
         return problem_of(err, problem);
     }
@@ -212,7 +212,7 @@ static void read_once(struct gv_planning *planning)
  * whose body must be kept, and a reading that has already taken members out of the body. */
 static void run(void *owner)
 {
-    static struct gv_mutex turn = {PTHREAD_MUTEX_INITIALIZER};
+    static struct gv_mutex retry_lock = {PTHREAD_MUTEX_INITIALIZER};
     struct gv_planning *planning = owner;
     read_once(planning);
     if (planning->problem != GV_PROBLEM_OVERLOADED || planning->is_early ||
@@ -221,12 +221,12 @@ static void run(void *owner)
     }
     gv_model_plans_free(planning->model_plans);
     planning->model_plans = NULL;
-    gv_mutex_lock(&turn);
+    gv_mutex_lock(&retry_lock);
     read_once(planning);
     if (planning->problem == GV_PROBLEM_OVERLOADED) {
         gv_buf_reset(&planning->body);
     }
-    gv_mutex_unlock(&turn);
+    gv_mutex_unlock(&retry_lock);
 }
 
 static void on_done(void *owner)
@@ -337,7 +337,7 @@ static enum gv_problem plan_without_prompt(struct gv_request *request)
     }
     enum gv_err err =
         input.is_form
-            ? gv_model_plans_plan(&input, &request->plan, &request->model_plans, &problem)
+            ? gv_model_plans_make(&input, &request->plan, &request->model_plans, &problem)
             : gv_plan_make(&request->plan, shared, view, input.api, &prompt, body, &problem);
     /* The plan must not point into the body of an upload, which moves in memory as it grows. */
     if (err == GV_OK && request->upload.is_open) {

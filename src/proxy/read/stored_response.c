@@ -76,19 +76,19 @@ static bool has_same_trie(const struct gv_worker *a, const struct gv_worker *b)
 }
 
 /* The result of searching the tries for the chain of a response. */
-struct finding {
+struct match {
     const struct gv_worker *holder; /* has the response; NULL: no engine has it, or several do */
     uint32_t depth;                 /* the longest match at any worker, in blocks */
 };
 
 /* Search the trie of view->workers[from] for all workers that have the same. `indexes` and `depths`
  * have room for all of the view. */
-static struct finding search_trie(const struct gv_proxy_shared *shared,
-                                  const struct gv_registry_view *view, uint32_t from,
-                                  const struct gv_stored_chain *chain, uint32_t *indexes,
-                                  uint32_t *depths)
+static struct match search_trie(const struct gv_proxy_shared *shared,
+                                const struct gv_registry_view *view, uint32_t from,
+                                const struct gv_stored_chain *chain, uint32_t *indexes,
+                                uint32_t *depths)
 {
-    struct finding finding = {.holder = NULL};
+    struct match match = {.holder = NULL};
     char key[GV_KEY_MAX];
     uint32_t count = 0;
     for (uint32_t i = from; i < view->count; i++) {
@@ -97,30 +97,30 @@ static struct finding search_trie(const struct gv_proxy_shared *shared,
         }
     }
     if (!key_of(&view->workers[from], key)) {
-        return finding;
+        return match;
     }
     gv_tries_match(shared->tries, key, chain->fingerprints, chain->count, indexes, count, depths);
     /* Two engines have the id if the answer was replayed and the first entry was not withdrawn,
      * which old nodes in the cluster prevent. Then no holder is named, and the engines are
      * asked. */
-    bool has_moved = false;
+    bool is_ambiguous = false;
     for (uint32_t i = 0; i < count; i++) {
         const struct gv_worker *worker =
             depths[i] > 0 ? gv_registry_find_index(view, indexes[i]) : NULL;
-        finding.holder = finding.holder != NULL ? finding.holder : worker;
-        finding.depth = depths[i] > finding.depth ? depths[i] : finding.depth;
-        has_moved |= worker != NULL && worker->engine != finding.holder->engine;
+        match.holder = match.holder != NULL ? match.holder : worker;
+        match.depth = depths[i] > match.depth ? depths[i] : match.depth;
+        is_ambiguous |= worker != NULL && worker->engine != match.holder->engine;
     }
-    finding.holder = has_moved ? NULL : finding.holder;
-    return finding;
+    match.holder = is_ambiguous ? NULL : match.holder;
+    return match;
 }
 
-static struct finding look_up(const struct gv_proxy_shared *shared,
-                              const struct gv_registry_view *view, struct gv_stored_chain chain)
+static struct match look_up(const struct gv_proxy_shared *shared,
+                            const struct gv_registry_view *view, struct gv_stored_chain chain)
 {
     uint32_t firsts[GV_STORED_MODELS_MAX]; /* places in the view: the first worker of each trie */
     uint32_t first_count = 0;
-    struct finding found = {.holder = NULL};
+    struct match found = {.holder = NULL};
     uint32_t *indexes = gv_mem_new(GV_MEM_REQUEST, (view->count + 1) * 2 * sizeof *indexes);
     for (uint32_t i = 0; i < view->count && indexes != NULL && found.depth == 0 &&
                          first_count < GV_STORED_MODELS_MAX;
@@ -168,7 +168,7 @@ void gv_stored_response_record(struct gv_request *request, struct gv_slice id)
 
 /* ---- owners ---- */
 
-enum gv_err gv_stored_response_name(struct gv_request *request, const struct gv_worker *worker)
+enum gv_err gv_stored_response_add_id(struct gv_request *request, const struct gv_worker *worker)
 {
     const struct gv_client *client = request->client;
     if (request->queueing.tenant.len == 0 || request->stored.has_own_id ||

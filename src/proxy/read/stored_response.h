@@ -35,8 +35,8 @@ void gv_stored_response_record(struct gv_request *request, struct gv_slice id);
 /** Add a response id that encodes the tenant to the body, if the request of a tenant creates a
  * stored response and the engine of `worker` accepts an id. Call this before each attempt; the id
  * is added only once. Errors: GV_ENOMEM. */
-GV_MUST_USE enum gv_err gv_stored_response_name(struct gv_request *request,
-                                                const struct gv_worker *worker);
+GV_MUST_USE enum gv_err gv_stored_response_add_id(struct gv_request *request,
+                                                  const struct gv_worker *worker);
 
 /** Does the request of a tenant name a stored response of another tenant? */
 bool gv_stored_response_is_foreign(struct gv_request *request);

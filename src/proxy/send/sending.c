@@ -22,7 +22,7 @@ enum gv_err gv_sending_write(struct gv_request *request)
     bool is_sequential = gv_handover_is_sequential(request);
     gv_forwarded_head_begin(request);
     enum gv_err err = gv_usage_option_write(request, workers[count - 1]);
-    err = err == GV_OK ? gv_stored_response_name(request, workers[count - 1]) : err;
+    err = err == GV_OK ? gv_stored_response_add_id(request, workers[count - 1]) : err;
     err = err == GV_OK ? gv_request_body_make(request, workers, is_sequential) : err;
     for (uint32_t i = 0; i < (is_sequential ? 1 : count) && err == GV_OK; i++) {
         err = gv_forwarded_head_write(request, &request->legs[i], workers[i]);

@@ -168,10 +168,10 @@ static void waiter_that_returns_goes_first_and_needs_neither_a_token_nor_a_place
                                       {.waiter.on_admitted = on_admitted}};
     CU_ASSERT_EQUAL(enter(limiter, &first, 0), GV_CONCURRENCY_ADMITTED);
     gv_concurrency_leave(limiter, 0);
-    CU_ASSERT_EQUAL(gv_concurrency_return(limiter, &first.waiter), GV_CONCURRENCY_ADMITTED);
-    CU_ASSERT_EQUAL(gv_concurrency_return(limiter, &back[0].waiter), GV_CONCURRENCY_WAITING);
+    CU_ASSERT_EQUAL(gv_concurrency_reenter(limiter, &first.waiter), GV_CONCURRENCY_ADMITTED);
+    CU_ASSERT_EQUAL(gv_concurrency_reenter(limiter, &back[0].waiter), GV_CONCURRENCY_WAITING);
     CU_ASSERT_EQUAL(enter(limiter, &fresh, 0), GV_CONCURRENCY_WAITING);
-    CU_ASSERT_EQUAL(gv_concurrency_return(limiter, &back[1].waiter), GV_CONCURRENCY_WAITING);
+    CU_ASSERT_EQUAL(gv_concurrency_reenter(limiter, &back[1].waiter), GV_CONCURRENCY_WAITING);
     CU_ASSERT_TRUE(gv_concurrency_withdraw(limiter, &back[0].waiter, false));
     gv_concurrency_leave(limiter, SECOND);
     CU_ASSERT(back[0].position == 0 && back[1].position == 1 && fresh.position == 0);

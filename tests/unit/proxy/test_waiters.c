@@ -43,7 +43,7 @@ static void end(void)
 static bool join(int i, enum gv_priority priority, uint64_t excess_bytes)
 {
     all[i].priority = priority;
-    return gv_waiters_stay(waiters, &all[i], 10 + (uint64_t)i, bytes(excess_bytes));
+    return gv_waiters_join(waiters, &all[i], 10 + (uint64_t)i, bytes(excess_bytes));
 }
 
 static void above_the_mark_the_newest_of_the_lowest_class_is_shed_for_each_that_joins(void)
@@ -72,7 +72,7 @@ static void a_better_rank_moves_a_request_up(void)
 {
     begin();
     CU_ASSERT(join(0, GV_PRIORITY_BULK, 0) && join(1, GV_PRIORITY_BULK, 0));
-    CU_ASSERT(gv_waiters_stay(waiters, &all[1], 1, bytes(0)));
+    CU_ASSERT(gv_waiters_join(waiters, &all[1], 1, bytes(0)));
     CU_ASSERT(gv_waiters_displace(waiters, GV_PRIORITY_DEFAULT, bytes(1)) && shed_bits == 0x1);
     end();
 }
@@ -114,11 +114,11 @@ static void a_stream_that_shares_its_connection_is_not_shed_for_one(void)
 static void one_connection_is_on_trial_for_each_that_waits(void)
 {
     begin();
-    CU_ASSERT_FALSE(gv_waiters_begin_trial(waiters));
+    CU_ASSERT_FALSE(gv_waiters_begin_provisional(waiters));
     CU_ASSERT(join(0, GV_PRIORITY_BULK, 0));
-    CU_ASSERT(gv_waiters_begin_trial(waiters) && !gv_waiters_begin_trial(waiters));
-    gv_waiters_end_trial(waiters);
-    CU_ASSERT(gv_waiters_begin_trial(waiters));
+    CU_ASSERT(gv_waiters_begin_provisional(waiters) && !gv_waiters_begin_provisional(waiters));
+    gv_waiters_end_provisional(waiters);
+    CU_ASSERT(gv_waiters_begin_provisional(waiters));
     end();
 }
 

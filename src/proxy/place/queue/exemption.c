@@ -3,9 +3,9 @@
 
 #include "grapevine/routing/workers/departed_models.h"
 
-bool gv_exemption_has_paused(const struct gv_proxy_shared *shared,
-                             const struct gv_registry_view *view, const struct gv_plan *plan,
-                             uint32_t leg)
+bool gv_exemption_has_paused_engine(const struct gv_proxy_shared *shared,
+                                    const struct gv_registry_view *view, const struct gv_plan *plan,
+                                    uint32_t leg)
 {
     for (uint32_t i = 0; i < view->count; i++) {
         const struct gv_worker *worker = &view->workers[i];

@@ -15,15 +15,15 @@
     "no worker is eligible now, and an engine is paused, sleeps or may be started"
 
 /** Is admission control off, so that no request waits for room at a worker? */
-static inline bool gv_exemption_is_off(const struct gv_proxy_shared *shared)
+static inline bool gv_exemption_covers_all(const struct gv_proxy_shared *shared)
 {
     return shared->queues == NULL || shared->config->admission_off;
 }
 
 /** Has an operator paused an engine that could serve this leg, or put it to sleep? */
-bool gv_exemption_has_paused(const struct gv_proxy_shared *shared,
-                             const struct gv_registry_view *view, const struct gv_plan *plan,
-                             uint32_t leg);
+bool gv_exemption_has_paused_engine(const struct gv_proxy_shared *shared,
+                                    const struct gv_registry_view *view, const struct gv_plan *plan,
+                                    uint32_t leg);
 
 /** For how long a new request may wait until an engine is started for it: --worker-wait-secs if its
  * model is known, otherwise 0. */

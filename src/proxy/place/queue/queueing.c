@@ -1,7 +1,6 @@
 /* queueing.c - see queueing.h. */
 #include "proxy/place/queue/queueing.h"
 
-#include "grapevine/proxy/tenants.h"
 #include "grapevine/proxy/unserved.h"
 #include "proxy/names/model_plans.h"
 #include "proxy/pd/skipping.h"
@@ -29,7 +28,7 @@ static void on_first(struct gv_queued *queued)
 /* Set the request's queue key, tenant and class, before it is first placed. Clients can put any
  * number of tenant names into header fields, so only tenants that the configuration names get a
  * metric series of their own. */
-static void identify(struct gv_request *request)
+static void init_queueing(struct gv_request *request)
 {
     struct gv_queueing *queueing = &request->queueing;
     const struct gv_config *config = request->proxy->shared->config;
@@ -150,7 +149,7 @@ static void leave_queue(struct gv_request *request, const struct gv_hold *hold)
 static void end_wait(struct gv_request *request, enum gv_wait_end end, const struct gv_hold *hold)
 {
     struct gv_queueing *queueing = &request->queueing;
-    /* Must come first: shedding could add a wakeup after the next line. */
+    /* Shedding adds a wakeup, so rule it out before leave_queue() removes pending wakeups. */
     gv_shedding_leave(request);
     leave_queue(request, hold);
     set_state(request, GV_QUEUEING_FREE);
@@ -200,19 +199,19 @@ static enum gv_problem shed(struct gv_request *request)
 /* Begin or continue to wait in `state`, and arrange the next wakeup. `again_ms` is the delay that
  * gv_queues_hold() has asked for; 0: none. Returns an error if the request was shed or has reached
  * its wait limit. */
-static enum gv_problem wait_on(struct gv_request *request, enum gv_queueing_state state,
-                               uint32_t again_ms)
+static enum gv_problem wait_or_refuse(struct gv_request *request, enum gv_queueing_state state,
+                                      uint32_t again_ms)
 {
     struct gv_queueing *queueing = &request->queueing;
     if (!gv_queueing_is_waiting(queueing)) {
         begin_wait(request);
     }
     set_state(request, state);
-    if (!gv_shedding_stay(request)) {
+    if (!gv_shedding_may_wait(request)) {
         return shed(request);
     }
     uint64_t now_ms = gv_request_now_ms(request);
-    uint64_t pause_ms = GV_QUEUEING_LOOK_MS;
+    uint64_t pause_ms = GV_QUEUEING_POLL_MS;
     if (queueing->limit.ms > 0) {
         uint64_t waited_ms = (queueing->waited_us + gv_clock_us() - queueing->began_us) / 1000;
         if (waited_ms >= queueing->limit.ms) {
@@ -242,7 +241,7 @@ static enum gv_problem wait_on(struct gv_request *request, enum gv_queueing_stat
  * After a wait the retry may get the lost worker again (readmit_workers()), so it must have two
  * attempts left. Once it has been placed after such a readmission, it does not wait again.
  */
-static bool may_wait_again(const struct gv_request *request)
+static bool may_retry_wait(const struct gv_request *request)
 {
     const struct gv_retry *retry = &request->retry;
     bool has_returned =
@@ -262,7 +261,7 @@ static enum gv_wait_end find_exemption(const struct gv_request *request)
     const struct gv_plan *plan = &request->plan;
     bool has_input = plan->text_bytes > 0 || (request->body.len > 0 && !plan->has_holder);
     if (proxy->shared->queues == NULL || !has_input ||
-        (request->retry.attempt > 0 && !may_wait_again(request))) {
+        (request->retry.attempt > 0 && !may_retry_wait(request))) {
         return GV_WAIT_END_OFF;
     }
     return proxy->draining ? GV_WAIT_END_DRAINING : GV_WAIT_END_ROOM;
@@ -286,14 +285,14 @@ static void readmit_workers(struct gv_request *request)
  * Should the request be parked? That is so if a leg has no healthy worker, and the request has been
  * parked for less than one of these times:
  *
- * - --worker-wait-secs, if an engine may be started for the model. This holds without --admission.
+ * - --worker-wait-secs, if an engine may be started for the model. Also with admission off.
  * - Otherwise --queue-timeout-secs, if the request waits already, to outlast a short outage.
  * - --request-timeout-secs, if an engine is paused: the request could have waited that long there.
  *
  * A waiting request does not try unhealthy workers (panic.h) meanwhile, since a failure would cost
  * it its place. Only new requests do.
  */
-static bool awaits_worker(struct gv_request *request)
+static bool should_park(struct gv_request *request)
 {
     struct gv_proxy *proxy = request->proxy;
     const struct gv_queueing *queueing = &request->queueing;
@@ -302,15 +301,15 @@ static bool awaits_worker(struct gv_request *request)
     uint64_t parked_ms = queueing->state == GV_QUEUEING_PARKED
                              ? gv_request_now_ms(request) - queueing->parked_at_ms
                              : 0;
-    bool is_off = gv_exemption_is_off(proxy->shared);
+    bool is_admission_off = gv_exemption_covers_all(proxy->shared);
     uint64_t outage_ms = gv_exemption_start_wait_ms(proxy->shared, view, &request->plan);
-    if (outage_ms == 0 && is_off) {
+    if (outage_ms == 0 && is_admission_off) {
         return false;
     }
     if (outage_ms == 0 && gv_queueing_is_waiting(queueing)) {
         outage_ms = config->queue_timeout_ms;
     }
-    bool lacks = false;
+    bool lacks_worker = false;
     gv_skipping_undo(&request->plan);
     for (uint32_t i = 0; i < request->plan.leg_count; i++) {
         struct gv_placement_query query = gv_legs_query(request, i);
@@ -318,14 +317,14 @@ static bool awaits_worker(struct gv_request *request)
         if (gv_placement_has_another(&proxy->placement, view, &query)) {
             continue;
         }
-        lacks = true;
+        lacks_worker = true;
         if (parked_ms >= outage_ms &&
-            (is_off || parked_ms >= config->request_timeout_ms ||
-             !gv_exemption_has_paused(proxy->shared, view, &request->plan, i))) {
+            (is_admission_off || parked_ms >= config->request_timeout_ms ||
+             !gv_exemption_has_paused_engine(proxy->shared, view, &request->plan, i))) {
             return false;
         }
     }
-    return lacks;
+    return lacks_worker;
 }
 
 /* ---- one try to place the request ---- */
@@ -336,7 +335,7 @@ static enum gv_problem park(struct gv_request *request)
         leave_queue(request, NULL);
     }
     request->queueing.reason = GV_AWAITS_WORKER;
-    return wait_on(request, GV_QUEUEING_PARKED, 0);
+    return wait_or_refuse(request, GV_QUEUEING_PARKED, 0);
 }
 
 /* Join the queue or stay in it, and set `*problem` to the result of wait_or_refuse(). Returns false
@@ -359,14 +358,14 @@ static bool hold_in_queue(struct gv_request *request, const struct gv_queue_stat
     reason = queueing->queued.reason;
     bool is_behind = reason == GV_HOLD_TURN && queue_status->first_reason != GV_HOLD_NONE;
     queueing->reason = gv_hold_name(is_behind ? queue_status->first_reason : reason);
-    *problem = wait_on(request, GV_QUEUEING_QUEUED, again_ms);
+    *problem = wait_or_refuse(request, GV_QUEUEING_QUEUED, again_ms);
     return true;
 }
 
 /* The request was placed, or has failed with `problem`, which is returned. Charge a placed request
  * for its prompt, and end the wait if there was one; `end` is the reason for the metrics. */
-static enum gv_problem go(struct gv_request *request, enum gv_problem problem, enum gv_wait_end end,
-                          const struct gv_hold *hold)
+static enum gv_problem conclude_placement(struct gv_request *request, enum gv_problem problem,
+                                          enum gv_wait_end end, const struct gv_hold *hold)
 {
     bool is_placed = problem == GV_PROBLEM_NONE;
     if (is_placed && !request->retry.has_begun) {
@@ -397,13 +396,13 @@ enum gv_problem gv_queueing_choose(struct gv_request *request)
     static const struct gv_queue_status exempt = {.position = GV_POSITION_EXEMPT};
     struct gv_queueing *queueing = &request->queueing;
     if (queueing->key == NULL) {
-        identify(request);
+        init_queueing(request);
     }
     enum gv_wait_end end = find_exemption(request);
     bool may_park = end == GV_WAIT_END_ROOM;
     /* Admission needs the size of a prompt. A request without one can be parked, but not queued. */
     bool has_prompt = request->plan.text_bytes > 0 && !request->upload.is_open;
-    end = !has_prompt || gv_exemption_is_off(request->proxy->shared) ? GV_WAIT_END_OFF : end;
+    end = !has_prompt || gv_exemption_covers_all(request->proxy->shared) ? GV_WAIT_END_OFF : end;
     bool may_wait = end == GV_WAIT_END_ROOM && !queueing->computes_nothing;
     struct gv_queue_status queue_status =
         may_wait ? gv_queues_status(request->proxy->shared->queues, queueing->key,
@@ -417,11 +416,11 @@ enum gv_problem gv_queueing_choose(struct gv_request *request)
     }
     if (gv_queueing_is_waiting(queueing)) {
         readmit_workers(request);
-        if (may_park && awaits_worker(request)) {
+        if (may_park && should_park(request)) {
             return park(request);
         }
         if (!gv_gate_reclaim_permit(request)) {
-            return wait_on(request, queueing->state, 0);
+            return wait_or_refuse(request, queueing->state, 0);
         }
     }
     struct gv_hold hold;
@@ -433,12 +432,13 @@ enum gv_problem gv_queueing_choose(struct gv_request *request)
         end = GV_WAIT_END_OFF; /* the request cannot be queued, so it is sent at once */
         problem = gv_legs_choose(request, &exempt, &hold);
     }
-    bool has_none = problem == GV_PROBLEM_NO_AVAILABLE || problem == GV_PROBLEM_NO_PAIR;
-    if (has_none) {
+    bool has_no_worker = problem == GV_PROBLEM_NO_AVAILABLE || problem == GV_PROBLEM_NO_PAIR;
+    if (has_no_worker) {
         gv_queueing_note_unserved(request);
     }
-    return has_none && may_park && awaits_worker(request) ? park(request)
-                                                          : go(request, problem, end, &hold);
+    return has_no_worker && may_park && should_park(request)
+               ? park(request)
+               : conclude_placement(request, problem, end, &hold);
 }
 
 void gv_queueing_follow_plan(struct gv_request *request)
@@ -475,12 +475,12 @@ void gv_queueing_finish(struct gv_request *request, bool is_unserved)
     }
 }
 
-static void wake_first(struct gv_list *link)
+static void wake_request(struct gv_list *link)
 {
     gv_wait_wake(GV_CONTAINER(link, struct gv_request, queueing.wakeup));
 }
 
-void gv_queueing_wake_firsts(struct gv_proxy *proxy)
+void gv_queueing_deliver_wakeups(struct gv_proxy *proxy)
 {
-    gv_wakeups_deliver(&proxy->wakeups, wake_first);
+    gv_wakeups_deliver(&proxy->wakeups, wake_request);
 }

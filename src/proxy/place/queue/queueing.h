@@ -29,7 +29,7 @@
 #include "grapevine/proxy/sender.h"
 #include "grapevine/proxy/waiters.h"
 
-#define GV_QUEUEING_LOOK_MS 400u /* a waiting request is woken at about this interval */
+#define GV_QUEUEING_POLL_MS 400u /* a waiting request is woken at about this interval */
 /* Limit of waiting, in seconds: The `Retry-After` of 429 `max_wait_exceeded`. Beyond: It says this
  * time, because SDKs ignore a minute or more. */
 #define GV_QUEUEING_RETRY_AFTER_MAX_S 59u
@@ -48,7 +48,7 @@ enum gv_queueing_state {
 struct gv_queueing {
     enum gv_queueing_state state;
     bool has_readmitted;   /* the workers that failed this request are no longer excluded */
-    bool computes_nothing; /* its path needs no room at a worker, and is not charged as service */
+    bool computes_nothing; /* the request needs no room at a worker, and is not charged */
     uint64_t tick_at_ms;   /* the proxy's tick does not wake the waiting request before this time */
     struct gv_queued queued;
     struct gv_queued parked;        /* the entry under gv_queues_parked_key(), while PARKED */
@@ -91,8 +91,7 @@ void gv_queueing_note_unserved(struct gv_request *request);
  * and may retry, so the request's place in the queue is kept for that retry. */
 void gv_queueing_finish(struct gv_request *request, bool is_unserved);
 
-/** Handle GV_MESSAGE_WAKEUP: wake the requests that have become the head of a queue or were
- * shed. */
-void gv_queueing_wake_firsts(struct gv_proxy *proxy);
+/** Handle GV_MESSAGE_WAKEUP: wake the requests that now head a queue, or were shed. */
+void gv_queueing_deliver_wakeups(struct gv_proxy *proxy);
 
 #endif

@@ -12,13 +12,13 @@ static void on_shed(struct gv_waiters_entry *waiter)
     gv_wakeups_add(&request->proxy->wakeups, &request->queueing.wakeup);
 }
 
-static uint64_t above_mark(uint64_t used, uint64_t limit)
+static uint64_t excess_over_threshold(uint64_t used, uint64_t limit)
 {
-    uint64_t mark = limit - limit / GV_SHEDDING_RESERVE_PARTS;
-    return used > mark ? used - mark : 0;
+    uint64_t threshold = limit - limit / GV_SHEDDING_RESERVE_PARTS;
+    return used > threshold ? used - threshold : 0;
 }
 
-bool gv_shedding_stay(struct gv_request *request)
+bool gv_shedding_may_wait(struct gv_request *request)
 {
     const struct gv_proxy_shared *shared = request->proxy->shared;
     struct gv_queueing *queueing = &request->queueing;
@@ -32,16 +32,17 @@ bool gv_shedding_stay(struct gv_request *request)
                                                      .on_shed = on_shed};
     }
     struct gv_footprint excess = {
-        above_mark(gv_mem_used(GV_MEM_BUFFER), request->proxy->buffer_budget_bytes),
-        above_mark(atomic_load(shared->connection_count), shared->config->max_connections)};
+        excess_over_threshold(gv_mem_used(GV_MEM_BUFFER), request->proxy->buffer_budget_bytes),
+        excess_over_threshold(atomic_load(shared->connection_count),
+                              shared->config->max_connections)};
     /* A request that was parked but never queued has no start time from a queue. */
     uint64_t since_ms =
         queueing->queued.since_ms > 0 ? queueing->queued.since_ms : gv_clock_wall_ms();
-    if (gv_waiters_stay(shared->waiters, &queueing->waiter, since_ms, excess)) {
+    if (gv_waiters_join(shared->waiters, &queueing->waiter, since_ms, excess)) {
         return true;
     }
     if (queueing->waiter.holds.connections > 0) {
-        gv_client_connection_give_up(request->client->connection);
+        gv_client_connection_shed(request->client->connection);
     }
     return false;
 }

@@ -19,7 +19,7 @@ struct gv_request;
 
 /** Call this whenever the request begins or continues to wait. false: the request was shed, and the
  * caller must refuse it. */
-bool gv_shedding_stay(struct gv_request *request);
+bool gv_shedding_may_wait(struct gv_request *request);
 
 /** The request no longer waits. */
 void gv_shedding_leave(struct gv_request *request);

@@ -6,10 +6,10 @@
 
 struct gv_waiters {
     struct gv_mutex lock;
-    struct gv_list lines[GV_PRIORITY_COUNT]; /* waiting requests by class, oldest first; borrowed */
+    struct gv_list lists[GV_PRIORITY_COUNT]; /* waiting requests by class, oldest first; borrowed */
     struct gv_footprint held[GV_PRIORITY_COUNT]; /* the resources that each class holds */
     struct gv_footprint freed; /* held by requests that were shed but have not left yet */
-    uint64_t trial_count;
+    uint64_t provisional_count;
 };
 
 static struct gv_footprint plus(struct gv_footprint a, struct gv_footprint b)
@@ -24,7 +24,7 @@ static struct gv_footprint minus(struct gv_footprint a, struct gv_footprint b)
                                  a.connections > b.connections ? a.connections - b.connections : 0};
 }
 
-static bool is_nothing(struct gv_footprint footprint)
+static bool is_zero(struct gv_footprint footprint)
 {
     return footprint.bytes == 0 && footprint.connections == 0;
 }
@@ -42,7 +42,7 @@ enum gv_err gv_waiters_new(struct gv_waiters **waiters)
     }
     gv_mutex_init(&made->lock);
     for (int i = 0; i < GV_PRIORITY_COUNT; i++) {
-        gv_list_init(&made->lines[i]);
+        gv_list_init(&made->lists[i]);
     }
     *waiters = made;
     return GV_OK;
@@ -72,17 +72,17 @@ static const struct gv_list *find_first(const struct gv_waiters *waiters)
 {
     const struct gv_list *first = NULL;
     for (int i = 0; i < GV_PRIORITY_COUNT && first == NULL; i++) {
-        first = gv_list_first(&waiters->lines[i]);
+        first = gv_list_first(&waiters->lists[i]);
     }
     return first;
 }
 
-static void line_up(struct gv_waiters *waiters, struct gv_waiters_entry *waiter)
+static void insert_by_age(struct gv_waiters *waiters, struct gv_waiters_entry *waiter)
 {
-    struct gv_list *line = &waiters->lines[waiter->priority];
+    struct gv_list *list = &waiters->lists[waiter->priority];
     gv_list_remove(&waiter->link);
-    struct gv_list *before = line->prev;
-    while (before != line && waiter_at(before)->since_ms > waiter->since_ms) {
+    struct gv_list *before = list->prev;
+    while (before != list && waiter_at(before)->since_ms > waiter->since_ms) {
         before = before->prev;
     }
     gv_list_add(before->next, &waiter->link);
@@ -93,8 +93,8 @@ static void line_up(struct gv_waiters *waiters, struct gv_waiters_entry *waiter)
 static void shed(struct gv_waiters *waiters, struct gv_footprint need, const struct gv_list *spared)
 {
     for (int i = GV_PRIORITY_COUNT; i-- > 0;) {
-        struct gv_list *line = &waiters->lines[i];
-        for (struct gv_list *at = line->prev; at != line && !is_nothing(need);) {
+        struct gv_list *list = &waiters->lists[i];
+        for (struct gv_list *at = list->prev; at != list && !is_zero(need);) {
             struct gv_waiters_entry *waiter = waiter_at(at);
             at = at->prev;
             if (&waiter->link != spared && (need.bytes > 0 || waiter->holds.connections > 0)) {
@@ -111,14 +111,14 @@ static void shed(struct gv_waiters *waiters, struct gv_footprint need, const str
 
 /* ---- requests and connections ---- */
 
-bool gv_waiters_stay(struct gv_waiters *waiters, struct gv_waiters_entry *waiter, uint64_t since_ms,
+bool gv_waiters_join(struct gv_waiters *waiters, struct gv_waiters_entry *waiter, uint64_t since_ms,
                      struct gv_footprint excess)
 {
     gv_mutex_lock(&waiters->lock);
     bool joins = waiter->since_ms == 0;
     if (joins || (since_ms < waiter->since_ms && !waiter->is_shed)) {
         waiter->since_ms = since_ms;
-        line_up(waiters, waiter);
+        insert_by_age(waiters, waiter);
     }
     if (joins) {
         waiters->held[waiter->priority] = plus(waiters->held[waiter->priority], waiter->holds);
@@ -151,7 +151,7 @@ bool gv_waiters_displace(struct gv_waiters *waiters, enum gv_priority priority,
 {
     gv_mutex_lock(&waiters->lock);
     need = minus(need, waiters->freed);
-    bool is_met = is_nothing(minus(need, held_from(waiters, (int)priority + 1)));
+    bool is_met = is_zero(minus(need, held_from(waiters, (int)priority + 1)));
     if (is_met) {
         shed(waiters, need, NULL);
     }
@@ -159,18 +159,18 @@ bool gv_waiters_displace(struct gv_waiters *waiters, enum gv_priority priority,
     return is_met;
 }
 
-bool gv_waiters_begin_trial(struct gv_waiters *waiters)
+bool gv_waiters_begin_provisional(struct gv_waiters *waiters)
 {
     gv_mutex_lock(&waiters->lock);
-    bool has_room = waiters->trial_count < held_from(waiters, 0).connections;
-    waiters->trial_count += has_room;
+    bool has_room = waiters->provisional_count < held_from(waiters, 0).connections;
+    waiters->provisional_count += has_room;
     gv_mutex_unlock(&waiters->lock);
     return has_room;
 }
 
-void gv_waiters_end_trial(struct gv_waiters *waiters)
+void gv_waiters_end_provisional(struct gv_waiters *waiters)
 {
     gv_mutex_lock(&waiters->lock);
-    waiters->trial_count -= 1;
+    waiters->provisional_count -= 1;
     gv_mutex_unlock(&waiters->lock);
 }

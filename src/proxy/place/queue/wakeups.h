@@ -29,8 +29,7 @@ void gv_wakeups_deinit(struct gv_wakeups *wakeups);
 /** `message` will be posted to `inbox`, which keeps one place for it. */
 void gv_wakeups_open(struct gv_wakeups *wakeups, struct gv_inbox *inbox, void *message);
 
-/** Have the request with `link` woken. `link` is initialised, and may be due already. Any
- * thread. */
+/** Schedule a wakeup for `link`, which is initialised, unless one is due already. Any thread. */
 void gv_wakeups_add(struct gv_wakeups *wakeups, struct gv_list *link);
 
 /** Cancel the wakeup of the request with `link`, if one is due. On the loop's thread. */

@@ -42,7 +42,7 @@ struct gv_concurrency_limiter {
     struct gv_concurrency_limits limits;
     struct gv_list waiting; /* oldest first */
     /* Waiters of gv_concurrency_reenter(), oldest first. Not in `waiting_count` or any metric. */
-    struct gv_list returned;
+    struct gv_list reentering;
     uint32_t running_count;
     uint32_t waiting_count;
     double tokens; /* in the bucket; below 1 the next request must wait */
@@ -91,7 +91,7 @@ enum gv_err gv_concurrency_new(struct gv_concurrency_limits limits, uint64_t now
     made->tokens = bucket_size(made);
     made->filled_at_us = now_us;
     gv_list_init(&made->waiting);
-    gv_list_init(&made->returned);
+    gv_list_init(&made->reentering);
     gv_mutex_init(&made->lock);
     check(made);
     *limiter = made;
@@ -123,7 +123,7 @@ static void fill(struct gv_concurrency_limiter *limiter, uint64_t now_us)
     limiter->filled_at_us = now_us;
 }
 
-static bool has_permit(const struct gv_concurrency_limiter *limiter)
+static bool has_free_permit(const struct gv_concurrency_limiter *limiter)
 {
     uint32_t most = limiter->limits.running_max;
     return most == 0 || limiter->running_count < most;
@@ -131,7 +131,7 @@ static bool has_permit(const struct gv_concurrency_limiter *limiter)
 
 static bool can_admit(const struct gv_concurrency_limiter *limiter)
 {
-    return has_permit(limiter) && (limiter->limits.per_second <= 0 || limiter->tokens >= 1);
+    return has_free_permit(limiter) && (limiter->limits.per_second <= 0 || limiter->tokens >= 1);
 }
 
 static void admit(struct gv_concurrency_limiter *limiter, enum result result)
@@ -152,7 +152,7 @@ static void remove_waiter(struct gv_concurrency_limiter *limiter, struct gv_wait
 static void admit_waiting(struct gv_concurrency_limiter *limiter)
 {
     struct gv_list *first;
-    while ((first = gv_list_first(&limiter->returned)) != NULL && has_permit(limiter)) {
+    while ((first = gv_list_first(&limiter->reentering)) != NULL && has_free_permit(limiter)) {
         struct gv_waiter *waiter = GV_CONTAINER(first, struct gv_waiter, link);
         gv_list_remove(first);
         limiter->running_count += 1;
@@ -190,7 +190,7 @@ enum gv_concurrency_verdict gv_concurrency_enter(struct gv_concurrency_limiter *
         gv_metric_add(result_cell(RESULT_REFUSED), 1);
         verdict = GV_CONCURRENCY_FULL;
     } else {
-        waiter->has_returned = false;
+        waiter->is_reentering = false;
         gv_list_init(&waiter->link);
         gv_list_add(&limiter->waiting, &waiter->link);
         limiter->waiting_count += 1;
@@ -199,18 +199,18 @@ enum gv_concurrency_verdict gv_concurrency_enter(struct gv_concurrency_limiter *
     return verdict;
 }
 
-enum gv_concurrency_verdict gv_concurrency_return(struct gv_concurrency_limiter *limiter,
-                                                  struct gv_waiter *waiter)
+enum gv_concurrency_verdict gv_concurrency_reenter(struct gv_concurrency_limiter *limiter,
+                                                   struct gv_waiter *waiter)
 {
     gv_mutex_lock(&limiter->lock);
     /* A permit is free only while `reentering` is empty, so this request overtakes none there. */
-    bool is_admitted = has_permit(limiter);
+    bool is_admitted = has_free_permit(limiter);
     if (is_admitted) {
         limiter->running_count += 1;
     } else {
-        waiter->has_returned = true;
+        waiter->is_reentering = true;
         gv_list_init(&waiter->link);
-        gv_list_add(&limiter->returned, &waiter->link);
+        gv_list_add(&limiter->reentering, &waiter->link);
     }
     unlock(limiter);
     return is_admitted ? GV_CONCURRENCY_ADMITTED : GV_CONCURRENCY_WAITING;
@@ -231,7 +231,7 @@ bool gv_concurrency_withdraw(struct gv_concurrency_limiter *limiter, struct gv_w
 {
     gv_mutex_lock(&limiter->lock);
     bool was_queued = !gv_list_is_empty(&waiter->link);
-    if (was_queued && waiter->has_returned) {
+    if (was_queued && waiter->is_reentering) {
         gv_list_remove(&waiter->link);
     } else if (was_queued) {
         remove_waiter(limiter, waiter);

@@ -22,7 +22,7 @@ struct gv_ticket {
     struct gv_waiter waiter;
     struct gv_proxy *proxy;     /* borrowed; outlives the ticket */
     struct gv_request *request; /* borrowed; NULL once it has finished; used by the loop only */
-    bool is_return;             /* its request has had a permit before */
+    bool is_reentry;            /* its request has had a permit before */
 };
 
 static uint64_t age_ms_of(const struct gv_request *request)
@@ -51,14 +51,15 @@ static bool awaits_start(struct gv_request *request)
            age_ms_of(request) < GV_CLIENT_WORKER_WAIT_MS;
 }
 
-static enum gv_problem take_quota(struct gv_request *request)
+static enum gv_problem check_rate_limit(struct gv_request *request)
 {
     struct gv_client *client = request->client;
     const struct gv_tenant *tenant = client->tenant;
-    if (tenant == NULL || tenant->limits == NULL || tenant->rate_limiter == GV_RATE_LIMITER_NONE) {
+    if (tenant == NULL || tenant->rate_limiter == NULL ||
+        tenant->limit_index == GV_RATE_LIMITER_NONE) {
         return GV_PROBLEM_NONE;
     }
-    bool is_admitted = gv_rate_limiter_ask(tenant->limits, tenant->rate_limiter, gv_clock_us(),
+    bool is_admitted = gv_rate_limiter_ask(tenant->rate_limiter, tenant->limit_index, gv_clock_us(),
                                            &client->retry_after_s);
     gv_access_tenant(tenant->name, is_admitted);
     if (is_admitted) {
@@ -79,12 +80,12 @@ static void on_admitted(struct gv_waiter *waiter)
     GV_ASSERT(err == GV_OK);
 }
 
-static struct gv_ticket *new_ticket(struct gv_request *request, bool is_return)
+static struct gv_ticket *new_ticket(struct gv_request *request, bool is_reentry)
 {
     struct gv_proxy *proxy = request->proxy;
-    if (is_return ? proxy->return_count >= GV_TICKETS_RETURN_MAX
-                  : proxy->ticket_count - proxy->return_count >=
-                        proxy->shared->config->queue_size + GV_TICKETS_EXTRA) {
+    if (is_reentry ? proxy->reentry_count >= GV_TICKETS_REENTRY_MAX
+                   : proxy->ticket_count - proxy->reentry_count >=
+                         proxy->shared->config->queue_size + GV_TICKETS_EXTRA) {
         return NULL;
     }
     struct gv_ticket *ticket = gv_mem_new(GV_MEM_REQUEST, sizeof *ticket);
@@ -93,9 +94,9 @@ static struct gv_ticket *new_ticket(struct gv_request *request, bool is_return)
         ticket->waiter.on_admitted = on_admitted;
         ticket->proxy = proxy;
         ticket->request = request;
-        ticket->is_return = is_return;
+        ticket->is_reentry = is_reentry;
         proxy->ticket_count += 1;
-        proxy->return_count += is_return ? 1 : 0;
+        proxy->reentry_count += is_reentry ? 1 : 0;
         request->gate.ticket = ticket;
     }
     return ticket;
@@ -107,7 +108,7 @@ static void free_ticket(struct gv_ticket *ticket)
         ticket->request->gate.ticket = NULL;
     }
     ticket->proxy->ticket_count -= 1;
-    ticket->proxy->return_count -= ticket->is_return ? 1 : 0;
+    ticket->proxy->reentry_count -= ticket->is_reentry ? 1 : 0;
     gv_mem_free(GV_MEM_REQUEST, ticket);
 }
 
@@ -209,7 +210,7 @@ enum gv_problem gv_gate_ask(struct gv_request *request)
         if (awaits_start(request)) {
             return GV_PROBLEM_NONE;
         }
-        problem = request->proxy->started ? take_quota(request) : GV_PROBLEM_STARTING;
+        problem = request->proxy->started ? check_rate_limit(request) : GV_PROBLEM_STARTING;
         problem = problem == GV_PROBLEM_NONE ? ask_for_permit(request) : problem;
     }
     if (problem == GV_PROBLEM_NONE && gate->ticket == NULL) {
@@ -234,8 +235,8 @@ bool gv_gate_reclaim_permit(struct gv_request *request)
         return true;
     }
     struct gv_ticket *ticket = gate->ticket == NULL ? new_ticket(request, true) : NULL;
-    if (ticket != NULL && gv_concurrency_return(request->proxy->shared->concurrency,
-                                                &ticket->waiter) == GV_CONCURRENCY_ADMITTED) {
+    if (ticket != NULL && gv_concurrency_reenter(request->proxy->shared->concurrency,
+                                                 &ticket->waiter) == GV_CONCURRENCY_ADMITTED) {
         free_ticket(ticket);
         gate->holds_permit = true;
     }

@@ -36,7 +36,7 @@ static bool has_same_accounts(const struct gv_charge *a, const struct gv_charge 
     return i == a->count && i == b->count;
 }
 
-static void explain(struct gv_request *request)
+static void explain_refusal(struct gv_request *request)
 {
     const struct gv_charge *charge = request->charge;
     const struct gv_token_limiter_part *part = &charge->parts[charge->refused_by];
@@ -55,21 +55,22 @@ static void explain(struct gv_request *request)
         part->left, needed, kept);
 }
 
-enum gv_problem gv_tenant_limits_ask(struct gv_request *request)
+enum gv_problem gv_tenant_limits_reserve(struct gv_request *request)
 {
     const struct gv_proxy_shared *shared = request->proxy->shared;
     if (shared->config->limit_rule_count == 0 && request->charge == NULL) {
         return GV_PROBLEM_NONE;
     }
     const struct gv_tenant *tenant = request->client->tenant;
-    bool has_quota = tenant != NULL && tenant->rate_limiter != GV_RATE_LIMITER_NONE;
+    bool has_rate_limit = tenant != NULL && tenant->limit_index != GV_RATE_LIMITER_NONE;
     struct gv_slice name = gv_tenant_limits_tenant(request);
     const struct gv_request_size *size = &request->prompt.size;
     struct gv_charge charge = {
         .max_tokens = size->max_tokens,
         .answer_count = gv_route_generates(request->route) ? size->answer_count : 0,
         .has_history = request->prompt.previous.len > 0 && gv_route_needs_slot(request->route)};
-    gv_limit_rules_find(shared->config, name, gv_tenant_limits_model(request), has_quota, &charge);
+    gv_limit_rules_find(shared->config, name, gv_tenant_limits_model(request), has_rate_limit,
+                        &charge);
     if (request->charge != NULL && has_same_accounts(request->charge, &charge)) {
         return GV_PROBLEM_NONE;
     }
@@ -90,7 +91,7 @@ enum gv_problem gv_tenant_limits_ask(struct gv_request *request)
     if (gv_token_limiter_ask(shared->token_limiter, request->charge, gv_clock_us() / 1000)) {
         return GV_PROBLEM_NONE;
     }
-    explain(request);
+    explain_refusal(request);
     return GV_PROBLEM_TENANT_LIMIT;
 }
 

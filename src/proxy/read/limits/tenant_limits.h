@@ -11,7 +11,7 @@
 /** Reserve the tokens that the request is expected to use; it must have its plan. Call this again
  * whenever the model may have changed, since other limits may then apply. Returns GV_PROBLEM_NONE,
  * or the error for the client, explained in request->detail. */
-enum gv_problem gv_tenant_limits_ask(struct gv_request *request);
+enum gv_problem gv_tenant_limits_reserve(struct gv_request *request);
 
 /** The name of the tenant that owns the request's API key, or else the name in a trusted header
  * field. Empty: the request has no tenant. Borrowed. */

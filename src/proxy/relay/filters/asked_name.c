@@ -45,7 +45,7 @@ static enum gv_err on_head(void *state, struct gv_request *request, const struct
     gv_buf_init(&filter->name, GV_MEM_REQUEST, GV_MODEL_CHOICE_NAME_BYTES_MAX);
     gv_buf_init(&filter->out, GV_MEM_BUFFER, SIZE_MAX / 2);
     *head = &filter->copy.answer;
-    enum gv_err err = gv_model_choice_append_asked(request, &filter->name);
+    enum gv_err err = gv_model_choice_append_client_name(request, &filter->name);
     return err == GV_OK ? gv_buffered_response_head(&filter->copy, &kept) : err;
 }
 
