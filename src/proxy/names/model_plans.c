@@ -53,7 +53,7 @@ static enum gv_err add_option(struct gv_model_plans *plans,
                               const struct gv_model_plans_input *input,
                               struct gv_name_choice choice, enum gv_problem *problem)
 {
-    struct gv_model_option *option = &plans->options[plans->count];
+    struct gv_planned_model *option = &plans->options[plans->count];
     struct gv_prompt prompt = *input->prompt;
     char name[2 * GV_WORKER_MODEL_MAX];
     char detail[GV_PROMPT_DETAIL_BYTES];

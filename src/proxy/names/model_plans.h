@@ -13,7 +13,7 @@
 #include "grapevine/proxy/plan_builder.h"
 #include "grapevine/routing/names/names.h"
 
-struct gv_model_option {
+struct gv_planned_model {
     struct gv_plan plan; /* owned; empty for the current option, whose plan the caller has */
     struct gv_name_choice choice;    /* choice.model points to `model` */
     char model[GV_WORKER_MODEL_MAX]; /* without the adapter */
@@ -33,7 +33,7 @@ struct gv_model_plans {
     uint64_t changed_at_us; /* when the request last changed its model; 0: never */
     uint32_t current;       /* index in `options` of the model in use */
     uint32_t count;
-    struct gv_model_option options[]; /* the preferred one first */
+    struct gv_planned_model options[]; /* the preferred one first */
 };
 
 /* What a plan is made of; everything is borrowed. */
