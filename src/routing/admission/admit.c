@@ -5,24 +5,29 @@
 #include "grapevine/routing/admission/queues.h"
 #include <math.h>
 
-/* New sessions fill this share of the limit. Without the rest, every session that grows would
- * suspend another, whose room the next one in the queue would then take. */
+/* New sessions are admitted until the working set reaches this share of its limit. The rest is room
+ * for growth. Without it, each session that grows would get another one suspended. */
 #define FILLED_SHARE 0.9
-/* A history from before the horizon is tried up to a stack distance of so many times the limit. A
- * part of it may be left, and a wait would lose that for certain. */
+/* A session that has paused for longer than the horizon still counts as cached while its LRU stack
+ * distance is at most this many times the limit. Part of its history may be left, and a wait would
+ * lose that for certain. */
 #define REACH 1.25
-/* A request is short if it needs at most this share of the limit, and this time to compute. */
+/* A short request never waits for memory or for other prefills. It is short if what it adds to the
+ * cache takes at most SHORT_MS to prefill, and is at most SHORT_SHARE of the limit. */
 #define SHORT_MS    500.0
 #define SHORT_SHARE (1.0 / 64)
-/* While waits are short, turns count for more. So the swap share starts at half, and is whole when
- * the longest wait has reached this time, soon after which clients begin to give up. */
+/* While waits are short, throughput matters more than fairness. So half of --swap-share applies at
+ * first, rising linearly to all of it when the longest wait reaches this time. Clients begin to
+ * give up soon after. */
 #define FULL_SHARE_MS 200000.0
-/* A queue forms when every worker has so much prefill ahead. */
+/* While the queue is empty, a request is held for other prefills only if every worker has more than
+ * this much prefill time queued. */
 #define BACKLOG_MS 2000.0
-/* An engine's own queue is kept this long, so that it never lacks work and shows its limit. */
+/* An engine gets this many requests more than it runs at a time. So it never idles between two
+ * requests, and its reports keep showing its batch limit. */
 #define SPARE_SLOTS 2u
 
-/* A request that asks for admission, and what is known of its workers. */
+/* One request under decision. In this file, a `place` is a position in request->eligible. */
 struct applicant {
     const struct gv_policy *policy;
     const struct gv_policy_request *request;
@@ -31,12 +36,13 @@ struct applicant {
     uint32_t home; /* the place of the worker that was given most of the prompt */
     struct gv_working_set home_set;
     struct gv_session_history history;
-    bool is_member; /* of the working set at `home`, and it stays one */
+    bool is_member; /* the session is in the working set at `home`, and may stay there */
 };
 
 /* ---- the session ---- */
 
-/* The adapters of a model have keys of their own, and share its cache. */
+/* The key under which to count a worker's blocks; NULL for all keys. LoRA adapters have keys of
+ * their own, but share the cache of their engine. */
 static const char *key_at(const struct applicant *applicant, uint32_t place)
 {
     return applicant->request->eligible[place]->model_count == 1 ? applicant->request->key : NULL;
@@ -48,6 +54,8 @@ static struct gv_working_set working_set_at(const struct applicant *applicant, u
                              applicant->facts->index[place], applicant->request->wall_ms);
 }
 
+/* The place of the worker that was given most of the prompt, including ghosts. It is the `chosen`
+ * one if the policy does not seek cache hits. */
 static uint32_t find_home(const struct applicant *applicant, uint32_t chosen)
 {
     const struct gv_policy_facts *facts = applicant->facts;
@@ -64,7 +72,8 @@ static uint32_t find_home(const struct applicant *applicant, uint32_t chosen)
 /*
  * Is the known part of the prompt the history of this session, or a system prompt that all share?
  * It is a history if it reaches the first answer, however much the client has changed behind that.
- * A prompt without answers must mostly consist of a part that the worker's latest prompt lacked.
+ * If the prompt contains no answer, the known part must not belong to the worker's latest prompt,
+ * and must be at least as long as the new part.
  */
 static bool is_history(const struct applicant *applicant, const struct gv_tries_recall *recall)
 {
@@ -96,7 +105,8 @@ static void find_history(struct applicant *applicant)
             : gv_tries_blocks_since(applicant->swapper.tries, key_at(applicant, applicant->home),
                                     history->worker, history->recall.stamp);
     history->pressure_blocks = distance > set->blocks ? distance : set->blocks;
-    /* A session may send several requests at a time, and another one may have brought it back. */
+    /* A session may send several requests at a time. If its history was used after this one began
+     * to wait, another request has brought the session back into the working set. */
     const struct gv_queue_status *queue_status = &request->queue_status;
     bool is_back = queue_status->since_ms > 0 &&
                    history->recall.stamp > gv_stamp_from_wall_ms(queue_status->since_ms);
@@ -104,8 +114,9 @@ static void find_history(struct applicant *applicant)
         (double)distance <= (double)set->limit * REACH && (!queue_status->is_suspended || is_back);
 }
 
-/* The tries may take a cache for larger than the window has found it. A suspended history beyond
- * the limit is gone all the same, and its prefill has to count as load. */
+/* Correct the facts for a suspended session whose history lies beyond the window's limit. The tries
+ * may assume a larger cache and still list the history, but the engine has evicted it, so its
+ * prefill must count as load. */
 static void discount_history(const struct applicant *applicant, struct gv_policy_facts *facts)
 {
     const struct gv_session_history *history = &applicant->history;
@@ -121,9 +132,9 @@ static void discount_history(const struct applicant *applicant, struct gv_policy
     }
 }
 
-/* A client that names its session shows that it is a running one, even if its whole prompt is new.
- */
-static bool has_running_name(const struct applicant *applicant, uint32_t place)
+/* Was the request's routing key used at this worker within the horizon? That identifies a running
+ * session even if the client has rewritten its whole prompt. */
+static bool has_active_routing_key(const struct applicant *applicant, uint32_t place)
 {
     const struct gv_policy_request *request = applicant->request;
     uint64_t name = gv_swap_session_fingerprint(request->routing_key);
@@ -137,7 +148,8 @@ static bool has_running_name(const struct applicant *applicant, uint32_t place)
                    .oldest_stamp;
 }
 
-/* Where few prompts return, or the engine caches nothing, no history is worth a wait. */
+/* Should requests wait to protect the histories at this worker? Not if few sessions return, or if
+ * the engine caches nothing. */
 static bool is_worth_keeping(const struct applicant *applicant, uint32_t place)
 {
     uint32_t worker = applicant->facts->index[place];
@@ -153,7 +165,8 @@ static bool is_within_limit(struct gv_working_set set)
 
 /* ---- room ---- */
 
-/* What the session adds to the working set of a worker: all but a prefix that others use. */
+/* The blocks that the request adds to a worker's working set: its prompt without the prefix that
+ * other sessions share. */
 static double needed_blocks(const struct applicant *applicant, uint32_t place)
 {
     double block_bytes = applicant->swapper.block_bytes;
@@ -163,9 +176,10 @@ static double needed_blocks(const struct applicant *applicant, uint32_t place)
     return fmax((double)applicant->request->prompt_bytes - shared_bytes, 0) / block_bytes;
 }
 
-/* Once there is a queue, engines get one long prompt at a time. So the order is the queue's, and
- * the next turn of a session finds at most one prefill ahead of it. Only streams show when their
- * prefill ends, and not those of pairs. */
+/* Is the worker too busy with prefills for another long prompt? Once there is a queue, an engine
+ * gets one long prompt at a time. So the router's order holds, and the next turn of a running
+ * session finds at most one prefill ahead of it. Only streams at regular workers count, because no
+ * other request shows when its prefill ends. */
 static bool is_prefilling(const struct applicant *applicant, uint32_t place, double short_blocks)
 {
     uint32_t worker = applicant->facts->index[place];
@@ -194,7 +208,7 @@ static enum gv_hold_reason reason_at(const struct applicant *applicant, uint32_t
     if (needed <= short_blocks) {
         return GV_HOLD_NONE;
     }
-    if (applicant->history.blocks == 0 && has_running_name(applicant, place) &&
+    if (applicant->history.blocks == 0 && has_active_routing_key(applicant, place) &&
         is_within_limit(working_set_at(applicant, place))) {
         return GV_HOLD_NONE;
     }
@@ -211,8 +225,9 @@ static enum gv_hold_reason reason_at(const struct applicant *applicant, uint32_t
     return is_prefilling(applicant, place, short_blocks) ? GV_HOLD_PREFILL : GV_HOLD_NONE;
 }
 
-/* Mark the workers at which the request would wait as full, unless that leaves none. A member is
- * not kept from its own worker. */
+/* Mark the workers at which the request would wait as full, so that the policy chooses another. For
+ * a session in a working set, only its home stays open. Returns false, and marks nothing, if no
+ * worker is open. */
 static bool keep_open_workers(const struct applicant *applicant, struct gv_policy_facts *facts)
 {
     uint32_t count = applicant->request->eligible_count;
@@ -231,8 +246,9 @@ static bool keep_open_workers(const struct applicant *applicant, struct gv_polic
     return any;
 }
 
-/* When any worker has room for a suspended session, it goes back to its history if that is still
- * cached. Another session is then suspended there, and may take the room. */
+/* May a suspended session go to the full worker at `place`? It may if its history is still cached
+ * there and any other worker has room. That saves a prefill now, and the session that is suspended
+ * in its stead can take the free room. */
 static bool may_return(const struct applicant *applicant, uint32_t place)
 {
     const struct gv_session_history *history = &applicant->history;
@@ -246,8 +262,10 @@ static bool may_return(const struct applicant *applicant, uint32_t place)
     return may;
 }
 
-/* Has every engine more requests than it runs at a time, or else is the last free slot meant for an
- * urgent request? An engine's queue is in the order of arrival, so that must not get into one. */
+/* Must the request wait for a slot in an engine's batch? Usually it must if every engine has
+ * SPARE_SLOTS requests beyond its batch limit. With `spares_last_slot`, it must also leave one slot
+ * free: engines serve their own queues in the order of arrival, so an urgent request cannot
+ * overtake there. */
 static bool lacks_slot(const struct applicant *applicant)
 {
     const struct gv_queue_status *queue_status = &applicant->request->queue_status;
@@ -270,11 +288,12 @@ static bool lacks_slot(const struct applicant *applicant)
     return free == 0 || (free == 1 && slots > 1);
 }
 
-/* ---- the verdict ---- */
+/* ---- the decision ---- */
 
-/* The time in which the queue earns what the request takes of all workers: its slot or its prefill,
- * whichever is more of those that it can wait for. A suspended history counts even while it is
- * still cached, because another one is evicted in its place. */
+/* The credit in ms that the request needs to go without room: the engine time that it takes,
+ * divided by the swap share of all eligible workers. That engine time is its prefill or its share
+ * of a batch, whichever is longer of those it can be held for. A suspended history counts as
+ * prefill even while it is cached, because another one is evicted in its stead. */
 static uint32_t cost_ms(const struct applicant *applicant, uint32_t place)
 {
     const struct gv_policy_request *request = applicant->request;
@@ -288,7 +307,8 @@ static uint32_t cost_ms(const struct applicant *applicant, uint32_t place)
                      applicant->is_member ? 0 : prefill_ms);
     double share = applicant->policy->options.swap_share * request->eligible_count;
     share *= (1 + fmin((double)request->queue_status.longest_wait_ms / FULL_SHARE_MS, 1)) / 2;
-    /* Adapters have a queue each, and divide the share of their engines by its length. */
+    /* The adapters of an engine have a queue each. They divide its swap share in proportion to the
+     * lengths of their queues. */
     if (key_at(applicant, place) == NULL && request->queue_status.queues != NULL) {
         share *=
             gv_queues_share(request->queue_status.queues, request->key, request->eligible[place]);
@@ -300,7 +320,8 @@ bool gv_admission_decide(const struct gv_policy *policy, const struct gv_policy_
                          struct gv_policy_facts *facts, uint32_t place, struct gv_hold *hold)
 {
     const struct gv_queue_status *queue_status = &request->queue_status;
-    /* What a decode worker lacks is sent to it and not computed, so it is a member everywhere. */
+    /* A decode worker receives the KV cache and computes no prefill, so it cannot thrash. There,
+     * every request counts as a member of the working set. */
     struct applicant applicant = {
         .policy = policy,
         .request = request,

@@ -5,20 +5,24 @@
 #include <math.h>
 #include <string.h>
 
-#define HOUR_MS          3600000.0
-#define DEBT_SHARE       0.25    /* of the longest wait: the most credit that is spent in advance */
-#define DUE_AHEAD_MAX_MS 600000u /* what another node says beyond this is not believed */
+#define HOUR_MS 3600000.0
+/* A queue is in debt while its `due_ms` is in the future. Requests that found room add debt only up
+ * to this share of the longest wait. */
+#define DEBT_SHARE       0.25
+#define DUE_AHEAD_MAX_MS 600000u /* the largest debt; more can only come from a wrong clock */
 
-struct heard {
+/* The latest notice of another node, and when it arrived. */
+struct remote_notice {
     struct gv_list link;
     uint64_t node;
     uint64_t at_ms;
-    struct gv_queue_notice notice; /* with only the flows that are counted */
+    struct gv_queue_notice notice; /* without the flows that the table had no room for */
 };
 
 /* ---- the order ---- */
 
-/* Of the first request of a flow at some node. */
+/* The sort key of a flow's oldest request at one node: by level, then service, then arrival. Lower
+ * values go first. */
 struct rank {
     uint64_t flow;
     int64_t level; /* its class, less one for each period in which the flow was passed over */
@@ -26,16 +30,15 @@ struct rank {
     uint64_t since_ms;
 };
 
-static uint64_t passed_since(const struct gv_queue_flow *flow)
+/* Since when the flow has had a waiting request here, and no release at any node. */
+static uint64_t passed_over_since(const struct gv_queue_flow *flow)
 {
     return later(head_of(flow)->since_ms, later(flow->released_ms, flow->remote_released_ms));
 }
 
-/*
- * No two nodes may each take the other's request for the better one. So a flow ages as the node of
- * the request says, and no node counts less service for it than that node does. `flow` is NULL if
- * the table has no room for it.
- */
+/* If two nodes each ranked the other's request first, both would wait forever. To rule that out, a
+ * remote flow ages as its own node reports, and its service here includes all that its own node
+ * reports. `flow` is NULL if the table has no room for it; it then ranks last in its level. */
 static struct rank rank_of(const struct gv_queue_flow *flow, uint64_t id, uint64_t since_ms,
                            uint64_t passed_for_ms)
 {
@@ -54,6 +57,8 @@ static bool is_before(const struct rank *a, const struct rank *b)
     return a->service != b->service ? a->service < b->service : a->since_ms < b->since_ms;
 }
 
+/* Like is_before(), but between nodes: in a tie, or within GRAIN_MS, neither waits for the
+ * other. */
 static bool is_clearly_before(const struct rank *a, const struct rank *b)
 {
     if (a->level != b->level) {
@@ -63,15 +68,17 @@ static bool is_clearly_before(const struct rank *a, const struct rank *b)
                               : a->service < b->service;
 }
 
-/* The notice with the best request, if that is clearly before `own`, which may be NULL. */
+/* Find the notice whose first request ranks best, among those that clearly rank before `own`. `own`
+ * is NULL if no request waits here. Returns NULL if there is no such notice. */
 static const struct gv_queue_notice *find_ahead(const struct gv_fair_queue *queue,
                                                 const struct rank *own, uint64_t wall_ms)
 {
     const struct gv_queue_notice *ahead = NULL;
     struct rank best = {.flow = 0};
-    GV_LIST_EACH(&queue->heard, at, following)
+    GV_LIST_EACH(&queue->remote_notices, at, following)
     {
-        const struct gv_queue_notice *notice = &GV_CONTAINER(at, struct heard, link)->notice;
+        const struct gv_queue_notice *notice =
+            &GV_CONTAINER(at, struct remote_notice, link)->notice;
         if (!gv_notice_has_waiting(notice)) {
             continue;
         }
@@ -88,8 +95,8 @@ static const struct gv_queue_notice *find_ahead(const struct gv_fair_queue *queu
     return ahead;
 }
 
-/* Find the first request at this node, and wake it if it is new there or nobody is ahead of it any
- * more. */
+/* Update queue->first and queue->ahead. The first request is woken if it has just become first
+ * here, or if no other node is ahead of it any more. */
 static void find_first(struct gv_fair_queue *queue, uint64_t wall_ms)
 {
     struct gv_queued *first = NULL;
@@ -97,21 +104,22 @@ static void find_first(struct gv_fair_queue *queue, uint64_t wall_ms)
     GV_LIST_EACH(&queue->backlog, at, following)
     {
         const struct gv_queue_flow *flow = GV_CONTAINER(at, struct gv_queue_flow, link);
-        struct rank rank =
-            rank_of(flow, flow->id, head_of(flow)->since_ms, since(passed_since(flow), wall_ms));
+        struct rank rank = rank_of(flow, flow->id, head_of(flow)->since_ms,
+                                   since(passed_over_since(flow), wall_ms));
         if (first == NULL || is_before(&rank, &best)) {
             first = head_of(flow);
             best = rank;
         }
     }
-    /* After a step back of the clock its age is not known, and every notice would seem older. */
+    /* An arrival in the future means that the clock has stepped back. The request then counts as
+     * the oldest, because otherwise all remote requests would overtake it. */
     best.since_ms = best.since_ms > wall_ms + GRAIN_MS ? 0 : best.since_ms;
     bool was_behind = queue->is_behind;
     bool is_new = first != queue->first;
     queue->first = first;
     queue->ahead = find_ahead(queue, first != NULL ? &best : NULL, wall_ms);
     queue->is_behind = queue->ahead != NULL;
-    queue->has_news = queue->has_news || is_new;
+    queue->must_publish = queue->must_publish || is_new;
     if (first != NULL && (is_new || (was_behind && queue->ahead == NULL))) {
         first->on_first(first);
     }
@@ -139,8 +147,8 @@ enum gv_hold_reason gv_fair_queue_reason(const struct gv_fair_queue *queue)
 
 /* ---- requests ---- */
 
-/* The link before which a request belongs that has waited before. That is usually near the front.
- */
+/* Find the link before which a request belongs that has waited since `since_ms`. The search starts
+ * at the front, because a retry is usually among the oldest. */
 static struct gv_list *find_old_place(struct gv_queue_flow *flow, uint64_t since_ms)
 {
     struct gv_list *at = flow->requests.next;
@@ -160,7 +168,7 @@ void gv_fair_queue_backdate(struct gv_queued *request, uint64_t since_ms, uint64
     if (request->flow != NULL) {
         gv_list_remove(&request->link);
         gv_list_add(find_old_place(request->flow, since_ms), &request->link);
-        request->flow->queue->has_news = true;
+        request->flow->queue->must_publish = true;
         find_first(request->flow->queue, wall_ms);
     }
 }
@@ -176,16 +184,16 @@ enum gv_err gv_fair_queue_add(struct gv_fair_queue *queue, struct gv_queued *req
         queue->due_ms = later(queue->due_ms, wall_ms);
         queue->own_due_ms = queue->due_ms;
     }
-    bool is_back = request->since_ms > 0;
+    bool is_retry = request->since_ms > 0;
     request->flow = flow;
-    request->since_ms = is_back ? request->since_ms : wall_ms;
+    request->since_ms = is_retry ? request->since_ms : wall_ms;
     queue->waiting[request->sender.priority] += 1;
     queue->busy_ms = wall_ms;
     flow->waiting += 1;
     if (gv_list_is_empty(&flow->requests)) {
         gv_list_add(&queue->backlog, &flow->link);
     }
-    gv_list_add(is_back ? find_old_place(flow, request->since_ms) : &flow->requests,
+    gv_list_add(is_retry ? find_old_place(flow, request->since_ms) : &flow->requests,
                 &request->link);
     if (head_of(flow) == request) {
         find_first(queue, wall_ms);
@@ -202,7 +210,8 @@ void gv_fair_queue_charge(struct gv_fair_queue *queue, const struct gv_sender *s
                              (double)SERVICE_MAX);
         queue->has_service = true;
     }
-    /* Until the next tick, the flow could otherwise take all the room that there is. */
+    /* The charge may have cost the flow its lead. If that were noticed only at the next tick, the
+     * flow could take all free room until then. */
     if (queue->first != NULL && queue->first->flow == flow) {
         find_first(queue, queue->busy_ms);
     }
@@ -227,9 +236,10 @@ static uint64_t oldest_since(const struct gv_fair_queue *queue)
 uint64_t gv_fair_queue_longest_wait(const struct gv_fair_queue *queue, uint64_t wall_ms)
 {
     uint64_t oldest_ms = oldest_since(queue);
-    GV_LIST_EACH(&queue->heard, at, following)
+    GV_LIST_EACH(&queue->remote_notices, at, following)
     {
-        const struct gv_queue_notice *notice = &GV_CONTAINER(at, struct heard, link)->notice;
+        const struct gv_queue_notice *notice =
+            &GV_CONTAINER(at, struct remote_notice, link)->notice;
         if (gv_notice_has_waiting(notice)) {
             oldest_ms = earlier(oldest_ms, notice->oldest_since_ms);
         }
@@ -243,17 +253,17 @@ static uint32_t releases_per_hour(const struct gv_fair_queue *queue)
     return (uint32_t)fmin(round(queue->release_count * HOUR_MS / span_ms), UINT32_MAX);
 }
 
-/* A node knows only the number of requests at the others. So it takes those of the request's own
- * class to have arrived evenly since the oldest one. */
+/* Notices have the number of waiting requests, but not their arrival times. So the requests of the
+ * same class are assumed to have arrived at even intervals since the oldest one. */
 uint64_t gv_fair_queue_expected_wait(const struct gv_fair_queue *queue, enum gv_priority priority,
                                      uint64_t since_ms, uint64_t wall_ms)
 {
     struct gv_queue_view view;
     gv_fair_queue_view(queue, wall_ms, &view);
     double per_hour = releases_per_hour(queue);
-    GV_LIST_EACH(&queue->heard, at, following)
+    GV_LIST_EACH(&queue->remote_notices, at, following)
     {
-        per_hour += GV_CONTAINER(at, struct heard, link)->notice.releases_per_hour;
+        per_hour += GV_CONTAINER(at, struct remote_notice, link)->notice.releases_per_hour;
     }
     if (per_hour < HOUR_MS / GV_QUEUE_PERIOD_MS) {
         return view.longest_ms;
@@ -272,7 +282,8 @@ static uint64_t debt_limit_ms(const struct gv_fair_queue *queue, uint64_t wall_m
                    DUE_AHEAD_MAX_MS);
 }
 
-/* Urgent requests do not wait for credit while the queue may run up debt. */
+/* A request above the default class has unlimited credit until the queue reaches its limit of
+ * debt. */
 uint64_t gv_fair_queue_credit(const struct gv_fair_queue *queue, uint64_t wall_ms)
 {
     bool may_borrow =
@@ -280,9 +291,10 @@ uint64_t gv_fair_queue_credit(const struct gv_fair_queue *queue, uint64_t wall_m
     return may_borrow ? UINT64_MAX : since(queue->due_ms, wall_ms);
 }
 
-/* A request that has found room pays too. So nothing is swapped in while the queue moves fast
- * enough by itself, also if room comes in bursts. */
-static void pay(struct gv_fair_queue *queue, const struct gv_hold *hold, uint64_t wall_ms)
+/* Take the cost of a released request from the queue's credit. A request that found room pays too,
+ * so that no session is swapped in by force while the queue moves fast enough by itself. Debt
+ * carries that over the gaps when room comes in bursts. */
+static void spend_credit(struct gv_fair_queue *queue, const struct gv_hold *hold, uint64_t wall_ms)
 {
     uint64_t latest_ms =
         wall_ms + (hold->is_forced ? DUE_AHEAD_MAX_MS : debt_limit_ms(queue, wall_ms));
@@ -305,7 +317,7 @@ void gv_fair_queue_remove(struct gv_queued *request, const struct gv_hold *hold,
     if (hold != NULL) {
         flow->released_ms = wall_ms;
         queue->release_count += 1;
-        pay(queue, hold, wall_ms);
+        spend_credit(queue, hold, wall_ms);
     }
     if (request == queue->first) {
         find_first(queue, wall_ms);
@@ -314,46 +326,47 @@ void gv_fair_queue_remove(struct gv_queued *request, const struct gv_hold *hold,
 
 /* ---- notices ---- */
 
-/* Add a flow. If the notice is full, it replaces the one with the least service but the first. */
-static void tell_flow(struct gv_queue_notice *notice, const struct gv_queue_flow *flow)
+/* Add a flow to a notice. A full notice keeps the flows with the most service, and always flows[0],
+ * which is that of the node's first request. */
+static void add_flow_to_notice(struct gv_queue_notice *notice, const struct gv_queue_flow *flow)
 {
-    struct gv_notice_flow told = {flow->id, (uint64_t)flow->service, flow->released_ms};
+    struct gv_notice_flow entry = {flow->id, (uint64_t)flow->service, flow->released_ms};
     if (notice->flow_count < GV_NOTICE_FLOWS_MAX) {
-        notice->flows[notice->flow_count++] = told;
+        notice->flows[notice->flow_count++] = entry;
         return;
     }
     struct gv_notice_flow *least = &notice->flows[1];
     for (uint32_t i = 2; i < GV_NOTICE_FLOWS_MAX; i++) {
         least = notice->flows[i].service < least->service ? &notice->flows[i] : least;
     }
-    *least = least->service < told.service ? told : *least;
+    *least = least->service < entry.service ? entry : *least;
 }
 
 bool gv_fair_queue_make_notice(struct gv_fair_queue *queue, uint64_t wall_ms,
                                struct gv_queue_notice *notice)
 {
-    /* With one flow, its service decides nothing. */
+    /* New service is published early only if there are several flows, whose order it can change. */
     bool has_service = queue->has_service && queue->flows.by_id.count > 1;
     uint64_t interval_ms = has_service ? GRAIN_MS : GV_NOTICE_RENEW_MS;
-    if (!queue->has_news &&
-        (!gv_fair_queue_is_busy(queue) || apart(queue->told_ms, wall_ms) < interval_ms)) {
+    if (!queue->must_publish &&
+        (!gv_fair_queue_is_busy(queue) || apart(queue->published_at_ms, wall_ms) < interval_ms)) {
         return false;
     }
-    queue->has_news = false;
+    queue->must_publish = false;
     queue->has_service = false;
-    queue->told_ms = wall_ms;
+    queue->published_at_ms = wall_ms;
     *notice = (struct gv_queue_notice){.due_ms = queue->own_due_ms,
                                        .releases_per_hour = releases_per_hour(queue)};
     memcpy(notice->key, queue->key, sizeof notice->key);
     memcpy(notice->waiting, queue->waiting, sizeof notice->waiting);
     const struct gv_queue_flow *first = queue->first != NULL ? queue->first->flow : NULL;
     if (first != NULL) {
-        /* Its service is always told. Otherwise two nodes could each take the other's request for
-         * the better one. */
-        tell_flow(notice, first);
+        /* The service of the first request's flow is always published. Otherwise two nodes could
+         * each rank the other's request first. */
+        add_flow_to_notice(notice, first);
         notice->first_flow = first->id;
         notice->first_since_ms = queue->first->since_ms;
-        notice->first_passed_ms = passed_since(first);
+        notice->first_passed_ms = passed_over_since(first);
         notice->oldest_since_ms = oldest_since(queue);
         notice->reason = queue->reason;
     }
@@ -363,26 +376,27 @@ bool gv_fair_queue_make_notice(struct gv_fair_queue *queue, uint64_t wall_ms,
     while (gv_map_next(&queue->flows.by_id, &cursor, &id, &value)) {
         const struct gv_queue_flow *flow = value;
         if (flow != first && flow->service > 0) {
-            tell_flow(notice, flow);
+            add_flow_to_notice(notice, flow);
         }
     }
     return true;
 }
 
+/* Add the service in another node's notice to the flows. discount_notice() takes it out again. */
 static void count_notice(struct gv_fair_queue *queue, struct gv_queue_notice *notice,
                          uint64_t wall_ms)
 {
     uint32_t counted = 0;
     for (uint32_t i = 0; i < notice->flow_count; i++) {
-        struct gv_notice_flow told = notice->flows[i];
-        struct gv_queue_flow *flow = gv_flows_open(&queue->flows, told.id);
+        struct gv_notice_flow entry = notice->flows[i];
+        struct gv_queue_flow *flow = gv_flows_open(&queue->flows, entry.id);
         if (flow != NULL) {
-            told.service = earlier(told.service, SERVICE_MAX);
-            flow->remote_service += told.service;
+            entry.service = earlier(entry.service, SERVICE_MAX);
+            flow->remote_service += entry.service;
             flow->remote_released_ms =
-                later(flow->remote_released_ms, earlier(told.released_ms, wall_ms));
+                later(flow->remote_released_ms, earlier(entry.released_ms, wall_ms));
             flow->mentions += 1;
-            notice->flows[counted++] = told;
+            notice->flows[counted++] = entry;
         }
     }
     notice->flow_count = counted;
@@ -399,44 +413,45 @@ static void discount_notice(struct gv_fair_queue *queue, const struct gv_queue_n
     queue->remote_waiting -= gv_notice_has_waiting(notice);
 }
 
-static struct heard *find_heard(const struct gv_fair_queue *queue, uint64_t node)
+static struct remote_notice *find_remote(const struct gv_fair_queue *queue, uint64_t node)
 {
-    GV_LIST_EACH(&queue->heard, at, following)
+    GV_LIST_EACH(&queue->remote_notices, at, following)
     {
-        if (GV_CONTAINER(at, struct heard, link)->node == node) {
-            return GV_CONTAINER(at, struct heard, link);
+        if (GV_CONTAINER(at, struct remote_notice, link)->node == node) {
+            return GV_CONTAINER(at, struct remote_notice, link);
         }
     }
     return NULL;
 }
 
-static void drop_heard(struct gv_fair_queue *queue, struct heard *heard)
+static void drop_remote(struct gv_fair_queue *queue, struct remote_notice *remote)
 {
-    discount_notice(queue, &heard->notice);
-    queue->ahead = queue->ahead != &heard->notice ? queue->ahead : NULL;
-    queue->heard_count -= 1;
-    gv_list_remove(&heard->link);
-    gv_mem_free(GV_MEM_REQUEST, heard);
+    discount_notice(queue, &remote->notice);
+    queue->ahead = queue->ahead != &remote->notice ? queue->ahead : NULL;
+    queue->remote_count -= 1;
+    gv_list_remove(&remote->link);
+    gv_mem_free(GV_MEM_REQUEST, remote);
 }
 
 void gv_fair_queue_apply_notice(struct gv_fair_queue *queue, uint64_t node,
                                 const struct gv_queue_notice *notice, uint64_t wall_ms)
 {
-    struct heard *heard = find_heard(queue, node);
-    if (heard == NULL) {
-        heard = queue->heard_count < GV_QUEUE_NODES_MAX ? gv_mem_new(GV_MEM_REQUEST, sizeof *heard)
-                                                        : NULL;
-        if (heard == NULL) {
+    struct remote_notice *remote = find_remote(queue, node);
+    if (remote == NULL) {
+        remote = queue->remote_count < GV_QUEUE_NODES_MAX
+                     ? gv_mem_new(GV_MEM_REQUEST, sizeof *remote)
+                     : NULL;
+        if (remote == NULL) {
             return;
         }
-        heard->node = node;
-        gv_list_add(&queue->heard, &heard->link);
-        queue->heard_count += 1;
+        remote->node = node;
+        gv_list_add(&queue->remote_notices, &remote->link);
+        queue->remote_count += 1;
     }
-    discount_notice(queue, &heard->notice);
-    heard->notice = *notice;
-    heard->at_ms = wall_ms;
-    count_notice(queue, &heard->notice, wall_ms);
+    discount_notice(queue, &remote->notice);
+    remote->notice = *notice;
+    remote->at_ms = wall_ms;
+    count_notice(queue, &remote->notice, wall_ms);
     if (notice->due_ms <= wall_ms + DUE_AHEAD_MAX_MS) {
         queue->due_ms = later(queue->due_ms, notice->due_ms);
     }
@@ -445,14 +460,15 @@ void gv_fair_queue_apply_notice(struct gv_fair_queue *queue, uint64_t node,
 
 void gv_fair_queue_forget(struct gv_fair_queue *queue, uint64_t node)
 {
-    struct heard *heard = find_heard(queue, node);
-    if (heard != NULL) {
-        drop_heard(queue, heard);
-        find_first(queue, queue->busy_ms); /* while anybody waits, the time of the last tick */
+    struct remote_notice *remote = find_remote(queue, node);
+    if (remote != NULL) {
+        drop_remote(queue, remote);
+        /* While any request waits, `busy_ms` is the time of the last tick, and so nearly now. */
+        find_first(queue, queue->busy_ms);
     }
 }
 
-/* ---- the whole ---- */
+/* ---- creation, ticks and views ---- */
 
 struct gv_fair_queue *gv_fair_queue_new(const char *key, uint64_t wall_ms)
 {
@@ -461,10 +477,10 @@ struct gv_fair_queue *gv_fair_queue_new(const char *key, uint64_t wall_ms)
         (void)gv_slice_copy_text(gv_slice_text(key), queue->key, sizeof queue->key);
         gv_flows_init(&queue->flows, queue);
         gv_list_init(&queue->backlog);
-        gv_list_init(&queue->heard);
-        queue->due_ms = wall_ms; /* also if a notice opens it: no credit is older than the queue */
+        gv_list_init(&queue->remote_notices);
+        queue->due_ms = wall_ms; /* a new queue has no credit, even if a notice has opened it */
         queue->busy_ms = wall_ms;
-        queue->faded_ms = wall_ms;
+        queue->decayed_at_ms = wall_ms;
     }
     return queue;
 }
@@ -472,43 +488,44 @@ struct gv_fair_queue *gv_fair_queue_new(const char *key, uint64_t wall_ms)
 void gv_fair_queue_free(struct gv_fair_queue *queue)
 {
     GV_ASSERT(queue->first == NULL);
-    GV_LIST_EACH(&queue->heard, at, following)
+    GV_LIST_EACH(&queue->remote_notices, at, following)
     {
-        gv_mem_free(GV_MEM_REQUEST, GV_CONTAINER(at, struct heard, link));
+        gv_mem_free(GV_MEM_REQUEST, GV_CONTAINER(at, struct remote_notice, link));
     }
     gv_flows_deinit(&queue->flows);
     gv_mem_free(GV_MEM_REQUEST, queue);
 }
 
-/* This visits every flow, so it is not done at every tick. */
-static void fade(struct gv_fair_queue *queue, uint64_t wall_ms)
+/* Let service and the rate of releases decay. That visits every flow, so it is done only once in
+ * GV_NOTICE_RENEW_MS. */
+static void decay(struct gv_fair_queue *queue, uint64_t wall_ms)
 {
-    if (apart(queue->faded_ms, wall_ms) < GV_NOTICE_RENEW_MS) {
+    if (apart(queue->decayed_at_ms, wall_ms) < GV_NOTICE_RENEW_MS) {
         return;
     }
-    double factor = gv_decay_by_time(queue->faded_ms, wall_ms, GV_QUEUE_PERIOD_MS);
-    bool was_busy = gv_fair_queue_is_busy(queue) || queue->busy_ms > queue->faded_ms;
-    queue->faded_ms = wall_ms;
+    double factor = gv_decay_by_time(queue->decayed_at_ms, wall_ms, GV_QUEUE_PERIOD_MS);
+    bool was_busy = gv_fair_queue_is_busy(queue) || queue->busy_ms > queue->decayed_at_ms;
+    queue->decayed_at_ms = wall_ms;
     queue->release_count = gv_decay(queue->release_count, factor, 0);
     queue->release_span_ms =
         gv_decay(queue->release_span_ms, factor, was_busy * (1 - factor) * GV_QUEUE_PERIOD_MS);
-    gv_flows_fade(&queue->flows, factor);
+    gv_flows_decay(&queue->flows, factor);
 }
 
 void gv_fair_queue_tick(struct gv_fair_queue *queue, uint64_t wall_ms)
 {
-    GV_LIST_EACH(&queue->heard, at, following)
+    GV_LIST_EACH(&queue->remote_notices, at, following)
     {
-        struct heard *heard = GV_CONTAINER(at, struct heard, link);
-        if (apart(heard->at_ms, wall_ms) >= GV_NOTICE_STALE_MS) {
-            drop_heard(queue, heard);
+        struct remote_notice *remote = GV_CONTAINER(at, struct remote_notice, link);
+        if (apart(remote->at_ms, wall_ms) >= GV_NOTICE_STALE_MS) {
+            drop_remote(queue, remote);
         }
     }
     if (queue->due_ms > wall_ms + DUE_AHEAD_MAX_MS) { /* the clock has stepped back */
         queue->due_ms = wall_ms;
         queue->own_due_ms = wall_ms;
     }
-    fade(queue, wall_ms);
+    decay(queue, wall_ms);
     find_first(queue, wall_ms);
     queue->busy_ms = gv_fair_queue_is_busy(queue) ? wall_ms : earlier(queue->busy_ms, wall_ms);
 }
@@ -522,9 +539,10 @@ void gv_fair_queue_view(const struct gv_fair_queue *queue, uint64_t wall_ms,
     memcpy(view->key, queue->key, sizeof view->key);
     memcpy(view->own, queue->waiting, sizeof view->own);
     memcpy(view->all, queue->waiting, sizeof view->all);
-    GV_LIST_EACH(&queue->heard, at, following)
+    GV_LIST_EACH(&queue->remote_notices, at, following)
     {
-        const struct gv_queue_notice *notice = &GV_CONTAINER(at, struct heard, link)->notice;
+        const struct gv_queue_notice *notice =
+            &GV_CONTAINER(at, struct remote_notice, link)->notice;
         for (int i = 0; i < GV_PRIORITY_COUNT; i++) {
             view->all[i] =
                 (uint32_t)earlier((uint64_t)view->all[i] + notice->waiting[i], UINT32_MAX);

@@ -1,5 +1,5 @@
 /*
- * fair_queue.h - the queue of one key: its flows, what other nodes have said of it, and who is
+ * fair_queue.h - the queue of one key: its flows, the notices of other nodes, and which request is
  * first. queues.h explains the order.
  *
  * Private to routing. The caller holds the lock of the queues.
@@ -9,40 +9,41 @@
 
 #include "routing/admission/flows.h"
 
-/*
- * The order is exact only up to this time, since each change of the first node costs a trip over
- * the mesh. Requests that arrive within it have no order between nodes, news of service may wait so
- * long, and so may a request for memory that has become free. Where requests follow each other
- * closely, two nodes may then take the same room, which costs one eviction too many.
- */
+/* The resolution of the order between nodes. An exact order would cost a trip over the mesh for
+ * each release. So requests that arrive at different nodes within this time count as simultaneous.
+ * It is also the longest delay before new service is published, and the interval at which the first
+ * request checks for free memory. The price is that two nodes may take the same room, which evicts
+ * one history too many. */
 #define GRAIN_MS 50u
 
 struct gv_fair_queue {
     char key[GV_KEY_MAX];
     struct gv_flows flows;
-    struct gv_list backlog;              /* the flows that have requests at this node */
-    struct gv_list heard;                /* the last notice of each other node, owned */
-    uint32_t heard_count;                /* of `heard` */
-    uint32_t remote_waiting;             /* nodes of them at which requests wait */
-    struct gv_queued *first;             /* borrowed: at this node; NULL: nobody waits here */
-    const struct gv_queue_notice *ahead; /* borrowed: the best of those ahead of it; NULL: none */
-    bool is_behind; /* `ahead` was set when the first was last found; it may be dropped since */
+    struct gv_list backlog;        /* the flows that have requests at this node */
+    struct gv_list remote_notices; /* the last notice of each other node, owned */
+    uint32_t remote_count;         /* length of `remote_notices` */
+    uint32_t remote_waiting;       /* other nodes at which requests wait */
+    struct gv_queued *first; /* borrowed; the next to go at this node; NULL: none waits here */
+    /* Borrowed. The notice with the best request that ranks before `first`; NULL: there is none. */
+    const struct gv_queue_notice *ahead;
+    bool is_behind; /* find_first() last set `ahead`; stays true if that notice is dropped */
     uint32_t waiting[GV_PRIORITY_COUNT];
-    enum gv_hold_reason reason; /* what the first at this node last waited for */
-    uint64_t due_ms;            /* as in a notice: the latest that any node has set */
-    /* As this node has last set it. Only this is told: a time that went back and forth between
-     * nodes would grow by each trip. */
+    enum gv_hold_reason reason; /* why `first` was last held */
+    uint64_t due_ms;            /* credit is the time since then; the latest value of all nodes */
+    /* `due_ms` as this node last set it. Only this value is published: one that nodes passed back
+     * and forth would grow by the delay of each trip. */
     uint64_t own_due_ms;
     uint64_t busy_ms; /* when a request last waited at any node */
-    /* Requests that this node has let go, and the time in which any waited; both fade. */
+    /* Two decaying sums whose ratio is the rate of releases: the requests that this node has
+     * released, and the time in which requests waited at any node. */
     double release_count, release_span_ms;
-    uint64_t faded_ms; /* these two and the service of flows are faded up to this time */
-    uint64_t told_ms;  /* when the last notice was made */
-    bool has_news;     /* the next notice should not wait */
-    bool has_service;  /* some was given since the last notice */
+    uint64_t decayed_at_ms;   /* when those sums and the service of flows last decayed */
+    uint64_t published_at_ms; /* when the last notice was made */
+    bool must_publish;        /* publish a notice at the next tick */
+    bool has_service;         /* a flow was charged since the last notice */
 };
 
-/** NULL: no memory. */
+/** Create an empty queue. NULL: there is no memory. */
 struct gv_fair_queue *gv_fair_queue_new(const char *key, uint64_t wall_ms);
 void gv_fair_queue_free(struct gv_fair_queue *queue);
 
@@ -52,37 +53,39 @@ static inline bool gv_fair_queue_is_busy(const struct gv_fair_queue *queue)
     return queue->first != NULL || queue->remote_waiting > 0;
 }
 
-/** The requests that wait at all nodes. */
+/** The number of requests that wait at all nodes. */
 double gv_fair_queue_length(const struct gv_fair_queue *queue);
 
-/** What the first of all nodes waits for; NONE: nobody waits. */
+/** Why the first request of the whole cluster waits; NONE: no request waits. */
 enum gv_hold_reason gv_fair_queue_reason(const struct gv_fair_queue *queue);
 
 /** Errors: GV_ENOMEM. */
 GV_MUST_USE enum gv_err gv_fair_queue_add(struct gv_fair_queue *queue, struct gv_queued *request,
                                           uint64_t wall_ms);
-/** Rank a request, which may wait, by `since_ms`, unless that is 0 or no better than its rank. */
+/** Treat the request as if it had waited since `since_ms`, and move it forward if it is queued.
+ * Does nothing if `since_ms` is 0 or the request has waited longer already. */
 void gv_fair_queue_backdate(struct gv_queued *request, uint64_t since_ms, uint64_t wall_ms);
-/** `hold` is the verdict with which it was placed; NULL: it was not. */
+/** Take a request out of its queue. `hold` is admission's decision if it was placed, and NULL if it
+ * leaves unserved. */
 void gv_fair_queue_remove(struct gv_queued *request, const struct gv_hold *hold, uint64_t wall_ms);
 
 /** For how long the oldest request of all nodes has waited. */
 uint64_t gv_fair_queue_longest_wait(const struct gv_fair_queue *queue, uint64_t wall_ms);
 
-/** See gv_queues_expected_wait(); the request has this class and rank. */
+/** gv_queues_expected_wait() for a request of class `priority` that has waited since `since_ms`. */
 uint64_t gv_fair_queue_expected_wait(const struct gv_fair_queue *queue, enum gv_priority priority,
                                      uint64_t since_ms, uint64_t wall_ms);
 
-/** The credit of the first request; see struct gv_queue_status. */
+/** The credit in ms that the first request may spend to go without room (admission.h, Rotation). */
 uint64_t gv_fair_queue_credit(const struct gv_fair_queue *queue, uint64_t wall_ms);
 
 void gv_fair_queue_charge(struct gv_fair_queue *queue, const struct gv_sender *sender,
                           uint64_t tokens);
 
-/** Fade service, forget stale notices, and find the first request anew. */
+/** Let service decay, forget stale notices, and find the first request anew. */
 void gv_fair_queue_tick(struct gv_fair_queue *queue, uint64_t wall_ms);
 
-/** Make a notice, if one is due. */
+/** Fill in `notice` for the other nodes. false: none is due. */
 bool gv_fair_queue_make_notice(struct gv_fair_queue *queue, uint64_t wall_ms,
                                struct gv_queue_notice *notice);
 void gv_fair_queue_apply_notice(struct gv_fair_queue *queue, uint64_t node,

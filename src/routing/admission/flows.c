@@ -50,7 +50,7 @@ struct gv_queue_flow *gv_flows_of(struct gv_flows *flows, const struct gv_sender
     return flow != NULL ? flow : gv_flows_open(flows, sender->priority);
 }
 
-void gv_flows_fade(struct gv_flows *flows, double factor)
+void gv_flows_decay(struct gv_flows *flows, double factor)
 {
     flows->has_urgent = false;
     size_t cursor = 0;

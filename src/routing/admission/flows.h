@@ -11,8 +11,8 @@
 #include "grapevine/routing/admission/queues.h"
 
 #define CLASS_MASK   UINT64_C(3)         /* the id of a flow has its class in these bits */
-#define SERVICE_UNIT 1000.0              /* of a token with weight 1 */
-#define SERVICE_MAX  (UINT64_C(1) << 46) /* of a flow in a notice, so that no sum overflows */
+#define SERVICE_UNIT 1000.0              /* the service of one token at weight 1 */
+#define SERVICE_MAX  (UINT64_C(1) << 46) /* per flow and node, so that no sum overflows */
 
 _Static_assert(GV_PRIORITY_COUNT == CLASS_MASK + 1, "every id has a class");
 
@@ -23,18 +23,18 @@ struct gv_queue_flow {
     uint64_t id;
     struct gv_list link;     /* in the backlog, while it has requests */
     struct gv_list requests; /* borrowed, the oldest first */
-    uint32_t waiting;        /* of `requests` */
-    double service;          /* given by this node, in the unit of notices */
-    uint64_t remote_service; /* the sum over the notices of the others */
-    uint64_t released_ms;    /* at this node */
+    uint32_t waiting;        /* length of `requests` */
+    double service;          /* at this node: decayed tokens x SERVICE_UNIT / weight */
+    uint64_t remote_service; /* the sum of the service in other nodes' notices */
+    uint64_t released_ms;    /* when this node last released one of its requests */
     uint64_t remote_released_ms;
-    uint32_t mentions; /* in notices that are kept */
+    uint32_t mentions; /* stored notices that list it; it is not freed while above 0 */
 };
 
 struct gv_flows {
     struct gv_map by_id;         /* struct gv_queue_flow, owned */
     struct gv_fair_queue *queue; /* borrowed */
-    bool has_urgent; /* a class above the default has had service that has not faded yet */
+    bool has_urgent;             /* a class above the default was served lately */
 };
 
 void gv_flows_init(struct gv_flows *flows, struct gv_fair_queue *queue);
@@ -42,15 +42,17 @@ void gv_flows_deinit(struct gv_flows *flows);
 
 struct gv_queue_flow *gv_flows_find(const struct gv_flows *flows, uint64_t id);
 
-/** NULL: there are too many, or there is no memory. A flow without a tenant always has room. */
+/** Find or create the flow with this id. NULL: the table is full, or there is no memory. The table
+ * always has room for the flows without a tenant. */
 struct gv_queue_flow *gv_flows_open(struct gv_flows *flows, uint64_t id);
 
-/** The sender's flow, or if there are too many, that of its class. NULL: there is no memory. */
+/** Find or create the sender's flow. If the table is full, the sender shares the flow of its class
+ * that has no tenant. NULL: there is no memory. */
 struct gv_queue_flow *gv_flows_of(struct gv_flows *flows, const struct gv_sender *sender);
 
-/** Multiply the service of all flows by `factor`, and drop those that have less than a token left.
- */
-void gv_flows_fade(struct gv_flows *flows, double factor);
+/** Multiply the service of all flows by `factor`, and free unused flows with less than a token
+ * left. */
+void gv_flows_decay(struct gv_flows *flows, double factor);
 
 /** Describe the flows in a list; see gv_queues_flows(). */
 uint32_t gv_flows_view(const struct gv_list *backlog, uint64_t wall_ms, struct gv_flow_view *views,
@@ -74,13 +76,14 @@ static inline uint64_t earlier(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
-/* The wall clock may step back. */
+/* The time since `then_ms`; 0 if the wall clock has stepped back before it. */
 static inline uint64_t since(uint64_t then_ms, uint64_t wall_ms)
 {
     return wall_ms > then_ms ? wall_ms - then_ms : 0;
 }
 
-/* The time between two readings of this node's clock. After a step back it is long, too. */
+/* The distance between two times. Timeouts use it so that they also expire when the wall clock
+ * steps back. */
 static inline uint64_t apart(uint64_t a, uint64_t b)
 {
     return later(a, b) - earlier(a, b);

@@ -1,13 +1,13 @@
 /* kept_places.c - see kept_places.h. */
 #include "routing/admission/kept_places.h"
 
-/* Places travel in notices of their own. No queue has this key and nobody waits in them, so nodes
- * of version 0.3.0 make nothing of them. */
+/* Places are sent in separate notices under this key. No queue has the key and these notices list
+ * no waiting request, so nodes of version 0.3.0 ignore them. */
 #define NOTICE_KEY "places"
 
 struct place {
-    struct gv_list age_link, untold_link;
-    struct gv_notice_place news;
+    struct gv_list age_link, unpublished_link;
+    struct gv_notice_place change;
     uint64_t noted_ms;
 };
 
@@ -18,9 +18,9 @@ static struct place *oldest(const struct gv_kept_places *places)
 
 static void drop(struct gv_kept_places *places, struct place *place)
 {
-    (void)gv_map_take(&places->by_id, gv_slice_of(&place->news.id, sizeof place->news.id));
+    (void)gv_map_take(&places->by_id, gv_slice_of(&place->change.id, sizeof place->change.id));
     gv_list_remove(&place->age_link);
-    gv_list_remove(&place->untold_link);
+    gv_list_remove(&place->unpublished_link);
     gv_mem_free(GV_MEM_REQUEST, place);
 }
 
@@ -28,7 +28,7 @@ void gv_kept_places_init(struct gv_kept_places *places)
 {
     gv_map_init(&places->by_id, GV_MEM_REQUEST, GV_QUEUE_PLACES_MAX, NULL);
     gv_list_init(&places->by_age);
-    gv_list_init(&places->untold);
+    gv_list_init(&places->unpublished);
 }
 
 void gv_kept_places_deinit(struct gv_kept_places *places)
@@ -39,7 +39,8 @@ void gv_kept_places_deinit(struct gv_kept_places *places)
     gv_map_deinit(&places->by_id);
 }
 
-/* The class counts, too. Otherwise time spent in a low class would buy a rank in a high one. */
+/* The class is part of the id. Otherwise a client could wait in a low class, and use that time to
+ * go first in a high one. */
 uint64_t gv_kept_places_id(const struct gv_queued *request)
 {
     const uint64_t sender[2] = {request->sender.tenant, request->sender.priority};
@@ -49,13 +50,13 @@ uint64_t gv_kept_places_id(const struct gv_queued *request)
 uint64_t gv_kept_places_since(const struct gv_kept_places *places, uint64_t id)
 {
     const struct place *place = gv_map_find(&places->by_id, gv_slice_of(&id, sizeof id));
-    return place != NULL ? place->news.since_ms : 0;
+    return place != NULL ? place->change.since_ms : 0;
 }
 
-void gv_kept_places_note(struct gv_kept_places *places, struct gv_notice_place news, bool is_own,
+void gv_kept_places_note(struct gv_kept_places *places, struct gv_notice_place change, bool is_own,
                          uint64_t wall_ms)
 {
-    struct gv_slice id = gv_slice_of(&news.id, sizeof news.id);
+    struct gv_slice id = gv_slice_of(&change.id, sizeof change.id);
     struct place *place = gv_map_find(&places->by_id, id);
     if (place == NULL) {
         if (places->by_id.count == GV_QUEUE_PLACES_MAX) {
@@ -67,14 +68,14 @@ void gv_kept_places_note(struct gv_kept_places *places, struct gv_notice_place n
             return;
         }
     }
-    uint64_t before_ms = place->news.since_ms > 0 ? place->news.since_ms : wall_ms;
-    place->news = (struct gv_notice_place){news.id, earlier(news.since_ms, before_ms)};
+    uint64_t before_ms = place->change.since_ms > 0 ? place->change.since_ms : wall_ms;
+    place->change = (struct gv_notice_place){change.id, earlier(change.since_ms, before_ms)};
     place->noted_ms = wall_ms;
     gv_list_remove(&place->age_link);
     gv_list_add(&places->by_age, &place->age_link);
     if (is_own) {
-        gv_list_remove(&place->untold_link);
-        gv_list_add(&places->untold, &place->untold_link);
+        gv_list_remove(&place->unpublished_link);
+        gv_list_add(&places->unpublished, &place->unpublished_link);
     }
 }
 
@@ -89,14 +90,15 @@ void gv_kept_places_expire(struct gv_kept_places *places, uint64_t wall_ms)
 
 bool gv_kept_places_make_notice(struct gv_kept_places *places, struct gv_queue_notice *notice)
 {
-    if (gv_list_is_empty(&places->untold)) {
+    if (gv_list_is_empty(&places->unpublished)) {
         return false;
     }
     *notice = (struct gv_queue_notice){.key = NOTICE_KEY};
-    while (notice->place_count < GV_NOTICE_PLACES_MAX && !gv_list_is_empty(&places->untold)) {
-        struct place *place = GV_CONTAINER(places->untold.next, struct place, untold_link);
-        notice->places[notice->place_count++] = place->news;
-        gv_list_remove(&place->untold_link);
+    while (notice->place_count < GV_NOTICE_PLACES_MAX && !gv_list_is_empty(&places->unpublished)) {
+        struct place *place =
+            GV_CONTAINER(places->unpublished.next, struct place, unpublished_link);
+        notice->places[notice->place_count++] = place->change;
+        gv_list_remove(&place->unpublished_link);
     }
     return true;
 }

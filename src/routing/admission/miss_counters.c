@@ -1,6 +1,6 @@
 /*
- * miss_counters.c - misses by an engine's counters, for engines whose answers tell no cached
- * tokens.
+ * miss_counters.c - infers cache misses from an engine's cumulative token counters, for engines
+ * whose answers do not report cached tokens.
  *
  * Between two polls, the engine should have computed what the nodes expected it to, and what was
  * still queued at the first poll. If it has computed clearly more, it has missed histories. An
@@ -12,15 +12,19 @@
 #include <math.h>
 #include <string.h>
 
-/* The nodes count bytes and the engine tokens, so it may compute so many times what they expect. */
+/* An engine may prefill this many times the expected amount before anything counts as a miss. The
+ * expectation is inexact, because nodes count bytes and engines count tokens. */
 #define TOLERANCE 1.25
 
-/* Beyond that, it has missed if it has computed this share of the histories. */
+/* An interval is a miss if the prefill beyond TOLERANCE exceeds this share of the history blocks
+ * that were expected to be cached. */
 #define LOST_SHARE 0.05
 
-/* Returns whether the interval is over. */
-static bool judge_interval(const struct gv_swapper *swapper, uint32_t worker,
-                           const struct gv_swap_poll *from, const struct gv_swap_poll *to)
+/* Compare the engine's prefill between two polls with the expected one, in blocks, and pass a hit
+ * or a miss to the window. Returns false if the counters show neither yet, so the interval must go
+ * on. */
+static bool evaluate_interval(const struct gv_swapper *swapper, uint32_t worker,
+                              const struct gv_swap_poll *from, const struct gv_swap_poll *to)
 {
     double blocks_per_token = gv_load_bytes_per_token(swapper->load, worker) / swapper->block_bytes;
     double queried = ((double)to->queried_tokens - (double)from->queried_tokens) * blocks_per_token;
@@ -29,7 +33,8 @@ static bool judge_interval(const struct gv_swapper *swapper, uint32_t worker,
     double reused = (double)(to->traffic[GV_TRAFFIC_REUSED] - from->traffic[GV_TRAFFIC_REUSED]);
     double expected = (double)(to->traffic[GV_TRAFFIC_COMPUTED] -
                                from->traffic[GV_TRAFFIC_COMPUTED] + from->queued_blocks);
-    /* The engine may have other clients, of whose prompts nothing is expected. */
+    /* Prompts that this cluster did not send come from other clients, and are not counted as
+     * misses. */
     double foreign = fmax(queried - sent, 0);
     double excess = queried - cached - foreign - TOLERANCE * expected;
     struct gv_working_set set = gv_working_set_of(swapper, NULL, worker, to->wall_ms);
@@ -64,14 +69,15 @@ void gv_window_read_counters(const struct gv_swapper *swapper, uint32_t worker,
     struct gv_load load = gv_load_get(swapper->load, worker);
     poll.queued_blocks = (load.own_bytes + load.remote_bytes) / swapper->block_bytes;
     memcpy(poll.traffic, traffic, sizeof poll.traffic);
-    /* The misses fall when the engine restarts, and the counters are 0 while another node polls it.
-     */
-    bool is_telling =
+    /* Two polls cannot be compared if another node made one of them (its counters are 0), or if the
+     * engine has restarted (its misses have decreased). Counters are not used either if answers
+     * report cached tokens, or if they sum up several data-parallel ranks. */
+    bool is_usable =
         last->queried_tokens > 0 && poll.queried_tokens > 0 &&
         poll.queried_tokens - poll.cached_tokens >= last->queried_tokens - last->cached_tokens &&
         !gv_load_has_reported(swapper->load, worker) &&
         gv_engine_cache_told(gv_load_cache(swapper->load, worker)).rank_count <= 1;
-    if (!is_telling || judge_interval(swapper, worker, last, &poll)) {
+    if (!is_usable || evaluate_interval(swapper, worker, last, &poll)) {
         state->poll = poll;
     }
 }

@@ -10,15 +10,15 @@
 
 #define PARKED_PREFIX "parked::"
 
-/* How soon the first request looks again. Slots and prefills end at any moment, and an engine would
- * lose the time until that is noticed. */
+/* The interval at which the first request tries again while it waits for a slot or a prefill. These
+ * end at any moment, and the engine's capacity is unused until that is noticed. */
 #define AGAIN_MS 5u
 
 struct gv_queues {
     struct gv_mutex lock;
     struct gv_map by_key; /* struct gv_fair_queue, owned */
     struct gv_kept_places places;
-    _Atomic uint32_t count; /* of queues and places, for those who do not hold the lock */
+    _Atomic uint32_t count; /* queues plus kept places; read without the lock, to skip it at 0 */
     _Atomic bool is_suspended;
 };
 
@@ -132,8 +132,9 @@ bool gv_queues_are_suspended(const struct gv_queues *queues)
 
 /* ---- a request ---- */
 
-/* An engine serves its own queue in the order of arrival. So a request has to wait for a slot
- * outside of it only if another one might be meant to overtake it. */
+/* Must this sender's requests wait in the router while all batches are full? An engine serves its
+ * own queue in the order of arrival. So those wait here that may have to be overtaken: bulk
+ * requests by higher classes, and a tenant's requests by those of other tenants. */
 static bool yields_slots(const struct gv_sender *sender)
 {
     return sender->priority == GV_PRIORITY_BULK ||
@@ -146,36 +147,35 @@ struct gv_queue_status gv_queues_status(struct gv_queues *queues, const char *ke
     if (gv_queues_are_suspended(queues)) {
         return (struct gv_queue_status){.position = GV_POSITION_EXEMPT};
     }
-    struct gv_queue_status queue_status = {.position = GV_POSITION_ALONE,
-                                           .yields_slots = yields_slots(&request->sender)};
+    struct gv_queue_status status = {.position = GV_POSITION_ALONE,
+                                     .yields_slots = yields_slots(&request->sender)};
     if (!has_any(queues)) {
-        return queue_status;
+        return status;
     }
     gv_mutex_lock(&queues->lock);
     bool is_waiting = gv_queued_is_waiting(request);
     const struct gv_fair_queue *queue = is_waiting ? request->flow->queue : find_queue(queues, key);
     if (queue != NULL && gv_fair_queue_is_busy(queue)) {
         bool is_first = queue->first == request && queue->ahead == NULL;
-        queue_status.position = is_first ? GV_POSITION_FIRST : GV_POSITION_BEHIND;
-        queue_status.first_reason = gv_fair_queue_reason(queue);
-        queue_status.queues = queues;
-        queue_status.since_ms = request->since_ms;
-        queue_status.is_suspended = is_waiting && request->reason != GV_HOLD_SLOTS;
-        queue_status.longest_wait_ms = is_first ? gv_fair_queue_longest_wait(queue, wall_ms) : 0;
-        queue_status.credit_ms = is_first ? gv_fair_queue_credit(queue, wall_ms) : 0;
-        /* One that needs only a slot may pass those that wait for something else. */
-        bool may_pass =
-            request->reason == GV_HOLD_SLOTS && queue_status.first_reason != GV_HOLD_SLOTS;
-        queue_status.keeps_waiting = is_waiting && !is_first && !may_pass;
-        /* Otherwise clients without a tenant would take all slots from those who wait for one. */
-        queue_status.yields_slots |=
+        status.position = is_first ? GV_POSITION_FIRST : GV_POSITION_BEHIND;
+        status.first_reason = gv_fair_queue_reason(queue);
+        status.queues = queues;
+        status.since_ms = request->since_ms;
+        status.is_suspended = is_waiting && request->reason != GV_HOLD_SLOTS;
+        status.longest_wait_ms = is_first ? gv_fair_queue_longest_wait(queue, wall_ms) : 0;
+        status.credit_ms = is_first ? gv_fair_queue_credit(queue, wall_ms) : 0;
+        /* A request that waits only for a slot may pass those that wait for something else. */
+        bool may_pass = request->reason == GV_HOLD_SLOTS && status.first_reason != GV_HOLD_SLOTS;
+        status.keeps_waiting = is_waiting && !is_first && !may_pass;
+        /* While requests wait for slots, clients without a tenant wait too. Otherwise they would
+         * take every slot that becomes free. */
+        status.yields_slots |=
             request->sender.priority == GV_PRIORITY_DEFAULT &&
-            (queue_status.first_reason == GV_HOLD_SLOTS || request->reason == GV_HOLD_SLOTS);
+            (status.first_reason == GV_HOLD_SLOTS || request->reason == GV_HOLD_SLOTS);
     }
-    queue_status.spares_last_slot =
-        queue_status.yields_slots && queue != NULL && queue->flows.has_urgent;
+    status.spares_last_slot = status.yields_slots && queue != NULL && queue->flows.has_urgent;
     gv_mutex_unlock(&queues->lock);
-    return queue_status;
+    return status;
 }
 
 /* Since when an earlier try of the request has waited; 0: no place is kept for it. */
@@ -186,6 +186,7 @@ static uint64_t kept_since(const struct gv_queues *queues, const struct gv_queue
                : 0;
 }
 
+/* Store why the request waits. Returns the `again_ms` of gv_queues_hold(). */
 static uint32_t note_hold(struct gv_queued *request, enum gv_hold_reason reason)
 {
     struct gv_fair_queue *queue = request->flow->queue;
@@ -195,9 +196,10 @@ static uint32_t note_hold(struct gv_queued *request, enum gv_hold_reason reason)
     }
     if (reason != GV_HOLD_NONE && reason != GV_HOLD_TURN && reason != queue->reason) {
         queue->reason = reason;
-        queue->has_news = true;
+        queue->must_publish = true;
     }
-    /* Behind another node it is woken when its turn has come. */
+    /* The longer interval is enough for memory, which frees slowly, and behind another node's
+     * request, where on_first reports the turn. */
     return reason == GV_HOLD_MEMORY || queue->ahead != NULL ? GRAIN_MS : AGAIN_MS;
 }
 
@@ -206,7 +208,8 @@ enum gv_err gv_queues_hold(struct gv_queues *queues, const char *key, struct gv_
 {
     enum gv_err err = GV_OK;
     gv_mutex_lock(&queues->lock);
-    /* This is asked at every look, because a retry may be quicker than the news of its place. */
+    /* The kept place is looked up on every call, because a retry may arrive before the notice from
+     * the node that the client left. */
     gv_fair_queue_backdate(request, kept_since(queues, request), wall_ms);
     if (!gv_queued_is_waiting(request)) {
         struct gv_fair_queue *queue;
@@ -228,13 +231,14 @@ void gv_queues_release(struct gv_queues *queues, struct gv_queued *request,
     if (gv_queued_is_waiting(request)) {
         gv_fair_queue_remove(request, hold, wall_ms);
     }
-    /* A retry that goes at once takes over the rank, too: its client may give up again. */
+    /* A retry inherits the waiting time even if it goes at once, because its client may give up
+     * again. Then a placed request uses its kept place up, and an unserved one leaves one. */
     uint64_t kept_ms = kept_since(queues, request);
     gv_fair_queue_backdate(request, kept_ms, wall_ms);
     if (hold != NULL ? kept_ms > 0 : request->since_ms > 0 && request->fingerprint != 0) {
-        struct gv_notice_place news = {gv_kept_places_id(request),
-                                       hold != NULL ? 0 : request->since_ms};
-        gv_kept_places_note(&queues->places, news, true, wall_ms);
+        struct gv_notice_place change = {gv_kept_places_id(request),
+                                         hold != NULL ? 0 : request->since_ms};
+        gv_kept_places_note(&queues->places, change, true, wall_ms);
         update_count(queues);
     }
     gv_mutex_unlock(&queues->lock);

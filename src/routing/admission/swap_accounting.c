@@ -21,8 +21,8 @@ void gv_swap_note_decision(const struct gv_placement *placement,
         int64_t blocks = history->blocks;
         gv_working_set_exclude(&swapper, history->worker, history->recall.stamp,
                                is_out ? blocks : -blocks);
-        /* Otherwise the suspensions that end a thrashing would look like traffic that never
-         * returns. */
+        /* A session that is suspended did return in time, so it counts as reuse. Otherwise many
+         * suspensions would make gv_swap_has_reuse() false, just when admission is needed. */
         add_traffic(gv_load_swap_state(placement->load, history->worker), GV_TRAFFIC_REUSED,
                     hold->reason != GV_HOLD_NONE ? history->blocks : 0);
     }
@@ -33,7 +33,8 @@ static bool expects_history(const struct gv_decision *decision)
     return decision->hold.history.is_expected && decision->hold.history.worker == decision->worker;
 }
 
-/* What the engine's counters are held against. */
+/* A cautious estimate of the prompt blocks that the engine has cached. The rest is expected
+ * prefill, with which miss_counters.c compares the engine's counters. */
 static uint64_t surely_cached_blocks(const struct gv_plan *plan, const struct gv_decision *decision,
                                      uint32_t block_bytes)
 {
@@ -73,24 +74,23 @@ void gv_swap_note_ended(const struct gv_placement *placement,
                            -(int64_t)(reservation->kv_bytes / placement->block_bytes));
 }
 
-/*
- * Would the engine have had the history, had it evicted nothing? Not if the request asks it to
- * compute everything, a template may render the history anew, or another rank may have got it. Only
- * full attention resumes in the middle of an earlier prompt, and no engine within a page.
- */
+/* Is eviction the only explanation for a miss? It is not if the request bypasses the cache, if the
+ * chat template may render the history differently now, or if another rank may have got the
+ * request. Also, only an engine with full attention can resume in the middle of an earlier prompt,
+ * and a short history can be lost in the rounding to the engine's pages. */
 static bool could_hit(const struct gv_placement *placement, const struct gv_plan *plan,
                       const struct gv_reservation *reservation, double tokens_per_block)
 {
     const struct gv_session_history *history = &reservation->decision.hold.history;
-    struct gv_cache_told told =
+    struct gv_cache_told engine =
         gv_engine_cache_told(gv_load_cache(placement->load, history->worker));
     const struct gv_plan_leg *leg = &plan->legs[0];
     bool is_whole =
         history->recall.upto + 1 >= (leg->asked_count > 0 ? leg->asked_count : leg->count);
-    return !plan->skips_cache && !plan->ends_round && told.rank_count <= 1 &&
-           (is_whole || told.has_full_attention) &&
+    return !plan->skips_cache && !plan->ends_round && engine.rank_count <= 1 &&
+           (is_whole || engine.has_full_attention) &&
            (1 - GV_HIT_SHARE) * history->blocks * tokens_per_block >
-               told.block_tokens + tokens_per_block;
+               engine.block_tokens + tokens_per_block;
 }
 
 void gv_swap_note_answer(const struct gv_placement *placement, const struct gv_plan *plan,
@@ -124,11 +124,13 @@ void gv_swap_note_answer(const struct gv_placement *placement, const struct gv_p
                                       .pressure_blocks = history->pressure_blocks,
                                       .since_stamp = history->recall.stamp,
                                       .is_hit = (double)answer->cached_tokens >= least};
-    /* A history that lay beyond the limit was only worth a try. */
-    bool was_a_try = !history->is_counted &&
-                     history->pressure_blocks > gv_window_of(&swapper, worker, wall_ms).limit;
+    /* A history beyond the limit was likely to be evicted, so its miss says nothing about the
+     * limit. */
+    bool was_beyond_limit =
+        !history->is_counted &&
+        history->pressure_blocks > gv_window_of(&swapper, worker, wall_ms).limit;
     if (sample.is_hit ||
-        (!was_a_try && could_hit(placement, plan, reservation, tokens_per_block))) {
+        (!was_beyond_limit && could_hit(placement, plan, reservation, tokens_per_block))) {
         gv_window_note(&swapper, &sample, wall_ms);
     }
 }

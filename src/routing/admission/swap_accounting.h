@@ -1,5 +1,6 @@
 /*
- * swap_accounting.h - what placement does for admission (admission.h) in the life of a reservation.
+ * swap_accounting.h - keeps working sets and windows (admission.h) up to date. Placement calls it
+ * at each step of a reservation.
  *
  * Private to routing. Any thread.
  */
@@ -8,22 +9,23 @@
 
 #include "grapevine/routing/placement/placement.h"
 
-/** The request is held, or has its worker: its history leaves the working set that it was in, or
- * comes back to it. */
+/** Apply a decision. The session's history leaves its working set if the request is held, other
+ * than for a slot, or goes to another worker. It returns when a suspended session goes back. */
 void gv_swap_note_decision(const struct gv_placement *placement,
                            const struct gv_queue_status *queue_status,
                            const struct gv_decision *decision);
 
-/** The request is sent, and reservation->kv_bytes count as load. */
+/** The request is sent: count its traffic. Its blocks now count as load (reservation->kv_bytes), so
+ * they are excluded from what the tries add to the working set. */
 void gv_swap_note_sent(const struct gv_placement *placement, const struct gv_plan *plan,
                        struct gv_reservation *reservation);
 
-/** They no longer do. */
+/** The request has ended and is no longer load: undo the exclusion of gv_swap_note_sent(). */
 void gv_swap_note_ended(const struct gv_placement *placement,
                         const struct gv_reservation *reservation);
 
-/** The first leg has its answer: the pause of its session begins, and the window learns whether the
- * engine had the history. */
+/** The first leg has its answer. Refresh the prompt's stamp, because the session's pause begins
+ * now, and pass the hit or miss to the window. */
 void gv_swap_note_answer(const struct gv_placement *placement, const struct gv_plan *plan,
                          const struct gv_reservation *reservation,
                          const struct gv_placement_answer *answer);

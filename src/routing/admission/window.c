@@ -1,31 +1,34 @@
 /*
  * window.c - the limit of a working set; see admission.h.
  *
- * A sample sets the limit relative to the pressure under which its request was sent, and not to the
- * present limit. So the requests that were under way together have the effect of one, at whichever
- * nodes they end, and a limit that is never reached does not rise.
+ * Hits raise the limit and misses lower it, as in TCP's congestion control. A sample sets the limit
+ * relative to the pressure (gv_session_history.pressure_blocks) under which its request was sent,
+ * and not to the present limit. So the requests that were under way together have the effect of
+ * one, at whichever nodes they end, and a limit that is never reached does not rise.
  *
- * The stamp of the last fall and the limit are one number, of which the highest holds. That makes
- * the window a CRDT: a later fall replaces everything before it, and between falls it only rises.
+ * The stamp of the last fall and the limit are packed into one number, and nodes merge by taking
+ * the maximum. That makes the window a CRDT: a later fall replaces everything before it, and
+ * between falls it only rises.
  */
 #include "routing/admission/window.h"
 
 #include <math.h>
 
-/* The window falls to this share below the pressure of a miss, and rises at most this share above
- * that of a hit. It starts as if the size of the cache had caused a miss. */
+/* A miss sets the limit this share below its pressure, and a hit at most this share above its
+ * pressure. The initial limit is this share below the estimated size of the cache. */
 #define STEP 0.03
-/* A miss costs as much as several turns, so after a fall the rise starts at nothing. It grows by
- * this share with each horizon that passes without another one. */
+/* A miss costs as much as several turns, so the limit rises cautiously after a fall. The step of a
+ * hit starts at 0, and grows by this share with each horizon since the fall, up to STEP. */
 #define RISE_PER_HORIZON 0.001
-/* Engines also miss for reasons that no limit would mend. So a single miss counts only under a
- * pressure of at least this share of the cache. See also floor_of(). */
+/* Engines also miss for reasons other than eviction. So a single miss lowers the limit only if its
+ * pressure is at least this share of the cache's size. See also floor_of(). */
 #define PLAUSIBLE_SHARE 0.75
-/* So many misses in a row are thrashing. They show that the cache is no larger than their pressure,
- * until a hit shows more, and the window falls by a larger step. */
+/* This many consecutive misses count as thrashing. The limit then falls by THRASHING_STEP instead
+ * of STEP, and their pressure is taken for the size of the cache until a hit proves more. */
 #define MISSES_IN_A_ROW 3u
 #define THRASHING_STEP  0.15
-/* Of the time in which the engine computes as much as the limit. */
+/* The horizon, as a share of the time that the engine needs to prefill as many blocks as the
+ * limit. */
 #define HORIZON_SHARE 0.5
 
 #define HORIZON_MAX_S 86400.0
@@ -41,8 +44,9 @@ static uint64_t window_of(uint32_t stamp, double limit)
     return (uint64_t)stamp << 32 | (uint64_t)fmin(fmax(limit, 1), UINT32_MAX);
 }
 
-/* What was learnt before the engine last lost its cache is void: the loss caused those misses, and
- * the engine may have come back with another size. */
+/* The stored window, or the initial one if that is newer or wider. A fall from before the engine
+ * last lost its cache is void: the loss caused those misses, and the engine may have restarted with
+ * another size. */
 static uint64_t current_window(const struct gv_swapper *swapper, uint32_t worker)
 {
     uint64_t window = atomic_load_explicit(&gv_load_swap_state(swapper->load, worker)->window,
@@ -81,11 +85,10 @@ void gv_window_merge(const struct gv_swapper *swapper, uint32_t worker, uint64_t
     }
 }
 
-/*
- * Where answers tell cached tokens, the estimate of the size separates eviction from other causes
- * of misses. Without this floor, an engine that often misses would be left with one session. It
- * holds only as far as hits have reached, since a reported size is slow to be corrected by misses.
- */
+/* The limit in blocks below which misses do not push the window. Without it, an engine that often
+ * misses for other reasons would be left with one session. There is a floor only if answers report
+ * cached tokens, because only then does the estimator verify the size. That takes time, so
+ * note_miss() also caps the floor at the highest pressure of a hit. */
 static double floor_of(const struct gv_swapper *swapper, uint32_t worker)
 {
     uint64_t capacity = gv_tries_worker_capacity(swapper->tries, worker);

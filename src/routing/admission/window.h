@@ -9,12 +9,13 @@
 #include "grapevine/routing/admission/admission.h"
 #include "grapevine/routing/estimation/load.h"
 
-/** Take over the window of another node if it is newer, or else as new and wider. */
+/** Merge a value of gv_swap_state.window, from this node or another. The later fall wins, and
+ * for the same fall the higher limit. */
 void gv_window_merge(const struct gv_swapper *swapper, uint32_t worker, uint64_t window,
                      uint64_t wall_ms);
 
-/** miss_counters.c: if the engine was polled since the last call, tell the window what its counters
- * show. `traffic` is that of all nodes. The thread of gv_swap_review(). */
+/** If the engine was polled since the last call, pass the hit or miss that its counters show to the
+ * window. `traffic` is the sum over all nodes. Called by gv_swap_review(); in miss_counters.c. */
 void gv_window_read_counters(const struct gv_swapper *swapper, uint32_t worker,
                              const uint64_t traffic[GV_TRAFFIC_COUNT], uint64_t wall_ms);
 

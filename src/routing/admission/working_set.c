@@ -1,5 +1,6 @@
 /*
- * working_set.c - the size of a working set, and what nodes tell each other of it; see admission.h.
+ * working_set.c - the size of a working set, and the records that nodes exchange about it; see
+ * admission.h.
  *
  * The tries count the blocks that a worker was given within the horizon. That includes sessions
  * that have been suspended since, and lacks requests that have been running for longer. So each
@@ -12,12 +13,12 @@
 #include "grapevine/base/decay.h"
 #include <string.h>
 
-/* A wait is not worth it where more than this share of the recent traffic has to be computed in any
- * case. Recent is so many times the limit. */
+/* gv_swap_has_reuse() looks at a worker's latest traffic, as many blocks as RECENT_LIMITS times its
+ * limit. It is false if more than COMPUTED_SHARE_MAX of them needed prefill in any case. */
 #define COMPUTED_SHARE_MAX 0.67
 #define RECENT_LIMITS      4.0
 
-#define BELIEVED_BLOCKS_MAX (INT64_C(1) << 40) /* of another node, so that no sum overflows */
+#define REMOTE_BLOCKS_MAX (INT64_C(1) << 40) /* larger counts are ignored, so no sum overflows */
 
 static uint32_t stamp_of(uint64_t slot)
 {
@@ -47,13 +48,15 @@ struct gv_working_set gv_working_set_of(const struct gv_swapper *swapper, const 
     int64_t blocks = (int64_t)gv_tries_blocks_since(swapper->tries, key, worker, set.oldest_stamp) +
                      own_correction(swapper, worker, set.oldest_stamp) +
                      atomic_load_explicit(&state->remote_correction, memory_order_relaxed);
-    /* Nodes of version 0.3.0 send no correction. */
+    /* The running requests are a lower bound. It matters with nodes of version 0.3.0, which send no
+     * correction. */
     set.blocks = (uint64_t)(blocks > running ? blocks : running);
     return set;
 }
 
-/* The width of the slots follows the horizon. When it changes, blocks may not be found again, and
- * then stay excluded for one horizon at most. */
+/* A slot spans a power of two of seconds, so that the ring covers the horizon. If that width
+ * changes between an exclusion and its undoing, the blocks are not found again, and stay excluded
+ * for one horizon at most. */
 void gv_working_set_exclude(const struct gv_swapper *swapper, uint32_t worker, uint32_t stamp,
                             int64_t blocks)
 {
@@ -86,16 +89,17 @@ static void review_reuse(struct gv_swap_state *state, const uint64_t traffic[GV_
                          uint64_t limit)
 {
     const uint64_t *before = state->reviewed_traffic;
-    double memory = RECENT_LIMITS * (double)limit;
+    double recent_blocks = RECENT_LIMITS * (double)limit;
     double computed = state->recent_computed +
                       (double)(traffic[GV_TRAFFIC_COMPUTED] - before[GV_TRAFFIC_COMPUTED]);
     double reused =
         state->recent_reused + (double)(traffic[GV_TRAFFIC_REUSED] - before[GV_TRAFFIC_REUSED]);
-    double factor = gv_decay_by_volume(computed + reused, memory);
+    double factor = gv_decay_by_volume(computed + reused, recent_blocks);
     state->recent_computed = gv_decay(computed, factor, 0);
     state->recent_reused = gv_decay(reused, factor, 0);
     memcpy(state->reviewed_traffic, traffic, sizeof state->reviewed_traffic);
-    atomic_store_explicit(&state->lacks_reuse, state->recent_computed > COMPUTED_SHARE_MAX * memory,
+    atomic_store_explicit(&state->lacks_reuse,
+                          state->recent_computed > COMPUTED_SHARE_MAX * recent_blocks,
                           memory_order_relaxed);
 }
 
@@ -127,17 +131,18 @@ void gv_swap_apply_record(const struct gv_swapper *swapper, uint32_t worker,
                           uint64_t wall_ms)
 {
     struct gv_swap_state *state = gv_load_swap_state(swapper->load, worker);
-    struct gv_swap_record heard = *record;
-    if (heard.correction > BELIEVED_BLOCKS_MAX || heard.correction < -BELIEVED_BLOCKS_MAX) {
-        heard.correction = 0;
+    struct gv_swap_record received = *record;
+    if (received.correction > REMOTE_BLOCKS_MAX || received.correction < -REMOTE_BLOCKS_MAX) {
+        received.correction = 0;
     }
-    gv_window_merge(swapper, worker, heard.window, wall_ms);
-    atomic_fetch_add_explicit(&state->remote_correction, heard.correction - known->correction,
+    gv_window_merge(swapper, worker, received.window, wall_ms);
+    atomic_fetch_add_explicit(&state->remote_correction, received.correction - known->correction,
                               memory_order_relaxed);
-    /* The first record of a node may sum up days, so only what is added later counts. */
+    /* Traffic counts from the start of a node, which may be days ago. So its first record only sets
+     * the baseline. */
     for (int i = 0; i < GV_TRAFFIC_COUNT && known->traffic[GV_TRAFFIC_SENT] > 0; i++) {
-        uint64_t added = heard.traffic[i] - known->traffic[i];
-        state->remote_traffic[i] += added <= BELIEVED_BLOCKS_MAX ? added : 0;
+        uint64_t added = received.traffic[i] - known->traffic[i];
+        state->remote_traffic[i] += added <= REMOTE_BLOCKS_MAX ? added : 0;
     }
-    *known = heard;
+    *known = received;
 }

@@ -4,8 +4,8 @@
 #include "grapevine/base/assert.h"
 #include "grapevine/routing/estimation/sampling.h"
 
-/* For each tier beyond the device. It is low, because a tier that requests avoid is not measured.
- */
+/* The default of gv_tier_cost(), for each step away from the device. It is optimistic on purpose: a
+ * tier that requests avoid would never be measured. */
 #define TIER_COST_USUAL 0.125
 
 const char *gv_tier_name(enum gv_tier tier)

@@ -6,21 +6,27 @@
 #include "grapevine/routing/workers/departed_models.h"
 #include <math.h>
 
-#define BUCKETS 10u /* of a window */
-/* A backlog of prompts should be computed within this time, beside those that arrive. */
+#define BUCKETS 10u /* time buckets into which the averaging window is divided */
+/* The fleet should be large enough to clear its prefill backlog in this time, while new prompts
+ * keep arriving. */
 #define BACKLOG_MS 30000.0
-/* A first token takes about so many iterations of an engine, however short the prompt is. */
+/* The time to a first token includes about this many iterations of the engine that are not
+ * prefill. */
 #define FIRST_TOKEN_ITERATIONS 2.0
-/* The prompts of this time divide the load of a worker among its models. */
+/* A worker's load is divided among its models in proportion to the blocks that each was given
+ * within this time. */
 #define SHARE_MS 60000u
-/* A request that began and ended between two samples shows in the tries for this time. */
+/* A model counts as active if the tries got a prompt for it within this time. That catches requests
+ * that begin and end between two samples. */
 #define RECENT_MS 2000u
-/* What a sample with any demand counts for at least, so that the need is not 0. */
+/* The smallest need of an active model, in engines. It keeps a model with little traffic from being
+ * scaled to zero. */
 #define LEAST_ENGINES 0.001
-/* A sample stands for at most this time, since the clock may have stepped. */
+/* A sample is weighted by the time since the previous one, but by no more than this. */
 #define GAP_MAX_MS 10000u
 
-/* A limit of the workers that have one. Those without are taken to have the mean. */
+/* The sum of one kind of capacity over the `count` workers for which it is known. The other workers
+ * are assumed to have the mean. */
 struct limit {
     double sum;
     uint32_t count;
@@ -29,15 +35,15 @@ struct limit {
 /* One sample of one model: sums over its workers. */
 struct sample {
     uint32_t workers, engines, ready_engines;
-    uint32_t last_engine, last_ready_engine; /* the ranks of an engine are adjacent in a view */
+    uint32_t last_engine, last_ready_engine; /* to count each engine once; its ranks are adjacent */
     struct limit slots, memory_bytes, cache_bytes, prefill_speed;
     double requests, engine_waiting;
-    double unlimited_running; /* the most that a worker without a known limit has reported */
+    double unlimited_running; /* most running requests at a worker with an unknown batch limit */
     double kv_bytes, working_bytes, backlog_bytes;
-    double usage;            /* reported shares of KV memory, in workers */
-    double prefilling;       /* in workers */
-    double crowding;         /* in workers: the time for which requests hold up each other */
-    double crowded_requests; /* the part of `requests` that is in flight only because of that */
+    double usage;            /* sum of the shares of KV memory that engines report as used */
+    double prefilling;       /* sum of the shares of time that workers spend on prefill */
+    double crowding;         /* sum of the shares of time in which requests delay each other */
+    double crowded_requests; /* the part of `requests` that would have ended without that delay */
     bool is_active;
 };
 
@@ -50,7 +56,7 @@ struct bucket {
 struct row {
     struct gv_need need;
     char key[GV_KEY_MAX];
-    bool is_known; /* in the present sample */
+    bool is_known; /* the current sample has seen the model; otherwise the row is freed */
     struct sample sample;
     struct bucket buckets[BUCKETS];
 };
@@ -119,7 +125,8 @@ static struct row *find_row(const struct gv_demand *demand, enum gv_pool pool,
                : NULL;
 }
 
-/* NULL: there is no room for it. */
+/* Find or create the row of a model, and mark it as known. NULL: the table is full, or there is no
+ * memory. */
 static struct row *open_row(struct gv_demand *demand, enum gv_pool pool, const char *model)
 {
     struct gv_slice name = gv_slice_text(model);
@@ -177,7 +184,7 @@ static struct reading read_worker(const struct gv_demand_sources *sources,
     }
     uint32_t ranks = gv_engine_cache_told(gv_load_cache(sources->load, worker->index)).rank_count;
     reading.ranks = ranks > 1 ? ranks : 1;
-    /* What a decode worker lacks is sent to it, so it neither computes nor has to keep it. */
+    /* A decode worker receives KV caches, so neither prefill nor the prefix cache limits it. */
     if (worker->pool == GV_POOL_DECODE) {
         return reading;
     }
@@ -225,7 +232,7 @@ static void add_limits(struct sample *sample, const struct gv_worker *worker,
     add_limit(&sample->prefill_speed, reading->service.prefill_bytes_per_ms * reading->ranks);
 }
 
-/* `share` is the part of the worker's load that belongs to the model. */
+/* Add a worker's load to the sample of one model, to which `share` of it belongs (0 to 1). */
 static void add_load(struct sample *sample, enum gv_pool pool, const struct reading *reading,
                      double share)
 {
@@ -236,7 +243,8 @@ static void add_load(struct sample *sample, enum gv_pool pool, const struct read
     if (reading->usage_permille != GV_LOAD_USAGE_UNKNOWN && reading->load > 0) {
         sample->usage += share * reading->usage_permille / 1000;
     }
-    /* The mean of this over time is the share of its time that the worker spends on prompts. */
+    /* Estimate whether the worker is prefilling now, from 0 to 1. Averaged over the samples, that
+     * is the share of its time that it spends on prefill. */
     double work_ms = reading->backlog_bytes / reading->service.prefill_bytes_per_ms;
     double prefilling = 0;
     if (work_ms > 0) {
@@ -327,14 +335,15 @@ static double count_waiting(const struct gv_demand_sources *sources, const struc
     return count;
 }
 
-/* How many workers `amount` fills. 0: none has such a limit. */
+/* The number of average workers that `amount` would fill; 0 if the capacity of none is known. */
 static double workers_for(double amount, struct limit limit)
 {
     return limit.count > 0 ? amount * limit.count / limit.sum : 0;
 }
 
-/* A burst of prefills can make an engine show a limit that is far too low. So the workers that have
- * shown none are not taken to have less than one of them runs. */
+/* The batch slots of all workers. A worker with an unknown limit counts with the mean of the known
+ * ones, but at least with the largest batch that such a worker runs. That is because a burst of
+ * prefills can make a known limit far too low. */
 static struct limit all_slots(const struct sample *sample)
 {
     struct limit slots = sample->slots;
@@ -344,9 +353,10 @@ static struct limit all_slots(const struct sample *sample)
 
 /*
  * Requests slow each other down, so fewer engines would have more of them in flight than there are
- * now. A fleet that shrank to what the present number fills would be overloaded, and swing. If the
- * requests hold up each other for W engines' time, N engines have 1 / (1 - W / N) times as many in
- * flight as if each ran alone. They fit when N is W plus the engines for that smaller number.
+ * now. A fleet that shrank to what the present number fills would be overloaded, grow again, and
+ * oscillate. Let W be sample->crowding, converted to engines. Then N engines have 1 / (1 - W / N)
+ * times as many in flight as if each ran alone. Solving for N gives W plus the engines that the
+ * requests would fill if each ran alone.
  */
 static double with_crowding(const struct sample *sample, double engines, double per_engine)
 {
@@ -357,7 +367,8 @@ static double with_crowding(const struct sample *sample, double engines, double 
     return fmax(engines, sample->crowding / per_engine + alone);
 }
 
-/* A request that waits in a router is taken to be as large as those in flight. */
+/* Compute the engines that each limit needs by one sample. The `waiting` requests in routers are
+ * assumed to be as large as those in flight. */
 static void find_parts(const struct sample *sample, double waiting,
                        const struct gv_demand_options *options, double parts[GV_DEMAND_PART_COUNT])
 {
@@ -409,15 +420,17 @@ static void average(struct row *row, uint64_t number)
     }
     need->deciding = GV_DEMAND_REQUESTS;
     for (enum gv_demand_part part = 0; part < GV_DEMAND_PART_COUNT; part++) {
-        /* Rounded, so that an error of the last bit does not cost an engine. */
+        /* Round up to thousandths, with a tolerance so that a floating-point error does not ask for
+         * another engine. Adding 0.0 turns -0 into 0. */
         need->parts[part] = ceil(sum.engine_ms[part] / sum.ms * 1000 - 1e-6) / 1000 + 0.0;
         need->deciding = need->parts[part] > need->parts[need->deciding] ? part : need->deciding;
     }
     need->engines = (uint32_t)fmin(ceil(need->parts[need->deciding]), UINT32_MAX);
 }
 
-static void conclude(struct row *row, const struct gv_demand_sources *sources,
-                     const struct gv_demand_options *options, double span_ms)
+/* Add the current sample, which stands for `span_ms`, to the window, and update row->need. */
+static void update_need(struct row *row, const struct gv_demand_sources *sources,
+                        const struct gv_demand_options *options, double span_ms)
 {
     double parts[GV_DEMAND_PART_COUNT];
     double waiting = count_waiting(sources, row);
@@ -462,7 +475,7 @@ void gv_demand_sample(struct gv_demand *demand, const struct gv_demand_sources *
             gv_mem_free(GV_MEM_GENERAL, gv_map_take(&demand->rows, gv_slice_text(row->key)));
             continue;
         }
-        conclude(row, sources, options, fmax(span_ms, 1));
+        update_need(row, sources, options, fmax(span_ms, 1));
         row->is_known = false;
         row->sample = (struct sample){.workers = 0};
     }

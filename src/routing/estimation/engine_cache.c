@@ -1,13 +1,15 @@
 /* engine_cache.c - see engine_cache.h. */
 #include "grapevine/routing/estimation/engine_cache.h"
 
-/* The weight of evidence is the negative natural logarithm of a likelihood. Any sample may be
- * wrong, so none weighs more than the first of these. A conclusion needs the second. */
+/* Evidence is weighed as -ln(likelihood). Any sample may be wrong, so one weighs at most
+ * SAMPLE_WEIGHT_MAX (odds of 55 to 1). A conclusion needs CONCLUSIVE_WEIGHT, so at least three
+ * samples. */
 #define SAMPLE_WEIGHT_MAX 4.0
 #define CONCLUSIVE_WEIGHT 12.0
-/* An engine is taken to hold this part of its reported capacity before any hit proves it. */
+/* An engine is assumed to hold at least 1 / SURE_PART of its capacity, if it reports one, even
+ * before hits prove that. */
 #define SURE_PART 8
-/* A limit against nonsense: the tries have so many times the blocks that events account for. */
+/* The live blocks in the tries can raise a size from KV cache events by at most this factor. */
 #define LIVE_EXCESS_MAX 2
 
 /* Two threads at once may lose a sample, which changes no estimate by much. */
@@ -32,7 +34,7 @@ static double sum_of(const _Atomic uint32_t *counts, uint32_t from, uint32_t end
 
 /* ---- samples ---- */
 
-/* No flush explains the run, so its misses count for the size. */
+/* End the run of misses as not caused by a flush: move them into the histogram. */
 static void release_run(struct gv_engine_cache *cache)
 {
     uint32_t count = atomic_exchange_explicit(&cache->run_count, 0, memory_order_relaxed);
@@ -41,7 +43,8 @@ static void release_run(struct gv_engine_cache *cache)
     }
 }
 
-/* A flush explains the run, whoever has noticed it. */
+/* If the cache was emptied since the last sample, as found by any node, that explains the run of
+ * misses. Drop it, and forget how deep the hits reached. */
 static void note_flush(struct gv_engine_cache *cache, uint32_t emptied_at)
 {
     if (LOAD(cache->emptied_at) != emptied_at) {
@@ -51,6 +54,8 @@ static void note_flush(struct gv_engine_cache *cache, uint32_t emptied_at)
     }
 }
 
+/* A hit after a run of misses shows that no flush came after its prompt was given. That narrows the
+ * time of the suspected flush, or rules it out. */
 void gv_engine_cache_note_hit(struct gv_engine_cache *cache, const struct gv_cache_sample *hit)
 {
     note_flush(cache, hit->emptied_at);
@@ -67,7 +72,8 @@ void gv_engine_cache_note_hit(struct gv_engine_cache *cache, const struct gv_cac
     }
 }
 
-/* Returns the length of the run with this miss. */
+/* Add a miss to the run, and narrow the time in which the flush must have happened. A miss that
+ * does not fit that time starts a new run. Returns the length of the run. */
 static uint32_t add_to_run(struct gv_engine_cache *cache, const struct gv_cache_sample *miss)
 {
     if (miss->given_at > LOAD(cache->flushed_before) ||
@@ -94,7 +100,9 @@ uint32_t gv_engine_cache_note_miss(struct gv_engine_cache *cache,
     if (miss->is_uncached && (miss->distance <= sure || miss->is_latest)) {
         COUNT(cache->uncached_count);
     }
-    /* After a flush only hits are proof, or a small cache would seem flushed again and again. */
+    /* `proven` is the distance up to which eviction cannot explain a miss, so that it suggests a
+     * flush. After one flush only hits count as proof. Otherwise a cache that is much smaller than
+     * reported would seem to be flushed again and again. */
     uint64_t deepest = LOAD(cache->deepest_hit);
     double least_capacity = (double)miss->capacity / GV_NOISE_FACTOR;
     double proven = fmin((double)deepest, least_capacity);
@@ -111,7 +119,7 @@ uint32_t gv_engine_cache_note_miss(struct gv_engine_cache *cache,
     if (count * weight < CONCLUSIVE_WEIGHT) {
         return 0;
     }
-    note_flush(cache, UINT32_MAX); /* the next sample has its stamp */
+    note_flush(cache, UINT32_MAX); /* a placeholder; the next sample brings the flush's stamp */
     return count;
 }
 
@@ -124,9 +132,10 @@ void gv_engine_cache_note_caching(struct gv_engine_cache *cache)
 
 /* ---- the size ---- */
 
-/* Each class keeps its latest samples, however rare they are among all. A cache that is off keeps
- * none, since they say nothing of its size. */
-static void fade(struct gv_engine_cache *cache, bool is_off)
+/* Halve the counts of each class that has more than GV_ENOUGH_ANSWERS. Classes age separately, so
+ * that rare distances keep their samples. While caching is off all counts are cleared, because
+ * those misses say nothing about the size. */
+static void halve_full_classes(struct gv_engine_cache *cache, bool is_off)
 {
     for (uint32_t i = 0; i < GV_CACHE_CLASSES; i++) {
         if (is_off || LOAD(cache->hits[i]) + LOAD(cache->misses[i]) > GV_ENOUGH_ANSWERS) {
@@ -136,11 +145,10 @@ static void fade(struct gv_engine_cache *cache, bool is_off)
     }
 }
 
-/*
- * The class in which the cache ends: `prior`, unless another explains the samples conclusively
- * better than it and its neighbours. Against a class speak the hits beyond it, and the misses
- * before it. These may have other causes, which strike a minority, and at all distances alike.
- */
+/* Find the class of distances in which the cache ends, by maximum likelihood. Each candidate gets a
+ * weight of evidence against it. A hit beyond it weighs SAMPLE_WEIGHT_MAX. Misses before it are
+ * explained as random, with one rate of at most 1/2 at all distances. Returns `prior` unless the
+ * best candidate beats it and its two neighbours by CONCLUSIVE_WEIGHT. */
 static uint32_t find_end(const struct gv_engine_cache *cache, uint32_t prior)
 {
     double all_hits = sum_of(cache->hits, 0, UINT32_MAX);
@@ -163,7 +171,7 @@ static uint32_t find_end(const struct gv_engine_cache *cache, uint32_t prior)
         lowest = fmin(lowest, weight);
         near_prior = end + 1 >= prior && end <= prior + 1 ? fmin(near_prior, weight) : near_prior;
     }
-    /* Misses alone do not tell a small cache from one that is off. */
+    /* Without any hit, a small cache cannot be distinguished from one that is off. */
     bool may_be_off = all_hits <= 0 && LOAD(cache->uncached_count) > 0;
     return !may_be_off && near_prior - lowest >= CONCLUSIVE_WEIGHT ? best : prior;
 }
@@ -178,14 +186,15 @@ struct gv_cache_size gv_engine_cache_size(struct gv_engine_cache *cache, uint64_
                                           bool is_reported)
 {
     uint32_t uncached_count = LOAD(cache->uncached_count);
-    fade(cache, uncached_count >= GV_ENOUGH_ANSWERS);
+    halve_full_classes(cache, uncached_count >= GV_ENOUGH_ANSWERS);
     if (uncached_count >= GV_ENOUGH_ANSWERS) {
         return (struct gv_cache_size){.off_weight = uncached_count};
     }
     uint32_t end = find_end(cache, class_of((double)prior));
     bool is_prior = end == class_of((double)prior);
     double blocks = is_prior ? (double)prior : exp2((end + 0.5) / GV_CACHE_CLASSES_PER_DOUBLING);
-    /* Only samples near the prior speak for it, and a default is no estimate. */
+    /* The weight is the number of samples behind the estimate. If the prior stands, only samples
+     * near it have confirmed it. A prior that is just the default gets no weight. */
     uint32_t from = class_of(blocks / GV_NOISE_FACTOR);
     uint32_t upto = class_of(blocks * GV_NOISE_FACTOR) + 1;
     double near_misses = sum_of(cache->misses, from, upto);
@@ -256,16 +265,16 @@ struct gv_cache_events gv_engine_cache_events(const struct gv_engine_cache *cach
     return events;
 }
 
-void gv_engine_cache_set_told(struct gv_engine_cache *cache, const struct gv_cache_told *told)
+void gv_engine_cache_set_told(struct gv_engine_cache *cache, const struct gv_cache_told *reported)
 {
-    STORE(cache->ports, told->ports.events | (uint32_t)told->ports.replay << 16);
-    STORE(cache->host_tokens, told->host_tokens);
-    STORE(cache->farthest, told->farthest);
-    STORE(cache->block_tokens, told->block_tokens);
-    STORE(cache->rank_count, told->rank_count);
-    STORE(cache->bootstrap_port, told->bootstrap_port);
-    STORE(cache->is_off, told->is_off);
-    STORE(cache->has_full_attention, told->has_full_attention);
+    STORE(cache->ports, reported->ports.events | (uint32_t)reported->ports.replay << 16);
+    STORE(cache->host_tokens, reported->host_tokens);
+    STORE(cache->farthest, reported->farthest);
+    STORE(cache->block_tokens, reported->block_tokens);
+    STORE(cache->rank_count, reported->rank_count);
+    STORE(cache->bootstrap_port, reported->bootstrap_port);
+    STORE(cache->is_off, reported->is_off);
+    STORE(cache->has_full_attention, reported->has_full_attention);
 }
 
 struct gv_cache_told gv_engine_cache_told(const struct gv_engine_cache *cache)
@@ -285,6 +294,6 @@ struct gv_cache_told gv_engine_cache_told(const struct gv_engine_cache *cache)
 
 int32_t gv_engine_cache_bootstrap_port(const struct gv_engine_cache *cache, int32_t given)
 {
-    uint32_t told = LOAD(cache->bootstrap_port);
-    return given > 0 || told == 0 ? given : (int32_t)told;
+    uint32_t reported = LOAD(cache->bootstrap_port);
+    return given > 0 || reported == 0 ? given : (int32_t)reported;
 }

@@ -4,12 +4,14 @@
 #include "grapevine/base/mem.h"
 #include <string.h>
 
-/* Limits against nonsense. */
+/* Estimates are clamped, because engines may report wrong counts. MOST_SHARE is the factor by which
+ * the size of a cache may differ from the reported one. */
 #define LEAST_BYTES_PER_TOKEN 0.5
 #define MOST_BYTES_PER_TOKEN  16.0
 #define MOST_SHARE            (GV_TRUST_MOST / GV_TRUST_FULL)
 
-/* A slow worker may get no request, so its samples are dropped this often. */
+/* A slow worker may get no request that would show its recovery, so its samples expire this
+ * often. */
 #define SLOWNESS_MEMORY_MS 300000u
 
 struct model {
@@ -43,7 +45,7 @@ void gv_estimator_add(struct gv_load_prompts *sum, const struct gv_load_prompts 
     }
 }
 
-/* The sums of all nodes. The size of the cache lacks this node's estimate. */
+/* A worker's sums over all nodes. `cache_size` lacks this node's part, which set_cache() adds. */
 static struct gv_load_prompts prompts_of(struct gv_estimator *estimator, uint32_t index)
 {
     struct gv_load_prompts sum = gv_load_own_prompts(estimator->options.load, index);
@@ -72,7 +74,7 @@ static double bytes_per_token(double bytes, double tokens)
     return gv_round_to_level(fmin(fmax(ratio, LEAST_BYTES_PER_TOKEN), MOST_BYTES_PER_TOKEN));
 }
 
-/* Answers do not tell sizes apart that are within one class. */
+/* Are two sizes within one class of the histogram, so that samples cannot distinguish them? */
 static bool is_same_size(double a, double b)
 {
     return fabs(round(GV_LEVELS * log2(a / b))) * GV_CACHE_CLASSES_PER_DOUBLING <= GV_LEVELS;
@@ -93,8 +95,9 @@ static uint64_t largest_trie(struct gv_estimator *estimator, uint32_t index)
     return most;
 }
 
-/* The bytes in the tries that a token of the cache stands for. They differ from those of a prompt:
- * the engine also keeps answers that never come back, and the tries count whole blocks. */
+/* The bytes in the tries that correspond to one token in the cache. That can differ from the bytes
+ * per token `of_prompts`: the engine also caches output that no later prompt repeats, and the tries
+ * count whole blocks. The result is `of_prompts` until the samples clearly differ. */
 static double fill_bytes_per_token(struct gv_cache_fill fill, double of_prompts)
 {
     double ratio = bytes_per_token((double)fill.bytes + of_prompts * GV_ENOUGH_TOKENS,
@@ -102,7 +105,8 @@ static double fill_bytes_per_token(struct gv_cache_fill fill, double of_prompts)
     return is_same_size(ratio, of_prompts) ? of_prompts : ratio;
 }
 
-/* This node's estimate. It has none while another node hears decisive events. */
+/* This node's estimate of the size of a cache. It has weight 0 while another node receives decisive
+ * KV cache events, which are more exact. */
 static struct gv_cache_size estimate_size(struct gv_estimator *estimator,
                                           const struct gv_estimate *estimate, uint64_t prior,
                                           double blocks_per_token)
@@ -144,16 +148,18 @@ static enum gv_events_state events_state(const struct gv_load_prompts *sums)
 
 /* ---- all workers ---- */
 
-/* A slow worker may have been repaired after a restart or a drain, or just after some time. Each
- * node judges by its own samples, so that none are left when the others have dropped theirs. */
+/* Drop this node's samples of a slow worker when it may have been repaired: after a restart or a
+ * drain, and every SLOWNESS_MEMORY_MS. Returns whether they were dropped. Only this node's samples
+ * are looked at, because the cluster's estimate changes as soon as other nodes drop theirs. */
 static bool forget_slowness(struct gv_estimator *estimator, const struct gv_worker *worker,
                             const struct gv_service_time *kind)
 {
     const struct gv_estimator_options *options = &estimator->options;
-    uint64_t life = worker->ready_since_ms + gv_tries_emptied_at(options->tries, worker->index);
-    bool is_due = life != estimator->lives[worker->index] ||
-                  estimator->updated_at_ms >= estimator->fade_at_ms;
-    estimator->lives[worker->index] = life;
+    uint64_t incarnation =
+        worker->ready_since_ms + gv_tries_emptied_at(options->tries, worker->index);
+    bool is_due = incarnation != estimator->incarnations[worker->index] ||
+                  estimator->updated_at_ms >= estimator->expire_at_ms;
+    estimator->incarnations[worker->index] = incarnation;
     if (!is_due) {
         return false;
     }
@@ -236,7 +242,8 @@ static void set_cache(struct gv_estimator *estimator, const struct gv_load_promp
     estimate->reported_blocks = prior;
     after->trust_permille = (uint32_t)((double)capacity * GV_TRUST_FULL / (double)prior + 0.5);
     after->is_uncached = gv_cache_size_is_off(sum);
-    /* A smaller cache does not show a smaller memory: running requests may evict anything. */
+    /* The memory is only corrected upwards. A cache that seems smaller than reported may just be
+     * shared with running requests, which can use all of it. */
     after->memory_bytes = (uint64_t)((double)device_tokens * after->bytes_per_token *
                                      fmax((double)after->trust_permille / GV_TRUST_FULL, 1));
     after->is_sized = !is_default && !after->is_uncached;
@@ -286,9 +293,10 @@ enum gv_err gv_estimator_init(struct gv_estimator *estimator, struct gv_estimato
         .options = options,
         .sizes = gv_mem_new(GV_MEM_GOSSIP, GV_WORKERS_MAX * sizeof estimator->sizes[0]),
         .digests = gv_mem_new(GV_MEM_GOSSIP, GV_WORKERS_MAX * sizeof estimator->digests[0]),
-        .lives = gv_mem_new(GV_MEM_GOSSIP, GV_WORKERS_MAX * sizeof estimator->lives[0]),
-        .registry_version = UINT64_MAX}; /* none: the first update sets all */
-    return estimator->sizes != NULL && estimator->digests != NULL && estimator->lives != NULL
+        .incarnations =
+            gv_mem_new(GV_MEM_GOSSIP, GV_WORKERS_MAX * sizeof estimator->incarnations[0]),
+        .registry_version = UINT64_MAX}; /* forces the first update */
+    return estimator->sizes != NULL && estimator->digests != NULL && estimator->incarnations != NULL
                ? GV_OK
                : GV_ENOMEM;
 }
@@ -297,7 +305,7 @@ void gv_estimator_deinit(struct gv_estimator *estimator)
 {
     gv_mem_free(GV_MEM_GOSSIP, estimator->sizes);
     gv_mem_free(GV_MEM_GOSSIP, estimator->digests);
-    gv_mem_free(GV_MEM_GOSSIP, estimator->lives);
+    gv_mem_free(GV_MEM_GOSSIP, estimator->incarnations);
     *estimator = (struct gv_estimator){.sizes = NULL};
 }
 
@@ -314,7 +322,7 @@ void gv_estimator_update(struct gv_estimator *estimator, uint64_t now_ms)
     const struct gv_registry_view *view = gv_registry_acquire(registry);
     set_all(estimator, view);
     gv_registry_release(registry, view);
-    if (now_ms >= estimator->fade_at_ms) {
-        estimator->fade_at_ms = now_ms + SLOWNESS_MEMORY_MS;
+    if (now_ms >= estimator->expire_at_ms) {
+        estimator->expire_at_ms = now_ms + SLOWNESS_MEMORY_MS;
     }
 }

@@ -1,17 +1,20 @@
 /*
- * learning.c - the samples that an answer yields; see placement.h and estimator.h.
+ * learning.c - turns an answer into samples of its engine's cache and speed; see placement.h and
+ * estimator.h.
  *
  * The cached tokens of an answer are compared with the part of the prompt that the worker was given
- * longest ago, because that is evicted first. A hit has nearly all of that part, and a miss nearly
- * nothing. A miss is a sample only if the engine would have had the part but for eviction.
+ * longest ago (the recalled part, struct gv_tries_recall), because that is evicted first. A hit has
+ * nearly all of that part, and a miss nearly nothing. A miss is a sample only if the engine would
+ * have had the part but for eviction.
  */
 #include "grapevine/routing/placement/placement.h"
 
 #include "routing/admission/swap_accounting.h"
 
+/* A hit has at least this share of the recalled part cached, and a miss lacks as much. */
 #define NEARLY_ALL 0.75
-/* A page of an engine that reports none, and the least step between recurrent states. Positions in
- * a prompt are not known better than this. */
+/* The page size in tokens that is assumed if an engine reports none, and the smallest assumed for
+ * one without full attention. It is also the tolerance for positions in a prompt. */
 #define PAGE_TOKENS_USUAL 64.0
 
 uint64_t gv_placement_predicted(const struct gv_placement *placement, const struct gv_plan *plan,
@@ -39,25 +42,27 @@ enum finding {
     FOUND_MISS
 };
 
-/* One answer, and where the recalled part lies in it. Positions are in tokens, and estimated. */
+/* One answer with its context. The members of type double are in tokens. `from` and `upto` bound
+ * the recalled part, and are estimated from bytes. */
 struct observation {
-    const struct gv_placement *placement; /* borrowed, as the next three */
+    const struct gv_placement *placement; /* all four pointers are borrowed */
     const struct gv_plan *plan;
     const struct gv_reservation *reservation;
     const struct gv_plan_leg *leg;
     struct gv_cache_told engine;
     uint64_t capacity; /* blocks */
-    uint64_t queued;   /* blocks that waited at the engine */
+    uint64_t queued;   /* blocks that waited for prefill when the request was sent */
     double prompt, cached;
-    double block; /* of the tries */
+    double block; /* tokens in one block of the tries */
     double from, upto;
 };
 
-static enum finding find(const struct observation *seen)
+static enum finding classify(const struct observation *seen)
 {
     double page = seen->engine.block_tokens;
     page = page > 0 && seen->engine.has_full_attention ? page : fmax(page, PAGE_TOKENS_USUAL);
-    /* Other prompts may share all but a byte of the first block. The last page is not cached. */
+    /* Leave out both ends of the recalled part: other prompts may share most of its first block,
+     * and engines do not cache an incomplete last page. */
     double begin = seen->from + seen->block;
     double end = seen->upto - page;
     if (seen->cached <= 0 && end >= PAGE_TOKENS_USUAL) {
@@ -70,20 +75,19 @@ static enum finding find(const struct observation *seen)
     if (share < NEARLY_ALL) {
         return share <= 1 - NEARLY_ALL ? FOUND_MISS : FOUND_UNCLEAR;
     }
-    /* Bytes that a template drops make all positions seem nearer, so that a shared system prompt
-     * alone could pass for the part behind it. */
+    /* If the chat template drops text, such as earlier reasoning, all estimated positions are too
+     * low, and a cached system prompt alone could look like a hit. So a hit must also exceed the
+     * shared prefix at the usual bytes per token. */
     double shared = (seen->reservation->recall.from + 1.0) * seen->placement->block_bytes;
     bool is_beyond = seen->cached >= shared / GV_LOAD_BYTES_PER_TOKEN + PAGE_TOKENS_USUAL;
     return seen->plan->answered_bytes == 0 || is_beyond ? FOUND_HIT : FOUND_UNCLEAR;
 }
 
-/*
- * Would the engine have had the recalled part, had it evicted nothing? Every engine resumes a
- * prompt that it was given as a whole, if the template renders it as before. In the middle of one,
- * only an engine with full attention does, and only if there are no answers that a template may
- * render in two ways. A prompt whose answer is not known may still have been waiting in the queue.
- * With several ranks behind one worker, the request may have gone to another.
- */
+/* Is eviction the only explanation if the engine lacks the recalled part? Every engine can reuse
+ * the whole of an earlier prompt, if the chat template renders it as before. To reuse only its
+ * beginning takes full attention, and a prompt without answers, which a template may render in two
+ * ways. If no answer to the earlier prompt is known, it may still have been queued at the engine.
+ * With several ranks behind one worker, it may have gone to another rank. */
 static bool is_expected(const struct observation *seen)
 {
     const struct gv_plan_leg *leg = seen->leg;
@@ -95,25 +99,26 @@ static bool is_expected(const struct observation *seen)
         return (recall->upto == leg->count || seen->engine.has_full_attention) &&
                recall->newer >= seen->queued;
     }
-    /* The part must be the end of the prompt that the last answer in this one was made for. */
+    /* In a conversation, the recalled part must end where the previous turn's prompt ended. */
     return !seen->plan->ends_round && leg->asked_count > 0 &&
            (recall->upto == leg->asked_count || recall->upto + 1 == leg->asked_count);
 }
 
-/*
- * Count what the request has added to the cache. What was there already takes room for longer, by
- * the share of its lifetime that had passed. A part that the engine lacked counts as if it had been
- * there: the result must not depend on the size, and some engines store no second copy.
- */
+/* Record what the request has added to the tries and to the engine's cache (struct gv_cache_fill).
+ * A reused part moves back to the front of the LRU order, so it counts by the share of the cache
+ * that it had moved through. A recalled part that the engine missed counts as reused too: the ratio
+ * must not depend on the cache's size, and some engines store no second copy. */
 static void note_fill(const struct observation *seen, enum finding finding, uint64_t output_tokens)
 {
     const struct gv_tries_recall *recall = &seen->reservation->recall;
     const struct gv_plan *plan = seen->plan;
     double surplus = seen->cached - seen->upto;
-    /* The engine has the last answer, too, and lacks what a template has changed. */
+    /* In a later turn the engine's count is better than the tries': the engine has also cached its
+     * last answer, and lacks what the template has changed. */
     bool is_turn =
         plan->answered_bytes > 0 && recall->upto > 0 && (finding != FOUND_MISS || plan->ends_round);
-    /* It has what all prompts begin with. More than that would be a forgotten prompt. */
+    /* Up to one block more than recalled is the template's common beginning. A larger surplus is a
+     * prompt that the tries have forgotten, and counts as new. */
     bool is_beginning = surplus > 0 && surplus <= seen->block;
     double page = fmax(seen->engine.block_tokens, 1);
     double known = floor((is_turn || is_beginning ? seen->cached : seen->upto) / page) * page;
@@ -127,7 +132,8 @@ static void note_fill(const struct observation *seen, enum finding finding, uint
                                .tokens = (uint64_t)tokens + 1});
 }
 
-/* Returns how many prompts have shown that the cache was emptied; 0: they have not. */
+/* Record a hit or a miss with its stack distance. Returns 0, or the number of misses that together
+ * prove a flush of the cache. */
 static uint32_t note_sample(const struct observation *seen, enum finding finding)
 {
     const struct gv_placement *placement = seen->placement;
@@ -140,8 +146,9 @@ static uint32_t note_sample(const struct observation *seen, enum finding finding
                                      .sent_at = gv_stamp_from_wall_ms(reservation->wall_ms),
                                      .emptied_at = gv_tries_emptied_at(placement->tries, worker)};
     if (finding == FOUND_HIT) {
-        /* A hit proves only the least distance that it may have: prompts of the same second may be
-         * older, and those that waited may have been refused since. */
+        /* A hit is recorded with a lower bound of its distance. That leaves out prompts with the
+         * same stamp, which may be older, and queued ones, which the engine may not have
+         * computed. */
         double share = fmin((seen->cached - seen->from) / (seen->upto - seen->from), 1);
         sample.distance =
             (uint64_t)(fmax((double)recall->newer - (double)seen->queued, 0) + ceil(own * share));
@@ -151,8 +158,9 @@ static uint32_t note_sample(const struct observation *seen, enum finding finding
     if (recall->stamp <= sample.emptied_at || !is_expected(seen)) {
         return 0;
     }
-    /* Running requests may be older by their stamps. How many of them are among the newer prompts
-     * is not known: for the size all are, and for a flush none. */
+    /* Running requests take room in the cache even if their stamps are older. It is not known how
+     * far they overlap with the newer prompts. The estimate of the size assumes full overlap
+     * (`distance`), and the detection of flushes none (plus `distance_error`). */
     struct gv_load_belief estimate = gv_load_belief(placement->load, worker);
     uint64_t others = recall->newer + recall->beside;
     uint64_t in_flight = reservation->beside_kv_bytes / placement->block_bytes;
@@ -189,7 +197,7 @@ static struct observation observe(const struct gv_placement *placement, const st
         .upto = fmin(reservation->recall.upto * block, prompt)};
 }
 
-/* Can these be the counts of the prompt? They are the engine's words, and go into sums. */
+/* Are the engine's token counts consistent, and small enough to be summed without overflow? */
 static bool is_plausible(const struct gv_placement_answer *answer)
 {
     return answer->cached_tokens <= answer->prompt_tokens && answer->prompt_tokens <= UINT32_MAX &&
@@ -218,7 +226,7 @@ static uint32_t learn_cache(const struct gv_placement *placement, const struct g
         return 0;
     }
     struct observation seen = observe(placement, plan, reservation, answer);
-    enum finding finding = reservation->recall.upto > 0 ? find(&seen) : FOUND_UNCLEAR;
+    enum finding finding = reservation->recall.upto > 0 ? classify(&seen) : FOUND_UNCLEAR;
     if (answer->cached_tokens > 0) {
         gv_engine_cache_note_caching(gv_load_cache(placement->load, worker));
     }
@@ -235,9 +243,10 @@ static uint32_t learn_cache(const struct gv_placement *placement, const struct g
 
 /* ---- the speed ---- */
 
-/* Without a count, all that the engine may have had is taken as cached, because a hit that is taken
- * for a prefill would make it seem far too fast. A prompt begins in the nearest tier, so what was
- * not cached is missing from the farthest. */
+/* Divide the prompt into the bytes that were prefilled and those that came from each tier. If the
+ * answer reports no cached tokens, all that may have been cached counts as cached, because a hit
+ * that is taken for a prefill would make the engine seem far too fast. A prompt begins in the
+ * nearest tier, so a shortfall is taken from the farthest. */
 static void divide_prompt(struct gv_load_served *served, const struct gv_plan *plan,
                           const struct gv_decision *decision, uint64_t given_bytes,
                           const struct gv_placement_answer *answer)
@@ -256,8 +265,8 @@ static void divide_prompt(struct gv_load_served *served, const struct gv_plan *p
     }
 }
 
-/* Prefill shows how fast an engine computes a prompt, decode (if it streams) how fast it generates
- * tokens. */
+/* Record the timing of a leg. In a pair, the prefill leg measures the prefill speed, and the decode
+ * leg the time per token, but only if it streams. */
 static void learn_speed(const struct gv_placement *placement, const struct gv_plan *plan,
                         const struct gv_reservation *reservation,
                         const struct gv_placement_answer *answer)

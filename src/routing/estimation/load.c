@@ -1,5 +1,5 @@
 /*
- * load.c - see load.h: requests in flight, the reports of engines, and the cluster's beliefs.
+ * load.c - see load.h: requests in flight, the reports of engines, and the cluster's estimates.
  */
 #include "routing/estimation/load_table.h"
 
@@ -42,14 +42,14 @@ void gv_load_reset(struct gv_load_table *table, uint32_t worker)
     GV_ASSERT(atomic_load_explicit(&line->own_count, memory_order_relaxed) == 0);
     memset((void *)line, 0, sizeof *line); /* nobody uses it now */
     memset((void *)cell_at(table, worker), 0, sizeof(struct cell));
-    memset((void *)margin_at(table, worker), 0, sizeof(struct margin));
+    memset((void *)extra_at(table, worker), 0, sizeof(struct line_extra));
 }
 
 void gv_load_trim(struct gv_load_table *table, uint32_t end)
 {
     GV_ASSERT(end <= GV_WORKERS_MAX);
     gv_mem_release_zeros(table->lines + end, (GV_WORKERS_MAX - end) * sizeof table->lines[0]);
-    gv_mem_release_zeros(table->margins + end, (GV_WORKERS_MAX - end) * sizeof table->margins[0]);
+    gv_mem_release_zeros(table->extras + end, (GV_WORKERS_MAX - end) * sizeof table->extras[0]);
     gv_mem_release_zeros(table->cells + end, (GV_WORKERS_MAX - end) * sizeof table->cells[0]);
 }
 
@@ -89,7 +89,7 @@ void gv_load_watch_bytes(struct gv_load_table *table, uint32_t worker, int64_t b
 
 void gv_load_add_kv_bytes(struct gv_load_table *table, uint32_t worker, int64_t bytes)
 {
-    atomic_fetch_add_explicit(&margin_at(table, worker)->own_kv_bytes, (uint64_t)bytes,
+    atomic_fetch_add_explicit(&extra_at(table, worker)->own_kv_bytes, (uint64_t)bytes,
                               memory_order_relaxed);
 }
 
@@ -98,7 +98,7 @@ void gv_load_set_remote_parts(struct gv_load_table *table, uint32_t worker, uint
 {
     atomic_store_explicit(&cell_at(table, worker)->remote_watched_bytes, watched_bytes,
                           memory_order_relaxed);
-    atomic_store_explicit(&margin_at(table, worker)->remote_kv_bytes, kv_bytes,
+    atomic_store_explicit(&extra_at(table, worker)->remote_kv_bytes, kv_bytes,
                           memory_order_relaxed);
 }
 
@@ -118,8 +118,9 @@ static void update_slots(struct line *line, struct cell *cell, const struct gv_l
     uint32_t known = atomic_load_explicit(&cell->slots, memory_order_relaxed);
     bool is_full = report->waiting > 0 && report->running > 0;
     uint32_t limit = atomic_load_explicit(&line->batch_limit, memory_order_relaxed);
-    /* Reports that fall between the end of a request and the start of the next are short by one.
-     * To lose the limit for that would make this the only worker that never seems full. */
+    /* A report between the end of one request and the start of the next is short by one, so one
+     * more running request raises the limit instead of voiding it. A worker without a limit never
+     * seems full, and would attract the requests of all others. */
     if ((is_full && report->running == known) || (limit > 0 && report->running == limit + 1)) {
         atomic_store_explicit(&line->batch_limit, report->running, memory_order_relaxed);
     } else if (report->running > limit) {
@@ -146,7 +147,7 @@ void gv_load_hear(struct gv_load_table *table, uint32_t worker, const struct gv_
         }
     } while (!atomic_compare_exchange_weak_explicit(&line->heard_at, &before, now,
                                                     memory_order_relaxed, memory_order_relaxed));
-    atomic_store_explicit(&table->margins[worker].heard_counts,
+    atomic_store_explicit(&table->extras[worker].heard_counts,
                           (uint64_t)report->running << 32 | report->waiting, memory_order_relaxed);
     atomic_store_explicit(&cell->heard_tokens, report->used_tokens, memory_order_relaxed);
     atomic_store_explicit(&line->heard_foreign, report->foreign, memory_order_relaxed);
@@ -181,7 +182,7 @@ bool gv_load_heard(const struct gv_load_table *table, uint32_t worker,
         return false;
     }
     uint64_t counts =
-        atomic_load_explicit(&table->margins[worker].heard_counts, memory_order_relaxed);
+        atomic_load_explicit(&table->extras[worker].heard_counts, memory_order_relaxed);
     uint32_t usage = (uint32_t)(at & USAGE_MASK);
     *report = (struct gv_load_report){
         .at_ms = at >> MOMENT_SHIFT,
@@ -195,30 +196,30 @@ bool gv_load_heard(const struct gv_load_table *table, uint32_t worker,
     return true;
 }
 
-void gv_load_believe(struct gv_load_table *table, uint32_t worker, struct gv_load_belief belief)
+void gv_load_believe(struct gv_load_table *table, uint32_t worker, struct gv_load_belief estimate)
 {
-    GV_ASSERT(belief.trust_permille <= GV_TRUST_MOST);
+    GV_ASSERT(estimate.trust_permille <= GV_TRUST_MOST);
     struct line *line = line_at(table, worker);
     struct cell *cell = cell_at(table, worker);
-    const struct gv_service_time *service = &belief.service;
+    const struct gv_service_time *service = &estimate.service;
     atomic_store_explicit(&line->prefill_speed, service->prefill_bytes_per_ms,
                           memory_order_relaxed);
     atomic_store_explicit(&line->token_ms, service->token_ms, memory_order_relaxed);
     atomic_store_explicit(&line->crowd_ms, service->crowd_ms, memory_order_relaxed);
-    atomic_store_explicit(&table->margins[worker].answer_tokens, service->answer_tokens,
+    atomic_store_explicit(&table->extras[worker].answer_tokens, service->answer_tokens,
                           memory_order_relaxed);
-    atomic_store_explicit(&table->margins[worker].memory_bytes, belief.memory_bytes,
+    atomic_store_explicit(&table->extras[worker].memory_bytes, estimate.memory_bytes,
                           memory_order_relaxed);
-    atomic_store_explicit(&cell->slowness, belief.slowness, memory_order_relaxed);
-    atomic_store_explicit(&cell->bytes_per_token, belief.bytes_per_token, memory_order_relaxed);
-    atomic_store_explicit(&cell->trust_gap, GV_TRUST_FULL - belief.trust_permille,
+    atomic_store_explicit(&cell->slowness, estimate.slowness, memory_order_relaxed);
+    atomic_store_explicit(&cell->bytes_per_token, estimate.bytes_per_token, memory_order_relaxed);
+    atomic_store_explicit(&cell->trust_gap, GV_TRUST_FULL - estimate.trust_permille,
                           memory_order_relaxed);
-    atomic_store_explicit(&cell->is_uncached, belief.is_uncached, memory_order_relaxed);
-    atomic_store_explicit(&cell->is_unsized, belief.is_unsized, memory_order_relaxed);
-    atomic_store_explicit(&cell->is_sized, belief.is_sized, memory_order_relaxed);
-    atomic_store_explicit(&cell->events, (uint8_t)belief.events, memory_order_relaxed);
+    atomic_store_explicit(&cell->is_uncached, estimate.is_uncached, memory_order_relaxed);
+    atomic_store_explicit(&cell->is_unsized, estimate.is_unsized, memory_order_relaxed);
+    atomic_store_explicit(&cell->is_sized, estimate.is_sized, memory_order_relaxed);
+    atomic_store_explicit(&cell->events, (uint8_t)estimate.events, memory_order_relaxed);
     for (int i = 0; i < GV_TIER_COUNT; i++) {
-        atomic_store_explicit(&cell->tier_costs[i], belief.tier_costs[i], memory_order_relaxed);
+        atomic_store_explicit(&cell->tier_costs[i], estimate.tier_costs[i], memory_order_relaxed);
     }
 }
 
@@ -236,7 +237,7 @@ static struct gv_service_time service_of(const struct gv_load_table *table, uint
         .token_ms = atomic_load_explicit(&line->token_ms, memory_order_relaxed),
         .crowd_ms = atomic_load_explicit(&line->crowd_ms, memory_order_relaxed),
         .answer_tokens =
-            atomic_load_explicit(&table->margins[worker].answer_tokens, memory_order_relaxed),
+            atomic_load_explicit(&table->extras[worker].answer_tokens, memory_order_relaxed),
     };
 }
 
@@ -284,7 +285,7 @@ struct gv_load_belief gv_load_belief(const struct gv_load_table *table, uint32_t
         .service = service.prefill_bytes_per_ms > 0 ? service : usual_service(),
         .slowness = slowness > 0 ? slowness : 1,
         .is_sized = gv_load_is_sized(table, worker),
-        .memory_bytes = load_of(&table->margins[worker].memory_bytes),
+        .memory_bytes = load_of(&table->extras[worker].memory_bytes),
         .bytes_per_token = gv_load_bytes_per_token(table, worker),
         .trust_permille =
             GV_TRUST_FULL - atomic_load_explicit(&cell->trust_gap, memory_order_relaxed),
@@ -331,19 +332,18 @@ static void survey_load(const struct line *line, uint64_t oldest_ms, uint32_t i,
                               atomic_load_explicit(&line->remote_bytes, memory_order_relaxed);
 }
 
-/*
- * The count of the nodes is current, but lacks requests from elsewhere, those of nodes up to
- * version 0.2.0, and answers that are longer than usual. The engine's report has all that, but is
- * seconds old, so it shrinks with the number of requests. The larger figure counts.
- */
-static void survey_memory(const struct margin *margin, uint32_t i,
+/* Estimate the KV memory in use as the larger of two figures. The nodes' own count is current, but
+ * lacks other clients' requests, those of nodes up to version 0.2.0, and unusually long answers.
+ * The engine's report includes these but is seconds old, so it is scaled down if fewer requests run
+ * now. */
+static void survey_memory(const struct line_extra *extra, uint32_t i,
                           const struct gv_load_survey *survey)
 {
-    uint64_t used = load_of(&margin->own_kv_bytes) + load_of(&margin->remote_kv_bytes);
-    uint64_t memory = load_of(&margin->memory_bytes);
+    uint64_t used = load_of(&extra->own_kv_bytes) + load_of(&extra->remote_kv_bytes);
+    uint64_t memory = load_of(&extra->memory_bytes);
     if (survey->usage_permille[i] != GV_LOAD_USAGE_UNKNOWN) {
         uint64_t reported = memory * survey->usage_permille[i] / 1000;
-        uint64_t running = load_of(&margin->heard_counts) >> 32;
+        uint64_t running = load_of(&extra->heard_counts) >> 32;
         if (reported > used && survey->load[i] < running) {
             reported = reported / running * survey->load[i];
         }
@@ -362,7 +362,7 @@ void gv_load_survey(const struct gv_load_table *table, const uint32_t *workers, 
         GV_ASSERT(workers[i] < GV_WORKERS_MAX);
         __builtin_prefetch(&table->lines[workers[i + FETCH_AHEAD < count ? i + FETCH_AHEAD : i]]);
         survey_load(&table->lines[workers[i]], oldest_ms, i, survey);
-        survey_memory(&table->margins[workers[i]], i, survey);
+        survey_memory(&table->extras[workers[i]], i, survey);
         /* Engines of one kind are equally fast: most workers share the speeds of the one before. */
         struct gv_service_time own = service_of(table, workers[i]);
         own = own.prefill_bytes_per_ms > 0 ? own : usual;
@@ -424,8 +424,8 @@ struct gv_load gv_load_get(const struct gv_load_table *table, uint32_t worker)
         .remote_bytes = atomic_load_explicit(&line->remote_bytes, memory_order_relaxed),
         .own_watched_bytes = load_of(&table->cells[worker].own_watched_bytes),
         .remote_watched_bytes = load_of(&table->cells[worker].remote_watched_bytes),
-        .own_kv_bytes = load_of(&table->margins[worker].own_kv_bytes),
-        .remote_kv_bytes = load_of(&table->margins[worker].remote_kv_bytes),
+        .own_kv_bytes = load_of(&table->extras[worker].own_kv_bytes),
+        .remote_kv_bytes = load_of(&table->extras[worker].remote_kv_bytes),
     };
 }
 

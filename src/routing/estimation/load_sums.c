@@ -4,8 +4,8 @@
 #include "grapevine/base/decay.h"
 
 #define PROMPT_TOKENS_MAX UINT64_C(100000000)
-/* A node publishes its prefill speed as the bytes of so long a time. Nodes of version 0.3.0 ignore
- * sums of less than 64 KiB. */
+/* The wire format has a prefill speed as bytes and time, so a node publishes the bytes that would
+ * be computed in this time. It is long because nodes of version 0.3.0 ignore less than 64 KiB. */
 #define PUBLISHED_PREFILL_MS 100000
 
 static void add(_Atomic uint64_t *sum, uint64_t more)
@@ -46,21 +46,25 @@ void gv_load_note_update(struct gv_load_table *table, uint32_t worker, double pr
     (void)gv_load_backlog_ms(table, worker, now_ms);
 }
 
-/* Otherwise the time to compute `bytes` is lost in that of the iterations, on a typical engine. */
+/* Would a typical engine need longer to prefill `bytes` than for `iterations` decode steps and one
+ * more? Otherwise the measured time says little about the prefill speed. */
 static bool is_mostly_prefill(double bytes, double iterations)
 {
     return bytes / GV_PREFILL_USUAL >= (iterations + 1) * GV_SERVICE_USUAL_TOKEN_MS;
 }
 
 /*
- * Each sample is a lower bound of the prefill speed, so the estimate is their maximum. The prompts
- * that were queued ahead were computed, too, and not before the queue was last empty. They count
- * as no longer than this one, which limits the error if they were cached or have been overtaken.
- * A maximum keeps such an error for long, so they count only in the first samples, and only
- * until a stream has found no queue.
+ * Update this node's estimate of the prefill speed. Waiting only makes a sample slower, so the
+ * estimate is the maximum of the samples.
+ *
+ * Under overload every request waits, and all samples are too slow. So a sample may also include
+ * the prompts that were queued ahead, over the time since the engine's queue was last empty. Each
+ * of them counts as no longer than this prompt, which limits the error if it was cached or
+ * overtaken. A maximum keeps such an error for long, so this is done only for the first
+ * GV_ENOUGH_ANSWERS samples, and only until a stream has found no queue.
  *
  * Only a request that found no queue lets the maximum decay. Any other may have waited for memory
- * or a slot, and so does not contradict what other nodes have measured.
+ * or a slot, so the node adopts the cluster's estimate if that is higher.
  */
 static void record_prefill(struct cell *cell, const struct gv_load_served *served)
 {
@@ -144,13 +148,14 @@ void gv_load_note_prediction(struct gv_load_table *table, uint32_t worker, uint6
         return;
     }
     struct cell *cell = cell_at(table, worker);
-    /* More than predicted does not make up for a wrong prediction elsewhere. */
+    /* The count is capped, so that a surplus here cannot hide a wrong prediction elsewhere. */
     add(&cell->cache_accuracy_reported, reported < predicted ? reported : predicted);
     add(&cell->cache_accuracy_predicted, predicted);
     add(&cell->cache_accuracy_count, 1);
 }
 
-/* Subtract what was read, so that a sample that a loop adds meanwhile stays. */
+/* Reduce each sum from index `first` on by 1 / `divisor` of it. An atomic subtraction, unlike a
+ * store, keeps a sample that another thread adds meanwhile. */
 static void reduce(struct cell *cell, int first, uint64_t divisor)
 {
     for (int i = first; i < SUM_COUNT; i++) {

@@ -1,6 +1,7 @@
 /*
- * load_table.h - the layout of the load table. Each worker has relaxed atomic counters: a line, a
- * margin and a cell. Private to load.c and load_sums.c.
+ * load_table.h - the layout of the load table. Each worker has relaxed atomic counters in three
+ * structs. Every decision reads `line` and `line_extra` of all workers, so these are small and
+ * dense; `cell` has the rest. Private to load.c and load_sums.c.
  */
 #ifndef GV_ROUTING_LOAD_TABLE_H
 #define GV_ROUTING_LOAD_TABLE_H
@@ -29,8 +30,8 @@ struct line {
 };
 _Static_assert(sizeof(struct line) == 64, "a decision reads one cache line per worker");
 
-/* What decisions read, too, and has no room in the line. */
-struct margin {
+/* The fields that every decision reads, but that do not fit into the cache line of struct line. */
+struct line_extra {
     _Atomic double answer_tokens;
     _Atomic uint64_t own_kv_bytes;
     _Atomic uint64_t remote_kv_bytes;
@@ -38,13 +39,13 @@ struct margin {
     _Atomic uint64_t heard_counts; /* running << 32 | waiting */
 };
 
-/* The sums that fade together. */
+/* Indexes into cell.sums. All sums are halved at the same time, which keeps their ratios. */
 enum sum {
     SUM_PROMPT_BYTES = 0,
     SUM_PROMPT_TOKENS,
     SUM_FILL_BYTES,
     SUM_FILL_TOKENS,
-    SUM_LOADED_BYTES, /* by tier, as the next */
+    SUM_LOADED_BYTES, /* one sum per tier, as for SUM_LOADED_US */
     SUM_LOADED_US = SUM_LOADED_BYTES + GV_TIER_COUNT,
     SUM_SERVICE = SUM_LOADED_US + GV_TIER_COUNT, /* by enum gv_service_sum */
     SUM_COUNT = SUM_SERVICE + GV_SERVICE_SUM_COUNT
@@ -52,7 +53,7 @@ enum sum {
 
 struct cell {
     _Atomic uint64_t heard_tokens;
-    _Atomic double slowness;        /* 0: as usual */
+    _Atomic double slowness;        /* 0: not estimated yet, which reads as 1 */
     _Atomic double bytes_per_token; /* 0: GV_LOAD_BYTES_PER_TOKEN */
     _Atomic uint32_t trust_gap;     /* GV_TRUST_FULL - trust_permille */
     _Atomic uint64_t own_watched_bytes, remote_watched_bytes;
@@ -64,11 +65,11 @@ struct cell {
     _Atomic double tier_costs[GV_TIER_COUNT];
     /* Sums over completed requests. */
     _Atomic uint64_t sums[SUM_COUNT];
-    _Atomic uint64_t answer_count;  /* since they were last halved */
+    _Atomic uint64_t answer_count;  /* answers since `sums` were last halved */
     _Atomic double peak_prefill;    /* bytes per ms, by this node's samples; 0: there are none */
-    _Atomic double mean_prefill;    /* the same of all nodes */
-    _Atomic uint64_t prefill_count; /* of this node's samples; see record_prefill() */
-    _Atomic uint64_t empty_at_ms;   /* when no prompt was last seen queued */
+    _Atomic double mean_prefill;    /* bytes per ms, the mean of all nodes' peaks */
+    _Atomic uint64_t prefill_count; /* this node's prefill samples; see record_prefill() */
+    _Atomic uint64_t empty_at_ms;   /* when the prefill backlog was last seen empty */
     _Atomic uint64_t cache_accuracy_count;
     _Atomic uint64_t cache_accuracy_predicted;
     _Atomic uint64_t cache_accuracy_reported;
@@ -79,7 +80,7 @@ struct cell {
 /* All arrays are by worker index. */
 struct gv_load_table {
     struct line lines[GV_WORKERS_MAX];
-    struct margin margins[GV_WORKERS_MAX];
+    struct line_extra extras[GV_WORKERS_MAX];
     struct cell cells[GV_WORKERS_MAX];
     _Atomic uint64_t own_total;
 };
@@ -90,10 +91,10 @@ static inline struct line *line_at(struct gv_load_table *table, uint32_t worker)
     return &table->lines[worker];
 }
 
-static inline struct margin *margin_at(struct gv_load_table *table, uint32_t worker)
+static inline struct line_extra *extra_at(struct gv_load_table *table, uint32_t worker)
 {
     GV_ASSERT(worker < GV_WORKERS_MAX);
-    return &table->margins[worker];
+    return &table->extras[worker];
 }
 
 static inline struct cell *cell_at(struct gv_load_table *table, uint32_t worker)

@@ -3,8 +3,8 @@
 
 #include "grapevine/routing/estimation/sampling.h"
 
-/* What another request in the batch adds to the time between two tokens, as a share of it, until
- * batches of different sizes have been seen. */
+/* Each further request in a batch is assumed to lengthen the time per token by this share. It is
+ * the default without samples, and sets the lower bound of the fitted slope. */
 #define CROWD_USUAL 0.02
 
 double gv_prefill_speed(uint64_t bytes, uint64_t us)
@@ -57,7 +57,8 @@ struct gv_service_time gv_service_time_of(const struct gv_service_sums *kind,
     double variance = (double)kind->of[GV_SERVICE_BESIDE_SQUARED] / tokens - beside * beside;
     double covariance = (double)kind->of[GV_SERVICE_BESIDE_US] / tokens / 1000 - beside * mean_ms;
     double slope = variance > 0 ? covariance / variance : 0;
-    /* A larger batch never makes an engine slower in total, and is never free. */
+    /* Clamp the slope: a larger batch never lowers an engine's total throughput, and is never
+     * free. */
     double most = mean_ms / (beside + 1);
     slope = fmin(fmax(slope, CROWD_USUAL * most), most);
     double alone = mean_ms - slope * beside;
@@ -67,7 +68,8 @@ struct gv_service_time gv_service_time_of(const struct gv_service_sums *kind,
     return time;
 }
 
-/* The time of the samples over that which a worker of the kind would have taken; 1 without any. */
+/* The decode time of the samples in `own`, divided by the time that `kind` predicts for them; 1 if
+ * there are none. */
 static double times_as_long(const struct gv_service_time *kind, const struct gv_service_sums *own)
 {
     double expected_ms = kind->token_ms * (double)own->of[GV_SERVICE_TOKENS] +

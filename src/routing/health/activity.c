@@ -27,7 +27,7 @@ struct reached {
 
 struct gv_activity {
     _Atomic uint64_t model_missed_at_ms;
-    _Atomic uint64_t full_until_ms; /* the latest of all cells */
+    _Atomic uint64_t full_until_ms; /* the maximum of all cells' `full_until_ms` */
     struct cell cells[GV_WORKERS_MAX];
     struct gv_mutex lock; /* guards `reached` */
     struct reached reached[GV_WORKERS_MAX];

@@ -195,7 +195,7 @@ bool gv_breakers_know_failure(struct gv_breakers *breakers, uint32_t worker, uin
            age_s <= breakers->limits.window_ms / 1000;
 }
 
-/* The usual success, which follows another one, writes nothing. */
+/* A success after a success writes nothing, so loops usually do not contend for the cache line. */
 struct gv_handovers gv_breakers_note_handover(struct gv_breakers *breakers, uint32_t worker,
                                               enum gv_breaker_outcome outcome)
 {

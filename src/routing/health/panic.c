@@ -37,8 +37,8 @@ static bool was_asked(uint64_t asked_at_ms, uint64_t now_ms)
     return asked_at_ms != 0 && now_ms < asked_at_ms + GV_PANIC_MEMORY_MS;
 }
 
-/* The arrival time after one more request; 0: the rate, with a burst of up to one second, does not
- * allow it. */
+/* The value of `due_at_us` after one more request; 0 if that request would exceed the rate, which
+ * allows a burst of one second. */
 static uint64_t next_due(const struct gv_panic *panic, uint64_t due_us, uint64_t now_us)
 {
     if (panic->per_second == 0) {

@@ -9,16 +9,17 @@
 #include <stdlib.h>
 
 #define LINKS_MAX  (GV_NAMES_TARGETS_MAX + GV_NAMES_FALLBACKS_MAX)
-#define VISITS_MAX 128u /* names that one resolution looks at */
+#define VISITS_MAX 128u /* the most names that one resolution visits, to bound its time */
 
 struct gv_names {
     uint32_t references;
     uint32_t count;
     bool has_pattern;
-    struct gv_name_rule rules[]; /* sorted by name; their texts follow */
+    struct gv_name_rule rules[]; /* sorted by name; their strings follow in the same allocation */
 };
 
-/* The targets of a rule, and then its fallbacks. */
+/* Write the names of a rule's targets and then of its fallbacks to `links`. Returns their
+ * number. */
 static uint32_t links_of(const struct gv_name_rule *rule, const char *links[LINKS_MAX])
 {
     for (uint32_t i = 0; i < rule->target_count; i++) {
@@ -86,7 +87,8 @@ bool gv_name_rule_check(const struct gv_name_rule *rule, char why[GV_NAMES_WHY_B
         if (!check_name(links[i], why)) {
             return false;
         }
-        /* A side of a split may also be the fallback of the others. */
+        /* Targets and fallbacks are checked for repeats separately, because a target may also be
+         * the fallback of the other targets. */
         for (uint32_t k = i < rule->target_count ? 0 : rule->target_count; k < i; k++) {
             if (strcmp(links[k], links[i]) == 0) {
                 snprintf(why, GV_NAMES_WHY_BYTES, "'%.200s' names '%.200s' twice", rule->name,
@@ -191,7 +193,7 @@ const struct gv_name_rule *gv_names_get(const struct gv_names *names, uint32_t i
     return &names->rules[index];
 }
 
-/* A client's name may contain NUL. */
+/* This does not use strcmp(), because a name from a client may contain NUL. */
 static int compare_name(const void *item, const void *key)
 {
     struct gv_slice there = gv_slice_text(((const struct gv_name_rule *)item)->name);
@@ -244,78 +246,81 @@ bool gv_names_mention(const struct gv_names *names, struct gv_slice model)
     return gv_names_find(names, model) != NULL;
 }
 
-/* ---- ways through the rules ---- */
+/* ---- paths through the rules ---- */
 
-struct way {
+/* The rules that have been followed from a name so far, to detect cycles and limit the depth. */
+struct path {
     const struct gv_names *names;
     const struct gv_name_rule *rules[GV_NAMES_DEPTH_MAX];
     uint32_t depth;
 };
 
-static bool has_passed(const struct way *way, const struct gv_name_rule *rule)
+static bool is_on_path(const struct path *path, const struct gv_name_rule *rule)
 {
-    for (uint32_t i = 0; i < way->depth; i++) {
-        if (way->rules[i] == rule) {
+    for (uint32_t i = 0; i < path->depth; i++) {
+        if (path->rules[i] == rule) {
             return true;
         }
     }
     return false;
 }
 
-static void describe(const struct way *way, const struct gv_name_rule *last, char *why)
+static void describe(const struct path *path, const struct gv_name_rule *last, char *why)
 {
-    int len = has_passed(way, last) ? snprintf(why, GV_NAMES_WHY_BYTES, "a circle: ")
-                                    : snprintf(why, GV_NAMES_WHY_BYTES,
-                                               "more than %u rules in a row: ", GV_NAMES_DEPTH_MAX);
-    for (uint32_t i = 0; i < way->depth; i++) {
-        len +=
-            snprintf(why + len, GV_NAMES_WHY_BYTES - (size_t)len, "%.88s -> ", way->rules[i]->name);
+    int len = is_on_path(path, last)
+                  ? snprintf(why, GV_NAMES_WHY_BYTES, "a circle: ")
+                  : snprintf(why, GV_NAMES_WHY_BYTES,
+                             "more than %u rules in a row: ", GV_NAMES_DEPTH_MAX);
+    for (uint32_t i = 0; i < path->depth; i++) {
+        len += snprintf(why + len, GV_NAMES_WHY_BYTES - (size_t)len, "%.88s -> ",
+                        path->rules[i]->name);
     }
     snprintf(why + len, GV_NAMES_WHY_BYTES - (size_t)len, "%.88s", last->name);
 }
 
 /* NOLINTNEXTLINE(misc-no-recursion): at most GV_NAMES_DEPTH_MAX deep */
-static bool check_from(struct way *way, const char *name, char *why)
+static bool check_from(struct path *path, const char *name, char *why)
 {
-    const struct gv_name_rule *rule = gv_names_find(way->names, gv_slice_text(name));
+    const struct gv_name_rule *rule = gv_names_find(path->names, gv_slice_text(name));
     if (rule == NULL) {
         return true;
     }
-    if (way->depth == GV_NAMES_DEPTH_MAX || has_passed(way, rule)) {
-        describe(way, rule, why);
+    if (path->depth == GV_NAMES_DEPTH_MAX || is_on_path(path, rule)) {
+        describe(path, rule, why);
         return false;
     }
     const char *links[LINKS_MAX];
     uint32_t count = links_of(rule, links);
     bool is_good = true;
-    way->rules[way->depth++] = rule;
+    path->rules[path->depth++] = rule;
     for (uint32_t i = 0; i < count && is_good; i++) {
-        /* Its own name is the model: as a target, or as the fallback of other targets. */
+        /* In a rule with targets, the rule's own name means the model of that name, and is no
+         * cycle. */
         bool is_model = rule->target_count > 0 && strcmp(links[i], name) == 0;
-        is_good = is_model || check_from(way, links[i], why);
+        is_good = is_model || check_from(path, links[i], why);
     }
-    way->depth -= 1;
+    path->depth -= 1;
     return is_good;
 }
 
 bool gv_names_check(const struct gv_names *names, const char *name, char why[GV_NAMES_WHY_BYTES])
 {
-    struct way way = {.names = names};
-    return check_from(&way, name, why);
+    struct path path = {.names = names};
+    return check_from(&path, name, why);
 }
 
 /* ---- resolving ---- */
 
 struct resolution {
-    struct way way;
+    struct path path;
     uint64_t conversation;
     bool has_idle; /* targets of weight 0 are followed, too */
     uint32_t visit_count;
     struct gv_name_choices *choices;
 };
 
-/* All nodes of a cluster must draw alike, so a new version must not change this hash. It is FNV-1a
- * with the finaliser of SplitMix64. */
+/* All nodes of a cluster must choose the same target for a conversation, so a new version must not
+ * change this hash. It is FNV-1a with the finaliser of SplitMix64. */
 static uint64_t hash_text(uint64_t hash, const char *text)
 {
     for (; *text != '\0'; text++) {
@@ -326,8 +331,10 @@ static uint64_t hash_text(uint64_t hash, const char *text)
     return hash ^ (hash >> 31);
 }
 
-/* Each target draws an exponential time with its weight as the rate, and the earliest one wins.
- * The name of the rule makes nested splits independent of each other. */
+/* Write the targets with a weight above 0 to `order`, by weighted rendezvous hashing, and return
+ * their number. Each target draws an exponentially distributed time with its weight as the rate,
+ * and the earliest comes first. The rule's name is in the seed, so nested splits are
+ * independent. */
 static uint32_t order_targets(const struct gv_name_rule *rule, uint64_t conversation,
                               const char *order[GV_NAMES_TARGETS_MAX])
 {
@@ -355,7 +362,7 @@ static uint32_t order_targets(const struct gv_name_rule *rule, uint64_t conversa
 static void add_choice(struct gv_name_choices *choices, struct gv_name_choice choice)
 {
     for (uint32_t i = 0; i < choices->count; i++) {
-        /* A second mention adds something only if it relieves a queue. */
+        /* A model that is listed already is added again only as a fallback after a wait. */
         if (choice.wait_ms == 0 && !choices->list[i].is_idle &&
             strcmp(choices->list[i].model, choice.model) == 0) {
             return;
@@ -369,12 +376,12 @@ static void add_choice(struct gv_name_choices *choices, struct gv_name_choice ch
 /* NOLINTNEXTLINE(misc-no-recursion): at most GV_NAMES_DEPTH_MAX deep */
 static void expand(struct resolution *resolution, struct gv_name_choice choice)
 {
-    struct way *way = &resolution->way;
+    struct path *path = &resolution->path;
     if (resolution->visit_count++ >= VISITS_MAX) {
         return;
     }
-    const struct gv_name_rule *rule = gv_names_find(way->names, gv_slice_text(choice.model));
-    if (rule == NULL || way->depth == GV_NAMES_DEPTH_MAX || has_passed(way, rule)) {
+    const struct gv_name_rule *rule = gv_names_find(path->names, gv_slice_text(choice.model));
+    if (rule == NULL || path->depth == GV_NAMES_DEPTH_MAX || is_on_path(path, rule)) {
         add_choice(resolution->choices, choice);
         return;
     }
@@ -384,7 +391,7 @@ static void expand(struct resolution *resolution, struct gv_name_choice choice)
     const char *order[GV_NAMES_TARGETS_MAX] = {rule->name};
     uint32_t count =
         rule->target_count > 0 ? order_targets(rule, resolution->conversation, order) : 1;
-    way->rules[way->depth++] = rule;
+    path->rules[path->depth++] = rule;
     for (uint32_t i = 0; i < count; i++) {
         choice.model = order[i];
         expand(resolution, choice);
@@ -399,14 +406,14 @@ static void expand(struct resolution *resolution, struct gv_name_choice choice)
         fallback.model = rule->fallbacks[i];
         expand(resolution, fallback);
     }
-    way->depth -= 1;
+    path->depth -= 1;
 }
 
 void gv_names_resolve(const struct gv_names *names, const struct gv_name_rule *rule,
                       uint64_t conversation, struct gv_name_choices *choices)
 {
     struct resolution resolution = {
-        .way = {.names = names}, .conversation = conversation, .choices = choices};
+        .path = {.names = names}, .conversation = conversation, .choices = choices};
     choices->count = 0;
     expand(&resolution, (struct gv_name_choice){.model = rule->name});
     GV_ASSERT(choices->count > 0);
@@ -415,7 +422,7 @@ void gv_names_resolve(const struct gv_names *names, const struct gv_name_rule *r
 void gv_names_reach(const struct gv_names *names, const struct gv_name_rule *rule,
                     struct gv_name_choices *choices)
 {
-    struct resolution resolution = {.way = {.names = names}, .has_idle = true, .choices = choices};
+    struct resolution resolution = {.path = {.names = names}, .has_idle = true, .choices = choices};
     choices->count = 0;
     expand(&resolution, (struct gv_name_choice){.model = rule->name});
 }

@@ -12,7 +12,7 @@
 
 #define RESPONSIVE_MS    1000u /* an engine that owes a response must have sent something since */
 #define NAME_BYTES_SHOWN 128
-#define CONTEXT_MARGIN   1.125 /* for prompts with fewer bytes in a token than the average one */
+#define CONTEXT_MARGIN   1.125 /* factor on estimated tokens, for prompts denser than the average */
 
 static enum gv_pool pool_of(const struct gv_placement_query *query)
 {
@@ -49,7 +49,7 @@ static bool may_try(const struct gv_activity *activity, const struct gv_worker *
     return now_ms <= last_ms + RESPONSIVE_MS;
 }
 
-static bool is_in_reach(const struct gv_placement_query *query, const struct gv_worker *worker)
+static bool fits_plan(const struct gv_placement_query *query, const struct gv_worker *worker)
 {
     const struct gv_plan *plan = query->plan;
     return worker->pool == pool_of(query) &&
@@ -57,9 +57,11 @@ static bool is_in_reach(const struct gv_placement_query *query, const struct gv_
            worker->context_tokens >= plan->min_context_tokens;
 }
 
-/* What an engine has stored can be had nowhere else, so it gets such requests while it is out of
- * service for a reason other than a fault. A paused engine answers those that compute nothing. */
-static bool serves_its_store(const struct gv_eligibility *search, const struct gv_worker *worker)
+/* May a worker that is not ready get a request for a response that it has stored? No other engine
+ * has that response, so it may, unless it is out of service for a fault. A paused engine gets only
+ * requests without a prompt. */
+static bool serves_stored_response(const struct gv_eligibility *search,
+                                   const struct gv_worker *worker)
 {
     if (worker->state == GV_WORKER_NOT_READY) {
         return search->query->plan->text_bytes == 0 &&
@@ -73,7 +75,7 @@ static inline bool is_available(const struct gv_eligibility *search, const struc
 {
     const struct gv_placement *placement = search->placement;
     const struct gv_placement_query *query = search->query;
-    if (!is_in_reach(query, worker) ||
+    if (!fits_plan(query, worker) ||
         (query->allows != NULL && !query->allows(query->owner, worker))) {
         return false;
     }
@@ -82,19 +84,21 @@ static inline bool is_available(const struct gv_eligibility *search, const struc
     }
     return worker->state == GV_WORKER_READY
                ? gv_breakers_can_admit(placement->breakers, worker->index, query->now_ms)
-               : query->plan->has_holder && serves_its_store(search, worker);
+               : query->plan->has_holder && serves_stored_response(search, worker);
 }
 
 /* ---- the model ---- */
 
-/* Does the model of a query belong to the workers that list it? Found out when first needed. */
+/* Whether the model of a query is reserved for the workers that list it. Finding that out takes a
+ * pass over all workers, so it is done when first needed and then cached. */
 enum claim {
     CLAIM_UNKNOWN = 0,
     CLAIM_NONE,
     CLAIM_LISTED
 };
 
-/* A prompt without a model is for the one model that workers list. */
+/* The model is reserved if a worker of the pool lists it, or if its last worker has gone lately. A
+ * prompt that names no model matches any listed one. */
 static enum claim find_claim(const struct gv_eligibility *search)
 {
     const struct gv_plan *plan = search->query->plan;
@@ -116,9 +120,10 @@ static enum claim find_claim(const struct gv_eligibility *search)
                                                                                  : CLAIM_NONE;
 }
 
-/* A worker that lists no models may have any, and some engines answer whatever the name is. So it
- * gets only the models that no worker of its pool lists, or did lately. One without health checks
- * cannot list any, and is taken at the operator's word. One that has a response has its model. */
+/* May the worker get requests for the query's model? A worker that lists no models may run any, and
+ * some engines answer to every name. So it gets only models that are not reserved for others. There
+ * are two exceptions: a worker without health checks, which is never asked for its models, and one
+ * that has stored the response that the request refers to. */
 static bool serves(const struct gv_eligibility *search, const struct gv_worker *worker,
                    enum claim *claim)
 {
@@ -171,7 +176,8 @@ bool gv_eligibility_is_targeted(const struct gv_eligibility *search)
            gv_policy_obeys_target(search->placement->policies[pool_of(search->query)]);
 }
 
-/* Of the ranks of an engine, one that is drained gets a request only if no other is eligible. */
+/* Keep only the ready workers, if there are any, and return the new count. So a stored response is
+ * fetched through a drained rank only if its engine has no ready one. */
 static uint32_t keep_ready(const struct gv_worker **eligible, uint32_t count)
 {
     uint32_t kept = 0;
@@ -183,7 +189,8 @@ static uint32_t keep_ready(const struct gv_worker **eligible, uint32_t count)
     return kept > 0 ? kept : count;
 }
 
-/* Neighbours mostly share one list of models, and then the last answer holds for all of them. */
+/* Adjacent workers mostly share one list of models, so the list that matched last is not searched
+ * again. */
 uint32_t gv_eligibility_gather(const struct gv_eligibility *search)
 {
     const struct gv_registry_view *view = search->view;
@@ -192,7 +199,7 @@ uint32_t gv_eligibility_gather(const struct gv_eligibility *search)
     uint32_t count = 0;
     const char *const *served = NULL; /* the last list with the model */
     enum claim claim = CLAIM_UNKNOWN;
-    uint32_t any_bits = 0; /* of the contexts; the two are equal while all contexts are */
+    uint32_t any_bits = 0; /* OR and AND of the context lengths; they differ if the lengths do */
     uint32_t all_bits = UINT32_MAX;
     for (uint32_t i = 0; i < view->count && count < GV_WORKERS_MAX; i++) {
         const struct gv_worker *worker = &view->workers[i];
@@ -265,7 +272,7 @@ bool gv_placement_may_recover(const struct gv_placement *placement,
     }
     for (uint32_t i = 0; i < view->count; i++) {
         const struct gv_worker *worker = &view->workers[i];
-        if (is_in_reach(query, worker) && serves(&search, worker, &claim) &&
+        if (fits_plan(query, worker) && serves(&search, worker, &claim) &&
             worker->state != GV_WORKER_DRAINING && worker->state != GV_WORKER_REFUSED &&
             !is_excluded(query, worker)) {
             return true;
@@ -274,15 +281,16 @@ bool gv_placement_may_recover(const struct gv_placement *placement,
     return false;
 }
 
-/* ---- why there is none ---- */
+/* ---- why no worker is eligible ---- */
 
-/* The workers of the pool of a query. */
+/* Counts of the workers in the pool of a query. All but the first count only workers that serve its
+ * model. */
 struct census {
     uint32_t all;
-    uint32_t serving;                       /* those that serve the model ... */
-    uint32_t states[GV_WORKER_STATE_COUNT]; /* ... by their state */
-    uint32_t broken;                        /* ... ready, with a breaker that admits nothing */
-    uint32_t unfit;                         /* ... ready, but not for this request */
+    uint32_t serving;                       /* in any state */
+    uint32_t states[GV_WORKER_STATE_COUNT]; /* by state */
+    uint32_t broken;                        /* ready, but the breaker admits nothing */
+    uint32_t unfit;                         /* ready, but unsuitable for this request */
 };
 
 static struct census take_census(const struct gv_eligibility *search)
@@ -323,7 +331,7 @@ static enum gv_pass_reason why_passed_over(const struct gv_eligibility *search,
     if (!serves(search, worker, claim)) {
         return GV_PASS_MODEL;
     }
-    if (!is_in_reach(search->query, worker)) {
+    if (!fits_plan(search->query, worker)) {
         return GV_PASS_HOLDER;
     }
     if (!is_available(search, worker)) {
@@ -332,7 +340,7 @@ static enum gv_pass_reason why_passed_over(const struct gv_eligibility *search,
     return GV_PASS_CONTEXT;
 }
 
-/* The eligible workers are in the order of the view. */
+/* The eligible workers are in the order of the view, so one pass over both finds the others. */
 uint32_t gv_placement_passed_over(const struct gv_placement *placement,
                                   const struct gv_registry_view *view,
                                   const struct gv_placement_query *query, bool panics,

@@ -19,8 +19,8 @@ struct gv_eligibility {
 bool gv_eligibility_is_targeted(const struct gv_eligibility *search);
 
 /** Write the eligible workers to placement->eligible, in the order of the view, which is by URL.
- * Excluded workers are among them only if the request is targeted; so are those whose context
- * seems too short, while another one's is longer. Returns their number. */
+ * Returns their number. Unless the request names its worker, two kinds are left out: those that
+ * have failed it, and those whose context seems too short while another's is longer. */
 uint32_t gv_eligibility_gather(const struct gv_eligibility *search);
 
 /** Would a pick find a worker that has not failed this request? */

@@ -85,7 +85,8 @@ static enum gv_pick_result decide(const struct gv_eligibility *search, struct gv
         .admit = gv_admission_decide,
         .dry = query->dry,
     };
-    /* A request that can go to one worker only must not hold up those that could go to any. */
+    /* A request that only one worker can serve is exempt from admission: at the head of the queue
+     * it would block requests that could go elsewhere. So is a request in panic mode. */
     if (!search->panics && request.target.len == 0 && !query->plan->has_holder) {
         request.queue_status = query->queue_status;
     }
@@ -108,9 +109,10 @@ static bool may_panic(const struct gv_eligibility *unhealthy, bool *is_new)
                       : gv_panic_admit(panic, query->now_ms, is_new);
 }
 
-/* false: the breaker refuses, although the worker was eligible a moment ago. In panic mode a
- * refusal only means that the outcome is not reported. Nor is that of a worker out of service,
- * which is asked for what it has stored: its engine may have been stopped on purpose. */
+/* Pass the worker's breaker, and count the request as load. Returns false if the breaker refuses,
+ * although the worker was eligible a moment ago. In panic mode the request goes anyway, and its
+ * outcome is not reported. The breaker is skipped for a worker that is out of service and only
+ * asked for a stored response, because its engine may have been stopped on purpose. */
 static bool reserve(const struct gv_placement *placement, const struct gv_placement_query *query,
                     struct gv_reservation *reservation, struct gv_pick *pick)
 {

@@ -1,5 +1,5 @@
 /*
- * engine_queue.c - spares engines that have reported a long queue.
+ * engine_queue.c - keeps requests away from engines that have reported a long queue.
  *
  * Such a worker gets the same mark as one whose KV cache is full, so every policy treats it alike.
  * If no other worker is left, the marks stay as they were: the least loaded one gets the request.

@@ -143,8 +143,8 @@ static uint32_t choose_without_overloaded(struct gv_policy *policy,
     return memory->kept_places[place];
 }
 
-/* The worker with the fewest requests among those that are not full. The whole prompt decides among
- * equals, so that nodes agree and prompts with a common beginning are spread. */
+/* Choose the worker with the fewest requests among those that are not full. A hash of the whole
+ * prompt breaks ties, so that nodes agree and prompts with a common beginning are spread. */
 static uint32_t choose_by_load(const struct gv_policy_request *request,
                                const struct gv_policy_facts *facts)
 {
@@ -192,7 +192,7 @@ static uint32_t choose(struct gv_policy *policy, const struct gv_policy_request 
     return place;
 }
 
-/* Choose, and let admission judge the choice. */
+/* Choose a worker, and choose again if admission allows the request only at other workers. */
 static uint32_t choose_admitted(struct gv_policy *policy, const struct gv_policy_request *request,
                                 struct gv_facts_memory *memory, enum gv_rule *rule,
                                 struct gv_hold *hold)

@@ -51,8 +51,8 @@ struct gv_policy_facts {
     uint64_t *held_bytes;     /* of the prompt that its KV cache should hold */
     uint64_t *saved_bytes;    /* the same, less what could be computed while they are loaded */
     uint64_t *queued_bytes;   /* of uncached prompt that wait there for prefill */
-    uint64_t *kv_bytes;       /* of KV memory that its requests hold, in bytes of prompt */
-    uint64_t *memory_bytes;   /* of KV memory that it has; 0: unknown */
+    uint64_t *kv_bytes;       /* KV memory that its requests hold, in bytes of prompt */
+    uint64_t *memory_bytes;   /* all its KV memory, in the same unit; 0: unknown */
     const struct gv_service_time **service; /* how fast its engine is */
     double *score; /* 0; a policy that has a measure of its own stores it here, for `explain`; lower
                       is better */
@@ -106,8 +106,8 @@ struct gv_policy {
     struct gv_scratch_pool scratch; /* the arrays of decisions in progress */
 };
 
-/* The expected length of the answer. A prefill worker generates one token; the decode worker of the
- * pair generates the others. */
+/* The expected length of the answer in tokens. A prefill worker generates one token; the decode
+ * worker of the pair generates the others. */
 static inline double gv_policy_answer_tokens(const struct gv_policy_request *request,
                                              const struct gv_service_time *service)
 {

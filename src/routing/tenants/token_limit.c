@@ -10,16 +10,17 @@
 #include "grapevine/base/mem.h"
 #include <math.h>
 
-#define SLOTS           31 /* the present one, and 30 that make up the window */
-#define SWEEP_MS        500
-#define USUAL_WINDOW_MS 60000 /* of an account that only other nodes have used */
-#define CLAIM_GRACE_MS  2000  /* a claim outlasts the time of its retry by this */
-#define REPORT_STEPS    50    /* all reports together lack less than this part of the limit */
-#define OUTPUT_GUESS    1024  /* tokens of an answer without max_tokens, until some have ended */
-#define RISK_SHARE      0.4   /* of the limit, by which risks may reach beyond it */
-#define OUTPUT_MEMORY   8     /* answers in the average */
-#define AMOUNT_MAX      1e13  /* of a count that an engine or another node reports */
+#define SLOTS           31    /* time slots: the current one, and 30 that make up the window */
+#define SWEEP_MS        500   /* between two passes over all accounts */
+#define USUAL_WINDOW_MS 60000 /* assumed for an account that only other nodes have used */
+#define CLAIM_GRACE_MS  2000  /* a claim is kept this long after the retry was due */
+#define REPORT_STEPS    50    /* rounding hides less than 1/50 of a limit in all reports together */
+#define OUTPUT_GUESS    1024  /* tokens expected of an account's first answer without max_tokens */
+#define RISK_SHARE      0.4   /* risks may exceed the limit by this share of it */
+#define OUTPUT_MEMORY   8     /* the latest answer has 1/8 of the weight in the mean length */
+#define AMOUNT_MAX      1e13  /* cap on a count that an engine or another node reports */
 
+/* The latest report of another node for one account. */
 struct remote {
     struct remote *next;
     uint64_t node;
@@ -29,29 +30,31 @@ struct remote {
 };
 
 struct gv_account {
-    struct gv_token_limit limit; /* of its last request */
+    struct gv_token_limit limit; /* as given with the account's latest request */
     struct remote *remotes;      /* owned */
     struct gv_account *next_changed;
     bool is_changed;
-    uint32_t open_count; /* charges that are not settled */
-    uint64_t slot;       /* number of the present one */
-    double slots[SLOTS]; /* spent here, by slot number modulo SLOTS */
-    float heard[SLOTS];  /* rises of `others`; only to foresee when they expire */
-    double spent;        /* sum of `slots` */
-    double held;         /* for the answers under way */
-    double risk;         /* what those could take beyond `held` */
-    double others;       /* sum over `remotes` */
-    double other_risk;   /* the same of their risks */
-    double other_claim;  /* maximum over `remotes` */
-    double claim;
+    uint32_t open_count;       /* charges that are not settled */
+    uint64_t slot;             /* the current time slot: now_ms / slot_ms() */
+    double slots[SLOTS];       /* spent here, by slot number modulo SLOTS */
+    float remote_slots[SLOTS]; /* growth of `remote_spent` by slot, to predict when it expires */
+    double spent;              /* sum of `slots` */
+    double held;               /* tokens reserved for the answers under way */
+    double risk;               /* tokens that those answers could take beyond `held` */
+    double remote_spent;       /* sum of `spent` over `remotes` */
+    double remote_risk;        /* sum of `risk` over `remotes` */
+    double remote_claim;       /* the largest `claim` of `remotes` */
+    double claim;              /* tokens of the largest request that was refused here lately */
     uint64_t claim_until_ms;
-    uint64_t debt_from;   /* earlier slots pass no debt on: they were spent under a higher limit */
-    double output;        /* tokens that an answer is expected to have */
-    double largest;       /* tokens of the largest request, which no stored dialog exceeds */
-    uint64_t interval;    /* number of the present interval of patience */
-    double fresh[2];      /* admitted in the previous and in the present interval */
-    double fresh_risk[2]; /* the risks of the same requests */
-    struct gv_token_limiter_report told;
+    uint64_t debt_from; /* first slot that carries debt over; set when the limit is lowered */
+    double output;      /* moving average of the tokens of an answer */
+    double largest;     /* most tokens of one request, the bound for a stored conversation */
+    uint64_t interval;  /* now_ms / GV_TOKEN_LIMITER_REPORT_DELAY_MS */
+    /* What this node has admitted in the previous and in the current interval, which other nodes
+     * may not know yet. */
+    double unreported[2];
+    double unreported_risk[2]; /* the risks of those requests */
+    struct gv_token_limiter_report published;
 };
 
 struct gv_token_limiter {
@@ -67,7 +70,7 @@ struct gv_token_limiter {
 
 static double used(const struct gv_account *account)
 {
-    return account->spent + account->held + account->others;
+    return account->spent + account->held + account->remote_spent;
 }
 
 static uint64_t slot_ms(const struct gv_account *account)
@@ -86,20 +89,23 @@ static void book(struct gv_account *account, uint64_t slot, double amount)
     }
 }
 
-/* Loops may pass slightly different times; time never goes back here. */
+/* Move the window to `now_ms`, and expire old slots and claims. Threads may pass slightly different
+ * times; the window never moves back. */
 static void advance(struct gv_account *account, uint64_t now_ms)
 {
     uint64_t slot = now_ms / slot_ms(account);
     while (account->slot < slot) {
         account->slot += 1;
         size_t at = account->slot % SLOTS;
-        /* Each node keeps its part of the debt, in proportion to what it has spent. */
-        double total = account->spent + account->others;
+        /* If the cluster is above the limit by some share of its spending, that share of the
+         * expiring slot is booked again. So each node carries debt in proportion to what it
+         * spent. */
+        double total = account->spent + account->remote_spent;
         double debt = total > account->limit.most ? 1 - account->limit.most / total : 0;
         double kept = account->slot >= account->debt_from ? floor(account->slots[at] * debt) : 0;
         account->spent -= account->slots[at] - kept;
         account->slots[at] = kept;
-        account->heard[at] = 0;
+        account->remote_slots[at] = 0;
     }
     if (now_ms >= account->claim_until_ms) {
         account->claim = 0;
@@ -107,20 +113,21 @@ static void advance(struct gv_account *account, uint64_t now_ms)
     uint64_t interval = now_ms / GV_TOKEN_LIMITER_REPORT_DELAY_MS;
     if (interval > account->interval) {
         bool is_next = interval == account->interval + 1;
-        account->fresh[0] = is_next ? account->fresh[1] : 0;
-        account->fresh[1] = 0;
-        account->fresh_risk[0] = is_next ? account->fresh_risk[1] : 0;
-        account->fresh_risk[1] = 0;
+        account->unreported[0] = is_next ? account->unreported[1] : 0;
+        account->unreported[1] = 0;
+        account->unreported_risk[0] = is_next ? account->unreported_risk[1] : 0;
+        account->unreported_risk[1] = 0;
         account->interval = interval;
     }
 }
 
-/* When `amount` will have left the window. */
+/* The time in ms until `amount` of what all nodes have spent will have left the window. */
 static uint64_t time_to_free(const struct gv_account *account, double amount, uint64_t now_ms)
 {
     uint64_t end_ms = now_ms + slot_ms(account);
     for (uint64_t slot = account->slot + 1; amount > 0 && slot <= account->slot + SLOTS; slot++) {
-        double expiring = account->slots[slot % SLOTS] + (double)account->heard[slot % SLOTS];
+        double expiring =
+            account->slots[slot % SLOTS] + (double)account->remote_slots[slot % SLOTS];
         amount -= expiring;
         end_ms = expiring > 0 ? slot * slot_ms(account) : end_ms;
     }
@@ -141,10 +148,11 @@ static double expected_output(struct gv_account *account, uint32_t max_tokens)
     return ceil(max_tokens > 0 ? fmin(account->output, max_tokens) : account->output);
 }
 
-/* Set part->held and part->risk. One request may not bring more risk than there is room for beyond
- * the limit, or else than a single answer has; the rest of it is held outright. */
-static void foresee(struct gv_account *account, const struct gv_charge *charge,
-                    struct gv_token_limiter_part *part)
+/* Set part->held to the expected output, and part->risk to what the worst case adds. The risk of
+ * one request is capped at RISK_SHARE of the limit or one longest answer, whichever is more.
+ * Anything above the cap is added to part->held. */
+static void estimate_output(struct gv_account *account, const struct gv_charge *charge,
+                            struct gv_token_limiter_part *part)
 {
     part->held = 0;
     part->risk = 0;
@@ -160,35 +168,41 @@ static void foresee(struct gv_account *account, const struct gv_charge *charge,
     part->held = fmax(expected, worst - part->risk);
 }
 
-/* The request fits into the `left` of its limit. It must still wait while the answers under way are
- * too risky, or while the other nodes cannot know yet what this one has just admitted. */
+/* The wait in ms for a request that fits into what is `left` of its limit; 0: it may go. It must
+ * still wait while the risks of the answers under way leave no room. It must also wait if the limit
+ * would be exceeded had every other node just admitted as much as this one. */
 static uint64_t wait_for_others(const struct gv_account *account, double needed, double left,
                                 uint32_t nodes)
 {
-    double room = left + account->limit.most * RISK_SHARE - account->risk - account->other_risk;
-    double fresh = account->fresh[0] + account->fresh[1];
-    double fresh_risk = fmin(account->fresh_risk[0] + account->fresh_risk[1], account->risk);
+    double room = left + account->limit.most * RISK_SHARE - account->risk - account->remote_risk;
+    double unreported = account->unreported[0] + account->unreported[1];
+    double unreported_risk =
+        fmin(account->unreported_risk[0] + account->unreported_risk[1], account->risk);
     if (needed > room) {
         return slot_ms(account);
     }
-    bool is_own_share = fresh * (nodes - 1) <= left && (fresh + fresh_risk) * (nodes - 1) <= room;
+    bool is_own_share =
+        unreported * (nodes - 1) <= left && (unreported + unreported_risk) * (nodes - 1) <= room;
     return is_own_share ? 0 : 2 * GV_TOKEN_LIMITER_REPORT_DELAY_MS;
 }
 
-/* 0: `cost` fits now. */
+/* The time in ms until a request of `cost` should ask again; 0: it fits now. A request that does
+ * not fit leaves a claim. */
 static uint64_t wait_for(struct gv_account *account, double cost, uint32_t nodes, uint64_t now_ms)
 {
     if (cost == 0) {
         return 0;
     }
-    double claim = fmax(account->claim, account->other_claim);
-    /* A retry may be estimated a little differently, and must not wait for its own claim. */
+    double claim = fmax(account->claim, account->remote_claim);
+    /* Only requests below half of the claim leave room for it. The retry itself may be estimated a
+     * little lower, and must not wait for its own claim. */
     double needed = fmin(cost + (cost * 2 < claim ? claim : 0), account->limit.most);
     double left = account->limit.most - used(account);
     if (needed <= left) {
         return wait_for_others(account, needed, left, nodes);
     }
-    /* What is held ends at an unknown time, so a request that waits for it asks again soon. */
+    /* Reservations end at an unknown time, so a request that they block asks again after one
+     * slot. */
     uint64_t wait_ms = needed + account->held > account->limit.most
                            ? slot_ms(account)
                            : time_to_free(account, needed - left, now_ms);
@@ -200,22 +214,24 @@ static uint64_t wait_for(struct gv_account *account, double cost, uint32_t nodes
     return wait_ms;
 }
 
+/* Book an admitted request. If it has at least 4/5 of the size of the claim, it is taken for the
+ * retry that the claim was for. */
 static void reserve(struct gv_token_limiter_part *part, double prompt)
 {
     struct gv_account *account = part->account;
     book(account, account->slot, prompt);
     account->held += part->held;
     account->risk += part->risk;
-    account->fresh[1] += prompt + part->held;
-    account->fresh_risk[1] += part->risk;
+    account->unreported[1] += prompt + part->held;
+    account->unreported_risk[1] += part->risk;
     account->open_count += 1;
     if ((prompt + part->held) * 1.25 >= account->claim) {
         account->claim = 0;
     }
 }
 
-/* Output was generated over the time of the request, and is booked so. What exceeds the reservation
- * is booked now: nobody has left room for it yet. */
+/* Spread the output evenly over the slots since `first`, in which it was generated. What exceeds
+ * the reservation goes into the current slot, because no request has left room for it yet. */
 static void book_output(struct gv_account *account, uint64_t first, double output, double held)
 {
     double spread = fmin(output, held);
@@ -264,9 +280,10 @@ static void note_change(struct gv_token_limiter *limiter, struct gv_account *acc
     }
 }
 
-/* Set part->account and part->held, and return the wait as wait_for() does. */
-static uint64_t judge(struct gv_token_limiter *limiter, const struct gv_charge *charge,
-                      struct gv_token_limiter_part *part, uint64_t now_ms)
+/* Check a request against one limit: set the private members of `part`, and return the wait in ms
+ * as wait_for() does. */
+static uint64_t check_limit(struct gv_token_limiter *limiter, const struct gv_charge *charge,
+                            struct gv_token_limiter_part *part, uint64_t now_ms)
 {
     struct gv_account *account = open_account(limiter, part->limit.id, now_ms);
     part->account = account;
@@ -276,14 +293,14 @@ static uint64_t judge(struct gv_token_limiter *limiter, const struct gv_charge *
     advance(account, now_ms);
     struct gv_token_limit before = account->limit;
     account->limit = part->limit;
-    if (part->limit.window_ms != before.window_ms) { /* its first request here */
+    if (part->limit.window_ms != before.window_ms) { /* it had USUAL_WINDOW_MS until now */
         account->slot = now_ms / slot_ms(account);
     }
     if (part->limit.most < before.most) {
         account->debt_from = account->slot + SLOTS + 1;
     }
     note_change(limiter, account);
-    foresee(account, charge, part);
+    estimate_output(account, charge, part);
     return wait_for(account, prompt_cost(charge, part) + part->held, limiter->nodes, now_ms);
 }
 
@@ -292,38 +309,40 @@ static bool is_empty(const struct gv_token_limiter_report *report)
     return report->spent == 0 && report->claim == 0 && report->risk == 0;
 }
 
-/* Amounts are rounded down, so that tenants far below their limits are not sent at all. */
+/* Publish the account if its report has changed. Amounts are rounded down, so that tenants far
+ * below their limits cause no gossip. */
 static void report(struct gv_token_limiter *limiter, struct gv_account *account,
-                   gv_token_limiter_publish_fn tell, void *owner)
+                   gv_token_limiter_publish_fn publish, void *owner)
 {
     double step = fmax(1, floor(account->limit.most / REPORT_STEPS / limiter->nodes));
-    struct gv_token_limiter_report news = {
+    struct gv_token_limiter_report latest = {
         .id = account->limit.id,
         .spent = (uint64_t)(floor((account->spent + account->held) / step) * step),
         .claim = (uint32_t)fmin(account->claim, UINT32_MAX),
         .risk = (uint64_t)(floor(account->risk / step) * step),
     };
-    const struct gv_token_limiter_report *told = &account->told;
-    bool had_row = !is_empty(told);
-    bool has_row = !is_empty(&news);
-    if ((news.spent == told->spent && news.claim == told->claim && news.risk == told->risk) ||
+    const struct gv_token_limiter_report *published = &account->published;
+    bool had_row = !is_empty(published);
+    bool has_row = !is_empty(&latest);
+    if ((latest.spent == published->spent && latest.claim == published->claim &&
+         latest.risk == published->risk) ||
         (!had_row && limiter->report_count == GV_TOKEN_LIMITER_REPORTS_MAX)) {
         return;
     }
     limiter->report_count += (uint32_t)has_row - (uint32_t)had_row;
-    account->told = news;
-    tell(owner, &news);
+    account->published = latest;
+    publish(owner, &latest);
 }
 
 static void sweep(struct gv_token_limiter *limiter, uint64_t now_ms,
-                  gv_token_limiter_publish_fn tell, void *owner)
+                  gv_token_limiter_publish_fn publish, void *owner)
 {
     struct gv_slice key;
     void *value;
     for (size_t at = 0; gv_map_next(&limiter->accounts, &at, &key, &value);) {
         struct gv_account *account = value;
         advance(account, now_ms);
-        report(limiter, account, tell, owner);
+        report(limiter, account, publish, owner);
         if (account->spent == 0 && account->claim == 0 && account->open_count == 0 &&
             account->remotes == NULL) {
             free_account(gv_map_take(&limiter->accounts, key));
@@ -333,7 +352,7 @@ static void sweep(struct gv_token_limiter *limiter, uint64_t now_ms,
 }
 
 static enum gv_err set_remote(struct gv_account *account, uint64_t node,
-                              const struct gv_token_limiter_report *news)
+                              const struct gv_token_limiter_report *latest)
 {
     struct remote **link = &account->remotes;
     while (*link != NULL && (*link)->node != node) {
@@ -346,21 +365,21 @@ static enum gv_err set_remote(struct gv_account *account, uint64_t node,
     if (remote == NULL) {
         return GV_ENOMEM;
     }
-    double spent = fmin((double)news->spent, AMOUNT_MAX);
-    account->heard[account->slot % SLOTS] += (float)fmax(0, spent - remote->spent);
-    *remote = (struct remote){remote->next, node, spent, news->claim,
-                              fmin((double)news->risk, AMOUNT_MAX)};
-    if (is_empty(news)) {
+    double spent = fmin((double)latest->spent, AMOUNT_MAX);
+    account->remote_slots[account->slot % SLOTS] += (float)fmax(0, spent - remote->spent);
+    *remote = (struct remote){remote->next, node, spent, latest->claim,
+                              fmin((double)latest->risk, AMOUNT_MAX)};
+    if (is_empty(latest)) {
         *link = remote->next;
         gv_mem_free(GV_MEM_GENERAL, remote);
     }
-    account->others = 0;
-    account->other_risk = 0;
-    account->other_claim = 0;
+    account->remote_spent = 0;
+    account->remote_risk = 0;
+    account->remote_claim = 0;
     for (remote = account->remotes; remote != NULL; remote = remote->next) {
-        account->others += remote->spent;
-        account->other_risk += remote->risk;
-        account->other_claim = fmax(account->other_claim, remote->claim);
+        account->remote_spent += remote->spent;
+        account->remote_risk += remote->risk;
+        account->remote_claim = fmax(account->remote_claim, remote->claim);
     }
     return GV_OK;
 }
@@ -402,7 +421,7 @@ bool gv_token_limiter_ask(struct gv_token_limiter *limiter, struct gv_charge *ch
     charge->at_ms = now_ms;
     gv_mutex_lock(&limiter->lock);
     for (uint32_t i = 0; i < charge->count; i++) {
-        uint64_t wait_ms = judge(limiter, charge, &charge->parts[i], now_ms);
+        uint64_t wait_ms = check_limit(limiter, charge, &charge->parts[i], now_ms);
         if (wait_ms > charge->wait_ms) {
             charge->wait_ms = wait_ms;
             charge->refused_by = i;
@@ -468,10 +487,12 @@ void gv_token_limiter_withdraw(struct gv_token_limiter *limiter, const struct gv
         account->held -= part->held;
         account->risk -= part->risk;
         book(account, charge->at_ms / slot_ms(account), -prompt);
-        /* Otherwise the request would have to wait for the report of its own first admission. */
+        /* Take the request out of the unreported amounts too. Otherwise its first admission would
+         * count against its second. */
         uint64_t age = account->interval - charge->at_ms / GV_TOKEN_LIMITER_REPORT_DELAY_MS;
         if (age < 2) {
-            account->fresh[1 - age] = fmax(0, account->fresh[1 - age] - prompt - part->held);
+            account->unreported[1 - age] =
+                fmax(0, account->unreported[1 - age] - prompt - part->held);
         }
         note_change(limiter, account);
     }
@@ -504,7 +525,7 @@ enum gv_err gv_token_limiter_apply_report(struct gv_token_limiter *limiter, uint
 }
 
 void gv_token_limiter_exchange(struct gv_token_limiter *limiter, uint32_t nodes, uint64_t now_ms,
-                               gv_token_limiter_publish_fn tell, void *owner)
+                               gv_token_limiter_publish_fn publish, void *owner)
 {
     gv_mutex_lock(&limiter->lock);
     limiter->nodes = nodes;
@@ -512,11 +533,11 @@ void gv_token_limiter_exchange(struct gv_token_limiter *limiter, uint32_t nodes,
         struct gv_account *account = limiter->changed;
         limiter->changed = account->next_changed;
         account->is_changed = false;
-        report(limiter, account, tell, owner);
+        report(limiter, account, publish, owner);
     }
     if (now_ms >= limiter->sweep_at_ms) {
         limiter->sweep_at_ms = now_ms + SWEEP_MS;
-        sweep(limiter, now_ms, tell, owner);
+        sweep(limiter, now_ms, publish, owner);
     }
     gv_mutex_unlock(&limiter->lock);
 }

@@ -177,7 +177,8 @@ enum gv_err gv_span_lower(struct gv_trie *trie, struct gv_run *run, struct gv_sp
 {
     struct gv_span_list list = gv_run_spans(run);
     struct gv_span span = {.upto = 0};
-    uint32_t deeper_stamp = 0; /* no block may become older than those that follow it */
+    /* The stamp of the worker's next span. A prefix must not become older than what follows it. */
+    uint32_t deeper_stamp = 0;
     uint32_t at = 0;
     for (uint32_t i = gv_span_first(&list, hold.worker); i < list.count && deeper_stamp == 0; i++) {
         struct gv_span one = gv_span_at(&list, i);

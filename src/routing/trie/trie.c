@@ -124,9 +124,9 @@ static enum gv_err find_or_add(struct gv_trie *trie, uint64_t fingerprint, uint3
     return gv_run_new(trie, nowhere, depth, &fingerprint, 1, &place->run);
 }
 
-/* Raise the stamp of a block and of all blocks before it, as far as parents are known. A run that
- * has the stamp already implies that its parents do, unless they were withdrawn. So that ends the
- * walk only at `depth` or above. */
+/* Raise the stamp of a block and of all blocks before it, as far as parents are known. If a run has
+ * the stamp already, its parents usually do too, but a withdrawal may have lowered them. So the
+ * walk stops early only at a run that begins at `depth` or nearer to the root. */
 static enum gv_err raise_path(struct gv_trie *trie, struct gv_place place, struct gv_span hold,
                               uint32_t depth)
 {

@@ -216,13 +216,11 @@ bool gv_tries_recall(struct gv_tries *tries, const char *key, const uint64_t *ch
         uint64_t same;
         uint64_t newer = gv_watermark_split(row, hold.stamp, &same);
         uint32_t own = hold.count - hold.from;
-        *recall =
-            (struct gv_tries_recall){.from = hold.from,
-                                     .upto = hold.count,
-                                     .stamp = hold.stamp,
-                                     .used_by = hold.stamp + tries->limits.touch_interval_s + 1,
-                                     .newer = newer,
-                                     .beside = same > own ? same - own : 0};
+        *recall = (struct gv_tries_recall){.from = hold.from,
+                                           .upto = hold.count,
+                                           .stamp = hold.stamp,
+                                           .newer = newer,
+                                           .beside = same > own ? same - own : 0};
     }
     gv_rwlock_unlock(&keyed->lock);
     return hold.count > 0;
@@ -437,7 +435,8 @@ static bool make_operation(struct gv_tries *tries, const struct gv_trie *trie,
     if (held == chain_count && is_fresh) {
         return false;
     }
-    /* New blocks need an operation anyway, so they and their path get the exact time. */
+    /* An operation is sent anyway, so the path gets the current time even if it is still fresh. Its
+     * stamp is never lowered. */
     operation->stamp = is_fresh && stamp > now ? stamp : now;
     if (held == chain_count && held % GV_ANCHOR_BLOCKS == 0) {
         operation->kind = GV_OPERATION_TOUCH;

@@ -28,7 +28,7 @@ struct gv_sweep_state {
     uint64_t checked_version; /* when no worker had more than its capacity; 0: never */
     uint64_t checked_capacities;
     uint32_t ghosts_at_s;  /* when the limits of ghosts were set */
-    uint32_t withdrawals;  /* gv_tries_withdrawals() then */
+    uint32_t withdrawals;  /* gv_tries_withdrawals() at `ghosts_at_s` */
     uint32_t changed_at_s; /* when a visit last found another version */
     uint32_t round_began_at_s;
     bool is_clean; /* no dead entry is left, as of `version` */
@@ -74,7 +74,7 @@ struct gv_tries {
     _Atomic uint32_t trie_count;
     _Atomic uint64_t removal_count; /* tries removed so far; cached lookups are valid for one */
     _Atomic uint64_t capacity_changes;
-    _Atomic uint64_t wide_ghosts[GV_WORKERS_MAX / 64]; /* a bit for each worker */
+    _Atomic uint64_t wide_ghosts[GV_WORKERS_MAX / 64]; /* one bit per worker index */
     _Atomic uint32_t withdrawals;
     _Atomic bool are_withdrawals_suspended;
     struct gv_keyed_trie *free_keyed; /* owned; a list; guarded by `lock` */

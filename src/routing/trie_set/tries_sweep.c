@@ -69,7 +69,8 @@ static uint64_t evict(struct gv_tries *tries, struct gv_keyed_trie *keyed, uint3
     uint32_t stamp;
     gv_rwlock_write(&keyed->lock);
     const struct gv_watermarks *watermarks = gv_trie_watermarks(gv_keyed_trie_get(keyed));
-    /* Eviction is final, so entries that may still be withdrawn only turn others into ghosts. */
+    /* Young entries may still be withdrawn, and an eviction cannot be undone. So they do not count
+     * here; they only turn older entries into ghosts. */
     if (reason == GV_WATERMARK_CAPACITY && tries->limits.ghost_percent > 0) {
         keep += gv_watermark_newer(gv_watermarks_find(watermarks, worker), newest);
     }

@@ -7,14 +7,14 @@
 #include "grapevine/base/lock.h"
 #include "grapevine/base/map.h"
 
-#define CURSOR_DECLARED (SIZE_MAX / 2 + 1) /* from here on, a cursor is in `declared` */
+#define CURSOR_DECLARED (SIZE_MAX / 2 + 1) /* cursors from here on point into `declared` */
 
 struct entry {
     struct gv_list by_age;
-    uint64_t since_ms; /* meaningful if `is_stamped` */
-    bool is_stamped;   /* a tick has seen it */
-    bool is_heard;     /* from the mesh, not seen here */
-    bool is_new;       /* seen here, and not taken yet; or declared in the present round */
+    uint64_t since_ms; /* the time of the first tick after the departure */
+    bool is_stamped;   /* `since_ms` is set */
+    bool is_remote;    /* another node has reported the departure */
+    bool is_new;       /* not published yet; in `declared`: repeated in the current round */
     char key[GV_KEY_MAX];
 };
 
@@ -31,7 +31,7 @@ struct gv_departed_models *gv_departed_models_new(void)
     struct gv_departed_models *models = gv_mem_new(GV_MEM_REGISTRY, sizeof *models);
     if (models != NULL) {
         gv_mutex_init(&models->lock);
-        /* Clients look names up, but only engines and operators add any: no secret is needed. */
+        /* The hash tables need no secret against collisions, because clients cannot add names. */
         gv_map_init(&models->by_key, GV_MEM_REGISTRY, GV_DEPARTED_MODELS_MAX, NULL);
         gv_map_init(&models->declared, GV_MEM_REGISTRY, GV_DEPARTED_MODELS_MAX, NULL);
         gv_list_init(&models->ages);
@@ -44,7 +44,7 @@ static struct entry *entry_at(struct gv_list *link)
     return GV_CONTAINER(link, struct entry, by_age);
 }
 
-/* NULL is fine. */
+/* Remove and free an entry of `by_key`. NULL is fine. */
 static void forget(struct gv_departed_models *models, struct entry *entry)
 {
     if (entry != NULL) {
@@ -90,7 +90,7 @@ void gv_departed_models_tick(struct gv_departed_models *models, uint64_t now_ms,
     gv_mutex_unlock(&models->lock);
 }
 
-/* The lock is held. */
+/* Find a model's entry in `map`, or return NULL. The caller holds the lock. */
 static struct entry *find(const struct gv_map *map, enum gv_pool pool, struct gv_slice model)
 {
     char key[GV_KEY_MAX];
@@ -99,9 +99,9 @@ static struct entry *find(const struct gv_map *map, enum gv_pool pool, struct gv
                : NULL;
 }
 
-/* The lock is held. */
+/* Add a model as the newest entry, replacing its old one. The caller holds the lock. */
 static void add(struct gv_departed_models *models, enum gv_pool pool, struct gv_slice model,
-                bool is_heard)
+                bool is_remote)
 {
     struct entry *entry = models->keep_ms > 0 ? gv_mem_new(GV_MEM_REGISTRY, sizeof *entry) : NULL;
     if (entry == NULL) {
@@ -111,8 +111,8 @@ static void add(struct gv_departed_models *models, enum gv_pool pool, struct gv_
     if (models->by_key.count == GV_DEPARTED_MODELS_MAX) {
         forget(models, entry_at(models->ages.next));
     }
-    entry->is_heard = is_heard;
-    entry->is_new = !is_heard;
+    entry->is_remote = is_remote;
+    entry->is_new = !is_remote;
     if (gv_key_compose(pool, model, entry->key) == GV_OK &&
         gv_map_put(&models->by_key, gv_slice_text(entry->key), entry) == GV_OK) {
         gv_list_add(&models->ages, &entry->by_age);
@@ -134,8 +134,8 @@ void gv_departed_models_apply_record(struct gv_departed_models *models, enum gv_
 {
     gv_mutex_lock(&models->lock);
     struct entry *entry = find(&models->by_key, pool, model);
-    if (entry != NULL && !entry->is_heard) {
-        entry->is_new &= !has_departed; /* another node was first to tell */
+    if (entry != NULL && !entry->is_remote) {
+        entry->is_new &= !has_departed; /* another node has published it already */
     } else if (has_departed) {
         add(models, pool, model, true);
     } else {
@@ -185,7 +185,7 @@ static void copy_entry(const struct entry *entry, enum gv_pool *pool,
 {
     struct gv_slice name;
     enum gv_err err = gv_key_split(gv_slice_text(entry->key), pool, &name);
-    GV_ASSERT(err == GV_OK); /* gv_key_compose() has made it */
+    GV_ASSERT(err == GV_OK); /* the key comes from gv_key_compose() */
     (void)gv_slice_copy_text(name, model, GV_WORKER_MODEL_MAX);
 }
 

@@ -23,7 +23,7 @@ struct gv_registry {
     struct gv_worker_indexes indexes;
     struct gv_list watches;
     _Atomic uint64_t version;
-    struct gv_departed_models *departed; /* owned; written before the view that lacks them */
+    struct gv_departed_models *departed; /* owned; updated before a view loses a model */
 };
 
 enum gv_err gv_registry_new(struct gv_registry **registry)
@@ -180,8 +180,8 @@ struct gv_departed_models *gv_registry_departed_models(struct gv_registry *regis
     return registry->departed;
 }
 
-/* The worker goes, or is registered anew. Its first model is the base of the adapters behind it, so
- * it is added last and kept longest. */
+/* Record the models of a worker that is removed or registered anew. The first is the base model and
+ * the others are its adapters, so the first is added last and is the last to be forgotten. */
 static void note_departure(struct gv_registry *registry, const struct gv_worker *worker)
 {
     for (uint32_t i = worker->model_count; i-- > 0;) {
@@ -528,7 +528,7 @@ enum gv_err gv_registry_remove(struct gv_registry *registry, struct gv_slice url
     const struct gv_registry_view *view = &registry->snapshots.current->view;
     uint32_t place = place_of(view, url, &found);
     struct gv_worker gone = found ? view->workers[place] : (struct gv_worker){.index = 0};
-    note_departure(registry, &gone); /* while its models are still there */
+    note_departure(registry, &gone); /* before the removal frees the names of its models */
     enum gv_err err =
         found ? gv_snapshots_remove(&registry->snapshots, place, &next) : GV_ENOTFOUND;
     if (err == GV_OK) {

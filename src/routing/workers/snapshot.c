@@ -187,7 +187,8 @@ enum gv_err gv_snapshots_set_names(struct gv_registry_snapshots *snapshots, stru
     gv_names_free((*next)->names);
     (*next)->names = gv_names_take(names);
     (*next)->view.names = names;
-    snapshots->moved_version = snapshots->current->view.version + 1; /* no spare has these rules */
+    /* The spare snapshot has the old rules, so it must not be reused. */
+    snapshots->moved_version = snapshots->current->view.version + 1;
     return GV_OK;
 }
 

@@ -20,7 +20,7 @@ struct gv_registry_snapshot {
     struct gv_registry_view view; /* first member, so a view can be cast back */
     uint32_t references;          /* the registry itself holds one to the current snapshot */
     uint32_t room;
-    struct gv_names *names;     /* a reference to what the view shows */
+    struct gv_names *names;     /* the counted reference behind view.names */
     struct gv_worker workers[]; /* each holds a reference to its gv_model_list */
 };
 
@@ -55,7 +55,8 @@ GV_MUST_USE enum gv_err gv_snapshots_insert(struct gv_registry_snapshots *snapsh
 GV_MUST_USE enum gv_err gv_snapshots_remove(struct gv_registry_snapshots *snapshots, uint32_t place,
                                             struct gv_registry_snapshot **next);
 
-/** The same with other rules for model names, to which it takes a reference. */
+/** Make the next snapshot with the same workers and other rules for model names. It takes a
+ * reference to `names`. */
 GV_MUST_USE enum gv_err gv_snapshots_set_names(struct gv_registry_snapshots *snapshots,
                                                struct gv_names *names,
                                                struct gv_registry_snapshot **next);

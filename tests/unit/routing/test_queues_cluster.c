@@ -159,7 +159,7 @@ static void arrive(struct node *node, struct waiter *waiter, bool is_flood)
                     GV_OK);
 }
 
-/* Every request looks at its standing. Returns how many wait, without the flood. */
+/* Every request looks at its status. Returns how many wait, without the flood. */
 static uint32_t look(struct node *node)
 {
     uint32_t waiting = 0, firsts = 0;

@@ -1,10 +1,11 @@
 /*
  * demand.h - how many engines the present demand needs, for each pool and model.
  *
- * Demand is measured against four limits of an engine. Each gives a number of engines, and the
- * largest decides. The unit is the mean engine of the model with all its data-parallel ranks,
- * filled to the target utilisation. A worker that serves several models divides its load among them
- * by the prompts that it was given lately, so the parts of these models can be added.
+ * This is the signal for autoscalers. Demand is measured against four limits of an engine
+ * (GV_DEMAND_PART_LIST). Each gives a number of engines, and the largest decides. The unit is the
+ * mean engine of the model with all its data-parallel ranks, filled to the target utilisation. A
+ * worker that serves several models divides its load among them by the prompts that it was given
+ * lately, so the parts of these models can be added.
  *
  * All inputs are those that the nodes share. Samples are averaged over a window of the wall clock,
  * so nodes agree but for the moments at which they sample. docs/scaling.md has the formulas.
@@ -23,7 +24,7 @@
  * ones have no `gv_model_engines_needed`. */
 #define GV_DEMAND_MODELS_MAX  4096u
 #define GV_DEMAND_SAMPLE_MS   250u /* the interval at which samples should be taken */
-#define GV_DEMAND_USUAL_SLOTS 256u /* of a worker, until one of its model has shown its limit */
+#define GV_DEMAND_USUAL_SLOTS 256u /* batch limit until a worker of the model shows one */
 
 /* X(NAME, "label") */
 #define GV_DEMAND_PART_LIST(X)                                                                     \
@@ -62,17 +63,17 @@ struct gv_demand_sources {
 struct gv_need {
     enum gv_pool pool;
     char model[GV_WORKER_MODEL_MAX];
-    uint32_t engines;                   /* needed: the deciding part, rounded up; 0: no demand */
-    uint32_t ready_engines;             /* present at the last sample */
-    uint32_t waiting;                   /* requests in routers and engines at the last sample */
-    double parts[GV_DEMAND_PART_COUNT]; /* in engines */
+    uint32_t engines;       /* engines needed: the largest part, rounded up; 0: no demand */
+    uint32_t ready_engines; /* engines that were ready at the last sample */
+    uint32_t waiting;       /* requests in routers and engines at the last sample */
+    double parts[GV_DEMAND_PART_COUNT]; /* the engines that each limit alone would need */
     enum gv_demand_part deciding;
     double engine_seconds; /* the integral of the deciding part since the model became known */
 };
 
 struct gv_demand;
 
-/** NULL: out of memory. */
+/** Create an empty table of needs. NULL: out of memory. */
 struct gv_demand *gv_demand_new(void);
 /** NULL is fine. */
 void gv_demand_free(struct gv_demand *demand);

@@ -12,9 +12,11 @@
 #include "grapevine/routing/workers/kv_ports.h"
 #include <stdatomic.h>
 
-#define GV_CACHE_CLASSES_PER_DOUBLING 4u /* of stack distances, which have 32 bits */
+/* The histogram of stack distances has logarithmic buckets, called classes: this many for each of
+ * the 32 doublings of a distance. */
+#define GV_CACHE_CLASSES_PER_DOUBLING 4u
 #define GV_CACHE_CLASSES              (32 * GV_CACHE_CLASSES_PER_DOUBLING)
-#define GV_CACHE_RUN_MAX              16u /* misses that can be held back */
+#define GV_CACHE_RUN_MAX              16u /* the longest run of misses that a flush may explain */
 
 /* What an engine tells of the cache of a worker, beside the capacity of its device. */
 struct gv_cache_told {
@@ -22,11 +24,14 @@ struct gv_cache_told {
     uint64_t host_tokens;     /* capacity of the host's memory; 0: not told */
     enum gv_tier farthest;    /* the last tier that it is known to have */
     uint32_t block_tokens;    /* it caches whole blocks of this size; 0: not told */
-    bool has_full_attention;  /* it says so. Otherwise it may have a sliding window or a recurrent
-                                 state, and resume a prompt only where an earlier one ended */
-    uint32_t rank_count;      /* data-parallel ranks that the worker stands for; 0 counts as 1 */
-    uint16_t bootstrap_port;  /* where decode workers ask for it; 0: not told */
-    bool is_off; /* a decode worker keeps no prefix. Others may have a connector that does */
+    /* The engine reports full attention. Otherwise it may have a sliding window or a recurrent
+     * state, and resume a prompt only where an earlier one ended. */
+    bool has_full_attention;
+    uint32_t rank_count;     /* data-parallel ranks that the worker stands for; 0 counts as 1 */
+    uint16_t bootstrap_port; /* where decode workers fetch the KV cache; 0: not reported */
+    /* A decode worker reports that prefix caching is off. It is not set for other workers, which
+     * may still cache through a KV connector. */
+    bool is_off;
 };
 
 enum gv_events_state {
@@ -49,10 +54,12 @@ struct gv_cache_events {
 
 struct gv_engine_cache {
     _Atomic uint32_t hits[GV_CACHE_CLASSES], misses[GV_CACHE_CLASSES]; /* by stack distance */
-    _Atomic uint32_t uncached_count; /* recent prompts in a row without any cached token */
+    _Atomic uint32_t uncached_count; /* consecutive recently sent prompts with no cached token */
     _Atomic uint32_t emptied_at;     /* gv_tries_emptied_at() of the last sample */
-    _Atomic uint64_t deepest_hit;    /* the greatest distance of a hit since then */
-    /* The run: classes of misses that one flush between the two stamps would explain. */
+    _Atomic uint64_t deepest_hit;    /* the greatest stack distance of a hit since `emptied_at` */
+    /* A run of misses that are kept out of the histogram, because one flush of the cache between
+     * the stamps `flushed_after` and `flushed_before` would explain them all. `run` has their
+     * classes, and `missed_at` is when the first of them was sent. */
     _Atomic uint32_t run[GV_CACHE_RUN_MAX], run_count, flushed_after, flushed_before, missed_at;
     /* struct gv_cache_told */
     _Atomic uint32_t ports; /* of its events, and of their replay << 16 */
@@ -64,23 +71,25 @@ struct gv_engine_cache {
     _Atomic uint64_t tokens[GV_TIER_COUNT];
 };
 
-/* An answer to a prompt that the engine was given before. Distances are blocks, times stamps. */
+/* A hit or a miss on a prompt that the engine was given before. Sizes and distances are in blocks,
+ * and times are stamps. */
 struct gv_cache_sample {
-    uint64_t distance;       /* a hit shows that the cache is as large, a miss that it is smaller */
-    uint64_t capacity;       /* the estimated size */
-    uint64_t distance_error; /* the distance of a miss may be larger by so many blocks */
+    uint64_t distance;       /* LRU stack distance; a hit needs a cache at least this large */
+    uint64_t capacity;       /* the current estimate of the cache's size */
+    uint64_t distance_error; /* the true distance of a miss may be larger by this much */
     uint32_t given_at;       /* when the engine was last given the prompt */
     uint32_t sent_at;        /* when this request was sent */
     uint32_t emptied_at;     /* gv_tries_emptied_at() */
     bool is_reported;        /* the engine reports a capacity */
-    bool has_events;         /* they are decisive, and would tell of a flush */
-    bool is_latest;          /* the engine was given nothing else since */
+    bool has_events;         /* KV cache events are complete, and would report a flush */
+    bool is_latest;          /* the engine was given no other prompt since `given_at` */
     bool is_uncached;        /* the answer has no cached token at all */
 };
 
 void gv_engine_cache_note_hit(struct gv_engine_cache *cache, const struct gv_cache_sample *hit);
 
-/** Above 0: so many misses have shown a flush, and the worker's entries must be evicted. */
+/** Record a miss. Returns 0, or the number of misses that together prove a flush of the cache. The
+ * caller must then evict the worker's entries from the tries. */
 uint32_t gv_engine_cache_note_miss(struct gv_engine_cache *cache,
                                    const struct gv_cache_sample *miss);
 
@@ -96,9 +105,8 @@ void gv_engine_cache_note_caching(struct gv_engine_cache *cache);
 struct gv_cache_size {
     uint64_t weight;     /* number of answers that it is based on; 0: nothing is known */
     uint64_t level;      /* weight x GV_LEVELS x log2(blocks) */
-    uint64_t off_weight; /* number of answers by which the engine caches nothing */
-    uint64_t open_count; /* nodes with hits near their estimate and no miss there: the cache may
-                            be larger */
+    uint64_t off_weight; /* number of answers that suggest that prefix caching is off */
+    uint64_t open_count; /* nodes that saw only hits near their estimate, so it may be too low */
 };
 
 /** Estimate the size from this node's samples. `prior` is the reported capacity in blocks if
@@ -129,10 +137,11 @@ void gv_engine_cache_set_events(struct gv_engine_cache *cache,
                                 const struct gv_cache_events *events);
 struct gv_cache_events gv_engine_cache_events(const struct gv_engine_cache *cache);
 
-void gv_engine_cache_set_told(struct gv_engine_cache *cache, const struct gv_cache_told *told);
+void gv_engine_cache_set_told(struct gv_engine_cache *cache, const struct gv_cache_told *reported);
 struct gv_cache_told gv_engine_cache_told(const struct gv_engine_cache *cache);
 
-/** The bootstrap port of a prefill worker: the `given` one, else what its engine tells, else -1. */
+/** The bootstrap port of a prefill worker: the configured one (`given`), else the one that its
+ * engine reports, else -1. */
 int32_t gv_engine_cache_bootstrap_port(const struct gv_engine_cache *cache, int32_t given);
 
 #endif

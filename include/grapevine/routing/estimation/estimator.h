@@ -19,20 +19,22 @@
  * distance of a prompt: the blocks that the worker was given since. So one number says what an
  * engine still has. It is the worker's capacity in the tries, and comes from the best of these:
  *
- * 1. The reported capacity, or without one --max-tree-size. Its tokens become blocks by the ratio
- * in which requests have filled the tries and the cache.
+ * 1. The reported capacity, or without one --max-tree-size. Tokens are converted to blocks by the
+ *    ratio of what requests added to tries and cache.
  * 2. Hits and misses, as a histogram by stack distance (engine_cache.h). A miss may have many
- *    causes, but only eviction spares nothing beyond some distance. The most likely distance of
- * that kind replaces the reported capacity if it passes a likelihood-ratio test against it.
+ *    causes, but only eviction makes all prompts beyond some distance miss. The most likely
+ *    distance of that kind replaces the reported capacity if it passes a likelihood-ratio test
+ *    against it.
  * 3. KV cache events (src/kvevents), which outweigh all samples.
  *
  * While two nodes differ the smaller size wins, because a watermark that one raises holds on all.
  *
- * Emptied caches. A miss well within the distances of recent hits is held back while one flush
- * would explain it and the others of its run. A hit on an older prompt refutes that, and the misses
- * count for the size. If the run first grows too long for stray misses, by the same test, the tries
- * of all nodes forget what the worker held. An engine that has no token of many recent prompts in a
- * row has prefix caching switched off.
+ * Emptied caches. A miss at a distance at which the engine usually hits suggests that its cache was
+ * flushed. Such misses are kept out of the histogram while one flush would explain the whole run of
+ * them. A hit on an older prompt refutes that, and the misses count for the size. If the run first
+ * grows too long for stray misses, by the same test, the tries of all nodes forget what the worker
+ * held. If many recently sent prompts in a row come back without any cached token, prefix caching
+ * is taken to be off.
  *
  * tools/replay/rules.md has each rule and constant with what it gains.
  *
@@ -46,14 +48,14 @@
 #include "grapevine/routing/workers/registry.h"
 
 #define GV_ESTIMATOR_INTERVAL_MS 1000
-#define GV_ESTIMATOR_MODELS_MAX  128 /* workers of further models count as of the last one */
+#define GV_ESTIMATOR_MODELS_MAX  128 /* further models share the samples of the last one */
 
-/* One update of one worker. */
+/* A worker's estimates before and after one update. */
 struct gv_estimate {
     const struct gv_worker *worker; /* borrowed for the call */
     struct gv_load_belief before, after;
-    uint64_t reported_blocks; /* the capacity that its engine reports */
-    bool has_dropped_speed;   /* this node's measurements of its speed were dropped */
+    uint64_t reported_blocks; /* the capacity that its engine reports, or else the default */
+    bool has_dropped_speed;   /* it seemed slow, and this node's samples of that have expired */
 };
 
 /* All pointers are borrowed. */
@@ -72,23 +74,23 @@ struct gv_estimator {
     struct gv_estimator_options options;
     struct gv_cache_size *sizes; /* owned; this node's estimates, by worker index */
     uint32_t *digests;           /* owned; each changes when other nodes should be told */
-    uint64_t *lives; /* owned; each changes when its worker is ready anew, or has lost its cache */
-    uint64_t registry_version; /* of the last update */
+    uint64_t *incarnations;      /* owned; changes when a worker becomes ready or loses its cache */
+    uint64_t registry_version;   /* the version that the last update saw */
     uint64_t updated_at_ms;
-    uint64_t fade_at_ms; /* the measurements of slow workers are dropped next */
+    uint64_t expire_at_ms; /* when the samples of slow workers next expire */
 };
 
 /** gv_estimator_deinit() must follow, also after an error. Errors: GV_ENOMEM. */
 GV_MUST_USE enum gv_err gv_estimator_init(struct gv_estimator *estimator,
                                           struct gv_estimator_options options);
-/** Harmless when repeated, and on zeros. */
+/** Free the estimator's arrays. Harmless when repeated, and on a zeroed struct. */
 void gv_estimator_deinit(struct gv_estimator *estimator);
 
 /** Set every worker's capacity and tiers in the tries, and its estimates in the load table. Does so
  * once in GV_ESTIMATOR_INTERVAL_MS and when the registry has changed; may be called more often. */
 void gv_estimator_update(struct gv_estimator *estimator, uint64_t now_ms);
 
-/** sum += more, but for the accuracy of predictions, on which no estimate depends. */
+/** Add `more` to `sum`, except for `cache_accuracy`, on which no estimate depends. */
 void gv_estimator_add(struct gv_load_prompts *sum, const struct gv_load_prompts *more);
 
 #endif

@@ -22,7 +22,8 @@ struct gv_load {
     uint64_t own_bytes;    /* their uncached prompt bytes, until the first byte of the response */
     uint32_t remote_count; /* the same for all other nodes together */
     uint64_t remote_bytes;
-    /* The part of those bytes whose end of prefill will be seen: streams without an event yet. */
+    /* Watched bytes are the uncached bytes of streams that have sent no event yet. Unlike other
+     * requests, these show when their prefill ends, so they measure the prefill backlog. */
     uint64_t own_watched_bytes;
     uint64_t remote_watched_bytes;
     /* KV memory that the requests hold until they end, in bytes of prompt. */
@@ -44,9 +45,8 @@ struct gv_load_report {
     bool is_own;             /* this node did the poll */
     /* The engine's counters since its start: tokens of prompts that it has looked up, and those
      * that it has found in any tier of its cache. Both 0: it has no such counters. They are not
-     * told to other nodes. Their difference, the misses, shrinks only with a
-     * restart. Each alone may fall back a little, since SGLang's newest batch counts as cached
-     * until it is computed. */
+     * sent to other nodes. Their difference, the misses, shrinks only with a restart. Each alone
+     * may fall back a little, since SGLang's newest batch counts as cached until it is computed. */
     uint64_t queried_tokens, cached_tokens;
 };
 
@@ -54,14 +54,16 @@ struct gv_load_report {
 
 /* Permille of the reported capacity. */
 #define GV_TRUST_FULL 1000u  /* the engine holds what it says */
-#define GV_TRUST_MOST 64000u /* a limit against nonsense: 64 times as much, or as little */
+#define GV_TRUST_MOST 64000u /* an estimate stays within a factor of 64 of the report */
 
-/* Predictions above 0 that could be checked, and their tokens. They fall when a node leaves. */
+/* The predictions of cache hits that could be checked: their number, the predicted tokens, and
+ * those that engines confirmed. The cluster's sums decrease when a node leaves. */
 struct gv_cache_accuracy {
     uint64_t count, predicted, reported;
 };
 
-/* What requests have added to a cache: bytes of whole blocks in the tries, and tokens. */
+/* What the same requests have added to the tries (bytes of whole blocks) and to the engine's cache
+ * (tokens). The ratio converts a capacity in tokens to blocks. */
 struct gv_cache_fill {
     uint64_t bytes, tokens;
 };
@@ -70,8 +72,8 @@ struct gv_cache_fill {
 struct gv_load_prompts {
     uint64_t bytes; /* prompts with a known number of tokens: their bytes ... */
     uint64_t tokens;
-    uint64_t prefill_bytes; /* the prefill speed, as so many bytes ... */
-    uint64_t prefill_us;    /* ... in this time */
+    uint64_t prefill_bytes; /* divided by `prefill_us`, the prefill speed */
+    uint64_t prefill_us;    /* 0: the speed is not measured yet */
     struct gv_cache_accuracy cache_accuracy;
     struct gv_cache_size cache_size; /* of other nodes' estimates */
     struct gv_cache_fill cache_fill;
@@ -84,7 +86,7 @@ struct gv_load_prompts {
 struct gv_load_served {
     uint32_t load;          /* requests at the worker when this one was sent */
     uint64_t queued_bytes;  /* uncached prompt bytes that were queued there then */
-    uint64_t backlog_ms;    /* gv_load_backlog_ms() then */
+    uint64_t backlog_ms;    /* gv_load_backlog_ms() when the request was sent */
     uint64_t missing_bytes; /* uncached bytes of its own prompt */
     bool is_stream;         /* false: the response arrived in one piece */
     uint64_t first_us;      /* time from sending the request to the first byte of the response */
@@ -97,13 +99,13 @@ struct gv_load_served {
  * same on all nodes. */
 struct gv_load_belief {
     struct gv_service_time service;
-    double slowness;        /* its time per token over that of its model's workers; 1: as usual */
+    double slowness;        /* its time per token / that of its model's workers; 1: no slower */
     double bytes_per_token; /* average of the prompts of its model */
     uint64_t memory_bytes;  /* its KV memory for running requests, in bytes of prompt; 0: unknown */
-    uint32_t trust_permille; /* the estimated size of its cache, by the reported capacity */
+    uint32_t trust_permille; /* 1000 x the estimated size of its cache / the reported one */
     bool is_uncached;        /* prefix caching is disabled in its engine */
     bool is_sized;           /* see gv_load_is_sized() */
-    bool is_unsized; /* its engine reports no capacity; the trust is a share of the default */
+    bool is_unsized;         /* no capacity is reported; `trust_permille` refers to the default */
     enum gv_events_state events;      /* at the node that listens to its engine */
     double tier_costs[GV_TIER_COUNT]; /* gv_tier_cost() */
 };
@@ -140,15 +142,16 @@ void gv_load_first_byte(struct gv_load_table *table, uint32_t worker, uint64_t b
 /** The request has ended: subtract it, and its `bytes` (0 after gv_load_first_byte()). */
 void gv_load_give(struct gv_load_table *table, uint32_t worker, uint64_t bytes);
 
-/** Add to the watched bytes of this node, or subtract what was added. */
+/** Change gv_load.own_watched_bytes by `bytes`, which is negative to take back what was added. */
 void gv_load_watch_bytes(struct gv_load_table *table, uint32_t worker, int64_t bytes);
-/** The same for its KV bytes. */
+/** Change gv_load.own_kv_bytes by `bytes`, which is negative to take back what was added. */
 void gv_load_add_kv_bytes(struct gv_load_table *table, uint32_t worker, int64_t bytes);
 
 /** Set the sums over all other nodes. Mesh thread. */
 void gv_load_set_remote(struct gv_load_table *table, uint32_t worker, uint32_t count,
                         uint64_t bytes);
-/** The same for their watched bytes and KV bytes, which nodes up to version 0.2.0 do not tell. */
+/** Set the watched bytes and the KV bytes of all other nodes together. Nodes up to version 0.2.0
+ * publish neither. */
 void gv_load_set_remote_parts(struct gv_load_table *table, uint32_t worker, uint64_t watched_bytes,
                               uint64_t kv_bytes);
 
@@ -164,8 +167,9 @@ bool gv_load_heard(const struct gv_load_table *table, uint32_t worker,
  * ones. GV_LOAD_SLOTS_UNKNOWN: it has never had any waiting. Any thread. */
 uint32_t gv_load_slots(const struct gv_load_table *table, uint32_t worker);
 
-/** The same, but only if it is certain: the engine has twice let requests wait beside as many
- * running ones, and has run at most one more since. A single report may fall into a burst of
+/** Like gv_load_slots(), but GV_LOAD_SLOTS_UNKNOWN until the limit is confirmed: two reports had
+ * waiting requests and the same number of running ones, and no later report exceeded that by more
+ * than one. A single report is not enough, because requests also wait during a burst of
  * prefills. */
 uint32_t gv_load_batch_limit(const struct gv_load_table *table, uint32_t worker);
 
@@ -173,10 +177,12 @@ uint32_t gv_load_batch_limit(const struct gv_load_table *table, uint32_t worker)
 void gv_load_note_prompt(struct gv_load_table *table, uint32_t worker, uint64_t bytes,
                          uint64_t tokens);
 void gv_load_note_fill(struct gv_load_table *table, uint32_t worker, struct gv_cache_fill fill);
-/** For how long prompts have been queued at the worker without a gap, as far as earlier calls have
- * seen. `now_ms` is of the monotonic clock. */
+/** The time since a call of this function last found no prefill queued at the worker. `now_ms` is
+ * of the monotonic clock. */
 uint64_t gv_load_backlog_ms(struct gv_load_table *table, uint32_t worker, uint64_t now_ms);
-/** Store the prefill speed that all nodes have measured, or 0, and look at the backlog. */
+/** The estimator calls this at each update. It stores the worker's `prefill` speed by all nodes'
+ * samples, in bytes per ms (0: unknown), and keeps gv_load_backlog_ms() current between
+ * requests. */
 void gv_load_note_update(struct gv_load_table *table, uint32_t worker, double prefill,
                          uint64_t now_ms);
 /** Record the measurements of a response: they determine the engine's speed. */
@@ -189,24 +195,26 @@ void gv_load_note_prediction(struct gv_load_table *table, uint32_t worker, uint6
 /** Get the sums that this node has recorded. All but the counts of predictions are
  * halved after GV_HALF_LIFE_ANSWERS. Only one thread may call this. */
 struct gv_load_prompts gv_load_own_prompts(struct gv_load_table *table, uint32_t worker);
-/** Drop this node's measurements of a worker's time per token. The same thread. */
+/** Drop this node's samples of a worker's time per token. Only the thread that calls
+ * gv_load_own_prompts() may call this. */
 void gv_load_forget_service(struct gv_load_table *table, uint32_t worker);
 
 /** Store what the cluster concludes. Mesh thread. */
-void gv_load_believe(struct gv_load_table *table, uint32_t worker, struct gv_load_belief belief);
+void gv_load_believe(struct gv_load_table *table, uint32_t worker, struct gv_load_belief estimate);
 /** Get what the cluster concludes. The default is a typical engine with full trust and a working
  * cache. Any thread. */
 struct gv_load_belief gv_load_belief(const struct gv_load_table *table, uint32_t worker);
 
-/** Does its engine report a size of its cache, or was one learnt? Not if it caches nothing. */
+/** Is the size of the worker's cache known, from its engine or from samples? false if the engine
+ * caches nothing. */
 bool gv_load_is_sized(const struct gv_load_table *table, uint32_t worker);
 double gv_load_bytes_per_token(const struct gv_load_table *table, uint32_t worker);
 
 /** The prefill speed of all ranks of a worker together, in bytes per ms. */
 double gv_load_prefill_speed(struct gv_load_table *table, uint32_t worker);
-/** Have answers shown that its engine caches nothing? */
+/** Have answers shown that the worker's engine caches nothing? */
 bool gv_load_is_uncached(const struct gv_load_table *table, uint32_t worker);
-/** The state of the admission to the worker. Any thread. */
+/** The worker's admission state (admission.h), borrowed. Any thread. */
 struct gv_swap_state *gv_load_swap_state(struct gv_load_table *table, uint32_t worker);
 
 /** What is known of the worker's KV cache. Any thread. */
@@ -222,7 +230,7 @@ bool gv_load_is_cache_off(struct gv_load_table *table, uint32_t worker);
 bool gv_load_reports(struct gv_load_table *table, uint32_t worker, uint32_t kind,
                      bool has_reported);
 
-/** Has any answer of the worker had cached tokens? */
+/** Has any answer of the worker reported a count of cached tokens? */
 bool gv_load_has_reported(struct gv_load_table *table, uint32_t worker);
 
 /** A connection to the worker failed, so its health should be checked soon. */

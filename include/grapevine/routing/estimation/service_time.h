@@ -43,7 +43,7 @@ struct gv_service_time {
 #define GV_SERVICE_TOKENS_MAX (UINT32_C(1) << 20)
 #define GV_SERVICE_BESIDE_MAX 4096u
 #define GV_SERVICE_US_MAX     (UINT64_C(86400) * 1000000)
-#define GV_PREFILL_LEAST      (1.0 / 64) /* bytes per ms; beyond these, a speed is nonsense */
+#define GV_PREFILL_LEAST      (1.0 / 64) /* bytes per ms; speeds are clamped to this range */
 #define GV_PREFILL_MOST       4096.0
 
 /** The prefill speed in bytes per ms, limited and rounded; 0: the sums are empty. */
@@ -56,7 +56,8 @@ void gv_service_note(struct gv_service_sums *sums, uint64_t tokens, uint64_t us,
 /** sums += more. */
 void gv_service_add(struct gv_service_sums *sums, const struct gv_service_sums *more);
 
-/** Fit the model to the sums of all workers of a kind. `prefill_bytes_per_ms` is taken over. */
+/** Fit the decode times to `kind`, the sums of all workers that serve one model.
+ * `prefill_bytes_per_ms` is copied into the result. */
 struct gv_service_time gv_service_time_of(const struct gv_service_sums *kind,
                                           double prefill_bytes_per_ms);
 
@@ -64,7 +65,8 @@ struct gv_service_time gv_service_time_of(const struct gv_service_sums *kind,
 struct gv_service_time gv_service_time_own(const struct gv_service_time *kind,
                                            const struct gv_service_sums *own);
 
-/** Do these samples, however few, have a worker clearly slower than its kind? */
+/** Is a worker more than GV_NOISE_FACTOR times slower than `kind` by its `own` samples, however few
+ * they are? */
 bool gv_service_seems_slow(const struct gv_service_time *kind, const struct gv_service_sums *own);
 
 #endif

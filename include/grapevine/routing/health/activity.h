@@ -15,7 +15,7 @@
 #include "grapevine/routing/workers/worker.h"
 
 #define GV_ACTIVITY_TICK_MS 100u /* a wait has ended when five ticks in a row are missing */
-#define GV_ACTIVITY_FULL_MS 500u /* a worker that has refused a request is the last choice */
+#define GV_ACTIVITY_FULL_MS 500u /* a worker that refuses as full is avoided this long */
 
 struct gv_activity;
 
@@ -31,10 +31,10 @@ void gv_activity_hear(struct gv_activity *activity, uint32_t engine, uint64_t no
 /** When that was last; 0: never. */
 uint64_t gv_activity_heard_at(const struct gv_activity *activity, uint32_t engine);
 
-/** The engine has refused a connection, or else has begun a response. */
+/** Record that the engine has begun a response (`is_open`), or has refused a connection. */
 void gv_activity_note_port(struct gv_activity *activity, uint32_t engine, bool is_open,
                            uint64_t now_ms);
-/** Since when it has refused connections and begun no response; 0: it has not. */
+/** When the engine first refused a connection after its last response; 0: it has refused none. */
 uint64_t gv_activity_closed_since(const struct gv_activity *activity, uint32_t engine);
 
 /** Bytes of a response to a client's request arrived from the engine. */
@@ -42,9 +42,10 @@ void gv_activity_serve(struct gv_activity *activity, uint32_t engine, uint64_t n
 /** When that was last; 0: never. */
 uint64_t gv_activity_served_at(const struct gv_activity *activity, uint32_t engine);
 
-/** The worker with this index has refused a request because it is full. */
+/** Record that a worker has refused a request because it is full. This takes the index of a worker,
+ * not of an engine. */
 void gv_activity_refuse(struct gv_activity *activity, uint32_t worker, uint64_t now_ms);
-/** Was that less than GV_ACTIVITY_FULL_MS ago? The second asks it of any worker. */
+/** Has this worker, or any worker, refused a request as full within GV_ACTIVITY_FULL_MS? */
 bool gv_activity_is_full(const struct gv_activity *activity, uint32_t worker, uint64_t now_ms);
 bool gv_activity_is_any_full(const struct gv_activity *activity, uint64_t now_ms);
 
@@ -52,21 +53,22 @@ bool gv_activity_is_any_full(const struct gv_activity *activity, uint64_t now_ms
 void gv_activity_approve(struct gv_activity *activity, uint32_t engine);
 bool gv_activity_was_ready(const struct gv_activity *activity, uint32_t engine);
 
-/** The engine answers, but says that it serves nothing: it sleeps, or has no models. That is no
- * verdict that panic mode could prove wrong. It holds until gv_activity_approve(). */
+/** Record that the engine itself says that it serves nothing: it sleeps, or has no models. Unlike a
+ * failed health check that cannot be a false alarm, so panic mode does not try the engine.
+ * gv_activity_approve() clears the mark. */
 void gv_activity_withhold(struct gv_activity *activity, uint32_t engine);
 bool gv_activity_is_withheld(const struct gv_activity *activity, uint32_t engine);
 
-/** An operator has paused the engine or put it to sleep; or it no longer says so. That, too, ends
- * with gv_activity_approve(). */
+/** Record whether the engine reports that an operator has paused it or put it to sleep.
+ * gv_activity_approve() also clears the mark. */
 void gv_activity_note_pause(struct gv_activity *activity, uint32_t engine, bool is_paused);
 bool gv_activity_is_paused(const struct gv_activity *activity, uint32_t engine);
 
 /** A request waits for output at the engine now. Repeat this every GV_ACTIVITY_TICK_MS
  * while that is so. */
 void gv_activity_await(struct gv_activity *activity, uint32_t engine, uint64_t now_ms);
-/** Does a request wait for output there? `*since_ms`: since then there was always at least
- * one. */
+/** Does a request wait for output at the engine? If so, at least one has done so at all times since
+ * `*since_ms`. */
 bool gv_activity_is_awaited(const struct gv_activity *activity, uint32_t engine, uint64_t now_ms,
                             uint64_t *since_ms);
 
@@ -77,7 +79,8 @@ bool gv_activity_is_silent(const struct gv_activity *activity, uint32_t engine);
 /** A loop has connected to the engine at `addr`. `name_hash` stands for its host name and port. */
 void gv_activity_reach(struct gv_activity *activity, uint32_t engine, uint32_t name_hash,
                        const struct gv_addr *addr);
-/** Where that was last. false: never, or under another name; `*addr` is unchanged then. */
+/** Get the address at which a loop last connected to the engine. false: none has, or only under
+ * another name; `*addr` is unchanged then. */
 bool gv_activity_reached_at(struct gv_activity *activity, uint32_t engine, uint32_t name_hash,
                             struct gv_addr *addr);
 

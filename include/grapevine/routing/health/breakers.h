@@ -21,11 +21,11 @@ struct gv_breaker_turn {
     enum gv_breaker_state to;
 };
 
-/* How a prefill or decode worker has fared in handing KV caches over, whichever worker of the pair
- * was the cause of a failure. */
+/* The recent KV cache transfers in which a prefill or decode worker took part. A failure counts
+ * whichever worker of the pair caused it. */
 struct gv_handovers {
     uint32_t failure_count; /* in a row */
-    uint32_t epoch;         /* grows by one when a success ends such a row */
+    uint32_t epoch;         /* grows by one when a success resets `failure_count` */
 };
 
 /** Create the breakers, all CLOSED. Errors: GV_ENOMEM. */

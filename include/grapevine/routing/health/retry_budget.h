@@ -7,9 +7,9 @@
  * a node with little traffic.
  *
  * One fault can fail all requests that a worker has, which may be many more than the bucket holds.
- * So it may be overdrawn by one token for each other request in flight, as Envoy's budget is a
- * share of those. Requests that succeed give their tokens back and repay that debt: only retries
- * that do not help use the budget up.
+ * So the bucket may be overdrawn by one token for each other request in flight. (Envoy's retry
+ * budget also grows with the requests in flight.) Requests that succeed give their tokens back and
+ * repay that debt: only retries that do not help use the budget up.
  *
  * Pure: no clock, no allocation. Thread: belongs to the event loop that owns it.
  */
@@ -44,7 +44,8 @@ void gv_retry_budget_fill(struct gv_retry_budget *budget, uint64_t now_ms);
 /** Take the token for one retry. The caller has made sure that one is left. */
 void gv_retry_budget_spend(struct gv_retry_budget *budget);
 
-/** A request has succeeded that took `spent` tokens. Without any, it repays one that is owed. */
+/** A request has succeeded: give back the `spent` tokens of its retries. If it needed no retry, it
+ * repays up to one token of the bucket's debt. */
 void gv_retry_budget_refund(struct gv_retry_budget *budget, uint32_t spent);
 
 /** Retries that are available now, while `other_count` other requests are in flight. */

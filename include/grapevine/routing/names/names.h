@@ -8,7 +8,7 @@
  * A rule whose name ends in `*` is a pattern. It applies to a request whose name begins with the
  * rest and has no rule of its own. Targets and fallbacks are never matched against patterns.
  *
- * Edits at two nodes can merge into a circle that neither would have accepted. So a table may have
+ * Edits at two nodes can merge into a cycle that neither would have accepted. So a table may have
  * one, and resolving stays bounded: a name that is met again stands for the model of that name.
  *
  * The loops get a table with the registry's view (gv_registry_set_names()). Pure; any thread may
@@ -47,7 +47,8 @@ struct gv_name_rule {
     const char *name;
     uint32_t target_count; /* 0: the name is a model that only has fallbacks */
     uint32_t fallback_count;
-    uint32_t fallback_wait_ms; /* a longer wait uses them, too; 0: only a lack of workers does */
+    /* Fallbacks also take requests that have waited this long. 0: only those without a worker. */
+    uint32_t fallback_wait_ms;
     struct gv_name_target targets[GV_NAMES_TARGETS_MAX];
     const char *fallbacks[GV_NAMES_FALLBACKS_MAX]; /* in the order of preference */
 };
@@ -70,8 +71,9 @@ GV_MUST_USE enum gv_err gv_names_new(const struct gv_name_rule *rules, uint32_t 
 struct gv_names *gv_names_take(struct gv_names *names);
 void gv_names_free(struct gv_names *names);
 
-/** Do all ways from `name` end at a model within GV_NAMES_DEPTH_MAX rules? Otherwise `why` has the
- * way, as in "a circle: a -> b -> a". An edit can also deepen the names that lead to it. */
+/** Does every chain of rules from `name` end at a model within GV_NAMES_DEPTH_MAX rules? Otherwise
+ * `why` shows the chain, as in "a circle: a -> b -> a". An edit of one rule can also make the
+ * chains too long that lead to it, so check those names too. */
 bool gv_names_check(const struct gv_names *names, const char *name, char why[GV_NAMES_WHY_BYTES]);
 
 /** The rules, sorted by name. Borrowed from the table. */
@@ -89,11 +91,13 @@ const struct gv_name_rule *gv_names_find_pattern(const struct gv_names *names,
 bool gv_names_mention(const struct gv_names *names, struct gv_slice model);
 
 struct gv_name_choice {
-    const char
-        *model;   /* borrowed from the table; a pattern's own name stands for the one asked for */
-    bool is_idle; /* only a target of weight 0 leads to it */
-    /* It relieves the choices from index `relieves_from` up to itself of requests that wait for
-     * `wait_ms`. With a wait of 0 it only stands in for choices without a worker. */
+    /* Borrowed from the table. If it is the name of a pattern, it means the model that the client
+     * asked for. */
+    const char *model;
+    bool is_idle; /* it is reached only through a target of weight 0, so gets no request */
+    /* For a fallback: it takes requests that have waited `wait_ms` for one of the earlier choices
+     * from index `relieves_from` on. If `wait_ms` is 0, it is used only when those have no
+     * worker. */
     uint32_t relieves_from;
     uint32_t wait_ms;
 };
@@ -104,14 +108,15 @@ struct gv_name_choices {
 };
 
 /**
- * The models for a request to the name of `rule`, the preferred one first; at least one. The sides
- * of a split are ordered by weighted rendezvous hashing of `conversation`, so raising one weight
- * moves conversations only to that side. Each side is followed by its own fallbacks.
+ * The models for a request to the name of `rule`, the preferred one first; at least one. The
+ * targets of a split are ordered by weighted rendezvous hashing of `conversation`, so raising one
+ * weight moves conversations only to that target. Each target is followed by its own fallbacks.
  */
 void gv_names_resolve(const struct gv_names *names, const struct gv_name_rule *rule,
                       uint64_t conversation, struct gv_name_choices *choices);
 
-/** The same for no conversation in particular, and with the targets of weight 0. */
+/** List all models that `rule` can lead to: like gv_names_resolve(), but for no particular
+ * conversation, and including targets of weight 0. */
 void gv_names_reach(const struct gv_names *names, const struct gv_name_rule *rule,
                     struct gv_name_choices *choices);
 

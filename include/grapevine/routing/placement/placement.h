@@ -1,5 +1,6 @@
 /*
- * placement.h - the one way of a request to a worker, for the proxy, `explain` and the laboratory.
+ * placement.h - chooses and reserves a worker for a request. The proxy, `vinectl explain` and the
+ * simulator (`replay lab`) all use this code.
  *
  *     pick ----> record ----> first output ----> settle ----> finish ----> learn
  *       |                                                       ^
@@ -7,10 +8,10 @@
  *
  * Pick gathers the eligible workers, lets the policy of the pool choose, and reserves the worker:
  * its circuit breaker admits the request, and its load counts it. The reservation can fail, since a
- * breaker on trial admits one request of all loops; then another worker is picked. Record tells the
- * tries of all nodes at once, so that requests with the same prefix follow this one. Settle takes
- * that back if the engine did not compute the prompt. Finish gives the reservation back, which may
- * wake requests that wait. Learn compares the answer with what was predicted.
+ * breaker on trial admits one request of all loops; then another worker is picked. Record adds the
+ * prompt to the tries of all nodes at once, so that requests with the same prefix follow this one.
+ * Settle takes that back if the engine did not compute the prompt. Finish gives the reservation
+ * back, which may wake requests that wait. Learn compares the answer with what was predicted.
  *
  * When no healthy worker is left, a few requests go to unhealthy ones (panic.h): to one whose
  * breaker is open, or that is not ready but has been before. Never to one that drains, sleeps or
@@ -45,14 +46,14 @@ struct gv_placement {
     struct gv_activity *activity;      /* needed only with `panic` */
     struct gv_panic *panic;            /* NULL: unhealthy workers are never tried */
     struct gv_policy *const *policies; /* by pool */
-    struct gv_policy *const *keyed;    /* the same for requests with a routing key, or NULL each */
+    struct gv_policy *const *keyed; /* by pool, for requests with a routing key; NULL entry: none */
     const struct gv_fingerprint_secret *secret;
     uint32_t block_bytes;
     const struct gv_worker **eligible; /* working memory: GV_WORKERS_MAX pointers */
     /** The tries have changed: send `operation`, borrowed for the call, to the other nodes. */
     void (*publish)(void *owner, const struct gv_operation *operation);
-    /** A worker that had no room for another reservation has room again. It must not call back into
-     * placement. NULL: nobody waits. */
+    /** Called when a breaker's trial request has ended and the worker can take another. It must not
+     * call back into placement. May be NULL. */
     void (*on_release)(void *owner);
     void *owner;
 };
@@ -79,7 +80,8 @@ struct gv_placement_query {
     uint32_t excluded_count;
     /** Is this worker of a kind that can serve the request? NULL: all are. */
     bool (*allows)(void *owner, const struct gv_worker *worker);
-    /** The policy chooses among the eligible workers for which this is lowest. NULL: among all. */
+    /** Rank a worker: the policy chooses only among the eligible workers with the lowest value.
+     * NULL: it chooses among all. */
     uint32_t (*rank)(void *owner, const struct gv_worker *worker);
     /** For a simulation that knows the engines' caches: the leading blocks of the prompt that each
      * of these workers holds. NULL: as the tries say. */
@@ -90,10 +92,10 @@ struct gv_placement_query {
 
 /* What was recorded of the prompt of a leg when it was sent. */
 struct gv_recorded_prompt {
-    uint32_t stamp;       /* of the operation; 0: none was needed */
-    uint32_t withdrawals; /* gv_tries_withdrawals() before it */
-    uint32_t emptied_at;  /* gv_tries_emptied_at() */
-    bool is_in_trie;      /* false: the policy uses none, and all else is zero */
+    uint32_t stamp;       /* of the trie operation; 0: none was made */
+    uint32_t withdrawals; /* gv_tries_withdrawals() before that operation */
+    uint32_t emptied_at;  /* gv_tries_emptied_at() before that operation */
+    bool is_in_trie;      /* false: nothing was recorded, and all other members are zero */
     bool is_settled;
 };
 
@@ -105,19 +107,19 @@ struct gv_reservation {
         recall; /* the part of the prompt that the worker was given before; zeros: none */
     struct gv_recorded_prompt recorded;
     uint64_t uncached_bytes;  /* counted as load until the first output */
-    uint64_t watched_bytes;   /* the same until the first event, if that tells the end of prefill */
-    uint64_t kv_bytes;        /* counted as load from the record to the finish */
-    uint64_t beside_kv_bytes; /* that the other requests at the worker held at the pick */
-    uint64_t backlog_ms;      /* gv_load_backlog_ms() then */
-    uint64_t wall_ms;         /* of the pick */
-    uint32_t sent_stamp;      /* under which kv_bytes are excluded from the working set */
+    uint64_t watched_bytes;   /* its part of gv_load.own_watched_bytes, until the first event */
+    uint64_t kv_bytes;        /* its part of gv_load.own_kv_bytes, from record to finish */
+    uint64_t beside_kv_bytes; /* KV memory of the worker's other requests at the pick */
+    uint64_t backlog_ms;      /* gv_load_backlog_ms() at the pick */
+    uint64_t wall_ms;         /* the time of the pick */
+    uint32_t sent_stamp;      /* the stamp that gv_working_set_exclude() got for `kv_bytes` */
     uint32_t leg;
     uint32_t epoch;     /* of the breaker */
     bool is_admitted;   /* the breaker waits for a report */
     bool has_load;      /* it is counted in the load table */
     bool has_queue;     /* requests waited for its key at the pick */
-    bool panics;        /* the worker is unhealthy */
-    bool is_unrecorded; /* it is recorded once the worker has accepted the request */
+    bool panics;        /* panic mode has chosen an unhealthy worker */
+    bool is_unrecorded; /* the prompt is recorded only by gv_placement_accepted() */
     bool is_checkable;  /* no prefill was queued at the worker, so the predicted number of cached
                            tokens can be checked */
 };
@@ -126,15 +128,15 @@ enum gv_pick_result {
     GV_PICK_PLACED = 0,
     GV_PICK_NO_MODEL,  /* no worker of the pool serves the model in any state, or did lately */
     GV_PICK_NO_TARGET, /* workers are eligible, but not the one that the request names */
-    GV_PICK_NO_WORKER, /* none is eligible now */
-    GV_PICK_HELD       /* it should wait for room: see the hold in its decision */
+    GV_PICK_NO_WORKER, /* no worker is eligible now */
+    GV_PICK_HELD       /* admission holds the request; decision.hold says why */
 };
 
 struct gv_pick {
     enum gv_pick_result result;
-    const struct gv_worker *worker; /* PLACED: of the view */
-    struct gv_breaker_turn turn;    /* PLACED: of its breaker */
-    bool begins_panic;              /* no request has needed panic mode lately */
+    const struct gv_worker *worker; /* if PLACED; borrowed from the view */
+    struct gv_breaker_turn turn;    /* if PLACED: how the pick changed the breaker's state */
+    bool begins_panic;              /* this request has started panic mode */
 };
 
 /* ---- the life of a reservation ---- */
@@ -159,12 +161,14 @@ void gv_placement_record(const struct gv_placement *placement, const struct gv_p
                          const struct gv_worker *worker, struct gv_slice routing_key,
                          struct gv_reservation *reservation);
 
-/** The worker has answered with a status of success. */
+/** The worker has answered with a status of success: record the prompt now, if
+ * gv_placement_record() has put that off. */
 void gv_placement_accepted(const struct gv_placement *placement, const struct gv_plan *plan,
                            struct gv_slice routing_key, struct gv_reservation *reservation);
 
-/** Any bytes of a stream have arrived, which need not be output. Its prefill no longer keeps other
- * requests waiting: a model may think for long in silence. Harmless when repeated. */
+/** The first bytes of a stream have arrived, which need not be output. Admission takes that for the
+ * end of the prefill, because a reasoning model may produce no visible output for a long time.
+ * Harmless when repeated. */
 void gv_placement_first_event(const struct gv_placement *placement,
                               struct gv_reservation *reservation);
 
@@ -173,15 +177,14 @@ void gv_placement_first_event(const struct gv_placement *placement,
 void gv_placement_first_output(const struct gv_placement *placement,
                                struct gv_reservation *reservation);
 
-/**
- * It is known whether the engine has computed the prompt. If so, the tries of all nodes have all of
- * it afterwards. If not, they lose what it added, and what the worker had of it is as old as
- * before. Only the first call counts.
- */
+/** Confirm or undo gv_placement_record(). If the engine has computed the prompt, the tries of all
+ * nodes contain all of it afterwards. If not, they lose the blocks that it added, and the blocks
+ * that it refreshed get their former stamp back. Only the first call counts. */
 void gv_placement_settle(const struct gv_placement *placement, const struct gv_plan *plan,
                          struct gv_reservation *reservation, bool is_computed);
 
-/** Tell the breaker how the leg went, before it has ended. Only the first report counts. */
+/** Report the outcome to the worker's breaker before the leg has ended. Only the first report
+ * counts. */
 struct gv_breaker_turn gv_placement_report(const struct gv_placement *placement,
                                            struct gv_reservation *reservation,
                                            enum gv_breaker_outcome outcome, uint64_t now_ms);
@@ -199,9 +202,9 @@ struct gv_placement_answer {
     uint64_t prompt_tokens; /* as the engine reported; 0: it did not */
     uint64_t cached_tokens;
     bool has_cached;        /* the engine reported them */
-    bool is_timed;          /* the answer is complete, and the next three are known */
+    bool is_timed;          /* the answer is complete, and the next three members are set */
     uint64_t first_us;      /* from sending the leg to its first output */
-    uint64_t total_us;      /* to the end */
+    uint64_t total_us;      /* from sending the leg to the end of the answer */
     uint64_t output_tokens; /* 0: unknown, or the client was slow to read them */
 };
 
@@ -209,9 +212,9 @@ struct gv_placement_answer {
 uint64_t gv_placement_predicted(const struct gv_placement *placement, const struct gv_plan *plan,
                                 const struct gv_reservation *reservation, uint64_t prompt_tokens);
 
-/** Learn the speed of the worker of one leg, and of the first leg's also the size of its cache.
- * Above 0: so many prompts have shown that the engine has lost its cache, and the tries of all
- * nodes forget what it held. */
+/** Take samples from an answer: of the worker's speed, and for the first leg also of its cache.
+ * Returns 0, or the number of misses that together prove that the engine has lost its cache. The
+ * tries of all nodes then forget what the worker held. */
 uint32_t gv_placement_learn(const struct gv_placement *placement, const struct gv_plan *plan,
                             const struct gv_reservation *reservation,
                             const struct gv_placement_answer *answer);
@@ -242,24 +245,25 @@ enum gv_pass_reason {
     GV_PASS_STATE = 0, /* it is not ready */
     GV_PASS_BREAKER,
     GV_PASS_MODEL,   /* it lists no models, and others list this one */
-    GV_PASS_CONTEXT, /* another worker's is longer, and the request seems to need that */
+    GV_PASS_CONTEXT, /* its context seems too short, and another worker's is longer */
     GV_PASS_HOLDER   /* another engine has stored what the request refers to */
 };
 
 struct gv_passed_over {
-    const struct gv_worker *worker; /* of the view */
+    const struct gv_worker *worker; /* borrowed from the view */
     enum gv_pass_reason reason;
 };
 
-/** For the first attempt of a request: the first workers of the pool that are not eligible, without
- * those that list other models only. `panics`: as in its reservation. Returns their number. */
+/** List the workers of the pool that are not eligible for a request's first attempt, with the
+ * reasons, for `vinectl explain`. Workers that list only other models are left out. `panics` is
+ * that of the reservation. Returns the number of entries. */
 uint32_t gv_placement_passed_over(const struct gv_placement *placement,
                                   const struct gv_registry_view *view,
                                   const struct gv_placement_query *query, bool panics,
                                   struct gv_passed_over passed[GV_PASSED_OVER_MAX]);
 
-/** The tokens of context that the request seems to need with its answer, by the bytes in a token
- * that all nodes have learnt for the model of `worker`. */
+/** Estimate the context in tokens that the prompt and its answer need, from the measured bytes per
+ * token of the model of `worker`. */
 uint64_t gv_placement_context_needed(const struct gv_placement *placement,
                                      const struct gv_plan *plan, const struct gv_worker *worker);
 

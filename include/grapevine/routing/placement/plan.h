@@ -15,12 +15,12 @@
 /* Why a request for a pair goes to its decode worker alone. */
 enum gv_skip {
     GV_SKIP_NONE = 0,
-    GV_SKIP_HELD,  /* decode holds nearly all of the prompt */
-    GV_SKIP_UNFIT, /* decode could not use what prefill computes */
+    GV_SKIP_HELD,  /* the decode worker has nearly all of the prompt cached */
+    GV_SKIP_UNFIT, /* the decode worker could not use the prefill worker's KV cache */
     GV_SKIP_COUNT
 };
 
-/** Its name in logs, metrics and `explain`; "" for NONE. */
+/** The name of `skip` in logs, metrics and `vinectl explain`; "" for NONE. */
 static inline const char *gv_skip_name(enum gv_skip skip)
 {
     return skip == GV_SKIP_HELD ? "decode_holds" : skip == GV_SKIP_UNFIT ? "no_handover" : "";
@@ -41,28 +41,28 @@ struct gv_plan {
     struct gv_slice model; /* as workers list it; empty: any worker will do. Borrowed from the body
                               or `model_text` */
     char *model_text;      /* owned: a copy of the name; NULL: there is none */
-    uint32_t kind;         /* of request, for gv_load_reports() */
+    uint32_t kind;         /* the kind of request, for gv_load_reports() */
     uint32_t holder;       /* index of an engine */
-    bool has_holder;       /* only the engine `holder` can answer: it has stored something */
+    bool has_holder;       /* the request refers to a response that only engine `holder` stores */
     bool is_unlisted;      /* the request names a model that no worker lists */
     bool stream;
     bool skips_cache; /* it wants log-probabilities of the prompt, for which engines compute all of
                          it */
-    bool ends_round;  /* as in struct gv_prompt: a template may render earlier answers anew */
+    bool ends_round;  /* the chat template may now render earlier answers differently */
     bool records;     /* the engine will keep the KV cache of this prompt */
     uint32_t batch_size;     /* 0: a single prompt */
     uint64_t text_bytes;     /* of the canonical prompt */
     uint64_t answered_bytes; /* of it, up to the end of the last answer in it; 0: there is none */
-    uint64_t opening_bytes;  /* of it, before the first answer in it; 0: not known */
+    uint64_t opening_bytes;  /* bytes of the prompt before its first answer; 0: not known */
     uint32_t max_tokens;     /* of the response; 0: not limited by the request */
     uint32_t min_context_tokens; /* workers with a shorter or unknown context are not eligible */
     enum gv_skip skip;
-    uint32_t leg_count; /* 1; 2: prefill and decode, in this order */
+    uint32_t leg_count; /* 1, or 2 for prefill and decode, in this order */
     struct gv_plan_leg legs[GV_PLAN_LEGS_MAX];
 };
 
-/** The fingerprint of the whole prompt; 0: the policy needs none. The length tells prompts apart
- * that are longer than a chain. */
+/** A fingerprint of the whole prompt; 0 if the policy uses no fingerprints. The length is added to
+ * distinguish prompts that differ only beyond GV_FINGERPRINTS_MAX blocks. */
 static inline uint64_t gv_plan_fingerprint(const struct gv_plan *plan)
 {
     const struct gv_plan_leg *leg = &plan->legs[0];

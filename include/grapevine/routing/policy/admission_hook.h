@@ -1,9 +1,10 @@
 /*
- * admission_hook.h - what the queue of a key (queues.h) and placement tell each other about one
- * request.
+ * admission_hook.h - the step of a policy's decision at which admission may hold the request back.
  *
- * The queue knows the order of the requests that wait, and placement knows what the workers have
- * room for. A standing goes from the queue to placement, and a hold comes back.
+ * The queue (queues.h) knows the order of waiting requests, but only a decision in progress has the
+ * facts about the workers. So the caller passes the request's queue status and a gv_admit_fn to the
+ * policy, and gets a struct gv_hold back with the decision. Policies only pass these values on; the
+ * rules are in admission.h.
  */
 #ifndef GV_ROUTING_ADMISSION_HOOK_H
 #define GV_ROUTING_ADMISSION_HOOK_H
@@ -28,46 +29,47 @@ enum gv_hold_reason {
 const char *gv_hold_name(enum gv_hold_reason reason);
 const char *gv_hold_meaning(enum gv_hold_reason reason);
 
-/* Where a request stands among all that wait for its key, on all nodes. */
+/* The position of a request among all that wait for its key, on all nodes. */
 enum gv_position {
-    GV_POSITION_EXEMPT = 0, /* it is never held */
-    GV_POSITION_ALONE,      /* nobody waits */
-    GV_POSITION_BEHIND,     /* it goes only if it needs nothing that those ahead wait for */
+    GV_POSITION_EXEMPT = 0, /* admission does not apply, so the request is never held */
+    GV_POSITION_ALONE,      /* no request waits for this key */
+    GV_POSITION_BEHIND,     /* others are ahead; it may pass if it takes nothing they wait for */
     GV_POSITION_FIRST
 };
 
 struct gv_queues;
 
+/* What admission needs to know of a request and its queue; see gv_queues_status(). */
 struct gv_queue_status {
-    struct gv_queues *queues; /* borrowed; may be NULL unless it is FIRST */
+    struct gv_queues *queues; /* borrowed; may be NULL unless the position is FIRST */
     enum gv_position position;
-    enum gv_hold_reason first_reason; /* what the first of all waits for; NONE: nobody waits */
-    uint64_t longest_wait_ms;         /* FIRST: of all requests for its key */
-    uint64_t since_ms;                /* when its wait began, by the wall clock; 0: it has not */
-    uint64_t credit_ms;    /* FIRST: it goes without room when this covers gv_hold.cost_ms */
-    bool is_suspended;     /* it has been waiting, so it is in no working set */
-    bool yields_slots;     /* it may have to let others have an engine's next free slot */
-    bool spares_last_slot; /* and leave the last one free, since urgent requests have come lately */
-    bool keeps_waiting;    /* it waits already, and placement would say the same again */
+    enum gv_hold_reason first_reason; /* why the head of the queue waits; NONE: it is empty */
+    uint64_t longest_wait_ms;         /* if FIRST: the wait of the oldest request of the key */
+    uint64_t since_ms;                /* wall clock when the request began to wait; 0: it has not */
+    uint64_t credit_ms;    /* if FIRST: the credit that the queue has earned; see gv_hold.cost_ms */
+    bool is_suspended;     /* it waits, and not only for a slot, so it is in no working set */
+    bool yields_slots;     /* it waits here while all batches are full, so others can overtake it */
+    bool spares_last_slot; /* it also leaves the last free slot to urgent requests */
+    bool keeps_waiting;    /* it waits and its turn has not come, so placement can be skipped */
 };
 
-/* What a request has at the worker that was given most of its prompt. */
+/* The history of a request's session, at the worker that was given most of the prompt. */
 struct gv_session_history {
     uint32_t worker;
-    struct gv_tries_recall
-        recall;      /* zeros: nothing of the prompt is known, or it was not looked up */
-    uint32_t blocks; /* of `recall` that belong to this session alone; 0: it is a new one */
-    uint64_t
-        pressure_blocks; /* the working set, or the stack distance of the history if that is more */
-    bool is_counted;     /* the history was used within the horizon */
-    bool is_expected;    /* the engine should have it, so a miss tells that the limit is too high */
+    struct gv_tries_recall recall; /* zeros: the prompt is unknown, or was not looked up */
+    uint32_t blocks; /* the blocks of `recall` that no other session shares; 0: a new session */
+    /* The pressure: how many blocks the cache must hold to still have this history. It is the size
+     * of the working set, or the history's LRU stack distance if that is larger. */
+    uint64_t pressure_blocks;
+    bool is_counted;  /* it was used within the horizon, so the working set includes it */
+    bool is_expected; /* it should be cached, so a miss shows that the limit is too high */
 };
 
-/* The verdict on a request. */
+/* What admission has decided about a request. */
 struct gv_hold {
-    enum gv_hold_reason reason; /* NONE: it goes */
-    uint32_t cost_ms; /* FIRST: the credit that it takes; 0: it could not have been held */
-    bool is_forced;   /* it goes without room, on its credit */
+    enum gv_hold_reason reason; /* why it must wait; NONE: it may be sent now */
+    uint32_t cost_ms; /* the credit that the head of a queue spends when it goes; otherwise 0 */
+    bool is_forced;   /* no worker has room, but the credit covers `cost_ms`, so it goes */
     struct gv_session_history history;
 };
 

@@ -55,7 +55,7 @@ struct gv_decision {
     uint64_t queued_bytes; /* uncached prompt bytes that were queued there */
     uint64_t answer_bytes; /* KV memory that its answer is expected to take, in bytes of prompt */
     uint64_t tier_bytes[GV_TIER_COUNT]; /* held_bytes by where they should be */
-    struct gv_hold hold;                /* if it has a reason, the request must not go yet */
+    struct gv_hold hold;                /* unless its reason is NONE, the request must wait */
     uint32_t eligible_count;
     uint32_t candidate_count;        /* filled in, at most candidate_room */
     struct gv_candidate *candidates; /* borrowed from the caller; NULL: not wanted */

@@ -39,7 +39,7 @@ struct gv_policy_options {
     uint64_t report_stale_ms; /* older reports of engines are ignored; 0: all are */
     double load_bound;    /* for hashing: a worker's load stays within this times the mean, plus 1;
                              e.g. 1.25 */
-    double swap_share;    /* of the engines' time, for sessions that go without room; above 0 */
+    double swap_share;    /* --swap-share: engine time for swapping sessions in; above 0 */
     uint32_t block_bytes; /* prompt bytes per fingerprint */
     uint32_t hash_blocks; /* prefix_hash: how many leading blocks are hashed; 0 counts as 1 */
     enum gv_assignment assignment; /* manual */
@@ -69,7 +69,7 @@ struct gv_policy_request {
     uint64_t now_ms;        /* monotonic clock */
     uint64_t wall_ms;       /* wall clock; 0: ignore the routing keys of other nodes */
     gv_admit_fn admit;      /* NULL: the request is never held */
-    struct gv_queue_status queue_status; /* in the queue of its key */
+    struct gv_queue_status queue_status; /* passed on to `admit` */
     bool dry; /* a dry run: nothing will be sent, and the policy must not change its state */
 };
 
@@ -80,8 +80,9 @@ GV_MUST_USE enum gv_err gv_policy_new(const char *name, struct gv_policy_options
                                       struct gv_policy **policy);
 void gv_policy_free(struct gv_policy *policy);
 
-/** Let `policy`, which is new, use the routing keys of `earlier`, which may be in use. false: not
- * both are `manual`. Policies that share keys are made and freed by one thread, in any order. */
+/** Let the new `policy` share the table of routing keys of `earlier`, which may be in use, so that
+ * sessions keep their workers over a reload. Returns false unless both are `manual`. One thread
+ * must create and free all policies that share a table, in any order. */
 bool gv_policy_share_keys(struct gv_policy *policy, struct gv_policy *earlier);
 
 /** Change the three thresholds of the options. Any thread, also while decisions are made. */
@@ -114,12 +115,11 @@ void gv_policy_decide(struct gv_policy *policy, const struct gv_policy_request *
 bool gv_policy_key_entry(const struct gv_policy *policy, uint64_t routing_key, uint64_t wall_ms,
                          uint64_t *fingerprint);
 
-/**
- * How many of the `held_bytes` that a worker has of a prompt does it share with other requests?
- * Those that it was given more recently than the rest, or with its latest prompt. A worker that
- * holds more than it was given has generated an answer: that is a history, whose turn before has
- * ended.
- */
+/** Estimate how many of the `held_bytes` that a worker has cached of a prompt are shared with other
+ * requests, as a system prompt is. A prefix counts as shared if it was used more recently than the
+ * rest, or belongs to the worker's latest prompt. The latter does not apply if the worker holds
+ * more than it was sent: the excess is its own answer, so that prompt was this session's previous
+ * turn. */
 uint64_t gv_policy_shared_bytes(const struct gv_tries_recall *recall, uint64_t held_bytes,
                                 uint32_t block_bytes);
 

@@ -49,7 +49,8 @@ GV_MUST_USE enum gv_err gv_rate_limiter_new(const struct gv_rate_limit *limits, 
                                             uint64_t now_us, struct gv_rate_limiter **limiter);
 void gv_rate_limiter_free(struct gv_rate_limiter *limiter); /* NULL is fine */
 
-/** Take over the state of the limits that are the same in `old`. Before `limiter` is shared. */
+/** On a reload, copy the buckets and demands of the tenants whose limit is the same in `old`. Call
+ * it before other threads can see `limiter`. */
 void gv_rate_limiter_inherit(struct gv_rate_limiter *limiter, struct gv_rate_limiter *old);
 
 /** The number of tenants that have a limit. */

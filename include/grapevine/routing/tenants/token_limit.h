@@ -1,20 +1,20 @@
 /*
  * token_limit.h - limits on what a tenant spends in a sliding window, over the whole cluster.
  *
- * Each limit has an account at each node: what the node has spent in the window, what it holds for
- * answers under way, and what the other nodes report. A request is admitted if it fits into what is
- * left. Tokens and requests are counted in the same way.
+ * Each limit has an account at each node: what the node has spent in the window, what it has
+ * reserved ("holds") for answers under way, and what the other nodes report. A request is admitted
+ * if it fits into what is left. Tokens and requests are counted in the same way.
  *
- *   - Reports are late. So within GV_TOKEN_LIMITER_REPORT_DELAY_MS a node spends only its equal
- * share of what is left, and one request more.
+ *   - Reports of other nodes arrive late. So within GV_TOKEN_LIMITER_REPORT_DELAY_MS a node spends
+ *     only its equal share of what is left, and one request more.
  *   - An answer is expected to be as long as the tenant's recent ones, but it may turn out much
  *     longer. What it could take beyond the expectation is its risk. The risks of the answers under
  *     way must fit into 1.4 times the limit, together with what is spent and held.
  *   - A request that costs no tokens is never refused for tokens.
  *   - A request that is larger than the limit is admitted when nothing is spent.
  *   - What was spent above the limit is a debt: it enters the window again instead of expiring.
- *   - A refused request claims its size, and much smaller ones must leave room for it. Refusals
- *     cost nothing else.
+ *   - A refused request leaves a claim of its size. Requests below half of that size must leave
+ *     room for its retry, so that they cannot starve it. Refusals cost nothing else.
  *
  * An account exists only while it has something in it. It does not depend on the configuration, so
  * a reload keeps it. All `now_ms` are of one monotonic clock. Any thread.
@@ -31,9 +31,10 @@
 #define GV_TOKEN_LIMITER_ACCOUNTS_MAX 131072
 /* Limit of tenants: Accounts that a node reports to the others; none is below 2 % of the node's
  * part. Beyond: The rest count only at their own node. */
-#define GV_TOKEN_LIMITER_REPORTS_MAX     8192 /* half of a node's rows are left to workers */
-#define GV_TOKEN_LIMITER_LIMITS_MAX      5    /* of one request */
-#define GV_TOKEN_LIMITER_REPORT_DELAY_MS 100  /* the delay is between this and twice as long */
+#define GV_TOKEN_LIMITER_REPORTS_MAX 8192 /* half of the rows that a node may gossip */
+#define GV_TOKEN_LIMITER_LIMITS_MAX  5    /* limits that can apply to one request */
+/* Other nodes are assumed to know of an admission after one to two times this delay. */
+#define GV_TOKEN_LIMITER_REPORT_DELAY_MS 100
 /* Limit of tenants, in ms: The `Retry-After` for a tenant at its limit of tokens. Beyond: It says
  * this time, because SDKs ignore a minute or more. */
 #define GV_TOKEN_LIMITER_WAIT_MAX_MS 59000
@@ -46,40 +47,42 @@ struct gv_token_limiter;
 struct gv_account;
 
 struct gv_token_limit {
-    uint64_t id; /* of the account; equal on all nodes */
-    double most; /* above 0; in the window, over all nodes */
+    uint64_t id; /* identifies the account; equal on all nodes */
+    double most; /* tokens or requests allowed per window, over all nodes; above 0 */
     uint32_t window_ms;
-    bool counts_tokens; /* false: requests */
+    bool counts_tokens; /* false: the limit counts requests */
 };
 
+/* One limit that applies to a request, and the state of that limit after gv_token_limiter_ask(). */
 struct gv_token_limiter_part {
     struct gv_token_limit limit; /* set by the caller */
-    double left;                 /* of the limit, after this request if it was admitted */
-    uint64_t reset_ms;           /* until all that is spent now has left the window */
-    struct gv_account *account;  /* private */
-    double held;                 /* private */
-    double risk;                 /* private */
+    double left;       /* what remains of the limit, after this request if it was admitted */
+    uint64_t reset_ms; /* time until all that is spent now has left the window */
+    struct gv_account *account; /* private */
+    double held;                /* private: tokens reserved for the answer */
+    double risk;                /* private: tokens that the answer could take beyond `held` */
 };
 
 /* What one request takes from its limits. */
 struct gv_charge {
     struct gv_token_limiter_part parts[GV_TOKEN_LIMITER_LIMITS_MAX];
     uint32_t count;
-    uint32_t max_tokens;   /* of each answer; 0: not given */
-    uint32_t answer_count; /* 0: the request generates nothing */
-    bool has_history;      /* the engine puts a stored dialog of unknown length before its prompt */
+    uint32_t max_tokens;    /* the request's limit for each answer; 0: not given */
+    uint32_t answer_count;  /* 0: the request generates nothing */
+    bool has_history;       /* the engine prepends a stored conversation of unknown length */
     uint64_t prompt_tokens; /* an estimate */
     uint64_t at_ms;         /* when it was admitted */
-    uint64_t wait_ms;       /* after a refusal: when a retry makes sense; otherwise 0 */
+    uint64_t wait_ms;       /* after a refusal: time until a retry makes sense; otherwise 0 */
     uint32_t refused_by;    /* after a refusal: index in `parts` */
 };
 
-/* What a node tells the others of an account. All zero but the id: nothing any more. */
+/* A node's part of an account, as it is sent to the other nodes. A report with nothing but the id
+ * withdraws the previous one. */
 struct gv_token_limiter_report {
     uint64_t id;
-    uint64_t spent; /* with what is held */
-    uint32_t claim;
-    uint64_t risk; /* of the answers under way; nodes up to 0.3.0 tell none */
+    uint64_t spent; /* in the window, including reservations */
+    uint32_t claim; /* tokens of a refused request that waits for room; 0: none */
+    uint64_t risk;  /* of the answers under way; nodes up to 0.3.0 send none */
 };
 
 typedef void (*gv_token_limiter_publish_fn)(void *owner,
@@ -95,8 +98,8 @@ void gv_token_limiter_free(struct gv_token_limiter *limiter); /* NULL is fine */
 GV_MUST_USE bool gv_token_limiter_ask(struct gv_token_limiter *limiter, struct gv_charge *charge,
                                       uint64_t now_ms);
 
-/** Replace the reservation by the tokens that were spent. No tokens are a refund; the request still
- * counts as one. */
+/** Replace the reservation by the tokens that were really spent. Counts of 0 refund all tokens, but
+ * the request still counts against limits of requests. */
 void gv_token_limiter_settle(struct gv_token_limiter *limiter, const struct gv_charge *charge,
                              uint64_t prompt_tokens, uint64_t output_tokens, uint64_t now_ms);
 
@@ -108,16 +111,16 @@ void gv_token_limiter_withdraw(struct gv_token_limiter *limiter, const struct gv
 /** What is left of `limit` in the whole cluster, as far as this node knows. */
 double gv_token_limiter_left(struct gv_token_limiter *limiter, const struct gv_token_limit *limit);
 
-/** Take the report of the node that the caller knows by the number `node`.
- * Errors: GV_ENOMEM, also when there are too many accounts. */
+/** Store the report of another node, which `node` identifies. Errors: GV_ENOMEM, also when there
+ * are too many accounts. */
 GV_MUST_USE enum gv_err gv_token_limiter_apply_report(struct gv_token_limiter *limiter,
                                                       uint64_t node,
                                                       const struct gv_token_limiter_report *report,
                                                       uint64_t now_ms);
 
-/** Pass the reports that have changed to `tell`, which must not call back, and forget empty
+/** Pass the reports that have changed to `publish`, which must not call back, and forget empty
  * accounts. `nodes` includes this one. Call it in every round of gossip. */
 void gv_token_limiter_exchange(struct gv_token_limiter *limiter, uint32_t nodes, uint64_t now_ms,
-                               gv_token_limiter_publish_fn tell, void *owner);
+                               gv_token_limiter_publish_fn publish, void *owner);
 
 #endif

@@ -32,10 +32,11 @@
 enum gv_operation_kind {
     GV_OPERATION_INSERT = 0, /* `count` fingerprints follow `parent`, one after the other */
     GV_OPERATION_TOUCH,      /* the anchor fingerprints[0] was used again; count is 1 */
-    GV_OPERATION_REMOVE,  /* raise the worker's watermark to `stamp`; key "*" stands for all keys;
-                            count is 0 */
-    GV_OPERATION_WITHDRAW /* names the end of a path as an insert does: its last `withdrawn` blocks
-                             go back from `stamp` to `former_stamp` */
+    GV_OPERATION_REMOVE, /* raise the worker's watermark to `stamp`; key "*" stands for all keys;
+                           count is 0 */
+    /* Undo an insert or a touch. The path is given as for an insert, and its last `withdrawn`
+     * blocks go back from `stamp` to `former_stamp`. */
+    GV_OPERATION_WITHDRAW
 };
 
 enum gv_watermark_reason {
@@ -57,7 +58,7 @@ struct gv_operation {
     uint64_t parent; /* INSERT: the anchor that fingerprints[0] follows; 0 at depth 0 */
     uint32_t count;  /* depth + count: at most GV_FINGERPRINTS_MAX */
     const uint64_t *fingerprints; /* borrowed for the call that takes the operation */
-    uint32_t withdrawn;           /* WITHDRAW: 1 to depth + count */
+    uint32_t withdrawn;           /* WITHDRAW: number of blocks, 1 to depth + count */
     uint32_t former_stamp; /* WITHDRAW: below `stamp`; 0: the worker did not have the blocks */
 };
 

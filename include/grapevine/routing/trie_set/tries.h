@@ -18,13 +18,14 @@ struct gv_tries;
 
 struct gv_tries_limits {
     size_t max_bytes;          /* memory of all tries; default 1 GiB */
-    uint32_t touch_interval_s; /* more recent paths are not touched unless they grow; default 5 */
+    uint32_t touch_interval_s; /* a younger path gets a new stamp only if it grows; default 5 */
     uint32_t max_keys;         /* number of tries; default 1024; see gv_tries_sweep() */
     uint64_t worker_blocks;    /* default capacity of a worker per key, in blocks */
     uint32_t ghost_percent;    /* entries beyond the capacity that are remembered, as a share of it;
                                   see gv_tries_recall(); default 100 */
-    uint32_t min_age_s; /* capacity never evicts entries that are younger, nor, if there are ghosts,
-                           others for their sake; default 10 */
+    /* Younger entries are never evicted for capacity. If ghosts are kept, they cause no eviction of
+     * older entries either. Default 10. */
+    uint32_t min_age_s;
     uint32_t max_ahead_s;  /* stamps further in the future are refused; default 60 */
     uint32_t sweep_blocks; /* a sweep ends once it has freed as many, unless memory is short; 0: no
                               limit */
@@ -76,10 +77,9 @@ uint32_t gv_tries_emptied_at(const struct gv_tries *tries, uint32_t worker);
 /* The part of a prompt that a worker was given longest ago, and still may have. */
 struct gv_tries_recall {
     uint32_t from, upto; /* blocks; those before `from` were used more recently */
-    uint32_t stamp;      /* of these blocks */
-    uint32_t used_by;    /* they were last used before this stamp: fresh ones are not touched */
+    uint32_t stamp;      /* when these blocks were last recorded */
     uint64_t newer;      /* other blocks that the worker was given or used since */
-    uint64_t beside; /* other blocks whose stamp does not tell whether that was before or since */
+    uint64_t beside;     /* other blocks of about the same stamp, which may be older or newer */
 };
 
 /**
@@ -103,8 +103,8 @@ bool gv_tries_record(struct gv_tries *tries, const char *key, const uint64_t *ch
 struct gv_tries_given {
     uint32_t worker;
     uint32_t from, upto;   /* blocks; `from` is below `upto` */
-    uint32_t stamp;        /* of that operation */
-    uint32_t former_stamp; /* that they had before, below `stamp`; 0: they were new */
+    uint32_t stamp;        /* the stamp that gv_tries_record() gave them */
+    uint32_t former_stamp; /* their stamp before, below `stamp`; 0: they were new */
 };
 
 /**
@@ -167,9 +167,9 @@ bool gv_tries_correct_clock(struct gv_tries *tries, uint64_t wall_ms);
 
 /** Set a worker's capacity in blocks per key; 0: the default in the limits. */
 void gv_tries_set_capacity(struct gv_tries *tries, uint32_t worker, uint64_t blocks);
-/** Let a worker have GV_TRIES_WIDE_GHOSTS times as many ghosts, or the usual number again. What is
- * evicted cannot show that an engine holds more than its capacity. Only one thread may call this.
- */
+/** Let a worker have GV_TRIES_WIDE_GHOSTS times as many ghosts, or the usual number again. Only a
+ * hit on a ghost can show that a cache is larger than estimated, so more are kept while that is
+ * suspected. Only one thread may call this. */
 #define GV_TRIES_WIDE_GHOSTS 5u
 void gv_tries_widen_ghosts(struct gv_tries *tries, uint32_t worker, bool is_wide);
 /** The capacity that applies, including the default. Any thread. */
@@ -235,18 +235,20 @@ bool gv_tries_has_key(struct gv_tries *tries, const char *key);
 uint64_t gv_tries_refused_keys(struct gv_tries *tries);
 /** The number of live blocks of a worker under one key, without ghosts. */
 uint64_t gv_tries_worker_blocks(struct gv_tries *tries, const char *key, uint32_t worker);
-/** The blocks, also ghosts, that it was last given within `span_ms`, rounded up to whole stamps. */
+/** Count the blocks, including ghosts, that a worker was last given within `span_ms`, which is
+ * rounded to whole seconds. */
 uint64_t gv_tries_blocks_within(struct gv_tries *tries, const char *key, uint32_t worker,
                                 uint32_t span_ms, uint64_t wall_ms);
-/** The blocks, also ghosts, that it was last given at `stamp` or later; with `key` NULL, under all
- * keys. */
+/** Count the blocks, including ghosts, that a worker was last given at `stamp` or later. If `key`
+ * is NULL, all keys count. */
 uint64_t gv_tries_blocks_since(struct gv_tries *tries, const char *key, uint32_t worker,
                                uint32_t stamp);
-/** Would gv_tries_record() touch a path that has this stamp? */
+/** Is `stamp` older than touch_interval_s, so that gv_tries_record() would refresh it? */
 bool gv_tries_is_stale(struct gv_tries *tries, uint32_t stamp, uint64_t wall_ms);
-/** The stamp that a prompt would get now. The clock that is furthest ahead of all nodes sets it. */
+/** The stamp that a prompt would get now: the time of the hybrid logical clock, which follows the
+ * node whose clock is furthest ahead. */
 uint32_t gv_tries_now(struct gv_tries *tries, uint64_t wall_ms);
-/** The number of live blocks with ghosts. */
+/** The number of live blocks of a worker under one key, including ghosts. */
 uint64_t gv_tries_live_blocks(struct gv_tries *tries, const char *key, uint32_t worker);
 
 /* Iteration, for snapshots and anti-entropy. */

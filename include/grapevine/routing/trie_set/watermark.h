@@ -171,7 +171,8 @@ void gv_watermarks_set_ghosts(struct gv_watermarks *watermarks, uint32_t worker,
  * is counted. */
 uint64_t gv_watermark_newer(const struct gv_watermark *row, uint32_t stamp);
 
-/** Count the live blocks in the slots after that of `stamp`, and into `*same` those in it. */
+/** Count the live blocks in the histogram slots that are newer than the slot of `stamp`. `*same`
+ * gets the count of that slot itself. */
 uint64_t gv_watermark_split(const struct gv_watermark *row, uint32_t stamp, uint64_t *same);
 
 /** An upper bound for the stamps of the worker's live blocks: the end of the last used slot. 0:

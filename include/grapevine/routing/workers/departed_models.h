@@ -2,11 +2,12 @@
  * departed_models.h - the models of workers that have gone lately.
  *
  * A model whose last worker has gone is unavailable, not unknown: its requests get 503 instead of
- * 404 or another model's answer, and its gauge of ready workers is 0. The registry notes here what
- * each change takes away, whether or not other workers still serve it. So readers look at the
- * workers first, and ask only about a model that none of them lists.
+ * 404 or another model's answer, and its gauge of ready workers is 0. The registry notes here every
+ * model that a worker stops serving, whether or not other workers still serve it. So readers look
+ * at the workers first, and ask only about a model that none of them lists.
  *
- * An operator may also declare models. They count as departed for as long as they are declared.
+ * An operator may also declare models that have no worker yet. They count as departed for as long
+ * as they are declared.
  *
  * Pure. Any thread: the set has a lock of its own.
  */
@@ -25,24 +26,25 @@ struct gv_departed_models;
 struct gv_departed_models *gv_departed_models_new(void);
 void gv_departed_models_free(struct gv_departed_models *models);
 
-/** Time has passed: forget models `keep_ms` after the first tick that saw them. 0: keep none. */
+/** Forget each model `keep_ms` after the first tick that saw it. With `keep_ms` 0, none is kept. */
 void gv_departed_models_tick(struct gv_departed_models *models, uint64_t now_ms, uint64_t keep_ms);
 
-/** A worker of `pool` serves `model` no more; its time starts anew. Does nothing without memory. */
+/** Record that a worker of `pool` no longer serves `model`, and restart the model's expiry. Does
+ * nothing if there is no memory. */
 void gv_departed_models_add(struct gv_departed_models *models, enum gv_pool pool,
                             struct gv_slice model);
 
-/** The model was given up on purpose. */
+/** Forget a model at once, because it was unloaded on purpose. */
 void gv_departed_models_remove(struct gv_departed_models *models, enum gv_pool pool,
                                struct gv_slice model);
 
-/** A record of the mesh says that the model has departed, or no longer does. One that this node has
- * seen depart keeps its own time. */
+/** Apply a record of the mesh, which says that the model has departed or takes that back. If this
+ * node saw the departure itself, its own entry and expiry stay. */
 void gv_departed_models_apply_record(struct gv_departed_models *models, enum gv_pool pool,
                                      struct gv_slice model, bool has_departed);
 
-/** Copy a model that this node has seen depart, and that no call has returned since. false: none.
- */
+/** Get the next departure that this node has seen and must publish. Each is returned once. false:
+ * there is none. */
 bool gv_departed_models_take_new(struct gv_departed_models *models, enum gv_pool *pool,
                                  char model[GV_WORKER_MODEL_MAX]);
 
@@ -53,15 +55,15 @@ void gv_departed_models_declare(struct gv_departed_models *models, enum gv_pool 
 /** Withdraw the declarations that were not made or repeated since the last call. */
 void gv_departed_models_end_declarations(struct gv_departed_models *models);
 
-/** That of the last tick. */
+/** The `keep_ms` of the last gv_departed_models_tick(). */
 uint64_t gv_departed_models_keep_ms(struct gv_departed_models *models);
 
-/** Has it departed from any pool? */
+/** Is `model` departed or declared in any pool? */
 bool gv_departed_models_has(struct gv_departed_models *models, struct gv_slice model);
 
-/** Copy the model at `*cursor`, which starts at 0, and advance. One that is added or removed during
- * the iteration may make it skip or repeat others; one that is also declared comes twice. false:
- * there are no more. */
+/** Copy the model at `*cursor`, which starts at 0, and advance. false: there are no more. A change
+ * during the iteration may make it skip or repeat models, and a model that is both departed and
+ * declared comes twice. */
 bool gv_departed_models_next(struct gv_departed_models *models, size_t *cursor, enum gv_pool *pool,
                              char model[GV_WORKER_MODEL_MAX]);
 

@@ -12,7 +12,7 @@
 #define GV_LABEL_DISCOVERY "grapevine/discovery" /* the source: "file", "dns" or "kubernetes" */
 #define GV_LABEL_OWNER     "grapevine/owner"     /* a node whose source lists the worker */
 #define GV_LABEL_HOST      "grapevine/host"    /* for Host and TLS, where the URL has an address */
-#define GV_LABEL_UNREADY   "grapevine/unready" /* "true": its source says that it is not ready */
+#define GV_LABEL_UNREADY   "grapevine/unready" /* "true": discovery reports it as not ready */
 
 /* The sources of service discovery. When two list one URL, the first counts. The numbers are bits
  * in messages of the mesh. */
@@ -33,7 +33,8 @@ struct gv_slice gv_worker_label(const struct gv_worker *worker, const char *name
 /** Was it added by service discovery, on any node? */
 bool gv_worker_is_discovered(const struct gv_worker *worker);
 
-/** Does its source say that it must get no requests, whatever its health checks find? */
+/** Does service discovery report the worker as not ready? It then gets no requests, whatever its
+ * health checks find. */
 bool gv_worker_is_unready(const struct gv_worker *worker);
 
 /** The source that GV_LABEL_DISCOVERY names; GV_DISCOVERY_COUNT: none that is known here. */

@@ -61,11 +61,9 @@ bool gv_registry_url(struct gv_registry *registry, uint32_t index, char url[GV_W
 /** All assigned indexes are below this. */
 uint32_t gv_registry_index_end(struct gv_registry *registry);
 
-/**
- * Let an idle index, which no worker of the current view has, nor the engine of one, be assigned
- * anew. The caller has made sure that nothing refers to it any more, and that everything that is
- * kept by index is as new. false: the index is not idle; nothing has changed.
- */
+/** Free an index for reuse. The caller has made sure that nothing refers to it any more, and has
+ * reset all state that is kept by index. Returns false, and changes nothing, if a worker of the
+ * current view or its engine still has the index. */
 bool gv_registry_free_index(struct gv_registry *registry, uint32_t index);
 
 /**
@@ -110,14 +108,14 @@ GV_MUST_USE enum gv_err gv_registry_set_names(struct gv_registry *registry, stru
 /** Remove a worker. Errors: GV_ENOTFOUND, GV_ENOMEM. */
 GV_MUST_USE enum gv_err gv_registry_remove(struct gv_registry *registry, struct gv_slice url);
 
-/** The models that changes have taken away lately, see departed_models.h. Borrowed. */
+/** The models that workers have stopped serving lately; see departed_models.h. Borrowed. */
 struct gv_departed_models *gv_registry_departed_models(struct gv_registry *registry);
 
 /** Find a worker in a view by URL or by id. NULL: there is none. */
 const struct gv_worker *gv_registry_find(const struct gv_registry_view *view,
                                          struct gv_slice url_or_id);
 
-/** The same by its index. */
+/** Find a worker in a view by its index. NULL: there is none. */
 const struct gv_worker *gv_registry_find_index(const struct gv_registry_view *view, uint32_t index);
 
 #endif

@@ -85,19 +85,19 @@ struct gv_worker {
     const char *const *models;    /* borrowed; in a view: valid while the view is held */
     const uint32_t *model_hashes; /* borrowed; gv_model_hash() of each, or NULL */
     uint32_t model_count;         /* 0: any model */
-    uint32_t context_tokens;      /* of prompt and answer together, by its engine; 0: unknown */
+    uint32_t context_tokens;      /* its engine's limit for prompt plus answer; 0: unknown */
     uint32_t url_hash; /* tells workers apart that have the same index one after another */
     char url[GV_WORKER_URL_MAX]; /* canonical form, see http/uri.h */
 
     char id[40]; /* a UUID derived from the URL, so it is the same on all nodes */
     enum gv_worker_source source;
-    bool by_operator;         /* it was added over the API of any node, and needs no list */
-    int32_t bootstrap_port;   /* prefill workers; -1: none */
-    int32_t priority;         /* GV_WORKER_PRIORITY_USUAL by default */
-    double cost;              /* GV_WORKER_COST_USUAL by default */
-    char api_key[256];        /* its own, or ""; never shown, logged or gossiped */
-    const char *node_key;     /* else this one, or NULL; borrowed from a configuration */
-    char runtime[16];         /* "sglang", "vllm", "openai", or "" */
+    bool by_operator;       /* added over any node's API, so it stays without flags or discovery */
+    int32_t bootstrap_port; /* prefill workers; -1: none */
+    int32_t priority;       /* GV_WORKER_PRIORITY_USUAL by default */
+    double cost;            /* GV_WORKER_COST_USUAL by default */
+    char api_key[256];      /* its own, or ""; never shown, logged or gossiped */
+    const char *node_key;   /* else this one, or NULL; borrowed from a configuration */
+    char runtime[16];       /* "sglang", "vllm", "openai", or "" */
     uint64_t capacity_tokens; /* size of its KV cache, from its metadata; 0: unknown */
     uint64_t ready_since_ms;  /* wall clock when it became ready; 0: it is not */
     struct gv_worker_health health;
@@ -131,7 +131,8 @@ void gv_worker_blank(struct gv_worker *worker);
 /** The memory that gv_worker_copy() needs for the models of `worker`. */
 size_t gv_worker_models_bytes(const struct gv_worker *worker);
 
-/** Copy a worker. The names of its models, and their texts, go to `models`. */
+/** Copy a worker so that it outlives its view. `models` must have gv_worker_models_bytes() bytes,
+ * and receives the array of model names followed by their strings. */
 void gv_worker_copy(struct gv_worker *into, const char **models, const struct gv_worker *worker);
 
 /**

@@ -55,9 +55,8 @@ struct state {
     uint32_t bucket_count;
     uint32_t worker_count; /* elements of key_counts; above all indexes in entries */
     uint32_t first_free;
-    uint32_t
-        used_count; /* the entries behind these were never used, so their pages are not resident */
-    uint32_t policy_count; /* that share this state */
+    uint32_t used_count;   /* entries from here on were never used, so take no physical memory */
+    uint32_t policy_count; /* policies that share this state */
     uint32_t oldest;       /* the ends of the LRU list */
     uint32_t newest;
     uint64_t secret[2]; /* seeds the hash table, so that clients can not aim at one bucket */

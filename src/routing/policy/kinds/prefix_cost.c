@@ -15,14 +15,15 @@
  *            the number of requests that it delays: this one, those that run there, and as many
  *            future ones as an average worker has. What must be loaded from the host's memory or
  *            from disk counts with the measured share of its prefill time (cache_tiers.h).
- *   evict    The recomputation that the entries cause which this prompt evicts.
+ *   evict    Expected time to compute again the cache entries that this prompt evicts.
  *
  * To compute a prefix that another worker holds is mostly a waste, and has a surcharge. The
  * exception is a prefix that many requests share and too few workers hold. Its copy is paid once
- * and serves all later requests, so its cost is divided among those that the holders have too many.
+ * and serves all later requests, so its cost is divided by the number of requests by which its
+ * present holders are overloaded.
  *
  * The speeds of each engine are measured on the responses that pass through the router
- * (service_time.h). Workers with nearly equal scores are told apart by hashing, not at random:
+ * (service_time.h). Workers with nearly equal scores are chosen among by hashing, not at random:
  * nodes with the same tries and loads send the same prompt to the same worker.
  *
  * tools/replay/README.md describes the workloads on which the constants were chosen.
@@ -31,29 +32,31 @@
 #include "routing/policy/policy_internal.h"
 #include <math.h>
 
-/* The surcharge on computing a prefix again, in requests that it delays. A history that leaves its
- * worker takes memory at two, and is computed once more if it ever comes back. */
+/* The surcharge on computing a prefix that another worker holds: the prefill counts as if it
+ * delayed this many more requests. A history that moves takes memory at two workers, and is
+ * computed once more if it ever moves back. */
 #define RECOMPUTE_WEIGHT 24.0
 
-/* The share of the youngest evictable entries that will have to be computed again. Older entries
- * are less likely to be used again, in inverse proportion. */
+/* The assumed probability that an evicted entry must be computed again, at the worker that would
+ * evict the youngest entries. At other workers it falls in inverse proportion to the age. */
 #define EVICTION_WEIGHT 0.2
 
-/* A client sees nothing while its prompt is queued, so that time counts more than a slower stream.
- */
+/* The factor on the queue term. A client sees nothing while its prompt is queued, so that time
+ * counts more than a slower stream. */
 #define QUEUE_WEIGHT 2.0
 
 /* Blocks beyond a worker's assumed capacity count with this share. They may still be cached, and
  * only a request that goes there can show that the capacity is larger. */
 #define GHOST_WEIGHT 0.5
 
-/* See near_ms(). */
+/* Decode workers count as equal while their scores differ by at most the cost of this many requests
+ * in the batch; see near_ms(). */
 #define NEAR_REQUESTS_DECODE 5.0
 
-/* See keep_sample(). */
+/* In a large fleet, a prompt chooses among about this many workers; see keep_sample(). */
 #define SAMPLE_WORKERS 8u
 
-#define TERMS_KEPT 16u /* the size of a cache; it changes no decision */
+#define TERMS_KEPT 16u /* entries of the cache choice.known; it changes no decision */
 
 /* The terms of a worker's score that follow from the first four fields alone. */
 struct terms {
@@ -62,11 +65,11 @@ struct terms {
     uint32_t slots;
     uint64_t saved_bytes;
     double sum_ms;       /* the wait for a slot, decode and compute */
-    double wait_ms;      /* the first of these */
-    double turnover_ms;  /* from the end of one running request to the next */
-    double recompute_ms; /* to compute again as much as this prompt evicts */
+    double wait_ms;      /* the wait for a slot alone */
+    double turnover_ms;  /* mean time between the ends of two running requests */
+    double recompute_ms; /* the cost if all that this prompt evicts is computed again */
     double queue_ms_per_byte;
-    uint64_t needed_bytes; /* of KV memory, for the prompt without saved_bytes and the answer */
+    uint64_t needed_bytes; /* KV memory for the uncached part of the prompt and for the answer */
 };
 
 /* One decision. */
@@ -77,7 +80,9 @@ struct choice {
     uint64_t seed;
     double mean_load;
     uint64_t known_bytes; /* the longest prefix of the prompt that any worker holds */
-    /* If that prefix is shared, the requests that its holders have too many; else both are 0. */
+    /* The requests that a new copy of that prefix would relieve its holders of; 0 unless it is
+     * shared. A copy at an idle worker counts all their requests, and one at a busy worker only
+     * those above the load bound. */
     double surplus_over_idle;
     double surplus_over_bound;
     /* The workers that may still be chosen. The array is the policy's first scratch array. */
@@ -103,12 +108,12 @@ static uint64_t saved_at(const struct choice *choice, uint32_t place)
     return facts->saved_bytes[place] + (uint64_t)((double)ghost_bytes * GHOST_WEIGHT);
 }
 
-/* The workers that hold most of the prompt. */
+/* The workers that hold the longest prefix of the prompt, which has `bytes`. */
 struct holders {
     uint64_t bytes;
     uint64_t load_sum;
     uint32_t count;
-    uint32_t least_busy; /* a place */
+    uint32_t least_busy; /* the place of the holder with the lowest load */
 };
 
 static bool is_shared(const struct choice *choice, const struct holders *holders)
@@ -118,7 +123,8 @@ static bool is_shared(const struct choice *choice, const struct holders *holders
     uint32_t block_bytes = choice->policy->options.block_bytes;
     uint32_t depth = facts->depth[holders->least_busy];
     struct gv_tries_recall recall;
-    /* Most requests are next turns, and need no lookup: see gv_policy_shared_bytes(). */
+    /* A worker that holds more than it was sent holds a session's own history, which is not shared.
+     * That is the usual case, and the first test saves it the lookup in the trie. */
     return holders->bytes <= (uint64_t)depth * block_bytes &&
            gv_tries_recall(choice->policy->tries, request->key, request->chain, depth,
                            facts->index[holders->least_busy], &recall) &&
@@ -130,8 +136,8 @@ static bool is_shared(const struct choice *choice, const struct holders *holders
  * if it is shared, and even the least busy of its holders is above the load bound, or has requests
  * while another worker has none. So each prefix gets copies in proportion to its traffic.
  *
- * A single request is no traffic. It may be this client's last one, whose end at another node is
- * not yet known here.
+ * A single request at the holders never justifies a copy. It may be this client's previous one,
+ * whose end at another node is not yet known here.
  */
 static void survey_holders(struct choice *choice)
 {
@@ -182,7 +188,7 @@ static double weigh_prompt(const struct choice *choice, struct terms *terms, dou
         (double)(choice->known_bytes - terms->saved_bytes) * ms_per_byte / (1 + surplus);
     double delayed = 1 + running + choice->mean_load;
     terms->queue_ms_per_byte = QUEUE_WEIGHT * ms_per_byte;
-    if (request->pool == GV_POOL_DECODE) { /* it does not compute the prompt */
+    if (request->pool == GV_POOL_DECODE) { /* a decode worker computes no prefill */
         terms->recompute_ms = 0;
         return 0;
     }
@@ -202,7 +208,7 @@ static void compute_terms(const struct choice *choice, struct terms *terms)
     double tokens = gv_policy_answer_tokens(request, service);
     double token_ms = service->token_ms + service->crowd_ms * running;
 
-    /* The running requests end in the time of one answer. */
+    /* All running requests end within the time of one answer, at even intervals on average. */
     terms->turnover_ms = running > 0 ? usual_tokens * token_ms / running : 0;
     terms->wait_ms = load + 1 > slots ? (load + 1 - slots) * terms->turnover_ms : 0;
     /* Each running request has half of its answer left on average, and each token of it takes
@@ -229,11 +235,9 @@ static inline const struct terms *terms_of(struct choice *choice, uint32_t place
     return known;
 }
 
-/*
- * What it costs that the request does not fit into the KV memory beside those that are there. It
- * waits until enough of them have ended, unless it waits longer for a slot. And what it then evicts
- * was in use a moment ago, so all of that is computed again.
- */
+/* The cost if the request does not fit into the worker's free KV memory; otherwise 0. It must wait
+ * until enough requests have ended, which counts as far as it exceeds the wait for a slot. What it
+ * then evicts was in use a moment ago, so all of that is expected to be computed again. */
 static double overflow_ms(const struct terms *terms, uint64_t kv_bytes, uint64_t memory_bytes)
 {
     if (kv_bytes + terms->needed_bytes <= memory_bytes || memory_bytes == 0 || kv_bytes == 0 ||
@@ -245,8 +249,8 @@ static double overflow_ms(const struct terms *terms, uint64_t kv_bytes, uint64_t
     return fmax(wait_ms - terms->wait_ms, 0) + terms->recompute_ms;
 }
 
-/* Score all workers, without the cost of evictions. Those that are not full may be chosen. Returns
- * the mean score of these. */
+/* Score all workers, without the cost of evictions, and put those that are not full into
+ * choice->places. Returns the mean score of the latter. */
 static double score_all(struct choice *choice)
 {
     const struct gv_policy_facts *facts = choice->facts;
@@ -284,8 +288,7 @@ static double near_ms(const struct choice *choice, uint32_t place)
     return requests * service->crowd_ms * service->answer_tokens;
 }
 
-/* The place with the lowest score among every `step`th of those that may be chosen, from `first`.
- */
+/* The place with the lowest score among choice->places[first], [first + step], and so on. */
 static uint32_t find_lowest(const struct choice *choice, uint32_t first, uint32_t step)
 {
     const double *scores = choice->facts->score;
@@ -300,7 +303,8 @@ static uint32_t find_lowest(const struct choice *choice, uint32_t first, uint32_
  * The loads of other nodes arrive late, and a large fleet gets many requests in that time. If all
  * nodes took the best worker, they would queue there. So a prompt chooses from a sample that its
  * hash selects (Mitzenmacher, "How useful is old information?", 2000), and from the workers that
- * hold more of it than the best of the sample. A sample without an average worker is not used.
+ * hold more of it than the best of the sample. If even the best of the sample is clearly worse than
+ * the mean, all workers stay in the choice.
  */
 static void keep_sample(struct choice *choice, double mean_score)
 {
