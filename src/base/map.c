@@ -208,6 +208,13 @@ bool gv_map_next(const struct gv_map *map, size_t *cursor, struct gv_slice *key,
     return false;
 }
 
+void *gv_map_next_value(const struct gv_map *map, size_t *cursor)
+{
+    struct gv_slice key;
+    void *value;
+    return gv_map_next(map, cursor, &key, &value) ? value : NULL;
+}
+
 static uint64_t rotate(uint64_t x, unsigned bits)
 {
     return (x << bits) | (x >> (64 - bits));

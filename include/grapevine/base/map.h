@@ -58,6 +58,9 @@ void gv_map_shrink(struct gv_map *map);
  */
 bool gv_map_next(const struct gv_map *map, size_t *cursor, struct gv_slice *key, void **value);
 
+/** Like gv_map_next(), but return only the value; NULL at the end. No value may be NULL. */
+void *gv_map_next_value(const struct gv_map *map, size_t *cursor);
+
 /** The SipHash-2-4 of `bytes` under `secret`. */
 uint64_t gv_siphash(const uint64_t secret[2], struct gv_slice bytes);
 

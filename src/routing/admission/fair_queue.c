@@ -371,10 +371,8 @@ bool gv_fair_queue_make_notice(struct gv_fair_queue *queue, uint64_t wall_ms,
         notice->reason = queue->reason;
     }
     size_t cursor = 0;
-    struct gv_slice id;
-    void *value;
-    while (gv_map_next(&queue->flows.by_id, &cursor, &id, &value)) {
-        const struct gv_queue_flow *flow = value;
+    const struct gv_queue_flow *flow;
+    while ((flow = gv_map_next_value(&queue->flows.by_id, &cursor)) != NULL) {
         if (flow != first && flow->service > 0) {
             add_flow_to_notice(notice, flow);
         }

@@ -13,9 +13,7 @@ void gv_flows_init(struct gv_flows *flows, struct gv_fair_queue *queue)
 void gv_flows_deinit(struct gv_flows *flows)
 {
     size_t cursor = 0;
-    struct gv_slice id;
-    void *flow;
-    while (gv_map_next(&flows->by_id, &cursor, &id, &flow)) {
+    for (void *flow; (flow = gv_map_next_value(&flows->by_id, &cursor)) != NULL;) {
         gv_mem_free(GV_MEM_REQUEST, flow);
     }
     gv_map_deinit(&flows->by_id);

@@ -60,21 +60,14 @@ enum gv_err gv_queues_new(struct gv_queues **queues)
     return GV_OK;
 }
 
-/* Iterate over the queues, from `*cursor` = 0 until NULL. */
-static struct gv_fair_queue *next_queue(const struct gv_queues *queues, size_t *cursor)
-{
-    struct gv_slice key;
-    void *queue;
-    return gv_map_next(&queues->by_key, cursor, &key, &queue) ? queue : NULL;
-}
-
 void gv_queues_free(struct gv_queues *queues)
 {
     if (queues == NULL) {
         return;
     }
     size_t cursor = 0;
-    for (struct gv_fair_queue *queue; (queue = next_queue(queues, &cursor)) != NULL;) {
+    for (struct gv_fair_queue *queue;
+         (queue = gv_map_next_value(&queues->by_key, &cursor)) != NULL;) {
         gv_fair_queue_free(queue);
     }
     gv_map_deinit(&queues->by_key);
@@ -269,7 +262,8 @@ double gv_queues_share(struct gv_queues *queues, const char *key, const struct g
     double others = 0;
     size_t cursor = 0;
     gv_mutex_lock(&queues->lock);
-    for (const struct gv_fair_queue *queue; (queue = next_queue(queues, &cursor)) != NULL;) {
+    for (const struct gv_fair_queue *queue;
+         (queue = gv_map_next_value(&queues->by_key, &cursor)) != NULL;) {
         enum gv_pool pool = GV_POOL_REGULAR;
         struct gv_slice model;
         if (strcmp(queue->key, key) == 0) {
@@ -294,7 +288,8 @@ bool gv_queues_tick(struct gv_queues *queues, uint64_t wall_ms,
     gv_mutex_lock(&queues->lock);
     size_t cursor = 0;
     struct gv_queue_notice notice;
-    for (struct gv_fair_queue *queue; (queue = next_queue(queues, &cursor)) != NULL;) {
+    for (struct gv_fair_queue *queue;
+         (queue = gv_map_next_value(&queues->by_key, &cursor)) != NULL;) {
         gv_fair_queue_tick(queue, wall_ms);
         if (publish != NULL && gv_fair_queue_make_notice(queue, wall_ms, &notice)) {
             publish(owner, &notice);
@@ -335,7 +330,8 @@ void gv_queues_forget(struct gv_queues *queues, uint64_t node)
 {
     gv_mutex_lock(&queues->lock);
     size_t cursor = 0;
-    for (struct gv_fair_queue *queue; (queue = next_queue(queues, &cursor)) != NULL;) {
+    for (struct gv_fair_queue *queue;
+         (queue = gv_map_next_value(&queues->by_key, &cursor)) != NULL;) {
         gv_fair_queue_forget(queue, node);
     }
     gv_mutex_unlock(&queues->lock);
@@ -378,7 +374,7 @@ uint32_t gv_queues_views(struct gv_queues *queues, uint64_t wall_ms, struct gv_q
     size_t cursor = 0;
     gv_mutex_lock(&queues->lock);
     for (const struct gv_fair_queue *queue;
-         count < max_count && (queue = next_queue(queues, &cursor)) != NULL;) {
+         count < max_count && (queue = gv_map_next_value(&queues->by_key, &cursor)) != NULL;) {
         if (!gv_slice_starts_with(gv_slice_text(queue->key), PARKED_PREFIX)) {
             gv_fair_queue_view(queue, wall_ms, &views[count++]);
         }

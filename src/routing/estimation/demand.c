@@ -96,20 +96,13 @@ struct gv_demand *gv_demand_new(void)
     return demand;
 }
 
-static struct row *next_row(const struct gv_demand *demand, size_t *cursor)
-{
-    struct gv_slice key;
-    void *row;
-    return gv_map_next(&demand->rows, cursor, &key, &row) ? row : NULL;
-}
-
 void gv_demand_free(struct gv_demand *demand)
 {
     if (demand == NULL) {
         return;
     }
     size_t cursor = 0;
-    for (struct row *row; (row = next_row(demand, &cursor)) != NULL;) {
+    for (struct row *row; (row = gv_map_next_value(&demand->rows, &cursor)) != NULL;) {
         gv_mem_free(GV_MEM_GENERAL, row);
     }
     gv_map_deinit(&demand->rows);
@@ -154,7 +147,7 @@ const struct gv_need *gv_demand_find(const struct gv_demand *demand, enum gv_poo
 
 const struct gv_need *gv_demand_next(const struct gv_demand *demand, size_t *cursor)
 {
-    const struct row *row = next_row(demand, cursor);
+    const struct row *row = gv_map_next_value(&demand->rows, cursor);
     return row != NULL ? &row->need : NULL;
 }
 
@@ -470,7 +463,7 @@ void gv_demand_sample(struct gv_demand *demand, const struct gv_demand_sources *
         (void)open_row(demand, pool, model);
     }
     size_t cursor = 0;
-    for (struct row *row; (row = next_row(demand, &cursor)) != NULL;) {
+    for (struct row *row; (row = gv_map_next_value(&demand->rows, &cursor)) != NULL;) {
         if (!row->is_known) {
             gv_mem_free(GV_MEM_GENERAL, gv_map_take(&demand->rows, gv_slice_text(row->key)));
             continue;

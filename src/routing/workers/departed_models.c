@@ -166,11 +166,9 @@ void gv_departed_models_declare(struct gv_departed_models *models, enum gv_pool 
 
 void gv_departed_models_end_declarations(struct gv_departed_models *models)
 {
-    struct gv_slice key;
-    void *value;
+    struct entry *entry;
     gv_mutex_lock(&models->lock);
-    for (size_t at = 0; gv_map_next(&models->declared, &at, &key, &value);) {
-        struct entry *entry = value;
+    for (size_t at = 0; (entry = gv_map_next_value(&models->declared, &at)) != NULL;) {
         if (entry->is_new) {
             entry->is_new = false;
         } else {
