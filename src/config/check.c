@@ -256,7 +256,7 @@ static void check_tenants(struct gv_loading *loading)
                             name, name);
         }
         /* limit_rules.c finds the repeats in a long list, by sorting. */
-        for (size_t j = 0; j < i && gv_limit_rules_use_quota(config); j++) {
+        for (size_t j = 0; j < i && gv_limit_rules_use_rate_limiter(config); j++) {
             if (gv_tenant_limit_parse(limits->items[j], other, &per_second) &&
                 strcmp(name, other) == 0) {
                 gv_config_error(loading, "--tenant-rate-limit: '%s' is given twice", name);

@@ -68,13 +68,13 @@ static void add_limit(struct gv_charge *charge, const struct gv_limit_rule *rule
     }
 }
 
-bool gv_limit_rules_use_quota(const struct gv_config *config)
+bool gv_limit_rules_use_rate_limiter(const struct gv_config *config)
 {
     return config->tenant_rate_limits.count <= GV_TENANT_LIMITS_MAX;
 }
 
 void gv_limit_rules_find(const struct gv_config *config, struct gv_slice tenant,
-                         struct gv_slice model, bool has_quota, struct gv_charge *charge)
+                         struct gv_slice model, bool has_rate_limit, struct gv_charge *charge)
 {
     charge->count = 0;
     if (config->limit_rule_count == 0 || tenant.len == 0) {
@@ -88,7 +88,7 @@ void gv_limit_rules_find(const struct gv_config *config, struct gv_slice tenant,
     struct match common = match_of(config, GV_LIMIT_DEFAULT, model);
     uint64_t id = gv_siphash(id_key, tenant);
     for (unsigned unit = 0; unit < GV_LIMIT_UNIT_COUNT; unit++) {
-        if (own.all[unit] == NULL && !(unit == GV_LIMIT_RATE && has_quota)) {
+        if (own.all[unit] == NULL && !(unit == GV_LIMIT_RATE && has_rate_limit)) {
             own.all[unit] = common.all[unit];
             own.model[unit] = own.model[unit] != NULL ? own.model[unit] : common.model[unit];
         }
@@ -159,7 +159,7 @@ static void read_options(struct gv_loading *loading, struct gv_buf *rules)
     for (size_t i = 0; i < config->tenant_rate_limits.count; i++) { /* check.c reports errors */
         struct gv_limit_rule rule = {.unit = GV_LIMIT_RATE};
         if (parse(config->tenant_rate_limits.items[i], &rule) &&
-            !(gv_limit_rules_use_quota(config) && gv_tenant_has_key(config, rule.tenant)) &&
+            !(gv_limit_rules_use_rate_limiter(config) && gv_tenant_has_key(config, rule.tenant)) &&
             !gv_limit_rules_add(loading, rules, &rule)) {
             return;
         }

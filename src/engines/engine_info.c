@@ -195,15 +195,16 @@ static void update_capacity(struct gv_health_check *check, const struct gv_worke
  * still used, since it may be forwarded to the engine's. Call this before the reported port is
  * stored, so that each port is logged only once. */
 static void check_bootstrap_port(const struct gv_health_check *check,
-                                 const struct gv_worker *worker, uint16_t told)
+                                 const struct gv_worker *worker, uint16_t reported)
 {
     const struct gv_engine_cache *cache = gv_load_cache(check->probe->shared->load, worker->index);
-    bool is_new = !check->is_described || told != gv_engine_cache_told(cache).bootstrap_port;
-    if (is_new && told > 0 && worker->bootstrap_port > 0 && worker->bootstrap_port != told) {
+    bool is_new = !check->is_described || reported != gv_engine_cache_told(cache).bootstrap_port;
+    if (is_new && reported > 0 && worker->bootstrap_port > 0 &&
+        worker->bootstrap_port != reported) {
         /* Event: A prefill engine reports another bootstrap port than the one that was given for
          * it. */
         gv_log(GV_LOG_WARN, "worker.bootstrap_port", GV_STR("worker", check->url),
-               GV_INT("given", worker->bootstrap_port), GV_UINT("told", told),
+               GV_INT("given", worker->bootstrap_port), GV_UINT("told", reported),
                GV_STR("advice", "the given port is used; leave it out to use that of the engine"));
     }
 }
@@ -263,10 +264,10 @@ static void update_registry(struct gv_health_check *check, const struct gv_worke
 {
     check_restart(check, worker);
     report_ignored_models(check);
-    struct gv_cache_told told =
+    struct gv_cache_told reported =
         gv_engine_info_cache(&check->info, check->endpoint->uri.dp_rank, worker->pool);
-    check_bootstrap_port(check, worker, told.bootstrap_port);
-    gv_engine_cache_set_told(gv_load_cache(check->probe->shared->load, worker->index), &told);
+    check_bootstrap_port(check, worker, reported.bootstrap_port);
+    gv_engine_cache_set_told(gv_load_cache(check->probe->shared->load, worker->index), &reported);
     if (!check->is_described) {
         describe(check, worker);
     } else {

@@ -426,7 +426,7 @@ GV_MUST_USE enum gv_err gv_capacity_open(struct gv_mesh *mesh);
 
 struct gv_tenant_limit_sync {
     struct gv_map demands; /* "node\ntenant" -> the demand at that node; owned */
-    uint64_t *sums;        /* owned; of all other nodes, by the quota's tenant */
+    uint64_t *sums;        /* owned; of all other nodes, by the rate limiter's tenant */
 };
 
 GV_MUST_USE enum gv_err gv_tenant_limit_sync_open(struct gv_mesh *mesh);
@@ -434,9 +434,9 @@ void gv_tenant_limit_sync_free(struct gv_mesh *mesh);
 /** Take a load record that is a tenant's demand; false when it is not one. */
 bool gv_tenant_limit_sync_receive(struct gv_mesh *mesh, const char *node,
                                   const struct gv_gossip_load *load);
-/** See gv_mesh_set_quota(). */
+/** See gv_mesh_set_rate_limiter(). */
 void gv_tenant_limit_sync_replace(struct gv_mesh *mesh, struct gv_rate_limiter *rate_limiter);
-/** Publish this node's demands, and give the quota those of the others. */
+/** Publish this node's demands, and give the rate limiter those of the others. */
 void gv_tenant_limit_sync_exchange(struct gv_mesh *mesh);
 
 /* ---- sync/reclaim.c ----------------------------------------------------------------------------

@@ -42,12 +42,12 @@ struct gv_limit_rule {
 /** Does rate_limit.h count the rates of tenants with a key? It does for every list that a node of
  * 0.2.0 can have, so that old and new nodes share them. A longer list is made into rules as a
  * whole. */
-bool gv_limit_rules_use_quota(const struct gv_config *config);
+bool gv_limit_rules_use_rate_limiter(const struct gv_config *config);
 
-/** Set the limits of `charge` and their count. `has_quota`: the tenant has a rate of its own in
- * rate_limit.h, so the default rate does not apply. */
+/** Set the limits of `charge` and their count. `has_rate_limit`: the tenant has a rate of its own
+ * in rate_limit.h, so the default rate does not apply. */
 void gv_limit_rules_find(const struct gv_config *config, struct gv_slice tenant,
-                         struct gv_slice model, bool has_quota, struct gv_charge *charge);
+                         struct gv_slice model, bool has_rate_limit, struct gv_charge *charge);
 
 /** Find the limit of a tenant's tokens per minute over all models. false: it has none. */
 bool gv_limit_rules_tokens(const struct gv_config *config, struct gv_slice tenant,

@@ -27,7 +27,7 @@ enum command_kind {
     COMMAND_PUBLISH_LIST,
     COMMAND_ACTION,
     COMMAND_WORKER_KEY,
-    COMMAND_QUOTA,
+    COMMAND_RATE_LIMITER,
     COMMAND_HEALTH,
     COMMAND_SETTING,
     COMMAND_RULES,
@@ -225,7 +225,8 @@ enum gv_err gv_mesh_set_worker_key(struct gv_mesh *mesh, const char *key)
 
 enum gv_err gv_mesh_set_rate_limiter(struct gv_mesh *mesh, struct gv_rate_limiter *rate_limiter)
 {
-    struct rate_limiter_command *command = write_command(mesh, COMMAND_QUOTA, sizeof *command);
+    struct rate_limiter_command *command =
+        write_command(mesh, COMMAND_RATE_LIMITER, sizeof *command);
     if (command == NULL) {
         return GV_EFULL;
     }
@@ -347,7 +348,7 @@ static void handle(struct gv_mesh *mesh, const struct command *head)
     case COMMAND_WORKER_KEY:
         gv_worker_records_set_key(mesh, ((const struct worker_command *)command)->worker.node_key);
         break;
-    case COMMAND_QUOTA:
+    case COMMAND_RATE_LIMITER:
         gv_tenant_limit_sync_replace(mesh,
                                      ((const struct rate_limiter_command *)command)->rate_limiter);
         break;

@@ -31,7 +31,7 @@ uint32_t gv_tenants_limits(const struct gv_config *config,
                            struct gv_rate_limit limits[GV_TENANT_LIMITS_MAX])
 {
     const struct gv_config_list *list = &config->tenant_rate_limits;
-    if (!gv_limit_rules_use_quota(config)) {
+    if (!gv_limit_rules_use_rate_limiter(config)) {
         return 0;
     }
     uint32_t count = 0;

@@ -160,7 +160,7 @@ struct gv_usage_option {
     struct gv_buf options; /* owned: the client's "stream_options", as raw JSON; empty: none */
     bool has_begun;        /* an attempt has changed "stream_options" in the body */
     bool is_hidden;        /* the current attempt asks for counts that the client must not get */
-    bool only_at_end; /* the engine is told to send counts at the end only, not in each chunk */
+    bool only_at_end;      /* the engine is asked for counts at the end only, not in each chunk */
 };
 
 struct gv_request {

@@ -190,7 +190,7 @@ const char *gv_access_outcome_name(const struct gv_access_record *record)
  * Field policy: The routing policy.
  * Field rule: [The rule](metrics.md#rules-by-which-a-worker-is-chosen) by which it chose the
  * worker.
- * Field depth: The leading blocks of the prompt that the worker was believed to have cached.
+ * Field depth: The leading blocks of the prompt that the worker was expected to have cached.
  * Field blocks: All blocks of the prompt; one has --block-bytes.
  * Field load: The requests that all nodes had at the worker, without this one.
  * Field eligible: The number of workers that could have been chosen.

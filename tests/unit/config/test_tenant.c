@@ -105,7 +105,7 @@ static void a_list_of_rates_too_long_for_the_quota_becomes_rules(void)
         load(&run, FLAGS("--config", write_rates(counts[i], "")), NULL);
         (void)unlink(path);
         CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
-        CU_ASSERT_EQUAL(gv_limit_rules_use_quota(&run.config), i == 0);
+        CU_ASSERT_EQUAL(gv_limit_rules_use_rate_limiter(&run.config), i == 0);
         CU_ASSERT_EQUAL(run.config.limit_rule_count, i == 0 ? 0 : counts[i]);
         done(&run);
         refuses(FLAGS("--config", write_rates(counts[i] - 1, "- t7=1\n")), "'t7' is given twice");
