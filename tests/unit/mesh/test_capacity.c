@@ -107,7 +107,7 @@ static double token_ms(uint32_t index)
 
 static void let_samples_fade(void)
 {
-    mesh.estimator.fade_at_ms = 0;
+    mesh.estimator.expire_at_ms = 0;
     (void)share(0);
 }
 
