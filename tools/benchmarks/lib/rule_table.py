@@ -139,6 +139,7 @@ PLACEMENT = [
 
 ADMISSION = "src/routing/admission/"
 ADMIT, WINDOW = ADMISSION + "admit.c", ADMISSION + "window.c"
+MISS_COUNTERS = ADMISSION + "miss_counters.c"
 TRADE = ("turns_per_minute", "longest_wait_s")
 ON = "--routers 1 --contenders prefix_cost"
 TRACE = f"--agents DIR/agentic/trace.jsonl --half test --engine h100 --engines 1 --seconds 3600 {ON}"
@@ -217,13 +218,13 @@ SWAPPING = [
              "misses in a cache with room do not empty the window"),
     constant("window/hit", HEADERS + "admission/admission.h", "GV_HIT_SHARE", "0.0", TOO_LARGE,
              "of a history, for a hit"),
-    change("window/counters", ADMISSION + "miss_counters.c", "reused > 0 && to->cached_tokens > 0", "false", COUNTERS,
+    change("window/counters", MISS_COUNTERS, "reused > 0 && to->cached_tokens > 0", "false", COUNTERS,
            "the engine's counters tell of misses"),
-    change("window/extend", ADMISSION + "miss_counters.c", "sample.is_hit && cached", "false && cached", COUNTERS,
+    change("window/extend", MISS_COUNTERS, "sample.is_hit && cached", "false && cached", COUNTERS,
            "an interval without a miss lasts until it shows the hits"),
-    constant("window/tolerance", ADMISSION + "miss_counters.c", "TOLERANCE", "0.8", STRAY_COUNTS,
+    constant("window/tolerance", MISS_COUNTERS, "TOLERANCE", "0.8", STRAY_COUNTS,
              "tokens and bytes need not agree"),
-    constant("window/lost", ADMISSION + "miss_counters.c", "LOST_SHARE", "0.9", COUNTERS, "of the histories, for a miss"),
+    constant("window/lost", MISS_COUNTERS, "LOST_SHARE", "0.9", COUNTERS, "of the histories, for a miss"),
 ]
 
 QUEUE = [
