@@ -224,13 +224,13 @@ static void refuse(struct gv_health_check *check, const struct gv_health_check *
 static void fail_unanswered(struct gv_health_check *check, enum gv_cause cause)
 {
     char reason[160];
-    const char *trouble = check->endpoint->trouble;
+    const char *error = check->endpoint->trouble;
     if (cause == GV_CAUSE_TLS) {
-        snprintf(reason, sizeof reason, "health probe: %.140s", trouble);
+        snprintf(reason, sizeof reason, "health probe: %.140s", error);
     } else {
-        bool is_explained = cause != GV_CAUSE_CLOSED && trouble[0] != '\0';
+        bool is_explained = cause != GV_CAUSE_CLOSED && error[0] != '\0';
         snprintf(reason, sizeof reason, "health probe: %s%s%.130s", gv_cause_name(cause),
-                 is_explained ? ": " : "", is_explained ? trouble : "");
+                 is_explained ? ": " : "", is_explained ? error : "");
     }
     /* A TLS handshake that has never worked is a configuration error. The worker is refused, so
      * that requests do not wait for it as they do for an engine that is still starting. */

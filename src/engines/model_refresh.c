@@ -62,7 +62,7 @@ void gv_model_refresh_begin(struct gv_probe *probe, const struct gv_registry_vie
 static bool has_cause(const struct gv_health_check *check, const struct gv_worker *worker)
 {
     struct gv_activity *activity = check->probe->shared->activity;
-    uint64_t refused_at_ms = gv_activity_models_doubted_at(activity, worker->engine);
+    uint64_t refused_at_ms = gv_activity_model_refused_at(activity, worker->engine);
     if (worker->model_count == 0) {
         gv_activity_miss_model(activity, refused_at_ms);
     }

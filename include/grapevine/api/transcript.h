@@ -124,6 +124,20 @@ void gv_transcript_rewind(struct gv_transcript *transcript);
 /** Read the events that were passed on. Can the answer be continued behind them? */
 bool gv_transcript_read(struct gv_transcript *transcript);
 
+/** Return the id of the answer as raw JSON; empty if no event that was read had one. */
+static inline struct gv_slice gv_transcript_id(const struct gv_transcript *transcript)
+{
+    return gv_slice_of(gv_buf_slice(&transcript->names).data, transcript->id_bytes);
+}
+
+/** Return the model that the answer names, as raw JSON; empty if it names none. */
+static inline struct gv_slice gv_transcript_model(const struct gv_transcript *transcript)
+{
+    struct gv_slice names = gv_buf_slice(&transcript->names);
+    size_t from = transcript->id_bytes + transcript->created_bytes;
+    return names.len > from ? gv_slice_of(names.data + from, names.len - from) : gv_slice_text("");
+}
+
 /** Return the "solid" text: that without trailing events of only white space. It is what the next
  * worker's prompt gets. Call gv_transcript_read() first. */
 static inline struct gv_slice gv_transcript_solid(const struct gv_transcript *transcript)

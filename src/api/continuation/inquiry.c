@@ -30,8 +30,6 @@ enum step {
     STEP_NONE
 };
 
-/* ---- arrays of ids ---- */
-
 static struct gv_token_ids tokens_in(struct gv_slice answer)
 {
     return gv_token_ids_read(gv_member_of(answer, "tokens"));
@@ -121,7 +119,6 @@ static void read_store(struct gv_inquiry *inquiry, uint16_t status, struct gv_sl
 static void ask_count(struct gv_inquiry *inquiry, struct gv_pieces *pieces)
 {
     const struct gv_transcript *transcript = inquiry->transcript;
-    size_t before_model = transcript->id_bytes + transcript->created_bytes;
     gv_pieces_text(pieces, "{\"add_special_tokens\":false,\"");
     gv_pieces_text(pieces, inquiry->abilities.tokenize_member);
     gv_pieces_text(pieces, "\":\"");
@@ -131,11 +128,7 @@ static void ask_count(struct gv_inquiry *inquiry, struct gv_pieces *pieces)
     }
     gv_pieces_add(pieces, gv_transcript_solid(transcript));
     gv_pieces_text(pieces, "\"");
-    if (transcript->names.len > before_model) {
-        gv_pieces_member(pieces, "model",
-                         gv_slice_of(gv_buf_slice(&transcript->names).data + before_model,
-                                     transcript->names.len - before_model));
-    }
+    gv_pieces_member(pieces, "model", gv_transcript_model(transcript));
     gv_pieces_text(pieces, "}");
 }
 
@@ -475,9 +468,7 @@ static void write_request(struct gv_inquiry *inquiry, struct gv_pieces *pieces)
         pieces->err = GV_EINVAL;
     } else {
         if (plan->keeps_id) {
-            struct gv_slice names = gv_buf_slice(&transcript->names);
-            gv_body_changes_set(&changes, "request_id",
-                                gv_slice_of(names.data, transcript->id_bytes));
+            gv_body_changes_set(&changes, "request_id", gv_transcript_id(transcript));
         }
         pieces->err =
             gv_continued_body_change(inquiry->continued, transcript, &changes, pieces->out);

@@ -52,11 +52,10 @@ enum gv_err gv_resumed_stream_init(struct gv_resumed_stream *resumed,
     /* The token method closes the reasoning even if the text after it is only white space. */
     size_t text_bytes =
         plan->method == GV_RESUME_TOKENS ? transcript->text.len : transcript->solid_bytes;
-    size_t before_model = transcript->id_bytes + transcript->created_bytes;
     *resumed = (struct gv_resumed_stream){
-        .id = gv_slice_of(names, transcript->id_bytes),
+        .id = gv_transcript_id(transcript),
         .created = gv_slice_of(names + transcript->id_bytes, transcript->created_bytes),
-        .model = gv_slice_of(names + before_model, transcript->names.len - before_model),
+        .model = gv_transcript_model(transcript),
         .format = transcript->format,
         .prompt_tokens = plan->prompt_tokens,
         .reasoning_tokens = plan->reasoning_tokens,

@@ -123,7 +123,7 @@ static void read_error(struct gv_request *request, const struct gv_leg *leg,
     } else if (verdict.kind == GV_VERDICT_NOT_FOUND && is_for_model) {
         event->is_unfit = !request->plan.is_unlisted;
         if (request->plan.model.len > 0) { /* the engine may have unloaded an adapter */
-            gv_activity_doubt_models(activity, leg->endpoint->engine, gv_request_now_ms(request));
+            gv_activity_refuse_model(activity, leg->endpoint->engine, gv_request_now_ms(request));
         }
     } else if (verdict.kind == GV_VERDICT_TOO_LONG && is_for_model && worker != NULL) {
         event->is_unfit = true;

@@ -13,7 +13,7 @@ struct cell {
     _Atomic uint64_t awaited_at_ms;    /* the last call of gv_activity_await() */
     _Atomic uint64_t awaited_since_ms; /* since then there was no pause between calls */
     _Atomic uint64_t silent_at_ms; /* the engine is silent while this is later than heard_at_ms */
-    _Atomic uint64_t models_doubted_at_ms;
+    _Atomic uint64_t model_refused_at_ms;
     _Atomic uint64_t full_until_ms; /* of the worker with this index, not of its engine */
     _Atomic bool was_ready;
     _Atomic bool is_withheld;
@@ -81,7 +81,7 @@ void gv_activity_reset(struct gv_activity *activity, uint32_t engine)
     atomic_store_explicit(&cell->awaited_at_ms, 0, memory_order_relaxed);
     atomic_store_explicit(&cell->awaited_since_ms, 0, memory_order_relaxed);
     atomic_store_explicit(&cell->silent_at_ms, 0, memory_order_relaxed);
-    atomic_store_explicit(&cell->models_doubted_at_ms, 0, memory_order_relaxed);
+    atomic_store_explicit(&cell->model_refused_at_ms, 0, memory_order_relaxed);
     atomic_store_explicit(&cell->was_ready, false, memory_order_relaxed);
     atomic_store_explicit(&cell->is_withheld, false, memory_order_relaxed);
     atomic_store_explicit(&cell->is_paused, false, memory_order_relaxed);
@@ -244,13 +244,13 @@ uint64_t gv_activity_model_missed_at(const struct gv_activity *activity)
     return load_ms(&activity->model_missed_at_ms);
 }
 
-void gv_activity_doubt_models(struct gv_activity *activity, uint32_t engine, uint64_t now_ms)
+void gv_activity_refuse_model(struct gv_activity *activity, uint32_t engine, uint64_t now_ms)
 {
-    store_if_later(&cell_at(activity, engine)->models_doubted_at_ms, now_ms);
+    store_if_later(&cell_at(activity, engine)->model_refused_at_ms, now_ms);
 }
 
-uint64_t gv_activity_models_doubted_at(const struct gv_activity *activity, uint32_t engine)
+uint64_t gv_activity_model_refused_at(const struct gv_activity *activity, uint32_t engine)
 {
     GV_ASSERT(engine < GV_WORKERS_MAX);
-    return load_ms(&activity->cells[engine].models_doubted_at_ms);
+    return load_ms(&activity->cells[engine].model_refused_at_ms);
 }

@@ -90,8 +90,8 @@ void gv_activity_miss_model(struct gv_activity *activity, uint64_t now_ms);
 uint64_t gv_activity_model_missed_at(const struct gv_activity *activity);
 
 /** The engine has refused a model that it listed. It is asked for its models again soon. */
-void gv_activity_doubt_models(struct gv_activity *activity, uint32_t engine, uint64_t now_ms);
+void gv_activity_refuse_model(struct gv_activity *activity, uint32_t engine, uint64_t now_ms);
 /** When that was last; 0: never. */
-uint64_t gv_activity_models_doubted_at(const struct gv_activity *activity, uint32_t engine);
+uint64_t gv_activity_model_refused_at(const struct gv_activity *activity, uint32_t engine);
 
 #endif
