@@ -182,15 +182,16 @@ static void check_policies(struct gv_loading *loading)
     }
 }
 
-/* For these times 0 means the most that the option allows. */
+/* For some times 0 means the most that the option allows. */
 static void lift_limits(struct gv_config *config)
 {
-    static const char *const names[] = {"client-idle-timeout-secs", "client-head-timeout-secs",
-                                        "client-body-timeout-secs", "pool-idle-timeout-secs"};
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
-        const struct gv_option *option = gv_option_find(gv_slice_text(names[i]));
-        uint64_t *field = (void *)((char *)config + option->offset);
-        *field = *field > 0 ? *field : (uint64_t)option->most * 1000;
+    size_t count;
+    const struct gv_option *table = gv_option_table(&count);
+    for (size_t i = 0; i < count; i++) {
+        if (table[i].zero_means_most) {
+            uint64_t *field = (void *)((char *)config + table[i].offset);
+            *field = *field > 0 ? *field : (uint64_t)table[i].most * 1000;
+        }
     }
 }
 

@@ -2,7 +2,8 @@
  * compat.c - the command lines of SMG, sglang-router and vllm-router, where they differ from ours.
  *
  * A flag of theirs is one of these:
- *   - another name of an option: renames[]. It also works as a key of the configuration file.
+ *   - another name of an option: `foreign_names` in its row. It also works as a key of the
+ *     configuration file.
  *   - without a counterpart: flags[]. It is ignored with a note if nothing is lost. It is an error
  *     that says what to do instead if the user relies on it; --compat=warn makes it a note.
  *   - a short form for several settings: flags[], too.
@@ -13,30 +14,6 @@
 
 #include <stddef.h>
 #include <string.h>
-
-/* ---- other names of options ---- */
-
-static const struct {
-    const char *names; /* separated by spaces */
-    const char *option;
-} renames[] = {
-    {"ca-cert-paths", "ca-cert-path"},
-    {"cache-match-threshold", "cache-threshold"},
-    {"header-read-timeout-secs", "client-head-timeout-secs"},
-    {"idle-connection-timeout-secs", "client-idle-timeout-secs"},
-    {"kv-connector", "pd-protocol"},
-    {"least-load-max-waiting-requests", "worker-overload-waiting-requests"},
-    {"priority-scheduler-default-max-class", "max-class"},
-    {"runtime-worker-threads", "threads"},
-    {"spill-abs-threshold", "balance-abs-threshold"},
-    {"spill-rel-threshold", "balance-rel-threshold"},
-    {"sticky-key-idle-secs sticky-least-loaded-session-ttl-secs", "manual-max-idle-secs"},
-    {"sticky-sessions", "routing-key-override"},
-    {"stream-body-stall-timeout-secs", "client-body-timeout-secs"},
-    {"tenant-api-key", "tenant-api-keys"},
-    {"upstream-pool-idle-timeout-secs", "pool-idle-timeout-secs"},
-    {"worker-overload-token-usage", "overload-token-usage-threshold"},
-};
 
 static bool has_name(const char *names, struct gv_slice name)
 {
@@ -51,9 +28,11 @@ static bool has_name(const char *names, struct gv_slice name)
 
 const struct gv_option *gv_compat_option(struct gv_slice name)
 {
-    for (size_t i = 0; i < sizeof renames / sizeof renames[0]; i++) {
-        if (has_name(renames[i].names, name)) {
-            return gv_option_find(gv_slice_text(renames[i].option));
+    size_t count;
+    const struct gv_option *table = gv_option_table(&count);
+    for (size_t i = 0; i < count; i++) {
+        if (table[i].foreign_names != NULL && has_name(table[i].foreign_names, name)) {
+            return &table[i];
         }
     }
     return NULL;

@@ -112,30 +112,21 @@ void gv_lenient_check(struct gv_loading *loading,
     gv_buf_deinit(&messages);
 }
 
-/* Other lists refuse such items, or hold paths, which may have any character. */
 void gv_lenient_warn_of_joined_items(struct gv_loading *loading)
 {
-    const struct gv_config *config = loading->config;
-    const struct {
-        const char *name;
-        const struct gv_config_list *list;
-        const char *separators;
-    } rows[] = {{"cors-allowed-origins", &config->cors_allowed_origins, "," BLANKS},
-                {"request-id-headers", &config->request_id_headers, "," BLANKS},
-                {"routing-key-headers", &config->routing_key_headers, "," BLANKS},
-                {"tenant-header-name", &config->tenant_headers, "," BLANKS},
-                {"objective-class", &config->objectives, "," BLANKS},
-                {"open-engine-paths", &config->open_engine_paths, "," BLANKS},
-                {"open-tenant-paths", &config->open_tenant_paths, "," BLANKS},
-                {"known-model", &config->known_models, ","}};
-    for (size_t row = 0; row < sizeof rows / sizeof rows[0]; row++) {
-        for (size_t i = 0; i < rows[row].list->count; i++) {
-            const char *item = rows[row].list->items[i];
-            if (strpbrk(item, rows[row].separators) != NULL) {
+    size_t count;
+    const struct gv_option *table = gv_option_table(&count);
+    for (const struct gv_option *option = table; option < table + count; option++) {
+        if (option->suspect_separators == NULL) {
+            continue;
+        }
+        const struct gv_config_list *list = (void *)((char *)loading->config + option->offset);
+        for (size_t i = 0; i < list->count; i++) {
+            if (strpbrk(list->items[i], option->suspect_separators) != NULL) {
                 gv_config_notice(loading,
                                  "WARNING: --%s: '%s' is one value, with its commas and blanks; "
                                  "give each value an item of its own",
-                                 rows[row].name, item);
+                                 option->name, list->items[i]);
                 break;
             }
         }

@@ -61,24 +61,12 @@ static const char *value_word(const struct gv_option *option)
     return "";
 }
 
-/* Is the value the name of a routing policy? --header-policy is something else. */
-static bool is_policy(const struct gv_option *option)
-{
-    static const char *const names[] = {"policy", "prefill-policy", "decode-policy"};
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
-        if (strcmp(option->name, names[i]) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* Write the allowed values: a range, or the names of the policies. */
 static void limits(const struct gv_option *option, char *text, size_t size)
 {
     char range[GV_OPTION_NAME_BYTES];
     gv_option_range(option, range);
-    if (!is_policy(option)) {
+    if (!option->is_policy) {
         (void)snprintf(text, size, "%s", option->type == GV_OPTION_TEXT ? "" : range);
         return;
     }
@@ -193,7 +181,7 @@ static enum gv_err print_row(struct gv_buf *out, const struct gv_option *option)
         option->aliases == NULL ? "" : "<br>`--", option->aliases == NULL ? "" : option->aliases,
         option->aliases == NULL ? "" : "`", key, variable, has_default ? "`" : "",
         option->default_text, has_default ? "`" : "", allowed,
-        gv_option_reload_part(option) == GV_RELOAD_RESTART ? "" : "yes", option->help);
+        option->reload == GV_RELOAD_RESTART ? "" : "yes", option->help);
 }
 
 void gv_config_print_markdown(struct gv_buf *out)

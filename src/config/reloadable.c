@@ -1,74 +1,7 @@
-/*
- * reloadable.c - see reload.h. An option that is not listed here needs a restart. One may be listed
- * as a plain value if all its readers get it from gv_proxy_shared.config each time.
- */
+/* reloadable.c - compares and shows the values of options for a reload; see reload.h. */
 #include "config/config_internal.h"
 
 #include <string.h>
-
-static const char *const names[GV_RELOAD_PART_COUNT] = {
-    [GV_RELOAD_RESTART] = "",
-    [GV_RELOAD_KEYS] = "api-key api-key-file tenant-api-keys tenant-api-keys-file "
-                       "control-plane-api-keys control-plane-api-keys-file",
-    [GV_RELOAD_WORKER_KEY] = "worker-api-key worker-api-key-file",
-    [GV_RELOAD_WORKERS] = "worker-urls prefill decode discovery-file dns-refresh-secs",
-    [GV_RELOAD_POLICIES] =
-        "policy prefill-policy decode-policy balance-token-usage-threshold "
-        "overload-token-usage-threshold worker-overload-waiting-requests prefix-token-count "
-        "prefix-hash-load-factor assignment-mode manual-max-idle-secs routing-key-override "
-        "swap-share",
-    [GV_RELOAD_ADMISSION] = "max-concurrent-requests queue-size rate-limit-tokens-per-second",
-    [GV_RELOAD_QUOTA] = "tenant-rate-limit",
-    [GV_RELOAD_NAMES] = "model-alias model-split model-fallback model-fallback-wait-secs",
-    [GV_RELOAD_ACCESS_LOG] = "access-log access-log-sample",
-    [GV_RELOAD_VALUE] =
-        /* limits */
-    "max-payload-size max-buffer-memory max-connections max-head-bytes max-header-count "
-    "max-uri-bytes max-chunk-ext-bytes max-trailer-bytes client-body-min-rate max-unpacked-size "
-    "tenant-token-limit tenant-rate-limit-config "
-    /* timeouts */
-    "request-timeout-secs connect-timeout-secs first-byte-timeout-secs stream-idle-timeout-secs "
-    "client-idle-timeout-secs client-head-timeout-secs client-body-timeout-secs queue-timeout-secs "
-    "prefill-first-byte-timeout-secs decode-first-byte-timeout-secs shutdown-grace-period-secs "
-    "drain-timeout-secs drain-settle-secs "
-    /* requests */
-    "answer-model "
-    "unknown-model forward-paths open-engine-paths open-tenant-paths cors-allowed-origins "
-    "request-id-headers header-policy routing-key-headers decision-headers "
-    "prometheus-require-key error-codes model-memory-secs "
-    "worker-admin-api-key worker-admin-api-key-file "
-    /* waiting for room */
-    "admission max-wait-secs sse-keepalive-secs max-class objective-class tenant-weight "
-    "tenant-cache-salt "
-    "tenant-max-class tenant-max-wait-secs trust-tenant-header tenant-header-name "
-    "worker-wait-secs known-model scaling-target-utilization scaling-window-secs "
-    "scaling-engine-requests "
-    /* routing and retries */
-    "cache-threshold balance-abs-threshold balance-rel-threshold retry-max-retries "
-    "retry-initial-backoff-ms retry-max-backoff-ms retry-backoff-multiplier retry-jitter-factor "
-    "disable-retries abort-cut-streams pd-skip-prefill-tokens hold-tool-calls "
-    "max-held-tool-call-size max-held-tool-call-secs stream-usage "
-    /* health checks */
-    "health-check-interval-secs health-check-timeout-secs health-failure-threshold "
-    "health-success-threshold health-check-endpoint worker-busy-timeout-secs "
-    /* dashboard */
-    "dashboard-window-secs dashboard-timeout-secs dashboard-max-peers "
-    /* log */
-    "log-level log-json trusted-proxies",
-};
-
-enum gv_reload_part gv_option_reload_part(const struct gv_option *option)
-{
-    for (unsigned part = 0; part < GV_RELOAD_PART_COUNT; part++) {
-        struct gv_slice name;
-        for (const char *at = names[part]; gv_option_next_word(&at, &name);) {
-            if (gv_slice_is(name, option->name)) {
-                return (enum gv_reload_part)part;
-            }
-        }
-    }
-    return GV_RELOAD_RESTART;
-}
 
 static const void *field_of(const struct gv_config *config, const struct gv_option *option)
 {

@@ -164,7 +164,7 @@ static void compare(struct reload *reload)
         if (!gv_option_differs(option, old, fresh)) {
             continue;
         }
-        enum gv_reload_part part = gv_option_reload_part(option);
+        enum gv_reload_part part = option->reload;
         reload->changes[part] = true;
         add_line(&reload->report->changed, option->name);
         if (part == GV_RELOAD_RESTART) {

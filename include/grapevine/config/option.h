@@ -2,8 +2,7 @@
  * option.h - the table of all options.
  *
  * Parsing, --help, the names in environment and file, --print-config and docs/options.md are all
- * derived from this table. To add an option, add a field to struct gv_config and a row in
- * option_table.c.
+ * derived from this table. Its rows are in options/, and options/all.def says how to add one.
  *
  *     flag:         --mesh-port 39527
  *     environment:  GRAPEVINE_MESH_PORT=39527
@@ -15,6 +14,7 @@
 #include "grapevine/base/err.h"
 #include "grapevine/base/slice.h"
 #include "grapevine/config/config.h"
+#include "grapevine/config/scope.h"
 
 enum gv_option_type {
     GV_OPTION_SWITCH = 0, /* uint32_t 0 or 1 */
@@ -53,6 +53,21 @@ enum gv_option_group {
     GV_OPTION_GROUP_COUNT
 };
 
+/* What a node has to do when an option has changed. */
+enum gv_reload_part {
+    GV_RELOAD_RESTART = 0, /* nothing less helps */
+    GV_RELOAD_VALUE, /* nothing: all its readers get it from gv_proxy_shared.config each time */
+    GV_RELOAD_KEYS,
+    GV_RELOAD_WORKER_KEY,
+    GV_RELOAD_WORKERS,
+    GV_RELOAD_POLICIES,
+    GV_RELOAD_ADMISSION,
+    GV_RELOAD_QUOTA,
+    GV_RELOAD_NAMES,
+    GV_RELOAD_ACCESS_LOG,
+    GV_RELOAD_PART_COUNT
+};
+
 struct gv_option {
     const char *name;    /* "mesh-port": the flag without its dashes */
     const char *aliases; /* other flags with the same meaning, separated by spaces; NULL: none */
@@ -65,6 +80,15 @@ struct gv_option {
     const char *default_text; /* the default, written as a user would; "": none */
     double least, most;       /* the range, inclusive, in the unit of the option */
     const char *help;         /* a few whole sentences, for --help and docs/options.md */
+    enum gv_reload_part reload;
+    enum gv_option_scope scope; /* whether `vinectl diff` lets nodes differ */
+    bool is_ordered;            /* LIST: the order of its items has a meaning */
+    bool is_policy;             /* TEXT: the name of a routing policy */
+    bool zero_means_most;       /* SECONDS: 0 is replaced by `most` */
+    const char *foreign_names;  /* as `aliases`, but of other routers and not shown in --help */
+    /* LIST: an item with one of these characters was probably meant as several, and gets a warning.
+     * NULL for lists that refuse such items, or that hold paths of files. */
+    const char *suspect_separators;
 };
 
 #define GV_OPTION_NAME_BYTES 64

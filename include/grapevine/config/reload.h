@@ -1,27 +1,12 @@
 /*
- * reload.h - reading the configuration again while a node runs: which options may change then,
- * which have changed, and how a value is shown.
+ * reload.h - reading the configuration again while a node runs: which options have changed, and how
+ * a value is shown.
  */
 #ifndef GV_CONFIG_RELOAD_H
 #define GV_CONFIG_RELOAD_H
 
 #include "grapevine/base/buf.h"
 #include "grapevine/config/option.h"
-
-/* What a node has to do when an option has changed. */
-enum gv_reload_part {
-    GV_RELOAD_RESTART = 0, /* nothing less helps */
-    GV_RELOAD_VALUE,       /* nothing: it is read where it is used */
-    GV_RELOAD_KEYS,
-    GV_RELOAD_WORKER_KEY,
-    GV_RELOAD_WORKERS,
-    GV_RELOAD_POLICIES,
-    GV_RELOAD_ADMISSION,
-    GV_RELOAD_QUOTA,
-    GV_RELOAD_NAMES,
-    GV_RELOAD_ACCESS_LOG,
-    GV_RELOAD_PART_COUNT
-};
 
 /** As gv_config_load(), but the output is appended to `out` and `err` instead of being printed. */
 enum gv_config_outcome gv_config_load_into(int argc, char **argv, char **environment,
@@ -31,8 +16,6 @@ enum gv_config_outcome gv_config_load_into(int argc, char **argv, char **environ
 /** Free what grows with the number of tenants and keys, in a configuration that has been replaced.
  * The other values stay, and so does the answer of gv_config_worker_key(). */
 void gv_config_drop_tenants(struct gv_config *config);
-
-enum gv_reload_part gv_option_reload_part(const struct gv_option *option);
 
 /** Has the option another value? The keys of a file count for the option that has the same field.
  */

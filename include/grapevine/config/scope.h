@@ -19,9 +19,6 @@ enum gv_option_scope {
  */
 enum gv_option_scope gv_option_scope(const char *name);
 
-/** The names of the options that were given `scope` explicitly, separated by spaces. Static. */
-const char *gv_option_scope_names(enum gv_option_scope scope);
-
 /** Is the option `name` a list in which the order has no meaning? */
 bool gv_option_is_unordered(const char *name);
 

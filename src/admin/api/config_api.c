@@ -101,8 +101,7 @@ static json_t *option_json(const struct gv_admin_parts *parts, const struct gv_o
     json_t *json = json_pack("{s:s, s:o?, s:s, s:b, s:b}", "name", option->name, "value",
                              err == GV_OK ? visible_json(gv_buf_slice(&value)) : NULL, "source",
                              is_set ? "setting" : gv_option_source(option, config), "reloadable",
-                             gv_option_reload_part(option) != GV_RELOAD_RESTART, "secret",
-                             (int)option->is_secret);
+                             option->reload != GV_RELOAD_RESTART, "secret", (int)option->is_secret);
     gv_buf_deinit(&value);
     if (option->is_secret && secret != NULL) {
         json_object_set_new(json, "digests", digests_json(config, option, secret, is_brief));

@@ -4,16 +4,16 @@
 #include "support/suite.h"
 
 /* A misspelt name would make a right difference look like a fault, or hide keys that differ. */
-static void every_listed_name_is_an_option_of_one_scope_and_no_secret(void)
+static void an_option_has_the_scope_of_its_row_and_no_secret_may_differ(void)
 {
     size_t count = 0;
-    for (unsigned scope = 0; scope < GV_SCOPE_COUNT; scope++) {
-        struct gv_slice name;
-        for (const char *at = gv_option_scope_names(scope); gv_option_next_word(&at, &name);
-             count++) {
-            const struct gv_option *option = gv_option_find(name);
-            CU_ASSERT_TRUE(option != NULL && !option->is_secret &&
-                           gv_option_scope(option->name) == scope);
+    size_t option_count;
+    const struct gv_option *table = gv_option_table(&option_count);
+    for (size_t i = 0; i < option_count; i++) {
+        CU_ASSERT_EQUAL(gv_option_scope(table[i].name), table[i].scope);
+        if (table[i].scope != GV_SCOPE_CLUSTER) {
+            CU_ASSERT_FALSE(table[i].is_secret);
+            count += 1;
         }
     }
     CU_ASSERT_TRUE(count > 0);
@@ -33,6 +33,6 @@ static void order_counts_only_where_the_first_item_wins(void)
     CU_ASSERT_FALSE(gv_option_is_unordered("policy"));
 }
 
-GV_SUITE("config/scope", GV_CASE(every_listed_name_is_an_option_of_one_scope_and_no_secret),
+GV_SUITE("config/scope", GV_CASE(an_option_has_the_scope_of_its_row_and_no_secret_may_differ),
          GV_CASE(other_options_should_be_the_same_on_all_nodes),
          GV_CASE(order_counts_only_where_the_first_item_wins))
