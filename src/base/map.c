@@ -73,6 +73,16 @@ void gv_map_deinit(struct gv_map *map)
     map->dead_count = 0;
 }
 
+void gv_map_deinit_with_values(struct gv_map *map, enum gv_mem_kind kind)
+{
+    struct gv_slice key;
+    void *value;
+    for (size_t at = 0; gv_map_next(map, &at, &key, &value);) {
+        gv_mem_free(kind, value);
+    }
+    gv_map_deinit(map);
+}
+
 static void check(const struct gv_map *map)
 {
     GV_ASSERT((map->room & (map->room - 1)) == 0 || map->room == 0);

@@ -15,13 +15,7 @@ void gv_model_entries_init(struct gv_model_entries *entries)
 
 static void clear(struct gv_model_entries *entries)
 {
-    size_t cursor = 0;
-    struct gv_slice model;
-    void *text;
-    while (gv_map_next(&entries->by_model, &cursor, &model, &text)) {
-        gv_mem_free(GV_MEM_REGISTRY, text);
-    }
-    gv_map_deinit(&entries->by_model);
+    gv_map_deinit_with_values(&entries->by_model, GV_MEM_REGISTRY);
     gv_model_entries_init(entries);
 }
 

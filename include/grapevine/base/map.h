@@ -34,6 +34,9 @@ void gv_map_init(struct gv_map *map, enum gv_mem_kind kind, size_t max_count,
 /** Free the keys and the table. The values still belong to the caller. */
 void gv_map_deinit(struct gv_map *map);
 
+/** As gv_map_deinit(), but also free each value, which is one allocation of the kind `kind`. */
+void gv_map_deinit_with_values(struct gv_map *map, enum gv_mem_kind kind);
+
 /** The value of `key`, or NULL. */
 void *gv_map_find(const struct gv_map *map, struct gv_slice key);
 

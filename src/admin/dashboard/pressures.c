@@ -59,12 +59,7 @@ void gv_pressures_init(struct gv_pressures *pressures)
 
 void gv_pressures_deinit(struct gv_pressures *pressures)
 {
-    struct gv_slice key;
-    void *model;
-    for (size_t at = 0; gv_map_next(&pressures->models, &at, &key, &model);) {
-        gv_mem_free(GV_MEM_GENERAL, model);
-    }
-    gv_map_deinit(&pressures->models);
+    gv_map_deinit_with_values(&pressures->models, GV_MEM_GENERAL);
 }
 
 static struct gv_slice key_of(const struct gv_worker *worker, uint32_t model, char key[GV_KEY_MAX])

@@ -51,20 +51,10 @@ void gv_window_init(struct gv_window *window, uint64_t now_ms)
     }
 }
 
-static void free_map(struct gv_map *map)
-{
-    struct gv_slice key;
-    void *value;
-    for (size_t at = 0; gv_map_next(map, &at, &key, &value);) {
-        gv_mem_free(GV_MEM_GENERAL, value);
-    }
-    gv_map_deinit(map);
-}
-
 void gv_window_deinit(struct gv_window *window)
 {
-    free_map(&window->models);
-    free_map(&window->workers);
+    gv_map_deinit_with_values(&window->models, GV_MEM_GENERAL);
+    gv_map_deinit_with_values(&window->workers, GV_MEM_GENERAL);
 }
 
 /* A new value has `size` zero bytes. NULL: there is no room. */

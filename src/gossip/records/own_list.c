@@ -18,12 +18,7 @@ void gv_own_list_init(struct gv_gossip *gossip)
 
 void gv_own_list_deinit(struct gv_gossip *gossip)
 {
-    struct gv_slice url;
-    void *entry;
-    for (size_t at = 0; gv_map_next(&gossip->own_list.entries, &at, &url, &entry);) {
-        gv_mem_free(GV_MEM_GOSSIP, entry);
-    }
-    gv_map_deinit(&gossip->own_list.entries);
+    gv_map_deinit_with_values(&gossip->own_list.entries, GV_MEM_GOSSIP);
 }
 
 enum gv_err gv_gossip_list_worker(struct gv_gossip *gossip, struct gv_slice url,

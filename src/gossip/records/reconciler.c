@@ -435,10 +435,5 @@ void gv_reconciler_init(struct gv_gossip *gossip)
 
 void gv_reconciler_deinit(struct gv_gossip *gossip)
 {
-    struct gv_slice url;
-    void *watch;
-    for (size_t at = 0; gv_map_next(&gossip->reconciler.watches, &at, &url, &watch);) {
-        gv_mem_free(GV_MEM_GOSSIP, watch);
-    }
-    gv_map_deinit(&gossip->reconciler.watches);
+    gv_map_deinit_with_values(&gossip->reconciler.watches, GV_MEM_GOSSIP);
 }

@@ -13,13 +13,7 @@ void gv_intern_init(struct gv_intern *table, size_t max_count)
 
 void gv_intern_deinit(struct gv_intern *table)
 {
-    size_t cursor = 0;
-    struct gv_slice key;
-    void *interned;
-    while (gv_map_next(&table->map, &cursor, &key, &interned)) {
-        gv_mem_free(GV_MEM_GOSSIP, interned);
-    }
-    gv_map_deinit(&table->map);
+    gv_map_deinit_with_values(&table->map, GV_MEM_GOSSIP);
 }
 
 struct gv_interned *gv_intern_take(struct gv_intern *table, struct gv_slice text)

@@ -312,10 +312,5 @@ void gv_listed_workers_open(struct gv_mesh *mesh)
 
 void gv_listed_workers_free(struct gv_mesh *mesh)
 {
-    struct gv_slice url;
-    void *listed;
-    for (size_t at = 0; gv_map_next(&mesh->listed_workers.by_url, &at, &url, &listed);) {
-        gv_mem_free(GV_MEM_GOSSIP, listed);
-    }
-    gv_map_deinit(&mesh->listed_workers.by_url);
+    gv_map_deinit_with_values(&mesh->listed_workers.by_url, GV_MEM_GOSSIP);
 }

@@ -368,16 +368,6 @@ enum gv_err gv_remote_state_open(struct gv_mesh *mesh)
     return remote_state->prompts != NULL ? GV_OK : GV_ENOMEM;
 }
 
-static void free_values(struct gv_map *map)
-{
-    struct gv_slice key;
-    void *value;
-    for (size_t at = 0; gv_map_next(map, &at, &key, &value);) {
-        gv_mem_free(GV_MEM_GOSSIP, value);
-    }
-    gv_map_deinit(map);
-}
-
 void gv_remote_state_free(struct gv_mesh *mesh)
 {
     struct gv_remote_state *remote_state = &mesh->remote_state;
@@ -386,7 +376,7 @@ void gv_remote_state_free(struct gv_mesh *mesh)
     }
     remote_state->is_open = false;
     gv_mutex_deinit(&remote_state->opinions_lock);
-    free_values(&remote_state->loads);
-    free_values(&remote_state->opinions);
+    gv_map_deinit_with_values(&remote_state->loads, GV_MEM_GOSSIP);
+    gv_map_deinit_with_values(&remote_state->opinions, GV_MEM_GOSSIP);
     gv_mem_free(GV_MEM_GOSSIP, remote_state->prompts);
 }

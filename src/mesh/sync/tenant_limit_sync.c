@@ -181,11 +181,6 @@ enum gv_err gv_tenant_limit_sync_open(struct gv_mesh *mesh)
 
 void gv_tenant_limit_sync_free(struct gv_mesh *mesh)
 {
-    struct gv_slice key;
-    void *value;
-    for (size_t at = 0; gv_map_next(&mesh->tenant_limit_sync.demands, &at, &key, &value);) {
-        gv_mem_free(GV_MEM_GOSSIP, value);
-    }
-    gv_map_deinit(&mesh->tenant_limit_sync.demands);
+    gv_map_deinit_with_values(&mesh->tenant_limit_sync.demands, GV_MEM_GOSSIP);
     gv_mem_free(GV_MEM_GOSSIP, mesh->tenant_limit_sync.sums);
 }

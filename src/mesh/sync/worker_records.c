@@ -563,10 +563,5 @@ void gv_worker_records_open(struct gv_mesh *mesh)
 
 void gv_worker_records_free(struct gv_mesh *mesh)
 {
-    struct gv_slice key;
-    void *value;
-    for (size_t at = 0; gv_map_next(&mesh->worker_records.by_url, &at, &key, &value);) {
-        gv_mem_free(GV_MEM_GOSSIP, value);
-    }
-    gv_map_deinit(&mesh->worker_records.by_url);
+    gv_map_deinit_with_values(&mesh->worker_records.by_url, GV_MEM_GOSSIP);
 }

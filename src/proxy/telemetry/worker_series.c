@@ -8,20 +8,20 @@
 /* A full cache is emptied. It can fill with names that clients invent, where a worker takes any. */
 #define CACHED_PAIRS_MAX (2 * GV_WORKERS_MAX)
 
-GV_METRIC(
-    requests, COUNTER, "gv_worker_requests_total",
-    "Attempts at a worker, by how they ended: ok, rejected (4xx), error, cancelled.",
-    .labels = {"worker", "model", "outcome"},
-    .remark = "An `error` is a status 5xx, no connection, a timeout or a broken answer. A retry is "
+GV_METRIC(requests, COUNTER, "gv_worker_requests_total",
+          "Attempts at a worker, by how they ended: ok, rejected (4xx), error, cancelled.",
+          .labels = {"worker", "model", "outcome"},
+          .remark =
+              "An `error` is a status 5xx, no connection, a timeout or a broken answer. A retry is "
               "another attempt; prefill and decode are one each. Here and in the other counters "
               "and histograms by worker and model, a model that the worker does not list is "
               "`unknown`, and pairs beyond --metrics-max-pairs are `other`. The series of a "
               "removed worker or an unloaded model are shown once more, and then disappear.");
-GV_METRIC(
-    input_tokens, COUNTER, "gv_worker_input_tokens_total",
-    "Tokens of the prompts that a worker answered, as it reported or else estimated.",
-    .labels = {"worker", "model", "source"},
-    .remark = "Only answers with status 200 count; in a pair, at the prefill worker. `source` is "
+GV_METRIC(input_tokens, COUNTER, "gv_worker_input_tokens_total",
+          "Tokens of the prompts that a worker answered, as it reported or else estimated.",
+          .labels = {"worker", "model", "source"},
+          .remark =
+              "Only answers with status 200 count; in a pair, at the prefill worker. `source` is "
               "`reported` if the answer has its `usage` (of a message: with the tokens read from "
               "and written to the cache), and else `estimated` from the prompt's length.");
 GV_METRIC(output_tokens, COUNTER, "gv_worker_output_tokens_total",
@@ -102,12 +102,7 @@ void gv_series_cache_init(struct gv_series_cache *cache, uint32_t pairs_max)
 
 void gv_series_cache_deinit(struct gv_series_cache *cache)
 {
-    struct gv_slice key;
-    void *series;
-    for (size_t cursor = 0; gv_map_next(&cache->by_pair, &cursor, &key, &series);) {
-        gv_mem_free(GV_MEM_GENERAL, series);
-    }
-    gv_map_deinit(&cache->by_pair);
+    gv_map_deinit_with_values(&cache->by_pair, GV_MEM_GENERAL);
 }
 
 /* Further models of a worker are usually LoRA adapters of the first, and may be hundreds. */

@@ -58,12 +58,7 @@ void gv_departed_models_free(struct gv_departed_models *models)
 {
     if (models != NULL) {
         gv_departed_models_tick(models, 0, 0);
-        struct gv_slice key;
-        void *entry;
-        for (size_t at = 0; gv_map_next(&models->declared, &at, &key, &entry);) {
-            gv_mem_free(GV_MEM_REGISTRY, entry);
-        }
-        gv_map_deinit(&models->declared);
+        gv_map_deinit_with_values(&models->declared, GV_MEM_REGISTRY);
         gv_map_deinit(&models->by_key);
         gv_mutex_deinit(&models->lock);
         gv_mem_free(GV_MEM_REGISTRY, models);
