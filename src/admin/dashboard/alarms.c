@@ -122,7 +122,7 @@ static void judge_group(struct findings *findings, const json_t *group)
 static void judge_share(struct findings *findings, enum alarm_level level, const char *what,
                         double part, double requests)
 {
-    if (requests > 0 && part >= GV_VERDICT_FAILED_SHARE * requests) {
+    if (requests > 0 && part >= GV_ALARMS_FAILED_SHARE * requests) {
         add_alarm(findings, level, what,
                   json_sprintf("%.0f%% of requests %s", 100 * part / requests, what));
     }
@@ -172,7 +172,7 @@ static json_t *take_alarms(struct findings *findings)
     return alarms;
 }
 
-void gv_verdict_set(json_t *overview, const struct gv_figures *per_second)
+void gv_alarms_summarize(json_t *overview, const struct gv_figures *per_second)
 {
     struct findings findings = {.by_kind = {json_object(), json_object(), json_object()}};
     const json_t *nodes = json_object_get(overview, "nodes");

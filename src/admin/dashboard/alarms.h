@@ -10,9 +10,9 @@
 
 #include "admin/dashboard/figures.h"
 
-#define GV_VERDICT_FAILED_SHARE 0.01 /* of requests; from this share on, failures are an alarm */
+#define GV_ALARMS_FAILED_SHARE 0.01 /* of requests; from this share on, failures are an alarm */
 
 /** Set "state", "summary" and "alarms" of `overview` from its "nodes" and "groups". */
-void gv_verdict_set(json_t *overview, const struct gv_figures *per_second);
+void gv_alarms_summarize(json_t *overview, const struct gv_figures *per_second);
 
 #endif

@@ -128,7 +128,7 @@ static void add_report(struct gv_overview *overview, json_t *node, const char *n
     }
     const json_t *admission = json_object_get(report, "admission");
     json_object_set(node, "queued", json_object_get(admission, "waiting_here"));
-    gv_waiting_add(overview->tenants, admission);
+    gv_waiting_tenants_add(overview->tenants, admission);
     add_to_workers(overview, report, per_window);
     merge_requests(overview->decisions, json_object_get(report, "decisions"), name, room);
     merge_requests(overview->failures, json_object_get(report, "failures"), name, room);
@@ -292,14 +292,14 @@ json_t *gv_overview_json(struct gv_overview *overview)
         groups_json(overview), "decisions", overview->decisions, "failures", overview->failures);
     if (json != NULL) {
         json_t *admission = gv_queue_state_json(shared);
-        gv_waiting_set(admission, overview->tenants);
+        gv_waiting_tenants_set(admission, overview->tenants);
         json_object_set_new(json, "admission", admission);
         json_object_set_new(json, "names", gv_mesh_model_rules(overview->parts->mesh));
         gv_token_times_describe(&overview->token_times, !overview->lacks_token_times,
                                 json_object_get(json, "traffic"));
         gv_recorder_describe(overview->parts, overview->histories, json);
         gv_spending_describe(overview->spending, shared, json);
-        gv_verdict_set(json, &overview->per_second);
+        gv_alarms_summarize(json, &overview->per_second);
     }
     return json;
 }

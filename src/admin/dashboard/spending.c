@@ -77,7 +77,7 @@ static void take_row(void *owner, const struct gv_usage_totals_row *row)
     }
 }
 
-/* The tally has a row for each model of a tenant. */
+/* The usage totals have a row for each model of a tenant. */
 static void join_models(struct list *list)
 {
     size_t count = 0;
@@ -126,7 +126,7 @@ void gv_spending_add(json_t *sums, json_t *part)
     }
 }
 
-/* The tally's own names are no tenants, and have no limit. */
+/* The names (other) and (none) in the usage totals are not tenants, and have no limit. */
 void gv_spending_set_limit(json_t *json, const struct gv_proxy_shared *shared, const char *tenant)
 {
     struct gv_token_limit limit;

@@ -56,7 +56,7 @@ static void add_tenant(json_t *list, const json_t *tenant)
     keep_greater(sum, tenant, "served_tokens"); /* each node has the sum over all */
 }
 
-void gv_waiting_add(json_t *sums, const json_t *admission)
+void gv_waiting_tenants_add(json_t *sums, const json_t *admission)
 {
     const json_t *queues = json_object_get(admission, "queues");
     for (size_t q = 0; q < json_array_size(queues) && q < GV_QUEUES_MAX; q++) {
@@ -77,7 +77,7 @@ static bool is_before(const json_t *a, const json_t *b)
                                       : number_in(a, "waiting") > number_in(b, "waiting");
 }
 
-void gv_waiting_set(json_t *admission, const json_t *sums)
+void gv_waiting_tenants_set(json_t *admission, const json_t *sums)
 {
     size_t at;
     json_t *queue;

@@ -11,10 +11,10 @@
 
 /** Add the tenants in the `admission` of one node's report to `sums`, an object that began empty.
  */
-void gv_waiting_add(json_t *sums, const json_t *admission);
+void gv_waiting_tenants_add(json_t *sums, const json_t *admission);
 
 /** Replace the tenants of each queue in `admission` by their sums: by class, then the most
  * requests first. */
-void gv_waiting_set(json_t *admission, const json_t *sums);
+void gv_waiting_tenants_set(json_t *admission, const json_t *sums);
 
 #endif

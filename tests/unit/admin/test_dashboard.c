@@ -1,5 +1,5 @@
 /*
- * test_dashboard.c - the arithmetic of the dashboard: its window, percentiles and verdict.
+ * test_dashboard.c - the arithmetic of the dashboard: its window, percentiles and alarms.
  */
 #include "admin/admin_internal.h"
 #include "admin/dashboard/alarms.h"
@@ -116,10 +116,11 @@ static void buckets_have_the_names_of_the_bounds_of_the_metrics(void)
     }
 }
 
-/* ---- the verdict ---- */
+/* ---- the alarms ---- */
 
 /* The state, and level and count of each alarm, for one node, two workers and 1,000 requests. */
-static const char *verdict(const char *node, const char *first, const char *second, double failed)
+static const char *summary_of(const char *node, const char *first, const char *second,
+                              double failed)
 {
     static char text[100];
     struct gv_figures figures = {{[GV_FIGURE_REQUESTS] = 1000, [GV_FIGURE_FAILED] = failed}};
@@ -127,7 +128,7 @@ static const char *verdict(const char *node, const char *first, const char *seco
                              "groups", "model", "m", "workers", "state", first, "state", second);
     size_t at;
     json_t *alarm;
-    gv_verdict_set(json, &figures);
+    gv_alarms_summarize(json, &figures);
     snprintf(text, sizeof text, "%s", json_string_value(json_object_get(json, "state")));
     json_array_foreach(json_object_get(json, "alarms"), at, alarm)
     {
@@ -140,19 +141,19 @@ static const char *verdict(const char *node, const char *first, const char *seco
 
 static void failures_degrade_from_one_percent_on(void)
 {
-    CU_ASSERT_STRING_EQUAL(verdict("ready", "ready", "ready", 9), "healthy");
-    CU_ASSERT_STRING_EQUAL(verdict("ready", "ready", "ready", 10), "degraded warning:1");
+    CU_ASSERT_STRING_EQUAL(summary_of("ready", "ready", "ready", 9), "healthy");
+    CU_ASSERT_STRING_EQUAL(summary_of("ready", "ready", "ready", 10), "degraded warning:1");
 }
 
 static void drained_workers_are_no_fault(void)
 {
-    CU_ASSERT_STRING_EQUAL(verdict("ready", "ready", "draining", 0), "healthy");
-    CU_ASSERT_STRING_EQUAL(verdict("ready", "draining", "draining", 0), "healthy notice:1");
+    CU_ASSERT_STRING_EQUAL(summary_of("ready", "ready", "draining", 0), "healthy");
+    CU_ASSERT_STRING_EQUAL(summary_of("ready", "draining", "draining", 0), "healthy notice:1");
 }
 
 static void alarms_of_one_kind_are_counted_and_the_worst_comes_first(void)
 {
-    CU_ASSERT_STRING_EQUAL(verdict("not_ready", "not_ready", "pending", 0),
+    CU_ASSERT_STRING_EQUAL(summary_of("not_ready", "not_ready", "pending", 0),
                            "down critical:1 warning:2 warning:1");
 }
 

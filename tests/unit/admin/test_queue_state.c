@@ -125,7 +125,7 @@ static void tenants_of_all_reports_are_added_up_whatever_they_hold(void)
     json_t *sums = json_object();
     for (size_t i = 0; i < sizeof reports / sizeof reports[0]; i++) {
         json_t *report = json_loads(reports[i], 0, NULL);
-        gv_waiting_add(sums, report);
+        gv_waiting_tenants_add(sums, report);
         json_decref(report);
     }
     json_t *admission = json_pack("{s:[{s:s}]}", "queues", "key", "k");
@@ -135,7 +135,7 @@ static void tenants_of_all_reports_are_added_up_whatever_they_hold(void)
         "{\"tenant\":\"a\",\"class\":\"bulk\",\"weight\":0.0,\"waiting\":5,"
         "\"longest_wait_ms\":9,\"served_tokens\":0}]}]}",
         0, NULL);
-    gv_waiting_set(admission, sums);
+    gv_waiting_tenants_set(admission, sums);
     CU_ASSERT(json_equal(admission, expected));
     json_decref(expected);
     json_decref(admission);
