@@ -22,8 +22,8 @@ struct gv_recent_request {
     uint64_t first_byte_us; /* 0: none came */
     uint64_t total_us;
     const char *outcome;      /* static; as in the access log */
-    const char *priority;     /* the same: its class; NULL: it has none */
-    const char *queue_reason; /* the same; NULL: it has not waited for a worker */
+    const char *priority;     /* static; its priority class; NULL: it has none */
+    const char *queue_reason; /* static; what it waited for; NULL: it did not wait */
     uint64_t queue_us;
     uint16_t status;
     bool has_failed;

@@ -2,7 +2,8 @@
  * unserved.h - counts the requests that found no worker of their model, whether they then waited,
  * were refused or went to a fallback. An autoscaler that polls slowly sees them in this counter.
  *
- * Only the service thread makes series, for known models, so the names of clients make none.
+ * admin/api/scaling.c makes a series for each known model. Counting never makes one, so clients
+ * cannot fill /metrics with invented names.
  */
 #ifndef GV_PROXY_UNSERVED_H
 #define GV_PROXY_UNSERVED_H

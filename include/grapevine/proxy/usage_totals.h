@@ -1,8 +1,7 @@
 /*
- * usage_totals.h - what each tenant has used of each model at this node, and which keys it has
- * shown.
+ * usage_totals.h - the requests and tokens of each tenant at this node, by model and by API key.
  *
- * Like the metrics, the tally belongs to the process and begins with it. Any thread.
+ * Like the metrics, the totals are global and count from the start of the process. Any thread.
  */
 #ifndef GV_PROXY_USAGE_TOTALS_H
 #define GV_PROXY_USAGE_TOTALS_H
@@ -16,8 +15,8 @@
 /* Limit of tenants: Pairs of tenant and key whose usage a node counts. Beyond: Further ones are
  * counted as `(other)`. */
 #define GV_USAGE_TOTALS_KEY_ROWS_MAX 262144u
-#define GV_USAGE_TOTALS_OTHER        "(other)" /* the tenant and name of all that has found no room */
-#define GV_USAGE_TOTALS_NO_TENANT    "(none)" /* the tenant of an --api-key */
+#define GV_USAGE_TOTALS_OTHER        "(other)" /* tenant and name of the overflow row */
+#define GV_USAGE_TOTALS_NO_TENANT    "(none)"  /* the tenant of an --api-key */
 
 enum gv_usage_totals_table {
     GV_USAGE_TOTALS_MODELS = 0,
@@ -27,11 +26,11 @@ enum gv_usage_totals_table {
 
 enum gv_usage_totals_count {
     GV_USAGE_TOTALS_REQUESTS = 0,
-    GV_USAGE_TOTALS_LIMITED, /* those of the requests that a limit of the tenant has refused */
+    GV_USAGE_TOTALS_LIMITED, /* requests that a limit of the tenant has refused */
     GV_USAGE_TOTALS_PROMPT,
     GV_USAGE_TOTALS_CACHED,
     GV_USAGE_TOTALS_OUTPUT,
-    GV_USAGE_TOTALS_ESTIMATED, /* those of the tokens of prompt and output that are estimates */
+    GV_USAGE_TOTALS_ESTIMATED, /* prompt and output tokens that were estimated, not reported */
     GV_USAGE_TOTALS_COUNT
 };
 

@@ -125,7 +125,8 @@ static void count(const struct gv_access_record *record)
         gv_metric_add(GV_CELL_AT(skips_family, record->skip, gv_skip_name(record->skip)), 1);
     }
     if (record->asked_model != NULL) {
-        /* The names that match a pattern are the clients' choice, and so no labels. */
+        /* Clients can invent any number of names that match a pattern, so the label has the pattern
+         * instead of such a name. */
         bool is_asked = strcmp(record->chosen_model, record->asked_model) == 0;
         gv_metric_add(GV_CELL(names_family, record->model_rule,
                               is_asked ? record->model_rule : record->chosen_model,
@@ -288,7 +289,8 @@ void gv_access_write(const struct gv_access_record *record)
         GV_STR("estimated", gv_spent_mark(&record->spent)),
         GV_REAL("between_tokens_ms", gv_access_between_tokens_us(record) / 1e3),
         GV_STR("api_key", record->api_key != NULL ? record->api_key : ""),
-        /* The line ends here unless a rule has applied. */
+        /* A field without a key ends the line, so the last two fields are logged only if a rule for
+           model names has applied. */
         record->asked_model != NULL ? GV_STR("asked_model", record->asked_model)
                                     : (struct gv_log_field){.key = NULL},
         GV_FLAG("fallback", record->is_fallback),

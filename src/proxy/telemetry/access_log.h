@@ -48,7 +48,7 @@ enum gv_outcome {
     GV_OUTCOME_OK = 0,      /* the client got a whole answer */
     GV_OUTCOME_CUT,         /* the response broke off after its head */
     GV_OUTCOME_CLIENT_GONE, /* the client disconnected */
-    GV_OUTCOME_REFUSED,     /* this and the next three: the engine's response, by its verdict */
+    GV_OUTCOME_REFUSED, /* REFUSED to ABORTED: the engine's own error; see enum gv_verdict_kind */
     GV_OUTCOME_REJECTED,
     GV_OUTCOME_FAILED,
     GV_OUTCOME_ABORTED,
@@ -68,11 +68,11 @@ struct gv_access_record {
     const char *key;         /* "pool::model" of its worker or queue; "" or NULL none */
     const char *asked_model; /* the name in the request, if a rule applies to it; else NULL */
     const char *model_rule;  /* with `asked_model`: the name of that rule, which may be a pattern */
-    const char *chosen_model;           /* with `asked_model`: what the rule has made of it */
+    const char *chosen_model;           /* with `asked_model`: the model that the rule chose */
     bool is_fallback;                   /* the first choice had no worker, or too long a queue */
     const struct gv_decision *decision; /* that chose the worker; NULL none */
     const struct gv_decision *prefill_decision; /* NULL none */
-    enum gv_skip skip;                          /* why there is none */
+    enum gv_skip skip;                          /* why the prefill was skipped */
     uint64_t
         predicted_tokens; /* cached at the worker that computes the prompt, as the trie predicts */
     uint64_t cached_tokens; /* as the engine reported */
@@ -80,7 +80,7 @@ struct gv_access_record {
     struct gv_spent spent;
     struct gv_slice model; /* as workers list it; empty: none */
     struct gv_access_delays delays;
-    const char *priority;     /* static: the name of its class; NULL: it was not placed */
+    const char *priority;     /* its priority class, static; NULL: it was not placed */
     const char *queue_reason; /* static: what it waited for in the router; NULL: it did not */
     uint64_t queue_us;
     uint64_t streamed_tokens; /* of a stream that one worker made; else 0 */
@@ -93,7 +93,7 @@ struct gv_access_record {
     const char *api_key; /* its name or digest; "" or NULL none */
     struct gv_addr client;
     enum gv_access_protocol protocol;
-    bool is_late_bill; /* no request, but the tokens of an earlier one; see background.h */
+    bool is_late_bill; /* only the tokens of a request counted earlier; see background.h */
     bool is_routine;   /* a successful readiness probe: logged at debug level only */
 };
 
@@ -121,7 +121,8 @@ void gv_access_tenant(const char *tenant, bool is_admitted);
 /** Count an HTTP/2 connection that ended because of what its client sent; `why` is static. */
 void gv_access_http2_end(const char *why);
 
-/** The mean of a whole stream, so that no token costs a look at the clock. 0: not known. */
+/** The mean time between the tokens of a stream; 0: not known. It is computed from the times of the
+ * first and the last byte, so that the clock need not be read for each token. */
 double gv_access_between_tokens_us(const struct gv_access_record *record);
 
 #endif

@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 #define BATCH_BYTES    (128u * 1024) /* a batch of this size takes no further span */
-#define SPAN_BYTES     (64u * 1024)  /* more than all texts of a span take with their escapes */
+#define SPAN_BYTES     (64u * 1024)  /* enough for the largest span as JSON */
 #define ANSWER_BYTES   4096u
 #define BATCH_DELAY_MS 500u
 #define TIMEOUT_MS     10000u /* the default of OpenTelemetry's exporters */
@@ -65,7 +65,7 @@ struct gv_exporter {
     bool is_sending; /* the first batch */
     uint64_t backoff_ms;
     uint64_t retry_at_ms;
-    uint64_t quiet_until_ms; /* by the collector's Retry-After, which a flush respects too */
+    uint64_t quiet_until_ms; /* the collector's Retry-After; even a flush waits for it */
     uint64_t warn_at_ms;     /* no warning before */
     uint64_t flush_until_ms; /* 0: gv_exporter_flush() was not called */
 };

@@ -2,7 +2,7 @@
  * exporter.h - sends the spans of one loop to an OpenTelemetry collector, by OTLP over HTTP.
  *
  * Spans are encoded into batches, which are sent one at a time when they are full or half a second
- * old. A batch that fails for a passing reason is sent again, with exponential backoff and not
+ * old. A batch that fails for a transient reason is sent again, with exponential backoff and not
  * before the collector's Retry-After. No request
  * ever waits for the collector: while the queue is full, new spans are dropped and counted.
  *

@@ -62,8 +62,9 @@ GV_MUST_USE enum gv_err gv_otlp_encode(struct gv_buf *out, const struct gv_otlp_
 /** How many spans does a collector's answer of success say that it has rejected? */
 uint64_t gv_otlp_rejected_count(struct gv_slice answer);
 
-/** What a collector's answer says to people: the message of a refusal or of a partial success, or
- * the whole answer if it is not JSON. Borrowed, with the escapes of JSON; empty: nothing. */
+/** The text to log from a collector's answer: the message of an error or of a partial success, or
+ * the whole answer if it is not JSON. Borrowed, and still escaped as JSON; empty if there is none.
+ */
 struct gv_slice gv_otlp_message(struct gv_slice answer);
 
 #endif

@@ -61,7 +61,8 @@ bool gv_trace_replaces_header(const struct gv_trace *trace, struct gv_slice name
            (trace->parent_id == 0 && gv_slice_equal_nocase(name, gv_slice_text("tracestate")));
 }
 
-/* The head of the leg begins with "METHOD TARGET HTTP/1.1", and is freed before its span ends. */
+/* Copy the URL for the span out of the request line, "METHOD TARGET HTTP/1.1", because the head of
+ * the leg is freed before its span ends. */
 static void keep_url(const struct gv_leg *leg, char url[GV_OTLP_TEXT_BYTES])
 {
     struct gv_slice head = gv_buf_slice(&leg->head);

@@ -23,7 +23,7 @@ struct row {
 struct table {
     struct gv_map rows;
     struct row *newest;
-    struct row other; /* the last of the list */
+    struct row other; /* counts what gets no row of its own; it ends the list */
 };
 
 GV_METRIC(ended_family, COUNTER, "gv_tenant_ended_total",
@@ -70,7 +70,7 @@ static void open_table(struct table *table, size_t rows_max)
     table->newest = &table->other;
 }
 
-/* One allocation, with the printable names behind the row. NULL: out of memory. */
+/* Make a row, with printable copies of the names in the same allocation. NULL: out of memory. */
 static struct row *new_row(struct gv_slice tenant, struct gv_slice name)
 {
     struct gv_buf text;
@@ -118,8 +118,9 @@ static struct row *row_of(struct table *table, struct gv_slice tenant, struct gv
     return row;
 }
 
-/* The clocks of two loops differ a little, so `now_ms` may be before the last request. */
-static void advance(struct row *row, uint64_t now_ms)
+/* Move the row's two one-minute windows forward to `now_ms`. The clocks of two loops differ a
+ * little, so `now_ms` may be before the last request. */
+static void advance_windows(struct row *row, uint64_t now_ms)
 {
     if (now_ms > row->last_ms) {
         uint64_t minutes = now_ms / MINUTE_MS - row->last_ms / MINUTE_MS;
@@ -133,7 +134,7 @@ static void advance(struct row *row, uint64_t now_ms)
 
 static void add(struct row *row, const uint64_t counts[GV_USAGE_TOTALS_COUNT], uint64_t now_ms)
 {
-    advance(row, now_ms);
+    advance_windows(row, now_ms);
     row->tokens += counts[GV_USAGE_TOTALS_PROMPT] + counts[GV_USAGE_TOTALS_OUTPUT];
     for (unsigned i = 0; i < GV_USAGE_TOTALS_COUNT; i++) {
         row->sums.counts[i] += counts[i];
@@ -191,7 +192,8 @@ void gv_usage_totals_each(enum gv_usage_totals_table table, uint64_t now_ms,
         struct row row = *next;
         gv_mutex_unlock(&lock);
         row.sums.idle_ms = now_ms > row.last_ms ? now_ms - row.last_ms : 0;
-        advance(&row, now_ms);
+        advance_windows(&row, now_ms);
+        /* A sliding window: the previous minute counts as far as it is in the last 60 s. */
         uint64_t overlap_ms = MINUTE_MS - row.last_ms % MINUTE_MS;
         row.sums.tokens_per_min = row.tokens + row.earlier_tokens * overlap_ms / MINUTE_MS;
         if (row.sums.counts[GV_USAGE_TOTALS_REQUESTS] > 0) {

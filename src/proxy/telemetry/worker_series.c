@@ -105,7 +105,8 @@ void gv_series_cache_deinit(struct gv_series_cache *cache)
     gv_map_deinit_with_values(&cache->by_pair, GV_MEM_GENERAL);
 }
 
-/* Further models of a worker are usually LoRA adapters of the first, and may be hundreds. */
+/* The model under which a worker's token times are counted. Its other models are usually LoRA
+ * adapters of the first, and may be hundreds, which is too many for a fine histogram each. */
 static const char *first_model(const struct gv_worker *worker)
 {
     return worker != NULL && worker->model_count > 0 ? worker->models[0] : GV_MODEL_UNKNOWN;

@@ -30,8 +30,8 @@ struct gv_worker_series {
     struct gv_metric *output_tokens[GV_TOKEN_SOURCE_COUNT];
     struct gv_metric *first_token;
     struct gv_metric *duration;
-    struct gv_metric
-        *model_first_token; /* as clients see it; of all workers with its first model */
+    /* Token times as clients see them, shared by all workers that have the same first model. */
+    struct gv_metric *model_first_token;
     struct gv_metric *model_between_tokens;
     struct gv_metric *predicted_tokens; /* NULL until the engine reports cached tokens */
     struct gv_metric *cached_tokens;

@@ -1,6 +1,6 @@
 /*
- * queue_metrics.h - counts the requests that wait for room at a worker, and the service that
- * tenants get. The gauges of the queues are the admin API's. One thread per struct.
+ * queue_metrics.h - counts the requests that wait for room at a worker, and the tokens served to
+ * each tenant. admin/api/queue_state.c sets the gauges of the queues. One thread per struct.
  */
 #ifndef GV_PROXY_QUEUE_METRICS_H
 #define GV_PROXY_QUEUE_METRICS_H
@@ -15,8 +15,8 @@
     X(OFF, "off")           /* by --admission off, or because the queues are suspended */          \
     X(DRAINING, "draining") /* the node shuts down */                                              \
     X(LIMIT, "node_limit")  /* it is shed: memory or connections run short */                      \
-    X(REFUSED, "refused")   /* its longest wait is over */                                         \
-    X(FAILED, "failed")     /* no worker has come */                                               \
+    X(REFUSED, "refused")   /* it has waited as long as it may */                                  \
+    X(FAILED, "failed")     /* no worker became eligible in time */                                \
     X(GONE, "client_gone")
 
 enum gv_wait_end {
@@ -40,11 +40,11 @@ void gv_queue_metrics_begin(enum gv_priority priority, const char *reason);
 void gv_queue_metrics_end(struct gv_queue_metrics *metrics, enum gv_priority priority,
                           enum gv_wait_end end, uint64_t waited_us);
 
-/** A request begins to wait for an eligible worker, or ends that. */
+/** Count a request that begins (`is_parked`) or ceases to wait because no worker is eligible. */
 void gv_queue_metrics_park(struct gv_queue_metrics *metrics, bool is_parked);
 
-/** The counter of the tokens of a tenant. Those behind the first `series_max` share one with NULL,
- * which stands for all whom the options do not name. */
+/** The counter of the tokens served to `tenant`, which is NULL for one that no option names. Such
+ * tenants, and those after the first `series_max`, share the series (other). */
 struct gv_metric *gv_queue_metrics_service(const char *tenant, uint32_t series_max);
 
 #endif
