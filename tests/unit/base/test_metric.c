@@ -1,5 +1,5 @@
 /* Metrics and their text format: types, labels, escaping, limits, threads, out of memory. */
-#include "grapevine/base/metric.h"
+#include "base/metric_internal.h"
 #include "support/suite.h"
 #include <pthread.h>
 #include <stdio.h>
@@ -260,7 +260,30 @@ static void concurrent_updates_are_all_counted(void)
                            "t_threads_sum 8000\nt_threads_count 8000\n");
 }
 
-GV_SUITE("base/metric", GV_CASE(a_counter_is_rendered_with_escaped_labels),
+GV_METRIC(early_row, GAUGE, "t_early", "Early.", .remark = "Only for the manual.");
+GV_METRIC(late_row, COUNTER, "t_late_total", "Late.", .labels = {"side"}, GV_METRIC_SLOTS(2),
+          .shown = GV_SHOWN_ONCE_USED);
+
+static void rows_are_registered_by_when_they_are_shown(void)
+{
+    CU_ASSERT_EQUAL(gv_metric_register_rows(GV_SHOWN_FROM_START), GV_OK);
+    expect(&early_row, "# HELP t_early Early.\n# TYPE t_early gauge\n");
+    for (size_t i = 0; gv_metric_family_at(i) != NULL; i++) {
+        CU_ASSERT_PTR_NOT_EQUAL(gv_metric_family_at(i), &late_row);
+    }
+}
+
+static void a_slot_looks_its_cell_up_once(void)
+{
+    gv_metric_add(GV_CELL_AT(late_row, 1, "right"), 1);
+    gv_metric_add(GV_CELL_AT(late_row, 0, "left"), 5);
+    gv_metric_add(GV_CELL_AT(late_row, 1, "not looked up"), 1);
+    CU_ASSERT_EQUAL(gv_metric_value(GV_CELL(late_row, "right")), 2.0);
+    CU_ASSERT_EQUAL(gv_metric_cell_count(&late_row), 2);
+}
+
+GV_SUITE("base/metric", GV_CASE(rows_are_registered_by_when_they_are_shown),
+         GV_CASE(a_slot_looks_its_cell_up_once), GV_CASE(a_counter_is_rendered_with_escaped_labels),
          GV_CASE(cells_with_different_labels_are_distinct),
          GV_CASE(a_gauge_renders_every_kind_of_number),
          GV_CASE(a_histogram_is_cumulative_and_its_bounds_are_inclusive),
