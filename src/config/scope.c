@@ -1,8 +1,6 @@
 /* scope.c - see scope.h. */
 #include "grapevine/config/scope.h"
 
-#include "grapevine/config/option.h"
-
 enum gv_option_scope gv_option_scope(const char *name)
 {
     const struct gv_option *option = gv_option_find(gv_slice_text(name));

@@ -14,7 +14,6 @@
 #include "grapevine/base/err.h"
 #include "grapevine/base/slice.h"
 #include "grapevine/config/config.h"
-#include "grapevine/config/scope.h"
 
 enum gv_option_type {
     GV_OPTION_SWITCH = 0, /* uint32_t 0 or 1 */
@@ -66,6 +65,14 @@ enum gv_reload_part {
     GV_RELOAD_NAMES,
     GV_RELOAD_ACCESS_LOG,
     GV_RELOAD_PART_COUNT
+};
+
+enum gv_option_scope {
+    GV_SCOPE_CLUSTER = 0, /* the same on all nodes, or clients are treated differently */
+    GV_SCOPE_PRESENCE,    /* a path: it may differ, but all nodes should have one, or none */
+    GV_SCOPE_WORKERS,     /* lists workers: it differs while a change is tried or rolled out */
+    GV_SCOPE_NODE,        /* names the node, or fits it to its host */
+    GV_SCOPE_COUNT
 };
 
 struct gv_option {

@@ -5,15 +5,7 @@
 #ifndef GV_CONFIG_SCOPE_H
 #define GV_CONFIG_SCOPE_H
 
-#include <stdbool.h>
-
-enum gv_option_scope {
-    GV_SCOPE_CLUSTER = 0, /* the same on all nodes, or clients are treated differently */
-    GV_SCOPE_PRESENCE,    /* a path: it may differ, but all nodes should have one, or none */
-    GV_SCOPE_WORKERS,     /* lists workers: it differs while a change is tried or rolled out */
-    GV_SCOPE_NODE,        /* names the node, or fits it to its host */
-    GV_SCOPE_COUNT
-};
+#include "grapevine/config/option.h"
 
 /** The scope of the option `name`; GV_SCOPE_CLUSTER also for one that this version does not know.
  */
