@@ -106,20 +106,20 @@ double gv_access_between_tokens_us(const struct gv_access_record *record)
 
 static void count(const struct gv_access_record *record)
 {
-    const char *api = api_label(record->api);
     size_t slot =
         (size_t)record->api * STATUS_COUNT + (record->status < STATUS_COUNT ? record->status : 0);
     char status[8] = "";
     if (gv_metric_in_slot(&requests_family, slot) == NULL) {
         snprintf(status, sizeof status, "%u", record->status);
     }
-    gv_metric_add(GV_CELL_AT(requests_family, slot, api, status), 1);
-    gv_metric_observe(GV_CELL_AT(duration_family, record->api, api),
+    gv_metric_add(GV_CELL_AT(requests_family, slot, api_label(record->api), status), 1);
+    gv_metric_observe(GV_CELL_AT(duration_family, record->api, api_label(record->api)),
                       (double)record->total_us / 1e6);
     gv_metric_add(GV_CELL_AT(protocols_family, record->protocol, protocol_name(record->protocol)),
                   1);
     if (record->outcome != GV_OUTCOME_OK) {
-        gv_metric_add(GV_CELL(failures_family, api, gv_access_outcome_name(record)), 1);
+        gv_metric_add(
+            GV_CELL(failures_family, api_label(record->api), gv_access_outcome_name(record)), 1);
     }
     if (record->skip != GV_SKIP_NONE) {
         gv_metric_add(GV_CELL_AT(skips_family, record->skip, gv_skip_name(record->skip)), 1);
@@ -134,7 +134,7 @@ static void count(const struct gv_access_record *record)
                       1);
     }
     if (record->first_byte_us > 0) {
-        gv_metric_observe(GV_CELL_AT(first_byte_family, record->api, api),
+        gv_metric_observe(GV_CELL_AT(first_byte_family, record->api, api_label(record->api)),
                           (double)record->first_byte_us / 1e6);
     }
 }
@@ -324,10 +324,9 @@ void gv_access_retry(enum gv_cause cause)
 
 void gv_access_decision(enum gv_pool pool, const struct gv_decision *decision)
 {
-    const char *name = gv_pool_name(pool);
-    gv_metric_add(GV_CELL_AT(decisions_family, pool * GV_RULE_COUNT + decision->rule, name,
-                             gv_rule_name(decision->rule)),
+    gv_metric_add(GV_CELL_AT(decisions_family, pool * GV_RULE_COUNT + decision->rule,
+                             gv_pool_name(pool), gv_rule_name(decision->rule)),
                   1);
-    gv_metric_add(GV_CELL_AT(blocks_family, pool, name), decision->block_count);
-    gv_metric_add(GV_CELL_AT(matched_family, pool, name), decision->depth);
+    gv_metric_add(GV_CELL_AT(blocks_family, pool, gv_pool_name(pool)), decision->block_count);
+    gv_metric_add(GV_CELL_AT(matched_family, pool, gv_pool_name(pool)), decision->depth);
 }
