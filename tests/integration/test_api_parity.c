@@ -1,16 +1,11 @@
 /* test_api_parity.c - what coding agents send beside chats, through the data path of one loop. */
 #include "grapevine/api/api.h"
 #include "grapevine/proxy/worker_metrics.h"
-#include "support/replies.h"
-#include "support/suite.h"
-#include "support/talk.h"
-#include <stdio.h>
+#include "support/harness.h"
 
 #define MESSAGES  "/v1/messages"
 #define RESPONSES "/v1/responses"
 #define QUESTION  "\"messages\":[{\"role\":\"user\",\"content\":\"hi\"}]"
-
-static struct gv_rig rig;
 
 static int post(const char *path, const char *body)
 {
@@ -27,10 +22,9 @@ static void websocket_handshake_gets_426_on_every_path(void)
     struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_ok);
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
         for (size_t u = 0; u < sizeof upgrades / sizeof upgrades[0]; u++) {
-            struct gv_reply reply;
-            gv_talk_ask(rig.port, "GET", paths[i], upgrades[u], NULL, &reply);
+            struct gv_reply reply = gv_talk_ask(rig.port, "GET", paths[i], upgrades[u], NULL);
             GV_ASSERT_HEADER(&reply, "upgrade", "HTTP/1.1");
-            GV_CONSUME_REPLY(&reply, 426, "by plain HTTP");
+            GV_ASSERT_REPLY(reply, 426, "by plain HTTP");
         }
     }
     CU_ASSERT_EQUAL(atomic_load(&fake->request_count), 0);
@@ -48,10 +42,10 @@ static void thread_is_refused_unless_the_body_has_the_whole_conversation(void)
         "{\"thread\":{\"type\":null}," QUESTION "}", "{\"thread\":\"thread_1\"," QUESTION "}"};
     struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_ok);
     for (size_t i = 0; i < sizeof partial / sizeof partial[0]; i++) {
-        struct gv_reply reply;
-        gv_talk_ask(rig.port, "POST", MESSAGES "?beta=true", NULL, partial[i], &reply);
-        GV_CONSUME_REPLY(
-            &reply, 400,
+        struct gv_reply reply =
+            gv_talk_ask(rig.port, "POST", MESSAGES "?beta=true", NULL, partial[i]);
+        GV_ASSERT_REPLY(
+            reply, 400,
             ",\"details\":{\"error_code\":\"thread_unsupported_request\"}},\"type\":\"error\"}");
     }
     CU_ASSERT_EQUAL(atomic_load(&fake->request_count), 0);
@@ -134,7 +128,7 @@ static bool reply_as_decode(struct gv_fake *fake, int fd)
     return false;
 }
 
-/* Prefill is rig.fakes[0]. */
+/* Prefill is gv_fakes[0]. */
 static void start_pair(void)
 {
     static char protocol[] = "vllm";
@@ -147,14 +141,13 @@ static void start_pair(void)
 
 static void message_of_a_pair_has_the_cached_tokens_of_prefill(void)
 {
-    struct gv_reply reply;
     start_pair();
-    gv_talk_ask(rig.port, "POST", MESSAGES, NULL, "{" QUESTION "}", &reply);
+    struct gv_reply reply = gv_talk_ask(rig.port, "POST", MESSAGES, NULL, "{" QUESTION "}");
     CU_ASSERT(reply.whole);
-    GV_CONSUME_REPLY(&reply, 200, "{" CALL USAGE(936, 64) "}");
-    gv_talk_ask(rig.port, "POST", MESSAGES, NULL, "{\"stream\":true," QUESTION "}", &reply);
+    GV_ASSERT_REPLY(reply, 200, "{" CALL USAGE(936, 64) "}");
+    reply = gv_talk_ask(rig.port, "POST", MESSAGES, NULL, "{\"stream\":true," QUESTION "}");
     CU_ASSERT(reply.whole);
-    GV_CONSUME_REPLY(&reply, 200, USAGE(936, 64) "}\n\nevent: message_stop");
+    GV_ASSERT_REPLY(reply, 200, USAGE(936, 64) "}\n\nevent: message_stop");
     gv_rig_stop(&rig);
 }
 
@@ -167,15 +160,15 @@ static void prefill_computes_one_token_of_a_request_with_token_ids(void)
                                  "\"min_tokens\":9,\"seed\":4}}"),
                     200);
     CU_ASSERT(
-        gv_fake_was_sent(&rig.fakes[0], "{\"max_tokens\":1,\"min_tokens\":0,\"n\":1,\"seed\":4}"));
-    CU_ASSERT(gv_fake_was_sent(&rig.fakes[0], "do_remote_decode"));
-    CU_ASSERT(gv_fake_was_sent(&rig.fakes[1], "{\"max_tokens\":50,\"min_tokens\":9,\"seed\":4}"));
-    CU_ASSERT(gv_fake_was_sent(&rig.fakes[1], "\"remote_port\":7"));
+        gv_fake_was_sent(&gv_fakes[0], "{\"max_tokens\":1,\"min_tokens\":0,\"n\":1,\"seed\":4}"));
+    CU_ASSERT(gv_fake_was_sent(&gv_fakes[0], "do_remote_decode"));
+    CU_ASSERT(gv_fake_was_sent(&gv_fakes[1], "{\"max_tokens\":50,\"min_tokens\":9,\"seed\":4}"));
+    CU_ASSERT(gv_fake_was_sent(&gv_fakes[1], "\"remote_port\":7"));
     /* Decode alone can serve these. */
     CU_ASSERT_EQUAL(post(TOKENS, "{\"token_ids\":[1],\"sampling_params\":{\"n\":2}}"), 200);
     CU_ASSERT_EQUAL(post(TOKENS, "{\"token_ids\":[1],\"sampling_params\":{\"prompt_logprobs\":0}}"),
                     200);
-    CU_ASSERT_EQUAL(atomic_load(&rig.fakes[0].request_count), 1);
+    CU_ASSERT_EQUAL(atomic_load(&gv_fakes[0].request_count), 1);
     gv_rig_stop(&rig);
 }
 
@@ -188,14 +181,14 @@ static void no_worker_gets_the_billing_line_of_a_message(void)
     start_pair();
     CU_ASSERT_EQUAL(post(MESSAGES "?beta=true", BILLED), 200);
     for (int i = 0; i < 2; i++) {
-        CU_ASSERT(gv_fake_was_sent(&rig.fakes[i], "\"Be brief\""));
-        CU_ASSERT_FALSE(gv_fake_was_sent(&rig.fakes[i], "billing"));
+        CU_ASSERT(gv_fake_was_sent(&gv_fakes[i], "\"Be brief\""));
+        CU_ASSERT_FALSE(gv_fake_was_sent(&gv_fakes[i], "billing"));
     }
     CU_ASSERT_EQUAL(post(MESSAGES "/count_tokens", BILLED), 200);
-    CU_ASSERT(gv_fake_was_sent(&rig.fakes[1], "count_tokens"));
-    CU_ASSERT_FALSE(gv_fake_was_sent(&rig.fakes[1], "billing"));
+    CU_ASSERT(gv_fake_was_sent(&gv_fakes[1], "count_tokens"));
+    CU_ASSERT_FALSE(gv_fake_was_sent(&gv_fakes[1], "billing"));
     CU_ASSERT_EQUAL(post("/tokenize", BILLED), 200);
-    CU_ASSERT(gv_fake_was_sent(&rig.fakes[1], BILLED));
+    CU_ASSERT(gv_fake_was_sent(&gv_fakes[1], BILLED));
     gv_rig_stop(&rig);
 }
 
@@ -219,18 +212,17 @@ static void conversations_stay_with_their_workers_on_every_path(void)
         for (int turn = 0; turn < 6; turn++) {
             char body[8192];
             char worker[128] = "";
-            struct gv_reply reply;
             size_t len = (size_t)snprintf(body, sizeof body, "%s%d%s", row[1], turn, row[2]);
             for (int i = 0; i < 300 + 20 * turn; i++) {
                 len +=
                     (size_t)snprintf(body + len, sizeof body - len, "%d,", conversation * 1000 + i);
             }
             snprintf(body + len, sizeof body - len, "%s", row[3]);
-            gv_talk_ask(rig.port, "POST", row[0], NULL, body, &reply);
+            struct gv_reply reply = gv_talk_ask(rig.port, "POST", row[0], NULL, body);
             CU_ASSERT(
                 gv_reply_header(&reply, "x-grapevine-worker", turn == 0 ? first : worker, 128));
             CU_ASSERT(turn == 0 || strcmp(worker, first) == 0);
-            GV_CONSUME_REPLY(&reply, 200, "{}");
+            GV_ASSERT_REPLY(reply, 200, "{}");
         }
     }
     gv_rig_stop(&rig);

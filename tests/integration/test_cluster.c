@@ -2,34 +2,21 @@
  * test_cluster.c - a cluster of three real nodes as a client sees it: equal decisions on all nodes,
  * after a worker was removed and after a node was killed and restarted.
  */
-#include "support/suite.h"
-#include "support/world.h"
+#include "support/harness.h"
 
-#include <signal.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-static void start(struct gv_world *world, int workers)
-{
-    gv_world_init(world, workers, NULL);
-    gv_world_add_cluster(world, 3, NULL);
-}
-
-static void chat_some(struct gv_world *world, int count)
+static void chat_some(int count)
 {
     for (int i = 0; i < count; i++) {
         char prompt[2000];
         gv_world_prompt(prompt, sizeof prompt, i);
-        CU_ASSERT_EQUAL(gv_world_chat(&world->nodes[i % 3], prompt, NULL, 0), 200);
+        CU_ASSERT_EQUAL(gv_world_chat(&world.nodes[i % 3], prompt, NULL, 0), 200);
     }
 }
 
 static void all_nodes_choose_the_same_worker_for_a_prompt(void)
 {
-    struct gv_world world;
-    start(&world, 4);
-    chat_some(&world, 60);
+    gv_world_start_three(&world, 4, NULL);
+    chat_some(60);
     CU_ASSERT_TRUE_FATAL(gv_world_await_agreement(&world));
     CU_ASSERT_TRUE_FATAL(gv_world_await_idle(&world));
     int different = 0;
@@ -47,12 +34,11 @@ static void all_nodes_choose_the_same_worker_for_a_prompt(void)
 }
 
 /* Do all nodes choose `url` for `prompt`, or none when not `wanted`? */
-static bool is_chosen_as_wanted(struct gv_world *world, const char *prompt, const char *url,
-                                bool wanted)
+static bool is_chosen_as_wanted(const char *prompt, const char *url, bool wanted)
 {
-    for (size_t i = 0; i < world->node_count; i++) {
+    for (size_t i = 0; i < world.node_count; i++) {
         char worker[600] = "";
-        (void)gv_world_explain(&world->nodes[i], prompt, worker, sizeof worker);
+        (void)gv_world_explain(&world.nodes[i], prompt, worker, sizeof worker);
         if ((strcmp(worker, url) == 0) != wanted) {
             return false;
         }
@@ -60,10 +46,10 @@ static bool is_chosen_as_wanted(struct gv_world *world, const char *prompt, cons
     return true;
 }
 
-static bool is_ready_with_two(struct gv_world *world)
+static bool is_ready_with_two(void)
 {
-    for (size_t i = 0; i < world->node_count; i++) {
-        if (gv_world_healthy(&world->nodes[i]) != 2) {
+    for (size_t i = 0; i < world.node_count; i++) {
+        if (gv_world_healthy(&world.nodes[i]) != 2) {
             return false;
         }
     }
@@ -79,23 +65,22 @@ static void add_worker(struct gv_world_node *node, const char *url)
 
 static void a_removed_worker_is_chosen_by_no_node_and_returns_without_entries(void)
 {
-    struct gv_world world;
-    start(&world, 2);
+    gv_world_start_three(&world, 2, NULL);
     char prompt[2000];
     char owner[600];
     gv_world_prompt(prompt, sizeof prompt, 7);
     CU_ASSERT_EQUAL(gv_world_chat(&world.nodes[0], prompt, owner, sizeof owner), 200);
     CU_ASSERT_TRUE_FATAL(gv_world_await_agreement(&world));
-    CU_ASSERT_TRUE(is_chosen_as_wanted(&world, prompt, owner, true));
+    CU_ASSERT_TRUE(is_chosen_as_wanted(prompt, owner, true));
 
     uint64_t removed_at_ms = gv_test_now_ms();
     CU_ASSERT_EQUAL(gv_world_remove_worker(&world.nodes[0], owner), 202);
-    GV_AWAIT(is_chosen_as_wanted(&world, prompt, owner, false));
+    GV_AWAIT(is_chosen_as_wanted(prompt, owner, false));
     printf("(chosen nowhere %llu ms after the DELETE was sent) ",
            (unsigned long long)(gv_test_now_ms() - removed_at_ms));
 
     add_worker(&world.nodes[1], owner);
-    GV_AWAIT(is_ready_with_two(&world));
+    GV_AWAIT(is_ready_with_two());
     CU_ASSERT_TRUE(gv_world_await_agreement(&world));
     for (size_t i = 0; i < world.node_count; i++) {
         CU_ASSERT_EQUAL(gv_world_number(&world.nodes[i], "/grapevine/v1/workers", owner, "blocks"),
@@ -114,7 +99,7 @@ static void a_removed_worker_is_chosen_by_no_node_and_returns_without_entries(vo
 
 /* Like a client with several DNS records: it tries the next node after a refused or broken
  * connection only. */
-static bool chat_anywhere(struct gv_world *world, int seed)
+static bool chat_anywhere(int seed)
 {
     char prompt[1500];
     gv_world_prompt(prompt, sizeof prompt, seed % 50);
@@ -122,15 +107,13 @@ static bool chat_anywhere(struct gv_world *world, int seed)
     bool served = false;
     bool broken = true;
     for (int attempt = 0; attempt < 3 && broken; attempt++) {
-        struct gv_reply reply;
-        gv_talk_ask(world->nodes[(seed + attempt) % 3].port, "POST", "/v1/chat/completions", NULL,
-                    body, &reply);
+        struct gv_reply reply = gv_talk_ask(world.nodes[(seed + attempt) % 3].port, "POST",
+                                            "/v1/chat/completions", NULL, body);
         served = reply.status == 200 && reply.whole;
         broken = reply.status == 0 || !reply.whole;
         if (!served && !broken) {
             printf("error seen by a client: %d %s\n", reply.status, reply.body);
         }
-        gv_reply_deinit(&reply);
     }
     free(body);
     return served;
@@ -143,9 +126,8 @@ static long entries_of(struct gv_world_node *node)
 
 static void clients_survive_a_killed_node_and_it_returns_with_full_tries(void)
 {
-    struct gv_world world;
-    start(&world, 3);
-    chat_some(&world, 50);
+    gv_world_start_three(&world, 3, NULL);
+    chat_some(50);
     CU_ASSERT_TRUE_FATAL(gv_world_await_agreement(&world));
 
     int lost = 0;
@@ -154,7 +136,7 @@ static void clients_survive_a_killed_node_and_it_returns_with_full_tries(void)
             gv_process_kill(
                 &world.nodes[2].process); /* without waiting, so that the next request meets it */
         }
-        lost += !chat_anywhere(&world, i);
+        lost += !chat_anywhere(i);
     }
     CU_ASSERT_EQUAL(lost, 0);
     CU_ASSERT_TRUE(gv_world_await_members(&world, 2));
@@ -172,15 +154,13 @@ static void clients_survive_a_killed_node_and_it_returns_with_full_tries(void)
 
 static void sigterm_drains_announces_the_leave_and_exits_with_0(void)
 {
-    struct gv_world world;
-    start(&world, 1);
+    gv_world_start_three(&world, 1, NULL);
     CU_ASSERT_EQUAL(gv_process_stop(&world.nodes[1].process), 0);
     CU_ASSERT_TRUE(gv_world_await_members(&world, 2));
-    struct gv_reply reply;
-    gv_talk_ask(world.nodes[0].port, "GET", "/grapevine/v1/nodes", NULL, NULL, &reply);
+    struct gv_reply reply =
+        gv_talk_ask(world.nodes[0].port, "GET", "/grapevine/v1/nodes", NULL, NULL);
     CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "\"status\":\"left\""));
     CU_ASSERT_PTR_NULL(strstr(reply.body, "\"status\":\"dead\""));
-    gv_reply_deinit(&reply);
     gv_world_end(&world);
 }
 

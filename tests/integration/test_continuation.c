@@ -2,8 +2,7 @@
  * test_continuation.c - an engine fails in the middle of a streamed answer, and the client gets the
  * stream that it would have got without that, byte for byte.
  */
-#include "continuation_engine.h"
-#include "support/process.h"
+#include "continuation_fixture.h"
 
 #define WORDS 6
 #define USAGE "\"stream_options\":{\"include_usage\":true},"
@@ -13,13 +12,11 @@
 
 /* The engines that are asked fail one after another as `wanted` says, and `requests` are sent in
  * all. The client must get the whole stream of the first. */
-static void check_stream(struct gv_rig *rig, const char *extra, int requests,
-                         const struct failure *wanted, int count)
+static void check_stream(const char *extra, int requests, const struct failure *wanted, int count)
 {
     static char undisturbed[BODY_BYTES];
-    struct gv_reply reply;
     expect_failures(wanted, count);
-    ask(rig, WORDS, extra, &reply);
+    struct gv_reply reply = ask(WORDS, extra);
     int first = atomic_load(&first_engine);
     /* Before a word the client has nothing, and the answer is that of the next engine. */
     bool has_nothing = wanted[0].after <= (engine_api == ENGINE_CHAT ? 1 : 0);
@@ -36,8 +33,7 @@ static void check_stream(struct gv_rig *rig, const char *extra, int requests,
         printf("\nafter %d events and %d bytes, from byte %zu on, came:\n%s\nwanted:\n%s\n",
                wanted[0].after, wanted[0].partial_bytes, at, reply.body + at, undisturbed + at);
     }
-    gv_reply_deinit(&reply);
-    GV_AWAIT(gv_rig_is_unloaded(rig));
+    GV_AWAIT(gv_rig_is_unloaded(&rig));
     CU_ASSERT_EQUAL(atomic_load(&request_count), requests);
 }
 
@@ -45,14 +41,12 @@ static void check_stream(struct gv_rig *rig, const char *extra, int requests,
 static void check_break(enum engine_api api, const char *extra, int after, int requests)
 {
     static const int partial_bytes[] = {0, 1, 60, 130};
-    struct gv_rig rig;
-    begin(&rig, api);
-    gv_rig_start(&rig);
+    start(api);
     for (size_t i = 0; i < sizeof partial_bytes / sizeof partial_bytes[0]; i++) {
         struct failure failure = {.after = after, .partial_bytes = partial_bytes[i]};
-        check_stream(&rig, extra, requests, &failure, 1);
+        check_stream(extra, requests, &failure, 1);
     }
-    end(&rig);
+    gv_rig_stop(&rig);
 }
 
 /* ---- one break, after each kind of event ---- */
@@ -120,18 +114,15 @@ static void generated_text_that_breaks_after_one_word_is_continued_by_two(void)
         "data: {\"text\":\" w1 w2\",\"output_ids\":[101,102],",
     };
     for (int i = 0; i < 2; i++) {
-        struct gv_rig rig;
-        struct gv_reply reply;
-        begin(&rig, i == 0 ? ENGINE_GENERATE : ENGINE_GENERATE_DELTA);
+        begin(i == 0 ? ENGINE_GENERATE : ENGINE_GENERATE_DELTA);
         gv_rig_start(&rig);
         expect_failures(WITH({.after = 1}));
-        ask(&rig, WORDS, "", &reply);
+        struct gv_reply reply = ask(WORDS, "");
         CU_ASSERT_TRUE(reply.whole);
         const char *at = strstr(reply.body, "\n\n");
         CU_ASSERT_PTR_NOT_NULL_FATAL(at);
         CU_ASSERT_EQUAL(strncmp(at + 2, second[i], strlen(second[i])), 0);
-        gv_reply_deinit(&reply);
-        end(&rig);
+        gv_rig_stop(&rig);
     }
 }
 
@@ -139,93 +130,80 @@ static void generated_text_that_breaks_after_one_word_is_continued_by_two(void)
 
 static void event_with_several_tokens_is_counted_by_the_next_engine(void)
 {
-    struct gv_rig rig;
-    struct gv_reply reply;
-    begin(&rig, ENGINE_CHAT);
-    gv_rig_start(&rig);
+    start(ENGINE_CHAT);
     expect_failures(WITH({.after = 2, .says = DELTA("\"content\":\" w1 w2 w3\"")}));
-    ask(&rig, WORDS, USAGE, &reply);
+    struct gv_reply reply = ask(WORDS, USAGE);
     CU_ASSERT_TRUE(reply.whole);
     CU_ASSERT_EQUAL(gv_test_count(reply.body, " w"), WORDS);
     CU_ASSERT_EQUAL(number_in(reply.body, "\"prompt_tokens\":", 0), PROMPT_TOKENS);
     CU_ASSERT_EQUAL(number_in(reply.body, "\"completion_tokens\":", 0), WORDS);
-    gv_reply_deinit(&reply);
-    end(&rig);
+    gv_rig_stop(&rig);
 }
 
 static void events_are_counted_when_the_next_engine_does_not_count_tokens(void)
 {
-    struct gv_rig rig;
-    begin(&rig, ENGINE_CHAT);
+    begin(ENGINE_CHAT);
     rig.config.connect_timeout_ms = 1000;
     gv_rig_start(&rig);
     tokenizer = TOKENIZER_MISSING;
-    check_stream(&rig, USAGE, 2, WITH({.after = 3}));
+    check_stream(USAGE, 2, WITH({.after = 3}));
     tokenizer = TOKENIZER_STALLS;
-    check_stream(&rig, USAGE, 2, WITH({.after = 3}));
-    end(&rig);
+    check_stream(USAGE, 2, WITH({.after = 3}));
+    gv_rig_stop(&rig);
 }
 
 static void client_that_leaves_while_tokens_are_counted_ends_the_request(void)
 {
-    struct gv_rig rig;
-    begin(&rig, ENGINE_CHAT);
+    begin(ENGINE_CHAT);
     rig.config.connect_timeout_ms = 600000;
     tokenizer = TOKENIZER_STALLS;
     gv_rig_start(&rig);
     expect_failures(WITH({.after = 3}));
-    int fd = open_stream(&rig, 100);
+    int fd = open_stream(100);
     GV_AWAIT(tokenize_count > 0);
     gv_talk_reset(fd);
-    GV_AWAIT(gv_fake_saw_the_end(&engines[1 - first_engine]));
+    GV_AWAIT(gv_fake_saw_the_end(&gv_fakes[1 - first_engine]));
     GV_AWAIT(gv_rig_is_unloaded(&rig));
     CU_ASSERT_EQUAL(atomic_load(&request_count), 1);
-    end(&rig);
+    gv_rig_stop(&rig);
 }
 
 /* ---- several breaks ---- */
 
 static void stream_that_breaks_again_and_again_is_whole_while_it_makes_progress(void)
 {
-    struct gv_rig rig;
-    begin(&rig, ENGINE_CHAT);
-    gv_rig_start(&rig);
-    check_stream(&rig, USAGE, 3, WITH({.after = 2}, {.after = 2, .partial_bytes = 70}));
-    check_stream(&rig, USAGE, 6,
+    start(ENGINE_CHAT);
+    check_stream(USAGE, 3, WITH({.after = 2}, {.after = 2, .partial_bytes = 70}));
+    check_stream(USAGE, 6,
                  WITH({.after = 2}, {.after = 2}, {.after = 2}, {.after = 2}, {.after = 2}));
-    end(&rig);
+    gv_rig_stop(&rig);
 }
 
 static void next_engine_that_is_overloaded_is_left_for_another(void)
 {
-    struct gv_rig rig;
-    begin(&rig, ENGINE_CHAT);
-    gv_rig_start(&rig);
-    check_stream(&rig, "", 3, WITH({.after = 3}, {.status = "429 Slow Down\r\nRetry-After: 0"}));
-    end(&rig);
+    start(ENGINE_CHAT);
+    check_stream("", 3, WITH({.after = 3}, {.status = "429 Slow Down\r\nRetry-After: 0"}));
+    gv_rig_stop(&rig);
 }
 
 /* ---- other ways to fail ---- */
 
 static void stream_that_stalls_goes_on_after_the_idle_timeout(void)
 {
-    struct gv_rig rig;
-    begin(&rig, ENGINE_CHAT);
+    begin(ENGINE_CHAT);
     rig.config.stream_idle_timeout_ms = 200;
     gv_rig_start(&rig);
-    check_stream(&rig, USAGE, 2, WITH({.after = 3, .stalls = true}));
-    check_stream(&rig, USAGE, 2, WITH({.after = 3, .stalls = true, .partial_bytes = 100}));
-    end(&rig);
+    check_stream(USAGE, 2, WITH({.after = 3, .stalls = true}));
+    check_stream(USAGE, 2, WITH({.after = 3, .stalls = true, .partial_bytes = 100}));
+    gv_rig_stop(&rig);
 }
 
 static void response_that_ends_without_the_end_of_the_answer_is_continued(void)
 {
-    struct gv_rig rig;
-    begin(&rig, ENGINE_CHAT);
-    gv_rig_start(&rig);
-    check_stream(&rig, USAGE, 2, WITH({.after = 3, .ends = true}));
-    check_stream(&rig, USAGE, 2, WITH({.after = 3, .ends = true, .partial_bytes = 100}));
-    end(&rig);
+    start(ENGINE_CHAT);
+    check_stream(USAGE, 2, WITH({.after = 3, .ends = true}));
+    check_stream(USAGE, 2, WITH({.after = 3, .ends = true, .partial_bytes = 100}));
+    gv_rig_stop(&rig);
 }
 
 /* So vLLM ends its streams when its engine process has died. */
@@ -235,12 +213,10 @@ static void error_of_the_engine_inside_the_stream_is_replaced_by_the_rest_of_the
         "data: {\"error\":{\"message\":\"EngineCore\",\"type\":\"X\",\"code\":500}}\n\n";
     static const char with_end[] =
         "data: {\"error\":{\"message\":\"EngineCore\",\"code\":500}}\n\ndata: [DONE]\n\n";
-    struct gv_rig rig;
-    begin(&rig, ENGINE_CHAT);
-    gv_rig_start(&rig);
-    check_stream(&rig, USAGE, 2, WITH({.after = 3, .ends = true, .says = alone}));
-    check_stream(&rig, USAGE, 2, WITH({.after = 3, .ends = true, .says = with_end}));
-    end(&rig);
+    start(ENGINE_CHAT);
+    check_stream(USAGE, 2, WITH({.after = 3, .ends = true, .says = alone}));
+    check_stream(USAGE, 2, WITH({.after = 3, .ends = true, .says = with_end}));
+    gv_rig_stop(&rig);
 }
 
 /* ---- what ends the stream ---- */
@@ -248,13 +224,11 @@ static void error_of_the_engine_inside_the_stream_is_replaced_by_the_rest_of_the
 static void stream_without_another_worker_is_cut_with_what_has_arrived(void)
 {
     static char undisturbed[BODY_BYTES];
-    struct gv_rig rig;
-    struct gv_reply reply;
-    begin(&rig, ENGINE_CHAT);
-    CU_ASSERT_EQUAL_FATAL(gv_registry_remove(rig.registry, gv_slice_text(engines[1].url)), GV_OK);
+    begin(ENGINE_CHAT);
+    CU_ASSERT_EQUAL_FATAL(gv_registry_remove(rig.registry, gv_slice_text(gv_fakes[1].url)), GV_OK);
     gv_rig_start(&rig);
     expect_failures(WITH({.after = 3, .partial_bytes = 40}));
-    ask(&rig, WORDS, "", &reply);
+    struct gv_reply reply = ask(WORDS, "");
     put_undisturbed(0, WORDS, false, undisturbed);
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT(reply.is_cut);
@@ -263,36 +237,30 @@ static void stream_without_another_worker_is_cut_with_what_has_arrived(void)
     CU_ASSERT_PTR_NULL(strstr(reply.body, "w2"));
     CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "w1"));
     CU_ASSERT_EQUAL(atomic_load(&request_count), 1);
-    gv_reply_deinit(&reply);
-    end(&rig);
+    gv_rig_stop(&rig);
 }
 
 static void stream_that_breaks_three_times_without_progress_is_cut(void)
 {
-    struct gv_rig rig;
-    struct gv_reply reply;
-    begin(&rig, ENGINE_CHAT);
+    begin(ENGINE_CHAT);
     rig.config.retry_max = 100;
     gv_rig_start(&rig);
     expect_failures(WITH({.after = 3}, {.after = 0}, {.after = 1}, {.after = 0}));
-    ask(&rig, WORDS, "", &reply);
+    struct gv_reply reply = ask(WORDS, "");
     CU_ASSERT(reply.is_cut);
     CU_ASSERT(atomic_load(&request_count) <= 3);
-    gv_reply_deinit(&reply);
-    end(&rig);
+    gv_rig_stop(&rig);
 }
 
 static void stream_of_a_client_that_left_is_not_continued(void)
 {
-    struct gv_rig rig;
-    begin(&rig, ENGINE_CHAT);
-    gv_rig_start(&rig);
+    start(ENGINE_CHAT);
     expect_failures(WITH({.after = 3, .stalls = true}));
-    gv_talk_reset(open_stream(&rig, 100));
-    GV_AWAIT(gv_fake_saw_the_end(&engines[atomic_load(&first_engine)]));
+    gv_talk_reset(open_stream(100));
+    GV_AWAIT(gv_fake_saw_the_end(&gv_fakes[atomic_load(&first_engine)]));
     GV_AWAIT(gv_rig_is_unloaded(&rig));
     CU_ASSERT_EQUAL(atomic_load(&request_count), 1);
-    end(&rig);
+    gv_rig_stop(&rig);
 }
 
 GV_SUITE("integration/continuation",

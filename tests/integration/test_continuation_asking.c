@@ -2,8 +2,7 @@
  * test_continuation_asking.c - the questions to the next worker (inquiry_calls.h), when that worker
  * is slow, refuses or knows nothing of them.
  */
-#include "continuation_engine.h"
-#include "support/process.h"
+#include "continuation_fixture.h"
 
 #define WORDS     6
 #define REASONING DELTA("\"reasoning\":\"hm\"")
@@ -11,106 +10,95 @@
     "{\"model\":\"m\",\"stream\":true,\"temperature\":0,\"max_tokens\":6,\"messages\":[{\"role\":" \
     "\"user\",\"content\":\"talk\"}]}"
 
-static void begin_as(struct gv_rig *rig, const char *runtime, enum tokenizer behaviour)
+static void begin_as(const char *runtime, enum tokenizer behaviour)
 {
-    begin(rig, ENGINE_CHAT);
+    begin(ENGINE_CHAT);
     tokenizer = behaviour;
     for (int i = 0; i < ENGINES; i++) {
-        CU_ASSERT_EQUAL_FATAL(gv_registry_remove(rig->registry, gv_slice_text(engines[i].url)),
-                              GV_OK);
-        add_engine(rig, engines[i].url, runtime, GV_POOL_REGULAR);
+        replace_engine(i, runtime, GV_POOL_REGULAR);
     }
 }
 
 static struct gv_fake *next_engine(void)
 {
-    return &engines[1 - atomic_load(&first_engine)];
+    return &gv_fakes[1 - atomic_load(&first_engine)];
 }
 
 static void worker_that_has_no_way_is_not_sent_the_request_and_keeps_its_breaker_closed(void)
 {
-    struct gv_rig rig;
-    struct gv_reply reply;
-    begin_as(&rig, "vllm", TOKENIZER_MISSING);
+    begin_as("vllm", TOKENIZER_MISSING);
     rig.config.cb_failure_threshold = 1;
     gv_rig_start(&rig);
     expect_failures(&(struct failure){.after = 1, .says = REASONING}, 1);
-    gv_talk_ask(rig.port, "POST", GV_RIG_CHAT, "Authorization: Bearer of-the-client\r\n",
-                "{\"model\":\"m\",\"stream\":true,\"messages\":[{\"role\":\"user\"}]}", &reply);
+    struct gv_reply reply =
+        gv_talk_ask(rig.port, "POST", CHAT, "Authorization: Bearer of-the-client\r\n",
+                    "{\"model\":\"m\",\"stream\":true,\"messages\":[{\"role\":\"user\"}]}");
     CU_ASSERT_TRUE(reply.is_cut);
     CU_ASSERT_EQUAL(atomic_load(&request_count), 1);
     CU_ASSERT_TRUE(gv_fake_was_sent(next_engine(), "POST /tokenize "));
     CU_ASSERT_TRUE(gv_fake_was_sent(next_engine(), "Bearer of-the-client"));
     CU_ASSERT_EQUAL(gv_rig_breaker(&rig, next_engine()->url), GV_BREAKER_CLOSED);
-    GV_CONSUME_REPLY(&reply, 200, "(reason: reasoning)");
-    end(&rig);
+    GV_ASSERT_REPLY(reply, 200, "(reason: reasoning)");
+    gv_rig_stop(&rig);
 }
 
 static void question_that_is_not_answered_in_time_is_a_failure_of_its_worker(void)
 {
-    struct gv_rig rig;
-    struct gv_reply reply;
-    begin_as(&rig, "vllm", TOKENIZER_STALLS);
+    begin_as("vllm", TOKENIZER_STALLS);
     rig.config.first_byte_timeout_ms = 700;
     rig.config.retry_max = 2;
     gv_rig_start(&rig);
     expect_failures(&(struct failure){.after = 1, .says = REASONING}, 1);
-    ask(&rig, WORDS, "", &reply);
+    struct gv_reply reply = ask(WORDS, "");
     CU_ASSERT_TRUE(reply.is_cut);
     CU_ASSERT_EQUAL(atomic_load(&request_count), 1);
-    gv_reply_deinit(&reply);
     GV_AWAIT(gv_fake_saw_the_end(next_engine()) && gv_rig_is_unloaded(&rig));
-    end(&rig);
+    gv_rig_stop(&rig);
 }
 
 static void question_ends_when_its_client_leaves(void)
 {
-    struct gv_rig rig;
-    begin_as(&rig, "vllm", TOKENIZER_STALLS);
+    begin_as("vllm", TOKENIZER_STALLS);
     gv_rig_start(&rig);
     expect_failures(&(struct failure){.after = 1, .says = REASONING}, 1);
-    int fd = gv_talk_post(rig.port, GV_RIG_CHAT, REQUEST);
+    int fd = gv_talk_post(rig.port, CHAT, REQUEST);
     GV_AWAIT(atomic_load(&tokenize_count) == 1);
     gv_talk_reset(fd);
     GV_AWAIT(gv_fake_saw_the_end(next_engine()) && gv_rig_is_unloaded(&rig));
-    end(&rig);
+    gv_rig_stop(&rig);
 }
 
 static void worker_that_refuses_a_way_is_asked_in_the_next(void)
 {
     static char undisturbed[BODY_BYTES];
-    struct gv_rig rig;
-    struct gv_reply reply;
-    begin_as(&rig, "dynamo", TOKENIZER_MISSING);
+    begin_as("dynamo", TOKENIZER_MISSING);
     gv_rig_start(&rig);
     expect_failures((const struct failure[]){{.after = 3}, {.status = "400 Bad Request"}}, 2);
-    ask(&rig, WORDS, "\"temperature\":0,", &reply);
+    struct gv_reply reply = ask(WORDS, "\"temperature\":0,");
     put_undisturbed(atomic_load(&first_engine), WORDS, false, undisturbed);
     CU_ASSERT_STRING_EQUAL(reply.body, undisturbed);
     CU_ASSERT_EQUAL(atomic_load(&request_count), 3);
     CU_ASSERT_FALSE(gv_fake_was_sent(next_engine(), "continue_final_message"));
-    gv_reply_deinit(&reply);
-    end(&rig);
+    gv_rig_stop(&rig);
 }
 
 /* A replay might differ, and the drained worker may still end the answer. */
 static void answer_stays_at_a_drained_worker_if_the_trial_fails(void)
 {
     char text[1024];
-    struct gv_rig rig;
-    begin_as(&rig, "vllm", TOKENIZER_MISSING);
+    begin_as("vllm", TOKENIZER_MISSING);
     rig.config.drain_timeout_ms = 0;
     gv_rig_start(&rig);
     expect_failures(&(struct failure){.after = 1, .says = REASONING, .stalls = true}, 1);
-    int fd = gv_talk_post(rig.port, GV_RIG_CHAT, REQUEST);
+    int fd = gv_talk_post(rig.port, CHAT, REQUEST);
     CU_ASSERT_TRUE(gv_talk_read_until(fd, "hm", text, sizeof text));
-    struct gv_fake *first = &engines[atomic_load(&first_engine)];
+    struct gv_fake *first = &gv_fakes[atomic_load(&first_engine)];
     CU_ASSERT_EQUAL(gv_registry_remove(rig.registry, gv_slice_text(first->url)), GV_OK);
     GV_AWAIT(atomic_load(&tokenize_count) == 1);
     CU_ASSERT_FALSE(gv_test_await(gv_fake_saw_the_end, first, 1300)); /* beyond the next try */
     CU_ASSERT(atomic_load(&request_count) == 1 && atomic_load(&tokenize_count) == 1);
     close(fd);
-    end(&rig);
+    gv_rig_stop(&rig);
 }
 
 GV_SUITE("continuation/asking",

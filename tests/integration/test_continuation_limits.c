@@ -1,10 +1,9 @@
 /*
  * test_continuation_limits.c - answers that cannot be continued are cut, and the log says why.
  */
-#include "continuation_engine.h"
+#include "continuation_fixture.h"
 #include "grapevine/base/metric.h"
 #include "support/log_capture.h"
-#include <sys/socket.h>
 
 #define WORDS 6
 
@@ -24,33 +23,25 @@ static bool has_lines(void *owner)
 /* How many streams were cut for `reason`, as /metrics says. */
 static int counted_cuts(const char *reason)
 {
-    struct gv_buf metrics;
     char line[96];
-    gv_buf_init(&metrics, GV_MEM_BUFFER, SIZE_MAX / 2);
-    CU_ASSERT_EQUAL(gv_metric_render(&metrics), GV_OK);
-    CU_ASSERT_EQUAL(gv_buf_append(&metrics, gv_slice_of("", 1)), GV_OK);
     snprintf(line, sizeof line, "gv_stream_cuts_total{reason=\"%s\"} ", reason);
-    long count = number_in((const char *)gv_buf_slice(&metrics).data, line, 0);
-    gv_buf_deinit(&metrics);
-    return (int)count;
+    return (int)gv_test_number_after(gv_rig_metrics(), line, 0);
 }
 
 /* A stream that breaks after three events is cut for `reason`, which is logged and counted. */
-static void check_cut(struct gv_rig *rig, const char *extra, const char *says, const char *reason)
+static void check_cut(const char *extra, const char *says, const char *reason)
 {
-    struct gv_reply reply;
     char field[64];
     struct failure failure = {.after = 3, .says = says};
     snprintf(field, sizeof field, "reason=%s ", reason);
     int before = gv_capture_lines("stream.cut", field, "");
     int counted = counted_cuts(reason);
     expect_failures(&failure, 1);
-    ask(rig, WORDS, extra, &reply);
+    struct gv_reply reply = ask(WORDS, extra);
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT(reply.is_cut);
     CU_ASSERT_EQUAL(atomic_load(&request_count), 1);
-    gv_reply_deinit(&reply);
-    GV_AWAIT(gv_rig_is_unloaded(rig));
+    GV_AWAIT(gv_rig_is_unloaded(&rig));
     struct lines lines = {"stream.cut", field, before + 1};
     if (!gv_test_await(has_lines, &lines, 5000)) {
         CU_FAIL("the log does not say why the stream was cut");
@@ -67,14 +58,13 @@ struct row {
 
 static void check_rows(enum engine_api api, const struct row *rows, size_t count)
 {
-    struct gv_rig rig;
-    begin(&rig, api);
+    begin(api);
     gv_capture_open();
     gv_rig_start(&rig);
     for (size_t i = 0; i < count; i++) {
-        check_cut(&rig, rows[i].extra, rows[i].says, rows[i].reason);
+        check_cut(rows[i].extra, rows[i].says, rows[i].reason);
     }
-    end(&rig);
+    gv_rig_stop(&rig);
     gv_capture_close();
 }
 
@@ -121,97 +111,76 @@ static void harmless_options_are_no_obstacle(void)
         "\"n\":1,\"logprobs\":false,\"top_logprobs\":null,",
         "\"response_format\":{\"type\":\"text\"},\"tool_choice\":\"auto\",\"tools\":[],",
     };
-    struct gv_rig rig;
-    begin(&rig, ENGINE_CHAT);
-    gv_rig_start(&rig);
+    start(ENGINE_CHAT);
     for (size_t i = 0; i < sizeof extras / sizeof extras[0]; i++) {
-        struct gv_reply reply;
         struct failure failure = {.after = 3};
         expect_failures(&failure, 1);
-        ask(&rig, WORDS, extras[i], &reply);
+        struct gv_reply reply = ask(WORDS, extras[i]);
         CU_ASSERT_TRUE(reply.whole);
         CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, " w5"));
-        gv_reply_deinit(&reply);
     }
-    end(&rig);
-}
-
-static void replace_engine(struct gv_rig *rig, int number, const char *runtime)
-{
-    CU_ASSERT_EQUAL_FATAL(gv_registry_remove(rig->registry, gv_slice_text(engines[number].url)),
-                          GV_OK);
-    add_engine(rig, engines[number].url, runtime, GV_POOL_REGULAR);
+    gv_rig_stop(&rig);
 }
 
 static void chat_is_not_continued_by_an_engine_that_would_begin_anew(void)
 {
-    struct gv_rig rig;
-    begin(&rig, ENGINE_CHAT);
-    replace_engine(&rig, 0, "openai");
-    replace_engine(&rig, 1, "openai");
+    begin(ENGINE_CHAT);
+    replace_engine(0, "openai", GV_POOL_REGULAR);
+    replace_engine(1, "openai", GV_POOL_REGULAR);
     gv_capture_open();
     gv_rig_start(&rig);
-    check_cut(&rig, "", NULL, "no_worker");
+    check_cut("", NULL, "no_worker");
     engine_api = ENGINE_COMPLETIONS; /* which every kind continues */
-    struct gv_reply reply;
     struct failure failure = {.after = 3};
     expect_failures(&failure, 1);
-    ask(&rig, WORDS, "", &reply);
+    struct gv_reply reply = ask(WORDS, "");
     CU_ASSERT_TRUE(reply.whole);
-    gv_reply_deinit(&reply);
-    end(&rig);
+    gv_rig_stop(&rig);
     gv_capture_close();
 }
 
 static void engine_that_refuses_to_continue_ends_the_stream(void)
 {
     static const struct failure wanted[] = {{.after = 3}, {.status = "400 Bad Request"}};
-    struct gv_rig rig;
-    struct gv_reply reply;
-    begin(&rig, ENGINE_CHAT);
+    begin(ENGINE_CHAT);
     gv_capture_open();
     gv_rig_start(&rig);
     expect_failures(wanted, 2);
-    ask(&rig, WORDS, "", &reply);
+    struct gv_reply reply = ask(WORDS, "");
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT(reply.is_cut);
-    gv_reply_deinit(&reply);
     GV_AWAIT(gv_rig_is_unloaded(&rig));
     struct lines cut = {"stream.cut", "reason=refused ", 1};
     struct lines access = {"access ", "status=200 outcome=cut", 1};
     CU_ASSERT_TRUE(gv_test_await(has_lines, &cut, 5000));
     CU_ASSERT_TRUE(gv_test_await(has_lines, &access, 5000));
-    end(&rig);
+    gv_rig_stop(&rig);
     gv_capture_close();
 }
 
 static void nothing_is_continued_when_that_is_switched_off(void)
 {
     static char off[] = "off";
-    struct gv_rig rig;
-    begin(&rig, ENGINE_CHAT);
+    begin(ENGINE_CHAT);
     rig.config.stream_continuation = off;
     gv_capture_open();
     gv_rig_start(&rig);
-    check_cut(&rig, "", NULL, "off");
-    end(&rig);
+    check_cut("", NULL, "off");
+    gv_rig_stop(&rig);
     gv_capture_close();
 }
 
 /* An answer of engines of this kind ends after the role and `says`. Is it continued? */
 static bool is_continued(const char *runtime, const char *says)
 {
-    struct gv_rig rig;
-    struct gv_reply reply;
-    begin(&rig, ENGINE_CHAT);
-    replace_engine(&rig, 0, runtime);
-    replace_engine(&rig, 1, runtime);
+    begin(ENGINE_CHAT);
+    replace_engine(0, runtime, GV_POOL_REGULAR);
+    replace_engine(1, runtime, GV_POOL_REGULAR);
     gv_rig_start(&rig);
     expect_failures(&(struct failure){.after = 1, .says = says, .ends = true}, 1);
-    ask(&rig, WORDS, "", &reply);
+    struct gv_reply reply = ask(WORDS, "");
     bool has_end = strstr(reply.body, "[DONE]") != NULL;
-    gv_reply_deinit(&reply);
-    end(&rig);
+    gv_rig_stop(&rig);
     return has_end;
 }
 
@@ -231,20 +200,18 @@ static void all_kinds_continue_behind_reasoning_and_only_llamacpp_inside_it(void
 static void completion_gets_the_default_limit_of_its_engine(void)
 {
     for (int has_default = 0; has_default <= 1; has_default++) {
-        struct gv_rig rig;
-        struct gv_reply reply;
-        begin(&rig, ENGINE_COMPLETIONS);
-        replace_engine(&rig, 0, has_default ? "vllm" : "llamacpp");
-        replace_engine(&rig, 1, has_default ? "vllm" : "llamacpp");
+        begin(ENGINE_COMPLETIONS);
+        replace_engine(0, has_default ? "vllm" : "llamacpp", GV_POOL_REGULAR);
+        replace_engine(1, has_default ? "vllm" : "llamacpp", GV_POOL_REGULAR);
         gv_rig_start(&rig);
         expect_failures(
             &(struct failure){.says = "data: {\"id\":\"a\",\"choices\":[{\"text\":\" w0\"}]}\n\n"},
             1);
-        gv_talk_ask(rig.port, "POST", engine_path(), "",
-                    "{\"model\":\"m\",\"stream\":true,\"prompt\":\"talk\"}", &reply);
+        struct gv_reply reply =
+            gv_talk_ask(rig.port, "POST", engine_path(), "",
+                        "{\"model\":\"m\",\"stream\":true,\"prompt\":\"talk\"}");
         CU_ASSERT_TRUE(reply.whole);
-        gv_reply_deinit(&reply);
-        end(&rig);
+        gv_rig_stop(&rig);
         CU_ASSERT_EQUAL(number_in(last_request, "\"max_tokens\":", -1), has_default ? 15 : -1);
     }
 }
@@ -256,16 +223,11 @@ static void completion_gets_the_default_limit_of_its_engine(void)
 /* The sum of gv_stream_continuation_bytes over all loops there ever were. */
 static long kept_bytes(void)
 {
-    struct gv_buf metrics;
     long sum = 0;
-    gv_buf_init(&metrics, GV_MEM_GENERAL, SIZE_MAX / 2);
-    CU_ASSERT_EQUAL(gv_metric_render(&metrics), GV_OK);
-    CU_ASSERT_EQUAL(gv_buf_append(&metrics, gv_slice_of("", 1)), GV_OK);
-    for (const char *at = (const char *)metrics.data;
+    for (const char *at = gv_rig_metrics();
          (at = strstr(at + 1, "gv_stream_continuation_bytes{")) != NULL;) {
         sum += number_in(at, "} ", 0);
     }
-    gv_buf_deinit(&metrics);
     return sum;
 }
 
@@ -282,8 +244,7 @@ static bool keeps_about(long bytes)
 static void check_memory(uint64_t stream_bytes, uint64_t node_bytes, const char *reason)
 {
     static char seen[BODY_BYTES];
-    struct gv_rig rig;
-    begin(&rig, ENGINE_CHAT);
+    begin(ENGINE_CHAT);
     rig.config.continuation_stream_bytes = stream_bytes;
     rig.config.continuation_node_bytes = node_bytes;
     gv_rig_start(&rig);
@@ -291,14 +252,14 @@ static void check_memory(uint64_t stream_bytes, uint64_t node_bytes, const char 
     long wanted = kept_bytes() + (reason == NULL ? LARGE_BYTES : 1);
     expect_failures((struct failure[]){{.after = 3, .stalls = true}, {.after = 3, .stalls = true}},
                     2);
-    int fd = open_stream(&rig, LARGE_BYTES);
-    int witness = open_stream(&rig, 100);
+    int fd = open_stream(LARGE_BYTES);
+    int witness = open_stream(100);
     GV_AWAIT(keeps_about(wanted));
     gv_talk_reset(witness);
-    shutdown(engines[first_engine].fds[0], SHUT_RDWR);
+    shutdown(gv_fakes[first_engine].fds[0], SHUT_RDWR);
     CU_ASSERT(gv_talk_read_until(fd, reason == NULL ? "[DONE]" : "incomplete", seen, sizeof seen));
     close(fd);
-    end(&rig);
+    gv_rig_stop(&rig);
     CU_ASSERT(reason == NULL || counted_cuts(reason) == cuts + 1);
 }
 
@@ -312,19 +273,18 @@ static void stream_is_continued_within_the_limits_on_memory(void)
 static void body_is_freed_while_a_stream_runs_that_would_be_cut(void)
 {
     static const struct failure stall = {.after = 3, .stalls = true};
-    struct gv_rig rig;
-    begin(&rig, ENGINE_CHAT);
+    begin(ENGINE_CHAT);
     rig.config.disable_retries = 1;
     rig.config.stream_idle_timeout_ms = rig.config.request_timeout_ms = 600000;
     gv_rig_start(&rig);
     expect_failures((struct failure[]){stall, stall}, 2);
-    int first = open_stream(&rig, 100); /* now the loop has all its buffers */
+    int first = open_stream(100); /* now the loop has all its buffers */
     size_t most = gv_mem_used(GV_MEM_BUFFER) + LARGE_BYTES / 2;
-    int second = open_stream(&rig, LARGE_BYTES);
+    int second = open_stream(LARGE_BYTES);
     GV_AWAIT(gv_mem_used(GV_MEM_BUFFER) < most);
     gv_talk_reset(first);
     gv_talk_reset(second);
-    end(&rig);
+    gv_rig_stop(&rig);
 }
 
 GV_SUITE("integration/continuation_limits", GV_CASE(chat_is_cut_when_its_rest_would_not_fit),

@@ -3,12 +3,7 @@
  * follows a way or ignores it. The client gets the undisturbed answer or an error, never anything
  * else.
  */
-#include "support/suite.h"
-#include "support/world.h"
-
-#include <stdio.h>
-#include <stdlib.h>
-#include <unistd.h>
+#include "support/harness.h"
 
 #define TEXT_BYTES 16384
 #define TURNS                                                                                      \
@@ -43,28 +38,21 @@ static const struct api apis[] = {
 static const struct api *const messages = &apis[1];
 static const struct api *const responses = &apis[2];
 
-static struct gv_world world;
 static struct gv_world_node *node;
 static struct gv_world_worker *first; /* gets every request first */
 static struct gv_world_worker *second;
-
-static void order(const struct gv_world_worker *worker, const char *path, const char *json)
-{
-    CU_ASSERT_EQUAL(gv_talk_status(worker->port, "POST", path, NULL, json), 200);
-}
 
 static void begin(const char *const *worker_flags)
 {
     static const char *const flags[] = {
         "--policy", "passthrough", "--disable-circuit-breaker", "--drain-timeout-secs", "0", NULL};
     char url[GV_WORLD_URL_BYTES];
-    gv_world_init(&world, 2, worker_flags);
-    node = gv_world_add_ready_node(&world, flags);
+    node = gv_world_start_with(&world, 2, worker_flags, flags);
     CU_ASSERT_TRUE_FATAL(gv_world_explain(node, "go", url, sizeof url));
     first = gv_world_worker_at(&world, url);
     second = &world.workers[first == &world.workers[0] ? 1 : 0];
-    order(first, "/_mock/turns", TURNS);
-    order(second, "/_mock/turns", TURNS);
+    gv_world_control(first, "/_mock/turns", TURNS);
+    gv_world_control(second, "/_mock/turns", TURNS);
 }
 
 #define BEGIN(...) begin((const char *const[]){"--kind", "vllm", __VA_ARGS__})
@@ -103,25 +91,18 @@ static void collect(const struct api *api, const char *stream, char out[TEXT_BYT
 
 static void read_undisturbed(const struct api *api, char out[TEXT_BYTES])
 {
-    struct gv_reply reply;
     int fd = post(api, UNSTORED);
-    gv_talk_read(fd, &reply);
+    struct gv_reply reply = gv_talk_read(fd);
     collect(api, reply.body, out);
     CU_ASSERT_PTR_NOT_NULL(strstr(out, "both of them"));
-    gv_reply_deinit(&reply);
     close(fd);
 }
 
 static long count_of(const char *way)
 {
     char line[96];
-    struct gv_reply reply;
     snprintf(line, sizeof line, "gv_stream_continuation_ways_total{way=\"%s\"} ", way);
-    gv_talk_ask(node->metrics_port, "GET", "/metrics", NULL, NULL, &reply);
-    const char *at = strstr(reply.body, line);
-    long count = at != NULL ? strtol(at + strlen(line), NULL, 10) : 0;
-    gv_reply_deinit(&reply);
-    return count;
+    return (long)gv_talk_number(node->metrics_port, "/metrics", line, 0);
 }
 
 /* The answer breaks `where`, and goes on in `way`, or is cut for `reason`. Returns its id. */
@@ -131,12 +112,11 @@ static const char *check(const struct api *api, const char *extra, const char *w
     static char wanted[TEXT_BYTES];
     static char got[TEXT_BYTES];
     static char id[128];
-    struct gv_reply reply;
     long before = way != NULL ? count_of(way) : 0;
     read_undisturbed(api, wanted);
-    order(first, "/_mock/break", where);
+    gv_world_control(first, "/_mock/break", where);
     int fd = post(api, extra);
-    gv_talk_read(fd, &reply);
+    struct gv_reply reply = gv_talk_read(fd);
     collect(api, reply.body, got);
     bool is_right = way != NULL
                         ? reply.whole && strcmp(got, wanted) == 0 && count_of(way) == before + 1
@@ -147,7 +127,6 @@ static const char *check(const struct api *api, const char *extra, const char *w
         printf("\n%s %s %s:\n%s\n", api->path, extra, where, reply.body);
     }
     (void)gv_reply_text(&reply, "id", id, sizeof id);
-    gv_reply_deinit(&reply);
     close(fd);
     return id;
 }
@@ -194,7 +173,7 @@ static void stored_response_is_replayed_whole_and_found_at_its_new_worker(void)
 /* The first worker is removed while the answer hangs in its reasoning. Returns the connection. */
 static int drain_in_reasoning(void)
 {
-    order(first, "/_mock/break", "{\"at\":\"reasoning\",\"how\":\"hang\"}");
+    gv_world_control(first, "/_mock/break", "{\"at\":\"reasoning\",\"how\":\"hang\"}");
     int fd = post(messages, GREEDY);
     GV_AWAIT(gv_talk_has_arrived(fd));
     CU_ASSERT_EQUAL(gv_world_remove_worker(node, first->url) / 100, 2);
@@ -203,13 +182,11 @@ static int drain_in_reasoning(void)
 
 static void drained_worker_is_left_for_one_that_has_passed_a_trial(void)
 {
-    struct gv_reply reply;
     BEGIN("--no-store", "--enable-prompt-token-ids", NULL);
     int fd = drain_in_reasoning();
-    gv_talk_read(fd, &reply);
+    struct gv_reply reply = gv_talk_read(fd);
     CU_ASSERT_TRUE(reply.whole);
     CU_ASSERT_EQUAL(count_of("tokens"), 1);
-    gv_reply_deinit(&reply);
     close(fd);
     end();
 }

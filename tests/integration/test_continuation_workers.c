@@ -2,29 +2,27 @@
  * test_continuation_workers.c - streamed answers leave a worker that is being removed, and go on
  * when the decode worker of a pair dies.
  */
-#include "continuation_engine.h"
-#include "support/process.h"
+#include "continuation_fixture.h"
 
 #define WORDS 6
 
-static void set_state(struct gv_rig *rig, const char *url, enum gv_worker_state state)
+static void set_state(const char *url, enum gv_worker_state state)
 {
-    CU_ASSERT_EQUAL(gv_registry_set_state(rig->registry, gv_slice_text(url), state, "", 1), GV_OK);
+    CU_ASSERT_EQUAL(gv_registry_set_state(rig.registry, gv_slice_text(url), state, "", 1), GV_OK);
 }
 
 /* The engine stalls after two words, and its worker is removed meanwhile. */
 static void stream_leaves_a_worker_that_is_removed_after_the_drain_timeout(void)
 {
     static const struct failure stall = {.after = 3, .stalls = true};
-    struct gv_rig rig;
     char seen[BODY_BYTES];
-    begin(&rig, ENGINE_CHAT);
+    begin(ENGINE_CHAT);
     rig.config.drain_timeout_ms = 300;
     gv_rig_start(&rig);
     expect_failures(&stall, 1);
-    int fd = open_stream(&rig, 100);
+    int fd = open_stream(100);
     uint64_t began_ms = gv_test_now_ms();
-    set_state(&rig, engines[atomic_load(&first_engine)].url, GV_WORKER_DRAINING);
+    set_state(gv_fakes[atomic_load(&first_engine)].url, GV_WORKER_DRAINING);
     GV_AWAIT(atomic_load(&request_count) == 2);
     CU_ASSERT(gv_test_now_ms() - began_ms >= 300);
     CU_ASSERT_TRUE(gv_talk_read_until(fd, "[DONE]", seen, sizeof seen));
@@ -32,31 +30,30 @@ static void stream_leaves_a_worker_that_is_removed_after_the_drain_timeout(void)
     CU_ASSERT_PTR_NOT_NULL(strstr(seen, " w5"));
     CU_ASSERT_PTR_NULL(strstr(seen, "\"role\""));
     close(fd);
-    end(&rig);
+    gv_rig_stop(&rig);
 }
 
 static void stream_stays_at_a_removed_worker_while_there_is_no_other(void)
 {
     static const struct failure stall = {.after = 3, .stalls = true};
-    struct gv_rig rig;
     char seen[BODY_BYTES];
-    begin(&rig, ENGINE_CHAT);
+    begin(ENGINE_CHAT);
     rig.config.drain_timeout_ms = 0;
     gv_rig_start(&rig);
     expect_failures(&stall, 1);
-    int fd = open_stream(&rig, 100);
+    int fd = open_stream(100);
     int first = atomic_load(&first_engine);
-    set_state(&rig, engines[1 - first].url, GV_WORKER_NOT_READY);
-    set_state(&rig, engines[first].url, GV_WORKER_DRAINING);
+    set_state(gv_fakes[1 - first].url, GV_WORKER_NOT_READY);
+    set_state(gv_fakes[first].url, GV_WORKER_DRAINING);
     for (uint64_t until_ms = gv_test_now_ms() + 400; gv_test_now_ms() < until_ms;) {
         gv_test_pause();
     }
     CU_ASSERT_EQUAL(atomic_load(&request_count), 1);
-    set_state(&rig, engines[1 - first].url, GV_WORKER_READY);
+    set_state(gv_fakes[1 - first].url, GV_WORKER_READY);
     CU_ASSERT_TRUE(gv_talk_read_until(fd, "[DONE]", seen, sizeof seen));
     CU_ASSERT_PTR_NOT_NULL(strstr(seen, " w5"));
     close(fd);
-    end(&rig);
+    gv_rig_stop(&rig);
 }
 
 /* ---- pairs ---- */
@@ -75,17 +72,12 @@ static void check_pair(const char *protocol, bool skips_prefill)
 {
     static char undisturbed[BODY_BYTES];
     static char copy[32];
-    struct gv_fake *prefill = malloc(sizeof *prefill);
-    struct gv_rig rig;
-    struct gv_reply reply;
-    begin(&rig, ENGINE_CHAT);
-    gv_fake_start(prefill, prefill_reply);
+    begin(ENGINE_CHAT);
+    struct gv_fake *prefill = gv_fake_start(prefill_reply);
     for (int i = 0; i < ENGINES; i++) {
-        CU_ASSERT_EQUAL_FATAL(gv_registry_remove(rig.registry, gv_slice_text(engines[i].url)),
-                              GV_OK);
-        add_engine(&rig, engines[i].url, "sglang", GV_POOL_DECODE);
+        replace_engine(i, "sglang", GV_POOL_DECODE);
     }
-    add_engine(&rig, prefill->url, "sglang", GV_POOL_PREFILL);
+    add_engine(prefill->url, "sglang", GV_POOL_PREFILL);
     snprintf(copy, sizeof copy, "%s", protocol);
     rig.config.pd_disaggregation = 1;
     rig.config.pd_protocol = copy;
@@ -94,13 +86,12 @@ static void check_pair(const char *protocol, bool skips_prefill)
     for (int after = 2; after <= 1 + WORDS; after++) {
         struct failure failure = {.after = after, .partial_bytes = 50};
         expect_failures(&failure, 1);
-        ask(&rig, WORDS,
-            "\"stream_options\":{\"include_usage\":true},\"cache_salt\":\"to fill a block\",",
-            &reply);
+        struct gv_reply reply =
+            ask(WORDS,
+                "\"stream_options\":{\"include_usage\":true},\"cache_salt\":\"to fill a block\",");
         put_undisturbed(atomic_load(&first_engine), WORDS, true, undisturbed);
         CU_ASSERT_TRUE(reply.whole);
         CU_ASSERT_STRING_EQUAL(reply.body, undisturbed);
-        gv_reply_deinit(&reply);
         GV_AWAIT(gv_rig_is_unloaded(&rig));
         CU_ASSERT_EQUAL(atomic_load(&request_count), 2);
     }
@@ -109,9 +100,7 @@ static void check_pair(const char *protocol, bool skips_prefill)
                         skips_prefill ? 1 + WORDS : 2 * WORDS);
         CU_ASSERT_TRUE(gv_fake_was_sent(prefill, "continue_final_message"));
     }
-    end(&rig);
-    gv_fake_stop(prefill);
-    free(prefill);
+    gv_rig_stop(&rig);
 }
 
 static void pair_of_sglang_continues_when_its_decode_worker_dies(void)

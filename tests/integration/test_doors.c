@@ -2,13 +2,7 @@
  * test_doors.c - what a client can do to engines and learn from them through a router: the paths
  * that each key reaches, and the secrets that must not come back.
  */
-#include "support/fake.h"
-#include "support/suite.h"
-#include "support/world.h"
-
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
+#include "support/harness.h"
 
 /* Every secret of these tests has this word in it. */
 #define SECRET   "sesame"
@@ -26,11 +20,8 @@ static const char *const keys[] = {"--api-key",
                                    "--disable-circuit-breaker",
                                    NULL};
 
-static struct gv_world world;
-
 static struct gv_world_node *start(const char *const *flags)
 {
-    memset(&world, 0, sizeof world);
     world.node_flags = keys;
     gv_world_add_worker(&world, "regular");
     return gv_world_add_ready_node(&world, flags);
@@ -44,10 +35,10 @@ static char reach_of(const char *key, const char *method, const char *path)
 {
     static const char body[] = "{\"model\":\"mock-model\",\"max_tokens\":1,\"prompt\":\"a\","
                                "\"messages\":[],\"query\":\"a\",\"documents\":[\"b\"]}";
-    struct gv_reply reply;
     char worker[600];
     char reach = 'r';
-    gv_talk_ask(world.nodes[0].port, method, path, key, method[0] == 'P' ? body : NULL, &reply);
+    struct gv_reply reply =
+        gv_talk_ask(world.nodes[0].port, method, path, key, method[0] == 'P' ? body : NULL);
     if (gv_reply_header(&reply, "x-grapevine-worker", worker, sizeof worker)) {
         reach = 'w';
     } else if (strstr(reply.body, " of 1 workers") != NULL) {
@@ -55,7 +46,6 @@ static char reach_of(const char *key, const char *method, const char *path)
     } else if (reply.status >= 401 && reply.status <= 405) {
         reach = '-';
     }
-    gv_reply_deinit(&reply);
     return reach;
 }
 
@@ -142,13 +132,13 @@ static void a_tenant_reaches_no_unknown_path_method_or_spelling(void)
         {"POST", "/v1/audio/voices"},
         {"GET", "/models?%72eload=1"},
     };
-    struct gv_reply reply;
     struct gv_world_node *node = start(NULL);
     for (size_t i = 0; i < sizeof routes / sizeof routes[0]; i++) {
         expect_reach("clients", routes[i][0], routes[i][1]);
     }
-    gv_talk_ask(node->port, "GET", "/metrics2", "x-api-key: tenant-" SECRET "\r\n", NULL, &reply);
-    GV_CONSUME_REPLY(&reply, 403, "--open-tenant-paths");
+    struct gv_reply reply =
+        gv_talk_ask(node->port, "GET", "/metrics2", "x-api-key: tenant-" SECRET "\r\n", NULL);
+    GV_ASSERT_REPLY(reply, 403, "--open-tenant-paths");
     gv_world_end(&world);
 }
 
@@ -201,21 +191,15 @@ static bool describe(struct gv_fake *fake, int fd)
     return true;
 }
 
-static struct gv_world_node *start_describing(struct gv_fake *fake)
+static struct gv_world_node *start_describing(void)
 {
     engine_status = 200;
     is_engine_chunked = false;
-    gv_fake_start(fake, describe);
-    const char *const flags[] = {"--worker-urls",
-                                 fake->url,
-                                 "--retry-max-retries",
-                                 "2",
-                                 "--retry-initial-backoff-ms",
-                                 "1",
+    gv_fake_start(describe);
+    const char *const flags[] = {"--retry-max-retries", "2", "--retry-initial-backoff-ms", "1",
                                  NULL};
-    memset(&world, 0, sizeof world);
     world.node_flags = keys;
-    struct gv_world_node *node = gv_world_add_node(&world, flags);
+    struct gv_world_node *node = gv_world_add_node_for_fakes(&world, 0, flags);
     CU_ASSERT_TRUE_FATAL(gv_world_await_started(node));
     return node;
 }
@@ -224,8 +208,7 @@ static void expect_no_secret(uint16_t port, const char *path)
 {
     static const char *const headers[] = {NO_KEY, TENANT, CLIENT, OPERATOR};
     for (size_t i = 0; i < sizeof headers / sizeof headers[0]; i++) {
-        struct gv_reply reply;
-        gv_talk_ask(port, "GET", path, headers[i], NULL, &reply);
+        struct gv_reply reply = gv_talk_ask(port, "GET", path, headers[i], NULL);
         bool has_secret = strstr(reply.head, SECRET) != NULL ||
                           strstr(reply.body, SECRET) != NULL ||
                           strstr(reply.body, "555000555") != NULL;
@@ -235,7 +218,6 @@ static void expect_no_secret(uint16_t port, const char *path)
         }
         CU_ASSERT_FALSE(has_secret);
         CU_ASSERT_TRUE(reply.whole);
-        gv_reply_deinit(&reply);
     }
 }
 
@@ -271,8 +253,7 @@ static void no_secret_leaves_by_any_route_with_any_key(void)
                                         "/grapevine/v1/overview",
                                         "/grapevine/v1/report"};
     static const int statuses[] = {200, 200, 400, 404, 500, 503};
-    struct gv_fake fake;
-    struct gv_world_node *node = start_describing(&fake);
+    struct gv_world_node *node = start_describing();
     for (size_t s = 0; s < sizeof statuses / sizeof statuses[0]; s++) {
         engine_status = statuses[s];
         is_engine_chunked = s % 2 == 1;
@@ -282,30 +263,26 @@ static void no_secret_leaves_by_any_route_with_any_key(void)
         }
     }
     gv_world_end(&world);
-    gv_fake_stop(&fake);
 }
 
 static void a_description_keeps_its_fields_and_an_error_its_status(void)
 {
     static const char *const paths[] = {"/get_server_info", "/server_info"};
-    struct gv_fake fake;
-    struct gv_world_node *node = start_describing(&fake);
+    struct gv_world_node *node = start_describing();
     for (size_t i = 0; i < 2; i++) {
-        struct gv_reply reply;
         engine_status = 200;
-        gv_talk_ask(node->port, "GET", paths[i], TENANT "Accept-Encoding: gzip\r\n", NULL, &reply);
+        struct gv_reply reply =
+            gv_talk_ask(node->port, "GET", paths[i], TENANT "Accept-Encoding: gzip\r\n", NULL);
         CU_ASSERT_EQUAL(reply.status, 200);
         CU_ASSERT_EQUAL(gv_reply_number(&reply, "max_total_num_tokens"), 70);
         CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "\"version\":\"0.5\""));
         CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "\"api_key\":\"<redacted>\""));
-        CU_ASSERT_FALSE(gv_fake_was_sent(&fake, "gzip"));
-        gv_reply_deinit(&reply);
+        CU_ASSERT_FALSE(gv_fake_was_sent(&gv_fakes[0], "gzip"));
         engine_status = 500;
-        gv_talk_ask(node->port, "GET", paths[i], TENANT, NULL, &reply);
-        GV_CONSUME_REPLY(&reply, 500, "no_description");
+        reply = gv_talk_ask(node->port, "GET", paths[i], TENANT, NULL);
+        GV_ASSERT_REPLY(reply, 500, "no_description");
     }
     gv_world_end(&world);
-    gv_fake_stop(&fake);
 }
 
 GV_SUITE("integration/doors",

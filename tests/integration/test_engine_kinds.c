@@ -2,12 +2,8 @@
  * test_engine_kinds.c - engines of each kind, played by fakes that answer as the real ones do: what
  * is asked of them, what is never asked, and API keys that the router lacks.
  */
+#include "support/harness.h"
 #include "support/log_capture.h"
-#include "support/replies.h"
-#include "support/suite.h"
-
-#include <stdio.h>
-#include <string.h>
 
 /* What an engine answers to a GET of a path; other paths get 404. */
 struct answer {
@@ -53,41 +49,40 @@ static bool reply_by_script(struct gv_fake *fake, int fd)
 
 static char first_model[GV_WORKER_MODEL_MAX]; /* of the worker that was read last; "" none */
 
-static void read_worker(struct gv_rig *rig, struct gv_worker *worker)
+static void read_worker(struct gv_worker *worker)
 {
-    const struct gv_registry_view *view = gv_registry_acquire(rig->registry);
+    const struct gv_registry_view *view = gv_registry_acquire(rig.registry);
     *worker = view->workers[0];
     snprintf(first_model, sizeof first_model, "%s",
              worker->model_count > 0 ? worker->models[0] : "");
-    gv_registry_release(rig->registry, view);
+    gv_registry_release(rig.registry, view);
 }
 
 /* Probe one fake engine until its worker is in `state`; `*worker` is what the registry then has.
  * `client_key`: the router's --api-key, or NULL. */
-static void start(struct gv_rig *rig, char *client_key, enum gv_worker_state state,
-                  struct gv_worker *worker)
+static void start(char *client_key, enum gv_worker_state state, struct gv_worker *worker)
 {
     static char *keys[1];
     atomic_store(&asked_count, 0);
-    gv_rig_init(rig);
+    gv_rig_init(&rig);
     keys[0] = client_key;
-    rig->config.api_keys = (struct gv_config_list){keys, client_key != NULL ? 1 : 0};
-    rig->config.load_monitor_interval_ms = 50;
-    rig->config.health_interval_ms = 900000;
+    rig.config.api_keys = (struct gv_config_list){keys, client_key != NULL ? 1 : 0};
+    rig.config.load_monitor_interval_ms = 50;
+    rig.config.health_interval_ms = 900000;
     struct gv_fake *fake =
-        gv_rig_add_fake_as(rig, reply_by_script, GV_POOL_REGULAR, GV_WORKER_PENDING);
-    gv_rig_probe(rig);
-    gv_rig_start(rig);
-    GV_AWAIT(gv_rig_has_state(rig, fake->url, state));
-    read_worker(rig, worker);
+        gv_rig_add_fake_as(&rig, reply_by_script, GV_POOL_REGULAR, GV_WORKER_PENDING);
+    gv_rig_probe(&rig);
+    gv_rig_start(&rig);
+    GV_AWAIT(gv_rig_has_state(&rig, fake->url, state));
+    read_worker(worker);
 }
 
-static int chat(struct gv_rig *rig, const char *model)
+static int chat(const char *model)
 {
     char body[200];
     snprintf(body, sizeof body,
              "{\"model\":\"%s\",\"messages\":[{\"role\":\"user\",\"content\":\"hello\"}]}", model);
-    return gv_talk_status(rig->port, "POST", GV_RIG_CHAT, NULL, body);
+    return gv_talk_status(rig.port, "POST", CHAT, NULL, body);
 }
 
 /* ---- llama.cpp ---- */
@@ -97,10 +92,10 @@ static int chat(struct gv_rig *rig, const char *model)
 #define LLAMA_PROPS "{\"default_generation_settings\":{\"n_ctx\":1024},\"total_slots\":4}"
 #define LLAMA_SLOTS "[{\"id\":0,\"is_processing\":true},{\"id\":1,\"is_processing\":false}]"
 
-static bool has_load(struct gv_rig *rig)
+static bool has_load(void)
 {
     struct gv_load_report report;
-    return gv_load_heard(rig->load, 0, &report) && report.running == 1;
+    return gv_load_heard(rig.load, 0, &report) && report.running == 1;
 }
 
 static void llamacpp_has_slots_and_takes_any_model_name(void)
@@ -108,24 +103,23 @@ static void llamacpp_has_slots_and_takes_any_model_name(void)
     static const struct answer answers[] = {
         {"/health", 200, "{}"}, {"/v1/models", 200, LLAMA_MODELS}, {"/props", 200, LLAMA_PROPS},
         {"/metrics", 501, ""},  {"/slots", 200, LLAMA_SLOTS},      {NULL, 0, NULL}};
-    struct gv_rig rig;
     struct gv_worker worker;
     play(answers, "", "/server_info");
-    start(&rig, NULL, GV_WORKER_READY, &worker);
+    start(NULL, GV_WORKER_READY, &worker);
     CU_ASSERT_STRING_EQUAL(worker.runtime, "llamacpp");
     CU_ASSERT_STRING_EQUAL(first_model, "tiny.gguf");
     CU_ASSERT_EQUAL(worker.capacity_tokens, 4096);
     CU_ASSERT_EQUAL(atomic_load(&asked_count), 0);
-    GV_AWAIT(has_load(&rig));
-    CU_ASSERT_EQUAL(chat(&rig, "tiny.gguf"), 200);
-    CU_ASSERT_EQUAL(chat(&rig, "gpt-4"), 200);
+    GV_AWAIT(has_load());
+    CU_ASSERT_EQUAL(chat("tiny.gguf"), 200);
+    CU_ASSERT_EQUAL(chat("gpt-4"), 200);
     gv_rig_add_worker(&rig, "http://127.0.0.1:9", GV_POOL_REGULAR, GV_WORKER_NOT_READY);
     char other[] = "other";
     CU_ASSERT_EQUAL_FATAL(
         gv_registry_set_metadata(rig.registry, gv_slice_text("http://127.0.0.1:9"), other, NULL, 0),
         GV_OK);
-    CU_ASSERT_EQUAL(chat(&rig, "tiny.gguf"), 200);
-    CU_ASSERT_EQUAL(chat(&rig, "gpt-4"), 404); /* beside another model, the name must be right */
+    CU_ASSERT_EQUAL(chat("tiny.gguf"), 200);
+    CU_ASSERT_EQUAL(chat("gpt-4"), 404); /* beside another model, the name must be right */
     gv_rig_stop(&rig);
 }
 
@@ -137,10 +131,9 @@ static void llamacpp_that_wants_an_unknown_key_is_refused(void)
                                             {"/v1/models", 200, LLAMA_MODELS},
                                             {"/props", 401, LLAMA_PROPS},
                                             {NULL, 0, NULL}};
-    struct gv_rig rig;
     struct gv_worker worker;
     play(answers, "secret", "");
-    start(&rig, wrong, GV_WORKER_REFUSED, &worker);
+    start(wrong, GV_WORKER_REFUSED, &worker);
     CU_ASSERT_PTR_NOT_NULL(strstr(worker.reason, "--worker-api-key"));
     gv_rig_stop(&rig);
 }
@@ -156,20 +149,19 @@ static void metrics_of_tensorrt_llm_are_never_asked_for(void)
         {"/version", 200, "{\"version\":\"1.2\"}"},
         {"/metrics", 200, "[]"},
         {NULL, 0, NULL}};
-    struct gv_rig rig;
     struct gv_worker worker;
     play(answers, "", "/metrics");
-    start(&rig, NULL, GV_WORKER_READY, &worker);
+    start(NULL, GV_WORKER_READY, &worker);
     CU_ASSERT_STRING_EQUAL(worker.runtime, "trtllm");
-    CU_ASSERT_EQUAL(chat(&rig, "m"), 200);
+    CU_ASSERT_EQUAL(chat("m"), 200);
     CU_ASSERT_EQUAL(atomic_load(&asked_count), 0);
     gv_rig_stop(&rig);
 }
 
-static bool is_tensorrt_llm(struct gv_rig *rig)
+static bool is_tensorrt_llm(void)
 {
     struct gv_worker worker;
-    read_worker(rig, &worker);
+    read_worker(&worker);
     return strcmp(worker.runtime, "trtllm") == 0;
 }
 
@@ -181,7 +173,6 @@ static void owner_of_the_models_corrects_a_kind_that_was_guessed(void)
         {"/health", 200, "{}"},
         {"/version", 200, "{\"version\":\"1.2\"}"},
         {NULL, 0, NULL}};
-    struct gv_rig rig;
     struct gv_worker worker;
     play(answers + 1, "", "");
     gv_rig_init(&rig);
@@ -192,10 +183,10 @@ static void owner_of_the_models_corrects_a_kind_that_was_guessed(void)
     gv_rig_probe(&rig);
     gv_rig_start(&rig);
     GV_AWAIT(gv_rig_has_state(&rig, fake->url, GV_WORKER_READY));
-    read_worker(&rig, &worker);
+    read_worker(&worker);
     CU_ASSERT_STRING_EQUAL(worker.runtime, "vllm");
     script = answers;
-    GV_AWAIT(is_tensorrt_llm(&rig));
+    GV_AWAIT(is_tensorrt_llm());
     gv_rig_stop(&rig);
 }
 
@@ -216,10 +207,9 @@ static void old_paths_of_sglang_are_asked_only_if_the_new_ones_are_missing(void)
         {"/get_server_info", 200, "{\"tp_size\":1,\"max_total_num_tokens\":70}"},
         {NULL, 0, NULL}};
     for (int i = 0; i < 2; i++) {
-        struct gv_rig rig;
         struct gv_worker worker;
         play(i == 0 ? recent : old, "", "/get_server_info");
-        start(&rig, NULL, GV_WORKER_READY, &worker);
+        start(NULL, GV_WORKER_READY, &worker);
         CU_ASSERT_EQUAL(worker.capacity_tokens, 70);
         CU_ASSERT_EQUAL(atomic_load(&asked_count) > 0, i == 1);
         gv_rig_stop(&rig);
@@ -234,10 +224,9 @@ static void old_path_for_the_model_is_asked_only_if_the_new_one_is_missing(void)
                                             {"/health", 200, "{}"},
                                             {NULL, 0, NULL}};
     for (int i = 0; i < 2; i++) {
-        struct gv_rig rig;
         struct gv_worker worker;
         play(answers + i, "", "/get_model_info");
-        start(&rig, NULL, GV_WORKER_READY, &worker);
+        start(NULL, GV_WORKER_READY, &worker);
         CU_ASSERT_STRING_EQUAL(first_model, "m");
         CU_ASSERT_EQUAL(atomic_load(&asked_count) > 0, i == 1);
         gv_rig_stop(&rig);
@@ -257,18 +246,17 @@ static void request_for_an_unknown_model_makes_the_router_ask_for_the_models(voi
         {"/v1/models", 200,
          "{\"data\":[{\"id\":\"m\",\"owned_by\":\"vllm\"},{\"id\":\"adapter\"}]}"},
         {NULL, 0, NULL}};
-    struct gv_rig rig;
     struct gv_worker worker;
     play(before, "", "/v1/models");
-    start(&rig, NULL, GV_WORKER_READY, &worker);
-    CU_ASSERT_EQUAL(chat(&rig, "adapter"), 404);
+    start(NULL, GV_WORKER_READY, &worker);
+    CU_ASSERT_EQUAL(chat("adapter"), 404);
     script = after;
-    GV_AWAIT(chat(&rig, "adapter") == 200);
-    CU_ASSERT_EQUAL(chat(&rig, "m"), 200);
+    GV_AWAIT(chat("adapter") == 200);
+    CU_ASSERT_EQUAL(chat("m"), 200);
     uint64_t since_us = gv_clock_us();
     int count = atomic_load(&asked_count);
     for (int i = 0; i < 200; i++) {
-        CU_ASSERT_EQUAL(chat(&rig, "nobody has this"), 404);
+        CU_ASSERT_EQUAL(chat("nobody has this"), 404);
     }
     uint64_t seconds = (gv_clock_us() - since_us) / 1000000;
     CU_ASSERT_TRUE(atomic_load(&asked_count) - count <= (int)seconds + 1);
@@ -281,7 +269,6 @@ static void models_beyond_the_limit_are_counted_in_the_log(void)
     static const struct answer answers[] = {
         {"/health", 200, "{}"}, {"/v1/models", 200, list}, {NULL, 0, NULL}};
     for (unsigned beyond = 0; beyond <= 1; beyond++) {
-        struct gv_rig rig;
         struct gv_worker worker;
         char *at = stpcpy(list, "{\"data\":[");
         for (unsigned i = 0; i < GV_WORKER_MODELS_MAX + beyond; i++) {
@@ -290,7 +277,7 @@ static void models_beyond_the_limit_are_counted_in_the_log(void)
         (void)stpcpy(at - 1, "]}");
         play(answers, "", "");
         gv_capture_open();
-        start(&rig, NULL, GV_WORKER_READY, &worker);
+        start(NULL, GV_WORKER_READY, &worker);
         CU_ASSERT_EQUAL(worker.model_count, GV_WORKER_MODELS_MAX);
         gv_rig_stop(&rig);
         CU_ASSERT_EQUAL(gv_capture_lines("worker.models_ignored", "", ""), (int)beyond);
@@ -316,10 +303,9 @@ static void engine_that_wants_an_unknown_key_has_a_reason_that_names_the_flag(vo
         enum gv_worker_state state;
     } rows[] = {{wrong, GV_WORKER_REFUSED}, {NULL, GV_WORKER_READY}};
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct gv_rig rig;
         struct gv_worker worker;
         play(guarded, "secret", "");
-        start(&rig, rows[i].client_key, rows[i].state, &worker);
+        start(rows[i].client_key, rows[i].state, &worker);
         CU_ASSERT_PTR_NOT_NULL(strstr(worker.reason, "--worker-api-key"));
         CU_ASSERT_EQUAL(worker.model_count, 0);
         gv_rig_stop(&rig);
@@ -329,7 +315,6 @@ static void engine_that_wants_an_unknown_key_has_a_reason_that_names_the_flag(vo
 /* Its models are unknown, so it would attract the requests of a model that another worker has. */
 static void engine_that_wants_an_unknown_key_is_refused_beside_one_that_lists_its_models(void)
 {
-    struct gv_rig rig;
     struct gv_worker other;
     play(guarded, "secret", "");
     gv_rig_init(&rig);
@@ -353,10 +338,9 @@ static void engine_that_wants_an_unknown_key_is_refused_beside_one_that_lists_it
 static void engine_that_takes_the_key_of_the_clients_is_ready(void)
 {
     static char key[] = "secret";
-    struct gv_rig rig;
     struct gv_worker worker;
     play(guarded, "secret", "");
-    start(&rig, key, GV_WORKER_READY, &worker);
+    start(key, GV_WORKER_READY, &worker);
     CU_ASSERT_STRING_EQUAL(first_model, "m");
     CU_ASSERT_EQUAL(worker.capacity_tokens, 70);
     gv_rig_stop(&rig);
@@ -366,13 +350,12 @@ static void engine_that_takes_the_key_of_the_clients_is_ready(void)
  * if it is one of --worker-urls. */
 static void engine_with_an_unknown_key_is_ready_if_its_model_is_given(void)
 {
-    struct gv_rig rig;
     struct gv_worker worker;
     static char model[] = "m";
     play(guarded, "secret", "");
     gv_rig_init(&rig);
     rig.config.model = model;
-    struct gv_fake *fake = gv_rig_start_fake(&rig, reply_by_script);
+    struct gv_fake *fake = gv_fake_start(reply_by_script);
     gv_worker_blank(&worker);
     worker.source = GV_SOURCE_FLAG;
     snprintf(worker.url, sizeof worker.url, "%s", fake->url);
@@ -380,7 +363,7 @@ static void engine_with_an_unknown_key_is_ready_if_its_model_is_given(void)
     gv_rig_probe(&rig);
     gv_rig_start(&rig);
     GV_AWAIT(gv_rig_has_state(&rig, fake->url, GV_WORKER_READY));
-    read_worker(&rig, &worker);
+    read_worker(&worker);
     CU_ASSERT_STRING_EQUAL(first_model, "m");
     gv_rig_stop(&rig);
 }
@@ -392,27 +375,26 @@ static bool reply_open(struct gv_fake *fake, int fd)
     return true;
 }
 
-static bool has_counts(struct gv_rig *rig, uint32_t ready, uint32_t refused)
+static bool has_counts(uint32_t ready, uint32_t refused)
 {
-    const struct gv_registry_view *view = gv_registry_acquire(rig->registry);
+    const struct gv_registry_view *view = gv_registry_acquire(rig.registry);
     uint32_t counts[GV_WORKER_STATE_COUNT] = {0};
     for (uint32_t i = 0; i < view->count; i++) {
         counts[view->workers[i].state] += 1;
     }
-    gv_registry_release(rig->registry, view);
+    gv_registry_release(rig.registry, view);
     return counts[GV_WORKER_READY] == ready && counts[GV_WORKER_REFUSED] == refused;
 }
 
 /* Its next regular health check is a quarter of an hour away. */
 static void engine_that_wants_an_unknown_key_is_refused_when_another_lists_its_models_later(void)
 {
-    struct gv_rig rig;
     struct gv_worker worker;
     play(guarded, "secret", "");
-    start(&rig, NULL, GV_WORKER_READY, &worker);
+    start(NULL, GV_WORKER_READY, &worker);
     gv_rig_add_fake_as(&rig, reply_open, GV_POOL_REGULAR, GV_WORKER_PENDING);
-    GV_AWAIT(has_counts(&rig, 1, 1));
-    CU_ASSERT_EQUAL(chat(&rig, "m"), 200);
+    GV_AWAIT(has_counts(1, 1));
+    CU_ASSERT_EQUAL(chat("m"), 200);
     gv_rig_stop(&rig);
 }
 
@@ -427,13 +409,12 @@ static bool reply_as_guarded_llamacpp(struct gv_fake *fake, int fd)
 /* They list their models without the key, which clients may bring. */
 static void engines_that_all_list_their_models_and_want_a_key_are_ready(void)
 {
-    struct gv_rig rig;
     gv_rig_init(&rig);
     gv_rig_probe(&rig);
     gv_rig_start(&rig);
     for (uint32_t i = 0; i < 2; i++) {
         gv_rig_add_fake_as(&rig, reply_as_guarded_llamacpp, GV_POOL_REGULAR, GV_WORKER_PENDING);
-        GV_AWAIT(has_counts(&rig, i + 1, 0));
+        GV_AWAIT(has_counts(i + 1, 0));
     }
     gv_rig_stop(&rig);
 }

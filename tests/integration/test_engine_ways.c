@@ -2,12 +2,9 @@
  * test_engine_ways.c - what single kinds of engines do in a way of their own: long and late
  * answers, names of ranks and models, a missing /health, a second key.
  */
-#include "scripted_engine.h"
+#include "routes_fixture.h"
 
 #include "grapevine/upstream/http_call.h"
-#include "support/files.h"
-#include <signal.h>
-#include <unistd.h>
 
 /* ---- vLLM ---- */
 
@@ -32,17 +29,17 @@ static void metrics_are_read_up_to_the_limits_and_more_is_reported(void)
     char *metrics[] = {make_metrics(64, GV_HTTP_CALL_BODY_MAX),
                        make_metrics(1, GV_HTTP_CALL_BODY_MAX + 1), make_metrics(65, 9000)};
     for (int i = 0; i < 3; i++) {
-        serve(add_engine(MODELS("a", "vllm")), "GET /metrics", 200, metrics[i]);
+        gv_engine_serve(add_engine(MODELS("a", "vllm")), "GET /metrics", 200, metrics[i]);
     }
     struct gv_world_node *node =
         ROUTER(SELDOM, "--health-check-timeout-secs", "60", "--load-monitor-interval", "0");
     GV_AWAIT(all_are_ready(node));
-    CU_ASSERT_TRUE(shows(node, &engines[0], "\"capacity_tokens\":64000,"));
-    CU_ASSERT_TRUE(shows(node, &engines[0], "\"reason\":\"\""));
-    CU_ASSERT_TRUE(shows(node, &engines[1], "/metrics is above 16 MiB"));
-    CU_ASSERT_TRUE(shows(node, &engines[2], "more than 64 ranks"));
+    CU_ASSERT_TRUE(shows(node, &gv_fakes[0], "\"capacity_tokens\":64000,"));
+    CU_ASSERT_TRUE(shows(node, &gv_fakes[0], "\"reason\":\"\""));
+    CU_ASSERT_TRUE(shows(node, &gv_fakes[1], "/metrics is above 16 MiB"));
+    CU_ASSERT_TRUE(shows(node, &gv_fakes[2], "more than 64 ranks"));
     GV_AWAIT(gv_process_has_said(&node->process, "worker.beyond_limit"));
-    end_all();
+    gv_world_end(&world);
     for (int i = 0; i < 3; i++) {
         free(metrics[i]);
     }
@@ -54,62 +51,64 @@ static void metrics_are_read_up_to_the_limits_and_more_is_reported(void)
 
 static void rank_is_named_as_new_and_old_sglang_read_it(void)
 {
-    struct engine *engine = add_engine(MODELS("a", "sglang"));
-    serve(engine, "GET /server_info", 200, "{\"dp_size\":2}");
+    struct gv_fake *engine = add_engine(MODELS("a", "sglang"));
+    gv_engine_serve(engine, "GET /server_info", 200, "{\"dp_size\":2}");
     struct gv_world_node *node = ROUTER(SELDOM, "--dp-aware", "--load-monitor-interval", "0");
     GV_AWAIT(gv_world_healthy(node) == 2);
-    serve(engine, "POST /generate", HELD, "");
+    gv_engine_serve(engine, "POST /generate", GV_ENGINE_HELD, "");
     int fd = gv_talk_post(node->port, "/generate", "{\"text\":\"hello\"}");
-    GV_AWAIT(count_of(engine, "POST /generate") == 1);
+    GV_AWAIT(gv_engine_count(engine, "POST /generate") == 1);
     char new_name[8];
     char old_name[8];
-    gv_fake_number(&engine->fake, "\"routed_dp_rank\":", new_name, sizeof new_name);
-    gv_fake_number(&engine->fake, "\"data_parallel_rank\":", old_name, sizeof old_name);
+    gv_fake_number(engine, "\"routed_dp_rank\":", new_name, sizeof new_name);
+    gv_fake_number(engine, "\"data_parallel_rank\":", old_name, sizeof old_name);
     CU_ASSERT_STRING_NOT_EQUAL(new_name, "");
     CU_ASSERT_STRING_EQUAL(new_name, old_name);
     close(fd);
-    end_all();
+    gv_world_end(&world);
 }
 
 /* No timeout would end the wait for it. The second engine turns out to have another role. */
 static void late_server_info_delays_neither_readiness_nor_loads_and_is_applied(void)
 {
-    struct engine *busy = add_engine(MODELS("a", "sglang"));
-    struct engine *prefill = add_engine(MODELS("a", "sglang"));
-    serve(busy, "GET /server_info", HELD, "");
-    serve(prefill, "GET /server_info", HELD, "");
-    serve(busy, LOADS, 200, "{\"loads\":[{\"num_running_reqs\":7}]}");
+    struct gv_fake *busy = add_engine(MODELS("a", "sglang"));
+    struct gv_fake *prefill = add_engine(MODELS("a", "sglang"));
+    gv_engine_serve(busy, "GET /server_info", GV_ENGINE_HELD, "");
+    gv_engine_serve(prefill, "GET /server_info", GV_ENGINE_HELD, "");
+    gv_engine_serve(busy, LOADS, 200, "{\"loads\":[{\"num_running_reqs\":7}]}");
     struct gv_world_node *node = ROUTER(OFTEN, "--health-check-timeout-secs", "3600");
     GV_AWAIT(all_are_ready(node) && shows(node, busy, "\"running\":7") &&
-             count_of(busy, "GET /health") >= 3);
-    CU_ASSERT_EQUAL(count_of(busy, "GET /server_info"), 1);
-    serve(busy, "GET /health", HELD, ""); /* so no later round can bring the answer */
-    serve(busy, "GET /server_info", 200, "{\"max_total_num_tokens\":70,\"max_req_input_len\":64}");
-    serve(prefill, "GET /server_info", 200, "{\"disaggregation_mode\":\"prefill\"}");
+             gv_engine_count(busy, "GET /health") >= 3);
+    CU_ASSERT_EQUAL(gv_engine_count(busy, "GET /server_info"), 1);
+    gv_engine_serve(busy, "GET /health", GV_ENGINE_HELD,
+                    ""); /* so no later round can bring the answer */
+    gv_engine_serve(busy, "GET /server_info", 200,
+                    "{\"max_total_num_tokens\":70,\"max_req_input_len\":64}");
+    gv_engine_serve(prefill, "GET /server_info", 200, "{\"disaggregation_mode\":\"prefill\"}");
     GV_AWAIT(shows(node, busy, "\"capacity_tokens\":70,") &&
              shows(node, busy, "\"context_tokens\":64,"));
     GV_AWAIT(shows(node, prefill, "its metadata say prefill"));
-    end_all();
+    gv_world_end(&world);
 }
 
-static void ask_flush(struct gv_world_node *node, struct gv_reply *reply)
+static struct gv_reply ask_flush(struct gv_world_node *node)
 {
-    gv_talk_ask(node->port, "POST", "/flush_cache?timeout=30", NULL, "", reply);
+    return gv_talk_ask(node->port, "POST", "/flush_cache?timeout=30", NULL, "");
 }
 
 static void flush_keeps_its_query_and_the_reason_of_the_engine(void)
 {
-    struct engine *engine = add_engine(MODELS("a", "sglang"));
-    struct gv_reply reply;
-    serve(engine, "POST /flush_cache?timeout=30", 400, "Timed out waiting for idle state.");
+    struct gv_fake *engine = add_engine(MODELS("a", "sglang"));
+    gv_engine_serve(engine, "POST /flush_cache?timeout=30", 400,
+                    "Timed out waiting for idle state.");
     struct gv_world_node *node = ROUTER(SELDOM);
     GV_AWAIT(all_are_ready(node));
-    ask_flush(node, &reply);
-    GV_CONSUME_REPLY(&reply, 206, "Timed out waiting for idle state.");
-    serve_with_key(engine, "POST /flush_cache?timeout=30", 200, "", "admin");
-    ask_flush(node, &reply);
-    GV_CONSUME_REPLY(&reply, 206, "set --worker-admin-api-key");
-    end_all();
+    struct gv_reply reply = ask_flush(node);
+    GV_ASSERT_REPLY(reply, 206, "Timed out waiting for idle state.");
+    gv_engine_serve_with_key(engine, "POST /flush_cache?timeout=30", 200, "", "admin");
+    reply = ask_flush(node);
+    GV_ASSERT_REPLY(reply, 206, "set --worker-admin-api-key");
+    gv_world_end(&world);
 }
 
 static int flush(struct gv_world_node *node)
@@ -120,14 +119,14 @@ static int flush(struct gv_world_node *node)
 /* The second engine has one key for everything. */
 static void admin_routes_get_the_second_key_and_a_reload_changes_it(void)
 {
-    struct engine *engine = add_engine(MODELS("a", "sglang"));
-    struct engine *plain = add_engine(MODELS("b", "vllm"));
+    struct gv_fake *engine = add_engine(MODELS("a", "sglang"));
+    struct gv_fake *plain = add_engine(MODELS("b", "vllm"));
     const char *file = gv_test_file("admin.key", "first-secret\n");
-    serve_with_key(engine, CHAT, 200, "{}", "usual");
-    serve_with_key(engine, "POST /flush_cache", 200, "", "first-secret");
-    serve_with_key(engine, "POST /load_lora_adapter?model=a", 200, "{}", "first-secret");
-    serve_with_key(engine, "POST /abort_request", 200, "", "first-secret");
-    serve_with_key(plain, "POST /flush_cache", 200, "", "usual");
+    gv_engine_serve_with_key(engine, CHAT_ROUTE, 200, "{}", "usual");
+    gv_engine_serve_with_key(engine, "POST /flush_cache", 200, "", "first-secret");
+    gv_engine_serve_with_key(engine, "POST /load_lora_adapter?model=a", 200, "{}", "first-secret");
+    gv_engine_serve_with_key(engine, "POST /abort_request", 200, "", "first-secret");
+    gv_engine_serve_with_key(plain, "POST /flush_cache", 200, "", "usual");
     struct gv_world_node *node = ROUTER(SELDOM, "--abort-requests", "--worker-api-key", "usual",
                                         "--worker-admin-api-key-file", file);
     GV_AWAIT(all_are_ready(node));
@@ -135,21 +134,20 @@ static void admin_routes_get_the_second_key_and_a_reload_changes_it(void)
     CU_ASSERT_EQUAL(flush(node), 200);
     CU_ASSERT_EQUAL(gv_talk_status(node->port, "POST", "/load_lora_adapter?model=a", NULL, "{}"),
                     200);
-    serve(engine, CHAT, HELD, "");
+    gv_engine_serve(engine, CHAT_ROUTE, GV_ENGINE_HELD, "");
     int fd = gv_talk_post(node->port, "/v1/chat/completions", chat_body("a", 9));
-    GV_AWAIT(count_of(engine, CHAT) == 2);
+    GV_AWAIT(gv_engine_count(engine, CHAT_ROUTE) == 2);
     gv_talk_reset(fd);
-    GV_AWAIT(
-        gv_talk_says(node->metrics_port, "/metrics", "gv_engine_aborts_total{outcome=\"good\"} 1"));
+    GV_AWAIT(gv_world_has_metric(node, "gv_engine_aborts_total{outcome=\"good\"} 1"));
 
-    serve_with_key(engine, "POST /flush_cache", 200, "", "second-secret");
+    gv_engine_serve_with_key(engine, "POST /flush_cache", 200, "", "second-secret");
     CU_ASSERT_EQUAL(flush(node), 206);
     gv_test_replace(file, "second-secret\n");
     gv_process_signal(&node->process, SIGHUP);
     GV_AWAIT(flush(node) == 200);
     CU_ASSERT_FALSE(gv_process_has_said(&node->process, "-secret"));
     CU_ASSERT_FALSE(gv_talk_says(node->port, "/grapevine/v1/config", "-secret"));
-    end_all();
+    gv_world_end(&world);
 }
 
 /* ---- Ollama ---- */
@@ -157,16 +155,16 @@ static void admin_routes_get_the_second_key_and_a_reload_changes_it(void)
 /* The second server answers 404 to say that it wants no requests. */
 static void ollama_is_ready_without_health_and_takes_its_short_names(void)
 {
-    struct engine *ollama = add_engine("{\"data\":[{\"id\":\"tiny:latest\",\"owned_by\":\"me\"},{"
-                                       "\"id\":\"big:7b\",\"owned_by\":\"me\"}]}");
-    struct engine *other = add_engine(MODELS("a", "other"));
-    serve(ollama, "GET /health", 404, "404 page not found");
-    serve(ollama, "GET /api/version", 200, "{\"version\":\"0.24.0\"}");
-    serve(other, "GET /health", 404, "");
+    struct gv_fake *ollama = add_engine("{\"data\":[{\"id\":\"tiny:latest\",\"owned_by\":\"me\"},{"
+                                        "\"id\":\"big:7b\",\"owned_by\":\"me\"}]}");
+    struct gv_fake *other = add_engine(MODELS("a", "other"));
+    gv_engine_serve(ollama, "GET /health", 404, "404 page not found");
+    gv_engine_serve(ollama, "GET /api/version", 200, "{\"version\":\"0.24.0\"}");
+    gv_engine_serve(other, "GET /health", 404, "");
     struct gv_world_node *node = ROUTER(OFTEN, "--health-failure-threshold", "1");
     GV_AWAIT(is_ready(node, ollama) && shows(node, other, "health probe: status 404"));
     CU_ASSERT_TRUE(shows(node, ollama, "\"runtime_type\":\"ollama\""));
-    CU_ASSERT_EQUAL(gv_world_remove_worker(node, other->fake.url), 202);
+    CU_ASSERT_EQUAL(gv_world_remove_worker(node, other->url), 202);
     GV_AWAIT(!shows(node, other, "status"));
     CU_ASSERT_EQUAL(chat(node, "tiny:latest", 9), 200);
     CU_ASSERT_EQUAL(chat(node, "tiny", 9), 200);
@@ -174,45 +172,47 @@ static void ollama_is_ready_without_health_and_takes_its_short_names(void)
     CU_ASSERT_EQUAL(chat(node, "big", 9), 404);
     CU_ASSERT_EQUAL(chat(node, "tin", 9), 404);
     CU_ASSERT_TRUE(explains(node, "tiny", 9, "regular::tiny:latest"));
-    end_all();
+    gv_world_end(&world);
 }
 
 /* ---- Dynamo ---- */
 
 static void frontend_of_dynamo_is_told_from_sglang_and_serves_while_it_has_models(void)
 {
-    struct engine *dynamo = add_engine(MODELS("a", "nvidia"));
-    struct engine *sglang = add_engine(MODELS("b", "nvidia"));
-    serve(dynamo, "GET /metrics", 200, "dynamo_frontend_inflight_requests{model=\"a\"} 3\n");
-    serve(sglang, "GET /server_info", 200, "{\"tp_size\":1}");
+    struct gv_fake *dynamo = add_engine(MODELS("a", "nvidia"));
+    struct gv_fake *sglang = add_engine(MODELS("b", "nvidia"));
+    gv_engine_serve(dynamo, "GET /metrics", 200,
+                    "dynamo_frontend_inflight_requests{model=\"a\"} 3\n");
+    gv_engine_serve(sglang, "GET /server_info", 200, "{\"tp_size\":1}");
     struct gv_world_node *node = ROUTER(OFTEN, "--abort-requests", "--disable-retries");
     GV_AWAIT(all_are_ready(node));
     CU_ASSERT_TRUE_FATAL(shows(node, dynamo, "\"runtime_type\":\"dynamo\""));
     CU_ASSERT_TRUE(shows(node, sglang, "\"runtime_type\":\"sglang\""));
     GV_AWAIT(shows(node, dynamo, "\"running\":3"));
-    serve(dynamo, "GET /v1/models", 200, "{\"data\":[]}");
+    gv_engine_serve(dynamo, "GET /v1/models", 200, "{\"data\":[]}");
     GV_AWAIT(shows(node, dynamo, "its engine has no model"));
     CU_ASSERT_EQUAL(chat(node, "a", 9), 503);
-    serve(dynamo, "GET /v1/models", 200, MODELS("a", "nvidia"));
+    gv_engine_serve(dynamo, "GET /v1/models", 200, MODELS("a", "nvidia"));
     GV_AWAIT(is_ready(node, dynamo));
     CU_ASSERT_EQUAL(chat(node, "a", 9), 200);
-    end_all();
+    gv_world_end(&world);
 }
 
 static void capacity_of_dynamo_is_known_after_the_first_check(void)
 {
-    struct engine *dynamo = add_engine(MODELS("a", "nvidia"));
-    serve(dynamo, "GET /metrics", 200,
-          "dynamo_frontend_model_kv_cache_block_size{model=\"a\"} 64\n"
-          "dynamo_frontend_model_total_kv_blocks{model=\"a\"} 100\n");
-    serve(dynamo, "GET /v1/models/a/ready", 200, "{\"namespaces\":{\"own\":{}}}");
-    serve(dynamo, "GET /health", 200,
-          "{\"instances\":[{\"endpoint\":\"worker_kv_query_source_1\",\"namespace\":\"own\"},"
-          "{\"endpoint\":\"worker_kv_query_source_2\",\"namespace\":\"other\"}]}");
+    struct gv_fake *dynamo = add_engine(MODELS("a", "nvidia"));
+    gv_engine_serve(dynamo, "GET /metrics", 200,
+                    "dynamo_frontend_model_kv_cache_block_size{model=\"a\"} 64\n"
+                    "dynamo_frontend_model_total_kv_blocks{model=\"a\"} 100\n");
+    gv_engine_serve(dynamo, "GET /v1/models/a/ready", 200, "{\"namespaces\":{\"own\":{}}}");
+    gv_engine_serve(
+        dynamo, "GET /health", 200,
+        "{\"instances\":[{\"endpoint\":\"worker_kv_query_source_1\",\"namespace\":\"own\"},"
+        "{\"endpoint\":\"worker_kv_query_source_2\",\"namespace\":\"other\"}]}");
     struct gv_world_node *node = ROUTER(SELDOM);
     GV_AWAIT(all_are_ready(node));
     CU_ASSERT_TRUE(shows(node, dynamo, "\"capacity_tokens\":6400,"));
-    end_all();
+    gv_world_end(&world);
 }
 
 GV_SUITE("integration/engine_ways", GV_CASE(metrics_are_read_up_to_the_limits_and_more_is_reported),

@@ -2,16 +2,7 @@
  * test_engines.c - the kinds of engines, with mockworker in their place: identification, ranks,
  * load and aborts.
  */
-#include "support/suite.h"
-#include "support/world.h"
-
-#include <stdio.h>
-#include <string.h>
-#include <unistd.h>
-
-#define NEVER "{\"kind\":\"hang_before_head\",\"count\":0}" /* for every request */
-
-static struct gv_world world;
+#include "support/harness.h"
 
 static struct gv_world_worker *add_engine(const char *role, const char *const *flags)
 {
@@ -36,8 +27,7 @@ static void each_kind_of_engine_is_known_by_its_answers(void)
         {{"--kind", "ollama", NULL}, "\"runtime_type\":\"ollama\"", 0},
     };
     for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
-        gv_world_init(&world, 1, kinds[i].flags);
-        struct gv_world_node *node = gv_world_add_ready_node(&world, NULL);
+        struct gv_world_node *node = gv_world_start_with(&world, 1, kinds[i].flags, NULL);
         CU_ASSERT_TRUE(gv_talk_says(node->port, workers_path, kinds[i].runtime));
         CU_ASSERT_EQUAL(gv_world_number(node, workers_path, "", "capacity_tokens"),
                         kinds[i].capacity);
@@ -89,7 +79,6 @@ static void dp_aware_makes_each_rank_a_worker(void)
     static const char *const ranked[] = {"--dp-size", "3", NULL};
     static const char *const aware[] = {"--dp-aware", "--decision-headers",
                                         "--load-monitor-interval", "0.2", NULL};
-    memset(&world, 0, sizeof world);
     struct gv_world_worker *engine = add_engine("regular", ranked);
     struct gv_world_node *node = gv_world_add_node(&world, aware);
     GV_AWAIT_FATAL(gv_world_healthy(node) == 3);
@@ -124,7 +113,6 @@ static void dp_aware_finds_the_ranks_of_vllm(void)
 {
     static const char *const ranked[] = {"--dp-size", "2", "--kind", "vllm", NULL};
     static const char *const aware[] = {"--dp-aware", "--decision-headers", NULL};
-    memset(&world, 0, sizeof world);
     struct gv_world_worker *engine = add_engine("regular", ranked);
     struct gv_world_node *node = gv_world_add_node(&world, aware);
     GV_AWAIT_FATAL(gv_world_healthy(node) == 2);
@@ -153,7 +141,6 @@ static void prefill_and_decode_requests_name_their_ranks(void)
 {
     static const char *const ranked[] = {"--dp-size", "2", "--pd-timeout-ms", "60000", NULL};
     static const char *const aware[] = {"--dp-aware", "--pd-disaggregation", NULL};
-    memset(&world, 0, sizeof world);
     struct gv_world_worker *prefill = add_engine("prefill", ranked);
     struct gv_world_worker *decode = add_engine("decode", ranked);
     struct gv_world_node *node = gv_world_add_node(&world, aware);
@@ -169,7 +156,6 @@ static void prefill_and_decode_requests_name_their_ranks(void)
 static void client_disconnect_aborts_prefill_and_decode(void)
 {
     static const char *const patient[] = {"--pd-timeout-ms", "60000", NULL};
-    memset(&world, 0, sizeof world);
     struct gv_world_worker *prefill = add_engine("prefill", patient);
     struct gv_world_worker *decode = add_engine("decode", patient);
     struct gv_world_node *node = gv_world_add_ready_node(&world, NULL);
@@ -234,8 +220,7 @@ static void models_are_described_as_by_their_engine(void)
 {
     static const char *const flags[] = {"--kind", "vllm", "--model", "org/m", NULL};
     static const char *const paths[] = {"/v1/models", "/v1/models/org/m", "/v1/models/org%2Fm"};
-    gv_world_init(&world, 1, flags);
-    struct gv_world_node *node = gv_world_add_ready_node(&world, NULL);
+    struct gv_world_node *node = gv_world_start_with(&world, 1, flags, NULL);
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
         CU_ASSERT_TRUE(gv_talk_says(node->port, paths[i], "\"id\":\"org/m\""));
         CU_ASSERT_TRUE(gv_talk_says(node->port, paths[i], "\"root\":\"org/m\""));
@@ -253,16 +238,15 @@ static void rerank_response_is_built_from_the_scores_of_the_engine(void)
     struct gv_world_node *node = gv_world_start(&world, 1, NULL);
     static const char *const paths[] = {"/rerank", "/v1/rerank"};
     for (int i = 0; i < 2; i++) {
-        struct gv_reply reply;
-        gv_talk_ask(node->port, "POST", paths[i], NULL,
-                    "{\"query\":\"q\",\"documents\":[\"a\",\"b\"],\"top_k\":1}", &reply);
+        struct gv_reply reply =
+            gv_talk_ask(node->port, "POST", paths[i], NULL,
+                        "{\"query\":\"q\",\"documents\":[\"a\",\"b\"],\"top_k\":1}");
         CU_ASSERT_EQUAL(reply.status, 200);
         CU_ASSERT_TRUE(reply.whole);
         static const char begins[] = "{\"results\":[{\"score\":1.000000,\"document\":\"b\"";
         CU_ASSERT_EQUAL(strncmp(reply.body, begins, sizeof begins - 1), 0);
         CU_ASSERT_PTR_NULL(strstr(reply.body, "\"document\":\"a\""));
         CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "\"object\":\"rerank\""));
-        gv_reply_deinit(&reply);
     }
     gv_world_end(&world);
 }
@@ -271,21 +255,18 @@ static void rerank_response_is_built_from_the_scores_of_the_engine(void)
 static void each_attempt_has_an_id_of_its_own_and_the_log_has_the_clients(void)
 {
     struct gv_world_node *node = gv_world_start(&world, 2, NULL);
-    struct gv_reply reply;
     char ids[2][32] = {"", ""};
     for (int i = 0; i < 2; i++) {
         gv_world_fault(&world.workers[i], "{\"kind\":\"error\",\"status\":500,\"count\":0}");
     }
-    gv_talk_ask(node->port, "POST", "/v1/completions", "X-Request-Id: cmpl-mine\r\n",
-                "{\"prompt\":\"hi\"}", &reply);
+    struct gv_reply reply = gv_talk_ask(node->port, "POST", "/v1/completions",
+                                        "X-Request-Id: cmpl-mine\r\n", "{\"prompt\":\"hi\"}");
     GV_ASSERT_HEADER(&reply, "x-request-id", "cmpl-mine");
-    gv_reply_deinit(&reply);
     for (int i = 0; i < 2; i++) {
-        gv_talk_ask(world.workers[i].port, "GET", "/_mock/stats", NULL, NULL, &reply);
+        reply = gv_talk_ask(world.workers[i].port, "GET", "/_mock/stats", NULL, NULL);
         const char *id = strstr(reply.body, "\"mine-");
         CU_ASSERT_PTR_NOT_NULL(id);
         snprintf(ids[i], sizeof ids[i], "%.22s", id != NULL ? id : "");
-        gv_reply_deinit(&reply);
     }
     CU_ASSERT_STRING_NOT_EQUAL(ids[0], ids[1]);
     CU_ASSERT_TRUE(gv_process_await(&node->process, " request_id=cmpl-mine", NULL, 0));

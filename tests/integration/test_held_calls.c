@@ -2,7 +2,7 @@
  * test_held_calls.c - a tool call reaches the client whole or not at all, within its limit and
  * unless that is turned off; and an answer that is complete is not continued.
  */
-#include "continuation_engine.h"
+#include "continuation_fixture.h"
 
 #define WORDS 6
 #define HALF_A_CALL                                                                                \
@@ -18,20 +18,17 @@ static bool has(const struct gv_reply *reply, const char *text)
 /* The first engine fails inside a call. */
 static void check_break(uint64_t held_bytes, bool is_off, bool is_held)
 {
-    struct gv_rig rig;
-    struct gv_reply reply;
-    begin(&rig, ENGINE_CHAT);
+    begin(ENGINE_CHAT);
     rig.config.held_call_bytes = held_bytes;
     rig.config.hold_tool_calls_off = is_off;
     gv_rig_start(&rig);
     expect_failures(&(struct failure){.after = 3, .says = HALF_A_CALL}, 1);
-    ask(&rig, WORDS, "", &reply);
+    struct gv_reply reply = ask(WORDS, "");
     CU_ASSERT_EQUAL(has(&reply, "half"), !is_held);
     CU_ASSERT_EQUAL(has(&reply, " w5"), is_held);
     CU_ASSERT_EQUAL(has(&reply, "[DONE]"), is_held);
     CU_ASSERT_EQUAL(has(&reply, "(reason: tools)"), !is_held);
-    gv_reply_deinit(&reply);
-    end(&rig);
+    gv_rig_stop(&rig);
 }
 
 static void break_inside_a_call_goes_back_to_before_it(void)
@@ -53,23 +50,19 @@ static void nothing_is_held_if_that_is_turned_off(void)
 static void error_behind_a_complete_answer_changes_nothing(void)
 {
     static char wanted[BODY_BYTES];
-    struct gv_rig rig;
-    begin(&rig, ENGINE_CHAT);
-    gv_rig_start(&rig);
+    start(ENGINE_CHAT);
     for (int after = WORDS + 3; after <= WORDS + 4; after++) {
-        struct gv_reply reply;
         expect_failures(&(struct failure){.after = after,
                                           .ends = true,
                                           .says = "data: {\"error\":{\"message\":\"died\","
                                                   "\"code\":500}}\n\n"},
                         1);
-        ask(&rig, WORDS, USAGE, &reply);
+        struct gv_reply reply = ask(WORDS, USAGE);
         put_undisturbed(atomic_load(&first_engine), WORDS, true, wanted);
         CU_ASSERT_STRING_EQUAL(reply.body, wanted);
         CU_ASSERT_EQUAL(atomic_load(&request_count), 1);
-        gv_reply_deinit(&reply);
     }
-    end(&rig);
+    gv_rig_stop(&rig);
 }
 
 GV_SUITE("integration/held_calls", GV_CASE(break_inside_a_call_goes_back_to_before_it),

@@ -6,7 +6,7 @@
  * The answer is a call, with or without a word before it. Each engine that is asked in turn sends
  * half of the call, and then does what `deeds` say.
  */
-#include "verdict_engine.h"
+#include "verdict_fixture.h"
 
 #define DEEDS_MAX      8
 #define CHUNK(end)     "data: {\"id\":\"a\",\"choices\":[{\"index\":0,\"delta\":" end "}]}\n\n"
@@ -34,9 +34,7 @@ static atomic_bool has_word;
 
 static void say(int fd, const char *events)
 {
-    char chunk[2048];
-    snprintf(chunk, sizeof chunk, "%zx\r\n%s\r\n", strlen(events), events);
-    gv_fake_say(fd, chunk);
+    (void)gv_talk_send_chunk(fd, events, strlen(events));
 }
 
 static bool reply_with_call(struct gv_fake *fake, int fd)
@@ -46,12 +44,11 @@ static bool reply_with_call(struct gv_fake *fake, int fd)
     }
     int turn = atomic_fetch_add(&asked_count, 1) % DEEDS_MAX;
     enum deed deed = deeds[turn];
-    asked_engines[turn] = (int)(fake - engines);
-    gv_fake_say(fd, "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\n"
-                    "Transfer-Encoding: chunked\r\n\r\n");
+    asked_engines[turn] = (int)(fake - gv_fakes);
+    gv_fake_say(fd, GV_FAKE_STREAM_HEAD);
     say(fd, has_word && !gv_fake_body_has(fake, " w0") ? WORD HALF : HALF);
     held_count += deed >= DEED_STALL ? 1 : 0;
-    while (deed >= DEED_STALL && is_held && !is_closed(fd)) {
+    while (deed >= DEED_STALL && is_held && !gv_talk_is_closed(fd)) {
         if (deed == DEED_DRIBBLE) {
             say(fd, BLANK);
         }
@@ -67,10 +64,10 @@ static bool reply_with_call(struct gv_fake *fake, int fd)
     return true;
 }
 
-static struct gv_world_node *begin_with(struct gv_world *world, int count, const char *const *flags)
+static struct gv_world_node *begin_with(int count, const char *const *flags)
 {
     own_reply = reply_with_call;
-    return begin(world, "vllm", count, 0, flags);
+    return begin("vllm", count, 0, flags);
 }
 
 /* With `continues`, a first engine sends a word and breaks before those of `wanted` are asked. */
@@ -89,30 +86,26 @@ static int ask(struct gv_world_node *node, bool continues, enum deed wanted, int
 /* Has the client the word and the call, each once? */
 static bool reads_call(int fd)
 {
-    struct gv_reply reply;
-    gv_talk_read(fd, &reply);
+    struct gv_reply reply = gv_talk_read(fd);
     bool has_all = reply.whole && gv_test_count(reply.body, " w0") == has_word &&
                    gv_test_count(reply.body, "half") == 1 && gv_test_count(reply.body, "1}") == 1 &&
                    gv_test_count(reply.body, "[DONE]") == 1;
-    gv_reply_deinit(&reply);
     close(fd);
     return has_all;
 }
 
 static void expect_no_call(int fd, int status, const char *text)
 {
-    struct gv_reply reply;
-    gv_talk_read(fd, &reply);
+    struct gv_reply reply = gv_talk_read(fd);
     CU_ASSERT((reply.whole || reply.is_cut) && strstr(reply.body, "half") == NULL);
-    GV_CONSUME_REPLY(&reply, status, text);
+    GV_ASSERT_REPLY(reply, status, text);
     close(fd);
 }
 
 static void failures_inside_a_call_are_no_progress_and_an_abort_passes_without_it(void)
 {
     const char *const flags[] = {"--disable-circuit-breaker", NULL};
-    struct gv_world world;
-    struct gv_world_node *node = begin_with(&world, 4, flags);
+    struct gv_world_node *node = begin_with(4, flags);
     for (int continues = 0; continues < 2; continues++) {
         for (enum deed deed = DEED_CLOSE; deed <= DEED_ERROR; deed++) {
             CU_ASSERT(reads_call(ask(node, continues, deed, 2 - continues)));
@@ -125,15 +118,13 @@ static void failures_inside_a_call_are_no_progress_and_an_abort_passes_without_i
         CU_ASSERT_EQUAL(asked_count, continues + 1);
     }
     CU_ASSERT(gv_world_await_idle(&world));
-    end(&world);
+    gv_world_end(&world);
 }
 
 static bool has_keep_alives(int fd, int count)
 {
-    char text[4096];
-    ssize_t len = recv(fd, text, sizeof text - 1, MSG_PEEK | MSG_DONTWAIT);
-    text[len > 0 ? len : 0] = '\0';
-    return gv_test_count(text, ": keep-alive") >= count && strstr(text, "half") == NULL;
+    return gv_talk_count_arrived(fd, ": keep-alive") >= count &&
+           gv_talk_count_arrived(fd, "half") == 0;
 }
 
 /* Ticks are 100 ms apart, so eight keep-alives take longer than either timeout. */
@@ -143,14 +134,13 @@ static void call_outlasts_the_timeouts_at_an_engine_that_lives_and_is_kept_alive
                                  "--health-check-interval-secs=0.1", "--sse-keepalive-secs=0.001",
                                  NULL};
     for (int continues = 0; continues < 2; continues++) {
-        struct gv_world world;
-        struct gv_world_node *node = begin_with(&world, continues + 1, flags);
+        struct gv_world_node *node = begin_with(continues + 1, flags);
         int fd = ask(node, continues, DEED_STALL, 1);
         GV_AWAIT(held_count == 1 && has_keep_alives(fd, 8));
         is_held = false;
         CU_ASSERT(reads_call(fd));
         CU_ASSERT_EQUAL(asked_count, continues + 1);
-        end(&world);
+        gv_world_end(&world);
     }
 }
 
@@ -158,18 +148,17 @@ static void call_leaves_an_engine_that_stalls_or_is_removed(void)
 {
     const char *const flags[] = {"--stream-idle-timeout-secs=0.3", "--drain-timeout-secs=0.05",
                                  "--health-check-interval-secs=0.1", NULL};
-    struct gv_world world;
-    struct gv_world_node *node = begin_with(&world, 4, flags);
+    struct gv_world_node *node = begin_with(4, flags);
     for (int continues = 0; continues < 2; continues++) {
         CU_ASSERT(reads_call(ask(node, continues, DEED_STALL, 1)));
         int fd = ask(node, continues, DEED_DRIBBLE, 1);
         GV_AWAIT(held_count == 1);
-        const char *url = engines[asked_engines[continues]].url;
+        const char *url = gv_fakes[asked_engines[continues]].url;
         CU_ASSERT_EQUAL(gv_world_remove_worker(node, url) / 100, 2);
         CU_ASSERT(reads_call(fd));
     }
     CU_ASSERT(gv_world_await_idle(&world));
-    end(&world);
+    gv_world_end(&world);
 }
 
 /* The engine goes on with the call until the client has its first half. */
@@ -178,13 +167,12 @@ static void call_that_takes_too_long_is_passed_on_as_it_arrives(void)
     const char *const flags[] = {"--max-held-tool-call-secs=0.05", NULL};
     for (int continues = 0; continues < 2; continues++) {
         char text[65536];
-        struct gv_world world;
-        struct gv_world_node *node = begin_with(&world, continues + 1, flags);
+        struct gv_world_node *node = begin_with(continues + 1, flags);
         int fd = ask(node, continues, DEED_DRIBBLE, 1);
         CU_ASSERT(gv_talk_read_until(fd, "half", text, sizeof text));
         is_held = false;
         close(fd);
-        end(&world);
+        gv_world_end(&world);
     }
 }
 

@@ -1,13 +1,8 @@
 /*
  * test_http2.c - HTTP/2 clients in front of workers that speak HTTP/1.1.
  */
-#include "http2_rig.h"
+#include "http2_fixture.h"
 #include "support/log_capture.h"
-#include "support/process.h"
-#include "support/replies.h"
-#include <stdio.h>
-#include <string.h>
-#include <unistd.h>
 
 #define EVENTS      60
 #define FLOOD_BYTES (24u << 20) /* more than all windows and socket buffers hold */
@@ -20,8 +15,7 @@ static bool reply_events(struct gv_fake *fake, int fd)
     (void)fake;
     char event[4096];
     char chunk[4200];
-    gv_fake_say(fd, "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\n"
-                    "Transfer-Encoding: chunked\r\n\r\n");
+    gv_fake_say(fd, GV_FAKE_STREAM_HEAD);
     for (int i = 0; i < EVENTS; i++) {
         int len = snprintf(event, sizeof event, "data: %d %0*d\n\n", i, 1 + i * i, i);
         (void)snprintf(chunk, sizeof chunk, "%x\r\n%s\r\n", (unsigned)len, event);
@@ -43,24 +37,16 @@ static bool flood_first(struct gv_fake *fake, int fd)
     return is_first ? gv_fake_flood_answer(fake, fd, FLOOD_BYTES) : reply_ok(fake, fd);
 }
 
-static bool break_off(struct gv_fake *fake, int fd)
-{
-    (void)fake;
-    gv_fake_say(fd, "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n");
-    return false;
-}
+GV_FAKE_LAST_REPLY(break_off, "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n")
 
 /* ---- responses ---- */
 
 static void hundred_streams_of_one_connection_equal_http1(void)
 {
-    struct gv_rig rig;
-    struct gv_reply expected;
-    static struct gv_h2_talk talk;
-    start(&rig, reply_events);
+    start(reply_events);
     rig.config.pool_idle_per_worker = STREAMS;
     gv_rig_start(&rig);
-    gv_talk_ask(rig.port, "POST", CHAT, NULL, body, &expected);
+    struct gv_reply expected = gv_talk_ask(rig.port, "POST", CHAT, NULL, body);
     CU_ASSERT_EQUAL(expected.status, 200);
     CU_ASSERT(expected.body_len > 60000);
     gv_h2_talk_open(&talk, rig.port);
@@ -75,19 +61,14 @@ static void hundred_streams_of_one_connection_equal_http1(void)
         CU_ASSERT_EQUAL_FATAL(reply->body_len, expected.body_len);
         CU_ASSERT_EQUAL(memcmp(reply->body, expected.body, expected.body_len), 0);
     }
-    gv_h2_talk_close(&talk);
-    gv_reply_deinit(&expected);
-    gv_rig_stop(&rig);
+    end();
 }
 
 static void response_has_no_field_of_a_connection(void)
 {
-    struct gv_rig rig;
-    struct gv_h2_talk talk;
     char value[64] = "";
-    start(&rig, reply_ok);
-    gv_rig_start(&rig);
-    gv_h2_talk_open(&talk, rig.port);
+    start(reply_ok);
+    open_client();
     const struct gv_h2_reply *reply = ask(&talk);
     CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_closed, reply));
     CU_ASSERT(gv_h2_reply_header(reply, "x-worker", value, sizeof value));
@@ -98,35 +79,27 @@ static void response_has_no_field_of_a_connection(void)
     CU_ASSERT_FALSE(gv_h2_reply_header(reply, "connection", value, sizeof value));
     CU_ASSERT_FALSE(gv_h2_reply_header(reply, "keep-alive", value, sizeof value));
     CU_ASSERT_FALSE(gv_h2_reply_header(reply, "transfer-encoding", value, sizeof value));
-    gv_h2_talk_close(&talk);
-    gv_rig_stop(&rig);
+    end();
 }
 
 static void response_that_a_worker_breaks_off_ends_in_a_reset(void)
 {
-    struct gv_rig rig;
-    struct gv_h2_talk talk;
-    start(&rig, break_off);
-    gv_rig_start(&rig);
-    gv_h2_talk_open(&talk, rig.port);
+    start(break_off);
+    open_client();
     const struct gv_h2_reply *reply = ask(&talk);
     CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_closed, reply));
     CU_ASSERT_EQUAL(reply->status, 200);
     CU_ASSERT_EQUAL(reply->body_len, 5);
     CU_ASSERT_FALSE(reply->is_whole);
     CU_ASSERT_NOT_EQUAL(reply->reset, 0);
-    gv_h2_talk_close(&talk);
-    gv_rig_stop(&rig);
+    end();
 }
 
 static void unread_stream_pauses_its_worker_and_no_other(void)
 {
-    struct gv_rig rig;
-    struct gv_h2_talk talk;
     atomic_store(&flood_count, 0);
-    struct gv_fake *fake = start(&rig, flood_first);
-    gv_rig_start(&rig);
-    gv_h2_talk_open(&talk, rig.port);
+    struct gv_fake *fake = start(flood_first);
+    open_client();
     struct gv_h2_reply *unread = ask(&talk);
     unread->is_unread = true;
     CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_has_body, unread));
@@ -144,19 +117,15 @@ static void unread_stream_pauses_its_worker_and_no_other(void)
     CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_closed, unread));
     CU_ASSERT_EQUAL(unread->body_len, FLOOD_BYTES);
     CU_ASSERT(unread->is_whole);
-    gv_h2_talk_close(&talk);
-    gv_rig_stop(&rig);
+    end();
 }
 
 /* ---- requests ---- */
 
 static void worker_gets_an_http1_request(void)
 {
-    struct gv_rig rig;
-    struct gv_h2_talk talk;
-    struct gv_fake *fake = start(&rig, reply_ok);
-    gv_rig_start(&rig);
-    gv_h2_talk_open(&talk, rig.port);
+    struct gv_fake *fake = start(reply_ok);
+    open_client();
     const struct gv_h2_reply *reply = gv_h2_talk_ask(
         &talk, "POST", CHAT "?a=b", "te: trailers\ncookie: a=1\ncookie: b=2\nx-mine: yes\n", body,
         sizeof body - 1);
@@ -169,8 +138,7 @@ static void worker_gets_an_http1_request(void)
     CU_ASSERT_FALSE(gv_fake_was_sent(fake, "trailers"));
     CU_ASSERT_FALSE(gv_fake_was_sent(fake, "router")); /* the authority */
     CU_ASSERT_FALSE(gv_fake_was_sent(fake, "\r\n:"));
-    gv_h2_talk_close(&talk);
-    gv_rig_stop(&rig);
+    end();
 }
 
 /* Each with the status of HTTP/1.1; nothing reaches a worker. */
@@ -188,11 +156,8 @@ static void refused_request_leaves_the_connection_usable(void)
         {"POST", CHAT, "expect: 200-ok\n", 417},
         {"POST", "/nothing", NULL, 404},
     };
-    struct gv_rig rig;
-    struct gv_h2_talk talk;
-    struct gv_fake *fake = start(&rig, reply_ok);
-    gv_rig_start(&rig);
-    gv_h2_talk_open(&talk, rig.port);
+    struct gv_fake *fake = start(reply_ok);
+    open_client();
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         const struct gv_h2_reply *reply =
             gv_h2_talk_ask(&talk, rows[i].method, rows[i].path, rows[i].lines, "{}", 2);
@@ -205,16 +170,13 @@ static void refused_request_leaves_the_connection_usable(void)
     const struct gv_h2_reply *reply = ask(&talk);
     CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_closed, reply));
     CU_ASSERT_EQUAL(reply->status, 200);
-    gv_h2_talk_close(&talk);
-    gv_rig_stop(&rig);
+    end();
 }
 
 static void body_at_the_limit_passes_and_one_byte_more_is_413(void)
 {
-    struct gv_rig rig;
-    static struct gv_h2_talk talk;
     static char large[100001];
-    start(&rig, reply_ok);
+    start(reply_ok);
     gv_rig_start(&rig);
     memset(large, ' ', sizeof large);
     memcpy(large, body, sizeof body - 1);
@@ -231,17 +193,13 @@ static void body_at_the_limit_passes_and_one_byte_more_is_413(void)
         CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_closed, reply));
         CU_ASSERT_EQUAL(reply->status, extra == 0 ? 200 : 413);
     }
-    gv_h2_talk_close(&talk);
-    gv_rig_stop(&rig);
+    end();
 }
 
 static void client_that_expects_100_gets_it_or_the_refusal(void)
 {
-    struct gv_rig rig;
-    struct gv_h2_talk talk;
-    start(&rig, reply_ok);
-    gv_rig_start(&rig);
-    gv_h2_talk_open(&talk, rig.port);
+    start(reply_ok);
+    open_client();
     const struct gv_h2_reply *reply =
         gv_h2_talk_ask(&talk, "POST", CHAT, "expect: 100-continue\n", body, sizeof body - 1);
     CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_closed, reply));
@@ -251,33 +209,28 @@ static void client_that_expects_100_gets_it_or_the_refusal(void)
     CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_closed, reply));
     CU_ASSERT_EQUAL(reply->status, 405);
     CU_ASSERT_FALSE(reply->got_continue);
-    gv_h2_talk_close(&talk);
-    gv_rig_stop(&rig);
+    end();
 }
 
 static void head_request_gets_the_length_without_a_body(void)
 {
-    struct gv_rig rig;
-    struct gv_h2_talk talk;
     char value[32] = "";
-    start(&rig, reply_ok);
-    gv_rig_start(&rig);
-    gv_h2_talk_open(&talk, rig.port);
+    start(reply_ok);
+    open_client();
     const struct gv_h2_reply *reply = gv_h2_talk_ask(&talk, "HEAD", "/health", NULL, NULL, 0);
     CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_closed, reply));
     CU_ASSERT_EQUAL(reply->status, 200);
     CU_ASSERT(gv_h2_reply_header(reply, "content-length", value, sizeof value));
     CU_ASSERT_STRING_EQUAL(value, "2");
     CU_ASSERT_EQUAL(reply->body_len, 0);
-    gv_h2_talk_close(&talk);
-    gv_rig_stop(&rig);
+    end();
 }
 
 /* ---- what both protocols share ---- */
 
-static int status_by_http1(const struct gv_rig *rig, const char *headers)
+static int status_by_http1(const char *headers)
 {
-    return gv_talk_status(rig->port, "POST", CHAT, headers, body);
+    return gv_talk_status(rig.port, "POST", CHAT, headers, body);
 }
 
 static void key_may_stand_in_either_header(void)
@@ -291,13 +244,10 @@ static void key_may_stand_in_either_header(void)
                 {"x-other: sesame", 401}};
     static char key[] = "sesame";
     static char *keys[] = {key};
-    struct gv_rig rig;
-    struct gv_h2_talk talk;
-    start(&rig, reply_ok);
+    start(reply_ok);
     rig.config.api_keys.items = keys;
     rig.config.api_keys.count = 1;
-    gv_rig_start(&rig);
-    gv_h2_talk_open(&talk, rig.port);
+    open_client();
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         char line[64];
         (void)snprintf(line, sizeof line, "%s\n", rows[i].header);
@@ -306,10 +256,9 @@ static void key_may_stand_in_either_header(void)
         CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_closed, reply));
         CU_ASSERT_EQUAL(reply->status, rows[i].status);
         (void)snprintf(line, sizeof line, "%s\r\n", rows[i].header);
-        CU_ASSERT_EQUAL(status_by_http1(&rig, line), rows[i].status);
+        CU_ASSERT_EQUAL(status_by_http1(line), rows[i].status);
     }
-    gv_h2_talk_close(&talk);
-    gv_rig_stop(&rig);
+    end();
 }
 
 static atomic_bool knows_workers;
@@ -322,10 +271,8 @@ static bool has_started(void *owner)
 
 static void requests_wait_until_the_node_has_started(void)
 {
-    struct gv_rig rig;
-    struct gv_h2_talk talk;
     atomic_store(&knows_workers, false);
-    struct gv_fake *fake = start(&rig, reply_ok);
+    struct gv_fake *fake = start(reply_ok);
     struct gv_proxy_events events = *rig.shared.events;
     events.has_started = has_started;
     rig.shared.events = &events;
@@ -344,19 +291,14 @@ static void requests_wait_until_the_node_has_started(void)
     CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_closed, second));
     CU_ASSERT_EQUAL(first->status, 200);
     CU_ASSERT_EQUAL(second->status, 200);
-    CU_ASSERT_EQUAL(gv_talk_read_status(fd), 200);
-    close(fd);
-    gv_h2_talk_close(&talk);
-    gv_rig_stop(&rig);
+    CU_ASSERT_EQUAL(gv_talk_finish(fd).status, 200);
+    end();
 }
 
 static void cancelled_stream_ends_the_workers_request_alone(void)
 {
-    struct gv_rig rig;
-    struct gv_h2_talk talk;
-    struct gv_fake *fake = start(&rig, begin_and_wait);
-    gv_rig_start(&rig);
-    gv_h2_talk_open(&talk, rig.port);
+    struct gv_fake *fake = start(begin_and_wait);
+    open_client();
     struct gv_h2_reply *first = ask(&talk);
     const struct gv_h2_reply *second = ask(&talk);
     CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_has_body, first));
@@ -372,20 +314,15 @@ static void cancelled_stream_ends_the_workers_request_alone(void)
 
 static void access_log_names_the_protocol(void)
 {
-    struct gv_rig rig;
-    struct gv_h2_talk talk;
-    struct gv_reply old;
-    start(&rig, reply_ok);
+    start(reply_ok);
     gv_rig_start(&rig);
     gv_capture_open();
-    gv_talk_ask(rig.port, "POST", CHAT, NULL, body, &old);
-    gv_reply_deinit(&old);
+    (void)gv_talk_ask(rig.port, "POST", CHAT, NULL, body);
     gv_h2_talk_open(&talk, rig.port);
     CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_closed, ask(&talk)));
     CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_closed,
                                gv_h2_talk_ask(&talk, "GET", "/nothing", NULL, NULL, 0)));
-    gv_h2_talk_close(&talk);
-    gv_rig_stop(&rig);
+    end();
     CU_ASSERT_EQUAL(gv_capture_lines(" access ", "path=" CHAT, "protocol=HTTP/1.1"), 1);
     CU_ASSERT_EQUAL(gv_capture_lines(" access ", "path=" CHAT, "protocol=HTTP/2"), 1);
     CU_ASSERT_EQUAL(gv_capture_lines(" access ", "path=/nothing", "protocol=HTTP/2"), 1);

@@ -2,19 +2,14 @@
  * test_http2_limits.c - how HTTP/2 connections begin and end, and what they may hold.
  */
 #include "grapevine/base/metric.h"
-#include "http2_rig.h"
+#include "http2_fixture.h"
 #include "proxy/client/client.h"
 #include "support/h2_frames.h"
 #include "support/log_capture.h"
-#include "support/process.h"
-#include <string.h>
-#include <unistd.h>
 
 static void client_that_resets_too_much_is_sent_away(void)
 {
-    struct gv_rig rig;
-    static struct gv_h2_talk talk;
-    start(&rig, begin_and_wait);
+    start(begin_and_wait);
     gv_rig_start(&rig);
     gv_capture_open();
     gv_h2_talk_open(&talk, rig.port);
@@ -29,8 +24,7 @@ static void client_that_resets_too_much_is_sent_away(void)
     gv_h2_talk_cancel(&talk, last);
     CU_ASSERT(gv_h2_talk_await_end(&talk));
     CU_ASSERT_EQUAL(talk.goaway, 11); /* ENHANCE_YOUR_CALM */
-    gv_h2_talk_close(&talk);
-    gv_rig_stop(&rig);
+    end();
     CU_ASSERT_EQUAL(gv_capture_lines("http2.ended", "client=127.0.0.1", "why=too_many_resets"), 1);
     gv_capture_close();
     struct gv_buf metrics;
@@ -58,13 +52,10 @@ static bool end_later(struct gv_fake *fake, int fd)
 
 static void drain_completes_streams_and_closes_idle_connections(void)
 {
-    struct gv_rig rig;
-    struct gv_h2_talk talk;
     struct gv_h2_talk idle;
     atomic_store(&may_end, false);
-    start(&rig, end_later);
-    gv_rig_start(&rig);
-    gv_h2_talk_open(&talk, rig.port);
+    start(end_later);
+    open_client();
     gv_h2_talk_open(&idle, rig.port);
     const struct gv_h2_reply *health = gv_h2_talk_ask(&idle, "GET", "/health", NULL, NULL, 0);
     CU_ASSERT(gv_h2_talk_await(&idle, gv_h2_is_closed, health));
@@ -88,40 +79,33 @@ static void drain_completes_streams_and_closes_idle_connections(void)
 
 static void idle_connection_is_closed_after_its_timeout(void)
 {
-    struct gv_rig rig;
-    struct gv_h2_talk talk;
-    start(&rig, reply_ok);
+    start(reply_ok);
     rig.config.client_idle_timeout_ms = 200;
-    gv_rig_start(&rig);
-    gv_h2_talk_open(&talk, rig.port);
+    open_client();
     const struct gv_h2_reply *reply = ask(&talk);
     CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_closed, reply));
     CU_ASSERT(gv_h2_talk_await_end(&talk));
     CU_ASSERT_EQUAL(talk.goaways, 1);
     CU_ASSERT_EQUAL(talk.goaway, 0);
-    gv_h2_talk_close(&talk);
-    gv_rig_stop(&rig);
+    end();
 }
 
 static void without_http2_its_preface_gets_505(void)
 {
-    struct gv_rig rig;
-    start(&rig, reply_ok);
+    start(reply_ok);
     rig.config.http2_max_streams = 0;
     gv_rig_start(&rig);
     int fd = gv_talk_connect(rig.port);
     CU_ASSERT(gv_talk_send_text(fd, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"));
-    CU_ASSERT_EQUAL(gv_talk_read_status(fd), 505);
-    close(fd);
+    CU_ASSERT_EQUAL(gv_talk_finish(fd).status, 505);
     gv_rig_stop(&rig);
 }
 
 /* The preface begins like a request, and may come in pieces. */
 static void preface_is_recognised_byte_by_byte(void)
 {
-    struct gv_rig rig;
     struct gv_buf wire;
-    start(&rig, reply_ok);
+    start(reply_ok);
     gv_rig_start(&rig);
     gv_buf_init(&wire, GV_MEM_GENERAL, 4096);
     gv_h2_put_preface(&wire);
@@ -164,13 +148,10 @@ static bool is_answered(const struct gv_h2_reply *reply)
 static void client_that_reads_nothing_cannot_fill_the_memory(void)
 {
     static const struct gv_proxy_events events = {.is_ready = is_always_ready, .local = reply_page};
-    struct gv_rig rig;
-    static struct gv_h2_talk talk;
     uint32_t refused = 0;
-    start(&rig, reply_ok);
+    start(reply_ok);
     rig.shared.events = &events;
-    gv_rig_start(&rig);
-    gv_h2_talk_open(&talk, rig.port);
+    open_client();
     for (uint32_t i = 0; i < 80; i++) {
         struct gv_h2_reply *reply = gv_h2_talk_ask(&talk, "GET", "/page", NULL, NULL, 0);
         reply->is_unread = true;
@@ -186,8 +167,7 @@ static void client_that_reads_nothing_cannot_fill_the_memory(void)
     struct gv_h2_reply *last = gv_h2_talk_ask(&talk, "GET", "/health", NULL, NULL, 0);
     CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_closed, last));
     CU_ASSERT_EQUAL(last->status, 200);
-    gv_h2_talk_close(&talk);
-    gv_rig_stop(&rig);
+    end();
 }
 
 GV_SUITE("integration/http2_limits", GV_CASE(client_that_reads_nothing_cannot_fill_the_memory),

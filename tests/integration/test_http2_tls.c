@@ -2,12 +2,8 @@
  * test_http2_tls.c - clients that agree on a protocol in the TLS handshake (ALPN).
  */
 #include "support/certs.h"
-#include "support/rig.h"
-#include "support/suite.h"
-#include "support/talk.h"
+#include "support/harness.h"
 #include <openssl/ssl.h>
-#include <string.h>
-#include <unistd.h>
 
 struct secure {
     SSL_CTX *context;
@@ -47,7 +43,7 @@ static void close_secure(struct secure *client)
     close(client->fd);
 }
 
-static void start(struct gv_rig *rig, struct gv_tls **tls, bool offers_http2)
+static void start(struct gv_tls **tls, bool offers_http2)
 {
     char trouble[GV_TLS_TROUBLE_BYTES];
     struct gv_tls_options options = {.name = "clients",
@@ -56,11 +52,11 @@ static void start(struct gv_rig *rig, struct gv_tls **tls, bool offers_http2)
                                      .key_path = gv_cert("server.key"),
                                      .offers_http2 = offers_http2};
     CU_ASSERT_EQUAL_FATAL(gv_tls_open(&options, tls, trouble), GV_OK);
-    gv_rig_init(rig);
-    rig->config.http2_max_streams = offers_http2 ? 100 : 0;
-    rig->config.http2_max_resets = 100;
-    rig->shared.client_tls = *tls;
-    gv_rig_start(rig);
+    gv_rig_init(&rig);
+    rig.config.http2_max_streams = offers_http2 ? 100 : 0;
+    rig.config.http2_max_resets = 100;
+    rig.shared.client_tls = *tls;
+    gv_rig_start(&rig);
 }
 
 #define BOTH "\x08http/1.1\x02h2"
@@ -77,10 +73,9 @@ static void http2_is_chosen_where_both_sides_know_it(void)
         {false, NULL, ""},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct gv_rig rig;
         struct gv_tls *tls;
         struct secure client;
-        start(&rig, &tls, rows[i].offers_http2);
+        start(&tls, rows[i].offers_http2);
         connect_secure(&client, rig.port, rows[i].offer);
         CU_ASSERT_STRING_EQUAL(client.protocol, rows[i].chosen);
         close_secure(&client);
@@ -105,11 +100,10 @@ static void ask_by_http1(struct secure *client, char *answer, size_t size)
 
 static void http1_is_not_answered_after_http2_was_chosen(void)
 {
-    struct gv_rig rig;
     struct gv_tls *tls;
     struct secure client;
     char answer[1024];
-    start(&rig, &tls, true);
+    start(&tls, true);
     connect_secure(&client, rig.port, "\x08http/1.1");
     ask_by_http1(&client, answer, sizeof answer);
     CU_ASSERT_PTR_NOT_NULL(strstr(answer, "200 OK"));

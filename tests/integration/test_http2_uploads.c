@@ -6,10 +6,8 @@
 #include "grapevine/http/h2.h"
 #include "support/h2_talk.h"
 #include "support/log_capture.h"
-#include "support/world.h"
-#include "upload_rig.h"
+#include "upload_fixture.h"
 
-#define CHAT    "/v1/chat/completions"
 #define H2_FORM "content-type: multipart/form-data; boundary=xx\n"
 
 static struct gv_h2_talk talk;
@@ -37,14 +35,11 @@ static void expect_usable_connection(void)
 
 static void worker_gets_the_beginning_before_the_client_has_sent_the_end(void)
 {
-    char head[4096];
-    int which;
     char *bytes = make_numbered(0, 4 * MIB);
     begin(1);
     gv_h2_talk_open(&talk, rig.port);
     struct gv_h2_reply *reply = begin_upload(H2_FORM "content-length: 4194304\n", bytes, MIB);
-    int worker = accept_any(1, &which);
-    read_head(worker, head);
+    int worker = accept_request(1);
     CU_ASSERT_PTR_NOT_NULL(strstr(head, "Content-Length: 4194304\r\n"));
     expect_numbered(worker, 0, MIB);
     for (size_t sent = MIB; sent < 4 * MIB; sent += MIB) {
@@ -88,12 +83,9 @@ static bool reads_on(const struct gv_h2_reply *reply)
 static void ask_beside(void)
 {
     static const char body[] = "{\"model\":\"m\",\"prompt\":\"x\"}";
-    char head[4096];
-    int which;
     struct gv_h2_reply *reply = gv_h2_talk_ask(&talk, "POST", CHAT, NULL, body, sizeof body - 1);
     CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_sent, reply));
-    int worker = accept_any(1, &which);
-    read_head(worker, head);
+    int worker = accept_request(1);
     CU_ASSERT(gv_talk_send_text(worker, GOOD));
     expect_status(reply, 200);
     close(worker);
@@ -110,7 +102,6 @@ static void send_until_stopped(const struct gv_h2_reply *upload)
 
 static void worker_that_does_not_read_stops_its_upload_and_no_other_stream(void)
 {
-    char head[4096];
     int which;
     char *bytes = make_numbered(0, LARGE);
     begin(1);
@@ -123,7 +114,7 @@ static void worker_that_does_not_read_stops_its_upload_and_no_other_stream(void)
     CU_ASSERT(gv_mem_used(GV_MEM_BUFFER) < GV_H2_STREAM_WINDOW_BYTES + 2 * MIB);
     slow_worker = accept_any(1, &which);
     ask_beside();
-    read_head(slow_worker, head);
+    read_head(slow_worker);
     slow_read = 0;
     CU_ASSERT(gv_h2_talk_await(&talk, reads_on, upload));
     CU_ASSERT(gv_talk_send_text(slow_worker, GOOD));
@@ -138,14 +129,11 @@ static void worker_that_does_not_read_stops_its_upload_and_no_other_stream(void)
 
 static void worker_may_refuse_an_upload_before_its_end(void)
 {
-    char head[4096];
-    int which;
     char *bytes = make_numbered(0, MIB);
     begin(1);
     gv_h2_talk_open(&talk, rig.port);
     struct gv_h2_reply *reply = begin_upload(H2_FORM "content-length: 8388608\n", bytes, MIB);
-    int worker = accept_any(1, &which);
-    read_head(worker, head);
+    int worker = accept_request(1);
     CU_ASSERT(gv_talk_send_text(worker, TOO_LONG));
     expect_status(reply, 413);
     CU_ASSERT_EQUAL(reply->reset, 0); /* RST_STREAM with NO_ERROR: send no more of it */
@@ -180,15 +168,12 @@ static void short_request_that_is_refused_has_time_to_end(void)
 /* Without a content-length it shows late that a body is larger than --max-payload-size. */
 static void upload_that_becomes_too_large_is_refused(void)
 {
-    char head[4096];
-    int which;
     char *bytes = make_numbered(0, MIB + 1);
     gv_capture_open();
     begin_with(1, MIB);
     gv_h2_talk_open(&talk, rig.port);
     struct gv_h2_reply *reply = begin_upload(H2_FORM, bytes, MIB);
-    int worker = accept_any(1, &which);
-    read_head(worker, head);
+    int worker = accept_request(1);
     CU_ASSERT_PTR_NOT_NULL(strstr(head, "Transfer-Encoding: chunked"));
     CU_ASSERT_FALSE(reply->is_closed); /* the limit itself is fine */
     gv_h2_talk_add(&talk, reply, bytes + MIB, 1, false);
@@ -232,14 +217,11 @@ static void bytes_before_a_pause_count_towards_the_limit(void)
 
 static void cancelled_upload_ends_the_workers_request_alone(void)
 {
-    char head[4096];
-    int which;
     char *bytes = make_numbered(0, MIB);
     begin(1);
     gv_h2_talk_open(&talk, rig.port);
     struct gv_h2_reply *reply = begin_upload(H2_FORM "content-length: 8388608\n", bytes, MIB);
-    int worker = accept_any(1, &which);
-    read_head(worker, head);
+    int worker = accept_request(1);
     gv_h2_talk_cancel(&talk, reply);
     expect_usable_connection();
     CU_ASSERT(gv_talk_read_end(worker));
@@ -257,7 +239,6 @@ static void uploads_of_one_connection_arrive_whole(void)
     const size_t count = sizeof sizes / sizeof sizes[0];
     struct gv_h2_reply *replies[2 * sizeof sizes / sizeof sizes[0]];
     char *form = make_numbered(0, 20 * MIB);
-    struct gv_world world;
     struct gv_world_node *node = gv_world_start(&world, 2, NULL);
     memcpy(form, FIELDS, sizeof FIELDS - 1);
     gv_h2_talk_open(&talk, node->port);
@@ -268,18 +249,16 @@ static void uploads_of_one_connection_arrive_whole(void)
         replies[i] = gv_h2_talk_ask(&talk, "POST", PATH, i % 2 == 0 ? lines : H2_FORM, form, len);
     }
     for (size_t i = 0; i < 2 * count; i++) {
-        struct gv_reply direct;
-        char head[256];
+        char lines[256];
         size_t len = sizes[i / 2] < sizeof FIELDS ? sizeof FIELDS : sizes[i / 2];
         int fd = gv_talk_connect(world.workers[0].port);
-        (void)snprintf(head, sizeof head,
+        (void)snprintf(lines, sizeof lines,
                        "POST " PATH " HTTP/1.1\r\nHost: a\r\n" FORM "Content-Length: %zu\r\n\r\n",
                        len);
-        CU_ASSERT(gv_talk_send_text(fd, head) && gv_talk_send(fd, form, len));
-        gv_talk_read(fd, &direct);
+        CU_ASSERT(gv_talk_send_text(fd, lines) && gv_talk_send(fd, form, len));
+        struct gv_reply direct = gv_talk_read(fd);
         expect_status(replies[i], 200);
         CU_ASSERT_STRING_EQUAL(replies[i]->body, direct.body);
-        gv_reply_deinit(&direct);
         close(fd);
     }
     gv_h2_talk_close(&talk);

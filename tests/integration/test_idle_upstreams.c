@@ -1,7 +1,7 @@
 /*
  * test_idle_upstreams.c - connections to a worker are closed after --pool-idle-timeout-secs.
  */
-#include "upload_rig.h"
+#include "upload_fixture.h"
 
 #define BURST 50 /* more than are closed in one turn of the loop */
 
@@ -9,8 +9,6 @@ static void all_connections_of_a_burst_expire(void)
 {
     int clients[BURST];
     int workers[BURST];
-    char head[4096];
-    int which;
     prepare(1, MIB);
     rig.config.pool_idle_per_worker = BURST;
     rig.config.pool_idle_timeout_ms = 200;
@@ -18,18 +16,15 @@ static void all_connections_of_a_burst_expire(void)
     for (int i = 0; i < BURST; i++) {
         clients[i] = gv_talk_connect(rig.port);
         CU_ASSERT(gv_talk_send_text(clients[i], "GET /version HTTP/1.1\r\nHost: a\r\n\r\n"));
-        workers[i] = accept_any(1, &which);
-        read_head(workers[i], head);
+        workers[i] = accept_request(1);
     }
     uint64_t answered_us = gv_clock_us();
     for (int i = 0; i < BURST; i++) {
         CU_ASSERT(gv_talk_send_text(workers[i], GOOD));
     }
     for (int i = 0; i < BURST; i++) {
-        struct gv_reply reply;
-        gv_talk_read(clients[i], &reply);
+        struct gv_reply reply = gv_talk_read(clients[i]);
         CU_ASSERT_EQUAL(reply.status, 200);
-        gv_reply_deinit(&reply);
         CU_ASSERT(gv_talk_read_end(workers[i]));
         close(workers[i]);
         close(clients[i]);

@@ -6,20 +6,13 @@
  * only its events can tell that prompts were dropped.
  */
 #include "grapevine/net/loop.h"
-#include "support/suite.h"
-#include "support/world.h"
-
-#include <stdio.h>
-#include <string.h>
-#include <unistd.h>
+#include "support/harness.h"
 
 #define NODES        3
 #define PROMPT_BYTES 900 /* 13 or 14 blocks of the engine with the answer, 4 of the tries */
 #define TRIE_BLOCKS  4
 #define WORKERS      "/grapevine/v1/workers"
 #define BY_EVENTS    "\"capacity_source\":\"events\""
-
-static struct gv_world world;
 
 static const char *const small_flags[] = {
     "--capacity-tokens", "4096", "--kv-tokens", "4096", "--told-tokens", "200000",
@@ -28,7 +21,6 @@ static const char *const small_flags[] = {
 /* The nodes do not know of the engine yet. Otherwise its listener would change as they join. */
 static struct gv_world_worker *start_programs(const char *const *worker_flags)
 {
-    memset(&world, 0, sizeof world);
     for (int i = 0; i < NODES; i++) {
         gv_world_add_node(&world, NULL);
     }
@@ -110,10 +102,8 @@ static bool await_prompts(long least, long most)
     bool agrees;
     GV_POLL(agrees, has_prompts(least, most));
     for (size_t i = 0; !agrees && i < world.node_count; i++) {
-        struct gv_reply reply;
-        gv_talk_ask(world.nodes[i].port, "GET", WORKERS, NULL, NULL, &reply);
+        struct gv_reply reply = gv_talk_ask(world.nodes[i].port, "GET", WORKERS, NULL, NULL);
         printf("%s has %s\n", world.nodes[i].name, reply.body);
-        gv_reply_deinit(&reply);
     }
     return agrees;
 }
@@ -167,15 +157,10 @@ static void another_node_listens_when_the_listener_is_killed(void)
     gv_world_end(&world);
 }
 
-static void order(const char *path, const char *body)
-{
-    CU_ASSERT_EQUAL(gv_talk_status(world.workers[0].port, "POST", path, NULL, body), 200);
-}
-
 /* Lose a batch: that of this prompt, or one of earlier prompts that was still to be published. */
 static void lose(int seed, const char *body)
 {
-    order("/_mock/lose-events", body);
+    gv_world_control(&world.workers[0], "/_mock/lose-events", body);
     long published = gv_world_stat(&world.workers[0], "kv_event_batches");
     chat(seed, 1);
     GV_AWAIT(gv_world_stat(&world.workers[0], "kv_event_batches") > published);
@@ -223,7 +208,7 @@ static void an_engine_that_restarts_is_known_to_be_empty(void)
     start(small_flags);
     chat(100, 6);
     GV_AWAIT_FATAL(has_heard_tokens(1000, 4096));
-    order("/_mock/restart", "");
+    gv_world_control(&world.workers[0], "/_mock/restart", "");
     chat(200, 1); /* its first events */
     GV_AWAIT(has_heard_tokens(1, 300));
     CU_ASSERT_TRUE(await_prompts(0, 1));
@@ -238,10 +223,9 @@ static void an_engine_that_restarts_is_known_to_be_empty(void)
 static void a_late_probe_keeps_what_came_after_a_restart(void)
 {
     char line[300];
-    struct gv_world_node *node =
-        gv_world_start(&world, 1, (const char *const[]){"--health-check-interval-secs=8", NULL});
+    struct gv_world_node *node = gv_world_start(&world, 1, ARGS("--health-check-interval-secs=8"));
     chat(100, 3);
-    order("/_mock/restart", "");
+    gv_world_control(&world.workers[0], "/_mock/restart", "");
     await_next_second();
     await_next_second();
     chat(0, 6);
@@ -255,7 +239,7 @@ static void a_cleared_cache_is_known_to_be_empty(void)
     start(small_flags);
     chat(100, 6);
     GV_AWAIT_FATAL(all_show(BY_EVENTS));
-    order("/flush_cache", "");
+    gv_world_control(&world.workers[0], "/flush_cache", "");
     CU_ASSERT_TRUE(await_prompts(0, 0));
     GV_AWAIT(all_show("; emptied "));
     gv_world_end(&world);
@@ -304,8 +288,7 @@ static void each_rank_is_heard_on_a_port_of_its_own(void)
 /* The device has room for 19 prompts, the host for all. The engine tells its ports as vLLM does. */
 static void prompts_in_the_memory_of_the_host_stay_known(void)
 {
-    start((const char *const[]){"--capacity-tokens=4096", "--host-tokens=16384", "--kind=vllm",
-                                "--kv-events=0", NULL});
+    start(ARGS("--capacity-tokens=4096", "--host-tokens=16384", "--kind=vllm", "--kv-events=0"));
     chat(0, 30);
     GV_AWAIT(all_show("\"tier\":\"host\""));
     GV_AWAIT(all_show(BY_EVENTS));
@@ -315,7 +298,7 @@ static void prompts_in_the_memory_of_the_host_stay_known(void)
 
 static void a_host_tier_that_sglang_tells_is_known_without_events(void)
 {
-    start((const char *const[]){"--capacity-tokens=4096", "--host-tokens=16384", NULL});
+    start(ARGS("--capacity-tokens=4096", "--host-tokens=16384"));
     GV_AWAIT(all_show("\"tier\":\"host\",\"load_cost\":0.125,\"size_blocks\":192"));
     CU_ASSERT_EQUAL(of_worker(0, "capacity_tokens"), 4096);
     gv_world_end(&world);
@@ -336,7 +319,7 @@ static int set_label(const char *value)
 static void a_new_listener_keeps_what_came_after_an_old_flush(void)
 {
     start(small_flags);
-    order("/flush_cache", "");
+    gv_world_control(&world.workers[0], "/flush_cache", "");
     GV_AWAIT(all_show(BY_EVENTS));
     CU_ASSERT_EQUAL(set_label("\"tcp://engine:5557\""), 400);
     CU_ASSERT_EQUAL(set_label("\"off\""), 202);

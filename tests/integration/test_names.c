@@ -6,7 +6,7 @@
 #include "grapevine/proxy/unserved.h"
 #include "grapevine/routing/names/names.h"
 #include "support/packing.h"
-#include "waiting_rig.h"
+#include "waiting_fixture.h"
 
 #define LONG "a-model-with-a-long-name"
 
@@ -14,7 +14,7 @@ static struct gv_fake *serve(struct gv_fake *fake, const char *model)
 {
     CU_ASSERT_EQUAL(gv_registry_set_models(rig.registry, gv_slice_text(fake->url), &model, 1),
                     GV_OK);
-    set_state(fake, GV_WORKER_READY);
+    gv_rig_set_state(&rig, fake->url, GV_WORKER_READY);
     return fake;
 }
 
@@ -68,9 +68,8 @@ static void the_engine_gets_the_name_of_its_model_in_every_api(void)
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
         CU_ASSERT(arrives_as(fake, paths[i], "{\"model\":\"m\"}", "{\"model\":\"" LONG "\"}"));
     }
-    CU_ASSERT(
-        arrives_as(fake, GV_RIG_CHAT, "{\"mod\\u0065l\" : \"\\u006d\" }", "l\" : \"" LONG "\" }"));
-    CU_ASSERT(arrives_as(fake, GV_RIG_CHAT, "{\"model\":\"m:x\\\"y\"}", LONG ":x\\u0022y\"}"));
+    CU_ASSERT(arrives_as(fake, CHAT, "{\"mod\\u0065l\" : \"\\u006d\" }", "l\" : \"" LONG "\" }"));
+    CU_ASSERT(arrives_as(fake, CHAT, "{\"model\":\"m:x\\\"y\"}", LONG ":x\\u0022y\"}"));
     CU_ASSERT_EQUAL(other->request_count, 0);
     stop();
 }
@@ -86,7 +85,7 @@ static void an_alias_shares_the_trie_of_its_model(void)
     set_rule((struct gv_name_rule){"x", 2, 0, 0, {{"m", 1}, {"gone", 1000000}}, {NULL}});
     char *body = strdup(body_of((struct ask){.user = 1}));
     strstr(body, "\"m\"")[1] = 'x';
-    CU_ASSERT(gv_api_find(gv_slice_text(GV_RIG_CHAT), &api));
+    CU_ASSERT(gv_api_find(gv_slice_text(CHAT), &api));
     CU_ASSERT_EQUAL_FATAL(gv_explain_init(&explain, &rig.shared, api, gv_slice_text(body),
                                           (struct gv_explain_headers){.target = {NULL, 0}}),
                           GV_OK);
@@ -111,7 +110,7 @@ static void a_compressed_body_gets_the_name_too(void)
     gv_buf_init(&packed, GV_MEM_GENERAL, 1000);
     pack(PACK_GZIP, gv_slice_text("{\"model\":\"m\"}"), &packed);
     snprintf(head, sizeof head,
-             "POST " GV_RIG_CHAT " HTTP/1.1\r\nHost: a\r\nContent-Encoding: gzip\r\n"
+             "POST " CHAT " HTTP/1.1\r\nHost: a\r\nContent-Encoding: gzip\r\n"
              "Content-Length: %zu\r\n\r\n",
              packed.len);
     int fd = gv_talk_connect(rig.port);
@@ -154,12 +153,12 @@ static void a_side_without_workers_loses_nothing_unless_the_other_has_weight_0(v
     struct gv_fake *second = add_model(LONG);
     set_split(1, 1);
     start();
-    set_state(first, GV_WORKER_DRAINING);
+    gv_rig_set_state(&rig, first->url, GV_WORKER_DRAINING);
     for (int user = 1; user <= 12; user++) {
         CU_ASSERT(is_answered(POST(.user = user)));
     }
     set_split(1, 0);
-    CU_ASSERT_EQUAL(status_of(POST(.user = 13)), 503);
+    CU_ASSERT_EQUAL(gv_talk_finish(POST(.user = 13)).status, 503);
     CU_ASSERT_EQUAL(second->request_count, 12);
     stop();
 }
@@ -207,7 +206,7 @@ static void a_waiting_request_moves_when_its_model_loses_its_workers(void)
     start();
     close_queue();
     int fd = ENQUEUE(.user = 1);
-    set_state(first, GV_WORKER_NOT_READY);
+    gv_rig_set_state(&rig, first->url, GV_WORKER_NOT_READY);
     CU_ASSERT(is_answered(fd) && last_engine[1] == second);
     CU_ASSERT_EQUAL(waiting(), 0);
     stop();

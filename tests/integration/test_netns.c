@@ -8,19 +8,12 @@
  * that is cut off can still serve. Skipped (exit code 77) without root.
  */
 #define _GNU_SOURCE
-#include "support/files.h"
+#include "support/harness.h"
 #include "support/hosts.h"
-#include "support/suite.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
-#include <signal.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <sys/socket.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #define SKIPPED        77
 #define DEATH_BOUND_MS 15000 /* until an unreachable host is dead; measured: under 3 s */
@@ -71,7 +64,7 @@ static bool is_in_flight_there(struct gv_hosts *hosts, long wanted)
 {
     for (size_t i = 0; i < 2; i++) {
         long sum = 0;
-        for (const char *const *url = (const char *const[]){FIRST, SECOND, NULL}; *url; url++) {
+        for (const char *const *url = ARGS(FIRST, SECOND); *url; url++) {
             sum += gv_hosts_number(hosts, i, "/grapevine/v1/workers", *url, "in_flight");
         }
         if (sum != wanted) {
@@ -214,8 +207,7 @@ static void nodes_killed_together_rejoin_from_their_saved_members(void)
     gv_hosts_open(&hosts, 3);
     for (size_t i = 0; i < 3; i++) {
         snprintf(dirs[i], sizeof dirs[i], "%s/state-%zu-%ld", gv_test_folder(), i, (long)getpid());
-        CU_ASSERT_TRUE_FATAL(gv_hosts_start(&hosts, i, "10.77.0.1",
-                                            (const char *const[]){"--state-dir", dirs[i], NULL}));
+        CU_ASSERT_TRUE_FATAL(gv_hosts_start(&hosts, i, "10.77.0.1", ARGS("--state-dir", dirs[i])));
     }
     for (size_t i = 0; i < 3; i++) {
         snprintf(path, sizeof path, "%s/mesh.state", dirs[i]);
@@ -226,8 +218,8 @@ static void nodes_killed_together_rejoin_from_their_saved_members(void)
         gv_process_kill(&hosts.nodes[i]);
     }
     for (size_t i = 0; i < 3; i++) { /* the seed is a name that does not exist */
-        CU_ASSERT_TRUE_FATAL(gv_hosts_start(&hosts, i, "nowhere.mesh.internal",
-                                            (const char *const[]){"--state-dir", dirs[i], NULL}));
+        CU_ASSERT_TRUE_FATAL(
+            gv_hosts_start(&hosts, i, "nowhere.mesh.internal", ARGS("--state-dir", dirs[i])));
     }
     for (size_t i = 0; i < 3; i++) {
         CU_ASSERT_TRUE(gv_hosts_await_alive(&hosts, i, 3));

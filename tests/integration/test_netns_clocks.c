@@ -7,19 +7,13 @@
  * program. Skipped (exit code 77) without root.
  */
 #define _GNU_SOURCE
-#include "support/files.h"
+#include "support/harness.h"
 #include "support/hosts.h"
-#include "support/suite.h"
 
 #include <errno.h>
 #include <sched.h>
-#include <signal.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #define SKIPPED  77
 #define PAUSE_MS 30000
@@ -194,8 +188,7 @@ static void a_full_disk_is_reported_and_the_state_is_written_once_there_is_room(
     }
     gv_hosts_open(&hosts, 3);
     CU_ASSERT_TRUE_FATAL(fill(dir));
-    CU_ASSERT_TRUE_FATAL(
-        gv_hosts_start(&hosts, 0, "10.77.0.2", (const char *const[]){"--state-dir", dir, NULL}));
+    CU_ASSERT_TRUE_FATAL(gv_hosts_start(&hosts, 0, "10.77.0.2", ARGS("--state-dir", dir)));
     CU_ASSERT_TRUE(gv_process_await(&hosts.nodes[0], "state.unwritten", NULL, 0));
     CU_ASSERT_TRUE(gv_process_await(&hosts.nodes[0], "alarm=state_unwritten", NULL, 0));
     for (size_t i = 1; i < 3; i++) {

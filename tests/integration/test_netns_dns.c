@@ -5,15 +5,8 @@
  * Needs root and dnsmasq; skipped (exit code 77) without.
  */
 #define _GNU_SOURCE
-#include "support/files.h"
+#include "support/harness.h"
 #include "support/hosts.h"
-#include "support/suite.h"
-
-#include <signal.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
 
 #define SKIPPED 77
 #define NAME    "mesh.mesh.internal"
@@ -126,9 +119,8 @@ static void service_records_name_host_and_port(void)
     struct dns dns;
     gv_hosts_open(&hosts, 3);
     start_dns(&hosts, &dns, "10.77.0.1 a.mesh.internal\n10.77.0.2 b.mesh.internal\n",
-              (const char *const[]){
-                  "--srv-host=_grapevine._tcp.mesh.internal,a.mesh.internal,39527",
-                  "--srv-host=_grapevine._tcp.mesh.internal,b.mesh.internal,39527", NULL});
+              ARGS("--srv-host=_grapevine._tcp.mesh.internal,a.mesh.internal,39527",
+                   "--srv-host=_grapevine._tcp.mesh.internal,b.mesh.internal,39527"));
     for (size_t i = 0; i < 3; i++) {
         CU_ASSERT_TRUE_FATAL(gv_hosts_start(&hosts, i, srv, NULL));
     }

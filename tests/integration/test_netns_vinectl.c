@@ -3,16 +3,12 @@
  *
  * Needs root; skipped (exit code 77) without.
  */
+#include "support/harness.h"
 #include "support/hosts.h"
-#include "support/suite.h"
-
-#include <stdio.h>
-#include <stdlib.h>
 
 #define SKIPPED   77
 #define WORKER    "http://127.0.0.1:9002"
 #define WORDS_MAX 5
-#define ARGS(...) ((const char *const[]){__VA_ARGS__, NULL})
 
 /* Start a program at a place of the network. */
 static void start_at(const struct gv_lan *lan, size_t place, struct gv_process *process,

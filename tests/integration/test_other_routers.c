@@ -1,42 +1,18 @@
 /*
  * Command lines of SMG and vllm-router, with real engines behind them.
  */
-#include "support/files.h"
-#include "support/suite.h"
-#include "support/world.h"
-
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-static struct gv_world world;
-
-static bool says(struct gv_world_node *node, const char *path, int status, const char *text)
-{
-    struct gv_reply reply;
-    gv_talk_ask(node->port, "GET", path, NULL, NULL, &reply);
-    bool good = reply.status == status && strstr(reply.body, text) != NULL;
-    if (!good) {
-        printf("\n%s: %d %s\n", path, reply.status, reply.body);
-    }
-    gv_reply_deinit(&reply);
-    return good;
-}
+#include "support/harness.h"
 
 /* Send a prompt of its own in a session; `worker` is the one that answered. */
 static void chat_in_session(struct gv_world_node *node, int session, int turn, char worker[64])
 {
     char prompt[900];
     char headers[64];
-    struct gv_reply reply;
     gv_world_prompt(prompt, sizeof prompt, session * 100 + turn);
     (void)snprintf(headers, sizeof headers, "X-Session-ID: s%d\r\n", session);
-    char *body = gv_world_chat_body(prompt, false);
-    gv_talk_ask(node->port, "POST", "/v1/chat/completions", headers, body, &reply);
+    struct gv_reply reply = gv_world_ask(node, "/v1/chat/completions", headers, prompt);
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT(gv_reply_header(&reply, "x-grapevine-worker", worker, 64));
-    gv_reply_deinit(&reply);
-    free(body);
 }
 
 static void check_sessions(const char *policy)
@@ -88,9 +64,12 @@ static void the_key_for_workers_goes_before_that_of_clients(void)
 static void loads_have_the_forms_of_old_and_new_smg(void)
 {
     struct gv_world_node *node = gv_world_start(&world, 2, NULL);
-    CU_ASSERT_TRUE(says(node, "/get_loads", 200, "{\"workers\":[{\"worker\":\"http://127.0.0.1:"));
-    CU_ASSERT_TRUE(says(node, "/get_loads", 200, "\"dp_rank_count\":2,\"loads\":[{\"worker\":"));
-    CU_ASSERT_TRUE(says(node, "/get_loads", 200, "\"aggregate\":{\"total_running_reqs\":0,"));
+    CU_ASSERT_TRUE(gv_talk_answers(node->port, "/get_loads", 200,
+                                   "{\"workers\":[{\"worker\":\"http://127.0.0.1:"));
+    CU_ASSERT_TRUE(gv_talk_answers(node->port, "/get_loads", 200,
+                                   "\"dp_rank_count\":2,\"loads\":[{\"worker\":"));
+    CU_ASSERT_TRUE(
+        gv_talk_answers(node->port, "/get_loads", 200, "\"aggregate\":{\"total_running_reqs\":0,"));
     gv_world_end(&world);
 }
 
@@ -100,12 +79,12 @@ static void metrics_of_all_engines_are_on_one_page(void)
     for (size_t i = 0; i < 2; i++) {
         char label[128];
         (void)snprintf(label, sizeof label, "{worker_addr=\"%s\"", world.workers[i].url);
-        CU_ASSERT_TRUE(says(node, "/engine_metrics", 200, label));
+        CU_ASSERT_TRUE(gv_talk_answers(node->port, "/engine_metrics", 200, label));
     }
     gv_process_kill(&world.workers[0].process);
-    CU_ASSERT_TRUE(says(node, "/engine_metrics", 200, world.workers[1].url));
+    CU_ASSERT_TRUE(gv_talk_answers(node->port, "/engine_metrics", 200, world.workers[1].url));
     gv_process_kill(&world.workers[1].process);
-    CU_ASSERT_TRUE(says(node, "/engine_metrics", 500, "No "));
+    CU_ASSERT_TRUE(gv_talk_answers(node->port, "/engine_metrics", 500, "No "));
     gv_world_end(&world);
 }
 
@@ -144,7 +123,7 @@ static void workers_of_a_file_follow_its_changes(void)
     (void)snprintf(text, sizeof text, "{\"workers\":[{\"url\":\"%s\"}]}", two);
     gv_test_replace(file_path, text);
     GV_AWAIT(gv_talk_says(node->port, "/readiness", "\"healthy_workers\":1,\"total_workers\":1"));
-    CU_ASSERT_TRUE(says(node, "/workers", 200, two));
+    CU_ASSERT_TRUE(gv_talk_answers(node->port, "/workers", 200, two));
     gv_world_end(&world);
 }
 
@@ -185,7 +164,6 @@ static struct gv_world_node *start_router(const char *name, const char *const *f
 /* SMG's manual: the second router is told of no engine, but of the first router. */
 static void routers_of_smgs_mesh_lines_share_their_workers(void)
 {
-    memset(&world, 0, sizeof world);
     const char *one = gv_world_add_worker(&world, "regular")->url;
     const char *two = gv_world_add_worker(&world, "regular")->url;
     const char *const first[] = {"--enable-mesh",
@@ -223,7 +201,6 @@ static void routers_of_smgs_mesh_lines_share_their_workers(void)
 /* The manual of sglang-router: a prefill worker with its bootstrap port, two decode workers. */
 static void pairs_of_sglang_routers_lines_answer(void)
 {
-    memset(&world, 0, sizeof world);
     const struct gv_world_worker *prefill = gv_world_add_worker(&world, "prefill");
     const struct gv_world_worker *decode = gv_world_add_worker(&world, "decode");
     const struct gv_world_worker *other = gv_world_add_worker(&world, "decode");

@@ -1,24 +1,20 @@
 /*
  * test_pair.c - prefill/decode requests over one proxy and two fake workers.
  */
+#include "support/harness.h"
 #include "support/log_capture.h"
-#include "support/replies.h"
-#include "support/suite.h"
-#include <stdio.h>
-#include <string.h>
-#include <unistd.h>
 
 #define ROOM "\"bootstrap_room\":"
 
 static struct gv_fake *prefill; /* of the rig */
 static struct gv_fake *decode;
 
-static void init_pair(struct gv_rig *rig, gv_fake_fn prefill_reply, gv_fake_fn decode_reply)
+static void init_pair(gv_fake_fn prefill_reply, gv_fake_fn decode_reply)
 {
-    gv_rig_init(rig);
-    prefill = gv_rig_add_fake_as(rig, prefill_reply, GV_POOL_PREFILL, GV_WORKER_READY);
-    decode = gv_rig_add_fake_as(rig, decode_reply, GV_POOL_DECODE, GV_WORKER_READY);
-    rig->config.pd_disaggregation = 1;
+    gv_rig_init(&rig);
+    prefill = gv_rig_add_fake_as(&rig, prefill_reply, GV_POOL_PREFILL, GV_WORKER_READY);
+    decode = gv_rig_add_fake_as(&rig, decode_reply, GV_POOL_DECODE, GV_WORKER_READY);
+    rig.config.pd_disaggregation = 1;
 }
 
 /* Like an engine: wait until prefill has the request. */
@@ -32,19 +28,16 @@ static bool reply_stream_after_prefill(struct gv_fake *fake, int fd)
 
 static void both_legs_get_the_same_new_bootstrap_room_and_decode_answers(void)
 {
-    struct gv_rig rig;
-    struct gv_reply reply;
     char rooms[2][2][32];
-    init_pair(&rig, gv_fake_hello, reply_stream_after_prefill);
+    init_pair(gv_fake_hello, reply_stream_after_prefill);
     gv_rig_start(&rig);
     for (int i = 0; i < 2; i++) {
-        gv_talk_ask(rig.port, "POST", GV_RIG_CHAT, NULL,
-                    "{\"bootstrap_room\":7,\"bootstrap_host\":\"evil\",\"model\":\"m\","
-                    "\"messages\":[{\"role\":\"user\",\"content\":\"hello there\"}]}",
-                    &reply);
+        struct gv_reply reply =
+            gv_talk_ask(rig.port, "POST", CHAT, NULL,
+                        "{\"bootstrap_room\":7,\"bootstrap_host\":\"evil\",\"model\":\"m\","
+                        "\"messages\":[{\"role\":\"user\",\"content\":\"hello there\"}]}");
         CU_ASSERT_EQUAL(reply.status, 200);
         CU_ASSERT_STRING_EQUAL(reply.body, GV_FAKE_EVENTS);
-        gv_reply_deinit(&reply);
         gv_fake_number(prefill, ROOM, rooms[i][0], sizeof rooms[i][0]);
         gv_fake_number(decode, ROOM, rooms[i][1], sizeof rooms[i][1]);
         CU_ASSERT_STRING_EQUAL(rooms[i][0], rooms[i][1]);
@@ -61,52 +54,44 @@ static void both_legs_get_the_same_new_bootstrap_room_and_decode_answers(void)
 
 static void failed_prefill_cancels_decode_and_gets_prefill_failed(void)
 {
-    struct gv_rig rig;
-    struct gv_reply reply;
-    init_pair(&rig, gv_fake_busy, gv_fake_never);
+    init_pair(gv_fake_busy, gv_fake_never);
     rig.config.disable_retries = 1;
     gv_rig_start(&rig);
-    gv_rig_chat(&rig, &reply);
-    GV_CONSUME_REPLY(&reply, 502, "prefill_failed");
+    struct gv_reply reply = gv_rig_chat(&rig);
+    GV_ASSERT_REPLY(reply, 502, "prefill_failed");
     GV_AWAIT(gv_fake_saw_the_end(decode));
     gv_rig_stop(&rig);
 }
 
 static void response_400_of_prefill_is_relayed(void)
 {
-    struct gv_rig rig;
-    struct gv_reply reply;
-    init_pair(&rig, gv_fake_bad_request, gv_fake_never);
+    init_pair(gv_fake_bad_request, gv_fake_never);
     gv_rig_start(&rig);
-    gv_rig_chat(&rig, &reply);
+    struct gv_reply reply = gv_rig_chat(&rig);
     CU_ASSERT_EQUAL(reply.status, 400);
     CU_ASSERT_STRING_EQUAL(reply.body, "not that!");
-    gv_reply_deinit(&reply);
     GV_AWAIT(gv_fake_saw_the_end(decode));
     gv_rig_stop(&rig);
 }
 
 static void response_400_of_decode_is_relayed_and_cancels_prefill(void)
 {
-    struct gv_rig rig;
-    struct gv_reply reply;
-    init_pair(&rig, gv_fake_never, gv_fake_bad_request);
+    init_pair(gv_fake_never, gv_fake_bad_request);
     gv_rig_start(&rig);
-    gv_rig_chat(&rig, &reply);
+    struct gv_reply reply = gv_rig_chat(&rig);
     CU_ASSERT_EQUAL(reply.status, 400);
     CU_ASSERT_STRING_EQUAL(reply.body, "not that!");
-    gv_reply_deinit(&reply);
     GV_AWAIT(gv_fake_saw_the_end(prefill));
     gv_rig_stop(&rig);
 }
 
 /* ---- what a pair cannot serve ---- */
 
-static void start_pair(struct gv_rig *rig, const char *protocol, gv_fake_fn answer)
+static void start_pair(const char *protocol, gv_fake_fn answer)
 {
-    init_pair(rig, answer, gv_fake_hello);
-    rig->config.pd_protocol = (char *)(uintptr_t)protocol;
-    gv_rig_start(rig);
+    init_pair(answer, gv_fake_hello);
+    rig.config.pd_protocol = (char *)(uintptr_t)protocol;
+    gv_rig_start(&rig);
 }
 
 static void several_samples_of_a_prompt_are_refused_by_sglang_pairs(void)
@@ -116,41 +101,29 @@ static void several_samples_of_a_prompt_are_refused_by_sglang_pairs(void)
         const char *body;
         int status;
     } rows[] = {
-        {GV_RIG_CHAT, "{\"model\":\"m\",\"n\":2,\"messages\":[]}", 400},
+        {CHAT, "{\"model\":\"m\",\"n\":2,\"messages\":[]}", 400},
         {"/generate", "{\"text\":\"a\",\"sampling_params\":{\"n\":3}}", 400},
         {"/generate", "{\"text\":[\"a\",\"b\"],\"sampling_params\":[{\"n\":2},{\"n\":2}]}", 400},
         {"/generate", "{\"text\":[\"a\",\"b\"],\"sampling_params\":[{\"n\":1},null]}", 200},
         {"/v1/completions", "{\"prompt\":\"a\",\"n\":\"2\"}", 400},
-        {GV_RIG_CHAT, "{\"model\":\"m\",\"n\":1,\"messages\":[]}", 200},
-        {GV_RIG_CHAT, "{\"model\":\"m\",\"n\":null,\"messages\":[]}", 200},
+        {CHAT, "{\"model\":\"m\",\"n\":1,\"messages\":[]}", 200},
+        {CHAT, "{\"model\":\"m\",\"n\":null,\"messages\":[]}", 200},
     };
-    struct gv_rig rig;
-    start_pair(&rig, "sglang", gv_fake_hello);
+    start_pair("sglang", gv_fake_hello);
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct gv_reply reply;
-        gv_talk_ask(rig.port, "POST", rows[i].path, NULL, rows[i].body, &reply);
+        struct gv_reply reply = gv_talk_ask(rig.port, "POST", rows[i].path, NULL, rows[i].body);
         CU_ASSERT_EQUAL(reply.status, rows[i].status);
         CU_ASSERT_EQUAL(strstr(reply.body, "'n' must be 1") != NULL, rows[i].status == 400);
-        gv_reply_deinit(&reply);
     }
     gv_rig_stop(&rig);
 }
 
-static bool reply_unfinished(struct gv_fake *fake, int fd)
-{
-    (void)fake;
-    gv_fake_say(fd, "HTTP/1.1 200 OK\r\nContent-Length: 66\r\n\r\n"
-                    "{\"choices\":[{\"finish_reason\":\"length\"}],\"kv_transfer_params\":null}");
-    return true;
-}
+GV_FAKE_REPLY(reply_unfinished,
+              "HTTP/1.1 200 OK\r\nContent-Length: 66\r\n\r\n"
+              "{\"choices\":[{\"finish_reason\":\"length\"}],\"kv_transfer_params\":null}")
 
-static bool reply_finished(struct gv_fake *fake, int fd)
-{
-    (void)fake;
-    gv_fake_say(fd, "HTTP/1.1 200 OK\r\nContent-Length: 38\r\n\r\n"
-                    "{\"choices\":[{\"finish_reason\":\"stop\"}]}");
-    return true;
-}
+GV_FAKE_REPLY(reply_finished, "HTTP/1.1 200 OK\r\nContent-Length: 38\r\n\r\n"
+                              "{\"choices\":[{\"finish_reason\":\"stop\"}]}")
 
 /* Decode may have to compute the prompt a second time, which nobody would notice. Where the first
  * token ends the answer there is nothing to hand over, and workers with a common store need no
@@ -167,14 +140,11 @@ static void prefill_that_hands_nothing_over_is_logged(void)
         {"vllm", reply_unfinished, 1},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct gv_rig rig;
-        struct gv_reply reply;
         gv_capture_open();
-        start_pair(&rig, rows[i].protocol, rows[i].prefill);
-        gv_rig_chat(&rig, &reply);
+        start_pair(rows[i].protocol, rows[i].prefill);
+        struct gv_reply reply = gv_rig_chat(&rig);
         CU_ASSERT_EQUAL(reply.status, 200);
         CU_ASSERT_EQUAL(atomic_load(&decode->request_count), 1);
-        gv_reply_deinit(&reply);
         gv_rig_stop(&rig);
         GV_AWAIT(gv_capture_lines("pair.lost_prefill", "vllm-store", "") == rows[i].logged);
         gv_capture_close();
@@ -183,45 +153,28 @@ static void prefill_that_hands_nothing_over_is_logged(void)
 
 /* ---- Mooncake ---- */
 
-static bool reply_engines(struct gv_fake *fake, int fd)
-{
-    (void)fake;
-    gv_fake_say(fd, "HTTP/1.1 200 OK\r\nContent-Length: 47\r\n\r\n"
-                    "{\"0\":{\"engine_id\":\"engine-7\",\"worker_addr\":{}}}");
-    return true;
-}
-
-static void add_prefill_with_bootstrap(struct gv_rig *rig, const struct gv_fake *bootstrap)
-{
-    struct gv_worker worker;
-    gv_worker_blank(&worker);
-    worker.pool = GV_POOL_PREFILL;
-    worker.state = GV_WORKER_READY;
-    worker.bootstrap_port = bootstrap->port;
-    snprintf(worker.url, sizeof worker.url, "%s", prefill->url);
-    CU_ASSERT_EQUAL_FATAL(gv_registry_put(rig->registry, &worker), GV_OK);
-}
+GV_FAKE_REPLY(reply_engines, "HTTP/1.1 200 OK\r\nContent-Length: 47\r\n\r\n"
+                             "{\"0\":{\"engine_id\":\"engine-7\",\"worker_addr\":{}}}")
 
 /* Returns the bootstrap service. */
-static struct gv_fake *start_mooncake(struct gv_rig *rig, gv_fake_fn answer)
+static struct gv_fake *start_mooncake(gv_fake_fn answer)
 {
     static char protocol[] = "vllm-mooncake";
-    gv_rig_init(rig);
-    prefill = gv_rig_start_fake(rig, reply_unfinished);
-    struct gv_fake *bootstrap = gv_rig_start_fake(rig, answer);
-    add_prefill_with_bootstrap(rig, bootstrap);
-    decode = gv_rig_add_fake_as(rig, gv_fake_hello, GV_POOL_DECODE, GV_WORKER_READY);
-    rig->config.pd_disaggregation = 1;
-    rig->config.pd_protocol = protocol;
-    gv_rig_start(rig);
+    gv_rig_init(&rig);
+    prefill = gv_fake_start(reply_unfinished);
+    struct gv_fake *bootstrap = gv_fake_start(answer);
+    gv_rig_add_prefill(&rig, prefill->url, bootstrap->port);
+    decode = gv_rig_add_fake_as(&rig, gv_fake_hello, GV_POOL_DECODE, GV_WORKER_READY);
+    rig.config.pd_disaggregation = 1;
+    rig.config.pd_protocol = protocol;
+    gv_rig_start(&rig);
     return bootstrap;
 }
 
 static void mooncake_decode_learns_which_engine_has_the_cache(void)
 {
-    struct gv_rig rig;
     char text[400];
-    struct gv_fake *bootstrap = start_mooncake(&rig, reply_engines);
+    struct gv_fake *bootstrap = start_mooncake(reply_engines);
     for (int i = 0; i < 2; i++) {
         CU_ASSERT_EQUAL(gv_rig_chat_status(&rig), 200);
         CU_ASSERT(gv_fake_was_sent(bootstrap, "GET /query HTTP/1.1"));
@@ -241,22 +194,17 @@ static void mooncake_decode_learns_which_engine_has_the_cache(void)
 
 static void silent_mooncake_bootstrap_service_is_named_in_the_error(void)
 {
-    struct gv_rig rig;
-    struct gv_reply reply;
-    start_mooncake(&rig, gv_fake_busy);
-    gv_rig_chat(&rig, &reply);
-    CU_ASSERT_EQUAL(reply.status, 502);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "bootstrap service of worker"));
+    start_mooncake(gv_fake_busy);
+    struct gv_reply reply = gv_rig_chat(&rig);
+    GV_ASSERT_REPLY(reply, 502, "bootstrap service of worker");
     CU_ASSERT_EQUAL(atomic_load(&decode->request_count), 0);
-    gv_reply_deinit(&reply);
     gv_rig_stop(&rig);
 }
 
 static void disconnect_while_the_bootstrap_service_is_asked_leaves_nothing(void)
 {
-    struct gv_rig rig;
-    struct gv_fake *bootstrap = start_mooncake(&rig, gv_fake_never);
-    int fd = gv_talk_post(rig.port, GV_RIG_CHAT, GV_RIG_BODY);
+    struct gv_fake *bootstrap = start_mooncake(gv_fake_never);
+    int fd = gv_talk_post(rig.port, CHAT, GV_RIG_BODY);
     GV_AWAIT(atomic_load(&bootstrap->request_count) > 0);
     close(fd);
     GV_AWAIT(gv_rig_is_unloaded(&rig));

@@ -3,23 +3,20 @@
  * so. One proxy, and pools of fake workers.
  */
 #include "grapevine/base/prng.h"
-#include "support/replies.h"
-#include "support/suite.h"
-#include <stdio.h>
-#include <stdlib.h>
+#include "support/harness.h"
 
-#define FIRST_PORT 1000 /* the bootstrap port of a prefill worker is this and its place */
-#define THRESHOLD  3
-#define NONE       (-1)
+#define FIRST_PORT  1000 /* the bootstrap port of a prefill worker is this and its place */
+#define WORKERS_MAX 5
+#define THRESHOLD   3
+#define NONE        (-1)
 
-static struct gv_rig rig;
 static atomic_int broken; /* place among the fakes of the rig */
 static atomic_int failure_count;
 static bool is_streamed;
 
 static int place_of(const struct gv_fake *fake)
 {
-    return (int)(fake - rig.fakes);
+    return (int)(fake - gv_fakes);
 }
 
 static bool reply_prefill(struct gv_fake *fake, int fd)
@@ -64,13 +61,7 @@ static void init(const char *protocol, int prefills, int decodes, int broken_pla
 {
     gv_rig_init(&rig);
     for (int i = 0; i < prefills; i++) {
-        struct gv_worker worker;
-        gv_worker_blank(&worker);
-        worker.pool = GV_POOL_PREFILL;
-        worker.state = GV_WORKER_READY;
-        worker.bootstrap_port = FIRST_PORT + i;
-        snprintf(worker.url, sizeof worker.url, "%s", gv_rig_start_fake(&rig, reply_prefill)->url);
-        CU_ASSERT_EQUAL_FATAL(gv_registry_put(rig.registry, &worker), GV_OK);
+        gv_rig_add_prefill(&rig, gv_fake_start(reply_prefill)->url, FIRST_PORT + i);
     }
     for (int i = 0; i < decodes; i++) {
         gv_rig_add_fake_as(&rig, reply_decode, GV_POOL_DECODE, GV_WORKER_READY);
@@ -88,22 +79,19 @@ static int ask(const char *text, int number)
     char body[128];
     snprintf(body, sizeof body, "{\"model\":\"m\",\"stream\":%s,\"prompt\":\"%d %s\"}",
              is_streamed ? "true" : "false", number, text);
-    struct gv_reply reply;
-    gv_talk_ask(rig.port, "POST", "/v1/completions", NULL, body, &reply);
-    int status = strstr(reply.body, "handshake failed") != NULL ? 500 : reply.status;
-    gv_reply_deinit(&reply);
-    return status;
+    struct gv_reply reply = gv_talk_ask(rig.port, "POST", "/v1/completions", NULL, body);
+    return strstr(reply.body, "handshake failed") != NULL ? 500 : reply.status;
 }
 
 static bool is_open(int place)
 {
-    return gv_rig_breaker(&rig, rig.fakes[place].url) == GV_BREAKER_OPEN;
+    return gv_rig_breaker(&rig, gv_fakes[place].url) == GV_BREAKER_OPEN;
 }
 
 static void only_this_breaker_is_open(int place)
 {
     GV_AWAIT(gv_rig_is_unloaded(&rig));
-    for (int i = 0; i < (int)rig.fake_count; i++) {
+    for (int i = 0; i < (int)gv_fake_count; i++) {
         CU_ASSERT_EQUAL(is_open(i), i == place);
     }
 }
@@ -117,7 +105,7 @@ static void the_worker_that_prevents_the_handover_is_avoided_and_its_partner_is_
         gv_prng_init(&prng, seed);
         bool is_prefill = seed % 2 == 0;
         int own = 2 + (int)(gv_prng_next(&prng) % 3);
-        int others = 1 + (int)(gv_prng_next(&prng) % (uint64_t)(GV_RIG_FAKES_MAX - own));
+        int others = 1 + (int)(gv_prng_next(&prng) % (uint64_t)(WORKERS_MAX - own));
         int place = (int)(gv_prng_next(&prng) % (uint64_t)own) + (is_prefill ? 0 : others);
         init(seed % 4 < 2 ? "sglang" : "vllm", is_prefill ? own : others, is_prefill ? others : own,
              place);
@@ -181,7 +169,7 @@ static void a_prefill_worker_on_trial_is_judged_by_the_handover(void)
     only_this_breaker_is_open(0);
     atomic_store(&broken, NONE);
     GV_AWAIT(ask("hello", number++) == 200 &&
-             gv_rig_breaker(&rig, rig.fakes[0].url) == GV_BREAKER_CLOSED);
+             gv_rig_breaker(&rig, gv_fakes[0].url) == GV_BREAKER_CLOSED);
     gv_rig_stop(&rig);
 }
 

@@ -6,12 +6,7 @@
  * a node that has short timeouts; all others with one that has long timeouts, so that no row
  * depends on the speed of the machine.
  */
-#include "support/suite.h"
-#include "support/world.h"
-
-#include <stdio.h>
-#include <string.h>
-#include <unistd.h>
+#include "support/harness.h"
 
 static const char *const engine_flags[] = {"--pd-timeout-ms", "55000", NULL};
 static const char *const long_timeouts[] = {"--disable-retries", "--disable-circuit-breaker", NULL};
@@ -24,8 +19,6 @@ static const char *const short_timeouts[] = {"--disable-retries",
                                              "--stream-idle-timeout-secs",
                                              "1",
                                              NULL};
-
-static struct gv_world world;
 
 static void begin(void)
 {
@@ -44,25 +37,20 @@ static void begin(void)
  */
 static void fail(int leg, const char *fault, int status, int other, bool whole)
 {
-    struct gv_reply reply;
     begin();
     bool hangs = strstr(fault, "hang") != NULL;
     gv_world_fault(&world.workers[leg], fault);
     int fd = gv_world_send_chat(&world.nodes[hangs ? 1 : 0], "tell me", true);
-    gv_talk_read(fd, &reply);
+    struct gv_reply reply = gv_talk_finish(fd);
     CU_ASSERT_TRUE(reply.status == status || reply.status == other);
     CU_ASSERT(reply.whole == whole && reply.is_cut != whole);
-    gv_reply_deinit(&reply);
-    close(fd);
     GV_AWAIT(gv_talk_accepts(world.workers[leg].port));
     gv_world_order(&world.workers[leg], "reset");
     CU_ASSERT_TRUE(gv_world_await_idle(&world));
     fd = gv_world_send_chat(&world.nodes[0], "tell me more", true);
-    gv_talk_read(fd, &reply);
+    reply = gv_talk_finish(fd);
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT_TRUE(reply.whole);
-    gv_reply_deinit(&reply);
-    close(fd);
 }
 
 /* "count":0 repeats a fault until the reset, because an idle connection that closes is replaced
@@ -106,42 +94,36 @@ static const char request_format[] = "{\"text\":\"tell me\",\"return_logprob\":t
 
 static void input_logprobs_of_both_legs_are_merged(void)
 {
-    struct gv_reply reply;
     char body[256];
     begin();
     snprintf(body, sizeof body, request_format, "");
-    gv_talk_ask(world.nodes[0].port, "POST", "/generate", NULL, body, &reply);
+    struct gv_reply reply = gv_talk_ask(world.nodes[0].port, "POST", "/generate", NULL, body);
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT_TRUE(reply.whole);
     CU_ASSERT_EQUAL(gv_test_count(reply.body, MERGED), 1);
-    gv_reply_deinit(&reply);
     snprintf(body, sizeof body, request_format, "\"stream\":true,");
-    gv_talk_ask(world.nodes[0].port, "POST", "/generate", NULL, body, &reply);
+    reply = gv_talk_ask(world.nodes[0].port, "POST", "/generate", NULL, body);
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT_TRUE(reply.whole);
     CU_ASSERT_EQUAL(gv_test_count(reply.body, MERGED), 3);
     CU_ASSERT_EQUAL(gv_test_count(reply.body, "data: [DONE]\n\n"), 1);
-    gv_reply_deinit(&reply);
-    gv_talk_ask(world.nodes[0].port, "POST", "/generate", NULL,
-                "{\"text\":[\"one\",\"two\"],\"return_logprob\":true}", &reply);
+    reply = gv_talk_ask(world.nodes[0].port, "POST", "/generate", NULL,
+                        "{\"text\":[\"one\",\"two\"],\"return_logprob\":true}");
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT_EQUAL(gv_test_count(reply.body, MERGED), 2);
-    gv_reply_deinit(&reply);
-    gv_talk_ask(world.nodes[0].port, "POST", "/generate", NULL, "{\"text\":\"tell me\"}", &reply);
+    reply = gv_talk_ask(world.nodes[0].port, "POST", "/generate", NULL, "{\"text\":\"tell me\"}");
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT_EQUAL(gv_test_count(reply.body, "input_token_logprobs"), 0);
-    gv_reply_deinit(&reply);
 }
 
 static void missing_logprobs_of_prefill_get_prefill_failed(void)
 {
-    struct gv_reply reply;
     char body[256];
     begin();
     snprintf(body, sizeof body, request_format, "\"stream\":true,");
     gv_world_fault(&world.workers[0], "{\"kind\":\"close_mid_stream\",\"after_bytes\":10}");
-    gv_talk_ask(world.nodes[0].port, "POST", "/generate", NULL, body, &reply);
-    GV_CONSUME_REPLY(&reply, 502, "prefill_failed");
+    struct gv_reply reply = gv_talk_ask(world.nodes[0].port, "POST", "/generate", NULL, body);
+    GV_ASSERT_REPLY(reply, 502, "prefill_failed");
     CU_ASSERT_TRUE(gv_world_await_idle(&world));
 }
 

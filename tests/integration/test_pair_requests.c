@@ -3,23 +3,13 @@
  * tell of themselves and by what a request asks for. The router is the real program; the workers
  * are fakes whose answers say what they were sent.
  */
-#include "support/fake.h"
-#include "support/suite.h"
-#include "support/world.h"
+#include "support/harness.h"
 
-#include <stdio.h>
-#include <stdlib.h>
-#include <unistd.h>
-
-#define ENGINES_MAX 8
-#define CHAT        "/v1/chat/completions"
 #define COMPLETIONS "/v1/completions"
 #define MESSAGES    "\"messages\":[{\"role\":\"user\",\"content\":\"hi\"}]"
 #define TOLD_PORT   9100 /* of the first prefill engine; the others follow */
 
-static struct gv_world world;
-static struct gv_fake fakes[ENGINES_MAX];
-static atomic_int posts[ENGINES_MAX];
+static atomic_int posts[GV_FAKES_MAX];
 static int prefill_count;
 static int engine_count;
 static bool is_vllm;
@@ -32,10 +22,7 @@ static bool describe(struct gv_fake *fake, int fd, int place)
     char body[256];
     bool is_prefill = place < prefill_count;
     bool is_off = has_no_cache && !is_prefill;
-    if (gv_fake_was_sent(fake, "GET /v1/models ")) {
-        snprintf(body, sizeof body, "{\"data\":[{\"id\":\"m\",\"owned_by\":\"%s\"}]}",
-                 is_vllm ? "vllm" : "sglang");
-    } else if (gv_fake_was_sent(fake, "GET /server_info ") && !is_vllm) {
+    if (gv_fake_was_sent(fake, "GET /server_info ") && !is_vllm) {
         snprintf(body, sizeof body,
                  "{\"disaggregation_mode\":\"%s\",\"disaggregation_bootstrap_port\":%d,"
                  "\"disable_radix_cache\":%s}",
@@ -44,8 +31,7 @@ static bool describe(struct gv_fake *fake, int fd, int place)
         snprintf(body, sizeof body, "vllm:cache_config_info{enable_prefix_caching=\"%s\"} 1.0\n",
                  is_off ? "False" : "True");
     } else {
-        gv_fake_answer(fd, gv_fake_was_sent(fake, "GET /health ") ? 200 : 404, "");
-        return true;
+        return gv_engine_by_route(fake, fd);
     }
     gv_fake_answer(fd, 200, body);
     return true;
@@ -86,7 +72,7 @@ static void answer_as_vllm(struct gv_fake *fake, int fd, bool is_prefill)
 static bool answer(struct gv_fake *fake, int fd)
 {
     char byte;
-    int place = (int)(fake - fakes);
+    int place = (int)(fake - gv_fakes);
     bool is_prefill = place < prefill_count;
     if (!gv_fake_was_sent(fake, "POST /") || gv_fake_was_sent(fake, "POST /abort_request")) {
         return describe(fake, fd, place);
@@ -115,14 +101,14 @@ static struct gv_world_node *start(const char *protocol, int prefills, int decod
     engine_count = prefills + decodes;
     for (int i = 0; i < engine_count; i++) {
         atomic_store(&posts[i], 0);
-        gv_fake_start(&fakes[i], answer);
+        struct gv_fake *engine = gv_engine_start(is_vllm ? "vllm" : "sglang", answer);
+        gv_engine_serve(engine, "POST /abort_request", 404, "");
         all[count++] = i < prefills ? "--prefill" : "--decode";
-        all[count++] = fakes[i].url;
+        all[count++] = gv_fakes[i].url;
         if (i == 0 && port != NULL) {
             all[count++] = port;
         }
     }
-    memset(&world, 0, sizeof world);
     world.node_flags = flags;
     struct gv_world_node *node = gv_world_add_node(&world, all);
     GV_AWAIT_FATAL(gv_world_healthy(node) == engine_count && gv_world_node_is_ready(node));
@@ -132,9 +118,6 @@ static struct gv_world_node *start(const char *protocol, int prefills, int decod
 static void stop(void)
 {
     gv_world_end(&world);
-    for (int i = 0; i < engine_count; i++) {
-        gv_fake_stop(&fakes[i]);
-    }
     has_no_cache = false;
     atomic_store(&busy_place, -1);
     atomic_store(&closed_port, -1);
@@ -143,12 +126,9 @@ static void stop(void)
 /* The number `name` in the answer; -1: there is none. */
 static long ask(const char *path, const char *body, const char *name)
 {
-    struct gv_reply reply;
-    gv_talk_ask(world.nodes[0].port, "POST", path, NULL, body, &reply);
+    struct gv_reply reply = gv_talk_ask(world.nodes[0].port, "POST", path, NULL, body);
     CU_ASSERT_EQUAL(reply.status, 200);
-    long number = gv_reply_number(&reply, name);
-    gv_reply_deinit(&reply);
-    return number;
+    return gv_reply_number(&reply, name);
 }
 
 static int prefill_posts(void)
@@ -183,7 +163,7 @@ static void a_prefill_worker_with_a_closed_bootstrap_port_is_avoided(void)
     }
     CU_ASSERT_EQUAL(atomic_load(&posts[2]), 12 + 2);
     char line[160];
-    snprintf(line, sizeof line, "worker=%s partner=%s", fakes[0].url, fakes[2].url);
+    snprintf(line, sizeof line, "worker=%s partner=%s", gv_fakes[0].url, gv_fakes[2].url);
     CU_ASSERT(atomic_load(&posts[2]) != 14 || gv_process_await(&node->process, line, NULL, 0));
     stop();
 }
@@ -235,7 +215,7 @@ static void decode_workers_without_a_cache_share_the_questions_on_one_document(v
             GV_AWAIT(prefill_posts() == question + 1);
         }
         for (int at = 1; at <= decodes; at++) {
-            CU_ASSERT_EQUAL(gv_world_load(node, fakes[at].url), 2);
+            CU_ASSERT_EQUAL(gv_world_load(node, gv_fakes[at].url), 2);
         }
         CU_ASSERT(gv_talk_says(node->port, "/grapevine/v1/workers", "its prefix cache is off"));
         for (int question = 0; question < 2 * decodes; question++) {
@@ -269,11 +249,10 @@ static void what_both_workers_have_a_part_of_is_joined_or_refused_by_name(void)
     };
     struct gv_world_node *node = start("sglang", 1, 1, "9100", NULL);
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct gv_reply reply;
         char body[256];
         snprintf(body, sizeof body, "{\"model\":\"m\",%s}", rows[i].members);
-        gv_talk_ask(node->port, "POST", rows[i].path, NULL, body, &reply);
-        GV_CONSUME_REPLY(&reply, rows[i].status, rows[i].text);
+        struct gv_reply reply = gv_talk_ask(node->port, "POST", rows[i].path, NULL, body);
+        GV_ASSERT_REPLY(reply, rows[i].status, rows[i].text);
     }
     stop();
 }
@@ -326,13 +305,10 @@ static void prefill_is_asked_in_every_api_and_only_if_decode_can_use_it(void)
 
 static bool explain_says(const char *body, const char *text)
 {
-    struct gv_reply reply;
-    gv_talk_ask(world.nodes[0].port, "POST", "/grapevine/v1/explain?endpoint=" COMPLETIONS, NULL,
-                body, &reply);
+    struct gv_reply reply = gv_talk_ask(world.nodes[0].port, "POST",
+                                        "/grapevine/v1/explain?endpoint=" COMPLETIONS, NULL, body);
     CU_ASSERT_EQUAL(reply.status, 200);
-    bool says = strstr(reply.body, text) != NULL;
-    gv_reply_deinit(&reply);
-    return says;
+    return strstr(reply.body, text) != NULL;
 }
 
 /* A block has 256 bytes, and a token 4 until answers say otherwise. */
@@ -360,13 +336,12 @@ static void prefill_is_left_out_where_decode_holds_nearly_all_of_the_prompt(void
         CU_ASSERT_EQUAL_FATAL(prefill_posts() - before, rows[i].handed);
     }
     CU_ASSERT(gv_process_await(&node->process, "prefill_rule=decode_holds", NULL, 0));
-    GV_AWAIT(gv_talk_says(node->metrics_port, "/metrics",
-                          "gv_prefills_skipped_total{reason=\"decode_holds\"} 2\n"));
+    GV_AWAIT(gv_world_has_metric(node, "gv_prefills_skipped_total{reason=\"decode_holds\"} 2\n"));
     /* Prefill has the 12 blocks of the first prompt, and not the 16 of the second. */
     char expected[160];
-    snprintf(expected, sizeof expected, "{\"worker\":\"%s\",\"depth\":12,", fakes[0].url);
+    snprintf(expected, sizeof expected, "{\"worker\":\"%s\",\"depth\":12,", gv_fakes[0].url);
     CU_ASSERT(explain_says(completion(0, 16 * 1024, ""), expected));
-    snprintf(expected, sizeof expected, "{\"worker\":\"%s\",\"depth\":15,", fakes[1].url);
+    snprintf(expected, sizeof expected, "{\"worker\":\"%s\",\"depth\":15,", gv_fakes[1].url);
     CU_ASSERT(explain_says(completion(0, 16 * 1024, ""), expected));
     stop();
 }

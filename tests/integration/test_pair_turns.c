@@ -2,12 +2,7 @@
  * test_pair_turns.c - prefill/decode with vLLM: prefill first, then decode with the parameters it
  * returned.
  */
-#include "support/suite.h"
-#include "support/world.h"
-
-#include <stdio.h>
-#include <string.h>
-#include <unistd.h>
+#include "support/harness.h"
 
 static const char *const engine_flags[] = {"--pd-protocol", "vllm", NULL};
 static const char *const no_retries[] = {"--pd-protocol", "vllm", "--disable-retries", NULL};
@@ -22,12 +17,10 @@ static const char *const short_timeouts[] = {"--pd-protocol",
                                              "1",
                                              NULL};
 
-#define CHAT "/v1/chat/completions"
 #define FORGED                                                                                     \
     "{\"kv_transfer_params\":{\"evil\":1},\"stream\":%s,\"max_tokens\":5,%s\"messages\":["         \
     "{\"role\":\"user\",\"content\":\"tell me\"}]}"
 
-static struct gv_world world;
 static struct gv_world_worker *prefill;
 static struct gv_world_worker *decode;
 
@@ -43,17 +36,15 @@ static void decode_gets_the_kv_transfer_params_of_prefill(void)
 {
     struct gv_world_node *node = start(no_retries);
     for (int i = 0; i < 2; i++) {
-        struct gv_reply reply;
         char body[256];
         snprintf(body, sizeof body, FORGED, i == 0 ? "true" : "false",
                  i == 0 ? "\"stream_options\":{\"include_usage\":true}," : "");
-        gv_talk_ask(node->port, "POST", CHAT, NULL, body, &reply);
+        struct gv_reply reply = gv_talk_ask(node->port, "POST", CHAT, NULL, body);
         CU_ASSERT_EQUAL(reply.status, 200);
         CU_ASSERT_TRUE(reply.whole);
         CU_ASSERT_EQUAL(gv_reply_number(&reply, "completion_tokens"), 5);
         CU_ASSERT_EQUAL(strstr(reply.body, "data: [DONE]") != NULL, i == 0);
         CU_ASSERT_PTR_NULL(strstr(reply.body, "kv_transfer_params"));
-        gv_reply_deinit(&reply);
         CU_ASSERT_TRUE(gv_world_was_sent(prefill, "do_remote_decode"));
         CU_ASSERT_FALSE(gv_world_was_sent(prefill, "evil"));
         CU_ASSERT_FALSE(gv_world_was_sent(prefill, "bootstrap_room"));
@@ -78,16 +69,14 @@ static void cached_tokens_are_those_that_prefill_had(void)
     memset(prompt, 'a', sizeof prompt - 1);
     prompt[sizeof prompt - 1] = '\0';
     for (int i = 0; i < 3; i++) {
-        struct gv_reply reply;
         char text[4096];
         snprintf(text, sizeof text, body, i == 1 ? "true" : "false", prompt);
-        gv_talk_ask(node->port, "POST", CHAT, NULL, text, &reply);
+        struct gv_reply reply = gv_talk_ask(node->port, "POST", CHAT, NULL, text);
         CU_ASSERT_EQUAL(reply.status, 200);
         CU_ASSERT_TRUE(reply.whole);
         long cached = gv_reply_number(&reply, "cached_tokens");
         CU_ASSERT(i == 0 ? cached == 0 : cached > 0);
         CU_ASSERT(cached < gv_reply_number(&reply, "prompt_tokens"));
-        gv_reply_deinit(&reply);
     }
     CU_ASSERT_TRUE(gv_world_await_idle(&world));
     gv_world_end(&world);
@@ -119,8 +108,7 @@ static void fails(struct gv_world_node *node, struct gv_world_worker *worker, co
 {
     gv_world_fault(worker, fault);
     int fd = gv_world_send_chat(node, "tell me", true);
-    CU_ASSERT_EQUAL(gv_talk_read_status(fd), status);
-    close(fd);
+    CU_ASSERT_EQUAL(gv_talk_finish(fd).status, status);
     gv_world_order(worker, "reset");
     CU_ASSERT_TRUE(gv_world_await_idle(&world));
     CU_ASSERT_EQUAL(gv_world_stat(decode, "requests"), decodes);

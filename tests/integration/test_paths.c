@@ -3,15 +3,8 @@
  * what is refused.
  */
 #include "grapevine/api/path.h"
-#include "support/suite.h"
-#include "support/world.h"
+#include "support/harness.h"
 
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#define JSON "Content-Type: application/json\r\n"
-#define FORM "Content-Type: multipart/form-data; boundary=xx\r\n"
 #define FORM_BODY                                                                                  \
     "--xx\r\nContent-Disposition: form-data; name=\"model\"\r\n\r\nmock-model\r\n--xx\r\n"         \
     "Content-Disposition: form-data; name=\"file\"; filename=\"a.wav\"\r\n\r\nRIFF\r\n--xx--\r\n"
@@ -21,28 +14,10 @@ static const char *const vllm[] = {"--kind", "vllm", NULL};
 static const char *const trtllm[] = {"--kind", "trtllm", NULL};
 static const char *const llamacpp[] = {"--kind", "llamacpp", NULL};
 
-/* `workers` engines of one kind and a node. */
-static struct gv_world_node *begin(struct gv_world *world, const char *const *kind, int workers,
-                                   const char *const *flags)
-{
-    gv_world_init(world, workers, kind);
-    return gv_world_add_ready_node(world, flags);
-}
-
-static int ask(uint16_t port, const char *method, const char *path, const char *body,
-               struct gv_reply *reply)
+static struct gv_reply ask(uint16_t port, const char *method, const char *path, const char *body)
 {
     bool is_form = body != NULL && strncmp(body, "--xx", 4) == 0;
-    gv_talk_ask(port, method, path, is_form ? FORM : JSON, body, reply);
-    return reply->status;
-}
-
-static int status_of(uint16_t port, const char *method, const char *path, const char *body)
-{
-    struct gv_reply reply;
-    ask(port, method, path, body, &reply);
-    gv_reply_deinit(&reply);
-    return reply.status;
+    return gv_talk_ask(port, method, path, is_form ? FORM : JSON, body);
 }
 
 /* ---- the table ---- */
@@ -108,19 +83,16 @@ static void every_path_of_an_engine_is_answered_by_it(void)
 {
     const size_t count = sizeof rows / sizeof rows[0];
     for (size_t i = 0; i < count;) {
-        struct gv_world world;
         const char *const *kind = rows[i].kind;
-        struct gv_world_node *node = begin(&world, kind, 1, NULL);
+        struct gv_world_node *node = gv_world_start_with(&world, 1, kind, NULL);
         for (; i < count && rows[i].kind == kind; i++) {
-            struct gv_reply reply;
-            ask(node->port, rows[i].method, rows[i].path, rows[i].body, &reply);
+            struct gv_reply reply = ask(node->port, rows[i].method, rows[i].path, rows[i].body);
             bool is_right = reply.status == 200 && strstr(reply.body, rows[i].answer) != NULL;
             if (!is_right) {
                 printf("%s %s %s: %d %.200s\n", kind[1], rows[i].method, rows[i].path, reply.status,
                        reply.body);
             }
             CU_ASSERT_TRUE(is_right);
-            gv_reply_deinit(&reply);
         }
         gv_world_end(&world);
     }
@@ -161,36 +133,31 @@ static void every_path_in_the_table_above_is_in_the_manual(void)
 
 static void a_path_that_nobody_knows_is_the_engines_to_judge(void)
 {
-    struct gv_world world;
     struct gv_reply reply;
     char worker[600];
-    struct gv_world_node *node = begin(&world, vllm, 1, NULL);
+    struct gv_world_node *node = gv_world_start_with(&world, 1, vllm, NULL);
     static const char *const methods[] = {"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE"};
     for (size_t i = 0; i < sizeof methods / sizeof methods[0]; i++) {
         /* The end of the connection tells the reader that the answer to HEAD has no body. */
-        gv_talk_ask(node->port, methods[i], "/never/heard/of?a=b", "Connection: close\r\n", NULL,
-                    &reply);
+        reply = gv_talk_ask(node->port, methods[i], "/never/heard/of?a=b", "Connection: close\r\n",
+                            NULL);
         CU_ASSERT_EQUAL(reply.status, 404);
         CU_ASSERT(gv_reply_header(&reply, "x-grapevine-worker", worker, sizeof worker));
         CU_ASSERT_EQUAL(reply.body_len > 0, i != 1);
-        gv_reply_deinit(&reply);
     }
-    CU_ASSERT_EQUAL(ask(node->port, "GET", "/ping?deep=%31&b", NULL, &reply), 200);
+    reply = ask(node->port, "GET", "/ping?deep=%31&b", NULL);
+    CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT(gv_world_was_sent(&world.workers[0], "/ping?deep=%31&b"));
-    gv_reply_deinit(&reply);
     gv_world_end(&world);
 }
 
 static void only_known_paths_pass_if_that_is_configured(void)
 {
     static const char *const flags[] = {"--forward-paths", "known", NULL};
-    struct gv_world world;
-    struct gv_reply reply;
-    struct gv_world_node *node = begin(&world, vllm, 1, flags);
-    CU_ASSERT_EQUAL(status_of(node->port, "GET", "/version", NULL), 200);
-    CU_ASSERT_EQUAL(ask(node->port, "GET", "/never/heard/of", NULL, &reply), 404);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "--forward-paths"));
-    gv_reply_deinit(&reply);
+    struct gv_world_node *node = gv_world_start_with(&world, 1, vllm, flags);
+    CU_ASSERT_EQUAL(ask(node->port, "GET", "/version", NULL).status, 200);
+    struct gv_reply reply = ask(node->port, "GET", "/never/heard/of", NULL);
+    GV_ASSERT_REPLY(reply, 404, "--forward-paths");
     gv_world_end(&world);
 }
 
@@ -209,17 +176,15 @@ static void administration_of_engines_is_refused_however_it_is_written(void)
         "/release_memory_occupation",
         "/start_profile%3fx",
     };
-    struct gv_world world;
     struct gv_reply reply;
-    struct gv_world_node *node = begin(&world, sglang, 1, NULL);
+    struct gv_world_node *node = gv_world_start_with(&world, 1, sglang, NULL);
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
-        if (ask(node->port, "POST", paths[i], "{}", &reply) != 403) {
+        reply = ask(node->port, "POST", paths[i], "{}");
+        if (reply.status != 403) {
             printf("%s: %d %s\n", paths[i], reply.status, reply.body);
         }
-        CU_ASSERT_EQUAL(reply.status, 403);
-        CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "closed_path"));
+        GV_ASSERT_REPLY(reply, 403, "closed_path");
         CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "--open-engine-paths"));
-        gv_reply_deinit(&reply);
     }
     CU_ASSERT_EQUAL(gv_world_stat(&world.workers[0], "requests"), 0);
     gv_world_end(&world);
@@ -229,18 +194,15 @@ static void an_opened_path_reaches_all_workers_and_needs_an_operators_key(void)
 {
     static const char *const flags[] = {"--open-engine-paths", "/Start_Profile/",
                                         "--control-plane-api-keys", "1:ann:admin:secret", NULL};
-    struct gv_world world;
-    struct gv_reply reply;
-    struct gv_world_node *node = begin(&world, sglang, 2, flags);
-    CU_ASSERT_EQUAL(status_of(node->port, "POST", "/start_profile", "{}"), 401);
-    gv_talk_ask(node->port, "POST", "/start_profile", JSON "Authorization: Bearer secret\r\n",
-                "{\"num_steps\":3}", &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "2 of 2 workers"));
+    struct gv_world_node *node = gv_world_start_with(&world, 2, sglang, flags);
+    CU_ASSERT_EQUAL(ask(node->port, "POST", "/start_profile", "{}").status, 401);
+    struct gv_reply reply =
+        gv_talk_ask(node->port, "POST", "/start_profile", JSON "Authorization: Bearer secret\r\n",
+                    "{\"num_steps\":3}");
+    GV_ASSERT_REPLY(reply, 200, "2 of 2 workers");
     CU_ASSERT(gv_world_was_sent(&world.workers[0], "num_steps"));
     CU_ASSERT(gv_world_was_sent(&world.workers[1], "num_steps"));
-    gv_reply_deinit(&reply);
-    CU_ASSERT_EQUAL(status_of(node->port, "POST", "/stop_profile", "{}"), 403);
+    CU_ASSERT_EQUAL(ask(node->port, "POST", "/stop_profile", "{}").status, 403);
     gv_world_end(&world);
 }
 
@@ -250,14 +212,12 @@ static void the_routers_own_paths_are_not_forwarded_in_another_spelling(void)
     static const char *const paths[] = {
         "/%77orkers",  "//workers", "/Workers", "/v1/models/", "/grapevine/v1/nothing",
         "/workers/a/b"};
-    struct gv_world world;
-    struct gv_reply reply;
-    struct gv_world_node *node = begin(&world, sglang, 1, NULL);
+    struct gv_world_node *node = gv_world_start_with(&world, 1, sglang, NULL);
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
         char worker[600];
-        CU_ASSERT_EQUAL(ask(node->port, "GET", paths[i], NULL, &reply), 404);
+        struct gv_reply reply = ask(node->port, "GET", paths[i], NULL);
+        CU_ASSERT_EQUAL(reply.status, 404);
         CU_ASSERT_FALSE(gv_reply_header(&reply, "x-grapevine-worker", worker, sizeof worker));
-        gv_reply_deinit(&reply);
     }
     gv_world_end(&world);
 }
@@ -267,8 +227,7 @@ static void a_key_may_come_as_x_api_key(void)
 {
     static const char *const flags[] = {"--api-key", "sesame", NULL};
     static const char body[] = "{" MODEL ",\"max_tokens\":3," USER "}";
-    struct gv_world world;
-    struct gv_world_node *node = begin(&world, sglang, 1, flags);
+    struct gv_world_node *node = gv_world_start_with(&world, 1, sglang, flags);
     CU_ASSERT_EQUAL(
         gv_talk_status(node->port, "POST", "/v1/messages", "x-api-key: sesame\r\n", body), 200);
     CU_ASSERT_EQUAL(
@@ -285,18 +244,16 @@ static void send_dialog(uint16_t port, const char *path, const char *before, con
                         const char *after, char worker[600], char match[32])
 {
     char body[4096];
-    struct gv_reply reply;
     snprintf(body, sizeof body, "%s%s%s", before, prompt, after);
-    CU_ASSERT_EQUAL(ask(port, "POST", path, body, &reply), 200);
+    struct gv_reply reply = ask(port, "POST", path, body);
+    CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT(gv_reply_header(&reply, "x-grapevine-worker", worker, 600));
     CU_ASSERT(gv_reply_header(&reply, "x-grapevine-match", match, 32));
-    gv_reply_deinit(&reply);
 }
 
 static void a_dialog_finds_its_worker_in_every_api(void)
 {
-    struct gv_world world;
-    struct gv_world_node *node = begin(&world, sglang, 4, NULL);
+    struct gv_world_node *node = gv_world_start_with(&world, 4, sglang, NULL);
     for (int i = 0; i < 12; i++) {
         char prompt[2000];
         char worker[3][600];
@@ -324,42 +281,34 @@ static void a_request_without_a_model_is_answered_where_models_differ(void)
 {
     static const char *const other[] = {"--kind", "vllm",           "--model",
                                         "other",  "--strict-model", NULL};
-    struct gv_world world;
-    struct gv_reply reply;
     gv_world_init(&world, 1, vllm);
     world.worker_flags = other;
     gv_world_add_worker(&world, "regular");
     struct gv_world_node *node = gv_world_add_ready_node(&world, NULL);
-    CU_ASSERT_EQUAL(status_of(node->port, "GET", "/version", NULL), 200);
+    CU_ASSERT_EQUAL(ask(node->port, "GET", "/version", NULL).status, 200);
     for (int i = 0; i < 6; i++) { /* the query names the model */
-        CU_ASSERT_EQUAL(ask(node->port, "GET", "/ping?model=%6fther", NULL, &reply), 200);
+        struct gv_reply reply = ask(node->port, "GET", "/ping?model=%6fther", NULL);
+        CU_ASSERT_EQUAL(reply.status, 200);
         GV_ASSERT_HEADER(&reply, "x-grapevine-worker", world.workers[1].url);
-        gv_reply_deinit(&reply);
-        CU_ASSERT_EQUAL(ask(node->port, "POST", "/v1/audio/transcriptions", FORM_BODY, &reply),
-                        200);
+        reply = ask(node->port, "POST", "/v1/audio/transcriptions", FORM_BODY);
+        CU_ASSERT_EQUAL(reply.status, 200);
         GV_ASSERT_HEADER(&reply, "x-grapevine-worker", world.workers[0].url);
-        gv_reply_deinit(&reply);
     }
     gv_world_end(&world);
 }
 
 static void one_worker_of_a_pair_answers_what_needs_no_pair(void)
 {
-    struct gv_world world;
-    struct gv_reply reply;
     char worker[600];
-    memset(&world, 0, sizeof world);
     gv_world_add_worker(&world, "prefill");
     gv_world_add_worker(&world, "decode");
     struct gv_world_node *node = gv_world_add_ready_node(&world, NULL);
-    CU_ASSERT_EQUAL(ask(node->port, "POST", "/tokenize", "{\"prompt\":\"hi\"}", &reply), 200);
+    struct gv_reply reply = ask(node->port, "POST", "/tokenize", "{\"prompt\":\"hi\"}");
+    CU_ASSERT_EQUAL(reply.status, 200);
     GV_ASSERT_HEADER(&reply, "x-grapevine-worker", world.workers[0].url);
-    gv_reply_deinit(&reply);
-    CU_ASSERT_EQUAL(
-        ask(node->port, "POST", "/v1/messages", "{" MODEL ",\"max_tokens\":3," USER "}", &reply),
-        200);
+    reply = ask(node->port, "POST", "/v1/messages", "{" MODEL ",\"max_tokens\":3," USER "}");
+    CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT(gv_reply_header(&reply, "x-grapevine-prefill", worker, sizeof worker));
-    gv_reply_deinit(&reply);
     gv_world_end(&world);
 }
 
@@ -368,53 +317,45 @@ static void one_worker_of_a_pair_answers_what_needs_no_pair(void)
 static void adapters_are_loaded_and_unloaded_at_all_workers(void)
 {
     static const char load[] = "{\"lora_name\":\"ada\",\"lora_path\":\"/a\"}";
-    struct gv_world world;
-    struct gv_reply reply;
-    struct gv_world_node *node = begin(&world, vllm, 3, NULL);
-    CU_ASSERT_EQUAL(ask(node->port, "POST", "/v1/load_lora_adapter", load, &reply), 200);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "3 of 3 workers"));
+    struct gv_world_node *node = gv_world_start_with(&world, 3, vllm, NULL);
+    struct gv_reply reply = ask(node->port, "POST", "/v1/load_lora_adapter", load);
+    GV_ASSERT_REPLY(reply, 200, "3 of 3 workers");
     CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "added successfully"));
-    gv_reply_deinit(&reply);
-    CU_ASSERT_EQUAL(ask(node->port, "POST", "/v1/load_lora_adapter", load, &reply), 400);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "0 of 3 workers"));
-    gv_reply_deinit(&reply);
+    reply = ask(node->port, "POST", "/v1/load_lora_adapter", load);
+    GV_ASSERT_REPLY(reply, 400, "0 of 3 workers");
     gv_world_order(&world.workers[1], "restart"); /* it has lost the adapter */
-    CU_ASSERT_EQUAL(ask(node->port, "POST", "/v1/unload_lora_adapter", load, &reply), 502);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "2 of 3 workers"));
+    reply = ask(node->port, "POST", "/v1/unload_lora_adapter", load);
+    GV_ASSERT_REPLY(reply, 502, "2 of 3 workers");
     CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "cannot be found"));
     CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "workers_failed"));
-    gv_reply_deinit(&reply);
-    CU_ASSERT_EQUAL(status_of(node->port, "POST", "/v1/load_lora_adapter?model=nobody", load), 404);
+    CU_ASSERT_EQUAL(ask(node->port, "POST", "/v1/load_lora_adapter?model=nobody", load).status,
+                    404);
     gv_world_end(&world);
 }
 
 static void what_all_workers_answer_alike_is_in_the_answer(void)
 {
     static const char load[] = "{\"lora_name\":\"ada\",\"lora_path\":\"/a\"}";
-    struct gv_world world;
-    struct gv_reply reply;
-    struct gv_world_node *node = begin(&world, sglang, 2, NULL);
-    CU_ASSERT_EQUAL(ask(node->port, "POST", "/load_lora_adapter", load, &reply), 200);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "{\"success\":true"));
-    gv_reply_deinit(&reply);
-    CU_ASSERT_EQUAL(status_of(node->port, "POST", "/abort_request", "{\"rid\":\"x\"}"), 200);
+    struct gv_world_node *node = gv_world_start_with(&world, 2, sglang, NULL);
+    struct gv_reply reply = ask(node->port, "POST", "/load_lora_adapter", load);
+    GV_ASSERT_REPLY(reply, 200, "{\"success\":true");
+    CU_ASSERT_EQUAL(ask(node->port, "POST", "/abort_request", "{\"rid\":\"x\"}").status, 200);
     CU_ASSERT_EQUAL(gv_world_sum(&world, "aborts"), 2);
     gv_world_end(&world);
 }
 
 static void an_emptied_cache_is_forgotten(void)
 {
-    struct gv_world world;
     char prompt[2000];
     char worker[600];
     char match[32];
     static const char before[] = "{" MODEL ",\"input\":\"";
-    struct gv_world_node *node = begin(&world, vllm, 2, NULL);
+    struct gv_world_node *node = gv_world_start_with(&world, 2, vllm, NULL);
     gv_world_prompt(prompt, sizeof prompt, 1);
     send_dialog(node->port, "/v1/responses", before, prompt, "\"}", worker, match);
     send_dialog(node->port, "/v1/responses", before, prompt, "\"}", worker, match);
     CU_ASSERT(atoi(match) > 0);
-    CU_ASSERT_EQUAL(status_of(node->port, "POST", "/reset_prefix_cache", NULL), 200);
+    CU_ASSERT_EQUAL(ask(node->port, "POST", "/reset_prefix_cache", NULL).status, 200);
     send_dialog(node->port, "/v1/responses", before, prompt, "\"}", worker, match);
     CU_ASSERT_EQUAL(atoi(match), 0);
     gv_world_end(&world);
@@ -434,8 +375,7 @@ static void the_list_of_models_refuses_a_wrong_key_in_either_header(void)
         {"Authorization: Bearer sesame\r\n", 200}, {"x-api-key: sesame\r\n", 200},
         {"Authorization: Bearer sk-ann\r\n", 200}, {NULL, 200},
     };
-    struct gv_world world;
-    struct gv_world_node *node = begin(&world, sglang, 1, flags);
+    struct gv_world_node *node = gv_world_start_with(&world, 1, sglang, flags);
     for (size_t i = 0; i < 2 * (sizeof keys / sizeof keys[0]); i++) {
         CU_ASSERT_EQUAL(gv_talk_status(node->port, "GET", paths[i % 2], keys[i / 2].header, NULL),
                         keys[i / 2].status);

@@ -1,39 +1,33 @@
 /*
  * test_paths_stored.c - responses that one engine has stored are found from every node.
  */
-#include "support/suite.h"
-#include "support/world.h"
+#include "support/harness.h"
 
-#include <stdio.h>
-
-#define JSON    "Content-Type: application/json\r\n"
 #define WORKERS 5
 
 static const char *const vllm[] = {"--kind", "vllm", NULL};
 static const char *const trtllm[] = {"--kind", "trtllm", NULL};
 
-static void begin(struct gv_world *world, const char *const *kind, int nodes)
+static void begin(const char *const *kind, int nodes)
 {
-    gv_world_init(world, WORKERS, kind);
+    gv_world_init(&world, WORKERS, kind);
     for (int i = 0; i < nodes; i++) {
-        gv_world_add_node(world, NULL);
+        gv_world_add_node(&world, NULL);
     }
-    CU_ASSERT_TRUE_FATAL(nodes == 1 || gv_world_await_members(world, nodes));
-    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(world));
+    CU_ASSERT_TRUE_FATAL(nodes == 1 || gv_world_await_members(&world, nodes));
+    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
 }
 
 /* Make a response at `port`: its id, and who answered ("" for a request to an engine itself). */
 static void make_response(uint16_t port, const char *members, char id[64], char worker[600])
 {
     char body[512];
-    struct gv_reply reply;
     snprintf(body, sizeof body, "{\"model\":\"mock-model\",\"input\":\"hi\"%s}", members);
-    gv_talk_ask(port, "POST", "/v1/responses", JSON, body, &reply);
+    struct gv_reply reply = gv_talk_ask(port, "POST", "/v1/responses", JSON, body);
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT(gv_reply_text(&reply, "id", id, 64));
     worker[0] = '\0';
     (void)gv_reply_header(&reply, "x-grapevine-worker", worker, 600);
-    gv_reply_deinit(&reply);
 }
 
 /* Send a request about the response; the status, and who answered. */
@@ -41,21 +35,17 @@ static int ask(uint16_t port, const char *method, const char *id, const char *re
                char worker[600])
 {
     char path[128];
-    struct gv_reply reply;
     snprintf(path, sizeof path, "/v1/responses/%s%s", id, rest);
-    gv_talk_ask(port, method, path, NULL, NULL, &reply);
+    struct gv_reply reply = gv_talk_ask(port, method, path, NULL, NULL);
     worker[0] = '\0';
     (void)gv_reply_header(&reply, "x-grapevine-worker", worker, 600);
-    int status = reply.status;
-    gv_reply_deinit(&reply);
-    return status;
+    return reply.status;
 }
 
 static void a_response_is_found_from_every_node_at_once(void)
 {
     static const char *const kinds[] = {"", ",\"stream\":true", ",\"background\":true"};
-    struct gv_world world;
-    begin(&world, vllm, 3);
+    begin(vllm, 3);
     for (int i = 0; i < 30; i++) {
         char id[64];
         char maker[600];
@@ -71,8 +61,7 @@ static void a_response_is_found_from_every_node_at_once(void)
 
 static void a_response_is_continued_and_cancelled_where_it_is(void)
 {
-    struct gv_world world;
-    begin(&world, vllm, 2);
+    begin(vllm, 2);
     for (int i = 0; i < 10; i++) {
         char id[64];
         char next[64];
@@ -93,11 +82,10 @@ static void a_response_is_continued_and_cancelled_where_it_is(void)
 
 static void a_response_is_deleted_where_it_is(void)
 {
-    struct gv_world world;
     char id[64];
     char maker[600];
     char worker[600];
-    begin(&world, trtllm, 1);
+    begin(trtllm, 1);
     make_response(world.nodes[0].port, "", id, maker);
     CU_ASSERT_EQUAL(ask(world.nodes[0].port, "DELETE", id, "", worker), 200);
     CU_ASSERT_STRING_EQUAL(worker, maker);
@@ -108,11 +96,10 @@ static void a_response_is_deleted_where_it_is(void)
 /* The node has never seen the id: it was made before the node started, or has been evicted. */
 static void an_unknown_id_is_looked_for_once(void)
 {
-    struct gv_world world;
     char id[64];
     char nobody[600];
     char worker[600];
-    begin(&world, vllm, 1);
+    begin(vllm, 1);
     make_response(world.workers[3].port, "", id, nobody);
     CU_ASSERT_EQUAL(ask(world.nodes[0].port, "GET", id, "", worker), 200);
     CU_ASSERT_STRING_EQUAL(worker, world.workers[3].url);
@@ -125,9 +112,8 @@ static void an_unknown_id_is_looked_for_once(void)
 
 static void what_no_engine_has_is_answered_by_one(void)
 {
-    struct gv_world world;
     char worker[600];
-    begin(&world, vllm, 1);
+    begin(vllm, 1);
     CU_ASSERT_EQUAL(ask(world.nodes[0].port, "GET", "resp_0123", "", worker), 404);
     CU_ASSERT_STRING_NOT_EQUAL(worker, "");
     CU_ASSERT_EQUAL(ask(world.nodes[0].port, "GET", "resp_%30", "", worker), 404);
@@ -137,8 +123,7 @@ static void what_no_engine_has_is_answered_by_one(void)
 /* A client that leaves while engines are asked leaves nothing behind. */
 static void a_client_may_leave_during_the_search(void)
 {
-    struct gv_world world;
-    begin(&world, vllm, 1);
+    begin(vllm, 1);
     for (int i = 0; i < 20; i++) {
         char text[160];
         int fd = gv_talk_connect(world.nodes[0].port);
@@ -154,12 +139,10 @@ static void set_drained(struct gv_world_node *node, const char *url, bool is_dra
 {
     char id[64];
     char path[128];
-    struct gv_reply reply;
     gv_world_worker_id(node, url, id);
     snprintf(path, sizeof path, "/grapevine/v1/drained/%s", id);
-    gv_talk_ask(node->port, is_drained ? "PUT" : "DELETE", path, NULL, "", &reply);
+    struct gv_reply reply = gv_talk_ask(node->port, is_drained ? "PUT" : "DELETE", path, NULL, "");
     CU_ASSERT_EQUAL(reply.status / 100, 2);
-    gv_reply_deinit(&reply);
 }
 
 /* A response that is complete, and one that runs, at the same worker. */
@@ -192,11 +175,10 @@ static void expect_read_and_cancelled(uint16_t port, const struct stored *stored
 /* The node that starts after the drain knows neither the ids nor the model of the worker. */
 static void a_drained_worker_serves_its_responses_and_nothing_else(void)
 {
-    struct gv_world world;
     struct stored stored;
     char id[64];
     char worker[600];
-    begin(&world, vllm, 1);
+    begin(vllm, 1);
     store(&world.nodes[0], &stored);
     set_drained(&world.nodes[0], stored.maker, true);
     struct gv_world_node *late = gv_world_add_node(&world, NULL);
@@ -217,10 +199,9 @@ static void a_drained_worker_serves_its_responses_and_nothing_else(void)
 
 static void a_drained_engine_that_was_stopped_keeps_its_breaker_closed(void)
 {
-    struct gv_world world;
     struct stored stored;
     char worker[600];
-    begin(&world, vllm, 1);
+    begin(vllm, 1);
     store(&world.nodes[0], &stored);
     set_drained(&world.nodes[0], stored.maker, true);
     GV_AWAIT(gv_world_healthy(&world.nodes[0]) == WORKERS - 1);
@@ -239,20 +220,18 @@ static void a_paused_engine_serves_what_it_need_not_compute_and_errors_say_that_
 {
     static const char *const flags[] = {"--health-check-interval-secs", "0.1", "--admission", "off",
                                         NULL};
-    struct gv_world world;
     struct stored stored;
-    struct gv_reply reply;
     char body[256];
-    gv_world_init(&world, 2, vllm);
-    struct gv_world_node *node = gv_world_add_ready_node(&world, flags);
+    struct gv_world_node *node = gv_world_start_with(&world, 2, vllm, flags);
     store(node, &stored);
-    gv_talk_ask(gv_world_worker_at(&world, stored.maker)->port, "POST", "/pause", NULL, "", &reply);
-    GV_CONSUME_REPLY(&reply, 200, "");
+    struct gv_reply reply =
+        gv_talk_ask(gv_world_worker_at(&world, stored.maker)->port, "POST", "/pause", NULL, "");
+    GV_ASSERT_REPLY(reply, 200, "");
     GV_AWAIT(gv_world_healthy(node) == 1);
     expect_read_and_cancelled(node->port, &stored);
     snprintf(body, sizeof body, "{\"model\":\"mock-model\",\"input\":\"hi\"%s}", stored.members);
-    gv_talk_ask(node->port, "POST", "/v1/responses", JSON, body, &reply);
-    GV_CONSUME_REPLY(&reply, 503, "has the stored response, and it is paused");
+    reply = gv_talk_ask(node->port, "POST", "/v1/responses", JSON, body);
+    GV_ASSERT_REPLY(reply, 503, "has the stored response, and it is paused");
     gv_world_end(&world);
 }
 

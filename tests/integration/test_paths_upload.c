@@ -2,20 +2,15 @@
  * test_paths_upload.c - large bodies without a prompt go to the worker while they arrive.
  */
 #include "support/log_capture.h"
-#include "support/world.h"
-#include "upload_rig.h"
+#include "upload_fixture.h"
 
 #include <errno.h>
 #include <fcntl.h>
 
 static int begin_upload(size_t body_bytes)
 {
-    char head[256];
     int fd = gv_talk_connect(rig.port);
-    snprintf(head, sizeof head,
-             "POST " PATH " HTTP/1.1\r\nHost: a\r\n" FORM "Content-Length: %zu\r\n\r\n",
-             body_bytes);
-    CU_ASSERT(gv_talk_send_text(fd, head));
+    CU_ASSERT(gv_talk_send_post(fd, PATH, FORM, NULL, body_bytes));
     return fd;
 }
 
@@ -28,23 +23,18 @@ static void send_numbered(int fd, size_t from, size_t count)
 
 static void expect_reply(int fd, int status, bool closes)
 {
-    struct gv_reply reply;
     char value[64];
-    gv_talk_read(fd, &reply);
+    struct gv_reply reply = gv_talk_read(fd);
     CU_ASSERT_EQUAL(reply.status, status);
     CU_ASSERT_EQUAL(gv_reply_header(&reply, "connection", value, sizeof value), closes);
-    gv_reply_deinit(&reply);
 }
 
 static void the_worker_gets_the_beginning_before_the_client_has_sent_the_end(void)
 {
-    char head[4096];
-    int which;
     begin(1);
     int client = begin_upload(8 * MIB);
     send_numbered(client, 0, MIB);
-    int worker = accept_any(1, &which);
-    read_head(worker, head);
+    int worker = accept_request(1);
     CU_ASSERT_PTR_NOT_NULL(strstr(head, "Content-Length: 8388608\r\n"));
     expect_numbered(worker, 0, MIB);
     for (size_t sent = MIB; sent < 8 * MIB; sent += MIB) {
@@ -54,7 +44,7 @@ static void the_worker_gets_the_beginning_before_the_client_has_sent_the_end(voi
     CU_ASSERT(gv_talk_send_text(worker, GOOD));
     expect_reply(client, 200, false);
     CU_ASSERT(gv_talk_send_text(client, "GET /version HTTP/1.1\r\nHost: a\r\n\r\n"));
-    read_head(worker, head); /* both connections are used again */
+    read_head(worker); /* both connections are used again */
     CU_ASSERT(gv_talk_send_text(worker, GOOD));
     expect_reply(client, 200, false);
     close(client);
@@ -65,15 +55,12 @@ static void the_worker_gets_the_beginning_before_the_client_has_sent_the_end(voi
 /* How much of the upload can the client send while the worker reads nothing? */
 static void a_worker_that_does_not_read_stops_the_client(void)
 {
-    char head[4096];
-    int which;
     begin(1);
     int client = begin_upload(60 * MIB);
     int size = 65536;
     setsockopt(client, SOL_SOCKET, SO_SNDBUF, &size, sizeof size);
     send_numbered(client, 0, 100000);
-    int worker = accept_any(1, &which);
-    read_head(worker, head);
+    int worker = accept_request(1);
     CU_ASSERT(gv_talk_limit_peer_buffer(client));
     fcntl(client, F_SETFL, O_NONBLOCK);
     static uint8_t bytes[65536];
@@ -95,20 +82,19 @@ static void a_worker_that_does_not_read_stops_the_client(void)
 
 static void another_worker_gets_an_upload_that_is_still_kept(void)
 {
-    char head[4096];
     int first;
     int second;
     begin(2);
     int client = begin_upload(900000);
     send_numbered(client, 0, 500000);
     int worker = accept_any(2, &first);
-    read_head(worker, head);
+    read_head(worker);
     expect_numbered(worker, 0, 500000);
     gv_talk_reset(worker);
     send_numbered(client, 500000, 400000);
     worker = accept_any(2, &second);
     CU_ASSERT_NOT_EQUAL(first, second);
-    read_head(worker, head);
+    read_head(worker);
     expect_numbered(worker, 0, 900000);
     CU_ASSERT(gv_talk_send_text(worker, GOOD));
     expect_reply(client, 200, false);
@@ -119,13 +105,10 @@ static void another_worker_gets_an_upload_that_is_still_kept(void)
 
 static void an_upload_that_is_not_kept_fails_with_its_worker(void)
 {
-    char head[4096];
-    int which;
     begin(2);
     int client = begin_upload(8 * MIB);
     send_numbered(client, 0, 3 * MIB);
-    int worker = accept_any(2, &which);
-    read_head(worker, head);
+    int worker = accept_request(2);
     expect_numbered(worker, 0, 3 * MIB);
     gv_talk_reset(worker);
     expect_reply(client, 502, true);
@@ -135,13 +118,10 @@ static void an_upload_that_is_not_kept_fails_with_its_worker(void)
 
 static void a_worker_may_refuse_an_upload_before_its_end(void)
 {
-    char head[4096];
-    int which;
     begin(1);
     int client = begin_upload(8 * MIB);
     send_numbered(client, 0, MIB);
-    int worker = accept_any(1, &which);
-    read_head(worker, head);
+    int worker = accept_request(1);
     CU_ASSERT(gv_talk_send_text(worker, TOO_LONG));
     expect_reply(client, 413, true);
     close(client);
@@ -153,8 +133,6 @@ static void a_worker_may_refuse_an_upload_before_its_end(void)
 static void an_upload_that_becomes_too_large_is_refused(void)
 {
     static char piece[65536];
-    char head[4096];
-    int which;
     gv_capture_open();
     begin(1);
     int client = gv_talk_connect(rig.port);
@@ -165,8 +143,7 @@ static void an_upload_that_becomes_too_large_is_refused(void)
         CU_ASSERT(gv_talk_send(client, piece, sizeof piece));
         CU_ASSERT(gv_talk_send_text(client, "\r\n"));
     }
-    int worker = accept_any(1, &which);
-    read_head(worker, head);
+    int worker = accept_request(1);
     CU_ASSERT_PTR_NOT_NULL(strstr(head, "Transfer-Encoding: chunked"));
     CU_ASSERT(gv_talk_send_text(client, "7fffffff\r\n"));
     expect_reply(client, 413, true);
@@ -181,13 +158,10 @@ static void an_upload_that_becomes_too_large_is_refused(void)
 
 static void a_client_that_leaves_ends_its_upload(void)
 {
-    char head[4096];
-    int which;
     begin(1);
     int client = begin_upload(8 * MIB);
     send_numbered(client, 0, MIB);
-    int worker = accept_any(1, &which);
-    read_head(worker, head);
+    int worker = accept_request(1);
     gv_talk_reset(client);
     CU_ASSERT(gv_talk_read_end(worker));
     close(worker);
@@ -208,45 +182,33 @@ static char *make_form(size_t bytes)
     return form;
 }
 
-static void ask_in_chunks(uint16_t port, const char *form, struct gv_reply *reply)
+static struct gv_reply ask_in_chunks(uint16_t port, const char *form)
 {
     size_t len = strlen(form);
     int fd = gv_talk_connect(port);
     CU_ASSERT(gv_talk_send_text(fd, "POST " PATH " HTTP/1.1\r\nHost: a\r\n" FORM
                                     "Transfer-Encoding: chunked\r\n\r\n"));
     for (size_t at = 0; at < len;) {
-        char line[32];
         size_t piece = len - at < 77777 ? len - at : 77777;
-        snprintf(line, sizeof line, "%zx\r\n", piece);
-        CU_ASSERT(gv_talk_send_text(fd, line));
-        CU_ASSERT(gv_talk_send(fd, form + at, piece));
-        CU_ASSERT(gv_talk_send_text(fd, "\r\n"));
+        CU_ASSERT(gv_talk_send_chunk(fd, form + at, piece));
         at += piece;
     }
     CU_ASSERT(gv_talk_send_text(fd, "0\r\n\r\n"));
-    gv_talk_read(fd, reply);
-    close(fd);
+    return gv_talk_finish(fd);
 }
 
 static void every_byte_of_an_upload_arrives(void)
 {
     static const size_t sizes[] = {100, 65535, 65536, 65537, 300000, 1048576, 1048577, 20 * MIB};
-    struct gv_world world;
     struct gv_world_node *node = gv_world_start(&world, 2, NULL);
     for (size_t i = 0; i < sizeof sizes / sizeof sizes[0]; i++) {
-        struct gv_reply direct;
-        struct gv_reply routed;
-        struct gv_reply chunked;
         char *form = make_form(sizes[i] < sizeof FIELDS ? sizeof FIELDS : sizes[i]);
-        gv_talk_ask(world.workers[0].port, "POST", PATH, FORM, form, &direct);
-        gv_talk_ask(node->port, "POST", PATH, FORM, form, &routed);
-        ask_in_chunks(node->port, form, &chunked);
+        struct gv_reply direct = gv_talk_ask(world.workers[0].port, "POST", PATH, FORM, form);
+        struct gv_reply routed = gv_talk_ask(node->port, "POST", PATH, FORM, form);
+        struct gv_reply chunked = ask_in_chunks(node->port, form);
         CU_ASSERT_EQUAL(routed.status, 200);
         CU_ASSERT_STRING_EQUAL(routed.body, direct.body);
         CU_ASSERT_STRING_EQUAL(chunked.body, direct.body);
-        gv_reply_deinit(&direct);
-        gv_reply_deinit(&routed);
-        gv_reply_deinit(&chunked);
         free(form);
     }
     gv_world_end(&world);

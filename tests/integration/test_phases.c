@@ -6,21 +6,13 @@
 #include "grapevine/proxy/concurrency_limit.h"
 #include "grapevine/proxy/explain.h"
 #include "proxy/read/upload.h"
-#include "support/replies.h"
-#include "support/suite.h"
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
+#include "support/harness.h"
 
 #define ITEMS_OF_A_LARGE_BODY (2 * GV_EFFORT_LOW_ITEMS) /* it is read on another thread */
 
-static struct gv_rig rig;
-static struct gv_fake fakes[GV_POOL_COUNT];
-
 static void add_fake(enum gv_pool pool)
 {
-    gv_rig_add_worker(&rig, fakes[pool].url, pool, GV_WORKER_READY);
+    gv_rig_add_worker(&rig, gv_fakes[pool].url, pool, GV_WORKER_READY);
 }
 
 /* ---- waiting at the gate ---- */
@@ -41,7 +33,7 @@ static void start_full(const char *pd_protocol)
     CU_ASSERT_EQUAL(gv_concurrency_enter(rig.shared.concurrency, &unused, gv_clock_us()),
                     GV_CONCURRENCY_ADMITTED);
     for (int pool = 0; pool < GV_POOL_COUNT; pool++) {
-        gv_fake_start(&fakes[pool], gv_fake_hello);
+        gv_fake_start(gv_fake_hello);
     }
     gv_rig_start(&rig);
 }
@@ -60,26 +52,19 @@ static void stop_full(void)
     gv_concurrency_stats(rig.shared.concurrency, &stats);
     CU_ASSERT(stats.running == 0 && stats.waiting == 0);
     gv_concurrency_free(rig.shared.concurrency);
-    for (int pool = 0; pool < GV_POOL_COUNT; pool++) {
-        gv_fake_stop(&fakes[pool]);
-    }
 }
 
 /* Send a chat that has `members` and so many numbers, and wait until it is queued. */
 static int queue_chat(const char *members, uint32_t items)
 {
     static char body[4 * ITEMS_OF_A_LARGE_BODY];
-    char head[128];
     char *at = stpcpy(stpcpy(stpcpy(body, "{"), members), "\"messages\":[],\"numbers\":[");
     for (uint32_t i = 0; i < items; i++) {
         at = stpcpy(at, "1,");
     }
     (void)stpcpy(at, "1]}");
     CU_ASSERT_EQUAL(gv_effort_is_low(gv_slice_text(body)), items == 0);
-    (void)snprintf(head, sizeof head, "POST %s HTTP/1.1\r\nHost: a\r\nContent-Length: %zu\r\n\r\n",
-                   GV_RIG_CHAT, strlen(body));
-    int fd = gv_talk_connect(rig.port);
-    CU_ASSERT_FATAL(gv_talk_send_text(fd, head) && gv_talk_send_text(fd, body));
+    int fd = gv_talk_post(rig.port, CHAT, body);
     CU_ASSERT_FATAL(gv_test_await(has_waiters, &(uint32_t){1}, 0));
     return fd;
 }
@@ -87,13 +72,9 @@ static int queue_chat(const char *members, uint32_t items)
 /* Give the permit to the request on `fd`, and check its answer. */
 static void let_through(int fd, int status, const char *text)
 {
-    struct gv_reply reply;
     gv_concurrency_leave(rig.shared.concurrency, gv_clock_us());
-    gv_talk_read(fd, &reply);
-    CU_ASSERT_EQUAL(reply.status, status);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, text));
-    gv_reply_deinit(&reply);
-    close(fd);
+    struct gv_reply reply = gv_talk_finish(fd);
+    GV_ASSERT_REPLY(reply, status, text);
 }
 
 static void check_workers_after_wait(const char *protocol, bool is_pair, bool is_late,
@@ -113,13 +94,13 @@ static void check_workers_after_wait(const char *protocol, bool is_pair, bool is
     }
     let_through(fd, 200, "");
     char tokens[16];
-    gv_fake_number(&fakes[is_pair ? GV_POOL_DECODE : GV_POOL_REGULAR], "\"max_tokens\":", tokens,
+    gv_fake_number(&gv_fakes[is_pair ? GV_POOL_DECODE : GV_POOL_REGULAR], "\"max_tokens\":", tokens,
                    sizeof tokens);
     CU_ASSERT_STRING_EQUAL(tokens, "77");
     if (is_pair && strcmp(protocol, "vllm") == 0) {
-        gv_fake_number(&fakes[GV_POOL_PREFILL], "\"max_tokens\":", tokens, sizeof tokens);
+        gv_fake_number(&gv_fakes[GV_POOL_PREFILL], "\"max_tokens\":", tokens, sizeof tokens);
         CU_ASSERT_STRING_EQUAL(tokens, "1");
-        CU_ASSERT_FALSE(gv_fake_was_sent(&fakes[GV_POOL_PREFILL], "\"max_tokens\":77"));
+        CU_ASSERT_FALSE(gv_fake_was_sent(&gv_fakes[GV_POOL_PREFILL], "\"max_tokens\":77"));
     }
     stop_full();
 }
@@ -151,7 +132,7 @@ static void client_that_leaves_the_queue_leaves_nothing_behind(void)
         gv_talk_reset(queue_chat("\"model\":\"m\",", items));
         CU_ASSERT(gv_test_await(has_waiters, &(uint32_t){0}, 0));
         gv_concurrency_leave(rig.shared.concurrency, gv_clock_us());
-        CU_ASSERT_EQUAL(atomic_load(&fakes[GV_POOL_PREFILL].request_count), 0);
+        CU_ASSERT_EQUAL(atomic_load(&gv_fakes[GV_POOL_PREFILL].request_count), 0);
         stop_full();
     }
 }
@@ -168,7 +149,7 @@ static void upload_that_goes_on_while_it_waits_keeps_its_model(void)
     for (int i = 0; i < 2; i++) {
         struct gv_worker worker = {
             .state = GV_WORKER_READY, .model_count = 1, .models = &models[i]};
-        (void)snprintf(worker.url, sizeof worker.url, "%s", fakes[i].url);
+        (void)snprintf(worker.url, sizeof worker.url, "%s", gv_fakes[i].url);
         CU_ASSERT_EQUAL_FATAL(gv_registry_put(rig.registry, &worker), GV_OK);
     }
     memset(sound, 'x', sizeof sound - 1);
@@ -183,7 +164,7 @@ static void upload_that_goes_on_while_it_waits_keeps_its_model(void)
     CU_ASSERT(gv_talk_send_text(fd, sound) && gv_talk_send_text(fd, sound));
     CU_ASSERT(gv_talk_says(rig.port, "/health", "OK")); /* the loop has read on meanwhile */
     let_through(fd, 200, ""); /* the fake answers at the head of a chunked request */
-    CU_ASSERT_EQUAL(atomic_load(&fakes[0].request_count), 0);
+    CU_ASSERT_EQUAL(atomic_load(&gv_fakes[0].request_count), 0);
     stop_full();
 }
 
@@ -211,27 +192,23 @@ static void explain(const char *path, const char *body, struct gv_explain *resul
 
 static void id_of_a_response_is_that_of_the_attempt_that_made_it(void)
 {
-    struct gv_reply reply;
     struct gv_explain next;
     char worker[GV_WORKER_URL_MAX];
     gv_rig_init(&rig);
     for (int i = 0; i < GV_POOL_COUNT; i++) {
-        gv_fake_start(&fakes[i], reply_stored);
-        gv_rig_add_worker(&rig, fakes[i].url, GV_POOL_REGULAR, GV_WORKER_READY);
+        gv_fake_start(reply_stored);
+        gv_rig_add_worker(&rig, gv_fakes[i].url, GV_POOL_REGULAR, GV_WORKER_READY);
     }
     gv_rig_start(&rig);
-    gv_talk_ask(rig.port, "POST", "/v1/responses", NULL, "{\"input\":\"a\"}", &reply);
+    struct gv_reply reply =
+        gv_talk_ask(rig.port, "POST", "/v1/responses", NULL, "{\"input\":\"a\"}");
     CU_ASSERT_STRING_EQUAL(reply.body, "{\"id\":\"resp_2\"}");
     CU_ASSERT(gv_reply_header(&reply, "x-grapevine-worker", worker, sizeof worker));
     explain("/v1/responses", "{\"input\":\"b\",\"previous_response_id\":\"resp_2\"}", &next);
     CU_ASSERT_STRING_EQUAL(next.legs[0].worker, worker);
     CU_ASSERT_EQUAL(next.legs[0].decision.eligible_count, 1);
     gv_explain_deinit(&next);
-    gv_reply_deinit(&reply);
     gv_rig_stop(&rig);
-    for (int i = 0; i < GV_POOL_COUNT; i++) {
-        gv_fake_stop(&fakes[i]);
-    }
 }
 
 static void explain_names_the_worker_of_a_request_while_breakers_are_open(void)
@@ -240,8 +217,8 @@ static void explain_names_the_worker_of_a_request_while_breakers_are_open(void)
     rig.config.cb_failure_threshold = 1;
     rig.config.panic_per_second = 1000;
     for (int i = 0; i < GV_POOL_COUNT; i++) {
-        gv_fake_start(&fakes[i], gv_fake_hello);
-        gv_rig_add_worker(&rig, fakes[i].url, GV_POOL_REGULAR, GV_WORKER_READY);
+        gv_fake_start(gv_fake_hello);
+        gv_rig_add_worker(&rig, gv_fakes[i].url, GV_POOL_REGULAR, GV_WORKER_READY);
     }
     gv_rig_start(&rig);
     for (uint32_t open = 0; open < GV_POOL_COUNT; open++) {
@@ -252,22 +229,17 @@ static void explain_names_the_worker_of_a_request_while_breakers_are_open(void)
             char body[64];
             char worker[GV_WORKER_URL_MAX];
             struct gv_explain named;
-            struct gv_reply reply;
             (void)snprintf(body, sizeof body, "{\"prompt\":\"%u and %u\"}", i, open);
             explain("/v1/completions", body, &named);
-            gv_talk_ask(rig.port, "POST", "/v1/completions", NULL, body, &reply);
+            struct gv_reply reply = gv_talk_ask(rig.port, "POST", "/v1/completions", NULL, body);
             CU_ASSERT(gv_reply_header(&reply, "x-grapevine-worker", worker, sizeof worker));
             CU_ASSERT_STRING_EQUAL(named.legs[0].worker, worker);
             CU_ASSERT_EQUAL(named.legs[0].panics, panics);
             gv_explain_deinit(&named);
-            gv_reply_deinit(&reply);
             CU_ASSERT(gv_test_await(gv_rig_is_unloaded, &rig, 0));
         }
     }
     gv_rig_stop(&rig);
-    for (int i = 0; i < GV_POOL_COUNT; i++) {
-        gv_fake_stop(&fakes[i]);
-    }
 }
 
 GV_SUITE("integration/phases",

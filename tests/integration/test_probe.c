@@ -2,11 +2,7 @@
  * test_probe.c - health checks of workers, against fake engines.
  */
 #include "engines/health_check.h"
-#include "support/replies.h"
-#include "support/suite.h"
-#include <stdio.h>
-#include <string.h>
-#include <unistd.h>
+#include "support/harness.h"
 
 static atomic_int engine_role; /* 0: regular, 1: decode */
 static atomic_int boot_id;
@@ -45,22 +41,21 @@ static bool reply_as_engine(struct gv_fake *fake, int fd)
 }
 
 /* Start a rig that probes one regular engine, and wait until its worker is ready. */
-static struct gv_fake *start_ready(struct gv_rig *rig)
+static struct gv_fake *start_ready(void)
 {
-    gv_rig_init(rig);
+    gv_rig_init(&rig);
     atomic_store(&engine_role, 0);
     struct gv_fake *fake =
-        gv_rig_add_fake_as(rig, reply_as_engine, GV_POOL_REGULAR, GV_WORKER_PENDING);
-    gv_rig_probe(rig);
-    gv_rig_start(rig);
-    GV_AWAIT(gv_rig_has_state(rig, fake->url, GV_WORKER_READY));
+        gv_rig_add_fake_as(&rig, reply_as_engine, GV_POOL_REGULAR, GV_WORKER_PENDING);
+    gv_rig_probe(&rig);
+    gv_rig_start(&rig);
+    GV_AWAIT(gv_rig_has_state(&rig, fake->url, GV_WORKER_READY));
     return fake;
 }
 
 static void worker_becomes_ready_with_metadata_and_its_restart_is_noticed(void)
 {
-    struct gv_rig rig;
-    start_ready(&rig);
+    start_ready();
     const struct gv_registry_view *view = gv_registry_acquire(rig.registry);
     CU_ASSERT_STRING_EQUAL(view->workers[0].models[0], "llama");
     CU_ASSERT_EQUAL(view->workers[0].capacity_tokens, 4000);
@@ -84,15 +79,13 @@ static bool reply_as_counted_engine(struct gv_fake *fake, int fd)
 /* The engine is probed once for all of its ranks. */
 static void ranks_of_one_engine_are_probed_once_and_change_state_together(void)
 {
-    struct gv_rig rig;
-    struct gv_fake fake;
     char urls[4][GV_WORKER_URL_MAX];
     gv_rig_init(&rig);
     atomic_store(&engine_role, 0);
     atomic_store(&health_count, 0);
-    gv_fake_start(&fake, reply_as_counted_engine);
+    struct gv_fake *fake = gv_fake_start(reply_as_counted_engine);
     for (int i = 0; i < 4; i++) {
-        snprintf(urls[i], sizeof urls[i], "%s@%d", fake.url, i);
+        snprintf(urls[i], sizeof urls[i], "%s@%d", fake->url, i);
         gv_rig_add_worker(&rig, urls[i], GV_POOL_REGULAR, GV_WORKER_PENDING);
     }
     rig.config.health_interval_ms = 1000000;
@@ -110,7 +103,7 @@ static void ranks_of_one_engine_are_probed_once_and_change_state_together(void)
     uint32_t last = view->workers[3].index;
     gv_registry_release(rig.registry, view);
     GV_AWAIT(atomic_load(&rig.opinions) == 4); /* they follow the registry */
-    gv_fake_stop(&fake);
+    gv_fake_stop_all();
     gv_load_suspect(rig.load, last); /* a loop could not connect to the last rank */
     for (int i = 0; i < 4; i++) {
         GV_AWAIT(gv_rig_has_state(&rig, urls[i], GV_WORKER_NOT_READY));
@@ -118,7 +111,7 @@ static void ranks_of_one_engine_are_probed_once_and_change_state_together(void)
     gv_rig_stop(&rig);
 }
 
-static void add_with(struct gv_rig *rig, const char *url, struct gv_worker_health health)
+static void add_with(const char *url, struct gv_worker_health health)
 {
     struct gv_worker worker = {.pool = GV_POOL_REGULAR,
                                .state = GV_WORKER_PENDING,
@@ -127,27 +120,23 @@ static void add_with(struct gv_rig *rig, const char *url, struct gv_worker_healt
                                .cost = 1,
                                .health = health};
     snprintf(worker.url, sizeof worker.url, "%s", url);
-    CU_ASSERT_EQUAL_FATAL(gv_registry_put(rig->registry, &worker), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_registry_put(rig.registry, &worker), GV_OK);
 }
 
 /* The settings of a registration go before the options. A worker without probes counts as ready. */
 static void health_settings_of_a_registration_override_the_options(void)
 {
-    struct gv_rig rig;
-    struct gv_fake dead;
     gv_rig_init(&rig);
     atomic_store(&engine_role, 0);
     atomic_store(&health_count, 0);
-    struct gv_fake *fake = gv_rig_start_fake(&rig, reply_as_counted_engine);
-    gv_fake_start(&dead, gv_fake_busy);
-    gv_fake_stop(&dead);
-    add_with(&rig, fake->url,
-             (struct gv_worker_health){.success_threshold = 4, .interval_ms = 1000000});
-    add_with(&rig, dead.url, (struct gv_worker_health){.is_off = true});
+    struct gv_fake *fake = gv_fake_start(reply_as_counted_engine);
+    const char *dead_url = gv_test_dead_url();
+    add_with(fake->url, (struct gv_worker_health){.success_threshold = 4, .interval_ms = 1000000});
+    add_with(dead_url, (struct gv_worker_health){.is_off = true});
     gv_rig_probe(&rig);
     gv_rig_start(&rig);
     GV_AWAIT(gv_rig_has_state(&rig, fake->url, GV_WORKER_READY));
-    GV_AWAIT(gv_rig_has_state(&rig, dead.url, GV_WORKER_READY));
+    GV_AWAIT(gv_rig_has_state(&rig, dead_url, GV_WORKER_READY));
     CU_ASSERT_EQUAL(atomic_load(&health_count), 4); /* the option says 2 */
     gv_rig_stop(&rig);
 }
@@ -157,10 +146,9 @@ static void health_settings_of_a_registration_override_the_options(void)
 static void uptime_or_prompt_tokens_that_go_back_mean_a_restart(void)
 {
     for (int kind = 1; kind <= 2; kind++) {
-        struct gv_rig rig;
         atomic_store(&run_evidence, kind);
         atomic_store(&run_value, 100);
-        struct gv_fake *fake = start_ready(&rig);
+        struct gv_fake *fake = start_ready();
         atomic_store(&run_value, 200);
         int asked = atomic_load(&fake->request_count) + 10;
         GV_AWAIT(atomic_load(&fake->request_count) >= asked); /* two health checks */
@@ -175,10 +163,9 @@ static void uptime_or_prompt_tokens_that_go_back_mean_a_restart(void)
 /* SGLang says nothing else that differs from run to run, unless its metrics are switched on. */
 static void another_random_seed_means_a_restart(void)
 {
-    struct gv_rig rig;
     atomic_store(&run_evidence, 3);
     atomic_store(&run_value, 100);
-    struct gv_fake *fake = start_ready(&rig);
+    struct gv_fake *fake = start_ready();
     int asked = atomic_load(&fake->request_count) + 10;
     GV_AWAIT(atomic_load(&fake->request_count) >= asked); /* two health checks */
     CU_ASSERT_EQUAL(atomic_load(&rig.published), 0);
@@ -191,7 +178,6 @@ static void another_random_seed_means_a_restart(void)
 /* Ready workers are probed rarely, but one that a loop could not connect to is probed at once. */
 static void failed_connection_causes_a_probe_at_once(void)
 {
-    struct gv_rig rig;
     gv_rig_init(&rig);
     atomic_store(&engine_role, 0);
     struct gv_fake *fake =
@@ -206,30 +192,28 @@ static void failed_connection_causes_a_probe_at_once(void)
     gv_rig_stop(&rig);
 }
 
-static bool serves_only_the_new_model(struct gv_rig *rig)
+static bool serves_only_the_new_model(void)
 {
-    const struct gv_registry_view *view = gv_registry_acquire(rig->registry);
+    const struct gv_registry_view *view = gv_registry_acquire(rig.registry);
     bool does = view->workers[0].model_count == 1 &&
                 strcmp(view->workers[0].models[0], "mistral") == 0 &&
                 view->workers[0].state == GV_WORKER_READY;
-    gv_registry_release(rig->registry, view);
+    gv_registry_release(rig.registry, view);
     return does;
 }
 
 static void worker_with_a_changed_model_serves_only_the_new_one(void)
 {
-    struct gv_rig rig;
     atomic_store(&other_model, false);
-    start_ready(&rig);
+    start_ready();
     atomic_store(&other_model, true);
-    GV_AWAIT(serves_only_the_new_model(&rig));
+    GV_AWAIT(serves_only_the_new_model());
     gv_rig_stop(&rig);
     atomic_store(&other_model, false);
 }
 
 static void worker_with_a_contradicting_role_is_refused(void)
 {
-    struct gv_rig rig;
     gv_rig_init(&rig);
     atomic_store(&engine_role, 1);
     struct gv_fake *fake =
@@ -246,7 +230,6 @@ static void worker_with_a_contradicting_role_is_refused(void)
 
 static void failing_worker_is_not_ready_and_is_probed_forever(void)
 {
-    struct gv_rig rig;
     gv_rig_init(&rig);
     atomic_store(&engine_role, 0);
     struct gv_fake *fake =
@@ -264,11 +247,10 @@ static void failing_worker_is_not_ready_and_is_probed_forever(void)
 /* Also when that happens between two ticks of the probe. */
 static void worker_registered_again_becomes_ready_again(void)
 {
-    struct gv_rig rig;
     gv_rig_init(&rig);
     rig.config.health_interval_ms = 3600000;
     atomic_store(&engine_role, 0);
-    struct gv_fake *fake = gv_rig_start_fake(&rig, reply_as_engine);
+    struct gv_fake *fake = gv_fake_start(reply_as_engine);
     gv_rig_add_worker(&rig, fake->url, GV_POOL_REGULAR, GV_WORKER_PENDING);
     gv_rig_probe(&rig);
     gv_rig_start(&rig);
@@ -293,14 +275,13 @@ static int listen_and_hang(char *url, size_t size)
 /* The number of probes in progress is limited, and those that hang could take every place again. */
 static void engines_that_hang_do_not_block_probes_of_others(void)
 {
-    struct gv_rig rig;
     char url[64];
     char good[80];
     gv_rig_init(&rig);
     atomic_store(&engine_role, 0);
     rig.config.health_timeout_ms = 1000;
     rig.config.health_interval_ms = 10;
-    struct gv_fake *fake = gv_rig_start_fake(&rig, reply_as_engine);
+    struct gv_fake *fake = gv_fake_start(reply_as_engine);
     int listener = listen_and_hang(url, sizeof url);
     for (int i = 0; i < 3 * (int)GV_HEALTH_CHECK_ACTIVE_MAX; i++) {
         char of_one[80];

@@ -4,22 +4,16 @@
  */
 #include "grapevine/base/mem.h"
 #include "grapevine/proxy/explain.h"
-#include "support/replies.h"
-#include "support/suite.h"
-#include <stdio.h>
-#include <string.h>
-#include <unistd.h>
+#include "support/harness.h"
 
 /* ---- one worker ---- */
 
 static void response_is_relayed_unchanged_with_the_request_id(void)
 {
-    struct gv_rig rig;
-    struct gv_reply reply;
     struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_hello);
-    gv_talk_ask(rig.port, "POST", GV_RIG_CHAT,
-                "Content-Type: application/json\r\nX-Request-Id: my-id\r\nX-Other: kept\r\n",
-                GV_RIG_BODY, &reply);
+    struct gv_reply reply = gv_talk_ask(
+        rig.port, "POST", CHAT,
+        "Content-Type: application/json\r\nX-Request-Id: my-id\r\nX-Other: kept\r\n", GV_RIG_BODY);
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT(reply.whole);
     CU_ASSERT_STRING_EQUAL(reply.body, "{\"say\":\"hello\"}");
@@ -27,7 +21,6 @@ static void response_is_relayed_unchanged_with_the_request_id(void)
     GV_ASSERT_HEADER(&reply, "x-request-id", "my-id");
     GV_ASSERT_HEADER(&reply, "x-grapevine-worker", fake->url);
     GV_ASSERT_HEADER(&reply, "x-grapevine-node", "n1");
-    gv_reply_deinit(&reply);
     char host[64];
     snprintf(host, sizeof host, "Host: 127.0.0.1:%u\r\n", fake->port);
     CU_ASSERT(gv_fake_was_sent(fake, host));
@@ -50,18 +43,15 @@ static void read_sent_id(struct gv_fake *fake, char id[200])
 /* vLLM puts "chatcmpl-" in front of the id, and refuses one that it is serving already. */
 static void engines_get_an_id_of_each_attempt_and_clients_get_their_own(void)
 {
-    struct gv_rig rig;
     char ids[3][200];
     struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_hello);
     for (int i = 0; i < 3; i++) {
-        struct gv_reply reply;
         char value[128];
-        gv_talk_ask(rig.port, "POST", GV_RIG_CHAT,
-                    i < 2 ? "X-Request-Id: chatcmpl-again\r\n" : NULL, GV_RIG_BODY, &reply);
+        struct gv_reply reply = gv_talk_ask(
+            rig.port, "POST", CHAT, i < 2 ? "X-Request-Id: chatcmpl-again\r\n" : NULL, GV_RIG_BODY);
         CU_ASSERT_EQUAL(reply.status, 200);
         CU_ASSERT(gv_reply_header(&reply, "x-request-id", value, sizeof value));
         CU_ASSERT(i == 2 || strcmp(value, "chatcmpl-again") == 0);
-        gv_reply_deinit(&reply);
         read_sent_id(fake, ids[i]);
         CU_ASSERT_PTR_NULL(strstr(ids[i], "chatcmpl-"));
     }
@@ -86,7 +76,6 @@ static void engine_gets_the_path_that_it_has(void)
         {"vllm", "/v1/classify", "POST /classify HTTP/1.1"},
         {"openai", "/v1/classify", "POST /v1/classify HTTP/1.1"},
     };
-    struct gv_rig rig;
     struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_hello);
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         CU_ASSERT_EQUAL_FATAL(gv_registry_set_metadata(rig.registry, gv_slice_text(fake->url), NULL,
@@ -102,59 +91,50 @@ static void engine_gets_the_path_that_it_has(void)
 
 static void stream_is_relayed_byte_for_byte(void)
 {
-    struct gv_rig rig;
-    struct gv_reply reply;
     gv_rig_start_with(&rig, gv_fake_stream);
-    gv_rig_chat(&rig, &reply);
+    struct gv_reply reply = gv_rig_chat(&rig);
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT(reply.whole);
     CU_ASSERT_STRING_EQUAL(reply.body, GV_FAKE_EVENTS);
-    gv_reply_deinit(&reply);
     gv_rig_stop(&rig);
 }
 
 static void response_to_http_1_0_ends_with_the_connection(void)
 {
-    struct gv_rig rig;
-    struct gv_reply reply;
     gv_rig_start_with(&rig, gv_fake_stream);
     int fd = gv_talk_connect(rig.port);
     char request[512];
     snprintf(request, sizeof request,
-             "POST " GV_RIG_CHAT " HTTP/1.0\r\nHost: x\r\nContent-Length: %zu\r\n\r\n%s",
+             "POST " CHAT " HTTP/1.0\r\nHost: x\r\nContent-Length: %zu\r\n\r\n%s",
              strlen(GV_RIG_BODY), GV_RIG_BODY);
     CU_ASSERT(gv_talk_send_text(fd, request));
-    gv_talk_read(fd, &reply);
+    struct gv_reply reply = gv_talk_finish(fd);
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT_PTR_NULL(strstr(reply.head, "chunked"));
     CU_ASSERT_STRING_EQUAL(reply.body, GV_FAKE_EVENTS);
-    gv_reply_deinit(&reply);
-    close(fd);
     gv_rig_stop(&rig);
 }
 
 static void body_above_the_limit_gets_413_and_one_at_the_limit_is_served(void)
 {
-    struct gv_rig rig;
     struct gv_fake *fake = gv_rig_init_with(&rig, gv_fake_hello);
     rig.config.max_payload_bytes = strlen(GV_RIG_BODY);
     gv_rig_start(&rig);
     CU_ASSERT_EQUAL(gv_rig_chat_status(&rig), 200);
-    CU_ASSERT_EQUAL(gv_talk_status(rig.port, "POST", GV_RIG_CHAT, NULL, GV_RIG_BODY " "), 413);
+    CU_ASSERT_EQUAL(gv_talk_status(rig.port, "POST", CHAT, NULL, GV_RIG_BODY " "), 413);
     CU_ASSERT_EQUAL(atomic_load(&fake->request_count), 1);
     gv_rig_stop(&rig);
 }
 
 static void pipelined_requests_are_answered_in_order_on_one_worker_connection(void)
 {
-    struct gv_rig rig;
     struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_hello);
     int fd = gv_talk_connect(rig.port);
     char three[4096] = "";
     size_t len = 0;
     for (int i = 0; i < 3; i++) {
         len += (size_t)snprintf(three + len, sizeof three - len,
-                                "POST " GV_RIG_CHAT " HTTP/1.1\r\nHost: x\r\nX-Request-Id: r%d\r\n"
+                                "POST " CHAT " HTTP/1.1\r\nHost: x\r\nX-Request-Id: r%d\r\n"
                                 "Content-Length: %zu\r\n\r\n%s",
                                 i, strlen(GV_RIG_BODY), GV_RIG_BODY);
     }
@@ -181,7 +161,6 @@ static void pipelined_requests_are_answered_in_order_on_one_worker_connection(vo
 
 static void idle_connection_closed_by_the_worker_is_replaced_silently(void)
 {
-    struct gv_rig rig;
     gv_rig_init_with(&rig, gv_fake_hello_and_close);
     rig.config.disable_retries = 1;
     gv_rig_start(&rig);
@@ -193,10 +172,9 @@ static void idle_connection_closed_by_the_worker_is_replaced_silently(void)
 
 static void disconnect_ends_the_request_at_the_worker(void)
 {
-    struct gv_rig rig;
     struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_one_event);
     char got[512];
-    int fd = gv_talk_post(rig.port, GV_RIG_CHAT, GV_RIG_BODY);
+    int fd = gv_talk_post(rig.port, CHAT, GV_RIG_BODY);
     CU_ASSERT(read(fd, got, sizeof got) > 0);
     CU_ASSERT_EQUAL(gv_load_own_total(rig.load), 1);
     close(fd);
@@ -206,21 +184,17 @@ static void disconnect_ends_the_request_at_the_worker(void)
 
 static void incomplete_stream_ends_with_an_error_event(void)
 {
-    struct gv_rig rig;
-    struct gv_reply reply;
     struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_cut);
-    gv_rig_chat(&rig, &reply);
+    struct gv_reply reply = gv_rig_chat(&rig);
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT(reply.is_cut);
     CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "data: x"));
     CU_ASSERT_EQUAL(atomic_load(&fake->request_count), 1);
-    gv_reply_deinit(&reply);
     gv_rig_stop(&rig);
 }
 
 static void worker_without_a_first_byte_gets_the_client_a_504(void)
 {
-    struct gv_rig rig;
     struct gv_fake *fake = gv_rig_init_with(&rig, gv_fake_never);
     rig.config.first_byte_timeout_ms = 200;
     rig.config.disable_retries = 1;
@@ -242,18 +216,14 @@ static bool reply_flood(struct gv_fake *fake, int fd)
 
 static void client_that_does_not_read_pauses_the_worker(void)
 {
-    struct gv_rig rig;
     struct gv_fake *fake = gv_rig_start_with(&rig, reply_flood);
-    int fd = gv_talk_post(rig.port, GV_RIG_CHAT, GV_RIG_BODY);
+    int fd = gv_talk_post(rig.port, CHAT, GV_RIG_BODY);
     CU_ASSERT(gv_fake_await_stall(fake) < FLOOD_BYTES);
     CU_ASSERT(gv_mem_used(GV_MEM_NET) + gv_mem_used(GV_MEM_BUFFER) < (4u << 20));
-    struct gv_reply reply;
-    gv_talk_read(fd, &reply);
+    struct gv_reply reply = gv_talk_finish(fd);
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT(reply.whole);
     CU_ASSERT_EQUAL(reply.body_len, FLOOD_BYTES);
-    gv_reply_deinit(&reply);
-    close(fd);
     gv_rig_stop(&rig);
 }
 
@@ -261,7 +231,6 @@ static void client_that_does_not_read_pauses_the_worker(void)
 
 static void refused_connection_is_retried_at_another_worker(void)
 {
-    struct gv_rig rig;
     struct gv_fake *fake = gv_rig_init_with(&rig, gv_fake_hello);
     gv_rig_add_dead_worker(&rig);
     gv_rig_start(&rig);
@@ -270,7 +239,7 @@ static void refused_connection_is_retried_at_another_worker(void)
         snprintf(body, sizeof body,
                  "{\"model\":\"m\",\"messages\":[{\"role\":\"user\",\"content\":\"%d words\"}]}",
                  i);
-        CU_ASSERT_EQUAL(gv_talk_status(rig.port, "POST", GV_RIG_CHAT, NULL, body), 200);
+        CU_ASSERT_EQUAL(gv_talk_status(rig.port, "POST", CHAT, NULL, body), 200);
     }
     CU_ASSERT_EQUAL(atomic_load(&fake->request_count), 8);
     gv_rig_stop(&rig);
@@ -278,39 +247,31 @@ static void refused_connection_is_retried_at_another_worker(void)
 
 static void refused_connection_without_another_worker_gets_502(void)
 {
-    struct gv_rig rig;
-    struct gv_reply reply;
     gv_rig_init(&rig);
     gv_rig_add_dead_worker(&rig);
     gv_rig_start(&rig);
-    gv_rig_chat(&rig, &reply);
-    GV_CONSUME_REPLY(&reply, 502, "upstream_connect_failed");
+    struct gv_reply reply = gv_rig_chat(&rig);
+    GV_ASSERT_REPLY(reply, 502, "upstream_connect_failed");
     gv_rig_stop(&rig);
 }
 
 static void response_503_is_retried_at_another_worker_or_relayed(void)
 {
-    struct gv_rig rig;
-    struct gv_reply reply;
     struct gv_fake *busy = gv_rig_start_with(&rig, gv_fake_busy);
-    gv_rig_chat(&rig, &reply);
+    struct gv_reply reply = gv_rig_chat(&rig);
     CU_ASSERT_EQUAL(reply.status, 503);
     CU_ASSERT_STRING_EQUAL(reply.body, "busy now");
     CU_ASSERT_EQUAL(atomic_load(&busy->request_count), 1);
-    gv_reply_deinit(&reply);
     gv_rig_add_fake(&rig, gv_fake_hello);
-    gv_rig_chat(&rig, &reply);
+    reply = gv_rig_chat(&rig);
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT(atomic_load(&busy->request_count) <=
               2); /* an excluded worker gets no second attempt */
-    gv_reply_deinit(&reply);
     gv_rig_stop(&rig);
 }
 
 static void connection_closed_before_the_first_token_is_retried(void)
 {
-    struct gv_rig rig;
-    struct gv_reply reply;
     gv_rig_init_with(&rig, gv_fake_head_and_die);
     gv_rig_add_fake(&rig, gv_fake_stream);
     gv_rig_start(&rig);
@@ -319,34 +280,29 @@ static void connection_closed_before_the_first_token_is_retried(void)
         snprintf(body, sizeof body,
                  "{\"model\":\"m\",\"messages\":[{\"role\":\"user\",\"content\":\"%d words\"}]}",
                  i);
-        gv_talk_ask(rig.port, "POST", GV_RIG_CHAT, NULL, body, &reply);
+        struct gv_reply reply = gv_talk_ask(rig.port, "POST", CHAT, NULL, body);
         CU_ASSERT_EQUAL(reply.status, 200);
         CU_ASSERT_STRING_EQUAL(reply.body, GV_FAKE_EVENTS);
-        gv_reply_deinit(&reply);
     }
     gv_rig_stop(&rig);
 }
 
 static void error_explains_why_no_worker_can_serve_the_request(void)
 {
-    struct gv_rig rig;
-    struct gv_reply reply;
     gv_rig_init(&rig);
     gv_rig_start(&rig);
     CU_ASSERT_EQUAL(gv_rig_chat_status(&rig), 503);
     gv_rig_add_worker(&rig, "http://127.0.0.1:9", GV_POOL_REGULAR, GV_WORKER_NOT_READY);
-    gv_rig_chat(&rig, &reply);
-    CU_ASSERT_EQUAL(reply.status, 503);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "pool regular, model 'm': 1 of 1 workers"));
+    struct gv_reply reply = gv_rig_chat(&rig);
+    GV_ASSERT_REPLY(reply, 503, "pool regular, model 'm': 1 of 1 workers");
     CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "1 not_ready"));
-    gv_reply_deinit(&reply);
     CU_ASSERT_EQUAL_FATAL(gv_registry_set_metadata(
                               rig.registry, gv_slice_text("http://127.0.0.1:9"), "other", NULL, 0),
                           GV_OK);
-    gv_rig_chat(&rig, &reply);
-    GV_CONSUME_REPLY(&reply, 404, "model_not_found");
-    CU_ASSERT_EQUAL(gv_talk_status(rig.port, "POST", GV_RIG_CHAT, NULL, "{\"model\":"), 400);
-    CU_ASSERT_EQUAL(gv_talk_get(rig.port, GV_RIG_CHAT), 405);
+    reply = gv_rig_chat(&rig);
+    GV_ASSERT_REPLY(reply, 404, "model_not_found");
+    CU_ASSERT_EQUAL(gv_talk_status(rig.port, "POST", CHAT, NULL, "{\"model\":"), 400);
+    CU_ASSERT_EQUAL(gv_talk_get(rig.port, CHAT), 405);
     gv_rig_stop(&rig);
 }
 
@@ -354,8 +310,6 @@ static void error_explains_why_no_worker_can_serve_the_request(void)
 
 static void probes_local_paths_and_api_keys(void)
 {
-    struct gv_rig rig;
-    struct gv_reply reply;
     static char key[] = "sesame";
     static char *keys[] = {key};
     gv_rig_init(&rig);
@@ -363,17 +317,15 @@ static void probes_local_paths_and_api_keys(void)
     rig.config.api_keys.count = 1;
     gv_rig_start(&rig);
     CU_ASSERT_EQUAL(gv_talk_get(rig.port, "/health"), 200);
-    gv_talk_ask(rig.port, "GET", "/readiness", NULL, NULL, &reply);
-    GV_CONSUME_REPLY(&reply, 503, "insufficient healthy workers");
+    struct gv_reply reply = gv_talk_ask(rig.port, "GET", "/readiness", NULL, NULL);
+    GV_ASSERT_REPLY(reply, 503, "insufficient healthy workers");
     gv_rig_add_worker(&rig, "http://127.0.0.1:9", GV_POOL_REGULAR, GV_WORKER_READY);
-    gv_talk_ask(rig.port, "GET", "/readiness", NULL, NULL, &reply);
+    reply = gv_talk_ask(rig.port, "GET", "/readiness", NULL, NULL);
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT_EQUAL(gv_reply_number(&reply, "healthy_workers"), 1);
-    gv_reply_deinit(&reply);
-    gv_talk_ask(rig.port, "GET", "/v1/models", NULL, NULL, &reply);
+    reply = gv_talk_ask(rig.port, "GET", "/v1/models", NULL, NULL);
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT_STRING_EQUAL(reply.body, "{\"object\":\"list\"}");
-    gv_reply_deinit(&reply);
     CU_ASSERT_EQUAL(gv_talk_get(rig.port, "/no/such"), 401);
     CU_ASSERT_EQUAL(
         gv_talk_status(rig.port, "GET", "/no/such", "Authorization: Bearer sesam\r\n", NULL), 401);
@@ -384,9 +336,8 @@ static void probes_local_paths_and_api_keys(void)
 
 static void drain_waits_for_the_last_request(void)
 {
-    struct gv_rig rig;
     gv_rig_start_with(&rig, gv_fake_one_event);
-    int fd = gv_talk_post(rig.port, GV_RIG_CHAT, GV_RIG_BODY);
+    int fd = gv_talk_post(rig.port, CHAT, GV_RIG_BODY);
     GV_AWAIT(!gv_rig_is_unloaded(&rig));
     gv_proxy_drain(rig.proxy, 0, gv_rig_on_drained, &rig);
     while (gv_talk_connect(rig.port) >= 0) {
@@ -400,7 +351,6 @@ static void drain_waits_for_the_last_request(void)
 
 static void explain_decides_like_a_request_and_records_nothing(void)
 {
-    struct gv_rig rig;
     struct gv_explain explain;
     gv_rig_init(&rig);
     gv_rig_start(&rig);

@@ -3,27 +3,17 @@
  * that the client gets.
  */
 #include "grapevine/proxy/retry.h"
-#include "support/replies.h"
-#include "support/suite.h"
+#include "support/harness.h"
 #include <pthread.h>
-#include <stdio.h>
-#include <sys/socket.h>
-#include <unistd.h>
 
 /* Throttle, with a body and Retry-After. */
-static bool reply_throttled(struct gv_fake *fake, int fd)
-{
-    (void)fake;
-    gv_fake_say(fd, "HTTP/1.1 429 Slow Down\r\nContent-Type: text/plain\r\nRetry-After: 1\r\n"
-                    "X-Quota: 7\r\nTransfer-Encoding: chunked\r\n\r\n"
-                    "4\r\ncome\r\n6\r\n again\r\n0\r\n\r\n");
-    return true;
-}
+GV_FAKE_REPLY(reply_throttled,
+              "HTTP/1.1 429 Slow Down\r\nContent-Type: text/plain\r\nRetry-After: 1\r\n"
+              "X-Quota: 7\r\nTransfer-Encoding: chunked\r\n\r\n"
+              "4\r\ncome\r\n6\r\n again\r\n0\r\n\r\n")
 
 static void buffered_response_is_relayed_whole_after_the_last_attempt(void)
 {
-    struct gv_rig rig;
-    struct gv_reply reply;
     char value[32];
     gv_rig_init_with(&rig, reply_throttled);
     gv_rig_add_dead_worker(&rig);
@@ -34,56 +24,51 @@ static void buffered_response_is_relayed_whole_after_the_last_attempt(void)
         snprintf(body, sizeof body,
                  "{\"model\":\"m\",\"messages\":[{\"role\":\"user\",\"content\":\"%d words\"}]}",
                  i);
-        gv_talk_ask(rig.port, "POST", GV_RIG_CHAT, NULL, body, &reply);
+        struct gv_reply reply = gv_talk_ask(rig.port, "POST", CHAT, NULL, body);
         CU_ASSERT_EQUAL(reply.status, 429);
         CU_ASSERT(reply.whole);
         CU_ASSERT_STRING_EQUAL(reply.body, "come again");
         GV_ASSERT_HEADER(&reply, "retry-after", "1");
         CU_ASSERT(gv_reply_header(&reply, "x-quota", value, sizeof value));
-        gv_reply_deinit(&reply);
     }
     gv_rig_stop(&rig);
 }
 
 /* Send a request with a new body: a breaker counts repeated failures of the same body once. */
-static void ask_new(struct gv_rig *rig, struct gv_reply *reply)
+static struct gv_reply ask_new(void)
 {
     static int serial;
     char body[160];
     snprintf(body, sizeof body,
              "{\"model\":\"m\",\"messages\":[{\"role\":\"user\",\"content\":\"number %d\"}]}",
              ++serial);
-    gv_talk_ask(rig->port, "POST", GV_RIG_CHAT, NULL, body, reply);
+    return gv_talk_ask(rig.port, "POST", CHAT, NULL, body);
 }
 
-static void ask_for(struct gv_rig *rig, int status)
+static void ask_for(int status)
 {
-    struct gv_reply reply;
-    ask_new(rig, &reply);
+    struct gv_reply reply = ask_new();
     CU_ASSERT_EQUAL(reply.status, status);
-    gv_reply_deinit(&reply);
-    GV_AWAIT(gv_rig_is_unloaded(rig)); /* the breaker has the outcome */
+    GV_AWAIT(gv_rig_is_unloaded(&rig)); /* the breaker has the outcome */
 }
 
 static void repeated_503_is_relayed_and_opens_the_breaker(void)
 {
-    struct gv_rig rig;
     struct gv_reply reply;
     struct gv_fake *busy = gv_rig_init_with(&rig, gv_fake_busy);
     rig.config.cb_failure_threshold = 2;
     gv_rig_start(&rig);
     CU_ASSERT_EQUAL(gv_rig_breaker(&rig, busy->url), GV_BREAKER_CLOSED);
     for (int i = 1; i <= 2; i++) { /* one attempt each: no other worker may become eligible */
-        ask_new(&rig, &reply);
+        reply = ask_new();
         CU_ASSERT_EQUAL(reply.status, 503);
         CU_ASSERT_STRING_EQUAL(reply.body, "busy now");
-        gv_reply_deinit(&reply);
         GV_AWAIT(gv_rig_is_unloaded(&rig));
         CU_ASSERT_EQUAL(atomic_load(&busy->request_count), i);
     }
     CU_ASSERT_EQUAL(gv_rig_breaker(&rig, busy->url), GV_BREAKER_OPEN);
-    ask_new(&rig, &reply);
-    GV_CONSUME_REPLY(&reply, 503, "1 with an open breaker");
+    reply = ask_new();
+    GV_ASSERT_REPLY(reply, 503, "1 with an open breaker");
     CU_ASSERT_EQUAL(atomic_load(&busy->request_count), 2);
     gv_rig_stop(&rig);
 }
@@ -97,7 +82,6 @@ static bool reply_cut_or_hello(struct gv_fake *fake, int fd)
 
 static void broken_streams_open_the_breaker_and_successful_trials_close_it(void)
 {
-    struct gv_rig rig;
     struct gv_fake *fake = gv_rig_init_with(&rig, reply_cut_or_hello);
     rig.config.cb_failure_threshold = 2;
     rig.config.cb_success_threshold = 2;
@@ -105,42 +89,35 @@ static void broken_streams_open_the_breaker_and_successful_trials_close_it(void)
     rig.config.disable_retries = 1;
     gv_rig_start(&rig);
     atomic_store(&is_healthy, false);
-    ask_for(&rig, 200);
-    ask_for(&rig, 200);
+    ask_for(200);
+    ask_for(200);
     CU_ASSERT_EQUAL(gv_rig_breaker(&rig, fake->url), GV_BREAKER_OPEN);
     atomic_store(&is_healthy, true);
     gv_test_pause();
-    ask_for(&rig, 200);
+    ask_for(200);
     CU_ASSERT_EQUAL(gv_rig_breaker(&rig, fake->url), GV_BREAKER_TRIAL);
-    ask_for(&rig, 200);
+    ask_for(200);
     CU_ASSERT_EQUAL(gv_rig_breaker(&rig, fake->url), GV_BREAKER_CLOSED);
     gv_rig_stop(&rig);
 }
 
 static void response_400_does_not_open_the_breaker(void)
 {
-    struct gv_rig rig;
     struct gv_fake *fake = gv_rig_init_with(&rig, gv_fake_bad_request);
     rig.config.cb_failure_threshold = 1;
     gv_rig_start(&rig);
     for (int i = 0; i < 5; i++) {
-        ask_for(&rig, 400);
+        ask_for(400);
     }
     CU_ASSERT_EQUAL(gv_rig_breaker(&rig, fake->url), GV_BREAKER_CLOSED);
     gv_rig_stop(&rig);
 }
 
 /* Throttle without Retry-After. */
-static bool reply_too_many(struct gv_fake *fake, int fd)
-{
-    (void)fake;
-    gv_fake_say(fd, "HTTP/1.1 429 Too Many\r\nContent-Length: 0\r\n\r\n");
-    return true;
-}
+GV_FAKE_REPLY(reply_too_many, "HTTP/1.1 429 Too Many\r\nContent-Length: 0\r\n\r\n")
 
 static void retries_end_when_the_budget_is_spent(void)
 {
-    struct gv_rig rig;
     struct gv_fake *busy = gv_rig_init_with(&rig, reply_too_many);
     rig.config.retry_budget_ratio = 0;
     rig.config.retry_max = 100;
@@ -148,7 +125,7 @@ static void retries_end_when_the_budget_is_spent(void)
     rig.config.retry_initial_backoff_ms = 0;
     rig.config.retry_max_backoff_ms = 0;
     gv_rig_start(&rig);
-    ask_for(&rig, 429);
+    ask_for(429);
     int count = atomic_load(&busy->request_count);
     CU_ASSERT(count >= 11 && count < 100); /* the reserve, and the retries earned in the meantime */
     gv_rig_stop(&rig);
@@ -163,9 +140,8 @@ static bool reply_429_once(struct gv_fake *fake, int fd)
 
 static void only_worker_is_asked_again_after_429(void)
 {
-    struct gv_rig rig;
     struct gv_fake *busy = gv_rig_start_with(&rig, reply_429_once);
-    ask_for(&rig, 200);
+    ask_for(200);
     CU_ASSERT_EQUAL(atomic_load(&busy->request_count), 2);
     gv_rig_stop(&rig);
 }
@@ -191,16 +167,15 @@ static bool reply_429_or_500(struct gv_fake *fake, int fd)
 
 static void throttling_worker_is_asked_again_and_a_failed_one_is_not(void)
 {
-    struct gv_rig rig;
     gv_rig_init(&rig);
     for (int i = 0; i < 2; i++) {
         gv_rig_add_fake(&rig, reply_429_or_500);
     }
     gv_rig_start(&rig);
-    ask_for(&rig, 200);
+    ask_for(200);
     CU_ASSERT_EQUAL(atomic_load(&retried_count), 0);
     CU_ASSERT_EQUAL(
-        atomic_load(&rig.fakes[0].request_count) + atomic_load(&rig.fakes[1].request_count), 3);
+        atomic_load(&gv_fakes[0].request_count) + atomic_load(&gv_fakes[1].request_count), 3);
     gv_rig_stop(&rig);
 }
 
@@ -214,7 +189,6 @@ static bool reply_by_closing(struct gv_fake *fake, int fd)
 
 static void request_that_crashes_workers_crashes_three_of_five(void)
 {
-    struct gv_rig rig;
     int crashes = 0;
     gv_rig_init(&rig);
     for (int i = 0; i < 5; i++) {
@@ -222,10 +196,10 @@ static void request_that_crashes_workers_crashes_three_of_five(void)
     }
     rig.config.retry_max = 5;
     gv_rig_start(&rig);
-    ask_for(&rig, 502);
+    ask_for(502);
     for (int i = 0; i < 5; i++) {
-        CU_ASSERT(atomic_load(&rig.fakes[i].request_count) <= 1);
-        crashes += atomic_load(&rig.fakes[i].request_count);
+        CU_ASSERT(atomic_load(&gv_fakes[i].request_count) <= 1);
+        crashes += atomic_load(&gv_fakes[i].request_count);
     }
     CU_ASSERT_EQUAL(crashes, GV_RETRY_CRASHES_MAX);
     gv_rig_stop(&rig);
@@ -259,24 +233,21 @@ static bool reply_in_part_first(struct gv_fake *fake, int fd)
 }
 
 /* The first answer, of `bytes` bytes, breaks after `sent`. Does the client get a whole one? */
-static bool is_asked_again(struct gv_rig *rig, size_t bytes, size_t sent)
+static bool is_asked_again(size_t bytes, size_t sent)
 {
-    struct gv_reply reply;
     atomic_store(&answer_count, 0);
     answer_bytes = bytes;
     sent_bytes = sent;
-    ask_new(rig, &reply);
+    struct gv_reply reply = ask_new();
     bool is_whole = reply.whole && reply.body_len == bytes;
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT_EQUAL(atomic_load(&answer_count), is_whole ? 2 : 1);
-    gv_reply_deinit(&reply);
     return is_whole;
 }
 
 /* The client gets the first byte of an answer of up to --max-held-response-size with its last. */
 static void answer_that_breaks_in_its_body_is_asked_for_again(void)
 {
-    struct gv_rig rig;
     size_t most = 300000;
     gv_rig_init(&rig);
     rig.config.held_response_bytes = most;
@@ -285,11 +256,11 @@ static void answer_that_breaks_in_its_body_is_asked_for_again(void)
     }
     rig.config.cb_failure_threshold = 100;
     gv_rig_start(&rig);
-    CU_ASSERT_TRUE(is_asked_again(&rig, 100, 0));
-    CU_ASSERT_TRUE(is_asked_again(&rig, 100, 1));
-    CU_ASSERT_TRUE(is_asked_again(&rig, 100, 99));
-    CU_ASSERT_TRUE(is_asked_again(&rig, most, most - 1));
-    CU_ASSERT_FALSE(is_asked_again(&rig, most + 1, most));
+    CU_ASSERT_TRUE(is_asked_again(100, 0));
+    CU_ASSERT_TRUE(is_asked_again(100, 1));
+    CU_ASSERT_TRUE(is_asked_again(100, 99));
+    CU_ASSERT_TRUE(is_asked_again(most, most - 1));
+    CU_ASSERT_FALSE(is_asked_again(most + 1, most));
     gv_rig_stop(&rig);
 }
 
@@ -315,7 +286,6 @@ static void *recover(void *arg)
 /* The backoff is a minute, so the request must be woken by the change of the registry. */
 static void worker_that_recovers_during_backoff_gets_the_request_at_once(void)
 {
-    struct gv_rig rig;
     pthread_t thread;
     struct gv_fake *closing = gv_rig_init_with(&rig, reply_by_closing);
     struct gv_fake *other =
@@ -326,7 +296,7 @@ static void worker_that_recovers_during_backoff_gets_the_request_at_once(void)
     gv_rig_start(&rig);
     struct recovery recovery = {&rig, closing, other->url};
     CU_ASSERT_EQUAL_FATAL(pthread_create(&thread, NULL, recover, &recovery), 0);
-    ask_for(&rig, 200);
+    ask_for(200);
     pthread_join(thread, NULL);
     CU_ASSERT_EQUAL(atomic_load(&closing->request_count), 1);
     CU_ASSERT_EQUAL(atomic_load(&other->request_count), 1);
@@ -335,22 +305,19 @@ static void worker_that_recovers_during_backoff_gets_the_request_at_once(void)
 
 static void refused_connection_to_one_rank_counts_for_all_ranks_of_the_engine(void)
 {
-    struct gv_rig rig;
-    struct gv_fake dead;
     char urls[2][GV_WORKER_URL_MAX];
     gv_rig_init(&rig);
-    gv_fake_start(&dead, gv_fake_hello);
-    gv_fake_stop(&dead);
+    const char *dead_url = gv_test_dead_url();
     for (int i = 0; i < 2; i++) {
-        snprintf(urls[i], sizeof urls[i], "%s@%d", dead.url, i);
+        snprintf(urls[i], sizeof urls[i], "%s@%d", dead_url, i);
         gv_rig_add_worker(&rig, urls[i], GV_POOL_REGULAR, GV_WORKER_READY);
     }
     rig.config.cb_failure_threshold = 2;
     gv_rig_start(&rig);
-    ask_for(&rig, 502);
+    ask_for(502);
     CU_ASSERT_EQUAL(gv_rig_breaker(&rig, urls[0]), GV_BREAKER_CLOSED); /* one failure, not two */
     CU_ASSERT_EQUAL(gv_rig_breaker(&rig, urls[1]), GV_BREAKER_CLOSED);
-    ask_for(&rig, 502);
+    ask_for(502);
     CU_ASSERT_EQUAL(gv_rig_breaker(&rig, urls[0]), GV_BREAKER_OPEN);
     CU_ASSERT_EQUAL(gv_rig_breaker(&rig, urls[1]), GV_BREAKER_OPEN);
     gv_rig_stop(&rig);
@@ -369,14 +336,13 @@ static bool error_in_part(struct gv_fake *fake, int fd)
 
 static void error_whose_text_is_incomplete_counts_by_its_head(void)
 {
-    struct gv_rig rig;
     struct gv_fake *fake = gv_rig_init_with(&rig, error_in_part);
     rig.config.disable_retries = 1;
     rig.config.cb_failure_threshold = 1;
     gv_rig_start(&rig);
     for (int i = 0; i < 2; i++) {
         char seen[1024];
-        int fd = gv_talk_post(rig.port, GV_RIG_CHAT, GV_RIG_BODY);
+        int fd = gv_talk_post(rig.port, CHAT, GV_RIG_BODY);
         CU_ASSERT(gv_talk_read_until(fd, "\r\n\r\nlat", seen, sizeof seen));
         CU_ASSERT_PTR_NOT_NULL(strstr(seen, "Retry-After: 1"));
         close(fd);

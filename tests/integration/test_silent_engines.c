@@ -2,29 +2,17 @@
  * test_silent_engines.c - engines that have stopped with their connections open. Requests move away
  * from them until the first byte of a response; from an engine that computes for long they do not.
  */
-#include "support/replies.h"
-#include "support/suite.h"
-#include "support/world.h"
+#include "support/harness.h"
 
-#include <signal.h>
-#include <stdio.h>
-#include <string.h>
 #include <time.h>
-#include <unistd.h>
-
-#define URL_BYTES 600
-
-static struct gv_world world;
 
 static void expect_answer_of_other(int fd, const char *stopped)
 {
-    struct gv_reply reply;
-    char worker[URL_BYTES] = "";
-    gv_talk_read(fd, &reply);
+    char worker[GV_WORLD_URL_BYTES] = "";
+    struct gv_reply reply = gv_talk_read(fd);
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT_TRUE(gv_reply_header(&reply, "x-grapevine-worker", worker, sizeof worker));
     CU_ASSERT_STRING_NOT_EQUAL(worker, stopped);
-    gv_reply_deinit(&reply);
     close(fd);
 }
 
@@ -33,7 +21,7 @@ static void waiting_and_new_requests_move_away_from_a_stopped_engine(void)
 {
     struct gv_world_node *node = gv_world_start(&world, 2, NULL);
     char prompt[900];
-    char home[URL_BYTES];
+    char home[GV_WORLD_URL_BYTES];
     gv_world_prompt(prompt, sizeof prompt, 1);
     CU_ASSERT_EQUAL(gv_world_chat(node, prompt, home, sizeof home), 200);
     struct gv_world_worker *stopped = gv_world_worker_at(&world, home);
@@ -80,8 +68,7 @@ static void request_waits_for_a_stopped_engine_that_is_the_only_one(void)
         gv_test_pause();
     }
     gv_process_signal(&world.workers[0].process, SIGCONT);
-    CU_ASSERT_EQUAL(gv_talk_read_status(fd), 200);
-    close(fd);
+    CU_ASSERT_EQUAL(gv_talk_finish(fd).status, 200);
     CU_ASSERT_EQUAL(gv_world_stat(&world.workers[0], "requests"), 1);
     CU_ASSERT_FALSE(gv_process_has_said(&node->process, "silent for"));
     gv_world_end(&world);
@@ -93,8 +80,8 @@ static void request_stays_at_an_engine_that_computes_for_long(void)
     static const char *const flags[] = {"--worker-silence-timeout-secs", "4", NULL};
     struct gv_world_node *node = gv_world_start(&world, 2, flags);
     char prompt[900];
-    char home[URL_BYTES];
-    char worker[URL_BYTES];
+    char home[GV_WORLD_URL_BYTES];
+    char worker[GV_WORLD_URL_BYTES];
     gv_world_prompt(prompt, sizeof prompt, 1);
     CU_ASSERT_EQUAL(gv_world_chat(node, prompt, home, sizeof home), 200);
     gv_world_fault(gv_world_worker_at(&world, home), "{\"kind\":\"slow\",\"ms\":6000}");
@@ -121,23 +108,22 @@ static bool reply_busy(struct gv_fake *fake, int fd)
 }
 
 /* A single failed probe would make the worker not ready. */
-static void start_busy(struct gv_rig *rig, gv_fake_fn reply, uint64_t busy_ms, uint64_t timeout_ms,
+static void start_busy(gv_fake_fn reply, uint64_t busy_ms, uint64_t timeout_ms,
                        enum gv_worker_state state)
 {
-    gv_rig_init(rig);
+    gv_rig_init(&rig);
     atomic_store(&answered_count, 0);
-    rig->config.worker_busy_ms = busy_ms;
-    rig->config.health_timeout_ms = timeout_ms;
-    rig->config.health_failure_threshold = 1;
-    gv_rig_add_fake_as(rig, reply, GV_POOL_REGULAR, state);
-    gv_rig_probe(rig);
-    gv_rig_start(rig);
+    rig.config.worker_busy_ms = busy_ms;
+    rig.config.health_timeout_ms = timeout_ms;
+    rig.config.health_failure_threshold = 1;
+    gv_rig_add_fake_as(&rig, reply, GV_POOL_REGULAR, state);
+    gv_rig_probe(&rig);
+    gv_rig_start(&rig);
 }
 
 static void engine_that_answers_all_but_its_probe_stays_ready(void)
 {
-    struct gv_rig rig;
-    start_busy(&rig, reply_busy, 3600000, 50, GV_WORKER_READY);
+    start_busy(reply_busy, 3600000, 50, GV_WORKER_READY);
     GV_AWAIT(atomic_load(&answered_count) >= 4);
     CU_ASSERT_EQUAL(atomic_load(&rig.opinions), 0);
     gv_rig_stop(&rig);
@@ -156,8 +142,7 @@ static bool reply_late(struct gv_fake *fake, int fd)
 
 static void engine_whose_probe_fails_after_seconds_is_busy(void)
 {
-    struct gv_rig rig;
-    start_busy(&rig, reply_late, 3600000, 60000, GV_WORKER_READY);
+    start_busy(reply_late, 3600000, 60000, GV_WORKER_READY);
     GV_AWAIT(atomic_load(&answered_count) > 0); /* the question after the probe */
     CU_ASSERT_EQUAL(atomic_load(&rig.opinions), 0);
     gv_rig_stop(&rig);
@@ -165,8 +150,7 @@ static void engine_whose_probe_fails_after_seconds_is_busy(void)
 
 static void busy_engine_is_ready_for_a_router_that_has_just_started(void)
 {
-    struct gv_rig rig;
-    start_busy(&rig, reply_busy, 3600000, 50, GV_WORKER_PENDING);
+    start_busy(reply_busy, 3600000, 50, GV_WORKER_PENDING);
     GV_AWAIT(atomic_load(&rig.opinions) > 0);
     const struct gv_registry_view *view = gv_registry_acquire(rig.registry);
     CU_ASSERT_EQUAL(view->workers[0].state, GV_WORKER_READY);
@@ -176,8 +160,7 @@ static void busy_engine_is_ready_for_a_router_that_has_just_started(void)
 
 static void engine_that_is_busy_for_too_long_is_not_ready(void)
 {
-    struct gv_rig rig;
-    start_busy(&rig, reply_busy, 200, 50, GV_WORKER_READY);
+    start_busy(reply_busy, 200, 50, GV_WORKER_READY);
     GV_AWAIT(atomic_load(&rig.opinions) > 0);
     const struct gv_registry_view *view = gv_registry_acquire(rig.registry);
     CU_ASSERT_EQUAL(view->workers[0].state, GV_WORKER_NOT_READY);
@@ -217,22 +200,19 @@ static bool reply_to_clients_only(struct gv_fake *fake, int fd)
 static void engine_that_answers_only_its_clients_stays_ready(void)
 {
     for (int late = 0; late <= 1; late++) {
-        struct gv_rig rig;
-        struct gv_reply reply;
         uint64_t begun_ms = gv_test_now_ms();
         serves_late = late == 1;
         atomic_store(&probe_count, 0);
         atomic_store(&question_count, 0);
         atomic_store(&has_served, false);
-        start_busy(&rig, reply_to_clients_only, 3600000, 600000, GV_WORKER_READY);
+        start_busy(reply_to_clients_only, 3600000, 600000, GV_WORKER_READY);
         GV_AWAIT(atomic_load(serves_late ? &question_count : &probe_count) > 0);
         gv_test_pause(); /* the clock of the loop counts milliseconds */
-        gv_rig_chat(&rig, &reply);
+        struct gv_reply reply = gv_rig_chat(&rig);
         bool is_in_time = !serves_late || gv_test_now_ms() < begun_ms + 4000;
         atomic_store(&has_served, true);
         GV_AWAIT(atomic_load(&probe_count) > 1);
         CU_ASSERT_TRUE(!is_in_time || (reply.status == 200 && atomic_load(&rig.opinions) == 0));
-        gv_reply_deinit(&reply);
         gv_rig_stop(&rig);
     }
 }

@@ -1,23 +1,13 @@
 /*
  * test_slow_clients.c - clients that send the body of a request slowly.
  */
-#include "support/fake.h"
-#include "support/process.h"
-#include "support/rig.h"
-#include "support/suite.h"
-#include "support/talk.h"
-#include <stdio.h>
-#include <string.h>
-#include <sys/socket.h>
-#include <unistd.h>
+#include "support/harness.h"
 
 static const char head[] = "POST /v1/chat/completions HTTP/1.1\r\nHost: x\r\n";
 
 /* Send `piece` up to `pieces` times, with pauses. Returns the status of the response. */
 static int send_slowly(uint32_t min_rate, const char *framing, const char *piece, size_t pieces)
 {
-    struct gv_rig rig;
-    struct gv_reply reply;
     char text[512];
     struct gv_fake *fake = gv_rig_init_with(&rig, gv_fake_ok);
     rig.config.client_body_timeout_ms = 500;
@@ -30,13 +20,11 @@ static int send_slowly(uint32_t min_rate, const char *framing, const char *piece
         is_open = gv_talk_send_text(fd, piece);
         gv_test_pause();
     }
-    gv_talk_read(fd, &reply);
-    int status = reply.status;
-    gv_reply_deinit(&reply);
+    struct gv_reply reply = gv_talk_read(fd);
     close(fd);
-    CU_ASSERT_EQUAL(atomic_load(&fake->request_count), status == 200 ? 1 : 0);
+    CU_ASSERT_EQUAL(atomic_load(&fake->request_count), reply.status == 200 ? 1 : 0);
     gv_rig_stop(&rig);
-    return status;
+    return reply.status;
 }
 
 /* No pause is long, but the whole body would take minutes. */

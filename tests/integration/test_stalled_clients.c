@@ -3,15 +3,7 @@
  * The socket buffers of the kernel are not counted.
  */
 #include "grapevine/base/mem.h"
-#include "support/fake.h"
-#include "support/process.h"
-#include "support/replies.h"
-#include "support/rig.h"
-#include "support/suite.h"
-#include "support/talk.h"
-#include <string.h>
-#include <sys/socket.h>
-#include <unistd.h>
+#include "support/harness.h"
 
 #define BOUND_BYTES (64u * 1024) /* queued by the router for each client */
 #define FLOOD_BYTES (24u << 20)  /* more than all socket buffers hold */
@@ -37,21 +29,21 @@ static bool flood_with_chunks(struct gv_fake *fake, int fd)
            gv_talk_send_text(fd, "0\r\n\r\n");
 }
 
-static uint64_t queued_bytes(const struct gv_rig *rig)
+static uint64_t queued_bytes(void)
 {
     struct gv_proxy_stats stats;
-    gv_proxy_stats(rig->proxy, &stats);
+    gv_proxy_stats(rig.proxy, &stats);
     return stats.queued_bytes;
 }
 
 /* The largest queue seen until the transfer has stalled. */
-static uint64_t largest_queue(const struct gv_rig *rig)
+static uint64_t largest_queue(void)
 {
     uint64_t most = 0;
     size_t last = 0;
     for (int unchanged_count = 0; unchanged_count < PAUSES;) {
-        size_t now = atomic_load(&rig->fakes[0].flooded_bytes);
-        uint64_t held = queued_bytes(rig);
+        size_t now = atomic_load(&gv_fakes[0].flooded_bytes);
+        uint64_t held = queued_bytes();
         unchanged_count = now == last && now > 0 ? unchanged_count + 1 : 0;
         last = now;
         most = held > most ? held : most;
@@ -62,25 +54,23 @@ static uint64_t largest_queue(const struct gv_rig *rig)
 
 static void stall(gv_fake_fn reply, uint32_t clients, bool reads_in_the_end)
 {
-    struct gv_rig rig;
     int fds[STALLED];
     struct gv_fake *fake = gv_rig_start_with(&rig, reply);
     for (uint32_t i = 0; i < clients; i++) {
         fds[i] = gv_talk_post(rig.port, "/v1/chat/completions", body);
     }
-    GV_AWAIT(queued_bytes(&rig) > 0);
-    CU_ASSERT(largest_queue(&rig) <= (uint64_t)clients * BOUND_BYTES);
+    GV_AWAIT(queued_bytes() > 0);
+    CU_ASSERT(largest_queue() <= (uint64_t)clients * BOUND_BYTES);
     CU_ASSERT(atomic_load(&fake->flooded_bytes) < (size_t)clients * FLOOD_BYTES);
     for (uint32_t i = 0; i < clients; i++) {
-        struct gv_reply answer;
         if (reads_in_the_end) {
-            gv_talk_read(fds[i], &answer);
+            struct gv_reply answer = gv_talk_read(fds[i]);
             CU_ASSERT(answer.whole);
             gv_reply_deinit(&answer);
         }
         close(fds[i]);
     }
-    GV_AWAIT(queued_bytes(&rig) == 0);
+    GV_AWAIT(queued_bytes() == 0);
     gv_rig_stop(&rig); /* asserts that no request, load or memory is left */
 }
 

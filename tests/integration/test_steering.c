@@ -2,19 +2,10 @@
  * test_steering.c - the fields and headers by which a router steers engines do not reach one when a
  * client sends them. Their values have the word "forged"; unit/api/steering has all the names.
  */
-#include "support/fake.h"
-#include "support/suite.h"
-#include "support/world.h"
-
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
+#include "support/harness.h"
 
 #define TENANT "Authorization: Bearer sk-acme\r\n"
 #define CLIENT "Authorization: Bearer sk-client\r\n"
-#define JSON   "Content-Type: application/json\r\n"
-#define FORM   "Content-Type: multipart/form-data; boundary=xx\r\n"
 #define HEADERS                                                                                    \
     "X-Override-Bootstrap-Host: forged\r\nx-override-rid: forged\r\n"                              \
     "X-Data-Parallel-Rank: forged\r\nX-Body-Compressed: forged\r\n"
@@ -24,9 +15,6 @@
     "\"forged\","                                                                                  \
     "\"sampling_params\":{\"extra_args\":{\"kv_transfer_params\":\"forged\"}},"                    \
     "\"vllm_xargs\":{\"kv_transfer_params\":\"forged\"},\"kv_transfer_params\":\"forged\"}"
-
-static struct gv_world world;
-static struct gv_fake engines[2];
 
 static bool answer(struct gv_fake *fake, int fd)
 {
@@ -50,46 +38,30 @@ static void start(const char *protocol)
                                          "m",
                                          "--disable-retries",
                                          NULL};
-    const char *const regular[] = {"--worker-urls", engines[0].url, engines[1].url, NULL};
-    const char *const pair[] = {"--pd-disaggregation", "--pd-protocol", protocol,       "--prefill",
-                                engines[0].url,        "--decode",      engines[1].url, NULL};
-    gv_fake_start(&engines[0], answer);
-    gv_fake_start(&engines[1], answer);
-    memset(&world, 0, sizeof world);
+    gv_fake_start(answer);
+    gv_fake_start(answer);
     world.node_flags = common;
-    CU_ASSERT_TRUE_FATAL(
-        gv_world_await_started(gv_world_add_node(&world, protocol != NULL ? pair : regular)));
-}
-
-static void stop(void)
-{
-    gv_world_end(&world);
-    gv_fake_stop(&engines[0]);
-    gv_fake_stop(&engines[1]);
+    const char *const *flags = protocol != NULL ? ARGS("--pd-protocol", protocol) : NULL;
+    CU_ASSERT_TRUE_FATAL(gv_world_await_started(
+        gv_world_add_node_for_fakes(&world, protocol != NULL ? 1 : 0, flags)));
 }
 
 static bool was_sent(const char *text)
 {
-    return gv_fake_was_sent(&engines[0], text) || gv_fake_was_sent(&engines[1], text);
+    return gv_fake_was_sent(&gv_fakes[0], text) || gv_fake_was_sent(&gv_fakes[1], text);
 }
 
 /* Returns the status. */
 static int post(const char *path, const char *headers, const char *body, size_t len)
 {
-    char head[1024];
     for (size_t i = 0; i < 2; i++) {
-        pthread_mutex_lock(&engines[i].lock);
-        engines[i].request[0] = '\0';
-        pthread_mutex_unlock(&engines[i].lock);
+        pthread_mutex_lock(&gv_fakes[i].lock);
+        gv_fakes[i].request[0] = '\0';
+        pthread_mutex_unlock(&gv_fakes[i].lock);
     }
     int fd = gv_talk_connect(world.nodes[0].port);
-    snprintf(head, sizeof head, "POST %s HTTP/1.1\r\nHost: x\r\n%sContent-Length: %zu\r\n\r\n",
-             path, headers, len);
-    gv_talk_send_text(fd, head);
-    gv_talk_send(fd, body, len);
-    int status = gv_talk_read_status(fd);
-    close(fd);
-    return status;
+    (void)gv_talk_send_post(fd, path, headers, body, len);
+    return gv_talk_finish(fd).status;
 }
 
 static void expect_cleaned(const char *path, const char *headers, const char *body, size_t len)
@@ -120,7 +92,7 @@ static void no_client_steers_a_pair_on_any_path(void)
         start(protocols[i]);
         expect_all_paths_cleaned(CLIENT JSON HEADERS);
         expect_cleaned("/never/heard/of", CLIENT JSON HEADERS, BODY, strlen(BODY));
-        stop();
+        gv_world_end(&world);
     }
 }
 
@@ -135,7 +107,7 @@ static void regular_workers_are_steered_by_other_keys_but_not_by_a_tenant(void)
     CU_ASSERT_EQUAL(post("/invocations", CLIENT JSON HEADERS, BODY, strlen(BODY)), 200);
     CU_ASSERT_TRUE(was_sent(BODY));
     CU_ASSERT_TRUE(was_sent("x-override-rid: forged"));
-    stop();
+    gv_world_end(&world);
 }
 
 /* `text` with `width` bytes for each character, little endian, behind `blank_count` blanks. */
@@ -178,7 +150,7 @@ static void a_body_that_only_an_engine_would_read_as_json_is_cleaned_or_refused(
     expect_cleaned("/invocations", CLIENT "Content-Encoding: identity\r\n", BODY, strlen(BODY));
     CU_ASSERT_EQUAL(post("/invocations", CLIENT "Content-Encoding: br\r\n", BODY, strlen(BODY)),
                     415);
-    stop();
+    gv_world_end(&world);
 }
 
 /* Above 12,000 items a body is read on another thread. */
@@ -192,7 +164,7 @@ static void a_body_that_is_read_on_another_thread_is_cleaned_too(void)
     len += (size_t)snprintf(body + len, sizeof body - len, "1],%s", &BODY[1]);
     start(NULL);
     expect_cleaned("/inference/v1/generate", TENANT JSON, body, len);
-    stop();
+    gv_world_end(&world);
 }
 
 static void a_form_passes_unless_it_has_the_field_that_can_steer(void)
@@ -210,7 +182,7 @@ static void a_form_passes_unless_it_has_the_field_that_can_steer(void)
                         i % 2 == 0 ? 200 : 400);
         CU_ASSERT_EQUAL(was_sent(names[i % 2]), i % 2 == 0);
     }
-    stop();
+    gv_world_end(&world);
 }
 
 GV_SUITE("integration/steering", GV_CASE(no_client_steers_a_pair_on_any_path),

@@ -3,10 +3,10 @@
  * the error that ends one that is cut. In each API and each version of HTTP.
  */
 #include "grapevine/api/answer_reader.h"
+#include "grapevine/base/prng.h"
 #include "support/h2_talk.h"
-#include "verdict_engine.h"
+#include "verdict_fixture.h"
 #include <errno.h>
-#include <signal.h>
 
 #define TEXT_BYTES 16384
 
@@ -57,18 +57,16 @@ static void start_call(struct gv_world_node *node, struct script *script, int ce
 /* Read the rest of the response into `body`. false: it has not ended in good order. */
 static bool finish_call(struct call *call, char body[TEXT_BYTES])
 {
-    struct gv_reply reply;
     if (call->h2 != NULL) {
         (void)gv_h2_talk_await(&talk, gv_h2_is_closed, call->h2);
         CU_ASSERT_PTR_NOT_NULL(strstr(call->h2->head, "x-accel-buffering: no"));
         snprintf(body, TEXT_BYTES, "%s", call->h2->body != NULL ? call->h2->body : "");
         return call->h2->status == 200 && call->h2->is_whole && call->h2->reset == 0;
     }
-    gv_talk_read(call->fd, &reply);
+    struct gv_reply reply = gv_talk_read(call->fd);
     CU_ASSERT_EQUAL(gv_test_count(reply.head, "X-Accel-Buffering: no"), 1);
     snprintf(body, TEXT_BYTES, "%s", reply.body);
     bool has_ended = reply.status == 200 && (reply.whole || reply.is_cut);
-    gv_reply_deinit(&reply);
     close(call->fd);
     return has_ended;
 }
@@ -93,28 +91,27 @@ static bool is_cut(const char *body, enum gv_answers_api api, int words, const c
     return is_right;
 }
 
-static struct gv_world_node *begin_with(struct gv_world *world, int count, const char *const *flags)
+static struct gv_world_node *begin_with(int count, const char *const *flags)
 {
     frozen = 0;
-    struct gv_world_node *node = begin(world, "vllm", count, 0, flags);
+    struct gv_world_node *node = begin("vllm", count, 0, flags);
     gv_h2_talk_open(&talk, node->port);
     return node;
 }
 
-static void end_all(struct gv_world *world)
+static void end_all(void)
 {
     gv_h2_talk_close(&talk);
-    end(world);
+    gv_world_end(&world);
 }
 
 static void stream_that_breaks_in_any_way_ends_with_an_error_behind_its_whole_events(void)
 {
     static const enum way ways[] = {WAY_CLOSE, WAY_END, WAY_SIGTERM};
     const char *const flags[] = {"--stream-continuation", "off", "--disable-circuit-breaker", NULL};
-    struct gv_world world;
     struct gv_prng prng;
     gv_prng_init(&prng, 1);
-    struct gv_world_node *node = begin_with(&world, 1, flags);
+    struct gv_world_node *node = begin_with(1, flags);
     for (int i = 0; i < 3 * CELLS * 2; i++) {
         struct call call;
         char body[TEXT_BYTES];
@@ -128,24 +125,22 @@ static void stream_that_breaks_in_any_way_ends_with_an_error_behind_its_whole_ev
     }
     CU_ASSERT_STRING_EQUAL(logged(node, 0, "outcome"), "cut");
     CU_ASSERT_STRING_EQUAL(logged(node, CELLS, "outcome"), "failed");
-    CU_ASSERT(gv_talk_says(node->metrics_port, "/metrics", "cuts_total{reason=\"off\"} 90\n"));
-    end_all(&world);
+    CU_ASSERT(gv_world_has_metric(node, "cuts_total{reason=\"off\"} 90\n"));
+    end_all();
 }
 
 static void stream_that_ends_before_its_output_is_an_error_and_no_empty_answer(void)
 {
     const char *const flags[] = {"--disable-retries", "--disable-circuit-breaker", NULL};
-    struct gv_world world;
-    struct gv_world_node *node = begin_with(&world, 1, flags);
+    struct gv_world_node *node = begin_with(1, flags);
     for (int api = 0; api < GV_ANSWERS_APIS; api++) {
         int fd = post(node, &(struct script){.api = (enum gv_answers_api)api,
                                              .is_stream = true,
                                              .way = WAY_SIGTERM,
                                              .moment = 1});
-        CU_ASSERT_EQUAL(gv_talk_read_status(fd), 502);
-        close(fd);
+        CU_ASSERT_EQUAL(gv_talk_finish(fd).status, 502);
     }
-    end_all(&world);
+    end_all();
 }
 
 /* Start a stream of each cell, which its engine holds behind two words. */
@@ -170,22 +165,13 @@ static bool has_two_words(const struct gv_h2_reply *reply)
     return reply->body != NULL && strstr(reply->body, " w1") != NULL;
 }
 
-/* How often `part` is among the bytes that have arrived. Takes nothing from the connection. */
-static int count_arrived(int fd, const char *part)
-{
-    char text[TEXT_BYTES];
-    ssize_t len = recv(fd, text, sizeof text - 1, MSG_PEEK | MSG_DONTWAIT);
-    text[len > 0 ? len : 0] = '\0';
-    return gv_test_count(text, part);
-}
-
 static void await_two_words(const struct call calls[CELLS])
 {
     for (int i = 0; i < CELLS; i++) {
         if (calls[i].h2 != NULL) {
             CU_ASSERT(gv_h2_talk_await(&talk, has_two_words, calls[i].h2));
         } else {
-            GV_AWAIT(count_arrived(calls[i].fd, " w1") > 0);
+            GV_AWAIT(gv_talk_count_arrived(calls[i].fd, " w1") > 0);
         }
     }
 }
@@ -194,25 +180,23 @@ static void node_that_stops_tells_the_streams_that_outlast_its_grace_period(void
 {
     const char *const flags[] = {"--shutdown-grace-period-secs", "0.05", "--drain-settle-secs", "0",
                                  NULL};
-    struct gv_world world;
     struct call calls[CELLS];
-    struct gv_world_node *node = begin_with(&world, 1, flags);
+    struct gv_world_node *node = begin_with(1, flags);
     hold_all(node, calls);
     await_two_words(calls);
     gv_process_signal(&node->process, SIGTERM);
     expect_all_cut(calls, "shutdown");
-    end_all(&world);
+    end_all();
 }
 
 static void stream_that_is_late_is_told_so(void)
 {
     const char *const flags[] = {"--request-timeout-secs", "1", NULL};
-    struct gv_world world;
     struct call calls[CELLS];
-    struct gv_world_node *node = begin_with(&world, 1, flags);
+    struct gv_world_node *node = begin_with(1, flags);
     hold_all(node, calls);
     expect_all_cut(calls, "late");
-    end_all(&world);
+    end_all();
 }
 
 static bool ends_in_a_reset(int fd)
@@ -230,9 +214,8 @@ static void with_abort_cut_streams_the_connection_breaks_behind_the_error(void)
 {
     const char *const flags[] = {"--disable-retries", "--disable-circuit-breaker",
                                  "--abort-cut-streams", NULL};
-    struct gv_world world;
     struct call calls[CELLS];
-    struct gv_world_node *node = begin_with(&world, 1, flags);
+    struct gv_world_node *node = begin_with(1, flags);
     hold_all(node, calls);
     await_two_words(calls);
     after_hold = WAY_CLOSE;
@@ -246,7 +229,7 @@ static void with_abort_cut_streams_the_connection_breaks_behind_the_error(void)
             CU_ASSERT(is_cut(body, calls[i].api, 2, "off"));
         }
     }
-    end_all(&world);
+    end_all();
 }
 
 static _Atomic size_t unfinished_bytes; /* of an event that follows; 0: none does */
@@ -254,21 +237,20 @@ static _Atomic size_t unfinished_bytes; /* of an event that follows; 0: none doe
 /* The stream of a script whose `moment` is a gv_answers_end, and then no end of the response. */
 static bool reply_and_close(struct gv_fake *fake, int fd)
 {
-    char digits[24];
     char body[GV_ANSWERS_BYTES];
-    gv_fake_number(fake, "\"user\":\"u", digits, sizeof digits);
-    if (digits[0] == '\0') {
+    int user = gv_engine_user(fake);
+    if (user < 0) {
         return answer_probe(fake, fd);
     }
-    const struct script *script = &scripts[strtol(digits, NULL, 10)];
-    size_t len = gv_answers_write(&(struct gv_answers_plan){script->api, true, true, 0, 2,
-                                                            (enum gv_answers_end)script->moment},
-                                  body);
+    const struct script *script = &scripts[user];
+    (void)gv_answers_write(&(struct gv_answers_plan){script->api, true, true, 0, 2,
+                                                     (enum gv_answers_end)script->moment},
+                           body);
     char *event = calloc(1, unfinished_bytes + 32);
     size_t at = (size_t)sprintf(event, "%zx\r\ndata: ", unfinished_bytes + 1);
-    gv_fake_say(fd, "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\n"
-                    "Transfer-Encoding: chunked\r\n\r\n");
-    send_pieces(fd, body, len, 0);
+    struct gv_script stream = {
+        .events = body, .end = GV_SCRIPT_CLOSE, .chunks = GV_SCRIPT_RANDOM_CHUNKS};
+    (void)gv_engine_play(fake, fd, stream);
     if (unfinished_bytes > 0) {
         memset(event + at, 'x', unfinished_bytes - strlen("data: "));
         gv_fake_say(fd, event);
@@ -280,10 +262,8 @@ static bool reply_and_close(struct gv_fake *fake, int fd)
 static void no_error_follows_the_last_event_another_error_or_a_part_of_an_event(void)
 {
     const char *const flags[] = {"--disable-retries", "--disable-circuit-breaker", NULL};
-    struct gv_world world;
-    struct gv_reply reply;
     own_reply = reply_and_close;
-    struct gv_world_node *node = begin_with(&world, 1, flags);
+    struct gv_world_node *node = begin_with(1, flags);
     own_reply = NULL;
     for (int i = 0; i < 2 * GV_ANSWERS_APIS; i++) {
         struct call call;
@@ -297,27 +277,19 @@ static void no_error_follows_the_last_event_another_error_or_a_part_of_an_event(
     }
     for (size_t beyond = 0; beyond < 2; beyond++) {
         unfinished_bytes = GV_ANSWER_HELD_BYTES_MAX + beyond;
-        int fd = post(node, &(struct script){.is_stream = true, .moment = GV_ANSWERS_NOTHING});
-        gv_talk_read(fd, &reply);
+        struct gv_reply reply = gv_talk_finish(
+            post(node, &(struct script){.is_stream = true, .moment = GV_ANSWERS_NOTHING}));
         CU_ASSERT(reply.status == 200 && !reply.whole && reply.is_cut == (beyond == 0));
         CU_ASSERT_PTR_NULL(strstr(reply.body, beyond == 0 ? "xx" : "incomplete"));
-        gv_reply_deinit(&reply);
-        close(fd);
     }
-    end_all(&world);
-}
-
-static const char *beat_of(enum gv_answers_api api)
-{
-    return api == GV_ANSWERS_MESSAGES ? "event: ping\ndata: {\"type\":\"ping\"}\n\n"
-                                      : ": keep-alive\n\n";
+    end_all();
 }
 
 /* Take the keep-alives out of `body`. false: one is inside another event. */
 static bool remove_beats(char *body, enum gv_answers_api api)
 {
-    size_t len = strlen(beat_of(api));
-    for (char *at; (at = strstr(body, beat_of(api))) != NULL;) {
+    size_t len = strlen(gv_answers_keep_alive((int)api));
+    for (char *at; (at = strstr(body, gv_answers_keep_alive((int)api))) != NULL;) {
         if (at > body && strncmp(at - 2, "\n\n", 2) != 0) {
             return false;
         }
@@ -330,9 +302,8 @@ static bool remove_beats(char *body, enum gv_answers_api api)
 static void silent_stream_is_kept_alive_between_events_and_is_otherwise_the_engines(void)
 {
     const char *const flags[] = {"--sse-keepalive-secs", "0.001", NULL};
-    struct gv_world world;
     struct call calls[4 * GV_ANSWERS_APIS];
-    struct gv_world_node *node = begin_with(&world, 1, flags);
+    struct gv_world_node *node = begin_with(1, flags);
     for (int i = 0; i < 4 * GV_ANSWERS_APIS; i++) {
         int moment = i / GV_ANSWERS_APIS;
         struct script script = {.way = WAY_HOLD, .moment = moment, .lost_bytes = moment / 3 * 9};
@@ -341,10 +312,11 @@ static void silent_stream_is_kept_alive_between_events_and_is_otherwise_the_engi
     GV_AWAIT(held_count == 4 * GV_ANSWERS_APIS);
     int before[4 * GV_ANSWERS_APIS];
     for (int i = 0; i < 4 * GV_ANSWERS_APIS; i++) {
-        before[i] = count_arrived(calls[i].fd, beat_of(calls[i].api));
+        before[i] = gv_talk_count_arrived(calls[i].fd, gv_answers_keep_alive((int)calls[i].api));
     }
     for (int i = 0; i < 4 * GV_ANSWERS_APIS; i++) {
-        GV_AWAIT(count_arrived(calls[i].fd, beat_of(calls[i].api)) >= before[i] + 2);
+        GV_AWAIT(gv_talk_count_arrived(calls[i].fd, gv_answers_keep_alive((int)calls[i].api)) >=
+                 before[i] + 2);
     }
     is_held = false;
     for (int i = 0; i < 4 * GV_ANSWERS_APIS; i++) {
@@ -356,26 +328,25 @@ static void silent_stream_is_kept_alive_between_events_and_is_otherwise_the_engi
         CU_ASSERT(finish_call(&calls[i], body) && remove_beats(body, calls[i].api));
         CU_ASSERT_STRING_EQUAL(body, wanted);
     }
-    end_all(&world);
+    end_all();
 }
 
 /* The next worker holds the count of the tokens, which precedes the continuation. */
 static void pause_of_a_continuation_is_kept_alive(void)
 {
     const char *const flags[] = {"--sse-keepalive-secs", "0.001", NULL};
-    struct gv_world world;
     struct call call;
     char body[TEXT_BYTES];
-    struct gv_world_node *node = begin_with(&world, 2, flags);
+    struct gv_world_node *node = begin_with(2, flags);
     holds_counts = true;
     start_call(node, &(struct script){.way = WAY_CLOSE, .moment = 3}, 0, &call);
     GV_AWAIT(gv_process_has_said(&node->process, "exchange.leg_failed"));
-    int before = count_arrived(call.fd, beat_of(call.api));
-    GV_AWAIT(count_arrived(call.fd, beat_of(call.api)) >= before + 2);
+    int before = gv_talk_count_arrived(call.fd, gv_answers_keep_alive((int)call.api));
+    GV_AWAIT(gv_talk_count_arrived(call.fd, gv_answers_keep_alive((int)call.api)) >= before + 2);
     holds_counts = false;
     CU_ASSERT(finish_call(&call, body) && remove_beats(body, call.api));
     CU_ASSERT(gv_answers_is_whole(body, WORDS));
-    end_all(&world);
+    end_all();
 }
 
 GV_SUITE("stream_ends",

@@ -1,19 +1,15 @@
 /* test_traces.c - spans, their propagation and their queue, with a fake collector. */
 #include "grapevine/base/metric.h"
 #include "grapevine/routing/admission/queues.h"
-#include "support/replies.h"
-#include "support/suite.h"
+#include "support/harness.h"
 #include <jansson.h>
-#include <stdio.h>
-#include <stdlib.h>
 
 #define TRACE_ID      "0123456789abcdef00000000000000f1"
 #define CLIENT_SPAN   "00000000000000a2"
 #define PARENT(flags) "traceparent: 00-" TRACE_ID "-" CLIENT_SPAN "-" flags "\r\n"
-#define REQUEST_SPAN  "POST " GV_RIG_CHAT
+#define REQUEST_SPAN  "POST " CHAT
 #define SPAN_COUNT    7 /* of a request with one attempt */
 
-static struct gv_rig rig;
 static struct gv_fake *worker;
 static struct gv_fake *collector;
 static char endpoint[96];
@@ -72,7 +68,7 @@ static void prepare(gv_fake_fn worker_reply, gv_fake_fn collector_reply)
     collector_status = 200;
     collector_answer = "{}";
     worker = gv_rig_init_with(&rig, worker_reply);
-    collector = gv_rig_start_fake(&rig, collector_reply);
+    collector = gv_fake_start(collector_reply);
     snprintf(endpoint, sizeof endpoint, "%s/v1/traces", collector->url);
     rig.config.enable_trace = 1;
     rig.config.otlp_endpoint = endpoint;
@@ -85,11 +81,6 @@ static void stop_after(int count)
 {
     GV_AWAIT(are_counted(count));
     gv_rig_stop(&rig);
-}
-
-static int ask(const char *headers)
-{
-    return gv_talk_status(rig.port, "POST", GV_RIG_CHAT, headers, GV_RIG_BODY);
 }
 
 static const char *text_of(const json_t *object, const char *key)
@@ -125,7 +116,7 @@ static void spans_lie_between_that_of_the_client_and_that_of_the_engine(void)
     prepare(gv_fake_stream, collect);
     rig.config.otlp_api_key = "collector-key";
     gv_rig_start(&rig);
-    CU_ASSERT_EQUAL(ask(PARENT("01") "tracestate: a=b\r\n"), 200);
+    CU_ASSERT_EQUAL(gv_rig_chat_with(&rig, PARENT("01") "tracestate: a=b\r\n"), 200);
     stop_after(SPAN_COUNT);
     const json_t *request = find_span(REQUEST_SPAN, 0);
     const json_t *attempt = find_span("attempt", 0);
@@ -158,7 +149,7 @@ static void wait_for_a_worker_has_a_span(void)
     gv_activity_note_pause(rig.activity, index, true);
     rig.config.max_wait_ms = 1;
     gv_rig_start(&rig);
-    CU_ASSERT_EQUAL(ask("x-smg-priority: bulk\r\n"), 429);
+    CU_ASSERT_EQUAL(gv_rig_chat_with(&rig, "x-smg-priority: bulk\r\n"), 429);
     stop_after(4);
     CU_ASSERT(is_inside(find_span("queue", 0), find_span(REQUEST_SPAN, 0)));
     CU_ASSERT(strstr(collector->request, "\"grapevine.class\",\"value\":{\"stringValue\":\"bulk") !=
@@ -171,7 +162,7 @@ static void an_invalid_traceparent_begins_a_new_trace(void)
 {
     prepare(gv_fake_hello, collect);
     gv_rig_start(&rig);
-    CU_ASSERT_EQUAL(ask("traceparent: 00-1-2-01\r\ntracestate: a=b\r\n"), 200);
+    CU_ASSERT_EQUAL(gv_rig_chat_with(&rig, "traceparent: 00-1-2-01\r\ntracestate: a=b\r\n"), 200);
     stop_after(SPAN_COUNT);
     CU_ASSERT_EQUAL(strlen(text_of(find_span(REQUEST_SPAN, 0), "traceId")), 32);
     CU_ASSERT_STRING_EQUAL(text_of(find_span(REQUEST_SPAN, 0), "parentSpanId"), "");
@@ -193,7 +184,7 @@ static void the_client_decides_on_sampling_unless_it_is_ignored(void)
         rig.config.trace_sampling_ratio = cases[i].ratio;
         rig.config.trace_ignore_parent = cases[i].ignores_parent;
         gv_rig_start(&rig);
-        CU_ASSERT_EQUAL(ask(cases[i].header), 200);
+        CU_ASSERT_EQUAL(gv_rig_chat_with(&rig, cases[i].header), 200);
         bool is_unchanged = cases[i].header != NULL ? gv_fake_was_sent(worker, cases[i].header)
                                                     : !gv_fake_was_sent(worker, "traceparent");
         CU_ASSERT_EQUAL(is_unchanged, !cases[i].is_traced);
@@ -203,15 +194,13 @@ static void the_client_decides_on_sampling_unless_it_is_ignored(void)
 
 static void each_attempt_has_a_span_with_its_failure(void)
 {
-    static struct gv_fake second;
     prepare(gv_fake_head_and_die, collect);
-    gv_fake_start(&second, gv_fake_head_and_die);
-    gv_rig_add_worker(&rig, second.url, GV_POOL_REGULAR, GV_WORKER_READY);
+    struct gv_fake *second = gv_fake_start(gv_fake_head_and_die);
+    gv_rig_add_worker(&rig, second->url, GV_POOL_REGULAR, GV_WORKER_READY);
     rig.config.retry_max = 2;
     gv_rig_start(&rig);
-    CU_ASSERT_EQUAL(ask(NULL), 502);
+    CU_ASSERT_EQUAL(gv_rig_chat_with(&rig, NULL), 502);
     stop_after(9);
-    gv_fake_stop(&second);
     for (int i = 0; i < 2; i++) {
         const json_t *attempt = find_span("attempt", i);
         CU_ASSERT(is_inside(attempt, find_span(REQUEST_SPAN, 0)));
@@ -228,7 +217,7 @@ static void ask_during_an_outage(uint64_t queue_bytes, int requests)
     rig.config.trace_queue_bytes = queue_bytes;
     gv_rig_start(&rig);
     for (int i = 0; i < requests; i++) {
-        CU_ASSERT_EQUAL(ask(NULL), 200);
+        CU_ASSERT_EQUAL(gv_rig_chat_with(&rig, NULL), 200);
     }
     GV_AWAIT(collector->request_count >= 2);
     collector_status = 200;
@@ -250,10 +239,10 @@ static void rejected_spans_are_counted_and_not_sent_again(void)
     collector_status = 400;
     collector_answer = "{\"partialSuccess\":{\"rejectedSpans\":\"2\"}}";
     gv_rig_start(&rig);
-    CU_ASSERT_EQUAL(ask(NULL), 200);
+    CU_ASSERT_EQUAL(gv_rig_chat_with(&rig, NULL), 200);
     GV_AWAIT(are_counted(SPAN_COUNT));
     collector_status = 200;
-    CU_ASSERT_EQUAL(ask(NULL), 200);
+    CU_ASSERT_EQUAL(gv_rig_chat_with(&rig, NULL), 200);
     stop_after(2 * SPAN_COUNT);
     CU_ASSERT_EQUAL(counted().rejected, SPAN_COUNT + 2);
     CU_ASSERT_EQUAL(collector->request_count, 2);
@@ -263,7 +252,7 @@ static void a_drain_sends_the_last_spans_and_ends_without_an_answer(void)
 {
     prepare(gv_fake_hello, gv_fake_never);
     gv_rig_start(&rig);
-    CU_ASSERT_EQUAL(ask(NULL), 200);
+    CU_ASSERT_EQUAL(gv_rig_chat_with(&rig, NULL), 200);
     gv_proxy_drain(rig.proxy, 0, gv_rig_on_drained, &rig);
     GV_AWAIT(atomic_load(&rig.drained));
     stop_after(0);

@@ -3,14 +3,7 @@
  * errors that a request causes everywhere, and panic mode tries unhealthy workers when there is no
  * other.
  */
-#include "support/replies.h"
-#include "support/suite.h"
-#include "support/world.h"
-
-#include <stdio.h>
-#include <string.h>
-
-static struct gv_world world;
+#include "support/harness.h"
 
 /* ---- errors that the request causes ---- */
 
@@ -25,53 +18,46 @@ static bool reply_odd(struct gv_fake *fake, int fd)
     return true;
 }
 
-static bool reply_broken(struct gv_fake *fake, int fd)
-{
-    (void)fake;
-    gv_fake_say(fd, "HTTP/1.1 500 Broken\r\nContent-Length: 0\r\n\r\n");
-    return true;
-}
+GV_FAKE_REPLY(reply_broken, "HTTP/1.1 500 Broken\r\nContent-Length: 0\r\n\r\n")
 
-static int send_chat(struct gv_rig *rig, const char *word, int number)
+static int send_chat(const char *word, int number)
 {
     char body[160];
     snprintf(body, sizeof body,
              "{\"model\":\"m\",\"messages\":[{\"role\":\"user\",\"content\":\"%s %d\"}]}", word,
              number);
-    int status = gv_talk_status(rig->port, "POST", GV_RIG_CHAT, NULL, body);
-    GV_AWAIT(gv_rig_is_unloaded(rig)); /* the breakers have the outcome */
+    int status = gv_talk_status(rig.port, "POST", CHAT, NULL, body);
+    GV_AWAIT(gv_rig_is_unloaded(&rig)); /* the breakers have the outcome */
     return status;
 }
 
-static void start_with(struct gv_rig *rig, const gv_fake_fn *replies, int count,
-                       double budget_ratio)
+static void start_with(const gv_fake_fn *replies, int count, double budget_ratio)
 {
-    gv_rig_init(rig);
+    gv_rig_init(&rig);
     for (int i = 0; i < count; i++) {
-        gv_rig_add_fake(rig, replies[i]);
+        gv_rig_add_fake(&rig, replies[i]);
     }
-    rig->config.cb_failure_threshold = 3;
-    rig->config.retry_budget_ratio = budget_ratio;
-    gv_rig_start(rig);
+    rig.config.cb_failure_threshold = 3;
+    rig.config.retry_budget_ratio = budget_ratio;
+    gv_rig_start(&rig);
 }
 
 /* With a budget that allows each request a retry at every worker. */
-static void start(struct gv_rig *rig, const gv_fake_fn *replies, int count)
+static void start(const gv_fake_fn *replies, int count)
 {
-    start_with(rig, replies, count, 10);
+    start_with(replies, count, 10);
 }
 
 static void errors_that_all_workers_return_open_no_breaker(void)
 {
     static const gv_fake_fn replies[] = {reply_odd, reply_odd};
-    struct gv_rig rig;
-    start(&rig, replies, 2);
+    start(replies, 2);
     for (int i = 0; i < 10; i++) {
-        CU_ASSERT_EQUAL(send_chat(&rig, "odd", i), 500);
+        CU_ASSERT_EQUAL(send_chat("odd", i), 500);
     }
-    CU_ASSERT_EQUAL(gv_rig_breaker(&rig, rig.fakes[0].url), GV_BREAKER_CLOSED);
-    CU_ASSERT_EQUAL(gv_rig_breaker(&rig, rig.fakes[1].url), GV_BREAKER_CLOSED);
-    CU_ASSERT_EQUAL(send_chat(&rig, "sane", 1), 200);
+    CU_ASSERT_EQUAL(gv_rig_breaker(&rig, gv_fakes[0].url), GV_BREAKER_CLOSED);
+    CU_ASSERT_EQUAL(gv_rig_breaker(&rig, gv_fakes[1].url), GV_BREAKER_CLOSED);
+    CU_ASSERT_EQUAL(send_chat("sane", 1), 200);
     gv_rig_stop(&rig);
 }
 
@@ -79,14 +65,13 @@ static void errors_that_all_workers_return_open_no_breaker(void)
 static void many_such_errors_open_no_breaker_without_retries(void)
 {
     static const gv_fake_fn replies[] = {reply_odd, reply_odd};
-    struct gv_rig rig;
-    start_with(&rig, replies, 2, 0);
+    start_with(replies, 2, 0);
     for (int i = 0; i < 100; i++) {
-        CU_ASSERT_EQUAL(send_chat(&rig, "odd", i), 500);
-        CU_ASSERT_EQUAL(gv_rig_breaker(&rig, rig.fakes[0].url), GV_BREAKER_CLOSED);
-        CU_ASSERT_EQUAL(gv_rig_breaker(&rig, rig.fakes[1].url), GV_BREAKER_CLOSED);
+        CU_ASSERT_EQUAL(send_chat("odd", i), 500);
+        CU_ASSERT_EQUAL(gv_rig_breaker(&rig, gv_fakes[0].url), GV_BREAKER_CLOSED);
+        CU_ASSERT_EQUAL(gv_rig_breaker(&rig, gv_fakes[1].url), GV_BREAKER_CLOSED);
     }
-    CU_ASSERT_EQUAL(send_chat(&rig, "sane", 1), 200);
+    CU_ASSERT_EQUAL(send_chat("sane", 1), 200);
     gv_rig_stop(&rig);
 }
 
@@ -94,15 +79,14 @@ static void many_such_errors_open_no_breaker_without_retries(void)
 static void repeats_of_one_request_do_not_open_the_breaker_of_the_only_worker(void)
 {
     static const gv_fake_fn replies[] = {reply_odd};
-    struct gv_rig rig;
-    start(&rig, replies, 1);
+    start(replies, 1);
     for (int i = 0; i < 10; i++) {
-        CU_ASSERT_EQUAL(send_chat(&rig, "odd", 1), 500);
+        CU_ASSERT_EQUAL(send_chat("odd", 1), 500);
     }
-    CU_ASSERT_EQUAL(gv_rig_breaker(&rig, rig.fakes[0].url), GV_BREAKER_CLOSED);
-    CU_ASSERT_EQUAL(send_chat(&rig, "odd", 2), 500);
-    CU_ASSERT_EQUAL(send_chat(&rig, "odd", 3), 500); /* the third different one */
-    CU_ASSERT_EQUAL(gv_rig_breaker(&rig, rig.fakes[0].url), GV_BREAKER_OPEN);
+    CU_ASSERT_EQUAL(gv_rig_breaker(&rig, gv_fakes[0].url), GV_BREAKER_CLOSED);
+    CU_ASSERT_EQUAL(send_chat("odd", 2), 500);
+    CU_ASSERT_EQUAL(send_chat("odd", 3), 500); /* the third different one */
+    CU_ASSERT_EQUAL(gv_rig_breaker(&rig, gv_fakes[0].url), GV_BREAKER_OPEN);
     gv_rig_stop(&rig);
 }
 
@@ -110,16 +94,15 @@ static void repeats_of_one_request_do_not_open_the_breaker_of_the_only_worker(vo
 static void errors_where_another_worker_succeeds_open_the_breaker(void)
 {
     static const gv_fake_fn replies[] = {reply_broken, reply_broken, gv_fake_hello};
-    struct gv_rig rig;
-    start(&rig, replies, 3);
-    for (int i = 0; i < 500 && (gv_rig_breaker(&rig, rig.fakes[0].url) != GV_BREAKER_OPEN ||
-                                gv_rig_breaker(&rig, rig.fakes[1].url) != GV_BREAKER_OPEN);
+    start(replies, 3);
+    for (int i = 0; i < 500 && (gv_rig_breaker(&rig, gv_fakes[0].url) != GV_BREAKER_OPEN ||
+                                gv_rig_breaker(&rig, gv_fakes[1].url) != GV_BREAKER_OPEN);
          i++) {
-        CU_ASSERT_EQUAL(send_chat(&rig, "sane", i), 200);
+        CU_ASSERT_EQUAL(send_chat("sane", i), 200);
     }
-    CU_ASSERT_EQUAL(gv_rig_breaker(&rig, rig.fakes[0].url), GV_BREAKER_OPEN);
-    CU_ASSERT_EQUAL(gv_rig_breaker(&rig, rig.fakes[1].url), GV_BREAKER_OPEN);
-    CU_ASSERT_EQUAL(gv_rig_breaker(&rig, rig.fakes[2].url), GV_BREAKER_CLOSED);
+    CU_ASSERT_EQUAL(gv_rig_breaker(&rig, gv_fakes[0].url), GV_BREAKER_OPEN);
+    CU_ASSERT_EQUAL(gv_rig_breaker(&rig, gv_fakes[1].url), GV_BREAKER_OPEN);
+    CU_ASSERT_EQUAL(gv_rig_breaker(&rig, gv_fakes[2].url), GV_BREAKER_CLOSED);
     gv_rig_stop(&rig);
 }
 
@@ -137,9 +120,8 @@ static void expect_panic_is_shown(struct gv_world_node *node)
     const char *argv[] = {"vinectl", "--endpoint", endpoint, "workers", NULL};
     GV_AWAIT(gv_talk_says(node->port, "/readiness", "\"panic\":true"));
     GV_AWAIT(gv_talk_says(node->port, "/grapevine/v1/workers", "\"panic\":{\"active\":true,"));
-    GV_AWAIT(gv_talk_says(node->metrics_port, "/metrics", "\ngv_panic_active 1\n"));
-    GV_AWAIT(gv_talk_says(node->metrics_port, "/metrics",
-                          "\ngv_panic_requests_total{result=\"tried\"} "));
+    GV_AWAIT(gv_world_has_metric(node, "\ngv_panic_active 1\n"));
+    GV_AWAIT(gv_world_has_metric(node, "\ngv_panic_requests_total{result=\"tried\"} "));
     CU_ASSERT_NOT_EQUAL(gv_process_run(&vinectl, "vinectl", argv), 0);
     CU_ASSERT_TRUE(gv_process_has_said(&vinectl, "PANIC: no worker is fit for some requests"));
     CU_ASSERT_TRUE(gv_process_has_said(&node->process, "panic.begun"));

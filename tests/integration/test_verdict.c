@@ -2,57 +2,44 @@
  * test_verdict.c - retries, breakers, timeouts, log and metrics follow what an answer says, and not
  * its status. test_verdict_matrix.c has all ways of failing in all APIs.
  */
-#include "verdict_engine.h"
+#include "verdict_fixture.h"
 
 #define CROWD 130 /* requests at one engine: more than the retry budget can save up */
 
-static bool has_metric(struct gv_world_node *node, const char *line)
-{
-    return gv_talk_says(node->metrics_port, "/metrics", line);
-}
-
 static void refusal_with_status_200_is_retried_and_logged_as_refused_without_another_worker(void)
 {
-    struct gv_world world;
-    struct gv_world_node *node = begin(&world, "sglang", 2, 0, NULL);
+    struct gv_world_node *node = begin("sglang", 2, 0, NULL);
     struct script full = {.is_stream = true, .way = WAY_FULL};
     for (int i = 0; i < 120; i++) {
         full.api = (enum gv_answers_api)(i % GV_ANSWERS_APIS);
         CU_ASSERT(reads_whole(post(node, &full)));
     }
-    struct gv_reply reply;
     full = (struct script){.is_stream = true, .way = WAY_FULL, .is_always = true};
-    int fd = post(node, &full);
-    gv_talk_read(fd, &reply);
-    close(fd);
-    GV_CONSUME_REPLY(&reply, 200, "The request queue is full.");
+    struct gv_reply reply = gv_talk_finish(post(node, &full));
+    GV_ASSERT_REPLY(reply, 200, "The request queue is full.");
     CU_ASSERT_STRING_EQUAL(logged(node, 120, "outcome"), "refused");
-    CU_ASSERT(has_metric(node, "gv_http_failures_total{endpoint=\"chat\",outcome=\"refused\"} 1"));
-    end(&world);
+    CU_ASSERT(gv_world_has_metric(
+        node, "gv_http_failures_total{endpoint=\"chat\",outcome=\"refused\"} 1"));
+    gv_world_end(&world);
 }
 
 static void abort_of_a_shutdown_is_continued_and_that_of_an_operator_passes(void)
 {
-    struct gv_world world;
-    struct gv_world_node *node = begin(&world, "vllm", 2, 0, NULL);
+    struct gv_world_node *node = begin("vllm", 2, 0, NULL);
     struct script script = {.is_stream = true, .way = WAY_SIGTERM, .moment = 3};
     CU_ASSERT(reads_whole(post(node, &script)));
-    struct gv_reply reply;
     script.way = WAY_ABORT;
-    int fd = post(node, &script);
-    gv_talk_read(fd, &reply);
-    close(fd);
+    struct gv_reply reply = gv_talk_finish(post(node, &script));
     CU_ASSERT(reply.whole && strstr(reply.body, " w2") == NULL);
-    GV_CONSUME_REPLY(&reply, 200, "\"finish_reason\":\"abort\"}]}\n\ndata: [DONE]\n\n");
+    GV_ASSERT_REPLY(reply, 200, "\"finish_reason\":\"abort\"}]}\n\ndata: [DONE]\n\n");
     CU_ASSERT_STRING_EQUAL(logged(node, 1, "retries"), "0");
-    end(&world);
+    gv_world_end(&world);
 }
 
 static void busy_engine_keeps_its_breaker_closed_and_a_failing_one_does_not(void)
 {
     const char *const flags[] = {"--disable-retries", NULL};
-    struct gv_world world;
-    struct gv_world_node *node = begin(&world, "vllm", 1, 0, flags);
+    struct gv_world_node *node = begin("vllm", 1, 0, flags);
     struct script script = {.way = WAY_STATUS, .status = 503, .text = BUSY};
     for (int i = 0; i < 30; i++) {
         CU_ASSERT_FALSE(reads_whole(post(node, &script)));
@@ -66,7 +53,7 @@ static void busy_engine_keeps_its_breaker_closed_and_a_failing_one_does_not(void
     }
     CU_ASSERT_STRING_EQUAL(logged(node, 30, "outcome"), "failed");
     GV_AWAIT(gv_process_has_said(&node->process, "worker.breaker"));
-    end(&world);
+    gv_world_end(&world);
 }
 
 static void pause_for(uint64_t ms)
@@ -80,8 +67,7 @@ static void pause_for(uint64_t ms)
 static void events_before_the_output_are_no_first_token(void)
 {
     const char *const flags[] = {"--stream-idle-timeout-secs", "0.3", NULL};
-    struct gv_world world;
-    struct gv_world_node *node = begin(&world, "vllm", 1, 0, flags);
+    struct gv_world_node *node = begin("vllm", 1, 0, flags);
     struct script script = {.api = GV_ANSWERS_RESPONSES,
                             .is_stream = true,
                             .is_kept_alive = true,
@@ -93,7 +79,7 @@ static void events_before_the_output_are_no_first_token(void)
     is_held = false;
     CU_ASSERT(reads_whole(fd));
     CU_ASSERT(strtod(logged(node, 0, "ttft_ms"), NULL) >= 590);
-    end(&world);
+    gv_world_end(&world);
 }
 
 static void stream_that_was_kept_alive_ends_with_an_error_event_of_its_api(void)
@@ -102,22 +88,19 @@ static void stream_that_was_kept_alive_ends_with_an_error_event_of_its_api(void)
                                                         "data: {\"error\"", "event: error\n",
                                                         "event: error\n"};
     const char *const flags[] = {"--disable-retries", NULL};
-    struct gv_world world;
-    struct gv_world_node *node = begin(&world, "vllm", 1, 0, flags);
+    struct gv_world_node *node = begin("vllm", 1, 0, flags);
     for (int i = 0; i < GV_ANSWERS_APIS; i++) {
-        struct gv_reply reply;
-        int fd = post(node, &(struct script){.api = (enum gv_answers_api)i,
-                                             .is_stream = true,
-                                             .is_kept_alive = true,
-                                             .way = WAY_CLOSE,
-                                             .moment = 1});
-        gv_talk_read(fd, &reply);
-        close(fd);
-        CU_ASSERT(reply.whole && strstr(reply.body, engines[0].url) == NULL);
-        GV_CONSUME_REPLY(&reply, 200, events[i]);
+        struct gv_reply reply =
+            gv_talk_finish(post(node, &(struct script){.api = (enum gv_answers_api)i,
+                                                       .is_stream = true,
+                                                       .is_kept_alive = true,
+                                                       .way = WAY_CLOSE,
+                                                       .moment = 1}));
+        CU_ASSERT(reply.whole && strstr(reply.body, gv_fakes[0].url) == NULL);
+        GV_ASSERT_REPLY(reply, 200, events[i]);
         CU_ASSERT_STRING_EQUAL(logged(node, i, "outcome"), "upstream_closed");
     }
-    end(&world);
+    gv_world_end(&world);
 }
 
 /* The engine's process is killed, or a proxy in front of it answers for it. */
@@ -125,9 +108,8 @@ static void death_of_an_engine_costs_no_request_however_many_it_had(void)
 {
     static const enum way deaths[] = {WAY_CLOSE, WAY_STATUS};
     for (size_t death = 0; death < 2; death++) {
-        struct gv_world world;
         int fds[3 * CROWD];
-        struct gv_world_node *node = begin(&world, "vllm", 3, 0, NULL);
+        struct gv_world_node *node = begin("vllm", 3, 0, NULL);
         const struct script script = {
             .way = WAY_HOLD, .is_anywhere = true, .status = 502, .text = "Bad Gateway"};
         for (int i = 0; i < 3 * CROWD; i++) {
@@ -140,7 +122,7 @@ static void death_of_an_engine_costs_no_request_however_many_it_had(void)
         for (int i = 0; i < 3 * CROWD; i++) {
             CU_ASSERT(reads_whole(fds[i]));
         }
-        end(&world);
+        gv_world_end(&world);
     }
 }
 
@@ -148,9 +130,8 @@ static void death_of_an_engine_costs_no_request_however_many_it_had(void)
 static void requests_leave_an_engine_that_closes_its_port_and_lets_them_hang(void)
 {
     const char *const flags[] = {"--worker-silence-timeout-secs", "1", NULL};
-    struct gv_world world;
     int fds[12];
-    struct gv_world_node *node = begin(&world, "vllm", 2, 0, flags);
+    struct gv_world_node *node = begin("vllm", 2, 0, flags);
     for (int i = 0; i < 12; i++) { /* each goes to both engines, in turn */
         struct script script = {.is_stream = i >= 4, .way = WAY_HOLD, .moment = i < 8 ? 0 : 3};
         fds[i] = post(node, &script);
@@ -158,11 +139,11 @@ static void requests_leave_an_engine_that_closes_its_port_and_lets_them_hang(voi
     }
     CU_ASSERT_EQUAL(answered[frozen], 6);
     is_port_closed = true;
-    CU_ASSERT_EQUAL(shutdown(engines[frozen].listener, SHUT_RDWR), 0);
+    CU_ASSERT_EQUAL(shutdown(gv_fakes[frozen].listener, SHUT_RDWR), 0);
     for (int i = 0; i < 12; i++) {
         CU_ASSERT(reads_whole(fds[i]));
     }
-    end(&world);
+    gv_world_end(&world);
 }
 
 static void streams_outlast_a_pause_of_all_engines_that_answer_probes(void)
@@ -174,9 +155,8 @@ static void streams_outlast_a_pause_of_all_engines_that_answer_probes(void)
                                  "--cb-failure-threshold",
                                  "2",
                                  NULL};
-    struct gv_world world;
     int fds[20];
-    struct gv_world_node *node = begin(&world, "vllm", 2, 0, flags);
+    struct gv_world_node *node = begin("vllm", 2, 0, flags);
     for (int i = 0; i < 20; i++) {
         fds[i] = post(node, &(struct script){.api = (enum gv_answers_api)(i % GV_ANSWERS_APIS),
                                              .is_stream = true,
@@ -190,14 +170,13 @@ static void streams_outlast_a_pause_of_all_engines_that_answer_probes(void)
     for (int i = 0; i < 20; i++) {
         CU_ASSERT(reads_whole(fds[i]));
     }
-    end(&world);
+    gv_world_end(&world);
 }
 
 static void model_that_one_worker_has_lost_is_served_by_the_other(void)
 {
     const char *const flags[] = {"--health-check-interval-secs", "3600", NULL};
-    struct gv_world world;
-    struct gv_world_node *node = begin(&world, "vllm", 2, 0, flags);
+    struct gv_world_node *node = begin("vllm", 2, 0, flags);
     const struct script script = {.way = WAY_HOLD, .status = 404, .text = "no such model"};
     has_other_model = true;
     after_hold = WAY_STATUS;
@@ -208,14 +187,13 @@ static void model_that_one_worker_has_lost_is_served_by_the_other(void)
     CU_ASSERT(held_count > 0);
     GV_AWAIT(gv_talk_says(node->port, "/workers", "\"other\""));
     CU_ASSERT_FALSE(gv_process_has_said(&node->process, "worker.breaker"));
-    end(&world);
+    gv_world_end(&world);
 }
 
 /* Engine 0 has the shortest context, and the prompt looks shorter than it is. */
 static void prompt_that_is_too_long_for_one_worker_goes_to_a_longer_context(void)
 {
-    struct gv_world world;
-    struct gv_world_node *node = begin(&world, "vllm", 2, 0, NULL);
+    struct gv_world_node *node = begin("vllm", 2, 0, NULL);
     struct script script = {.way = WAY_HOLD, .status = 400, .text = "maximum context length"};
     after_hold = WAY_STATUS;
     is_held = false;
@@ -226,11 +204,10 @@ static void prompt_that_is_too_long_for_one_worker_goes_to_a_longer_context(void
     script.way = WAY_STATUS;
     script.is_always = true;
     int fd = post(node, &script);
-    CU_ASSERT_EQUAL(gv_talk_read_status(fd), 400);
-    close(fd);
+    CU_ASSERT_EQUAL(gv_talk_finish(fd).status, 400);
     CU_ASSERT_STRING_EQUAL(logged(node, 30, "outcome"), "rejected");
     CU_ASSERT_FALSE(gv_process_has_said(&node->process, "worker.breaker"));
-    end(&world);
+    gv_world_end(&world);
 }
 
 GV_SUITE("verdict",

@@ -5,7 +5,8 @@
  * No request is lost before its output has begun, and none is logged as "ok" whose client has not
  * got the whole answer. The seed draws the later moments, comments, and how bytes are split.
  */
-#include "verdict_engine.h"
+#include "grapevine/base/prng.h"
+#include "verdict_fixture.h"
 
 static bool is_whole[SCRIPTS_MAX];
 
@@ -65,10 +66,9 @@ static struct script script_of(int cell, enum way way, struct gv_prng *prng)
 static void run_matrix(const char *kind, int prefills, const char *protocol, uint64_t seed)
 {
     const char *const flags[] = {"--disable-circuit-breaker", "--pd-protocol", protocol, NULL};
-    struct gv_world world;
     struct gv_prng prng;
     gv_prng_init(&prng, seed);
-    struct gv_world_node *node = begin(&world, kind, prefills + 2, prefills, flags);
+    struct gv_world_node *node = begin(kind, prefills + 2, prefills, flags);
     for (enum way way = WAY_STATUS; way < WAY_HOLD; way++) {
         for (int i = 0; i < (prefills > 0 ? 2 : 1) * CELLS; i++) {
             struct script script = script_of(i % CELLS, way, &prng);
@@ -80,7 +80,7 @@ static void run_matrix(const char *kind, int prefills, const char *protocol, uin
         }
     }
     check_log(node);
-    end(&world);
+    gv_world_end(&world);
 }
 
 static void worker_alone_fails_in_every_way(void)
@@ -102,12 +102,11 @@ static void either_worker_of_a_vllm_pair_fails_in_every_way(void)
 static void run_freeze(int prefills, bool is_prefill)
 {
     const char *const flags[] = {"--worker-silence-timeout-secs", "1", NULL};
-    struct gv_world world;
     struct gv_prng prng;
     int fds[SCRIPTS_MAX];
     gv_prng_init(&prng, 4);
     frozen = is_prefill ? 0 : prefills;
-    struct gv_world_node *node = begin(&world, "sglang", prefills + 2, prefills, flags);
+    struct gv_world_node *node = begin("sglang", prefills + 2, prefills, flags);
     for (int cell = 0; cell < CELLS; cell++) {
         struct script script = script_of(cell, WAY_HOLD, &prng);
         script.is_for_prefill = is_prefill;
@@ -128,7 +127,7 @@ static void run_freeze(int prefills, bool is_prefill)
         is_whole[i] = may_be_lost(&scripts[i]) ? reads_whole(fds[i]) : is_whole[i];
     }
     check_log(node);
-    end(&world);
+    gv_world_end(&world);
 }
 
 static void frozen_worker_is_left_long_before_the_idle_timeout(void)

@@ -5,7 +5,7 @@
 #include "grapevine/base/mem.h"
 #include "grapevine/proxy/explain.h"
 #include "support/h2_talk.h"
-#include "waiting_rig.h"
+#include "waiting_fixture.h"
 
 static void cold_requests_of_every_api_wait_and_warm_or_small_ones_pass_them(void)
 {
@@ -39,11 +39,11 @@ static struct gv_explain_wait explain_wait(struct ask ask, const char *priority)
     static struct gv_explain explain;
     struct gv_explain_headers headers = {.priority = gv_slice_text(priority)};
     enum gv_api api = 0;
-    CU_ASSERT(gv_api_find(gv_slice_text(GV_RIG_CHAT), &api));
+    CU_ASSERT(gv_api_find(gv_slice_text(CHAT), &api));
     CU_ASSERT_EQUAL_FATAL(
         gv_explain_init(&explain, &rig.shared, api, gv_slice_text(body_of(ask)), headers), GV_OK);
     CU_ASSERT_EQUAL(explain.problem, GV_PROBLEM_NONE);
-    CU_ASSERT_STRING_EQUAL(explain.legs[0].worker, rig.fakes[0].url);
+    CU_ASSERT_STRING_EQUAL(explain.legs[0].worker, gv_fakes[0].url);
     gv_explain_deinit(&explain);
     return explain.wait;
 }
@@ -75,7 +75,7 @@ static void worker_is_chosen_only_at_the_release(void)
     close_queue();
     int fd = ENQUEUE(.user = 1);
     struct gv_fake *later = add_engine(GV_POOL_REGULAR);
-    set_state(&rig.fakes[0], GV_WORKER_DRAINING);
+    gv_rig_set_state(&rig, gv_fakes[0].url, GV_WORKER_DRAINING);
     open_queue();
     CU_ASSERT(is_answered(fd));
     CU_ASSERT_PTR_EQUAL(last_engine[1], later);
@@ -175,7 +175,7 @@ static void client_that_leaves_frees_its_place_and_its_body(void)
     gv_h2_talk_open(&talk, rig.port);
     struct gv_h2_reply *replies[3];
     for (int i = 0; i < 3; i++) {
-        replies[i] = gv_h2_talk_ask(&talk, "POST", GV_RIG_CHAT, NULL, body, strlen(body));
+        replies[i] = gv_h2_talk_ask(&talk, "POST", CHAT, NULL, body, strlen(body));
         CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_sent, replies[i]));
     }
     GV_AWAIT(waiting() == 5);
@@ -208,7 +208,7 @@ static void waiters_hold_no_permit_and_need_one_to_go_on(void)
     int small = POST(.user = 9, .bytes = SMALL_BYTES);
     GV_AWAIT(arrival_count == 1);
     open_queue();
-    CU_ASSERT_EQUAL(status_of(POST(.user = 10, .bytes = SMALL_BYTES)), 429);
+    CU_ASSERT_EQUAL(gv_talk_finish(POST(.user = 10, .bytes = SMALL_BYTES)).status, 429);
     close(fds[0]); /* while it asks for a permit */
     GV_AWAIT(waiting() == 3);
     CU_ASSERT_EQUAL(arrival_count, 1);
@@ -220,7 +220,6 @@ static void waiters_hold_no_permit_and_need_one_to_go_on(void)
 
 static void shortest_time_limit_gives_429_and_only_to_requests_that_wait(void)
 {
-    struct gv_reply reply;
     init(1);
     start();
     close_queue();
@@ -232,12 +231,12 @@ static void shortest_time_limit_gives_429_and_only_to_requests_that_wait(void)
     int by_client = POST(.user = 2, .headers = "x-llm-d-inference-ttl: 20ms\r\n");
     int by_operator =
         POST(.user = 3, .is_stream = true, .headers = "x-llm-d-inference-ttl: 1h\r\n");
-    gv_talk_read(by_client, &reply);
+    struct gv_reply reply = gv_talk_read(by_client);
     GV_ASSERT_HEADER(&reply, "retry-after", "59"); /* the oldest request has waited for longer */
     GV_ASSERT_HEADER(&reply, "x-smg-error-code", "max_wait_exceeded");
-    GV_CONSUME_REPLY(&reply, 429, "0.02 s by x-llm-d-inference-ttl, waiting for 'memory'");
-    gv_talk_read(by_operator, &reply);
-    GV_CONSUME_REPLY(&reply, 429, "0.15 s by --max-wait-secs");
+    GV_ASSERT_REPLY(reply, 429, "0.02 s by x-llm-d-inference-ttl, waiting for 'memory'");
+    reply = gv_talk_read(by_operator);
+    GV_ASSERT_REPLY(reply, 429, "0.15 s by --max-wait-secs");
     CU_ASSERT_EQUAL(exits("refused"), refused + 2);
     CU_ASSERT(is_answered(
         POST(.user = 4, .bytes = SMALL_BYTES, .headers = "x-llm-d-inference-ttl: 1ns\r\n")));
@@ -260,11 +259,12 @@ static void request_timeout_begins_at_the_release(void)
     close_queue();
     deeds[1] = DEED_HOLD;
     int fd = ENQUEUE(.user = 1);
-    CU_ASSERT_EQUAL(status_of(POST(.user = 2, .headers = "x-llm-d-inference-ttl: 0.16s\r\n")), 429);
+    CU_ASSERT_EQUAL(
+        gv_talk_finish(POST(.user = 2, .headers = "x-llm-d-inference-ttl: 0.16s\r\n")).status, 429);
     CU_ASSERT_FALSE(gv_talk_has_arrived(fd));
     uint64_t released_ms = gv_test_now_ms();
     open_queue();
-    CU_ASSERT_EQUAL(status_of(fd), 504);
+    CU_ASSERT_EQUAL(gv_talk_finish(fd).status, 504);
     CU_ASSERT(gv_test_now_ms() - released_ms >= 130);
     stop();
 }
@@ -313,13 +313,13 @@ static void waiters_outlast_a_time_without_workers_in_which_new_requests_get_503
     for (int i = 0; i < 4; i++) {
         fds[i] = ENQUEUE(.user = i + 1);
     }
-    set_state(&rig.fakes[0], GV_WORKER_NOT_READY);
+    gv_rig_set_state(&rig, gv_fakes[0].url, GV_WORKER_NOT_READY);
     open_queue();
     GV_AWAIT(parked() == 4 && waiting() == 0);
-    CU_ASSERT_EQUAL(status_of(POST(.user = 9)), 503);
+    CU_ASSERT_EQUAL(gv_talk_finish(POST(.user = 9)).status, 503);
     close(fds[3]);
     GV_AWAIT(parked() == 3);
-    set_state(&rig.fakes[0], GV_WORKER_READY);
+    gv_rig_set_state(&rig, gv_fakes[0].url, GV_WORKER_READY);
     CU_ASSERT(is_answered(fds[0]) && is_answered(fds[1]) && is_answered(fds[2]));
     CU_ASSERT_EQUAL(parked(), 0);
     stop();
@@ -329,10 +329,11 @@ static void waiters_outlast_a_time_without_workers_in_which_new_requests_get_503
 static int status_after_changes(int fd)
 {
     for (int i = 0; !gv_talk_has_arrived(fd); i++) {
-        set_state(&rig.fakes[0], i % 2 == 0 ? GV_WORKER_PENDING : GV_WORKER_NOT_READY);
+        gv_rig_set_state(&rig, gv_fakes[0].url,
+                         i % 2 == 0 ? GV_WORKER_PENDING : GV_WORKER_NOT_READY);
         gv_test_pause();
     }
-    return status_of(fd);
+    return gv_talk_finish(fd).status;
 }
 
 /* A paused engine is waited for longer, also by new requests; but not for ever. */
@@ -346,13 +347,12 @@ static void waiters_get_503_when_no_worker_comes(void)
     close_queue();
     long failed = exits("failed");
     int fd = ENQUEUE(.user = 1);
-    set_state(&rig.fakes[0], GV_WORKER_NOT_READY);
-    set_state(&rig.fakes[1], GV_WORKER_NOT_READY);
+    gv_rig_set_state(&rig, gv_fakes[0].url, GV_WORKER_NOT_READY);
+    gv_rig_set_state(&rig, gv_fakes[1].url, GV_WORKER_NOT_READY);
     open_queue();
     CU_ASSERT_EQUAL(status_after_changes(fd), 503);
     CU_ASSERT_EQUAL(exits("failed"), failed + 1);
-    CU_ASSERT_EQUAL(gv_registry_index(rig.registry, gv_slice_text(rig.fakes[1].url), &index),
-                    GV_OK);
+    CU_ASSERT_EQUAL(gv_registry_index(rig.registry, gv_slice_text(gv_fakes[1].url), &index), GV_OK);
     gv_activity_note_pause(rig.activity, index, true);
     CU_ASSERT_EQUAL(status_after_changes(POST(.user = 2, .bytes = SMALL_BYTES)), 503);
     CU_ASSERT_EQUAL(exits("failed"), failed + 2);
@@ -405,7 +405,7 @@ static void retry_keeps_its_place_and_its_time_limit(void)
     GV_AWAIT_FATAL(arrival_count == 4);
     close_queue();
     deeds[3] = DEED_DIE_ONCE;
-    CU_ASSERT_EQUAL(status_of(limited), 429);
+    CU_ASSERT_EQUAL(gv_talk_finish(limited).status, 429);
     stop();
 }
 
@@ -421,7 +421,7 @@ static void retry_that_waits_returns_to_its_worker_when_no_other_is_left(void)
     close_queue();
     deeds[1] = DEED_DIE_ONCE;
     GV_AWAIT(waiting() == 1);
-    set_state(&rig.fakes[first == &rig.fakes[0]], GV_WORKER_NOT_READY);
+    gv_rig_set_state(&rig, gv_fakes[first == &gv_fakes[0]].url, GV_WORKER_NOT_READY);
     open_queue();
     CU_ASSERT(is_answered(fd));
     CU_ASSERT_PTR_EQUAL(last_engine[1], first);
@@ -444,8 +444,7 @@ static void init_pair(char *protocol)
 /* Beside such a cache, every prompt of these tests is short. */
 static void enlarge_cache(const struct gv_fake *fake)
 {
-    uint32_t index = 0;
-    CU_ASSERT_EQUAL(gv_registry_index(rig.registry, gv_slice_text(fake->url), &index), GV_OK);
+    uint32_t index = gv_rig_index(&rig, fake->url);
     gv_tries_set_capacity(rig.tries, index, 128 * COLD_BYTES / rig.config.block_bytes);
 }
 
@@ -461,7 +460,7 @@ static void pair_waits_for_prefill_and_reserves_neither_leg(void)
         CU_ASSERT_EQUAL(arrival_count, 0);
         open_queue();
         CU_ASSERT(is_answered(fd));
-        GV_AWAIT(rig.fakes[1].request_count == 1);
+        GV_AWAIT(gv_fakes[1].request_count == 1);
         stop();
     }
 }
@@ -472,13 +471,13 @@ static void pair_does_not_wait_for_what_decode_lacks(void)
     static char protocols[][8] = {"sglang", "vllm"};
     for (int i = 0; i < 2; i++) {
         init_pair(protocols[i]);
-        enlarge_cache(&rig.fakes[0]);
+        enlarge_cache(&gv_fakes[0]);
         start();
         close_queue();
         long released = exits("room");
         CU_ASSERT(is_answered(POST(.user = 1)));
         CU_ASSERT_EQUAL(exits("room"), released);
-        GV_AWAIT(rig.fakes[1].request_count == 1);
+        GV_AWAIT(gv_fakes[1].request_count == 1);
         stop();
     }
 }
@@ -492,7 +491,7 @@ static void request_that_decode_holds_skips_prefill_and_its_queue(void)
     close_queue();
     int cold = ENQUEUE(.user = 2);
     CU_ASSERT(is_answered(POST(.user = 3, .seed = 1)));
-    CU_ASSERT_EQUAL(rig.fakes[0].request_count, 1);
+    CU_ASSERT_EQUAL(gv_fakes[0].request_count, 1);
     open_queue();
     CU_ASSERT(is_answered(cold));
     stop();

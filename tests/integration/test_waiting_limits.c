@@ -5,7 +5,7 @@
 #include "grapevine/base/mem.h"
 #include "proxy/place/queue/shedding.h"
 #include "support/h2_talk.h"
-#include "waiting_rig.h"
+#include "waiting_fixture.h"
 
 #define BULK   "x-smg-priority: bulk\r\n"
 #define URGENT "x-smg-priority: interactive\r\n"
@@ -17,11 +17,9 @@ static int fds[COUNT];
 
 static void expect_refusal(int fd, const char *words)
 {
-    struct gv_reply reply;
-    gv_talk_read(fd, &reply);
+    struct gv_reply reply = gv_talk_finish(fd);
     GV_ASSERT_HEADER(&reply, "x-smg-error-code", "overloaded");
-    GV_CONSUME_REPLY(&reply, 503, words);
-    close(fd);
+    GV_ASSERT_REPLY(reply, 503, words);
 }
 
 static void expect_shed(int fd)
@@ -122,8 +120,7 @@ static void at_the_limit_of_connections_probes_and_higher_classes_still_get_in(v
                    "reached --max-connections");
     const char *body = body_of((struct ask){.user = 101, .bytes = SMALL_BYTES});
     gv_h2_talk_open(&talk, rig.port);
-    struct gv_h2_reply *reply =
-        gv_h2_talk_ask(&talk, "POST", GV_RIG_CHAT, NULL, body, strlen(body));
+    struct gv_h2_reply *reply = gv_h2_talk_ask(&talk, "POST", CHAT, NULL, body, strlen(body));
     CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_closed, reply) && reply->status == 200);
     expect_shed(fds[MARK - 1]);
     GV_AWAIT(waiting() == MARK - 1);
@@ -164,19 +161,20 @@ static void at_the_limit_of_memory_a_higher_class_still_gets_in(void)
 static void requests_that_wait_for_a_worker_are_refused_in_the_same_order(void)
 {
     start_at_the_mark();
-    set_state(&rig.fakes[0], GV_WORKER_NOT_READY);
+    gv_rig_set_state(&rig, gv_fakes[0].url, GV_WORKER_NOT_READY);
     open_queue();
     GV_AWAIT(parked() == MARK);
     for (int i = MARK; i < COUNT; i++) {
         fds[i] = gv_talk_connect(rig.port);
     }
     await_connections(COUNT);
-    CU_ASSERT_EQUAL(status_of(POST(.user = 100, .bytes = SMALL_BYTES)), 503); /* no worker */
+    CU_ASSERT_EQUAL(gv_talk_finish(POST(.user = 100, .bytes = SMALL_BYTES)).status,
+                    503); /* no worker */
     expect_shed(fds[MARK - 1]);
     for (int i = MARK; i < COUNT; i++) {
         close(fds[i]);
     }
-    set_state(&rig.fakes[0], GV_WORKER_READY);
+    gv_rig_set_state(&rig, gv_fakes[0].url, GV_WORKER_READY);
     for (int i = 0; i < MARK - 1; i++) {
         CU_ASSERT(is_answered(fds[i]));
     }

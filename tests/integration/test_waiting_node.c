@@ -3,26 +3,11 @@
  * of it, and a reload. The engine is paused, so every request waits, whatever the rules say.
  */
 #include "grapevine/proxy/local.h"
-#include "scripted_engine.h"
-#include "support/files.h"
-#include <signal.h>
-#include <unistd.h>
+#include "routes_fixture.h"
 
 static int send_chat(const struct gv_world_node *node, const char *headers)
 {
-    char text[1024];
-    const char *body = chat_body("a", 400);
-    int fd = gv_talk_connect(node->port);
-    (void)snprintf(text, sizeof text,
-                   CHAT " HTTP/1.1\r\nHost: a\r\n%sContent-Length: %zu\r\n\r\n%.600s", headers,
-                   strlen(body), body);
-    CU_ASSERT(gv_talk_send_text(fd, text));
-    return fd;
-}
-
-static bool has_metric(const struct gv_world_node *node, const char *text)
-{
-    return gv_talk_says(node->metrics_port, "/metrics", text);
+    return gv_talk_post_with(node->port, "/v1/chat/completions", headers, chat_body("a", 400));
 }
 
 static void expect_line(struct gv_world_node *node, const char *id, const char *tenant,
@@ -42,21 +27,19 @@ static void expect_line(struct gv_world_node *node, const char *id, const char *
 static bool admin_says(struct gv_world_node *node, const char *path, const char *body,
                        const char *text)
 {
-    struct gv_reply reply;
-    gv_talk_ask(node->port, body != NULL ? "POST" : "GET", path, SHARED, body, &reply);
-    bool says = strstr(reply.body, text) != NULL;
-    gv_reply_deinit(&reply);
-    return says;
+    struct gv_reply reply =
+        gv_talk_ask(node->port, body != NULL ? "POST" : "GET", path, SHARED, body);
+    return strstr(reply.body, text) != NULL;
 }
 
 static struct gv_world_node *start_paused(const char *config)
 {
-    struct engine *engine = add_engine(MODELS("a", "vllm"));
-    serve(engine, "GET /is_sleeping", 200, "{\"is_sleeping\":false}");
+    struct gv_fake *engine = add_engine(MODELS("a", "vllm"));
+    gv_engine_serve(engine, "GET /is_sleeping", 200, "{\"is_sleeping\":false}");
     struct gv_world_node *node = ROUTER(OFTEN, "--threads", "3", "--api-key", "all", "--config",
                                         gv_test_file("node.yaml", config));
     GV_AWAIT(gv_world_node_is_ready(node));
-    serve(engine, "GET /is_sleeping", 200, "{\"is_sleeping\":true}");
+    gv_engine_serve(engine, "GET /is_sleeping", 200, "{\"is_sleeping\":true}");
     GV_AWAIT(admin_says(node, "/grapevine/v1/explain", chat_body("a", 9), "\"waits\":true"));
     return node;
 }
@@ -80,34 +63,36 @@ static void operator_sees_who_has_waited_for_how_long_and_for_what(void)
         send_chat(node, SHARED
                   "x-smg-tenant-id: hasty\r\nx-smg-priority: bulk\r\nx-request-id: hasty\r\n")};
     CU_ASSERT_EQUAL(gv_talk_read_status(fds[2]), 429);
-    GV_AWAIT(has_metric(node, "gv_queue_holds_total{class=\"default\",reason=\"worker\"} 1") &&
-             has_metric(node, "gv_queue_holds_total{class=\"system\",reason=\"worker\"} 1"));
-    serve(&engines[0], "GET /is_sleeping", 200, "{\"is_sleeping\":false}");
+    GV_AWAIT(
+        gv_world_has_metric(node, "gv_queue_holds_total{class=\"default\",reason=\"worker\"} 1") &&
+        gv_world_has_metric(node, "gv_queue_holds_total{class=\"system\",reason=\"worker\"} 1"));
+    gv_engine_serve(&gv_fakes[0], "GET /is_sleeping", 200, "{\"is_sleeping\":false}");
     CU_ASSERT(gv_talk_read_status(fds[0]) == 200 && gv_talk_read_status(fds[1]) == 200);
     expect_line(node, "request_id=keyed", "acme", "default");
     expect_line(node, "request_id=named", "ops", "system");
     expect_line(node, "request_id=hasty", "hasty", "bulk");
-    CU_ASSERT(has_metric(node, "gv_queue_exits_total{class=\"bulk\",result=\"refused\"} 1"));
-    CU_ASSERT(has_metric(node, "gv_queue_wait_seconds_count{class=\"system\"} 1"));
-    CU_ASSERT(has_metric(node, "gv_tenant_service_tokens_total{tenant=\"acme\"} 1"));
+    CU_ASSERT(
+        gv_world_has_metric(node, "gv_queue_exits_total{class=\"bulk\",result=\"refused\"} 1"));
+    CU_ASSERT(gv_world_has_metric(node, "gv_queue_wait_seconds_count{class=\"system\"} 1"));
+    CU_ASSERT(gv_world_has_metric(node, "gv_tenant_service_tokens_total{tenant=\"acme\"} 1"));
     GV_AWAIT(admin_says(node, GV_LOCAL_REPORT_PATH, NULL, "\"queue_reason\":\"worker\""));
     for (size_t i = 0; i < sizeof fds / sizeof fds[0]; i++) {
         close(fds[i]);
     }
-    end_all();
+    gv_world_end(&world);
 }
 
 static void reload_that_turns_admission_off_ends_the_wait_for_a_paused_engine(void)
 {
     struct gv_world_node *node = start_paused("admission: on\n");
     int fd = send_chat(node, SHARED);
-    GV_AWAIT(has_metric(node, "reason=\"worker\"} 1"));
+    GV_AWAIT(gv_world_has_metric(node, "reason=\"worker\"} 1"));
     (void)gv_test_file("node.yaml", "admission: off\n");
     gv_process_signal(&node->process, SIGHUP);
     CU_ASSERT_EQUAL(gv_talk_read_status(fd), 503);
     GV_AWAIT(admin_says(node, "/grapevine/v1/explain", chat_body("a", 9), "no_available_workers"));
     close(fd);
-    end_all();
+    gv_world_end(&world);
 }
 
 GV_SUITE("integration/waiting_node",

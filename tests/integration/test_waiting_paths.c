@@ -3,7 +3,7 @@
 #include "grapevine/proxy/explain.h"
 
 #undef POST /* the rig has its own */
-#include "waiting_rig.h"
+#include "waiting_fixture.h"
 
 /* The names by which engines call what needs no model. A new path with one has to be marked. */
 static bool is_named_as_light(const char *path)

@@ -1,5 +1,5 @@
 /* test_waiting_places.c - a client that gives up and sends its request again keeps its place. */
-#include "waiting_rig.h"
+#include "waiting_fixture.h"
 
 enum {
     FIRST = 1, /* these two have the same prompt */
@@ -50,7 +50,9 @@ static void retry_keeps_its_place_through_refusals_and_has_a_time_limit_of_its_o
     for (int i = 0; i < 3; i++) {
         uint64_t sent_ms = gv_test_now_ms();
         CU_ASSERT_EQUAL(
-            status_of(POST(.user = FIRST, .headers = "x-llm-d-inference-ttl: 100ms\r\n")), 429);
+            gv_talk_finish(POST(.user = FIRST, .headers = "x-llm-d-inference-ttl: 100ms\r\n"))
+                .status,
+            429);
         CU_ASSERT(gv_test_now_ms() - sent_ms >= 100);
     }
     GV_AWAIT(waiting() == 0);
@@ -91,7 +93,7 @@ static void released_request_keeps_its_place_only_if_its_client_has_got_no_outpu
         }
         GV_AWAIT((gv_concurrency_stats(rig.shared.concurrency, &stats), stats.running == 0));
         (void)add_engine(GV_POOL_REGULAR);
-        set_state(&rig.fakes[0], GV_WORKER_DRAINING);
+        gv_rig_set_state(&rig, gv_fakes[0].url, GV_WORKER_DRAINING);
         close_queue();
         CU_ASSERT_EQUAL(retry_passes(), ways[i] != DEED_ANSWER);
         stop();
@@ -103,15 +105,13 @@ static void expect_refusal(uint32_t count, const char *retry_after, const char *
 {
     static struct gv_queue_notice notice = {
         .key = "regular::m", .first_flow = GV_PRIORITY_SYSTEM, .releases_per_hour = 360};
-    struct gv_reply reply;
     notice.waiting[GV_PRIORITY_SYSTEM] = count;
     notice.oldest_since_ms = gv_clock_wall_ms() + 3600000; /* so the refused one is the oldest */
     gv_queues_apply_notice(rig.shared.queues, OTHER_NODE, &notice, gv_clock_wall_ms());
-    int fd = POST(.user = FIRST, .headers = "x-llm-d-inference-ttl: 20ms\r\n");
-    gv_talk_read(fd, &reply);
+    struct gv_reply reply =
+        gv_talk_finish(POST(.user = FIRST, .headers = "x-llm-d-inference-ttl: 20ms\r\n"));
     GV_ASSERT_HEADER(&reply, "retry-after", retry_after);
-    GV_CONSUME_REPLY(&reply, 429, words);
-    close(fd);
+    GV_ASSERT_REPLY(reply, 429, words);
 }
 
 static void refusal_names_the_expected_wait_and_asks_back_within_a_minute(void)

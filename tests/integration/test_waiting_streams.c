@@ -3,15 +3,9 @@
  * and an error after that is an event of its API.
  */
 #include "support/h2_talk.h"
-#include "waiting_rig.h"
+#include "waiting_fixture.h"
 
 #define TEXT_BYTES 16384
-
-static const char *beat_of(int api)
-{
-    return api == GV_ANSWERS_MESSAGES ? "event: ping\ndata: {\"type\":\"ping\"}\n\n"
-                                      : ": keep-alive\n\n";
-}
 
 static void begin(void)
 {
@@ -24,10 +18,7 @@ static void begin(void)
 /* Has an event that keeps the stream alive arrived so often? Takes nothing from the connection. */
 static bool has_beats(int fd, int api, int count)
 {
-    char text[TEXT_BYTES];
-    ssize_t len = recv(fd, text, sizeof text - 1, MSG_PEEK | MSG_DONTWAIT);
-    text[len > 0 ? len : 0] = '\0';
-    return gv_test_count(text, beat_of(api)) >= count;
+    return gv_talk_count_arrived(fd, gv_answers_keep_alive(api)) >= count;
 }
 
 static void expect_head(const struct gv_reply *reply)
@@ -46,9 +37,9 @@ static void expect_head(const struct gv_reply *reply)
 /* The body without the events that have kept it alive; there was at least one. */
 static const char *skip_beats(const char *body, int api)
 {
-    size_t len = strlen(beat_of(api));
-    CU_ASSERT_EQUAL(strncmp(body, beat_of(api), len), 0);
-    while (strncmp(body, beat_of(api), len) == 0) {
+    size_t len = strlen(gv_answers_keep_alive(api));
+    CU_ASSERT_EQUAL(strncmp(body, gv_answers_keep_alive(api), len), 0);
+    while (strncmp(body, gv_answers_keep_alive(api), len) == 0) {
         body += len;
     }
     return body;
@@ -73,7 +64,7 @@ static void stream_is_kept_alive_in_the_queue_and_at_the_engine_and_then_is_the_
     gv_queues_suspend(rig.shared.queues, true);
     CU_ASSERT(is_answered(whole));
     GV_AWAIT(arrival_count == GV_ANSWERS_APIS + 1);
-    CU_ASSERT_FALSE(gv_fake_was_sent(&rig.fakes[0], "gzip"));
+    CU_ASSERT_FALSE(gv_fake_was_sent(&gv_fakes[0], "gzip"));
     int beats[GV_ANSWERS_APIS] = {0};
     for (int api = 0; api < GV_ANSWERS_APIS; api++) {
         while (has_beats(fds[api], api, beats[api] + 1)) {
@@ -81,17 +72,15 @@ static void stream_is_kept_alive_in_the_queue_and_at_the_engine_and_then_is_the_
         }
     }
     for (int api = 0; api < GV_ANSWERS_APIS; api++) {
-        struct gv_reply reply;
         char wanted[GV_ANSWERS_BYTES];
         GV_AWAIT(has_beats(fds[api], api, beats[api] + 1));
         deeds[api + 1] = DEED_ANSWER;
-        gv_talk_read(fds[api], &reply);
+        struct gv_reply reply = gv_talk_read(fds[api]);
         expect_head(&reply);
         (void)gv_answers_write(&(struct gv_answers_plan){(enum gv_answers_api)api, true, true, 0,
                                                          WORDS, GV_ANSWERS_WHOLE},
                                wanted);
         CU_ASSERT_STRING_EQUAL(skip_beats(reply.body, api), wanted);
-        gv_reply_deinit(&reply);
         close(fds[api]);
     }
     stop();
@@ -99,15 +88,13 @@ static void stream_is_kept_alive_in_the_queue_and_at_the_engine_and_then_is_the_
 
 static void expect_error(int fd, int api, const char *type, const char *text)
 {
-    struct gv_reply reply;
-    gv_talk_read(fd, &reply);
+    struct gv_reply reply = gv_talk_read(fd);
     expect_head(&reply);
     const char *event = skip_beats(reply.body, api);
     const char *start = api >= GV_ANSWERS_MESSAGES ? "event: error\ndata: {\"type\":\"error\""
                                                    : "data: {\"error\":{";
     CU_ASSERT_EQUAL(strncmp(event, start, strlen(start)), 0);
     CU_ASSERT(strstr(event, type) != NULL && strstr(event, text) != NULL);
-    gv_reply_deinit(&reply);
 }
 
 /* The tick sends the event that is due before it looks at the time limit. */
@@ -160,13 +147,12 @@ static void streams_of_http2_and_http10_are_kept_alive_and_retried(void)
     const char *body = body_of((struct ask){.user = 1, .is_stream = true});
     int old = gv_talk_connect(rig.port);
     (void)snprintf(text, sizeof text,
-                   "POST " GV_RIG_CHAT " HTTP/1.0\r\nContent-Length: %zu\r\n\r\n%.9000s",
-                   strlen(body), body);
+                   "POST " CHAT " HTTP/1.0\r\nContent-Length: %zu\r\n\r\n%.9000s", strlen(body),
+                   body);
     CU_ASSERT(gv_talk_send_text(old, text));
     body = body_of((struct ask){.user = 2, .is_stream = true});
     gv_h2_talk_open(&talk, loops[1].port);
-    struct gv_h2_reply *reply =
-        gv_h2_talk_ask(&talk, "POST", GV_RIG_CHAT, NULL, body, strlen(body));
+    struct gv_h2_reply *reply = gv_h2_talk_ask(&talk, "POST", CHAT, NULL, body, strlen(body));
     CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_has_body, reply));
     GV_AWAIT(has_beats(old, GV_ANSWERS_CHAT, 1));
     open_queue();
@@ -192,7 +178,6 @@ static void stream_that_has_not_waited_is_kept_alive_at_its_engine(void)
 
 static void stream_that_goes_before_the_first_event_is_due_has_all_decision_headers(void)
 {
-    struct gv_reply reply;
     char value[64];
     init(1);
     rig.config.sse_keepalive_ms = 600000;
@@ -200,11 +185,10 @@ static void stream_that_goes_before_the_first_event_is_due_has_all_decision_head
     close_queue();
     int fd = ENQUEUE(.user = 1, .is_stream = true);
     open_queue();
-    gv_talk_read(fd, &reply);
-    GV_ASSERT_HEADER(&reply, "x-grapevine-worker", rig.fakes[0].url);
+    struct gv_reply reply = gv_talk_read(fd);
+    GV_ASSERT_HEADER(&reply, "x-grapevine-worker", gv_fakes[0].url);
     CU_ASSERT(gv_reply_header(&reply, "x-grapevine-queue-ms", value, sizeof value));
     CU_ASSERT_PTR_NULL(strstr(reply.body, "keep-alive"));
-    gv_reply_deinit(&reply);
     close(fd);
     stop();
 }
@@ -214,8 +198,7 @@ static void first_event_ends_the_prefill_that_others_wait_for(void)
     uint32_t index = 0;
     init(1);
     start();
-    CU_ASSERT_EQUAL(gv_registry_index(rig.registry, gv_slice_text(rig.fakes[0].url), &index),
-                    GV_OK);
+    CU_ASSERT_EQUAL(gv_registry_index(rig.registry, gv_slice_text(gv_fakes[0].url), &index), GV_OK);
     deeds[1] = DEED_THINK;
     int thinking = POST(.user = 1, .is_stream = true, .api = GV_ANSWERS_RESPONSES);
     GV_AWAIT(arrival_count == 1 && gv_load_get(rig.load, index).own_watched_bytes == 0);

@@ -1,23 +1,12 @@
 /* test_worker_metrics.c - requests, times and tokens by worker and model. */
 #include "grapevine/base/metric.h"
 #include "grapevine/proxy/worker_metrics.h"
-#include "support/replies.h"
-#include "support/suite.h"
-#include "support/world.h"
-#include <stdio.h>
-#include <stdlib.h>
-#include <unistd.h>
+#include "support/harness.h"
 
-static struct gv_rig rig;
 static struct gv_fake *fake;
 
-static bool reply_with_usage(struct gv_fake *self, int fd)
-{
-    (void)self;
-    gv_fake_say(fd, "HTTP/1.1 200 OK\r\nContent-Length: 52\r\n\r\n"
-                    "{\"usage\":{\"prompt_tokens\":11,\"completion_tokens\":7}}");
-    return true;
-}
+GV_FAKE_REPLY(reply_with_usage, "HTTP/1.1 200 OK\r\nContent-Length: 52\r\n\r\n"
+                                "{\"usage\":{\"prompt_tokens\":11,\"completion_tokens\":7}}")
 
 static void list_models(const char *first, const char *second)
 {
@@ -84,13 +73,7 @@ static uint64_t sum(const uint64_t *numbers, size_t count)
 
 static bool is_exported(const char *text)
 {
-    struct gv_buf out;
-    gv_buf_init(&out, GV_MEM_GENERAL, 1 << 24);
-    CU_ASSERT_EQUAL(gv_metric_render(&out), GV_OK);
-    CU_ASSERT_EQUAL_FATAL(gv_buf_append(&out, gv_slice_of("", 1)), GV_OK);
-    bool is_found = strstr((const char *)out.data, text) != NULL;
-    gv_buf_deinit(&out);
-    return is_found;
+    return strstr(gv_rig_metrics(), text) != NULL;
 }
 
 static void each_model_has_its_requests_times_and_tokens(void)
@@ -183,24 +166,19 @@ static double value_of(const struct gv_reply *reply, const char *series)
 
 static bool has_no_worker_and_no_model(const struct gv_world_node *node)
 {
-    struct gv_reply reply;
-    gv_talk_ask(node->metrics_port, "GET", "/metrics", NULL, NULL, &reply);
-    bool is_clean = reply.status == 200 && strstr(reply.body, "worker=\"") == NULL &&
-                    strstr(reply.body, "model=\"") == NULL;
-    gv_reply_deinit(&reply);
-    return is_clean;
+    struct gv_reply reply = gv_talk_ask(node->metrics_port, "GET", "/metrics", NULL, NULL);
+    return reply.status == 200 && strstr(reply.body, "worker=\"") == NULL &&
+           strstr(reply.body, "model=\"") == NULL;
 }
 
 static void a_node_exports_its_process_and_forgets_a_removed_worker(void)
 {
-    static struct gv_world world;
-    struct gv_reply reply;
     char worker[64];
     const char *const flags[] = {"--model-memory-secs", "0.1", NULL};
     struct gv_world_node *node = gv_world_start(&world, 1, flags);
     CU_ASSERT_EQUAL(gv_world_chat(node, "hello", worker, sizeof worker), 200);
     CU_ASSERT(gv_world_await_idle(&world));
-    gv_talk_ask(node->metrics_port, "GET", "/metrics", NULL, NULL, &reply);
+    struct gv_reply reply = gv_talk_ask(node->metrics_port, "GET", "/metrics", NULL, NULL);
     CU_ASSERT_EQUAL(value_of(&reply, "\ngv_worker_request_seconds_count{"), 1);
     CU_ASSERT_EQUAL(value_of(&reply, "\ngv_worker_ready{"), 1);
     CU_ASSERT_EQUAL(value_of(&reply, "\ngv_model_workers_ready{pool=\"regular\""), 1);
@@ -210,7 +188,6 @@ static void a_node_exports_its_process_and_forgets_a_removed_worker(void)
     CU_ASSERT(value_of(&reply, "\nprocess_threads") >= 3);
     CU_ASSERT(value_of(&reply, "\nprocess_open_fds") > 3);
     CU_ASSERT(value_of(&reply, "\nprocess_max_fds") > value_of(&reply, "\nprocess_open_fds"));
-    gv_reply_deinit(&reply);
     CU_ASSERT_EQUAL(gv_world_remove_worker(node, world.workers[0].url) / 100, 2);
     GV_AWAIT(has_no_worker_and_no_model(node));
     gv_world_end(&world);

@@ -167,3 +167,14 @@ bool gv_answers_is_whole(const char *body, int words)
            strstr(body, "bort") == NULL &&
            gv_test_count(body, "\"error\"") == gv_test_count(body, "\"error\":null");
 }
+
+const char *gv_answers_keep_alive(int api)
+{
+    return api == GV_ANSWERS_MESSAGES ? EVENT("ping", "") : ": keep-alive\n\n";
+}
+
+bool gv_answers_reads_whole(int fd, int words)
+{
+    struct gv_reply reply = gv_talk_finish(fd);
+    return reply.status == 200 && reply.whole && gv_answers_is_whole(reply.body, words);
+}

@@ -49,4 +49,10 @@ size_t gv_answers_write(const struct gv_answers_plan *plan, char out[GV_ANSWERS_
 /** Does `body` have each of `words` words once and in order, and no error or abort? */
 bool gv_answers_is_whole(const char *body, int words);
 
+/** What the router sends in a stream of this API to keep it alive. */
+const char *gv_answers_keep_alive(int api);
+
+/** Read a response, and close the connection. Is it the whole answer of `words` words? */
+bool gv_answers_reads_whole(int fd, int words);
+
 #endif

@@ -13,6 +13,9 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+struct gv_fake gv_fakes[GV_FAKES_MAX];
+size_t gv_fake_count;
+
 struct fake_connection {
     struct gv_fake *fake;
     int fd;
@@ -131,23 +134,27 @@ static void *accept_connections(void *owner)
     }
 }
 
-void gv_fake_start(struct gv_fake *fake, gv_fake_fn reply)
+struct gv_fake *gv_fake_start(gv_fake_fn reply)
 {
+    CU_ASSERT_FATAL(gv_fake_count < GV_FAKES_MAX);
+    struct gv_fake *fake = &gv_fakes[gv_fake_count++];
     memset(fake, 0, sizeof *fake);
     pthread_mutex_init(&fake->lock, NULL);
     fake->reply = reply;
     fake->listener = gv_talk_listen(64, &fake->port);
     snprintf(fake->url, sizeof fake->url, "http://127.0.0.1:%u", fake->port);
     pthread_create(&fake->accepting, NULL, accept_connections, fake);
+    return fake;
 }
 
-void gv_fake_start_reading(struct gv_fake *fake, gv_fake_fn reply)
+struct gv_fake *gv_fake_start_reading(gv_fake_fn reply)
 {
-    gv_fake_start(fake, reply);
+    struct gv_fake *fake = gv_fake_start(reply);
     fake->reply_reads = true; /* nobody knows the port yet */
+    return fake;
 }
 
-void gv_fake_stop(struct gv_fake *fake)
+static void stop(struct gv_fake *fake)
 {
     shutdown(fake->listener, SHUT_RDWR);
     pthread_join(fake->accepting, NULL);
@@ -158,6 +165,14 @@ void gv_fake_stop(struct gv_fake *fake)
         close(fake->fds[i]);
     }
     pthread_mutex_destroy(&fake->lock);
+}
+
+void gv_fake_stop_all(void)
+{
+    for (size_t i = 0; i < gv_fake_count; i++) {
+        stop(&gv_fakes[i]);
+    }
+    gv_fake_count = 0;
 }
 
 bool gv_fake_was_sent(struct gv_fake *fake, const char *text)

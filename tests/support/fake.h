@@ -2,7 +2,8 @@
  * fake.h - a worker for tests whose reply function controls every byte of an answer.
  *
  * Real sockets on loopback, one thread per connection. The same reply function answers every
- * request. For an engine with realistic timing and a prefix cache, use mockworker (world.h).
+ * request. engine.h makes an inference engine of it. For one with realistic timing and a prefix
+ * cache, use mockworker (world.h).
  */
 #ifndef GV_TESTS_SUPPORT_FAKE_H
 #define GV_TESTS_SUPPORT_FAKE_H
@@ -14,6 +15,7 @@
 #include <stdint.h>
 
 #define GV_FAKE_LINES_MAX 256
+#define GV_FAKES_MAX      8
 
 struct gv_fake;
 
@@ -38,14 +40,33 @@ struct gv_fake {
     char request[256 * 1024]; /* the last one, complete; under `lock` */
 };
 
+/* The fakes of the running case, in the order in which they were started. */
+extern struct gv_fake gv_fakes[GV_FAKES_MAX];
+extern size_t gv_fake_count;
+
 /** Listen on a port of its own and answer with `reply`. */
-void gv_fake_start(struct gv_fake *fake, gv_fake_fn reply);
+struct gv_fake *gv_fake_start(gv_fake_fn reply);
 
 /** The same, but `reply` also reads each request: for bodies that `request` cannot hold. */
-void gv_fake_start_reading(struct gv_fake *fake, gv_fake_fn reply);
+struct gv_fake *gv_fake_start_reading(gv_fake_fn reply);
 
-/** Close everything and wait for its threads. */
-void gv_fake_stop(struct gv_fake *fake);
+/** Close all fakes and wait for their threads; their counters stay readable. gv_rig_stop() and
+ * gv_world_end() call this. */
+void gv_fake_stop_all(void);
+
+/** Define a reply function that always sends `text`. The second form then closes the connection. */
+#define GV_FAKE_REPLY(name, text)      GV_FAKE_REPLY_AS(name, text, true)
+#define GV_FAKE_LAST_REPLY(name, text) GV_FAKE_REPLY_AS(name, text, false)
+#define GV_FAKE_REPLY_AS(name, text, stays_open)                                                   \
+    static inline bool name(struct gv_fake *replying, int fd)                                      \
+    {                                                                                              \
+        (void)replying;                                                                            \
+        gv_fake_say(fd, text);                                                                     \
+        return stays_open;                                                                         \
+    }
+
+#define GV_FAKE_STREAM_HEAD                                                                        \
+    "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nTransfer-Encoding: chunked\r\n\r\n"
 
 /** Does the last request contain `text`? In a reply function, this and the next two look at the
  * request that it answers. */

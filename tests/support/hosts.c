@@ -33,14 +33,8 @@ void gv_hosts_open(struct gv_hosts *hosts, size_t count)
     static unsigned made;
     memset(hosts, 0, sizeof *hosts);
     gv_lan_open(&hosts->lan, count);
-    struct gv_process keys;
     snprintf(hosts->keyring, sizeof hosts->keyring, "%s/mesh-%u.keys", gv_test_folder(), made++);
-    if (!gv_process_start(
-            &keys, "keys",
-            (const char *const[]){"vinectl", "keys", "generate", hosts->keyring, NULL}) ||
-        gv_process_wait(&keys) != 0) {
-        exit(2);
-    }
+    gv_test_generate_keys(hosts->keyring);
     for (size_t i = 0; i < count; i++) {
         start_engines(hosts, i);
     }
@@ -135,50 +129,40 @@ bool gv_hosts_start_with_clock(struct gv_hosts *hosts, size_t host, const char *
 
 /* ---- requests -------------------------------------------------------------------------------- */
 
-static void ask(struct gv_hosts *hosts, size_t host, const char *path, struct gv_reply *reply)
+static struct gv_reply ask(struct gv_hosts *hosts, size_t host, const char *path)
 {
     gv_lan_enter(&hosts->lan, host);
-    gv_talk_ask(GV_HOSTS_HTTP_PORT, "GET", path, NULL, NULL, reply);
+    struct gv_reply reply = gv_talk_ask(GV_HOSTS_HTTP_PORT, "GET", path, NULL, NULL);
     gv_lan_leave(&hosts->lan);
+    return reply;
 }
 
 static bool sees_alive(struct gv_hosts *hosts, size_t host, int count)
 {
-    struct gv_reply reply;
-    ask(hosts, host, "/grapevine/v1/nodes", &reply);
+    struct gv_reply reply = ask(hosts, host, "/grapevine/v1/nodes");
     int alive = gv_test_count(reply.body, "\"status\":\"alive\"");
-    gv_reply_deinit(&reply);
     return alive == count;
 }
 
 static bool is_ready_status(struct gv_hosts *hosts, size_t host)
 {
-    struct gv_reply reply;
-    ask(hosts, host, "/readiness", &reply);
-    bool ready = reply.status == 200 && gv_reply_number(&reply, "healthy_workers") == 2;
-    gv_reply_deinit(&reply);
-    return ready;
+    struct gv_reply reply = ask(hosts, host, "/readiness");
+    return reply.status == 200 && gv_reply_number(&reply, "healthy_workers") == 2;
 }
 
 static bool sees_status(struct gv_hosts *hosts, size_t host, size_t about, const char *status)
 {
-    struct gv_reply reply;
     char wanted[80];
     snprintf(wanted, sizeof wanted, "\"name\":\"node-%c\",\"status\":\"%s\"", (char)('a' + about),
              status);
-    ask(hosts, host, "/grapevine/v1/nodes", &reply);
-    bool seen = strstr(reply.body, wanted) != NULL;
-    gv_reply_deinit(&reply);
-    return seen;
+    struct gv_reply reply = ask(hosts, host, "/grapevine/v1/nodes");
+    return strstr(reply.body, wanted) != NULL;
 }
 
 static bool knows_not(struct gv_hosts *hosts, size_t host, const char *url)
 {
-    struct gv_reply reply;
-    ask(hosts, host, "/grapevine/v1/workers", &reply);
-    bool without = reply.status == 200 && strstr(reply.body, url) == NULL;
-    gv_reply_deinit(&reply);
-    return without;
+    struct gv_reply reply = ask(hosts, host, "/grapevine/v1/workers");
+    return reply.status == 200 && strstr(reply.body, url) == NULL;
 }
 
 bool gv_hosts_await_alive(struct gv_hosts *hosts, size_t host, int count)
@@ -214,16 +198,14 @@ static bool agree(void *owner)
     struct gv_hosts *hosts = owner;
     char first[2][40] = {"", ""};
     for (size_t i = 0; i < hosts->lan.host_count; i++) {
-        struct gv_reply reply;
         char digest[40] = "";
         char deep[40] = "";
         if (hosts->nodes[i].pid == 0) {
             continue;
         }
-        ask(hosts, i, "/grapevine/v1/digest?deep=1", &reply);
+        struct gv_reply reply = ask(hosts, i, "/grapevine/v1/digest?deep=1");
         gv_reply_text(&reply, "digest", digest, sizeof digest);
         gv_reply_text(&reply, "deep", deep, sizeof deep);
-        gv_reply_deinit(&reply);
         if (deep[0] == '\0' || (first[0][0] != '\0' &&
                                 (strcmp(first[0], digest) != 0 || strcmp(first[1], deep) != 0))) {
             return false;
@@ -267,21 +249,12 @@ void gv_hosts_chat_some(struct gv_hosts *hosts, size_t host, int from, int count
 
 int gv_hosts_chat_begin(struct gv_hosts *hosts, size_t host, int seed)
 {
+    struct gv_world_node node = at_http();
     char prompt[2000];
-    char head[200];
     gv_world_prompt(prompt, sizeof prompt, seed);
-    char *body = gv_world_chat_body(prompt, false);
     gv_lan_enter(&hosts->lan, host);
-    int fd = gv_talk_connect(GV_HOSTS_HTTP_PORT);
+    int fd = gv_world_send_chat(&node, prompt, false);
     gv_lan_leave(&hosts->lan);
-    snprintf(head, sizeof head,
-             "POST /v1/chat/completions HTTP/1.1\r\nHost: node\r\nContent-Length: %zu\r\n\r\n",
-             strlen(body));
-    if (fd >= 0) {
-        gv_talk_send_text(fd, head);
-        gv_talk_send_text(fd, body);
-    }
-    free(body);
     return fd;
 }
 

@@ -47,3 +47,10 @@ uint16_t gv_test_reserve_port(void)
     }
     return 0;
 }
+
+const char *gv_test_dead_url(void)
+{
+    static char url[32];
+    snprintf(url, sizeof url, "http://127.0.0.1:%u", (unsigned)gv_test_reserve_port());
+    return url;
+}

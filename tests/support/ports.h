@@ -11,4 +11,7 @@
 /** A free port that no other test gets until this one ends. 0: there is none. */
 uint16_t gv_test_reserve_port(void);
 
+/** A new URL that refuses connections. It is valid until the next call. */
+const char *gv_test_dead_url(void);
+
 #endif

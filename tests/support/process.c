@@ -57,14 +57,13 @@ const char *gv_test_folder(void)
 static void become(const struct gv_process *process, const char *const *argv)
 {
     char path[512];
-    const char *bin = getenv("GV_BIN");
     int log = open(process->log, O_WRONLY | O_CREAT | O_APPEND, 0600);
     prctl(PR_SET_PDEATHSIG, SIGKILL); /* ends with the test program, however that ends */
     if (log < 0 || dup2(log, STDOUT_FILENO) < 0 || dup2(log, STDERR_FILENO) < 0) {
         _exit(126);
     }
     close(log);
-    snprintf(path, sizeof path, "%s/%s", bin == NULL ? "build/dev/bin" : bin, argv[0]);
+    snprintf(path, sizeof path, "%s/%s", gv_test_bin(), argv[0]);
     union {
         const char *const *in;
         char *const *out;
@@ -249,4 +248,17 @@ bool gv_line_value(const char *line, const char *key, char *value, size_t size)
     at += strlen(name);
     snprintf(value, size, "%.*s", (int)strcspn(at, " \n"), at);
     return true;
+}
+
+const char *gv_test_bin(void)
+{
+    const char *bin = getenv("GV_BIN");
+    return bin == NULL ? "build/dev/bin" : bin;
+}
+
+void gv_test_generate_keys(const char *path)
+{
+    struct gv_process vinectl;
+    const char *const argv[] = {"vinectl", "keys", "generate", path, NULL};
+    CU_ASSERT_EQUAL_FATAL(gv_process_run(&vinectl, "keys", argv), 0);
 }

@@ -95,4 +95,10 @@ bool gv_test_await(bool (*condition)(void *owner), void *owner, uint64_t deadlin
 /** A new folder for this test program, removed at its end if all cases passed. */
 const char *gv_test_folder(void);
 
+/** The folder of the programs under test. */
+const char *gv_test_bin(void);
+
+/** Write a new key ring to `path` with vinectl, or end the case. */
+void gv_test_generate_keys(const char *path);
+
 #endif

@@ -3,15 +3,6 @@
 #include <stdio.h>
 #include <unistd.h>
 
-bool gv_fake_hello(struct gv_fake *fake, int fd)
-{
-    (void)fake;
-    gv_fake_say(
-        fd, "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nX-Engine: a\r\nX-Engine: b\r\n"
-            "Content-Length: 15\r\n\r\n{\"say\":\"hello\"}");
-    return true;
-}
-
 bool gv_fake_hello_and_close(struct gv_fake *fake, int fd)
 {
     (void)gv_fake_hello(fake, fd);
@@ -21,9 +12,7 @@ bool gv_fake_hello_and_close(struct gv_fake *fake, int fd)
 bool gv_fake_stream(struct gv_fake *fake, int fd)
 {
     (void)fake;
-    gv_fake_say(
-        fd, "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nTransfer-Encoding: chunked\r\n"
-            "\r\n");
+    gv_fake_say(fd, GV_FAKE_STREAM_HEAD);
     static const char events[] = GV_FAKE_EVENTS;
     for (size_t i = 0; i < sizeof events - 1; i++) {
         char chunk[16];
@@ -34,50 +23,10 @@ bool gv_fake_stream(struct gv_fake *fake, int fd)
     return true;
 }
 
-bool gv_fake_busy(struct gv_fake *fake, int fd)
-{
-    (void)fake;
-    gv_fake_say(
-        fd, "HTTP/1.1 503 Busy\r\nContent-Type: text/plain\r\nContent-Length: 8\r\n\r\nbusy now");
-    return true;
-}
-
-bool gv_fake_bad_request(struct gv_fake *fake, int fd)
-{
-    (void)fake;
-    gv_fake_say(
-        fd, "HTTP/1.1 400 Bad\r\nContent-Type: text/plain\r\nContent-Length: 9\r\n\r\nnot that!");
-    return true;
-}
-
-bool gv_fake_head_and_die(struct gv_fake *fake, int fd)
-{
-    (void)fake;
-    gv_fake_say(
-        fd, "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nTransfer-Encoding: chunked\r\n"
-            "\r\n");
-    return false;
-}
-
 bool gv_fake_one_event(struct gv_fake *fake, int fd)
 {
-    gv_fake_say(
-        fd, "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nTransfer-Encoding: chunked\r\n"
-            "\r\n9\r\ndata: x\n\n\r\n");
-    char byte;
-    if (read(fd, &byte, 1) <= 0) {
-        atomic_fetch_add(&fake->gone_count, 1);
-    }
-    return false;
-}
-
-bool gv_fake_cut(struct gv_fake *fake, int fd)
-{
-    (void)fake;
-    gv_fake_say(
-        fd, "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nTransfer-Encoding: chunked\r\n"
-            "\r\n9\r\ndata: x\n\n\r\n");
-    return false;
+    (void)gv_fake_cut(fake, fd);
+    return gv_fake_never(fake, fd);
 }
 
 bool gv_fake_never(struct gv_fake *fake, int fd)
@@ -95,18 +44,15 @@ bool gv_fake_saw_the_end(void *owner)
     return atomic_load(&fake->gone_count) == 1;
 }
 
-void gv_rig_chat(struct gv_rig *rig, struct gv_reply *reply)
+struct gv_reply gv_rig_chat(struct gv_rig *rig)
 {
-    gv_talk_ask(rig->port, "POST", GV_RIG_CHAT, "Content-Type: application/json\r\n", GV_RIG_BODY,
-                reply);
+    return gv_talk_ask(rig->port, "POST", GV_RIG_CHAT, "Content-Type: application/json\r\n",
+                       GV_RIG_BODY);
 }
 
 int gv_rig_chat_status(struct gv_rig *rig)
 {
-    struct gv_reply reply;
-    gv_rig_chat(rig, &reply);
-    gv_reply_deinit(&reply);
-    return reply.status;
+    return gv_rig_chat(rig).status;
 }
 
 bool gv_fake_flood(struct gv_fake *fake, int fd, const char *piece, size_t len, size_t bytes)
@@ -140,4 +86,9 @@ size_t gv_fake_await_stall(struct gv_fake *fake)
         gv_test_pause();
     }
     return last;
+}
+
+int gv_rig_chat_with(struct gv_rig *rig, const char *headers)
+{
+    return gv_talk_status(rig->port, "POST", GV_RIG_CHAT, headers, GV_RIG_BODY);
 }

@@ -4,11 +4,14 @@
 #include "grapevine/routing/admission/queues.h"
 
 #include "grapevine/base/mem.h"
+#include "grapevine/base/metric.h"
 #include "grapevine/config/routing.h"
 #include "grapevine/routing/health/panic.h"
+#include "support/ports.h"
 #include "support/process.h"
 #include "support/suite.h"
 #include <stdio.h>
+#include <stdlib.h>
 
 static void on_publish(void *owner, const struct gv_operation *operation)
 {
@@ -136,18 +139,10 @@ void gv_rig_init(struct gv_rig *rig)
     CU_ASSERT_EQUAL_FATAL(gv_loop_new("test", &rig->loop), GV_OK);
 }
 
-struct gv_fake *gv_rig_start_fake(struct gv_rig *rig, gv_fake_fn reply)
-{
-    CU_ASSERT_FATAL(rig->fake_count < GV_RIG_FAKES_MAX);
-    struct gv_fake *fake = &rig->fakes[rig->fake_count++];
-    gv_fake_start(fake, reply);
-    return fake;
-}
-
 struct gv_fake *gv_rig_add_fake_as(struct gv_rig *rig, gv_fake_fn reply, enum gv_pool pool,
                                    enum gv_worker_state state)
 {
-    struct gv_fake *fake = gv_rig_start_fake(rig, reply);
+    struct gv_fake *fake = gv_fake_start(reply);
     gv_rig_add_worker(rig, fake->url, pool, state);
     return fake;
 }
@@ -159,10 +154,7 @@ struct gv_fake *gv_rig_add_fake(struct gv_rig *rig, gv_fake_fn reply)
 
 void gv_rig_add_dead_worker(struct gv_rig *rig)
 {
-    struct gv_fake dead;
-    gv_fake_start(&dead, gv_fake_ok);
-    gv_fake_stop(&dead);
-    gv_rig_add_worker(rig, dead.url, GV_POOL_REGULAR, GV_WORKER_READY);
+    gv_rig_add_worker(rig, gv_test_dead_url(), GV_POOL_REGULAR, GV_WORKER_READY);
 }
 
 struct gv_fake *gv_rig_init_with(struct gv_rig *rig, gv_fake_fn reply)
@@ -244,9 +236,7 @@ bool gv_rig_has_state(struct gv_rig *rig, const char *url, enum gv_worker_state 
 
 enum gv_breaker_state gv_rig_breaker(struct gv_rig *rig, const char *url)
 {
-    uint32_t index = 0;
-    CU_ASSERT_EQUAL(gv_registry_index(rig->registry, gv_slice_text(url), &index), GV_OK);
-    return gv_breakers_state(rig->breakers, index);
+    return gv_breakers_state(rig->breakers, gv_rig_index(rig, url));
 }
 
 void gv_rig_on_drained(void *owner)
@@ -275,7 +265,42 @@ void gv_rig_stop(struct gv_rig *rig)
     gv_tenants_free(rig->keys);
     gv_registry_free(rig->registry);
     CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_REQUEST), 0);
-    for (size_t i = 0; i < rig->fake_count; i++) {
-        gv_fake_stop(&rig->fakes[i]);
-    }
+    gv_fake_stop_all();
+}
+
+void gv_rig_set_state(struct gv_rig *rig, const char *url, enum gv_worker_state state)
+{
+    CU_ASSERT_EQUAL(
+        gv_registry_set_state(rig->registry, gv_slice_text(url), state, "", gv_clock_wall_ms()),
+        GV_OK);
+}
+
+uint32_t gv_rig_index(struct gv_rig *rig, const char *url)
+{
+    uint32_t index = 0;
+    CU_ASSERT_EQUAL(gv_registry_index(rig->registry, gv_slice_text(url), &index), GV_OK);
+    return index;
+}
+
+void gv_rig_add_prefill(struct gv_rig *rig, const char *url, int bootstrap_port)
+{
+    struct gv_worker worker;
+    gv_worker_blank(&worker);
+    worker.pool = GV_POOL_PREFILL;
+    worker.state = GV_WORKER_READY;
+    worker.bootstrap_port = bootstrap_port;
+    snprintf(worker.url, sizeof worker.url, "%s", url);
+    CU_ASSERT_EQUAL_FATAL(gv_registry_put(rig->registry, &worker), GV_OK);
+}
+
+const char *gv_rig_metrics(void)
+{
+    static char *text;
+    struct gv_buf out;
+    gv_buf_init(&out, GV_MEM_GENERAL, SIZE_MAX / 2);
+    CU_ASSERT_EQUAL_FATAL(gv_metric_render(&out), GV_OK);
+    free(text);
+    text = strndup(out.len > 0 ? (const char *)out.data : "", out.len);
+    gv_buf_deinit(&out);
+    return text;
 }

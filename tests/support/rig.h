@@ -13,8 +13,6 @@
 #include "support/fake.h"
 #include <stdatomic.h>
 
-#define GV_RIG_FAKES_MAX 5
-
 struct gv_rig {
     struct gv_config config;
     struct gv_registry *registry;
@@ -30,8 +28,6 @@ struct gv_rig {
     struct gv_loop *loop;
     struct gv_proxy *proxy;
     struct gv_probe *probe;
-    struct gv_fake fakes[GV_RIG_FAKES_MAX];
-    size_t fake_count;
     uint16_t port;
     atomic_uint connection_count;
     atomic_int published;
@@ -47,10 +43,7 @@ void gv_rig_init(struct gv_rig *rig);
 void gv_rig_add_worker(struct gv_rig *rig, const char *url, enum gv_pool pool,
                        enum gv_worker_state state);
 
-/** Start a fake that answers with `reply`. gv_rig_stop() stops it; its counters stay readable. */
-struct gv_fake *gv_rig_start_fake(struct gv_rig *rig, gv_fake_fn reply);
-
-/** The same, and add it as a worker. */
+/** Start a fake that answers with `reply`, and add it as a worker. */
 struct gv_fake *gv_rig_add_fake_as(struct gv_rig *rig, gv_fake_fn reply, enum gv_pool pool,
                                    enum gv_worker_state state);
 
@@ -84,5 +77,17 @@ void gv_rig_on_drained(void *owner);
 
 /** Wait until no request is in flight, then close and free everything. */
 void gv_rig_stop(struct gv_rig *rig);
+
+/** Set the state of the worker at `url`. */
+void gv_rig_set_state(struct gv_rig *rig, const char *url, enum gv_worker_state state);
+
+/** The index of the worker at `url` in the registry. */
+uint32_t gv_rig_index(struct gv_rig *rig, const char *url);
+
+/** Add a ready prefill worker with this bootstrap port. */
+void gv_rig_add_prefill(struct gv_rig *rig, const char *url, int bootstrap_port);
+
+/** The metrics of this process as a scraper gets them. They are valid until the next call. */
+const char *gv_rig_metrics(void);
 
 #endif

@@ -6,10 +6,12 @@
 #include <errno.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/queue.h>
 #include <sys/socket.h>
 #include <sys/time.h>
 #include <unistd.h>
@@ -222,7 +224,7 @@ static void read_plain(struct input *input, size_t at, struct gv_reply *reply)
     reply->body = strndup(input->data + at, reply->body_len);
 }
 
-void gv_talk_read(int fd, struct gv_reply *reply)
+static void read_response(int fd, struct gv_reply *reply)
 {
     struct input input = {.fd = fd, .data = strdup("")};
     *reply = (struct gv_reply){.head = strdup(""), .body = strdup("")};
@@ -250,32 +252,46 @@ void gv_talk_read(int fd, struct gv_reply *reply)
     free(input.data);
 }
 
-int gv_talk_read_status(int fd)
+struct gv_reply_texts {
+    LIST_ENTRY(gv_reply_texts) link;
+    char *head;
+    char *body;
+};
+
+/* This list owns the texts of all replies, so that no case has to free them. */
+static LIST_HEAD(, gv_reply_texts) all_texts;
+static pthread_mutex_t texts_lock = PTHREAD_MUTEX_INITIALIZER;
+
+struct gv_reply gv_talk_read(int fd)
 {
     struct gv_reply reply;
-    gv_talk_read(fd, &reply);
+    read_response(fd, &reply);
+    reply.texts = malloc(sizeof *reply.texts);
+    *reply.texts = (struct gv_reply_texts){.head = reply.head, .body = reply.body};
+    pthread_mutex_lock(&texts_lock);
+    LIST_INSERT_HEAD(&all_texts, reply.texts, link);
+    pthread_mutex_unlock(&texts_lock);
+    return reply;
+}
+
+int gv_talk_read_status(int fd)
+{
+    struct gv_reply reply = gv_talk_read(fd);
     gv_reply_deinit(&reply);
     return reply.status;
 }
 
 int gv_talk_post(uint16_t port, const char *path, const char *body)
 {
-    char request[4096];
-    int len = snprintf(request, sizeof request,
-                       "POST %s HTTP/1.1\r\nHost: x\r\nContent-Length: %zu\r\n\r\n%s", path,
-                       strlen(body), body);
-    int fd = gv_talk_connect(port);
-    CU_ASSERT((size_t)len < sizeof request && gv_talk_send_text(fd, request));
-    return fd;
+    return gv_talk_post_with(port, path, NULL, body);
 }
 
-void gv_talk_ask(uint16_t port, const char *method, const char *path, const char *headers,
-                 const char *body, struct gv_reply *reply)
+struct gv_reply gv_talk_ask(uint16_t port, const char *method, const char *path,
+                            const char *headers, const char *body)
 {
     int fd = gv_talk_connect(port);
     if (fd < 0) {
-        *reply = (struct gv_reply){.head = strdup(""), .body = strdup("")};
-        return;
+        return gv_talk_read(fd); /* This reads nothing, so the status is 0. */
     }
     char head[4096];
     snprintf(head, sizeof head, "%s %s HTTP/1.1\r\nHost: 127.0.0.1:%u\r\n%s", method, path,
@@ -289,15 +305,13 @@ void gv_talk_ask(uint16_t port, const char *method, const char *path, const char
     if (body != NULL) {
         gv_talk_send_text(fd, body);
     }
-    gv_talk_read(fd, reply);
-    close(fd);
+    return gv_talk_finish(fd);
 }
 
 int gv_talk_status(uint16_t port, const char *method, const char *path, const char *headers,
                    const char *body)
 {
-    struct gv_reply reply;
-    gv_talk_ask(port, method, path, headers, body, &reply);
+    struct gv_reply reply = gv_talk_ask(port, method, path, headers, body);
     int status = reply.status;
     gv_reply_deinit(&reply);
     return status;
@@ -310,8 +324,7 @@ int gv_talk_get(uint16_t port, const char *path)
 
 bool gv_talk_answers(uint16_t port, const char *path, int status, const char *text)
 {
-    struct gv_reply reply;
-    gv_talk_ask(port, "GET", path, NULL, NULL, &reply);
+    struct gv_reply reply = gv_talk_ask(port, "GET", path, NULL, NULL);
     bool answers = reply.status == status && strstr(reply.body, text) != NULL;
     gv_reply_deinit(&reply);
     return answers;
@@ -333,8 +346,7 @@ bool gv_talk_says(uint16_t port, const char *path, const char *text)
 
 bool gv_talk_says_both(uint16_t port, const char *path, const char *text, const char *other)
 {
-    struct gv_reply reply;
-    gv_talk_ask(port, "GET", path, NULL, NULL, &reply);
+    struct gv_reply reply = gv_talk_ask(port, "GET", path, NULL, NULL);
     bool says = strstr(reply.body, text) != NULL && strstr(reply.body, other) != NULL;
     gv_reply_deinit(&reply);
     return says;
@@ -342,8 +354,12 @@ bool gv_talk_says_both(uint16_t port, const char *path, const char *text, const 
 
 void gv_reply_deinit(struct gv_reply *reply)
 {
+    pthread_mutex_lock(&texts_lock);
+    LIST_REMOVE(reply->texts, link);
+    pthread_mutex_unlock(&texts_lock);
     free(reply->head);
     free(reply->body);
+    free(reply->texts);
 }
 
 bool gv_reply_header(const struct gv_reply *reply, const char *name, char *value, size_t size)
@@ -397,4 +413,87 @@ int gv_test_count(const char *text, const char *word)
         count += 1;
     }
     return count;
+}
+
+bool gv_talk_send_post(int fd, const char *path, const char *headers, const char *body, size_t len)
+{
+    headers = headers != NULL ? headers : "";
+    size_t body_len = body != NULL ? len : 0;
+    size_t room = strlen(path) + strlen(headers) + 128;
+    char *request = malloc(room + body_len);
+    size_t at = (size_t)snprintf(request, room,
+                                 "POST %s HTTP/1.1\r\nHost: x\r\n%sContent-Length: %zu\r\n\r\n",
+                                 path, headers, len);
+    memcpy(request + at, body != NULL ? body : "", body_len);
+    bool is_sent = gv_talk_send(fd, request, at + body_len);
+    free(request);
+    return is_sent;
+}
+
+int gv_talk_post_with(uint16_t port, const char *path, const char *headers, const char *body)
+{
+    int fd = gv_talk_connect(port);
+    CU_ASSERT(gv_talk_send_post(fd, path, headers, body, strlen(body)));
+    return fd;
+}
+
+bool gv_talk_send_chunk(int fd, const char *bytes, size_t len)
+{
+    char *chunk = malloc(len + 32);
+    size_t at = (size_t)snprintf(chunk, 32, "%zx\r\n", len);
+    memcpy(chunk + at, bytes, len);
+    memcpy(chunk + at + len, "\r\n", 3);
+    bool is_sent = len == 0 || gv_talk_send(fd, chunk, at + len + 2);
+    free(chunk);
+    return is_sent;
+}
+
+bool gv_talk_is_closed(int fd)
+{
+    char byte;
+    return recv(fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT) == 0;
+}
+
+int gv_talk_count_arrived(int fd, const char *word)
+{
+    char text[READ_BYTES];
+    ssize_t len = recv(fd, text, sizeof text - 1, MSG_PEEK | MSG_DONTWAIT);
+    text[len > 0 ? len : 0] = '\0';
+    return gv_test_count(text, word);
+}
+
+const char *gv_talk_bearer(const char *key)
+{
+    static char line[8192];
+    if (key == NULL) {
+        return "";
+    }
+    snprintf(line, sizeof line, "Authorization: Bearer %s\r\n", key);
+    return line;
+}
+
+double gv_test_number_after(const char *text, const char *mark, double missing)
+{
+    const char *at = strstr(text, mark);
+    return at == NULL ? missing : strtod(at + strlen(mark), NULL);
+}
+
+double gv_talk_number(uint16_t port, const char *path, const char *mark, double missing)
+{
+    struct gv_reply reply = gv_talk_ask(port, "GET", path, NULL, NULL);
+    double number = gv_test_number_after(reply.body, mark, missing);
+    gv_reply_deinit(&reply);
+    return number;
+}
+
+struct gv_reply gv_talk_finish(int fd)
+{
+    struct gv_reply reply = gv_talk_read(fd);
+    close(fd);
+    return reply;
+}
+
+int gv_talk_get_with_key(uint16_t port, const char *path, const char *key)
+{
+    return gv_talk_status(port, "GET", path, gv_talk_bearer(key), NULL);
 }

@@ -10,13 +10,15 @@
 #include <stdint.h>
 #include <string.h>
 
+/* The texts of a reply are valid until the program ends, or until gv_reply_deinit(). */
 struct gv_reply {
     int status;      /* 0: no answer */
-    char *head;      /* owned, NUL-terminated; "" without */
-    char *body;      /* owned, NUL-terminated, chunks are joined; "": none */
+    char *head;      /* NUL-terminated; "" without */
+    char *body;      /* NUL-terminated, chunks are joined; "": none */
     size_t body_len; /* bytes */
     bool whole;      /* the message is complete according to its framing, and is not `is_cut` */
     bool is_cut; /* it has ended in good order, behind the error event of a stream that is cut */
+    struct gv_reply_texts *texts; /* This owns `head` and `body`. */
 };
 
 /** Connect to 127.0.0.1:port; -1: refused. Reads and writes time out after 60 s. */
@@ -46,8 +48,8 @@ void gv_talk_reset(int fd);
  * would hide that its owner has stopped reading. false: that end is not in this process. */
 bool gv_talk_limit_peer_buffer(int fd);
 
-/** Read one response. Always call gv_reply_deinit() on it. */
-void gv_talk_read(int fd, struct gv_reply *reply);
+/** Read one response. */
+struct gv_reply gv_talk_read(int fd);
 
 /** Read one response, for the status alone. */
 int gv_talk_read_status(int fd);
@@ -57,8 +59,8 @@ int gv_talk_post(uint16_t port, const char *path, const char *body);
 
 /** Send one request on a connection of its own, and read the response. `headers` are lines that end
  * with CRLF, or NULL; `body` may be NULL. Host and Content-Length are added. */
-void gv_talk_ask(uint16_t port, const char *method, const char *path, const char *headers,
-                 const char *body, struct gv_reply *reply);
+struct gv_reply gv_talk_ask(uint16_t port, const char *method, const char *path,
+                            const char *headers, const char *body);
 
 /** As gv_talk_ask(), for the status alone. */
 int gv_talk_status(uint16_t port, const char *method, const char *path, const char *headers,
@@ -79,6 +81,7 @@ bool gv_talk_says(uint16_t port, const char *path, const char *text);
 /** Does one such body contain both texts? */
 bool gv_talk_says_both(uint16_t port, const char *path, const char *text, const char *other);
 
+/** Free the texts early. Only code that reads very many or very large responses needs this. */
 void gv_reply_deinit(struct gv_reply *reply);
 
 /** Copy the value of a response header. False: there is none. */
@@ -91,12 +94,12 @@ bool gv_reply_text(const struct gv_reply *reply, const char *name, char *value, 
 /** The number of the first "name":number in the body; -1: there is none. */
 long gv_reply_number(const struct gv_reply *reply, const char *name);
 
-/** Assert the status of a reply and that its body contains `text`, then deinit it. */
-#define GV_CONSUME_REPLY(reply, code, text)                                                        \
+/** Assert the status of a reply and that its body contains `text`. */
+#define GV_ASSERT_REPLY(reply, code, text)                                                         \
     do {                                                                                           \
-        CU_ASSERT_EQUAL((reply)->status, code);                                                    \
-        CU_ASSERT_PTR_NOT_NULL(strstr((reply)->body, text));                                       \
-        gv_reply_deinit(reply);                                                                    \
+        struct gv_reply gv_got = (reply);                                                          \
+        CU_ASSERT_EQUAL(gv_got.status, code);                                                      \
+        CU_ASSERT_PTR_NOT_NULL(strstr(gv_got.body, text));                                         \
     } while (0)
 
 /** Assert that a reply has a header, and its value. */
@@ -109,5 +112,36 @@ long gv_reply_number(const struct gv_reply *reply, const char *name);
 
 /** How often `word` occurs in `text`. */
 int gv_test_count(const char *text, const char *word);
+
+/** Send a POST with a body of `len` bytes. `headers` are as for gv_talk_ask(). If `body` is NULL,
+ * only the head is sent. False: the peer has closed the connection. */
+bool gv_talk_send_post(int fd, const char *path, const char *headers, const char *body, size_t len);
+
+/** As gv_talk_post(), with further header lines. */
+int gv_talk_post_with(uint16_t port, const char *path, const char *headers, const char *body);
+
+/** Send `len` bytes as one chunk in one write, or nothing if `len` is 0. */
+bool gv_talk_send_chunk(int fd, const char *bytes, size_t len);
+
+/** Has the peer closed the connection? This does not wait. */
+bool gv_talk_is_closed(int fd);
+
+/** How often `word` occurs in the bytes that have arrived. They stay unread. */
+int gv_talk_count_arrived(int fd, const char *word);
+
+/** The header line that presents `key`, or "" for NULL. It is valid until the next call. */
+const char *gv_talk_bearer(const char *key);
+
+/** The number behind the first `mark` in `text`, or `missing` if there is no such mark. */
+double gv_test_number_after(const char *text, const char *mark, double missing);
+
+/** The same in the body of the response to GET `path`. */
+double gv_talk_number(uint16_t port, const char *path, const char *mark, double missing);
+
+/** Read one response, and close the connection. */
+struct gv_reply gv_talk_finish(int fd);
+
+/** As gv_talk_get(), presenting `key` unless it is NULL. */
+int gv_talk_get_with_key(uint16_t port, const char *path, const char *key);
 
 #endif

@@ -10,7 +10,7 @@
 #define PROMPT_BYTES 1200
 
 struct client {
-    struct gv_traffic *traffic;
+    struct gv_test_traffic *traffic;
     int fd;       /* -1: not connected */
     size_t node;  /* where it is connected, or connects next */
     int requests; /* on this connection */
@@ -69,7 +69,7 @@ static bool send_request(int fd, long number)
 static void count_lost(struct client *client, const struct gv_reply *reply, long number,
                        bool had_stopped)
 {
-    struct gv_traffic *traffic = client->traffic;
+    struct gv_test_traffic *traffic = client->traffic;
     int stopping = atomic_load(&traffic->stopping_node);
     atomic_fetch_add(&traffic->lost, 1);
     if (stopping != (int)client->node || had_stopped || reply->status > 200) {
@@ -79,8 +79,8 @@ static void count_lost(struct client *client, const struct gv_reply *reply, long
     }
 }
 
-static void check_worker(struct gv_traffic *traffic, const struct gv_reply *reply, int removed_at,
-                         size_t node)
+static void check_worker(struct gv_test_traffic *traffic, const struct gv_reply *reply,
+                         int removed_at, size_t node)
 {
     char worker[600] = "";
     bool forbidden = removed_at == GV_TRAFFIC_ANY_NODE || removed_at == (int)node;
@@ -93,14 +93,13 @@ static void check_worker(struct gv_traffic *traffic, const struct gv_reply *repl
 /* Send a request once, to the first node that accepts a connection. */
 static void send_one(struct client *client, long number)
 {
-    struct gv_traffic *traffic = client->traffic;
-    struct gv_reply reply;
+    struct gv_test_traffic *traffic = client->traffic;
     char connection[32] = "";
     connect_somewhere(client);
     int removed_at = atomic_load(&traffic->removed_at);
     bool had_stopped = atomic_load(&traffic->has_stopped);
     (void)send_request(client->fd, number); /* after a failure there is no answer */
-    gv_talk_read(client->fd, &reply);
+    struct gv_reply reply = gv_talk_read(client->fd);
     bool served = reply.status == 200 && reply.whole;
     if (served) {
         check_worker(traffic, &reply, removed_at, client->node);
@@ -120,7 +119,7 @@ static void send_one(struct client *client, long number)
 static void *run(void *owner)
 {
     struct client *client = owner;
-    struct gv_traffic *traffic = client->traffic;
+    struct gv_test_traffic *traffic = client->traffic;
     for (;;) {
         long number = atomic_load(&traffic->next);
         if (number >= atomic_load(&traffic->limit)) {
@@ -137,7 +136,7 @@ static void *run(void *owner)
     return NULL;
 }
 
-void gv_traffic_start(struct gv_traffic *traffic, const struct gv_world *world, long from,
+void gv_traffic_start(struct gv_test_traffic *traffic, const struct gv_world *world, long from,
                       long limit)
 {
     memset(traffic, 0, sizeof *traffic);
@@ -161,7 +160,7 @@ void gv_traffic_start(struct gv_traffic *traffic, const struct gv_world *world, 
     }
 }
 
-void gv_traffic_finish(struct gv_traffic *traffic, long least)
+void gv_traffic_finish(struct gv_test_traffic *traffic, long least)
 {
     long now = atomic_load(&traffic->next) +
                GV_TRAFFIC_CLIENTS; /* clients may have taken so many numbers meanwhile */
@@ -170,7 +169,7 @@ void gv_traffic_finish(struct gv_traffic *traffic, long least)
                  (limit + GV_TRAFFIC_WINDOW - 1) / GV_TRAFFIC_WINDOW * GV_TRAFFIC_WINDOW);
 }
 
-long gv_traffic_await(struct gv_traffic *traffic)
+long gv_traffic_await(struct gv_test_traffic *traffic)
 {
     for (size_t i = 0; i < GV_TRAFFIC_CLIENTS; i++) {
         pthread_join(traffic->threads[i], NULL);
@@ -179,7 +178,7 @@ long gv_traffic_await(struct gv_traffic *traffic)
 }
 
 struct goal {
-    struct gv_traffic *traffic;
+    struct gv_test_traffic *traffic;
     long count;
 };
 
@@ -189,7 +188,7 @@ static bool is_answered(void *owner)
     return atomic_load(&goal->traffic->answered) >= goal->count;
 }
 
-bool gv_traffic_await_answered(struct gv_traffic *traffic, long count)
+bool gv_traffic_await_answered(struct gv_test_traffic *traffic, long count)
 {
     struct goal goal = {.traffic = traffic, .count = count};
     return gv_test_await(is_answered, &goal, 0);

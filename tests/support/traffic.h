@@ -24,7 +24,7 @@
 #define GV_TRAFFIC_PER_CONNECTION 7 /* requests per connection */
 #define GV_TRAFFIC_WINDOW         (GV_TRAFFIC_CONVERSATIONS * GV_TRAFFIC_ROUNDS)
 
-struct gv_traffic {
+struct gv_test_traffic {
     pthread_t threads[GV_TRAFFIC_CLIENTS];
     uint16_t ports[GV_WORLD_NODES_MAX];
     size_t node_count;
@@ -47,16 +47,16 @@ struct gv_traffic {
 
 /** Start the clients. They send the requests with the numbers from `from` up to `limit` (excluded).
  */
-void gv_traffic_start(struct gv_traffic *traffic, const struct gv_world *world, long from,
+void gv_traffic_start(struct gv_test_traffic *traffic, const struct gv_world *world, long from,
                       long limit);
 
 /** Stop after the present window of conversations, but not before `least` requests in all. */
-void gv_traffic_finish(struct gv_traffic *traffic, long least);
+void gv_traffic_finish(struct gv_test_traffic *traffic, long least);
 
 /** Wait until all requests are answered or lost. Returns the number of the next request. */
-long gv_traffic_await(struct gv_traffic *traffic);
+long gv_traffic_await(struct gv_test_traffic *traffic);
 
 /** Wait until `count` requests have been answered since the start. */
-bool gv_traffic_await_answered(struct gv_traffic *traffic, long count);
+bool gv_traffic_await_answered(struct gv_test_traffic *traffic, long count);
 
 #endif

@@ -1,5 +1,6 @@
 #include "support/world.h"
 
+#include "support/fake.h"
 #include "support/ports.h"
 #include "support/suite.h"
 
@@ -197,14 +198,12 @@ static bool is_ready(void *owner)
 {
     struct gv_world *world = owner;
     for (size_t i = 0; i < world->node_count; i++) {
-        struct gv_reply reply;
         if (world->nodes[i].process.pid == 0) {
             continue;
         }
-        gv_talk_ask(world->nodes[i].port, "GET", "/readiness", NULL, NULL, &reply);
+        struct gv_reply reply = gv_talk_ask(world->nodes[i].port, "GET", "/readiness", NULL, NULL);
         bool ready = reply.status == 200 &&
                      gv_reply_number(&reply, "healthy_workers") == (long)world->worker_count;
-        gv_reply_deinit(&reply);
         if (!ready) {
             return false;
         }
@@ -226,11 +225,8 @@ bool gv_world_node_is_ready(void *node)
 static bool has_started(void *owner)
 {
     struct gv_world_node *node = owner;
-    struct gv_reply reply;
-    gv_talk_ask(node->port, "GET", "/readiness", NULL, NULL, &reply);
-    bool started = reply.status == 200 || strstr(reply.body, "insufficient") != NULL;
-    gv_reply_deinit(&reply);
-    return started;
+    struct gv_reply reply = gv_talk_ask(node->port, "GET", "/readiness", NULL, NULL);
+    return reply.status == 200 || strstr(reply.body, "insufficient") != NULL;
 }
 
 void gv_world_init(struct gv_world *world, int workers, const char *const *worker_flags)
@@ -260,8 +256,7 @@ void gv_world_add_cluster(struct gv_world *world, int count, const char *const *
 
 struct gv_world_node *gv_world_start(struct gv_world *world, int workers, const char *const *flags)
 {
-    gv_world_init(world, workers, NULL);
-    return gv_world_add_ready_node(world, flags);
+    return gv_world_start_with(world, workers, NULL, flags);
 }
 
 struct gv_world_node *gv_world_start_alone(struct gv_world *world, const char *const *flags)
@@ -277,11 +272,8 @@ bool gv_world_await_started(struct gv_world_node *node)
 
 static int count_alive(const struct gv_world_node *node)
 {
-    struct gv_reply reply;
-    gv_talk_ask(node->port, "GET", "/grapevine/v1/nodes", NULL, NULL, &reply);
-    int count = gv_test_count(reply.body, "\"status\":\"alive\"");
-    gv_reply_deinit(&reply);
-    return count;
+    struct gv_reply reply = gv_talk_ask(node->port, "GET", "/grapevine/v1/nodes", NULL, NULL);
+    return gv_test_count(reply.body, "\"status\":\"alive\"");
 }
 
 static bool has_members(const struct gv_world *world, int count)
@@ -307,16 +299,15 @@ static bool agrees(void *owner)
     struct gv_world *world = owner;
     char first[80] = "";
     for (size_t i = 0; i < world->node_count; i++) {
-        struct gv_reply reply;
         char deep[40] = "";
         char digest[80] = "";
         if (world->nodes[i].process.pid == 0) {
             continue;
         }
-        gv_talk_ask(world->nodes[i].port, "GET", "/grapevine/v1/digest?deep=1", NULL, NULL, &reply);
+        struct gv_reply reply =
+            gv_talk_ask(world->nodes[i].port, "GET", "/grapevine/v1/digest?deep=1", NULL, NULL);
         gv_reply_text(&reply, "digest", digest, sizeof digest);
         gv_reply_text(&reply, "deep", deep, sizeof deep);
-        gv_reply_deinit(&reply);
         strncat(digest, deep, sizeof digest - strlen(digest) - 1);
         if (digest[0] == '\0' || (first[0] != '\0' && strcmp(first, digest) != 0)) {
             return false;
@@ -343,15 +334,13 @@ void gv_world_prompt(char *prompt, size_t size, int seed)
 void gv_world_worker_id(struct gv_world_node *node, const char *url, char id[64])
 {
     static const char mark[] = "{\"id\":\"";
-    struct gv_reply reply;
-    gv_talk_ask(node->port, "GET", "/workers", NULL, NULL, &reply);
+    struct gv_reply reply = gv_talk_ask(node->port, "GET", "/workers", NULL, NULL);
     const char *at = strstr(reply.body, url);
     while (at != NULL && at > reply.body &&
            (strncmp(at, mark, sizeof mark - 1) != 0 || at[sizeof mark + 35] != '"')) {
         at--;
     }
     snprintf(id, 64, "%.36s", at == NULL ? "" : at + sizeof mark - 1);
-    gv_reply_deinit(&reply);
 }
 
 int gv_world_remove_worker(struct gv_world_node *node, const char *url)
@@ -366,9 +355,8 @@ int gv_world_remove_worker(struct gv_world_node *node, const char *url)
 long gv_world_number(struct gv_world_node *node, const char *path, const char *after,
                      const char *name)
 {
-    struct gv_reply reply;
     char quoted[96];
-    gv_talk_ask(node->port, "GET", path, NULL, NULL, &reply);
+    struct gv_reply reply = gv_talk_ask(node->port, "GET", path, NULL, NULL);
     snprintf(quoted, sizeof quoted, "\"%s\":", name);
     const char *at = strstr(reply.body, after);
     at = at == NULL ? NULL : strstr(at, quoted);
@@ -397,10 +385,7 @@ char *gv_world_chat_body(const char *prompt, bool stream)
 
 int gv_world_chat(struct gv_world_node *node, const char *prompt, char *worker, size_t size)
 {
-    struct gv_reply reply;
-    char *body = gv_world_chat_body(prompt, false);
-    gv_talk_ask(node->port, "POST", "/v1/chat/completions", NULL, body, &reply);
-    free(body);
+    struct gv_reply reply = gv_world_ask(node, "/v1/chat/completions", NULL, prompt);
     if (worker != NULL && !gv_reply_header(&reply, "x-grapevine-worker", worker, size)) {
         worker[0] = '\0';
     }
@@ -421,41 +406,22 @@ int gv_world_chat_seed(struct gv_world_node *node, int seed, char *worker)
 
 int gv_world_send_chat(struct gv_world_node *node, const char *prompt, bool stream)
 {
-    char head[256];
     char *body = gv_world_chat_body(prompt, stream);
-    int fd = gv_talk_connect(node->port);
-    snprintf(head, sizeof head,
-             "POST /v1/chat/completions HTTP/1.1\r\nHost: router\r\nContent-Type: "
-             "application/json\r\nContent-Length: %zu\r\n\r\n",
-             strlen(body));
-    if (fd < 0 || !gv_talk_send_text(fd, head) || !gv_talk_send_text(fd, body)) {
-        printf("%s takes no request\n", node->name);
-        exit(2);
-    }
+    int fd = gv_talk_post_with(node->port, "/v1/chat/completions",
+                               "Content-Type: application/json\r\n", body);
     free(body);
     return fd;
 }
 
 bool gv_world_explain(struct gv_world_node *node, const char *prompt, char *worker, size_t size)
 {
-    struct gv_reply reply;
-    char *body = gv_world_chat_body(prompt, false);
-    gv_talk_ask(node->port, "POST", "/grapevine/v1/explain", NULL, body, &reply);
-    free(body);
-    bool told = gv_reply_text(&reply, "worker", worker, size);
-    gv_reply_deinit(&reply);
-    return told;
+    struct gv_reply reply = gv_world_ask(node, "/grapevine/v1/explain", NULL, prompt);
+    return gv_reply_text(&reply, "worker", worker, size);
 }
 
 void gv_world_fault(struct gv_world_worker *worker, const char *json)
 {
-    struct gv_reply reply;
-    gv_talk_ask(worker->port, "POST", "/_mock/fault", NULL, json, &reply);
-    if (reply.status != 200) {
-        printf("fault %s refused: %d %s\n", json, reply.status, reply.body);
-        exit(2);
-    }
-    gv_reply_deinit(&reply);
+    gv_world_control(worker, "/_mock/fault", json);
 }
 
 bool gv_world_was_sent(struct gv_world_worker *worker, const char *text)
@@ -465,11 +431,8 @@ bool gv_world_was_sent(struct gv_world_worker *worker, const char *text)
 
 long gv_world_stat(struct gv_world_worker *worker, const char *name)
 {
-    struct gv_reply reply;
-    gv_talk_ask(worker->port, "GET", "/_mock/stats", NULL, NULL, &reply);
-    long value = gv_reply_number(&reply, name);
-    gv_reply_deinit(&reply);
-    return value;
+    struct gv_reply reply = gv_talk_ask(worker->port, "GET", "/_mock/stats", NULL, NULL);
+    return gv_reply_number(&reply, name);
 }
 
 bool gv_world_await_stat(struct gv_world_worker *worker, const char *name, long value)
@@ -497,15 +460,9 @@ bool gv_world_await_sum(struct gv_world *world, const char *name, long value)
 
 void gv_world_order(struct gv_world_worker *worker, const char *order)
 {
-    struct gv_reply reply;
     char path[64];
     snprintf(path, sizeof path, "/_mock/%s", order);
-    gv_talk_ask(worker->port, "POST", path, NULL, "", &reply);
-    if (reply.status != 200) {
-        printf("%s refused: %d %s\n", order, reply.status, reply.body);
-        exit(2);
-    }
-    gv_reply_deinit(&reply);
+    gv_world_control(worker, path, "");
 }
 
 long gv_world_load(struct gv_world_node *node, const char *url)
@@ -556,8 +513,60 @@ void gv_world_end(struct gv_world *world)
     for (size_t i = 0; i < world->worker_count; i++) {
         well = gv_process_end(&world->workers[i].process) && well;
     }
+    gv_fake_stop_all();
     memset(world, 0, sizeof *world);
     if (!well) {
         exit(2);
     }
+}
+
+struct gv_world_node *gv_world_add_node_for_fakes(struct gv_world *world, size_t prefills,
+                                                  const char *const *flags)
+{
+    struct arguments arguments = {.count = 0};
+    add(&arguments, prefills > 0 ? "--pd-disaggregation" : "--worker-urls");
+    for (size_t i = 0; i < gv_fake_count; i++) {
+        if (prefills > 0) {
+            add(&arguments, i < prefills ? "--prefill" : "--decode");
+        }
+        add(&arguments, gv_fakes[i].url);
+    }
+    add_flags(&arguments, flags);
+    return gv_world_add_node(world, arguments.list);
+}
+
+bool gv_world_has_metric(const struct gv_world_node *node, const char *text)
+{
+    return gv_talk_says(node->metrics_port, "/metrics", text);
+}
+
+void gv_world_control(const struct gv_world_worker *worker, const char *path, const char *json)
+{
+    struct gv_reply reply = gv_talk_ask(worker->port, "POST", path, NULL, json);
+    if (reply.status != 200) {
+        printf("%s %s refused: %d %s\n", path, json, reply.status, reply.body);
+        exit(2);
+    }
+}
+
+struct gv_reply gv_world_ask(const struct gv_world_node *node, const char *path,
+                             const char *headers, const char *prompt)
+{
+    char *json = gv_world_chat_body(prompt, false);
+    struct gv_reply reply = gv_talk_ask(node->port, "POST", path, headers, json);
+    free(json);
+    return reply;
+}
+
+struct gv_world_node *gv_world_start_with(struct gv_world *world, int workers,
+                                          const char *const *worker_flags, const char *const *flags)
+{
+    gv_world_init(world, workers, worker_flags);
+    return gv_world_add_ready_node(world, flags);
+}
+
+void gv_world_start_three(struct gv_world *world, int workers, const char *const *worker_flags)
+{
+    gv_world_init(world, workers, worker_flags);
+    gv_world_add_cluster(world, 3, NULL);
 }

@@ -154,8 +154,32 @@ bool gv_world_await_load(struct gv_world_node *node, const char *url, long value
 /** Wait until no node counts a request in flight and no engine has one. */
 bool gv_world_await_idle(struct gv_world *world);
 
-/** Stop all processes. Also ends the test program with an error if one of them had crashed before.
+/** Stop all processes and fakes. Also ends the test program with an error if one of them had
+ * crashed before.
  */
 void gv_world_end(struct gv_world *world);
+
+/** Start a node whose workers are all fakes, and wait until it listens. If `prefills` is not 0,
+ * that many are prefill workers, and the rest are decode workers. */
+struct gv_world_node *gv_world_add_node_for_fakes(struct gv_world *world, size_t prefills,
+                                                  const char *const *flags);
+
+/** Do the metrics of the node contain `text`? */
+bool gv_world_has_metric(const struct gv_world_node *node, const char *text);
+
+/** POST `json` to `path` of an engine, which must answer 200. */
+void gv_world_control(const struct gv_world_worker *worker, const char *path, const char *json);
+
+/** POST a chat with `prompt` to `path`, and read the response. */
+struct gv_reply gv_world_ask(const struct gv_world_node *node, const char *path,
+                             const char *headers, const char *prompt);
+
+/** As gv_world_start(), with flags for the engines. */
+struct gv_world_node *gv_world_start_with(struct gv_world *world, int workers,
+                                          const char *const *worker_flags,
+                                          const char *const *flags);
+
+/** Initialise the world with `workers` regular engines and a ready cluster of three nodes. */
+void gv_world_start_three(struct gv_world *world, int workers, const char *const *worker_flags);
 
 #endif

@@ -3,33 +3,17 @@
  * request id that the client received.
  */
 #include "grapevine/base/log.h"
-#include "support/fake.h"
-#include "support/rig.h"
-#include "support/suite.h"
-#include "support/talk.h"
+#include "support/harness.h"
 #include <arpa/inet.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
 
-#define CHAT "/v1/chat/completions"
 #define BODY "{\"model\":\"m\",\"messages\":[{\"role\":\"user\",\"content\":\"hello there\"}]}"
 #define REQUEST                                                                                    \
     "POST " CHAT " HTTP/1.1\r\nHost: x\r\nX-Request-Id: mine\r\nContent-Length: 66\r\n\r\n" BODY
 #define LOG_BYTES  (64 * 1024)
 #define WORD_BYTES 200
 
-static struct gv_rig rig;
 static struct gv_fake *fake;
 static FILE *lines;
-
-static bool reply_hello(struct gv_fake *worker, int fd)
-{
-    (void)worker;
-    gv_fake_say(fd, "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello");
-    return true;
-}
 
 static void begin(void)
 {
@@ -37,7 +21,7 @@ static void begin(void)
     CU_ASSERT_PTR_NOT_NULL_FATAL(lines);
     struct gv_log_options options = {.level = GV_LOG_INFO, .fd = fileno(lines)};
     CU_ASSERT_EQUAL_FATAL(gv_log_open(options), GV_OK);
-    fake = gv_rig_init_with(&rig, reply_hello);
+    fake = gv_rig_init_with(&rig, gv_fake_plain_hello);
 }
 
 /* The whole log, after the rig is closed and the log is flushed. */
@@ -122,16 +106,14 @@ static void an_unparsable_request_gets_a_request_id(void)
     begin();
     gv_rig_start(&rig);
     int fd = gv_talk_connect(rig.port);
-    struct gv_reply reply;
     CU_ASSERT(gv_talk_send_text(fd, REQUEST));
     CU_ASSERT_EQUAL(gv_talk_read_status(fd), 200);
     CU_ASSERT(gv_talk_send_text(fd, "POST / HTTP/1.1\r\nHost: x\r\nX-Request-Id : two\r\n\r\n"));
-    gv_talk_read(fd, &reply);
+    struct gv_reply reply = gv_talk_read(fd);
     CU_ASSERT_EQUAL(reply.status, 400);
     CU_ASSERT_TRUE_FATAL(gv_reply_header(&reply, "x-request-id", id, sizeof id));
     CU_ASSERT_EQUAL(strncmp(id, "req-", 4), 0);
     CU_ASSERT_EQUAL(strlen(id), 28);
-    gv_reply_deinit(&reply);
     client_word(fd, client);
     snprintf(word, sizeof word, " request_id=%s", id);
     close(fd);
@@ -150,15 +132,13 @@ static void a_refused_key_is_answered_with_the_accepted_scheme(void)
     rig.config.api_keys.items = keys;
     rig.config.api_keys.count = 1;
     gv_rig_start(&rig);
-    struct gv_reply reply;
-    gv_talk_ask(rig.port, "POST", CHAT, "Authorization: Bearer wrong\r\n", BODY, &reply);
+    struct gv_reply reply =
+        gv_talk_ask(rig.port, "POST", CHAT, "Authorization: Bearer wrong\r\n", BODY);
     CU_ASSERT_EQUAL(reply.status, 401);
     GV_ASSERT_HEADER(&reply, "WWW-Authenticate", "Bearer");
-    gv_reply_deinit(&reply);
-    gv_talk_ask(rig.port, "POST", CHAT, "Authorization: Bearer sesame\r\n", BODY, &reply);
+    reply = gv_talk_ask(rig.port, "POST", CHAT, "Authorization: Bearer sesame\r\n", BODY);
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT_FALSE(gv_reply_header(&reply, "WWW-Authenticate", value, sizeof value));
-    gv_reply_deinit(&reply);
     char *text = end();
     CU_ASSERT_PTR_NULL(strstr(text, "sesame")); /* API keys are never logged */
     CU_ASSERT_PTR_NULL(strstr(text, "wrong"));

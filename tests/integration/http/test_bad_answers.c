@@ -5,19 +5,9 @@
  * the bytes are divided.
  */
 #include "grapevine/base/mem.h"
-#include "support/fake.h"
-#include "support/process.h"
-#include "support/rig.h"
-#include "support/suite.h"
-#include "support/talk.h"
+#include "support/harness.h"
 #include <pthread.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <sys/socket.h>
-#include <unistd.h>
 
-#define CHAT   "/v1/chat/completions"
 #define BODY   "{\"messages\":[]}"
 #define OK200  "HTTP/1.1 200 OK\r\n"
 #define TE     "Transfer-Encoding: chunked\r\n"
@@ -63,28 +53,26 @@ static bool reply_next(struct gv_fake *fake, int fd)
     return ending == STAYS;
 }
 
-static struct gv_fake *begin(struct gv_rig *rig, gv_fake_fn reply)
+static struct gv_fake *begin(gv_fake_fn reply)
 {
-    struct gv_fake *fake = gv_rig_init_with(rig, reply);
-    rig->config.disable_retries = 1;
-    rig->config.disable_circuit_breaker = 1;
+    struct gv_fake *fake = gv_rig_init_with(&rig, reply);
+    rig.config.disable_retries = 1;
+    rig.config.disable_circuit_breaker = 1;
     return fake;
 }
 
-static void chat(struct gv_rig *rig, struct gv_reply *reply)
+static struct gv_reply chat(void)
 {
-    gv_talk_ask(rig->port, "POST", CHAT, NULL, BODY, reply);
+    return gv_talk_ask(rig.port, "POST", CHAT, NULL, BODY);
 }
 
-static void next_request_succeeds(struct gv_rig *rig)
+static void next_request_succeeds(void)
 {
-    struct gv_reply reply;
     answer_with(GOOD, sizeof GOOD - 1, STAYS);
-    chat(rig, &reply);
+    struct gv_reply reply = chat();
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT_STRING_EQUAL(reply.body, "good");
     CU_ASSERT_PTR_NULL(strstr(reply.head, "Poison"));
-    gv_reply_deinit(&reply);
 }
 
 struct row {
@@ -101,11 +89,10 @@ struct row {
     }
 #define BAD(text) ROW(502, STAYS, NULL, text)
 
-static void check_row(struct gv_rig *rig, const struct row *row)
+static void check_row(const struct row *row)
 {
-    struct gv_reply reply;
     answer_with(row->bytes, row->len, row->ending);
-    chat(rig, &reply);
+    struct gv_reply reply = chat();
     bool is_whole = reply.status == row->status && reply.whole && row->body != NULL &&
                     strcmp(reply.body, row->body) == 0;
     bool is_cut = row->body == NULL && row->status == 200 && reply.status == 200 && !reply.whole;
@@ -117,19 +104,17 @@ static void check_row(struct gv_rig *rig, const struct row *row)
                reply.whole ? "whole" : "cut", reply.body, row->bytes);
     }
     CU_ASSERT_FALSE(is_bad);
-    gv_reply_deinit(&reply);
-    next_request_succeeds(rig);
-    next_request_succeeds(rig);
+    next_request_succeeds();
+    next_request_succeeds();
 }
 
 static void check(const struct row *rows, size_t count)
 {
-    struct gv_rig rig;
-    begin(&rig, reply_next);
+    begin(reply_next);
     gv_rig_start(&rig);
     CU_ASSERT(count > 0);
     for (size_t i = 0; i < count; i++) {
-        check_row(&rig, &rows[i]);
+        check_row(&rows[i]);
     }
     gv_rig_stop(&rig);
 }
@@ -194,18 +179,15 @@ static void error_names_the_rule_that_the_answer_breaks(void)
         {OK200 "X : a\r\n\r\n", "the name of a header field has a character that is not allowed"},
         {"HTTP/2.0 200 OK\r\n\r\n", "only HTTP/1.0 and HTTP/1.1 are spoken here"},
     };
-    struct gv_rig rig;
-    begin(&rig, reply_next);
+    begin(reply_next);
     gv_rig_start(&rig);
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct gv_reply reply;
         char wanted[256];
         answer_with(rows[i][0], strlen(rows[i][0]), STAYS);
-        chat(&rig, &reply);
+        struct gv_reply reply = chat();
         CU_ASSERT_EQUAL(reply.status, 502);
         snprintf(wanted, sizeof wanted, ": %s\"", rows[i][1]);
         CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, wanted));
-        gv_reply_deinit(&reply);
     }
     gv_rig_stop(&rig);
 }
@@ -262,14 +244,12 @@ static void unusual_but_valid_answers_pass_and_extra_bytes_are_dropped(void)
 
 static void check_every_byte(const char *whole, size_t head, enum ending ending)
 {
-    struct gv_rig rig;
-    begin(&rig, reply_next);
+    begin(reply_next);
     gv_rig_start(&rig);
     size_t len = strlen(whole);
     for (size_t cut = 0; cut < len; cut++) {
-        struct gv_reply reply;
         answer_with(whole, cut, ending);
-        chat(&rig, &reply);
+        struct gv_reply reply = chat();
         if (cut <= head) {
             CU_ASSERT_EQUAL(reply.status,
                             502); /* no byte of the body was sent, so the status is an error */
@@ -278,9 +258,8 @@ static void check_every_byte(const char *whole, size_t head, enum ending ending)
             CU_ASSERT(reply.status == 200 || (reply.status == 502 && ending == RESETS));
             CU_ASSERT(reply.status == 502 || !reply.whole);
         }
-        gv_reply_deinit(&reply);
     }
-    next_request_succeeds(&rig);
+    next_request_succeeds();
     gv_rig_stop(&rig);
 }
 
@@ -320,15 +299,12 @@ static void an_endless_head_is_502_and_uses_no_memory(void)
         "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa",
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct gv_rig rig;
-        struct gv_reply reply;
         endless = rows[i];
-        struct gv_fake *fake = begin(&rig, reply_endlessly);
+        struct gv_fake *fake = begin(reply_endlessly);
         gv_rig_start(&rig);
-        chat(&rig, &reply);
+        struct gv_reply reply = chat();
         CU_ASSERT_EQUAL(reply.status, 502);
         CU_ASSERT(gv_mem_used(GV_MEM_BUFFER) + gv_mem_used(GV_MEM_NET) < (4u << 20));
-        gv_reply_deinit(&reply);
         gv_rig_stop(&rig);
         CU_ASSERT_EQUAL(atomic_load(&fake->gone_count), 1);
     }
@@ -337,22 +313,18 @@ static void an_endless_head_is_502_and_uses_no_memory(void)
 /* The head of an answer is limited to 64 KiB. One header has `value` bytes. */
 static int status_of_head(size_t value)
 {
-    struct gv_rig rig;
-    struct gv_reply reply;
     char *text = malloc(value + 128);
     char *at = stpcpy(text, OK200 "Content-Length: 0\r\nX: ");
     memset(at, 'a', value);
     (void)stpcpy(at + value, "\r\n\r\n");
-    begin(&rig, reply_next);
+    begin(reply_next);
     gv_rig_start(&rig);
     answer_with(text, strlen(text), STAYS);
-    chat(&rig, &reply);
-    int status = reply.status;
-    gv_reply_deinit(&reply);
-    next_request_succeeds(&rig);
+    struct gv_reply reply = chat();
+    next_request_succeeds();
     gv_rig_stop(&rig);
     free(text);
-    return status;
+    return reply.status;
 }
 
 static void a_head_at_its_limit_passes_and_a_larger_one_is_502(void)
@@ -383,8 +355,7 @@ static bool reply_long_line(struct gv_fake *fake, int fd)
 
 static void an_event_of_ten_megabytes_passes_without_being_buffered(void)
 {
-    struct gv_rig rig;
-    begin(&rig, reply_long_line);
+    begin(reply_long_line);
     gv_rig_start(&rig);
     static char bytes[64 * 1024];
     size_t before = gv_mem_used(GV_MEM_BUFFER) + gv_mem_used(GV_MEM_NET);
@@ -421,14 +392,11 @@ static bool reply_slowly(struct gv_fake *fake, int fd)
 /* Informational responses and incomplete heads do not count as the first byte of an answer. */
 static void a_head_sent_too_slowly_is_504(void)
 {
-    struct gv_rig rig;
-    struct gv_reply reply;
-    struct gv_fake *fake = begin(&rig, reply_slowly);
+    struct gv_fake *fake = begin(reply_slowly);
     rig.config.first_byte_timeout_ms = 300;
     gv_rig_start(&rig);
-    chat(&rig, &reply);
+    struct gv_reply reply = chat();
     CU_ASSERT_EQUAL(reply.status, 504);
-    gv_reply_deinit(&reply);
     gv_rig_stop(&rig);
     CU_ASSERT_EQUAL(atomic_load(&fake->gone_count), 1);
 }

@@ -3,17 +3,8 @@
  * worker and keeps the connection open; a valid one is passed on byte for byte.
  */
 #include "grapevine/proxy/local.h"
-#include "support/fake.h"
-#include "support/process.h"
-#include "support/rig.h"
-#include "support/suite.h"
-#include "support/talk.h"
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
+#include "support/harness.h"
 
-#define CHAT     "/v1/chat/completions"
 #define COMPLETE "/v1/completions"
 #define SAY      "{\"role\":\"user\",\"content\":\"hi\"}"
 
@@ -29,28 +20,17 @@ struct row {
         path, body, sizeof(body) - 1, status                                                       \
     }
 
-static void send_request(int fd, const char *path, const char *body, size_t len)
-{
-    char head[256];
-    snprintf(head, sizeof head, "POST %s HTTP/1.1\r\nHost: x\r\nContent-Length: %zu\r\n\r\n", path,
-             len);
-    CU_ASSERT(gv_talk_send_text(fd, head));
-    CU_ASSERT(gv_talk_send(fd, body, len));
-}
-
 /* All rows use one connection, so each answer also shows that the one before was read to its end.
  */
 static void check(const struct row *rows, size_t count)
 {
-    struct gv_rig rig;
     int served = 0;
     struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_ok);
     int fd = gv_talk_connect(rig.port);
     CU_ASSERT(count > 0);
     for (size_t i = 0; i < count; i++) {
-        struct gv_reply reply;
-        send_request(fd, rows[i].path, rows[i].body, rows[i].len);
-        gv_talk_read(fd, &reply);
+        CU_ASSERT(gv_talk_send_post(fd, rows[i].path, NULL, rows[i].body, rows[i].len));
+        struct gv_reply reply = gv_talk_read(fd);
         if (reply.status != rows[i].status) {
             printf("wanted %d, came %d for: %.80s\n", rows[i].status, reply.status, rows[i].body);
         }
@@ -62,7 +42,6 @@ static void check(const struct row *rows, size_t count)
             CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "\"invalid_request_error\""));
         }
         CU_ASSERT_EQUAL(atomic_load(&fake->request_count), served);
-        gv_reply_deinit(&reply);
     }
     close(fd);
     gv_rig_stop(&rig);
@@ -122,11 +101,9 @@ static void other_fields_of_the_wrong_type_are_left_to_the_engine(void)
 
 static void error_names_the_field_its_value_and_the_type_that_it_needs(void)
 {
-    struct gv_rig rig;
-    struct gv_reply reply;
     gv_rig_start_with(&rig, gv_fake_ok);
-    gv_talk_ask(rig.port, "POST", CHAT, NULL, "{\"model\":7}", &reply);
-    GV_CONSUME_REPLY(&reply, 400, "\\\"model\\\" is the number 7, not a string");
+    struct gv_reply reply = gv_talk_ask(rig.port, "POST", CHAT, NULL, "{\"model\":7}");
+    GV_ASSERT_REPLY(reply, 400, "\\\"model\\\" is the number 7, not a string");
     gv_rig_stop(&rig);
 }
 
@@ -134,11 +111,9 @@ static void error_names_the_field_its_value_and_the_type_that_it_needs(void)
 static void body_in_utf16_or_with_a_byte_order_mark_is_taken(void)
 {
     static const char plain[] = "{\"messages\":[]}";
-    struct gv_rig rig;
     struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_ok);
     int fd = gv_talk_connect(rig.port);
     for (int i = 0; i < 2; i++) {
-        struct gv_reply reply;
         char body[64] = "\xef\xbb\xbf{\"messages\":[]}";
         size_t len = strlen(body);
         if (i == 1) {
@@ -149,12 +124,11 @@ static void body_in_utf16_or_with_a_byte_order_mark_is_taken(void)
                 body[3 + 2 * at] = '\0';
             }
         }
-        send_request(fd, CHAT, body, len);
-        gv_talk_read(fd, &reply);
+        CU_ASSERT(gv_talk_send_post(fd, CHAT, NULL, body, len));
+        struct gv_reply reply = gv_talk_read(fd);
         CU_ASSERT_EQUAL(reply.status, 200);
         CU_ASSERT(gv_fake_was_sent(fake, "Content-Length: 15\r\n"));
         CU_ASSERT(gv_fake_was_sent(fake, "\r\n\r\n{\"messages\":[]}"));
-        gv_reply_deinit(&reply);
     }
     close(fd);
     gv_rig_stop(&rig);
@@ -164,21 +138,18 @@ static void body_in_utf16_or_with_a_byte_order_mark_is_taken(void)
 static void compressed_body_is_refused_with_the_name_of_its_encoding(void)
 {
     static const char *const codings[] = {"compress", "gzip, gzip", "br", "identity"};
-    struct gv_rig rig;
     struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_ok);
     for (size_t i = 0; i < sizeof codings / sizeof codings[0]; i++) {
-        struct gv_reply reply;
         char header[64];
         bool is_plain = strcmp(codings[i], "identity") == 0;
         snprintf(header, sizeof header, "Content-Encoding: %s\r\n", codings[i]);
-        gv_talk_ask(rig.port, "POST", CHAT, header, "{\"messages\":[]}", &reply);
+        struct gv_reply reply = gv_talk_ask(rig.port, "POST", CHAT, header, "{\"messages\":[]}");
         CU_ASSERT_EQUAL(reply.status, is_plain ? 200 : 415);
         if (!is_plain) {
             snprintf(header, sizeof header, "Content-Encoding: %s\"", codings[i]);
             CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, header));
             CU_ASSERT_PTR_NOT_NULL(strstr(reply.head, "Accept-Encoding: gzip, deflate, zstd\r\n"));
         }
-        gv_reply_deinit(&reply);
     }
     CU_ASSERT_EQUAL(atomic_load(&fake->request_count), 1);
     gv_rig_stop(&rig);
@@ -217,16 +188,13 @@ static char *nested(const char *field, size_t depth)
 static void json_of_a_hundred_thousand_levels_is_only_refused(void)
 {
     static const char *const fields[] = {"x", "tools", "prompt"};
-    struct gv_rig rig;
     gv_rig_init_with(&rig, gv_fake_ok);
     rig.config.max_payload_bytes = 1 << 20;
     gv_rig_start(&rig);
     for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
         char *body = nested(fields[i], 100000);
-        struct gv_reply reply;
-        gv_talk_ask(rig.port, "POST", CHAT, NULL, body, &reply);
+        struct gv_reply reply = gv_talk_ask(rig.port, "POST", CHAT, NULL, body);
         CU_ASSERT(reply.status == 200 || reply.status == 400);
-        gv_reply_deinit(&reply);
         free(body);
     }
     CU_ASSERT_EQUAL(gv_talk_status(rig.port, "POST", CHAT, NULL, "{\"messages\":[]}"), 200);
@@ -237,7 +205,6 @@ static void json_of_a_hundred_thousand_levels_is_only_refused(void)
  * read. */
 static void a_body_over_the_limit_is_refused_by_its_length(void)
 {
-    struct gv_rig rig;
     struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_ok);
     static const char *const lengths[] = {"104857600", "536870913", "9223372036854775807"};
     for (size_t i = 0; i < sizeof lengths / sizeof lengths[0]; i++) {
@@ -257,7 +224,6 @@ static void a_body_over_the_limit_is_refused_by_its_length(void)
 /* Requests that the router answers itself have a smaller limit. */
 static void bodies_answered_by_the_router_are_limited_to_eight_megabytes(void)
 {
-    struct gv_rig rig;
     gv_rig_init_with(&rig, gv_fake_ok);
     rig.config.max_payload_bytes = 512u << 20;
     gv_rig_start(&rig);
@@ -286,7 +252,6 @@ static void a_chunked_body_arrives_complete_however_it_is_cut(void)
     static const char body[] = "{\"model\":\"m\",\"messages\":[{\"role\":\"user\",\"content\":"
                                "\"gr\303\274n \\u00e4\"}],\"stream\":false}";
     size_t len = sizeof body - 1;
-    struct gv_rig rig;
     char length[64];
     struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_ok);
     snprintf(length, sizeof length, "Content-Length: %zu\r\n", len);
@@ -317,7 +282,6 @@ static void a_request_sent_byte_by_byte_is_the_same_request(void)
 {
     static const char text[] =
         "POST " CHAT " HTTP/1.1\r\nHost: x\r\nContent-Length: 15\r\n\r\n{\"messages\":[]}";
-    struct gv_rig rig;
     struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_ok);
     int fd = gv_talk_connect(rig.port);
     for (size_t cut = 0; cut < sizeof text - 1; cut += 7) {
@@ -343,14 +307,12 @@ static void body_in_utf32_is_refused_with_the_name_of_its_encoding(void)
         TEXT("\xff\xfe\0\0{\0\0\0}\0\0\0"),
         TEXT("\0\0\xfe\xff\0\0\0{\0\0\0}"),
     };
-    struct gv_rig rig;
     gv_rig_start_with(&rig, gv_fake_ok);
     int fd = gv_talk_connect(rig.port);
     for (size_t i = 0; i < sizeof bodies / sizeof bodies[0]; i++) {
-        struct gv_reply reply;
-        send_request(fd, CHAT, (const char *)bodies[i].data, bodies[i].len);
-        gv_talk_read(fd, &reply);
-        GV_CONSUME_REPLY(&reply, 400, "it is UTF-32");
+        CU_ASSERT(gv_talk_send_post(fd, CHAT, NULL, (const char *)bodies[i].data, bodies[i].len));
+        struct gv_reply reply = gv_talk_read(fd);
+        GV_ASSERT_REPLY(reply, 400, "it is UTF-32");
     }
     close(fd);
     gv_rig_stop(&rig);
@@ -371,7 +333,6 @@ static void body_in_another_encoding_names_its_model_at_every_known_path(void)
         TEXT("\xff\xfe{\0\"\0m\0o\0d\0e\0l\0\"\0:\0\"\0x\0\"\0}\0"),
         TEXT("\0{\0\"\0m\0o\0d\0e\0l\0\"\0:\0\"\0x\0\"\0}"),
     };
-    struct gv_rig rig;
     struct gv_fake *fake = gv_rig_init_with(&rig, gv_fake_ok);
     CU_ASSERT_EQUAL(gv_registry_set_metadata(rig.registry, gv_slice_text(fake->url), "m", NULL, 0),
                     GV_OK);
@@ -381,18 +342,17 @@ static void body_in_another_encoding_names_its_model_at_every_known_path(void)
     gv_rig_start(&rig);
     int fd = gv_talk_connect(rig.port);
     for (size_t i = 0; i < sizeof bodies / sizeof bodies[0]; i++) {
-        struct gv_reply reply;
         char length[64];
-        send_request(fd, "/tokenize", (const char *)bodies[i].data, bodies[i].len);
-        gv_talk_read(fd, &reply);
+        CU_ASSERT(
+            gv_talk_send_post(fd, "/tokenize", NULL, (const char *)bodies[i].data, bodies[i].len));
+        struct gv_reply reply = gv_talk_read(fd);
         CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "model_not_found"));
-        gv_reply_deinit(&reply);
-        send_request(fd, "/files", (const char *)bodies[i].data, bodies[i].len);
-        gv_talk_read(fd, &reply);
+        CU_ASSERT(
+            gv_talk_send_post(fd, "/files", NULL, (const char *)bodies[i].data, bodies[i].len));
+        reply = gv_talk_read(fd);
         CU_ASSERT_EQUAL(reply.status, 200);
         snprintf(length, sizeof length, "Content-Length: %zu\r\n", bodies[i].len);
         CU_ASSERT(gv_fake_was_sent(fake, length));
-        gv_reply_deinit(&reply);
     }
     close(fd);
     gv_rig_stop(&rig);

@@ -4,18 +4,8 @@
  * stalled_clients and hostile.
  */
 #include "grapevine/base/mem.h"
-#include "support/fake.h"
-#include "support/process.h"
-#include "support/replies.h"
-#include "support/rig.h"
-#include "support/suite.h"
-#include "support/talk.h"
+#include "support/harness.h"
 #include <poll.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <sys/socket.h>
-#include <unistd.h>
 
 #define HEAD    "POST /v1/chat/completions HTTP/1.1\r\nHost: x\r\n"
 #define BODY    "{\"messages\":[]}"
@@ -28,8 +18,7 @@ static atomic_bool may_end;
 static bool reply_held_stream(struct gv_fake *fake, int fd)
 {
     (void)fake;
-    gv_fake_say(fd, "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\n"
-                    "Transfer-Encoding: chunked\r\n\r\n9\r\ndata: a\n\n\r\n");
+    gv_fake_say(fd, GV_FAKE_STREAM_HEAD "9\r\ndata: a\n\n\r\n");
     while (!atomic_load(&may_end)) {
         gv_test_pause();
     }
@@ -40,12 +29,9 @@ static bool reply_held_stream(struct gv_fake *fake, int fd)
 /* Read an answer, after which the connection must end; its status. */
 static int last_status(int fd)
 {
-    struct gv_reply reply;
-    gv_talk_read(fd, &reply);
-    int status = reply.status;
+    struct gv_reply reply = gv_talk_read(fd);
     CU_ASSERT(gv_talk_read_end(fd));
-    gv_reply_deinit(&reply);
-    return status;
+    return reply.status;
 }
 
 /* ---- slow clients ---- */
@@ -53,7 +39,6 @@ static int last_status(int fd)
 static void a_head_that_never_ends_is_408_even_if_bytes_keep_arriving(void)
 {
     static const char *const pieces[] = {"", "a", "X: y\r\n"};
-    struct gv_rig rig;
     struct gv_fake *fake = gv_rig_init_with(&rig, gv_fake_ok);
     rig.config.client_head_timeout_ms = 400;
     rig.config.max_header_count = 256;
@@ -78,7 +63,6 @@ static void a_head_that_never_ends_is_408_even_if_bytes_keep_arriving(void)
 
 static void a_missing_body_is_408_and_allocates_no_memory(void)
 {
-    struct gv_rig rig;
     struct gv_fake *fake = gv_rig_init_with(&rig, gv_fake_ok);
     rig.config.client_body_timeout_ms = 300;
     rig.config.max_payload_bytes = 512u << 20;
@@ -99,7 +83,6 @@ static void a_missing_body_is_408_and_allocates_no_memory(void)
 
 static void a_silent_connection_is_closed_without_an_answer(void)
 {
-    struct gv_rig rig;
     gv_rig_init_with(&rig, gv_fake_ok);
     rig.config.client_idle_timeout_ms = 300;
     gv_rig_start(&rig);
@@ -130,7 +113,6 @@ static bool worker_has_one_more(struct gv_fake *fake)
 /* The router does not continue a stream only to find out minutes later that the client has gone. */
 static void a_half_closed_connection_counts_as_a_disconnect(void)
 {
-    struct gv_rig rig;
     struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_never);
     int fd = gv_talk_connect(rig.port);
     CU_ASSERT(gv_talk_send_text(fd, REQUEST));
@@ -147,7 +129,6 @@ static void a_half_closed_connection_counts_as_a_disconnect(void)
 /* An answer that was sent before the half close is delivered. */
 static void an_answer_sent_before_the_half_close_arrives(void)
 {
-    struct gv_rig rig;
     gv_rig_start_with(&rig, gv_fake_ok);
     int fd = gv_talk_connect(rig.port);
     CU_ASSERT(gv_talk_send_text(fd, PROBE));
@@ -161,7 +142,6 @@ static void an_answer_sent_before_the_half_close_arrives(void)
  * left. */
 static void a_reset_during_a_request_leaves_no_state(void)
 {
-    struct gv_rig rig;
     struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_ok);
     for (size_t cut = 0; cut < sizeof REQUEST - 1; cut++) {
         int fd = gv_talk_connect(rig.port);
@@ -176,7 +156,6 @@ static void a_reset_during_a_request_leaves_no_state(void)
 static void a_reset_before_the_answer_ends_the_workers_request(void)
 {
     static const char *const ahead[] = {"", PROBE, REQUEST, "POST /v1", HEAD "Content-Length: 9"};
-    struct gv_rig rig;
     struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_never);
     for (size_t i = 0; i < sizeof ahead / sizeof ahead[0];
          i++) { /* with pipelined requests behind it */
@@ -215,7 +194,6 @@ static void a_reset_during_an_answer_ends_the_workers_request(void)
     static const gv_fake_fn replies[] = {reply_head_then_never, reply_event_then_never,
                                          reply_half_a_chunk_then_never};
     for (size_t i = 0; i < sizeof replies / sizeof replies[0]; i++) {
-        struct gv_rig rig;
         struct gv_fake *fake = gv_rig_start_with(&rig, replies[i]);
         int fd = gv_talk_connect(rig.port);
         CU_ASSERT(gv_talk_send_text(fd, REQUEST));
@@ -279,7 +257,6 @@ static void ten_thousand_pipelined_requests_are_answered_in_order(void)
     enum {
         COUNT = 10000
     };
-    struct gv_rig rig;
     struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_ok);
     char *all = malloc(COUNT * 256);
     size_t len = 0;
@@ -298,7 +275,6 @@ static void ten_thousand_pipelined_requests_are_answered_in_order(void)
 
 static void requests_pipelined_after_a_stream_wait_for_its_end(void)
 {
-    struct gv_rig rig;
     char got[4096];
     gv_rig_start_with(&rig, reply_held_stream);
     atomic_store(&may_end, false);
@@ -345,7 +321,6 @@ static void pipelined_bytes_are_buffered_up_to_their_limit(void)
     static const uint32_t limits[] = {0, 64 * 1024, 8 * 1024 * 1024};
     static const size_t slack = 1024 * 1024; /* for one read, and for the growth of the buffer */
     for (size_t i = 0; i < sizeof limits / sizeof limits[0]; i++) {
-        struct gv_rig rig;
         gv_rig_init_with(&rig, reply_held_stream);
         rig.config.max_pipelined_bytes = limits[i];
         gv_rig_start(&rig);
@@ -392,7 +367,6 @@ static bool is_served(struct retrying *client)
 
 static void a_connection_over_the_limit_is_503_and_the_others_continue(void)
 {
-    struct gv_rig rig;
     int fds[4];
     gv_rig_init_with(&rig, gv_fake_ok);
     rig.config.max_connections = 4;
@@ -403,13 +377,11 @@ static void a_connection_over_the_limit_is_503_and_the_others_continue(void)
         CU_ASSERT_EQUAL(gv_talk_read_status(fds[i]), 200);
     }
     struct retrying fifth = {.port = rig.port, .fd = gv_talk_connect(rig.port)};
-    struct gv_reply refusal;
-    gv_talk_read(fifth.fd, &refusal);
-    GV_CONSUME_REPLY(&refusal, 503, "--max-connections");
+    struct gv_reply refusal = gv_talk_read(fifth.fd);
+    GV_ASSERT_REPLY(refusal, 503, "--max-connections");
     CU_ASSERT(gv_talk_read_end(fifth.fd));
     CU_ASSERT(gv_talk_send_text(fds[0], REQUEST));
-    CU_ASSERT_EQUAL(gv_talk_read_status(fds[0]), 200);
-    close(fds[0]);
+    CU_ASSERT_EQUAL(gv_talk_finish(fds[0]).status, 200);
     GV_AWAIT(is_served(&fifth)); /* refused connections take no place */
     close(fifth.fd);
     for (size_t i = 1; i < 4; i++) {

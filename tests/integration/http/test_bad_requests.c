@@ -8,18 +8,8 @@
  * row has the same result however it is divided, and e2e/framing that real servers behind the
  * router read it in the same way.
  */
-#include "support/fake.h"
-#include "support/process.h"
-#include "support/rig.h"
-#include "support/suite.h"
-#include "support/talk.h"
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <sys/socket.h>
-#include <unistd.h>
+#include "support/harness.h"
 
-#define CHAT     "/v1/chat/completions"
 #define P        "POST " CHAT " HTTP/1.1\r\nHost: x\r\n"
 #define J        "{\"messages\":[]}"
 #define CL       "Content-Length: 15\r\n"
@@ -91,14 +81,13 @@ static bool has_expected_statuses(const struct row *row, const char *text)
 
 /* All rows at the same time, each on its own connection, because a refused connection stays open
  * for a moment. */
-static void check_with(struct gv_rig *rig, struct gv_fake *fake, const struct row *rows,
-                       size_t count)
+static void check_with(struct gv_fake *fake, const struct row *rows, size_t count)
 {
     static int fds[ROWS_MAX];
     int served = 0;
     CU_ASSERT_FATAL(count > 0 && count <= ROWS_MAX);
     for (size_t i = 0; i < count; i++) {
-        fds[i] = gv_talk_connect(rig->port);
+        fds[i] = gv_talk_connect(rig.port);
         CU_ASSERT_FATAL(fds[i] >= 0);
         (void)gv_talk_send(fds[i], rows[i].bytes,
                            rows[i].len); /* the router may close the connection first */
@@ -116,9 +105,8 @@ static void check_with(struct gv_rig *rig, struct gv_fake *fake, const struct ro
 
 static void check(const struct row *rows, size_t count)
 {
-    struct gv_rig rig;
     struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_ok);
-    check_with(&rig, fake, rows, count);
+    check_with(fake, rows, count);
     gv_rig_stop(&rig);
 }
 
@@ -153,7 +141,6 @@ static void a_content_length_that_is_not_one_number_is_refused(void)
     };
     CHECK(rows);
     /* a body longer than its length: the rest is an invalid request */
-    struct gv_rig rig;
     gv_rig_start_with(&rig, gv_fake_ok);
     int statuses[4] = {0};
     int fd = gv_talk_connect(rig.port);
@@ -327,7 +314,6 @@ static void expect_and_upgrade_are_answered_or_refused(void)
                       "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n" J),
     };
     CHECK(rows);
-    struct gv_rig rig;
     struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_ok);
     /* without the body it gets 100 Continue, and waits */
     char got[2048];
@@ -372,7 +358,6 @@ static struct row repeated(int status, const char *before, const char *piece, si
 
 static void each_limit_is_exact(void)
 {
-    struct gv_rig rig;
     struct gv_fake *fake = gv_rig_init_with(&rig, gv_fake_ok);
     rig.config.max_head_bytes = 2048;
     rig.config.max_header_count = 20;
@@ -412,7 +397,7 @@ static void each_limit_is_exact(void)
         repeated(431, P TE "\r\nf\r\n" J "\r\n0\r\nX: ", "a", 80 - 4, "\r\n\r\n"),
         repeated(431, P TE "\r\nf\r\n" J "\r\n0\r\n", "X: y\r\n", 1 << 16, "\r\n"), /* endless */
     };
-    check_with(&rig, fake, rows, sizeof rows / sizeof rows[0]);
+    check_with(fake, rows, sizeof rows / sizeof rows[0]);
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         free((char *)(uintptr_t)rows[i].bytes);
     }
@@ -421,7 +406,6 @@ static void each_limit_is_exact(void)
 
 static void limits_of_zero_refuse_everything(void)
 {
-    struct gv_rig rig;
     struct gv_fake *fake = gv_rig_init_with(&rig, gv_fake_ok);
     rig.config.max_chunk_ext_bytes = 0;
     rig.config.max_trailer_bytes = 0;
@@ -431,7 +415,7 @@ static void limits_of_zero_refuse_everything(void)
         ROW(400, P TE "\r\nf;\r\n" J "\r\n0\r\n\r\n"),
         ROW(431, P TE "\r\nf\r\n" J "\r\n0\r\nX:\r\n\r\n"),
     };
-    check_with(&rig, fake, rows, sizeof rows / sizeof rows[0]);
+    check_with(fake, rows, sizeof rows / sizeof rows[0]);
     gv_rig_stop(&rig);
 }
 
@@ -439,7 +423,6 @@ static void limits_of_zero_refuse_everything(void)
 
 static void random_bytes_are_refused_and_reach_no_worker(void)
 {
-    struct gv_rig rig;
     uint64_t seed = 88172645463325252u;
     struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_ok);
     for (int i = 0; i < 300; i++) {

@@ -1,16 +1,10 @@
 /* test_compressed.c - compressed request bodies reach their worker plain, or are refused. */
 #include "support/h2_talk.h"
+#include "support/harness.h"
 #include "support/packing.h"
-#include "support/replies.h"
-#include "support/suite.h"
-#include "support/talk.h"
-#include <stdio.h>
-#include <unistd.h>
 
-#define CHAT  "/v1/chat/completions"
 #define LIMIT 90000u
 
-static struct gv_rig rig;
 static struct gv_fake *fake;
 static char text[LIMIT + 2];
 static struct gv_buf packed;
@@ -53,13 +47,6 @@ static void send_packed(int fd, const char *path, const char *coding, bool is_ch
     CU_ASSERT(!is_chunked || gv_talk_send_text(fd, "\r\n0\r\n\r\n"));
 }
 
-static void expect_answer(int fd, int status, const char *words)
-{
-    struct gv_reply reply;
-    gv_talk_read(fd, &reply);
-    GV_CONSUME_REPLY(&reply, status, words);
-}
-
 static void expect_plain_at_the_worker(void)
 {
     char length[64];
@@ -79,18 +66,18 @@ static void body_is_sent_on_plain_up_to_the_limit(void)
         enum packing packing = (enum packing)(i % PACK_COUNT);
         make_chat(packing, LIMIT + 1);
         send_packed(fd, paths[i % 3], packing_name(packing), false);
-        expect_answer(fd, 413, "--max-unpacked-size");
+        GV_ASSERT_REPLY(gv_talk_read(fd), 413, "--max-unpacked-size");
         make_chat(packing, i < PACK_COUNT ? LIMIT : 40 + i);
         send_packed(fd, paths[i % 3], packing_name(packing), i % 2 == 0);
-        expect_answer(fd, 200, "{}");
+        GV_ASSERT_REPLY(gv_talk_read(fd), 200, "{}");
         expect_plain_at_the_worker();
         packed.len -= 1;
         send_packed(fd, paths[i % 3], packing_name(packing), false);
-        expect_answer(fd, 400, "Content-Encoding says: it ends too early");
+        GV_ASSERT_REPLY(gv_talk_read(fd), 400, "Content-Encoding says: it ends too early");
     }
     CU_ASSERT(
         gv_talk_send_text(fd, "POST " CHAT " HTTP/1.1\r\nHost: h\r\nContent-Length: 2\r\n\r\n{}"));
-    expect_answer(fd, 200, "{}");
+    GV_ASSERT_REPLY(gv_talk_read(fd), 200, "{}");
     CU_ASSERT_EQUAL(atomic_load(&fake->request_count), 3 * PACK_COUNT + 1);
     close(fd);
     stop();
@@ -144,7 +131,7 @@ static void unpacked_body_counts_towards_the_buffer_memory(void)
     send_packed(held, CHAT, "zstd", false);
     GV_AWAIT(!gv_rig_is_unloaded(&rig));
     send_packed(refused, CHAT, "zstd", false);
-    expect_answer(refused, 503, "--max-buffer-memory");
+    GV_ASSERT_REPLY(gv_talk_read(refused), 503, "--max-buffer-memory");
     close(held);
     close(refused);
     stop();
@@ -182,13 +169,13 @@ static void unpacked_body_is_guarded_like_a_plain_one(void)
     pack(PACK_GZIP, gv_slice_text("{\"kv_transfer_params\":{\"a\":1},\"prompt\":\"kept\"}"),
          &packed);
     send_packed(fd, "/invocations", "gzip", false);
-    expect_answer(fd, 200, "{}");
+    GV_ASSERT_REPLY(gv_talk_read(fd), 200, "{}");
     CU_ASSERT(gv_fake_was_sent(fake, "kept") && !gv_fake_was_sent(fake, "kv_transfer"));
     gv_buf_clear(&packed);
     snprintf(text, sizeof text, "--b\r\nname=\"vllm_xargs\"%0999d", 0);
     pack(PACK_GZIP, gv_slice_text(text), &packed);
     send_packed(fd, "/v1/audio/transcriptions", "gzip", false);
-    expect_answer(fd, 400, "can steer an engine");
+    GV_ASSERT_REPLY(gv_talk_read(fd), 400, "can steer an engine");
     close(fd);
     stop();
 }

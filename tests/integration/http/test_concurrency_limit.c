@@ -4,17 +4,9 @@
  */
 #include "grapevine/base/prng.h"
 #include "grapevine/proxy/concurrency_limit.h"
-#include "support/fake.h"
-#include "support/process.h"
-#include "support/rig.h"
-#include "support/suite.h"
-#include "support/talk.h"
-#include "support/world.h"
+#include "support/harness.h"
 #include <pthread.h>
-#include <string.h>
-#include <unistd.h>
 
-#define CHAT "/v1/chat/completions"
 #define BODY "{\"model\":\"m\",\"messages\":[{\"role\":\"user\",\"content\":\"hello there\"}]}"
 
 static atomic_bool may_answer;
@@ -36,7 +28,6 @@ static bool reply_when_allowed(struct gv_fake *fake, int fd)
 }
 
 struct fixture {
-    struct gv_rig rig;
     struct gv_fake *fake;
     struct gv_concurrency_limiter *concurrency;
 };
@@ -48,13 +39,13 @@ static void begin(struct gv_concurrency_limits limits)
     atomic_store(&may_answer, false);
     atomic_store(&inside, 0);
     atomic_store(&inside_most, 0);
-    fixture.fake = gv_rig_init_with(&fixture.rig, reply_when_allowed);
+    fixture.fake = gv_rig_init_with(&rig, reply_when_allowed);
     CU_ASSERT_EQUAL_FATAL(gv_concurrency_new(limits, gv_clock_us(), &fixture.concurrency), GV_OK);
-    fixture.rig.shared.concurrency = fixture.concurrency;
-    fixture.rig.config.queue_size = limits.waiting_max;
-    fixture.rig.config.max_concurrent_requests = limits.running_max;
-    fixture.rig.config.rate_per_second = limits.per_second;
-    fixture.rig.config.queue_timeout_ms = 60000;
+    rig.shared.concurrency = fixture.concurrency;
+    rig.config.queue_size = limits.waiting_max;
+    rig.config.max_concurrent_requests = limits.running_max;
+    rig.config.rate_per_second = limits.per_second;
+    rig.config.queue_timeout_ms = 60000;
 }
 
 static struct gv_concurrency_stats stats(void)
@@ -72,33 +63,31 @@ static bool is_empty(void)
 static void end(void)
 {
     GV_AWAIT(is_empty());
-    gv_rig_stop(&fixture.rig);
+    gv_rig_stop(&rig);
     gv_concurrency_free(fixture.concurrency);
 }
 
 /* Send a request on a connection of its own, without reading the answer. */
 static int ask(void)
 {
-    return gv_talk_post(fixture.rig.port, CHAT, BODY);
+    return gv_talk_post(rig.port, CHAT, BODY);
 }
 
 static void expect(int fd, int status, const char *code)
 {
-    struct gv_reply reply;
-    gv_talk_read(fd, &reply);
+    struct gv_reply reply = gv_talk_read(fd);
     CU_ASSERT_EQUAL(reply.status, status);
     CU_ASSERT(reply.whole);
     if (code != NULL) {
         GV_ASSERT_HEADER(&reply, "X-SMG-Error-Code", code);
         GV_ASSERT_HEADER(&reply, "Retry-After", "1");
     }
-    gv_reply_deinit(&reply);
 }
 
 static void requests_over_the_limit_wait_and_over_the_queue_get_429(void)
 {
     begin((struct gv_concurrency_limits){.running_max = 1, .waiting_max = 1});
-    gv_rig_start(&fixture.rig);
+    gv_rig_start(&rig);
     int first = ask();
     GV_AWAIT(stats().running == 1);
     int second = ask();
@@ -106,7 +95,7 @@ static void requests_over_the_limit_wait_and_over_the_queue_get_429(void)
     int third = ask();
     expect(third, 429, "admission_queue_full");
     /* requests that go to no worker are not limited */
-    CU_ASSERT_EQUAL(gv_talk_get(fixture.rig.port, "/v1/models"), 200);
+    CU_ASSERT_EQUAL(gv_talk_get(rig.port, "/v1/models"), 200);
     GV_AWAIT(atomic_load(&inside) == 1);
     CU_ASSERT_EQUAL(atomic_load(&fixture.fake->request_count), 1);
     atomic_store(&may_answer, true);
@@ -122,8 +111,8 @@ static void requests_over_the_limit_wait_and_over_the_queue_get_429(void)
 static void a_queue_timeout_is_408_and_keeps_the_connection(void)
 {
     begin((struct gv_concurrency_limits){.running_max = 1, .waiting_max = 5});
-    fixture.rig.config.queue_timeout_ms = 150;
-    gv_rig_start(&fixture.rig);
+    rig.config.queue_timeout_ms = 150;
+    gv_rig_start(&rig);
     int first = ask();
     GV_AWAIT(stats().running == 1);
     int second = ask();
@@ -141,7 +130,7 @@ static void a_queue_timeout_is_408_and_keeps_the_connection(void)
 static void a_disconnect_in_the_queue_frees_its_place(void)
 {
     begin((struct gv_concurrency_limits){.running_max = 1, .waiting_max = 1});
-    gv_rig_start(&fixture.rig);
+    gv_rig_start(&rig);
     int first = ask();
     GV_AWAIT(stats().running == 1);
     int second = ask();
@@ -162,7 +151,7 @@ static void a_disconnect_in_the_queue_frees_its_place(void)
 static void a_disconnect_during_a_silent_answer_frees_its_place(void)
 {
     begin((struct gv_concurrency_limits){.running_max = 1});
-    gv_rig_start(&fixture.rig);
+    gv_rig_start(&rig);
     int first = ask();
     GV_AWAIT(stats().running == 1);
     close(first);
@@ -177,17 +166,14 @@ static void a_disconnect_during_a_silent_answer_frees_its_place(void)
 /* The answer to the request over the limit must contain these words. */
 static void expect_words(const char *words)
 {
-    struct gv_reply reply;
-    int fd = ask();
-    gv_talk_read(fd, &reply);
-    GV_CONSUME_REPLY(&reply, 429, words);
-    close(fd);
+    struct gv_reply reply = gv_talk_finish(ask());
+    GV_ASSERT_REPLY(reply, 429, words);
 }
 
 static void a_refusal_names_the_limit_that_was_reached(void)
 {
     begin((struct gv_concurrency_limits){.running_max = 1, .waiting_max = 1});
-    gv_rig_start(&fixture.rig);
+    gv_rig_start(&rig);
     int first = ask();
     GV_AWAIT(stats().running == 1);
     int second = ask();
@@ -200,7 +186,7 @@ static void a_refusal_names_the_limit_that_was_reached(void)
     close(second);
     end();
     begin((struct gv_concurrency_limits){.per_second = 0.001, .waiting_max = 0});
-    gv_rig_start(&fixture.rig);
+    gv_rig_start(&rig);
     atomic_store(&may_answer, true);
     first = ask();
     expect(first, 200, NULL);
@@ -214,7 +200,7 @@ static void requests_over_the_rate_are_delayed_and_none_is_lost(void)
 {
     begin((struct gv_concurrency_limits){.per_second = 20, .waiting_max = 100});
     atomic_store(&may_answer, true);
-    gv_rig_start(&fixture.rig);
+    gv_rig_start(&rig);
     int fds[30];
     uint64_t from_ms = gv_test_now_ms();
     for (int i = 0; i < 30; i++) {
@@ -248,7 +234,6 @@ static void *send_requests(void *owner)
     gv_prng_init(&prng, stormer->seed);
     for (int i = 0; i < STORM_REQUESTS; i++) {
         int fd = ask();
-        struct gv_reply reply;
         if (stormer->leaves && i % 4 == 3) {
             if (gv_prng_below(&prng, 2) == 0) {
                 gv_test_pause();
@@ -256,11 +241,10 @@ static void *send_requests(void *owner)
             close(fd);
             continue;
         }
-        gv_talk_read(fd, &reply);
+        struct gv_reply reply = gv_talk_read(fd);
         stormer->answered += reply.status == 200 ? 1 : 0;
         stormer->refused += reply.status == 429 ? 1 : 0;
         CU_ASSERT(reply.status == 200 || reply.status == 429);
-        gv_reply_deinit(&reply);
         close(fd);
     }
     return NULL;
@@ -287,7 +271,7 @@ static void under_load_the_worker_never_has_more_requests_than_the_limit(void)
     int refused = 0;
     begin((struct gv_concurrency_limits){.running_max = 3, .waiting_max = 2});
     atomic_store(&may_answer, true);
-    gv_rig_start(&fixture.rig);
+    gv_rig_start(&rig);
     run_load(false, &answered, &refused);
     CU_ASSERT_EQUAL(answered + refused, STORM_THREADS * STORM_REQUESTS);
     CU_ASSERT(answered > 0);
@@ -301,7 +285,7 @@ static void after_many_disconnects_no_request_is_counted(void)
     int refused = 0;
     begin((struct gv_concurrency_limits){.running_max = 3, .waiting_max = STORM_THREADS});
     atomic_store(&may_answer, true);
-    gv_rig_start(&fixture.rig);
+    gv_rig_start(&rig);
     run_load(true, &answered, &refused);
     CU_ASSERT(answered > 0);
     GV_AWAIT(is_empty());
@@ -311,26 +295,21 @@ static void after_many_disconnects_no_request_is_counted(void)
 
 /* ---- the real program ---- */
 
-static struct gv_world world;
-
 static void the_limits_apply_to_all_loops_of_a_node_together(void)
 {
     static const char *const flags[] = {
         "--threads", "2", "--max-concurrent-requests", "1", "--queue-size", "2", NULL};
     static const char *const slow[] = {"--decode-ms", "20", NULL};
-    gv_world_init(&world, 1, slow);
-    struct gv_world_node *node = gv_world_add_ready_node(&world, flags);
+    struct gv_world_node *node = gv_world_start_with(&world, 1, slow, flags);
     int counts[2] = {0, 0};
     int fds[12];
     for (int i = 0; i < 12; i++) {
         fds[i] = gv_world_send_chat(node, "one of a dozen", false);
     }
     for (int i = 0; i < 12; i++) {
-        struct gv_reply reply;
-        gv_talk_read(fds[i], &reply);
+        struct gv_reply reply = gv_talk_read(fds[i]);
         CU_ASSERT(reply.status == 200 || reply.status == 429);
         counts[reply.status == 200 ? 0 : 1] += 1;
-        gv_reply_deinit(&reply);
         close(fds[i]);
     }
     CU_ASSERT(counts[0] >= 3); /* one at the worker, two waiting */
@@ -353,22 +332,19 @@ static bool reply_but_chats(struct gv_fake *fake, int fd)
 /* When the running request ends, the waiting one would start, while its client is being closed. */
 static void a_node_stops_while_one_request_runs_and_another_waits(void)
 {
-    memset(&world, 0, sizeof world);
-    static struct gv_fake fake;
-    gv_fake_start(&fake, reply_but_chats);
+    struct gv_fake *fake = gv_fake_start(reply_but_chats);
     const char *flags[] = {
-        "--worker-urls",       fake.url, "--max-concurrent-requests",    "1", "--threads", "1",
-        "--drain-settle-secs", "0",      "--shutdown-grace-period-secs", "0", NULL};
+        "--worker-urls",       fake->url, "--max-concurrent-requests",    "1", "--threads", "1",
+        "--drain-settle-secs", "0",       "--shutdown-grace-period-secs", "0", NULL};
     struct gv_world_node *node = gv_world_add_node(&world, flags);
     GV_AWAIT_FATAL(gv_world_node_is_ready(node));
     int first = gv_world_send_chat(node, "one", false);
     int second = gv_world_send_chat(node, "two", false);
-    GV_AWAIT(gv_talk_says(node->metrics_port, "/metrics", "\ngv_admission_waiting 1\n"));
+    GV_AWAIT(gv_world_has_metric(node, "\ngv_admission_waiting 1\n"));
     CU_ASSERT_EQUAL(gv_process_stop(&node->process), 0);
     close(first);
     close(second);
     gv_world_end(&world);
-    gv_fake_stop(&fake);
 }
 
 GV_SUITE("integration/concurrency_limit",

@@ -2,29 +2,12 @@
  * test_hostile.c - the data path with hostile peers and without free descriptors.
  */
 #include "grapevine/base/mem.h"
-#include "support/fake.h"
-#include "support/process.h"
-#include "support/rig.h"
-#include "support/suite.h"
-#include "support/talk.h"
+#include "support/harness.h"
 #include <errno.h>
 #include <fcntl.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/resource.h>
-#include <sys/socket.h>
-#include <unistd.h>
 
-#define CHAT "/v1/chat/completions"
 #define BODY "{\"model\":\"m\",\"messages\":[{\"role\":\"user\",\"content\":\"hello there\"}]}"
-
-static bool reply_hello(struct gv_fake *fake, int fd)
-{
-    (void)fake;
-    gv_fake_say(fd, "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello");
-    return true;
-}
 
 /* ---- a client that sends requests and never reads ---- */
 
@@ -79,7 +62,6 @@ static size_t count_answers(int fd, size_t wanted)
 
 static void answers_that_are_not_read_use_limited_memory(void)
 {
-    struct gv_rig rig;
     gv_rig_init(&rig);
     gv_rig_start(&rig);
     int fd = gv_talk_connect(rig.port);
@@ -96,10 +78,8 @@ static void answers_that_are_not_read_use_limited_memory(void)
 
 static void a_shortage_of_descriptors_does_not_open_a_workers_breaker(void)
 {
-    struct gv_rig rig;
-    struct gv_reply reply;
     char request[512];
-    gv_rig_init_with(&rig, reply_hello);
+    gv_rig_init_with(&rig, gv_fake_plain_hello);
     rig.config.disable_retries = 1;
     rig.config.cb_failure_threshold = 1;
     gv_rig_start(&rig);
@@ -115,10 +95,9 @@ static void a_shortage_of_descriptors_does_not_open_a_workers_breaker(void)
     struct rlimit none = {.rlim_cur = 3, .rlim_max = before.rlim_max};
     CU_ASSERT_EQUAL_FATAL(setrlimit(RLIMIT_NOFILE, &none), 0);
     CU_ASSERT(gv_talk_send_text(fd, request));
-    gv_talk_read(fd, &reply);
+    struct gv_reply reply = gv_talk_read(fd);
     CU_ASSERT_EQUAL_FATAL(setrlimit(RLIMIT_NOFILE, &before), 0);
     CU_ASSERT_EQUAL(reply.status, 502);
-    gv_reply_deinit(&reply);
     CU_ASSERT(gv_talk_send_text(fd, request));
     CU_ASSERT_EQUAL(gv_talk_read_status(fd), 200); /* the breaker is still closed */
     close(fd);
@@ -128,16 +107,11 @@ static void a_shortage_of_descriptors_does_not_open_a_workers_breaker(void)
 /* ---- a cut answer that could look complete ---- */
 
 /* One event, then the connection is closed in the middle of the stream. */
-static bool reply_cut(struct gv_fake *fake, int fd)
-{
-    (void)fake;
-    gv_fake_say(fd, "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n9\r\ndata: x\n\n\r\n");
-    return false;
-}
+GV_FAKE_LAST_REPLY(reply_cut,
+                   "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n9\r\ndata: x\n\n\r\n")
 
 static void a_cut_answer_to_http_1_0_ends_with_a_reset(void)
 {
-    struct gv_rig rig;
     char request[512];
     char got[4096];
     gv_rig_start_with(&rig, reply_cut);

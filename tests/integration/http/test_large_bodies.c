@@ -3,16 +3,7 @@
  * which that is done.
  */
 #include "grapevine/api/effort.h"
-#include "support/fake.h"
-#include "support/rig.h"
-#include "support/suite.h"
-#include "support/talk.h"
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
-
-#define CHAT "/v1/chat/completions"
+#include "support/harness.h"
 
 /* Answer with the length and the sum of the bytes of the request's body. */
 static bool answer_one(struct gv_fake *fake, int fd)
@@ -43,26 +34,19 @@ static bool answer_one(struct gv_fake *fake, int fd)
         got += (size_t)count;
     }
     char text[64];
-    char answer[160];
+
     snprintf(text, sizeof text, "%zu %llu", len, (unsigned long long)sum);
-    snprintf(answer, sizeof answer, "HTTP/1.1 200 OK\r\nContent-Length: %zu\r\n\r\n%s",
-             strlen(text), text);
-    return gv_talk_send_text(fd, answer);
+    gv_fake_answer(fd, 200, text);
+    return true;
 }
 
-static void begin(struct gv_rig *rig, struct gv_fake *worker)
+static void begin(void)
 {
-    gv_fake_start_reading(worker, answer_one);
-    gv_rig_init(rig);
-    rig->config.max_payload_bytes = 64u << 20;
-    gv_rig_add_worker(rig, worker->url, GV_POOL_REGULAR, GV_WORKER_READY);
-    gv_rig_start(rig);
-}
-
-static void end(struct gv_rig *rig, struct gv_fake *worker)
-{
-    gv_rig_stop(rig);
-    gv_fake_stop(worker);
+    struct gv_fake *worker = gv_fake_start_reading(answer_one);
+    gv_rig_init(&rig);
+    rig.config.max_payload_bytes = 64u << 20;
+    gv_rig_add_worker(&rig, worker->url, GV_POOL_REGULAR, GV_WORKER_READY);
+    gv_rig_start(&rig);
 }
 
 /* A chat request of exactly `len` bytes. Owned by the caller. */
@@ -85,11 +69,8 @@ static void body_reaches_the_worker_whole_wherever_it_was_read(void)
 {
     static const size_t lengths[] = {GV_EFFORT_LOW_BYTES, GV_EFFORT_LOW_BYTES + 1,
                                      18 * GV_EFFORT_LOW_BYTES};
-    struct gv_rig rig;
-    struct gv_fake worker;
-    begin(&rig, &worker);
+    begin();
     for (size_t i = 0; i < sizeof lengths / sizeof lengths[0]; i++) {
-        struct gv_reply reply;
         char wanted[64];
         char *body = body_of(lengths[i]);
         uint64_t sum = 0;
@@ -97,38 +78,32 @@ static void body_reaches_the_worker_whole_wherever_it_was_read(void)
             sum += (uint8_t)body[at];
         }
         snprintf(wanted, sizeof wanted, "%zu %llu", lengths[i], (unsigned long long)sum);
-        gv_talk_ask(rig.port, "POST", CHAT, NULL, body, &reply);
+        struct gv_reply reply = gv_talk_ask(rig.port, "POST", CHAT, NULL, body);
         CU_ASSERT_EQUAL(reply.status, 200);
         CU_ASSERT_STRING_EQUAL(reply.body, wanted);
-        gv_reply_deinit(&reply);
         free(body);
     }
-    end(&rig, &worker);
+    gv_rig_stop(&rig);
 }
 
 static void large_body_that_is_invalid_is_refused_with_the_reason(void)
 {
-    struct gv_rig rig;
-    struct gv_fake worker;
-    struct gv_reply reply;
-    begin(&rig, &worker);
+    begin();
     char *body = body_of(GV_EFFORT_LOW_BYTES + 1);
     body[100] = '\xff';
-    gv_talk_ask(rig.port, "POST", CHAT, NULL, body, &reply);
-    GV_CONSUME_REPLY(&reply, 400, "it is not UTF-8");
+    struct gv_reply reply = gv_talk_ask(rig.port, "POST", CHAT, NULL, body);
+    GV_ASSERT_REPLY(reply, 400, "it is not UTF-8");
     free(body);
-    end(&rig, &worker);
+    gv_rig_stop(&rig);
 }
 
 /* The client goes while its body is read. end() asserts that nothing is left of the request. */
 static void client_that_leaves_while_its_body_is_read_leaves_nothing_behind(void)
 {
-    struct gv_rig rig;
-    struct gv_fake worker;
     size_t len = 16u << 20;
     char head[128];
     char *body = body_of(len);
-    begin(&rig, &worker);
+    begin();
     snprintf(head, sizeof head, "POST " CHAT " HTTP/1.1\r\nHost: x\r\nContent-Length: %zu\r\n\r\n",
              len);
     for (int i = 0; i < 4; i++) {
@@ -138,7 +113,7 @@ static void client_that_leaves_while_its_body_is_read_leaves_nothing_behind(void
         close(fd);
     }
     free(body);
-    end(&rig, &worker);
+    gv_rig_stop(&rig);
 }
 
 GV_SUITE("integration/large_bodies", GV_CASE(body_reaches_the_worker_whole_wherever_it_was_read),

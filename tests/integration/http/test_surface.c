@@ -3,27 +3,14 @@
  * are passed on, errors of workers.
  */
 #include "grapevine/proxy/tenants.h"
-#include "support/fake.h"
-#include "support/rig.h"
-#include "support/suite.h"
-#include "support/talk.h"
-#include <stdio.h>
-#include <string.h>
-#include <unistd.h>
+#include "support/harness.h"
 
-#define CHAT "/v1/chat/completions"
 #define BODY "{\"model\":\"m\",\"messages\":[{\"role\":\"user\",\"content\":\"hello there\"}]}"
 
-static struct gv_rig rig;
 static struct gv_fake *fake;
 
-static bool reply_hello(struct gv_fake *worker, int fd)
-{
-    (void)worker;
-    gv_fake_say(fd, "HTTP/1.1 200 OK\r\nAccess-Control-Allow-Origin: https://worker\r\n"
-                    "Content-Length: 5\r\n\r\nhello");
-    return true;
-}
+GV_FAKE_REPLY(reply_hello, "HTTP/1.1 200 OK\r\nAccess-Control-Allow-Origin: https://worker\r\n"
+                           "Content-Length: 5\r\n\r\nhello")
 
 #define ERROR_BODY "{\"object\":\"error\" , \"message\":\"\xc3\xa4 too long\",\"code\":40303}\n"
 
@@ -53,33 +40,29 @@ static void cors_requests_of_other_origins_are_answered(void)
 {
     static char key[] = "sesame";
     static char *keys[] = {key};
-    struct gv_reply reply;
     fake = gv_rig_init_with(&rig, reply_hello);
     rig.config.api_keys.items = keys;
     rig.config.api_keys.count = 1;
     gv_rig_start(&rig);
-    gv_talk_ask(rig.port, "OPTIONS", CHAT,
-                "Origin: https://a\r\nAccess-Control-Request-Method: POST\r\n"
-                "Access-Control-Request-Headers: authorization\r\n",
-                NULL, &reply);
+    struct gv_reply reply =
+        gv_talk_ask(rig.port, "OPTIONS", CHAT,
+                    "Origin: https://a\r\nAccess-Control-Request-Method: POST\r\n"
+                    "Access-Control-Request-Headers: authorization\r\n",
+                    NULL);
     CU_ASSERT_EQUAL(reply.status, 200); /* without a key, which browsers do not send here */
     CU_ASSERT_EQUAL(reply.body_len, 0);
     expect_header(&reply, "Access-Control-Allow-Origin", "*");
     expect_header(&reply, "Access-Control-Allow-Headers", "authorization");
-    gv_reply_deinit(&reply);
-    gv_talk_ask(rig.port, "POST", CHAT, "Origin: https://a\r\n", BODY, &reply);
+    reply = gv_talk_ask(rig.port, "POST", CHAT, "Origin: https://a\r\n", BODY);
     CU_ASSERT_EQUAL(reply.status, 401); /* which the page is allowed to read */
     expect_header(&reply, "Access-Control-Allow-Origin", "*");
-    gv_reply_deinit(&reply);
-    gv_talk_ask(rig.port, "POST", CHAT, "Origin: https://a\r\nAuthorization: Bearer sesame\r\n",
-                BODY, &reply);
+    reply = gv_talk_ask(rig.port, "POST", CHAT,
+                        "Origin: https://a\r\nAuthorization: Bearer sesame\r\n", BODY);
     CU_ASSERT_EQUAL(reply.status, 200);
     expect_header(&reply, "Access-Control-Allow-Origin", "*");
     CU_ASSERT_PTR_NULL(strstr(reply.head, "https://worker"));
-    gv_reply_deinit(&reply);
-    gv_talk_ask(rig.port, "POST", CHAT, "Authorization: Bearer sesame\r\n", BODY, &reply);
+    reply = gv_talk_ask(rig.port, "POST", CHAT, "Authorization: Bearer sesame\r\n", BODY);
     expect_header(&reply, "Access-Control-Allow-Origin", "https://worker");
-    gv_reply_deinit(&reply);
     gv_rig_stop(&rig);
 }
 
@@ -150,19 +133,16 @@ static void with_a_list_only_its_origins_are_allowed(void)
 {
     static char origin[] = "https://a";
     static char *origins[] = {origin};
-    struct gv_reply reply;
     fake = gv_rig_init_with(&rig, reply_hello);
     rig.config.cors_allowed_origins.items = origins;
     rig.config.cors_allowed_origins.count = 1;
     gv_rig_start(&rig);
-    gv_talk_ask(rig.port, "POST", CHAT, "Origin: https://a\r\n", BODY, &reply);
+    struct gv_reply reply = gv_talk_ask(rig.port, "POST", CHAT, "Origin: https://a\r\n", BODY);
     expect_header(&reply, "Access-Control-Allow-Origin", "https://a");
-    gv_reply_deinit(&reply);
-    gv_talk_ask(rig.port, "POST", CHAT, "Origin: https://b\r\n", BODY, &reply);
+    reply = gv_talk_ask(rig.port, "POST", CHAT, "Origin: https://b\r\n", BODY);
     CU_ASSERT_EQUAL(reply.status, 200); /* the browser does not give it to the page */
     expect_header(&reply, "Access-Control-Allow-Origin", NULL);
     expect_header(&reply, "Vary", "Origin");
-    gv_reply_deinit(&reply);
     gv_rig_stop(&rig);
 }
 
@@ -203,18 +183,16 @@ static void the_request_id_comes_from_the_first_configured_header(void)
     static char first[] = "x-own-id";
     static char second[] = "x-request-id";
     static char *names[] = {first, second};
-    struct gv_reply reply;
     fake = gv_rig_init_with(&rig, reply_hello);
     rig.config.request_id_headers.items = names;
     rig.config.request_id_headers.count = 2;
     gv_rig_start(&rig);
-    gv_talk_ask(rig.port, "POST", CHAT, "X-Request-Id: two\r\nX-Own-Id: one\r\n", BODY, &reply);
+    struct gv_reply reply =
+        gv_talk_ask(rig.port, "POST", CHAT, "X-Request-Id: two\r\nX-Own-Id: one\r\n", BODY);
     expect_header(&reply, "x-request-id", "one");
     CU_ASSERT(gv_fake_was_sent(fake, "x-request-id: one-"));
-    gv_reply_deinit(&reply);
-    gv_talk_ask(rig.port, "POST", CHAT, "X-Correlation-Id: no\r\n", BODY, &reply);
+    reply = gv_talk_ask(rig.port, "POST", CHAT, "X-Correlation-Id: no\r\n", BODY);
     CU_ASSERT_PTR_NOT_NULL(strstr(reply.head, "x-request-id: chatcmpl-"));
-    gv_reply_deinit(&reply);
     gv_rig_stop(&rig);
 }
 
@@ -227,16 +205,14 @@ static void each_endpoint_has_its_prefix_of_ids(void)
                  {"/v1/completions", "x-request-id: cmpl-"},
                  {"/generate", "x-request-id: gnt-"},
                  {"/v1/embeddings", "x-request-id: req-"}};
-    struct gv_reply reply;
     fake = gv_rig_start_with(&rig, reply_hello);
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        gv_talk_ask(rig.port, "POST", cases[i].path, NULL,
-                    "{\"model\":\"m\",\"prompt\":\"a\",\"text\":\"a\",\"input\":\"a\","
-                    "\"messages\":[]}",
-                    &reply);
+        struct gv_reply reply =
+            gv_talk_ask(rig.port, "POST", cases[i].path, NULL,
+                        "{\"model\":\"m\",\"prompt\":\"a\",\"text\":\"a\",\"input\":\"a\","
+                        "\"messages\":[]}");
         CU_ASSERT_EQUAL(reply.status, 200);
         CU_ASSERT_PTR_NOT_NULL(strstr(reply.head, cases[i].prefix));
-        gv_reply_deinit(&reply);
     }
     gv_rig_stop(&rig);
 }
@@ -261,30 +237,25 @@ static void trace_headers_pass_both_header_policies_and_cookies_one(void)
 
 static void a_workers_error_is_passed_on_byte_for_byte(void)
 {
-    struct gv_reply reply;
     fake = gv_rig_start_with(&rig, reply_error);
-    gv_talk_ask(rig.port, "POST", CHAT, NULL, BODY, &reply);
+    struct gv_reply reply = gv_talk_ask(rig.port, "POST", CHAT, NULL, BODY);
     CU_ASSERT_EQUAL(reply.status, 422);
     CU_ASSERT_STRING_EQUAL(reply.body, ERROR_BODY);
     expect_header(&reply, "Content-Type", "application/problem+json");
-    gv_reply_deinit(&reply);
     gv_rig_stop(&rig);
 }
 
 /* Where the workers are is for the log. */
 static void an_error_names_the_worker_by_its_id(void)
 {
-    struct gv_reply reply;
     struct gv_worker worker = {.url = "http://127.0.0.1:1"}; /* nobody listens there */
     gv_rig_init(&rig);
     gv_rig_add_worker(&rig, worker.url, GV_POOL_REGULAR, GV_WORKER_READY);
     gv_rig_start(&rig);
     gv_worker_identify(&worker);
-    gv_talk_ask(rig.port, "POST", CHAT, NULL, BODY, &reply);
-    CU_ASSERT_EQUAL(reply.status, 502);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, worker.id));
+    struct gv_reply reply = gv_talk_ask(rig.port, "POST", CHAT, NULL, BODY);
+    GV_ASSERT_REPLY(reply, 502, worker.id);
     CU_ASSERT_PTR_NULL(strstr(reply.body, "127.0.0.1"));
-    gv_reply_deinit(&reply);
     gv_rig_stop(&rig);
 }
 

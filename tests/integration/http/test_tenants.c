@@ -4,12 +4,8 @@
  * The number of accepted requests is compared with the time that has really passed, so the speed
  * of the machine does not matter.
  */
-#include "support/suite.h"
-#include "support/world.h"
+#include "support/harness.h"
 
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <time.h>
 
 #define RATE 40
@@ -33,36 +29,15 @@ static double now_s(void)
     return (double)time.tv_sec + (double)time.tv_nsec / 1e9;
 }
 
-static int ask(struct gv_world_node *node, const char *key, struct gv_reply *reply)
+static struct gv_reply ask(struct gv_world_node *node, const char *key)
 {
-    char header[100] = "";
-    if (key != NULL) {
-        (void)snprintf(header, sizeof header, "Authorization: Bearer %s\r\n", key);
-    }
-    char *body = gv_world_chat_body("hello", false);
-    gv_talk_ask(node->port, "POST", "/v1/chat/completions", header, body, reply);
-    free(body);
-    return reply->status;
-}
-
-static int status_of(struct gv_world_node *node, const char *key)
-{
-    struct gv_reply reply;
-    int status = ask(node, key, &reply);
-    gv_reply_deinit(&reply);
-    return status;
+    return gv_world_ask(node, CHAT, gv_talk_bearer(key), "hello");
 }
 
 /* The rate that a node allows the tenant acme, in requests per second; -1: not reported. */
 static double share_of(struct gv_world_node *node)
 {
-    struct gv_reply reply;
-    static const char line[] = "gv_tenant_share{tenant=\"acme\"} ";
-    gv_talk_ask(node->metrics_port, "GET", "/metrics", NULL, NULL, &reply);
-    const char *at = reply.body == NULL ? NULL : strstr(reply.body, line);
-    double share = at == NULL ? -1 : strtod(at + sizeof line - 1, NULL);
-    gv_reply_deinit(&reply);
-    return share;
+    return gv_talk_number(node->metrics_port, "/metrics", "gv_tenant_share{tenant=\"acme\"} ", -1);
 }
 
 static bool has_third(struct gv_world_node *node)
@@ -71,27 +46,26 @@ static bool has_third(struct gv_world_node *node)
     return share > RATE / 3.0 - 0.1 && share < RATE / 3.0 + 0.1;
 }
 
-static void start_three(struct gv_world *world)
+static void start_three(void)
 {
-    gv_world_init(world, 1, NULL);
+    gv_world_init(&world, 1, NULL);
     for (int i = 0; i < 3; i++) {
-        gv_world_add_node(world, flags);
+        gv_world_add_node(&world, flags);
     }
-    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(world));
+    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
     for (int i = 0; i < 3; i++) { /* and have found each other */
-        GV_AWAIT_FATAL(has_third(&world->nodes[i]));
+        GV_AWAIT_FATAL(has_third(&world.nodes[i]));
     }
 }
 
 static void a_tenants_key_allows_requests_but_no_administration(void)
 {
-    struct gv_world world;
-    start_three(&world);
-    CU_ASSERT_EQUAL(status_of(&world.nodes[0], "sk-acme"), 200);
-    CU_ASSERT_EQUAL(status_of(&world.nodes[0], "sk-umb"), 200);
-    CU_ASSERT_EQUAL(status_of(&world.nodes[0], "sk-acm"), 401);
-    CU_ASSERT_EQUAL(status_of(&world.nodes[0], "acme:sk-acme"), 401);
-    CU_ASSERT_EQUAL(status_of(&world.nodes[0], NULL), 401);
+    start_three();
+    CU_ASSERT_EQUAL(ask(&world.nodes[0], "sk-acme").status, 200);
+    CU_ASSERT_EQUAL(ask(&world.nodes[0], "sk-umb").status, 200);
+    CU_ASSERT_EQUAL(ask(&world.nodes[0], "sk-acm").status, 401);
+    CU_ASSERT_EQUAL(ask(&world.nodes[0], "acme:sk-acme").status, 401);
+    CU_ASSERT_EQUAL(ask(&world.nodes[0], NULL).status, 401);
     CU_ASSERT_EQUAL(gv_talk_status(world.nodes[0].metrics_port, "GET", "/workers",
                                    "Authorization: Bearer sk-acme\r\n", NULL),
                     401);
@@ -99,21 +73,19 @@ static void a_tenants_key_allows_requests_but_no_administration(void)
 }
 
 /* Send `asks` requests, `streak` to each node in turn. Returns how many were accepted. */
-static long spend(struct gv_world *world, int streak, long asks, double *passed_s, long *refused)
+static long spend(int streak, long asks, double *passed_s, long *refused)
 {
     long admitted = 0;
     double from_s = now_s();
     for (long i = 0; i < asks; i++) {
-        struct gv_reply reply;
-        int status = ask(&world->nodes[i / streak % 3], "sk-acme", &reply);
-        CU_ASSERT_TRUE(status == 200 || status == 429);
-        if (status == 429) {
+        struct gv_reply reply = ask(&world.nodes[i / streak % 3], "sk-acme");
+        CU_ASSERT_TRUE(reply.status == 200 || reply.status == 429);
+        if (reply.status == 429) {
             *refused += 1;
             CU_ASSERT_PTR_NOT_NULL(strstr(reply.head, "Retry-After: "));
             CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "tenant_rate_limited"));
         }
-        admitted += status == 200;
-        gv_reply_deinit(&reply);
+        admitted += reply.status == 200;
     }
     *passed_s = now_s() - from_s;
     return admitted;
@@ -122,31 +94,29 @@ static long spend(struct gv_world *world, int streak, long asks, double *passed_
 /* One second's worth was available at the start, and one request more per node. */
 static void a_tenants_rate_limit_holds_over_all_nodes_together(void)
 {
-    struct gv_world world;
-    start_three(&world);
+    start_three();
     double passed_s;
     long refused = 0;
-    long admitted = spend(&world, 1, 1500, &passed_s, &refused);
+    long admitted = spend(1, 1500, &passed_s, &refused);
     printf("  in turns: %ld of 1500 in %.2f s\n", admitted, passed_s);
     CU_ASSERT_TRUE((double)admitted <= 1.05 * RATE * passed_s + RATE + 3);
     CU_ASSERT_TRUE(admitted > 0 && admitted + refused == 1500);
-    admitted = spend(&world, 500, 1500, &passed_s, &refused); /* each to another node */
+    admitted = spend(500, 1500, &passed_s, &refused); /* each to another node */
     printf("  in streaks: %ld of 1500 in %.2f s\n", admitted, passed_s);
     CU_ASSERT_TRUE((double)admitted <= 1.05 * RATE * passed_s + RATE + 3);
-    CU_ASSERT_EQUAL(status_of(&world.nodes[0], "sk-umb"), 200); /* this tenant has no limit */
+    CU_ASSERT_EQUAL(ask(&world.nodes[0], "sk-umb").status, 200); /* this tenant has no limit */
     gv_world_end(&world);
 }
 
 static bool has_most_of_rate(struct gv_world_node *node)
 {
-    (void)status_of(node, "sk-acme");
+    (void)ask(node, "sk-acme").status;
     return share_of(node) > 0.9 * RATE;
 }
 
 static void a_single_busy_node_gets_nearly_the_whole_rate(void)
 {
-    struct gv_world world;
-    start_three(&world);
+    start_three();
     GV_AWAIT(has_most_of_rate(&world.nodes[1]));
     gv_process_kill(&world.nodes[0].process);
     gv_process_kill(&world.nodes[2].process);

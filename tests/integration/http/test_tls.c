@@ -3,27 +3,16 @@
  * and workers, invalid certificates, and certificates that are renewed under load.
  */
 #include "support/certs.h"
-#include "support/files.h"
-#include "support/suite.h"
-#include "support/world.h"
+#include "support/harness.h"
 
-#include <signal.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
-
-#define ARGS(...)  ((const char *const[]){__VA_ARGS__, NULL})
 #define ARGS_MAX   40
 #define TEXT_BYTES 65536
-#define CHAT       "/v1/chat/completions"
 #define BODY                                                                                       \
     "{\"model\":\"mock-model\",\"messages\":[{\"role\":\"user\",\"content\":\"hello there\"}]}"
 #define STREAM                                                                                     \
     "{\"model\":\"mock-model\",\"stream\":true,\"messages\":[{\"role\":\"user\",\"content\":"      \
     "\"hello there\"}]}"
 
-static struct gv_world world;
 static char said[TEXT_BYTES]; /* output of the last curl or vinectl */
 
 /* ---- curl ---- */
@@ -106,7 +95,7 @@ static bool counts(const struct gv_world_node *node, const char *of, const char 
     char line[160];
     (void)snprintf(line, sizeof line, "gv_tls_handshakes_total{of=\"%s\",outcome=\"%s\"} 0\n", of,
                    outcome);
-    return !gv_talk_says(node->metrics_port, "/metrics", line);
+    return !gv_world_has_metric(node, line);
 }
 
 /* Start a node with HTTPS on its data port, and one engine without it. */
@@ -144,8 +133,7 @@ static void clients_are_answered_over_https(void)
                     200);
     CU_ASSERT(counts(node, "clients", "ok"));
     CU_ASSERT(counts(node, "clients", "no_common_version"));
-    CU_ASSERT(gv_talk_says(node->metrics_port, "/metrics",
-                           "gv_tls_certificate_expires_seconds{of=\"clients\"} 4"));
+    CU_ASSERT(gv_world_has_metric(node, "gv_tls_certificate_expires_seconds{of=\"clients\"} 4"));
     gv_world_end(&world);
 }
 
@@ -186,12 +174,10 @@ static void a_disconnect_ends_the_engines_request(void)
 static void plain_http_on_the_tls_port_is_answered_and_closed(void)
 {
     struct gv_world_node *node = start_https(ARGS("--threads", "1"));
-    struct gv_reply reply;
-    gv_talk_ask(node->port, "GET", "/health", NULL, NULL, &reply);
+    struct gv_reply reply = gv_talk_ask(node->port, "GET", "/health", NULL, NULL);
     CU_ASSERT_EQUAL(reply.status, 400);
     CU_ASSERT_TRUE(reply.whole);
     CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "https_required"));
-    gv_reply_deinit(&reply);
     int fd = gv_talk_connect(node->port);
     CU_ASSERT_TRUE(gv_talk_send_text(fd, "\x02\x01 nothing that anybody could understand"));
     CU_ASSERT_TRUE(gv_talk_read_end(fd));
@@ -225,8 +211,7 @@ static void handshakes_beyond_the_limit_are_reset(void)
     GV_AWAIT(counts(node, "clients", "too_many"));
     (void)close(silent[0]);
     (void)close(silent[1]);
-    GV_AWAIT(gv_talk_says(node->metrics_port, "/metrics",
-                          "gv_tls_handshakes_active{of=\"clients\"} 0\n"));
+    GV_AWAIT(gv_world_has_metric(node, "gv_tls_handshakes_active{of=\"clients\"} 0\n"));
     CU_ASSERT_EQUAL(ask(node->port, "/health"), 200);
     gv_world_end(&world);
 }
@@ -311,7 +296,7 @@ static void certificates_are_renewed_without_a_failed_request(void)
     /* The change of the files is noticed without a signal. Then invalid files change nothing and
      * raise an alarm. */
     char words[160];
-    GV_AWAIT(gv_talk_says(node->metrics_port, "/metrics", "gv_tls_files_bad{of=\"clients\"} 0\n"));
+    GV_AWAIT(gv_world_has_metric(node, "gv_tls_files_bad{of=\"clients\"} 0\n"));
     (void)snprintf(words, sizeof words, "subject: CN=renewed");
     bool renewed = false;
     uint64_t until_ms = gv_test_now_ms() + GV_PROCESS_DEADLINE_MS;
@@ -325,7 +310,7 @@ static void certificates_are_renewed_without_a_failed_request(void)
     CU_ASSERT_TRUE(renewed);
     CU_ASSERT(gv_cert_replace("garbage.pem", cert));
     gv_process_signal(&node->process, SIGHUP);
-    GV_AWAIT(gv_talk_says(node->metrics_port, "/metrics", "gv_tls_files_bad{of=\"clients\"} 1\n"));
+    GV_AWAIT(gv_world_has_metric(node, "gv_tls_files_bad{of=\"clients\"} 1\n"));
     CU_ASSERT_TRUE(gv_process_has_said(&node->process, "tls.files_bad"));
     CU_ASSERT_EQUAL(ask(node->port, "/health"), 200);
     gv_world_end(&world);
@@ -359,17 +344,16 @@ static void workers_are_used_over_https(void)
                      "--client-cert-path", gv_cert("client.pem"), "--client-key-path",
                      gv_cert("client.key"), "--policy", "round_robin"));
     (void)snprintf(body, sizeof body, "{\"url\":\"%s\"}", url_of("127.0.0.1", closed.port, ""));
-    struct gv_reply reply;
     CU_ASSERT_EQUAL(
         gv_talk_status(node->port, "POST", "/workers", "Content-Type: application/json\r\n", body),
         202);
     GV_AWAIT(gv_talk_says(node->metrics_port, "/readiness", "\"healthy_workers\":2"));
     for (int i = 0; i < 10; i++) {
-        gv_talk_ask(node->port, "POST", CHAT, "Content-Type: application/json\r\n",
-                    i % 2 == 0 ? BODY : STREAM, &reply);
+        struct gv_reply reply =
+            gv_talk_ask(node->port, "POST", CHAT, "Content-Type: application/json\r\n",
+                        i % 2 == 0 ? BODY : STREAM);
         CU_ASSERT_EQUAL(reply.status, 200);
         CU_ASSERT_TRUE(reply.whole);
-        gv_reply_deinit(&reply);
     }
     CU_ASSERT_EQUAL(gv_talk_get(node->port, "/get_model_info"), 200);
     CU_ASSERT(counts(node, "workers", "ok"));
@@ -441,9 +425,9 @@ static void a_failed_handshake_is_retried_like_a_refused_connection(void)
     CU_ASSERT_FATAL(gv_cert_replace("expired.pem", cert) && gv_cert_replace("expired.key", key));
     gv_process_signal(&engine.process, SIGHUP);
     CU_ASSERT_TRUE(gv_process_await(&engine.process, "tls.expired", NULL, 0));
-    struct gv_reply reply;
-    gv_talk_ask(node->port, "POST", CHAT, "Content-Type: application/json\r\n", BODY, &reply);
-    GV_CONSUME_REPLY(&reply, 502, "upstream_connect_failed");
+    struct gv_reply reply =
+        gv_talk_ask(node->port, "POST", CHAT, "Content-Type: application/json\r\n", BODY);
+    GV_ASSERT_REPLY(reply, 502, "upstream_connect_failed");
     CU_ASSERT_TRUE(gv_process_await(&node->process, "cause=tls", NULL, 0));
     CU_ASSERT_TRUE(gv_process_has_said(&node->process, "certificate has expired"));
     gv_world_end(&world);

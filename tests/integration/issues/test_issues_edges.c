@@ -4,35 +4,13 @@
  * descriptors. The comments name the public issue.
  */
 #include "support/certs.h"
-#include "support/suite.h"
-#include "support/world.h"
+#include "support/harness.h"
 
 #include <arpa/inet.h>
 #include <netinet/in.h>
 #include <pthread.h>
 #include <stdatomic.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/resource.h>
-#include <sys/socket.h>
-#include <unistd.h>
-
-#define CHAT  "/v1/chat/completions"
-#define NEVER "{\"kind\":\"hang_before_head\",\"count\":0}" /* until reset */
-
-static struct gv_world world;
-
-static int send_body(struct gv_world_node *node, const char *body)
-{
-    char head[256];
-    int fd = gv_talk_connect(node->port);
-    snprintf(head, sizeof head, "POST " CHAT " HTTP/1.1\r\nHost: x\r\nContent-Length: %zu\r\n\r\n",
-             strlen(body));
-    CU_ASSERT_TRUE(gv_talk_send_text(fd, head));
-    CU_ASSERT_TRUE(gv_talk_send_text(fd, body));
-    return fd;
-}
 
 /* ---- request ids at engines ---- */
 
@@ -54,10 +32,10 @@ static void a_request_id_of_a_client_is_never_used_to_abort(void)
     struct gv_world_node *node = gv_world_start(&world, 1, flags);
     struct gv_world_worker *engine = &world.workers[0];
     gv_world_fault(engine, NEVER);
-    int others = send_body(node, "{\"rid\":\"ab\",\"messages\":[]}");
+    int others = gv_talk_post(node->port, CHAT, "{\"rid\":\"ab\",\"messages\":[]}");
     CU_ASSERT_TRUE(gv_world_await_stat(engine, "requests", 1));
     for (long i = 0; i < COUNT; i++) {
-        int fd = send_body(node, bodies[i]);
+        int fd = gv_talk_post(node->port, CHAT, bodies[i]);
         CU_ASSERT_TRUE(gv_world_await_stat(engine, "requests", i + 2));
         close(fd);
         CU_ASSERT_TRUE(
@@ -65,8 +43,9 @@ static void a_request_id_of_a_client_is_never_used_to_abort(void)
     }
     CU_ASSERT_EQUAL(gv_world_stat(engine, "in_flight"),
                     1); /* the request of the other client continues */
-    int fd = send_body(
-        node, "{\"n\":1,\"messages\":[]}"); /* without an id of the client, ours is used to abort */
+    int fd = gv_talk_post(
+        node->port, CHAT,
+        "{\"n\":1,\"messages\":[]}"); /* without an id of the client, ours is used to abort */
     CU_ASSERT_TRUE(gv_world_await_stat(engine, "requests", COUNT + 2));
     close(fd);
     CU_ASSERT_TRUE(gv_world_await_stat(engine, "aborts", 1));
@@ -92,12 +71,10 @@ static void a_stream_counts_against_the_limit_until_its_end(void)
         int fd = gv_world_send_chat(node, "a long answer", true);
         CU_ASSERT_TRUE(
             gv_talk_read_until(fd, "data: ", seen, sizeof seen)); /* the stream has begun */
-        struct gv_reply reply;
         int second = gv_world_send_chat(node, "another", false);
-        gv_talk_read(second, &reply);
+        struct gv_reply reply = gv_talk_read(second);
         CU_ASSERT_EQUAL(reply.status, 429);
         CU_ASSERT_TRUE(gv_reply_header(&reply, "Retry-After", seen, sizeof seen));
-        gv_reply_deinit(&reply);
         close(second);
         close(fd);
         CU_ASSERT_TRUE(gv_world_await_idle(&world));
@@ -364,11 +341,9 @@ static void flag_environment_and_file_mean_the_same(void)
         "$bin/grapevine --print-config --config /dev/stdin",
     };
     for (size_t i = 0; i < sizeof ways / sizeof ways[0]; i++) {
-        const char *bin = getenv("GV_BIN");
         char command[1024];
         struct gv_process process;
-        snprintf(command, sizeof command, "bin=%s; %s", bin == NULL ? "build/dev/bin" : bin,
-                 ways[i]);
+        snprintf(command, sizeof command, "bin=%s; %s", gv_test_bin(), ways[i]);
         const char *const argv[] = {"/bin/sh", "-c", command, NULL};
         CU_ASSERT_EQUAL(gv_process_run(&process, "config", argv), 0);
         CU_ASSERT_TRUE(gv_process_has_said(&process, "pd_disaggregation: true # "));

@@ -3,37 +3,21 @@
  * routers stop, start and return: dead workers that are chosen, running ones that are not, good
  * health without capacity, restarts that break requests. The comments name the public issue.
  */
-#include "support/suite.h"
-#include "support/world.h"
-
-#include <signal.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
-
-#define URL_BYTES 600
+#include "support/harness.h"
 
 static const char *const watchful[] = {"--health-check-interval-secs", "0.1",
                                        "--health-failure-threshold", "2", NULL};
-
-static struct gv_world world;
 
 /* sglang#12621: because of a wrong flag a router had no workers, and nothing said so. */
 static void a_router_without_workers_is_not_ready_and_says_so(void)
 {
     struct gv_world_node *node = gv_world_add_node(&world, NULL);
-    struct gv_reply reply;
     CU_ASSERT_TRUE(gv_process_has_said(&node->process, "no workers were given"));
     CU_ASSERT_EQUAL(gv_talk_get(node->port, "/liveness"), 200);
     GV_AWAIT(gv_talk_answers(node->port, "/readiness", 503, "insufficient healthy workers"));
-    int fd = gv_world_send_chat(node, "anybody there?", false);
-    gv_talk_read(fd, &reply);
-    CU_ASSERT_EQUAL(reply.status, 503);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "pool regular"));
+    struct gv_reply reply = gv_talk_finish(gv_world_send_chat(node, "anybody there?", false));
+    GV_ASSERT_REPLY(reply, 503, "pool regular");
     CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "0 of 0 workers"));
-    gv_reply_deinit(&reply);
-    close(fd);
     gv_world_end(&world);
 }
 
@@ -71,11 +55,8 @@ static void the_error_and_the_worker_list_have_the_reason(void)
     gv_world_fault(&world.workers[0], "{\"kind\":\"health_down\",\"count\":0,\"status\":500}");
     gv_process_kill(&world.workers[1].process);
     GV_AWAIT(gv_talk_get(node->port, "/readiness") == 503);
-    struct gv_reply reply;
-    int fd = gv_world_send_chat(node, "anybody there?", false);
-    gv_talk_read(fd, &reply);
-    GV_CONSUME_REPLY(&reply, 503, "pool regular, model 'mock-model': 2 of 2 workers, 2 not_ready");
-    close(fd);
+    struct gv_reply reply = gv_talk_finish(gv_world_send_chat(node, "anybody there?", false));
+    GV_ASSERT_REPLY(reply, 503, "pool regular, model 'mock-model': 2 of 2 workers, 2 not_ready");
     GV_AWAIT(gv_talk_answers(node->port, "/grapevine/v1/workers", 200, "health probe: status 500"));
     GV_AWAIT(gv_talk_answers(node->port, "/grapevine/v1/workers", 200, "health probe: connect"));
     gv_world_end(&world);
@@ -116,11 +97,8 @@ static void a_worker_learned_over_the_mesh_is_probed_before_it_is_used(void)
     }
     CU_ASSERT_TRUE(gv_world_await_agreement(&world));
     CU_ASSERT_TRUE_FATAL(gv_world_await_started(stranger));
-    struct gv_reply reply;
-    int fd = gv_world_send_chat(stranger, "anybody there?", false);
-    gv_talk_read(fd, &reply);
-    GV_CONSUME_REPLY(&reply, 503, "1 of 1 workers");
-    close(fd);
+    struct gv_reply reply = gv_talk_finish(gv_world_send_chat(stranger, "anybody there?", false));
+    GV_ASSERT_REPLY(reply, 503, "1 of 1 workers");
     CU_ASSERT_EQUAL(gv_talk_get(stranger->port, "/readiness"), 503);
     CU_ASSERT_EQUAL(gv_world_stat(worker, "requests"), 5);
     gv_world_end(&world);
@@ -136,11 +114,9 @@ static void metadata_requests_skip_a_dead_worker(void)
         gv_world_add_worker(&world, "regular");
     }
     struct gv_world_node *node = gv_world_add_ready_node(&world, watchful);
-    struct gv_reply reply;
-    gv_talk_ask(node->port, "GET", "/get_model_info", NULL, NULL, &reply);
+    struct gv_reply reply = gv_talk_ask(node->port, "GET", "/get_model_info", NULL, NULL);
     CU_ASSERT_EQUAL(reply.status, 200);
     bool first = strstr(reply.body, "model-one") != NULL;
-    gv_reply_deinit(&reply);
     gv_process_kill(&world.workers[first ? 0 : 1].process);
     const char *left = first ? "model-two" : "model-one";
     GV_AWAIT(gv_talk_answers(node->port, "/get_model_info", 200, left));
@@ -214,7 +190,7 @@ static void workers_get_the_only_client_key_unless_they_have_one(void)
 static void a_draining_worker_gets_no_new_requests_and_finishes_the_others(void)
 {
     struct gv_world_node *node = gv_world_start(&world, 2, NULL);
-    char home[URL_BYTES];
+    char home[GV_WORLD_URL_BYTES];
     CU_ASSERT_EQUAL(gv_world_chat_seed(node, 1, home), 200);
     struct gv_world_worker *leaving = gv_world_worker_at(&world, home);
     gv_world_fault(leaving, "{\"kind\":\"slow\",\"ms\":1500}");
@@ -225,16 +201,13 @@ static void a_draining_worker_gets_no_new_requests_and_finishes_the_others(void)
     CU_ASSERT_EQUAL(gv_world_remove_worker(node, home), 202);
     GV_AWAIT(gv_talk_answers(node->port, "/readiness", 200, "\"healthy_workers\":1"));
     for (int i = 0; i < 10; i++) {
-        char worker[URL_BYTES];
+        char worker[GV_WORLD_URL_BYTES];
         CU_ASSERT_EQUAL(gv_world_chat_seed(node, i % 2, worker), 200);
         CU_ASSERT_STRING_NOT_EQUAL(worker, home);
     }
-    struct gv_reply reply;
-    gv_talk_read(fd, &reply);
+    struct gv_reply reply = gv_talk_finish(fd);
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT_TRUE(reply.whole);
-    gv_reply_deinit(&reply);
-    close(fd);
     CU_ASSERT_EQUAL(gv_world_stat(leaving, "requests"), 2);
     CU_ASSERT_EQUAL(gv_world_stat(leaving, "aborted"), 0);
     GV_AWAIT(gv_talk_answers(node->port, "/workers", 200, "\"total\":1,"));

@@ -6,20 +6,11 @@
  * The engines here wait a minute for the other leg, so a test fails unless the router ends that
  * leg.
  */
-#include "support/suite.h"
-#include "support/world.h"
-
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
-
-#define NEVER "{\"kind\":\"hang_before_head\",\"count\":0}" /* until reset */
+#include "support/harness.h"
 
 static const char *const patient[] = {"--pd-timeout-ms", "55000", NULL};
 static const char *const one_attempt[] = {"--disable-retries", NULL};
 
-static struct gv_world world;
 static struct gv_world_worker *prefill; /* the first of them */
 static struct gv_world_worker *decode;  /* the first of them */
 
@@ -64,21 +55,17 @@ static void fail_leg(struct gv_world_worker *failing, struct gv_world_worker *ot
     };
     struct gv_world_node *node = start(1, 1, one_attempt);
     for (int i = 0; i < 3; i++) {
-        struct gv_reply reply;
         gv_world_fault(failing, faults[i]);
-        int fd = gv_world_send_chat(node, "tell me", i % 2 == 0);
-        gv_talk_read(fd, &reply);
+        struct gv_reply reply = gv_talk_finish(gv_world_send_chat(node, "tell me", i % 2 == 0));
         CU_ASSERT_TRUE(reply.status == 500 || reply.status == 502);
         CU_ASSERT_TRUE(reply.whole);
-        gv_reply_deinit(&reply);
-        close(fd);
         CU_ASSERT_TRUE(gv_world_await_load(node, other->url, 0));
         GV_AWAIT(gave_up_all(other));
     }
     char counter[160];
     snprintf(counter, sizeof counter,
              "gv_upstream_errors_total{worker=\"%s\",cause=\"closed\"} 1\n", failing->url);
-    CU_ASSERT_TRUE(gv_talk_says(node->metrics_port, "/metrics", counter));
+    CU_ASSERT_TRUE(gv_world_has_metric(node, counter));
     CU_ASSERT_EQUAL(gv_world_chat_seed(node, 1, NULL), 200);
     CU_ASSERT_TRUE(gv_world_await_idle(&world));
     gv_world_end(&world);
@@ -124,7 +111,6 @@ static void bootstrap_fields_of_a_client_never_reach_an_engine(void)
     struct gv_world_node *node = start(1, 1, one_attempt);
     for (size_t i = 0; i < sizeof forged / sizeof forged[0]; i++) {
         char body[600];
-        struct gv_reply reply;
         snprintf(body, sizeof body,
                  "{\"model\":\"mock-model\",%s\"messages\":[{\"role\":\"user\",\"content\":\"go\"}]"
                  "}",
@@ -132,13 +118,13 @@ static void bootstrap_fields_of_a_client_never_reach_an_engine(void)
         CU_ASSERT_EQUAL(gv_talk_status(node->port, "POST", "/v1/chat/completions", NULL, body),
                         200);
         for (size_t w = 0; w < world.worker_count; w++) {
-            gv_talk_ask(world.workers[w].port, "GET", "/_mock/stats", NULL, NULL, &reply);
+            struct gv_reply reply =
+                gv_talk_ask(world.workers[w].port, "GET", "/_mock/stats", NULL, NULL);
             CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "bootstrap_room"));
             CU_ASSERT_PTR_NULL(
                 strstr(reply.body, "7000000077")); /* too long for one of our ports */
             CU_ASSERT_PTR_NULL(strstr(reply.body, "evil"));
             CU_ASSERT_PTR_NULL(strstr(reply.body, "\\\\u00"));
-            gv_reply_deinit(&reply);
         }
     }
     gv_world_end(&world);
@@ -155,26 +141,18 @@ static void usage_of(const struct gv_reply *reply, char *usage, size_t size)
 static int send_half(const struct gv_world_worker *engine, const char *prompt)
 {
     char body[1500];
-    char request[2000];
     snprintf(body, sizeof body,
              "{\"model\":\"mock-model\",\"max_tokens\":4,\"bootstrap_host\":\"127.0.0.1\","
              "\"bootstrap_port\":%u,\"bootstrap_room\":5,\"messages\":[{\"role\":\"user\","
              "\"content\":\"%s\"}]}",
              (unsigned)prefill->bootstrap_port, prompt);
-    snprintf(request, sizeof request,
-             "POST /v1/chat/completions HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\n"
-             "Content-Length: %zu\r\n\r\n%s",
-             strlen(body), body);
-    int fd = gv_talk_connect(engine->port);
-    CU_ASSERT_TRUE_FATAL(gv_talk_send_text(fd, request));
-    return fd;
+    return gv_talk_post_with(engine->port, CHAT, JSON, body);
 }
 
 /* sglang#10513: with separate prefill and decode workers, usage had no prompt_tokens_details. */
 static void usage_is_passed_on_unchanged(void)
 {
     struct gv_world_node *node = start(1, 1, NULL);
-    struct gv_reply reply;
     char prompt[900];
     char routed[600];
     char direct[600];
@@ -182,18 +160,16 @@ static void usage_is_passed_on_unchanged(void)
     CU_ASSERT_EQUAL(gv_world_chat_seed(node, 3, NULL), 200);
 
     int fd = gv_world_send_chat(node, prompt, false);
-    gv_talk_read(fd, &reply);
+    struct gv_reply reply = gv_talk_read(fd);
     usage_of(&reply, routed, sizeof routed);
     CU_ASSERT_TRUE(gv_reply_number(&reply, "cached_tokens") > 0);
-    gv_reply_deinit(&reply);
     close(fd);
 
     int side = send_half(prefill, prompt);
     fd = send_half(decode, prompt);
-    gv_talk_read(fd, &reply);
+    reply = gv_talk_read(fd);
     usage_of(&reply, direct, sizeof direct);
     CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
     close(fd);
     close(side);
     CU_ASSERT_PTR_NOT_NULL(strstr(direct, "prompt_tokens_details"));
@@ -205,15 +181,12 @@ static void usage_is_passed_on_unchanged(void)
 static void a_stream_of_a_pair_is_passed_on_token_by_token(void)
 {
     struct gv_world_node *node = start(1, 1, NULL);
-    struct gv_reply reply;
     char seen[8192];
     int fd = gv_world_send_chat(node, "tell me", true);
-    gv_talk_read(fd, &reply);
+    struct gv_reply reply = gv_talk_finish(fd);
     CU_ASSERT_TRUE(reply.whole);
     CU_ASSERT_PTR_NOT_NULL(strstr(reply.head, "text/event-stream"));
     CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "data: [DONE]\n\n"));
-    gv_reply_deinit(&reply);
-    close(fd);
 
     gv_world_fault(decode, "{\"kind\":\"hang_mid_stream\",\"after_bytes\":600}");
     fd = gv_world_send_chat(node, "tell me", true);
@@ -349,10 +322,8 @@ static void after_many_faults_of_pairs_no_load_is_left(void)
                 gv_talk_reset(fds[i]);
                 continue;
             }
-            struct gv_reply reply;
-            gv_talk_read(fds[i], &reply);
+            struct gv_reply reply = gv_talk_read(fds[i]);
             answered += reply.status == 200 && reply.whole;
-            gv_reply_deinit(&reply);
             close(fds[i]);
         }
     }
@@ -369,15 +340,10 @@ static void without_a_decode_worker_the_error_names_pool_and_states(void)
     struct gv_world_node *node = gv_world_add_node(&world, NULL);
     GV_AWAIT_FATAL(gv_world_number(node, "/grapevine/v1/status", "\"prefill\"", "ready") == 1);
     CU_ASSERT_TRUE_FATAL(gv_world_await_started(node));
-    struct gv_reply reply;
-    int fd = gv_world_send_chat(node, "tell me", false);
-    gv_talk_read(fd, &reply);
-    CU_ASSERT_EQUAL(reply.status, 503);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "pool decode, model 'mock-model': 1 of 1 workers"));
+    struct gv_reply reply = gv_talk_finish(gv_world_send_chat(node, "tell me", false));
+    GV_ASSERT_REPLY(reply, 503, "pool decode, model 'mock-model': 1 of 1 workers");
     CU_ASSERT_PTR_NULL(strstr(reply.body, "1 ready"));
     CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "server_selection_failed"));
-    gv_reply_deinit(&reply);
-    close(fd);
     CU_ASSERT_EQUAL(gv_talk_get(node->port, "/readiness"), 503);
     CU_ASSERT_EQUAL(gv_world_sum(&world, "requests"), 0);
     gv_world_order(decode, "reset");

@@ -3,23 +3,13 @@
  * requests that wait forever, retries that come too late or use the same engine, dead connections,
  * wrong loads. The comments name the public issue.
  */
-#include "support/suite.h"
-#include "support/world.h"
-
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
-
-#define URL_BYTES 600
-
-static struct gv_world world;
+#include "support/harness.h"
 
 static int chat(struct gv_world_node *node, int seed, char *worker)
 {
     char prompt[600];
     gv_world_prompt(prompt, sizeof prompt, seed);
-    return gv_world_chat(node, prompt, worker, URL_BYTES);
+    return gv_world_chat(node, prompt, worker, GV_WORLD_URL_BYTES);
 }
 
 /* vllm-project/production-stack#749: without a timeout, one dead engine blocked all requests. */
@@ -28,16 +18,14 @@ static void an_engine_that_hangs_gives_504_and_is_avoided(void)
     static const char *const flags[] = {"--first-byte-timeout-secs", "0.5", "--disable-retries",
                                         NULL};
     struct gv_world_node *node = gv_world_start(&world, 1, flags);
-    struct gv_reply reply;
     gv_world_fault(&world.workers[0], "{\"kind\":\"hang_before_head\"}");
     int fd = gv_world_send_chat(node, "tell me", false);
-    gv_talk_read(fd, &reply);
+    struct gv_reply reply = gv_talk_read(fd);
     CU_ASSERT_EQUAL(reply.status, 504);
     char id[64];
     gv_world_worker_id(node, world.workers[0].url, id);
     CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, id));
     CU_ASSERT_PTR_NULL(strstr(reply.body, world.workers[0].url));
-    gv_reply_deinit(&reply);
     close(fd);
     CU_ASSERT_TRUE(gv_world_await_stat(&world.workers[0], "aborted", 1));
     CU_ASSERT_TRUE(gv_world_await_idle(&world));
@@ -49,8 +37,8 @@ static void a_request_to_a_hanging_engine_is_retried_on_another(void)
 {
     static const char *const flags[] = {"--first-byte-timeout-secs", "0.5", NULL};
     struct gv_world_node *node = gv_world_start(&world, 2, flags);
-    char home[URL_BYTES];
-    char worker[URL_BYTES];
+    char home[GV_WORLD_URL_BYTES];
+    char worker[GV_WORLD_URL_BYTES];
     CU_ASSERT_EQUAL(chat(node, 1, home), 200);
     gv_world_fault(gv_world_worker_at(&world, home), "{\"kind\":\"hang_before_head\"}");
     CU_ASSERT_EQUAL(chat(node, 1, worker), 200);
@@ -87,7 +75,7 @@ static void a_failed_attempt_is_retried_at_once_on_another_worker(void)
         gv_world_fault(&world.workers[0], faults[kind]);
         gv_world_fault(&world.workers[1], faults[kind]);
         for (int i = 1; i <= 15; i++) {
-            char worker[URL_BYTES];
+            char worker[GV_WORLD_URL_BYTES];
             CU_ASSERT_EQUAL(chat(node, 1000 * (int)kind + i, worker), 200);
             CU_ASSERT_STRING_EQUAL(worker, world.workers[2].url);
             CU_ASSERT_TRUE(gv_world_stat(&world.workers[0], "requests") <= i);
@@ -111,8 +99,8 @@ static void a_failing_worker_is_excluded_and_the_policy_still_applies(void)
     struct gv_world_worker *sick = &world.workers[1];
     gv_world_fault(sick, "{\"kind\":\"error\",\"status\":500,\"count\":0}");
     for (int i = 0; i < 90; i++) {
-        char worker[URL_BYTES];
-        char again[URL_BYTES];
+        char worker[GV_WORLD_URL_BYTES];
+        char again[GV_WORLD_URL_BYTES];
         CU_ASSERT_EQUAL(chat(node, i, worker), 200);
         CU_ASSERT_EQUAL(chat(node, i, again), 200);
         CU_ASSERT_STRING_NOT_EQUAL(worker, sick->url);
@@ -147,24 +135,20 @@ static void probes_and_requests_use_the_engines_key_not_the_clients(void)
     static const char *const engine_flags[] = {"--worker-api-key", "engine-secret", NULL};
     static const char *const flags[] = {"--worker-api-key", "engine-secret", "--api-key",
                                         "client-secret", NULL};
-    gv_world_init(&world, 1, engine_flags);
-    struct gv_world_node *node = gv_world_add_ready_node(&world, flags);
-    struct gv_reply reply;
+    struct gv_world_node *node = gv_world_start_with(&world, 1, engine_flags, flags);
     char *body = gv_world_chat_body("tell me", false);
     CU_ASSERT_EQUAL(gv_talk_status(node->port, "POST", "/v1/chat/completions", NULL, body), 401);
     CU_ASSERT_EQUAL(gv_talk_status(node->port, "POST", "/v1/chat/completions",
                                    "Authorization: Bearer client-secret\r\n", body),
                     200);
     free(body);
-    gv_talk_ask(world.workers[0].port, "GET", "/_mock/stats", NULL, NULL, &reply);
+    struct gv_reply reply = gv_talk_ask(world.workers[0].port, "GET", "/_mock/stats", NULL, NULL);
     CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "[\"Authorization\",\"Bearer engine-secret\"]"));
     CU_ASSERT_PTR_NULL(strstr(reply.body, "client-secret"));
-    gv_reply_deinit(&reply);
-    gv_talk_ask(node->port, "GET", "/v1/models", "Authorization: Bearer client-secret\r\n", NULL,
-                &reply);
+    reply = gv_talk_ask(node->port, "GET", "/v1/models", "Authorization: Bearer client-secret\r\n",
+                        NULL);
     CU_ASSERT_PTR_NOT_NULL(
         strstr(reply.body, "mock-model")); /* this is returned only with the right key */
-    gv_reply_deinit(&reply);
     CU_ASSERT_FALSE(gv_process_has_said(&node->process, "engine-secret"));
     CU_ASSERT_FALSE(gv_process_has_said(&node->process, "client-secret"));
     gv_world_end(&world);
@@ -213,8 +197,7 @@ static int run_client(int fd, int seed)
         gv_talk_reset(fd);
         return 0;
     }
-    int status = gv_talk_read_status(fd);
-    close(fd);
+    int status = gv_talk_finish(fd).status;
     return status;
 }
 

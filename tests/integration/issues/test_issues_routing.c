@@ -2,20 +2,10 @@
  * test_issues_routing.c - problems that users of LLM routers have reported when requests went to
  * the wrong worker. Real processes. The comments name the public issue.
  */
-#include "support/suite.h"
-#include "support/world.h"
-
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
+#include "support/harness.h"
 
 #define HELD_MAX   128
-#define URL_BYTES  600
-#define NEVER      "{\"kind\":\"hang_before_head\",\"count\":0}" /* until reset */
 #define TEXT_BYTES 900
-
-static struct gv_world world;
 
 /* ---- requests that stay in flight ---- */
 
@@ -61,7 +51,7 @@ static void chat(struct gv_world_node *node, int seed, char *worker)
  */
 static void read_match(const struct gv_reply *reply, int *held_blocks, int *blocks)
 {
-    char match[URL_BYTES] = "";
+    char match[GV_WORLD_URL_BYTES] = "";
     CU_ASSERT_TRUE(gv_reply_header(reply, "x-grapevine-match", match, sizeof match));
     CU_ASSERT_EQUAL_FATAL(sscanf(match, "%d/%d", held_blocks, blocks), 2);
 }
@@ -116,7 +106,7 @@ static void a_stalled_worker_gets_almost_no_new_prompts(void)
 static void with_one_client_new_prompts_use_the_caches_of_all_workers(void)
 {
     struct gv_world_node *node = gv_world_start(&world, 4, NULL);
-    char worker[URL_BYTES];
+    char worker[GV_WORLD_URL_BYTES];
     for (int i = 0; i < 400; i++) {
         chat(node, i, worker);
     }
@@ -147,8 +137,8 @@ static void under_imbalance_a_prefix_is_followed_to_a_worker_with_capacity(void)
     static const char *const flags[] = {"--policy", "cache_aware", "--balance-abs-threshold", "4",
                                         NULL};
     struct gv_world_node *node = gv_world_start(&world, 4, flags);
-    char idle[URL_BYTES];
-    char busy[URL_BYTES];
+    char idle[GV_WORLD_URL_BYTES];
+    char busy[GV_WORLD_URL_BYTES];
     int other = 1;
     chat(node, 0, idle);
     do {
@@ -160,7 +150,7 @@ static void under_imbalance_a_prefix_is_followed_to_a_worker_with_capacity(void)
         CU_ASSERT_PTR_EQUAL(hold(node, other), crowded);
     }
     for (int i = 0; i < 20; i++) { /* 5 against 0 is out of balance */
-        char worker[URL_BYTES];
+        char worker[GV_WORLD_URL_BYTES];
         chat(node, 0, worker);
         CU_ASSERT_STRING_EQUAL(worker, idle);
         chat(node, other, worker);
@@ -228,7 +218,7 @@ static void round_robin_reaches_every_worker(void)
     static const char *const flags[] = {"--policy", "round_robin", NULL};
     struct gv_world_node *node = gv_world_start(&world, 6, flags);
     for (int i = 0; i < 120; i++) {
-        char worker[URL_BYTES];
+        char worker[GV_WORLD_URL_BYTES];
         chat(node, 1, worker);
     }
     expect_spread(18, 22);
@@ -260,7 +250,7 @@ static void requests_of_one_router_count_as_load_on_the_others(void)
     struct gv_world_node *second = gv_world_add_node(&world, NULL);
     CU_ASSERT_TRUE_FATAL(gv_world_await_members(&world, 2));
     CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
-    char busy[URL_BYTES];
+    char busy[GV_WORLD_URL_BYTES];
     chat(first, 1, busy);
     struct gv_world_worker *crowded = gv_world_worker_at(&world, busy);
     gv_world_fault(crowded, NEVER);
@@ -269,7 +259,7 @@ static void requests_of_one_router_count_as_load_on_the_others(void)
     }
     CU_ASSERT_TRUE(gv_world_await_load(second, busy, 12));
     for (int i = 100; i < 130; i++) {
-        char worker[URL_BYTES];
+        char worker[GV_WORLD_URL_BYTES];
         chat(second, i, worker);
         CU_ASSERT_STRING_NOT_EQUAL(worker, busy);
     }
@@ -284,20 +274,19 @@ static void all_turns_of_a_conversation_use_the_same_worker(void)
 {
     struct gv_world_node *node = gv_world_start(&world, 4, NULL);
     static char turns[16000];
-    char first[URL_BYTES] = "";
+    char first[GV_WORLD_URL_BYTES] = "";
     int asked_before = 0;
     turns[0] = '\0';
     for (int turn = 0; turn < 8; turn++) {
-        struct gv_reply reply;
         static char body[17000];
         char text[TEXT_BYTES];
-        char worker[URL_BYTES] = "";
+        char worker[GV_WORLD_URL_BYTES] = "";
         gv_world_prompt(text, sizeof text, turn);
         size_t len = strlen(turns);
         snprintf(turns + len, sizeof turns - len, "%s{\"role\":\"user\",\"content\":\"%s\"}",
                  turn == 0 ? "" : ",{\"role\":\"assistant\",\"content\":\"Tell me more.\"},", text);
         snprintf(body, sizeof body, "{\"model\":\"mock-model\",\"messages\":[%s]}", turns);
-        gv_talk_ask(node->port, "POST", "/v1/chat/completions", NULL, body, &reply);
+        struct gv_reply reply = gv_talk_ask(node->port, "POST", "/v1/chat/completions", NULL, body);
         CU_ASSERT_TRUE(gv_reply_header(&reply, "x-grapevine-worker", worker, sizeof worker));
         if (turn == 0) {
             snprintf(first, sizeof first, "%s", worker);
@@ -311,7 +300,6 @@ static void all_turns_of_a_conversation_use_the_same_worker(void)
                        known < asked); /* all blocks but a partial one */
         asked_before = asked;
         CU_ASSERT_STRING_EQUAL(worker, first);
-        gv_reply_deinit(&reply);
     }
     gv_world_end(&world);
 }
@@ -319,16 +307,14 @@ static void all_turns_of_a_conversation_use_the_same_worker(void)
 /* The sum of a metric over all its labels. */
 static double metric(struct gv_world_node *node, const char *name)
 {
-    struct gv_reply reply;
     char line[96];
     double sum = 0;
-    gv_talk_ask(node->metrics_port, "GET", "/metrics", NULL, NULL, &reply);
+    struct gv_reply reply = gv_talk_ask(node->metrics_port, "GET", "/metrics", NULL, NULL);
     snprintf(line, sizeof line, "\n%s{", name);
     for (const char *at = reply.body; (at = strstr(at, line)) != NULL;) {
         at = strstr(at, "} ") + 2;
         sum += strtod(at, NULL);
     }
-    gv_reply_deinit(&reply);
     return sum;
 }
 
@@ -337,7 +323,7 @@ static double metric(struct gv_world_node *node, const char *name)
 static void predicted_cache_hits_are_confirmed_by_the_engines(void)
 {
     struct gv_world_node *node = gv_world_start(&world, 4, NULL);
-    char worker[URL_BYTES];
+    char worker[GV_WORLD_URL_BYTES];
     for (int round = 0; round < 5; round++) {
         for (int i = 0; i < 20; i++) {
             chat(node, i, worker);
@@ -368,13 +354,12 @@ static void an_unknown_model_is_refused_and_reaches_no_worker(void)
         {"{\"messages\":[{\"role\":\"user\",\"content\":\"who?\"}]}", 400},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        struct gv_reply reply;
         char type[64] = "";
-        gv_talk_ask(node->port, "POST", "/v1/chat/completions", NULL, cases[i].body, &reply);
+        struct gv_reply reply =
+            gv_talk_ask(node->port, "POST", "/v1/chat/completions", NULL, cases[i].body);
         CU_ASSERT_EQUAL(reply.status, cases[i].status);
         CU_ASSERT_TRUE(gv_reply_text(&reply, "type", type, sizeof type));
         CU_ASSERT_STRING_EQUAL(type, "invalid_request_error");
-        gv_reply_deinit(&reply);
     }
     CU_ASSERT_EQUAL(gv_world_sum(&world, "requests"), 0);
     gv_world_end(&world);
@@ -387,12 +372,11 @@ static void a_worker_added_later_is_chosen_by_the_same_rules(void)
     struct gv_world_node *node = gv_world_start(&world, 1, NULL);
     struct gv_world_worker *late = gv_world_add_worker(&world, "regular");
     char body[700];
-    struct gv_reply reply;
     snprintf(body, sizeof body, "{\"url\":\"%s\"}", late->url);
     CU_ASSERT_EQUAL(gv_talk_status(node->port, "POST", "/workers", NULL, body), 202);
     GV_AWAIT_FATAL(gv_world_healthy(node) == 2);
     int seed = -1;
-    char worker[URL_BYTES] = "";
+    char worker[GV_WORLD_URL_BYTES] = "";
     while (strcmp(worker, late->url) != 0 && seed < 60) { /* until a cache miss reaches it */
         chat(node, ++seed, worker);
     }
@@ -404,12 +388,12 @@ static void a_worker_added_later_is_chosen_by_the_same_rules(void)
          i++) { /* later requests follow their prefix to it, so its prompts are recorded */
         int known;
         int asked;
-        gv_talk_ask(node->port, "POST", "/v1/chat/completions", NULL, again, &reply);
+        struct gv_reply reply =
+            gv_talk_ask(node->port, "POST", "/v1/chat/completions", NULL, again);
         GV_ASSERT_HEADER(&reply, "x-grapevine-worker", late->url);
         read_match(&reply, &known, &asked);
         CU_ASSERT_TRUE(asked > 0);
         CU_ASSERT_EQUAL(known, asked);
-        gv_reply_deinit(&reply);
     }
     free(again);
     gv_world_fault(late, NEVER);

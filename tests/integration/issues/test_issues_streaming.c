@@ -3,16 +3,7 @@
  * byte and the last: buffered tokens, requests that continue after a disconnect, changed answers.
  * The comments name the public issue.
  */
-#include "support/suite.h"
-#include "support/world.h"
-
-#include <signal.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
-
-static struct gv_world world;
+#include "support/harness.h"
 
 /* BerriAI/litellm#26102: the proxy buffered the stream and delivered all tokens at once. */
 static void the_first_token_arrives_before_the_last_is_generated(void)
@@ -102,17 +93,15 @@ static void a_stream_that_stalls_is_cut_and_does_not_look_complete(void)
                                         "--worker-silence-timeout-secs", "1", NULL};
     struct gv_world_node *node = gv_world_start(&world, 1, flags);
     gv_world_fault(&world.workers[0], "{\"kind\":\"hang_mid_stream\",\"after_bytes\":800}");
-    struct gv_reply reply;
     int fd = gv_world_send_chat(node, "tell me", true);
     GV_AWAIT(gv_talk_has_arrived(fd));
     gv_process_signal(&world.workers[0].process, SIGSTOP);
-    gv_talk_read(fd, &reply);
+    struct gv_reply reply = gv_talk_read(fd);
     gv_process_signal(&world.workers[0].process, SIGCONT);
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT(reply.is_cut);
     const char *error = strstr(reply.body, "data: {\"error\"");
     CU_ASSERT(error != NULL && error > reply.body && error <= reply.body + 800);
-    gv_reply_deinit(&reply);
     close(fd);
     CU_ASSERT_TRUE(gv_world_await_stat(&world.workers[0], "aborted", 1));
     CU_ASSERT_TRUE(gv_world_await_idle(&world));
@@ -127,24 +116,22 @@ static void an_engines_error_message_is_passed_on_unchanged(void)
     struct gv_world_node *node = gv_world_start(&world, 2, NULL);
     char *body = gv_world_chat_body("tell me", false);
     for (size_t i = 0; i < sizeof statuses / sizeof statuses[0]; i++) {
-        struct gv_reply direct;
-        struct gv_reply routed;
         char fault[96];
         char type[2][128] = {"", ""};
         snprintf(fault, sizeof fault, "{\"kind\":\"error\",\"status\":%d}", statuses[i]);
         gv_world_fault(&world.workers[0], fault);
         gv_world_fault(&world.workers[1], fault);
-        gv_talk_ask(node->port, "POST", "/v1/chat/completions", NULL, body, &routed);
+        struct gv_reply routed =
+            gv_talk_ask(node->port, "POST", "/v1/chat/completions", NULL, body);
         gv_world_fault(&world.workers[0], fault);
-        gv_talk_ask(world.workers[0].port, "POST", "/v1/chat/completions", NULL, body, &direct);
+        struct gv_reply direct =
+            gv_talk_ask(world.workers[0].port, "POST", "/v1/chat/completions", NULL, body);
         CU_ASSERT_EQUAL(direct.status, statuses[i]);
         CU_ASSERT_EQUAL(routed.status, direct.status);
         CU_ASSERT_STRING_EQUAL(routed.body, direct.body);
         gv_reply_header(&direct, "content-type", type[0], sizeof type[0]);
         gv_reply_header(&routed, "content-type", type[1], sizeof type[1]);
         CU_ASSERT_STRING_EQUAL(type[1], type[0]);
-        gv_reply_deinit(&direct);
-        gv_reply_deinit(&routed);
         gv_world_order(&world.workers[0], "reset");
         gv_world_order(&world.workers[1], "reset");
     }
@@ -158,18 +145,16 @@ static void the_host_header_is_that_of_the_engine(void)
 {
     struct gv_world_node *node = gv_world_start(&world, 1, NULL);
     char wanted[64];
-    struct gv_reply reply;
     char *body = gv_world_chat_body("tell me", false);
     CU_ASSERT_EQUAL(gv_talk_status(node->port, "POST", "/v1/chat/completions",
                                    "X-Forwarded-Host: public.example\r\n", body),
                     200);
     free(body);
-    gv_talk_ask(world.workers[0].port, "GET", "/_mock/stats", NULL, NULL, &reply);
+    struct gv_reply reply = gv_talk_ask(world.workers[0].port, "GET", "/_mock/stats", NULL, NULL);
     snprintf(wanted, sizeof wanted, "[\"Host\",\"127.0.0.1:%u\"]", (unsigned)world.workers[0].port);
     CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, wanted));
     snprintf(wanted, sizeof wanted, "127.0.0.1:%u\"", (unsigned)node->port);
     CU_ASSERT_PTR_NULL(strstr(reply.body, wanted));
-    gv_reply_deinit(&reply);
     gv_world_end(&world);
 }
 
@@ -195,7 +180,6 @@ static void a_body_at_the_limit_passes_and_one_byte_more_is_413(void)
 {
     static const char *const flags[] = {"--max-payload-size", "4096", NULL};
     struct gv_world_node *node = gv_world_start(&world, 1, flags);
-    struct gv_reply reply;
     char *body = body_of(PAYLOAD_BYTES);
     CU_ASSERT_EQUAL(gv_talk_status(node->port, "POST", "/v1/chat/completions", NULL, body), 200);
     free(body);
@@ -213,11 +197,10 @@ static void a_body_at_the_limit_passes_and_one_byte_more_is_413(void)
     (void)gv_talk_send_text(fd, body); /* the router may close the connection */
     (void)gv_talk_send_text(
         fd, "GET /liveness HTTP/1.1\r\nHost: x\r\n\r\n"); /* before the end of the body */
-    gv_talk_read(fd, &reply);
+    struct gv_reply reply = gv_talk_read(fd);
     CU_ASSERT_EQUAL(reply.status, 413);
     char connection[32] = "";
     gv_reply_header(&reply, "connection", connection, sizeof connection);
-    gv_reply_deinit(&reply);
     if (strcmp(connection, "close") == 0) {
         CU_ASSERT_TRUE(gv_talk_read_end(fd));
     } else { /* if the connection stays open, the next answer must belong to the next request */

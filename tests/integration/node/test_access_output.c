@@ -1,16 +1,9 @@
 /*
  * test_access_output.c - the access log goes to a file that can be rotated, is sampled, or is off.
  */
-#include "support/files.h"
-#include "support/suite.h"
-#include "support/world.h"
+#include "support/harness.h"
 
-#include <signal.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #define PATH_BYTES 300
 #define GOOD       " path=/workers status=200 "
@@ -49,19 +42,13 @@ static void ask(const struct gv_world_node *node, const char *path, int count)
     }
 }
 
-/* After its end, the node has written all lines. */
-static void stop(struct gv_world_node *node)
-{
-    CU_ASSERT_EQUAL(gv_process_stop(&node->process), 0);
-}
-
 static void a_file_gets_the_lines_at_any_level_while_the_node_runs(void)
 {
     char path[PATH_BYTES];
     struct gv_world_node *node = start(path_of(path, "levels"), "--log-level=error");
     ask(node, "/workers", 3);
     GV_AWAIT(gv_test_count_lines(path, GOOD) == 3);
-    stop(node);
+    CU_ASSERT_EQUAL(gv_process_stop(&node->process), 0);
     CU_ASSERT_EQUAL(gv_test_count_lines(node->process.log, GOOD), 0);
 }
 
@@ -76,7 +63,7 @@ static void a_rotation_loses_no_line(void)
     ask(node, "/workers", 10);
     CU_ASSERT_TRUE(gv_process_await(&node->process, "access_log.reopened", NULL, 0));
     ask(node, "/v1/embeddings", 1);
-    stop(node);
+    CU_ASSERT_EQUAL(gv_process_stop(&node->process), 0);
     CU_ASSERT_EQUAL(gv_test_count_lines(rotated, GOOD) + gv_test_count_lines(path, GOOD), 20);
     CU_ASSERT_EQUAL(gv_test_count_lines(path, FAILED), 1);
 }
@@ -91,7 +78,7 @@ static void the_old_file_stays_when_the_new_one_cannot_be_opened(void)
     gv_process_signal(&node->process, SIGHUP);
     CU_ASSERT_TRUE(gv_process_await(&node->process, "access_log.unusable", NULL, 0));
     ask(node, "/workers", 1);
-    stop(node);
+    CU_ASSERT_EQUAL(gv_process_stop(&node->process), 0);
     CU_ASSERT_EQUAL(gv_test_count_lines(rotated, GOOD), 1);
     CU_ASSERT_EQUAL(rmdir(path), 0);
 }
@@ -101,7 +88,7 @@ static void a_sample_has_its_share_of_successes_and_all_failures(void)
     struct gv_world_node *node = start("stdout", "--access-log-sample=0.25");
     ask(node, "/workers", 200);
     ask(node, "/v1/embeddings", 20);
-    stop(node);
+    CU_ASSERT_EQUAL(gv_process_stop(&node->process), 0);
     int count = gv_test_count_lines(node->process.log, GOOD);
     CU_ASSERT_TRUE(count > 10 && count < 95); /* more than six standard deviations around 50 */
     CU_ASSERT_EQUAL(gv_test_count_lines(node->process.log, FAILED), 20);
@@ -112,7 +99,7 @@ static void off_writes_no_line(void)
     struct gv_world_node *node = start("off", NULL);
     ask(node, "/workers", 1);
     ask(node, "/v1/embeddings", 1);
-    stop(node);
+    CU_ASSERT_EQUAL(gv_process_stop(&node->process), 0);
     CU_ASSERT_EQUAL(gv_test_count_lines(node->process.log, " access "), 0);
 }
 
@@ -122,7 +109,7 @@ static void a_full_disk_is_reported(void)
     ask(node, "/workers", 1);
     CU_ASSERT_TRUE(gv_process_await(&node->process, "access_log.lost", NULL, 0));
     CU_ASSERT_TRUE(gv_process_has_said(&node->process, "No space left"));
-    stop(node);
+    CU_ASSERT_EQUAL(gv_process_stop(&node->process), 0);
 }
 
 static int exit_code_with(const char *target, const char *flag)

@@ -2,25 +2,7 @@
  * test_admin_ports.c - the admin API of a real node, which both its data port and its admin port
  * serve: who may use it, and what it says about decisions.
  */
-#include "support/ports.h"
-#include "support/suite.h"
-#include "support/world.h"
-
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
-
-static struct gv_world world;
-
-static int status_with(uint16_t port, const char *path, const char *key)
-{
-    char header[100] = "";
-    if (key != NULL) {
-        (void)snprintf(header, sizeof header, "Authorization: Bearer %s\r\n", key);
-    }
-    return gv_talk_status(port, "GET", path, header, NULL);
-}
+#include "support/harness.h"
 
 /* /metrics has the names of all tenants. Scrapers use the admin port, and have no key. */
 static void each_port_asks_for_the_keys_that_its_users_have(void)
@@ -28,18 +10,18 @@ static void each_port_asks_for_the_keys_that_its_users_have(void)
     const char *const flags[] = {"--api-key", "sesame", "--tenant-api-keys", "acme:sk-acme", NULL};
     (void)gv_world_start(&world, 1, flags);
     struct gv_world_node *node = &world.nodes[0];
-    CU_ASSERT_EQUAL(status_with(node->port, "/metrics", "sk-acme"), 403);
-    CU_ASSERT_EQUAL(status_with(node->port, "/engine_metrics", "sk-acme"), 403);
-    CU_ASSERT_EQUAL(status_with(node->port, "/metrics", "wrong"), 401);
-    CU_ASSERT_EQUAL(status_with(node->port, "/metrics", "sesame"), 200);
-    CU_ASSERT_EQUAL(status_with(node->metrics_port, "/metrics", NULL), 200);
+    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/metrics", "sk-acme"), 403);
+    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/engine_metrics", "sk-acme"), 403);
+    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/metrics", "wrong"), 401);
+    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/metrics", "sesame"), 200);
+    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->metrics_port, "/metrics", NULL), 200);
     for (int i = 0; i < 2; i++) {
         uint16_t port = i == 0 ? node->port : node->metrics_port;
-        CU_ASSERT_EQUAL(status_with(port, "/v1/models", NULL), 200);
-        CU_ASSERT_EQUAL(status_with(port, "/v1/models/mock-model", NULL), 200);
-        CU_ASSERT_EQUAL(status_with(port, "/v1/models", "sk-acme"), 200);
-        CU_ASSERT_EQUAL(status_with(port, "/v1/models", "wrong"), 401);
-        CU_ASSERT_EQUAL(status_with(port, "/health", "wrong"), 200);
+        CU_ASSERT_EQUAL(gv_talk_get_with_key(port, "/v1/models", NULL), 200);
+        CU_ASSERT_EQUAL(gv_talk_get_with_key(port, "/v1/models/mock-model", NULL), 200);
+        CU_ASSERT_EQUAL(gv_talk_get_with_key(port, "/v1/models", "sk-acme"), 200);
+        CU_ASSERT_EQUAL(gv_talk_get_with_key(port, "/v1/models", "wrong"), 401);
+        CU_ASSERT_EQUAL(gv_talk_get_with_key(port, "/health", "wrong"), 200);
     }
     gv_world_end(&world);
 }
@@ -52,27 +34,23 @@ static void metrics_take_the_keys_of_clients_and_operators_on_both_ports(void)
     struct gv_world_node *node = gv_world_start(&world, 1, flags);
     for (int i = 0; i < 2; i++) {
         uint16_t port = i == 0 ? node->port : node->metrics_port;
-        CU_ASSERT_EQUAL(status_with(port, "/metrics", "bobs"), 200);
-        CU_ASSERT_EQUAL(status_with(port, "/metrics", "sesame"), 200);
-        CU_ASSERT_EQUAL(status_with(port, "/metrics", "sk-acme"), 403);
-        CU_ASSERT_EQUAL(status_with(port, "/metrics", "wrong"), 401);
-        CU_ASSERT_EQUAL(status_with(port, "/metrics", NULL), 401);
+        CU_ASSERT_EQUAL(gv_talk_get_with_key(port, "/metrics", "bobs"), 200);
+        CU_ASSERT_EQUAL(gv_talk_get_with_key(port, "/metrics", "sesame"), 200);
+        CU_ASSERT_EQUAL(gv_talk_get_with_key(port, "/metrics", "sk-acme"), 403);
+        CU_ASSERT_EQUAL(gv_talk_get_with_key(port, "/metrics", "wrong"), 401);
+        CU_ASSERT_EQUAL(gv_talk_get_with_key(port, "/metrics", NULL), 401);
     }
-    CU_ASSERT_EQUAL(status_with(node->port, "/metrics/engine", "bobs"), 401);
+    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/metrics/engine", "bobs"), 401);
     gv_world_end(&world);
 }
 
 static void the_default_policy_explains_what_it_minimises(void)
 {
     char why[100] = "";
-    struct gv_reply reply;
     struct gv_world_node *node = gv_world_start(&world, 2, NULL);
-    char *body = gv_world_chat_body("hello", false);
-    gv_talk_ask(node->port, "POST", "/grapevine/v1/explain", NULL, body, &reply);
+    struct gv_reply reply = gv_world_ask(node, "/grapevine/v1/explain", NULL, "hello");
     CU_ASSERT_TRUE(gv_reply_text(&reply, "why", why, sizeof why));
     CU_ASSERT_STRING_EQUAL(why, "with it, all requests together are expected to end soonest");
-    gv_reply_deinit(&reply);
-    free(body);
     gv_world_end(&world);
 }
 
@@ -98,16 +76,11 @@ static void a_foreign_page_adds_no_worker_over_either_port(void)
 /* The most memory that the process has had resident. */
 static long peak_kib(const struct gv_process *process)
 {
-    char line[200];
-    long kib = -1;
-    (void)snprintf(line, sizeof line, "/proc/%d/status", (int)process->pid);
-    FILE *file = fopen(line, "re");
-    CU_ASSERT_PTR_NOT_NULL_FATAL(file);
-    while (fgets(line, sizeof line, file) != NULL) {
-        kib = strncmp(line, "VmHWM:", 6) == 0 ? strtol(line + 6, NULL, 10) : kib;
-    }
-    (void)fclose(file);
-    return kib;
+    char path[64];
+    char text[8192];
+    (void)snprintf(path, sizeof path, "/proc/%d/status", (int)process->pid);
+    CU_ASSERT_FATAL(gv_test_read(path, text, sizeof text));
+    return (long)gv_test_number_after(text, "VmHWM:", -1);
 }
 
 /* No body is complete before all are under way. A refused caller may be cut off while it sends. */
@@ -125,10 +98,8 @@ static void send_bodies(uint16_t port, const char *request)
         (void)gv_talk_send(fds[i], body, sizeof body);
     }
     for (int i = 0; i < CALLERS; i++) {
-        struct gv_reply reply;
         (void)gv_talk_send_text(fds[i], " ");
-        gv_talk_read(fds[i], &reply);
-        gv_reply_deinit(&reply);
+        (void)gv_talk_read(fds[i]);
         (void)close(fds[i]);
     }
 }
@@ -162,23 +133,19 @@ static void a_dead_engine_has_its_id_in_errors_and_its_url_in_the_log(void)
     const char *const flags[] = {"--log-level", "info", NULL};
     char id[64];
     char line[2000];
-    struct gv_reply reply;
     struct gv_world_node *node = gv_world_start_alone(&world, flags);
     struct gv_world_worker *engine = gv_world_add_worker(&world, "regular");
     char *body = gv_world_chat_body("hello", false);
     (void)snprintf(line, sizeof line, "{\"url\":\"%s\",\"health\":{\"disable_health_check\":true}}",
                    engine->url); /* so it stays ready */
-    gv_talk_ask(node->port, "POST", "/workers", NULL, line, &reply);
+    struct gv_reply reply = gv_talk_ask(node->port, "POST", "/workers", NULL, line);
     CU_ASSERT_TRUE_FATAL(gv_reply_text(&reply, "worker_id", id, sizeof id));
-    gv_reply_deinit(&reply);
     CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
     gv_process_kill(&engine->process);
     for (size_t i = 0; i < sizeof requests / sizeof requests[0]; i++) {
-        gv_talk_ask(node->port, requests[i][0], requests[i][1], NULL, i == 0 ? NULL : body, &reply);
-        CU_ASSERT_EQUAL(reply.status, 502);
-        CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, id));
+        reply = gv_talk_ask(node->port, requests[i][0], requests[i][1], NULL, i == 0 ? NULL : body);
+        GV_ASSERT_REPLY(reply, 502, id);
         CU_ASSERT_PTR_NULL_FATAL(strstr(reply.body, "127.0.0.1"));
-        gv_reply_deinit(&reply);
         CU_ASSERT_TRUE_FATAL(gv_process_await(&node->process, requests[i][2], line, sizeof line));
         CU_ASSERT_PTR_NOT_NULL(strstr(line, engine->url));
     }

@@ -3,23 +3,9 @@
  * predicted: on three real nodes, with engines whose cache is smaller than reported, flushed
  * without notice, or disabled.
  */
-#include "support/suite.h"
-#include "support/world.h"
-
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
+#include "support/harness.h"
 
 #define PROMPT_BYTES 900
-
-static struct gv_world world;
-
-static void start(const char *const *worker_flags)
-{
-    gv_world_init(&world, 1, worker_flags);
-    gv_world_add_cluster(&world, 3, NULL);
-}
 
 static void chat(int node, int seed)
 {
@@ -66,7 +52,7 @@ static void an_engine_that_caches_less_than_reported_loses_trust_on_all_nodes(vo
 {
     static const char *const flags[] = {"--capacity-tokens", "2048", "--told-tokens", "200000",
                                         NULL};
-    start(flags);
+    gv_world_start_three(&world, 1, flags);
     long reported = of_worker(0, "capacity_blocks") / 2;
     CU_ASSERT_TRUE(reported > 1000);
     /* 60 prompts of about 225 tokens, each sent twice: the second time it is cached. */
@@ -80,13 +66,8 @@ static void an_engine_that_caches_less_than_reported_loses_trust_on_all_nodes(vo
 
 static double limit_share(int node)
 {
-    static const char name[] = "\"working_set_limit_share\":";
-    struct gv_reply reply;
-    gv_talk_ask(world.nodes[node].port, "GET", "/grapevine/v1/workers", NULL, NULL, &reply);
-    const char *at = strstr(reply.body, name);
-    double share = at != NULL ? strtod(at + strlen(name), NULL) : -1;
-    gv_reply_deinit(&reply);
-    return share;
+    return gv_talk_number(world.nodes[node].port, "/grapevine/v1/workers",
+                          "\"working_set_limit_share\":", -1);
 }
 
 /* The answer in it shows that the prompt is a session's history, however quickly it returns. */
@@ -125,7 +106,7 @@ static void the_limit_falls_on_all_nodes_by_the_counters_of_an_engine_that_tells
     static const char *const flags[] = {"--capacity-tokens",    "768", "--told-tokens", "2000000",
                                         "--hide-cached-tokens", NULL};
     gv_world_init(&world, 1, flags);
-    gv_world_add_cluster(&world, 2, (const char *const[]){"--load-monitor-interval", "0.1", NULL});
+    gv_world_add_cluster(&world, 2, ARGS("--load-monitor-interval", "0.1"));
     GV_AWAIT(limit_share(0) > 0.9 && limit_share(1) > 0.9);
     chat(0, 0);
     chat(0, 0); /* this hit shows that the engine has a cache */
@@ -140,7 +121,7 @@ static void an_engine_that_caches_more_than_reported_gets_a_larger_share(void)
 {
     static const char *const flags[] = {"--capacity-tokens", "200000", "--told-tokens", "1600",
                                         NULL};
-    start(flags);
+    gv_world_start_three(&world, 1, flags);
     long wanted = 14 * 4;
     for (int i = 0; i < 23 + 8; i++) {
         if (i == 8) {
@@ -156,7 +137,7 @@ static void an_engine_that_caches_more_than_reported_gets_a_larger_share(void)
 
 static void a_flushed_cache_is_noticed_after_three_prompts(void)
 {
-    start(NULL);
+    gv_world_start_three(&world, 1, NULL);
     for (int i = 0; i < 8; i++) {
         chat(i % 3, i);
         chat(0, i);
@@ -194,7 +175,7 @@ static void a_refused_prompt_leaves_the_tries_of_all_nodes(void)
     static const char *const faults[] = {"{\"kind\":\"error\",\"status\":400}",
                                          "{\"kind\":\"error\",\"status\":429}"};
     gv_world_init(&world, 1, NULL);
-    gv_world_add_cluster(&world, 2, (const char *const[]){"--disable-retries", NULL});
+    gv_world_add_cluster(&world, 2, ARGS("--disable-retries"));
     chat(0, 1);
     GV_AWAIT(withdraws(0, faults[0]) && withdraws(1, faults[0]));
     CU_ASSERT_TRUE(gv_world_await_agreement(&world));
@@ -253,7 +234,7 @@ static bool is_known_after_one_more(void)
 static void a_cache_that_is_too_small_does_not_count_as_disabled(void)
 {
     static const char *const flags[] = {"--capacity-tokens", "8192", "--kv-tokens", "8192", NULL};
-    start(flags);
+    gv_world_start_three(&world, 1, flags);
     char prompt[2240];
     for (int i = 0; i < 18 * 8; i++) { /* for four updates */
         gv_world_prompt(prompt, sizeof prompt, i % 18);
@@ -268,7 +249,7 @@ static void a_cache_that_is_too_small_does_not_count_as_disabled(void)
 static void a_disabled_prefix_cache_is_noticed_and_the_engine_keeps_its_share(void)
 {
     static const char *const flags[] = {"--capacity-tokens", "0", "--told-tokens", "200000", NULL};
-    start(flags);
+    gv_world_start_three(&world, 1, flags);
     long reported = of_worker(0, "capacity_blocks");
     GV_AWAIT(is_known_after_one_more());
     CU_ASSERT_TRUE(all_nodes_report(1, "\"trust\":1.0"));
@@ -303,7 +284,7 @@ static void stream(int node, int seed)
 static void prefill_speed_is_measured_and_shared_with_all_nodes(void)
 {
     static const char *const flags[] = {"--prefill-tps", "6000", "--speed", "1", NULL};
-    start(flags);
+    gv_world_start_three(&world, 1, flags);
     long usual = of_worker(0, "prefill_bytes_per_s");
     CU_ASSERT_EQUAL(usual, 32000);
     for (int i = 0; i < 6; i++) {
@@ -320,14 +301,14 @@ static void every_answer_has_its_decision_and_metrics_count_latency(void)
                                           "x-grapevine-policy", "x-grapevine-match",
                                           "x-grapevine-load",   "x-grapevine-node"};
     static const char *const stages[] = {"wait", "decide", "connect", "total"};
-    start(NULL);
+    gv_world_start_three(&world, 1, NULL);
     chat(0, 1);
     char prompt[PROMPT_BYTES];
     char value[256] = "";
-    struct gv_reply reply;
     gv_world_prompt(prompt, sizeof prompt, 1);
     char *body = gv_world_chat_body(prompt, false);
-    gv_talk_ask(world.nodes[0].port, "POST", "/v1/chat/completions", NULL, body, &reply);
+    struct gv_reply reply =
+        gv_talk_ask(world.nodes[0].port, "POST", "/v1/chat/completions", NULL, body);
     free(body);
     for (size_t i = 0; i < sizeof headers / sizeof headers[0]; i++) {
         CU_ASSERT_TRUE(gv_reply_header(&reply, headers[i], value, sizeof value));
@@ -335,16 +316,14 @@ static void every_answer_has_its_decision_and_metrics_count_latency(void)
     }
     CU_ASSERT_TRUE(gv_reply_header(&reply, "x-grapevine-predicted-tokens", value, sizeof value));
     CU_ASSERT_TRUE(atoi(value) > 150); /* all of about 225 */
-    gv_reply_deinit(&reply);
     CU_ASSERT_TRUE(gv_world_await_idle(&world));
-    gv_talk_ask(world.nodes[0].metrics_port, "GET", "/metrics", NULL, NULL, &reply);
+    reply = gv_talk_ask(world.nodes[0].metrics_port, "GET", "/metrics", NULL, NULL);
     for (size_t i = 0; i < sizeof stages / sizeof stages[0]; i++) {
         char line[128];
         snprintf(line, sizeof line, "gv_router_overhead_seconds_count{stage=\"%s\"} 2\n",
                  stages[i]);
         CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, line));
     }
-    gv_reply_deinit(&reply);
     gv_world_end(&world);
 }
 

@@ -3,26 +3,17 @@
  * as they are; flags only override addresses and ports for this machine.
  */
 #include "support/certs.h"
-#include "support/files.h"
-#include "support/ports.h"
-#include "support/suite.h"
-#include "support/world.h"
+#include "support/harness.h"
 
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 static char keys[200];
 
 static void make_keys(void)
 {
-    struct gv_process vinectl;
     snprintf(keys, sizeof keys, "%s/mesh.keys", gv_test_folder());
     if (access(keys, R_OK) != 0) {
-        const char *const argv[] = {"vinectl", "keys", "generate", keys, NULL};
-        CU_ASSERT_EQUAL_FATAL(gv_process_run(&vinectl, "keys", argv), 0);
+        gv_test_generate_keys(keys);
     }
 }
 
@@ -45,25 +36,24 @@ static void expect_valid(const char *file)
 
 /* Start a node from a file. Flags override the file, so everything specific to this machine is in
  * flags. */
-static struct gv_world_node *start(struct gv_world *world, const char *file)
+static struct gv_world_node *start(const char *file)
 {
     char path[400];
     path_of(file, path);
     const char *const flags[] = {"--config", path, "--mesh-keyring", keys, NULL};
-    return gv_world_add_node(world, flags);
+    return gv_world_add_node(&world, flags);
 }
 
 static void the_cluster_config_starts_three_nodes_that_serve(void)
 {
-    struct gv_world world = {.node_count = 0};
     make_keys();
     expect_valid("three-nodes/node-a.yaml");
     expect_valid("three-nodes/node-b.yaml");
     expect_valid("three-nodes/node-c.yaml");
     gv_world_add_worker(&world, "regular");
-    start(&world, "three-nodes/node-a.yaml");
-    start(&world, "three-nodes/node-b.yaml");
-    start(&world, "three-nodes/node-c.yaml");
+    start("three-nodes/node-a.yaml");
+    start("three-nodes/node-b.yaml");
+    start("three-nodes/node-c.yaml");
     CU_ASSERT_TRUE(gv_world_await_members(&world, 3));
     CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
     for (int i = 0; i < 3; i++) {
@@ -74,13 +64,12 @@ static void the_cluster_config_starts_three_nodes_that_serve(void)
 
 static void the_prefill_decode_config_serves(void)
 {
-    struct gv_world world = {.node_count = 0};
     make_keys();
     expect_valid("prefill-decode/node.yaml");
     gv_world_add_worker(&world, "prefill");
     gv_world_add_worker(&world, "decode");
-    start(&world, "prefill-decode/node.yaml");
-    start(&world, "prefill-decode/node.yaml");
+    start("prefill-decode/node.yaml");
+    start("prefill-decode/node.yaml");
     CU_ASSERT_TRUE(gv_world_await_members(&world, 2));
     CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
     CU_ASSERT_EQUAL(gv_world_chat(&world.nodes[0], "hello", NULL, 0), 200);
@@ -158,7 +147,7 @@ static void make_guarded_files(void)
     (void)write_file("operators.keys", "op1:Olivia:admin:sk-op-1\n");
 }
 
-static void start_guarded(struct gv_world *world)
+static void start_guarded(void)
 {
     char config[400];
     char before[400];
@@ -167,18 +156,17 @@ static void start_guarded(struct gv_world *world)
     CU_ASSERT_EQUAL_FATAL(chdir(gv_test_folder()), 0);
     const char *const flags[] = {"--config", config, NULL};
     for (int i = 0; i < 2; i++) {
-        (void)gv_world_add_node(world, flags);
+        (void)gv_world_add_node(&world, flags);
     }
     CU_ASSERT_EQUAL_FATAL(chdir(before), 0);
 }
 
 static void the_guarded_config_serves_tenants_and_operators(void)
 {
-    struct gv_world world = {.node_count = 0};
     make_guarded_files();
     const char *olivia = write_file("operator.key", "sk-op-1\n");
     gv_world_add_worker(&world, "regular");
-    start_guarded(&world);
+    start_guarded();
     for (int i = 0; i < 2; i++) {
         GV_AWAIT_FATAL(gv_talk_get(world.nodes[i].metrics_port, "/readiness") == 200);
         CU_ASSERT_TRUE(is_answered(&world.nodes[i], "sk-acme-1", "200"));

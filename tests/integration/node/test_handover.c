@@ -3,20 +3,11 @@
  * connections that are closed, a port that two processes share, a socket that a supervisor keeps.
  */
 #include "grapevine/net/inbox.h"
-#include "support/rig.h"
-#include "support/suite.h"
-#include "support/world.h"
+#include "support/harness.h"
 
 #include <fcntl.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <sys/socket.h>
-#include <unistd.h>
 
 #define PROBE "GET /liveness HTTP/1.1\r\nHost: router\r\n\r\n"
-
-static struct gv_world world;
 
 /* ---- idle connections ---- */
 
@@ -40,18 +31,15 @@ static void keep_busy(void *owner, void *message)
  */
 static void a_request_that_has_arrived_is_served_though_the_idle_time_is_over(void)
 {
-    struct gv_rig rig;
     struct gv_inbox *inbox;
-    struct gv_reply reply;
     gv_rig_init(&rig);
     rig.config.client_idle_timeout_ms = IDLE_MS;
     CU_ASSERT_EQUAL_FATAL(gv_inbox_open(rig.loop, 1, keep_busy, &rig, &inbox), GV_OK);
     gv_rig_start(&rig);
     int fd = gv_talk_connect(rig.port);
     CU_ASSERT_TRUE(gv_talk_send_text(fd, PROBE));
-    gv_talk_read(fd, &reply);
+    (void)gv_talk_read(fd);
     uint64_t idle_since_ms = gv_test_now_ms();
-    gv_reply_deinit(&reply);
     CU_ASSERT_EQUAL_FATAL(gv_inbox_post(inbox, &rig), GV_OK);
     GV_AWAIT_FATAL(atomic_load(&is_busy));
     while (gv_test_now_ms() <= idle_since_ms + IDLE_MS) {
@@ -119,10 +107,9 @@ static void start_with_socket(struct gv_process *process, int fd, const char *fl
                               const char *value)
 {
     char script[256];
-    const char *bin = getenv("GV_BIN");
     (void)snprintf(script, sizeof script,
                    "exec 3<&%d; LISTEN_PID=$$ LISTEN_FDS=1 exec '%s/grapevine' \"$@\"", fd,
-                   bin == NULL ? "build/dev/bin" : bin);
+                   gv_test_bin());
     const char *const argv[] = {"/bin/bash",
                                 "-c",
                                 script,
@@ -147,12 +134,6 @@ static int send_chat(uint16_t port)
     return gv_world_send_chat(&at, "hello", false);
 }
 
-static void expect_answer(int fd)
-{
-    CU_ASSERT_EQUAL(gv_talk_read_status(fd), 200);
-    (void)close(fd);
-}
-
 static void requests_wait_in_an_inherited_socket_while_no_router_can_serve_them(void)
 {
     uint16_t port;
@@ -165,11 +146,11 @@ static void requests_wait_in_an_inherited_socket_while_no_router_can_serve_them(
     start_with_socket(&process, listening, "--health-check-port", taken);
     CU_ASSERT_EQUAL(gv_process_wait(&process), 1);
     start_with_socket(&process, listening, NULL, NULL);
-    expect_answer(first);
+    CU_ASSERT_EQUAL(gv_talk_finish(first).status, 200);
     CU_ASSERT_EQUAL(gv_process_stop(&process), 0);
     int second = send_chat(port); /* between two processes */
     start_with_socket(&process, listening, NULL, NULL);
-    expect_answer(second);
+    CU_ASSERT_EQUAL(gv_talk_finish(second).status, 200);
     (void)close(listening);
     CU_ASSERT_TRUE(gv_process_end(&process));
     gv_world_end(&world);
@@ -185,7 +166,6 @@ static void every_inherited_tcp_socket_is_served_up_to_the_limit(void)
     int fds[COUNT];
     char script[1024] = "exec";
     struct gv_process process;
-    const char *bin = getenv("GV_BIN");
     gv_world_init(&world, 1, NULL);
     for (int i = 0; i < COUNT; i++) {
         int fd = i == 1 ? socket(AF_INET, SOCK_DGRAM, 0) : gv_talk_listen(64, &ports[i]);
@@ -196,12 +176,12 @@ static void every_inherited_tcp_socket_is_served_up_to_the_limit(void)
     (void)snprintf(script + strlen(script), sizeof script - strlen(script),
                    "; LISTEN_PID=$$ LISTEN_FDS=%d exec '%s/grapevine' --prometheus-host 127.0.0.1 "
                    "--prometheus-port 0 --threads 2 --drain-settle-secs 0 --worker-urls %s",
-                   COUNT, bin == NULL ? "build/dev/bin" : bin, world.workers[0].url);
+                   COUNT, gv_test_bin(), world.workers[0].url);
     const char *const argv[] = {"/bin/bash", "-c", script, NULL};
     CU_ASSERT_TRUE_FATAL(gv_process_start(&process, "passed", argv));
-    expect_answer(send_chat(ports[0]));
-    expect_answer(send_chat(ports[2]));
-    expect_answer(send_chat(ports[COUNT - 2]));
+    CU_ASSERT_EQUAL(gv_talk_finish(send_chat(ports[0])).status, 200);
+    CU_ASSERT_EQUAL(gv_talk_finish(send_chat(ports[2])).status, 200);
+    CU_ASSERT_EQUAL(gv_talk_finish(send_chat(ports[COUNT - 2])).status, 200);
     CU_ASSERT_EQUAL(gv_process_stop(&process), 0);
     CU_ASSERT_TRUE(gv_process_has_said(&process, "node.socket_ignored"));
     CU_ASSERT_TRUE(gv_process_has_said(&process, "node.sockets_ignored"));

@@ -3,13 +3,7 @@
  */
 #include "../programs/vinectl_run.h"
 #include "grapevine/config/key_file.h"
-#include "support/files.h"
-#include "support/world.h"
 
-#include <stdlib.h>
-#include <unistd.h>
-
-static struct gv_world world;
 static char key[GV_API_KEY_BYTES_MAX + 1];
 static char path[200];
 
@@ -34,13 +28,8 @@ static struct gv_world_worker *start_engine(void)
 static int chat_with(const struct gv_world_node *node, const char *shown)
 {
     char *body = gv_world_chat_body("hello", false);
-    int fd = gv_talk_connect(node->port);
-    CU_ASSERT(dprintf(fd,
-                      "POST /v1/chat/completions HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer %s"
-                      "\r\nContent-Length: %zu\r\n\r\n%s",
-                      shown, strlen(body), body) > 0);
-    int status = gv_talk_read_status(fd);
-    (void)close(fd);
+    int status =
+        gv_talk_finish(gv_talk_post_with(node->port, CHAT, gv_talk_bearer(shown), body)).status;
     free(body);
     return status;
 }

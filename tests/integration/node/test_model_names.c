@@ -2,21 +2,14 @@
  * test_model_names.c - real nodes and engines that refuse unknown names: a model is replaced behind
  * an alias under load, and what belongs to one model stays with it.
  */
-#include "support/suite.h"
-#include "support/world.h"
-
-#include <stdio.h>
-#include <stdlib.h>
-#include <unistd.h>
+#include "support/harness.h"
 
 #define CONVERSATIONS                                                                              \
     900 /* their sides follow from their texts alone, so every run is the same                     \
          */
 #define AT_ONCE 30
-#define CHAT    "/v1/chat/completions"
 #define RULES   "/grapevine/v1/models"
 
-static struct gv_world world;
 static int lines[AT_ONCE]; /* connections, to the nodes in turn */
 
 /* Two engines for "old", then two for "new". */
@@ -57,7 +50,6 @@ static void send_turns(int first, int turn)
 {
     for (int i = 0; i < AT_ONCE; i++) {
         char body[400];
-        char request[600];
         int len =
             snprintf(body, sizeof body,
                      "{\"model\":\"coder\",\"max_tokens\":1,\"messages\":[{\"role\":\"system\","
@@ -66,19 +58,17 @@ static void send_turns(int first, int turn)
                      turn == 0 ? ""
                                : ",{\"role\":\"assistant\",\"content\":\"done\"},"
                                  "{\"role\":\"user\",\"content\":\"more\"}");
-        snprintf(request, sizeof request,
-                 "POST " CHAT " HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n\r\n%s", len, body);
-        CU_ASSERT_FATAL(gv_talk_send_text(lines[(i + turn) % AT_ONCE], request));
+        CU_ASSERT_FATAL(
+            gv_talk_send_post(lines[(i + turn) % AT_ONCE], CHAT, NULL, body, (size_t)len));
     }
 }
 
 static void read_turns(int turn, bool is_new[AT_ONCE])
 {
     for (int i = 0; i < AT_ONCE; i++) {
-        struct gv_reply reply;
-        gv_talk_read(lines[(i + turn) % AT_ONCE], &reply);
+        struct gv_reply reply = gv_talk_read(lines[(i + turn) % AT_ONCE]);
         is_new[i] = strstr(reply.body, "\"model\":\"new\"") != NULL;
-        GV_CONSUME_REPLY(&reply, 200, is_new[i] ? "\"choices\"" : "\"model\":\"old\"");
+        GV_ASSERT_REPLY(reply, 200, is_new[i] ? "\"choices\"" : "\"model\":\"old\"");
     }
 }
 
@@ -130,7 +120,6 @@ static void a_model_is_replaced_in_steps_and_conversations_keep_their_sides(void
 
 static void a_stored_response_is_continued_by_its_model_after_the_shift(void)
 {
-    struct gv_reply reply;
     char id[64];
     char body[200];
     start(1, NULL);
@@ -139,14 +128,14 @@ static void a_stored_response_is_continued_by_its_model_after_the_shift(void)
     GV_AWAIT_FATAL(has_share(100));
     /* The node has recorded the first response. For the second it has to ask the engines. */
     for (int i = 0; i < 2; i++) {
-        gv_talk_ask(i == 0 ? port : world.workers[0].port, "POST", "/v1/responses", NULL,
-                    "{\"model\":\"old\",\"input\":\"hi\"}", &reply);
+        struct gv_reply reply =
+            gv_talk_ask(i == 0 ? port : world.workers[0].port, "POST", "/v1/responses", NULL,
+                        "{\"model\":\"old\",\"input\":\"hi\"}");
         CU_ASSERT(gv_reply_text(&reply, "id", id, sizeof id));
-        gv_reply_deinit(&reply);
         snprintf(body, sizeof body,
                  "{\"model\":\"coder\",\"input\":\"more\",\"previous_response_id\":\"%s\"}", id);
-        gv_talk_ask(port, "POST", "/v1/responses", NULL, body, &reply);
-        GV_CONSUME_REPLY(&reply, 200, "\"model\":\"old\"");
+        reply = gv_talk_ask(port, "POST", "/v1/responses", NULL, body);
+        GV_ASSERT_REPLY(reply, 200, "\"model\":\"old\"");
     }
     gv_world_end(&world);
 }
@@ -159,13 +148,12 @@ static void a_broken_answer_goes_on_with_its_model_and_not_with_the_fallback(voi
     start(1, flags);
     gv_world_fault(&world.workers[0], "{\"kind\":\"close_mid_stream\",\"after_bytes\":800}");
     for (int i = 0; i < 2; i++) {
-        struct gv_reply reply;
-        gv_talk_ask(world.nodes[0].port, "POST", CHAT, NULL,
-                    "{\"model\":\"coder\",\"stream\":true,\"max_tokens\":30,\"temperature\":0,"
-                    "\"messages\":[{\"role\":\"user\",\"content\":\"hi\"}]}",
-                    &reply);
+        struct gv_reply reply =
+            gv_talk_ask(world.nodes[0].port, "POST", CHAT, NULL,
+                        "{\"model\":\"coder\",\"stream\":true,\"max_tokens\":30,\"temperature\":0,"
+                        "\"messages\":[{\"role\":\"user\",\"content\":\"hi\"}]}");
         CU_ASSERT(reply.whole);
-        GV_CONSUME_REPLY(&reply, 200, "[DONE]");
+        GV_ASSERT_REPLY(reply, 200, "[DONE]");
     }
     CU_ASSERT(gv_process_await(&world.nodes[0].process, "stream.continued", NULL, 0));
     CU_ASSERT(
@@ -208,8 +196,7 @@ static void an_alias_is_listed_and_takes_large_bodies(void)
     CU_ASSERT_EQUAL(gv_talk_status(node->port, "POST", "/v1/completions", NULL, body), 200);
     int fd = gv_talk_connect(node->port);
     send_chunked_form(fd, body, 300000);
-    CU_ASSERT_EQUAL(gv_talk_read_status(fd), 200);
-    close(fd);
+    CU_ASSERT_EQUAL(gv_talk_finish(fd).status, 200);
     gv_world_end(&world);
 }
 

@@ -1,11 +1,7 @@
 /*
  * test_models.c - engines with many models: LoRA adapters are models of their own in /v1/models.
  */
-#include "support/suite.h"
-#include "support/world.h"
-
-#include <stdio.h>
-#include <string.h>
+#include "support/harness.h"
 
 #define ADAPTERS  200
 #define TRIES_MAX 1024
@@ -34,7 +30,6 @@ static void every_adapter_of_an_engine_is_served_on_every_node(void)
     static char models[ADAPTERS * 16];
     list_models(models, sizeof models, "adapter", ",");
     const char *const engine[] = {"--model", models, "--strict-model", NULL};
-    static struct gv_world world;
     gv_world_init(&world, 1, engine);
     (void)gv_world_add_node(&world, NULL);
     (void)gv_world_add_node(&world, NULL);
@@ -50,7 +45,6 @@ static void every_adapter_of_an_engine_is_served_on_every_node(void)
 
 static void all_models_of_a_registration_reach_every_node(void)
 {
-    static struct gv_world world;
     static char body[ADAPTERS * 16 + 200];
     (void)gv_world_start(&world, 1, NULL);
     struct gv_world_node *other = gv_world_add_ready_node(&world, NULL);
@@ -69,32 +63,28 @@ static void all_models_of_a_registration_reach_every_node(void)
 /* The number of models that the node has a trie for. */
 static int trie_count(struct gv_world_node *node)
 {
-    struct gv_reply reply;
-    gv_talk_ask(node->port, "GET", "/metrics", NULL, NULL, &reply);
-    int count = gv_test_count(reply.body, "\ngv_trie_blocks{");
-    gv_reply_deinit(&reply);
-    return count;
+    struct gv_reply reply = gv_talk_ask(node->port, "GET", "/metrics", NULL, NULL);
+    return gv_test_count(reply.body, "\ngv_trie_blocks{");
 }
 
 /* Without health checks nobody knows which models the engine has, so it gets every request. */
-static struct gv_world_node *start_unchecked(struct gv_world *world, const char *const *engine)
+static struct gv_world_node *start_unchecked(const char *const *engine)
 {
     char body[200];
-    struct gv_world_node *node = gv_world_add_node(world, NULL);
-    world->worker_flags = engine;
-    const struct gv_world_worker *worker = gv_world_add_worker(world, "regular");
+    struct gv_world_node *node = gv_world_add_node(&world, NULL);
+    world.worker_flags = engine;
+    const struct gv_world_worker *worker = gv_world_add_worker(&world, "regular");
     (void)snprintf(body, sizeof body, "{\"url\":\"%s\",\"health\":{\"disable_health_check\":true}}",
                    worker->url);
     CU_ASSERT_EQUAL(gv_talk_status(node->port, "POST", "/workers", NULL, body), 202);
-    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(world));
+    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
     return node;
 }
 
 static void a_model_gets_a_trie_only_after_an_engine_has_answered_for_it(void)
 {
-    static struct gv_world world;
     static const char *const engine[] = {"--model", "real-1", "--strict-model", NULL};
-    struct gv_world_node *node = start_unchecked(&world, engine);
+    struct gv_world_node *node = start_unchecked(engine);
     for (int i = 0; i < 20; i++) {
         CU_ASSERT_EQUAL(chat(node, "invented", i), 404);
     }
@@ -122,7 +112,6 @@ static void adapter_that_is_loaded_later_is_known_to_all_nodes_until_it_is_unloa
 {
     static const char *const engine[] = {"--kind", "vllm", "--strict-model", NULL};
     static const char *const rarely[] = {"--health-check-interval-secs", "3600", NULL};
-    static struct gv_world world;
     world.worker_flags = engine;
     const struct gv_world_worker *worker = gv_world_add_worker(&world, "regular");
     struct gv_world_node *node = gv_world_add_node(&world, rarely);
@@ -141,7 +130,6 @@ static void adapter_that_is_loaded_later_is_known_to_all_nodes_until_it_is_unloa
 static void unlisted_name_reaches_the_only_model_unless_that_is_refused(void)
 {
     static const char *const refuse[] = {"--unknown-model", "refuse", NULL};
-    static struct gv_world world;
     for (int i = 0; i < 2; i++) {
         struct gv_world_node *node = gv_world_start(&world, 2, i == 0 ? NULL : refuse);
         CU_ASSERT_EQUAL(chat(node, "default", 1), i == 0 ? 200 : 404);
@@ -151,8 +139,7 @@ static void unlisted_name_reaches_the_only_model_unless_that_is_refused(void)
 
 static void a_model_that_finds_all_tries_taken_is_served_and_raises_an_alarm(void)
 {
-    static struct gv_world world;
-    struct gv_world_node *node = start_unchecked(&world, NULL);
+    struct gv_world_node *node = start_unchecked(NULL);
     for (int i = 0; i < TRIES_MAX; i++) {
         CU_ASSERT_EQUAL(chat(node, "any", i), 200);
     }

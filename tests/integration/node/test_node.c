@@ -2,17 +2,9 @@
  * test_node.c - start, readiness, drain and end of a real process, and its messages when it cannot
  * start.
  */
-#include "support/suite.h"
-#include "support/world.h"
+#include "support/harness.h"
 
 #include <arpa/inet.h>
-#include <signal.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <sys/socket.h>
-#include <unistd.h>
-
-static struct gv_world world;
 
 static struct gv_world_node *start(int workers, const char *const *flags)
 {
@@ -68,12 +60,9 @@ static void after_sigterm_requests_in_flight_end_and_new_ones_are_refused(void)
     /* 503 during the drain, or a closed port if this test is delayed until after it. */
     GV_AWAIT(gv_talk_get(node->port, "/readiness") == 503 || !gv_talk_accepts(node->port));
     GV_AWAIT(!gv_talk_accepts(node->port));
-    struct gv_reply reply;
-    gv_talk_read(fd, &reply);
+    struct gv_reply reply = gv_talk_finish(fd);
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT_TRUE(reply.whole);
-    gv_reply_deinit(&reply);
-    (void)close(fd);
     CU_ASSERT_EQUAL(gv_process_wait(&node->process), 0);
     CU_ASSERT_TRUE(gv_process_has_said(&node->process, "node.drained"));
     gv_world_end(&world);
@@ -87,10 +76,9 @@ static void an_inherited_socket_is_served_by_all_loops(void)
     int early = gv_talk_connect(port);
     CU_ASSERT(gv_talk_send_text(early, "GET /health HTTP/1.1\r\nHost: x\r\n\r\n"));
     char script[256];
-    const char *bin = getenv("GV_BIN");
     (void)snprintf(script, sizeof script,
                    "exec 3<&%d; LISTEN_PID=$$ LISTEN_FDS=1 exec '%s/grapevine' \"$@\"", fd,
-                   bin == NULL ? "build/dev/bin" : bin);
+                   gv_test_bin());
     const char *const argv[] = {
         "/bin/bash",         "-c", script,      "grapevine", "--port",      "1", /* unused */
         "--prometheus-port", "0",  "--threads", "2",         "--node-name", "passed", NULL};

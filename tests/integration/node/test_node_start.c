@@ -2,17 +2,7 @@
  * test_node_start.c - what a node does between its start and its first requests: it checks its
  * files, its port and its name, and makes requests wait until it knows its workers.
  */
-#include "support/files.h"
-#include "support/suite.h"
-#include "support/world.h"
-
-#include <signal.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
-
-static struct gv_world world;
+#include "support/harness.h"
 
 static void a_configuration_test_reads_every_file_of_a_start(void)
 {
@@ -171,15 +161,13 @@ static void questions_about_models_wait_for_the_first_health_checks(void)
 
 static void an_engine_that_starts_after_the_node_serves_its_first_request(void)
 {
-    memset(&world, 0, sizeof world);
     struct gv_world_worker *worker = gv_world_add_worker(&world, "regular");
     gv_process_kill(&worker->process);
     struct gv_world_node *node = gv_world_add_node(&world, NULL);
     int fd = gv_world_send_chat(node, "hello", false);
     CU_ASSERT_TRUE(gv_process_await(&node->process, "state=not_ready", NULL, 0));
     gv_world_restart_worker(&world, worker);
-    CU_ASSERT_EQUAL(gv_talk_read_status(fd), 200);
-    (void)close(fd);
+    CU_ASSERT_EQUAL(gv_talk_finish(fd).status, 200);
     gv_world_end(&world);
 }
 
@@ -191,16 +179,14 @@ static void a_worker_that_one_node_calls_healthy_gets_requests_of_all(void)
     char spec[200];
     char path[100];
     for (int i = 0; i < 3; i++) {
-        struct gv_reply reply;
         struct gv_world_node *node = gv_world_start_alone(&world, NULL);
         struct gv_world_node *other = gv_world_add_node(&world, careful);
         CU_ASSERT_TRUE_FATAL(gv_world_await_members(&world, 2));
         struct gv_world_worker *worker = gv_world_add_worker(&world, "regular");
         (void)snprintf(spec, sizeof spec, "{\"url\":\"%s\"}", worker->url);
-        gv_talk_ask(node->port, "POST", "/workers", NULL, spec, &reply);
+        struct gv_reply reply = gv_talk_ask(node->port, "POST", "/workers", NULL, spec);
         CU_ASSERT_EQUAL(reply.status, 202);
         CU_ASSERT_TRUE(gv_reply_text(&reply, "worker_id", id, sizeof id));
-        gv_reply_deinit(&reply);
         (void)snprintf(path, sizeof path, "/workers/%s", id);
         GV_AWAIT_FATAL(gv_talk_says(node->port, path, "\"is_healthy\":true"));
         CU_ASSERT_EQUAL(gv_world_chat(other, "hello", NULL, 0), 200);

@@ -3,13 +3,7 @@
  * worker and a routing key have their effect.
  */
 #include "grapevine/routing/policy/policy.h"
-#include "support/suite.h"
-#include "support/world.h"
-
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
+#include "support/harness.h"
 
 #define WORKERS 3
 
@@ -17,12 +11,9 @@
 static const char question[] =
     "Why do vines climb along walls and trees, and how do their tendrils find a hold there?";
 
-static struct gv_world world;
-
 static struct gv_world_node *start_with(const char *policy, const char *role, const char *flag)
 {
     const char *const flags[] = {"--policy", policy, flag, NULL};
-    memset(&world, 0, sizeof world);
     for (int i = 0; i < WORKERS; i++) {
         gv_world_add_worker(&world, role);
     }
@@ -42,20 +33,15 @@ static struct gv_world_node *start(const char *policy, const char *role)
  * choice. */
 static int chat(struct gv_world_node *node, const char *headers, char *worker, size_t size)
 {
-    struct gv_reply reply;
     CU_ASSERT_TRUE(gv_world_await_idle(&world));
-    char *body = gv_world_chat_body(question, false);
-    gv_talk_ask(node->port, "POST", "/v1/chat/completions", headers, body, &reply);
-    int status = reply.status;
+    struct gv_reply reply = gv_world_ask(node, "/v1/chat/completions", headers, question);
     if (!gv_reply_header(&reply, "x-grapevine-worker", worker, size)) {
         worker[0] = '\0';
     }
-    if (status != 200 && !gv_reply_header(&reply, "x-smg-error-code", worker, size)) {
+    if (reply.status != 200 && !gv_reply_header(&reply, "x-smg-error-code", worker, size)) {
         worker[0] = '\0';
     }
-    gv_reply_deinit(&reply);
-    free(body);
-    return status;
+    return reply.status;
 }
 
 static void every_policy_serves(void)
@@ -161,7 +147,6 @@ static void a_routing_key_overrides_policies_that_ignore_keys(void)
         char first[128];
         char worker[128];
         char found[128];
-        struct gv_reply reply;
         CU_ASSERT_EQUAL(chat(node, "X-SMG-Routing-Key: s1\r\n", first, sizeof first), 200);
         for (int n = 0; n < 5; n++) {
             CU_ASSERT_EQUAL(chat(node, NULL, worker, sizeof worker),
@@ -169,14 +154,13 @@ static void a_routing_key_overrides_policies_that_ignore_keys(void)
             CU_ASSERT_EQUAL(chat(node, "X-SMG-Routing-Key: s1\r\n", worker, sizeof worker), 200);
             CU_ASSERT_STRING_EQUAL(worker, first);
         }
-        gv_talk_ask(node->port, "POST", "/grapevine/v1/explain?routing_key=s1", NULL, body, &reply);
+        struct gv_reply reply =
+            gv_talk_ask(node->port, "POST", "/grapevine/v1/explain?routing_key=s1", NULL, body);
         CU_ASSERT_TRUE(gv_reply_text(&reply, "policy", found, sizeof found));
         CU_ASSERT_STRING_EQUAL(found, rows[i].decides);
-        gv_reply_deinit(&reply);
-        gv_talk_ask(node->port, "POST", "/grapevine/v1/explain", NULL, body, &reply);
+        reply = gv_talk_ask(node->port, "POST", "/grapevine/v1/explain", NULL, body);
         CU_ASSERT_TRUE(gv_reply_text(&reply, "policy", found, sizeof found));
         CU_ASSERT_STRING_EQUAL(found, rows[i].policy);
-        gv_reply_deinit(&reply);
         free(body);
         gv_world_end(&world);
     }
@@ -203,17 +187,13 @@ static void a_routing_key_has_the_same_worker_on_all_nodes(void)
     int fd = gv_world_send_chat(other, question, false); /* without a key the prefix decides */
     CU_ASSERT_TRUE_FATAL(gv_world_await_load(other, home, 1));
 
-    struct gv_reply reply;
     char predicted[32] = "0";
-    char *body = gv_world_chat_body(question, false);
-    gv_talk_ask(other->port, "POST", "/v1/chat/completions", key, body, &reply);
-    free(body);
+    struct gv_reply reply = gv_world_ask(other, "/v1/chat/completions", key, question);
     CU_ASSERT_EQUAL(reply.status, 200);
     GV_ASSERT_HEADER(&reply, "x-grapevine-worker", home);
     CU_ASSERT_TRUE(
         gv_reply_header(&reply, "x-grapevine-predicted-tokens", predicted, sizeof predicted));
     CU_ASSERT_TRUE(atoi(predicted) > 0);
-    gv_reply_deinit(&reply);
     close(fd);
     gv_world_end(&world);
 }
@@ -225,26 +205,22 @@ static void explain_accepts_the_headers_as_parameters(void)
     char path[200];
     char found[128];
     char worker[128];
-    struct gv_reply reply;
     (void)snprintf(path, sizeof path, "/grapevine/v1/explain?target_worker=1");
-    gv_talk_ask(node->port, "POST", path, NULL, body, &reply);
+    struct gv_reply reply = gv_talk_ask(node->port, "POST", path, NULL, body);
     CU_ASSERT_TRUE(gv_reply_text(&reply, "rule", found, sizeof found));
     CU_ASSERT_STRING_EQUAL(found, "target");
-    gv_reply_deinit(&reply);
     (void)snprintf(path, sizeof path, "/grapevine/v1/explain?target_worker=9");
-    gv_talk_ask(node->port, "POST", path, NULL, body, &reply);
+    reply = gv_talk_ask(node->port, "POST", path, NULL, body);
     CU_ASSERT_TRUE(gv_reply_text(&reply, "problem", found, sizeof found));
     CU_ASSERT_STRING_EQUAL(found, "target_worker_unavailable");
     CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "asked for '9'"));
-    gv_reply_deinit(&reply);
     CU_ASSERT_EQUAL(chat(node, "X-SMG-Routing-Key: s1\r\n", worker, sizeof worker), 200);
     CU_ASSERT_TRUE(gv_world_await_idle(&world));
-    gv_talk_ask(node->port, "POST", "/grapevine/v1/explain?routing_key=s1", NULL, body, &reply);
+    reply = gv_talk_ask(node->port, "POST", "/grapevine/v1/explain?routing_key=s1", NULL, body);
     CU_ASSERT_TRUE(gv_reply_text(&reply, "rule", found, sizeof found));
     CU_ASSERT_STRING_EQUAL(found, "sticky");
     CU_ASSERT_TRUE(gv_reply_text(&reply, "worker", found, sizeof found));
     CU_ASSERT_STRING_EQUAL(found, worker);
-    gv_reply_deinit(&reply);
     free(body);
     gv_world_end(&world);
 }

@@ -2,31 +2,25 @@
  * test_pools.c - prefill and decode requests for the same prompt must not change each other's
  * tries on any node.
  */
-#include "support/suite.h"
-#include "support/world.h"
-
-#include <stdio.h>
-#include <string.h>
+#include "support/harness.h"
 
 static long entries_of(struct gv_world_node *node, const char *key)
 {
     return gv_world_number(node, "/grapevine/v1/trees", key, "entries");
 }
 
-static void start(struct gv_world *world)
+static void start(void)
 {
-    memset(world, 0, sizeof *world);
-    gv_world_add_worker(world, "prefill");
-    gv_world_add_worker(world, "prefill");
-    gv_world_add_worker(world, "decode");
-    gv_world_add_worker(world, "decode");
-    gv_world_add_cluster(world, 3, NULL);
+    gv_world_add_worker(&world, "prefill");
+    gv_world_add_worker(&world, "prefill");
+    gv_world_add_worker(&world, "decode");
+    gv_world_add_worker(&world, "decode");
+    gv_world_add_cluster(&world, 3, NULL);
 }
 
 static void one_prompt_keeps_its_pair_for_1000_turns_on_three_nodes(void)
 {
-    struct gv_world world;
-    start(&world);
+    start();
     char prompt[4000];
     char first[1100];
     char now[1100];
@@ -48,10 +42,10 @@ static void one_prompt_keeps_its_pair_for_1000_turns_on_three_nodes(void)
     gv_world_end(&world);
 }
 
-static bool is_gone_everywhere(struct gv_world *world, const char *id)
+static bool is_gone_everywhere(const char *id)
 {
-    for (size_t i = 0; i < world->node_count; i++) {
-        bool there = gv_talk_says(world->nodes[i].port, "/workers", id);
+    for (size_t i = 0; i < world.node_count; i++) {
+        bool there = gv_talk_says(world.nodes[i].port, "/workers", id);
         if (there) {
             return false;
         }
@@ -61,8 +55,7 @@ static bool is_gone_everywhere(struct gv_world *world, const char *id)
 
 static void removing_a_decode_worker_does_not_change_prefill_tries(void)
 {
-    struct gv_world world;
-    start(&world);
+    start();
     for (int i = 0; i < 20; i++) {
         char prompt[3000];
         gv_world_prompt(prompt, sizeof prompt, i);
@@ -77,7 +70,7 @@ static void removing_a_decode_worker_does_not_change_prefill_tries(void)
     char id[64];
     gv_world_worker_id(&world.nodes[1], world.workers[3].url, id);
     CU_ASSERT_EQUAL(gv_world_remove_worker(&world.nodes[1], world.workers[3].url), 202);
-    GV_AWAIT(is_gone_everywhere(&world, id));
+    GV_AWAIT(is_gone_everywhere(id));
     CU_ASSERT_TRUE(gv_world_await_agreement(&world));
     for (size_t i = 0; i < world.node_count; i++) {
         CU_ASSERT_EQUAL(entries_of(&world.nodes[i], "prefill::mock-model"), prefill);
@@ -89,12 +82,10 @@ static void removing_a_decode_worker_does_not_change_prefill_tries(void)
 /* With a trie of its own it would share no prefix with requests that name the model. */
 static void a_request_without_a_model_uses_the_only_model(void)
 {
-    struct gv_world world;
     char prompt[3000];
     char body[3200];
     char workers[3][1100];
-    struct gv_reply reply;
-    start(&world);
+    start();
     gv_world_prompt(prompt, sizeof prompt, 5);
     snprintf(body, sizeof body, "{\"messages\":[{\"role\":\"user\",\"content\":\"%s\"}]}", prompt);
     CU_ASSERT_EQUAL(gv_talk_status(world.nodes[0].port, "POST", "/v1/chat/completions", NULL, body),
@@ -105,12 +96,12 @@ static void a_request_without_a_model_uses_the_only_model(void)
     for (int i = 0; i < 3; i++) {
         CU_ASSERT_TRUE(gv_world_explain(&world.nodes[i], prompt, workers[i], sizeof workers[i]));
         CU_ASSERT_STRING_EQUAL(workers[i], workers[0]);
-        gv_talk_ask(world.nodes[i].port, "POST", "/grapevine/v1/explain", NULL, body, &reply);
+        struct gv_reply reply =
+            gv_talk_ask(world.nodes[i].port, "POST", "/grapevine/v1/explain", NULL, body);
         CU_ASSERT_TRUE(gv_reply_text(&reply, "worker", workers[i], sizeof workers[i]));
         CU_ASSERT_STRING_EQUAL(workers[i], workers[0]);
         CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "\"key\":\"prefill::mock-model\""));
         CU_ASSERT_PTR_NULL(strstr(reply.body, "unknown"));
-        gv_reply_deinit(&reply);
     }
     gv_world_end(&world);
 }

@@ -6,24 +6,13 @@
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE /* prlimit() */
 #endif
-#include "support/files.h"
-#include "support/ports.h"
-#include "support/suite.h"
-#include "support/world.h"
+#include "support/harness.h"
 
 #include <arpa/inet.h>
 #include <netinet/in.h>
-#include <signal.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/resource.h>
-#include <sys/socket.h>
-#include <unistd.h>
 
 #define LIVENESS "GET /liveness HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n"
-
-static struct gv_world world;
 
 /* ---- no descriptors left ---- */
 
@@ -67,8 +56,7 @@ static void without_descriptors_a_node_waits_without_using_cpu(void)
     CU_ASSERT_TRUE(used_ticks(pid) - ticks < 100); /* a spinning thread would use 150 */
     CU_ASSERT_EQUAL_FATAL(prlimit(pid, RLIMIT_NOFILE, &before, NULL), 0);
     for (int i = 0; i < CLIENTS; i++) { /* all are served, though late */
-        CU_ASSERT_EQUAL(gv_talk_read_status(fds[i]), 200);
-        close(fds[i]);
+        CU_ASSERT_EQUAL(gv_talk_finish(fds[i]).status, 200);
     }
     gv_world_end(&world);
 }
@@ -97,12 +85,11 @@ static void has_only_the_answer(uint16_t port)
 static void serves_with_files(const char *files)
 {
     char command[1024];
-    const char *bin = getenv("GV_BIN");
     uint16_t port = gv_test_reserve_port();
     snprintf(command, sizeof command,
              "exec %s/grapevine --host 127.0.0.1 --port %u --prometheus-host 127.0.0.1 "
              "--prometheus-port 0 --threads 1 --log-level debug %s",
-             bin == NULL ? "build/dev/bin" : bin, (unsigned)port, files);
+             gv_test_bin(), (unsigned)port, files);
     const char *const argv[] = {"/bin/bash", "-c", command, NULL};
     struct gv_process process;
     CU_ASSERT_TRUE_FATAL(gv_process_start(&process, "bare", argv));
@@ -147,8 +134,7 @@ static void a_node_continues_after_sigstop_and_sigcont(void)
     static const char *const slow[] = {"--speed",         "1", "--decode-ms", "100",
                                        "--output-tokens", "4", NULL};
     char got[8192];
-    gv_world_init(&world, 1, slow);
-    struct gv_world_node *node = gv_world_add_ready_node(&world, NULL);
+    struct gv_world_node *node = gv_world_start_with(&world, 1, slow, NULL);
     int stream = gv_world_send_chat(node, "a stream", true);
     CU_ASSERT_TRUE(gv_talk_read_until(stream, "data: ", got, sizeof got));
     gv_process_signal(&node->process, SIGSTOP);

@@ -2,20 +2,13 @@
  * test_refusal.c - two real nodes with different settings refuse to form a cluster, and both log
  * both values.
  */
-#include "support/suite.h"
-#include "support/world.h"
-
-#include <stdio.h>
-#include <string.h>
+#include "support/harness.h"
 
 /* Create a key ring with vinectl; its path goes to `path`. */
 static void make_keys(const char *name, char *path, size_t size)
 {
-    struct gv_process vinectl;
-    snprintf(path, size, "%s/%s", gv_test_folder(), name);
-    const char *const argv[] = {"vinectl", "keys", "generate", path, NULL};
-    CU_ASSERT_TRUE_FATAL(gv_process_start(&vinectl, "keys", argv));
-    CU_ASSERT_EQUAL_FATAL(gv_process_wait(&vinectl), 0);
+    snprintf(path, size, "%s", gv_test_path(name));
+    gv_test_generate_keys(path);
 }
 
 /* The id of the key in a key ring file, from its line "key ". */
@@ -38,7 +31,6 @@ static void read_id(const char *path, char *id, size_t size)
 static void expect_refusal(const char *const *first, const char *const *second, const char *mine,
                            const char *theirs)
 {
-    struct gv_world world = {.node_count = 0};
     char line[1024];
     gv_world_add_node(&world, first);
     gv_world_add_node(&world, second);
@@ -92,7 +84,6 @@ static void a_node_without_keys_is_refused_by_one_with_keys(void)
 
 static void nodes_with_the_same_key_form_a_cluster(void)
 {
-    struct gv_world world = {.node_count = 0};
     char path[200];
     make_keys("same.keys", path, sizeof path);
     const char *const flags[] = {"--mesh-keyring", path, NULL};

@@ -2,19 +2,9 @@
  * test_relay.c - what a node requests from its workers for a client: metadata, loads and cache
  * flushes; and the port that answers only probes. Real processes.
  */
-#include "support/fake.h"
-#include "support/ports.h"
-#include "support/suite.h"
-#include "support/world.h"
+#include "support/harness.h"
 
 #include <arpa/inet.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <sys/socket.h>
-#include <unistd.h>
-
-static struct gv_world world;
 
 static void metadata_is_the_workers_answer_on_both_ports(void)
 {
@@ -22,14 +12,12 @@ static void metadata_is_the_workers_answer_on_both_ports(void)
     struct gv_world_node *node = gv_world_start(&world, 1, NULL);
     const uint16_t ports[] = {node->port, node->metrics_port};
     for (size_t i = 0; i < 3; i++) {
-        struct gv_reply own;
-        gv_talk_ask(world.workers[0].port, "GET", paths[i], NULL, NULL, &own);
+        struct gv_reply own = gv_talk_ask(world.workers[0].port, "GET", paths[i], NULL, NULL);
         CU_ASSERT_EQUAL(own.status, 200);
         for (size_t port = 0; port < 2; port++) {
-            struct gv_reply reply;
             char type[64] = "";
             char own_type[64] = "";
-            gv_talk_ask(ports[port], "GET", paths[i], NULL, NULL, &reply);
+            struct gv_reply reply = gv_talk_ask(ports[port], "GET", paths[i], NULL, NULL);
             CU_ASSERT_EQUAL(reply.status, 200);
             if (i != 1) { /* server_info has numbers that change */
                 CU_ASSERT_STRING_EQUAL(reply.body, own.body);
@@ -43,9 +31,7 @@ static void metadata_is_the_workers_answer_on_both_ports(void)
                 CU_ASSERT_TRUE(gv_reply_header(&own, "Content-Type", own_type, sizeof own_type));
                 CU_ASSERT_STRING_EQUAL(type, own_type);
             }
-            gv_reply_deinit(&reply);
         }
-        gv_reply_deinit(&own);
     }
     gv_world_end(&world);
 }
@@ -53,43 +39,36 @@ static void metadata_is_the_workers_answer_on_both_ports(void)
 static void without_a_ready_worker_metadata_is_unavailable(void)
 {
     struct gv_world_node *node = gv_world_start_alone(&world, NULL);
-    struct gv_reply reply;
     CU_ASSERT_EQUAL(gv_talk_get(node->port, "/get_model_info"), 503);
-    gv_talk_ask(node->port, "GET", "/get_loads", NULL, NULL, &reply);
-    GV_CONSUME_REPLY(&reply, 200, "{\"workers\":[],");
-    gv_talk_ask(node->port, "POST", "/flush_cache", NULL, "", &reply);
+    struct gv_reply reply = gv_talk_ask(node->port, "GET", "/get_loads", NULL, NULL);
+    GV_ASSERT_REPLY(reply, 200, "{\"workers\":[],");
+    reply = gv_talk_ask(node->port, "POST", "/flush_cache", NULL, "");
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT_EQUAL(gv_reply_number(&reply, "workers_flushed"), 0);
-    gv_reply_deinit(&reply);
     gv_world_end(&world);
 }
 
 static void loads_are_reported_per_worker_and_minus_one_if_unknown(void)
 {
     struct gv_world_node *node = gv_world_start(&world, 2, NULL);
-    struct gv_reply reply;
-    gv_talk_ask(node->port, "GET", "/get_loads", NULL, NULL, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, world.workers[0].url));
+    struct gv_reply reply = gv_talk_ask(node->port, "GET", "/get_loads", NULL, NULL);
+    GV_ASSERT_REPLY(reply, 200, world.workers[0].url);
     CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, world.workers[1].url));
     CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "\"details\":[{\"dp_rank\":0"));
     CU_ASSERT_PTR_NULL(strstr(reply.body, "\"load\":-1"));
-    gv_reply_deinit(&reply);
     gv_process_kill(&world.workers[1].process);
-    gv_talk_ask(node->port, "GET", "/get_loads", NULL, NULL, &reply);
-    GV_CONSUME_REPLY(&reply, 200, "\"load\":-1");
+    reply = gv_talk_ask(node->port, "GET", "/get_loads", NULL, NULL);
+    GV_ASSERT_REPLY(reply, 200, "\"load\":-1");
     gv_world_end(&world);
 }
 
 /* The matched blocks of the last decision, from the header x-grapevine-match. */
 static int matched(struct gv_world_node *node, const char *body)
 {
-    struct gv_reply reply;
     char value[64] = "";
-    gv_talk_ask(node->port, "POST", "/v1/chat/completions", NULL, body, &reply);
+    struct gv_reply reply = gv_talk_ask(node->port, "POST", "/v1/chat/completions", NULL, body);
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT(gv_reply_header(&reply, "x-grapevine-match", value, sizeof value));
-    gv_reply_deinit(&reply);
     return atoi(value);
 }
 
@@ -100,22 +79,17 @@ static void a_flush_empties_all_workers_and_the_tries(void)
     char prompt[4096];
     gv_world_prompt(prompt, sizeof prompt, 7);
     char *body = gv_world_chat_body(prompt, false);
-    struct gv_reply reply;
     CU_ASSERT_EQUAL(matched(node, body), 0);
     CU_ASSERT(matched(node, body) > 0);
-    gv_talk_ask(node->port, "POST", "/flush_cache", NULL, "", &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "\"status\":\"success\""));
+    struct gv_reply reply = gv_talk_ask(node->port, "POST", "/flush_cache", NULL, "");
+    GV_ASSERT_REPLY(reply, 200, "\"status\":\"success\"");
     CU_ASSERT_EQUAL(gv_reply_number(&reply, "workers_flushed"), 2);
-    gv_reply_deinit(&reply);
     CU_ASSERT_EQUAL(matched(node, body), 0);
     gv_process_kill(&world.workers[1].process);
-    gv_talk_ask(node->metrics_port, "POST", "/flush_cache", NULL, "", &reply);
-    CU_ASSERT_EQUAL(reply.status, 206);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "\"status\":\"partial_success\""));
+    reply = gv_talk_ask(node->metrics_port, "POST", "/flush_cache", NULL, "");
+    GV_ASSERT_REPLY(reply, 206, "\"status\":\"partial_success\"");
     CU_ASSERT_EQUAL(gv_reply_number(&reply, "workers_flushed"), 1);
     CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "\"error\":\"connect\""));
-    gv_reply_deinit(&reply);
     free(body);
     gv_world_end(&world);
 }
@@ -164,15 +138,12 @@ static bool reply_too_many_tokens(struct gv_fake *fake, int fd)
 /* The sum of two such numbers would overflow. */
 static void impossible_token_counts_are_ignored(void)
 {
-    static struct gv_fake fake;
-    gv_fake_start(&fake, reply_too_many_tokens);
-    const char *flags[] = {"--worker-urls", fake.url, NULL};
+    struct gv_fake *fake = gv_fake_start(reply_too_many_tokens);
+    const char *flags[] = {"--worker-urls", fake->url, NULL};
     struct gv_world_node *node = gv_world_start_alone(&world, flags);
-    struct gv_reply reply;
-    gv_talk_ask(node->port, "GET", "/get_loads", NULL, NULL, &reply);
-    GV_CONSUME_REPLY(&reply, 200, "\"load\":7");
+    struct gv_reply reply = gv_talk_ask(node->port, "GET", "/get_loads", NULL, NULL);
+    GV_ASSERT_REPLY(reply, 200, "\"load\":7");
     gv_world_end(&world);
-    gv_fake_stop(&fake);
 }
 
 /* An engine that answers probes, but never /flush_cache. */
@@ -188,11 +159,9 @@ static bool reply_but_flush(struct gv_fake *fake, int fd)
 
 static void a_node_stops_while_a_worker_has_not_answered(void)
 {
-    static struct gv_fake fake;
-    gv_fake_start(&fake, reply_but_flush);
-    memset(&world, 0, sizeof world);
+    struct gv_fake *fake = gv_fake_start(reply_but_flush);
     const char *flags[] = {"--worker-urls",
-                           fake.url,
+                           fake->url,
                            "--drain-settle-secs",
                            "0",
                            "--shutdown-grace-period-secs",
@@ -206,7 +175,7 @@ static void a_node_stops_while_a_worker_has_not_answered(void)
         "POST /flush_cache HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\n\r\n";
     CU_ASSERT(gv_talk_send_text(data, flush));
     CU_ASSERT(gv_talk_send_text(admin, flush));
-    GV_AWAIT(gv_fake_was_sent(&fake, "POST /flush_cache "));
+    GV_AWAIT(gv_fake_was_sent(fake, "POST /flush_cache "));
     int gone = gv_talk_connect(node->metrics_port);
     CU_ASSERT(gv_talk_send_text(gone, flush));
     close(gone); /* a client that has disconnected gets no answer */
@@ -214,7 +183,6 @@ static void a_node_stops_while_a_worker_has_not_answered(void)
     close(data);
     close(admin);
     gv_world_end(&world);
-    gv_fake_stop(&fake);
 }
 
 /* ---- the port for probes ---- */

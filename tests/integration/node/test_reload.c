@@ -2,24 +2,6 @@
  * test_reload.c - SIGHUP and vinectl reload apply all changes of the configuration, or none.
  */
 #include "../programs/vinectl_run.h"
-#include "support/files.h"
-#include "support/world.h"
-
-#include <signal.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
-
-static struct gv_world world;
-
-/* The status of a GET with this key. */
-static int ask(uint16_t port, const char *path, const char *key)
-{
-    char header[100];
-    (void)snprintf(header, sizeof header, "Authorization: Bearer %s\r\n", key);
-    return gv_talk_status(port, "GET", path, header, NULL);
-}
 
 /* Send SIGHUP, and wait until the node says what became of it. */
 static void reload(struct gv_world_node *node, const char *event)
@@ -33,19 +15,19 @@ static void client_keys_are_read_again_on_sighup(void)
     const char *path = gv_test_file("clients", "first\n");
     const char *const flags[] = {"--api-key-file", path, NULL};
     struct gv_world_node *node = gv_world_start_alone(&world, flags);
-    CU_ASSERT_EQUAL(ask(node->port, "/workers", "first"), 200);
-    CU_ASSERT_EQUAL(ask(node->port, "/workers", "second"), 401);
+    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/workers", "first"), 200);
+    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/workers", "second"), 401);
     (void)gv_test_file("clients", "first\nsecond\n");
     reload(node, "keys.replaced");
-    CU_ASSERT_EQUAL(ask(node->port, "/workers", "first"), 200);
-    CU_ASSERT_EQUAL(ask(node->port, "/workers", "second"), 200);
+    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/workers", "first"), 200);
+    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/workers", "second"), 200);
     (void)gv_test_file("clients", "second\n");
     reload(node, "keys.replaced node=");
     CU_ASSERT_TRUE(gv_process_await(&node->process, "clients=1", NULL, 0));
-    CU_ASSERT_EQUAL(ask(node->port, "/workers", "first"), 401);
-    CU_ASSERT_EQUAL(ask(node->port, "/workers", "second"), 200);
-    CU_ASSERT_EQUAL(ask(node->metrics_port, "/workers", "first"), 401);
-    CU_ASSERT_EQUAL(ask(node->metrics_port, "/workers", "second"), 200);
+    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/workers", "first"), 401);
+    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/workers", "second"), 200);
+    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->metrics_port, "/workers", "first"), 401);
+    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->metrics_port, "/workers", "second"), 200);
     gv_world_end(&world);
 }
 
@@ -56,15 +38,16 @@ static void keys_of_tenants_and_operators_are_read_again(void)
     const char *const flags[] = {"--tenant-api-keys-file", tenants, "--control-plane-api-keys-file",
                                  operators, NULL};
     struct gv_world_node *node = gv_world_start_alone(&world, flags);
-    CU_ASSERT_EQUAL(ask(node->port, "/workers", "old-operator"), 200);
-    CU_ASSERT_EQUAL(ask(node->port, "/v1/embeddings", "old-tenant"), 405); /* it got that far */
+    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/workers", "old-operator"), 200);
+    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/v1/embeddings", "old-tenant"),
+                    405); /* it got that far */
     (void)gv_test_file("tenants", "acme:new-tenant\n");
     (void)gv_test_file("operators", "1:Olivia:admin:new-operator\n");
     reload(node, "keys.replaced");
-    CU_ASSERT_EQUAL(ask(node->port, "/workers", "old-operator"), 401);
-    CU_ASSERT_EQUAL(ask(node->port, "/workers", "new-operator"), 200);
-    CU_ASSERT_EQUAL(ask(node->port, "/v1/embeddings", "old-tenant"), 401);
-    CU_ASSERT_EQUAL(ask(node->port, "/v1/embeddings", "new-tenant"), 405);
+    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/workers", "old-operator"), 401);
+    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/workers", "new-operator"), 200);
+    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/v1/embeddings", "old-tenant"), 401);
+    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/v1/embeddings", "new-tenant"), 405);
     gv_world_end(&world);
 }
 
@@ -82,8 +65,8 @@ static void bad_or_empty_key_file_leaves_the_old_keys(void)
             (void)gv_test_file("clients", texts[i]);
         }
         reload(node, "reload.refused");
-        CU_ASSERT_EQUAL(ask(node->port, "/workers", "good"), 200);
-        CU_ASSERT_EQUAL(ask(node->port, "/workers", "other"), 401);
+        CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/workers", "good"), 200);
+        CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/workers", "other"), 401);
         gv_world_end(&world);
     }
 }
@@ -95,8 +78,8 @@ static void last_key_of_a_kind_is_taken_away_by_a_restart_only(void)
     struct gv_world_node *node = gv_world_start_alone(&world, flags);
     (void)gv_test_file("node.yaml", "queue_size: 7\n");
     reload(node, "only a restart takes away the last");
-    CU_ASSERT_EQUAL(ask(node->port, "/workers", "hers"), 200);
-    CU_ASSERT_EQUAL(ask(node->port, "/workers", "other"), 401);
+    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/workers", "hers"), 200);
+    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/workers", "other"), 401);
     gv_world_end(&world);
 }
 
@@ -212,13 +195,9 @@ static void tenant_limit_comes_and_goes(void)
 
 static double general_bytes(const struct gv_world_node *node)
 {
-    static const char series[] = "\ngv_memory_bytes{kind=\"general\"} ";
-    struct gv_reply reply;
-    gv_talk_ask(node->metrics_port, "GET", "/metrics", NULL, NULL, &reply);
-    const char *line = strstr(reply.body, series);
-    CU_ASSERT_PTR_NOT_NULL_FATAL(line);
-    double bytes = line != NULL ? strtod(line + strlen(series), NULL) : 0;
-    gv_reply_deinit(&reply);
+    double bytes =
+        gv_talk_number(node->metrics_port, "/metrics", "\ngv_memory_bytes{kind=\"general\"} ", -1);
+    CU_ASSERT_FATAL(bytes >= 0);
     return bytes;
 }
 

@@ -2,21 +2,12 @@
  * test_rolling.c - changes of a cluster under load: nodes are restarted one after the other, a
  * node is killed, a worker is removed.
  */
-#include "support/suite.h"
+#include "support/harness.h"
 #include "support/traffic.h"
 
 #include <limits.h>
-#include <signal.h>
-#include <stdio.h>
-#include <stdlib.h>
 
 static const char *const at_work[] = {"--speed", "6", NULL}; /* requests overlap */
-
-static void start(struct gv_world *world)
-{
-    gv_world_init(world, 3, at_work);
-    gv_world_add_cluster(world, 3, NULL);
-}
 
 /* The share of prompt tokens since the last call that the engines had cached. */
 struct meter {
@@ -36,9 +27,8 @@ static double hit_rate(struct meter *meter)
 
 static void a_rolling_restart_under_load_loses_no_request_and_no_trie(void)
 {
-    struct gv_world world;
-    struct gv_traffic traffic;
-    start(&world);
+    struct gv_test_traffic traffic;
+    gv_world_start_three(&world, 3, at_work);
     gv_traffic_start(&traffic, &world, 0, 5L * GV_TRAFFIC_WINDOW);
     long next = gv_traffic_await(&traffic);
     CU_ASSERT_EQUAL(traffic.lost, 0);
@@ -76,9 +66,8 @@ static void a_rolling_restart_under_load_loses_no_request_and_no_trie(void)
 
 static void a_killed_node_loses_only_its_requests_in_flight(void)
 {
-    struct gv_world world;
-    struct gv_traffic traffic;
-    start(&world);
+    struct gv_test_traffic traffic;
+    gv_world_start_three(&world, 3, at_work);
     gv_traffic_start(&traffic, &world, 0, LONG_MAX);
     CU_ASSERT_TRUE(gv_traffic_await_answered(&traffic, GV_TRAFFIC_WINDOW));
     atomic_store(&traffic.stopping_node, 2);
@@ -97,12 +86,12 @@ static void a_killed_node_loses_only_its_requests_in_flight(void)
 }
 
 /* No node has the worker any more. */
-static bool is_unknown_everywhere(struct gv_world *world, const char *url)
+static bool is_unknown_everywhere(const char *url)
 {
     bool unknown = true;
-    for (size_t i = 0; i < world->node_count; i++) {
+    for (size_t i = 0; i < world.node_count; i++) {
         char id[64];
-        gv_world_worker_id(&world->nodes[i], url, id);
+        gv_world_worker_id(&world.nodes[i], url, id);
         unknown = unknown && id[0] == '\0';
     }
     return unknown;
@@ -110,16 +99,15 @@ static bool is_unknown_everywhere(struct gv_world *world, const char *url)
 
 static void a_removed_worker_gets_no_new_requests_and_finishes_the_others(void)
 {
-    struct gv_world world;
-    struct gv_traffic traffic;
-    start(&world);
+    struct gv_test_traffic traffic;
+    gv_world_start_three(&world, 3, at_work);
     struct gv_world_worker *removed = &world.workers[1];
     gv_traffic_start(&traffic, &world, 0, LONG_MAX);
     traffic.removed_worker = removed->url; /* read only after removed_at was set */
     CU_ASSERT_TRUE(gv_traffic_await_answered(&traffic, GV_TRAFFIC_WINDOW));
     CU_ASSERT_EQUAL(gv_world_remove_worker(&world.nodes[0], removed->url), 202);
     atomic_store(&traffic.removed_at, 0);
-    GV_AWAIT(is_unknown_everywhere(&world, removed->url));
+    GV_AWAIT(is_unknown_everywhere(removed->url));
     atomic_store(&traffic.removed_at, GV_TRAFFIC_ANY_NODE);
     CU_ASSERT_TRUE(gv_traffic_await_answered(&traffic, traffic.answered + GV_TRAFFIC_WINDOW));
     gv_traffic_finish(&traffic, 0);

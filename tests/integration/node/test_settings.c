@@ -2,27 +2,19 @@
  * test_settings.c - settings of the whole cluster, changed over the admin API of real nodes: they
  * apply to all nodes, change decisions, and survive the node that wrote them.
  */
-#include "support/suite.h"
-#include "support/world.h"
-
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
+#include "support/harness.h"
 
 static int ask(struct gv_world_node *node, const char *method, const char *name, const char *body,
                char *text, size_t size)
 {
     char path[200];
-    struct gv_reply reply;
     (void)snprintf(path, sizeof path, "/grapevine/v1/settings%s%s", name[0] == '\0' ? "" : "/",
                    name);
-    gv_talk_ask(node->port, method, path, NULL, body, &reply);
-    int status = reply.status;
+    struct gv_reply reply = gv_talk_ask(node->port, method, path, NULL, body);
     if (text != NULL) {
         (void)snprintf(text, size, "%s", reply.body == NULL ? "" : reply.body);
     }
-    gv_reply_deinit(&reply);
-    return status;
+    return reply.status;
 }
 
 static bool reports(struct gv_world_node *node, const char *words)
@@ -33,39 +25,32 @@ static bool reports(struct gv_world_node *node, const char *words)
 
 static void explain(struct gv_world_node *node, const char *prompt, char *text, size_t size)
 {
-    struct gv_reply reply;
-    char *body = gv_world_chat_body(prompt, false);
-    gv_talk_ask(node->port, "POST", "/grapevine/v1/explain", NULL, body, &reply);
+    struct gv_reply reply = gv_world_ask(node, "/grapevine/v1/explain", NULL, prompt);
     (void)snprintf(text, size, "%s", reply.body == NULL ? "" : reply.body);
-    gv_reply_deinit(&reply);
-    free(body);
 }
 
 /* A node lists what it was told to write at once, and applies it some milliseconds later. */
 static bool decides(struct gv_world_node *node, const char *prompt, const char *rule)
 {
-    char text[8000];
-    explain(node, prompt, text, sizeof text);
-    return strstr(text, rule) != NULL;
+    return strstr(gv_world_ask(node, "/grapevine/v1/explain", NULL, prompt).body, rule) != NULL;
 }
 
 /* With the policy whose decisions show the effect of the threshold. */
-static void start_three(struct gv_world *world)
+static void start_three(void)
 {
     static const char *const flags[] = {"--policy", "cache_aware", NULL};
-    gv_world_add_worker(world, "regular");
-    gv_world_add_worker(world, "regular");
-    gv_world_add_cluster(world, 3, flags);
+    gv_world_add_worker(&world, "regular");
+    gv_world_add_worker(&world, "regular");
+    gv_world_add_cluster(&world, 3, flags);
 }
 
 #define HELD "\"name\":\"cache-threshold\",\"value\":\"1\""
 
 static void a_setting_changes_decisions_on_all_nodes_until_it_is_unset(void)
 {
-    struct gv_world world = {.node_count = 0};
     char text[8000];
     char prompt[3000];
-    start_three(&world);
+    start_three();
     gv_world_prompt(prompt, sizeof prompt, 1);
     CU_ASSERT_EQUAL(gv_world_chat(&world.nodes[0], prompt, NULL, 0), 200);
     CU_ASSERT_TRUE_FATAL(gv_world_await_agreement(&world));
@@ -91,8 +76,7 @@ static void a_setting_changes_decisions_on_all_nodes_until_it_is_unset(void)
 
 static void a_setting_survives_its_writer_and_reaches_new_nodes(void)
 {
-    struct gv_world world = {.node_count = 0};
-    start_three(&world);
+    start_three();
     CU_ASSERT_EQUAL(ask(&world.nodes[0], "PUT", "cache-threshold", "{\"value\":\"1\"}", NULL, 0),
                     200);
     CU_ASSERT_EQUAL(ask(&world.nodes[0], "PUT", "log-level", "{\"value\":\"debug\"}", NULL, 0),
@@ -108,7 +92,6 @@ static void a_setting_survives_its_writer_and_reaches_new_nodes(void)
 
 static void invalid_settings_are_refused_and_named(void)
 {
-    struct gv_world world = {.node_count = 0};
     char text[8000];
     gv_world_add_node(&world, NULL);
     struct gv_world_node *node = &world.nodes[0];

@@ -1,14 +1,9 @@
 /*
  * test_start_errors.c - a node that cannot start says which option is the cause, and what to do.
  */
-#include "support/files.h"
-#include "support/suite.h"
-#include "support/world.h"
+#include "support/harness.h"
 
 #include <netinet/in.h>
-#include <stdio.h>
-#include <sys/socket.h>
-#include <unistd.h>
 
 /* Start a node on loopback with one more flag. It must end with 1 and log `option` and `advice`. */
 static void fails(const char *flag, const char *value, const char *option, const char *advice)

@@ -2,23 +2,14 @@
  * test_supervisor.c - what a node tells systemd, by the protocol of sd_notify(3): a socket of this
  * test stands in for the one of systemd.
  */
-#include "support/suite.h"
-#include "support/world.h"
+#include "support/harness.h"
 
 #include <dirent.h>
-#include <signal.h>
 #include <stddef.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/ptrace.h>
-#include <sys/socket.h>
 #include <sys/time.h>
 #include <sys/un.h>
 #include <sys/wait.h>
-#include <unistd.h>
-
-static struct gv_world world;
 
 /* Open the socket of a supervisor. `name` is its path, or "@" and a name that is no file. */
 static int supervise(const char *name)
@@ -95,7 +86,6 @@ static void systemd_sees_whether_workers_are_ready(void)
     int fd = supervise(name);
     static const char *const flags[] = {"--health-check-interval-secs", "0.1",
                                         "--health-failure-threshold", "1", NULL};
-    memset(&world, 0, sizeof world);
     gv_world_add_worker(&world, "regular");
     (void)gv_world_add_node(&world, flags);
     (void)await(fd, "STATUS=ready");

@@ -16,11 +16,10 @@ static int run(struct gv_process *process, const char *script)
 {
     char root[300];
     const char *source = getenv("GV_SOURCE");
-    const char *bin = getenv("GV_BIN");
     (void)snprintf(root, sizeof root, "%s/root", gv_test_folder());
     CU_ASSERT_EQUAL(setenv("root", root, 1), 0);
     CU_ASSERT_EQUAL(setenv("source", source == NULL ? "." : source, 1), 0);
-    CU_ASSERT_EQUAL(setenv("build", bin == NULL ? "build/dev/bin" : bin, 1), 0);
+    CU_ASSERT_EQUAL(setenv("build", gv_test_bin(), 1), 0);
     const char *const argv[] = {"/bin/bash", "-ec", script, NULL};
     CU_ASSERT_TRUE_FATAL(gv_process_start(process, "script", argv));
     return gv_process_wait(process);

@@ -2,16 +2,9 @@
  * test_mockworker.c - mockworker answers like a real engine, and its faults work. The other
  * integration tests and the demo rely on this.
  */
-#include "support/process.h"
-#include "support/suite.h"
-#include "support/talk.h"
+#include "support/harness.h"
 #include <pthread.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
 
-#define CHAT "/v1/chat/completions"
 #define LONG_PROMPT                                                                                \
     "A vine climbs along a wall and bears its fruit late in the warm light of autumn, as it did "  \
     "the year before and the year before that, whoever came to look."
@@ -64,11 +57,8 @@ static void order(const struct engines *engines, const char *fault)
 
 static long stat_of(uint16_t port, const char *name)
 {
-    struct gv_reply reply;
-    gv_talk_ask(port, "GET", "/_mock/stats", NULL, NULL, &reply);
-    long value = gv_reply_number(&reply, name);
-    gv_reply_deinit(&reply);
-    return value;
+    struct gv_reply reply = gv_talk_ask(port, "GET", "/_mock/stats", NULL, NULL);
+    return gv_reply_number(&reply, name);
 }
 
 static void a_repeated_prompt_is_cached_until_a_flush(void)
@@ -82,16 +72,14 @@ static void a_repeated_prompt_is_cached_until_a_flush(void)
             CU_ASSERT_EQUAL(gv_talk_status(engines.ports[0], "POST", "/flush_cache", NULL, NULL),
                             200);
         }
-        gv_talk_ask(engines.ports[0], "POST", CHAT, NULL, chat, &reply);
+        reply = gv_talk_ask(engines.ports[0], "POST", CHAT, NULL, chat);
         CU_ASSERT_EQUAL(reply.status, 200);
         CU_ASSERT_EQUAL(gv_reply_number(&reply, "cached_tokens"), expected[i]);
         CU_ASSERT_EQUAL(gv_reply_number(&reply, "completion_tokens"), 8);
         CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "\"finish_reason\":\"stop\""));
-        gv_reply_deinit(&reply);
     }
-    gv_talk_ask(engines.ports[1], "POST", CHAT, NULL, chat, &reply); /* a cache of its own */
+    reply = gv_talk_ask(engines.ports[1], "POST", CHAT, NULL, chat); /* a cache of its own */
     CU_ASSERT_EQUAL(gv_reply_number(&reply, "cached_tokens"), 0);
-    gv_reply_deinit(&reply);
     CU_ASSERT_EQUAL(gv_process_stop(&engines.process), 0);
 }
 
@@ -99,33 +87,28 @@ static void hidden_cached_tokens_are_counted_until_a_restart(void)
 {
     struct engines engines;
     struct gv_reply reply;
-    start(&engines,
-          (const char *const[]){"--speed", "0", "--kind", "vllm", "--hide-cached-tokens", NULL});
+    start(&engines, ARGS("--speed", "0", "--kind", "vllm", "--hide-cached-tokens"));
     for (int i = 0; i < 2; i++) {
-        gv_talk_ask(engines.ports[0], "POST", "/v1/completions", NULL,
-                    "{\"model\":\"mock-model\",\"prompt\":\"" LONG_PROMPT "\"}", &reply);
+        reply = gv_talk_ask(engines.ports[0], "POST", "/v1/completions", NULL,
+                            "{\"model\":\"mock-model\",\"prompt\":\"" LONG_PROMPT "\"}");
         CU_ASSERT_EQUAL(reply.status, 200);
         CU_ASSERT_PTR_NULL(strstr(reply.body, "cached_tokens"));
-        gv_reply_deinit(&reply);
     }
 #define HITS "\nvllm:prefix_cache_hits_total{engine=\"0\",model_name=\"mock-model\"} "
-    gv_talk_ask(engines.ports[0], "GET", "/metrics", NULL, NULL, &reply);
+    reply = gv_talk_ask(engines.ports[0], "GET", "/metrics", NULL, NULL);
     CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, HITS "32.0\n"));
-    gv_reply_deinit(&reply);
     CU_ASSERT_EQUAL(gv_talk_status(engines.ports[0], "POST", "/_mock/restart", NULL, NULL), 200);
-    gv_talk_ask(engines.ports[0], "GET", "/metrics", NULL, NULL, &reply);
+    reply = gv_talk_ask(engines.ports[0], "GET", "/metrics", NULL, NULL);
     CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, HITS "0.0\n"));
-    gv_reply_deinit(&reply);
     CU_ASSERT(gv_process_end(&engines.process));
 }
 
 static void a_stream_has_chunks_then_usage_then_done(void)
 {
     struct engines engines;
-    struct gv_reply reply;
     char type[64] = "";
     start(&engines, quick);
-    gv_talk_ask(engines.ports[0], "POST", CHAT, NULL, stream, &reply);
+    struct gv_reply reply = gv_talk_ask(engines.ports[0], "POST", CHAT, NULL, stream);
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT(gv_reply_header(&reply, "content-type", type, sizeof type));
     CU_ASSERT_PTR_NOT_NULL(strstr(type, "text/event-stream"));
@@ -137,7 +120,6 @@ static void a_stream_has_chunks_then_usage_then_done(void)
     const char *usage = strstr(reply.body, "\"choices\":[],\"usage\":{");
     const char *done = strstr(reply.body, "data: [DONE]\n\n");
     CU_ASSERT(usage != NULL && done != NULL && usage < done && strlen(done) == 14);
-    gv_reply_deinit(&reply);
     CU_ASSERT_EQUAL(gv_process_stop(&engines.process), 0);
 }
 
@@ -166,12 +148,11 @@ static void every_endpoint_of_an_engine_answers(void)
         {"/abort_request", "{\"rid\":\"none\"}", ""},
     };
     struct engines engines;
-    struct gv_reply reply;
     start(&engines, quick);
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        gv_talk_ask(engines.ports[0], rows[i].body == NULL ? "GET" : "POST", rows[i].path, NULL,
-                    rows[i].body, &reply);
-        GV_CONSUME_REPLY(&reply, 200, rows[i].holds);
+        struct gv_reply reply = gv_talk_ask(engines.ports[0], rows[i].body == NULL ? "GET" : "POST",
+                                            rows[i].path, NULL, rows[i].body);
+        GV_ASSERT_REPLY(reply, 200, rows[i].holds);
     }
     CU_ASSERT_EQUAL(gv_talk_get(engines.ports[0], "/nowhere"), 404);
     CU_ASSERT_EQUAL(gv_talk_status(engines.ports[0], "POST", CHAT, NULL, "{"), 400);
@@ -200,16 +181,14 @@ static void a_fault_applies_to_its_count_of_requests(void)
 static void faults_break_the_answer_at_their_byte(void)
 {
     struct engines engines;
-    struct gv_reply reply;
     start(&engines, quick);
     order(&engines, "{\"kind\":\"close_before_head\"}");
     CU_ASSERT_EQUAL(gv_talk_status(engines.ports[0], "POST", CHAT, NULL, stream), 0);
     order(&engines, "{\"kind\":\"close_mid_stream\",\"after_bytes\":30}");
-    gv_talk_ask(engines.ports[0], "POST", CHAT, NULL, stream, &reply);
+    struct gv_reply reply = gv_talk_ask(engines.ports[0], "POST", CHAT, NULL, stream);
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT_EQUAL(reply.body_len, 30);
     CU_ASSERT_FALSE(reply.whole);
-    gv_reply_deinit(&reply);
     order(&engines, "{\"kind\":\"bad_http\"}");
     int fd = gv_talk_post(engines.ports[0], CHAT, stream);
     char byte = 0;
@@ -263,10 +242,8 @@ static void a_refusing_engine_is_controlled_through_another_port(void)
 static void a_restart_empties_the_cache_and_changes_the_start_time(void)
 {
     struct engines engines;
-    struct gv_reply reply;
     start(&engines, quick);
-    gv_talk_ask(engines.ports[0], "POST", CHAT, NULL, chat, &reply);
-    gv_reply_deinit(&reply);
+    (void)gv_talk_ask(engines.ports[0], "POST", CHAT, NULL, chat);
     CU_ASSERT(stat_of(engines.ports[0], "cache_tokens_held") > 0);
     CU_ASSERT_EQUAL(gv_talk_status(engines.ports[0], "POST", "/_mock/restart", NULL, NULL), 200);
     CU_ASSERT_EQUAL(stat_of(engines.ports[0], "cache_tokens_held"), 0);
@@ -305,13 +282,11 @@ struct wanted {
 
 static bool reports(const struct wanted *wanted)
 {
-    struct gv_reply reply;
-    gv_talk_ask(wanted->engines->ports[0], "GET", wanted->path, NULL, NULL, &reply);
+    struct gv_reply reply = gv_talk_ask(wanted->engines->ports[0], "GET", wanted->path, NULL, NULL);
     bool good = reply.status == 200;
     for (int i = 0; i < 3 && wanted->lines[i] != NULL; i++) {
         good = good && strstr(reply.body, wanted->lines[i]) != NULL;
     }
-    gv_reply_deinit(&reply);
     return good;
 }
 
@@ -364,25 +339,21 @@ static void without_kv_memory_a_request_is_preempted_and_counted(void)
 static void the_next_turn_finds_the_last_answer_cached(void)
 {
     struct engines engines;
-    struct gv_reply reply;
     char answer[400] = "";
     char body[1200];
     start(&engines, quick);
-    gv_talk_ask(engines.ports[0], "POST", CHAT, NULL,
-                "{\"max_tokens\":60,\"messages\":[{\"role\":\"user\",\"content\":\"" LONG_PROMPT
-                "\"}]}",
-                &reply);
+    struct gv_reply reply = gv_talk_ask(
+        engines.ports[0], "POST", CHAT, NULL,
+        "{\"max_tokens\":60,\"messages\":[{\"role\":\"user\",\"content\":\"" LONG_PROMPT "\"}]}");
     CU_ASSERT(gv_reply_text(&reply, "content", answer, sizeof answer));
-    gv_reply_deinit(&reply);
     CU_ASSERT_FATAL(strlen(answer) > 240);
     snprintf(body, sizeof body,
              "{\"messages\":[{\"role\":\"user\",\"content\":\"" LONG_PROMPT
              "\"},{\"role\":\"assistant\",\"content\":\"%s\"},{\"role\":\"user\",\"content\":\"Why?"
              "\"}]}",
              answer);
-    gv_talk_ask(engines.ports[0], "POST", CHAT, NULL, body, &reply);
+    reply = gv_talk_ask(engines.ports[0], "POST", CHAT, NULL, body);
     CU_ASSERT_EQUAL(gv_reply_number(&reply, "cached_tokens"), 96); /* 39 + 59, in whole blocks */
-    gv_reply_deinit(&reply);
     CU_ASSERT_EQUAL(gv_process_stop(&engines.process), 0);
 }
 
@@ -397,7 +368,7 @@ struct leg {
 static void *run_leg(void *owner)
 {
     struct leg *leg = owner;
-    gv_talk_ask(leg->port, "POST", "/generate", NULL, leg->body, &leg->reply);
+    leg->reply = gv_talk_ask(leg->port, "POST", "/generate", NULL, leg->body);
     return NULL;
 }
 
@@ -434,8 +405,6 @@ static void a_pair_meets_in_its_room_and_decode_reports_cached_tokens(void)
         CU_ASSERT_EQUAL(gv_reply_number(&legs[1].reply, "cached_tokens"), i == 0 ? 0 : 32);
         CU_ASSERT_PTR_NOT_NULL(strstr(legs[0].reply.body, ",101,"));
         CU_ASSERT_PTR_NOT_NULL(strstr(legs[1].reply.body, ",201,"));
-        gv_reply_deinit(&legs[0].reply);
-        gv_reply_deinit(&legs[1].reply);
     }
     CU_ASSERT_EQUAL(gv_process_stop(&prefill.process), 0);
     CU_ASSERT_EQUAL(gv_process_stop(&decode.process), 0);
@@ -446,7 +415,6 @@ static void a_leg_without_its_partner_fails_and_names_the_room(void)
     static const char *const prefill_flags[] = {"--role", "prefill", "--pd-timeout-ms", "50", NULL};
     static const char *const decode_flags[] = {"--role", "decode", "--pd-timeout-ms", "50", NULL};
     struct engines engines[2];
-    struct gv_reply reply;
     char body[300];
     start(&engines[0], prefill_flags);
     start(&engines[1], decode_flags);
@@ -455,8 +423,8 @@ static void a_leg_without_its_partner_fails_and_names_the_room(void)
              "\"bootstrap_room\":4711}",
              (unsigned)engines[0].bootstrap);
     for (int i = 0; i < 2; i++) {
-        gv_talk_ask(engines[i].ports[0], "POST", "/generate", NULL, body, &reply);
-        GV_CONSUME_REPLY(&reply, 500, "room 4711");
+        struct gv_reply reply = gv_talk_ask(engines[i].ports[0], "POST", "/generate", NULL, body);
+        GV_ASSERT_REPLY(reply, 500, "room 4711");
         CU_ASSERT_EQUAL(
             gv_talk_status(engines[i].ports[0], "POST", "/generate", NULL, "{\"text\":\"a\"}"),
             400);
@@ -469,7 +437,7 @@ static void a_leg_without_its_partner_fails_and_names_the_room(void)
 static void a_prompt_may_hold_a_nul(void)
 {
     struct engines engines;
-    start(&engines, (const char *const[]){"--speed", "0", NULL});
+    start(&engines, ARGS("--speed", "0"));
     CU_ASSERT_EQUAL(
         gv_talk_status(engines.ports[0], "POST", "/generate", NULL, "{\"text\":\"a\\u0000b\"}"),
         200);

@@ -3,13 +3,8 @@
  * nodes.
  */
 #include "grapevine/routing/names/names.h"
-#include "support/files.h"
-#include "support/world.h"
 #include "vinectl_run.h"
 
-#include <unistd.h>
-
-static struct gv_world world;
 static struct gv_world_node *const a = &world.nodes[0];
 static struct gv_world_node *const b = &world.nodes[1];
 static char state_dirs[2][200];

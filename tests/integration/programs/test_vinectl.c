@@ -1,17 +1,9 @@
 /*
  * test_vinectl.c - vinectl against real nodes: verdicts and exit codes.
  */
-#include "support/fake.h"
-#include "support/files.h"
-#include "support/suite.h"
-#include "support/world.h"
 #include "vinectl_run.h"
 
-#include <signal.h>
 #include <stdatomic.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 
 static void explain_finds_the_prompt_of_every_api(void)
 {
@@ -26,9 +18,7 @@ static void explain_finds_the_prompt_of_every_api(void)
         {"{\"system\": \"words\", \"messages\": [{\"role\": \"user\", \"content\": \"more\"}]}",
          "/v1/messages"},
     };
-    struct gv_world world;
-    gv_world_init(&world, 2, NULL);
-    gv_world_add_cluster(&world, 3, NULL);
+    gv_world_start_three(&world, 2, NULL);
     CU_ASSERT_TRUE_FATAL(gv_world_await_agreement(&world));
     uint16_t port = world.nodes[0].port;
     const char *file = gv_test_path("request.json");
@@ -45,9 +35,7 @@ static void explain_finds_the_prompt_of_every_api(void)
 
 static void any_node_shows_the_whole_cluster_with_a_verdict(void)
 {
-    struct gv_world world;
-    gv_world_init(&world, 2, NULL);
-    gv_world_add_cluster(&world, 3, NULL);
+    gv_world_start_three(&world, 2, NULL);
     CU_ASSERT_EQUAL(gv_world_chat(&world.nodes[0], "some words to remember", NULL, 0), 200);
     CU_ASSERT_TRUE_FATAL(gv_world_await_agreement(&world));
     for (int i = 0; i < 3; i++) {
@@ -96,7 +84,6 @@ static void a_worker_with_an_open_breaker_is_no_healthy_one(void)
 {
     static const char *const flags[] = {"--cb-failure-threshold", "2", "--policy", "round_robin",
                                         NULL};
-    struct gv_world world = {.node_count = 0};
     struct gv_world_node *node = gv_world_start(&world, 2, flags);
     CU_ASSERT_EQUAL(run(node->port, ARGS("workers")), 0);
     gv_world_fault(&world.workers[0], "{\"kind\":\"error\",\"status\":500,\"count\":0}");
@@ -112,7 +99,6 @@ static void a_worker_with_an_open_breaker_is_no_healthy_one(void)
 static void explain_accepts_routing_headers(void)
 {
     static const char *const flags[] = {"--policy", "consistent_hashing", NULL};
-    struct gv_world world;
     struct gv_world_node *node = gv_world_start(&world, 2, flags);
     const char *path = gv_test_file("request.json", "{\"model\":\"mock-model\",\"messages\":[]}");
     for (size_t i = 0; i < 2; i++) {
@@ -133,27 +119,19 @@ static void explain_accepts_routing_headers(void)
     gv_world_end(&world);
 }
 
-/* The number after the first occurrence of these words; -1: they do not occur. */
-static double number_after(const char *words)
-{
-    const char *at = strstr(all, words);
-    return at == NULL ? -1 : strtod(at + strlen(words), NULL);
-}
-
 /* Do the first two nodes see the third as dead? */
-static bool is_seen_dead(struct gv_world *world)
+static bool is_seen_dead(void)
 {
     bool dead = true;
     for (int i = 0; i < 2; i++) {
-        dead = dead &&
-               gv_talk_says(world->nodes[i].port, "/grapevine/v1/nodes", "\"status\":\"dead\"");
+        dead =
+            dead && gv_talk_says(world.nodes[i].port, "/grapevine/v1/nodes", "\"status\":\"dead\"");
     }
     return dead;
 }
 
 static void reachability_compares_the_views_of_all_nodes(void)
 {
-    struct gv_world world = {.node_count = 0};
     gv_world_add_worker(&world, "regular");
     for (int i = 0; i < 3; i++) {
         gv_world_add_node(&world, NULL);
@@ -176,12 +154,12 @@ static void reachability_compares_the_views_of_all_nodes(void)
     CU_ASSERT_TRUE(said("healthy: 3 nodes answered"));
     CU_ASSERT_EQUAL(run(port, ARGS("gossip", "-o", "json")), 0);
     CU_ASSERT_TRUE(printed("\"operations_published\": 1"));
-    CU_ASSERT_TRUE(number_after("\"packet_bytes_sent\": ") >
+    CU_ASSERT_TRUE(gv_test_number_after(all, "\"packet_bytes_sent\": ", -1) >
                    0); /* requests of vinectl itself cause traffic */
-    CU_ASSERT_TRUE(number_after("\"packet_bytes_received\": ") > 0);
+    CU_ASSERT_TRUE(gv_test_number_after(all, "\"packet_bytes_received\": ", -1) > 0);
 
     gv_process_kill(&world.nodes[2].process);
-    GV_AWAIT(is_seen_dead(&world));
+    GV_AWAIT(is_seen_dead());
     CU_ASSERT_EQUAL(run(port, ARGS("reachability")), 4);
     CU_ASSERT_TRUE(said("0 one-sided pairs, 0 pairs apart, 1 nodes silent"));
     CU_ASSERT_EQUAL(run(port, ARGS("nodes", "-o", "wide")), 4);
@@ -200,7 +178,6 @@ static void reachability_compares_the_views_of_all_nodes(void)
 /* Every kind of repair, refusal and drop has a column, and problems have an alarm. */
 static void gossip_shows_refusals_and_alarms(void)
 {
-    struct gv_world world = {.node_count = 0};
     const char *const other[] = {"--cluster-id", "another", NULL};
     gv_world_add_node(&world, NULL);
     gv_world_add_node(&world, other);
@@ -217,7 +194,6 @@ static void gossip_shows_refusals_and_alarms(void)
 
 static void settings_are_listed_set_and_unset_on_all_nodes(void)
 {
-    struct gv_world world = {.node_count = 0};
     for (int i = 0; i < 2; i++) {
         gv_world_add_node(&world, NULL);
     }
@@ -307,7 +283,6 @@ static void an_unreachable_node_exits_with_3(void)
 
 static void a_cluster_with_an_api_key_requires_it(void)
 {
-    struct gv_world world = {.node_count = 0};
     const char *path = gv_test_file("api.key", "sesame\n");
     gv_world_add_worker(&world, "regular");
     struct gv_world_node *node = gv_world_add_ready_node(&world, ARGS("--api-key", "sesame"));
@@ -360,25 +335,24 @@ static bool reply_fake_node(struct gv_fake *fake, int fd)
 
 static void verdicts_about_rare_situations_are_right(void)
 {
-    static struct gv_fake fake;
-    gv_fake_start(&fake, reply_fake_node);
+    struct gv_fake *fake = gv_fake_start(reply_fake_node);
     /* With more than 32 nodes, most have no session with each other, which is normal. */
     fake_members = 40;
     fake_sessions = 10;
-    CU_ASSERT_EQUAL(run(fake.port, ARGS("nodes")), 0);
+    CU_ASSERT_EQUAL(run(fake->port, ARGS("nodes")), 0);
     CU_ASSERT_TRUE(said("healthy: 40 of 40 nodes alive, 10 in session with n0"));
     fake_members = 24;
-    CU_ASSERT_EQUAL(run(fake.port, ARGS("nodes")), 1);
+    CU_ASSERT_EQUAL(run(fake->port, ARGS("nodes")), 1);
     CU_ASSERT_TRUE(said("DEGRADED: 11 of 24 nodes alive and connected, seen from n0"));
     fake_sessions = 23;
-    CU_ASSERT_EQUAL(run(fake.port, ARGS("nodes")), 0);
+    CU_ASSERT_EQUAL(run(fake->port, ARGS("nodes")), 0);
     /* Equal tries are not enough: records and watermarks are part of the state, too. */
     fake_members = 2;
-    CU_ASSERT_EQUAL(run(fake.port, ARGS("diff", "--deep")), 0);
+    CU_ASSERT_EQUAL(run(fake->port, ARGS("diff", "--deep")), 0);
     fake_digest_differs = true;
-    CU_ASSERT_EQUAL(run(fake.port, ARGS("diff", "--deep")), 1);
+    CU_ASSERT_EQUAL(run(fake->port, ARGS("diff", "--deep")), 1);
     CU_ASSERT_TRUE(said("DEGRADED: 2 nodes hold 2 different states"));
-    gv_fake_stop(&fake);
+    gv_fake_stop_all();
 }
 
 /* Its second status takes longer than the client waits. */
@@ -394,12 +368,11 @@ static bool reply_status_once(struct gv_fake *fake, int fd)
 
 static void wait_reports_its_last_whole_round(void)
 {
-    static struct gv_fake fake;
-    gv_fake_start(&fake, reply_status_once);
+    struct gv_fake *fake = gv_fake_start(reply_status_once);
     fake_members = 1;
-    CU_ASSERT_EQUAL(run(fake.port, ARGS("wait", "--for", "ready", "--timeout", "3")), 124);
+    CU_ASSERT_EQUAL(run(fake->port, ARGS("wait", "--for", "ready", "--timeout", "3")), 124);
     CU_ASSERT_TRUE(said("1 alive, 0 ready, 0 silent"));
-    gv_fake_stop(&fake);
+    gv_fake_stop_all();
 }
 
 /* The id of the first key in a key ring file. */
@@ -422,7 +395,6 @@ static bool are_three_with_the_same_keys(uint16_t port, const char *key_file)
 /* generate, install, use, retire: each step is done on all three nodes or on none. */
 static void keys_are_rotated_on_all_nodes_step_by_step(void)
 {
-    struct gv_world world = {.node_count = 0};
     char rings[3][200];
     char id[64] = "";
     char old[64] = "";

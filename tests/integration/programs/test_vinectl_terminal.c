@@ -1,15 +1,11 @@
 /*
  * test_vinectl_terminal.c - vinectl on a pseudo-terminal: width, colour, --watch and top.
  */
-#include "support/world.h"
 #include "vinectl_run.h"
 
 #include <poll.h>
 #include <pty.h>
-#include <signal.h>
-#include <stdlib.h>
 #include <sys/wait.h>
-#include <unistd.h>
 
 #define PATIENCE_MS 60000
 #define GREEN       "\033[32m"
@@ -25,8 +21,7 @@ static struct on_terminal start(uint16_t port, unsigned short rows, const char *
     char path[400];
     char endpoint[32];
     const char *argv[16] = {"vinectl", "--timeout", "60", "--endpoint", endpoint};
-    const char *bin = getenv("GV_BIN");
-    snprintf(path, sizeof path, "%s/vinectl", bin != NULL ? bin : "build/dev/bin");
+    snprintf(path, sizeof path, "%s/vinectl", gv_test_bin());
     snprintf(endpoint, sizeof endpoint, "127.0.0.1:%u", (unsigned)port);
     for (size_t i = 0; args[i] != NULL; i++) {
         argv[5 + i] = args[i];
@@ -107,7 +102,6 @@ static bool reply_long_names(struct gv_fake *fake, int fd)
 
 static void every_command_and_its_help_fit_80_columns(void)
 {
-    static struct gv_fake fake;
     static const char *const commands[][3] = {{"status"},
                                               {"nodes"},
                                               {"tree"},
@@ -119,44 +113,42 @@ static void every_command_and_its_help_fit_80_columns(void)
                                               {"explain", "/proc/self/cmdline"},
                                               {"--help"},
                                               {"workers"}};
-    gv_fake_start(&fake, reply_long_names);
+    struct gv_fake *fake = gv_fake_start(reply_long_names);
     setenv("NO_COLOR", "1", 1);
     for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
-        CU_ASSERT_EQUAL(run(fake.port, ARGS(commands[i][0], "--help")), 0);
+        CU_ASSERT_EQUAL(run(fake->port, ARGS(commands[i][0], "--help")), 0);
         CU_ASSERT_TRUE(longest_line() <= 80 || printed("(at most 80 columns)"));
-        CU_ASSERT_TRUE(finish(start(fake.port, 24, commands[i])) <= 1);
+        CU_ASSERT_TRUE(finish(start(fake->port, 24, commands[i])) <= 1);
         CU_ASSERT_TRUE(longest_line() <= 80 || printed("(at most 80 columns)"));
         CU_ASSERT_PTR_NULL(strchr(all, '\033'));
     }
     CU_ASSERT_TRUE(printed("\n  its port is closed") && printed("-o wide"));
-    (void)finish(start(fake.port, 24, ARGS("workers", "-o", "wide")));
+    (void)finish(start(fake->port, 24, ARGS("workers", "-o", "wide")));
     CU_ASSERT_TRUE(printed("SOURCE"));
-    (void)run(fake.port, ARGS("workers"));
+    (void)run(fake->port, ARGS("workers"));
     CU_ASSERT_TRUE(printed("SOURCE") && longest_line() > 80);
-    (void)run(fake.port, ARGS("top", "--width", "80"));
+    (void)run(fake->port, ARGS("top", "--width", "80"));
     CU_ASSERT_EQUAL(longest_line(), 80);
-    gv_fake_stop(&fake);
+    gv_fake_stop_all();
 }
 
 static void only_a_terminal_gets_colour_unasked(void)
 {
-    static struct gv_fake fake;
-    gv_fake_start(&fake, reply_long_names);
+    struct gv_fake *fake = gv_fake_start(reply_long_names);
     unsetenv("NO_COLOR");
-    CU_ASSERT_EQUAL(finish(start(fake.port, 24, ARGS("nodes"))), 0);
+    CU_ASSERT_EQUAL(finish(start(fake->port, 24, ARGS("nodes"))), 0);
     CU_ASSERT_TRUE(printed(GREEN "alive") && printed(GREEN "healthy"));
-    CU_ASSERT_EQUAL(finish(start(fake.port, 24, ARGS("nodes", "--color=never"))), 0);
+    CU_ASSERT_EQUAL(finish(start(fake->port, 24, ARGS("nodes", "--color=never"))), 0);
     CU_ASSERT_PTR_NULL(strchr(all, '\033'));
-    CU_ASSERT_EQUAL(run(fake.port, ARGS("nodes")), 0);
+    CU_ASSERT_EQUAL(run(fake->port, ARGS("nodes")), 0);
     CU_ASSERT_PTR_NULL(strchr(all, '\033'));
-    CU_ASSERT_EQUAL(run(fake.port, ARGS("nodes", "--color", "always")), 0);
+    CU_ASSERT_EQUAL(run(fake->port, ARGS("nodes", "--color", "always")), 0);
     CU_ASSERT_TRUE(printed(GREEN "alive"));
-    gv_fake_stop(&fake);
+    gv_fake_stop_all();
 }
 
 static void top_follows_the_window_and_outlasts_its_node(void)
 {
-    struct gv_world world = {.node_count = 0};
     struct gv_world_node *node = gv_world_add_node(&world, ARGS("--log-level", "info"));
     struct on_terminal top = start(node->port, 7, ARGS("top", "--interval", "0.1"));
     CU_ASSERT_TRUE(read_until(top, "q ends"));
@@ -171,37 +163,35 @@ static void top_follows_the_window_and_outlasts_its_node(void)
 
 static void watch_repeats_until_a_signal(void)
 {
-    static struct gv_fake fake;
-    gv_fake_start(&fake, reply_long_names);
-    struct on_terminal watch = start(fake.port, 24, ARGS("nodes", "-w", "--interval", "600"));
+    struct gv_fake *fake = gv_fake_start(reply_long_names);
+    struct on_terminal watch = start(fake->port, 24, ARGS("nodes", "-w", "--interval", "600"));
     CU_ASSERT_TRUE(read_until(watch, "every 600 s"));
     CU_ASSERT_EQUAL(write(watch.fd, "\003", 1), 1);
     CU_ASSERT_EQUAL(finish(watch), 128 + SIGINT);
-    watch = start(fake.port, 24, ARGS("nodes", "--watch", "--interval", "0.1", "-o", "json"));
+    watch = start(fake->port, 24, ARGS("nodes", "--watch", "--interval", "0.1", "-o", "json"));
     CU_ASSERT_TRUE(read_until(watch, "\"}\r\n{\"node\""));
     CU_ASSERT_EQUAL(kill(watch.pid, SIGTERM), 0);
     CU_ASSERT_EQUAL(finish(watch), 128 + SIGTERM);
-    gv_fake_stop(&fake);
+    gv_fake_stop_all();
 }
 
 static void mistakes_are_named_with_what_to_do(void)
 {
-    static struct gv_fake fake;
     char port[8];
-    gv_fake_start(&fake, reply_long_names);
-    snprintf(port, sizeof port, ":%u", (unsigned)fake.port);
-    CU_ASSERT_EQUAL(run(fake.port, ARGS("--endpoint", port, "nodes", "--width", "20")), 0);
-    CU_ASSERT_EQUAL(run(fake.port, ARGS("--endpoint", port + 1, "nodes")), 2);
+    struct gv_fake *fake = gv_fake_start(reply_long_names);
+    snprintf(port, sizeof port, ":%u", (unsigned)fake->port);
+    CU_ASSERT_EQUAL(run(fake->port, ARGS("--endpoint", port, "nodes", "--width", "20")), 0);
+    CU_ASSERT_EQUAL(run(fake->port, ARGS("--endpoint", port + 1, "nodes")), 2);
     CU_ASSERT_TRUE(said("is not HOST:PORT"));
-    CU_ASSERT_EQUAL(run(fake.port, ARGS("nodes", "--width", "19")), 2);
-    CU_ASSERT_EQUAL(run(fake.port, ARGS("nodes", "--interval", "0.09")), 2);
-    CU_ASSERT_EQUAL(run(fake.port, ARGS("nodes", "--interval", "601")), 2);
-    CU_ASSERT_EQUAL(run(fake.port, ARGS("nodes", "--color", "red")), 2);
-    CU_ASSERT_EQUAL(run(fake.port, ARGS("stauts")), 2);
+    CU_ASSERT_EQUAL(run(fake->port, ARGS("nodes", "--width", "19")), 2);
+    CU_ASSERT_EQUAL(run(fake->port, ARGS("nodes", "--interval", "0.09")), 2);
+    CU_ASSERT_EQUAL(run(fake->port, ARGS("nodes", "--interval", "601")), 2);
+    CU_ASSERT_EQUAL(run(fake->port, ARGS("nodes", "--color", "red")), 2);
+    CU_ASSERT_EQUAL(run(fake->port, ARGS("stauts")), 2);
     CU_ASSERT_TRUE(said("there is no command 'stauts'; did you mean status?"));
-    CU_ASSERT_EQUAL(run(fake.port, ARGS("settings", "set", "a", "b", "--watch")), 2);
+    CU_ASSERT_EQUAL(run(fake->port, ARGS("settings", "set", "a", "b", "--watch")), 2);
     CU_ASSERT_TRUE(said("--watch repeats only commands that show a state"));
-    gv_fake_stop(&fake);
+    gv_fake_stop_all();
 }
 
 GV_SUITE("integration/vinectl_terminal", GV_CASE(every_command_and_its_help_fit_80_columns),

@@ -1,19 +1,10 @@
 /*
  * test_vinectl_text.c - what vinectl reads from users' files and prints of what others have named.
  */
-#include "support/fake.h"
-#include "support/files.h"
-#include "support/suite.h"
-#include "support/world.h"
 #include "vinectl_run.h"
 
 #include <netinet/in.h>
 #include <pthread.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <sys/socket.h>
-#include <unistd.h>
 
 /* ---- names that were chosen to deceive ---- */
 
@@ -43,7 +34,6 @@ static bool reply_hostile_names(struct gv_fake *fake, int fd)
 /* No command may print such a name so that a terminal obeys it, or so that it becomes a line. */
 static void names_are_printed_with_escapes_by_every_command(void)
 {
-    static struct gv_fake fake;
     static const char *const commands[][5] = {{"status"},
                                               {"top"},
                                               {"nodes"},
@@ -60,16 +50,16 @@ static void names_are_printed_with_escapes_by_every_command(void)
                                               {"nodes", "-o", "wide"},
                                               {"tree", "-o", "json"},
                                               {"status", "-o", "json"}};
-    gv_fake_start(&fake, reply_hostile_names);
+    struct gv_fake *fake = gv_fake_start(reply_hostile_names);
     for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
-        (void)run(fake.port, commands[i]);
+        (void)run(fake->port, commands[i]);
         CU_ASSERT_TRUE(printed("[2J\\u009b1m\\u202e\\n"));
         CU_ASSERT_PTR_NULL(strchr(all, 0x1b));
         CU_ASSERT_PTR_NULL(strstr(all, "\xc2\x9b"));
         CU_ASSERT_PTR_NULL(strstr(all, "\xe2\x80\xae"));
         CU_ASSERT_PTR_NULL(strstr(all, "\nhealthy: 1 of 1 workers ready\n"));
     }
-    gv_fake_stop(&fake);
+    gv_fake_stop_all();
 }
 
 static bool reply_dead_member(struct gv_fake *fake, int fd)
@@ -84,13 +74,12 @@ static bool reply_dead_member(struct gv_fake *fake, int fd)
 
 static void a_dead_node_is_not_ready_and_has_not_answered(void)
 {
-    static struct gv_fake fake;
-    gv_fake_start(&fake, reply_dead_member);
-    CU_ASSERT_EQUAL(run(fake.port, ARGS("nodes")), 1);
+    struct gv_fake *fake = gv_fake_start(reply_dead_member);
+    CU_ASSERT_EQUAL(run(fake->port, ARGS("nodes")), 1);
     CU_ASSERT_TRUE(printed("dead    no"));
-    CU_ASSERT_EQUAL(run(fake.port, ARGS("explain", "/proc/self/cmdline")), 4);
+    CU_ASSERT_EQUAL(run(fake->port, ARGS("explain", "/proc/self/cmdline")), 4);
     CU_ASSERT_TRUE(said("all 1 nodes that answered choose w; not reached: b"));
-    gv_fake_stop(&fake);
+    gv_fake_stop_all();
 }
 
 /* ---- an endpoint that does not answer ---- */
@@ -143,7 +132,6 @@ static void a_host_that_is_not_found_is_named(void)
 /* The same file with comments and CR LF, and the longest key that a router takes. */
 static void a_key_file_serves_router_and_vinectl(void)
 {
-    struct gv_world world = {.node_count = 0};
     static char text[4200] = "\xef\xbb\xbf# for operators\r\n\r\n";
     char path[200];
     size_t len = strlen(text);
@@ -173,7 +161,6 @@ static void the_role_user_sees_all_that_vinectl_shows_and_changes_nothing(void)
                                            {"tree"},   {"top"},          {"diff"},
                                            {"gossip"}, {"reachability"}, {"events"},
                                            {"config"}, {"keys", "list"}, {"settings", "list"}};
-    struct gv_world world = {.node_count = 0};
     const char *path = gv_test_file("user.key", "bobs\n");
     const char *url = gv_world_add_worker(&world, "regular")->url;
     uint16_t port =

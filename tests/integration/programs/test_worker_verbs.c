@@ -2,15 +2,10 @@
  * test_worker_verbs.c - an operator adds, drains and removes workers with vinectl, and restarts
  * nodes in between.
  */
-#include "support/files.h"
-#include "support/world.h"
 #include "vinectl_run.h"
 
-#include <signal.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
-static struct gv_world world;
 static struct gv_world_node *const a = &world.nodes[0];
 static struct gv_world_node *const b = &world.nodes[1];
 static char state_dirs[2][200];

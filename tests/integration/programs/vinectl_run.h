@@ -4,14 +4,7 @@
 #ifndef GV_TESTS_INTEGRATION_VINECTL_RUN_H
 #define GV_TESTS_INTEGRATION_VINECTL_RUN_H
 
-#include "support/fake.h"
-#include "support/process.h"
-#include "support/suite.h"
-
-#include <stdio.h>
-#include <string.h>
-
-#define ARGS(...) ((const char *const[]){__VA_ARGS__, NULL})
+#include "support/harness.h"
 
 static char last[2000]; /* last line of the last run's output */
 static char all[20000]; /* the whole output, or its beginning */

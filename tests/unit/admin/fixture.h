@@ -124,12 +124,10 @@ static inline void tear_down(struct fixture *fixture)
 static inline int ask(struct fixture *fixture, const char *method, const char *path,
                       const char *headers, const char *body)
 {
-    struct gv_reply reply;
-    gv_talk_ask(fixture->port, method, path, headers, body, &reply);
+    struct gv_reply reply = gv_talk_ask(fixture->port, method, path, headers, body);
     int status = reply.status;
     CU_ASSERT_TRUE(reply.whole);
     snprintf(fixture->words, sizeof fixture->words, "%s", reply.body);
-    gv_reply_deinit(&reply);
     return status;
 }
 

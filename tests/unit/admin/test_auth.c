@@ -144,16 +144,13 @@ static void metrics_need_a_key_only_with_the_option(void)
 
 static int ask_with_key(struct fixture *fixture, const char *key)
 {
-    struct gv_reply reply;
     int fd = gv_talk_connect(fixture->port);
     CU_ASSERT(gv_talk_send_text(fd, "GET /workers HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer "));
     CU_ASSERT(gv_talk_send_text(fd, key));
     CU_ASSERT(gv_talk_send_text(fd, "\r\n\r\n"));
-    gv_talk_read(fd, &reply);
+    struct gv_reply reply = gv_talk_read(fd);
     close(fd);
-    int status = reply.status;
-    gv_reply_deinit(&reply);
-    return status;
+    return reply.status;
 }
 
 static void the_longest_key_that_can_be_configured_is_accepted(void)
@@ -242,13 +239,11 @@ static void with_control_plane_keys_those_of_clients_open_nothing(void)
                      "2:bob:user:bobs",
                      NULL};
     set_up(&fixture, flags);
-    struct gv_reply reply;
-    gv_talk_ask(fixture.port, "GET", "/workers", NULL, NULL, &reply);
+    struct gv_reply reply = gv_talk_ask(fixture.port, "GET", "/workers", NULL, NULL);
     char value[64] = "";
     CU_ASSERT_EQUAL(reply.status, 401);
     CU_ASSERT_TRUE(gv_reply_header(&reply, "WWW-Authenticate", value, sizeof value));
     CU_ASSERT_STRING_EQUAL(value, "Bearer realm=\"control-plane\"");
-    gv_reply_deinit(&reply);
     CU_ASSERT_EQUAL(ask(&fixture, "GET", "/workers", "Authorization: Bearer sesame\r\n", NULL),
                     401); /* the clients' */
     CU_ASSERT_TRUE(says(&fixture, "Invalid authentication token"));

@@ -25,11 +25,9 @@ static int send_blanks(const struct fixture *fixture, size_t len, size_t sent)
 /* Read the response, and close. */
 static int status_of(int fd)
 {
-    struct gv_reply reply;
-    gv_talk_read(fd, &reply);
+    struct gv_reply reply = gv_talk_read(fd);
     int status = reply.status;
     CU_ASSERT(status != 503 || strstr(reply.body, "--max-buffer-memory") != NULL);
-    gv_reply_deinit(&reply);
     (void)close(fd);
     return status;
 }

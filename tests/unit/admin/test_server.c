@@ -34,10 +34,9 @@ static void a_refusal_says_which_methods_or_which_kind_of_key_to_use(void)
     char *flags[] = {"--control-plane-api-keys", "1:ann:admin:anns", NULL};
     set_up(&fixture, flags);
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct gv_reply reply;
-        gv_talk_ask(fixture.port, rows[i].method, rows[i].path, rows[i].headers, NULL, &reply);
+        struct gv_reply reply =
+            gv_talk_ask(fixture.port, rows[i].method, rows[i].path, rows[i].headers, NULL);
         GV_ASSERT_HEADER(&reply, rows[i].name, rows[i].value);
-        gv_reply_deinit(&reply);
     }
     tear_down(&fixture);
 }
@@ -100,11 +99,9 @@ static void only_a_body_that_is_read_is_stored(void)
     CU_ASSERT(gv_mem_used(GV_MEM_BUFFER) < 2 * BODY_BYTES + BODY_BYTES / 2); /* room for one */
     static const int statuses[] = {200, 404, 200, 400};
     for (int i = 0; i < 4; i++) {
-        struct gv_reply reply;
         CU_ASSERT_TRUE(gv_talk_send_text(fds[i], " "));
-        gv_talk_read(fds[i], &reply);
+        struct gv_reply reply = gv_talk_read(fds[i]);
         CU_ASSERT_EQUAL(reply.status, statuses[i]);
-        gv_reply_deinit(&reply);
         close(fds[i]);
     }
     tear_down(&fixture);
@@ -431,17 +428,14 @@ static void every_metric_has_help_and_type_and_the_port_keeps_connections(void)
     CU_ASSERT_TRUE_FATAL(fd >= 0);
     for (int i = 0; i < 2; i++) {
         CU_ASSERT_TRUE(gv_talk_send_text(fd, "GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n"));
-        gv_talk_read(fd, &reply);
-        CU_ASSERT_EQUAL(reply.status, 200);
-        CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "# TYPE gv_info gauge"));
+        reply = gv_talk_read(fd);
+        GV_ASSERT_REPLY(reply, 200, "# TYPE gv_info gauge");
         CU_ASSERT_PTR_NOT_NULL(
             strstr(reply.body, "gv_workers{pool=\"regular\",state=\"ready\"} 0"));
-        gv_reply_deinit(&reply);
     }
     CU_ASSERT_TRUE(gv_talk_send_text(fd, "GET /metrics HTTP/1.1\r\nHost: x\r\nHost: y\r\n\r\n"));
-    gv_talk_read(fd, &reply);
+    reply = gv_talk_read(fd);
     CU_ASSERT_EQUAL(reply.status, 400);
-    gv_reply_deinit(&reply);
     char byte;
     CU_ASSERT_EQUAL(read(fd, &byte, 1), 0); /* closed after a broken request */
     close(fd);

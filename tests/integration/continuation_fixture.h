@@ -1,20 +1,16 @@
 /*
- * continuation_engine.h - a fake engine whose answer is the same text wherever it is continued.
+ * continuation_fixture.h - scripted engines whose answer is the same wherever it is continued.
  *
  * The answer is " w0 w1 w2 ...", a token a word. The engine finds in the request which words the
  * client has, and goes on with the next one. `failures` say how the engines fail that are asked one
  * after another; later ones answer to the end.
  */
-#ifndef GV_TESTS_CONTINUATION_ENGINE_H
-#define GV_TESTS_CONTINUATION_ENGINE_H
+#ifndef GV_TESTS_CONTINUATION_FIXTURE_H
+#define GV_TESTS_CONTINUATION_FIXTURE_H
 
-#include "support/replies.h"
-#include "support/suite.h"
+#include "support/harness.h"
 
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
+#include <limits.h>
 
 #define ENGINES       2
 #define PROMPT_TOKENS 10
@@ -51,14 +47,13 @@ enum tokenizer {
 
 static _Atomic enum tokenizer tokenizer;
 static atomic_int tokenize_count;
-static struct gv_fake engines[ENGINES];
 static _Atomic enum engine_api engine_api;
 static pthread_mutex_t engines_lock = PTHREAD_MUTEX_INITIALIZER; /* of failures and last_request */
 static struct failure failures[FAILURES_MAX];
 static int failure_count;
-static atomic_int request_count;                     /* since expect_failures() */
-static atomic_int first_engine;                      /* that was asked since then */
-static char last_request[sizeof engines[0].request]; /* valid when no request runs */
+static atomic_int request_count;                      /* since expect_failures() */
+static atomic_int first_engine;                       /* that was asked since then */
+static char last_request[sizeof gv_fakes[0].request]; /* valid when no request runs */
 
 /* The next requests fail like this. */
 static inline void expect_failures(const struct failure *wanted, int count)
@@ -75,13 +70,12 @@ static inline void expect_failures(const struct failure *wanted, int count)
 
 static inline int engine_number(const struct gv_fake *fake)
 {
-    return (int)(fake - engines);
+    return (int)(fake - gv_fakes);
 }
 
 static inline long number_in(const char *text, const char *name, long missing)
 {
-    const char *at = strstr(text, name);
-    return at == NULL ? missing : strtol(at + strlen(name), NULL, 10);
+    return (long)gv_test_number_after(text, name, (double)missing);
 }
 
 struct answer {
@@ -174,29 +168,18 @@ static inline void engine_event(const struct answer *answer, int number, char *o
     }
 }
 
-static inline bool send_chunk(int fd, const char *bytes, size_t len)
+/* Write the first `count` events of an answer. False: it has fewer, and all are written. */
+static inline bool put_events(const struct answer *answer, int count, char out[BODY_BYTES])
 {
-    char line[32];
-    int line_len = snprintf(line, sizeof line, "%zx\r\n", len);
-    return len == 0 || (gv_talk_send(fd, line, (size_t)line_len) && gv_talk_send(fd, bytes, len) &&
-                        gv_talk_send(fd, "\r\n", 2));
-}
-
-/* The engine stops in the middle of its answer, before `event`. */
-static inline bool engine_fail(struct gv_fake *fake, int fd, const struct failure *failure,
-                               const char *event)
-{
-    if (failure->says != NULL) {
-        (void)send_chunk(fd, failure->says, strlen(failure->says));
+    out[0] = '\0';
+    for (int i = 0; i < count; i++) {
+        size_t len = strlen(out);
+        engine_event(answer, i, out + len, BODY_BYTES - len);
+        if (out[len] == '\0') {
+            return false;
+        }
     }
-    size_t len = strlen(event);
-    size_t partial = (size_t)failure->partial_bytes;
-    (void)send_chunk(fd, event, partial < len || len == 0 ? partial : len - 1);
-    if (failure->ends) {
-        gv_fake_say(fd, "0\r\n\r\n");
-        return true;
-    }
-    return failure->stalls ? gv_fake_never(fake, fd) : false;
+    return true;
 }
 
 static inline struct answer read_request(struct gv_fake *fake)
@@ -238,8 +221,7 @@ static inline bool engine_reply(struct gv_fake *fake, int fd)
         return tokenize_reply(fake, fd);
     }
     if (gv_fake_was_sent(fake, "GET /v1/models ")) { /* whether it lives, during a stall */
-        gv_fake_say(fd, "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}");
-        return true;
+        return gv_fake_ok(fake, fd);
     }
     int number = atomic_fetch_add(&request_count, 1);
     pthread_mutex_lock(&engines_lock);
@@ -256,29 +238,27 @@ static inline bool engine_reply(struct gv_fake *fake, int fd)
         return true;
     }
     struct answer answer = read_request(fake);
-    gv_fake_say(
-        fd, "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nTransfer-Encoding: chunked\r\n"
-            "\r\n");
-    char event[8192];
-    for (int i = 0;; i++) {
-        engine_event(&answer, i, event, sizeof event);
-        if (failure != NULL && i == failure->after) {
-            return engine_fail(fake, fd, failure, event);
-        }
-        if (event[0] == '\0') {
-            gv_fake_say(fd, "0\r\n\r\n");
-            return true;
-        }
-        if (!send_chunk(fd, event, strlen(event))) {
-            return false;
-        }
+    char events[BODY_BYTES];
+    struct gv_script script = {.events = events, .chunks = GV_SCRIPT_CHUNK_PER_EVENT};
+    if (put_events(&answer, failure != NULL ? failure->after : INT_MAX, events) &&
+        failure != NULL) {
+        char next[8192];
+        engine_event(&answer, failure->after, next, sizeof next);
+        int most = (int)strlen(next) - 1;
+        size_t len = strlen(events);
+        snprintf(events + len, sizeof events - len, "%s%.*s",
+                 failure->says != NULL ? failure->says : "",
+                 failure->partial_bytes < most ? failure->partial_bytes : most, next);
+        script.end = failure->ends     ? GV_SCRIPT_FINISH
+                     : failure->stalls ? GV_SCRIPT_STALL
+                                       : GV_SCRIPT_CLOSE;
     }
+    return gv_engine_play(fake, fd, script);
 }
 
 /* ---- two engines behind a router ---- */
 
-static inline void add_engine(struct gv_rig *rig, const char *url, const char *runtime,
-                              enum gv_pool pool)
+static inline void add_engine(const char *url, const char *runtime, enum gv_pool pool)
 {
     struct gv_worker worker;
     gv_worker_blank(&worker);
@@ -288,43 +268,47 @@ static inline void add_engine(struct gv_rig *rig, const char *url, const char *r
     worker.bootstrap_port = pool == GV_POOL_PREFILL ? 8998 : -1;
     snprintf(worker.url, sizeof worker.url, "%s", url);
     snprintf(worker.runtime, sizeof worker.runtime, "%s", runtime);
-    CU_ASSERT_EQUAL_FATAL(gv_registry_put(rig->registry, &worker), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_registry_put(rig.registry, &worker), GV_OK);
+}
+
+static inline void replace_engine(int number, const char *runtime, enum gv_pool pool)
+{
+    const char *url = gv_fakes[number].url;
+    CU_ASSERT_EQUAL_FATAL(gv_registry_remove(rig.registry, gv_slice_text(url)), GV_OK);
+    add_engine(url, runtime, pool);
 }
 
 /* A router, not started yet, with two engines that speak `api`. */
-static inline void begin(struct gv_rig *rig, enum engine_api api)
+static inline void begin(enum engine_api api)
 {
     static char on[] = "on";
     engine_api = api;
     tokenizer = TOKENIZER_COUNTS;
     tokenize_count = 0;
-    gv_rig_init(rig);
-    rig->config.stream_continuation = on;
-    rig->config.retry_max = 5;
+    gv_rig_init(&rig);
+    rig.config.stream_continuation = on;
+    rig.config.retry_max = 5;
     for (int i = 0; i < ENGINES; i++) {
-        gv_fake_start(&engines[i], engine_reply);
-        add_engine(rig, engines[i].url, "sglang", GV_POOL_REGULAR);
+        add_engine(gv_fake_start(engine_reply)->url, "sglang", GV_POOL_REGULAR);
     }
     expect_failures(NULL, 0);
 }
 
-static inline void end(struct gv_rig *rig)
+static inline void start(enum engine_api api)
 {
-    gv_rig_stop(rig);
-    for (int i = 0; i < ENGINES; i++) {
-        gv_fake_stop(&engines[i]);
-    }
+    begin(api);
+    gv_rig_start(&rig);
 }
 
 static inline const char *engine_path(void)
 {
-    static const char *const paths[] = {GV_RIG_CHAT, "/v1/completions", "/generate",
+    static const char *const paths[] = {CHAT,        "/v1/completions", "/generate",
                                         "/generate", "/v1/responses",   "/v1/messages"};
     return paths[engine_api];
 }
 
 /* A request for `words` words. `extra` are members of the body, each with a comma behind it. */
-static inline void ask(struct gv_rig *rig, int words, const char *extra, struct gv_reply *reply)
+static inline struct gv_reply ask(int words, const char *extra)
 {
     static const char *const prompts[] = {
         "\"messages\":[{\"role\":\"user\",\"content\":\"talk\"}]",
@@ -343,17 +327,16 @@ static inline void ask(struct gv_rig *rig, int words, const char *extra, struct 
              words);
     snprintf(body, sizeof body, "{\"user\":\"%d\",%s\"model\":\"m\",\"stream\":true,%s,%s}",
              ++serial, extra, limit, prompts[engine_api]);
-    gv_talk_ask(rig->port, "POST", engine_path(), "Content-Type: application/json\r\n", body,
-                reply);
+    return gv_talk_ask(rig.port, "POST", engine_path(), "Content-Type: application/json\r\n", body);
 }
 
 /* Begin a chat of six words with a body of `bytes`, and read the first two. Returns the socket. */
-static inline int open_stream(struct gv_rig *rig, int bytes)
+static inline int open_stream(int bytes)
 {
     static char text[BODY_BYTES];
-    int fd = gv_talk_connect(rig->port);
+    int fd = gv_talk_connect(rig.port);
     snprintf(text, sizeof text, "POST %s HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n\r\n%-*s",
-             GV_RIG_CHAT, bytes, bytes,
+             CHAT, bytes, bytes,
              "{\"model\":\"m\",\"stream\":true,\"max_tokens\":6,\"messages\":[{\"role\":\"user\","
              "\"content\":\"talk\"}]}");
     CU_ASSERT_TRUE(gv_talk_send_text(fd, text));
@@ -365,16 +348,8 @@ static inline int open_stream(struct gv_rig *rig, int bytes)
 static inline void put_undisturbed(int number, int words, bool has_usage, char out[BODY_BYTES])
 {
     struct answer answer = {.from = 0, .to = words, .has_usage = has_usage};
-    size_t len = 0;
     snprintf(answer.id, sizeof answer.id, "e%d", number + 1);
-    out[0] = '\0';
-    for (int i = 0;; i++) {
-        engine_event(&answer, i, out + len, BODY_BYTES - len);
-        if (out[len] == '\0') {
-            return;
-        }
-        len += strlen(out + len);
-    }
+    (void)put_events(&answer, INT_MAX, out);
 }
 
 #endif

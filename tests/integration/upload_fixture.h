@@ -1,32 +1,23 @@
 /*
- * upload_rig.h - a proxy in front of workers that are sockets of the test, which decides byte by
- * byte what they read and answer: for the tests of uploads and of idle connections.
+ * upload_fixture.h - a proxy in front of workers that are sockets of the test, which decides byte
+ * by byte what they read and answer: for the tests of uploads and of idle connections.
  */
-#ifndef GV_TESTS_INTEGRATION_UPLOAD_RIG_H
-#define GV_TESTS_INTEGRATION_UPLOAD_RIG_H
+#ifndef GV_TESTS_INTEGRATION_UPLOAD_FIXTURE_H
+#define GV_TESTS_INTEGRATION_UPLOAD_FIXTURE_H
 
-#include "support/process.h"
-#include "support/rig.h"
-#include "support/suite.h"
-#include "support/talk.h"
+#include "support/harness.h"
 
 #include <poll.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <sys/socket.h>
-#include <unistd.h>
 
 #define PATH "/v1/audio/transcriptions"
 #define MIB  ((size_t)1024 * 1024)
-#define FORM "Content-Type: multipart/form-data; boundary=xx\r\n"
 #define FIELDS                                                                                     \
     "--xx\r\nContent-Disposition: form-data; name=\"model\"\r\n\r\nmock-model\r\n--xx\r\n"
 #define GOOD     "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
 #define TOO_LONG "HTTP/1.1 413 Odd\r\nContent-Length: 2\r\n\r\nno"
 
-static struct gv_rig rig;
 static int listeners[2];
+static char head[4096]; /* This is the last head that a worker has read. */
 
 /* Bodies may have `most` bytes. gv_rig_start() must follow. */
 static inline void prepare(int workers, size_t most)
@@ -110,7 +101,7 @@ static inline void expect_numbered(int fd, size_t from, size_t count)
 }
 
 /* Read a request head, and nothing behind it. */
-static inline void read_head(int fd, char head[4096])
+static inline void read_head(int fd)
 {
     size_t len = 0;
     while (len < 4 || memcmp(head + len - 4, "\r\n\r\n", 4) != 0) {
@@ -118,6 +109,15 @@ static inline void read_head(int fd, char head[4096])
         len += 1;
     }
     head[len] = '\0';
+}
+
+/* Accept the next connection of any worker, and read the head of its request. */
+static inline int accept_request(int workers)
+{
+    int which;
+    int fd = accept_any(workers, &which);
+    read_head(fd);
+    return fd;
 }
 
 #endif

@@ -1,25 +1,19 @@
 /*
- * waiting_rig.h - a node of several loops in this process, whose queues the test controls.
+ * waiting_fixture.h - a node of several loops in this process, whose queues the test controls.
  *
  * The test plays another node at which an old and urgent request waits. Every cold request then has
  * to wait for its turn, whatever the rules say about room, until open_queue(). Each loop has a port
  * of its own. A request is known by its member "user", which also seeds its prompt.
  */
-#ifndef GV_TESTS_INTEGRATION_WAITING_RIG_H
-#define GV_TESTS_INTEGRATION_WAITING_RIG_H
+#ifndef GV_TESTS_INTEGRATION_WAITING_FIXTURE_H
+#define GV_TESTS_INTEGRATION_WAITING_FIXTURE_H
 
 #include "grapevine/base/metric.h"
 #include "grapevine/proxy/concurrency_limit.h"
 #include "grapevine/proxy/latest.h"
 #include "grapevine/proxy/waiters.h"
 #include "grapevine/routing/admission/queues.h"
-#include "support/answers.h"
-#include "support/replies.h"
-#include "support/world.h"
-#include <stdio.h>
-#include <stdlib.h>
-#include <sys/socket.h>
-#include <unistd.h>
+#include "support/harness.h"
 
 #define LOOPS       3
 #define USERS_MAX   256
@@ -38,7 +32,6 @@ enum deed {
     DEED_DIE_ONCE   /* the connection is closed */
 };
 
-static struct gv_rig rig;
 static struct {
     struct gv_loop *loop;
     struct gv_proxy *proxy;
@@ -52,18 +45,9 @@ static _Atomic(struct gv_fake *) last_engine[USERS_MAX];
 static atomic_int arrivals[USERS_MAX * 2]; /* the users, as the engines got their requests */
 static atomic_int arrival_count;
 
-static inline void say_chunk(int fd, const char *bytes, size_t len)
-{
-    char chunk[GV_ANSWERS_BYTES + 20];
-    (void)snprintf(chunk, sizeof chunk, "%zx\r\n%.*s\r\n", len, (int)len, bytes);
-    gv_fake_say(fd, len > 0 ? chunk : "");
-}
-
 static inline enum deed await_deed(int user, int fd)
 {
-    char byte;
-    while ((deeds[user] == DEED_HOLD || deeds[user] == DEED_THINK) &&
-           recv(fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT) != 0) {
+    while ((deeds[user] == DEED_HOLD || deeds[user] == DEED_THINK) && !gv_talk_is_closed(fd)) {
         gv_test_pause();
     }
     enum deed deed = deeds[user];
@@ -71,52 +55,37 @@ static inline enum deed await_deed(int user, int fd)
     return deed;
 }
 
-static inline struct gv_answers_plan plan_of(struct gv_fake *fake)
+static inline void think(struct gv_fake *fake, int fd, struct gv_script *script)
 {
-    struct gv_answers_plan plan = {
-        .is_stream = gv_fake_was_sent(fake, "\"stream\":true"), .has_preamble = true, .to = WORDS};
-    for (enum gv_answers_api api = 0; api < GV_ANSWERS_APIS; api++) {
-        char line[64];
-        (void)snprintf(line, sizeof line, "POST %s ", gv_answers_path(api));
-        plan.api = gv_fake_was_sent(fake, line) ? api : plan.api;
+    if (await_deed(gv_engine_user(fake), fd) != DEED_ANSWER) {
+        *script = (struct gv_script){.end = GV_SCRIPT_CLOSE};
     }
-    return plan;
 }
 
 static inline bool engine_reply(struct gv_fake *fake, int fd)
 {
-    static const char stream_head[] = "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\n"
-                                      "Transfer-Encoding: chunked\r\n\r\n";
-    char body[GV_ANSWERS_BYTES];
-    char digits[24];
-    gv_fake_number(fake, "\"user\":\"u", digits, sizeof digits);
-    int user = (int)strtol(digits, NULL, 10);
-    struct gv_answers_plan plan = plan_of(fake);
+    int user = gv_engine_user(fake) < 0 ? 0 : gv_engine_user(fake);
+    struct gv_answers_plan plan = gv_engine_plan(fake, WORDS);
     bool thinks = deeds[user] == DEED_THINK;
-    size_t sent = 0;
     last_engine[user] = fake;
     arrivals[atomic_fetch_add(&arrival_count, 1)] = user;
     if (thinks) {
+        char preamble[GV_ANSWERS_BYTES];
+        char rest[GV_ANSWERS_BYTES];
         struct gv_answers_plan start = {plan.api, true, true, 0, 0, GV_ANSWERS_NOTHING};
-        sent = gv_answers_write(&start, body);
-        gv_fake_say(fd, stream_head);
-        say_chunk(fd, body, sent);
+        plan.has_preamble = false;
+        (void)gv_answers_write(&start, preamble);
+        (void)gv_answers_write(&plan, rest);
+        return gv_engine_play(fake, fd,
+                              (struct gv_script){.events = preamble, .hold = think, .rest = rest});
     }
     enum deed deed = await_deed(user, fd);
-    size_t len = gv_answers_write(&plan, body);
     if (deed == DEED_REJECT || deed == DEED_FAIL_ONCE) {
         gv_fake_answer(fd, deed == DEED_REJECT ? 400 : 500,
                        "{\"error\":{\"message\":\"no good\"}}");
-    } else if (deed != DEED_ANSWER) {
-        return false;
-    } else if (plan.is_stream) {
-        gv_fake_say(fd, thinks ? "" : stream_head);
-        say_chunk(fd, body + sent, len - sent);
-        gv_fake_say(fd, "0\r\n\r\n");
-    } else {
-        gv_fake_answer_json(fd, body);
+        return true;
     }
-    return true;
+    return deed == DEED_ANSWER && gv_engine_answer(fake, fd, plan, GV_SCRIPT_FINISH);
 }
 
 /* ---- the node ---- */
@@ -125,20 +94,12 @@ static inline bool engine_reply(struct gv_fake *fake, int fd)
 static inline struct gv_fake *add_engine(enum gv_pool pool)
 {
     struct gv_fake *fake = gv_rig_add_fake_as(&rig, engine_reply, pool, GV_WORKER_READY);
-    uint32_t index = 0;
-    CU_ASSERT_EQUAL_FATAL(gv_registry_index(rig.registry, gv_slice_text(fake->url), &index), GV_OK);
+    uint32_t index = gv_rig_index(&rig, fake->url);
     struct gv_load_belief belief = gv_load_belief(rig.load, index);
     belief.is_sized = true;
     gv_load_believe(rig.load, index, belief);
     gv_tries_set_capacity(rig.tries, index, 65536 / rig.config.block_bytes);
     return fake;
-}
-
-static inline void set_state(const struct gv_fake *fake, enum gv_worker_state state)
-{
-    CU_ASSERT_EQUAL(gv_registry_set_state(rig.registry, gv_slice_text(fake->url), state, "",
-                                          gv_clock_wall_ms()),
-                    GV_OK);
 }
 
 /* With `engines` regular ones. The test may change rig.config before start(). */
@@ -314,14 +275,8 @@ static inline const char *body_of(struct ask ask)
 /* Send a request to the loop of its user. Returns the connection. */
 static inline int post(struct ask ask)
 {
-    char head[600];
-    const char *body = body_of(ask);
-    int fd = gv_talk_connect(loops[ask.user % LOOPS].port);
-    (void)snprintf(head, sizeof head,
-                   "POST %s HTTP/1.1\r\nHost: a\r\n%sContent-Length: %zu\r\n\r\n",
-                   gv_answers_path(ask.api), ask.headers != NULL ? ask.headers : "", strlen(body));
-    CU_ASSERT_TRUE_FATAL(gv_talk_send_text(fd, head) && gv_talk_send_text(fd, body));
-    return fd;
+    return gv_talk_post_with(loops[ask.user % LOOPS].port, gv_answers_path(ask.api), ask.headers,
+                             body_of(ask));
 }
 
 #define POST(...) post((struct ask){__VA_ARGS__})
@@ -340,19 +295,7 @@ static inline int enqueue(struct ask ask)
 /* Read the response, and close the connection. */
 static inline bool is_answered(int fd)
 {
-    struct gv_reply reply;
-    gv_talk_read(fd, &reply);
-    bool is_whole = reply.status == 200 && reply.whole && gv_answers_is_whole(reply.body, WORDS);
-    gv_reply_deinit(&reply);
-    close(fd);
-    return is_whole;
-}
-
-static inline int status_of(int fd)
-{
-    int status = gv_talk_read_status(fd);
-    close(fd);
-    return status;
+    return gv_answers_reads_whole(fd, WORDS);
 }
 
 #endif
