@@ -1,10 +1,9 @@
 // A node that believes it is in a container, and an engine that takes bodies of any size. The files of the control
 // group lie in a mount namespace of the node's own, so no kernel enforces them: the tests read the peak of its memory.
 import { spawnSync } from 'node:child_process';
-import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
-import { createServer } from 'node:http';
 import { startLogged, until } from './programs.js';
+import { answerProbe, listen } from './servers.js';
 
 export const MiB = 1024 * 1024;
 
@@ -45,14 +44,8 @@ export const startSink = async (t, count = 1) => {
   const sink = { urls: [], finish, answer: finish };
   const serve = (request, response) => {
     if (request.method === 'POST') request.on('end', () => sink.answer(response)).on('error', () => {}).resume();
-    else if (request.url === '/v1/models') response.end('{"data":[{"id":"m"}]}');
-    else response.writeHead(request.url === '/health' ? 200 : 404).end();
+    else answerProbe(request, response, { id: 'm' });
   };
-  while (sink.urls.length < count) {
-    const server = createServer({ keepAliveTimeout: 0 }, serve).listen({ port: 0, host: '127.0.0.1', backlog: 4096 });
-    await once(server, 'listening');
-    t.after(() => server.close().closeAllConnections());
-    sink.urls.push(`http://127.0.0.1:${server.address().port}`);
-  }
+  while (sink.urls.length < count) sink.urls.push(await listen(t, serve));
   return sink;
 };

@@ -1,10 +1,10 @@
 // A failure of an engine is passed on neither as the client's fault nor as a whole answer, and a pause is no failure.
 import assert from 'node:assert/strict';
-import { createServer } from 'node:http';
 import { describe, test } from 'node:test';
 import { bearer } from './cluster.js';
 import { freePort, startEngine, startRouter, stop, until } from './programs.js';
 import { APIS, PATHS, control, essenceOf, eventsOf, isError, post, question, stream } from './turns.js';
+import { answerProbe, listen } from './servers.js';
 
 const RARE_PROBES = ['--health-check-interval-secs', '3600'];
 const workersOf = async (router, key) =>
@@ -19,16 +19,9 @@ const drain = async (router, method = 'PUT') => {
 };
 
 // A server of the test `t` that answers with `answer`, and otherwise as an engine with one model.
-const serve = async (t, answer, owner = 'vllm') => {
-  const server = createServer(async (request, response) => {
-    if (await answer(request, response)) return;
-    if (request.url === '/v1/models') response.end(JSON.stringify({ data: [{ id: 'mock-model', owned_by: owner }] }));
-    else response.writeHead(request.url === '/health' ? 200 : 404).end();
-  });
-  await new Promise((resolve) => server.listen(0, '127.0.0.1', resolve));
-  t.after(() => server.close().closeAllConnections());
-  return `http://127.0.0.1:${server.address().port}`;
-};
+const serve = (t, answer, owner = 'vllm') => listen(t, async (request, response) => {
+  if (!await answer(request, response)) answerProbe(request, response, { id: 'mock-model', owned_by: owner });
+});
 
 describe('engines that have got another key', { concurrency: true }, () => {
   const bodies = { ...Object.fromEntries(APIS.map((api) => [PATHS[api], question(api)])),

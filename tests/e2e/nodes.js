@@ -1,26 +1,20 @@
 // Nodes in front of engines that a test writes itself, with a model and a context of their own, and requests for them.
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
-import { createServer } from 'node:http';
 import { bearer } from './cluster.js';
 import { startRouter, until } from './programs.js';
+import { answerProbe, listen } from './servers.js';
 
 // `answer` gets each POST with its whole `body`. `context` is the context length that it lists; 0: none.
 export const startOwnEngine = async (t, model, answer, context = 0) => {
-  const server = createServer(async (request, response) => {
+  const url = await listen(t, async (request, response) => {
     if (request.method === 'POST') {
       const pieces = await request.toArray().catch(() => null);
       if (pieces) answer(Object.assign(request, { body: Buffer.concat(pieces) }), response);
-    } else if (request.url === '/v1/models') {
-      response.end(JSON.stringify({ data: [{ id: model, max_model_len: context || undefined }] }));
     } else {
-      response.writeHead(request.url === '/health' ? 200 : 404).end();
+      answerProbe(request, response, { id: model, max_model_len: context || undefined });
     }
   });
-  server.keepAliveTimeout = 0; // a long upload cannot be sent again if it meets the end of an idle connection
-  await once(server.listen({ port: 0, host: '127.0.0.1', backlog: 4096 }), 'listening');
-  t.after(() => server.close().closeAllConnections());
-  return { url: `http://127.0.0.1:${server.address().port}` };
+  return { url };
 };
 
 export const sendJson = (response, status, value) => {

@@ -1,13 +1,12 @@
 // GET /grapevine/v1/overview, from which the dashboard and `vinectl top` take everything.
 import assert from 'node:assert/strict';
 import { execFile, execFileSync, spawnSync } from 'node:child_process';
-import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { test } from 'node:test';
 import { bearer, chat, fail, overviewOf, overviewWhen, startNode } from './cluster.js';
 import { startEngine, stop, until } from './programs.js';
+import { listen } from './servers.js';
 
 const engine = await startEngine('--speed', '0');
 const workers = ['--worker-urls', engine.url];
@@ -18,10 +17,8 @@ const near = (actual, expected) => assert.ok(Math.abs(actual - expected) < 1e-9,
 
 // A member whose reports come from `answer`.
 const startImpostor = async (t, seed, answer) => {
-  const server = createServer(answer).listen(0, '127.0.0.1');
-  t.after(() => server.close().closeAllConnections());
-  await once(server, 'listening');
-  await startNode('b', seed, '--advertise-url', `http://127.0.0.1:${server.address().port}`);
+  const server = await listen(t, answer);
+  await startNode('b', seed, '--advertise-url', server);
 };
 
 test('any node shows the traffic of the others, as the engines reported it', async () => {
@@ -84,11 +81,9 @@ test('top stays short for 2,000 workers whose reasons name their addresses, and 
     ...(i < 250 && { state: 'not_ready', reason: faults[Number(i >= 200)](i), since_ms: 1000 * i }) }));
   const tenants = Array.from({ length: 50 }, (_, i) => ({ name: `team-${i}`, tokens_per_min: 900 - i, token_limit: 1000 }));
   const overview = JSON.stringify({ state: 'degraded', groups: [{ model: 'm', pool: 'regular', workers: all }], tenants });
-  const server = createServer((_, response) => response.end(overview)).listen(0, '127.0.0.1');
-  t.after(() => server.close().closeAllConnections());
-  await once(server, 'listening');
+  const server = await listen(t, (_, response) => response.end(overview));
   const text = await new Promise((resolve) => execFile(`${process.env.GV_BIN}/vinectl`,
-    ['--endpoint', `127.0.0.1:${server.address().port}`, '--timeout', '60', 'top'], (_, stdout) => resolve(stdout)));
+    ['--endpoint', new URL(server).host, '--timeout', '60', 'top'], (_, stdout) => resolve(stdout)));
   assert.match(text, /^200 workers not ready for up to 3m19s \(engine-0:8000, .* and 197 more\): connect.*\n50 workers .* 4m09s .*host\n\n/m);
   assert.match(text, /^m +regular +1750\/2000 [^]*^team-0 +900 +1000 /m);
   assert.deepEqual([/^team-/gm, /^engine-/gm].map((row) => text.match(row).length), [5, 20]);

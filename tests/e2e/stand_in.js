@@ -1,7 +1,7 @@
 // An engine for the paths that mockworker lacks. A test says how it answers each request.
 import { once } from 'node:events';
-import { createServer } from 'node:http';
 import { after } from 'node:test';
+import { answerProbe, listen } from './servers.js';
 
 const send = (response, type, text) => response.writeHead(200, { 'content-type': type }).end(text);
 export const json = (value) => (response) => send(response, 'application/json', JSON.stringify(value));
@@ -14,15 +14,12 @@ export const events = (values) => (response) =>
 // Set `answer` to a function of the response and the request. Until then, every answer is an empty object.
 export const startStandIn = async () => {
   const engine = { answer: json({}) };
-  const server = createServer(async (request, response) => {
+  engine.url = await listen({ after }, async (request, response) => {
     request.resume();
     await once(request, 'end');
     const isProbe = request.method === 'GET' && !/\d/.test(request.url.replace('/v1', ''));
     if (!isProbe) engine.answer(response, request);
-    else if (request.url === '/v1/models') json({ data: [{ id: 'mock-model' }] })(response);
-    else response.writeHead(request.url === '/health' ? 200 : 404).end();
-  }).listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  after(() => server.close().closeAllConnections());
-  return Object.assign(engine, { url: `http://127.0.0.1:${server.address().port}` });
+    else answerProbe(request, response, { id: 'mock-model' });
+  });
+  return engine;
 };

@@ -5,11 +5,11 @@ import { execFileSync, spawn } from 'node:child_process';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { constants, openSync, writeSync } from 'node:fs';
-import { createServer } from 'node:http';
 import { connect } from 'node:net';
 import { describe, it } from 'node:test';
 import { MESH, certificateFor, chat, folder, replaceFile, startNode, workersOf } from './discovery.js';
 import { startEngine, until } from './programs.js';
+import { listen } from './servers.js';
 
 const engine = await startEngine();
 
@@ -37,16 +37,14 @@ const lostLines = async (node, log) => Number(new RegExp(`gv_log_lines_lost_tota
 // `answers` are [status, headers, body] for the first requests; later ones succeed.
 const startCollector = async (t, ...answers) => {
   const requests = [];
-  const server = createServer((request, response) => request.resume().on('end', () => {
+  const server = await listen(t, (request, response) => request.resume().on('end', () => {
     const [status, headers, body] = answers[requests.length] ?? [200, {}, '{}'];
     requests.push({ headers: request.headers, at: performance.now() });
     response.writeHead(status, headers).end(body);
-  })).listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  t.after(() => server.close().closeAllConnections());
+  }));
   const trace = async (...flags) => {
     const node = await startNode(t, ['--worker-urls', engine.url, '--enable-trace', '--otel-sampling-ratio', '1',
-      '--otlp-traces-endpoint', `127.0.0.1:${server.address().port}`, ...flags]);
+      '--otlp-traces-endpoint', new URL(server).host, ...flags]);
     assert.equal((await chat(node, 'hello')).status, 200);
     return node;
   };

@@ -1,14 +1,14 @@
 // Token limits of tenants, as users of the official SDKs and operators see them.
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { createServer, request as forward } from 'node:http';
+import { request as forward } from 'node:http';
 import { tmpdir } from 'node:os';
 import { after, test } from 'node:test';
 import Anthropic from '@anthropic-ai/sdk';
 import OpenAI from 'openai';
 import { startEngine, startRouter, startRouterOf, until } from './programs.js';
+import { listen } from './servers.js';
 
 const folder = mkdtempSync(`${tmpdir()}/limits-`);
 after(() => rmSync(folder, { recursive: true }));
@@ -162,13 +162,11 @@ test('the last tenant of a list of rates is limited, however long reloads make t
 
 test('the fields of an engine are replaced for a tenant with a limit, and passed on to others', async (t) => {
   const own = { 'X-RateLimit-Limit-Tokens': '11', 'x-ratelimit-remaining-requests': '22', 'x-other': '33' };
-  const front = createServer((from, response) => {
+  const front = await listen(t, (from, response) => {
     from.pipe(forward(engine.url + from.url, { method: from.method, headers: from.headers }, (answer) =>
       answer.pipe(response.writeHead(answer.statusCode, { ...answer.headers, ...own }))).on('error', () => response.destroy()));
-  }).listen(0, '127.0.0.1');
-  t.after(() => front.close().closeAllConnections());
-  await once(front, 'listening');
-  const node = await startRouter('--worker-urls', `http://127.0.0.1:${front.address().port}`, '--trust-tenant-header',
+  });
+  const node = await startRouter('--worker-urls', front, '--trust-tenant-header',
     '--tenant-header-name', 'x-tenant', '--tenant-token-limit', 'held=5000');
   await until('the engine', async () => (await ask(node, '', 1)).status === 200);
   for (const stream of [false, true]) {

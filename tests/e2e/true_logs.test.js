@@ -1,7 +1,7 @@
 // Every request has one line in the access log, which names its real client; spans have what OpenTelemetry requires.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { createServer, request } from 'node:http';
+import { request } from 'node:http';
 import { connect as connectHttp2 } from 'node:http2';
 import { get } from 'node:https';
 import { connect } from 'node:net';
@@ -9,6 +9,7 @@ import { describe, it } from 'node:test';
 import { startSink } from './container.js';
 import { certificateFor, launch, startNode } from './discovery.js';
 import { until } from './programs.js';
+import { listen } from './servers.js';
 
 const CHAT = '/v1/chat/completions';
 const BODY = '{"model":"m","messages":[{"role":"user","content":"hi"}]}';
@@ -103,13 +104,11 @@ describe('spans', () => {
   const [SERVER, CLIENT] = [2, 3];
   const startTraced = async (t, flags) => {
     const spans = [];
-    const collector = createServer(async (batch, response) => {
+    const collector = await listen(t, async (batch, response) => {
       spans.push(...JSON.parse(Buffer.concat(await batch.toArray())).resourceSpans[0].scopeSpans[0].spans);
       response.end('{}');
-    }).listen(0, '127.0.0.1');
-    await once(collector, 'listening');
-    t.after(() => collector.close().closeAllConnections());
-    const world = await start(t, ['--enable-trace', '--otlp-traces-endpoint', `127.0.0.1:${collector.address().port}`, ...flags]);
+    });
+    const world = await start(t, ['--enable-trace', '--otlp-traces-endpoint', new URL(collector).host, ...flags]);
     const attributesOf = async (kind) => Object.fromEntries((await until('the span', () => spans.find((span) => span.kind === kind)))
       .attributes.map(({ key, value }) => [key, value.stringValue]));
     return { ...world, attributesOf };

@@ -1,13 +1,12 @@
 // The tokens in the access log, and the bill that docs/tenants.md makes of them.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { createServer } from 'node:http';
 import { connect } from 'node:http2';
 import { tmpdir } from 'node:os';
 import { test } from 'node:test';
 import { startEngine, startRouter, until } from './programs.js';
+import { answerProbe, listen } from './servers.js';
 
 const model = 'mock-model';
 const text = 'Tell me a story about a vine. '.repeat(40);
@@ -148,17 +147,11 @@ test('a client of HTTP/2 gets the same events', async (t) => {
 const chunk = (content, finish) => `data: ${JSON.stringify({ id: 'a', created: 1, model, choices: [{ index: 0, delta: { content }, finish_reason: finish }] })}\n\n`;
 
 // An engine of `owner` whose chats `answer` writes.
-const script = async (t, owner, answer) => {
-  const server = createServer(async (request, response) => {
-    const body = Buffer.concat(await request.toArray()).toString();
-    if (request.url === chat) return answer(JSON.parse(body), response.setHeader('content-type', 'text/event-stream'));
-    response.statusCode = ['/health', '/v1/models'].includes(request.url) ? 200 : 404;
-    return response.end(JSON.stringify({ object: 'list', data: [{ id: model, owned_by: owner }] }));
-  }).listen(0, '127.0.0.1');
-  t.after(() => server.close().closeAllConnections());
-  await once(server, 'listening');
-  return `http://127.0.0.1:${server.address().port}`;
-};
+const script = (t, owner, answer) => listen(t, async (request, response) => {
+  const body = Buffer.concat(await request.toArray()).toString();
+  if (request.url === chat) answer(JSON.parse(body), response.setHeader('content-type', 'text/event-stream'));
+  else answerProbe(request, response, { id: model, owned_by: owner });
+});
 
 test('a stream that breaks before the counts is whole', async (t) => {
   const url = await script(t, 'vllm', (body, response) => response.write(chunk('a', null) + chunk('b', 'stop'), () => response.socket.end()));
