@@ -334,7 +334,8 @@ GV_MUST_USE enum gv_err gv_worker_records_restore(struct gv_mesh *mesh,
 /* ---- sync/worker_actions.c ---- */
 
 /** See gv_mesh_act_on_worker(). */
-void gv_worker_actions_do(struct gv_mesh *mesh, const char *url, enum gv_worker_action action);
+void gv_worker_actions_do(struct gv_mesh *mesh, const char *url, enum gv_worker_action action,
+                          struct gv_now accepted);
 /** Delete what an operator has removed of this worker of the flags. A node without saved state
  * writes its workers before it hears of that. */
 void gv_worker_actions_enforce_removal(struct gv_mesh *mesh, const char *url);
@@ -356,10 +357,11 @@ bool gv_overrides_has(const struct gv_mesh *mesh, enum gv_override kind, struct 
 void gv_overrides_set(struct gv_mesh *mesh, enum gv_override kind, struct gv_slice url,
                       bool is_set);
 
-/** The same, but it is written even if this node knows of no change. An opposite decision may still
- * be on its way here, and the operator's later one must win over it. */
-void gv_overrides_decide(struct gv_mesh *mesh, enum gv_override kind, struct gv_slice url,
-                         bool is_set);
+/** Record an operator's drain or undrain with the time at which it was `accepted`, unless a later
+ * one has arrived since. It is written even if it changes nothing here, because it must win over an
+ * earlier order that is still on its way. */
+void gv_overrides_order_drain(struct gv_mesh *mesh, const char *url, bool drains,
+                              struct gv_now accepted);
 /** Does GV_OVERRIDE_REMOVED hold for the worker or its engine? The second one logs if so. */
 bool gv_overrides_is_removed(const struct gv_mesh *mesh, const char *url);
 bool gv_overrides_keeps_out(const struct gv_mesh *mesh, const char *url);
@@ -602,6 +604,7 @@ struct gv_mesh {
     bool closing;
     bool dirty; /* the view is out of date */
     bool draining_effects;
+    uint64_t drain_heard_at_ms; /* when another node's drain or undrain last arrived; monotonic */
 };
 
 /** Now, for the engine: read from the clock, not the time at which this turn of the loop began. */

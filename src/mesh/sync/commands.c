@@ -52,6 +52,7 @@ struct operation_command {
 struct worker_command {
     struct command head;
     enum gv_worker_action action; /* of ACTION */
+    struct gv_now accepted;       /* of ACTION: when it was posted */
     struct gv_worker worker;      /* whole for PUT and LIST; else only the URL, or the key */
     const char *models[];         /* the names of its models, followed by their texts */
 };
@@ -183,6 +184,7 @@ static enum gv_err post_url(struct gv_mesh *mesh, enum command_kind kind, const 
         return GV_EFULL;
     }
     command->action = action;
+    command->accepted = gv_mesh_now();
     gv_slice_copy_text(text, command->worker.url, sizeof command->worker.url);
     return post(mesh, command);
 }
@@ -342,7 +344,7 @@ static void handle(struct gv_mesh *mesh, const struct command *head)
         break;
     case COMMAND_ACTION: {
         const struct worker_command *about = command;
-        gv_worker_actions_do(mesh, about->worker.url, about->action);
+        gv_worker_actions_do(mesh, about->worker.url, about->action, about->accepted);
         break;
     }
     case COMMAND_WORKER_KEY:

@@ -34,20 +34,16 @@ static void remove_with_ranks(struct gv_mesh *mesh, const char *url)
     }
 }
 
-void gv_worker_actions_do(struct gv_mesh *mesh, const char *url, enum gv_worker_action action)
+void gv_worker_actions_do(struct gv_mesh *mesh, const char *url, enum gv_worker_action action,
+                          struct gv_now accepted)
 {
-    struct gv_slice key = gv_slice_text(url);
-    const struct gv_gossip_worker *record = gv_gossip_find_worker(mesh->gossip, key);
+    const struct gv_gossip_worker *record = gv_gossip_find_worker(mesh->gossip, gv_slice_text(url));
     switch (action) {
     case GV_ACTION_DRAIN:
-        gv_overrides_decide(mesh, GV_OVERRIDE_DRAINED, key, record != NULL && !record->deleted);
+        gv_overrides_order_drain(mesh, url, record != NULL && !record->deleted, accepted);
         break;
     case GV_ACTION_UNDRAIN:
-        if (gv_overrides_has(mesh, GV_OVERRIDE_DRAINED, key)) {
-            /* No health check would have noticed a restart of its engine. */
-            gv_worker_records_forget(mesh, url);
-        }
-        gv_overrides_decide(mesh, GV_OVERRIDE_DRAINED, key, false);
+        gv_overrides_order_drain(mesh, url, false, accepted);
         break;
     case GV_ACTION_REMOVE:
         remove_with_ranks(mesh, url);

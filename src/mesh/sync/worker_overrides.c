@@ -43,13 +43,19 @@ bool gv_overrides_parse(const struct gv_gossip_worker *record, enum gv_override 
     return false;
 }
 
-bool gv_overrides_has(const struct gv_mesh *mesh, enum gv_override kind, struct gv_slice url)
+static const struct gv_gossip_worker *find_override(const struct gv_mesh *mesh,
+                                                    enum gv_override kind, struct gv_slice url)
 {
     char key[GV_WORKER_URL_MAX];
     if (mesh->gossip == NULL || !make_key(kind, url, key)) {
-        return false;
+        return NULL;
     }
-    const struct gv_gossip_worker *record = gv_gossip_find_worker(mesh->gossip, gv_slice_text(key));
+    return gv_gossip_find_worker(mesh->gossip, gv_slice_text(key));
+}
+
+bool gv_overrides_has(const struct gv_mesh *mesh, enum gv_override kind, struct gv_slice url)
+{
+    const struct gv_gossip_worker *record = find_override(mesh, kind, url);
     return record != NULL && !record->deleted;
 }
 
@@ -99,10 +105,23 @@ void gv_overrides_set(struct gv_mesh *mesh, enum gv_override kind, struct gv_sli
     }
 }
 
-void gv_overrides_decide(struct gv_mesh *mesh, enum gv_override kind, struct gv_slice url,
-                         bool is_set)
+void gv_overrides_order_drain(struct gv_mesh *mesh, const char *url, bool drains,
+                              struct gv_now accepted)
 {
-    write_override(mesh, kind, url, is_set, gv_mesh_now());
+    struct gv_slice key = gv_slice_text(url);
+    const struct gv_gossip_worker *known = find_override(mesh, GV_OVERRIDE_DRAINED, key);
+    /* A record that was here before the order is older, even if its writer's clock is ahead. */
+    if (known != NULL && known->version_ms > accepted.wall_ms &&
+        !gv_slice_is(known->origin, mesh->node) && mesh->drain_heard_at_ms > accepted.now_ms) {
+        return;
+    }
+    if (!drains && known != NULL && !known->deleted) {
+        /* No health check would have noticed a restart of its engine. */
+        gv_worker_records_forget(mesh, url);
+    }
+    struct gv_now stamp = gv_mesh_now();
+    stamp.wall_ms = accepted.wall_ms;
+    write_override(mesh, GV_OVERRIDE_DRAINED, key, drains, stamp);
 }
 
 void gv_overrides_readmit(struct gv_mesh *mesh, const char *url)

@@ -209,6 +209,9 @@ static void on_override(struct gv_mesh *mesh, const struct gv_gossip_worker *fro
                         enum gv_override kind, struct gv_slice url)
 {
     gv_saved_workers_touch(mesh);
+    if (kind == GV_OVERRIDE_DRAINED && !gv_slice_is(from->origin, mesh->node)) {
+        mesh->drain_heard_at_ms = gv_mesh_now().now_ms;
+    }
     if (kind == GV_OVERRIDE_REMOVED) {
         mesh->listed_workers.has_new_removal = true;
     } else if (add_again(mesh, url)) {

@@ -1,20 +1,37 @@
 /*
- * test_overrides.c - the leases of drains and removals. The test is the mesh thread, and sets the
- * time.
+ * test_overrides.c - the order and the leases of drains and removals. The test is the mesh thread,
+ * and sets the time.
  */
 #include "mesh/mesh_internal.h"
 #include "support/test_mesh.h"
 
-static void override_ends_with_its_lease_unless_it_has_an_effect(void)
+#define WORKER "http://worker:1"
+
+static struct gv_test_mesh_node node;
+
+static struct gv_mesh *open_mesh(void)
 {
-    static struct gv_test_mesh_node node;
-    static const char *const needed[] = {"http://drained:1", "http://removed:1"};
-    struct gv_slice orphan = gv_slice_text("http://orphan:1");
     gv_test_mesh_prepare(&node, "a");
     gv_test_mesh_start(&node);
     gv_loop_stop(node.loop);
     gv_loop_join(node.loop);
-    struct gv_mesh *mesh = node.mesh;
+    return node.mesh;
+}
+
+static void close_mesh(void)
+{
+    gv_mesh_close(node.mesh);
+    gv_loop_free(node.loop);
+    gv_load_free(node.load);
+    gv_tries_free(node.tries);
+    gv_registry_free(node.registry);
+}
+
+static void override_ends_with_its_lease_unless_it_has_an_effect(void)
+{
+    static const char *const needed[] = {"http://drained:1", "http://removed:1"};
+    struct gv_slice orphan = gv_slice_text("http://orphan:1");
+    struct gv_mesh *mesh = open_mesh();
     struct gv_now before = gv_mesh_now();
     for (enum gv_override kind = 0; kind < GV_OVERRIDE_COUNT; kind++) {
         struct gv_worker worker = gv_test_mesh_worker(needed[kind]);
@@ -22,7 +39,8 @@ static void override_ends_with_its_lease_unless_it_has_an_effect(void)
         gv_listed_workers_put(mesh, &worker);
         gv_listed_workers_publish(mesh, 0);
         gv_worker_actions_do(mesh, worker.url,
-                             kind == GV_OVERRIDE_DRAINED ? GV_ACTION_DRAIN : GV_ACTION_REMOVE);
+                             kind == GV_OVERRIDE_DRAINED ? GV_ACTION_DRAIN : GV_ACTION_REMOVE,
+                             gv_mesh_now());
         gv_overrides_set(mesh, kind, orphan, true);
     }
     struct gv_now now = gv_mesh_now();
@@ -40,11 +58,66 @@ static void override_ends_with_its_lease_unless_it_has_an_effect(void)
                 ->version_ms,
             now.wall_ms);
     }
-    gv_mesh_close(mesh);
-    gv_loop_free(node.loop);
-    gv_load_free(node.load);
-    gv_tries_free(node.tries);
-    gv_registry_free(node.registry);
+    close_mesh();
 }
 
-GV_SUITE("mesh/overrides", GV_CASE(override_ends_with_its_lease_unless_it_has_an_effect))
+static struct gv_mesh *open_mesh_with_worker(void)
+{
+    struct gv_mesh *mesh = open_mesh();
+    struct gv_worker worker = gv_test_mesh_worker(WORKER);
+    gv_worker_records_put(mesh, &worker);
+    return mesh;
+}
+
+static struct gv_now await_later_time(void)
+{
+    struct gv_now before = gv_mesh_now();
+    struct gv_now now = before;
+    while (now.now_ms <= before.now_ms || now.wall_ms <= before.wall_ms) {
+        now = gv_mesh_now();
+    }
+    return now;
+}
+
+static void hear_undrain(struct gv_mesh *mesh, struct gv_now written)
+{
+    struct gv_gossip_worker record = {.url = gv_slice_text("drained:" WORKER),
+                                      .deleted = true,
+                                      .version_ms = written.wall_ms,
+                                      .origin = gv_slice_text("b"),
+                                      .pool = GV_GOSSIP_OVERRIDE_POOL};
+    CU_ASSERT_EQUAL(gv_gossip_restore_worker(mesh->gossip, &record, written), GV_OK);
+}
+
+static void drain_that_is_recorded_late_loses_to_a_later_undrain(void)
+{
+    for (int is_recorded_first = 0; is_recorded_first <= 1; is_recorded_first++) {
+        struct gv_mesh *mesh = open_mesh_with_worker();
+        CU_ASSERT_EQUAL(gv_mesh_act_on_worker(mesh, WORKER, GV_ACTION_DRAIN), GV_OK);
+        struct gv_now undrained = await_later_time();
+        (void)await_later_time();
+        if (is_recorded_first) {
+            gv_commands_handle_all(mesh);
+        }
+        hear_undrain(mesh, undrained);
+        gv_commands_handle_all(mesh);
+        CU_ASSERT_FALSE(gv_overrides_has(mesh, GV_OVERRIDE_DRAINED, gv_slice_text(WORKER)));
+        close_mesh();
+    }
+}
+
+static void drain_wins_over_a_known_undrain_from_a_clock_that_is_ahead(void)
+{
+    struct gv_mesh *mesh = open_mesh_with_worker();
+    struct gv_now ahead = gv_mesh_now();
+    ahead.wall_ms += 30000;
+    hear_undrain(mesh, ahead);
+    CU_ASSERT_EQUAL(gv_mesh_act_on_worker(mesh, WORKER, GV_ACTION_DRAIN), GV_OK);
+    gv_commands_handle_all(mesh);
+    CU_ASSERT_TRUE(gv_overrides_has(mesh, GV_OVERRIDE_DRAINED, gv_slice_text(WORKER)));
+    close_mesh();
+}
+
+GV_SUITE("mesh/overrides", GV_CASE(override_ends_with_its_lease_unless_it_has_an_effect),
+         GV_CASE(drain_that_is_recorded_late_loses_to_a_later_undrain),
+         GV_CASE(drain_wins_over_a_known_undrain_from_a_clock_that_is_ahead))
