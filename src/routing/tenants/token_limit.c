@@ -168,17 +168,22 @@ static void estimate_output(struct gv_account *account, const struct gv_charge *
     part->held = fmax(expected, worst - part->risk);
 }
 
-/* The wait in ms for a request that fits into what is `left` of its limit; 0: it may go. It must
+/* The wait in ms for a request that fits into what is left of its limit; 0: it may go. It must
  * still wait while the risks of the answers under way leave no room. It must also wait if the limit
  * would be exceeded had every other node just admitted as much as this one. */
-static uint64_t wait_for_others(const struct gv_account *account, double needed, double left,
+static uint64_t wait_for_others(const struct gv_account *account, double needed, double risk,
                                 uint32_t nodes)
 {
-    double room = left + account->limit.most * RISK_SHARE - account->risk - account->remote_risk;
+    double left = account->limit.most - used(account);
+    double risks = account->risk + account->remote_risk;
+    double room = left + account->limit.most * RISK_SHARE - risks;
     double unreported = account->unreported[0] + account->unreported[1];
     double unreported_risk =
         fmin(account->unreported_risk[0] + account->unreported_risk[1], account->risk);
-    if (needed > room) {
+    /* Under a small limit, the request's own risk can be most of the limit. */
+    bool could_double =
+        risk > 0 && risks > 0 && needed + risk + risks >= left + account->limit.most;
+    if (needed > room || could_double) {
         return slot_ms(account);
     }
     bool is_own_share =
@@ -188,7 +193,8 @@ static uint64_t wait_for_others(const struct gv_account *account, double needed,
 
 /* The time in ms until a request of `cost` should ask again; 0: it fits now. A request that does
  * not fit leaves a claim. */
-static uint64_t wait_for(struct gv_account *account, double cost, uint32_t nodes, uint64_t now_ms)
+static uint64_t wait_for(struct gv_account *account, double cost, double risk, uint32_t nodes,
+                         uint64_t now_ms)
 {
     if (cost == 0) {
         return 0;
@@ -199,7 +205,7 @@ static uint64_t wait_for(struct gv_account *account, double cost, uint32_t nodes
     double needed = fmin(cost + (cost * 2 < claim ? claim : 0), account->limit.most);
     double left = account->limit.most - used(account);
     if (needed <= left) {
-        return wait_for_others(account, needed, left, nodes);
+        return wait_for_others(account, needed, risk, nodes);
     }
     /* Reservations end at an unknown time, so a request that they block asks again after one
      * slot. */
@@ -301,7 +307,8 @@ static uint64_t check_limit(struct gv_token_limiter *limiter, const struct gv_ch
     }
     note_change(limiter, account);
     estimate_output(account, charge, part);
-    return wait_for(account, prompt_cost(charge, part) + part->held, limiter->nodes, now_ms);
+    return wait_for(account, prompt_cost(charge, part) + part->held, part->risk, limiter->nodes,
+                    now_ms);
 }
 
 static bool is_empty(const struct gv_token_limiter_report *report)

@@ -361,6 +361,23 @@ static void a_burst_of_unusually_long_answers_gets_less_than_twice_the_limit(voi
     }
 }
 
+static void few_long_answers_at_one_node_get_less_than_twice_a_small_limit(void)
+{
+    const uint32_t limit = 10000;
+    for (uint32_t max_tokens = 1000; max_tokens <= 8000; max_tokens += 100) {
+        struct gv_token_limiter *node = open_node();
+        CU_ASSERT_EQUAL(spend(node, 1, 2, 0), 0); /* Answers are now expected to be short. */
+        struct gv_charge charge = charge_of(1, 10, max_tokens);
+        charge.parts[0].limit.most = limit;
+        uint32_t tokens = 2;
+        while (gv_token_limiter_ask(node, &charge, 0)) {
+            tokens += 10 + max_tokens;
+        }
+        CU_ASSERT(tokens >= limit && tokens < 2 * limit);
+        gv_token_limiter_free(node);
+    }
+}
+
 static void risk_does_not_slow_a_client_that_waits_for_its_answers(void)
 {
     struct gv_token_limiter *node = open_node();
@@ -396,6 +413,7 @@ GV_SUITE("routing/allowance", GV_CASE(the_limit_is_exact_and_the_wait_is_enough)
          GV_CASE(a_few_large_prompts_at_once_pass_at_one_of_three_nodes),
          GV_CASE(accounts_and_reports_are_bounded_and_idle_ones_forgotten),
          GV_CASE(a_burst_of_unusually_long_answers_gets_less_than_twice_the_limit),
+         GV_CASE(few_long_answers_at_one_node_get_less_than_twice_a_small_limit),
          GV_CASE(risk_does_not_slow_a_client_that_waits_for_its_answers),
          GV_CASE(a_request_without_tokens_passes_a_tenant_in_debt),
          GV_CASE(three_nodes_keep_the_limit_in_every_minute),

@@ -9,7 +9,8 @@
  *     only its equal share of what is left, and one request more.
  *   - An answer is expected to be as long as the tenant's recent ones, but it may turn out much
  *     longer. What it could take beyond the expectation is its risk. The risks of the answers under
- *     way must fit into 1.4 times the limit, together with what is spent and held.
+ *     way must fit into 1.4 times the limit, together with what is spent and held. With the
+ *     risk of a further answer, they must stay below twice the limit.
  *   - A request that costs no tokens is never refused for tokens.
  *   - A request that is larger than the limit is admitted when nothing is spent.
  *   - What was spent above the limit is a debt: it enters the window again instead of expiring.
