@@ -124,7 +124,7 @@ test('a client that leaves a batch pays for all its prompts', async () => {
 
 for (const api of APIS) {
   test(`a client that leaves while a tool call is held pays for it, in ${api}`, async () => {
-    const engine = await startEngine('--kind', 'vllm', '--no-store', ...fast);
+    const engine = await startEngine('--kind', 'vllm', ...fast);
     await control(engine, 'turns', { turns: [{ text: 'Now.', calls: [{ name: 'f', arguments: { a: 'the vine '.repeat(200) } }] }] });
     await control(engine, 'break', { at: 'event', events: 200, how: 'hang' });
     const own = await startNode(null, '--worker-urls', engine.url);
@@ -152,7 +152,7 @@ test('a pair that continues behind the reasoning bills the prompt as its prefill
 });
 
 test('a response in the background is billed once when it ends, whether it is fetched or not', async () => {
-  const engine = await startEngine('--kind', 'vllm', ...fast);
+  const engine = await startEngine('--kind', 'vllm', '--store', ...fast);
   const own = await startNode(null, '--worker-urls', engine.url, '--tenant-token-limit', 'a=1000');
   const response = await own.send('a', '/v1/responses', { input: text, background: true, max_output_tokens: 40 });
   const { id } = await response.json();
@@ -167,7 +167,7 @@ test('a response in the background is billed once when it ends, whether it is fe
 });
 
 test('a response in the background that is cancelled, or outlives the node, is billed as an estimate', async () => {
-  const engine = await startEngine('--kind', 'vllm', ...fast);
+  const engine = await startEngine('--kind', 'vllm', '--store', ...fast);
   const own = await startNode(null, '--worker-urls', engine.url);
   const begin = () => own.send('a', '/v1/responses', { input: text, background: true, max_output_tokens: 100000 });
   const [cancelled, running] = [await begin(), await begin()];

@@ -60,18 +60,18 @@ const qwen = { turns: [turn], newlines: true };
 
 describe('a turn that is broken after each event', { concurrency: true }, () => {
   test('is always continued by vLLM', async () => {
-    const fleet = await start('--kind', 'vllm', '--no-store', '--enable-prompt-token-ids');
+    const fleet = await start('--kind', 'vllm', '--enable-prompt-tokens-details', '--enable-prompt-token-ids');
     for (const api of APIS) assert.deepEqual(await failuresOf(fleet, api, qwen), [], api);
   });
 
   test('is always continued by vLLM after an error, with a template without newlines', async () => {
-    const fleet = await start('--kind', 'vllm', '--no-store', '--enable-prompt-token-ids');
+    const fleet = await start('--kind', 'vllm', '--enable-prompt-tokens-details', '--enable-prompt-token-ids');
     const [plain, order] = [{ turns: [turn] }, { how: 'error' }];
     for (const api of APIS) assert.deepEqual(await failuresOf(fleet, api, plain, { order }), [], api);
   });
 
   test('is continued behind the calls of a custom tool and of a namespace', async () => {
-    const fleet = await start('--kind', 'vllm', '--no-store', '--enable-prompt-token-ids');
+    const fleet = await start('--kind', 'vllm', '--enable-prompt-tokens-details', '--enable-prompt-token-ids');
     const calls = [{ name: 'patch', arguments: { input: '"é\n' } }, { name: 'g', namespace: 'n' }, { name: 'f' }];
     const tools = [{ type: 'custom', name: 'patch' }, { type: 'function', name: 'f' },
       { type: 'namespace', name: 'n', tools: [{ type: 'function', name: 'g' }] }];
@@ -79,7 +79,7 @@ describe('a turn that is broken after each event', { concurrency: true }, () => 
   });
 
   test('is right or ends with an error if the engine ignores token ids', async () => {
-    const fleet = await start('--kind', 'vllm', '--no-store');
+    const fleet = await start('--kind', 'vllm', '--enable-prompt-tokens-details');
     for (const api of APIS) assert.notDeepEqual(await failuresOf(fleet, api, qwen), [], api);
   });
 

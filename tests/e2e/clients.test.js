@@ -20,7 +20,7 @@ const KEYS = ['--api-key', OPERATOR_KEY, '--tenant-api-key', 'team:key'];
 const LANGCHAIN_CHUNK_TIMEOUT_S = 120;
 const COMMENT_PATHS = STREAM_PATHS.filter((path) => path !== '/v1/messages');
 
-const startMock = () => startEngine('--kind', 'vllm', '--speed', '0', '--no-store');
+const startMock = () => startEngine('--kind', 'vllm', '--speed', '0');
 const eventsAt = async (engine, path, body) => (await (await send(engine, path, body)).text()).match(/.*?\n\n/gs);
 const beginStream = (response) => response.writeHead(200, { 'content-type': 'text/event-stream' });
 

@@ -126,7 +126,7 @@ test('a worker that is drained and undrained during its health check keeps its k
 describe('an engine that is restarted before the node reads its abort', { concurrency: true }, () => {
   const text = 'word '.repeat(60).trim();
   const startVllm = async (port, ...flags) => {
-    const engine = await startEngine('--kind', 'vllm', '--enable-prompt-token-ids', '--no-store', '--port', `${port}`, ...flags);
+    const engine = await startEngine('--kind', 'vllm', '--enable-prompt-token-ids', '--dev-mode', '--port', `${port}`, ...flags);
     await control(engine, 'turns', { turns: [{ text, calls: [{ name: 'f', arguments: { path: 'a' } }] }] });
     return engine;
   };

@@ -23,7 +23,7 @@ const assertHidden = async (node, tenant, id) => {
 
 for (const kind of ['vllm', 'sglang']) {
   test(`only its tenant gets a response that ${kind} has stored, also at a node that never saw it`, async () => {
-    const engine = await startEngine('--count', '2', '--kind', kind, ...fast);
+    const engine = await startEngine('--count', '2', '--kind', kind, '--store', ...fast);
     const first = await startNode(null, '--worker-urls', ...engine.urls);
     const stranger = await startNode(null, '--worker-urls', ...engine.urls);
     const create = async (tenant, more) => (await (await first.send(tenant, '/v1/responses', { input: 'a', ...more })).json()).id;
@@ -69,16 +69,19 @@ for (const [name, flags] of [['by default', []], ['not with --tenant-cache-salt'
       ['/generate', (text) => ({ text, sampling_params: { max_new_tokens: 1 } })],
     ]) {
       const body = bodyOf(`${++count} ${textOf(2000)}`);
+      const lengths = new Set();
       const isCached = async (tenant, more) => {
         const response = await node.send(tenant, path, { ...body, ...more });
         await response.text();
         await node.billOf(response);
+        lengths.add(node.linesOf(response)[0].prompt_tokens);
         return node.linesOf(response)[0].prompt_cached_tokens > 1000;
       };
       assert.deepEqual([await isCached('a'), await isCached('a'), await isCached('b')], [false, true, flags.length === 0], path);
       const explained = await node.send(null, `/grapevine/v1/explain?tenant=a&endpoint=${path}`, body);
       assert.ok((await explained.json()).legs[0].depth > 1, path);
       assert.equal(await isCached('a', { cache_salt: 'its own' }), false, path);
+      assert.equal(lengths.size, 1, `a salt is billed at ${path}`);
     }
   });
 }

@@ -4,9 +4,9 @@ import { test } from 'node:test';
 import { startEngine, until } from './programs.js';
 import { APIS, PATHS, control, eventsOf, isError, logOf, post, question, saidIn, stream } from './turns.js';
 
-const flags = ['--kind', 'vllm', '--speed', '0'];
+const flags = ['--kind', 'vllm', '--enable-prompt-tokens-details', '--speed', '0'];
 const [engine, older] = await Promise.all([
-  startEngine(...flags, '--enable-prompt-token-ids', '--count', '2'), startEngine(...flags, '--no-store')]);
+  startEngine(...flags, '--enable-prompt-token-ids', '--store', '--count', '2'), startEngine(...flags)]);
 const first = {
   reasoning: 'Think of the vine.',
   text: 'Here it comes.',

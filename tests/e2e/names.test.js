@@ -12,7 +12,7 @@ import {
 import { APIS, PATHS, control, isError, eventsOf, question } from './turns.js';
 
 const CLAUDE_CODE = { 'user-agent': 'claude-cli/2.1.358 (external, sdk-cli)' };
-const startMock = (...flags) => startEngine('--kind', 'vllm', '--speed', '0', '--no-store', ...flags);
+const startMock = (...flags) => startEngine('--kind', 'vllm', '--speed', '0', ...flags);
 const namesIn = (text) => [...new Set([...text.matchAll(/"model": ?("(?:[^"\\]|\\.)*")/g)].map(([, name]) => JSON.parse(name)))];
 const namesOf = async (...request) => {
   const response = await send(...request);

@@ -9,7 +9,7 @@ const workersAt = (url) => fetch(`${url}/grapevine/v1/workers`).then((response) 
 
 // Two engines behind a router whose log is kept.
 const start = async (t, ...flags) => {
-  const engine = await startEngine('--kind', 'vllm', '--no-store', '--speed', '0', '--count', '2', ...flags);
+  const engine = await startEngine('--kind', 'vllm', '--speed', '0', '--count', '2', ...flags);
   const port = await freePort();
   const node = startLogged(t, `${process.env.GV_BIN}/grapevine`, ['--host', '127.0.0.1', '--port', `${port}`,
     '--prometheus-host', '127.0.0.1', '--prometheus-port', '0', '--worker-urls', ...engine.urls], process.env, 'SIGKILL');
@@ -44,7 +44,7 @@ describe('vLLM', { concurrency: true }, () => {
 
   for (const api of APIS) {
     test(`that refuses requests during a pause has not failed, and is soon left out: ${api}`, async () => {
-      const engine = await startEngine('--kind', 'vllm', '--speed', '0', '--count', '2');
+      const engine = await startEngine('--kind', 'vllm', '--dev-mode', '--speed', '0', '--count', '2');
       const router = await startRouter('--worker-urls', ...engine.urls, '--policy', 'round_robin',
         '--health-check-interval-secs', '3600', '--load-monitor-interval', '3600', '--cb-failure-threshold', '1');
       const ready = async () => (await workersAt(router.url)).filter((worker) => worker.is_healthy).length;

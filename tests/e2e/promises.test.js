@@ -144,7 +144,7 @@ describe('at every path and with every body, a request', () => {
   }
 
   test('waits for an engine that is paused', async (t) => {
-    const paused = await startEngine('--kind', 'vllm', '--model', 'm');
+    const paused = await startEngine('--kind', 'vllm', '--dev-mode', '--model', 'm');
     const node = await startNodeFor(t, [paused], '--health-check-interval-secs', '0.1');
     await fetch(`${paused.url}/pause`, { method: 'POST' });
     await awaitWorkers(node, 0);

@@ -13,7 +13,7 @@ describe('a turn whose engine shuts down goes on at another', { concurrency: tru
   for (const api of APIS) {
     test(api, async () => {
       const count = places.length + 1;
-      const engine = await startEngine('--kind', 'vllm', '--enable-prompt-token-ids', '--no-store', '--speed', '0',
+      const engine = await startEngine('--kind', 'vllm', '--enable-prompt-token-ids', '--speed', '0',
         '--count', `${count + 1}`);
       const urls = engine.urls.slice(1); // the first one stays up for the orders of this test
       const router = await startRouter('--worker-urls', ...urls, '--retry-initial-backoff-ms', '1');

@@ -33,7 +33,7 @@ const route = async (t, ...flags) => {
 };
 
 const start = async (t, kind, ...flags) => {
-  const engine = await startEngine('--count', '2', '--kind', kind, ...fast);
+  const engine = await startEngine('--count', '2', '--kind', kind, '--enable-prompt-tokens-details', ...fast);
   return { engine, ...await route(t, '--worker-urls', ...engine.urls, ...flags) };
 };
 
@@ -112,7 +112,7 @@ const checkAsking = async (t, flags, cases) => {
 
 for (const kind of ['vllm', 'sglang', 'llamacpp', 'ollama']) {
   test(`${kind} is asked for counts that a tenant does not get`, async (t) => {
-    const engine = await startEngine('--kind', kind, ...fast);
+    const engine = await startEngine('--kind', kind, '--enable-prompt-tokens-details', ...fast);
     const batch = ['/v1/completions', { prompt: [text, 'Go on.'], max_tokens: 5 }, 10];
     const cases = [...requests.slice(0, 2), ['/v1/completions', { prompt: text, max_tokens: 1 }, 1], ...kind === 'sglang' ? [batch] : []];
     const { asking, plain } = await checkAsking(t, ['--worker-urls', engine.url], cases);
@@ -126,7 +126,7 @@ for (const kind of ['vllm', 'sglang', 'llamacpp', 'ollama']) {
 
 for (const kind of ['vllm', 'sglang']) {
   test(`a pair of ${kind} is asked, too`, async (t) => {
-    const own = ['--kind', kind, '--pd-protocol', kind, '--bootstrap-port', '0'];
+    const own = ['--kind', kind, '--enable-prompt-tokens-details', '--pd-protocol', kind, '--bootstrap-port', '0'];
     const [prefill, decode] = await Promise.all(['prefill', 'decode'].map((role) => startEngine(...own, '--role', role, ...fast)));
     const flags = ['--pd-disaggregation', '--pd-protocol', kind, '--prefill', prefill.url, '--decode', decode.url];
     await checkAsking(t, flags, requests.slice(0, 2));

@@ -46,7 +46,7 @@ const begin = (api, router, defaultHeaders = {}) => {
 const beginAll = (...how) => Object.keys(readers).map((api) => begin(api, ...how));
 
 const startCluster = async (keepAliveSeconds) => {
-  const engine = await startEngine('--kind', 'vllm', '--decode-ms', '1');
+  const engine = await startEngine('--kind', 'vllm', '--dev-mode', '--decode-ms', '1');
   const router = await startRouter('--worker-urls', engine.url, '--sse-keepalive-secs', keepAliveSeconds,
     '--health-check-interval-secs', '0.1');
   const becomes = (isReady) => until(`readiness is ${isReady}`, async () => {

@@ -133,7 +133,7 @@ static const char *check(const struct api *api, const char *extra, const char *w
 
 static void vllm_that_takes_ids_goes_on_by_tokens_in_every_api(void)
 {
-    BEGIN("--no-store", "--enable-prompt-token-ids", NULL);
+    BEGIN("--enable-prompt-token-ids", NULL);
     for (const struct api *api = apis; api < apis + API_COUNT; api++) {
         (void)check(api, "", IN_REASONING, "tokens", NULL);
         (void)check(api, "", "{\"at\":\"text\"}", "tokens", NULL);
@@ -144,7 +144,7 @@ static void vllm_that_takes_ids_goes_on_by_tokens_in_every_api(void)
 
 static void engine_that_ignores_ids_replays_or_the_answer_is_cut(void)
 {
-    BEGIN("--no-store", NULL);
+    BEGIN(NULL);
     for (const struct api *api = apis; api < apis + API_COUNT; api++) {
         (void)check(api, "", IN_REASONING, NULL, "(reason: reasoning)");
         (void)check(api, "", BEHIND_CALL, NULL, "(reason: tools)");
@@ -159,7 +159,7 @@ static void engine_that_ignores_ids_replays_or_the_answer_is_cut(void)
 static void stored_response_is_replayed_whole_and_found_at_its_new_worker(void)
 {
     char path[200];
-    BEGIN("--enable-prompt-token-ids", NULL);
+    BEGIN("--store", "--enable-prompt-token-ids", NULL);
     snprintf(path, sizeof path, "/v1/responses/%s",
              check(responses, GREEDY, IN_REASONING, "replay", NULL));
     CU_ASSERT_TRUE(gv_talk_says_both(second->port, path, "Two files", "both of them"));
@@ -182,7 +182,7 @@ static int drain_in_reasoning(void)
 
 static void drained_worker_is_left_for_one_that_has_passed_a_trial(void)
 {
-    BEGIN("--no-store", "--enable-prompt-token-ids", NULL);
+    BEGIN("--enable-prompt-token-ids", NULL);
     int fd = drain_in_reasoning();
     struct gv_reply reply = gv_talk_read(fd);
     CU_ASSERT_TRUE(reply.whole);

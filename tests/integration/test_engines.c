@@ -21,6 +21,7 @@ static void each_kind_of_engine_is_known_by_its_answers(void)
     } kinds[] = {
         {{"--kind", "sglang", NULL}, "\"runtime_type\":\"sglang\"", 524288},
         {{"--kind", "vllm", NULL}, "\"runtime_type\":\"vllm\"", 524288},
+        {{"--kind=vllm", "--dev-mode", NULL}, "\"runtime_type\":\"vllm\"", 524288},
         {{"--kind", "openai", NULL}, "\"runtime_type\":\"openai\"", 0},
         {{"--kind", "trtllm", NULL}, "\"runtime_type\":\"trtllm\"", 0},
         {{"--kind", "llamacpp", NULL}, "\"runtime_type\":\"llamacpp\"", 524288},

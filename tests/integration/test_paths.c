@@ -10,7 +10,7 @@
     "Content-Disposition: form-data; name=\"file\"; filename=\"a.wav\"\r\n\r\nRIFF\r\n--xx--\r\n"
 
 static const char *const sglang[] = {"--kind", "sglang", NULL};
-static const char *const vllm[] = {"--kind", "vllm", NULL};
+static const char *const vllm[] = {"--kind", "vllm", "--dev-mode", NULL};
 static const char *const trtllm[] = {"--kind", "trtllm", NULL};
 static const char *const llamacpp[] = {"--kind", "llamacpp", NULL};
 

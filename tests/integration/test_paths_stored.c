@@ -5,7 +5,7 @@
 
 #define WORKERS 5
 
-static const char *const vllm[] = {"--kind", "vllm", NULL};
+static const char *const vllm[] = {"--kind", "vllm", "--store", "--dev-mode", NULL};
 static const char *const trtllm[] = {"--kind", "trtllm", NULL};
 
 static void begin(const char *const *kind, int nodes)

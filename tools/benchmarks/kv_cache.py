@@ -18,6 +18,7 @@ from typing import Any
 
 from lib.run import BIN, BenchmarkError, Process, Processes, ask, build, free_port, machine, processes, run
 
+VLLM = ("--kind", "vllm", "--enable-prompt-tokens-details")
 CORES = os.sched_getaffinity(0)
 
 
@@ -90,10 +91,10 @@ def tier_row(name: str, programs: Path, engine: Sequence[object], seconds: int) 
 
 def tiers(before: Path | None, seconds: int) -> None:
     rows: list[tuple[str, Path, Sequence[object]]] = [
-        ("learnt from answers", BIN, ("--kind", "vllm")),
+        ("learnt from answers", BIN, VLLM),
         ("told by the engine", BIN, ("--kind", "sglang")),
-        ("heard in events", BIN, ("--kind", "vllm", "--kv-events", 0)),
-        *([("the other version", before, ("--kind", "vllm"))] if before else []),
+        ("heard in events", BIN, (*VLLM, "--kv-events", 0)),
+        *([("the other version", before, VLLM)] if before else []),
     ]
     print(f"\n{'host tier':32} hit rate  the first engine's tiers, and the cost of loading")
     with ThreadPoolExecutor(len(rows)) as pool:
@@ -139,7 +140,7 @@ def load(routers: list[Router], seconds: int) -> int:
 
 def events(seconds: int) -> None:
     with processes() as group:
-        mock = ("--count", ENGINES, "--kind", "vllm", "--capacity-tokens", 32_000, "--batch-tokens", 256)
+        mock = ("--count", ENGINES, *VLLM, "--capacity-tokens", 32_000, "--batch-tokens", 256)
         engines = group.start(CORES, BIN / "mockworker", "--port", 0, "--kv-events", 0, *mock).ready_ports()
         seed = free_port()
         mesh = ("--enable-mesh", "--mesh-host", "127.0.0.1", "--seeds", f"127.0.0.1:{seed}", "--mesh-port")

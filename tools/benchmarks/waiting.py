@@ -32,6 +32,7 @@ IDLE_S = 10
 def start_engines(group: Processes, count: int, capacity_tokens: int) -> list[int]:
     """They take no time, and tell the size of their caches. Without that, admission has nothing to judge."""
     flags = f"--port 0 --count {count} --kind vllm --model bench-model --speed 0 --kv-tokens 0"
+    flags += " --enable-prompt-tokens-details"
     sizes = ("--capacity-tokens", capacity_tokens, "--told-tokens", capacity_tokens)
     return group.start({OTHER_CORE}, BIN / "mockworker", *flags.split(), *sizes).ready_ports()
 

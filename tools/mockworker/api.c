@@ -308,7 +308,8 @@ static void flush_cache(struct conn *conn)
 #define OLLAMA   (1u << MOCK_OLLAMA)
 #define ALL      (SGLANG | VLLM | 1u << MOCK_OPENAI | TRTLLM | LLAMACPP | OLLAMA)
 
-#define CLASSIC (SGLANG | VLLM) /* the kinds that have most of what follows */
+#define CLASSIC  (SGLANG | VLLM) /* the kinds that have most of what follows */
+#define VLLM_DEV (1u << 31)      /* vLLM in development mode */
 
 struct route {
     const char *path; /* with a slash at its end: all paths below it */
@@ -343,7 +344,7 @@ static const struct route routes[] = {
     {"/model_info", GET, reply_model_info, SGLANG, false},
     {"/get_server_info", GET, reply_server_info, SGLANG, false},
     {"/server_info", GET, reply_server_info, SGLANG, false},
-    {"/server_info", GET, kinds_reply_vllm_config, VLLM, false},
+    {"/server_info", GET, kinds_reply_vllm_config, VLLM_DEV, false},
     {"/v1/loads", GET, reply_loads, SGLANG, false},
     {"/metrics", GET, reply_metrics, SGLANG | VLLM, false},
     {"/metrics", GET, kinds_reply_statistics, TRTLLM, false},
@@ -352,15 +353,15 @@ static const struct route routes[] = {
     {"/props", GET, kinds_reply_props, LLAMACPP, false},
     {"/slots", GET, kinds_reply_slots, LLAMACPP, false},
     {"/flush_cache", POST, flush_cache, SGLANG, false},
-    {"/reset_prefix_cache", POST, flush_cache, VLLM, false},
+    {"/reset_prefix_cache", POST, flush_cache, VLLM_DEV, false},
     {"/abort_request", POST, operator_abort_one, SGLANG, false},
-    {"/abort_requests", POST, operator_abort_many, VLLM, false},
+    {"/abort_requests", POST, operator_abort_many, VLLM_DEV, false},
     {"/pause_generation", POST, operator_pause, SGLANG, true},
     {"/continue_generation", POST, operator_resume, SGLANG, true},
-    {"/pause", POST, operator_pause, VLLM, true},
-    {"/resume", POST, operator_resume, VLLM, true},
-    {"/is_paused", GET, operator_reply_is_paused, VLLM, false},
-    {"/is_sleeping", GET, operator_reply_is_sleeping, VLLM, false},
+    {"/pause", POST, operator_pause, VLLM_DEV, true},
+    {"/resume", POST, operator_resume, VLLM_DEV, true},
+    {"/is_paused", GET, operator_reply_is_paused, VLLM_DEV, false},
+    {"/is_sleeping", GET, operator_reply_is_sleeping, VLLM_DEV, false},
     {"/ping", GET, services_reply_empty, CLASSIC, true},
     {"/v1/responses/", GET, reply_stored, CLASSIC | TRTLLM, false},
     {"/v1/responses/", POST, reply_stored, CLASSIC, false},
@@ -381,13 +382,16 @@ static const struct route routes[] = {
     {"/unload_lora_adapter", POST, services_change_adapters, SGLANG, true},
     {"/start_profile", POST, services_reply_empty, CLASSIC, true},
     {"/stop_profile", POST, services_reply_empty, CLASSIC, true},
-    {"/sleep", POST, operator_pause, VLLM, true},
-    {"/wake_up", POST, operator_resume, VLLM, true},
+    {"/sleep", POST, operator_pause, VLLM_DEV, true},
+    {"/wake_up", POST, operator_resume, VLLM_DEV, true},
 };
 
 /* The route of a request; NULL: none. `*is_known`: the path has one for another method. */
 static const struct route *find_route(const struct conn *conn, struct gv_slice path, bool *is_known)
 {
+    const struct mock_options *options = &conn->worker->mock->options;
+    unsigned kinds =
+        1u << options->kind | (options->kind == MOCK_VLLM && options->is_dev_mode ? VLLM_DEV : 0);
     *is_known = false;
     enum gv_method method = conn->method == GV_METHOD_HEAD ? GV_METHOD_GET : conn->method;
     for (size_t i = 0; i < sizeof routes / sizeof routes[0]; i++) {
@@ -395,7 +399,7 @@ static const struct route *find_route(const struct conn *conn, struct gv_slice p
         bool is_folder = route->path[1] != '\0' && route->path[strlen(route->path) - 1] == '/';
         bool matches =
             is_folder ? gv_slice_starts_with(path, route->path) : gv_slice_is(path, route->path);
-        if (matches && (route->kinds & 1u << conn->worker->mock->options.kind) != 0) {
+        if (matches && (route->kinds & kinds) != 0) {
             *is_known = true;
             if (route->method == method) {
                 return route;

@@ -41,7 +41,10 @@ const struct dialect *dialect_of(const struct mock_worker *worker)
 
 bool worker_hides_cached_tokens(const struct mock_worker *worker)
 {
-    return dialect_of(worker)->hides_cached_tokens || worker->mock->options.hides_cached_tokens;
+    const struct mock_options *options = &worker->mock->options;
+    return worker_is(worker, MOCK_VLLM)
+               ? !options->tells_cached_tokens
+               : dialect_of(worker)->hides_cached_tokens || options->hides_cached_tokens;
 }
 
 bool worker_is(const struct mock_worker *worker, enum mock_kind kind)

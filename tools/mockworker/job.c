@@ -6,6 +6,7 @@
  *                         |                                            |
  *                         +---- no such room in time: 500 -------------+
  */
+#include "grapevine/http/splice.h"
 #include "turns/turns.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -153,6 +154,25 @@ static enum gv_err open_reply(struct job *job, const struct gv_prompt *prompt)
     return err;
 }
 
+/* A cache salt adds no token to the prompt. It only changes the hashes of the blocks. */
+static enum gv_err read_unsalted(struct job *job, struct gv_prompt *prompt, uint64_t *salt_hash)
+{
+    static const char *const names[] = {"cache_salt"};
+    static const uint64_t key[2] = {0, 0};
+    struct mock *mock = job->worker->mock;
+    const char *salt = json_string_value(json_object_get(job->body, names[0]));
+    if (salt == NULL) {
+        return GV_OK;
+    }
+    *salt_hash = gv_siphash(key, gv_slice_text(salt));
+    enum gv_problem problem;
+    enum gv_err err = gv_splice_take(&job->conn->body, names, 1, &mock->prompt);
+    return err != GV_OK
+               ? err
+               : gv_prompt_read(mock->reader, job->endpoint, gv_buf_slice(&job->conn->body),
+                                &mock->prompt, prompt, &problem);
+}
+
 /* Parse the request. Errors: GV_EINVAL if the body is not valid for the endpoint; job->error says
  * why.
  */
@@ -168,13 +188,18 @@ static enum gv_err read_request(struct job *job)
         (void)snprintf(job->error, sizeof job->error, "%s", gv_problem_text(problem));
         return err;
     }
-    if (job->endpoint == GV_API_TOKENS || job->endpoint == GV_API_INFILL) {
-        job->endpoint = GV_API_COMPLETIONS; /* their own forms of an answer are not simulated */
-    }
     job->body = json_loadb((const char *)body.data, body.len, JSON_ALLOW_NUL, NULL);
     if (!json_is_object(job->body)) {
         (void)snprintf(job->error, sizeof job->error, "the body is no JSON object");
         return GV_EINVAL;
+    }
+    uint64_t salt_hash = 0;
+    err = read_unsalted(job, &prompt, &salt_hash);
+    if (err != GV_OK) {
+        return err;
+    }
+    if (job->endpoint == GV_API_TOKENS || job->endpoint == GV_API_INFILL) {
+        job->endpoint = GV_API_COMPLETIONS; /* their own forms of an answer are not simulated */
     }
     set_names(job, mock);
     job->stream = prompt.stream && makes_tokens(job->endpoint);
@@ -183,6 +208,9 @@ static enum gv_err read_request(struct job *job)
     job->item_count = prompt.batch_size == 0 ? 1 : prompt.batch_size;
     job->include_usage = is_true(json_object_get(job->body, "stream_options"), "include_usage");
     err = reply_is_wanted(job) ? open_reply(job, &prompt) : init_work(job, &prompt);
+    for (uint32_t i = 0; i < job->work.block_count; i++) {
+        job->work.blocks[i] ^= salt_hash;
+    }
     if (err == GV_OK && !prompt.records) {
         job->work.block_count = 0; /* computed, but not cached */
         job->work.prompt_blocks = 0;

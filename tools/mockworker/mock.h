@@ -115,6 +115,9 @@ struct mock_options {
     bool has_metrics;         /* llama.cpp */
     bool hangs_on_sigterm;
     bool hides_cached_tokens;
+    bool tells_cached_tokens; /* vLLM, as the next two */
+    bool is_dev_mode;
+    bool has_store;
     bool lacks_store;        /* it stores no responses */
     bool is_older_vllm;      /* 0.32 */
     bool takes_token_ids;    /* vLLM does so only with its option */

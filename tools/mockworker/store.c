@@ -19,10 +19,16 @@ static json_t *responses_of(struct mock_worker *worker)
     return worker->responses;
 }
 
+static bool lacks_store(const struct mock_worker *worker)
+{
+    const struct mock_options *options = &worker->mock->options;
+    return worker_is(worker, MOCK_VLLM) ? !options->has_store : options->lacks_store;
+}
+
 void store_put(struct mock_worker *worker, const char *id, struct gv_slice response,
                uint64_t ready_at_ms)
 {
-    if (worker->mock->options.lacks_store) {
+    if (lacks_store(worker)) {
         return;
     }
     json_t *json = json_loadb((const char *)response.data, response.len, JSON_ALLOW_NUL, NULL);
@@ -168,7 +174,7 @@ bool store_takes(struct conn *conn)
     const char *previous = json_string_value(json_object_get(json, "previous_response_id"));
     bool is_missing = previous != NULL && !store_has(conn->worker, previous);
     bool is_background = json_is_true(json_object_get(json, "background"));
-    if (conn->worker->mock->options.lacks_store &&
+    if (lacks_store(conn->worker) &&
         (is_background || (is_missing && worker_is(conn->worker, MOCK_SGLANG)))) {
         refuse_without_store(conn, is_missing);
     } else if (is_missing) {

@@ -90,7 +90,7 @@ def running_cluster(programs: Path, logs: Path, router_flags: list[str], pace: s
     logs.mkdir(parents=True)
     with contextlib.ExitStack() as stack:
         mock = [str(programs / "mockworker"), "--model", MODEL, "--worker-api-key", KEY]
-        mock += f"--kind vllm --enable-prompt-token-ids --no-store --port 0 --count 3 {pace}".split()
+        mock += f"--kind vllm --enable-prompt-token-ids --port 0 --count 3 {pace}".split()
         engines = re.findall(r"127\.0\.0\.1:(\d+)", start(stack, mock, logs / "engines.log", "ready on"))
         router = [
             str(programs / "grapevine"),

@@ -34,7 +34,10 @@ COMMON = [
 ]
 OLDER_VLLM = "--older-vllm"
 OPTIONS: dict[str, list[object]] = {
-    "vllm": ["--max-queued", QUEUE, "--keep-alive-ms", 100, "--enable-prompt-token-ids"],
+    "vllm": [
+        *("--max-queued", QUEUE, "--keep-alive-ms", 100, "--dev-mode"),
+        *("--enable-prompt-token-ids", "--enable-prompt-tokens-details"),
+    ],
     "sglang": ["--max-queued", QUEUE, "--admin-api-key", ADMIN_KEY],
     "llamacpp": ["--metrics", "--sleep-idle-ms", 300],
     "ollama": [],

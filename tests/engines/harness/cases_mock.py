@@ -109,6 +109,7 @@ def case(name: str) -> Case:
         pace = pace_of(real.port, plan.context_words)
         command = [
             *(str(fleet.setup.programs / "mockworker"), "--port", str(port), "--model", MODEL, "--kind", "vllm"),
+            "--enable-prompt-tokens-details",
             *("--max-running", str(PROBES), "--block-tokens", "32", *pace),
         ]
         mock = Engine("mockworker", port, command, fleet.setup.logs / "mockworker.log", {})

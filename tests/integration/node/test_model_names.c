@@ -16,8 +16,8 @@ static int lines[AT_ONCE]; /* connections, to the nodes in turn */
 static void start(int nodes, const char *const *flags)
 {
     static const char *const kinds[2][6] = {
-        {"--kind", "vllm", "--model", "old", "--strict-model", NULL},
-        {"--kind", "vllm", "--model", "new", "--strict-model", NULL}};
+        {"--kind=vllm", "--store", "--model", "old", "--strict-model", NULL},
+        {"--kind=vllm", "--store", "--model", "new", "--strict-model", NULL}};
     gv_world_init(&world, 2, kinds[0]);
     world.worker_flags = kinds[1];
     (void)gv_world_add_worker(&world, "regular");

@@ -87,7 +87,7 @@ static void hidden_cached_tokens_are_counted_until_a_restart(void)
 {
     struct engines engines;
     struct gv_reply reply;
-    start(&engines, ARGS("--speed", "0", "--kind", "vllm", "--hide-cached-tokens"));
+    start(&engines, ARGS("--speed", "0", "--kind", "vllm"));
     for (int i = 0; i < 2; i++) {
         reply = gv_talk_ask(engines.ports[0], "POST", "/v1/completions", NULL,
                             "{\"model\":\"mock-model\",\"prompt\":\"" LONG_PROMPT "\"}");

@@ -52,12 +52,14 @@ static json_t *make_choice(const struct reply *reply, json_t *said, const char *
 static json_t *make_usage(const struct reply *reply)
 {
     const struct sched_request *request = &reply->job->work.request;
-    return json_pack("{s:I,s:I,s:i,s:{s:I},s:{s:i}}", "prompt_tokens",
+    json_t *details = worker_hides_cached_tokens(reply->job->worker)
+                          ? NULL
+                          : json_pack("{s:I}", "cached_tokens", (json_int_t)request->cached_tokens);
+    return json_pack("{s:I,s:I,s:i,s:o*,s:{s:i}}", "prompt_tokens",
                      (json_int_t)request->prompt_tokens, "total_tokens",
                      (json_int_t)request->prompt_tokens + reply->made_tokens, "completion_tokens",
-                     (int)reply->made_tokens, "prompt_tokens_details", "cached_tokens",
-                     (json_int_t)request->cached_tokens, "completion_tokens_details",
-                     "reasoning_tokens", (int)reply->reasoning_tokens);
+                     (int)reply->made_tokens, "prompt_tokens_details", details,
+                     "completion_tokens_details", "reasoning_tokens", (int)reply->reasoning_tokens);
 }
 
 /* The first chunk and the whole answer of vLLM have the prompt's ids on request. */

@@ -22,10 +22,11 @@ static json_t *make_usage(const struct reply *reply, bool is_start)
     json_int_t cached = (json_int_t)request->cached_tokens;
     int made = (int)reply->made_tokens;
     if (!reply_is_sglang(reply)) {
-        return is_start ? json_pack("{s:I,s:i}", "input_tokens", prompt, "output_tokens", made)
-                        : json_pack("{s:I,s:i,s:i,s:I}", "input_tokens", prompt - cached,
-                                    "output_tokens", made, "cache_creation_input_tokens", 0,
-                                    "cache_read_input_tokens", cached);
+        return is_start || worker_hides_cached_tokens(reply->job->worker)
+                   ? json_pack("{s:I,s:i}", "input_tokens", prompt, "output_tokens", made)
+                   : json_pack("{s:I,s:i,s:i,s:I}", "input_tokens", prompt - cached,
+                               "output_tokens", made, "cache_creation_input_tokens", 0,
+                               "cache_read_input_tokens", cached);
     }
     return is_start || !reply->job->stream
                ? json_pack("{s:I,s:i,s:I}", "input_tokens", prompt - cached, "output_tokens", made,

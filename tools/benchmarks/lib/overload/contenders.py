@@ -33,7 +33,7 @@ TITLES = {
 
 def start_mocks(group: Processes, flags: str) -> list[int]:
     command = (BIN / "mockworker", "--port", 0, "--count", ENGINE_COUNT, "--kind", "vllm", *flags.split())
-    return group.start(CORES, *command).ready_ports()
+    return group.start(CORES, *command, "--enable-prompt-tokens-details").ready_ports()
 
 
 def start_smg(group: Processes, engines: list[int]) -> list[int]:
