@@ -95,7 +95,7 @@ export class Cluster {
     for (const [model, { kind, engines, hasNewlines }] of Object.entries(cluster.models)) {
       writeFileSync(`${folder}/${model}.json`, JSON.stringify(scriptOf(random, hasNewlines)));
       const common = ['--model', model, '--kind', kind, '--turns', `${folder}/${model}.json`, '--count-on', '--no-store',
-        '--enable-prompt-token-ids'];
+        '--enable-prompt-token-ids', '--enable-prompt-tokens-details'];
       const timed = ['--decode-ms', '3', '--per-running-ms', '0.2', '--prefill-tps', '20000'];
       for (const [number, { role, flags }] of engines.entries()) {
         const own = { role, flags: [...common, ...timed, '--worker-api-key', WORKER_KEY, ...flags] };

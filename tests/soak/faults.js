@@ -14,19 +14,26 @@ const restart = async (engine, signal, random) => {
   await engine.start();
 };
 
-// A node answers 202 before it has recorded a drain, and of two orders the one that is recorded later wins. So the
-// operator goes on only when that node shows the drain. If the node is killed before, the order is given again.
-const DRAIN_PATIENCE_MS = 20000;
 const whileDrained = async (cluster, engine, random, action) => {
-  const find = ({ workers }) => workers.find(({ url }) => url === engine.url);
-  const path = `/grapevine/v1/drained/${find(await cluster.admin(random, 'GET', '/workers')).id}`;
+  // A node that has just started may not know the worker yet.
+  const path = await eventually(async () => {
+    const { workers } = await cluster.admin(random, 'GET', '/workers');
+    return `/grapevine/v1/drained/${workers.find(({ url }) => url === engine.url).id}`;
+  });
+  await cluster.admin(random, 'PUT', path);
+  await action();
   await eventually(async () => {
     const node = random.oneOf(cluster.nodes);
-    await node.admin('PUT', path);
-    await eventually(async () => assert.equal(find(await node.admin('GET', '/workers')).status, 'draining'), DRAIN_PATIENCE_MS);
+    await node.admin('DELETE', path);
+    engine.lastUndrain = { path, run: node.run };
   });
-  await action();
-  await cluster.admin(random, 'DELETE', path);
+};
+
+// A node that is killed may take an order with it that it has not yet passed on.
+export const repeatLostUndrains = async ({ engines, nodes }) => {
+  for (const { lastUndrain } of engines) {
+    if (lastUndrain?.run.endedBy === 'SIGKILL') await nodes[0].admin('DELETE', lastUndrain.path);
+  }
 };
 
 const ofEngine = {

@@ -75,6 +75,7 @@ export const optionsOf = (models, clientCount) => ({
   tenant_api_keys: Object.values(CALLERS).filter(({ tenant }) => tenant).map(({ tenant, key }) => `${tenant}:${key}`),
   tenant_token_limit: ['*=1000000000', 'thrifty=60000', 'thrifty:small=10000'],
   tenant_rate_limit: ['thrifty=5'],
+  tenant_cache_salt: true,
   tenant_weight: ['acme=3'],
 
   max_concurrent_requests: Math.ceil(clientCount / 2),
@@ -98,5 +99,6 @@ export const CHANGES = [
   { model_split: ['split=large:10', 'split=paired:90'] },
   { model_alias: ['alias=large', 'moving=small'] },
   { tenant_token_limit: ['*=1000000000', 'thrifty=20000'] },
+  { tenant_cache_salt: false },
   { stream_usage: 'all' },
 ];

@@ -1,5 +1,5 @@
 // Runs the soak of one seed, and reports. See tests/soak/run.
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { parseArgs } from 'node:util';
 import { Soak } from './soak.js';
@@ -45,6 +45,7 @@ for (const check of CHECKS) {
     console.log(message.split('\n').slice(0, SHOWN_LINES).map((line) => `    ${line.slice(0, 300)}`).join('\n'));
   }
 }
+writeFileSync(`${folder}/findings.log`, soak.findings.map(({ check, message }) => `${check}: ${message}\n`).join(''));
 if (failedCount === 0) rmSync(folder, { recursive: true });
 else console.log(`The logs, and a file for each request with a finding, are in ${folder}`);
 console.log(`soak: ${CHECKS.length - failedCount} passed, ${failedCount} failed`);

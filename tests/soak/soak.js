@@ -9,7 +9,7 @@ import { featuresOf, unseenOf } from './checks/coverage.js';
 import { checkAgreement, checkGauges, checkMemory, checkSanitizers, checkWorkers, memoryOf } from './checks/rest.js';
 import { Connections, send } from './clients.js';
 import { Cluster } from './cluster.js';
-import { lanesOf, reload } from './faults.js';
+import { lanesOf, reload, repeatLostUndrains } from './faults.js';
 import { NAMES } from './features.js';
 import { eventually, killAll } from './programs.js';
 import { randomOf } from './random.js';
@@ -149,6 +149,7 @@ export class Soak {
   async rest() {
     const { cluster } = this;
     await reload(cluster, {});
+    await repeatLostUndrains(cluster);
     await this.checkRecovery();
     this.connections.close();
     for (const node of cluster.nodes) await this.checkSoon('gauges', () => checkGauges(node));
