@@ -28,7 +28,9 @@ class Engine {
 
   async start() {
     const { folder, tools } = this.cluster;
-    this.run = await Run.start(`${tools}/mockworker`, this.flags, `${folder}/${this.name}.log`);
+    const run = await Run.start(`${tools}/mockworker`, this.flags, `${folder}/${this.name}.log`);
+    this.run = run;
+    run.ended.then((end) => run.endedBy ?? this.cluster.onDeath(new Error(`${this.name} has ended with ${end}`)));
   }
 
   async control(path, order) {

@@ -85,6 +85,7 @@ export const optionsOf = (models, clientCount) => ({
   worker_silence_timeout_secs: 2,
   health_check_interval_secs: 1,
   cb_timeout_duration_secs: 1,
+  client_idle_timeout_secs: 3600, // a client that sends just as its idle connection is closed would get a reset
   pool_idle_timeout_secs: 1,
   drain_timeout_secs: 1,
   drain_settle_secs: 0.2,

@@ -106,8 +106,9 @@ const judgeErrorEvents = (request, events) => {
 // ends and the answer begins, though their sum is right. And an engine that only ends an answer loses its fingerprint.
 const MOVABLE = /^((prompt|completion|input|output|reasoning|total)_tokens|system_fingerprint)$/;
 
-// A pair cannot be asked how many tokens the two marks around a reasoning are. The bill must then say "estimated".
-const REASONING_MARKS = 2;
+// A pair that continues behind a reasoning is asked only for the tokens of the reasoning and the text. That leaves out
+// the two marks around the reasoning, and may join the newlines on both sides of the second into one token.
+const UNCOUNTED_MAX = 3;
 
 // Each event of /generate repeats the answer so far, and a continuation may send two tokens in one. So an event counts
 // only if the next one does not begin with it.
@@ -147,6 +148,27 @@ const judgeFailure = (result, run) => {
   return 'node gone';
 };
 
+// Compares the events with the reference's, and gives that reference. Tokens that a pair has not counted do not count
+// for its limit either, so its answer may be that of a limit which is higher by as many.
+const compare = async (soak, request, model, events, isWhole) => {
+  const first = await referenceOf(soak, request, model);
+  const hasMarks = model === 'paired' && APIS[request.api].saidIn(first.events).reasoning;
+  const uncountedMax = hasMarks ? UNCOUNTED_MAX : 0;
+  const limitName = request.api === 'responses' ? 'max_output_tokens' : 'max_tokens';
+  let difference;
+  for (let extra = 0; extra <= uncountedMax; extra++) {
+    const body = { ...request.body, [limitName]: request.body[limitName] + extra };
+    const reference = extra === 0 ? first : await referenceOf(soak, { ...request, body }, model);
+    try {
+      if (!isWhole) checkBeginning(request, events, reference.events);
+      return { reference, showsBreak: (isWhole && checkWhole(events, reference, uncountedMax)) || extra > 0 };
+    } catch (error) {
+      difference ??= error;
+    }
+  }
+  throw difference;
+};
+
 // Throws if the client got something wrong. Otherwise it tells what the other checks need:
 //   ending       'exact', or a name for what came instead
 //   model        the model that the answer names
@@ -170,10 +192,7 @@ export const judgeAnswer = async (soak, request, result, run) => {
   const { models } = NAMES[request.name];
   const model = modelIn(events) ?? models[0];
   assert.ok(models.includes(model), `${request.name} was answered by ${model}`);
-  const reference = await referenceOf(soak, request, model);
-  if (ending !== 'exact') checkBeginning(request, events, reference.events);
-  const hasMarks = model === 'paired' && APIS[request.api].saidIn(reference.events).reasoning;
-  const showsBreak = ending === 'exact' && checkWhole(events, reference, hasMarks ? REASONING_MARKS : 0);
+  const { reference, showsBreak } = await compare(soak, request, model, events, ending === 'exact');
   const pieceCount = request.body.stream ? countPieces(request, events) : 0;
   return { ending, model, usage: reference.usage, toldUsage: usageIn(events), pieceCount, showsBreak };
 };
