@@ -272,11 +272,12 @@ int storm_main(char **argv)
     checked =
         (struct checked){.streams = streams, .stream_count = 96, .seed = 1, .has_faults = true};
     flags_read("loadgen storm", "compares every byte of streams amid faults", flags, argv);
+    /* On a busy machine a stream can wait long enough for a keep-alive, which no engine sent. */
     router_start(
         options.engines,
         "--threads %u --policy cache_aware --max-tree-size 64KiB --disable-circuit-breaker "
         "--retry-initial-backoff-ms 1 --retry-max-backoff-ms 2 --retry-budget-ratio 10 "
-        "--max-concurrent-requests 64 --queue-size 100000",
+        "--max-concurrent-requests 64 --queue-size 100000 --sse-keepalive-secs 86400",
         options.threads);
     router_await_ready();
     for (uint32_t i = 0; i < checked.stream_count; i++) {

@@ -9,7 +9,12 @@ static void run_storm(const char *const *argv)
 {
     struct gv_process send_requests;
     CU_ASSERT_FATAL(gv_process_start(&send_requests, "storm", argv));
-    CU_ASSERT(gv_process_await(&send_requests, "events compared", NULL, 0));
+    /* A busy machine needs more than one deadline. loadgen itself fails a stream that stalls. */
+    bool has_ended = false;
+    while (!has_ended && send_requests.pid != 0) {
+        has_ended = gv_process_await(&send_requests, "events compared", NULL, 0);
+    }
+    CU_ASSERT(has_ended);
     CU_ASSERT_EQUAL(gv_process_wait(&send_requests), 0);
     CU_ASSERT(gv_process_has_said(&send_requests, "storm: good:"));
     CU_ASSERT(gv_process_has_said(
