@@ -491,9 +491,11 @@ uint64_t job_due_at_us(const struct mock_worker *worker, uint64_t now_us)
 
 void job_stop_all(struct mock_worker *worker)
 {
+    /* If time passed between two removals, a waiting job could make a token in a freed slot. */
+    uint64_t now_us = gv_clock_us();
     GV_LIST_EACH(&worker->jobs, at, following)
     {
-        engine_remove(&worker->engine, &GV_CONTAINER(at, struct job, link)->work, gv_clock_us());
+        engine_remove(&worker->engine, &GV_CONTAINER(at, struct job, link)->work, now_us);
     }
 }
 
