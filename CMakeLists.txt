@@ -110,7 +110,9 @@ gv_embed(gv_admin src/admin/dashboard/page/*)
 gv_embed(gv_admin docs/reference/openapi.json)
 
 # The default target is what users run. `tests` is everything else: tests, benches and their tools.
+# `thread_tests` is the part of that which runs under ThreadSanitizer.
 add_custom_target(tests)
+add_custom_target(thread_tests)
 gv_program(grapevine src/main gv_admin gv_kvevents)
 gv_program(vinectl src/vinectl gv_upstream PkgConfig::JANSSON m)
 add_library(gv_tool_common STATIC EXCLUDE_FROM_ALL tools/common/flags.c tools/common/poller.c)
@@ -121,6 +123,10 @@ set(GV_TOOL_USES_replay gv_tool_vinesim gv_tool_mockworker gv_kvevents)
 set(GV_TOOL_USES_loadgen gv_tool_mockworker)
 gv_programs_under(tools)
 add_dependencies(loadgen mockworker)
+# The preset asan uses -Og, which compiles faster. The simulations spend their time in these libraries.
+if(GV_SANITIZE)
+  set_property(TARGET gv_base gv_gossip gv_routing gv_tool_vinesim APPEND PROPERTY COMPILE_OPTIONS -O1)
+endif()
 include(cmake/install.cmake)
 include(cmake/package.cmake)
 
