@@ -80,7 +80,7 @@ endif()
 target_link_options(gv_flags INTERFACE -pie -Wl,-z,relro -Wl,-z,now)
 
 # The layers, bottom up: gv_layer(NAME LIBS... ) with the folders below and the foreign libraries.
-gv_layer(base    Threads::Threads)
+gv_layer(base    Threads::Threads m)
 gv_layer(crypto  gv_base PkgConfig::SODIUM)
 gv_layer(gossip  gv_base PkgConfig::PROTOBUF_C)
 gv_layer(http    gv_base gv_llhttp PkgConfig::NGHTTP2 PkgConfig::ZLIB PkgConfig::ZSTD)
