@@ -81,6 +81,7 @@ enum gv_err reply_open(struct job *job, uint32_t max_tokens)
     }
     job->reply = reply;
     reply->job = job;
+    reply->number = ++job->worker->mock->next_id;
     reply->writer = find_writer(job->endpoint);
     reply->is_probe = max_tokens == 1;
     reply->break_at_event = UINT32_MAX;
@@ -213,7 +214,9 @@ bool reply_has_calls(const struct reply *reply)
 
 json_t *reply_make_id(const struct reply *reply, const struct part *part, const char *prefix)
 {
-    return json_sprintf("%s%s%02x", prefix, reply->job->id, (unsigned)(part - reply->parts));
+    /* Engines draw these ids, so they differ also between answers whose own id was chosen. */
+    return json_sprintf("%s%08x%016llx%02x", prefix, (unsigned)reply->job->worker->port,
+                        (unsigned long long)reply->number, (unsigned)(part - reply->parts));
 }
 
 json_t *reply_make_call_id(const struct reply *reply, const struct part *part)

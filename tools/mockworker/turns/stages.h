@@ -106,6 +106,7 @@ struct reply {
     struct job *job;                  /* borrowed */
     const struct writer *writer;      /* borrowed */
     struct part parts[PARTS_MAX];
+    uint64_t number; /* unique in the process */
     uint32_t part_count;
     size_t reasoning_bytes;    /* of the output, with their tags */
     uint32_t opened_parts;     /* the last of these is open */
