@@ -70,6 +70,12 @@ describe('a turn that is broken after each event', { concurrency: true }, () => 
     for (const api of APIS) assert.deepEqual(await failuresOf(fleet, api, plain, { order }), [], api);
   });
 
+  test('counts the tokens of a call that its limit has cut before it showed', async () => {
+    const fleet = await start('--kind', 'vllm', '--enable-prompt-token-ids');
+    const script = { turns: [{ reasoning: 'Is it so?', calls: [{ name: 'f' }] }] };
+    assert.deepEqual(await failuresOf(fleet, 'chat', script, { more: { max_tokens: 10 } }), []);
+  });
+
   test('is continued behind the calls of a custom tool and of a namespace', async () => {
     const fleet = await start('--kind', 'vllm', '--enable-prompt-tokens-details', '--enable-prompt-token-ids');
     const calls = [{ name: 'patch', arguments: { input: '"é\n' } }, { name: 'g', namespace: 'n' }, { name: 'f' }];

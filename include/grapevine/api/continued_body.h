@@ -65,6 +65,11 @@ enum gv_cut_reason gv_continued_body_init(struct gv_continued_body *continued, e
                                           struct gv_buf *body, struct gv_slice options);
 void gv_continued_body_deinit(struct gv_continued_body *continued);
 
+/** If the answer has ended at the request's limit, set its total to that. The last tokens may have
+ * left no output, as the beginning of a tool call does. */
+void gv_continued_body_count_to_limit(const struct gv_continued_body *continued,
+                                      struct gv_transcript *transcript);
+
 /** Were as many tokens made as the request allows? Then only the end of the answer is missing. */
 bool gv_continued_body_is_exhausted(const struct gv_continued_body *continued,
                                     const struct gv_transcript *transcript);

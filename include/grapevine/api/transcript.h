@@ -75,8 +75,9 @@ struct gv_transcript {
     bool is_cumulative;      /* with `may_repeat`: each event has the whole text so far */
     bool is_delta; /* each event has only new text; neither flag is set until that is known */
     bool has_finish;
-    bool has_usage; /* the event with the token counts alone */
-    bool is_done;   /* the event that ends the stream has come */
+    bool is_at_limit; /* the finish reason is the token limit */
+    bool has_usage;   /* the event with the token counts alone */
+    bool is_done;     /* the event that ends the stream has come */
 };
 
 /** Begin a transcript of the answer to `api`. `max_bytes` limits its text and each event. Allocates

@@ -119,6 +119,18 @@ bool gv_continued_body_is_answered(const struct gv_continued_body *continued,
     return transcript->is_done || (transcript->has_finish && !lacks_usage);
 }
 
+void gv_continued_body_count_to_limit(const struct gv_continued_body *continued,
+                                      struct gv_transcript *transcript)
+{
+    /* An answer that is further from the request's limit has met one of the engine instead. */
+    const uint64_t unseen_tokens = 32;
+    uint64_t limit = max_tokens_of(continued, transcript->total_tokens);
+    if (transcript->is_at_limit && limit <= transcript->total_tokens + unseen_tokens) {
+        transcript->total_tokens = limit;
+        transcript->pending_tokens = 0;
+    }
+}
+
 bool gv_continued_body_is_exhausted(const struct gv_continued_body *continued,
                                     const struct gv_transcript *transcript)
 {

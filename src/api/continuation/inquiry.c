@@ -47,6 +47,7 @@ static bool keep_ids(struct gv_inquiry *inquiry, struct gv_token_ids ids)
 static void send_text(struct gv_inquiry *inquiry)
 {
     const struct gv_transcript *transcript = inquiry->transcript;
+    gv_continued_body_count_to_limit(inquiry->continued, inquiry->transcript);
     bool is_over =
         transcript->has_finish || gv_continued_body_is_exhausted(inquiry->continued, transcript);
     uint64_t measured = inquiry->plan.prompt_tokens;
@@ -445,6 +446,7 @@ static bool read_proof(struct gv_inquiry *inquiry, struct gv_slice answer)
         return false;
     }
     gv_transcript_recount(transcript, plan->answer_tokens);
+    gv_continued_body_count_to_limit(inquiry->continued, transcript);
     plan->is_over =
         transcript->has_finish || gv_continued_body_is_exhausted(inquiry->continued, transcript);
     inquiry->step = STEP_SEND;

@@ -206,6 +206,7 @@ static void read_event(struct gv_transcript *transcript, struct gv_slice bytes)
         keep_output(transcript, bytes, &event);
     }
     transcript->has_finish |= event.finish.len > 0;
+    transcript->is_at_limit |= event.is_at_limit;
     transcript->has_usage |=
         !event.has_choice && event.usage.len > 0 && event.step != GV_STEP_BEGIN;
 }
