@@ -27,8 +27,9 @@ static const struct {
     [STATE_OFF] = {"off", "Admission is off (--admission): no request waits for room."},
     [STATE_SUSPENDED] = {"suspended", "Admission is suspended while a node of version 0.2.0 or "
                                       "older is a member: no request waits for room."},
-    [STATE_UNSIZED] = {"unsized", "No request waits for memory: no worker has a prefix cache of a "
-                                  "known size."},
+    [STATE_UNSIZED] =
+        {"unsized",
+         "No worker has a prefix cache of a known size: waits for memory follow an assumed one."},
 };
 
 struct admission {
@@ -61,9 +62,10 @@ static struct admission admission_of(const struct gv_proxy_shared *shared)
 static json_t *note_json(struct admission admission)
 {
     if (admission.state == STATE_ON && admission.unsized_count > 0) {
-        return json_sprintf("No request waits for memory at %u of %u workers: they have no prefix "
-                            "cache of a known size.",
-                            admission.unsized_count, admission.ready_count);
+        return json_sprintf(
+            "Waits for memory follow an assumed size at %u of %u workers: they have no prefix "
+            "cache of a known size.",
+            admission.unsized_count, admission.ready_count);
     }
     return json_string(states[admission.state].note);
 }
@@ -229,12 +231,12 @@ GV_METRIC(state_family, GAUGE, "gv_queue_state",
           .labels = {"state"},
           .remark = "`off` means `--admission off`. While it is `suspended`, a node of version "
                     "0.2.0 or older has been a member for 5 s, and nothing waits. While it is "
-                    "`unsized`, nothing waits for memory.");
-GV_METRIC(
-    waiting_family, GAUGE, "gv_queue_waiting",
-    "Requests that wait for room at a worker, at this node or in the whole cluster.",
-    .labels = {"key", "class", "scope"},
-    .remark = "`scope` is `node` or `cluster`; the counts of other nodes are up to 250 ms old. A "
+                    "`unsized`, waits for memory follow an assumed size.");
+GV_METRIC(waiting_family, GAUGE, "gv_queue_waiting",
+          "Requests that wait for room at a worker, at this node or in the whole cluster.",
+          .labels = {"key", "class", "scope"},
+          .remark =
+              "`scope` is `node` or `cluster`; the counts of other nodes are up to 250 ms old. A "
               "key has series from its first waiting request until a minute after the last.");
 GV_METRIC(longest_family, GAUGE, "gv_queue_longest_wait_seconds",
           "For how long the oldest request has waited, at this node or in the whole cluster.",
