@@ -89,8 +89,10 @@ const judgeRefusal = (request, { status, headers, text }) => {
 
 // The events from the first error on. They end the stream, and have a documented reason or code, or the engine's own.
 const judgeErrorEvents = (request, events) => {
-  const types = events.map(({ type }) => type ?? 'error').join(' ');
-  assert.match(types, /^(error|error done|(error )?response\.failed)$/, 'the stream goes on behind its error');
+  // An engine's refusal is passed on unchanged. That of SGLang has counts of zero, if the client or the node asked for counts.
+  const isZeroCount = ({ choices, usage }) => choices?.length === 0 && usage?.total_tokens === 0;
+  const types = events.map((event) => event.type ?? (isZeroCount(event) ? 'zero' : 'error')).join(' ');
+  assert.match(types, /^(error|error (zero )?done|(error )?response\.failed)$/, 'the stream goes on behind its error');
   const text = JSON.stringify(events[0]);
   const [, reason] = /\(reason: (\w+)\)/.exec(text) ?? [];
   if (reason) {
