@@ -300,7 +300,8 @@ const char *gv_rig_metrics(void)
     gv_buf_init(&out, GV_MEM_GENERAL, SIZE_MAX / 2);
     CU_ASSERT_EQUAL_FATAL(gv_metric_render(&out), GV_OK);
     free(text);
-    text = strndup(out.len > 0 ? (const char *)out.data : "", out.len);
+    CU_ASSERT_EQUAL_FATAL(gv_buf_append(&out, gv_slice_of("", 1)), GV_OK);
+    text = strdup((const char *)out.data);
     gv_buf_deinit(&out);
     return text;
 }
