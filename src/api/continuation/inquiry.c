@@ -56,17 +56,26 @@ static void send_text(struct gv_inquiry *inquiry)
     inquiry->step = STEP_SEND;
 }
 
-/* Must the prompt be measured? A chat template adds markers to reasoning, or drops it. */
-static bool needs_measure(const struct gv_inquiry *inquiry)
+/* Has the model generated markers around reasoning, which no event shows? */
+static bool has_markers(const struct gv_inquiry *inquiry)
 {
-    return inquiry->transcript->reasoning.len > 0 && inquiry->abilities.answers_alone &&
-           inquiry->continued->format->probing != NULL;
+    return inquiry->transcript->reasoning.len > 0 && inquiry->continued->format->probing != NULL;
+}
+
+/* May the current step fail? These only make the counts of the text method more exact. */
+static bool is_optional(const struct gv_inquiry *inquiry)
+{
+    return inquiry->step == STEP_COUNT ||
+           (inquiry->plan.method == GV_RESUME_TEXT && inquiry->step >= STEP_OPENING_IDS &&
+            inquiry->step <= STEP_ANSWER);
 }
 
 static void begin_method(struct gv_inquiry *inquiry)
 {
     const struct gv_transcript *transcript = inquiry->transcript;
     enum gv_resume_method method = gv_resume_methods_best(inquiry->methods, transcript);
+    gv_buf_clear(&inquiry->opening);
+    gv_buf_clear(&inquiry->raw.text);
     inquiry->plan = (struct gv_resume_plan){.method = method, .keeps_id = inquiry->plan.keeps_id};
     inquiry->step = method == GV_RESUME_TEXT     ? STEP_COUNT
                     : method == GV_RESUME_TOKENS ? STEP_OPENING_IDS
@@ -74,7 +83,7 @@ static void begin_method(struct gv_inquiry *inquiry)
                                                  : STEP_NONE;
     bool is_exact = transcript->prompt_tokens > 0 || transcript->solid_tokens == 0;
     bool needs_count =
-        needs_measure(inquiry) || (!is_exact && gv_continued_body_needs_count(inquiry->continued));
+        has_markers(inquiry) || (!is_exact && gv_continued_body_needs_count(inquiry->continued));
     if (method == GV_RESUME_TEXT && (!needs_count || inquiry->abilities.tokenize_member == NULL)) {
         send_text(inquiry);
     }
@@ -139,10 +148,12 @@ static bool read_count(struct gv_inquiry *inquiry, struct gv_slice answer)
     if (count > 0) {
         gv_transcript_recount(inquiry->transcript, count);
     }
-    if (needs_measure(inquiry)) {
+    if (has_markers(inquiry) && inquiry->abilities.answers_alone) {
         bool is_closed = inquiry->transcript->solid_bytes > 0;
         inquiry->step =
             is_closed && inquiry->abilities.template_path != NULL ? STEP_SPACE : STEP_LENGTH;
+    } else if (count > 0 && has_markers(inquiry)) {
+        inquiry->step = STEP_OPENING_IDS;
     } else {
         send_text(inquiry);
     }
@@ -286,6 +297,13 @@ static void ask_tokens(struct gv_inquiry *inquiry, struct gv_pieces *pieces)
 static bool read_tokens(struct gv_inquiry *inquiry, struct gv_slice answer)
 {
     struct gv_token_ids ids = tokens_in(answer);
+    if (inquiry->plan.method == GV_RESUME_TEXT && ids.count > 0) {
+        gv_transcript_recount(inquiry->transcript, ids.count);
+    }
+    if (inquiry->plan.method == GV_RESUME_TEXT) {
+        send_text(inquiry);
+        return true;
+    }
     bool is_answer = inquiry->step == STEP_ANSWER;
     if (is_answer && inquiry->transcript->reasoning.len > 0) {
         inquiry->step = STEP_REASONING;
@@ -573,7 +591,7 @@ enum gv_inquiry_result gv_inquiry_next(struct gv_inquiry *inquiry, struct gv_que
         steps[inquiry->step].write(inquiry, &pieces);
         if (pieces.err == GV_OK) {
             question->path = path_of(inquiry);
-            question->is_optional = inquiry->step == STEP_COUNT;
+            question->is_optional = is_optional(inquiry);
             return inquiry->step == STEP_SEND ? GV_INQUIRY_SEND : GV_INQUIRY_ASK;
         }
         gv_cut_reason_note(&inquiry->reason,
@@ -590,8 +608,11 @@ bool gv_inquiry_take_answer(struct gv_inquiry *inquiry, uint16_t status, struct 
     if (inquiry->step == STEP_STORE) {
         read_store(inquiry, status, answer);
     } else if (!steps[inquiry->step].read(inquiry, status == 200 ? answer : gv_slice_text(""))) {
-        give_up_method(inquiry);
-        return false;
+        if (!is_optional(inquiry)) {
+            give_up_method(inquiry);
+            return false;
+        }
+        send_text(inquiry);
     }
     return true;
 }

@@ -357,6 +357,22 @@ static void template_that_drops_the_reasoning_of_a_message_makes_a_replay_better
     CU_ASSERT(inquiry.plan.prompt_tokens == 4 && inquiry.plan.answer_tokens == 4);
 }
 
+static void pair_counts_the_markers_of_reasoning_if_it_can(void)
+{
+    const struct gv_abilities pair = {.tokenize_member = "prompt", .continues_chat = true};
+    struct talk talk = {GV_API_CHAT, CHAT("'max_tokens':9,"), &pair, .text = "yes",
+                        .answers = {"{'tokens':[1,2,3]}", TEMPLATE, "{'tokens':[1,2,3,4,5]}"}};
+    CU_ASSERT_EQUAL(run(talk), GV_RESUME_TEXT);
+    HAS(bodies[5], "'prompt':'<t>hm</t>yes'");
+    HAS(last, "'max_tokens':4");
+    for (size_t failed = 5; failed > 0; failed--) {
+        talk.answers[failed] = "404";
+        talk.answers[failed + 1] = NULL;
+        CU_ASSERT_EQUAL(run(talk), GV_RESUME_TEXT);
+        HAS(last, "'max_tokens':6");
+    }
+}
+
 static void plain_text_of_a_chat_needs_only_its_count(void)
 {
     METHOD(TEXT, GV_API_CHAT, CHAT("'max_tokens':9,"), .reasoning = "", .text = "yes",
@@ -381,4 +397,5 @@ GV_SUITE("api/inquiry", GV_CASE(chat_goes_on_by_ids_after_a_proof_with_one_token
          GV_CASE(structured_or_hidden_output_is_replayed_only_at_temperature_0),
          GV_CASE(text_with_reasoning_is_measured_and_gets_no_white_space_twice),
          GV_CASE(template_that_drops_the_reasoning_of_a_message_makes_a_replay_better),
+         GV_CASE(pair_counts_the_markers_of_reasoning_if_it_can),
          GV_CASE(plain_text_of_a_chat_needs_only_its_count))
