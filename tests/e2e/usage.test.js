@@ -160,6 +160,20 @@ test('a stream that breaks before the counts is whole', async (t) => {
   assert.equal((await router.line()).outcome, 'ok');
 });
 
+// An error that may be retried is buffered, and one that is the client's fault is relayed as it comes.
+for (const code of [400, 500, 503]) {
+  test(`a stream that SGLang refuses with ${code} has counts only if the client asks`, async (t) => {
+    const error = `data: ${JSON.stringify({ error: { object: 'error', message: 'No.', code } })}\n\n`;
+    const zero = `data: ${JSON.stringify({ model, choices: [], usage: { prompt_tokens: 0, total_tokens: 0, completion_tokens: 0 } })}\n\n`;
+    const refusal = (options) => `${error}${options?.include_usage ? zero : ''}data: [DONE]\n\n`;
+    const url = await script(t, 'sglang', (body, response) => response.end(refusal(body.stream_options)));
+    const router = await route(t, '--worker-urls', url, '--disable-circuit-breaker', '--retry-initial-backoff-ms', '1', ...tenant);
+    for (const options of [undefined, { include_usage: true }]) {
+      assert.equal(await read(router, chat, { messages, stream_options: options }), refusal(options));
+    }
+  });
+}
+
 test('a retry at an engine of an unknown kind has the options of the client', async (t) => {
   const seen = [];
   const failing = await script(t, 'vllm', (body, response) => response.writeHead(503).end(`${seen.push(body.stream_options)}`));

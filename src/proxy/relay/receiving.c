@@ -67,8 +67,7 @@ static void pass_on(struct gv_request *request, enum gv_flow flow, struct gv_sli
     }
 }
 
-/* Report the first verdict of leg `i`, and set up the filters if its response is for the client. An
- * error that came with a status of success bypasses the filters. */
+/* Report the first verdict of leg `i`, and set up the filters if its response is for the client. */
 static void take_head(struct gv_request *request, uint32_t i)
 {
     const struct gv_leg *leg = &request->legs[i];
@@ -77,9 +76,8 @@ static void take_head(struct gv_request *request, uint32_t i)
         i != request->retry.answer_leg || request->retry.is_buffering) {
         return;
     }
-    if (request->retry.legs[i].status != leg->answer.status) {
-        gv_filters_bypass(&request->filters, &leg->answer);
-    } else if (gv_filters_open(&request->filters, request, &leg->answer) != GV_OK) {
+    bool is_error = request->retry.legs[i].status != leg->answer.status;
+    if (gv_filters_open(&request->filters, request, &leg->answer, is_error) != GV_OK) {
         fail_for_memory(request);
     }
 }

@@ -89,8 +89,8 @@ const judgeRefusal = (request, { status, headers, text }) => {
 
 // The events from the first error on. They end the stream, and have a documented reason or code, or the engine's own.
 const judgeErrorEvents = (request, events) => {
-  // An engine's refusal is passed on unchanged. That of SGLang has counts of zero, if the client or the node asked for counts.
-  const isZeroCount = ({ choices, usage }) => choices?.length === 0 && usage?.total_tokens === 0;
+  // An engine's refusal is passed on unchanged. That of SGLang has counts of zero, if the client asked for counts.
+  const isZeroCount = ({ choices, usage }) => request.body.stream_options?.include_usage && choices?.length === 0 && usage?.total_tokens === 0;
   const types = events.map((event) => event.type ?? (isZeroCount(event) ? 'zero' : 'error')).join(' ');
   assert.match(types, /^(error|error (zero )?done|(error )?response\.failed)$/, 'the stream goes on behind its error');
   const text = JSON.stringify(events[0]);
@@ -108,10 +108,6 @@ const judgeErrorEvents = (request, events) => {
 // ends and the answer begins, though their sum is right. And an engine that only ends an answer loses its fingerprint.
 const MOVABLE = /^((prompt|completion|input|output|reasoning|total)_tokens|system_fingerprint)$/;
 
-// A pair that continues behind a reasoning is asked only for the tokens of the reasoning and the text. That leaves out
-// the two marks around the reasoning, and may join the newlines on both sides of the second into one token.
-const UNCOUNTED_MAX = 3;
-
 // Each event of /generate repeats the answer so far, and a continuation may send two tokens in one. So an event counts
 // only if the next one does not begin with it.
 const withoutRepeated = (events) => events.filter((event, at) => {
@@ -121,15 +117,14 @@ const withoutRepeated = (events) => events.filter((event, at) => {
 });
 
 // Tells whether the answer differs in those, which is right only if the access log shows a break.
-const checkWhole = (events, reference, uncountedMax) => {
+const checkWhole = (events, reference) => {
   if (isDeepStrictEqual(essenceOf(events), essenceOf(reference.events))) return false;
   const essence = (all) => essenceOf(copyOf(withoutRepeated(all), (name, value) => (MOVABLE.test(name) ? undefined : value)));
   assert.deepEqual(essence(events), essence(reference.events));
   const [told, due] = [events, reference.events].map(usageIn).map(({ prompt, output }) => prompt + output);
-  const isRight = Object.is(told, due) || (told < due && told >= due - uncountedMax); // both are NaN without counts
   const total = events.findLast((event) => (event.response ?? event).usage?.total_tokens);
   if (total) assert.equal((total.response ?? total).usage.total_tokens, told, 'total_tokens is not the sum of its parts');
-  assert.ok(isRight, `the answer tells ${told} tokens in all, and the reference ${due}`);
+  assert.equal(told, due, `the answer tells ${told} tokens in all, and the reference ${due}`); // both are NaN without counts
   return true;
 };
 
@@ -148,27 +143,6 @@ const judgeFailure = (result, run) => {
   if (result.hasLeft) return 'left';
   assert.ok(run.endedBy === 'SIGKILL' || (run.endedBy && !result.status), `the connection broke: ${result.failure}`);
   return 'node gone';
-};
-
-// Compares the events with the reference's, and gives that reference. Tokens that a pair has not counted do not count
-// for its limit either, so its answer may be that of a limit which is higher by as many.
-const compare = async (soak, request, model, events, isWhole) => {
-  const first = await referenceOf(soak, request, model);
-  const hasMarks = model === 'paired' && APIS[request.api].saidIn(first.events).reasoning;
-  const uncountedMax = hasMarks ? UNCOUNTED_MAX : 0;
-  const limitName = request.api === 'responses' ? 'max_output_tokens' : 'max_tokens';
-  let difference;
-  for (let extra = 0; extra <= uncountedMax; extra++) {
-    const body = { ...request.body, [limitName]: request.body[limitName] + extra };
-    const reference = extra === 0 ? first : await referenceOf(soak, { ...request, body }, model);
-    try {
-      if (!isWhole) checkBeginning(request, events, reference.events);
-      return { reference, showsBreak: (isWhole && checkWhole(events, reference, uncountedMax)) || extra > 0 };
-    } catch (error) {
-      difference ??= error;
-    }
-  }
-  throw difference;
 };
 
 // Throws if the client got something wrong. Otherwise it tells what the other checks need:
@@ -194,7 +168,9 @@ export const judgeAnswer = async (soak, request, result, run) => {
   const { models } = NAMES[request.name];
   const model = modelIn(events) ?? models[0];
   assert.ok(models.includes(model), `${request.name} was answered by ${model}`);
-  const { reference, showsBreak } = await compare(soak, request, model, events, ending === 'exact');
+  const reference = await referenceOf(soak, request, model);
+  if (ending !== 'exact') checkBeginning(request, events, reference.events);
+  const showsBreak = ending === 'exact' && checkWhole(events, reference);
   const pieceCount = request.body.stream ? countPieces(request, events) : 0;
   return { ending, model, usage: reference.usage, toldUsage: usageIn(events), pieceCount, showsBreak };
 };

@@ -41,6 +41,7 @@ enum gv_flow {
 /* Only `applies` and `data` are required. */
 struct gv_filter {
     size_t state_bytes;
+    bool takes_errors; /* it may also apply to an error that came with a status of success */
     /** Does the filter apply to the answer with this head? */
     bool (*applies)(const struct gv_request *request, const struct gv_head *head);
     /** Called before the body. The client gets `*head` with the first bytes that leave the chain.

@@ -7,20 +7,16 @@
 #define GV_FILTER_ROW(name) &gv_filter_##name,
 static const struct gv_filter *const all[GV_FILTER_COUNT] = {GV_FILTER_LIST(GV_FILTER_ROW)};
 
-void gv_filters_bypass(struct gv_filters *filters, const struct gv_head *head)
+enum gv_err gv_filters_open(struct gv_filters *filters, struct gv_request *request,
+                            const struct gv_head *head, bool is_error)
 {
     gv_filters_reset(filters);
     filters->head = head;
-}
-
-enum gv_err gv_filters_open(struct gv_filters *filters, struct gv_request *request,
-                            const struct gv_head *head)
-{
-    gv_filters_bypass(filters, head);
+    filters->is_error = is_error;
     for (size_t i = 0; i < GV_FILTER_COUNT; i++) {
         const struct gv_filter *filter = all[i];
         void *state = NULL;
-        if (!filter->applies(request, filters->head)) {
+        if ((is_error && !filter->takes_errors) || !filter->applies(request, filters->head)) {
             continue;
         }
         if (filter->state_bytes > 0) {

@@ -23,17 +23,15 @@ struct gv_filters {
     uint8_t count;
     uint8_t waiting_at; /* the index of the link that has returned GV_FLOW_WAIT */
     bool is_waiting;
-    bool has_end; /* gv_filters_end() was called: the worker's response is complete */
+    bool is_error; /* as given to gv_filters_open() */
+    bool has_end;  /* gv_filters_end() was called: the worker's response is complete */
 };
 
 /** Set up the filters that apply to the answer with `head`, in place of those of an earlier answer.
- * Errors: those of a filter's head(). */
+ * Errors: those of a filter's head(). `is_error`: the response is an error that came with a status
+ * of success, which most filters would mistake for an answer. */
 GV_MUST_USE enum gv_err gv_filters_open(struct gv_filters *filters, struct gv_request *request,
-                                        const struct gv_head *head);
-
-/** Set up an empty chain, so that the response with `head` passes unchanged. This is for an error
- * that came with a status of success, which the filters would mistake for an answer. */
-void gv_filters_bypass(struct gv_filters *filters, const struct gv_head *head);
+                                        const struct gv_head *head, bool is_error);
 
 /** Empty the chain, and free the state of each filter. Harmless when repeated. */
 void gv_filters_reset(struct gv_filters *filters);

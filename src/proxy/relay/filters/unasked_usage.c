@@ -1,5 +1,5 @@
 /* unasked_usage.c - a filter that removes the token counts from a stream if the router has asked
- * for them (usage_option.h) and the client has not. */
+ * for them (usage_option.h) and the client has not. SGLang sends counts even behind an error. */
 #include "grapevine/api/unasked_usage.h"
 #include "proxy/request/request_internal.h"
 
@@ -40,8 +40,9 @@ static enum gv_flow on_data(void *state, struct gv_request *request, struct gv_s
     const struct gv_answer_reader *reader = &gv_request_answer_leg(request)->reader;
     /* The reader and the token_counts filter have already searched these bytes. If they have found
      * neither a finish reason nor counts, the bytes pass without being parsed again. */
-    bool is_plain = reader->form == GV_ANSWER_STREAM && !reader->is_finished &&
-                    !request->usage.found[GV_USAGE_PROMPT] && !request->usage.is_blank;
+    bool is_plain = !request->filters.is_error && reader->form == GV_ANSWER_STREAM &&
+                    !reader->is_finished && !request->usage.found[GV_USAGE_PROMPT] &&
+                    !request->usage.is_blank;
     if ((is_plain || filter->stream.is_forced) && gv_unasked_usage_is_empty(&filter->stream)) {
         return GV_FLOW_PASS;
     }
@@ -72,6 +73,7 @@ static void reset(void *state)
 }
 
 const struct gv_filter gv_filter_unasked_usage = {.state_bytes = sizeof(struct unasked_usage),
+                                                  .takes_errors = true,
                                                   .applies = applies,
                                                   .head = on_head,
                                                   .data = on_data,
