@@ -83,7 +83,7 @@ struct gv_metric_family {
  * `slot` numbers the combinations of values, usually by an enum, and is evaluated twice. */
 #define GV_CELL_AT(family, slot, ...)                                                              \
     (__extension__(gv_metric_in_slot(&(family), (slot))                                            \
-                       ?: ((family).slots[slot] = GV_CELL(family, __VA_ARGS__))))
+                       ?: gv_metric_fill_slot(&(family), (slot), GV_CELL(family, __VA_ARGS__))))
 
 /** The cell that GV_CELL_AT() has stored in `slot`, or NULL. */
 static inline struct gv_metric *gv_metric_in_slot(const struct gv_metric_family *family,
@@ -91,6 +91,14 @@ static inline struct gv_metric *gv_metric_in_slot(const struct gv_metric_family 
 {
     GV_ASSERT(slot < family->slot_count);
     return family->slots[slot];
+}
+
+/** Store `cell` in `slot` for GV_CELL_AT(), and return it. */
+static inline struct gv_metric *gv_metric_fill_slot(const struct gv_metric_family *family,
+                                                    size_t slot, struct gv_metric *cell)
+{
+    family->slots[slot] = cell;
+    return cell;
 }
 
 /** Remember a row for gv_metric_register_rows(). Only GV_METRIC() calls this. */
