@@ -232,16 +232,9 @@ void gv_relay_start(struct gv_request *request, struct gv_slice first)
 
 void gv_relay_buffered(struct gv_request *request, struct gv_buffered_response *buffered)
 {
-    struct gv_slice body = gv_buf_slice(&buffered->body);
+    struct gv_slice body;
     bool was_started = request->relay.started;
-    gv_buffered_response_set_length(buffered, body.len);
-    bool says_success = buffered->answer.status / 100 == 2;
-    if (gv_filters_open(&request->filters, request, &buffered->answer, says_success) == GV_OK &&
-        gv_filters_end(&request->filters, request, &body) == GV_FLOW_PASS) {
-        if (!request->filters.head->has_content_length) { /* a filter of streams has removed it */
-            gv_buffered_response_set_length(buffered, body.len);
-            request->filters.head = &buffered->answer;
-        }
+    if (gv_filters_whole(&request->filters, request, buffered, &body)) {
         start(request, false, body);
     } else {
         gv_client_close(request->client);

@@ -124,3 +124,20 @@ enum gv_flow gv_filters_resume(struct gv_filters *filters, struct gv_request *re
     *bytes = gv_slice_of(NULL, 0);
     return (filters->has_end ? pass_end : pass_data)(filters, filters->waiting_at, request, bytes);
 }
+
+bool gv_filters_whole(struct gv_filters *filters, struct gv_request *request,
+                      struct gv_buffered_response *error, struct gv_slice *body)
+{
+    *body = gv_buf_slice(&error->body);
+    gv_buffered_response_set_length(error, body->len);
+    if (gv_filters_open(filters, request, &error->answer, error->answer.status / 100 == 2) !=
+            GV_OK ||
+        gv_filters_end(filters, request, body) != GV_FLOW_PASS) {
+        return false;
+    }
+    if (!filters->head->has_content_length) { /* a filter of streams has removed it */
+        gv_buffered_response_set_length(error, body->len);
+        filters->head = &error->answer;
+    }
+    return true;
+}

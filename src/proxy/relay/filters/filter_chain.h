@@ -3,6 +3,7 @@
 #define GV_PROXY_FILTER_CHAIN_H
 
 #include "proxy/relay/filters/filter.h"
+#include "proxy/retry/buffered_response.h"
 
 enum gv_filter_place {
 #define GV_FILTER_PLACE(name) GV_FILTER_PLACE_##name,
@@ -54,5 +55,10 @@ struct gv_slice gv_filters_break(struct gv_filters *filters);
  * `*bytes` like gv_filters_data(), or like gv_filters_end() if the response has ended. */
 enum gv_flow gv_filters_resume(struct gv_filters *filters, struct gv_request *request,
                                struct gv_slice *bytes);
+
+/** Set up the filters for a buffered `error`, and pass all of it through them. Sets `*body` to the
+ * result, whose length is then in filters->head. Returns false if a filter has failed. */
+bool gv_filters_whole(struct gv_filters *filters, struct gv_request *request,
+                      struct gv_buffered_response *error, struct gv_slice *body);
 
 #endif
