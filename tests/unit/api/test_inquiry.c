@@ -170,7 +170,7 @@ static void parser_that_does_not_go_on_where_the_client_is_fails_the_proof(void)
     METHOD(COUNT, GV_API_CHAT, CHAT(""),
            .answers = {ANSWER, CHAT_PROMPT, CHAT_PROOF(6, "'content':'x'")});
     METHOD(TEXT, GV_API_CHAT, CHAT(""), .text = "yes",
-           .answers = {ANSWER, CHAT_PROMPT, CHAT_PROOF(6, "'reasoning_content':'x'")});
+           .answers = {ANSWER, CHAT_PROMPT, CHAT_PROOF(6, "'reasoning_content':'x'"), "404"});
     METHOD(
         COUNT, GV_API_MESSAGES, CHAT(""),
         .answers = {ANSWER, "{'tokens':[1,2,3,4]}",
