@@ -220,14 +220,14 @@ static enum gv_err make_parts(struct reload *reload)
     if (err == GV_OK && shared->concurrency == NULL) {
         err = gv_node_make_concurrency_limiter(config, &shared->concurrency);
     }
-    if (err == GV_OK && reload->changes[GV_RELOAD_QUOTA]) {
+    if (err == GV_OK && reload->changes[GV_RELOAD_RATE_LIMIT]) {
         err = gv_node_make_rate_limiter(config, &shared->rate_limiter);
         if (shared->rate_limiter != NULL && reload->node->shared.rate_limiter != NULL) {
             gv_rate_limiter_inherit(shared->rate_limiter, reload->node->shared.rate_limiter);
         }
     }
     if (err == GV_OK && config->tenant_api_keys.count + config->api_keys.count > 0 &&
-        (reload->changes[GV_RELOAD_KEYS] || reload->changes[GV_RELOAD_QUOTA])) {
+        (reload->changes[GV_RELOAD_KEYS] || reload->changes[GV_RELOAD_RATE_LIMIT])) {
         err = gv_tenants_new(config, shared->rate_limiter, &reload->next->tenants);
         shared->tenants = reload->next->tenants;
     }
@@ -265,7 +265,7 @@ static enum gv_err tell_mesh(struct reload *reload)
     struct gv_node *node = reload->node;
     const struct gv_config *config = node->shared.config;
     enum gv_err err = GV_OK;
-    if (reload->changes[GV_RELOAD_QUOTA]) {
+    if (reload->changes[GV_RELOAD_RATE_LIMIT]) {
         err = gv_mesh_set_rate_limiter(node->mesh, node->shared.rate_limiter);
     }
     if (err == GV_OK && reload->changes[GV_RELOAD_NAMES]) {

@@ -333,7 +333,7 @@ static void on_tick(void *owner)
     gv_backgrounds_tick(proxy, now_ms);
     gv_exporter_tick(proxy->exporter);
     sweep_endpoints(proxy);
-    if (proxy->active_count == 0 && proxy->aborts.count == 0 && proxy->mooncake == NULL) {
+    if (proxy->active_count == 0 && proxy->worker_calls.count == 0 && proxy->mooncake == NULL) {
         gv_endpoints_shrink(proxy->endpoints, proxy->view); /* nothing holds an endpoint */
     }
     set_gauges(proxy);
@@ -443,7 +443,7 @@ static void init(struct gv_proxy *proxy, struct gv_loop *loop, const struct gv_p
     gv_list_init(&proxy->waiting);
     gv_list_init(&proxy->ended);
     gv_wakeups_init(&proxy->wakeups);
-    gv_http_calls_init(&proxy->aborts);
+    gv_http_calls_init(&proxy->worker_calls);
     gv_list_init(&proxy->backgrounds);
     gv_series_cache_init(&proxy->series, config->metrics_max_pairs);
     gv_buf_init(&proxy->prompt_text, GV_MEM_REQUEST, config->max_payload_bytes * 2);

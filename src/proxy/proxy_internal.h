@@ -117,8 +117,8 @@ struct gv_proxy {
     struct gv_wakeups wakeups;                /* of requests that wait for room, see queueing.h */
     struct gv_proxy_message wakeup_message;   /* posted by `wakeups` */
     struct gv_queue_metrics queue_metrics;
-    struct gv_http_calls aborts; /* owned, see abort.h; and questions of stored_response.h */
-    struct gv_list backgrounds;  /* owned, see background.h */
+    struct gv_http_calls worker_calls; /* owned: aborts, pings and polls of workers */
+    struct gv_list backgrounds;        /* owned, see background.h */
     uint32_t background_count;
     uint32_t client_count;   /* connections */
     uint32_t http2_count;    /* of them, those that speak HTTP/2 */

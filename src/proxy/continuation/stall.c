@@ -56,7 +56,7 @@ bool gv_stall_awaits_ping(struct gv_request *request, uint64_t now_ms)
         .timeout_ms = half_ms,
         .on_done = on_ping_answer};
     if (endpoint->pinged_at_ms <= alive_at_ms && ping.worker != NULL &&
-        gv_http_call_start(&proxy->aborts, endpoint, &ping, NULL) == GV_OK) {
+        gv_http_call_start(&proxy->worker_calls, endpoint, &ping, NULL) == GV_OK) {
         endpoint->pinged_at_ms = now_ms;
     }
     return now_ms < endpoint->pinged_at_ms + half_ms;

@@ -133,7 +133,7 @@ static void send_poll(struct background *background, const struct gv_worker *wor
                                               .owner = background};
     uint64_t pause_ms = (now_ms - background->begun_at_ms) / PAUSE_AGE_DIVISOR;
     if (gv_endpoint_get(proxy->endpoints, worker, &endpoint) == GV_OK &&
-        gv_http_call_start(&proxy->aborts, endpoint, &call, &background->call) == GV_OK) {
+        gv_http_call_start(&proxy->worker_calls, endpoint, &call, &background->call) == GV_OK) {
         background->poll_at_ms = now_ms + (pause_ms < PAUSE_MAX_MS ? pause_ms : PAUSE_MAX_MS);
     }
 }
@@ -150,7 +150,7 @@ void gv_backgrounds_tick(struct gv_proxy *proxy, uint64_t now_ms)
             gv_registry_find_index(gv_proxy_view(proxy), background->worker);
         if (worker == NULL || now_ms > background->running_at_ms + GV_BACKGROUND_SILENCE_MS) {
             bill_estimate(background);
-        } else if (proxy->aborts.count < GV_ABORTS_MAX / 4) { /* leave room for aborts */
+        } else if (proxy->worker_calls.count < GV_ABORTS_MAX / 4) { /* leave room for aborts */
             send_poll(background, worker, now_ms);
         }
     }

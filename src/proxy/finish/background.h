@@ -34,7 +34,7 @@ bool gv_background_follow(struct gv_request *request, const struct gv_leg *leg,
 void gv_backgrounds_tick(struct gv_proxy *proxy, uint64_t now_ms);
 
 /** Bill all remaining responses as estimates, because the node stops. Call this before
- * gv_aborts_end(), since the polls are among the calls in proxy->aborts. */
+ * gv_aborts_end(), since the polls are among the calls in proxy->worker_calls. */
 void gv_backgrounds_end(struct gv_proxy *proxy);
 
 #endif

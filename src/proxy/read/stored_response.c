@@ -314,7 +314,7 @@ static void ask(struct question *question, const struct gv_worker *worker)
                                               .owner = question};
     question->worker = worker->index;
     if (gv_endpoint_get(proxy->endpoints, worker, &endpoint) == GV_OK &&
-        gv_http_call_start(&proxy->aborts, endpoint, &call, &question->call) == GV_OK) {
+        gv_http_call_start(&proxy->worker_calls, endpoint, &call, &question->call) == GV_OK) {
         lookup->pending_count += 1;
     }
 }
@@ -365,7 +365,8 @@ bool gv_stored_response_find(struct gv_request *request, gv_request_fn on_done)
                                                       &request->plan, request->model_plans)) {
         return false;
     }
-    bool is_busy = proxy->aborts.count >= GV_ABORTS_MAX / 2; /* leave room for what calls are for */
+    bool is_busy =
+        proxy->worker_calls.count >= GV_ABORTS_MAX / 2; /* leave room for what calls are for */
     struct gv_stored_lookup *lookup = is_busy ? NULL : gv_mem_new(GV_MEM_REQUEST, sizeof *lookup);
     if (lookup == NULL) {
         return false;

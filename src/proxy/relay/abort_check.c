@@ -52,8 +52,8 @@ static bool ask(struct gv_abort_check *check, struct gv_http_call_request call,
     call.worker = worker_of(request, check->leg);
     call.on_done = on_answer;
     call.owner = check;
-    return gv_http_call_start(&request->proxy->aborts, request->legs[check->leg].endpoint, &call,
-                              &check->call) == GV_OK;
+    return gv_http_call_start(&request->proxy->worker_calls, request->legs[check->leg].endpoint,
+                              &call, &check->call) == GV_OK;
 }
 
 /* ---- the conclusion ---- */

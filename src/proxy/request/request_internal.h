@@ -61,7 +61,7 @@ struct gv_leg {
     struct gv_abort_check *abort_check; /* owned; NULL: no abort was checked */
 };
 
-/* A body that is sent while it arrives, see upload.h. All zero: it arrived before. */
+/* How the body arrives. The flags are set only if it is sent on meanwhile; see upload.h. */
 struct gv_upload {
     bool is_open;           /* more of it will arrive */
     bool is_chunked;        /* its length is unknown */

@@ -62,12 +62,6 @@ bool gv_retry_is_answering(const struct gv_retry *retry)
            (retry->sm.state == GV_RETRY_WAITING && retry->is_held);
 }
 
-bool gv_retry_is_retryable(uint16_t status)
-{
-    return status == 408 || status == 429 || status == 500 || status == 502 || status == 503 ||
-           status == 504;
-}
-
 static bool is_success(uint16_t status)
 {
     return status >= 200 && status <= 299;

@@ -99,3 +99,9 @@ bool gv_retry_is_possible(const struct gv_retry *retry, const struct gv_retry_ev
            ((event->may_recover || can_wait_for_throttled(retry, now_ms)) &&
             !gv_retry_is_late(retry, gv_retry_wake_at_ms(retry, event, now_ms)));
 }
+
+bool gv_retry_is_retryable(uint16_t status)
+{
+    return status == 408 || status == 429 || status == 500 || status == 502 || status == 503 ||
+           status == 504;
+}

@@ -48,21 +48,21 @@ void gv_abort_send(struct gv_proxy *proxy, struct gv_endpoint *endpoint, uint32_
         .json = gv_slice_text(json),
         .timeout_ms = GV_ABORT_TIMEOUT_MS,
         .on_done = on_done};
-    if (rid_len == 0 || proxy->aborts.count >= GV_ABORTS_MAX ||
-        gv_http_call_start(&proxy->aborts, endpoint, &request, NULL) != GV_OK) {
+    if (rid_len == 0 || proxy->worker_calls.count >= GV_ABORTS_MAX ||
+        gv_http_call_start(&proxy->worker_calls, endpoint, &request, NULL) != GV_OK) {
         count("dropped");
     }
 }
 
 void gv_aborts_tick(struct gv_proxy *proxy, uint64_t now_ms)
 {
-    gv_http_calls_expire(&proxy->aborts, now_ms);
+    gv_http_calls_expire(&proxy->worker_calls, now_ms);
 }
 
 void gv_aborts_end(struct gv_proxy *proxy)
 {
-    for (uint32_t i = 0; i < proxy->aborts.count; i++) {
+    for (uint32_t i = 0; i < proxy->worker_calls.count; i++) {
         count("dropped");
     }
-    gv_http_calls_cancel(&proxy->aborts);
+    gv_http_calls_cancel(&proxy->worker_calls);
 }

@@ -263,7 +263,7 @@ static bool may_return(const struct applicant *applicant, uint32_t place)
 }
 
 /* Must the request wait for a slot in an engine's batch? Usually it must if every engine has
- * SPARE_SLOTS requests beyond its batch limit. With `spares_last_slot`, it must also leave one slot
+ * SPARE_SLOTS requests beyond its batch limit. With `leaves_last_slot`, it must also leave one slot
  * free: engines serve their own queues in the order of arrival, so an urgent request cannot
  * overtake there. */
 static bool lacks_slot(const struct applicant *applicant)
@@ -279,7 +279,7 @@ static bool lacks_slot(const struct applicant *applicant)
         uint64_t limit = applicant->facts->slots[i];
         uint64_t load = applicant->facts->load[i];
         if (limit == GV_LOAD_SLOTS_UNKNOWN ||
-            (!queue_status->spares_last_slot && load < limit + SPARE_SLOTS)) {
+            (!queue_status->leaves_last_slot && load < limit + SPARE_SLOTS)) {
             return false;
         }
         slots += limit;

@@ -166,7 +166,7 @@ struct gv_queue_status gv_queues_status(struct gv_queues *queues, const char *ke
             request->sender.priority == GV_PRIORITY_DEFAULT &&
             (status.first_reason == GV_HOLD_SLOTS || request->reason == GV_HOLD_SLOTS);
     }
-    status.spares_last_slot = status.yields_slots && queue != NULL && queue->flows.has_urgent;
+    status.leaves_last_slot = status.yields_slots && queue != NULL && queue->flows.has_urgent;
     gv_mutex_unlock(&queues->lock);
     return status;
 }

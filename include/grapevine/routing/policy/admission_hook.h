@@ -49,7 +49,7 @@ struct gv_queue_status {
     uint64_t credit_ms;    /* if FIRST: the credit that the queue has earned; see gv_hold.cost_ms */
     bool is_suspended;     /* it waits, and not only for a slot, so it is in no working set */
     bool yields_slots;     /* it waits here while all batches are full, so others can overtake it */
-    bool spares_last_slot; /* it also leaves the last free slot to urgent requests */
+    bool leaves_last_slot; /* it also leaves the last free slot to urgent requests */
     bool keeps_waiting;    /* it waits and its turn has not come, so placement can be skipped */
 };
 

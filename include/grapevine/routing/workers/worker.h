@@ -2,8 +2,8 @@
  * worker.h - a worker: an engine that answers requests, with its pool, models and state.
  *
  * A plain value. The URL identifies a worker in the whole cluster. Within a process it also has a
- * small index, by which tries and loads address it. The registry assigns indexes and never reuses
- * one while the process lives.
+ * small index, by which tries and loads address it. The registry assigns indexes and reuses
+ * one only when nothing refers to it any more.
  */
 #ifndef GV_ROUTING_WORKER_H
 #define GV_ROUTING_WORKER_H

@@ -62,15 +62,15 @@ static void warn_of_limit(struct gv_queue_metrics *metrics)
 }
 
 void gv_queue_metrics_end(struct gv_queue_metrics *metrics, enum gv_priority priority,
-                          enum gv_wait_end end, uint64_t waited_us)
+                          enum gv_queue_exit end, uint64_t waited_us)
 {
 #define WAIT_END_LABEL(name, label) label,
-    static const char *const labels[] = {GV_WAIT_END_LIST(WAIT_END_LABEL)};
+    static const char *const labels[] = {GV_QUEUE_EXIT_LIST(WAIT_END_LABEL)};
 #undef WAIT_END_LABEL
     const char *values[2] = {gv_priority_name(priority), labels[end]};
     gv_metric_add(gv_metric_get(&exits_family, values), 1);
     gv_metric_observe(gv_metric_get(&waits_family, values), (double)waited_us / 1e6);
-    if (end == GV_WAIT_END_LIMIT) {
+    if (end == GV_QUEUE_EXIT_LIMIT) {
         warn_of_limit(metrics);
     }
 }

@@ -9,7 +9,7 @@
 #include "grapevine/routing/admission/queues.h"
 
 /* How a wait ends. X(NAME, "label") */
-#define GV_WAIT_END_LIST(X)                                                                        \
+#define GV_QUEUE_EXIT_LIST(X)                                                                      \
     X(ROOM, "room")         /* a worker has room */                                                \
     X(FORCED, "forced")     /* it goes without room, so that nobody starves */                     \
     X(OFF, "off")           /* by --admission off, or because the queues are suspended */          \
@@ -19,11 +19,11 @@
     X(FAILED, "failed")     /* no worker became eligible in time */                                \
     X(GONE, "client_gone")
 
-enum gv_wait_end {
-#define GV_WAIT_END_ENUM(name, label) GV_WAIT_END_##name,
-    GV_WAIT_END_LIST(GV_WAIT_END_ENUM)
-#undef GV_WAIT_END_ENUM
-    GV_WAIT_END_COUNT
+enum gv_queue_exit {
+#define GV_QUEUE_EXIT_ENUM(name, label) GV_QUEUE_EXIT_##name,
+    GV_QUEUE_EXIT_LIST(GV_QUEUE_EXIT_ENUM)
+#undef GV_QUEUE_EXIT_ENUM
+    GV_QUEUE_EXIT_COUNT
 };
 
 struct gv_queue_metrics {
@@ -38,7 +38,7 @@ void gv_queue_metrics_init(struct gv_queue_metrics *metrics, const char *loop);
 void gv_queue_metrics_begin(enum gv_priority priority, const char *reason);
 
 void gv_queue_metrics_end(struct gv_queue_metrics *metrics, enum gv_priority priority,
-                          enum gv_wait_end end, uint64_t waited_us);
+                          enum gv_queue_exit end, uint64_t waited_us);
 
 /** Count a request that begins (`is_parked`) or ceases to wait because no worker is eligible. */
 void gv_queue_metrics_park(struct gv_queue_metrics *metrics, bool is_parked);

@@ -146,7 +146,7 @@ static void leave_queue(struct gv_request *request, const struct gv_hold *hold)
     gv_wakeups_remove(&request->proxy->wakeups, &queueing->wakeup);
 }
 
-static void end_wait(struct gv_request *request, enum gv_wait_end end, const struct gv_hold *hold)
+static void end_wait(struct gv_request *request, enum gv_queue_exit end, const struct gv_hold *hold)
 {
     struct gv_queueing *queueing = &request->queueing;
     /* Shedding adds a wakeup, so rule it out before leave_queue() removes pending wakeups. */
@@ -182,7 +182,7 @@ static enum gv_problem refuse(struct gv_request *request)
         request, "%.10g s by %s, waiting for '%s'; expect to wait %llu s more; try again in %u s",
         (double)queueing->limit.ms / 1000, queueing->limit.source, queueing->reason,
         (unsigned long long)wait_s, request->client->retry_after_s);
-    end_wait(request, GV_WAIT_END_REFUSED, NULL);
+    end_wait(request, GV_QUEUE_EXIT_REFUSED, NULL);
     return GV_PROBLEM_WAIT_LIMIT;
 }
 
@@ -192,7 +192,7 @@ static enum gv_problem shed(struct gv_request *request)
                           "waiting requests fill --max-buffer-memory or --max-connections, and "
                           "this one was the last of them; expect to wait %llu s more",
                           (unsigned long long)expected_wait_s(request));
-    end_wait(request, GV_WAIT_END_LIMIT, NULL);
+    end_wait(request, GV_QUEUE_EXIT_LIMIT, NULL);
     return GV_PROBLEM_OVERLOADED;
 }
 
@@ -252,19 +252,19 @@ static bool may_retry_wait(const struct gv_request *request)
            (!request->queueing.has_readmitted || gv_queueing_is_waiting(&request->queueing));
 }
 
-/* The reason why the request must not wait, whatever --admission says; GV_WAIT_END_ROOM if it may
+/* The reason why the request must not wait, whatever --admission says; GV_QUEUE_EXIT_ROOM if it may
  * wait. A request without input only asks about an engine or a stored response. It is exempt
  * because waiting counts as demand, and could make an autoscaler start an engine. */
-static enum gv_wait_end find_exemption(const struct gv_request *request)
+static enum gv_queue_exit find_exemption(const struct gv_request *request)
 {
     const struct gv_proxy *proxy = request->proxy;
     const struct gv_plan *plan = &request->plan;
     bool has_input = plan->text_bytes > 0 || (request->body.len > 0 && !plan->has_holder);
     if (proxy->shared->queues == NULL || !has_input ||
         (request->retry.attempt > 0 && !may_retry_wait(request))) {
-        return GV_WAIT_END_OFF;
+        return GV_QUEUE_EXIT_OFF;
     }
-    return proxy->draining ? GV_WAIT_END_DRAINING : GV_WAIT_END_ROOM;
+    return proxy->draining ? GV_QUEUE_EXIT_DRAINING : GV_QUEUE_EXIT_ROOM;
 }
 
 /* Let a waiting retry use the workers that failed it again, once health checks have had time to
@@ -365,7 +365,7 @@ static bool hold_in_queue(struct gv_request *request, const struct gv_queue_stat
 /* The request was placed, or has failed with `problem`, which is returned. Charge a placed request
  * for its prompt, and end the wait if there was one; `end` is the reason for the metrics. */
 static enum gv_problem conclude_placement(struct gv_request *request, enum gv_problem problem,
-                                          enum gv_wait_end end, const struct gv_hold *hold)
+                                          enum gv_queue_exit end, const struct gv_hold *hold)
 {
     bool is_placed = problem == GV_PROBLEM_NONE;
     if (is_placed && !request->retry.has_begun) {
@@ -373,8 +373,8 @@ static enum gv_problem conclude_placement(struct gv_request *request, enum gv_pr
         charge_prompt(request);
     }
     if (gv_queueing_is_waiting(&request->queueing)) {
-        end = hold->is_forced ? GV_WAIT_END_FORCED : end;
-        end_wait(request, is_placed ? end : GV_WAIT_END_FAILED, is_placed ? hold : NULL);
+        end = hold->is_forced ? GV_QUEUE_EXIT_FORCED : end;
+        end_wait(request, is_placed ? end : GV_QUEUE_EXIT_FAILED, is_placed ? hold : NULL);
     } else if (is_placed && request->proxy->shared->queues != NULL) {
         /* If this is a client's retry of a request that waited, use up the place kept for it. */
         gv_queues_release(request->proxy->shared->queues, &request->queueing.queued, hold,
@@ -398,17 +398,17 @@ enum gv_problem gv_queueing_choose(struct gv_request *request)
     if (queueing->key == NULL) {
         init_queueing(request);
     }
-    enum gv_wait_end end = find_exemption(request);
-    bool may_park = end == GV_WAIT_END_ROOM;
+    enum gv_queue_exit end = find_exemption(request);
+    bool may_park = end == GV_QUEUE_EXIT_ROOM;
     /* Admission needs the size of a prompt. A request without one can be parked, but not queued. */
     bool has_prompt = request->plan.text_bytes > 0 && !request->upload.is_open;
-    end = !has_prompt || gv_exemption_covers_all(request->proxy->shared) ? GV_WAIT_END_OFF : end;
-    bool may_wait = end == GV_WAIT_END_ROOM && !queueing->computes_nothing;
+    end = !has_prompt || gv_exemption_covers_all(request->proxy->shared) ? GV_QUEUE_EXIT_OFF : end;
+    bool may_wait = end == GV_QUEUE_EXIT_ROOM && !queueing->computes_nothing;
     struct gv_queue_status queue_status =
         may_wait ? gv_queues_status(request->proxy->shared->queues, queueing->key,
                                     &queueing->queued, gv_clock_wall_ms())
                  : exempt;
-    end = may_wait && queue_status.position == GV_POSITION_EXEMPT ? GV_WAIT_END_OFF : end;
+    end = may_wait && queue_status.position == GV_POSITION_EXEMPT ? GV_QUEUE_EXIT_OFF : end;
     enum gv_problem problem = GV_PROBLEM_NONE;
     if (queue_status.keeps_waiting &&
         hold_in_queue(request, &queue_status, GV_HOLD_NONE, &problem)) {
@@ -429,7 +429,7 @@ enum gv_problem gv_queueing_choose(struct gv_request *request)
         if (hold_in_queue(request, &queue_status, hold.reason, &problem)) {
             return problem;
         }
-        end = GV_WAIT_END_OFF; /* the request cannot be queued, so it is sent at once */
+        end = GV_QUEUE_EXIT_OFF; /* the request cannot be queued, so it is sent at once */
         problem = gv_legs_choose(request, &exempt, &hold);
     }
     bool has_no_worker = problem == GV_PROBLEM_NO_AVAILABLE || problem == GV_PROBLEM_NO_PAIR;
@@ -462,7 +462,7 @@ void gv_queueing_finish(struct gv_request *request, bool is_unserved)
 {
     const struct gv_usage *usage = &request->usage;
     if (gv_queueing_is_waiting(&request->queueing)) {
-        end_wait(request, GV_WAIT_END_GONE, NULL);
+        end_wait(request, GV_QUEUE_EXIT_GONE, NULL);
     } else if (request->queueing.key != NULL) {
         /* If the engine has reported no count, for example because the client left early, each
          * event of the stream counts as one token. */
