@@ -255,8 +255,9 @@ static uint32_t releases_per_hour(const struct gv_fair_queue *queue)
 
 /* Notices have the number of waiting requests, but not their arrival times. So the requests of the
  * same class are assumed to have arrived at even intervals since the oldest one. */
-uint64_t gv_fair_queue_expected_wait(const struct gv_fair_queue *queue, enum gv_priority priority,
-                                     uint64_t since_ms, uint64_t wall_ms)
+struct gv_wait_estimate gv_fair_queue_estimate_wait(const struct gv_fair_queue *queue,
+                                                    enum gv_priority priority, uint64_t since_ms,
+                                                    uint64_t wall_ms)
 {
     struct gv_queue_view view;
     gv_fair_queue_view(queue, wall_ms, &view);
@@ -265,15 +266,17 @@ uint64_t gv_fair_queue_expected_wait(const struct gv_fair_queue *queue, enum gv_
     {
         per_hour += GV_CONTAINER(at, struct remote_notice, link)->notice.releases_per_hour;
     }
-    if (per_hour < HOUR_MS / GV_QUEUE_PERIOD_MS) {
-        return view.longest_ms;
-    }
     double newer = (double)since(since_ms, wall_ms) / (double)later(view.longest_ms, 1);
     double ahead = view.all[priority] * fmax(1 - newer, 0);
     for (uint32_t i = 0; i < (uint32_t)priority; i++) {
         ahead += view.all[i];
     }
-    return (uint64_t)((ahead + 1) * HOUR_MS / per_hour);
+    if (per_hour < HOUR_MS / GV_QUEUE_PERIOD_MS) {
+        uint64_t in_vain_ms = (uint64_t)(fmax(ahead, 1) * queue->release_span_ms);
+        return (struct gv_wait_estimate){view.longest_ms, later(view.longest_ms, in_vain_ms)};
+    }
+    uint64_t wait_ms = (uint64_t)((ahead + 1) * HOUR_MS / per_hour);
+    return (struct gv_wait_estimate){wait_ms, wait_ms};
 }
 
 static uint64_t debt_limit_ms(const struct gv_fair_queue *queue, uint64_t wall_ms)

@@ -72,9 +72,16 @@ void gv_fair_queue_remove(struct gv_queued *request, const struct gv_hold *hold,
 /** For how long the oldest request of all nodes has waited. */
 uint64_t gv_fair_queue_longest_wait(const struct gv_fair_queue *queue, uint64_t wall_ms);
 
-/** gv_queues_expected_wait() for a request of class `priority` that has waited since `since_ms`. */
-uint64_t gv_fair_queue_expected_wait(const struct gv_fair_queue *queue, enum gv_priority priority,
-                                     uint64_t since_ms, uint64_t wall_ms);
+struct gv_wait_estimate {
+    uint64_t expected_ms; /* see gv_queues_expected_wait() */
+    uint64_t forecast_ms; /* see gv_queues_forecast() */
+};
+
+/** Estimate the remaining wait of a request of class `priority` that has waited since `since_ms`.
+ */
+struct gv_wait_estimate gv_fair_queue_estimate_wait(const struct gv_fair_queue *queue,
+                                                    enum gv_priority priority, uint64_t since_ms,
+                                                    uint64_t wall_ms);
 
 /** The credit in ms that the first request may spend to go without room (admission.h, Rotation). */
 uint64_t gv_fair_queue_credit(const struct gv_fair_queue *queue, uint64_t wall_ms);

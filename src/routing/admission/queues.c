@@ -9,6 +9,8 @@
 #include <stdio.h>
 
 #define PARKED_PREFIX "parked::"
+/* Nodes of version 0.3.0 leave these keys out of their views too. */
+#define DIVERTED_PREFIX PARKED_PREFIX "diverted::"
 
 /* The interval at which the first request tries again while it waits for a slot or a prefill. These
  * end at any moment, and the engine's capacity is unused until that is noticed. */
@@ -43,6 +45,12 @@ void gv_queues_parked_key(const char *key, char parked[GV_KEY_MAX])
 {
     (void)snprintf(parked, GV_KEY_MAX, PARKED_PREFIX "%.*s",
                    (int)(GV_KEY_MAX - sizeof PARKED_PREFIX), key);
+}
+
+void gv_queues_diverted_key(const char *key, char diverted[GV_KEY_MAX])
+{
+    (void)snprintf(diverted, GV_KEY_MAX, DIVERTED_PREFIX "%.*s",
+                   (int)(GV_KEY_MAX - sizeof DIVERTED_PREFIX), key);
 }
 
 /* ---- the table ---- */
@@ -353,18 +361,34 @@ bool gv_queues_view(struct gv_queues *queues, const char *key, uint64_t wall_ms,
     return queue != NULL;
 }
 
-uint64_t gv_queues_expected_wait(struct gv_queues *queues, const char *key,
-                                 const struct gv_queued *request, uint64_t wall_ms)
+static struct gv_wait_estimate estimate_wait(struct gv_queues *queues, const char *key,
+                                             const struct gv_queued *request, uint64_t wall_ms)
 {
+    struct gv_wait_estimate estimate = {0, 0};
+    if (!has_any(queues)) {
+        return estimate;
+    }
     gv_mutex_lock(&queues->lock);
     const struct gv_fair_queue *queue = find_queue(queues, key);
     uint64_t since_ms = request->since_ms > 0 ? request->since_ms : kept_since(queues, request);
-    uint64_t wait_ms = queue != NULL
-                           ? gv_fair_queue_expected_wait(queue, request->sender.priority,
-                                                         since_ms > 0 ? since_ms : wall_ms, wall_ms)
-                           : 0;
+    if (queue != NULL) {
+        estimate = gv_fair_queue_estimate_wait(queue, request->sender.priority,
+                                               since_ms > 0 ? since_ms : wall_ms, wall_ms);
+    }
     gv_mutex_unlock(&queues->lock);
-    return wait_ms;
+    return estimate;
+}
+
+uint64_t gv_queues_expected_wait(struct gv_queues *queues, const char *key,
+                                 const struct gv_queued *request, uint64_t wall_ms)
+{
+    return estimate_wait(queues, key, request, wall_ms).expected_ms;
+}
+
+uint64_t gv_queues_forecast(struct gv_queues *queues, const char *key,
+                            const struct gv_queued *request, uint64_t wall_ms)
+{
+    return estimate_wait(queues, key, request, wall_ms).forecast_ms;
 }
 
 uint32_t gv_queues_views(struct gv_queues *queues, uint64_t wall_ms, struct gv_queue_view *views,

@@ -163,6 +163,10 @@ double gv_queues_share(struct gv_queues *queues, const char *key, const struct g
  * such keys out. */
 void gv_queues_parked_key(const char *key, char parked[GV_KEY_MAX]);
 
+/** Make the key under which requests for `key` are counted, in the same way, while a fallback
+ * serves them. */
+void gv_queues_diverted_key(const char *key, char diverted[GV_KEY_MAX]);
+
 /* ---- the other nodes ---- */
 
 struct gv_notice_flow {
@@ -234,6 +238,12 @@ bool gv_queues_view(struct gv_queues *queues, const char *key, uint64_t wall_ms,
  * result is the wait of the oldest request instead. The shares of tenants are not considered. */
 uint64_t gv_queues_expected_wait(struct gv_queues *queues, const char *key,
                                  const struct gv_queued *request, uint64_t wall_ms);
+
+/** Like gv_queues_expected_wait(), for a queue that requests leave when their wait is too long, so
+ * that its oldest request is always young. Below one release a minute, each request ahead counts
+ * with the time for which requests have lately waited in vain. */
+uint64_t gv_queues_forecast(struct gv_queues *queues, const char *key,
+                            const struct gv_queued *request, uint64_t wall_ms);
 
 /** Describe up to `max_count` queues. Returns how many. */
 uint32_t gv_queues_views(struct gv_queues *queues, uint64_t wall_ms, struct gv_queue_view *views,
