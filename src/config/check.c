@@ -552,6 +552,7 @@ static void check_proxies(struct gv_loading *loading)
 void gv_config_check(struct gv_loading *loading)
 {
     gv_config_sort_tenant_keys(loading);
+    gv_config_check_providers(loading);
     gv_config_check_discovery(loading);
     check_workers(loading);
     check_policies(loading);

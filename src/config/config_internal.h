@@ -32,6 +32,7 @@ enum gv_option_origin {
 
 struct gv_loading {
     struct gv_config *config;                     /* borrowed; the result */
+    char **environment;                           /* borrowed; may be NULL */
     struct gv_buf *out;                           /* borrowed; output for stdout */
     struct gv_buf *err;                           /* borrowed; errors and notices for stderr */
     enum gv_option_origin origins[GV_OPTION_MAX]; /* the source of each option's value */
@@ -142,6 +143,9 @@ void gv_config_check_limit_rules(struct gv_loading *loading);
 
 /** Validate the options that give aliases, splits and fallbacks. */
 void gv_config_check_model_options(struct gv_loading *loading);
+
+/** Validate the options of providers, and derive `providers`. */
+void gv_config_check_providers(struct gv_loading *loading);
 
 /** Validate the options of service discovery, and clear the selectors that have no effect. */
 void gv_config_check_discovery(struct gv_loading *loading);

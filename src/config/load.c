@@ -417,7 +417,8 @@ enum gv_config_outcome gv_config_load_into(int argc, char **argv, char **environ
                                            struct gv_buf *err)
 {
     memset(config, 0, sizeof *config);
-    struct gv_loading loading = {.config = config, .out = out, .err = err};
+    struct gv_loading loading = {
+        .config = config, .environment = environment, .out = out, .err = err};
     struct command_line line = {.argc = argc, .argv = argv};
     enum gv_config_outcome outcome = load(&loading, &line, environment);
     for (size_t i = 0; i < GV_OPTION_MAX; i++) {

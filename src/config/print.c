@@ -20,6 +20,7 @@ static const char *const titles[GV_OPTION_GROUP_COUNT] = {
     [GV_OPTION_TLS] = "TLS",
     [GV_OPTION_ROUTING] = "Choosing a worker",
     [GV_OPTION_WAITING] = "Waiting for room at a worker",
+    [GV_OPTION_PROVIDERS] = "Providers and other clusters",
     [GV_OPTION_RETRYING] = "Retries and circuit breakers",
     [GV_OPTION_PAIRS] = "Prefill and decode",
     [GV_OPTION_PROBES] = "Health checks",

@@ -1,5 +1,6 @@
 /* reloadable.c - compares and shows the values of options for a reload; see reload.h. */
 #include "config/config_internal.h"
+#include "grapevine/routing/workers/providers.h"
 
 #include <string.h>
 
@@ -38,6 +39,10 @@ bool gv_option_differs(const struct gv_option *option, const struct gv_config *o
 {
     const void *left = field_of(one, option);
     const void *right = field_of(other, option);
+    if (left == &one->provider_key_files &&
+        gv_providers_differ_in_keys(one->providers, other->providers)) {
+        return true;
+    }
     switch (option->type) {
     case GV_OPTION_TEXT:
         return strcmp(text_at(left), text_at(right)) != 0;

@@ -8,6 +8,7 @@
 #include "grapevine/config/key_file.h"
 #include "grapevine/config/reload.h"
 #include "grapevine/config/variable.h"
+#include "grapevine/routing/workers/providers.h"
 #include <ctype.h>
 #include <math.h>
 #include <stdio.h>
@@ -549,6 +550,8 @@ void gv_config_deinit(struct gv_config *config)
     }
     clear_prefills(config);
     gv_config_drop_tenants(config);
+    gv_providers_free(config->providers);
+    config->providers = NULL;
     gv_mem_free(GV_MEM_GENERAL, config->config_file);
     config->config_file = NULL;
 }

@@ -264,8 +264,8 @@ static enum gv_err tell_mesh(struct reload *reload)
 {
     struct gv_node *node = reload->node;
     const struct gv_config *config = node->shared.config;
-    enum gv_err err = GV_OK;
-    if (reload->changes[GV_RELOAD_RATE_LIMIT]) {
+    enum gv_err err = gv_mesh_set_providers(node->mesh, config->providers);
+    if (err == GV_OK && reload->changes[GV_RELOAD_RATE_LIMIT]) {
         err = gv_mesh_set_rate_limiter(node->mesh, node->shared.rate_limiter);
     }
     if (err == GV_OK && reload->changes[GV_RELOAD_NAMES]) {

@@ -10,6 +10,7 @@
 #include "grapevine/crypto/keyring.h"
 #include "mesh/mesh_internal.h"
 #include "mesh/sync/departures.h"
+#include "mesh/sync/provider_sync.h"
 #include "mesh/sync/rule_sync.h"
 #include "mesh/transport/address.h"
 
@@ -201,6 +202,7 @@ static enum gv_err open_timers(struct gv_mesh *mesh)
 static enum gv_err open_sync(struct gv_mesh *mesh)
 {
     gv_departures_open(mesh);
+    gv_provider_sync_set(mesh, mesh->options.config->providers);
     gv_listed_workers_open(mesh);
     gv_worker_records_open(mesh);
     enum gv_err err = gv_remote_state_open(mesh);

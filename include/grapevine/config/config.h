@@ -30,6 +30,7 @@ struct gv_config_prefill {
 };
 
 struct gv_limit_rule;
+struct gv_providers;
 struct gv_tenant_terms;
 
 /* The member for each enum gv_option_type. Texts and lists are owned; an absent text is "". */
@@ -55,6 +56,7 @@ struct gv_config {
 #undef OPTION
     /* The other members are derived from the options while they are loaded. */
     size_t prefill_count;
+    struct gv_providers *providers;    /* owned; NULL: there are none */
     uint64_t limit_file_hash;          /* of the content of `limit_file` */
     struct gv_limit_rule *limit_rules; /* owned; sorted by tenant */
     size_t limit_rule_count;

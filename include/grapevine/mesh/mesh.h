@@ -164,6 +164,10 @@ GV_MUST_USE enum gv_err gv_mesh_find_host(const struct gv_config *config, struct
 GV_MUST_USE enum gv_err gv_mesh_set_rate_limiter(struct gv_mesh *mesh,
                                                  struct gv_rate_limiter *rate_limiter);
 
+/** Put the providers of a reloaded configuration into the registry. They are borrowed, and may be
+ * NULL. Errors: GV_EFULL. */
+GV_MUST_USE enum gv_err gv_mesh_set_providers(struct gv_mesh *mesh, struct gv_providers *providers);
+
 /** Publish this node's opinion of a worker's health. Any thread; dropped when too much waits. */
 void gv_mesh_set_health(struct gv_mesh *mesh, const char *url, enum gv_worker_state state,
                         const char *reason);

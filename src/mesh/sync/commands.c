@@ -10,6 +10,7 @@
  * rounds, so that their effects leave in one write for each peer.
  */
 #include "mesh/mesh_internal.h"
+#include "mesh/sync/provider_sync.h"
 #include "mesh/sync/rule_sync.h"
 
 #include <string.h>
@@ -28,6 +29,7 @@ enum command_kind {
     COMMAND_ACTION,
     COMMAND_WORKER_KEY,
     COMMAND_RATE_LIMITER,
+    COMMAND_PROVIDERS,
     COMMAND_HEALTH,
     COMMAND_SETTING,
     COMMAND_RULES,
@@ -65,6 +67,11 @@ struct list_command {
 struct rate_limiter_command {
     struct command head;
     struct gv_rate_limiter *rate_limiter;
+};
+
+struct providers_command {
+    struct command head;
+    struct gv_providers *providers;
 };
 
 struct health_command {
@@ -236,6 +243,16 @@ enum gv_err gv_mesh_set_rate_limiter(struct gv_mesh *mesh, struct gv_rate_limite
     return post(mesh, command);
 }
 
+enum gv_err gv_mesh_set_providers(struct gv_mesh *mesh, struct gv_providers *providers)
+{
+    struct providers_command *command = write_command(mesh, COMMAND_PROVIDERS, sizeof *command);
+    if (command == NULL) {
+        return GV_EFULL;
+    }
+    command->providers = providers;
+    return post(mesh, command);
+}
+
 void gv_mesh_set_health(struct gv_mesh *mesh, const char *url, enum gv_worker_state state,
                         const char *reason)
 {
@@ -349,6 +366,9 @@ static void handle(struct gv_mesh *mesh, const struct command *head)
     }
     case COMMAND_WORKER_KEY:
         gv_worker_records_set_key(mesh, ((const struct worker_command *)command)->worker.node_key);
+        break;
+    case COMMAND_PROVIDERS:
+        gv_provider_sync_set(mesh, ((const struct providers_command *)command)->providers);
         break;
     case COMMAND_RATE_LIMITER:
         gv_tenant_limit_sync_replace(mesh,

@@ -30,6 +30,9 @@ static void find_idle(struct gv_reclaim *reclaim, const struct gv_registry_view 
         reclaim->idle_since_ms[view->workers[i].index] = 0;
         reclaim->idle_since_ms[view->workers[i].engine] = 0;
     }
+    for (uint32_t i = 0; i < gv_providers_model_count(view->providers); i++) {
+        reclaim->idle_since_ms[view->providers->models[i]->worker.index] = 0;
+    }
 }
 
 static uint64_t choose_delay(struct gv_mesh *mesh, uint32_t end)
@@ -124,7 +127,7 @@ static bool is_served(const struct gv_registry_view *view, const char *key)
             return true;
         }
     }
-    return false;
+    return gv_providers_find_model(view->providers, model) != NULL;
 }
 
 /* All tries were visited, so `next_key` is about their number. */

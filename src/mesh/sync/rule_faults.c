@@ -20,6 +20,9 @@ json_t *gv_rule_known_models(struct gv_registry *registry)
             json_object_set_new(models, view->workers[i].models[j], json_true());
         }
     }
+    for (uint32_t i = 0; i < gv_providers_model_count(view->providers); i++) {
+        json_object_set_new(models, view->providers->models[i]->name, json_true());
+    }
     gv_registry_release(registry, view);
     struct gv_departed_models *departed = gv_registry_departed_models(registry);
     char model[GV_WORKER_MODEL_MAX];

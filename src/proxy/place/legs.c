@@ -1,8 +1,10 @@
 /* legs.c - see legs.h. */
 #include "proxy/place/legs.h"
 
+#include "grapevine/api/public_api.h"
 #include "grapevine/base/log.h"
 #include "grapevine/engines/engine.h"
+#include "grapevine/proxy/peer.h"
 #include "proxy/continuation/stall.h"
 #include "proxy/names/model_plans.h"
 #include "proxy/pd/handover.h"
@@ -192,6 +194,7 @@ static struct gv_slice client_of(const struct gv_head *head)
 struct gv_placement_query gv_legs_query(struct gv_request *request, uint32_t leg)
 {
     const struct gv_head *head = &request->client->head;
+    bool may_leave = request->proxy->shared->config->providers != NULL && !gv_peer_has_sent(head);
     return (struct gv_placement_query){
         .plan = &request->plan,
         .leg = leg,
@@ -204,6 +207,7 @@ struct gv_placement_query gv_legs_query(struct gv_request *request, uint32_t leg
         .has_panicked = request->placing.has_panicked,
         .excluded = request->failures.excluded,
         .excluded_count = request->failures.excluded_count,
+        .public_api = may_leave ? gv_public_api_of(head) : GV_PUBLIC_NONE,
         .allows = request->retry.has_begun ? can_continue : NULL,
         .owner = request,
     };

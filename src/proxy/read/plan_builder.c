@@ -86,7 +86,8 @@ bool gv_plan_needs_model(const struct gv_proxy_shared *shared, const struct gv_r
 {
     const char *served;
     char model[GV_WORKER_MODEL_MAX];
-    if (gv_names_count(view->names) > 0 || !find_default_model(view, &served)) {
+    if (gv_names_count(view->names) > 0 || view->providers != NULL ||
+        !find_default_model(view, &served)) {
         return true;
     }
     snprintf(model, sizeof model, "%s", served);
@@ -151,7 +152,8 @@ static struct named_model resolve_model(const struct gv_proxy_shared *shared,
                                         const struct gv_registry_view *view, struct gv_slice name)
 {
     struct named_model as_listed = {.routed = name, .hashed = name};
-    if (name.len == 0 || is_listed(view, name)) {
+    if (name.len == 0 || is_listed(view, name) ||
+        gv_providers_find_model(view->providers, name) != NULL) {
         return as_listed;
     }
     const char *listed = gv_engines_find_listed_name(view, name);
@@ -276,7 +278,7 @@ static enum gv_err hash_leg(struct gv_plan_leg *leg, const struct gv_proxy_share
     struct gv_slice canonical = prompt->canonical;
     uint32_t block_bytes = shared->config->block_bytes;
     size_t blocks = (canonical.len + block_bytes - 1) / block_bytes;
-    if (blocks == 0 || !gv_policy_uses_prefix(shared->policies[leg->pool])) {
+    if (blocks == 0) {
         return GV_OK;
     }
     blocks = blocks < GV_FINGERPRINTS_MAX ? blocks : GV_FINGERPRINTS_MAX;
@@ -308,7 +310,12 @@ static enum gv_err plan_legs(struct gv_plan *plan, const struct gv_proxy_shared 
             return GV_EINVAL;
         }
         leg->key = gv_mem_copy_text(GV_MEM_REQUEST, key);
-        enum gv_err err = leg->key == NULL ? GV_ENOMEM : hash_leg(leg, shared, hash_key, prompt);
+        /* With any policy, the tries tell which sessions are at a provider. */
+        bool is_hashed =
+            plan->provider != NULL || gv_policy_uses_prefix(shared->policies[leg->pool]);
+        enum gv_err err = leg->key == NULL ? GV_ENOMEM
+                          : is_hashed      ? hash_leg(leg, shared, hash_key, prompt)
+                                           : GV_OK;
         if (err != GV_OK) {
             return err;
         }
@@ -370,7 +377,8 @@ enum gv_err gv_plan_make(struct gv_plan *plan, const struct gv_proxy_shared *sha
     plan->ends_round = prompt->ends_round;
     plan->max_tokens = prompt->max_tokens;
     plan->leg_count = 1;
-    if (wants_pair(shared, view, model.routed)) {
+    plan->provider = gv_registry_find_provider_model(view, prompt->model);
+    if (plan->provider == NULL && wants_pair(shared, view, model.routed)) {
         /* If any model will do, the two legs could get different models, so use one leg. */
         if (spec->pair_use == GV_PAIR_USE_BOTH && !is_any_model &&
             needs_prefill(shared->config, api, prompt, body)) {

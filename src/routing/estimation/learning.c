@@ -297,7 +297,7 @@ uint32_t gv_placement_learn(const struct gv_placement *placement, const struct g
                             const struct gv_reservation *reservation,
                             const struct gv_placement_answer *answer)
 {
-    if (!plan->records || plan->batch_size > 0) {
+    if (!plan->records || plan->batch_size > 0 || plan->provider != NULL) {
         return 0;
     }
     uint32_t lost_count =

@@ -168,6 +168,48 @@ static uint32_t keep_long_enough(const struct gv_eligibility *search, uint32_t c
     return kept;
 }
 
+/* ---- providers ---- */
+
+/* The worker of the plan's provider, if it speaks the request's API. The plan may be older than a
+ * reload, so the worker is taken from the view. */
+static const struct gv_worker *find_provider(const struct gv_eligibility *search)
+{
+    const struct gv_worker *planned = &search->query->plan->provider->worker;
+    const struct gv_worker *worker = gv_registry_find_index(search->view, planned->index);
+    return worker != NULL && strcmp(worker->url, planned->url) == 0 &&
+                   (worker->provider->provider->apis & search->query->public_api) != 0
+               ? worker
+               : NULL;
+}
+
+/* The same, if it can take the request now. */
+static const struct gv_worker *find_available_provider(const struct gv_eligibility *search)
+{
+    const struct gv_placement_query *query = search->query;
+    const struct gv_worker *worker = search->panics ? NULL : find_provider(search);
+    return worker != NULL && !is_excluded(query, worker) && is_available(search, worker) &&
+                   gv_provider_condition(worker->provider, query->wall_ms).pause == GV_PAUSE_NONE
+               ? worker
+               : NULL;
+}
+
+static void describe_provider(const struct gv_eligibility *search,
+                              char detail[GV_PLACEMENT_DETAIL_BYTES])
+{
+    static const char *const reasons[GV_PAUSE_COUNT] = {
+        [GV_PAUSE_NONE] = "has failed lately; try again later",
+        [GV_PAUSE_THROTTLED] = "has asked for a pause; try again later",
+        [GV_PAUSE_QUOTA] = "says that the quota is used up; tell the operator",
+        [GV_PAUSE_REFUSED] =
+            "refuses the router's key or does not know the model; tell the operator"};
+    const struct gv_worker *worker = find_provider(search);
+    snprintf(detail, GV_PLACEMENT_DETAIL_BYTES, "the provider of model '%s' %s",
+             search->query->plan->provider->name,
+             worker != NULL
+                 ? reasons[gv_provider_condition(worker->provider, search->query->wall_ms).pause]
+                 : "does not speak this API, or the request has come from another cluster");
+}
+
 /* ---- the eligible workers ---- */
 
 bool gv_eligibility_is_targeted(const struct gv_eligibility *search)
@@ -195,6 +237,10 @@ uint32_t gv_eligibility_gather(const struct gv_eligibility *search)
 {
     const struct gv_registry_view *view = search->view;
     const struct gv_placement_query *query = search->query;
+    if (query->plan->provider != NULL) {
+        search->placement->eligible[0] = find_available_provider(search);
+        return search->placement->eligible[0] != NULL ? 1 : 0;
+    }
     bool excludes = !gv_eligibility_is_targeted(search);
     uint32_t count = 0;
     const char *const *served = NULL; /* the last list with the model */
@@ -237,6 +283,9 @@ static bool has_failed_in_pool(const struct gv_eligibility *search)
 
 bool gv_eligibility_has_another(const struct gv_eligibility *search)
 {
+    if (search->query->plan->provider != NULL) {
+        return find_available_provider(search) != NULL;
+    }
     if (gv_eligibility_is_targeted(search)) {
         return !has_failed_in_pool(search);
     }
@@ -267,7 +316,7 @@ bool gv_placement_may_recover(const struct gv_placement *placement,
 {
     struct gv_eligibility search = {placement, view, query, false};
     enum claim claim = CLAIM_UNKNOWN;
-    if (gv_eligibility_is_targeted(&search)) {
+    if (gv_eligibility_is_targeted(&search) || query->plan->provider != NULL) {
         return false;
     }
     for (uint32_t i = 0; i < view->count; i++) {
@@ -318,6 +367,9 @@ static struct census take_census(const struct gv_eligibility *search)
 
 enum gv_pick_result gv_eligibility_why_none(const struct gv_eligibility *search)
 {
+    if (search->query->plan->provider != NULL) {
+        return find_provider(search) != NULL ? GV_PICK_NO_WORKER : GV_PICK_NO_MODEL;
+    }
     struct census census = take_census(search);
     struct gv_departed_models *departed = gv_registry_departed_models(search->placement->registry);
     bool is_unknown = census.all > 0 && census.serving == 0 &&
@@ -404,6 +456,10 @@ void gv_placement_describe(const struct gv_placement *placement,
 {
     const size_t room = GV_PLACEMENT_DETAIL_BYTES;
     struct gv_eligibility search = {placement, view, query, false};
+    if (query->plan->provider != NULL) {
+        describe_provider(&search, detail);
+        return;
+    }
     if (query->plan->has_holder && query->target.len == 0) {
         describe_holder(&search, detail);
         return;

@@ -86,8 +86,10 @@ static enum gv_pick_result decide(const struct gv_eligibility *search, struct gv
         .dry = query->dry,
     };
     /* A request that only one worker can serve is exempt from admission: at the head of the queue
-     * it would block requests that could go elsewhere. So is a request in panic mode. */
-    if (!search->panics && request.target.len == 0 && !query->plan->has_holder) {
+     * it would block requests that could go elsewhere. So is a request in panic mode, and one for a
+     * provider, whose room is not known. */
+    if (!search->panics && request.target.len == 0 && !query->plan->has_holder &&
+        query->plan->provider == NULL) {
         request.queue_status = query->queue_status;
     }
     gv_policy_decide(policy_of(placement, leg->pool, query->routing_key), &request, decision);
@@ -198,7 +200,8 @@ static void record(const struct gv_placement *placement, const struct gv_plan *p
                             hash_of(placement, routing_key), reservation->wall_ms, &entry)) {
         (void)gv_recording_add(placement, reservation, leg->key, &entry, 1);
     }
-    if (plan->records && leg->count > 0 && gv_policy_uses_trie(placement->policies[leg->pool]) &&
+    if (plan->records && leg->count > 0 &&
+        (plan->provider != NULL || gv_policy_uses_trie(placement->policies[leg->pool])) &&
         !gv_load_is_cache_off(placement->load, reservation->decision.worker)) {
         gv_recording_begin(placement, leg, reservation);
         if (routing_key.len > 0 && reservation->has_queue) {

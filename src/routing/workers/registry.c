@@ -520,6 +520,28 @@ enum gv_err gv_registry_set_names(struct gv_registry *registry, struct gv_names 
     return err;
 }
 
+enum gv_err gv_registry_set_providers(struct gv_registry *registry, struct gv_providers *providers)
+{
+    struct gv_registry_snapshots *snapshots = &registry->snapshots;
+    struct gv_registry_snapshot *next;
+    enum gv_err err = GV_OK;
+    gv_mutex_lock(&registry->lock);
+    for (uint32_t i = 0; i < gv_providers_model_count(providers) && err == GV_OK; i++) {
+        struct gv_worker *worker = &providers->models[i]->worker;
+        err = gv_worker_indexes_get(&registry->indexes, gv_slice_text(worker->url), &worker->index);
+        worker->engine = worker->index;
+    }
+    /* Setting the same rules again makes a copy of the snapshot that no reader has. */
+    err = err == GV_OK ? gv_snapshots_set_names(snapshots, snapshots->current->names, &next) : err;
+    if (err == GV_OK) {
+        gv_providers_inherit(providers, next->view.providers);
+        next->view.providers = providers;
+        publish(registry, next);
+    }
+    gv_mutex_unlock(&registry->lock);
+    return err;
+}
+
 enum gv_err gv_registry_remove(struct gv_registry *registry, struct gv_slice url)
 {
     struct gv_registry_snapshot *next;
@@ -549,16 +571,6 @@ const struct gv_worker *gv_registry_find(const struct gv_registry_view *view,
     }
     for (uint32_t i = 0; i < view->count; i++) {
         if (gv_slice_is(url_or_id, view->workers[i].id)) {
-            return &view->workers[i];
-        }
-    }
-    return NULL;
-}
-
-const struct gv_worker *gv_registry_find_index(const struct gv_registry_view *view, uint32_t index)
-{
-    for (uint32_t i = 0; i < view->count; i++) {
-        if (view->workers[i].index == index) {
             return &view->workers[i];
         }
     }

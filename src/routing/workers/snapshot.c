@@ -110,6 +110,7 @@ static struct gv_registry_snapshot *copy_around(const struct gv_registry_snapsho
         memcpy(made->view.ready_count, current->view.ready_count, sizeof made->view.ready_count);
         made->names = gv_names_take(current->names);
         made->view.names = made->names;
+        made->view.providers = current->view.providers;
         made->view.count = count;
         made->view.version = current->view.version;
     }

@@ -78,6 +78,7 @@ struct gv_placement_query {
     bool has_panicked;        /* an earlier attempt went to an unhealthy worker */
     const uint32_t *excluded; /* indexes of workers or engines that failed this request */
     uint32_t excluded_count;
+    uint32_t public_api; /* the request's bit in gv_provider.apis; 0: it goes to no provider */
     /** Is this worker of a kind that can serve the request? NULL: all are. */
     bool (*allows)(void *owner, const struct gv_worker *worker);
     /** Rank a worker: the policy chooses only among the eligible workers with the lowest value.

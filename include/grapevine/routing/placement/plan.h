@@ -56,6 +56,7 @@ struct gv_plan {
     uint64_t opening_bytes;  /* bytes of the prompt before its first answer; 0: not known */
     uint32_t max_tokens;     /* of the response; 0: not limited by the request */
     uint32_t min_context_tokens; /* workers with a shorter or unknown context are not eligible */
+    const struct gv_provider_model *provider; /* borrowed; NULL: engines serve the model */
     enum gv_skip skip;
     uint32_t leg_count; /* 1, or 2 for prefill and decode, in this order */
     struct gv_plan_leg legs[GV_PLAN_LEGS_MAX];

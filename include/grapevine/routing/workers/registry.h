@@ -10,6 +10,7 @@
 #define GV_ROUTING_REGISTRY_H
 
 #include "grapevine/base/list.h"
+#include "grapevine/routing/workers/providers.h"
 #include "grapevine/routing/workers/worker.h"
 
 struct gv_departed_models;
@@ -20,8 +21,9 @@ struct gv_registry_view {
     uint64_t version; /* rises with every change */
     uint32_t count;
     uint32_t ready_count[GV_POOL_COUNT];
-    const struct gv_worker *workers; /* sorted by url */
-    const struct gv_names *names;    /* the rules for model names; NULL: there are none */
+    const struct gv_worker *workers;      /* sorted by url */
+    const struct gv_names *names;         /* the rules for model names; NULL: there are none */
+    const struct gv_providers *providers; /* NULL: there are none */
 };
 
 /* A subscription to changes. The memory belongs to the caller. */
@@ -105,6 +107,11 @@ GV_MUST_USE enum gv_err gv_registry_set_models(struct gv_registry *registry, str
  * NULL removes all rules. Errors: GV_ENOMEM. */
 GV_MUST_USE enum gv_err gv_registry_set_names(struct gv_registry *registry, struct gv_names *names);
 
+/** Replace the providers, which makes a new view, and give their workers indexes. `providers` is
+ * borrowed for the life of the registry, and may be NULL. Errors: GV_EFULL, GV_ENOMEM. */
+GV_MUST_USE enum gv_err gv_registry_set_providers(struct gv_registry *registry,
+                                                  struct gv_providers *providers);
+
 /** Remove a worker. Errors: GV_ENOTFOUND, GV_ENOMEM. */
 GV_MUST_USE enum gv_err gv_registry_remove(struct gv_registry *registry, struct gv_slice url);
 
@@ -115,7 +122,12 @@ struct gv_departed_models *gv_registry_departed_models(struct gv_registry *regis
 const struct gv_worker *gv_registry_find(const struct gv_registry_view *view,
                                          struct gv_slice url_or_id);
 
-/** Find a worker in a view by its index. NULL: there is none. */
+/** The provider's model that has this name here. NULL: there is none, or an engine lists the same
+ * name. Engines come first, so that a clash of names sends no prompt away. */
+const struct gv_provider_model *gv_registry_find_provider_model(const struct gv_registry_view *view,
+                                                                struct gv_slice name);
+
+/** Find a worker in a view by its index, also that of a provider's model. NULL: there is none. */
 const struct gv_worker *gv_registry_find_index(const struct gv_registry_view *view, uint32_t index);
 
 #endif

@@ -75,6 +75,8 @@ struct gv_worker_health {
     bool is_off;              /* no health checks: the worker counts as ready */
 };
 
+struct gv_provider_model;
+
 struct gv_worker {
     /* Every decision reads these of every worker, so they are together. */
     enum gv_pool pool;
@@ -90,6 +92,7 @@ struct gv_worker {
     char url[GV_WORKER_URL_MAX]; /* canonical form, see http/uri.h */
 
     char id[40]; /* a UUID derived from the URL, so it is the same on all nodes */
+    const struct gv_provider_model *provider; /* borrowed; NULL: an engine. See providers.h. */
     enum gv_worker_source source;
     bool by_operator;       /* added over any node's API, so it stays without flags or discovery */
     int32_t bootstrap_port; /* prefill workers; -1: none */

@@ -1,0 +1,122 @@
+/*
+ * providers.h - the paid APIs and other clusters ("peers") that serve some of this node's models.
+ *
+ * Each model of a provider has a struct gv_worker with an index, so reservations, breakers, loads
+ * and tries treat it like an engine. But that worker is not among the `workers` of a registry's
+ * view. So it is never probed, gossiped, measured or sent a fan-out, and the only way to it is a
+ * plan that names its model (gv_plan.provider).
+ *
+ * A table belongs to a configuration, so pointers into it are valid until the node ends. Once the
+ * registry has it, only the conditions of its models change. Pure; any thread.
+ */
+#ifndef GV_ROUTING_PROVIDERS_H
+#define GV_ROUTING_PROVIDERS_H
+
+#include "grapevine/routing/workers/worker.h"
+
+/* Limit of models: Providers. Beyond: The configuration is refused. */
+#define GV_PROVIDERS_MAX 64
+/* Limit of models: Models of all providers together. Beyond: The configuration is refused. */
+#define GV_PROVIDER_MODELS_MAX 256
+/* Limit of models, in bytes with NUL: The name of a provider, of letters, digits, `.`, `_` and `-`.
+ * Beyond: The configuration is refused. */
+#define GV_PROVIDER_NAME_MAX 64
+/* Limit of models, in bytes with NUL: The base URL of a provider. Beyond: The configuration is
+ * refused. */
+#define GV_PROVIDER_URL_MAX 256
+/* Limit of models, in ms: The pause that a provider can ask for. Beyond: It is tried again after
+ * this time. */
+#define GV_PROVIDER_PAUSE_MAX_MS 3600000u
+
+struct gv_http_proxy;
+
+struct gv_provider {
+    char *key;                   /* owned; NULL: it takes none. Never shown, logged or gossiped. */
+    struct gv_http_proxy *proxy; /* owned; NULL: it is reached directly */
+    char name[GV_PROVIDER_NAME_MAX];
+    char url[GV_PROVIDER_URL_MAX]; /* the base URL in canonical form, without its query */
+    char query[64];                /* "api-version=...", or "" */
+    char key_header[64];           /* "": the usual one of the request's API */
+    uint32_t apis;                 /* the bits of enum gv_public_api that it speaks */
+    bool is_peer;                  /* it is another Grapevine cluster */
+};
+
+/* Why a model gets no requests for a while. Nodes exchange these numbers. */
+enum gv_provider_pause {
+    GV_PAUSE_NONE = 0,
+    GV_PAUSE_THROTTLED, /* the provider has a rate limit, or is overloaded */
+    GV_PAUSE_QUOTA,     /* the account's credit or budget is used up */
+    GV_PAUSE_REFUSED,   /* the provider refuses this node's key, or does not know the model */
+    GV_PAUSE_COUNT
+};
+
+/* What a provider has said of a model lately. Times are of the wall clock. */
+struct gv_provider_condition {
+    enum gv_provider_pause pause;
+    uint64_t resumes_at_ms; /* the end of the pause */
+    uint64_t told_at_ms;    /* when a peer last told its wait; 0: never */
+    uint32_t wait_ms;       /* what a new session had to expect there at that time */
+};
+
+struct gv_provider_model {
+    const struct gv_provider *provider; /* borrowed from the same table */
+    char name[GV_WORKER_MODEL_MAX];     /* as clients and rules know it */
+    char remote[GV_WORKER_MODEL_MAX];   /* as the provider knows it */
+    struct gv_worker worker;            /* its URL is "BASE_URL#name" */
+};
+
+struct gv_providers {
+    uint32_t count;
+    uint32_t model_count;
+    struct gv_provider *list[GV_PROVIDERS_MAX];               /* owned */
+    struct gv_provider_model *models[GV_PROVIDER_MODELS_MAX]; /* owned */
+};
+
+/** Make an empty table. NULL: there is no memory. */
+struct gv_providers *gv_providers_new(void);
+/** NULL is fine. */
+void gv_providers_free(struct gv_providers *providers);
+
+/** Add a provider, whose other members the caller sets. NULL: there is no room or no memory. */
+struct gv_provider *gv_providers_add(struct gv_providers *providers, const char *name,
+                                     const char *url);
+
+/** Add a model of `provider`. NULL: there is no room or no memory. */
+struct gv_provider_model *gv_providers_add_model(struct gv_providers *providers,
+                                                 const struct gv_provider *provider,
+                                                 struct gv_slice name, struct gv_slice remote);
+
+/** Find a provider, or a model by our name for it. `providers` may be NULL. */
+struct gv_provider *gv_providers_find(const struct gv_providers *providers, struct gv_slice name);
+struct gv_provider_model *gv_providers_find_model(const struct gv_providers *providers,
+                                                  struct gv_slice name);
+
+/** `providers` may be NULL. */
+static inline uint32_t gv_providers_model_count(const struct gv_providers *providers)
+{
+    return providers != NULL ? providers->model_count : 0;
+}
+
+/** Has a provider of both tables another key in the second? Either table may be NULL. */
+bool gv_providers_differ_in_keys(const struct gv_providers *one, const struct gv_providers *other);
+
+/** Take over the conditions of the models that a reload has left as they were. */
+void gv_providers_inherit(struct gv_providers *providers, const struct gv_providers *old);
+
+/** The condition of a model now. A pause that has ended is GV_PAUSE_NONE. */
+struct gv_provider_condition gv_provider_condition(const struct gv_provider_model *model,
+                                                   uint64_t wall_ms);
+
+/** Merge `news` into the condition: the pause that ends later and the wait that was told later
+ * win, so the order of calls does not matter. Returns whether a pause has begun. */
+bool gv_provider_note(const struct gv_provider_model *model, struct gv_provider_condition news,
+                      uint64_t wall_ms);
+
+/** The wait that a new session must expect at a peer; 0 for any other provider. What the peer has
+ * told runs down with time, as its queue would without arrivals, so the peer is tried again. */
+uint64_t gv_provider_wait_ms(const struct gv_provider_model *model, uint64_t wall_ms);
+
+/** "throttled", "quota" or "refused"; "ready" for GV_PAUSE_NONE. */
+const char *gv_provider_pause_name(enum gv_provider_pause pause);
+
+#endif

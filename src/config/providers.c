@@ -1,0 +1,241 @@
+/* providers.c - checks the options of providers, and makes config->providers of them. */
+#include "grapevine/routing/workers/providers.h"
+
+#include "config/config_internal.h"
+#include "grapevine/api/public_api.h"
+#include "grapevine/base/mem.h"
+#include "grapevine/config/key_file.h"
+#include "grapevine/config/model_option.h"
+#include "grapevine/config/tenant.h"
+#include "grapevine/http/uri.h"
+
+#define WORD_BYTES "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
+
+_Static_assert(GV_PROVIDER_NAME_MAX == GV_TENANT_NAME_MAX, "gv_tenant_split() reads both");
+
+static bool is_word(const char *text)
+{
+    return text[0] != '\0' && text[strspn(text, WORD_BYTES)] == '\0';
+}
+
+/* Azure wants a version in the query. Any other parameter might be a key, and URLs are shown. */
+static bool is_version_query(const char *query)
+{
+    static const char name[] = "api-version=";
+    return strncmp(query, name, sizeof name - 1) == 0 && is_word(query + sizeof name - 1) &&
+           strlen(query) < sizeof((struct gv_provider *)NULL)->query;
+}
+
+/* No message repeats a bad URL, which may have a password in it. */
+static void add_provider(struct gv_loading *loading, const char *item)
+{
+    struct gv_providers *providers = loading->config->providers;
+    char name[GV_PROVIDER_NAME_MAX];
+    const char *text = gv_tenant_split(item, '=', name);
+    if (text == NULL) {
+        gv_config_error(loading, "--provider: write NAME=BASE_URL, with a name of 1 to 63 letters, "
+                                 "digits, '.', '_' or '-'");
+        return;
+    }
+    size_t len = strcspn(text, "?");
+    const char *query = text[len] == '?' ? text + len + 1 : "";
+    struct gv_uri uri;
+    char url[GV_URI_BYTES_MAX];
+    if (gv_uri_parse(gv_slice_of(text, len), &uri) != GV_OK || uri.dp_rank >= 0 ||
+        gv_uri_format(&uri, url) != GV_OK || strlen(url) >= GV_PROVIDER_URL_MAX ||
+        (query[0] != '\0' && !is_version_query(query))) {
+        gv_config_error(loading,
+                        "--provider: the URL of '%s' is not "
+                        "http[s]://HOST[:PORT][/PATH][?api-version=V] of up to "
+                        "255 bytes; a key belongs in --provider-api-key-file",
+                        name);
+        return;
+    }
+    if (gv_providers_find(providers, gv_slice_text(name)) != NULL) {
+        gv_config_error(loading, "--provider: '%s' is given twice; give each URL its own name",
+                        name);
+        return;
+    }
+    struct gv_provider *provider = gv_providers_add(providers, name, url);
+    if (provider == NULL) {
+        gv_config_error(loading, "--provider: no room for '%s'; there may be %d providers", name,
+                        GV_PROVIDERS_MAX);
+        return;
+    }
+    (void)gv_slice_copy_text(gv_slice_text(query), provider->query, sizeof provider->query);
+}
+
+/* The provider that `*text` names before `mark`. `*text` is advanced behind the mark. NULL: an
+ * error was reported. */
+static struct gv_provider *take_provider(struct gv_loading *loading, const char *flag,
+                                         const char **text, char mark)
+{
+    char name[GV_PROVIDER_NAME_MAX];
+    *text = gv_tenant_split(*text, mark, name);
+    if (*text == NULL || **text == '\0') {
+        gv_config_error(loading, "%s: write %s, where NAME is that of a --provider", flag,
+                        mark == ':' ? "OUR_NAME=NAME:ITS_MODEL" : "NAME=VALUE");
+        return NULL;
+    }
+    struct gv_provider *provider =
+        gv_providers_find(loading->config->providers, gv_slice_text(name));
+    if (provider == NULL) {
+        gv_config_error(loading, "%s: there is no provider '%s'; add --provider %s=BASE_URL", flag,
+                        name, name);
+    }
+    return provider;
+}
+
+static void add_api(struct gv_loading *loading, const char *word)
+{
+    struct gv_provider *provider = take_provider(loading, "--provider-api", &word, '=');
+    if (provider == NULL) {
+        return;
+    }
+    if (gv_public_api_parse(word) == 0) {
+        gv_config_error(
+            loading, "--provider-api: '%s' is none of openai, openai-chat, anthropic and grapevine",
+            word);
+    }
+    provider->apis |= gv_public_api_parse(word);
+    provider->is_peer = (provider->apis & GV_PUBLIC_ENGINES) != 0;
+}
+
+static void add_key_header(struct gv_loading *loading, const char *name)
+{
+    struct gv_provider *provider = take_provider(loading, "--provider-key-header", &name, '=');
+    if (provider != NULL &&
+        !(is_word(name) && gv_slice_copy_text(gv_slice_text(name), provider->key_header,
+                                              sizeof provider->key_header))) {
+        gv_config_error(
+            loading, "--provider-key-header: give '%s' only the name of a header, such as api-key",
+            provider->name);
+    }
+}
+
+/* Returns what is wrong, which may be in `why`, or NULL. */
+static const char *take_key(struct gv_provider *provider, struct gv_key_file *file,
+                            char why[GV_KEY_WHY_BYTES])
+{
+    const char *key = gv_key_file_next(file);
+    if (!gv_key_is_usable(gv_slice_text(key != NULL ? key : ""), why)) {
+        return why;
+    }
+    if (provider->key != NULL || gv_key_file_next(file) != NULL) {
+        return "a provider has one key; remove the others";
+    }
+    if (key == NULL || strlen(key) > GV_API_KEY_BYTES_MAX) {
+        return "the key is longer than 4096 bytes";
+    }
+    provider->key = gv_mem_copy_text(GV_MEM_GENERAL, key);
+    return provider->key == NULL ? "out of memory" : NULL;
+}
+
+/* No message repeats the path, because people write the key itself there. */
+static void add_key(struct gv_loading *loading, const char *path)
+{
+    struct gv_provider *provider = take_provider(loading, "--provider-api-key-file", &path, '=');
+    if (provider == NULL) {
+        return;
+    }
+    struct gv_key_file file;
+    char why[GV_KEY_WHY_BYTES];
+    const char *wrong = why;
+    if (gv_key_file_open(path, &file, why)) {
+        wrong = take_key(provider, &file, why);
+        gv_key_file_close(&file);
+    }
+    if (wrong != NULL) {
+        gv_config_error(loading, "--provider-api-key-file: the file of '%s': %s", provider->name,
+                        wrong);
+    }
+}
+
+static void add_model(struct gv_loading *loading, const char *item)
+{
+    struct gv_providers *providers = loading->config->providers;
+    struct gv_model_option option;
+    if (!gv_model_option_parse(gv_slice_text(item), false, &option) ||
+        strpbrk(item, "*\"\\") != NULL || gv_slice_is(option.name, GV_MODEL_UNKNOWN)) {
+        gv_config_error(loading,
+                        "--provider-model: '%s' is not OUR_NAME=NAME:ITS_MODEL with 1 to 255 bytes "
+                        "on each side, and without '*', quotes or the name 'unknown'",
+                        item);
+        return;
+    }
+    const char *remote = (const char *)option.target.data;
+    const struct gv_provider *provider = take_provider(loading, "--provider-model", &remote, ':');
+    if (gv_providers_find_model(providers, option.name) != NULL) {
+        gv_config_error(loading,
+                        "--provider-model: '%s' repeats a name; give each model its own, and join "
+                        "them with --model-fallback or --model-split",
+                        item);
+    } else if (provider != NULL && gv_providers_add_model(providers, provider, option.name,
+                                                          gv_slice_text(remote)) == NULL) {
+        gv_config_error(loading, "--provider-model: no room for '%s'; there may be %d models", item,
+                        GV_PROVIDER_MODELS_MAX);
+    }
+}
+
+static void add_context(struct gv_loading *loading, const char *item)
+{
+    struct gv_model_option option;
+    uint64_t tokens = 0;
+    struct gv_provider_model *model =
+        gv_model_option_parse(gv_slice_text(item), false, &option)
+            ? gv_providers_find_model(loading->config->providers, option.name)
+            : NULL;
+    if (model == NULL || !gv_slice_to_u64(option.target, &tokens) || tokens == 0 ||
+        tokens > GV_WORKER_CONTEXT_MAX) {
+        gv_config_error(loading,
+                        "--provider-context-tokens: '%s' is not OUR_NAME=TOKENS with the name of a "
+                        "--provider-model and 1 to %u tokens",
+                        item, GV_WORKER_CONTEXT_MAX);
+        return;
+    }
+    model->worker.context_tokens = (uint32_t)tokens;
+}
+
+static void check_peer(struct gv_loading *loading, const char *name)
+{
+    if (!is_word(name) || !gv_tenant_has_key(loading->config, name)) {
+        gv_config_notice(loading,
+                         "WARNING: --trusted-peers: '%s' has no key in --tenant-api-keys-file, so "
+                         "nothing is trusted for it",
+                         name);
+    }
+}
+
+static void for_each(struct gv_loading *loading, const struct gv_config_list *list,
+                     void (*read)(struct gv_loading *loading, const char *item))
+{
+    for (size_t i = 0; i < list->count; i++) {
+        read(loading, list->items[i]);
+    }
+}
+
+void gv_config_check_providers(struct gv_loading *loading)
+{
+    struct gv_config *config = loading->config;
+    if (config->provider_urls.count > 0) {
+        config->providers = gv_providers_new();
+        if (config->providers == NULL) {
+            gv_config_error(loading, "out of memory");
+            return;
+        }
+    }
+    for_each(loading, &config->provider_urls, add_provider);
+    for_each(loading, &config->provider_apis, add_api);
+    for_each(loading, &config->provider_key_headers, add_key_header);
+    for_each(loading, &config->provider_key_files, add_key);
+    for_each(loading, &config->provider_models, add_model);
+    for_each(loading, &config->provider_contexts, add_context);
+    for_each(loading, &config->trusted_peers, check_peer);
+    for (uint32_t i = 0; config->providers != NULL && i < config->providers->count; i++) {
+        struct gv_provider *provider = config->providers->list[i];
+        if (provider->apis == 0) {
+            provider->apis = gv_public_api_parse(
+                strstr(provider->url, "anthropic") != NULL ? "anthropic" : "openai");
+        }
+    }
+}

@@ -1,0 +1,200 @@
+/* providers.c - see providers.h. */
+#include "grapevine/routing/workers/providers.h"
+
+#include "grapevine/base/assert.h"
+#include "grapevine/base/lock.h"
+#include "grapevine/base/mem.h"
+#include <stdio.h>
+
+struct entry {
+    struct gv_provider_model model; /* first member, so a model can be cast back */
+    const char *listed;             /* the array model.worker.models */
+    struct gv_mutex lock;           /* guards `condition` */
+    struct gv_provider_condition condition;
+};
+
+static struct entry *entry_of(const struct gv_provider_model *model)
+{
+    return (struct entry *)(uintptr_t)model;
+}
+
+/* ---- the table ---- */
+
+struct gv_providers *gv_providers_new(void)
+{
+    return gv_mem_new(GV_MEM_GENERAL, sizeof(struct gv_providers));
+}
+
+void gv_providers_free(struct gv_providers *providers)
+{
+    if (providers == NULL) {
+        return;
+    }
+    for (uint32_t i = 0; i < providers->model_count; i++) {
+        gv_mutex_deinit(&entry_of(providers->models[i])->lock);
+        gv_mem_free(GV_MEM_GENERAL, providers->models[i]);
+    }
+    for (uint32_t i = 0; i < providers->count; i++) {
+        gv_mem_free(GV_MEM_GENERAL, providers->list[i]->key);
+        gv_mem_free(GV_MEM_GENERAL, providers->list[i]->proxy);
+        gv_mem_free(GV_MEM_GENERAL, providers->list[i]);
+    }
+    gv_mem_free(GV_MEM_GENERAL, providers);
+}
+
+struct gv_provider *gv_providers_add(struct gv_providers *providers, const char *name,
+                                     const char *url)
+{
+    struct gv_provider *provider =
+        providers->count < GV_PROVIDERS_MAX ? gv_mem_new(GV_MEM_GENERAL, sizeof *provider) : NULL;
+    if (provider != NULL) {
+        (void)gv_slice_copy_text(gv_slice_text(name), provider->name, sizeof provider->name);
+        (void)gv_slice_copy_text(gv_slice_text(url), provider->url, sizeof provider->url);
+        providers->list[providers->count++] = provider;
+    }
+    return provider;
+}
+
+struct gv_provider_model *gv_providers_add_model(struct gv_providers *providers,
+                                                 const struct gv_provider *provider,
+                                                 struct gv_slice name, struct gv_slice remote)
+{
+    struct entry *entry = providers->model_count < GV_PROVIDER_MODELS_MAX
+                              ? gv_mem_new(GV_MEM_GENERAL, sizeof *entry)
+                              : NULL;
+    if (entry == NULL) {
+        return NULL;
+    }
+    struct gv_provider_model *model = &entry->model;
+    gv_mutex_init(&entry->lock);
+    entry->listed = model->name;
+    model->provider = provider;
+    (void)gv_slice_copy_text(name, model->name, sizeof model->name);
+    (void)gv_slice_copy_text(remote, model->remote, sizeof model->remote);
+    struct gv_worker worker;
+    gv_worker_blank(&worker);
+    worker.state = GV_WORKER_READY;
+    worker.models = &entry->listed;
+    worker.model_count = 1;
+    worker.provider = model;
+    /* No engine's URL has a fragment. A new base URL makes a new worker, so that no connection to
+     * the old host is used again. */
+    (void)snprintf(worker.url, sizeof worker.url, "%s#%s", provider->url, model->name);
+    gv_worker_identify(&worker);
+    model->worker = worker;
+    providers->models[providers->model_count++] = model;
+    return model;
+}
+
+struct gv_provider *gv_providers_find(const struct gv_providers *providers, struct gv_slice name)
+{
+    for (uint32_t i = 0; providers != NULL && i < providers->count; i++) {
+        if (gv_slice_is(name, providers->list[i]->name)) {
+            return providers->list[i];
+        }
+    }
+    return NULL;
+}
+
+struct gv_provider_model *gv_providers_find_model(const struct gv_providers *providers,
+                                                  struct gv_slice name)
+{
+    for (uint32_t i = 0; i < gv_providers_model_count(providers); i++) {
+        if (gv_slice_is(name, providers->models[i]->name)) {
+            return providers->models[i];
+        }
+    }
+    return NULL;
+}
+
+static bool has_same_key(const struct gv_provider *one, const struct gv_provider *other)
+{
+    return strcmp(one->key != NULL ? one->key : "", other->key != NULL ? other->key : "") == 0;
+}
+
+bool gv_providers_differ_in_keys(const struct gv_providers *one, const struct gv_providers *other)
+{
+    for (uint32_t i = 0; one != NULL && i < one->count; i++) {
+        const struct gv_provider *same =
+            gv_providers_find(other, gv_slice_text(one->list[i]->name));
+        if (same != NULL && !has_same_key(one->list[i], same)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A refusal is not taken over, because the reload may have mended its cause. */
+void gv_providers_inherit(struct gv_providers *providers, const struct gv_providers *old)
+{
+    for (uint32_t i = 0; i < gv_providers_model_count(providers); i++) {
+        const struct gv_provider_model *model = providers->models[i];
+        const struct gv_provider_model *was =
+            gv_providers_find_model(old, gv_slice_text(model->name));
+        if (was == NULL || strcmp(was->worker.url, model->worker.url) != 0 ||
+            strcmp(was->remote, model->remote) != 0 ||
+            !has_same_key(was->provider, model->provider)) {
+            continue;
+        }
+        struct gv_provider_condition condition = gv_provider_condition(was, 0);
+        if (condition.pause != GV_PAUSE_REFUSED) {
+            entry_of(model)->condition = condition;
+        }
+    }
+}
+
+/* ---- conditions ---- */
+
+struct gv_provider_condition gv_provider_condition(const struct gv_provider_model *model,
+                                                   uint64_t wall_ms)
+{
+    struct entry *entry = entry_of(model);
+    gv_mutex_lock(&entry->lock);
+    struct gv_provider_condition condition = entry->condition;
+    gv_mutex_unlock(&entry->lock);
+    if (wall_ms >= condition.resumes_at_ms) {
+        condition.pause = GV_PAUSE_NONE;
+        condition.resumes_at_ms = 0;
+    }
+    return condition;
+}
+
+static uint64_t least(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+bool gv_provider_note(const struct gv_provider_model *model, struct gv_provider_condition news,
+                      uint64_t wall_ms)
+{
+    GV_ASSERT(news.pause < GV_PAUSE_COUNT);
+    struct entry *entry = entry_of(model);
+    struct gv_provider_condition *known = &entry->condition;
+    gv_mutex_lock(&entry->lock);
+    bool was_paused = wall_ms < known->resumes_at_ms;
+    if (news.pause != GV_PAUSE_NONE && news.resumes_at_ms > known->resumes_at_ms) {
+        known->pause = news.pause;
+        known->resumes_at_ms = least(news.resumes_at_ms, wall_ms + GV_PROVIDER_PAUSE_MAX_MS);
+    }
+    if (news.told_at_ms > known->told_at_ms) {
+        known->told_at_ms = least(news.told_at_ms, wall_ms);
+        known->wait_ms = (uint32_t)least(news.wait_ms, GV_PROVIDER_PAUSE_MAX_MS);
+    }
+    bool is_paused = wall_ms < known->resumes_at_ms;
+    gv_mutex_unlock(&entry->lock);
+    return is_paused && !was_paused;
+}
+
+uint64_t gv_provider_wait_ms(const struct gv_provider_model *model, uint64_t wall_ms)
+{
+    struct gv_provider_condition condition = gv_provider_condition(model, wall_ms);
+    uint64_t ends_at_ms = condition.told_at_ms + condition.wait_ms;
+    return ends_at_ms > wall_ms ? least(ends_at_ms - wall_ms, condition.wait_ms) : 0;
+}
+
+const char *gv_provider_pause_name(enum gv_provider_pause pause)
+{
+    static const char *const names[GV_PAUSE_COUNT] = {"ready", "throttled", "quota", "refused"};
+    GV_ASSERT(pause < GV_PAUSE_COUNT);
+    return names[pause];
+}
