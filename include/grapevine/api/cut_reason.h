@@ -26,6 +26,7 @@ enum gv_cut_reason {
     GV_CUT_LATE,       /* --request-timeout-secs was over */
     GV_CUT_STORED,     /* the engine stores the response, and would store only a part */
     GV_CUT_SHUTDOWN,   /* this node is shutting down */
+    GV_CUT_PROVIDER,   /* the answer was a provider's */
     GV_CUT_COUNT
 };
 

@@ -42,8 +42,9 @@ struct gv_head {
     bool chunked; /* a body whose length only its end tells: Transfer-Encoding: chunked, or
                      DATA frames without Content-Length */
     bool has_content_length;
-    bool expect_continue;            /* requests: Expect: 100-continue */
-    uint64_t content_length;         /* bytes, when has_content_length */
+    bool is_of_provider;     /* responses: set by the receiver; few of its fields are passed on */
+    bool expect_continue;    /* requests: Expect: 100-continue */
+    uint64_t content_length; /* bytes, when has_content_length */
     const struct gv_header *headers; /* borrowed */
     size_t header_count;
     uint64_t name_lengths; /* the gv_head_length_bit() of all header names; 0: unknown */

@@ -190,6 +190,15 @@
       "the worker's answer is not valid HTTP/1.1",                                                 \
       "The worker's answer is not valid HTTP, or exceeds [a limit](limits.md#answers).",           \
       "Check that the worker's URL has the right port and scheme.")                                \
+    X(PROVIDER_PAUSED, 429, "rate_limit_error", "provider_throttled",                              \
+      "the provider of this model takes no requests for now",                                      \
+      "The provider has answered an earlier request with a rate limit or an overload.",            \
+      "Retry after `Retry-After`. Raise the limit at the provider, or add a --model-fallback.")    \
+    X(PROVIDER_REFUSED, 502, "server_error", "provider_refused",                                   \
+      "the provider of this model does not serve the router's account",                            \
+      "The provider refuses the node's key, does not know the model, or says that the quota is "   \
+      "used up.",                                                                                  \
+      "Check --provider-api-key-file, --provider-model and the account's credit.")                 \
     X(UPSTREAM_KEY, 502, "server_error", "upstream_key_refused",                                   \
       "the worker does not take the router's API key",                                             \
       "In the last attempt, the engine answered 401 or 403 to a key that the client did not "      \

@@ -82,6 +82,7 @@ struct gv_proxy_shared {
     struct gv_recent *recent;                   /* NULL: no requests are kept for the dashboard */
     struct gv_tls *client_tls;                  /* for the port; NULL: plain HTTP */
     struct gv_tls *worker_tls;                  /* for https:// workers; NULL: there are none */
+    struct gv_tls *provider_tls;                /* the same for providers */
     int inherited_fds[GV_PROXY_SOCKETS_MAX];    /* listening sockets in place of the address */
     uint32_t inherited_count;
     uint32_t loop_count;                  /* proxies that share the port; at least 1 */

@@ -114,6 +114,7 @@ struct gv_retry_event {
     enum gv_retry_event_kind kind;
     uint32_t leg;        /* HEAD, BODY, HELD, END, FAILED, SILENT, MOVE, BUFFER_FULL */
     uint32_t leg_count;  /* PICKED */
+    bool is_provider;    /* PICKED: the attempt goes to a provider */
     uint16_t status;     /* HEAD */
     enum gv_cause cause; /* FAILED, MOVE; HEAD: CLOSED if the verdict is GV_VERDICT_STOPPED */
     bool was_sent;       /* with CLOSED: the request was sent, and may have crashed the worker */
@@ -164,7 +165,8 @@ struct gv_retry {
     uint64_t started_at_ms;
     uint64_t wake_at_ms; /* end of the backoff; meaningful in BACKOFF */
     uint32_t attempt;    /* 1 with the first pick; backoffs without a worker count */
-    uint32_t past_count; /* attempts before the last break of an answer, which count no more */
+    uint32_t past_count; /* attempts that do not count: before the last break, or at providers */
+    bool is_at_provider; /* the last attempt went to a provider */
     bool has_begun;      /* the client has got a part of the answer */
     bool is_held;        /* in WAITING: answer_leg has output, which the client has not got */
     uint32_t crash_count;

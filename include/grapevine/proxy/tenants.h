@@ -24,6 +24,7 @@ struct gv_tenant {
     char name[GV_TENANT_NAME_MAX];
     struct gv_rate_limiter *rate_limiter; /* borrowed; may be NULL */
     uint32_t limit_index;                 /* in `rate_limiter`; GV_RATE_LIMITER_NONE: no limit */
+    bool is_named_by_peer; /* a trusted cluster has sent the request for this tenant; see peer.h */
 };
 
 struct gv_api_key {

@@ -47,9 +47,11 @@ struct gv_loss {
 };
 
 struct gv_endpoint {
-    struct gv_endpoints *endpoints; /* borrowed */
-    uint32_t index;                 /* of the worker */
-    uint32_t engine;                /* index of its engine; shared by the ranks of one engine */
+    struct gv_endpoints *endpoints;           /* borrowed */
+    const struct gv_provider_model *provider; /* borrowed; NULL: it is no provider */
+    const struct gv_http_proxy *proxy; /* borrowed; if set, `addrs` are those of this proxy */
+    uint32_t index;                    /* of the worker */
+    uint32_t engine;                   /* index of its engine; shared by the ranks of one engine */
     char url[GV_WORKER_URL_MAX];
     char id[sizeof((struct gv_worker *)NULL)->id];  /* for clients, who are not told the URL */
     struct gv_uri uri;                              /* its authority has `name` */
@@ -80,6 +82,7 @@ struct gv_endpoints {
     struct gv_loop *loop;           /* borrowed */
     const struct gv_config *config; /* borrowed; NULL: no connection is used twice */
     struct gv_tls *tls;             /* borrowed; NULL: https:// is not supported */
+    struct gv_tls *provider_tls;    /* borrowed; the same for providers */
     struct gv_activity *activity;   /* borrowed; NULL: activity is not recorded */
     struct gv_resolver *resolver;   /* owned */
     struct gv_timer *dns_timer;     /* owned: until the next lookup is overdue */
@@ -101,6 +104,10 @@ struct gv_endpoints {
 GV_MUST_USE enum gv_err gv_endpoints_open(struct gv_loop *loop, const struct gv_config *config,
                                           struct gv_tls *tls, struct gv_activity *activity,
                                           struct gv_endpoints **endpoints);
+
+/** Providers have a TLS context of their own, so that they never see the certificate that the node
+ * presents to workers. `tls` is borrowed. */
+void gv_endpoints_set_provider_tls(struct gv_endpoints *endpoints, struct gv_tls *tls);
 
 /** After many workers have gone, free the endpoints above all indexes of `view`. The caller holds
  * none of those. Does nothing while a connection is in use. */

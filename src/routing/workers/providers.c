@@ -9,7 +9,8 @@
 struct entry {
     struct gv_provider_model model; /* first member, so a model can be cast back */
     const char *listed;             /* the array model.worker.models */
-    struct gv_mutex lock;           /* guards `condition` */
+    struct gv_mutex lock;           /* guards the members below */
+    uint64_t poll_at_ms;
     struct gv_provider_condition condition;
 };
 
@@ -183,6 +184,17 @@ bool gv_provider_note(const struct gv_provider_model *model, struct gv_provider_
     bool is_paused = wall_ms < known->resumes_at_ms;
     gv_mutex_unlock(&entry->lock);
     return is_paused && !was_paused;
+}
+
+bool gv_provider_take_poll(const struct gv_provider_model *model, uint64_t now_ms,
+                           uint64_t interval_ms)
+{
+    struct entry *entry = entry_of(model);
+    gv_mutex_lock(&entry->lock);
+    bool is_due = now_ms >= entry->poll_at_ms;
+    entry->poll_at_ms = is_due ? now_ms + interval_ms : entry->poll_at_ms;
+    gv_mutex_unlock(&entry->lock);
+    return is_due;
 }
 
 uint64_t gv_provider_wait_ms(const struct gv_provider_model *model, uint64_t wall_ms)

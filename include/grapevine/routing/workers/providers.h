@@ -112,8 +112,12 @@ struct gv_provider_condition gv_provider_condition(const struct gv_provider_mode
 bool gv_provider_note(const struct gv_provider_model *model, struct gv_provider_condition news,
                       uint64_t wall_ms);
 
+/** Is it time to ask a peer for its wait? One caller in each `interval_ms` is told so. */
+bool gv_provider_take_poll(const struct gv_provider_model *model, uint64_t now_ms,
+                           uint64_t interval_ms);
+
 /** The wait that a new session must expect at a peer; 0 for any other provider. What the peer has
- * told runs down with time, as its queue would without arrivals, so the peer is tried again. */
+ * told runs down with time, as its queue would without arrivals. */
 uint64_t gv_provider_wait_ms(const struct gv_provider_model *model, uint64_t wall_ms);
 
 /** "throttled", "quota" or "refused"; "ready" for GV_PAUSE_NONE. */
