@@ -160,6 +160,9 @@ static const struct gv_plan *plan_of(const struct gv_model_plans *plans,
 static bool has_worker(const struct gv_model_plans *plans,
                        const struct gv_model_conditions *conditions, uint32_t option)
 {
+    if (plans->options[option].is_closed) {
+        return false;
+    }
     struct gv_placement_query query = conditions->query;
     query.plan = plan_of(plans, conditions, option);
     query.has_panicked = false;
@@ -233,8 +236,8 @@ static uint32_t find_other(const struct gv_model_plans *plans,
             return i;
         }
     }
-    bool returns =
-        conditions->query.plan->min_context_tokens > 0 && fits_context(plans, conditions, 0, false);
+    bool returns = !plans->options[0].is_closed && conditions->query.plan->min_context_tokens > 0 &&
+                   fits_context(plans, conditions, 0, false);
     return returns ? 0 : plans->current;
 }
 

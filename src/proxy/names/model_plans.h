@@ -17,6 +17,7 @@ struct gv_planned_model {
     struct gv_plan plan; /* owned; empty for the current option, whose plan the caller has */
     struct gv_name_choice choice;    /* choice.model points to `model` */
     char model[GV_WORKER_MODEL_MAX]; /* without the adapter */
+    bool is_closed; /* a reload has taken the model from the caller, so it is never picked */
 };
 
 struct gv_model_plans {

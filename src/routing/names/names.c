@@ -313,8 +313,7 @@ bool gv_names_check(const struct gv_names *names, const char *name, char why[GV_
 
 struct resolution {
     struct path path;
-    uint64_t conversation;
-    bool has_idle; /* targets of weight 0 are followed, too */
+    struct gv_names_query query;
     uint32_t visit_count;
     struct gv_name_choices *choices;
 };
@@ -373,56 +372,65 @@ static void add_choice(struct gv_name_choices *choices, struct gv_name_choice ch
     }
 }
 
+/* Add the models behind `choice`. Returns whether the query allows one of its targets. */
 /* NOLINTNEXTLINE(misc-no-recursion): at most GV_NAMES_DEPTH_MAX deep */
-static void expand(struct resolution *resolution, struct gv_name_choice choice)
+static bool expand(struct resolution *resolution, struct gv_name_choice choice, bool is_fallback)
 {
+    const struct gv_names_query *query = &resolution->query;
     struct path *path = &resolution->path;
     if (resolution->visit_count++ >= VISITS_MAX) {
-        return;
+        return false;
     }
     const struct gv_name_rule *rule = gv_names_find(path->names, gv_slice_text(choice.model));
     if (rule == NULL || path->depth == GV_NAMES_DEPTH_MAX || is_on_path(path, rule)) {
-        add_choice(resolution->choices, choice);
-        return;
+        bool is_allowed = query->allows == NULL || query->allows(query->owner, choice.model);
+        if (is_allowed) {
+            add_choice(resolution->choices, choice);
+        }
+        return is_allowed;
     }
     struct gv_name_choice fallback = {.is_idle = choice.is_idle,
                                       .relieves_from = resolution->choices->count,
                                       .wait_ms = rule->fallback_wait_ms};
     const char *order[GV_NAMES_TARGETS_MAX] = {rule->name};
-    uint32_t count =
-        rule->target_count > 0 ? order_targets(rule, resolution->conversation, order) : 1;
+    uint32_t count = rule->target_count > 0 ? order_targets(rule, query->conversation, order) : 1;
+    bool has_target = false;
     path->rules[path->depth++] = rule;
     for (uint32_t i = 0; i < count; i++) {
         choice.model = order[i];
-        expand(resolution, choice);
+        has_target |= expand(resolution, choice, is_fallback);
     }
-    for (uint32_t i = 0; i < rule->target_count && resolution->has_idle; i++) {
+    for (uint32_t i = 0; i < rule->target_count && query->has_idle; i++) {
         if (rule->targets[i].weight == 0) {
-            expand(resolution,
-                   (struct gv_name_choice){.model = rule->targets[i].name, .is_idle = true});
+            struct gv_name_choice idle = {.model = rule->targets[i].name, .is_idle = true};
+            has_target |= expand(resolution, idle, is_fallback);
         }
     }
-    for (uint32_t i = 0; i < rule->fallback_count; i++) {
+    for (uint32_t i = 0; i < rule->fallback_count && (has_target || is_fallback); i++) {
         fallback.model = rule->fallbacks[i];
-        expand(resolution, fallback);
+        (void)expand(resolution, fallback, true);
     }
     path->depth -= 1;
+    return has_target;
+}
+
+void gv_names_select(const struct gv_names *names, const struct gv_name_rule *rule,
+                     struct gv_names_query query, struct gv_name_choices *choices)
+{
+    struct resolution resolution = {.path = {.names = names}, .query = query, .choices = choices};
+    choices->count = 0;
+    (void)expand(&resolution, (struct gv_name_choice){.model = rule->name}, false);
 }
 
 void gv_names_resolve(const struct gv_names *names, const struct gv_name_rule *rule,
                       uint64_t conversation, struct gv_name_choices *choices)
 {
-    struct resolution resolution = {
-        .path = {.names = names}, .conversation = conversation, .choices = choices};
-    choices->count = 0;
-    expand(&resolution, (struct gv_name_choice){.model = rule->name});
+    gv_names_select(names, rule, (struct gv_names_query){.conversation = conversation}, choices);
     GV_ASSERT(choices->count > 0);
 }
 
 void gv_names_reach(const struct gv_names *names, const struct gv_name_rule *rule,
                     struct gv_name_choices *choices)
 {
-    struct resolution resolution = {.path = {.names = names}, .has_idle = true, .choices = choices};
-    choices->count = 0;
-    expand(&resolution, (struct gv_name_choice){.model = rule->name});
+    gv_names_select(names, rule, (struct gv_names_query){.has_idle = true}, choices);
 }

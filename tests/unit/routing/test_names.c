@@ -154,6 +154,33 @@ static void a_side_is_followed_by_its_fallback_and_then_by_the_other_sides(void)
     gv_names_free(names);
 }
 
+static bool is_among(const void *allowed, const char *model)
+{
+    return strchr(allowed, model[0]) != NULL;
+}
+
+static void a_model_that_is_not_allowed_is_left_out_with_its_fallbacks(void)
+{
+    const struct gv_name_rule rules[] = {
+        {"x", 2, 1, 0, {{"a", GV_NAMES_WEIGHT_MAX}, {"b", 1}}, {"d"}},
+        {"a", 0, 2, 0, {{NULL, 0}}, {"c", "b"}},
+        {"d", 0, 1, 0, {{NULL, 0}}, {"e"}}};
+    static const char *const cases[][2] = {
+        {"abcde", "acbde"}, {"bcde", "bde"}, {"ae", "ae"}, {"cde", ""}, {"", ""}};
+    struct gv_names *names = make(rules, 3);
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct gv_names_query query = {.conversation = 1, .allows = is_among, .owner = cases[i][0]};
+        struct gv_name_choices choices;
+        char text[GV_NAMES_CHOICES_MAX + 1] = "";
+        gv_names_select(names, gv_names_find(names, gv_slice_text("x")), query, &choices);
+        for (uint32_t at = 0; at < choices.count; at++) {
+            text[at] = choices.list[at].model[0];
+        }
+        CU_ASSERT_STRING_EQUAL(text, cases[i][1]);
+    }
+    gv_names_free(names);
+}
+
 static void tangled_rules_resolve_alike_in_any_order(void)
 {
     for (uint64_t seed = 1; seed <= 300; seed++) {
@@ -230,5 +257,6 @@ GV_SUITE("routing/names", GV_CASE(rules_are_checked_on_both_sides_of_each_limit)
          GV_CASE(a_circle_and_a_long_way_are_named),
          GV_CASE(shares_follow_the_weights_and_a_raised_weight_only_attracts),
          GV_CASE(a_side_is_followed_by_its_fallback_and_then_by_the_other_sides),
+         GV_CASE(a_model_that_is_not_allowed_is_left_out_with_its_fallbacks),
          GV_CASE(tangled_rules_resolve_alike_in_any_order),
          GV_CASE(a_view_keeps_its_rules_while_the_registry_changes))

@@ -120,4 +120,18 @@ void gv_names_resolve(const struct gv_names *names, const struct gv_name_rule *r
 void gv_names_reach(const struct gv_names *names, const struct gv_name_rule *rule,
                     struct gv_name_choices *choices);
 
+struct gv_names_query {
+    uint64_t conversation;
+    bool has_idle; /* targets of weight 0 are followed, too */
+    /* May the request use the model of a choice? NULL: it may use all. */
+    bool (*allows)(const void *owner, const char *model);
+    const void *owner;
+};
+
+/** The general form of the two functions above. Models that the query does not allow are left out.
+ * So are the fallbacks of a name without an allowed target, since the request cannot be for that
+ * name. There may be no choice at all. */
+void gv_names_select(const struct gv_names *names, const struct gv_name_rule *rule,
+                     struct gv_names_query query, struct gv_name_choices *choices);
+
 #endif
