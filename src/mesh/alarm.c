@@ -46,6 +46,7 @@ static uint64_t sum_watched(const struct gv_mesh *mesh, enum gv_alarm alarm)
     switch (alarm) {
     case GV_ALARM_CLOCKS_DIFFER:
     case GV_ALARM_OPERATIONS_MISSING:
+    case GV_ALARM_ALONE:
     case GV_ALARM_COUNT:
         return 0;
     case GV_ALARM_QUEUE_OVERFLOWED:
@@ -105,6 +106,8 @@ void gv_alarms_refresh(struct gv_mesh *mesh)
     uint64_t now_ms = gv_mesh_now().now_ms;
     bool on[GV_ALARM_COUNT] = {false};
     check_clocks(mesh, on);
+    on[GV_ALARM_ALONE] = mesh->synced && gv_config_has_seeds(mesh->options.config) &&
+                         gv_gossip_is_alone(mesh->gossip);
     for (unsigned i = 0; i < GV_ALARM_COUNT; i++) {
         uint64_t count = sum_watched(mesh, (enum gv_alarm)i);
         if (count > alarms->counted[i]) {

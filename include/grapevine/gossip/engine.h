@@ -423,6 +423,9 @@ uint64_t gv_gossip_wake_at(const struct gv_gossip *gossip);
 void gv_gossip_seeds(struct gv_gossip *gossip, const struct gv_addr *addrs, size_t count,
                      struct gv_now now);
 
+/** Does it know no other member, although it has or expects seeds other than itself? */
+bool gv_gossip_is_alone(const struct gv_gossip *gossip);
+
 /** A session is open. `session`: a number that the shell never uses again. `outgoing`: we
  * connected. */
 void gv_gossip_opened(struct gv_gossip *gossip, uint64_t session, bool outgoing,

@@ -50,7 +50,8 @@ struct gv_mesh_counters {
     X(DATAGRAMS_DROPPED, "datagrams_dropped",                                                      \
       "datagrams that prove nothing, came twice or could not be sent were dropped in the last "    \
       "minute")                                                                                    \
-    X(STATE_UNWRITTEN, "state_unwritten", "the state directory could not be written lately")
+    X(STATE_UNWRITTEN, "state_unwritten", "the state directory could not be written lately")       \
+    X(ALONE, "alone", "the node has seeds, but has joined no other node")
 
 enum gv_alarm {
 #define GV_ALARM_ID(id, name, text) GV_ALARM_##id,

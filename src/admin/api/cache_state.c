@@ -113,6 +113,9 @@ void gv_cache_state_add(json_t *json, const struct gv_proxy_shared *shared,
     set_reason(json, &belief, is_off, gv_tries_emptied_at(shared->tries, index));
     json_object_set_new(json, "prefix_caching", json_boolean(!belief.is_uncached && !is_off));
     set_number(json, "prefill_bytes_per_s", (uint64_t)(belief.service.prefill_bytes_per_ms * 1000));
+    json_object_set_new(json, "prefill_speed_assumed", json_boolean(!belief.has_prefill_speed));
+    json_object_set_new(json, "capacity_assumed",
+                        json_boolean(belief.is_unsized && !belief.is_sized));
     json_object_set_new(json, "cache_tiers",
                         tiers_json(gv_tries_tiers(shared->tries, index),
                                    gv_tries_worker_capacity(shared->tries, index), &belief));

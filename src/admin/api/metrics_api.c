@@ -68,6 +68,9 @@ GV_METRIC(worker_slowness, GAUGE, "gv_worker_slowness_ratio",
 GV_METRIC(worker_prefill, GAUGE, "gv_worker_prefill_bytes_per_second",
           "Bytes of prompt that a worker's engine computes in a second, as all nodes saw it.",
           .labels = {"worker"});
+GV_METRIC(worker_assumed, GAUGE, "gv_worker_prefill_speed_assumed",
+          "1: no answer has shown the prefill speed of a worker's model yet, so a default is used.",
+          .labels = {"worker"});
 GV_METRIC(tree_blocks, GAUGE, "gv_trie_blocks", "Prompt blocks held, by key.", .labels = {"key"});
 GV_METRIC(tree_entries, GAUGE, "gv_trie_entries", "Live pairs of block and worker, by key.",
           .labels = {"key"});
@@ -198,6 +201,7 @@ static void copy_workers(const struct gv_admin_parts *parts)
         bool is_off = gv_load_is_cache_off(parts->shared->load, worker->index);
         set(&worker_caching, worker->url, NULL, belief.is_uncached || is_off ? 0 : 1);
         set(&worker_slowness, worker->url, NULL, belief.slowness);
+        set(&worker_assumed, worker->url, NULL, !belief.has_prefill_speed);
         set(&worker_prefill, worker->url, NULL, belief.service.prefill_bytes_per_ms * 1000);
         set(&worker_requests, worker->url, "node", load.own_count);
         set(&worker_requests, worker->url, "cluster", (double)load.own_count + load.remote_count);

@@ -311,6 +311,11 @@ bool gv_peer_manager_has_no_seeds(const struct gv_gossip *gossip)
     return true;
 }
 
+bool gv_gossip_is_alone(const struct gv_gossip *gossip)
+{
+    return gv_members_count(gossip) == 1 && !gv_peer_manager_has_no_seeds(gossip);
+}
+
 bool gv_peer_manager_has_tried_seeds(const struct gv_gossip *gossip)
 {
     for (uint32_t i = 0; i < gossip->peer_manager.seed_count; i++) {

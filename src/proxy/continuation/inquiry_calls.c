@@ -12,6 +12,12 @@
 #define STATUS_UNFIT         422u /* the status that is reported for a worker with no working method */
 #define TOKENIZER_TIMEOUT_MS 60000u /* for a question that bypasses the engine's queue */
 
+GV_METRIC(
+    ignored_family, GAUGE, "gv_stream_token_ids_ignored_timestamp_seconds",
+    "When a worker's engine last ignored the token ids with which a stream was to be continued.",
+    .labels = {"worker"}, .shown = GV_SHOWN_ONCE_USED,
+    .remark = "See [engines.md](../engines.md#flags).");
+
 static void on_done(void *owner, const struct gv_http_call_response *response);
 
 static const struct gv_worker *worker_of(const struct gv_request *request)
@@ -67,6 +73,8 @@ static void take_answer(struct gv_request *request, uint16_t status, struct gv_s
                GV_UINT("status", status), GV_STR("request_id", request->client->request_id));
     }
     if (inquiry->has_ignored_ids) {
+        gv_metric_set(GV_CELL(ignored_family, worker != NULL ? worker->url : ""),
+                      (double)gv_clock_wall_ms() / 1000);
         /* Event: The engine has ignored the token ids with which a broken stream was to be
          * continued. Streams of the Messages API are then cut unless they can be replayed, and so
          * are some chats and responses. vLLM always ignores the ids of a prompt with images. */

@@ -15,6 +15,7 @@
  * One thread: the loop of the proxy. The memory of a request that has finished is reused only at
  * the end of the loop's turn, and until then the state machine ignores its events.
  */
+#include "grapevine/proxy/wait_census.h"
 #include "proxy/continuation/inquiry_calls.h"
 #include "proxy/finish/completion.h"
 #include "proxy/finish/ending.h"
@@ -236,6 +237,7 @@ void gv_request_tick(struct gv_request *request, uint64_t now_ms)
     if (gv_receiving_linger(request, now_ms)) {
         return;
     }
+    gv_wait_census_tick(request, now_ms);
     gv_keep_alive_tick(request, now_ms);
     if (gv_queueing_is_waiting(&request->queueing)) {
         if (now_ms >= request->queueing.tick_at_ms) {

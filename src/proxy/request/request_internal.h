@@ -209,6 +209,7 @@ struct gv_request {
     enum gv_problem problem; /* the error that the client got; NONE: none */
     /* Owner: telemetry/ */
     struct gv_trace *trace; /* owned; NULL: the request is not traced */
+    uint64_t census_second; /* in which wait_census.h has last counted it */
 };
 
 static inline uint64_t gv_request_now_ms(const struct gv_request *request)

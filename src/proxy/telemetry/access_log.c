@@ -4,6 +4,7 @@
 #include "grapevine/base/access_output.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/log.h"
+#include "grapevine/proxy/failure_tally.h"
 #include <stdio.h>
 
 #define ENDPOINT_COUNT (GV_ACCESS_LOCAL + 1)
@@ -27,7 +28,7 @@ GV_METRIC(duration_family, HISTOGRAM, "gv_http_request_seconds",
           "Time from a request's last byte to its answer's last byte.", .labels = {"endpoint"},
           GV_METRIC_BOUNDS(gv_metric_seconds_bounds), GV_METRIC_SLOTS(ENDPOINT_COUNT));
 GV_METRIC(first_byte_family, HISTOGRAM, "gv_time_to_first_token_seconds",
-          "Time from a request's last byte to the first body byte of its answer.",
+          "Time from a request's last byte to the first body byte of an answer that is no error.",
           .labels = {"endpoint"}, GV_METRIC_BOUNDS(gv_metric_seconds_bounds),
           GV_METRIC_SLOTS(ENDPOINT_COUNT));
 /* A decision takes microseconds, a wait seconds. */
@@ -121,6 +122,7 @@ static void count(const struct gv_access_record *record)
         gv_metric_add(
             GV_CELL(failures_family, api_label(record->api), gv_access_outcome_name(record)), 1);
     }
+    gv_failure_tally_add(record);
     if (record->skip != GV_SKIP_NONE) {
         gv_metric_add(GV_CELL_AT(skips_family, record->skip, gv_skip_name(record->skip)), 1);
     }
@@ -133,7 +135,7 @@ static void count(const struct gv_access_record *record)
                               record->is_fallback ? "true" : "false"),
                       1);
     }
-    if (record->first_byte_us > 0) {
+    if (record->first_byte_us > 0 && record->status < 400) {
         gv_metric_observe(GV_CELL_AT(first_byte_family, record->api, api_label(record->api)),
                           (double)record->first_byte_us / 1e6);
     }

@@ -42,8 +42,9 @@ void gv_leg_metrics_count(struct gv_request *request, const struct gv_leg *leg)
 void gv_leg_metrics_count_times(struct gv_request *request, const struct gv_leg *leg,
                                 const struct gv_access_record *record)
 {
+    bool has_token = record->first_byte_us > 0 && record->status < 400;
     struct gv_worker_series *series =
-        leg->endpoint != NULL && record->first_byte_us > 0 ? find_series(request, leg) : NULL;
+        leg->endpoint != NULL && has_token ? find_series(request, leg) : NULL;
     if (series == NULL) {
         return;
     }

@@ -183,6 +183,7 @@ static void set_service(struct gv_estimator *estimator, const struct gv_load_pro
     gv_load_note_update(estimator->options.load, estimate->worker->index, own_prefill,
                         estimator->updated_at_ms);
     after->service = gv_service_time_own(&kind, &own->service);
+    after->has_prefill_speed = prefill > 0;
     after->slowness = after->service.token_ms / kind.token_ms;
     if (after->slowness != 1 && own_prefill > 0) {
         after->service.prefill_bytes_per_ms = own_prefill;

@@ -215,6 +215,8 @@ void gv_load_believe(struct gv_load_table *table, uint32_t worker, struct gv_loa
     atomic_store_explicit(&cell->trust_gap, GV_TRUST_FULL - estimate.trust_permille,
                           memory_order_relaxed);
     atomic_store_explicit(&cell->is_uncached, estimate.is_uncached, memory_order_relaxed);
+    atomic_store_explicit(&cell->has_prefill_speed, estimate.has_prefill_speed,
+                          memory_order_relaxed);
     atomic_store_explicit(&cell->is_unsized, estimate.is_unsized, memory_order_relaxed);
     atomic_store_explicit(&cell->is_sized, estimate.is_sized, memory_order_relaxed);
     atomic_store_explicit(&cell->events, (uint8_t)estimate.events, memory_order_relaxed);
@@ -290,6 +292,7 @@ struct gv_load_belief gv_load_belief(const struct gv_load_table *table, uint32_t
         .trust_permille =
             GV_TRUST_FULL - atomic_load_explicit(&cell->trust_gap, memory_order_relaxed),
         .is_uncached = atomic_load_explicit(&cell->is_uncached, memory_order_relaxed),
+        .has_prefill_speed = atomic_load_explicit(&cell->has_prefill_speed, memory_order_relaxed),
         .is_unsized = atomic_load_explicit(&cell->is_unsized, memory_order_relaxed),
         .events = (enum gv_events_state)atomic_load_explicit(&cell->events, memory_order_relaxed),
     };

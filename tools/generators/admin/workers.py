@@ -113,6 +113,8 @@ ROUTING: Members = {
     "capacity_reason": text("Why, and whether the cache was emptied lately."),
     "prefix_caching": flag("False if the engine caches nothing."),
     "prefill_bytes_per_s": integer("How fast the engine computes prompts."),
+    "prefill_speed_assumed": flag("Whether that speed is a default, since no answer has shown it yet."),
+    "capacity_assumed": flag("Whether the size of its cache is a default: neither told nor learnt."),
     "cache_tiers": array(
         record(
             tier=word("device, host, disk"),

@@ -103,6 +103,7 @@ struct gv_load_belief {
     double bytes_per_token; /* average of the prompts of its model */
     uint64_t memory_bytes;  /* its KV memory for running requests, in bytes of prompt; 0: unknown */
     uint32_t trust_permille; /* 1000 x the estimated size of its cache / the reported one */
+    bool has_prefill_speed;  /* that of `service` was measured; else it is assumed */
     bool is_uncached;        /* prefix caching is disabled in its engine */
     bool is_sized;           /* see gv_load_is_sized() */
     bool is_unsized;         /* no capacity is reported; `trust_permille` refers to the default */
