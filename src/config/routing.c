@@ -47,7 +47,8 @@ struct gv_tries_limits gv_config_tries_limits(const struct gv_config *config)
                                     .ghost_percent = GHOST_PERCENT,
                                     .min_age_s = MIN_AGE_S,
                                     .max_ahead_s = MAX_AHEAD_S,
-                                    .sweep_blocks = SWEEP_BLOCKS};
+                                    .sweep_blocks = SWEEP_BLOCKS,
+                                    .sightings_bytes = config->prefill_history_bytes};
 }
 
 struct gv_breaker_limits gv_config_breaker_limits(const struct gv_config *config)

@@ -17,4 +17,12 @@
  */
 struct gv_slice gv_conversation_find(const struct gv_prompt *prompt, struct gv_slice body);
 
+/** The part of the canonical prompt that the turn before should have sent; 0: this is a first turn.
+ * A plain prompt has turns if it ends with a known chat template's marker for an answer. */
+size_t gv_conversation_history_bytes(const struct gv_prompt *prompt);
+
+/** The last bytes of `text`, a canonical prompt or its beginning, as far as they belong to one
+ * message. */
+struct gv_slice gv_conversation_message_end(struct gv_slice text);
+
 #endif

@@ -35,6 +35,17 @@ enum gv_usage_request {
     GV_ASKS_USAGE
 };
 
+/* Where parts of the canonical prompt end. An absent part ends where the one before it does. */
+struct gv_prompt_ends {
+    uint32_t salt;    /* the adapter, the cache salt and the extra key */
+    uint32_t options; /* of the chat template */
+    uint32_t tools;
+    uint32_t system; /* the leading messages of system and developer */
+    /* The messages before the last answer with all its items, such as reasoning and tool calls; 0:
+     * there is no answer. */
+    uint32_t history;
+};
+
 struct gv_prompt {
     struct gv_slice model; /* empty when there is none. Borrowed from the body or, when its escapes
                               had to be decoded, from the reader until its next use */
@@ -58,6 +69,7 @@ struct gv_prompt {
                               the prompt of an earlier request; 0: there is no such message */
     size_t answered_bytes; /* the same part and this message */
     size_t opening_bytes;  /* bytes of `canonical` before the first answer, or all of them */
+    struct gv_prompt_ends ends;
     /* A user message follows the last assistant message, and ends a round of several assistant
      * messages, such as a tool loop. Some chat templates then drop the reasoning of that round. */
     bool ends_round;

@@ -17,6 +17,7 @@
 
 #include "grapevine/base/addr.h"
 #include "grapevine/base/err.h"
+#include "grapevine/base/marks.h"
 #include "grapevine/base/slice.h"
 
 /* Limit of clusters, in bytes with NUL: The name of a node. Beyond: The node does not start. */
@@ -49,6 +50,7 @@ struct gv_gossip_operation {
     const uint64_t *fingerprints;
     uint32_t count;                   /* of fingerprints */
     uint32_t withdrawn, former_stamp; /* withdraw only */
+    struct gv_marks marks;            /* insert and touch only */
 };
 
 /* A part of the live entries: of one key or of all, some of the 256 buckets of each. The bucket of

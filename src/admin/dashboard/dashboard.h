@@ -25,6 +25,12 @@ void gv_dashboard_report(const struct gv_admin_parts *, const struct gv_admin_re
                          struct gv_response *);
 /** The report of this node. A new reference, or NULL. */
 json_t *gv_dashboard_report_json(const struct gv_admin_parts *parts, bool with_history);
+/** Add the causes of prefill to a report, and return it. See prefill_report.h for `window_s`. */
+json_t *gv_dashboard_with_prefill(const struct gv_admin_parts *parts, json_t *report,
+                                  uint32_t window_s);
+/** Read the parameter prefill_secs; 0: it is absent. false: `response` has the refusal. */
+bool gv_dashboard_prefill_window(const struct gv_admin_request *request, uint32_t *window_s,
+                                 struct gv_response *response);
 /** Whether the request has the parameter history=1. */
 bool gv_dashboard_wants_history(const struct gv_admin_request *request);
 /** A JSON string of any bytes, with escapes for invalid and invisible ones. A new reference. */

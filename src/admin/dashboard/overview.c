@@ -8,6 +8,7 @@
 #include "admin/dashboard/recorder.h"
 #include "admin/dashboard/spending.h"
 #include "admin/dashboard/waiting_tenants.h"
+#include "admin/prefill/prefill_report.h"
 #include "grapevine/mesh/model_rules.h"
 #include "grapevine/mesh/view.h"
 
@@ -32,6 +33,7 @@ enum gv_err gv_overview_init(struct gv_overview *overview, const struct gv_admin
     overview->nodes = json_array();
     overview->histories = json_array();
     overview->spending = json_object();
+    overview->prefills = json_array();
     overview->model_times = json_array();
     overview->decisions = json_array();
     overview->failures = json_array();
@@ -44,6 +46,7 @@ void gv_overview_deinit(struct gv_overview *overview)
     json_decref(overview->tenants);
     json_decref(overview->failures);
     json_decref(overview->decisions);
+    json_decref(overview->prefills);
     json_decref(overview->spending);
     json_decref(overview->model_times);
     json_decref(overview->histories);
@@ -133,6 +136,7 @@ static void add_report(struct gv_overview *overview, json_t *node, const char *n
     merge_requests(overview->decisions, json_object_get(report, "decisions"), name, room);
     merge_requests(overview->failures, json_object_get(report, "failures"), name, room);
     json_array_append(overview->histories, json_object_get(report, "history"));
+    json_array_append(overview->prefills, json_object_get(report, "prefill"));
     gv_spending_add(overview->spending, json_object_get(report, "tenants"));
     overview->report_count += 1;
 }
@@ -298,6 +302,8 @@ json_t *gv_overview_json(struct gv_overview *overview)
         gv_token_times_describe(&overview->token_times, !overview->lacks_token_times,
                                 json_object_get(json, "traffic"));
         gv_recorder_describe(overview->parts, overview->histories, json);
+        json_object_set_new(json, "prefill",
+                            gv_prefill_describe(overview->prefills, overview->prefill_window_s));
         gv_spending_describe(overview->spending, shared, json);
         gv_alarms_summarize(json, &overview->per_second);
     }

@@ -27,6 +27,8 @@ struct peer {
 struct peer_list {
     char api_key[GV_API_KEY_BYTES_MAX + 1];
     bool with_history;
+    uint32_t prefill_window_s;
+    char path[sizeof GV_LOCAL_REPORT_PATH + 48]; /* with its query */
     uint32_t count;
     struct peer peers[];
 };
@@ -88,8 +90,10 @@ static void finish(struct gv_fan_out *fan_out, struct gv_response *response)
         const struct peer *peer = &list->peers[i];
         char why[WHY_BYTES] = "";
         if (is_self(fan_out->parts, &peer->member)) {
+            json_t *own = gv_dashboard_report_json(fan_out->parts, list->with_history);
             gv_overview_add(&overview, &peer->member,
-                            gv_dashboard_report_json(fan_out->parts, list->with_history), "");
+                            gv_dashboard_with_prefill(fan_out->parts, own, list->prefill_window_s),
+                            "");
         } else if (peer->why_not_asked != NULL) {
             gv_overview_add(&overview, &peer->member, NULL, peer->why_not_asked);
         } else {
@@ -97,6 +101,7 @@ static void finish(struct gv_fan_out *fan_out, struct gv_response *response)
                             why);
         }
     }
+    overview.prefill_window_s = list->prefill_window_s;
     gv_response_json(response, 200, gv_overview_json(&overview));
     gv_overview_deinit(&overview);
 }
@@ -156,6 +161,10 @@ struct gv_fan_out *gv_dashboard_overview(const struct gv_admin_parts *parts,
                                          struct gv_response *response)
 {
     const struct gv_proxy_shared *shared = parts->shared;
+    uint32_t window_s;
+    if (!gv_dashboard_prefill_window(request, &window_s, response)) {
+        return NULL;
+    }
     struct peer_list *list = list_peers(parts);
     const struct gv_worker **targets =
         list != NULL ? gv_mem_new(GV_MEM_GENERAL, (list->count + 1) * sizeof *targets) : NULL;
@@ -169,10 +178,12 @@ struct gv_fan_out *gv_dashboard_overview(const struct gv_admin_parts *parts,
     bool has_tls = (request->is_from_data_port ? shared->client_tls : parts->tls) != NULL;
     uint32_t count = choose_targets(parts, list, has_tls && key.len > 0, targets);
     list->with_history = gv_dashboard_wants_history(request);
-    const char *path =
-        list->with_history ? GV_LOCAL_REPORT_PATH "?history=1" : GV_LOCAL_REPORT_PATH;
+    list->prefill_window_s = window_s;
+    /* With this precision, 0 has no digit. */
+    (void)snprintf(list->path, sizeof list->path, GV_LOCAL_REPORT_PATH "?history=%d%s%.0u",
+                   list->with_history, window_s > 0 ? "&prefill_secs=" : "", window_s);
     const struct gv_fan_out_plan plan = {.method = "GET",
-                                         .path = path,
+                                         .path = list->path,
                                          .timeout_ms = shared->config->dashboard_timeout_ms,
                                          .finish = finish,
                                          .asks_nodes = true,

@@ -10,6 +10,7 @@
 #include "admin/dashboard/spending.h"
 #include "admin/dashboard/window.h"
 
+#include "admin/prefill/prefill_report.h"
 #include "grapevine/base/encoding.h"
 #include "grapevine/base/metric.h"
 #include "grapevine/mesh/view.h"
@@ -178,9 +179,34 @@ bool gv_dashboard_wants_history(const struct gv_admin_request *request)
     return gv_request_parameter(request, "history", value, sizeof value) && value[0] == '1';
 }
 
+json_t *gv_dashboard_with_prefill(const struct gv_admin_parts *parts, json_t *report,
+                                  uint32_t window_s)
+{
+    if (parts->shared->config->prefill_history_bytes > 0) {
+        json_object_set_new(report, "prefill", gv_prefill_report(window_s, gv_clock_us() / 1000));
+    }
+    return report;
+}
+
+bool gv_dashboard_prefill_window(const struct gv_admin_request *request, uint32_t *window_s,
+                                 struct gv_response *response)
+{
+    char value[8];
+    *window_s = 0;
+    if (gv_request_parameter(request, "prefill_secs", value, sizeof value) &&
+        !gv_prefill_parse_window(value, window_s)) {
+        gv_response_problem(response, GV_PROBLEM_BAD_VALUE, "prefill_secs must be 60, 600 or 3600");
+        return false;
+    }
+    return true;
+}
+
 void gv_dashboard_report(const struct gv_admin_parts *parts, const struct gv_admin_request *request,
                          struct gv_response *response)
 {
-    gv_response_json(response, 200,
-                     gv_dashboard_report_json(parts, gv_dashboard_wants_history(request)));
+    uint32_t window_s;
+    if (gv_dashboard_prefill_window(request, &window_s, response)) {
+        json_t *report = gv_dashboard_report_json(parts, gv_dashboard_wants_history(request));
+        gv_response_json(response, 200, gv_dashboard_with_prefill(parts, report, window_s));
+    }
 }

@@ -4,17 +4,22 @@
 #include "api/request/canonical.h"
 #include "grapevine/http/splice.h"
 
+#define MESSAGE_END_BYTES 240u /* the most that XXH3 hashes on its short path */
+#define CUE_BYTES         64u  /* room for a marker and what follows it, such as "<think>" */
+
+/* How chat templates begin an answer. */
+static const char *const markers[] = {
+    "<|im_start|>assistant", "<|start_header_id|>assistant",
+    "<|start|>assistant",    "<|assistant|>",
+    "<start_of_turn>model",  "[/INST]",
+    "\\nAssistant:",         "<\357\275\234Assistant\357\275\234>",
+};
+
 /* Return a plain prompt up to the chat template's marker for the first answer, the only boundary
  * that stays fixed as a conversation grows. A prefix of fixed length could end inside a shared
  * system prompt, and a traffic split would then send all conversations to the same model. */
 static struct gv_slice before_answer(struct gv_slice text)
 {
-    static const char *const markers[] = {
-        "<|im_start|>assistant", "<|start_header_id|>assistant",
-        "<|start|>assistant",    "<|assistant|>",
-        "<start_of_turn>model",  "[/INST]",
-        "\\nAssistant:",         "<\357\275\234Assistant\357\275\234>",
-    };
     for (size_t i = 0; i < sizeof markers / sizeof markers[0]; i++) {
         const uint8_t *at = gv_slice_find(text, gv_slice_text(markers[i]));
         text.len = at != NULL ? (size_t)(at - text.data) : text.len;
@@ -37,4 +42,51 @@ struct gv_slice gv_conversation_find(const struct gv_prompt *prompt, struct gv_s
     const uint8_t *first = memchr(opening.data, GV_TAG_ROLE, opening.len);
     return first != NULL ? gv_slice_of(first, opening.len - (size_t)(first - opening.data))
                          : before_answer(opening);
+}
+
+static struct gv_slice behind(struct gv_slice text, const uint8_t *at)
+{
+    return gv_slice_of(at, text.len - (size_t)(at - text.data));
+}
+
+static struct gv_slice last_bytes(struct gv_slice text, size_t bytes)
+{
+    return text.len > bytes ? behind(text, text.data + text.len - bytes) : text;
+}
+
+/* The prompt ends with `cue`, which begins with `marker`. The turn before ended with the same. */
+static size_t end_of_earlier_cue(struct gv_slice text, struct gv_slice marker, struct gv_slice cue)
+{
+    size_t end = 0;
+    for (const uint8_t *at = gv_slice_find(text, marker); at != cue.data;
+         at = gv_slice_find(behind(text, at + 1), marker)) {
+        end = (size_t)(at - text.data) + cue.len;
+    }
+    return end;
+}
+
+size_t gv_conversation_history_bytes(const struct gv_prompt *prompt)
+{
+    struct gv_slice text = prompt->canonical;
+    if (prompt->ends.system >= text.len || text.data[prompt->ends.system] != GV_TAG_PROMPT) {
+        return prompt->ends.history;
+    }
+    for (size_t i = 0; i < sizeof markers / sizeof markers[0]; i++) {
+        struct gv_slice marker = gv_slice_text(markers[i]);
+        const uint8_t *cue = gv_slice_find(last_bytes(text, CUE_BYTES), marker);
+        if (cue != NULL) {
+            return end_of_earlier_cue(text, marker, behind(text, cue));
+        }
+    }
+    return 0;
+}
+
+struct gv_slice gv_conversation_message_end(struct gv_slice text)
+{
+    text = last_bytes(text, MESSAGE_END_BYTES);
+    for (const uint8_t *role;
+         text.len > 0 && (role = memchr(text.data, GV_TAG_ROLE, text.len)) != NULL;) {
+        text = behind(text, role + 1);
+    }
+    return text;
 }

@@ -16,7 +16,8 @@ struct message {
     size_t from; /* where the message starts in the canonical prompt */
     struct gv_slice role;
     bool role_written;
-    bool has_text; /* the message has text other than tool results */
+    bool has_text;  /* the message has text other than tool results */
+    bool is_result; /* it is the item of /v1/responses that has a tool's result */
     struct gv_slice name;
     struct gv_slice call_id;
     struct gv_slice reasoning;
@@ -176,6 +177,7 @@ static enum gv_err on_message_member(void *owner, struct gv_slice name, struct g
 {
     struct message *message = owner;
     if (gv_slice_is(name, "content") || gv_slice_is(name, "output")) {
+        message->is_result = gv_slice_is(name, "output");
         return gv_json_kind(value) == GV_JSON_NULL ? GV_OK : read_content(message, value);
     }
     if (gv_slice_is(name, "role")) {
@@ -222,6 +224,22 @@ static void find_opening(struct gv_messages *messages, const struct message *mes
     }
 }
 
+/* Set `instruction_bytes` and `history_bytes`. One answer of /v1/responses has several items. */
+static void find_ends(struct gv_messages *messages, const struct message *message,
+                      bool is_assistant)
+{
+    size_t from = message->from - messages->system_bytes;
+    bool is_answer = is_assistant || (message->role.len == 0 && !message->is_result);
+    if (!messages->has_question) {
+        if (from == messages->instruction_bytes && !is_answer) {
+            messages->instruction_bytes = messages->text->len - messages->system_bytes;
+        }
+    } else if (is_answer && !messages->is_in_answer) {
+        messages->history_bytes = from;
+    }
+    messages->is_in_answer = is_answer;
+}
+
 static enum gv_err on_message(void *owner, struct gv_json_value *value);
 
 /* A list of conversations: they usually begin alike, so the first one is enough for routing. */
@@ -262,7 +280,9 @@ static enum gv_err on_message(void *owner, struct gv_json_value *value)
     if (messages->opening_bytes == 0) {
         find_opening(messages, &message);
     }
-    if (gv_escape_equals(message.role, "assistant")) {
+    bool is_assistant = gv_escape_equals(message.role, "assistant");
+    find_ends(messages, &message, is_assistant);
+    if (is_assistant) {
         messages->answer_from = message.from;
         messages->answer_to = text->len;
         messages->round_answers += 1;
@@ -281,6 +301,8 @@ enum gv_err gv_messages_read(struct gv_messages *messages, struct gv_json_value 
     messages->answer_from = 0;
     messages->answer_to = 0;
     messages->opening_bytes = 0;
+    messages->instruction_bytes = 0;
+    messages->history_bytes = 0;
     messages->has_question = false;
     messages->round_answers = 0;
     messages->batch_size = 0;
@@ -297,6 +319,8 @@ enum gv_err gv_messages_read_input(struct gv_messages *messages, struct gv_json_
     messages->answer_from = 0;
     messages->answer_to = 0;
     messages->opening_bytes = 0;
+    messages->instruction_bytes = 0;
+    messages->history_bytes = 0;
     enum gv_err err = gv_canonical_append(messages->text, GV_TAG_ROLE, gv_slice_text("user"));
     return err == GV_OK ? append_value(messages->text, GV_TAG_TEXT, value) : err;
 }

@@ -18,12 +18,15 @@ struct gv_messages {
     struct gv_buf *text; /* borrowed: the canonical prompt */
     size_t system_bytes; /* of `text`: a system prompt that stands beside the messages; 0: none */
     size_t answer_from, answer_to; /* last assistant message in `text`; equal: there is none */
-    size_t opening_bytes;   /* length of the messages before the first answer; 0: no answer */
-    bool has_question;      /* a user message has been written */
-    uint32_t round_answers; /* assistant messages since the last user message with text */
-    bool ends_round;        /* as in struct gv_prompt */
-    uint32_t batch_size;    /* conversations, of which only the first is written; 0: the
-                               value is one conversation */
+    size_t opening_bytes;     /* length of the messages before the first answer; 0: no answer */
+    size_t instruction_bytes; /* length of the leading messages of system and developer */
+    size_t history_bytes;     /* length of the messages before the last answer; 0: no answer */
+    bool is_in_answer;        /* the last message or item was made by the model */
+    bool has_question;        /* a user message has been written */
+    uint32_t round_answers;   /* assistant messages since the last user message with text */
+    bool ends_round;          /* as in struct gv_prompt */
+    uint32_t batch_size;      /* conversations, of which only the first is written; 0: the
+                                 value is one conversation */
     struct gv_input_size unwritten; /* input not in `text`: other conversations, linked media */
 };
 

@@ -50,8 +50,9 @@ struct reading {
     size_t prompt_bytes;         /* of its normal form */
     uint32_t prompt_index;       /* in the batch */
     enum gv_tag prompt_tag;
-    size_t leading_bytes; /* length of the leading fields in the canonical prompt */
-    size_t written_bytes; /* length of `prompt` and its media in the canonical prompt */
+    size_t leading_bytes;            /* length of the leading fields in the canonical prompt */
+    size_t salt_bytes, option_bytes; /* their parts before the tools; see struct gv_prompt_ends */
+    size_t written_bytes;            /* length of `prompt` and its media in the canonical prompt */
     bool is_background;
     bool is_nested; /* "sampling_params" was found inside "parameters" */
     struct gv_sizing sizing;
@@ -365,6 +366,8 @@ static enum gv_err write_leading(struct reading *reading)
         size_t bytes =
             is_cut ? gv_canonical_bytes(tags[leading], piece) : messages->text->len - before;
         reading->leading_bytes += bytes;
+        reading->salt_bytes += leading < GV_FIELD_EFFORT ? bytes : 0;
+        reading->option_bytes += leading >= GV_FIELD_EFFORT && leading < GV_FIELD_TOOLS ? bytes : 0;
         messages->answer_from += bytes;
         messages->answer_to += bytes;
     }
@@ -488,6 +491,27 @@ static uint32_t batch_size_of(const struct reading *reading)
     return items > 0 ? items : (reading->n > 1 ? reading->n : 0);
 }
 
+/* All are 0 if the text was cut at the limit of its buffer. */
+static struct gv_prompt_ends ends_of(const struct reading *reading)
+{
+    const struct gv_messages *messages = &reading->messages;
+    size_t options = reading->salt_bytes + reading->option_bytes;
+    size_t start = reading->leading_bytes + messages->system_bytes;
+    size_t system = start + messages->instruction_bytes;
+    size_t history = messages->history_bytes > 0 ? start + messages->history_bytes : 0;
+    if (system > messages->text->len || history > messages->text->len) {
+        return (struct gv_prompt_ends){.history = 0};
+    }
+    /* The text before a prompt to be filled in is a leading field, but neither tools nor system. */
+    bool has_prefix = reading->raw[GV_FIELD_PREFIX].data != NULL;
+    return (struct gv_prompt_ends){.salt = (uint32_t)reading->salt_bytes,
+                                   .options = (uint32_t)options,
+                                   .tools =
+                                       (uint32_t)(has_prefix ? options : reading->leading_bytes),
+                                   .system = (uint32_t)(has_prefix ? options : system),
+                                   .history = (uint32_t)history};
+}
+
 static void set_prompt(const struct reading *reading, struct gv_slice body,
                        struct gv_prompt *prompt)
 {
@@ -517,6 +541,7 @@ static void set_prompt(const struct reading *reading, struct gv_slice body,
         .asked_bytes = is_answered ? asked : 0,
         .answered_bytes = is_answered ? answered : 0,
         .opening_bytes = has_opening ? opening : text->len,
+        .ends = ends_of(reading),
         .ends_round = is_answered && reading->messages.ends_round,
     };
 }

@@ -33,6 +33,29 @@ static uint32_t index_of(struct gv_interned *interned, uint64_t round, struct gv
     return interned->dictionary_index;
 }
 
+static bool pack_marks(struct gv_pack *pack, const struct gv_marks *marks, Mesh__TreeOp *op)
+{
+    op->n_marks = 1 + (size_t)marks->count;
+    op->marks = gv_arena_take(pack->arena, op->n_marks * sizeof *op->marks);
+    if (op->marks == NULL) {
+        return false;
+    }
+    op->marks[0] = marks->digests;
+    memcpy(op->marks + 1, marks->list, marks->count * sizeof *op->marks);
+    pack->bytes += 2 + op->n_marks * sizeof *op->marks;
+    return true;
+}
+
+/* A later version may send more marks than this one knows. */
+static struct gv_marks marks_in(const Mesh__TreeOp *op)
+{
+    struct gv_marks marks = {.digests = op->n_marks > 0 ? op->marks[0] : 0};
+    for (size_t i = 1; i < op->n_marks && i <= GV_MARKS_MAX; i++) {
+        marks.list[marks.count++] = op->marks[i];
+    }
+    return marks;
+}
+
 bool gv_pack_add(struct gv_pack *pack, const struct gv_gossip_operation *operation,
                  struct gv_interned *key, struct gv_interned *worker)
 {
@@ -44,6 +67,9 @@ bool gv_pack_add(struct gv_pack *pack, const struct gv_gossip_operation *operati
         return false;
     }
     mesh__tree_op__init(op);
+    if (operation->marks.count > 0 && !pack_marks(pack, &operation->marks, op)) {
+        return false;
+    }
     if (operation->kind == KIND_WITHDRAW) {
         op->kind = MESH__OP_KIND__INSERT;
         op->withdrawn = operation->withdrawn;
@@ -68,7 +94,7 @@ bool gv_operation_is_valid(const struct gv_gossip_operation *operation)
 {
     if (operation->key.len == 0 || operation->key.len > GV_GOSSIP_KEY_MAX ||
         operation->worker.len == 0 || operation->worker.len > GV_GOSSIP_URL_MAX ||
-        operation->count > GV_OPERATION_PRINTS_MAX) {
+        operation->count > GV_OPERATION_PRINTS_MAX || operation->marks.count > GV_MARKS_MAX) {
         return false;
     }
     switch (operation->kind) {
@@ -99,5 +125,6 @@ void gv_operation_in(const Mesh__TreeOp *op, char *const *keys, char *const *wor
                                               .fingerprints = op->fingerprints,
                                               .count = (uint32_t)op->n_fingerprints,
                                               .withdrawn = op->withdrawn,
-                                              .former_stamp = op->former_stamp};
+                                              .former_stamp = op->former_stamp,
+                                              .marks = marks_in(op)};
 }

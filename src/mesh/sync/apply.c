@@ -30,6 +30,7 @@ static bool translate(struct gv_mesh *mesh, const struct gv_gossip_operation *fr
     to->count = from->count;
     to->withdrawn = from->withdrawn;
     to->former_stamp = from->former_stamp;
+    to->marks = from->marks;
     to->fingerprints = from->fingerprints;
     gv_slice_copy_text(from->key, to->key, sizeof to->key);
     return gv_registry_index(mesh->options.registry, from->worker, &to->worker) == GV_OK;

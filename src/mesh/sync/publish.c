@@ -48,6 +48,9 @@ void gv_publish_operation(struct gv_mesh *mesh, const struct gv_operation *opera
         piece.fingerprints = operation->fingerprints + at;
         piece.depth = operation->depth + at;
         piece.parent = at == 0 ? operation->parent : operation->fingerprints[at - 1];
+        if (piece.count == left && gv_operation_is_use(operation)) {
+            piece.marks = operation->marks;
+        }
         publish_piece(mesh, &piece);
     }
 }

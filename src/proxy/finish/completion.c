@@ -4,6 +4,7 @@
 #include "grapevine/base/log.h"
 #include "grapevine/proxy/recent.h"
 #include "grapevine/proxy/usage_totals.h"
+#include "proxy/attribution/prefill_causes.h"
 #include "proxy/client/client_address.h"
 #include "proxy/finish/background.h"
 #include "proxy/finish/billing.h"
@@ -188,6 +189,9 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
     if (gv_background_follow(request, leg, &record)) {
         record.spent = (struct gv_spent){.prompt_tokens = 0};
     }
+    struct gv_attribution attribution;
+    record.attribution =
+        gv_prefill_causes_count(request, &record, &attribution) ? &attribution : NULL;
     gv_access_write(&record);
     gv_leg_metrics_count_times(request, leg, &record);
     add_to_usage_totals(request, &record);

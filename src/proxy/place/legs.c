@@ -5,6 +5,7 @@
 #include "grapevine/base/log.h"
 #include "grapevine/engines/engine.h"
 #include "grapevine/proxy/peer.h"
+#include "proxy/attribution/prefill_causes.h"
 #include "proxy/continuation/stall.h"
 #include "proxy/names/model_plans.h"
 #include "proxy/pd/handover.h"
@@ -453,6 +454,9 @@ enum gv_problem gv_legs_choose(struct gv_request *request,
             request->legs[i].endpoint =
                 hold->reason == GV_HOLD_NONE ? request->legs[i].endpoint : NULL;
             continue;
+        }
+        if (i == 0) {
+            gv_prefill_causes_trace(request, queue_status, reservation);
         }
         record_leg(request, i, choice.workers[i]);
         gv_access_decision(plan->legs[i].pool, &reservation->decision);

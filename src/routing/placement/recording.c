@@ -1,17 +1,28 @@
 /* recording.c - see recording.h. */
 #include "routing/placement/recording.h"
 
-uint32_t gv_recording_add(const struct gv_placement *placement,
-                          const struct gv_reservation *reservation, const char *key,
-                          const uint64_t *chain, uint32_t count)
+#include "grapevine/routing/trie_set/sightings.h"
+
+static uint32_t record(const struct gv_placement *placement,
+                       const struct gv_reservation *reservation, const char *key,
+                       const uint64_t *chain, uint32_t count, struct gv_marks marks)
 {
     struct gv_operation operation;
     if (!gv_tries_record(placement->tries, key, chain, count, reservation->decision.worker,
                          reservation->wall_ms, &operation)) {
         return 0;
     }
+    operation.marks = marks;
+    gv_sightings_note_marks(gv_tries_sightings(placement->tries), &operation);
     placement->publish(placement->owner, &operation);
     return operation.stamp;
+}
+
+uint32_t gv_recording_add(const struct gv_placement *placement,
+                          const struct gv_reservation *reservation, const char *key,
+                          const uint64_t *chain, uint32_t count)
+{
+    return record(placement, reservation, key, chain, count, (struct gv_marks){.count = 0});
 }
 
 void gv_recording_begin(const struct gv_placement *placement, const struct gv_plan_leg *leg,
@@ -22,7 +33,8 @@ void gv_recording_begin(const struct gv_placement *placement, const struct gv_pl
         .withdrawals = gv_tries_withdrawals(placement->tries),
         .emptied_at = gv_tries_emptied_at(placement->tries, reservation->decision.worker),
         .is_in_trie = true};
-    recorded->stamp = gv_recording_add(placement, reservation, leg->key, leg->chain, leg->count);
+    recorded->stamp = record(placement, reservation, leg->key, leg->chain, leg->count,
+                             reservation->provenance.marks);
 }
 
 static void withdraw(const struct gv_placement *placement, const struct gv_plan_leg *leg,

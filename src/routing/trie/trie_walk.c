@@ -52,6 +52,7 @@ static uint32_t make_operation(const struct gv_trie *trie, struct gv_place place
     count = is_placeholder ? 1 : count < room ? count : room;
     gv_run_copy(run, from, count, walk->scratch + overlap);
     operation->kind = is_placeholder ? GV_OPERATION_TOUCH : GV_OPERATION_INSERT;
+    operation->marks = (struct gv_marks){.count = 0};
     operation->worker = span->worker;
     operation->stamp = span->stamp;
     operation->depth = run->depth + from - overlap;

@@ -9,6 +9,7 @@
 
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
+#include "grapevine/routing/trie_set/sightings.h"
 #include "routing/trie_set/tries_internal.h"
 #include <string.h>
 
@@ -40,6 +41,10 @@ enum gv_err gv_tries_new(struct gv_tries_limits limits, struct gv_tries **tries)
     gv_mutex_init(&made->lock);
     gv_mutex_init(&made->sweep_lock);
     enum gv_err err = make_tables(made);
+    if (err == GV_OK && limits.sightings_bytes > 0) {
+        made->sightings = gv_sightings_new(limits.sightings_bytes);
+        err = made->sightings != NULL ? GV_OK : GV_ENOMEM;
+    }
     if (err != GV_OK) {
         gv_tries_free(made);
         return err;
@@ -54,6 +59,7 @@ void gv_tries_free(struct gv_tries *tries)
         return;
     }
     struct gv_mem_budget *budget = &tries->budget;
+    gv_sightings_free(tries->sightings);
     gv_tries_free_table(tries);
     gv_mem_budget_free(budget, (void *)tries->star_watermarks,
                        GV_WORKERS_MAX * sizeof *tries->star_watermarks);
@@ -224,6 +230,22 @@ bool gv_tries_recall(struct gv_tries *tries, const char *key, const uint64_t *ch
     }
     gv_rwlock_unlock(&keyed->lock);
     return hold.count > 0;
+}
+
+uint32_t gv_tries_watermark(struct gv_tries *tries, const char *key, uint32_t worker)
+{
+    uint32_t token = gv_epochs_enter(&tries->epochs);
+    const struct gv_trie *trie = gv_tries_find_inside(tries, key);
+    uint32_t watermark =
+        trie != NULL ? gv_watermark_array_get(gv_watermarks_array(gv_trie_watermarks(trie)), worker)
+                     : UINT32_MAX;
+    gv_epochs_leave(&tries->epochs, token);
+    return watermark;
+}
+
+struct gv_sightings *gv_tries_sightings(const struct gv_tries *tries)
+{
+    return tries->sightings;
 }
 
 /* Prefetch the row of a worker. */
@@ -412,6 +434,9 @@ enum gv_err gv_tries_apply(struct gv_tries *tries, const struct gv_operation *op
         err = apply_to(tries, keyed, operation, wall);
         gv_rwlock_unlock(&keyed->lock);
     }
+    if (err == GV_OK) {
+        gv_sightings_note(tries->sightings, operation);
+    }
     return count_result(tries, err);
 }
 
@@ -492,7 +517,12 @@ bool gv_tries_record(struct gv_tries *tries, const char *key, const uint64_t *ch
         err = apply_to(tries, keyed, operation, gv_stamp_from_wall_ms(wall_ms));
     }
     gv_rwlock_unlock(&keyed->lock);
-    return is_needed && count_result(tries, err) == GV_OK;
+    if (!is_needed || count_result(tries, err) != GV_OK) {
+        return false;
+    }
+    operation->marks = (struct gv_marks){.count = 0};
+    gv_sightings_note(tries->sightings, operation);
+    return true;
 }
 
 bool gv_tries_withdraw(struct gv_tries *tries, const char *key, const uint64_t *chain,

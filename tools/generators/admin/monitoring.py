@@ -19,6 +19,7 @@ from .notation import (
     text,
     word,
 )
+from .prefill import PREFILL, PREFILL_QUERY
 from .requests import KEY, LIMIT, SPENDING
 from .workers import NODE, POOL, URL, WORKING_SET
 
@@ -154,6 +155,7 @@ SCHEMAS: dict[str, Json] = {
         events=array(
             record(age_ms=integer(), level=word("warning, notice, over"), text=text(), count=integer()), "Newest first."
         ),
+        prefill=ref("Prefill"),
         history=Maybe(
             record(
                 "Only with `?history=1`.",
@@ -165,6 +167,7 @@ SCHEMAS: dict[str, Json] = {
             )
         ),
     ),
+    "Prefill": PREFILL,
     "Report": record(
         "One node's part of the overview.",
         format=integer(),
@@ -182,6 +185,7 @@ SCHEMAS: dict[str, Json] = {
         admission=ref("Admission"),
         alarms=ALARMS,
         avoided=array(text(), "Workers whose health checks fail here, or whose circuit breaker is not closed."),
+        prefill=Maybe(foreign("The sums of this node's models and senders, by the cause of prefill.")),
         tenants=mapping(mapping(integer()), "The usage of the 200 heaviest tenants."),
         decisions=array(ref("RecentRequest")),
         failures=array(ref("RecentRequest")),
@@ -216,6 +220,7 @@ PROBES = {
     ),
 }
 
+BAD_WINDOW = Refusal(400, "unsupported_value", "`prefill_secs` has another value.")
 HISTORY = {"history": text("`1` adds `history`.", examples=["1"])}
 
 
@@ -240,10 +245,15 @@ MONITORING = {
         "Get what the dashboard shows",
         ok(ref("Overview")),
         "The node asks the others for their reports, at their `--advertise-url` and with the caller's key.",
-        query=HISTORY,
+        query=HISTORY | PREFILL_QUERY,
+        refusals=(BAD_WINDOW,),
     ),
     "GET /grapevine/v1/report": Operation(
-        "getReport", "Get this node's part of the overview", ok(ref("Report")), query=HISTORY
+        "getReport",
+        "Get this node's part of the overview",
+        ok(ref("Report")),
+        query=HISTORY | PREFILL_QUERY,
+        refusals=(BAD_WINDOW,),
     ),
     "GET /grapevine/v1/openapi.json": Operation(
         "getOpenApi", "Get this description as OpenAPI", ok(foreign("An OpenAPI 3.1 document."))

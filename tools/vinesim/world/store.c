@@ -56,7 +56,8 @@ static void apply(void *owner, const struct gv_gossip_operation *from)
                               .count = from->count,
                               .fingerprints = from->fingerprints,
                               .withdrawn = from->withdrawn,
-                              .former_stamp = from->former_stamp};
+                              .former_stamp = from->former_stamp,
+                              .marks = from->marks};
     (void)gv_slice_copy_text(from->key, to.key, sizeof to.key);
     enum gv_err err =
         to.worker == WORLD_WORKERS_MAX
@@ -109,7 +110,9 @@ struct gv_gossip_operation world_gossip_operation(const struct gv_operation *fro
                                         .fingerprints = from->fingerprints,
                                         .count = from->count,
                                         .withdrawn = withdraws ? from->withdrawn : 0,
-                                        .former_stamp = withdraws ? from->former_stamp : 0};
+                                        .former_stamp = withdraws ? from->former_stamp : 0,
+                                        .marks = gv_operation_is_use(from) ? from->marks
+                                                                           : (struct gv_marks){0}};
 }
 
 static void deep_digest(void *owner, uint8_t digest[16])

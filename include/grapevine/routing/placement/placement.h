@@ -25,6 +25,7 @@
 #define GV_ROUTING_PLACEMENT_H
 
 #include "grapevine/routing/admission/admission.h"
+#include "grapevine/routing/attribution/provenance.h"
 #include "grapevine/routing/fingerprint.h"
 #include "grapevine/routing/health/activity.h"
 #include "grapevine/routing/health/breakers.h"
@@ -107,7 +108,8 @@ struct gv_reservation {
     struct gv_tries_recall
         recall; /* the part of the prompt that the worker was given before; zeros: none */
     struct gv_recorded_prompt recorded;
-    uint64_t uncached_bytes;  /* counted as load until the first output */
+    struct gv_provenance provenance; /* zeros unless gv_provenance_trace() has set it */
+    uint64_t uncached_bytes;         /* counted as load until the first output */
     uint64_t watched_bytes;   /* its part of gv_load.own_watched_bytes, until the first event */
     uint64_t kv_bytes;        /* its part of gv_load.own_kv_bytes, from record to finish */
     uint64_t beside_kv_bytes; /* KV memory of the worker's other requests at the pick */

@@ -8,6 +8,7 @@
 #ifndef GV_ROUTING_PLAN_H
 #define GV_ROUTING_PLAN_H
 
+#include "grapevine/routing/attribution/outline.h"
 #include "grapevine/routing/workers/worker.h"
 
 #define GV_PLAN_LEGS_MAX 2
@@ -35,6 +36,7 @@ struct gv_plan_leg {
     uint32_t asked_count;
     uint64_t *asked; /* owned: fingerprints of the prompt that the last answer in this prompt was
                         made for; NULL: there is no answer in it */
+    struct gv_outline outline;
 };
 
 struct gv_plan {

@@ -18,6 +18,7 @@
 #ifndef GV_ROUTING_OPERATION_H
 #define GV_ROUTING_OPERATION_H
 
+#include "grapevine/base/marks.h"
 #include "grapevine/routing/fingerprint.h"
 #include "grapevine/routing/workers/worker.h"
 
@@ -60,7 +61,14 @@ struct gv_operation {
     const uint64_t *fingerprints; /* borrowed for the call that takes the operation */
     uint32_t withdrawn;           /* WITHDRAW: number of blocks, 1 to depth + count */
     uint32_t former_stamp; /* WITHDRAW: below `stamp`; 0: the worker did not have the blocks */
+    struct gv_marks marks; /* INSERT and TOUCH: for sightings.h; they change no trie */
 };
+
+/** Does the operation say that a worker was given a prompt? */
+static inline bool gv_operation_is_use(const struct gv_operation *operation)
+{
+    return operation->kind == GV_OPERATION_INSERT || operation->kind == GV_OPERATION_TOUCH;
+}
 
 #define GV_STAMP_EPOCH_S UINT64_C(1577836800) /* 2020-01-01 in Unix seconds */
 

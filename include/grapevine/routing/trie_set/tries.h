@@ -26,9 +26,10 @@ struct gv_tries_limits {
     /* Younger entries are never evicted for capacity. If ghosts are kept, they cause no eviction of
      * older entries either. Default 10. */
     uint32_t min_age_s;
-    uint32_t max_ahead_s;  /* stamps further in the future are refused; default 60 */
-    uint32_t sweep_blocks; /* a sweep ends once it has freed as many, unless memory is short; 0: no
-                              limit */
+    uint32_t max_ahead_s;   /* stamps further in the future are refused; default 60 */
+    uint32_t sweep_blocks;  /* a sweep ends once it has freed as many, unless memory is short; 0: no
+                               limit */
+    size_t sightings_bytes; /* for sightings.h, beside `max_bytes`; 0: none are kept */
 };
 
 GV_MUST_USE enum gv_err gv_tries_new(struct gv_tries_limits limits, struct gv_tries **tries);
@@ -73,6 +74,12 @@ bool gv_tries_have_tiers(const struct gv_tries *tries);
 
 /** The stamp at which a worker's entries were last evicted under all keys; 0: never. */
 uint32_t gv_tries_emptied_at(const struct gv_tries *tries, uint32_t worker);
+
+/** The stamp up to which a worker's entries under `key` are evicted, ghosts included. */
+uint32_t gv_tries_watermark(struct gv_tries *tries, const char *key, uint32_t worker);
+
+/** What the operations have left in the longer memory of sightings.h. Borrowed; may be NULL. */
+struct gv_sightings *gv_tries_sightings(const struct gv_tries *tries);
 
 /* The part of a prompt that a worker was given longest ago, and still may have. */
 struct gv_tries_recall {

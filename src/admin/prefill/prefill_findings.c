@@ -1,0 +1,215 @@
+/* prefill_findings.c - see prefill_findings.h. */
+#include "admin/prefill/prefill_findings.h"
+
+#include <stdio.h>
+
+#define EACH_REQUEST_SHARE 0.8 /* first turns change nothing, so "each" is less than all */
+#define OFFSET_STEP_BYTES  256.0
+#define PHRASE_BYTES       64
+
+static const struct {
+    const char *finding, *advice;
+} texts[GV_PREFILL_CAUSE_COUNT] = {
+    [GV_PREFILL_NEW] = {"", ""},
+    [GV_PREFILL_CHANGED_SALT] = {"the cache salt or the adapter changes",
+                                 "keep one cache_salt and one adapter for a whole session"},
+    [GV_PREFILL_CHANGED_OPTIONS] = {"the options change",
+                                    "keep the model, the reasoning effort and chat_template_kwargs "
+                                    "for a whole session; log-probabilities of the prompt also "
+                                    "bypass the cache"},
+    [GV_PREFILL_CHANGED_TOOLS] = {"the tools or their order change",
+                                  "send the same tools in the same order at each turn, and choose "
+                                  "among them with tool_choice"},
+    [GV_PREFILL_CHANGED_SYSTEM] = {"the system prompt changes",
+                                   "move what varies, such as the time or an id, out of the system "
+                                   "prompt and into the newest message"},
+    [GV_PREFILL_CHANGED_MESSAGE] = {"earlier messages are compacted, dropped or edited",
+                                    "only append to a history; if it must be shortened, do that "
+                                    "seldom and by much"},
+    [GV_PREFILL_EVICTED] = {"prompts are evicted before they are used again",
+                            "add engines, KV memory or a cache in host memory, as far as the hits "
+                            "predicted for more memory justify"},
+    [GV_PREFILL_LOAD] =
+        {"prompts go to another worker than the one that has them, to spread the load",
+         "a little of this is normal; otherwise add engines, and check that "
+         "--policy is prefix_cost"},
+    [GV_PREFILL_FAILURE] = {"the workers that had the prompts have failed, restarted or lost their "
+                            "caches",
+                            "`vinectl events` names them; their logs say why"},
+    [GV_PREFILL_DRAIN] =
+        {"the workers that had the prompts were drained or removed",
+         "this ends once each session has moved; `vinectl events` names the workers"},
+    [GV_PREFILL_SUSPENSION] = {"sessions lose their cache while they wait for room",
+                               "add engines or KV memory; a lower --swap-share saves prefill, but "
+                               "lengthens the waits"},
+    [GV_PREFILL_UNEXPLAINED] = {"engines miss prompts that they should have cached",
+                                "run `vinectl doctor`; if prefix caching works, look for clients "
+                                "that bypass Grapevine, or a chat template that rewrites earlier "
+                                "turns"},
+};
+
+static double tokens_of(const struct gv_prefill_sums *sums, enum gv_prefill_cause cause)
+{
+    return sums->of[GV_PREFILL_SUM_TOKENS + cause];
+}
+
+static double total(const double *values, uint32_t count)
+{
+    double sum = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        sum += values[i];
+    }
+    return sum;
+}
+
+double gv_prefill_computed(const struct gv_prefill_sums *sums)
+{
+    return total(&sums->of[GV_PREFILL_SUM_TOKENS], GV_PREFILL_CAUSE_COUNT);
+}
+
+static double prompt_of(const struct gv_prefill_sums *sums)
+{
+    return gv_prefill_computed(sums) + sums->of[GV_PREFILL_SUM_CACHED];
+}
+
+static double ratio(double part, double whole)
+{
+    return whole > 0 ? part / whole : 0;
+}
+
+static json_t *rounded(double value)
+{
+    return json_integer(llround(value));
+}
+
+/* The cause up to `last` that has the most tokens, other than NEW. */
+static enum gv_prefill_cause largest_cause(const struct gv_prefill_sums *sums,
+                                           enum gv_prefill_cause last)
+{
+    enum gv_prefill_cause largest = GV_PREFILL_NEW + 1;
+    for (enum gv_prefill_cause cause = largest; cause <= last; cause++) {
+        largest = tokens_of(sums, cause) > tokens_of(sums, largest) ? cause : largest;
+    }
+    return largest;
+}
+
+/* NEW: no other cause is worth naming. */
+static enum gv_prefill_cause main_cause(const struct gv_prefill_sums *sums)
+{
+    enum gv_prefill_cause cause = largest_cause(sums, GV_PREFILL_CAUSE_COUNT - 1);
+    double share = ratio(tokens_of(sums, cause), gv_prefill_computed(sums));
+    return share >= GV_PREFILL_FINDING_SHARE ? cause : GV_PREFILL_NEW;
+}
+
+static double evicted_age_s(const struct gv_prefill_sums *sums)
+{
+    return ratio(sums->of[GV_PREFILL_SUM_AGES], tokens_of(sums, GV_PREFILL_EVICTED));
+}
+
+/* Say how often a section changes, and where on average. */
+static json_t *change_finding(const struct gv_prefill_sums *sums, enum gv_section section)
+{
+    double changes = sums->of[GV_PREFILL_SUM_CHANGES + section];
+    double requests = sums->of[GV_PREFILL_SUM_REQUESTS];
+    double offset = round(ratio(sums->of[GV_PREFILL_SUM_OFFSETS + section], changes));
+    const char *whose = section == GV_SECTION_SYSTEM ? "its" : "their";
+    char often[PHRASE_BYTES] = "with each request";
+    char where[PHRASE_BYTES] = "";
+    if (changes < EACH_REQUEST_SHARE * requests) {
+        (void)snprintf(often, sizeof often, "in %.0f of %.0f requests", ceil(changes),
+                       ceil(requests));
+    }
+    if (section >= GV_SECTION_TOOLS && offset <= 1024) {
+        (void)snprintf(where, sizeof where, ", within %s first %.0f bytes", whose,
+                       fmax(ceil(offset / OFFSET_STEP_BYTES), 1) * OFFSET_STEP_BYTES);
+    } else if (section >= GV_SECTION_TOOLS) {
+        (void)snprintf(where, sizeof where, ", about %.1f KiB from %s start", offset / 1024, whose);
+    }
+    return json_sprintf("%s %s%s", texts[gv_prefill_cause_of(section)].finding, often, where);
+}
+
+static json_t *finding_of(const struct gv_prefill_sums *sums, enum gv_prefill_cause cause)
+{
+    if (gv_prefill_cause_is_change(cause)) {
+        return change_finding(sums, (enum gv_section)(cause - GV_PREFILL_CHANGED_SALT));
+    }
+    return cause == GV_PREFILL_EVICTED ? json_sprintf("%s, which is after %.0f s on average",
+                                                      texts[cause].finding, evicted_age_s(sums))
+                                       : json_string(texts[cause].finding);
+}
+
+static void set_sums(json_t *json, const struct gv_prefill_sums *sums, enum gv_prefill_cause cause)
+{
+    json_t *causes = json_object();
+    json_int_t cached = llround(sums->of[GV_PREFILL_SUM_CACHED]);
+    json_int_t computed = 0;
+    for (enum gv_prefill_cause i = 0; i < GV_PREFILL_CAUSE_COUNT; i++) {
+        computed += llround(tokens_of(sums, i));
+        json_object_set_new(causes, gv_prefill_cause_name(i), rounded(tokens_of(sums, i)));
+    }
+    json_object_set_new(json, "requests", rounded(ceil(sums->of[GV_PREFILL_SUM_REQUESTS])));
+    json_object_set_new(json, "prompt_tokens", json_integer(cached + computed));
+    json_object_set_new(json, "cached_tokens", json_integer(cached));
+    json_object_set_new(json, "computed_tokens", json_integer(computed));
+    json_object_set_new(json, "estimated_tokens", rounded(sums->of[GV_PREFILL_SUM_ESTIMATED]));
+    json_object_set_new(json, "evicted_age_secs", rounded(evicted_age_s(sums)));
+    json_object_set_new(json, "causes", causes);
+    json_object_set_new(json, "cause",
+                        cause != GV_PREFILL_NEW ? json_string(gv_prefill_cause_name(cause))
+                                                : json_null());
+    json_object_set_new(json, "finding", finding_of(sums, cause));
+    json_object_set_new(json, "advice", json_string(texts[cause].advice));
+}
+
+json_t *gv_prefill_model_json(const char *model, const struct gv_prefill_sums *sums)
+{
+    json_t *json = json_pack("{s:s}", "model", model);
+    json_t *hits = json_object();
+    for (uint32_t i = 0; i < GV_LARGER_CACHES; i++) {
+        double cached = sums->of[GV_PREFILL_SUM_CACHED] + sums->of[GV_PREFILL_SUM_AVOIDABLE + i];
+        json_object_set_new(hits, gv_larger_caches[i].name,
+                            json_real(fmin(ratio(cached, prompt_of(sums)), 1)));
+    }
+    set_sums(json, sums, main_cause(sums));
+    json_object_set_new(json, "hits_with_memory", hits);
+    return json;
+}
+
+/* A sender is called by its tenant, or else by what there is: "curl at 10.0.0.7". */
+static json_t *name_of(const struct gv_prefill_sender *sender)
+{
+    struct gv_slice tenant = sender->names[GV_PREFILL_TENANT];
+    struct gv_slice client = sender->names[GV_PREFILL_CLIENT];
+    struct gv_slice address = sender->names[GV_PREFILL_ADDRESS];
+    if (tenant.len > 0) {
+        return json_stringn((const char *)tenant.data, tenant.len);
+    }
+    return json_sprintf("%.*s%s%.*s", (int)client.len, (const char *)client.data,
+                        client.len > 0 && address.len > 0 ? " at " : "", (int)address.len,
+                        (const char *)address.data);
+}
+
+json_t *gv_prefill_sender_json(const struct gv_prefill_sender *sender,
+                               const struct gv_prefill_sums *sums,
+                               const struct gv_prefill_sums *model_sums)
+{
+    static const char *const members[GV_PREFILL_NAME_COUNT] = {"model", "tenant", "key", "client",
+                                                               "address"};
+    double changed =
+        total(&sums->of[GV_PREFILL_SUM_TOKENS + GV_PREFILL_CHANGED_SALT], GV_SECTION_COUNT);
+    double waste_share = fmin(ratio(changed, gv_prefill_computed(model_sums)), 1);
+    bool is_wasteful =
+        waste_share >= GV_PREFILL_WASTE_SHARE &&
+        changed >= GV_PREFILL_WASTE_SHARE * prompt_of(sums) &&
+        total(&sums->of[GV_PREFILL_SUM_CHANGES], GV_SECTION_COUNT) >= GV_PREFILL_WASTE_REQUESTS;
+    json_t *json = json_pack("{s:o}", "name", name_of(sender));
+    for (uint32_t i = 0; i < GV_PREFILL_NAME_COUNT; i++) {
+        struct gv_slice name = sender->names[i];
+        json_object_set_new(json, members[i], json_stringn((const char *)name.data, name.len));
+    }
+    set_sums(json, sums,
+             is_wasteful ? largest_cause(sums, GV_PREFILL_CHANGED_MESSAGE) : main_cause(sums));
+    json_object_set_new(json, "waste_share", json_real(waste_share));
+    json_object_set_new(json, "is_wasteful", json_boolean(is_wasteful));
+    return json;
+}

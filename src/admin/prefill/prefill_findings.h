@@ -1,0 +1,28 @@
+/*
+ * prefill_findings.h - what the sums of a sender or a model mean, in figures and in words. Pure.
+ */
+#ifndef GV_ADMIN_PREFILL_FINDINGS_H
+#define GV_ADMIN_PREFILL_FINDINGS_H
+
+#include "grapevine/proxy/attribution/prefill_totals.h"
+#include <jansson.h>
+
+/* A cause is named if it has this share of the computed tokens. */
+#define GV_PREFILL_FINDING_SHARE 0.1
+/* A sender is wasteful if its changes cause this share of the model's prefill, and cost it as large
+ * a share of its own prompt tokens, in at least so many requests. An agent that compacts its
+ * history now and then fails the last two tests. */
+#define GV_PREFILL_WASTE_SHARE    0.2
+#define GV_PREFILL_WASTE_REQUESTS 5
+
+/** The tokens of all causes. */
+double gv_prefill_computed(const struct gv_prefill_sums *sums);
+
+/** An item of "models" or "senders" in the overview. The names are printable, also the address. New
+ * references, or NULL. */
+json_t *gv_prefill_model_json(const char *model, const struct gv_prefill_sums *sums);
+json_t *gv_prefill_sender_json(const struct gv_prefill_sender *sender,
+                               const struct gv_prefill_sums *sums,
+                               const struct gv_prefill_sums *model_sums);
+
+#endif

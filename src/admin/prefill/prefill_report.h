@@ -1,0 +1,38 @@
+/*
+ * prefill_report.h - where the prefill of the cluster goes, for the overview and `vinectl cache`.
+ *
+ * Each node reports the sums of its models and of its worst senders
+ * (proxy/attribution/prefill_totals.h). The node that is asked adds the reports up, and
+ * prefill_findings.h says what the sums mean. A report of another node may lack anything. Service
+ * thread.
+ */
+#ifndef GV_ADMIN_PREFILL_REPORT_H
+#define GV_ADMIN_PREFILL_REPORT_H
+
+#include <jansson.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+/* Limit of monitoring: Senders that each node reports to `vinectl cache`, and that it lists.
+ * Beyond: Those with the most repeated prefill are listed; the sums of models have all. */
+#define GV_PREFILL_LISTED 2000u
+/* Limit of monitoring: The same for the dashboard. Beyond: Those with the most repeated prefill are
+ * shown. */
+#define GV_PREFILL_SHOWN 50u
+
+/* `window_s` is the parameter `prefill_secs` of a request. Without it, it is 0, which stands for
+ * the shortest window and the dashboard's number of senders. */
+
+/** Read the value of that parameter. false: it is the length of no window. */
+bool gv_prefill_parse_window(const char *text, uint32_t *window_s);
+
+/** This node's report. A new reference, or NULL. */
+json_t *gv_prefill_report(uint32_t window_s, uint64_t now_ms);
+
+/** The member "prefill" of an overview, from an array of reports. A new reference, or NULL. */
+json_t *gv_prefill_describe(const json_t *reports, uint32_t window_s);
+
+/** The same from this node's report alone, over the shortest window. */
+json_t *gv_prefill_local(uint64_t now_ms);
+
+#endif

@@ -1,0 +1,33 @@
+/* caller.c - see caller.h. */
+#include "grapevine/api/caller.h"
+
+struct gv_slice gv_caller_kind(const struct gv_head *head)
+{
+    struct gv_slice agent = gv_head_find(head, "user-agent");
+    size_t len = 0;
+    while (len < agent.len && len < GV_CALLER_KIND_BYTES && agent.data[len] > ' ' &&
+           agent.data[len] <= '~') {
+        if (agent.data[len] == '/' && len + 1 < agent.len && agent.data[len + 1] >= '0' &&
+            agent.data[len + 1] <= '9') {
+            break;
+        }
+        len += 1;
+    }
+    return gv_slice_of(agent.data, len);
+}
+
+struct gv_slice gv_caller_session(const struct gv_head *head)
+{
+    /* A subagent of Claude Code has a conversation of its own under the session of its parent, so
+     * its id goes first. */
+    static const struct gv_slice names[] = {
+        GV_SLICE("x-claude-code-agent-id"), GV_SLICE("x-claude-code-session-id"),
+        GV_SLICE("x-session-id"), GV_SLICE("session-id"), GV_SLICE("session_id")};
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        struct gv_slice id = gv_head_find(head, (const char *)names[i].data);
+        if (id.len > 0) {
+            return id;
+        }
+    }
+    return gv_slice_of(NULL, 0);
+}

@@ -1,0 +1,75 @@
+/* prefill_causes.c - see prefill_causes.h. */
+#include "proxy/attribution/prefill_causes.h"
+
+#include "grapevine/api/caller.h"
+#include "grapevine/proxy/attribution/prefill_totals.h"
+
+static uint32_t hash_of(const struct gv_placement *placement, struct gv_slice text, uint64_t seed)
+{
+    return text.len > 0 ? (uint32_t)gv_fingerprint_extend(placement->secret, "", seed, text) : 0;
+}
+
+void gv_prefill_causes_trace(const struct gv_request *request,
+                             const struct gv_queue_status *queue_status,
+                             struct gv_reservation *reservation)
+{
+    const struct gv_placement *placement = &request->proxy->placement;
+    const struct gv_plan *plan = &request->plan;
+    uint64_t since_ms = queue_status->since_ms;
+    const struct gv_provenance_query query = {
+        .view = request->proxy->view,
+        .excluded = request->failures.excluded,
+        .excluded_count = request->failures.excluded_count,
+        .tenant = hash_of(placement, request->queueing.tenant, 2),
+        .session = hash_of(placement, gv_caller_session(&request->client->head), 3),
+        .waited_ms =
+            since_ms > 0 && since_ms < reservation->wall_ms ? reservation->wall_ms - since_ms : 0,
+        .may_change_key = request->model_plans != NULL || plan->legs[0].pool != GV_POOL_REGULAR};
+    gv_provenance_trace(placement, plan, &query, reservation);
+}
+
+/* SGLang leaves a count of zero out, so an engine that has once reported cached tokens always does.
+ * The counts of a continued answer are not those of its last worker. */
+static struct gv_placement_answer answer_of(const struct gv_request *request,
+                                            const struct gv_spent *spent)
+{
+    const struct gv_usage *usage = &request->usage;
+    bool is_counted = usage->found[GV_USAGE_PROMPT] && request->continuation.count == 0;
+    bool has_cached = is_counted && (spent->has_cached ||
+                                     gv_load_reports(request->proxy->placement.load,
+                                                     request->legs[0].reservation.decision.worker,
+                                                     request->plan.kind, false));
+    return (struct gv_placement_answer){.prompt_tokens = spent->prompt_tokens,
+                                        .cached_tokens = spent->cached_tokens,
+                                        .has_cached = has_cached};
+}
+
+bool gv_prefill_causes_count(const struct gv_request *request,
+                             const struct gv_access_record *record,
+                             struct gv_attribution *attribution)
+{
+    const struct gv_config *config = request->proxy->shared->config;
+    const struct gv_plan *plan = &request->plan;
+    const struct gv_leg *leg = &request->legs[0];
+    if (config->prefill_history_bytes == 0 || leg->endpoint == NULL || plan->leg_count == 0 ||
+        plan->provider != NULL || record->spent.prompt_tokens == 0 ||
+        record->spent.prompt_tokens > UINT32_MAX ||
+        !(request->legs[plan->leg_count - 1].reader.has_output ||
+          request->continuation.count > 0)) {
+        return false;
+    }
+    const struct gv_placement_answer answer = answer_of(request, &record->spent);
+    gv_attribute(&request->proxy->placement, plan, &leg->reservation, &answer, attribution);
+    struct gv_prefill_sender sender = {
+        {[GV_PREFILL_MODEL] = gv_slice_text(strchr(plan->legs[0].key, ':') + 2),
+         [GV_PREFILL_TENANT] = gv_slice_text(record->tenant),
+         [GV_PREFILL_KEY] = gv_slice_text(record->api_key),
+         [GV_PREFILL_CLIENT] = gv_caller_kind(&request->client->head)}};
+    if (sender.names[GV_PREFILL_TENANT].len == 0) {
+        sender.names[GV_PREFILL_ADDRESS] =
+            gv_slice_of(record->client.ip, record->client.family == 6 ? 16 : record->client.family);
+    }
+    gv_prefill_totals_add(&sender, attribution, config->tenant_metrics_max,
+                          gv_loop_now_ms(request->proxy->loop));
+    return true;
+}
