@@ -349,7 +349,8 @@ void gv_admin_connection_sweep(struct gv_admin_connections *set, uint64_t now_ms
     GV_LIST_EACH(&set->list, at, following)
     {
         struct connection *connection = GV_CONTAINER(at, struct connection, in_list);
-        if (idle_ms == 0 || now_ms - connection->active_at_ms >= idle_ms) {
+        bool is_waiting = connection->fan_out != NULL; /* which has a time limit of its own */
+        if (idle_ms == 0 || (!is_waiting && now_ms - connection->active_at_ms >= idle_ms)) {
             gv_stream_close(connection->stream);
         }
     }

@@ -10,17 +10,25 @@
 
 static void on_answer(void *owner, const struct gv_http_call_response *response);
 
+static void free_state(const struct gv_fan_out_plan *plan)
+{
+    if (plan->deinit != NULL) {
+        plan->deinit(plan->state);
+    }
+    gv_mem_free(GV_MEM_GENERAL, plan->state);
+}
+
 static void free_fan_out(struct gv_fan_out *fan_out)
 {
     gv_list_remove(&fan_out->link);
     for (uint32_t i = 0; i < fan_out->reply_count; i++) {
         gv_buf_deinit(&fan_out->replies[i].body);
     }
+    free_state(&fan_out->plan);
     gv_registry_release(fan_out->parts->shared->registry, fan_out->view);
     gv_mem_free(GV_MEM_GENERAL, fan_out->path);
     gv_buf_deinit(&fan_out->body);
     gv_mem_free(GV_MEM_GENERAL, fan_out->replies);
-    gv_mem_free(GV_MEM_GENERAL, fan_out->plan.state);
     gv_mem_free(GV_MEM_GENERAL, fan_out);
 }
 
@@ -74,7 +82,7 @@ static void respond(struct gv_fan_out *fan_out, struct gv_response *response)
     free_fan_out(fan_out);
 }
 
-static void finish(struct gv_fan_out *fan_out)
+void gv_fan_out_finish(struct gv_fan_out *fan_out)
 {
     struct gv_response response;
     gv_response_init(&response);
@@ -103,7 +111,7 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
     }
     ask_more(fan_out);
     if (fan_out->pending_count == 0 && fan_out->sent_count == fan_out->reply_count) {
-        finish(fan_out);
+        gv_fan_out_finish(fan_out);
     }
 }
 
@@ -124,7 +132,9 @@ static bool copy_plan(struct gv_fan_out *fan_out, const struct gv_fan_out_plan *
 }
 
 static struct gv_fan_out *make(const struct gv_admin_parts *parts,
-                               const struct gv_fan_out_plan *plan, uint32_t count)
+                               const struct gv_fan_out_plan *plan,
+                               const struct gv_registry_view *view, uint32_t count,
+                               struct gv_response *response)
 {
     struct gv_fan_out *fan_out = gv_mem_new(GV_MEM_GENERAL, sizeof *fan_out);
     struct gv_fan_out_reply *replies =
@@ -132,8 +142,12 @@ static struct gv_fan_out *make(const struct gv_admin_parts *parts,
     if (fan_out == NULL || replies == NULL || !copy_plan(fan_out, plan)) {
         gv_mem_free(GV_MEM_GENERAL, fan_out);
         gv_mem_free(GV_MEM_GENERAL, replies);
+        free_state(plan);
+        gv_registry_release(parts->shared->registry, view);
+        gv_response_problem(response, GV_PROBLEM_INTERNAL, "out of memory");
         return NULL;
     }
+    fan_out->view = view;
     fan_out->parts = parts;
     fan_out->replies = replies;
     fan_out->reply_count = count;
@@ -148,14 +162,10 @@ struct gv_fan_out *gv_fan_out_new(const struct gv_admin_parts *parts,
                                   const struct gv_worker *const *workers, uint32_t count,
                                   struct gv_response *response)
 {
-    struct gv_fan_out *fan_out = make(parts, plan, count);
+    struct gv_fan_out *fan_out = make(parts, plan, view, count, response);
     if (fan_out == NULL) {
-        gv_mem_free(GV_MEM_GENERAL, plan->state);
-        gv_registry_release(parts->shared->registry, view);
-        gv_response_problem(response, GV_PROBLEM_INTERNAL, "out of memory");
         return NULL;
     }
-    fan_out->view = view;
     for (uint32_t i = 0; i < count; i++) {
         fan_out->replies[i].fan_out = fan_out;
         fan_out->replies[i].worker = workers[i];
@@ -168,6 +178,14 @@ struct gv_fan_out *gv_fan_out_new(const struct gv_admin_parts *parts,
     plan->finish(fan_out, response); /* there is no worker, or no request could be sent */
     free_fan_out(fan_out);
     return NULL;
+}
+
+struct gv_fan_out *gv_fan_out_defer(const struct gv_admin_parts *parts,
+                                    const struct gv_fan_out_plan *plan,
+                                    const struct gv_registry_view *view,
+                                    struct gv_response *response)
+{
+    return make(parts, plan, view, 0, response);
 }
 
 void gv_fan_out_forget(struct gv_fan_out *fan_out)

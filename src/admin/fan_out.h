@@ -37,6 +37,7 @@ struct gv_fan_out_plan {
     bool is_admin;        /* the path is one for which engines may want --worker-admin-api-key */
     const char *api_key;  /* in place of those of the targets, or NULL; may point into `state` */
     void *state;          /* for `finish`; moved, GV_MEM_GENERAL; may be NULL */
+    void (*deinit)(void *state); /* called before `state` is freed; may be NULL */
 };
 
 struct gv_fan_out {
@@ -70,6 +71,18 @@ struct gv_fan_out *gv_fan_out_new(const struct gv_admin_parts *parts,
                                   const struct gv_registry_view *view,
                                   const struct gv_worker *const *workers, uint32_t count,
                                   struct gv_response *response);
+
+/**
+ * Like gv_fan_out_new(), for a handler that sends its requests itself, and calls
+ * gv_fan_out_finish() later. Of `plan`, only `path`, `finish`, `state` and `deinit` are used.
+ */
+struct gv_fan_out *gv_fan_out_defer(const struct gv_admin_parts *parts,
+                                    const struct gv_fan_out_plan *plan,
+                                    const struct gv_registry_view *view,
+                                    struct gv_response *response);
+
+/** Respond with what the plan's `finish` makes, and free the fan-out. */
+void gv_fan_out_finish(struct gv_fan_out *fan_out);
 
 /** Do not call on_done: its owner is gone. */
 void gv_fan_out_forget(struct gv_fan_out *fan_out);

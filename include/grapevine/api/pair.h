@@ -74,4 +74,26 @@ bool gv_pair_is_unfinished(struct gv_slice answer);
 GV_MUST_USE enum gv_err gv_pair_decode_body(struct gv_slice body, struct gv_slice answer,
                                             struct gv_buf *out);
 
+/* ---- vLLM's MooncakeConnector, which returns no kv_transfer_params ---- */
+
+#define GV_MOONCAKE_PORT          8998u /* of a bootstrap service, unless --prefill says another */
+#define GV_MOONCAKE_QUERY_PATH    "/query"
+#define GV_MOONCAKE_ADDRESS_BYTES 300
+
+/** Write the URL of a prefill worker's bootstrap service. A `port` below 1 is the default one. */
+void gv_pair_mooncake_address(const char *host, int32_t port,
+                              char address[GV_MOONCAKE_ADDRESS_BYTES]);
+
+/** Append the kv_transfer_params for prefill. Errors: as gv_buf_append(). */
+GV_MUST_USE enum gv_err gv_pair_mooncake_params(const char *transfer_id, struct gv_buf *out);
+
+/**
+ * Append what takes the place of prefill's answer in gv_pair_decode_body(). `engines` is the answer
+ * of the bootstrap service at `address`, and `rank` is that of the prefill worker, or -1.
+ * Errors: GV_EINVAL `engines` lacks that rank; those of gv_buf_append().
+ */
+GV_MUST_USE enum gv_err gv_pair_mooncake_answer(const char *transfer_id, const char *address,
+                                                struct gv_slice engines, int32_t rank,
+                                                struct gv_buf *out);
+
 #endif

@@ -61,6 +61,24 @@ struct gv_engine_load_question {
     gv_engine_read_loads_fn read;
 };
 
+/* The flag of an engine's command line that decides whether it has a feature. */
+struct gv_engine_flag {
+    const char *name;    /* NULL: no flag gives this kind the feature */
+    const char *value;   /* an example, quoted for a shell; NULL for a switch */
+    bool must_be_absent; /* the flag turns the feature off */
+};
+
+struct gv_engine_flags {
+    struct gv_engine_flag prefix_cache;
+    struct gv_engine_flag cached_tokens; /* in the usage of answers */
+    struct gv_engine_flag size;          /* the report of the KV cache's capacity */
+    struct gv_engine_flag load;          /* the report of running and waiting requests */
+    struct gv_engine_flag events;        /* KV cache events */
+    struct gv_engine_flag prompt_ids;    /* see `takes_prompt_ids` */
+};
+
+struct gv_abilities;
+
 struct gv_engine {
     const char *name;                           /* the worker's `runtime` */
     const char *owned_by[GV_ENGINE_OWNERS_MAX]; /* in /v1/models; NULL ends */
@@ -96,11 +114,17 @@ struct gv_engine {
     bool ties_usage_options;   /* "continuous_usage_stats" works only with "include_usage" */
     bool may_hide_cached;      /* it reports 0 cached tokens unless started with an option */
     bool takes_rank_field;     /* it needs the rank in the body, besides the header that all get */
+    bool loads_on_demand;      /* a request may load its model, and unload another one */
+    struct gv_engine_flags flags;
 };
 
 /** The row of a worker's runtime. For a name that is in no row, and "", the row of an unknown kind,
  * whose questions identify the kind. */
 const struct gv_engine *gv_engine_find(const char *runtime);
+
+/** What this kind may support to continue an answer (api/resume_methods.h). `is_alone`: the worker
+ * is not part of a prefill/decode pair. */
+struct gv_abilities gv_engine_abilities(const struct gv_engine *engine, bool is_alone);
 
 /** May a request name any model? So it is when all workers have the same one and their kind ignores
  * the name; beside other models, the name chooses the worker. */

@@ -3,6 +3,7 @@
 
 #include "grapevine/base/assert.h"
 #include "grapevine/http/splice.h"
+#include <stdio.h>
 
 bool gv_pair_is_sequential(const char *protocol)
 {
@@ -167,4 +168,38 @@ enum gv_err gv_pair_decode_body(struct gv_slice body, struct gv_slice answer, st
     struct gv_splice_field field = {"kv_transfer_params", gv_slice_text("null")};
     (void)gv_splice_find_set(answer, field.name, &field.value);
     return gv_splice(body, &field, 1, out);
+}
+
+void gv_pair_mooncake_address(const char *host, int32_t port,
+                              char address[GV_MOONCAKE_ADDRESS_BYTES])
+{
+    (void)snprintf(address, GV_MOONCAKE_ADDRESS_BYTES,
+                   strchr(host, ':') != NULL ? "http://[%s]:%u" : "http://%s:%u", host,
+                   port > 0 ? (unsigned)port : GV_MOONCAKE_PORT);
+}
+
+enum gv_err gv_pair_mooncake_params(const char *transfer_id, struct gv_buf *out)
+{
+    return gv_buf_append_format(out,
+                                "{\"do_remote_decode\":true,\"do_remote_prefill\":false,"
+                                "\"transfer_id\":\"gv-%s\"}",
+                                transfer_id);
+}
+
+enum gv_err gv_pair_mooncake_answer(const char *transfer_id, const char *address,
+                                    struct gv_slice engines, int32_t rank, struct gv_buf *out)
+{
+    char name[16];
+    struct gv_slice engine;
+    struct gv_slice id;
+    (void)snprintf(name, sizeof name, "%d", rank < 0 ? 0 : (int)rank);
+    if (!gv_splice_find(engines, name, &engine) || !gv_splice_find(engine, "engine_id", &id) ||
+        id.len <= 2 || id.data[0] != '"') {
+        return GV_EINVAL;
+    }
+    return gv_buf_append_format(out,
+                                "{\"kv_transfer_params\":{\"do_remote_decode\":false,"
+                                "\"do_remote_prefill\":true,\"transfer_id\":\"gv-%s\","
+                                "\"remote_bootstrap_addr\":\"%s\",\"remote_engine_id\":%.*s}}",
+                                transfer_id, address, (int)id.len, (const char *)id.data);
 }

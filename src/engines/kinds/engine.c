@@ -2,6 +2,7 @@
 #include "grapevine/engines/engine.h"
 
 #include "engines/kinds/scrape.h"
+#include "grapevine/api/resume_methods.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -40,6 +41,23 @@ const struct gv_engine *gv_engine_find(const char *runtime)
         }
     }
     return &unknown;
+}
+
+/* A prefill/decode pair cannot continue from token ids, because each question of that method would
+ * need both of its workers. */
+struct gv_abilities gv_engine_abilities(const struct gv_engine *engine, bool is_alone)
+{
+    return (struct gv_abilities){
+        .tokenize_member = engine->tokenize_member,
+        .template_path = engine->template_path,
+        .answers_alone = is_alone,
+        .continues_chat = engine->continues_chat,
+        .continues_reasoning = engine->continues_reasoning,
+        .takes_prompt_ids = is_alone && engine->takes_prompt_ids,
+        .takes_raw_answer = is_alone && engine->takes_raw_answer,
+        .stores_nothing = engine->stores_nothing,
+        .reveals_store = engine->reveals_store,
+    };
 }
 
 bool gv_engines_take_any_model(const struct gv_registry_view *view)

@@ -91,4 +91,6 @@ const struct gv_engine gv_engine_llamacpp = {
     .stops_with_its_port = true,
     .tokenize_member = "content",
     .template_path = "/apply-template",
+    .flags = {.prefix_cache = {.name = "--no-cache-prompt", .must_be_absent = true},
+              .load = {.name = "--metrics"}},
 };

@@ -21,6 +21,7 @@ const struct gv_engine gv_engine_ollama = {
     .owned_by = {"library"},
     .questions = questions,
     .default_tag = ":latest",
+    .loads_on_demand = true,
     .lists_all_models = true,
     .has_no_default_limit = true,
     .stores_nothing = true,

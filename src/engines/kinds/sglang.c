@@ -321,4 +321,10 @@ const struct gv_engine gv_engine_sglang = {
     .tokenize_member = "prompt",
     .may_hide_cached = true,
     .takes_rank_field = true,
+    .flags = {.prefix_cache = {.name = "--disable-radix-cache", .must_be_absent = true},
+              .cached_tokens = {.name = "--enable-cache-report"},
+              .load = {.name = "--enable-metrics"},
+              .events = {.name = "--kv-events-config",
+                         .value = "'{\"publisher\": \"zmq\", \"endpoint\": \"tcp://*:5557\", "
+                                  "\"replay_endpoint\": \"tcp://*:5657\"}'"}},
 };

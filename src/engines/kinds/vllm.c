@@ -291,4 +291,13 @@ const struct gv_engine gv_engine_vllm = {
     .questions = questions,
     .loads = {{"/metrics", read_loads}},
     .sleep_path = "/is_sleeping",
+    .flags = {.prefix_cache = {.name = "--enable-prefix-caching"},
+              .cached_tokens = {.name = "--enable-prompt-tokens-details"},
+              .size = {.name = "--disable-log-stats", .must_be_absent = true},
+              .load = {.name = "--disable-log-stats", .must_be_absent = true},
+              .events = {.name = "--kv-events-config",
+                         .value = "'{\"enable_kv_cache_events\": true, \"publisher\": \"zmq\", "
+                                  "\"endpoint\": \"tcp://*:5557\", "
+                                  "\"replay_endpoint\": \"tcp://*:5657\"}'"},
+              .prompt_ids = {.name = "--enable-prompt-token-ids"}},
 };

@@ -245,24 +245,10 @@ bool gv_continuation_is_complete(const struct gv_request *request, struct gv_sli
 
 /* ---- the next worker ---- */
 
-/* A prefill/decode pair cannot continue from token ids, because each question of that method would
- * need both of its workers. */
 struct gv_abilities gv_continuation_abilities(const struct gv_request *request,
                                               const struct gv_worker *worker)
 {
-    const struct gv_engine *engine = gv_engine_find(worker->runtime);
-    bool is_alone = request->handover == NULL;
-    return (struct gv_abilities){
-        .tokenize_member = engine->tokenize_member,
-        .template_path = engine->template_path,
-        .answers_alone = is_alone,
-        .continues_chat = engine->continues_chat,
-        .continues_reasoning = engine->continues_reasoning,
-        .takes_prompt_ids = is_alone && engine->takes_prompt_ids,
-        .takes_raw_answer = is_alone && engine->takes_raw_answer,
-        .stores_nothing = engine->stores_nothing,
-        .reveals_store = engine->reveals_store,
-    };
+    return gv_engine_abilities(gv_engine_find(worker->runtime), request->handover == NULL);
 }
 
 unsigned gv_continuation_methods(const struct gv_request *request, const struct gv_worker *worker)

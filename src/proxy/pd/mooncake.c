@@ -1,12 +1,11 @@
 /* mooncake.c - see mooncake.h. */
 #include "proxy/pd/mooncake.h"
 
+#include "grapevine/api/pair.h"
 #include "grapevine/base/log.h"
 #include "grapevine/base/mem.h"
-#include "grapevine/http/splice.h"
 #include "grapevine/upstream/http_call.h"
 #include "proxy/request/request_internal.h"
-#include <inttypes.h>
 #include <stdio.h>
 
 #define TIMEOUT_MS   5000u
@@ -24,8 +23,8 @@ struct gv_mooncake_query {
     struct gv_request *request;        /* borrowed; NULL once it has ended */
     struct gv_mooncake_query **holder; /* borrowed: the request's pointer to this query */
     gv_mooncake_fn on_done;
-    int32_t rank;      /* of the prefill worker; -1: it has none */
-    char address[300]; /* of the bootstrap service, as a URL */
+    int32_t rank;                            /* of the prefill worker; -1: it has none */
+    char address[GV_MOONCAKE_ADDRESS_BYTES]; /* of the bootstrap service, as a URL */
 };
 
 bool gv_mooncake_is_used(const struct gv_config *config)
@@ -77,24 +76,10 @@ static const char *transfer_id(const struct gv_request *request)
 
 enum gv_err gv_mooncake_prefill_params(const struct gv_request *request, struct gv_buf *out)
 {
-    return gv_buf_append_format(out,
-                                "{\"do_remote_decode\":true,\"do_remote_prefill\":false,"
-                                "\"transfer_id\":\"gv-%s\"}",
-                                transfer_id(request));
+    return gv_pair_mooncake_params(transfer_id(request), out);
 }
 
 /* ---- which engine is it? ---- */
-
-/* The id of the engine with this rank, as raw JSON. */
-static bool find_engine(const struct gv_mooncake_query *query, struct gv_slice body,
-                        struct gv_slice *id)
-{
-    char rank[16];
-    struct gv_slice engine;
-    snprintf(rank, sizeof rank, "%" PRId32, query->rank < 0 ? 0 : query->rank);
-    return gv_splice_find(body, rank, &engine) && gv_splice_find(engine, "engine_id", id) &&
-           id->len > 2 && id->data[0] == '"';
-}
 
 /* Addresses are for the log, not for clients. */
 static void report_failure(const struct gv_mooncake_query *query, const char *why, uint16_t status)
@@ -116,7 +101,6 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
 {
     struct gv_mooncake_query *query = owner;
     struct gv_request *request = query->request;
-    struct gv_slice id;
     struct gv_buf answer;
     gv_buf_init(&answer, GV_MEM_REQUEST, PARAMS_BYTES);
     if (request == NULL) {
@@ -124,13 +108,9 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
         return;
     }
     *query->holder = NULL;
-    if (response->status != 200 || !find_engine(query, response->body, &id) ||
-        gv_buf_append_format(&answer,
-                             "{\"kv_transfer_params\":{\"do_remote_decode\":false,"
-                             "\"do_remote_prefill\":true,\"transfer_id\":\"gv-%s\","
-                             "\"remote_bootstrap_addr\":\"%s\",\"remote_engine_id\":%.*s}}",
-                             transfer_id(request), query->address, (int)id.len,
-                             (const char *)id.data) != GV_OK) {
+    if (response->status != 200 ||
+        gv_pair_mooncake_answer(transfer_id(request), query->address, response->body, query->rank,
+                                &answer) != GV_OK) {
         gv_buf_clear(&answer);
         report_failure(query, gv_cause_name(response->cause), response->status);
     }
@@ -144,8 +124,7 @@ static int32_t bootstrap_port_of(struct gv_request *request)
     const struct gv_leg *leg = &request->legs[GV_LEG_PREFILL];
     const struct gv_worker *worker =
         gv_registry_find(gv_proxy_view(request->proxy), gv_slice_text(leg->endpoint->url));
-    return worker != NULL && worker->bootstrap_port > 0 ? worker->bootstrap_port
-                                                        : (int32_t)GV_MOONCAKE_PORT;
+    return worker != NULL ? worker->bootstrap_port : -1;
 }
 
 bool gv_mooncake_ask(struct gv_request *request, struct gv_mooncake_query **holder,
@@ -157,19 +136,17 @@ bool gv_mooncake_ask(struct gv_request *request, struct gv_mooncake_query **hold
     struct gv_mooncake_query *query = gv_mem_new(GV_MEM_NET, sizeof *query);
     enum gv_err err = query == NULL ? GV_ENOMEM : GV_OK;
     if (err == GV_OK) {
-        bool is_v6 = strchr(uri->host, ':') != NULL;
         gv_list_init(&query->link);
         query->request = request;
         query->on_done = on_done;
         query->rank = uri->dp_rank;
-        snprintf(query->address, sizeof query->address, is_v6 ? "http://[%s]:%u" : "http://%s:%u",
-                 uri->host, (unsigned)bootstrap_port_of(request));
+        gv_pair_mooncake_address(uri->host, bootstrap_port_of(request), query->address);
         struct gv_worker service = {.index = leg->worker, .engine = leg->worker};
         snprintf(service.url, sizeof service.url, "%s", query->address);
         err = gv_http_client_call(mooncake->client, &(struct gv_http_call_request){
                                                         .worker = &service,
                                                         .method = "GET",
-                                                        .path = "/query",
+                                                        .path = GV_MOONCAKE_QUERY_PATH,
                                                         .body_max_bytes = ANSWER_BYTES,
                                                         .timeout_ms = TIMEOUT_MS,
                                                         .on_done = on_answer,

@@ -17,8 +17,6 @@
 #include "grapevine/base/buf.h"
 #include "proxy/proxy_internal.h"
 
-#define GV_MOONCAKE_PORT 8998u /* of a bootstrap service, unless --prefill says another */
-
 struct gv_mooncake;
 struct gv_mooncake_query;
 

@@ -1,6 +1,7 @@
 /*
  * status.c - vinectl status: the whole cluster on one screen, and a verdict.
  */
+#include "vinectl/clocks.h"
 #include "vinectl/commands/diff.h"
 #include "vinectl/commands/differences.h"
 #include "vinectl/overview.h"
@@ -99,25 +100,8 @@ static void append(char *text, size_t size, const char *more)
 static void find_wrong_clocks(const struct answers *answers, struct summary *summary)
 {
     for (size_t i = 0; i < answers->count; i++) {
-        size_t asked = 0;
-        size_t off = 0;
-        json_int_t offset_ms = 0;
-        for (size_t j = 0; j < answers->count; j++) {
-            size_t at;
-            json_t *member;
-            json_array_foreach(json_object_get(answers->items[j].json, "members"), at, member)
-            {
-                const json_t *offset = json_object_get(member, "clock_offset_ms");
-                if (offset != NULL &&
-                    strcmp(text_of(member, "name"), answers->items[i].node) == 0) {
-                    asked += 1;
-                    off += flag_of(member, "clock_off");
-                    offset_ms =
-                        flag_of(member, "clock_off") ? json_integer_value(offset) : offset_ms;
-                }
-            }
-        }
-        if (off > 0 && 2 * off > asked) {
+        json_int_t offset_ms;
+        if (clock_is_wrong(answers, answers->items[i].node, &offset_ms)) {
             char text[100];
             snprintf(text, sizeof text, "%s by %+.0f s", answers->items[i].node,
                      (double)offset_ms / 1000);
