@@ -235,6 +235,7 @@ json_t *gv_fan_out_reply_answer(const struct gv_fan_out_reply *reply)
 enum gv_err gv_fan_outs_open(struct gv_fan_outs *fan_outs, struct gv_loop *loop,
                              const struct gv_proxy_shared *shared)
 {
+    fan_outs->loop = loop;
     gv_list_init(&fan_outs->list);
     enum gv_err err =
         gv_http_client_open(loop, shared->config, shared->worker_tls, &fan_outs->client);

@@ -57,6 +57,7 @@ struct gv_fan_out {
 };
 
 struct gv_fan_outs {
+    struct gv_loop *loop;               /* borrowed */
     struct gv_http_client *client;      /* owned */
     struct gv_http_client *node_client; /* owned; a client tells its targets apart by number */
     struct gv_list list;                /* of struct gv_fan_out; owned */

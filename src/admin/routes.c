@@ -10,6 +10,7 @@
 #include "admin/audit.h"
 #include "admin/auth.h"
 #include "admin/dashboard/dashboard.h"
+#include "admin/doctor/doctor.h"
 #include "admin/fan_out.h"
 #include "grapevine/admin/server.h"
 #include "grapevine/api/path.h"
@@ -65,6 +66,8 @@ static const struct route routes[] = {
     LOCAL(GET, "/grapevine/v1/queues", READ, gv_queue_state_get),
     LOCAL(GET, "/grapevine/v1/tenants", READ, gv_tenants_api_get),
     LOCAL(GET, "/grapevine/v1/digest", READ, gv_cluster_api_digest),
+    LOCAL(GET, "/grapevine/v1/doctor", READ, gv_doctor_check_node),
+    FAN_OUT(POST, "/grapevine/v1/doctor", READ, gv_doctor_try_engines),
     LOCAL(GET, "/grapevine/v1/keys", READ, gv_keys_api_list),
     LOCAL(POST, "/grapevine/v1/keys/install", CHANGE, gv_keys_api_install),
     LOCAL(POST, "/grapevine/v1/keys/use", CHANGE, gv_keys_api_use),

@@ -24,6 +24,23 @@ static const struct command commands[] = {
      "Saturated models and waiting requests are shown, but do not change the exit code, so no "
      "probe fails because the cluster is busy.\n",
      false, status_command},
+    {"doctor", "[URL|MODEL]", "try the engines and check the nodes; names each missing flag",
+     "One node sends tiny requests to every ready engine, or to those with this URL or model, for "
+     "up to --timeout seconds [60]. All nodes are checked for seeds, clocks, differing options, "
+     "workers that they cannot use, and limits that apply to nobody. Each finding says where it "
+     "is, what is lost, and what to do; -o wide lists more than five places. Nothing is changed or "
+     "billed, and providers get no request.\n"
+     "Engines that behave alike share a row, in which '-' means not tried or not needed.\n"
+     "  KEY  the engine takes the node's API key, or needs none\n"
+     "  CACHE  prefix caching is on\n"
+     "  USAGE  answers say how many tokens were cached\n"
+     "  SIZE, LOAD  the engine reports the size of its KV cache, and its load\n"
+     "  EVENTS  its KV cache events arrive\n"
+     "  HANDOVER  it works in a pair of prefill and decode\n"
+     "  CONTINUES  the APIs in which it continues a broken stream without starting again\n"
+     "Exit: 1 with a finding; otherwise 4 when a node or an engine could not be tried. A note "
+     "changes no exit code.\n",
+     true, doctor_command},
     {"top", "[-o wide]",
      "live traffic of the whole cluster: rates, load, cache hits, times to the first token",
      "Shows the dashboard as text. On a terminal it refreshes until you press q; otherwise it "
@@ -216,8 +233,9 @@ static const struct entry flags[] = {
     {"--key FILE", "https: the private key of that certificate [$GRAPEVINE_KEY]"},
     {"--tls-name NAME", "https: the name to verify in all certificates [$VINECTL_TLS_NAME, else "
                         "the nodes' --cluster-tls-name, else the host of each URL]"},
-    {"--timeout SECONDS", "how long to wait for an answer [5; reload: 60], for wait [60], and for "
-                          "changes to workers [600]"},
+    {"--timeout SECONDS",
+     "how long to wait for an answer [5; doctor, reload: 60], for wait [60], and for "
+     "changes to workers [600]"},
     {"-o, --output FORMAT", "table, wide (all columns) or json [table]"},
     {"-w, --watch", "repeat the command until q or Ctrl-C, also while a node does not answer; not "
                     "for commands that change something"},

@@ -334,7 +334,8 @@ static enum outcome carry_out(struct values *values, struct context *context, co
         return OUTCOME_USAGE;
     }
     if (values->timeout == NULL) {
-        bool is_slow = strcmp(command, "wait") == 0 || strcmp(command, "reload") == 0;
+        bool is_slow = strcmp(command, "wait") == 0 || strcmp(command, "reload") == 0 ||
+                       strcmp(command, "doctor") == 0;
         bool moves_worker = strcmp(command, "workers") == 0 && context->arg_count > 0;
         values->timeout = moves_worker ? "600" : is_slow ? "60" : "5";
     }

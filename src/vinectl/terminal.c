@@ -82,8 +82,10 @@ enum style terminal_style_of(const char *word, size_t len)
 {
     static const char *const words[] = {
         [STYLE_GOOD] = " healthy alive ready yes ",
-        [STYLE_WARNING] = " PARTIAL BREAKER alarms warning suspect pending draining silent ",
-        [STYLE_BAD] = " DEGRADED DOWN PANIC TIMEOUT critical dead not_ready failed failing no ",
+        [STYLE_WARNING] =
+            " PARTIAL BREAKER alarms warning suspect pending draining silent untried ",
+        [STYLE_BAD] =
+            " DEGRADED DOWN FINDING PANIC TIMEOUT critical dead not_ready failed failing no ",
     };
     char wanted[24];
     if (len == 0 || len + 3 > sizeof wanted) {

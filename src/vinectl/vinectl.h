@@ -67,6 +67,7 @@ struct context {
 typedef enum outcome (*command_fn)(const struct context *context);
 
 enum outcome status_command(const struct context *context);
+enum outcome doctor_command(const struct context *context);
 enum outcome top_command(const struct context *context);
 enum outcome events_command(const struct context *context);
 enum outcome nodes_command(const struct context *context);

@@ -87,6 +87,8 @@ static void check_wrong_clock(const char *offset, long offset_ms, const char *wo
     /* The wrong clock is named, and vinectl does not report agreement. */
     CU_ASSERT_EQUAL(gv_hosts_vinectl(&hosts, 0, "status", NULL), 1);
     CU_ASSERT_TRUE(gv_hosts_vinectl_said(words));
+    CU_ASSERT_EQUAL(gv_hosts_vinectl(&hosts, 0, "doctor", NULL), 1);
+    CU_ASSERT_TRUE(gv_hosts_vinectl_said("clock differs"));
     CU_ASSERT_EQUAL(gv_hosts_vinectl(&hosts, 0, "nodes", "--output=wide"), 1);
     CU_ASSERT_EQUAL(gv_hosts_vinectl(&hosts, 0, "diff", NULL), 1);
 

@@ -8,7 +8,7 @@ import json
 import re
 from dataclasses import dataclass
 
-from .admin import cluster, monitoring, requests, workers
+from .admin import cluster, doctor, monitoring, requests, workers
 from .admin.notation import JSON, Json, Operation, Refusal, anything, record, ref, text
 from .admin.page import render
 from .page import SourceError, Tree
@@ -23,6 +23,7 @@ GROUPS = {
     "Configuration": cluster.CONFIGURATION,
     "Cluster keys": cluster.KEYS,
     "Engines": workers.ENGINES,
+    "Diagnosis": doctor.DOCTOR,
     "Probes": monitoring.PROBES,
     "Monitoring": monitoring.MONITORING,
 }
@@ -31,6 +32,7 @@ SCHEMAS = {
     **workers.SCHEMAS,
     **requests.SCHEMAS,
     **cluster.SCHEMAS,
+    **doctor.SCHEMAS,
     **monitoring.SCHEMAS,
     "Error": record(
         "An error in the form of OpenAI's API. The header `X-SMG-Error-Code` repeats the code.",

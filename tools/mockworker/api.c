@@ -237,11 +237,13 @@ static enum gv_err write_cache_config(const struct mock_options *options, uint32
             (unsigned long long)options->engine.host_tokens, (unsigned)rank) != GV_OK) {
         return GV_ENOMEM;
     }
-    return gv_buf_append_format(out,
-                                "vllm:cache_config_info{block_size=\"%u\",engine=\"%u\","
-                                "kv_cache_size_tokens=\"%llu\",num_gpu_blocks=\"%llu\"} 1.0\n",
-                                (unsigned)options->engine.block_tokens, (unsigned)rank,
-                                (unsigned long long)tokens, (unsigned long long)block_count);
+    return gv_buf_append_format(
+        out,
+        "vllm:cache_config_info{block_size=\"%u\",enable_prefix_caching=\"%s\",engine=\"%u\","
+        "kv_cache_size_tokens=\"%llu\",num_gpu_blocks=\"%llu\"} 1.0\n",
+        (unsigned)options->engine.block_tokens,
+        options->engine.batch.cache_tokens > 0 ? "True" : "False", (unsigned)rank,
+        (unsigned long long)tokens, (unsigned long long)block_count);
 }
 
 static void reply_metrics(struct conn *conn)
@@ -251,17 +253,18 @@ static void reply_metrics(struct conn *conn)
     struct gv_buf out;
     gv_buf_init(&out, GV_MEM_BUFFER, 65536);
     enum gv_err err = GV_OK;
-    for (uint32_t i = 0; i < options->dp_size && err == GV_OK; i++) {
+    uint32_t rank_count = options->lacks_stats ? 0 : options->dp_size;
+    for (uint32_t i = 0; i < rank_count && err == GV_OK; i++) {
         err = write_gauges(worker, i, &out);
     }
-    if (err == GV_OK) {
+    if (err == GV_OK && rank_count > 0) {
         bool vllm = options->kind == MOCK_VLLM;
         err = gv_buf_append_format(&out, "%s_total{%s=\"0\",model_name=\"%s\"} %llu\n",
                                    vllm ? "vllm:num_preemptions" : "sglang:num_retracted_requests",
                                    vllm ? "engine" : "dp_rank", options->models[0],
                                    (unsigned long long)worker->engine.sched.preemption_count);
     }
-    for (uint32_t i = 0; i < options->dp_size && err == GV_OK && options->kind == MOCK_VLLM; i++) {
+    for (uint32_t i = 0; i < rank_count && err == GV_OK && options->kind == MOCK_VLLM; i++) {
         err = write_cache_config(options, i, &out);
         err = err == GV_OK ? write_lookups(worker, i, &out) : err;
     }

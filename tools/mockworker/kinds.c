@@ -28,6 +28,10 @@ void kinds_reply_props(struct conn *conn)
 
 void kinds_reply_slots(struct conn *conn)
 {
+    if (conn->worker->mock->options.lacks_slots) {
+        conn_error(conn, 501, "no /slots with --no-slots");
+        return;
+    }
     struct mock_worker *worker = conn->worker;
     worker->used_at_us = gv_clock_us();
     uint32_t running = sched_load(&worker->engine.sched, gv_clock_us()).running;

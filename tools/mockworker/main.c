@@ -95,6 +95,8 @@ static const struct flag flags[] = {
     {"--sleep-idle-ms N", "llamacpp: say that it sleeps when it was idle for so long (never)",
      .u64 = &given.sleep_idle_ms, .max = 3600000},
     {"--metrics", "llamacpp: have /metrics", .on = &given.has_metrics},
+    {"--no-slots", "llamacpp: have no /slots", .on = &given.lacks_slots},
+    {"--disable-log-stats", "vllm: have only the metrics of its process", .on = &given.lacks_stats},
     {"--decode-ms X", "an iteration takes so long: one token for each of them (6.5)",
      .real = &decode_ms},
     {"--per-running-ms X", "and so much longer for each request in it (0.75)",

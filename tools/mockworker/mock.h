@@ -112,7 +112,9 @@ struct mock_options {
     uint32_t template_tokens; /* with which every chat begins */
     uint64_t keep_alive_ms;   /* of silence before a comment in a stream; 0: none */
     uint64_t sleep_idle_ms;   /* llama.cpp; 0: it never sleeps */
-    bool has_metrics;         /* llama.cpp */
+    bool lacks_slots;
+    bool lacks_stats;
+    bool has_metrics; /* llama.cpp */
     bool hangs_on_sigterm;
     bool hides_cached_tokens;
     bool tells_cached_tokens; /* vLLM, as the next two */

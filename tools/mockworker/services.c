@@ -50,7 +50,7 @@ static size_t first_token(struct gv_slice text, size_t *len)
 
 void services_tokenize(struct conn *conn)
 {
-    if (conn->worker->mock->turns.script != NULL) {
+    if (turns_apply_to(conn)) {
         token_paths_tokenize(conn);
         return;
     }
@@ -79,7 +79,7 @@ const char *services_text_name(const struct mock_worker *worker)
 
 void services_detokenize(struct conn *conn)
 {
-    if (conn->worker->mock->turns.script != NULL) {
+    if (turns_apply_to(conn)) {
         token_paths_detokenize(conn);
         return;
     }
@@ -98,7 +98,7 @@ void services_detokenize(struct conn *conn)
 
 void services_count_tokens(struct conn *conn)
 {
-    if (conn->worker->mock->turns.script != NULL) {
+    if (turns_apply_to(conn)) {
         token_paths_count(conn);
         return;
     }

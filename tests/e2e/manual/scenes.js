@@ -33,6 +33,13 @@ const FAULTS = {
     await stage.vinectl('wait', '--for', 'converged');
   },
 
+  async 'missing-flag'(stage) {
+    const flags = [...DEMO_ENGINE, '--kind', 'vllm', '--enable-prompt-tokens-details', '--kv-events', '0'];
+    await stage.startEngines(3, ...flags, '--enable-prompt-token-ids');
+    await stage.startEngines(1, ...flags);
+    await stage.startNodes(3);
+  },
+
   async 'spent-tokens'(stage) {
     await stage.startEngines(2, ...DEMO_ENGINE);
     const [node] = await stage.startNodes(1, '--trust-tenant-header', '--tenant-token-limit', 'acme=1000');

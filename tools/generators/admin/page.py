@@ -29,6 +29,8 @@ def type_of(schema: Json) -> str:
         return f"map of {type_of(schema['additionalProperties'])}"
     kinds = schema.get("type", "any")
     name = " or ".join(kinds) if isinstance(kinds, list) else str(kinds)
+    if "minimum" in schema and "maximum" not in schema:
+        return f"{name}, at least {schema['minimum']:,}"
     return f"{name}, {schema['minimum']:,} to {schema['maximum']:,}" if "minimum" in schema else name
 
 

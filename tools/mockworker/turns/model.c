@@ -55,6 +55,9 @@ static bool has_news(const json_t *messages, const char *text)
 static json_t *make_turn(struct reply *reply, const struct conversation *asked, const char **why)
 {
     const json_t *script = reply->job->worker->mock->turns.script;
+    if (script == NULL && model_demanded_tool(reply->job->body) == NULL) {
+        return json_pack("{s:s}", "content", "A vine grows along the wall, and up to the roof.");
+    }
     if (script == NULL) {
         return json_pack("{s:[{s:s,s:s}]}", "calls", "name", model_demanded_tool(reply->job->body),
                          "arguments", "{\"text\": \"a vine\"}");

@@ -17,9 +17,8 @@ static const struct writer *find_writer(enum gv_api api)
 
 bool reply_is_wanted(const struct job *job)
 {
-    const struct mock *mock = job->worker->mock;
     return find_writer(job->endpoint) != NULL &&
-           (mock->turns.script != NULL || model_demanded_tool(job->body) != NULL);
+           (turns_apply_to(job->conn) || model_demanded_tool(job->body) != NULL);
 }
 
 /* ---- preparing ---- */

@@ -21,6 +21,8 @@
 /** Replace the script by `script`, which is moved. NULL: done; else what is wrong with it. */
 const char *turns_load(struct turns *turns, json_t *script);
 void turns_deinit(struct turns *turns);
+/** Does the request get the template and the tokenizer, in place of lengths by its bytes? */
+bool turns_apply_to(const struct conn *conn);
 /** Answer GET or POST /_mock/turns. */
 void turns_control(struct conn *conn);
 /** Answer POST /_mock/break. */

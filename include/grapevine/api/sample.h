@@ -1,0 +1,25 @@
+/* sample.h - the smallest request of each API that generates text, to try an engine with. Pure. */
+#ifndef GV_API_SAMPLE_H
+#define GV_API_SAMPLE_H
+
+#include "grapevine/api/api.h"
+
+struct gv_sample {
+    const char *model;      /* a JSON string, with its quotes */
+    struct gv_slice prompt; /* JSON-escaped text, without quotes */
+    uint32_t output_tokens; /* the limit of the answer */
+    bool is_stream;
+};
+
+/** Is there a sample of `api`? Every API whose streams can be continued has one. */
+bool gv_sample_exists(enum gv_api api);
+
+/** Return the path to which the sample of `api` is sent. */
+const char *gv_sample_path(enum gv_api api);
+
+/** Append a request with the temperature 0, of which the engine stores nothing. The sample must
+ * exist. Errors: as gv_buf_append(). */
+GV_MUST_USE enum gv_err gv_sample_write(enum gv_api api, const struct gv_sample *sample,
+                                        struct gv_buf *out);
+
+#endif

@@ -1,0 +1,342 @@
+/*
+ * generation.c - gets one short answer from the examined engine; see gv_exam_generate().
+ *
+ * A model without a chat template rejects chats, so a rejected request is repeated in the next API.
+ *
+ * A prefill or decode engine gets a partner from the other pool, and the bodies of api/pair.h. A
+ * failed handover can be the fault of either, so it is reported only if other partners fail too.
+ */
+#include "admin/doctor/exam.h"
+#include "grapevine/api/pair.h"
+#include "grapevine/api/sample.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#define PARTNERS_MAX 3u
+#define RANK_BYTES   16
+
+static void begin(struct gv_exam *exam);
+
+static struct gv_exam_leg *leg_of(struct gv_exam *exam, enum gv_pool pool)
+{
+    return exam->own.worker->pool == pool ? &exam->own : &exam->partner;
+}
+
+static bool has_protocol(const struct gv_exam *exam, const char *protocol)
+{
+    return strcmp(exam->shared->node->config->pd_protocol, protocol) == 0;
+}
+
+static struct gv_buf new_body(void)
+{
+    struct gv_buf body;
+    gv_buf_init(&body, GV_MEM_GENERAL, GV_EXAM_BODY_BYTES);
+    return body;
+}
+
+/* Send `body`, unless writing it has failed with `err`, and free it. */
+static void send_body(struct gv_exam_leg *leg, enum gv_err err, struct gv_buf *body,
+                      gv_exam_answer_fn on_answer)
+{
+    if (gv_exam_can_proceed(leg->exam, err)) {
+        gv_exam_send(leg, gv_sample_path(leg->exam->generation.api), gv_buf_slice(body), on_answer);
+    }
+    gv_buf_deinit(body);
+}
+
+/* Fill `field` with the rank of `leg`. Returns 1, or 0 if the leg has no rank. */
+static size_t write_rank(const struct gv_exam_leg *leg, const char *name, char text[RANK_BYTES],
+                         struct gv_splice_field *field)
+{
+    (void)snprintf(text, RANK_BYTES, "%d", (int)gv_exam_rank(leg));
+    *field = (struct gv_splice_field){name, gv_slice_text(text)};
+    return gv_exam_rank(leg) >= 0 ? 1 : 0;
+}
+
+static struct gv_usage usage_of(const struct gv_exam *exam, struct gv_slice answer)
+{
+    struct gv_usage usage = {.piece_count = 0};
+    gv_usage_feed(&usage, gv_usage_format_of(exam->generation.api), answer);
+    return usage;
+}
+
+/* ---- failures ---- */
+
+/* Keep the first failure, and begin again in the next API. false: there is none. */
+static bool try_next_api(struct gv_exam *exam, const char *failure)
+{
+    struct gv_exam_generation *generation = &exam->generation;
+    if (generation->failure[0] == '\0') {
+        (void)snprintf(generation->failure, sizeof generation->failure, "%s", failure);
+    }
+    /* Only a chat template explains why one API fails and another one works. */
+    if (!gv_api_get(generation->api)->stream->is_templated) {
+        return false;
+    }
+    generation->api += 1;
+    begin(exam);
+    return true;
+}
+
+/* Each engine begins at another partner, so that all of them share the requests. */
+static const struct gv_worker *find_partner(const struct gv_exam *exam)
+{
+    const struct gv_registry_view *view = exam->shared->view;
+    const struct gv_worker *own = exam->own.worker;
+    enum gv_pool pool = own->pool == GV_POOL_PREFILL ? GV_POOL_DECODE : GV_POOL_PREFILL;
+    struct gv_slice model = gv_slice_text(own->model_count > 0 ? own->models[0] : "");
+    uint32_t *places = gv_mem_new(GV_MEM_GENERAL, view->count * sizeof *places);
+    uint32_t count = 0;
+    for (uint32_t i = 0; places != NULL && i < view->count; i++) {
+        const struct gv_worker *worker = &view->workers[i];
+        if (worker->pool == pool && worker->state == GV_WORKER_READY &&
+            gv_worker_serves(worker, model) &&
+            (count == 0 || view->workers[places[count - 1]].engine != worker->engine)) {
+            places[count++] = i;
+        }
+    }
+    uint32_t failed_count = exam->generation.partner_count;
+    const struct gv_worker *partner =
+        failed_count < count && failed_count < PARTNERS_MAX
+            ? &view->workers[places[((uint64_t)own->url_hash + failed_count) % count]]
+            : NULL;
+    gv_mem_free(GV_MEM_GENERAL, places);
+    return partner;
+}
+
+/* Begin again with another partner, or else end with `problem`. `leg` has shown the failure. */
+static void fail_pair(struct gv_exam_leg *leg, enum gv_doctor_problem problem, const char *failure)
+{
+    struct gv_exam *exam = leg->exam;
+    char detail[GV_EXAM_DETAIL_BYTES];
+    exam->generation.partner_count += 1;
+    if (find_partner(exam) != NULL) {
+        begin(exam);
+        return;
+    }
+    (void)snprintf(detail, sizeof detail, "paired with %s; %s: %.400s", exam->partner.worker->url,
+                   leg == &exam->service ? "bootstrap service" : gv_pool_name(leg->worker->pool),
+                   failure);
+    if (problem != GV_DOCTOR_UNTRIED) {
+        gv_exam_record(exam, "handover", false);
+    }
+    gv_exam_end(exam, problem, detail);
+}
+
+/* Is `response` an answer? Otherwise the generation has begun again, or the exam has ended. */
+static bool take_answer(struct gv_exam_leg *leg, const struct gv_http_call_response *response)
+{
+    struct gv_exam *exam = leg->exam;
+    char failure[GV_EXAM_DETAIL_BYTES];
+    uint16_t status = response->status;
+    if (status == 200) {
+        if (leg == &exam->own) {
+            gv_exam_record(exam, "key", true);
+            exam->generation.usage = usage_of(exam, response->body);
+        }
+        return true;
+    }
+    gv_exam_describe(leg, response, failure);
+    if (exam->partner.worker == NULL) {
+        if (!try_next_api(exam, failure)) { /* an engine for embeddings rejects them all */
+            gv_exam_end(exam, status == 500 ? GV_DOCTOR_FAILS : GV_DOCTOR_LEFT_OUT,
+                        exam->generation.failure);
+        }
+    } else if (gv_exam_is_unavailable(response) || status == 401 || status == 403) {
+        fail_pair(leg, GV_DOCTOR_UNTRIED, failure); /* the partner's own exam says what it lacks */
+    } else if (status != 400 || !try_next_api(exam, failure)) {
+        fail_pair(leg, GV_DOCTOR_HANDOVER_FAILS, failure);
+    }
+    return false;
+}
+
+/* ---- one engine, and SGLang's pairs ---- */
+
+static void finish_if_answered(struct gv_exam *exam)
+{
+    if (exam->own.calls.count + exam->partner.calls.count > 0) {
+        return;
+    }
+    if (exam->partner.worker != NULL) {
+        gv_exam_record(exam, "handover", true);
+    }
+    exam->generation.on_done(exam);
+}
+
+static void on_own_answer(struct gv_exam *exam, const struct gv_http_call_response *response)
+{
+    if (take_answer(&exam->own, response)) {
+        finish_if_answered(exam);
+    }
+}
+
+static void on_partner_answer(struct gv_exam *exam, const struct gv_http_call_response *response)
+{
+    if (take_answer(&exam->partner, response)) {
+        finish_if_answered(exam);
+    }
+}
+
+static void send_alone(struct gv_exam *exam)
+{
+    char rank[RANK_BYTES];
+    struct gv_splice_field fields[2];
+    struct gv_buf body = new_body();
+    size_t count = write_rank(&exam->own, "routed_dp_rank", rank, &fields[0]);
+    count += write_rank(&exam->own, "data_parallel_rank", rank, &fields[1]);
+    enum gv_err err = count > 0 && exam->engine->takes_rank_field
+                          ? gv_splice(gv_buf_slice(&exam->body), fields, count, &body)
+                          : gv_buf_append(&body, gv_buf_slice(&exam->body));
+    send_body(&exam->own, err, &body, on_own_answer);
+}
+
+static void send_with_room(struct gv_exam_leg *leg, uint64_t room, gv_exam_answer_fn on_answer)
+{
+    struct gv_exam *exam = leg->exam;
+    const struct gv_exam_leg *prefill = leg_of(exam, GV_POOL_PREFILL);
+    char ranks[2][RANK_BYTES];
+    struct gv_splice_field fields[2];
+    size_t count = write_rank(leg, "routed_dp_rank", ranks[0], &fields[0]);
+    if (leg != prefill) {
+        count += write_rank(prefill, "disagg_prefill_dp_rank", ranks[1], &fields[count]);
+    }
+    const struct gv_pair_bootstrap bootstrap = {
+        .host = prefill->uri.host,
+        .port = gv_engine_cache_bootstrap_port(
+            gv_load_cache(exam->shared->node->load, prefill->worker->index),
+            prefill->worker->bootstrap_port),
+        .rooms = &room,
+        .additions = fields,
+        .addition_count = count};
+    struct gv_buf body = new_body();
+    send_body(leg, gv_pair_body(gv_buf_slice(&exam->body), &bootstrap, &body), &body, on_answer);
+}
+
+/* ---- vLLM's pairs ---- */
+
+/* With a shared store, only the cached tokens of decode show that it has found the prompt. A few do
+ * not, since its own cache may have the beginning of the chat template. */
+static void on_decoded(struct gv_exam *exam, const struct gv_http_call_response *response)
+{
+    struct gv_exam_leg *decode = leg_of(exam, GV_POOL_DECODE);
+    if (!take_answer(decode, response)) {
+        return;
+    }
+    struct gv_usage usage = usage_of(exam, response->body);
+    if (!has_protocol(exam, "vllm-store") ||
+        usage.tokens[GV_USAGE_CACHED] >= exam->generation.word_count / 2) {
+        finish_if_answered(exam);
+    } else if (usage.found[GV_USAGE_CACHED]) {
+        exam->nonce += 1; /* decode has now cached this prompt itself */
+        fail_pair(decode, GV_DOCTOR_NO_HANDOVER, "it did not find the prompt in the store");
+    } else {
+        if (decode == &exam->own) {
+            gv_exam_report(exam, GV_DOCTOR_UNCERTAIN, NULL,
+                           "without cached tokens in its answers, a handover through the store "
+                           "cannot be seen");
+        }
+        exam->generation.on_done(exam);
+    }
+}
+
+static void send_decode(struct gv_exam *exam, struct gv_slice answer)
+{
+    struct gv_buf body = new_body();
+    enum gv_err err = gv_pair_decode_body(gv_buf_slice(&exam->body), answer, &body);
+    send_body(leg_of(exam, GV_POOL_DECODE), err, &body, on_decoded);
+}
+
+static void on_engine_ids(struct gv_exam *exam, const struct gv_http_call_response *response)
+{
+    const struct gv_exam_generation *generation = &exam->generation;
+    struct gv_buf answer = new_body();
+    if (response->status == 200 &&
+        gv_pair_mooncake_answer(generation->transfer_id, generation->service.url, response->body,
+                                gv_exam_rank(leg_of(exam, GV_POOL_PREFILL)), &answer) == GV_OK) {
+        send_decode(exam, gv_buf_slice(&answer));
+    } else {
+        char failure[GV_EXAM_DETAIL_BYTES];
+        gv_exam_describe(&exam->service, response, failure);
+        fail_pair(&exam->service,
+                  response->cause == GV_CAUSE_TIMEOUT ? GV_DOCTOR_UNTRIED
+                                                      : GV_DOCTOR_HANDOVER_FAILS,
+                  failure);
+    }
+    gv_buf_deinit(&answer);
+}
+
+static void on_prefilled(struct gv_exam *exam, const struct gv_http_call_response *response)
+{
+    struct gv_exam_leg *prefill = leg_of(exam, GV_POOL_PREFILL);
+    if (!take_answer(prefill, response)) {
+        return;
+    }
+    bool hands_over = gv_pair_hands_over(response->body);
+    if (!hands_over && !gv_pair_is_unfinished(response->body)) {
+        gv_exam_report(exam, GV_DOCTOR_UNCERTAIN, NULL,
+                       "the answer ended with its first token, so there was nothing to hand over");
+        exam->generation.on_done(exam);
+    } else if (has_protocol(exam, "vllm-mooncake")) {
+        struct gv_worker *service = &exam->generation.service;
+        service->index = prefill->worker->index;
+        service->engine = prefill->worker->index;
+        gv_pair_mooncake_address(prefill->uri.host, prefill->worker->bootstrap_port, service->url);
+        gv_exam_set_worker(&exam->service, service);
+        gv_exam_send(&exam->service, GV_MOONCAKE_QUERY_PATH, gv_slice_of(NULL, 0), on_engine_ids);
+    } else if (!hands_over && has_protocol(exam, "vllm")) {
+        fail_pair(prefill, GV_DOCTOR_NO_HANDOVER, "its answer has no kv_transfer_params");
+    } else {
+        send_decode(exam, response->body);
+    }
+}
+
+static void send_prefill(struct gv_exam *exam, uint64_t transfer_id)
+{
+    struct gv_exam_generation *generation = &exam->generation;
+    struct gv_buf params = new_body();
+    struct gv_buf body = new_body();
+    (void)snprintf(generation->transfer_id, sizeof generation->transfer_id, "%016" PRIx64,
+                   transfer_id);
+    enum gv_err err = has_protocol(exam, "vllm-mooncake")
+                          ? gv_pair_mooncake_params(generation->transfer_id, &params)
+                          : gv_buf_append_text(&params, GV_PAIR_PREFILL_PARAMS);
+    if (err == GV_OK) {
+        err = gv_pair_prefill_body(generation->api, gv_buf_slice(&exam->body),
+                                   gv_buf_slice(&params), &body);
+    }
+    gv_buf_deinit(&params);
+    send_body(leg_of(exam, GV_POOL_PREFILL), err, &body, on_prefilled);
+}
+
+/* ---- the beginning ---- */
+
+static void begin(struct gv_exam *exam)
+{
+    if (!gv_exam_write_sample(exam, exam->generation.api, exam->generation.word_count, false)) {
+        return;
+    }
+    if (exam->own.worker->pool == GV_POOL_REGULAR) {
+        send_alone(exam);
+        return;
+    }
+    uint64_t id;
+    gv_random_bytes(&id, sizeof id);
+    gv_http_calls_cancel(&exam->own.calls); /* it may still wait for a partner that has failed */
+    gv_exam_set_worker(&exam->partner, find_partner(exam));
+    if (exam->partner.worker == NULL) {
+        gv_exam_record(exam, "handover", false);
+        gv_exam_end(exam, GV_DOCTOR_NO_PARTNER, "");
+    } else if (gv_pair_is_sequential(exam->shared->node->config->pd_protocol)) {
+        send_prefill(exam, id);
+    } else {
+        send_with_room(&exam->own, id, on_own_answer);
+        send_with_room(&exam->partner, id, on_partner_answer);
+    }
+}
+
+void gv_exam_generate(struct gv_exam *exam, gv_exam_step_fn on_done)
+{
+    exam->generation.on_done = on_done;
+    begin(exam);
+}

@@ -1,0 +1,112 @@
+/*
+ * metadata_checks.c - asks an engine what the health checks and the polls of its load ask.
+ *
+ * Their results are not used, because they may be from before a restart with other flags, and do
+ * not tell an answer that lacks a fact from one that never came.
+ */
+#include "admin/doctor/exam.h"
+
+#include <stdio.h>
+
+static void get(struct gv_exam *exam, const char *path, gv_exam_answer_fn on_answer)
+{
+    gv_exam_send(&exam->own, path, gv_slice_of(NULL, 0), on_answer);
+}
+
+/* An internal error does not show that the engine lacks the path, so it ends the exam. */
+static bool has_failed(struct gv_exam *exam, const struct gv_http_call_response *response)
+{
+    if (response->status == 500) {
+        char detail[GV_EXAM_DETAIL_BYTES];
+        gv_exam_describe(&exam->own, response, detail);
+        gv_exam_end(exam, GV_DOCTOR_UNTRIED, detail);
+    }
+    return exam->is_done;
+}
+
+static void on_models(struct gv_exam *exam, const struct gv_http_call_response *response)
+{
+    if (response->status == 200) {
+        (void)gv_engine_read_models(&exam->info, response->body);
+    }
+    gv_exam_next(exam);
+}
+
+void gv_exam_read_models(struct gv_exam *exam)
+{
+    get(exam, "/v1/models", on_models);
+}
+
+/* ---- size and ranks ---- */
+
+static void judge_metadata(struct gv_exam *exam)
+{
+    const struct gv_engine_flag *flag = &exam->engine->flags.size;
+    /* Without a flag that could have changed, the size that the node knows still holds. */
+    bool has_size = exam->info.capacity_tokens > 0 ||
+                    (flag->name == NULL && exam->own.worker->capacity_tokens > 0);
+    gv_exam_record(exam, "size", has_size);
+    if (!has_size) {
+        gv_exam_report(exam, GV_DOCTOR_NO_SIZE, flag, "");
+    }
+    if (exam->info.dp_size > 1 && exam->own.uri.dp_rank < 0) {
+        char detail[32];
+        (void)snprintf(detail, sizeof detail, "%u ranks", (unsigned)exam->info.dp_size);
+        gv_exam_report(exam, GV_DOCTOR_RANKS, NULL, detail);
+    }
+    if (exam->engine->loads_on_demand || exam->info.sleep != GV_ENGINE_AWAKE) {
+        gv_exam_end(exam, GV_DOCTOR_LEFT_OUT, "a request could make it load a model");
+    } else {
+        gv_exam_next(exam);
+    }
+}
+
+static void on_metadata(struct gv_exam *exam, const struct gv_http_call_response *response)
+{
+    const struct gv_engine_question *question = &exam->engine->questions[exam->count];
+    if (!has_failed(exam, response)) {
+        bool is_understood = response->status == 200 && question->read(&exam->info, response->body);
+        exam->count += is_understood && question[1].need == GV_ENGINE_UNLESS_UNDERSTOOD ? 2 : 1;
+        gv_exam_check_metadata(exam);
+    }
+}
+
+void gv_exam_check_metadata(struct gv_exam *exam)
+{
+    for (; exam->engine->questions[exam->count].path != NULL; exam->count++) {
+        const struct gv_engine_question *question = &exam->engine->questions[exam->count];
+        if (question->need == GV_ENGINE_ALWAYS || question->need == GV_ENGINE_UNLESS_UNDERSTOOD) {
+            get(exam, question->path, on_metadata);
+            return;
+        }
+    }
+    judge_metadata(exam);
+}
+
+/* ---- load ---- */
+
+static void on_load(struct gv_exam *exam, const struct gv_http_call_response *response)
+{
+    struct gv_engine_load loads[GV_ENGINE_RANKS_MAX];
+    if (response->status == 200 &&
+        exam->engine->loads[exam->count].read(response->body, loads) > 0) {
+        gv_exam_record(exam, "load", true);
+        gv_exam_next(exam);
+    } else if (!has_failed(exam, response)) {
+        exam->count += 1;
+        gv_exam_check_load(exam);
+    }
+}
+
+void gv_exam_check_load(struct gv_exam *exam)
+{
+    if (exam->shared->node->config->load_monitor_interval_ms == 0) {
+        gv_exam_next(exam);
+    } else if (exam->count < GV_ENGINE_LOADS_MAX && exam->engine->loads[exam->count].path != NULL) {
+        get(exam, exam->engine->loads[exam->count].path, on_load);
+    } else {
+        gv_exam_record(exam, "load", false);
+        gv_exam_report(exam, GV_DOCTOR_NO_LOAD, &exam->engine->flags.load, "");
+        gv_exam_next(exam);
+    }
+}

@@ -1,0 +1,149 @@
+/*
+ * node_checks.c - the findings that need no request to an engine. vinectl asks every node for them,
+ * because nodes can differ in their keys and networks.
+ */
+#include "admin/doctor/doctor.h"
+#include "admin/doctor/problems.h"
+#include "grapevine/config/limit_rules.h"
+#include "grapevine/config/tenant.h"
+#include "grapevine/routing/workers/providers.h"
+
+#include <stdio.h>
+
+static void add(json_t *findings, enum gv_doctor_problem problem, const char *subject,
+                const char *detail)
+{
+    json_array_append_new(findings, gv_doctor_describe(problem, NULL, subject, detail));
+}
+
+/* A worker that wants a key stays ready if clients may bring that key. Only its reason shows it. */
+static void check_workers(const struct gv_registry_view *view, json_t *findings)
+{
+    for (uint32_t i = 0; i < view->count; i++) {
+        const struct gv_worker *worker = &view->workers[i];
+        if (worker->state == GV_WORKER_DRAINING) {
+            continue;
+        }
+        if (strstr(worker->reason, "API key") != NULL) {
+            add(findings, GV_DOCTOR_KEY, worker->url,
+                gv_worker_key(worker)[0] != '\0' ? "it refuses the node's key"
+                                                 : "the node has no key for it");
+        } else if (worker->state != GV_WORKER_READY) {
+            add(findings, GV_DOCTOR_NOT_READY, worker->url,
+                worker->reason[0] != '\0' ? worker->reason : gv_worker_state_name(worker->state));
+        }
+    }
+}
+
+/* A request to a provider costs money, so only what it has answered to clients is reported. */
+static void check_providers(const struct gv_providers *providers, json_t *findings)
+{
+    for (uint32_t i = 0; i < gv_providers_model_count(providers); i++) {
+        const struct gv_provider_model *model = providers->models[i];
+        enum gv_provider_pause pause = gv_provider_condition(model, gv_clock_wall_ms()).pause;
+        if (pause == GV_PAUSE_QUOTA || pause == GV_PAUSE_REFUSED) {
+            add(findings, GV_DOCTOR_PROVIDER, model->name,
+                pause == GV_PAUSE_QUOTA ? "the credit is used up"
+                                        : "it refuses the key or the model");
+        }
+    }
+}
+
+/* ---- limits ---- */
+
+/* The names of all models, as the keys of a new object. NULL: a worker may serve any model. */
+static json_t *list_models(const struct gv_registry_view *view)
+{
+    json_t *models = json_object();
+    for (uint32_t i = 0; i < view->count; i++) {
+        const struct gv_worker *worker = &view->workers[i];
+        if (worker->model_count == 0) {
+            json_decref(models);
+            return NULL;
+        }
+        for (uint32_t m = 0; m < worker->model_count; m++) {
+            json_object_set_new_nocheck(models, worker->models[m], json_true());
+        }
+    }
+    for (uint32_t i = 0; i < gv_providers_model_count(view->providers); i++) {
+        json_object_set_new_nocheck(models, view->providers->models[i]->name, json_true());
+    }
+    return models;
+}
+
+static bool has_model(const struct gv_limit_rule *rule, json_t *models)
+{
+    const char *name;
+    json_t *value;
+    if (json_object_size(models) == 0 || json_object_get(models, rule->model) != NULL) {
+        return true;
+    }
+    json_object_foreach(models, name, value)
+    {
+        if (rule->is_prefix && gv_slice_starts_with(gv_slice_text(name), rule->model)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The names that a limit can have to reach a caller with a key, as the keys of a new object. */
+static json_t *list_tenants(const struct gv_config *config)
+{
+    json_t *tenants = json_object();
+    for (size_t i = 0; i < config->tenant_api_keys.count; i++) {
+        char name[GV_TENANT_NAME_MAX];
+        struct gv_slice key;
+        if (gv_tenant_key_parse(config->tenant_api_keys.items[i], name, &key)) {
+            json_object_set_new_nocheck(tenants, name, json_true());
+            json_object_set_new(tenants, GV_LIMIT_DEFAULT, json_true());
+        }
+    }
+    return tenants;
+}
+
+static void check_limits(const struct gv_config *config, const struct gv_registry_view *view,
+                         json_t *findings)
+{
+    json_t *models = list_models(view);
+    json_t *tenants = list_tenants(config);
+    char last[GV_TENANT_NAME_MAX + GV_LIMIT_MODEL_MAX + 32] = "";
+    for (size_t i = 0; i < config->limit_rule_count; i++) {
+        const struct gv_limit_rule *rule = &config->limit_rules[i];
+        enum gv_doctor_problem problem = GV_DOCTOR_LIMIT_WITHOUT_TENANT;
+        char subject[sizeof last];
+        if (!config->trust_tenant_header && json_object_get(tenants, rule->tenant) == NULL) {
+            (void)snprintf(subject, sizeof subject, "tenant %s", rule->tenant);
+        } else if (!has_model(rule, models)) {
+            problem = GV_DOCTOR_LIMIT_WITHOUT_MODEL;
+            (void)snprintf(subject, sizeof subject, "tenant %s, model %s%s", rule->tenant,
+                           rule->model, rule->is_prefix ? "*" : "");
+        } else {
+            continue;
+        }
+        if (strcmp(subject, last) != 0) { /* the rules are sorted, and each unit has its own */
+            add(findings, problem, subject, "");
+            memcpy(last, subject, strlen(subject) + 1);
+        }
+    }
+    json_decref(tenants);
+    json_decref(models);
+}
+
+void gv_doctor_check_node(const struct gv_admin_parts *parts,
+                          const struct gv_admin_request *request, struct gv_response *response)
+{
+    (void)request;
+    const struct gv_proxy_shared *shared = parts->shared;
+    const struct gv_registry_view *view = gv_registry_acquire(shared->registry);
+    json_t *findings = json_array();
+    if (view->count == 0 && gv_providers_model_count(view->providers) == 0) {
+        add(findings, GV_DOCTOR_NO_WORKERS, shared->node_name, "");
+    }
+    check_workers(view, findings);
+    check_providers(view->providers, findings);
+    check_limits(shared->config, view, findings);
+    gv_registry_release(shared->registry, view);
+    gv_response_json(response, 200,
+                     json_pack("{s:s, s:o}", "node", shared->node_name, "findings", findings));
+}

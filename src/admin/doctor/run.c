@@ -1,0 +1,252 @@
+/*
+ * run.c - examines every ready engine, within a time limit.
+ *
+ * No engine stands for others of its kind: most flags cannot be seen from outside, and one engine
+ * that was started without a flag is a usual fault. Only the ranks of one engine share an exam,
+ * since they share a command line.
+ */
+#include "admin/doctor/doctor.h"
+#include "admin/doctor/exam.h"
+#include "admin/fan_out.h"
+#include "admin/json_input.h"
+
+/* Limit of administration: Engines that `vinectl doctor` tries at the same time. Beyond: Further
+ * ones wait for their turn. */
+#define GV_DOCTOR_EXAMS_MAX 256u
+/* Limit of administration: Runs of `vinectl doctor` at the same time on one node. Beyond: 503
+ * `overloaded`. */
+#define GV_DOCTOR_RUNS_MAX 4u
+/* Limit of administration, in ms: The time for which `vinectl doctor` tries engines. Beyond: A
+ * longer
+ * `--timeout` counts as this. */
+#define GV_DOCTOR_TIME_MAX_MS 1800000u
+
+#define USUAL_TIME_MS 50000u
+#define TICK_MS       20u
+
+/* Events come last, because they have then had time to arrive. */
+static const gv_exam_step_fn steps[] = {
+    gv_exam_read_models, gv_exam_check_metadata, gv_exam_check_load,   gv_exam_check_answer,
+    gv_exam_check_cache, gv_exam_check_streams,  gv_exam_check_events, NULL};
+
+struct run {
+    struct gv_exam_shared shared;     /* its endpoints and findings are owned */
+    struct gv_timer *timer;           /* owned, as the next three */
+    const struct gv_worker **workers; /* one of each engine */
+    json_t *results;                  /* an item for each of `workers` */
+    struct gv_list exams;
+    struct gv_fan_out *fan_out; /* borrowed; it owns the run */
+    uint32_t worker_count;
+    uint32_t begun_count;
+    uint32_t exam_count; /* in `exams` */
+    uint64_t ends_at_ms;
+};
+
+/* ---- which engines ---- */
+
+static bool is_named(const struct gv_worker *worker, struct gv_slice name)
+{
+    name.len -= name.len > 1 && name.data[name.len - 1] == '/' ? 1 : 0;
+    struct gv_slice url = gv_worker_engine_url(worker->url);
+    size_t scheme_len = strcspn(worker->url, ":") + strlen("://");
+    return name.len == 0 || gv_slice_is(name, worker->url) || gv_slice_equal(name, url) ||
+           (url.len > scheme_len &&
+            gv_slice_equal(name, gv_slice_of(url.data + scheme_len, url.len - scheme_len))) ||
+           (worker->model_count > 0 && gv_worker_serves(worker, name));
+}
+
+static json_t *new_result(const struct gv_worker *worker)
+{
+    struct gv_slice url = gv_worker_engine_url(worker->url);
+    return json_pack("{s:s%, s:s, s:s, s:o?, s:{}, s:{}}", "url", (const char *)url.data, url.len,
+                     "kind", worker->runtime, "pool", gv_pool_name(worker->pool), "model",
+                     worker->model_count > 0 ? json_string(worker->models[0]) : NULL, "checks",
+                     "continues");
+}
+
+/* The ranks of an engine are adjacent in the view. false: there is no memory. */
+static bool choose_engines(struct run *run, struct gv_slice name)
+{
+    const struct gv_registry_view *view = run->shared.view;
+    run->workers = gv_mem_new(GV_MEM_GENERAL, (view->count + 1) * sizeof(const struct gv_worker *));
+    for (uint32_t i = 0; run->workers != NULL && i < view->count; i++) {
+        const struct gv_worker *worker = &view->workers[i];
+        if (worker->state == GV_WORKER_READY && is_named(worker, name) &&
+            (run->worker_count == 0 ||
+             run->workers[run->worker_count - 1]->engine != worker->engine)) {
+            run->workers[run->worker_count++] = worker;
+            json_array_append_new(run->results, new_result(worker));
+        }
+    }
+    return run->workers != NULL && json_array_size(run->results) == run->worker_count;
+}
+
+/* ---- running ---- */
+
+static void begin_exams(struct run *run)
+{
+    while (run->exam_count < GV_DOCTOR_EXAMS_MAX && run->begun_count < run->worker_count) {
+        struct gv_exam *exam = gv_exam_new(&run->shared, run->workers[run->begun_count],
+                                           json_array_get(run->results, run->begun_count));
+        if (exam == NULL) {
+            return; /* the next tick tries again */
+        }
+        run->begun_count += 1;
+        run->exam_count += 1;
+        gv_list_add(&run->exams, &exam->link);
+        gv_exam_next(exam);
+    }
+}
+
+static void on_tick(void *owner)
+{
+    struct run *run = owner;
+    bool is_over =
+        gv_loop_now_ms(run->shared.loop) >= run->ends_at_ms || run->fan_out->on_done == NULL;
+    GV_LIST_EACH(&run->exams, at, following)
+    {
+        struct gv_exam *exam = GV_CONTAINER(at, struct gv_exam, link);
+        if (is_over) {
+            gv_exam_end(exam, GV_DOCTOR_UNTRIED, "the time was over before its last check");
+        } else {
+            gv_exam_tick(exam);
+        }
+        if (exam->is_done) {
+            gv_exam_free(exam);
+            run->exam_count -= 1;
+        }
+    }
+    if (is_over || (run->exam_count == 0 && run->begun_count == run->worker_count)) {
+        gv_fan_out_finish(run->fan_out);
+    } else {
+        begin_exams(run);
+    }
+}
+
+static void respond(struct gv_fan_out *fan_out, struct gv_response *response)
+{
+    const struct run *run = fan_out->plan.state;
+    for (uint32_t i = run->begun_count; i < run->worker_count; i++) {
+        const char *url = gv_json_input_member_text(json_array_get(run->results, i), "url");
+        json_array_append_new(
+            run->shared.findings,
+            gv_doctor_describe(GV_DOCTOR_UNTRIED, NULL, url, "the time was over before its turn"));
+    }
+    gv_response_json(response, 200,
+                     json_pack("{s:s, s:O, s:O}", "node", run->shared.node->node_name, "engines",
+                               run->results, "findings", run->shared.findings));
+}
+
+/* ---- beginning and end ---- */
+
+static bool init_run(struct run *run, const struct gv_admin_parts *parts, struct gv_slice name,
+                     uint64_t time_ms)
+{
+    const struct gv_proxy_shared *node = parts->shared;
+    struct gv_loop *loop = parts->fan_outs->loop;
+    run->shared = (struct gv_exam_shared){.node = node,
+                                          .view = gv_registry_acquire(node->registry),
+                                          .loop = loop,
+                                          .steps = steps,
+                                          .findings = json_array()};
+    run->results = json_array();
+    run->ends_at_ms = gv_loop_now_ms(loop) + time_ms;
+    gv_list_init(&run->exams);
+    if (!choose_engines(run, name)) {
+        return false;
+    }
+    /* Even if all engines before it hang, the last one has its turn in time. */
+    uint32_t turn_count = (run->worker_count + GV_DOCTOR_EXAMS_MAX - 1) / GV_DOCTOR_EXAMS_MAX;
+    run->shared.answer_ms = time_ms / (turn_count + 1);
+    return gv_endpoints_open(loop, node->config, node->worker_tls, NULL, &run->shared.engines) ==
+               GV_OK &&
+           gv_endpoints_open(loop, NULL, NULL, NULL, &run->shared.services) == GV_OK &&
+           gv_timer_open(loop, on_tick, run, &run->timer) == GV_OK;
+}
+
+static void on_endpoints_closed(void *owner)
+{
+    (void)owner;
+}
+
+static void deinit_run(void *state)
+{
+    struct run *run = state;
+    GV_LIST_EACH(&run->exams, at, following)
+    {
+        gv_exam_free(GV_CONTAINER(at, struct gv_exam, link));
+    }
+    gv_timer_close(run->timer);
+    if (run->shared.services != NULL) {
+        gv_endpoints_close(run->shared.services, on_endpoints_closed, NULL);
+    }
+    if (run->shared.engines != NULL) {
+        gv_endpoints_close(run->shared.engines, on_endpoints_closed, NULL);
+    }
+    gv_mem_free(GV_MEM_GENERAL, run->workers);
+    json_decref(run->results);
+    json_decref(run->shared.findings);
+}
+
+static struct gv_fan_out *start(const struct gv_admin_parts *parts, struct gv_slice name,
+                                uint64_t time_ms, struct gv_response *response)
+{
+    struct run *run = gv_mem_new(GV_MEM_GENERAL, sizeof *run);
+    if (run != NULL && !init_run(run, parts, name, time_ms)) {
+        deinit_run(run);
+        gv_registry_release(parts->shared->registry, run->shared.view);
+        gv_mem_free(GV_MEM_GENERAL, run);
+        run = NULL;
+    }
+    if (run == NULL) {
+        gv_response_problem(response, GV_PROBLEM_INTERNAL, "out of memory");
+        return NULL;
+    }
+    const struct gv_fan_out_plan plan = {
+        .path = "/grapevine/v1/doctor", .finish = respond, .state = run, .deinit = deinit_run};
+    struct gv_fan_out *fan_out = gv_fan_out_defer(parts, &plan, run->shared.view, response);
+    if (fan_out != NULL) {
+        run->fan_out = fan_out;
+        gv_timer_start(run->timer, 0, TICK_MS);
+    }
+    return fan_out;
+}
+
+static uint32_t count_runs(struct gv_fan_outs *fan_outs)
+{
+    uint32_t count = 0;
+    GV_LIST_EACH(&fan_outs->list, at, following)
+    {
+        count += GV_CONTAINER(at, struct gv_fan_out, link)->plan.finish == respond ? 1 : 0;
+    }
+    return count;
+}
+
+struct gv_fan_out *gv_doctor_try_engines(const struct gv_admin_parts *parts,
+                                         const struct gv_admin_request *request,
+                                         struct gv_response *response)
+{
+    json_t *body = gv_request_json(request, response);
+    if (body == NULL) {
+        return NULL;
+    }
+    struct gv_fan_out *fan_out = NULL;
+    const json_t *only = gv_json_input_find(body, "only");
+    const json_t *timeout = gv_json_input_find(body, "timeout_ms");
+    double time_ms = timeout != NULL ? json_number_value(timeout) : USUAL_TIME_MS;
+    if (time_ms < 1 || (only != NULL && !json_is_string(only))) {
+        gv_response_problem(
+            response, GV_PROBLEM_BAD_FIELD,
+            "'timeout_ms' must be a number from 1 on, and 'only' a worker's URL or a model");
+    } else if (count_runs(parts->fan_outs) >= GV_DOCTOR_RUNS_MAX) {
+        gv_response_problem(response, GV_PROBLEM_OVERLOADED,
+                            "%u runs of the doctor are under way; wait for their end",
+                            GV_DOCTOR_RUNS_MAX);
+    } else {
+        fan_out = start(parts, gv_json_input_text(only),
+                        time_ms < GV_DOCTOR_TIME_MAX_MS ? (uint64_t)time_ms : GV_DOCTOR_TIME_MAX_MS,
+                        response);
+    }
+    json_decref(body);
+    return fan_out;
+}

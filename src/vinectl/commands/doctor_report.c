@@ -1,0 +1,208 @@
+/* doctor_report.c - see doctor_report.h. */
+#include "vinectl/commands/doctor_report.h"
+
+#include "vinectl/overview.h"
+#include "vinectl/visible.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define SHOWN_MAX 5 /* subjects of a finding without -o wide, and nodes of a subject */
+
+void doctor_report_init(struct doctor_report *report)
+{
+    *report = (struct doctor_report){.findings = json_object(), .places = json_object()};
+}
+
+void doctor_report_deinit(struct doctor_report *report)
+{
+    json_decref(report->findings);
+    json_decref(report->places);
+    json_decref(report->run);
+}
+
+void doctor_report_add(struct doctor_report *report, json_t *item, const char *node)
+{
+    const char *subject = text_of(item, "subject");
+    const char *detail = text_of(item, "detail");
+    json_t *key = json_sprintf("%s\n%s", text_of(item, "problem"), text_of(item, "remedy"));
+    json_t *finding = json_object_get(report->findings, json_string_value(key));
+    if (finding == NULL) {
+        finding = json_copy(item);
+        json_object_del(finding, "subject");
+        json_object_del(finding, "detail");
+        json_object_set_new(finding, "where", json_array());
+        json_object_set_new(report->findings, json_string_value(key), finding);
+    }
+    json_t *place_key = json_sprintf("%s\n%s\n%s", json_string_value(key), subject, detail);
+    json_t *place = json_object_get(report->places, json_string_value(place_key));
+    if (place == NULL) {
+        place = json_pack("{s:s, s:s, s:[]}", "subject", subject, "detail", detail, "nodes");
+        json_object_set_new(report->places, json_string_value(place_key), place);
+        json_array_append(json_object_get(finding, "where"), place);
+    }
+    if (node != NULL && strcmp(node, subject) != 0) {
+        json_array_append_new(json_object_get(place, "nodes"), json_string(node));
+    }
+    json_decref(place_key);
+    json_decref(key);
+}
+
+/* ---- the table of engines ---- */
+
+static void add_row(struct table *table, const json_t *engines)
+{
+    static const char *const checks[] = {"key",  "prefix_cache", "cached_tokens", "size",
+                                         "load", "events",       "handover"};
+    const json_t *first = json_array_get(engines, 0);
+    table_text(table, text_of(first, "kind"));
+    table_text(table, text_of(first, "pool"));
+    table_text(table, text_of(first, "model"));
+    table_number(table, json_array_size(engines));
+    for (size_t i = 0; i < sizeof checks / sizeof checks[0]; i++) {
+        const json_t *result = json_object_get(json_object_get(first, "checks"), checks[i]);
+        const char *word = json_is_true(result) ? "yes" : "no";
+        table_text(table, result != NULL ? word : "");
+    }
+    json_t *apis = json_array();
+    const char *api;
+    json_t *works;
+    json_object_foreach(json_object_get(first, "continues"), api, works)
+    {
+        if (json_is_true(works)) {
+            json_array_append_new(apis, json_string(api));
+        }
+    }
+    char *text = join_texts(apis, json_array_size(apis));
+    table_text(table, text);
+    free(text);
+    json_decref(apis);
+}
+
+/* Engines share a row if they differ in nothing but their URL. */
+static void print_engines(const struct context *context, const json_t *engines)
+{
+    static const char *const names[] = {"KIND",     "POOL",      "MODEL", "#ENGINES", "KEY",
+                                        "CACHE",    "USAGE",     "SIZE",  "LOAD",     "EVENTS",
+                                        "HANDOVER", "CONTINUES", NULL};
+    static const char *const optional[] = {"HANDOVER", "POOL", "KEY", "LOAD", NULL};
+    json_t *groups = json_object();
+    for (size_t i = 0; i < json_array_size(engines); i++) {
+        json_t *engine = json_copy(json_array_get(engines, i));
+        json_object_del(engine, "url");
+        char *key = json_dumps(engine, JSON_SORT_KEYS);
+        if (json_object_get(groups, key) == NULL) {
+            json_object_set_new(groups, key, json_array());
+        }
+        json_array_append_new(json_object_get(groups, key), engine);
+        free(key);
+    }
+    struct table table;
+    const char *key;
+    json_t *group;
+    table_init(&table, names);
+    table.optional = optional;
+    json_object_foreach(groups, key, group)
+    {
+        add_row(&table, group);
+    }
+    overview_print_table(context, &table);
+    json_decref(groups);
+}
+
+/* ---- findings ---- */
+
+static void print_place(const json_t *place)
+{
+    const char *detail = text_of(place, "detail");
+    char *nodes = join_texts(json_object_get(place, "nodes"), SHOWN_MAX);
+    print_line(stdout, "  at:   %s%s%s%s%s", text_of(place, "subject"),
+               nodes[0] != '\0' ? ", seen from " : "", nodes, detail[0] != '\0' ? ": " : "",
+               detail);
+    free(nodes);
+}
+
+static void print_findings(const struct context *context, const json_t *findings, const char *title)
+{
+    for (size_t i = 0; i < json_array_size(findings); i++) {
+        const json_t *finding = json_array_get(findings, i);
+        const json_t *where = json_object_get(finding, "where");
+        size_t count = json_array_size(where);
+        size_t shown_count = context->wide || count <= SHOWN_MAX ? count : SHOWN_MAX;
+        print_line(stdout, "%s: %s", title, text_of(finding, "problem"));
+        for (size_t at = 0; at < shown_count; at++) {
+            print_place(json_array_get(where, at));
+        }
+        if (shown_count < count) {
+            print_line(stdout, "        and %zu more, which -o wide lists", count - shown_count);
+        }
+        if (text_of(finding, "lost")[0] != '\0') {
+            print_line(stdout, "  lost: %s", text_of(finding, "lost"));
+        }
+        if (text_of(finding, "remedy")[0] != '\0') {
+            print_line(stdout, "  do:   %s", text_of(finding, "remedy"));
+        }
+        putchar('\n');
+    }
+}
+
+static json_t *select_level(const struct doctor_report *report, const char *level)
+{
+    json_t *selected = json_array();
+    const char *key;
+    json_t *finding;
+    json_object_foreach(report->findings, key, finding)
+    {
+        if (strcmp(text_of(finding, "level"), level) == 0) {
+            json_array_append(selected, finding);
+        }
+    }
+    return selected;
+}
+
+static const char *plural(size_t count)
+{
+    return count == 1 ? "" : "s";
+}
+
+static void print_text(const struct context *context, const struct answers *answers,
+                       const json_t *json)
+{
+    size_t count = json_array_size(json_object_get(json, "findings"));
+    size_t engine_count = json_array_size(json_object_get(json, "engines"));
+    bool has_untried = json_array_size(json_object_get(json, "untried")) > 0;
+    const char *word = has_untried ? "PARTIAL" : verdict_word(answers);
+    print_engines(context, json_object_get(json, "engines"));
+    print_findings(context, json_object_get(json, "findings"), "FINDING");
+    print_findings(context, json_object_get(json, "untried"), "untried");
+    print_findings(context, json_object_get(json, "notes"), "note");
+    print_verdict_line(answers, "%s: %zu finding%s at %zu node%s and %zu engine%s%s%s%s",
+                       count > 0 ? "DEGRADED" : word, count, plural(count), answers->answered,
+                       plural(answers->answered), engine_count, plural(engine_count),
+                       engine_count > 0 ? ", tried from " : "",
+                       engine_count > 0 ? text_of(json, "tried_from") : "",
+                       has_untried ? "; not everything could be tried" : "");
+}
+
+enum outcome doctor_report_print(const struct doctor_report *report, const struct context *context,
+                                 const struct answers *answers)
+{
+    json_t *findings = select_level(report, "finding");
+    json_t *untried = select_level(report, "untried");
+    json_t *engines = json_object_get(report->run, "engines");
+    enum outcome outcome =
+        json_array_size(untried) > 0 ? OUTCOME_PARTIAL : answers_outcome(answers, true);
+    outcome = json_array_size(findings) > 0 ? OUTCOME_DEGRADED : outcome;
+    json_t *json =
+        json_pack("{s:b, s:o, s:o, s:o, s:O?, s:o}", "healthy", outcome == OUTCOME_OK, "findings",
+                  findings, "untried", untried, "notes", select_level(report, "note"), "tried_from",
+                  json_object_get(report->run, "node"), "engines",
+                  engines != NULL ? json_incref(engines) : json_array());
+    if (context->json) {
+        print_verdict_json(answers, json);
+    } else {
+        print_text(context, answers, json);
+        json_decref(json);
+    }
+    return outcome;
+}

@@ -1,0 +1,305 @@
+// `vinectl doctor` names what is missing, and nothing else. tests/engines has the same cases with real engines.
+import assert from 'node:assert/strict';
+import { describe, test } from 'node:test';
+import { bearer } from './cluster.js';
+import { folder, replaceFile } from './discovery.js';
+import { send, sendJson, startOwnEngine } from './nodes.js';
+import { freePort, startEngine, startRouter, startRouterOf, stop, until } from './programs.js';
+import { listen } from './servers.js';
+import { expectRun, startCluster, vinectl } from './vinectl.js';
+
+const NO_EVENTS = ['--kv-events', 'off'];
+const MESH = ['--enable-mesh', '--mesh-host', '127.0.0.1', '--mesh-port', '0'];
+const VLLM = ['--kind', 'vllm', '--enable-prompt-tokens-details', '--enable-prompt-token-ids'];
+
+const get = async (url) => (await fetch(url, { headers: bearer('sesame') })).json();
+const post = (url, body) => fetch(url, { method: 'POST', body: JSON.stringify(body) });
+const workersOf = async (node) => (await get(`${node.url}/grapevine/v1/workers`)).workers;
+const fault = (url, kind, more) => post(`${url}/_mock/fault`, { kind, count: 0, ...more });
+
+const during = (t, program) => {
+  t.after(() => program.child.kill('SIGKILL'));
+  return program;
+};
+const mock = async (t, ...flags) => during(t, await startEngine('--speed', '0', ...flags));
+
+// A node that has judged `count` workers.
+const startNode = async (t, count, ...flags) => {
+  const node = during(t, await startRouter(...flags));
+  await until(`${count} workers`, async () =>
+    (await workersOf(node)).filter((worker) => worker.is_healthy || worker.reason?.match(/API key|refuses/)).length === count);
+  return node;
+};
+const nodeFor = (t, urls, ...flags) => startNode(t, urls.length, ...flags, '--worker-urls', ...urls);
+
+const doctor = (node, ...words) => vinectl(['--endpoint', node.url, 'doctor', '-o', 'json', '--timeout', '240', ...words]);
+
+// "SUBJECT CHECK FLAG" of each place of each finding, once.
+const linesOf = (findings) => [...new Set(findings.flatMap(({ check, flag, where }) =>
+  where.map(({ subject }) => `${subject} ${check} ${flag}`)))].sort();
+
+const expectFindings = (run, lines) => {
+  assert.deepEqual(linesOf(run.json.findings), [...lines].sort(), run.all);
+  assert.deepEqual(run.json.untried, []);
+  assert.equal(run.code, lines.length > 0 ? 1 : 0);
+  run.json.findings.forEach(({ lost, remedy, flag }) => assert.ok(lost && remedy.includes(flag ?? ''), remedy));
+};
+
+// Passes requests on to `url`, unless `answers` has dealt with them.
+const startProxy = (t, url, answers) => listen(t, async (request, response) => {
+  const body = Buffer.concat(await request.toArray().catch(() => []));
+  if (answers(request, response, `${body}`)) return;
+  const headers = { 'x-request-id': request.headers['x-request-id'] ?? '' };
+  await fetch(`${url}${request.url}`, { method: request.method, headers, body: body.length > 0 ? body : undefined })
+    .then(async (answer) => response.writeHead(answer.status).end(await answer.text())).catch(() => response.destroy());
+});
+
+// For each feature: the mock's flags with it and without it, and the findings without it.
+const FEATURES = {
+  vllm: {
+    cache: [[], ['--capacity-tokens', '0'], 'prefix_cache --enable-prefix-caching'],
+    usage: [['--enable-prompt-tokens-details'], [], 'cached_tokens --enable-prompt-tokens-details'],
+    events: [['--kv-events', '0'], [], 'events --kv-events-config'],
+    ids: [['--enable-prompt-token-ids'], [], 'continuation --enable-prompt-token-ids'],
+    stats: [[], ['--disable-log-stats'], 'size --disable-log-stats', 'load --disable-log-stats'],
+  },
+  sglang: {
+    cache: [[], ['--capacity-tokens', '0'], 'prefix_cache --disable-radix-cache'],
+    usage: [[], ['--hide-cached-tokens'], 'cached_tokens --enable-cache-report'],
+    events: [['--kv-events', '0'], [], 'events --kv-events-config'],
+  },
+  llamacpp: {
+    cache: [[], ['--capacity-tokens', '0'], 'prefix_cache --no-cache-prompt'],
+    load: [[], ['--no-slots'], 'load --metrics'],
+  },
+};
+const CONTINUED = {
+  vllm: ['chat', 'completions', 'responses', 'messages'],
+  sglang: ['chat', 'completions', 'generate'],
+  llamacpp: ['chat', 'completions'],
+};
+
+const subsetsOf = (names) => names.reduce((sets, name) => sets.flatMap((set) => [set, [...set, name]]), [[]]);
+
+describe('engines', { concurrency: 4 }, () => {
+  for (const [kind, features] of Object.entries(FEATURES)) {
+    test(`of ${kind} with every combination of flags are each told what they lack`, async (t) => {
+      const [urls, wanted] = [[], []];
+      // Without its statistics, vLLM does not say that its cache is off.
+      for (const lacks of subsetsOf(Object.keys(features)).filter((set) => !(set.includes('cache') && set.includes('stats')))) {
+        const { url } = await mock(t, '--kind', kind, '--kv-tokens', '16384',
+          ...Object.entries(features).flatMap(([name, flags]) => flags[lacks.includes(name) ? 1 : 0]));
+        const visible = lacks.filter((name) => !(lacks.includes('cache') && ['usage', 'events'].includes(name)));
+        wanted.push(...visible.flatMap((name) => features[name].slice(2)).map((line) => `${url} ${line}`));
+        urls.push(url);
+      }
+      const node = await nodeFor(t, urls);
+      const run = await doctor(node);
+      expectFindings(run, wanted);
+      assert.deepEqual(run.json.notes, []);
+      const good = await doctor(node, urls[0]);
+      expectFindings(good, []);
+      const [{ continues }] = good.json.engines;
+      assert.deepEqual(Object.keys(continues).filter((api) => continues[api]), CONTINUED[kind]);
+    });
+  }
+
+  test('that lack nothing have no finding, whatever their kind, blocks, context, model or answers', async (t) => {
+    replaceFile(`${folder}/turns.json`, JSON.stringify({ turns: [{ reasoning: 'Is it so or not?', text: 'It is.' }], newlines: true }));
+    const engines = await Promise.all([
+      ...['1', '128', '2096'].map((tokens) => [...VLLM, '--block-tokens', tokens]),
+      ...['openai', 'trtllm', 'ollama'].map((kind) => ['--kind', kind]),
+      [...VLLM, '--turns', `${folder}/turns.json`], ['--turns', `${folder}/turns.json`], ['--context-tokens', '256'],
+      ['--kind', 'vllm', '--older-vllm', '--enable-prompt-tokens-details'], [...VLLM, '--model', 'größer/x y,adapter'],
+    ].map((flags) => mock(t, ...flags)));
+    const embedder = await startOwnEngine(t, 'embedder', (_, response) => sendJson(response, 404, {}));
+    const run = await doctor(await nodeFor(t, [...engines, embedder].map(({ url }) => url), ...NO_EVENTS));
+    expectFindings(run, []);
+    for (const { checks, continues } of run.json.engines.filter(({ kind }) => kind in FEATURES)) {
+      assert.ok(checks.prefix_cache && checks.cached_tokens && continues.chat, run.all);
+    }
+    assert.equal((await get(`${engines[5].url}/_mock/stats`)).prompt_tokens, 0, 'Ollama would load a model');
+  });
+
+  test('with ranks are tried once, and need --dp-aware', async (t) => {
+    const urls = [(await mock(t, '--dp-size', '4')).url, (await mock(t, ...VLLM, '--dp-size', '4')).url];
+    expectFindings(await doctor(await nodeFor(t, urls, ...NO_EVENTS)), urls.map((url) => `${url} ranks --dp-aware`));
+    const run = await doctor(await startNode(t, 8, '--dp-aware', ...NO_EVENTS, '--worker-urls', ...urls));
+    expectFindings(run, []);
+    assert.equal(run.json.engines.length, 2);
+  });
+
+  test('are shown the key that requests would have, which is never printed', async (t) => {
+    const { url } = await mock(t, '--worker-api-key', 'sesame');
+    await Promise.all([[true, '--worker-api-key', 'sesame'], [true, '--api-key', 'sesame', '--api-key', 'second'],
+      [false, '--worker-api-key', 'sesame-2'], [false], [false, '--disable-health-check']].map(async ([isGood, ...flags]) => {
+      const run = await doctor(await nodeFor(t, [url], ...NO_EVENTS, ...flags));
+      expectFindings(run, isGood ? [] : [`${url} key --worker-api-key-file`]);
+      assert.doesNotMatch(run.all, /sesame/);
+    }));
+  });
+
+  test('that pass their health checks but refuse the key, fail, or lack the tokenizer are named', async (t) => {
+    const { urls } = await mock(t, ...VLLM, '--count', '3');
+    await fault(urls[0], 'error', { status: 401 });
+    await fault(urls[1], 'error', { status: 500 });
+    urls[2] = await startProxy(t, urls[2], (request, response) => request.url === '/tokenize' && response.writeHead(404).end());
+    expectFindings(await doctor(await nodeFor(t, urls, ...NO_EVENTS)),
+      [`${urls[0]} key --worker-api-key-file`, `${urls[1]} answer null`, `${urls[2]} continuation null`]);
+  });
+
+  test('whose events do not arrive are told from those that publish none', async (t) => {
+    const { url } = await mock(t, '--kv-events', '0');
+    const node = await nodeFor(t, [url], '--kv-events', `${await freePort()}`);
+    await until('a subscription', async () => (await workersOf(node))[0].kv_events_state === 'silent');
+    expectFindings(await doctor(node), [`${url} events --kv-events`]);
+  });
+
+  test('that are full or break at any one request are untried, and lack no flag', async (t) => {
+    const engine = await mock(t, ...VLLM);
+    const failures = [(response) => response.writeHead(429).end(), (response) => response.writeHead(503).end(), (response) => response.destroy()];
+    let [count, failing] = [0, 0];
+    const url = await startProxy(t, engine.url, (request, response) =>
+      request.method === 'POST' && ++count === failing && failures[count % failures.length](response));
+    const node = await nodeFor(t, [url], ...NO_EVENTS);
+    expectFindings(await doctor(node), []);
+    t.diagnostic(`${count} POSTs`);
+    assert.ok(count <= 40);
+    for (failing = count; failing > 0; failing--) {
+      count = 0;
+      const { findings } = await (await post(`${node.url}/grapevine/v1/doctor`, {})).json();
+      // A request is sent again if a connection that was used before breaks.
+      assert.deepEqual(findings.map(({ level }) => level), count > failing ? [] : ['untried'], `request ${failing}`);
+    }
+  });
+
+  test('are all tried though there are more than go at once, and the output stays short', async (t) => {
+    const urls = (await Promise.all([1, 2, 3, 4, 5].map(() => mock(t, '--count', '52', '--capacity-tokens', '1024')))).flatMap((engine) => engine.urls);
+    const odd = await mock(t, '--hide-cached-tokens');
+    const run = await doctor(await nodeFor(t, [...urls, odd.url], '--stream-continuation', 'off'), '-o', 'table');
+    expectRun(run, 1, /mock-model +260 +yes +yes +yes/, /and 256 more/, /2 findings at 1 node and 261 engines/,
+      new RegExp(`cached.\n  at: +${odd.url}\n  lost: .*\n  do: +Start the engine with --enable-cache-report`));
+    assert.ok(run.out.split('\n').length < 25, run.out);
+  });
+
+  test('that hang end the run in time; a node has four runs at once, and stops during them', async (t) => {
+    let waiting = 0;
+    const { url } = await startOwnEngine(t, 'hung', () => { waiting += 1; });
+    const [hasty, node] = await Promise.all([nodeFor(t, [(await startOwnEngine(t, 'hung', () => {})).url]),
+      nodeFor(t, [url], '--drain-settle-secs', '0')]);
+    expectRun(await doctor(hasty, '--timeout', '1', '-o', 'table'), 4, /untried: /, /PARTIAL: 0 findings/);
+    const run = () => post(`${node.metrics}/grapevine/v1/doctor`, { timeout_ms: 1e300 });
+    const runs = Promise.allSettled([1, 2, 3, 4].map(run));
+    await until('four runs', () => waiting === 4);
+    assert.equal((await run()).status, 503);
+    assert.equal(await stop(node), 0);
+    await runs;
+  });
+
+  test('are tried without a trace in tries, estimates, breakers and bills, and providers not at all', async (t) => {
+    const { urls } = await mock(t, ...VLLM, '--count', '2');
+    await fault(urls[1], 'error', { status: 500 });
+    let asked = 0;
+    const provider = await listen(t, (_, response) => { asked += 1; sendJson(response, 401, {}); });
+    const node = await nodeFor(t, urls, ...NO_EVENTS, '--cb-failure-threshold', '1', '--provider', `paid=${provider}/v1`,
+      '--provider-model', 'cloud=paid:large');
+    const state = async () => [await get(`${node.url}/grapevine/v1/trees`).then(({ trees }) => trees),
+      await get(`${node.url}/grapevine/v1/tenants`).then(({ tenants }) => tenants),
+      (await workersOf(node)).map(({ breaker, blocks, trust, prefill_bytes_per_s: speed }) => [breaker, blocks, trust, speed]),
+      (await (await fetch(`${node.metrics}/metrics`)).text()).match(/^gv_(upstream_errors|stream_|\w*tokens_total).* [1-9]\d*$/gm)];
+    const before = await state();
+    expectFindings(await doctor(node), [`${urls[1]} answer null`]);
+    expectRun(await doctor(node, 'cloud'), 2, /no ready worker has the URL or model 'cloud'/);
+    assert.deepEqual(await state(), before);
+    assert.equal(asked, 0);
+    await (await send(node, '/v1/completions', { prompt: 'long '.repeat(999) })).text();
+    assert.notDeepEqual(await state(), before);
+  });
+});
+
+describe('pairs', { concurrency: true }, () => {
+  const pairNode = (t, count, protocol, ...flags) => startNode(t, count, '--pd-disaggregation', '--pd-protocol', protocol, ...NO_EVENTS, ...flags);
+
+  test('of SGLang: only the prefill engine with a wrong bootstrap port or without a flag is named', async (t) => {
+    const role = ['--role', 'prefill', '--bootstrap-port', '0', '--pd-timeout-ms', '60000'];
+    const [good, closed, mute] = [await mock(t, ...role), await mock(t, ...role), await mock(t, ...role, '--hide-cached-tokens')];
+    const decode = await mock(t, '--role', 'decode', '--capacity-tokens', '0', '--count', '3');
+    const run = await doctor(await pairNode(t, 6, 'sglang', '--prefill', good.url, '--prefill', mute.url,
+      '--prefill', closed.url, `${await freePort()}`, ...decode.urls.flatMap((url) => ['--decode', url])));
+    expectFindings(run, [`${closed.url} handover null`, `${mute.url} cached_tokens --enable-cache-report`]);
+    assert.equal(run.json.engines.filter(({ checks }) => checks.handover).length, 5);
+  });
+
+  test('of vLLM: a prefill engine without a connector is named, and one without a partner', async (t) => {
+    const [prefill, decode] = await Promise.all(['prefill', 'decode'].map((role) => mock(t, ...VLLM, '--role', role, '--pd-protocol', 'vllm', '--bootstrap-port', '0')));
+    const [plain, lonely] = [await mock(t, ...VLLM), await mock(t, ...VLLM, '--model', 'other')];
+    const node = await pairNode(t, 4, 'vllm', '--decode', decode.url, ...[prefill, plain, lonely].flatMap(({ url }) => ['--prefill', url]));
+    expectFindings(await doctor(node), [`${plain.url} handover --pd-protocol`, `${lonely.url} handover null`]);
+  });
+
+  test('of vLLM with a store must share it', async (t) => {
+    const { urls: [sharing, apart] } = await mock(t, ...VLLM, '--count', '2');
+    const decode = await startProxy(t, sharing, () => false);
+    const node = await pairNode(t, 3, 'vllm-store', '--prefill', sharing, '--prefill', apart, '--decode', decode);
+    expectFindings(await doctor(node), [`${apart} handover --pd-protocol`]);
+  });
+
+  test('of vLLM with Mooncake need the bootstrap service', async (t) => {
+    const { urls: [good, closed, behind] } = await mock(t, ...VLLM, '--count', '3');
+    const service = await listen(t, (_, response) => sendJson(response, 200, { 0: { engine_id: 'first' } }));
+    const ids = new Set();
+    const decode = await startProxy(t, behind, (_, __, body) => { if (body) ids.add(JSON.parse(body).kv_transfer_params.remote_engine_id); });
+    const node = await pairNode(t, 3, 'vllm-mooncake', '--prefill', good, new URL(service).port, '--prefill', closed, `${await freePort()}`, '--decode', decode);
+    expectFindings(await doctor(node), [`${closed} handover null`]);
+    assert.deepEqual([...ids], ['first']);
+  });
+});
+
+describe('nodes', { concurrency: true }, () => {
+  test('with limits that reach nobody, or a worker that is down, are named', async (t) => {
+    const { url } = await mock(t);
+    const limits = (...items) => items.flatMap((item) => ['--tenant-token-limit', `${item}=90000`]);
+    const down = `http://127.0.0.1:${await freePort()}`;
+    expectFindings(await doctor(await nodeFor(t, [url, down], ...NO_EVENTS, ...limits('*'))),
+      ['tenant * limits --tenant-api-keys', `${down} ready null`]);
+    const node = await nodeFor(t, [url], ...NO_EVENTS, '--api-key', 'sesame', '--tenant-api-keys', 'acme:secret',
+      ...limits('*', 'acme', 'acme:mock-model', 'acme:mock-*', 'acme:mock', 'acme:llama-*'));
+    expectFindings(await doctor(node), ['mock', 'llama-*'].map((model) => `tenant acme, model ${model} limits --tenant-token-limit`));
+    assert.equal((await fetch(`${node.url}/grapevine/v1/doctor`, { method: 'POST', body: '{}', headers: bearer('secret') })).ok, false);
+  });
+
+  test('that differ in an option are named, and each sees the events that one of them receives', async (t) => {
+    const { url } = await mock(t, '--kv-events', '0');
+    const cluster = await startCluster(t, { options: (name) => [`worker_urls: [${url}]`, `retry_max_retries: ${name === 'c' ? 2 : 3}`] });
+    expectRun(await cluster.byName('wait', '--for', 'ready', '--nodes', '3'), 0);
+    for (const [name, node] of Object.entries(cluster.nodes)) {
+      const run = await doctor(node);
+      expectFindings(run, ['retry-max-retries options null']);
+      assert.deepEqual(run.json.findings[0].where.map(({ detail }) => detail), ['3 on a, b', '2 on c']);
+      assert.deepEqual([run.json.tried_from, run.json.engines[0].checks.events], [name, true]);
+    }
+  });
+
+  for (const version of ['0.1.0', '0.2.0', '0.3.0']) {
+    test(`of ${version} get the flags to look for, and one newer node tries the engines for them`, { skip: !process.env.GV_RELEASES }, async (t) => {
+      const { url } = await mock(t, '--hide-cached-tokens', '--kv-events', '0');
+      const old = during(t, await startRouterOf(`${process.env.GV_RELEASES}/${version}/bin`, ...MESH, '--node-name', 'old', '--worker-urls', url));
+      expectRun(await doctor(old, '-o', 'table'), 4, /has no doctor.*\n  at: +old/, /No node has tried/, /--enable-cache-report/);
+      await nodeFor(t, [url], ...MESH, '--node-name', 'new', '--seeds', old.mesh);
+      expectRun(await vinectl(['--endpoint', old.url, 'wait', '--for', 'ready', '--nodes', '2']), 0);
+      const { json } = await doctor(old);
+      assert.equal(json.tried_from, 'new');
+      assert.deepEqual(linesOf(json.findings), [`${url} cached_tokens --enable-cache-report`]);
+      assert.deepEqual(linesOf(json.untried), ['old version null']);
+    });
+  }
+
+  test('refuse a request that makes no sense', async (t) => {
+    const node = await startNode(t, 0, '--node-name', 'empty');
+    for (const body of [[], { timeout_ms: 0 }, { timeout_ms: 'soon' }, { only: 3 }]) {
+      assert.equal((await post(`${node.url}/grapevine/v1/doctor`, body)).status, 400);
+    }
+    expectRun(await doctor(node, 'one', 'two'), 2, /at most one argument/);
+    expectFindings(await doctor(node), ['empty ready --worker-urls']);
+  });
+});

@@ -1,0 +1,54 @@
+"""The routes behind `vinectl doctor`."""
+
+from .notation import Maybe, Operation, Refusal, array, flag, mapping, nullable, number, ok, record, ref, text, word
+from .workers import NODE
+
+SCHEMAS = {
+    "Finding": record(
+        "One problem of one engine, worker, node or limit.",
+        level=word("finding, untried, note", "`untried` says nothing about flags. No setting mends a `note`."),
+        check=text("What was checked, such as `key`, `cached_tokens`, `continuation` or `limits`."),
+        problem=text(),
+        lost=text("What does not work because of it."),
+        remedy=text(),
+        flag=nullable(text("The flag of the engine, or the option of the nodes, that the remedy is about.")),
+        subject=text("What has the problem, such as the URL of an engine."),
+        detail=text("What was seen there."),
+    ),
+}
+
+ENGINE = record(
+    url=text(),
+    kind=text(),
+    pool=word("regular, prefill, decode"),
+    model=nullable(text()),
+    checks=mapping(
+        flag(),
+        """Whether `key`, `prefix_cache`, `cached_tokens`, `size`, `load`, `events` and `handover` work. What was not
+        tried is absent.""",
+    ),
+    continues=mapping(flag(), "For each API that the engine streams, whether it has continued a broken answer."),
+)
+
+DOCTOR = {
+    "GET /grapevine/v1/doctor": Operation(
+        "checkNode",
+        "List the workers that this node cannot use, and its limits that apply to nobody",
+        ok(record(node=NODE, findings=array(ref("Finding")))),
+    ),
+    "POST /grapevine/v1/doctor": Operation(
+        "tryEngines",
+        "Try what nodes rely on at every ready engine",
+        ok(record(node=NODE, engines=array(ENGINE), findings=array(ref("Finding")))),
+        "The node sends tiny requests, which are neither routed nor billed. Providers get none.",
+        body=record(
+            only=Maybe(nullable(text("The URL of a worker, or a model; by default all engines are tried."))),
+            timeout_ms=Maybe(nullable(number("The time for all engines together; by default 50000.", minimum=1))),
+        ),
+        example={"timeout_ms": 30000},
+        refusals=(
+            Refusal(400, "invalid_type", "The body is no JSON object, or a field has another type."),
+            Refusal(503, "overloaded", "Too many such requests are under way at this node."),
+        ),
+    ),
+}
