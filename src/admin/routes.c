@@ -6,6 +6,7 @@
  * in tools/generators/admin/.
  */
 #include "admin/api/openapi.h"
+#include "admin/api/providers_api.h"
 #include "admin/api/queue_state.h"
 #include "admin/audit.h"
 #include "admin/auth.h"
@@ -65,6 +66,7 @@ static const struct route routes[] = {
     LOCAL(GET, "/grapevine/v1/trees", READ, gv_cluster_api_trees),
     LOCAL(GET, "/grapevine/v1/queues", READ, gv_queue_state_get),
     LOCAL(GET, "/grapevine/v1/tenants", READ, gv_tenants_api_get),
+    LOCAL(GET, "/grapevine/v1/providers", READ, gv_providers_api_get),
     LOCAL(GET, "/grapevine/v1/digest", READ, gv_cluster_api_digest),
     LOCAL(GET, "/grapevine/v1/doctor", READ, gv_doctor_check_node),
     FAN_OUT(POST, "/grapevine/v1/doctor", READ, gv_doctor_try_engines),

@@ -132,6 +132,9 @@ void gv_config_add_item(struct gv_loading *loading, const struct gv_option *opti
 /** Read a YAML file. Errors are reported with file, line and column. true: it is blank. */
 bool gv_config_read_file(struct gv_loading *loading, const char *path);
 
+/** The value of a variable; NULL: it is not set. */
+const char *gv_config_variable(char **environment, const char *name);
+
 /** Warn of variables that are not read although their name is nearly that of an option. */
 void gv_config_check_variables(struct gv_loading *loading, char **environment);
 

@@ -261,7 +261,7 @@ static void read_flags(struct gv_loading *loading, const struct command_line *li
 
 /* ---- environment ---- */
 
-static const char *variable(char **environment, const char *name)
+const char *gv_config_variable(char **environment, const char *name)
 {
     size_t len = strlen(name);
     for (char **at = environment; at != NULL && *at != NULL; at++) {
@@ -278,14 +278,14 @@ static void read_foreign_variables(struct gv_loading *loading, char **environmen
 {
     static const char *const unread[] = {"JWT_ISSUER", "API_KEY_VALIDATION_URLS"};
     static const char keys[] = "CONTROL_PLANE_API_KEYS";
-    const char *value = variable(environment, keys);
+    const char *value = gv_config_variable(environment, keys);
     if (value != NULL && value[0] != '\0' &&
-        variable(environment, "GRAPEVINE_CONTROL_PLANE_API_KEYS") == NULL) {
+        gv_config_variable(environment, "GRAPEVINE_CONTROL_PLANE_API_KEYS") == NULL) {
         gv_config_set(loading, gv_option_find(gv_slice_text("control-plane-api-keys")), value,
                       GV_ORIGIN_ENVIRONMENT, keys);
     }
     for (size_t i = 0; i < sizeof unread / sizeof unread[0]; i++) {
-        value = variable(environment, unread[i]);
+        value = gv_config_variable(environment, unread[i]);
         if (value != NULL && value[0] != '\0') {
             gv_config_notice(loading,
                              "WARNING: %s is set but has no effect: use --api-key-file for clients "
@@ -304,7 +304,7 @@ static void read_environment(struct gv_loading *loading, char **environment)
     for (size_t i = 0; i < count; i++) {
         char name[GV_OPTION_NAME_BYTES];
         gv_option_variable(&table[i], name);
-        const char *value = variable(environment, name);
+        const char *value = gv_config_variable(environment, name);
         if (value == NULL || (gv_variable_unquote(gv_slice_text(value)).len == 0 &&
                               !gv_option_needs_value(&table[i]))) {
             continue; /* an empty variable counts as unset, except for access restrictions */
@@ -340,7 +340,7 @@ static enum gv_config_outcome finish(struct gv_loading *loading, const struct co
 /* The path of the configuration file; empty: there is none. */
 static struct gv_slice find_file(const struct command_line *line, char **environment)
 {
-    const char *value = variable(environment, "GRAPEVINE_CONFIG");
+    const char *value = gv_config_variable(environment, "GRAPEVINE_CONFIG");
     return line->file != NULL ? gv_slice_text(line->file)
                               : gv_variable_unquote(gv_slice_text(value != NULL ? value : ""));
 }

@@ -7,6 +7,8 @@
 #include "grapevine/config/key_file.h"
 #include "grapevine/config/model_option.h"
 #include "grapevine/config/tenant.h"
+#include "grapevine/config/variable.h"
+#include "grapevine/http/http_proxy.h"
 #include "grapevine/http/uri.h"
 
 #define WORD_BYTES "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
@@ -24,6 +26,36 @@ static bool is_version_query(const char *query)
     static const char name[] = "api-version=";
     return strncmp(query, name, sizeof name - 1) == 0 && is_word(query + sizeof name - 1) &&
            strlen(query) < sizeof((struct gv_provider *)NULL)->query;
+}
+
+/* As in curl, the name in lower case comes first. */
+static const char *find_variable(const struct gv_loading *loading, const char *lower,
+                                 const char *upper)
+{
+    const char *value = gv_config_variable(loading->environment, lower);
+    value =
+        value != NULL && value[0] != '\0' ? value : gv_config_variable(loading->environment, upper);
+    return value != NULL ? value : "";
+}
+
+static void set_proxy(struct gv_loading *loading, struct gv_provider *provider,
+                      const struct gv_uri *uri)
+{
+    struct gv_slice text =
+        gv_variable_unquote(gv_slice_text(find_variable(loading, "https_proxy", "HTTPS_PROXY")));
+    if (text.len == 0 || strcmp(uri->scheme, "https") != 0 ||
+        gv_http_proxy_is_bypassed(find_variable(loading, "no_proxy", "NO_PROXY"), uri)) {
+        return;
+    }
+    provider->proxy = gv_mem_new(GV_MEM_GENERAL, sizeof *provider->proxy);
+    if (provider->proxy == NULL) {
+        gv_config_error(loading, "out of memory");
+    } else if (gv_http_proxy_parse(text, provider->proxy) != GV_OK) {
+        gv_config_error(loading,
+                        "HTTPS_PROXY is not http://[USER:PASSWORD@]HOST:PORT; correct it, or add "
+                        "%s to NO_PROXY",
+                        uri->host);
+    }
 }
 
 /* No message repeats a bad URL, which may have a password in it. */
@@ -63,6 +95,7 @@ static void add_provider(struct gv_loading *loading, const char *item)
         return;
     }
     (void)gv_slice_copy_text(gv_slice_text(query), provider->query, sizeof provider->query);
+    set_proxy(loading, provider, &uri);
 }
 
 /* The provider that `*text` names before `mark`. `*text` is advanced behind the mark. NULL: an

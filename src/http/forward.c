@@ -60,10 +60,20 @@ static bool is_named_by_connection(const struct gv_head *head, struct gv_slice n
     return false;
 }
 
+/* The other fields of a provider tell of the node's account: its name, limits, costs and cookies.
+ */
+static const struct gv_slice of_providers[] = {
+    GV_SLICE("content-type"),   GV_SLICE("content-encoding"),  GV_SLICE("cache-control"),
+    GV_SLICE("date"),           GV_SLICE("x-accel-buffering"), GV_SLICE("retry-after"),
+    GV_SLICE("retry-after-ms"), GV_SLICE("x-should-retry")};
+
 bool gv_forward_response_header(const struct gv_head *head, size_t index)
 {
     GV_ASSERT(index < head->header_count);
     struct gv_slice name = head->headers[index].name;
+    if (head->is_of_provider) {
+        return is_one_of(name, of_providers, sizeof of_providers / sizeof of_providers[0]);
+    }
     return !is_hop_by_hop(name) && !is_named_by_connection(head, name);
 }
 

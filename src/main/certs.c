@@ -20,8 +20,9 @@
 
 static void reload_all(struct gv_node *node, bool forced)
 {
-    struct gv_tls *all[3] = {node->client_tls, node->admin_tls, node->worker_tls};
-    for (size_t i = 0; i < 3; i++) {
+    struct gv_tls *all[4] = {node->client_tls, node->admin_tls, node->worker_tls,
+                             node->provider_tls};
+    for (size_t i = 0; i < 4; i++) {
         if (all[i] != NULL) {
             gv_tls_reload(all[i], forced);
         }
@@ -55,8 +56,8 @@ static enum gv_err open_one(const struct gv_tls_options *options, struct gv_tls 
     char trouble[GV_TLS_TROUBLE_BYTES] = "";
     enum gv_err err = gv_tls_open(options, tls, trouble);
     if (err != GV_OK) {
-        /* Event: A certificate, key or CA cannot be used at the start. `of` is `clients`, `admin`
-         * or `workers`. */
+        /* Event: A certificate, key or CA cannot be used at the start. `of` is `clients`, `admin`,
+         * `workers` or `providers`. */
         gv_log(GV_LOG_ERROR, "tls.unusable", GV_STR("of", options->name), GV_STR("why", trouble),
                GV_ERR(err));
     }
@@ -129,10 +130,28 @@ static enum gv_err read_workers(struct gv_node *node)
     return open_one(&options, &node->worker_tls);
 }
 
+/* Also without providers, because a reload may bring the first. Reading the system's CAs takes most
+ * of a start, so the context of the workers is used if it would be the same. */
+static enum gv_err read_providers(struct gv_node *node)
+{
+    const struct gv_config *config = node->config;
+    if (config->provider_ca_paths.count + config->ca_cert_paths.count == 0 &&
+        config->client_cert_path[0] == '\0') {
+        return GV_OK;
+    }
+    struct gv_tls_options options = {.name = "providers",
+                                     .side = GV_TLS_CONNECTING,
+                                     .ca_paths = config->provider_ca_paths.items,
+                                     .ca_count = config->provider_ca_paths.count,
+                                     .handshake_timeout_ms = WORKER_HANDSHAKE_MS};
+    return open_one(&options, &node->provider_tls);
+}
+
 enum gv_err gv_certs_read(struct gv_node *node)
 {
     enum gv_err first = write_plain_answer(node);
-    enum gv_err (*const reads[])(struct gv_node *) = {read_clients, read_admin, read_workers};
+    enum gv_err (*const reads[])(struct gv_node *) = {read_clients, read_admin, read_workers,
+                                                      read_providers};
     for (size_t i = 0; i < sizeof reads / sizeof reads[0]; i++) {
         enum gv_err err = reads[i](node); /* after a failure, too: each cause is logged */
         first = first == GV_OK ? err : first;
@@ -158,5 +177,6 @@ void gv_certs_close(struct gv_node *node)
     gv_tls_free(node->client_tls);
     gv_tls_free(node->admin_tls);
     gv_tls_free(node->worker_tls);
+    gv_tls_free(node->provider_tls);
     gv_buf_deinit(&node->plain_answer);
 }

@@ -70,6 +70,7 @@ struct gv_node {
     struct gv_tls *client_tls; /* NULL: the data port speaks plain HTTP */
     struct gv_tls *admin_tls;  /* NULL: the admin port speaks plain HTTP */
     struct gv_tls *worker_tls;
+    struct gv_tls *provider_tls;  /* NULL: worker_tls serves for providers too */
     struct gv_timer *certs_timer; /* checks their files */
     struct gv_buf plain_answer;   /* owned; the response to plain HTTP on a TLS port */
     struct gv_loop *service;

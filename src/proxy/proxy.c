@@ -9,6 +9,7 @@
 #include "grapevine/proxy/concurrency_limit.h"
 #include "proxy/finish/background.h"
 #include "proxy/pd/mooncake.h"
+#include "proxy/peer/peer_poll.h"
 #include "proxy/place/queue/queueing.h"
 #include "proxy/place/waiting.h"
 #include "proxy/proxy_internal.h"
@@ -331,6 +332,7 @@ static void on_tick(void *owner)
     }
     gv_aborts_tick(proxy, now_ms);
     gv_backgrounds_tick(proxy, now_ms);
+    gv_peer_poll_tick(proxy, now_ms);
     gv_exporter_tick(proxy->exporter);
     sweep_endpoints(proxy);
     if (proxy->active_count == 0 && proxy->worker_calls.count == 0 && proxy->mooncake == NULL) {
@@ -355,6 +357,9 @@ static enum gv_err open_parts(struct gv_proxy *proxy)
     if (err == GV_OK) {
         err = gv_endpoints_open(proxy->loop, proxy->shared->config, proxy->shared->worker_tls,
                                 proxy->shared->activity, &proxy->endpoints);
+    }
+    if (err == GV_OK) {
+        gv_endpoints_set_provider_tls(proxy->endpoints, proxy->shared->provider_tls);
     }
     if (err == GV_OK && proxy->shared->config->enable_trace) {
         err = gv_exporter_open(proxy->loop, proxy->shared, &proxy->exporter);

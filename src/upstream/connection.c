@@ -4,6 +4,7 @@
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/http/parser.h"
+#include "upstream/tunnel.h"
 #include <stdio.h>
 
 #define HIGH_BYTES (512u * 1024) /* of a request, queued for sending */
@@ -26,26 +27,29 @@ enum connection_state {
 
 struct gv_connection {
     struct gv_list link; /* in endpoint->waiting, endpoint->idle or endpoints->connections */
-    struct gv_endpoint *endpoint;              /* borrowed */
-    struct gv_stream *stream;                  /* owned; NULL while RESOLVING */
-    struct gv_addr addr;                       /* connected to */
-    struct gv_parser *parser;                  /* owned */
+    struct gv_endpoint *endpoint; /* borrowed */
+    struct gv_stream *stream;     /* owned; NULL while RESOLVING */
+    struct gv_addr addr;          /* connected to */
+    struct gv_parser *parser;     /* owned */
+    struct gv_tunnel *tunnel;     /* owned; NULL unless it waits for the answer of a proxy */
     const struct gv_connection_events *events; /* borrowed from the user */
     void *user;                                /* borrowed; NULL: it has none */
     enum connection_state state;
     uint64_t idle_since_ms;
-    bool reused;     /* it was idle before this request */
-    bool got_byte;   /* of this response */
-    bool sent;       /* the whole request */
-    bool keep_alive; /* the head of the response allows another request */
-    bool finished;   /* the response is complete */
-    bool got_fin;    /* the worker has closed its side */
+    bool needs_tunnel; /* it goes to a proxy, which has not been asked yet */
+    bool reused;       /* it was idle before this request */
+    bool got_byte;     /* of this response */
+    bool sent;         /* the whole request */
+    bool keep_alive;   /* the head of the response allows another request */
+    bool finished;     /* the response is complete */
+    bool got_fin;      /* the worker has closed its side */
 };
 
 static void free_connection(struct gv_connection *connection)
 {
     gv_list_remove(&connection->link);
     gv_parser_free(connection->parser);
+    gv_tunnel_free(connection->tunnel);
     gv_mem_free(GV_MEM_NET, connection);
 }
 
@@ -164,10 +168,39 @@ static const struct gv_parser_events parser_events = {parsed_head, parsed_body, 
 
 /* ---- events of the stream ---- */
 
+/* If TLS cannot begin, on_lost comes later, as for a refused connection. */
+static void secure(struct gv_connection *connection)
+{
+    const struct gv_endpoint *endpoint = connection->endpoint;
+    if (gv_stream_secure(connection->stream, gv_endpoint_tls(endpoint), endpoint->name) != GV_OK) {
+        gv_stream_close(connection->stream);
+    }
+}
+
+static void feed_tunnel(struct gv_connection *connection, struct gv_slice bytes)
+{
+    enum gv_tunnel_state state = gv_tunnel_feed(connection->tunnel, bytes, connection->endpoint);
+    if (state == GV_TUNNEL_FAILED) {
+        fail(connection, GV_CAUSE_CONNECT, GV_EREFUSED);
+    } else if (state == GV_TUNNEL_OPEN) {
+        gv_tunnel_free(connection->tunnel);
+        connection->tunnel = NULL;
+        secure(connection);
+    }
+}
+
 static void stream_open(void *owner)
 {
     struct gv_connection *connection = owner;
     if (connection->state != CONNECTION_CONNECTING) {
+        return;
+    }
+    if (connection->needs_tunnel) {
+        connection->needs_tunnel = false;
+        connection->tunnel = gv_tunnel_new(connection->endpoint, connection->stream);
+        if (connection->tunnel == NULL) {
+            gv_stream_close(connection->stream);
+        }
         return;
     }
     connection->state = CONNECTION_BUSY;
@@ -188,6 +221,10 @@ static void note_broken_rule(struct gv_connection *connection)
 static void stream_data(void *owner, struct gv_slice bytes)
 {
     struct gv_connection *connection = owner;
+    if (connection->tunnel != NULL) {
+        feed_tunnel(connection, bytes);
+        return;
+    }
     gv_endpoint_note_activity(connection->endpoint);
     if (connection->state == CONNECTION_IDLE) {
         drop(connection); /* a response without a request */
@@ -220,6 +257,9 @@ static void stream_end(void *owner)
     if (connection->state == CONNECTION_IDLE) {
         drop(connection);
         return;
+    }
+    if (connection->tunnel != NULL) {
+        gv_stream_close(connection->stream);
     }
     if (connection->state != CONNECTION_BUSY) {
         return;
@@ -266,8 +306,8 @@ static void note_unconnected(struct gv_endpoint *endpoint, const struct gv_addr 
                        : why == GV_ETIMEOUT ? "has not accepted the connection"
                        : why == GV_EFULL    ? "cannot be called: no file descriptor is left"
                                             : "cannot be reached";
-    (void)snprintf(endpoint->trouble, sizeof endpoint->trouble, "%s %s", gv_addr_format(addr, text),
-                   what);
+    (void)snprintf(endpoint->trouble, sizeof endpoint->trouble, "%s%s %s",
+                   endpoint->proxy != NULL ? "the proxy " : "", gv_addr_format(addr, text), what);
 }
 
 static void stream_closed(void *owner, enum gv_err why)
@@ -279,7 +319,7 @@ static void stream_closed(void *owner, enum gv_err why)
     void *user = connection->user;
     enum gv_cause cause = cause_of(connection, why);
     endpoint->hangup_count += connection->state != CONNECTION_CLOSING ? 1 : 0;
-    if (why == GV_EREFUSED) {
+    if (why == GV_EREFUSED && endpoint->provider == NULL) {
         /* A refusal is a sign of life. An engine that shuts down refuses connections while it
          * finishes its requests; had its process ended, the host would have closed those too. */
         gv_endpoint_note_activity(endpoint);
@@ -324,9 +364,9 @@ static enum gv_err connect_connection(struct gv_connection *connection)
         note_unconnected(endpoint, &endpoint->addrs[endpoint->addr_at], err);
         return err;
     }
-    if (endpoint->is_secure &&
-        gv_stream_secure(connection->stream, endpoints->tls, endpoint->name) != GV_OK) {
-        gv_stream_close(connection->stream); /* on_lost comes later, as for a refused connection */
+    connection->needs_tunnel = endpoint->proxy != NULL;
+    if (endpoint->is_secure && !connection->needs_tunnel) {
+        secure(connection);
     }
     connection->addr = endpoint->addrs[endpoint->addr_at];
     connection->state = CONNECTION_CONNECTING;

@@ -4,6 +4,7 @@
 #include "grapevine/base/assert.h"
 #include "grapevine/base/log.h"
 #include "grapevine/base/mem.h"
+#include "grapevine/http/http_proxy.h"
 #include "grapevine/routing/workers/labels.h"
 #include <stdio.h>
 
@@ -25,6 +26,12 @@ void gv_endpoints_free_if_closed(struct gv_endpoints *endpoints)
 }
 
 /* ---- addresses ---- */
+
+/* What connections are made to. Behind a proxy, the endpoint's own name need not resolve. */
+static const struct gv_uri *next_hop(const struct gv_endpoint *endpoint)
+{
+    return endpoint->proxy != NULL ? &endpoint->proxy->uri : &endpoint->uri;
+}
 
 static void warn_of_several_hosts(struct gv_endpoint *endpoint)
 {
@@ -80,7 +87,7 @@ void gv_endpoint_note_unresolved(struct gv_endpoint *endpoint, enum gv_err err)
                       : err == GV_ETIMEOUT ? "has not answered for"
                                            : "has failed to resolve";
     (void)snprintf(endpoint->trouble, sizeof endpoint->trouble, "DNS %s %.200s", why,
-                   endpoint->uri.host);
+                   next_hop(endpoint)->host);
 }
 
 static void take_answer(struct gv_endpoint *endpoint, enum gv_err err, const struct gv_addr *addrs,
@@ -168,8 +175,8 @@ enum gv_err gv_endpoint_resolve(struct gv_endpoint *endpoint)
     if (endpoint->is_resolving) {
         return GV_OK;
     }
-    enum gv_err err = gv_resolve(endpoint->endpoints->resolver, endpoint->uri.host,
-                                 endpoint->uri.port, on_resolved, endpoint);
+    enum gv_err err = gv_resolve(endpoint->endpoints->resolver, next_hop(endpoint)->host,
+                                 next_hop(endpoint)->port, on_resolved, endpoint);
     if (err == GV_OK) {
         endpoint->is_resolving = true;
         endpoint->endpoints->lookup_count += 1;
@@ -226,6 +233,17 @@ enum gv_err gv_endpoints_open(struct gv_loop *loop, const struct gv_config *conf
     return GV_OK;
 }
 
+void gv_endpoints_set_provider_tls(struct gv_endpoints *endpoints, struct gv_tls *tls)
+{
+    endpoints->provider_tls = tls;
+}
+
+struct gv_tls *gv_endpoint_tls(const struct gv_endpoint *endpoint)
+{
+    return endpoint->provider != NULL ? endpoint->endpoints->provider_tls
+                                      : endpoint->endpoints->tls;
+}
+
 void gv_endpoints_close(struct gv_endpoints *endpoints, void (*on_closed)(void *owner), void *owner)
 {
     GV_ASSERT(!endpoints->closing);
@@ -249,14 +267,15 @@ static enum gv_err set_uri(struct gv_endpoints *endpoints, const struct gv_uri *
     gv_list_init(&endpoint->idle);
     gv_list_init(&endpoint->waiting);
     char text[GV_ADDR_TEXT_BYTES + 2];
-    bool v6 = strchr(uri->host, ':') != NULL;
-    int len = snprintf(text, sizeof text, v6 ? "[%s]:%u" : "%s:%u", uri->host, uri->port);
+    const struct gv_uri *hop = next_hop(endpoint);
+    bool v6 = strchr(hop->host, ':') != NULL;
+    int len = snprintf(text, sizeof text, v6 ? "[%s]:%u" : "%s:%u", hop->host, hop->port);
     if (len > 0 && (size_t)len < sizeof text &&
         gv_addr_parse(gv_slice_text(text), 0, &endpoint->addrs[0]) == GV_OK) {
         endpoint->addr_count = 1;
         endpoint->is_numeric = true;
     }
-    return endpoint->is_secure && endpoints->tls == NULL ? GV_EUNSUPPORTED : GV_OK;
+    return endpoint->is_secure && gv_endpoint_tls(endpoint) == NULL ? GV_EUNSUPPORTED : GV_OK;
 }
 
 /* `endpoint` is zeroed. */
@@ -269,7 +288,15 @@ static enum gv_err describe(struct gv_endpoints *endpoints, const struct gv_work
     endpoint->expects_one_host = worker->source == GV_SOURCE_API || gv_worker_is_discovered(worker);
     memcpy(endpoint->url, worker->url, sizeof endpoint->url);
     memcpy(endpoint->id, worker->id, sizeof endpoint->id);
-    enum gv_err err = gv_uri_parse(gv_slice_text(worker->url), &uri);
+    const struct gv_provider *provider =
+        worker->provider != NULL ? worker->provider->provider : NULL;
+    enum gv_err err =
+        gv_uri_parse(gv_slice_text(provider != NULL ? provider->url : worker->url), &uri);
+    if (err == GV_OK && provider != NULL) {
+        endpoint->provider = worker->provider;
+        endpoint->proxy = provider->proxy;
+        memcpy(endpoint->name, uri.host, sizeof endpoint->name);
+    }
     return err == GV_OK ? set_uri(endpoints, &uri, endpoint) : err;
 }
 
@@ -384,6 +411,7 @@ enum gv_err gv_endpoint_get(struct gv_endpoints *endpoints, const struct gv_work
     }
     if (err == GV_OK) {
         *endpoint = endpoints->by_index[worker->index];
+        (*endpoint)->provider = worker->provider; /* a reload may have brought another key */
         update_name(*endpoint, worker);
     }
     return err;
@@ -407,6 +435,19 @@ void gv_endpoint_note_activity(const struct gv_endpoint *endpoint)
     }
 }
 
+bool gv_endpoint_check_silence(const struct gv_endpoint *endpoint)
+{
+    struct gv_activity *activity = endpoint->endpoints->activity;
+    uint64_t limit_ms = endpoint->endpoints->config->worker_silence_ms;
+    uint64_t now_ms = gv_endpoint_now_ms(endpoint);
+    if (limit_ms == 0 || gv_activity_is_silent(activity, endpoint->engine) ||
+        now_ms < gv_activity_heard_at(activity, endpoint->engine) + limit_ms) {
+        return false;
+    }
+    gv_activity_silence(activity, endpoint->engine, now_ms);
+    return true;
+}
+
 void gv_endpoint_note_port(const struct gv_endpoint *endpoint, bool is_open)
 {
     if (endpoint->endpoints->activity != NULL) {
@@ -426,7 +467,8 @@ bool gv_endpoints_sweep(struct gv_endpoints *endpoints, const struct gv_registry
         if (endpoint == NULL || endpoint->idle_count == 0) {
             continue;
         }
-        bool is_removed = gv_registry_find(view, gv_slice_text(endpoint->url)) == NULL;
+        bool is_removed = endpoint->provider == NULL &&
+                          gv_registry_find(view, gv_slice_text(endpoint->url)) == NULL;
         uint64_t idle_ms = is_removed ? 0 : endpoints->config->pool_idle_timeout_ms;
         left -= gv_connections_expire(endpoint, idle_ms, left);
     }
@@ -441,6 +483,10 @@ void gv_endpoints_shrink(struct gv_endpoints *endpoints, const struct gv_registr
     uint32_t end = 0;
     for (uint32_t i = 0; i < view->count; i++) {
         end = view->workers[i].index >= end ? view->workers[i].index + 1 : end;
+    }
+    for (uint32_t i = 0; i < gv_providers_model_count(view->providers); i++) {
+        uint32_t index = view->providers->models[i]->worker.index;
+        end = index >= end ? index + 1 : end;
     }
     for (; endpoints->room > end; endpoints->room--) {
         struct gv_endpoint *last = endpoints->by_index[endpoints->room - 1];

@@ -184,6 +184,10 @@ enum gv_err gv_http_call_start(struct gv_http_calls *calls, struct gv_endpoint *
                                struct gv_http_call **handle)
 {
     GV_ASSERT(handle == NULL || *handle == NULL);
+    /* A provider gets nothing that is meant for an engine, and no body that might cost money. */
+    if (endpoint->provider != NULL && (request->head.len == 0 || request->json.len > 0)) {
+        return GV_EREFUSED;
+    }
     struct gv_http_call *call = gv_mem_new(GV_MEM_NET, sizeof *call);
     if (call == NULL) {
         return GV_ENOMEM;

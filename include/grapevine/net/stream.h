@@ -58,7 +58,8 @@ void gv_stream_hand_over(struct gv_stream *stream, const struct gv_stream_events
 /**
  * Use TLS on the stream. On the connecting side it is called right after gv_stream_connect(), with
  * the `host` that the certificate of the peer must be valid for; on the accepting side before
- * gv_stream_adopt(), with NULL. `tls` must outlive the stream.
+ * gv_stream_adopt(), with NULL. `tls` must outlive the stream. For a tunnel it is called on an open
+ * stream, and on_open then comes a second time.
  *
  * When the handshake fails, on_closed gets GV_EAUTH (a certificate was rejected by us or by the
  * peer), GV_EPROTO (the peer does not speak TLS, or broke off) or GV_ETIMEOUT.

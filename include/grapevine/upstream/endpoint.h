@@ -148,6 +148,10 @@ void gv_endpoint_note_activity(const struct gv_endpoint *endpoint);
 /** Record that the engine has begun a response, or else has refused a connection. */
 void gv_endpoint_note_port(const struct gv_endpoint *endpoint, bool is_open);
 
+/** A call has failed. Mark the endpoint as silent if it has sent nothing to any loop for
+ * --worker-silence-timeout-secs. Returns whether that is new. */
+bool gv_endpoint_check_silence(const struct gv_endpoint *endpoint);
+
 /** Close connections that were idle for too long, and all idle ones of workers that are not in
  * `view`. Only a few at a time; false: more may be due. */
 bool gv_endpoints_sweep(struct gv_endpoints *endpoints, const struct gv_registry_view *view);
@@ -159,6 +163,9 @@ uint32_t gv_endpoints_idle_count(const struct gv_endpoints *endpoints);
 
 /** After gv_endpoints_close(), once no connection or lookup is left: call on_closed, and free. */
 void gv_endpoints_free_if_closed(struct gv_endpoints *endpoints);
+
+/** The TLS context for this kind of endpoint; NULL: there is none. */
+struct gv_tls *gv_endpoint_tls(const struct gv_endpoint *endpoint);
 
 /** Is there an address to use without waiting for DNS? */
 bool gv_endpoint_has_address(const struct gv_endpoint *endpoint, uint64_t now_ms);

@@ -17,7 +17,7 @@ static const struct {
     {"/responses/", GV_PUBLIC_OPENAI_OTHER},
     {"/completions", GV_PUBLIC_OPENAI_OTHER},
     {"/embeddings", GV_PUBLIC_OPENAI_OTHER},
-    {"/audio/", GV_PUBLIC_OPENAI_OTHER},
+    {"/audio/speech", GV_PUBLIC_OPENAI_OTHER},
     {"/images/generations", GV_PUBLIC_OPENAI_OTHER},
     {"/images/edits", GV_PUBLIC_OPENAI_OTHER},
 };

@@ -1,12 +1,77 @@
 /* provider_sync.c - see provider_sync.h. */
 #include "mesh/sync/provider_sync.h"
 
+#include <stdio.h>
+
+#define SUBJECT       "tenant:!1:"
+#define SUBJECT_BYTES (sizeof SUBJECT + sizeof((struct gv_worker *)NULL)->id)
+
 /* Limit of models, in bytes: The prompts that are remembered for one model of a provider, about
  * 2,500 sessions of 100,000 tokens. Beyond: The oldest sessions count as new ones. */
 #define REMEMBERED_BYTES (1024u * 1024 * 1024)
 
+/* A table outlives the view that it came from. */
+static const struct gv_providers *providers_of(struct gv_mesh *mesh)
+{
+    const struct gv_registry_view *view = gv_registry_acquire(mesh->options.registry);
+    const struct gv_providers *providers = view->providers;
+    gv_registry_release(mesh->options.registry, view);
+    return providers;
+}
+
+static bool is_shared(uint32_t pause)
+{
+    return pause == GV_PAUSE_THROTTLED || pause == GV_PAUSE_QUOTA;
+}
+
+/* Publish the pauses that last beyond `wall_ms`, and clear the records of all other models. */
+static void publish(struct gv_mesh *mesh, uint64_t wall_ms)
+{
+    const struct gv_providers *providers = providers_of(mesh);
+    for (uint32_t i = 0; i < gv_providers_model_count(providers); i++) {
+        struct gv_provider_condition condition =
+            gv_provider_condition(providers->models[i], wall_ms);
+        char subject[SUBJECT_BYTES];
+        (void)snprintf(subject, sizeof subject, SUBJECT "%s", providers->models[i]->worker.id);
+        struct gv_gossip_load record = {.worker = gv_slice_text(subject)};
+        if (is_shared(condition.pause)) {
+            record.count = condition.pause;
+            record.bytes = condition.resumes_at_ms;
+            /* Bytes are sent again only if they change by 5 %, but a digest at any change. */
+            record.learned.cache_digest = (uint32_t)condition.resumes_at_ms;
+        }
+        gv_gossip_set_load(mesh->gossip, &record, gv_mesh_now());
+    }
+}
+
+void gv_provider_sync_publish(struct gv_mesh *mesh)
+{
+    publish(mesh, gv_clock_wall_ms());
+}
+
+bool gv_provider_sync_receive(struct gv_mesh *mesh, const struct gv_gossip_load *load)
+{
+    if (!gv_slice_starts_with(load->worker, SUBJECT)) {
+        return false;
+    }
+    struct gv_slice id =
+        gv_slice_of(load->worker.data + strlen(SUBJECT), load->worker.len - strlen(SUBJECT));
+    const struct gv_providers *providers = providers_of(mesh);
+    for (uint32_t i = 0; i < gv_providers_model_count(providers) && is_shared(load->count); i++) {
+        if (gv_slice_is(id, providers->models[i]->worker.id)) {
+            struct gv_provider_condition news = {.pause = (enum gv_provider_pause)load->count,
+                                                 .resumes_at_ms = load->bytes};
+            (void)gv_provider_note(providers->models[i], news, gv_clock_wall_ms());
+        }
+    }
+    return true;
+}
+
 void gv_provider_sync_set(struct gv_mesh *mesh, struct gv_providers *providers)
 {
+    if (mesh->gossip != NULL) {
+        publish(mesh, UINT64_MAX); /* or the record of a removed model would stay for ever */
+    }
     enum gv_err err = gv_registry_set_providers(mesh->options.registry, providers);
     if (err != GV_OK) {
         /* Event: The configured providers are not in force, for lack of memory or of room for

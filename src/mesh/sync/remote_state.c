@@ -8,6 +8,7 @@
 #include "mesh/mesh_internal.h"
 
 #include "grapevine/routing/admission/admission.h"
+#include "mesh/sync/provider_sync.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -164,7 +165,7 @@ void gv_remote_state_load(void *owner, const char *node, const struct gv_gossip_
     if (from->worker.len >= GV_WORKER_URL_MAX || strcmp(node, mesh->node) == 0) {
         return;
     }
-    if (gv_tenant_limit_sync_receive(mesh, node, from)) {
+    if (gv_provider_sync_receive(mesh, from) || gv_tenant_limit_sync_receive(mesh, node, from)) {
         return;
     }
     char text[PAIR_BYTES];

@@ -3,6 +3,7 @@
  * of the tries between them.
  */
 #include "mesh/mesh_internal.h"
+#include "mesh/sync/provider_sync.h"
 #include "mesh/sync/queue_sync.h"
 
 #define IDLE_ROUND_MS 25 /* without requests in flight, and without a queue */
@@ -15,6 +16,7 @@ static void on_round_time(void *owner)
     gv_commands_handle_all(mesh);
     gv_own_loads_publish(mesh);
     gv_tenant_limit_sync_exchange(mesh);
+    gv_provider_sync_publish(mesh);
     if (mesh->listed_workers.has_new_removal) { /* before the worker passes its health checks */
         gv_listed_workers_reconcile(mesh, gv_mesh_now());
     }

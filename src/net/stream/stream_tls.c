@@ -95,7 +95,7 @@ void gv_stream_tls_close(struct gv_stream *stream)
 
 enum gv_err gv_stream_secure(struct gv_stream *stream, struct gv_tls *tls, const char *host)
 {
-    GV_ASSERT(stream->tls == NULL && stream->queue.bytes == 0);
+    GV_ASSERT(stream->tls == NULL);
     struct gv_stream_tls *made = gv_mem_new(GV_MEM_NET, sizeof *made);
     if (made == NULL) {
         return GV_ENOMEM;
@@ -108,7 +108,9 @@ enum gv_err gv_stream_secure(struct gv_stream *stream, struct gv_tls *tls, const
     }
     gv_buf_init(&made->buffered, GV_MEM_BUFFER, SIZE_MAX / 2);
     stream->tls = made;
-    if (stream->is_open) {
+    if (stream->is_open && host != NULL) {
+        gv_stream_tls_begin(stream);
+    } else if (stream->is_open) {
         start_timeout(stream);
     }
     return GV_OK;

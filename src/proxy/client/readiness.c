@@ -15,7 +15,8 @@ bool gv_readiness_has_workers(const struct gv_config *config, const struct gv_re
 bool gv_readiness_takes_requests(const struct gv_config *config,
                                  const struct gv_registry_view *view)
 {
-    return config->worker_wait_ms > 0 || gv_readiness_has_workers(config, view);
+    return config->worker_wait_ms > 0 || gv_providers_model_count(view->providers) > 0 ||
+           gv_readiness_has_workers(config, view);
 }
 
 bool gv_readiness_awaits_worker(const struct gv_config *config, const struct gv_registry_view *view)

@@ -8,6 +8,7 @@
 #include "grapevine/config/control.h"
 #include "grapevine/http/cors.h"
 #include "grapevine/http/writer.h"
+#include "grapevine/proxy/peer.h"
 #include "grapevine/proxy/tenants.h"
 #include "proxy/proxy_internal.h"
 #include "proxy/read/limits/tenant_limits.h"
@@ -85,6 +86,7 @@ static bool is_authorized(struct gv_client *client, const struct gv_head *head)
     memcpy(client->key_name, key->name, sizeof client->key_name);
     if (key->tenant != NULL) {
         client->key_owner = *key->tenant;
+        gv_peer_take_tenant(shared->config, head, &client->key_owner);
         client->tenant = &client->key_owner;
     }
     return true;
@@ -418,12 +420,14 @@ enum gv_err gv_request_head_lines(const struct gv_client *client, enum gv_proble
         const char *taken = client->route == GV_ROUTE_WORKER ? GV_CODING_ACCEPTED : "identity";
         err = gv_writer_header(out, gv_slice_text("Accept-Encoding"), gv_slice_text(taken));
     }
-    if (problem == GV_PROBLEM_TENANT_LIMIT || problem == GV_PROBLEM_WAIT_LIMIT) {
+    if (problem == GV_PROBLEM_TENANT_LIMIT || problem == GV_PROBLEM_WAIT_LIMIT ||
+        problem == GV_PROBLEM_PROVIDER_PAUSED) {
         err = gv_buf_append_format(out, "Retry-After: %u\r\n", client->retry_after_s);
     }
     if (err == GV_OK && client->request != NULL) {
         err = gv_tenant_limits_lines(client->request, out);
     }
+    err = err == GV_OK ? gv_peer_append_lines(client, out) : err;
     if (err != GV_OK) {
         return err;
     }

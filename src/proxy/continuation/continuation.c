@@ -32,6 +32,9 @@ static enum gv_cut_reason judge_request(const struct gv_request *request)
     if (wanted == NULL || strcmp(wanted, "on") != 0 || request->retry.limits.max_attempts == 1) {
         return GV_CUT_OFF;
     }
+    if (plan->provider != NULL) {
+        return GV_CUT_PROVIDER;
+    }
     if (spec->stream == NULL || spec->request == NULL || !plan->stream) {
         return GV_CUT_FORMAT;
     }

@@ -65,7 +65,8 @@ bool gv_stall_awaits_ping(struct gv_request *request, uint64_t now_ms)
 enum gv_cause gv_stall_judge(const struct gv_request *request, uint64_t now_ms)
 {
     const struct gv_proxy_shared *shared = request->proxy->shared;
-    if (!gv_retry_is_answering(&request->retry) ||
+    /* The answer of a provider cannot move, so the idle timeout ends it. */
+    if (request->plan.provider != NULL || !gv_retry_is_answering(&request->retry) ||
         !gv_stall_is_quiet(gv_request_answer_leg(request), now_ms)) {
         return GV_CAUSE_NONE;
     }

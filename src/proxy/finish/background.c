@@ -3,11 +3,13 @@
 
 #include "grapevine/api/stored.h"
 #include "grapevine/base/mem.h"
+#include "grapevine/proxy/peer.h"
 #include "grapevine/proxy/usage_totals.h"
 #include "grapevine/routing/tenants/token_limit.h"
 #include "proxy/finish/billing.h"
 #include "proxy/read/limits/tenant_limits.h"
 #include "proxy/send/abort.h"
+#include "proxy/send/provider_head.h"
 #include <stdio.h>
 
 /* The pause between two polls is a tenth of the response's age, and at most PAUSE_MAX_MS. This
@@ -132,8 +134,15 @@ static void send_poll(struct background *background, const struct gv_worker *wor
                                               .on_done = on_answer,
                                               .owner = background};
     uint64_t pause_ms = (now_ms - background->begun_at_ms) / PAUSE_AGE_DIVISOR;
-    if (gv_endpoint_get(proxy->endpoints, worker, &endpoint) == GV_OK &&
-        gv_http_call_start(&proxy->worker_calls, endpoint, &call, &background->call) == GV_OK) {
+    const struct gv_header tenant = {GV_SLICE(GV_PEER_TENANT_HEADER),
+                                     gv_slice_text(background->tenant)};
+    enum gv_err err = gv_endpoint_get(proxy->endpoints, worker, &endpoint);
+    if (err == GV_OK) {
+        err = worker->provider != NULL
+                  ? gv_provider_head_get(proxy, endpoint, call, tenant, &background->call)
+                  : gv_http_call_start(&proxy->worker_calls, endpoint, &call, &background->call);
+    }
+    if (err == GV_OK) {
         background->poll_at_ms = now_ms + (pause_ms < PAUSE_MAX_MS ? pause_ms : PAUSE_MAX_MS);
     }
 }

@@ -135,6 +135,15 @@ static struct match look_up(const struct gv_proxy_shared *shared,
         }
     }
     gv_mem_free(GV_MEM_REQUEST, indexes);
+    for (uint32_t i = 0; i < gv_providers_model_count(view->providers) && found.depth == 0; i++) {
+        const struct gv_worker *worker = &view->providers->models[i]->worker;
+        char key[GV_KEY_MAX];
+        if (key_of(worker, key)) {
+            gv_tries_match(shared->tries, key, chain.fingerprints, chain.count, &worker->index, 1,
+                           &found.depth);
+            found.holder = found.depth > 0 ? worker : NULL;
+        }
+    }
     return found;
 }
 
@@ -229,12 +238,16 @@ static void bind(struct gv_plan *plan, struct gv_model_plans *model_plans,
     plan->has_holder = true;
     plan->holder = worker->engine;
     char key[GV_KEY_MAX];
-    bool moves = plan->leg_count == 1 && plan->legs[0].pool != worker->pool && key_of(worker, key);
+    /* A request that only fetches, cancels or deletes a response names no model. */
+    bool leaves = worker->provider != NULL && plan->model.len == 0 && plan->text_bytes == 0;
+    bool moves = plan->leg_count == 1 && (leaves || plan->legs[0].pool != worker->pool) &&
+                 key_of(worker, key);
     char *copy = moves ? gv_mem_copy_text(GV_MEM_REQUEST, key) : NULL;
     if (copy != NULL) { /* without memory, no worker will be found */
         gv_mem_free(GV_MEM_REQUEST, plan->legs[0].key);
         plan->legs[0].key = copy;
         plan->legs[0].pool = worker->pool;
+        plan->provider = leaves ? worker->provider : plan->provider;
     }
 }
 

@@ -7,6 +7,7 @@ void gv_leg_begin_answer(struct gv_request *request, uint32_t i, const struct gv
 {
     struct gv_leg *leg = &request->legs[i];
     leg->answer = *head;
+    leg->answer.is_of_provider = leg->endpoint->provider != NULL;
     leg->head_at_ms = gv_request_now_ms(request);
     gv_answer_reader_begin(&leg->reader, request->client->api, head,
                            request->proxy->shared->config->held_response_bytes);

@@ -8,8 +8,10 @@
 #include "proxy/pd/handover.h"
 #include "proxy/relay/abort_check.h"
 #include "proxy/relay/leg_answer.h"
+#include "proxy/relay/provider_answer.h"
 #include "proxy/retry/leg_events.h"
 #include "proxy/retry/leg_failure.h"
+#include <stdio.h>
 
 /* ---- the second step: bytes that the reader has released go through the filters ---- */
 
@@ -185,6 +187,10 @@ static void give_up_answer(struct gv_request *request, uint32_t i, enum gv_cause
 static void take_held(struct gv_request *request, uint32_t i)
 {
     struct gv_leg *leg = &request->legs[i];
+    if (leg->answer.is_of_provider && gv_provider_answer_judge(request, leg)) {
+        fail_leg(request, i, GV_CAUSE_KEY);
+        return;
+    }
     enum gv_cause cause = gv_leg_events_cause(leg);
     bool is_answer = i == request->retry.answer_leg;
     if (!leg->has_head && !(is_answer && cause != GV_CAUSE_NONE && leg->reader.lacks_error)) {
@@ -242,7 +248,14 @@ static void on_head(void *owner, uint32_t i, const struct gv_head *head)
 {
     struct gv_request *request = owner;
     struct gv_leg *leg = &request->legs[i];
-    if (gv_leg_events_is_key_refused(request, i, head->status)) {
+    bool is_provider = leg->endpoint->provider != NULL;
+    if (is_provider && head->status / 100 == 3) { /* neither the key nor the client may follow it */
+        (void)snprintf(leg->endpoint->trouble, sizeof leg->endpoint->trouble,
+                       "it redirects; correct the URL in --provider");
+        fail_leg(request, i, GV_CAUSE_BAD);
+        return;
+    }
+    if (!is_provider && gv_leg_events_is_key_refused(request, i, head->status)) {
         fail_leg(request, i, GV_CAUSE_KEY);
         return;
     }

@@ -87,7 +87,9 @@ static enum gv_phase_result begin_attempt(struct gv_request *request,
     if (result != GV_PHASE_DONE) {
         return result;
     }
-    struct gv_retry_event picked = {.kind = GV_RETRY_PICKED, .leg_count = request->plan.leg_count};
+    struct gv_retry_event picked = {.kind = GV_RETRY_PICKED,
+                                    .leg_count = request->plan.leg_count,
+                                    .is_provider = request->plan.provider != NULL};
     struct gv_retry_effects none;
     gv_retry_step(&request->retry, &picked, gv_request_now_ms(request), &none);
     return send_legs(request, failure);

@@ -37,7 +37,7 @@ struct gv_retry_event gv_leg_events_broke(struct gv_request *request, uint32_t i
     struct gv_leg *leg = &request->legs[i];
     struct gv_retry_event event = {.kind = GV_RETRY_FAILED, .leg = i, .cause = cause};
     event.was_sent = leg->upstream.sent_us > 0 && leg->upstream.body_sent == leg->body.len &&
-                     !is_shutdown(leg->reader.verdict);
+                     !is_shutdown(leg->reader.verdict) && leg->endpoint->provider == NULL;
     if (cause == GV_CAUSE_TIMEOUT && leg->upstream.body_sent > 0) {
         /* The engine may still be computing. */
         gv_abort_send(request->proxy, leg->endpoint, leg->worker, leg->rid);
@@ -111,7 +111,10 @@ static void read_error(struct gv_request *request, const struct gv_leg *leg,
     bool is_for_model = !gv_api_get(request->client->api)->is_opaque;
     const struct gv_worker *worker =
         gv_registry_find_index(gv_proxy_view(request->proxy), leg->worker);
-    if (verdict.kind == GV_VERDICT_REFUSED) {
+    if (leg->endpoint->provider != NULL && verdict.kind != GV_VERDICT_TOO_LONG) {
+        /* Engines take much that a provider rejects, so no error of a provider is final. */
+        event->is_unfit = true;
+    } else if (verdict.kind == GV_VERDICT_REFUSED) {
         event->is_throttled = true;
         event->retry_after_ms = retry_after_ms(&leg->answer);
         if (verdict.status != 429) { /* a 429 may be a rate limit for this client only */
@@ -219,6 +222,9 @@ bool gv_leg_events_find_silence(struct gv_request *request, uint64_t now_ms,
             !gv_continuation_awaits_inquiry(request, i)) {
             continue;
         }
+        if (leg->endpoint->provider != NULL && !leg->endpoint->provider->provider->is_peer) {
+            continue; /* it is not probed, so only timeouts apply */
+        }
         gv_activity_await(activity, leg->endpoint->engine, now_ms);
         if (is_tried_in_vain(request, leg, now_ms)) {
             gv_upstream_cancel(&leg->upstream);
@@ -228,7 +234,8 @@ bool gv_leg_events_find_silence(struct gv_request *request, uint64_t now_ms,
         if (gv_retry_state(&request->retry) == GV_RETRY_WAITING &&
             !gv_retry_is_answering(&request->retry) &&
             (gv_stall_is_gone(request, leg, now_ms) ||
-             gv_activity_is_withheld(activity, leg->endpoint->engine))) {
+             (leg->endpoint->provider == NULL &&
+              gv_activity_is_withheld(activity, leg->endpoint->engine)))) {
             *event = (struct gv_retry_event){.kind = GV_RETRY_SILENT, .leg = i};
             gv_legs_find_alternatives(request, leg->endpoint->engine, event);
             return true;

@@ -78,6 +78,7 @@ void gv_leg_failure_report(struct gv_request *request, uint32_t i, enum gv_cause
     bool is_neutral =
         cause ==
             GV_CAUSE_SILENT || /* handled by health checks: ready again when the engine sends */
+        (cause == GV_CAUSE_KEY && request->retry.is_at_provider) || /* handled by a pause */
         (cause == GV_CAUSE_STATUS && gv_leg_outcome(leg->reader.verdict) != GV_BREAKER_FAILED);
     gv_leg_set_cause(leg, cause);
     if (gv_blame_take_failure(request, i, cause)) {
@@ -152,7 +153,9 @@ static void note_failure(struct gv_request *request, const struct gv_retry_effec
     const char *why = is_explained ? leg->endpoint->trouble : "";
     if (!request->placing.has_panicked) {
         bool is_known = effects->cause == GV_CAUSE_BAD && why[0] != '\0';
-        gv_request_set_detail(request, "worker %s: %s", leg->endpoint->id,
+        const struct gv_provider_model *model = leg->endpoint->provider;
+        gv_request_set_detail(request, "%s %s: %s", model != NULL ? "provider" : "worker",
+                              model != NULL ? model->provider->name : leg->endpoint->id,
                               is_known ? why : gv_cause_name(effects->cause));
     }
     /* Event: An attempt at a worker has failed. `retry` tells whether the request is tried again;

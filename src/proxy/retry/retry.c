@@ -164,6 +164,10 @@ static void on_picked(struct gv_retry *retry, const struct gv_retry_event *event
     GV_ASSERT(gv_retry_state(retry) == GV_RETRY_CHOOSING);
     GV_ASSERT(event->leg_count >= 1 && event->leg_count <= GV_PLAN_LEGS_MAX);
     retry->attempt += 1;
+    /* An attempt at a provider adds no load to the engines, so it uses up neither the attempts nor
+     * the retry budget. Placement limits the number of such attempts. */
+    retry->is_at_provider = event->is_provider;
+    retry->past_count += event->is_provider ? 1 : 0;
     retry->is_held = false;
     retry->leg_count = event->leg_count;
     retry->answer_leg = event->leg_count - 1;

@@ -20,7 +20,7 @@ enum gv_problem gv_retry_problem(const struct gv_retry *retry, uint32_t leg, enu
     case GV_CAUSE_BAD:
         return GV_PROBLEM_UPSTREAM_BAD;
     case GV_CAUSE_KEY:
-        return GV_PROBLEM_UPSTREAM_KEY;
+        return retry->is_at_provider ? GV_PROBLEM_PROVIDER_REFUSED : GV_PROBLEM_UPSTREAM_KEY;
     case GV_CAUSE_CLOSED:
     case GV_CAUSE_STATUS:
     case GV_CAUSE_DRAINED:
@@ -80,8 +80,8 @@ bool gv_retry_has_attempt(const struct gv_retry *retry)
 
 bool gv_retry_is_charged(const struct gv_retry *retry, enum gv_cause cause)
 {
-    return !retry->has_begun && cause != GV_CAUSE_CONNECT && cause != GV_CAUSE_CLOSED &&
-           cause != GV_CAUSE_SILENT && cause != GV_CAUSE_KEY;
+    return !retry->has_begun && !retry->is_at_provider && cause != GV_CAUSE_CONNECT &&
+           cause != GV_CAUSE_CLOSED && cause != GV_CAUSE_SILENT && cause != GV_CAUSE_KEY;
 }
 
 bool gv_retry_is_budget_spent(const struct gv_retry *retry, const struct gv_retry_event *event)

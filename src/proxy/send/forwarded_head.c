@@ -8,6 +8,7 @@
 #include "proxy/names/model_plans.h"
 #include "proxy/read/upload.h"
 #include "proxy/relay/keep_alive.h"
+#include "proxy/send/provider_head.h"
 #include "proxy/telemetry/trace.h"
 #include <stdio.h>
 
@@ -137,6 +138,9 @@ static uint64_t body_bytes_of(const struct gv_request *request, const struct gv_
 enum gv_err gv_forwarded_head_write(struct gv_request *request, struct gv_leg *leg,
                                     const struct gv_worker *worker)
 {
+    if (worker->provider != NULL) {
+        return gv_provider_head_write(request, leg);
+    }
     const struct gv_uri *uri = &leg->endpoint->uri;
     gv_buf_clear(&leg->head);
     enum gv_err err = append_request_line(request, worker, uri, NULL, &leg->head);

@@ -13,8 +13,8 @@ static bool is_wanted(const struct gv_request *request)
         !format->needs_asking || request->prompt.usage_request == GV_ASKS_USAGE) {
         return false;
     }
-    return strcmp(scope, "all") == 0 ||
-           (strcmp(scope, "tenants") == 0 && request->queueing.tenant.len > 0);
+    bool is_billed = request->queueing.tenant.len > 0 || request->plan.provider != NULL;
+    return strcmp(scope, "all") == 0 || (strcmp(scope, "tenants") == 0 && is_billed);
 }
 
 /* Remove "stream_options" from `body`. The first call saves the client's value for later attempts.
@@ -39,12 +39,12 @@ enum gv_err gv_usage_option_write(struct gv_request *request, const struct gv_wo
         return GV_OK;
     }
     const struct gv_engine *engine = gv_engine_find(worker->runtime);
-    if (!option->has_begun && !engine->takes_stream_options) {
+    bool takes_options = worker->provider != NULL || engine->takes_stream_options;
+    if (!option->has_begun && !takes_options) {
         return GV_OK;
     }
     struct gv_buf *body = gv_body_lend_options(request);
-    option->is_hidden =
-        engine->takes_stream_options && request->prompt.usage_request != GV_ASKS_USAGE_LOOSELY;
+    option->is_hidden = takes_options && request->prompt.usage_request != GV_ASKS_USAGE_LOOSELY;
     option->only_at_end = option->is_hidden && engine->ties_usage_options;
     /* The plan's model name may point into the body, which the changes below can reallocate. */
     enum gv_err err = gv_plan_own_model(&request->plan);
@@ -53,7 +53,6 @@ enum gv_err gv_usage_option_write(struct gv_request *request, const struct gv_wo
         return err;
     }
     struct gv_slice options = gv_buf_slice(&option->options);
-    return engine->takes_stream_options
-               ? gv_stream_options_put_asking(body, options, option->only_at_end)
-               : gv_stream_options_put(body, options);
+    return takes_options ? gv_stream_options_put_asking(body, options, option->only_at_end)
+                         : gv_stream_options_put(body, options);
 }

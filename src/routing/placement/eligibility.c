@@ -187,6 +187,11 @@ static const struct gv_worker *find_available_provider(const struct gv_eligibili
 {
     const struct gv_placement_query *query = search->query;
     const struct gv_worker *worker = search->panics ? NULL : find_provider(search);
+    const struct gv_activity *activity = search->placement->activity;
+    if (worker != NULL && worker->provider->provider->is_peer && activity != NULL &&
+        gv_activity_is_silent(activity, worker->index)) {
+        return NULL;
+    }
     return worker != NULL && !is_excluded(query, worker) && is_available(search, worker) &&
                    gv_provider_condition(worker->provider, query->wall_ms).pause == GV_PAUSE_NONE
                ? worker

@@ -37,6 +37,9 @@ static void init_queueing(struct gv_request *request)
     queueing->tenant = gv_tenant_limits_tenant(request);
     queueing->queued.sender =
         gv_sender_of(config, queueing->tenant, gv_sender_asked_class(config, &client->head));
+    if (client->tenant != NULL && client->tenant->is_named_by_peer) { /* the peer has limited it */
+        queueing->queued.sender.priority = gv_sender_asked_class(config, &client->head);
+    }
     queueing->computes_nothing = !gv_route_needs_slot(request->route);
     queueing->queued.on_first = on_first;
     /* The queues keep the place of an unserved request under the fingerprint of its prompt. A

@@ -1,0 +1,13 @@
+/* providers_api.h - GET /grapevine/v1/providers: the providers as this node sees them. */
+#ifndef GV_ADMIN_PROVIDERS_API_H
+#define GV_ADMIN_PROVIDERS_API_H
+
+#include "admin/admin_internal.h"
+
+/** The answer of the route, which the caller owns. It has no key and no password. */
+json_t *gv_providers_state(const struct gv_proxy_shared *shared);
+
+void gv_providers_api_get(const struct gv_admin_parts *parts,
+                          const struct gv_admin_request *request, struct gv_response *response);
+
+#endif
