@@ -99,8 +99,10 @@ static json_t *explain_json(const struct gv_admin_parts *parts, const struct gv_
     json_t *resolution =
         explain->asked_model[0] == '\0'
             ? NULL
-            : json_pack("{s:s, s:s, s:b}", "name", explain->asked_model, "preferred",
-                        explain->preferred_model, "fallback", explain->is_fallback);
+            : json_pack("{s:s, s:s, s:b, s:s, s:s}", "name", explain->asked_model, "preferred",
+                        explain->preferred_model, "fallback", explain->is_fallback, "reason",
+                        gv_fallback_reason_name(explain->fallback_reason), "why",
+                        gv_fallback_reason_meaning(explain->fallback_reason));
     return json_pack("{s:s, s:s, s:s, s:s, s:s, s:s, s:o, s:o, s:o*}", "node",
                      parts->shared->node_name, "model", explain->model, "worker", worker, "problem",
                      good ? "" : gv_problem_code(explain->problem), "detail",

@@ -6,6 +6,7 @@
 #include "grapevine/base/encoding.h"
 #include "grapevine/http/splice.h"
 #include "grapevine/http/writer.h"
+#include "grapevine/routing/tenants/token_limit.h"
 #include "proxy/pd/handover.h"
 #include "proxy/pd/skipping.h"
 #include "proxy/place/legs.h"
@@ -138,20 +139,69 @@ static enum gv_err reserve_legs(struct gv_request *request)
     return most > request->leg_room ? gv_request_reserve_legs(request, most) : GV_OK;
 }
 
-static uint32_t pick(struct gv_request *request)
+static struct gv_model_conditions conditions_of(struct gv_request *request)
 {
     const struct gv_model_plans *plans = request->model_plans;
     const struct gv_queueing *queueing = &request->queueing;
     uint64_t since_us =
         plans->changed_at_us > queueing->began_us ? plans->changed_at_us : queueing->began_us;
-    struct gv_model_conditions conditions = {
+    return (struct gv_model_conditions){
+        .shared = request->proxy->shared,
         .placement = &request->proxy->placement,
         .view = gv_proxy_view(request->proxy),
-        .queues = request->proxy->shared->queues,
         .query = gv_legs_query(request, 0),
+        .held = queueing->state == GV_QUEUEING_QUEUED ? &queueing->queued : NULL,
         .waited_ms = gv_queueing_is_waiting(queueing) ? (gv_clock_us() - since_us) / 1000 : 0,
     };
-    return gv_model_plans_pick(plans, &conditions);
+}
+
+/* A token limit has refused the current model. Pass that model over while the limit says so, unless
+ * the limit is the tenant's own for the model that it has asked for. Returns whether another model
+ * can take the request. */
+static bool avoid_limited(struct gv_request *request)
+{
+    struct gv_model_plans *plans = request->model_plans;
+    const struct gv_charge *charge = request->charge;
+    if (charge == NULL || charge->wait_ms == 0 ||
+        (plans->current == 0 && request->plan.provider == NULL)) {
+        return false;
+    }
+    plans->options[plans->current].limited_until_ms = gv_request_now_ms(request) + charge->wait_ms;
+    struct gv_model_conditions conditions = conditions_of(request);
+    return gv_model_plans_has_other(plans, &conditions);
+}
+
+/* Make the best option the current one, and reserve the tenant's tokens for it. */
+static enum gv_problem pick_and_reserve(struct gv_request *request)
+{
+    struct gv_model_plans *plans = request->model_plans;
+    const uint32_t before = plans->current;
+    for (uint32_t tries = 1;; tries++) {
+        struct gv_model_conditions conditions = conditions_of(request);
+        struct gv_fallback_choice choice = gv_model_plans_pick(plans, &conditions);
+        gv_model_plans_use(plans, choice.option, &request->plan);
+        enum gv_problem problem = gv_tenant_limits_reserve(request);
+        if (problem == GV_PROBLEM_NONE || tries == plans->count || !avoid_limited(request)) {
+            plans->reason = choice.reason;
+            return problem;
+        }
+        gv_model_plans_use(plans, before, &request->plan);
+        plans->reason = before == 0 ? GV_FALLBACK_UNAVAILABLE : plans->reason;
+        request->client->retry_after_s = 0;
+    }
+}
+
+static void leave_model(struct gv_request *request, const struct gv_plan *left)
+{
+    struct gv_model_plans *plans = request->model_plans;
+    /* More workers would not have helped a provider, or a model whose context is too short. */
+    if (left->min_context_tokens > 0 || left->provider != NULL) {
+        plans->returned_attempt = request->retry.attempt;
+    } else {
+        gv_queueing_note_unserved(request, left->model);
+    }
+    plans->changed_at_us = gv_clock_us();
+    gv_queueing_follow_plan(request);
 }
 
 enum gv_problem gv_model_choice_update(struct gv_request *request)
@@ -165,25 +215,20 @@ enum gv_problem gv_model_choice_update(struct gv_request *request)
     if (reserve_legs(request) != GV_OK) {
         return GV_PROBLEM_OVERLOADED;
     }
-    uint32_t option = plans->count > 1 ? pick(request) : 0;
-    if (option != plans->current) {
-        /* A model that is left because its context is too short does not lack workers. */
-        if (request->plan.min_context_tokens > 0) {
-            plans->returned_attempt = request->retry.attempt;
-        } else {
-            gv_queueing_note_unserved(request);
-        }
-        gv_model_plans_use(plans, option, &request->plan);
-        plans->changed_at_us = gv_clock_us();
-        gv_queueing_follow_plan(request);
+    uint32_t before = plans->current;
+    enum gv_problem problem =
+        plans->count > 1 ? pick_and_reserve(request) : gv_tenant_limits_reserve(request);
+    if (plans->current != before) {
+        leave_model(request, &plans->options[before].plan);
     }
-    const char *model = plans->options[option].model;
+    if (gv_route_needs_slot(request->route)) {
+        gv_model_plans_count_diverted(plans, &request->plan, request->proxy->shared->queues);
+    }
+    const char *model = plans->options[plans->current].model;
     enum gv_err err = plans->written != model ? write_name(request, model) : GV_OK;
     bool is_pair = request->plan.leg_count == 2;
     if (err == GV_OK && is_pair != (request->handover != NULL)) {
         err = is_pair ? enter_pair(request) : leave_pair(request);
     }
-    return err == GV_OK       ? gv_tenant_limits_reserve(request)
-           : err == GV_EINVAL ? GV_PROBLEM_BAD_JSON
-                              : GV_PROBLEM_OVERLOADED;
+    return err == GV_OK ? problem : err == GV_EINVAL ? GV_PROBLEM_BAD_JSON : GV_PROBLEM_OVERLOADED;
 }

@@ -2,9 +2,12 @@
 #include "proxy/names/model_plans.h"
 
 #include "grapevine/api/conversation.h"
+#include "grapevine/api/signed_reasoning.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/http/splice.h"
+#include "grapevine/net/loop.h"
 #include "grapevine/routing/admission/queues.h"
+#include "proxy/place/queue/exemption.h"
 #include <stdio.h>
 
 /* ---- the plans ---- */
@@ -102,6 +105,48 @@ static enum gv_err add_options(struct gv_model_plans *plans,
     return GV_OK;
 }
 
+/* The fingerprint with which `leg` would end if its prompt had only `bytes`; 0: it has none. */
+static uint64_t hash_end(const struct gv_model_plans_input *input, const struct gv_plan_leg *leg,
+                         size_t bytes)
+{
+    uint32_t block_bytes = input->shared->config->block_bytes;
+    if (bytes == 0 || bytes > input->prompt->canonical.len ||
+        (bytes - 1) / block_bytes >= leg->count) {
+        return 0;
+    }
+    size_t whole = (bytes - 1) / block_bytes;
+    size_t at = whole * block_bytes;
+    return gv_fingerprint_extend(input->shared->secret, leg->key,
+                                 whole > 0 ? leg->chain[whole - 1] : 0,
+                                 gv_slice_of(input->prompt->canonical.data + at, bytes - at));
+}
+
+/* Keep what gv_fallback_locate() needs of the prompt, if an option can keep a session. */
+static void describe_session(struct gv_model_plans *plans, const struct gv_model_plans_input *input)
+{
+    bool has_provider = false;
+    bool has_overflow = false;
+    for (uint32_t i = 0; i < plans->count; i++) {
+        has_provider = has_provider || plans->options[i].plan.provider != NULL;
+        has_overflow = has_overflow || plans->options[i].choice.wait_ms > 0;
+    }
+    if (plans->count == 1 || plans->is_form || !(has_provider || has_overflow)) {
+        return;
+    }
+    const struct gv_prompt *prompt = input->prompt;
+    struct gv_fallback_session *session = &plans->session;
+    session->history_bytes = gv_conversation_history_bytes(prompt);
+    /* Of a plain prompt, only the last answer is known. */
+    session->opening_bytes = prompt->opening_bytes < prompt->canonical.len ? prompt->opening_bytes
+                                                                           : session->history_bytes;
+    session->is_signed = has_provider && gv_signed_reasoning_is_in(input->body);
+    for (uint32_t i = 0; i < plans->count; i++) {
+        struct gv_planned_model *option = &plans->options[i];
+        option->opening_end = hash_end(input, &option->plan.legs[0], session->opening_bytes);
+        option->history_end = hash_end(input, &option->plan.legs[0], session->history_bytes);
+    }
+}
+
 enum gv_err gv_model_plans_make(const struct gv_model_plans_input *input, struct gv_plan *plan,
                                 struct gv_model_plans **plans, enum gv_problem *problem)
 {
@@ -135,14 +180,23 @@ enum gv_err gv_model_plans_make(const struct gv_model_plans_input *input, struct
         gv_model_plans_free(made);
         return err;
     }
+    describe_session(made, input);
     *plan = made->options[0].plan;
     made->options[0].plan = (struct gv_plan){.leg_count = 0};
     *plans = made;
     return GV_OK;
 }
 
+static void end_diversion(struct gv_model_plans *plans)
+{
+    if (plans != NULL && gv_queued_is_waiting(&plans->diverted)) {
+        gv_queues_leave(plans->queues, &plans->diverted, gv_clock_wall_ms());
+    }
+}
+
 void gv_model_plans_free(struct gv_model_plans *plans)
 {
+    end_diversion(plans);
     for (uint32_t i = 0; plans != NULL && i < plans->count; i++) {
         gv_plan_deinit(&plans->options[i].plan);
     }
@@ -151,138 +205,63 @@ void gv_model_plans_free(struct gv_model_plans *plans)
 
 /* ---- picking a model ---- */
 
-static const struct gv_plan *plan_of(const struct gv_model_plans *plans,
-                                     const struct gv_model_conditions *conditions, uint32_t option)
+static struct gv_fallback_request describe(const struct gv_model_plans *plans,
+                                           const struct gv_model_conditions *conditions)
 {
-    return option == plans->current ? conditions->query.plan : &plans->options[option].plan;
-}
-
-static bool has_worker(const struct gv_model_plans *plans,
-                       const struct gv_model_conditions *conditions, uint32_t option)
-{
-    if (plans->options[option].is_closed) {
-        return false;
-    }
-    struct gv_placement_query query = conditions->query;
-    query.plan = plan_of(plans, conditions, option);
-    query.has_panicked = false;
-    for (query.leg = 0; query.leg < query.plan->leg_count; query.leg++) {
-        if (!gv_placement_has_another(conditions->placement, conditions->view, &query)) {
-            return false;
-        }
-    }
-    return true;
-}
-
-/* May the request change its model? Not after a worker of the preferred model has refused the
- * prompt as too long, which sets min_context_tokens: no fallback is used to hide that error. */
-static bool may_change_model(const struct gv_model_plans *plans,
-                             const struct gv_model_conditions *conditions)
-{
-    return plans->count > 1 && !plans->is_bound &&
-           plan_of(plans, conditions, 0)->min_context_tokens == 0;
-}
-
-/* The worker of `option` with the longest context; NULL: no worker's context length is known. */
-static const struct gv_worker *find_longest_context(const struct gv_model_plans *plans,
-                                                    const struct gv_model_conditions *conditions,
-                                                    uint32_t option)
-{
-    const struct gv_plan *plan = plan_of(plans, conditions, option);
-    const struct gv_worker *longest = NULL;
-    for (uint32_t i = 0; i < conditions->view->count; i++) {
-        const struct gv_worker *worker = &conditions->view->workers[i];
-        if (worker->context_tokens > (longest != NULL ? longest->context_tokens : 0) &&
-            gv_worker_serves(worker, plan->model)) {
-            longest = worker;
-        }
-    }
-    return longest;
-}
-
-/* Does the prompt, plus max_tokens if `needs_answer`, fit into the context of `option`? The token
- * count is only an estimate, so a context at least as long as the preferred model's counts as
- * sufficient. So does a context of unknown length. */
-static bool fits_context(const struct gv_model_plans *plans,
-                         const struct gv_model_conditions *conditions, uint32_t option,
-                         bool needs_answer)
-{
-    const struct gv_worker *worker = find_longest_context(plans, conditions, option);
-    if (worker == NULL) {
-        return true;
-    }
-    for (uint32_t i = 0; i < plans->count; i++) {
-        if (worker->context_tokens < plan_of(plans, conditions, i)->min_context_tokens) {
-            return false; /* a worker with at least this context found the prompt too long */
-        }
-    }
-    const struct gv_worker *preferred = find_longest_context(plans, conditions, 0);
-    const struct gv_plan *plan = plan_of(plans, conditions, option);
-    uint64_t tokens = gv_placement_context_needed(conditions->placement, plan, worker);
-    tokens -= needs_answer ? 0 : plan->max_tokens;
-    return worker->context_tokens >= tokens ||
-           (preferred != NULL && worker->context_tokens >= preferred->context_tokens);
-}
-
-/* The first other option that has a worker and enough context; the current option if none has. A
- * request that a fallback has refused as too long returns to the preferred model even if that has
- * no worker, and then waits or fails as it would have without the fallback. */
-static uint32_t find_other(const struct gv_model_plans *plans,
-                           const struct gv_model_conditions *conditions)
-{
-    for (uint32_t i = 0; i < plans->count; i++) {
-        if (i != plans->current && !plans->options[i].choice.is_idle &&
-            has_worker(plans, conditions, i) && fits_context(plans, conditions, i, false)) {
-            return i;
-        }
-    }
-    bool returns = !plans->options[0].is_closed && conditions->query.plan->min_context_tokens > 0 &&
-                   fits_context(plans, conditions, 0, false);
-    return returns ? 0 : plans->current;
+    return (struct gv_fallback_request){
+        .placement = conditions->placement,
+        .view = conditions->view,
+        .queues = conditions->shared->queues,
+        .query = conditions->query,
+        .options = plans->options,
+        .count = plans->count,
+        .current = {plans->current, plans->reason},
+        .session = plans->session,
+        .held = conditions->held,
+        .waited_ms = conditions->waited_ms,
+        .may_await_worker =
+            plans->current > 0 && gv_exemption_start_wait_ms(conditions->shared, conditions->view,
+                                                             &plans->options[0].plan) > 0};
 }
 
 bool gv_model_plans_has_other(const struct gv_model_plans *plans,
                               const struct gv_model_conditions *conditions)
 {
-    return may_change_model(plans, conditions) && find_other(plans, conditions) != plans->current;
+    struct gv_fallback_request request = describe(plans, conditions);
+    return !plans->is_bound && gv_fallback_has_other(&request);
 }
 
-static uint64_t longest_wait_ms(const struct gv_model_plans *plans,
-                                const struct gv_model_conditions *conditions, uint32_t option)
+struct gv_fallback_choice gv_model_plans_pick(struct gv_model_plans *plans,
+                                              const struct gv_model_conditions *conditions)
 {
-    struct gv_queue_view view;
-    const char *key = plan_of(plans, conditions, option)->legs[0].key;
-    return gv_queues_view(conditions->queues, key, conditions->query.wall_ms, &view)
-               ? view.longest_ms
-               : 0;
+    struct gv_fallback_request request = describe(plans, conditions);
+    if (plans->is_bound) {
+        return request.current;
+    }
+    if (!plans->is_located) {
+        request.current =
+            gv_fallback_locate(&request, conditions->shared->config->fallback_stay_ms);
+        plans->session = request.session;
+        plans->is_located = true;
+    }
+    return request.current.option != plans->current ? request.current : gv_fallback_pick(&request);
 }
 
-/* A long wait moves a request only to later options, so it cannot oscillate between two queues. */
-uint32_t gv_model_plans_pick(const struct gv_model_plans *plans,
-                             const struct gv_model_conditions *conditions)
+/* A model of our own that only stands in for missing workers takes the demand with it, so that the
+ * preferred model can stay scaled to zero. */
+void gv_model_plans_count_diverted(struct gv_model_plans *plans, const struct gv_plan *plan,
+                                   struct gv_queues *queues)
 {
-    uint32_t at = plans->current;
-    if (!may_change_model(plans, conditions)) {
-        return at;
+    bool is_diverted =
+        queues != NULL && plans->current > 0 && plans->options[plans->current].choice.is_fallback &&
+        (plan->provider != NULL || (!plans->is_bound && plans->reason != GV_FALLBACK_NO_WORKER));
+    if (is_diverted && !gv_queued_is_waiting(&plans->diverted)) {
+        plans->queues = queues;
+        gv_queues_count_diverted(queues, plans->options[0].plan.legs[0].key, &plans->diverted,
+                                 gv_clock_wall_ms());
+    } else if (!is_diverted) {
+        end_diversion(plans);
     }
-    if (!has_worker(plans, conditions, at)) {
-        at = find_other(plans, conditions);
-    }
-    for (uint32_t i = at + 1; i < plans->count && conditions->queues != NULL; i++) {
-        const struct gv_name_choice *choice = &plans->options[i].choice;
-        if (choice->wait_ms == 0 || choice->relieves_from > at || choice->is_idle) {
-            continue;
-        }
-        uint64_t wait_ms = longest_wait_ms(plans, conditions, at);
-        if (at == plans->current && conditions->waited_ms > wait_ms) {
-            wait_ms = conditions->waited_ms;
-        }
-        if (wait_ms >= choice->wait_ms && longest_wait_ms(plans, conditions, i) < wait_ms &&
-            has_worker(plans, conditions, i) && fits_context(plans, conditions, i, true)) {
-            at = i;
-        }
-    }
-    return at;
 }
 
 void gv_model_plans_use(struct gv_model_plans *plans, uint32_t option, struct gv_plan *plan)

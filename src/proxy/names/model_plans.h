@@ -11,14 +11,7 @@
 #define GV_PROXY_MODEL_PLANS_H
 
 #include "grapevine/proxy/plan_builder.h"
-#include "grapevine/routing/names/names.h"
-
-struct gv_planned_model {
-    struct gv_plan plan; /* owned; empty for the current option, whose plan the caller has */
-    struct gv_name_choice choice;    /* choice.model points to `model` */
-    char model[GV_WORKER_MODEL_MAX]; /* without the adapter */
-    bool is_closed; /* a reload has taken the model from the caller, so it is never picked */
-};
+#include "grapevine/routing/names/fallback.h"
 
 struct gv_model_plans {
     char rule[GV_WORKER_MODEL_MAX];    /* the name of the rule, which may be a pattern */
@@ -27,12 +20,18 @@ struct gv_model_plans {
     bool is_form;                      /* the name is a field of a form, and not a JSON string */
     bool is_bound;      /* the request needs a stored response, so its model must not change */
     bool restores_name; /* the answer shows `name` in place of the model that served it */
-    /* The attempt after which the request left a fallback whose context was too short; 0: none. */
+    /* The attempt after which the request left a provider, or a fallback whose context was too
+     * short; 0: none. */
     uint32_t returned_attempt;
     size_t name_at, name_bytes; /* offset and length of the model name in the body */
     const char *written; /* the model now in the body; NULL: the body still has the client's name */
-    uint64_t changed_at_us; /* when the request last changed its model; 0: never */
-    uint32_t current;       /* index in `options` of the model in use */
+    uint64_t changed_at_us;         /* when the request last changed its model; 0: never */
+    uint32_t current;               /* index in `options` of the model in use */
+    enum gv_fallback_reason reason; /* why that is in use */
+    struct gv_fallback_session session;
+    bool is_located;           /* session.option has been looked for */
+    struct gv_queued diverted; /* see gv_model_plans_count_diverted() */
+    struct gv_queues *queues;  /* borrowed; those of `diverted` */
     uint32_t count;
     struct gv_planned_model options[]; /* the preferred one first */
 };
@@ -62,24 +61,29 @@ GV_MUST_USE enum gv_err gv_model_plans_make(const struct gv_model_plans_input *i
 /** NULL is fine. */
 void gv_model_plans_free(struct gv_model_plans *plans);
 
-/* The state of workers and queues by which a model is picked. All pointers are borrowed. */
+/* What a model is picked by, besides the plans. All pointers are borrowed. */
 struct gv_model_conditions {
+    const struct gv_proxy_shared *shared;
     const struct gv_placement *placement;
     const struct gv_registry_view *view;
-    struct gv_queues *queues;        /* NULL: waiting times are not considered */
     struct gv_placement_query query; /* query.plan is the plan of the current option */
-    uint64_t waited_ms;              /* how long the request has waited for the current model */
+    const struct gv_queued *held;    /* as in struct gv_fallback_request, like the next */
+    uint64_t waited_ms;
 };
 
 /** The current model has no worker left for the request. Can the request change to another one? */
 bool gv_model_plans_has_other(const struct gv_model_plans *plans,
                               const struct gv_model_conditions *conditions);
 
-/** The index of the option to use now. The request stays with the current option unless that has no
- * eligible worker, or the wait for it has reached the fallback_wait_ms of a rule. A fallback whose
- * context is too short for the request is never picked. */
-uint32_t gv_model_plans_pick(const struct gv_model_plans *plans,
-                             const struct gv_model_conditions *conditions);
+/** The option to use now, by routing/names/fallback.h. The first call looks for the session. */
+struct gv_fallback_choice gv_model_plans_pick(struct gv_model_plans *plans,
+                                              const struct gv_model_conditions *conditions);
+
+/** Let all nodes count the request as demand for the preferred model while overflow has it
+ * elsewhere. Call this whenever the current option, whose plan is `plan`, may have changed.
+ * `queues` may be NULL. */
+void gv_model_plans_count_diverted(struct gv_model_plans *plans, const struct gv_plan *plan,
+                                   struct gv_queues *queues);
 
 /** Make `option` the current one: store `*plan`, and replace it by the plan of `option`. */
 void gv_model_plans_use(struct gv_model_plans *plans, uint32_t option, struct gv_plan *plan);

@@ -1,6 +1,7 @@
 /* explain.c - see explain.h. */
 #include "grapevine/proxy/explain.h"
 
+#include "grapevine/api/public_api.h"
 #include "grapevine/api/stored.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/net/loop.h"
@@ -45,30 +46,27 @@ static enum gv_err explain_leg(struct gv_explain *explain, const struct gv_place
     return GV_OK;
 }
 
-/* Replace `*plan` by the plan of the model that the request would get now. */
-static void pick_model(struct gv_explain *explain, const struct gv_proxy_shared *shared,
+/* Replace `*plan` by the plan of the model that the request would get now. Returns whether that is
+ * another model. */
+static bool pick_model(struct gv_explain *explain, struct gv_model_conditions conditions,
                        struct gv_model_plans *model_plans, struct gv_plan *plan)
 {
-    struct gv_placement placement = gv_proxy_placement(shared, NULL);
-    struct gv_model_conditions conditions = {
-        .placement = &placement,
-        .view = explain->view,
-        .queues = shared->queues,
-        .query = {.plan = plan,
-                  .now_ms = gv_clock_us() / 1000,
-                  .wall_ms = gv_clock_wall_ms(),
-                  .dry = true},
-    };
-    gv_model_plans_use(model_plans, gv_model_plans_pick(model_plans, &conditions), plan);
+    struct gv_fallback_choice choice = gv_model_plans_pick(model_plans, &conditions);
+    bool is_other = choice.option != model_plans->current;
+    gv_model_plans_use(model_plans, choice.option, plan);
+    model_plans->reason = choice.reason;
     memcpy(explain->asked_model, model_plans->name, sizeof explain->asked_model);
     memcpy(explain->preferred_model, model_plans->options[0].model,
            sizeof explain->preferred_model);
     explain->is_fallback = gv_model_plans_is_fallback(model_plans);
+    explain->fallback_reason = choice.reason;
+    return is_other;
 }
 
 /* Errors: GV_EINVAL the request would be refused, and explain->problem says why; GV_ENOMEM. */
 static enum gv_err make_plan(struct gv_explain *explain, struct gv_model_plans_input input,
-                             struct gv_prompt_reader *reader, struct gv_plan *plan)
+                             struct gv_prompt_reader *reader, struct gv_plan *plan,
+                             struct gv_model_plans **made)
 {
     const struct gv_proxy_shared *shared = input.shared;
     struct gv_model_plans *model_plans = NULL;
@@ -96,10 +94,7 @@ static enum gv_err make_plan(struct gv_explain *explain, struct gv_model_plans_i
     if (gv_stored_find(input.api, gv_slice_text(""), prompt.previous, &id) != NULL) {
         (void)gv_stored_response_bind(shared, explain->view, id, plan, model_plans);
     }
-    if (model_plans != NULL) {
-        pick_model(explain, shared, model_plans, plan);
-        gv_model_plans_free(model_plans);
-    }
+    *made = model_plans;
     return GV_OK;
 }
 
@@ -176,6 +171,60 @@ static void find_wait(struct gv_explain *explain, const struct gv_proxy_shared *
     }
 }
 
+/* Explain the legs and the wait for the model of `plan`, which is conditions->query.plan. */
+static enum gv_err explain_model(struct gv_explain *explain,
+                                 const struct gv_model_conditions *conditions,
+                                 struct gv_explain_headers headers, struct gv_plan *plan)
+{
+    struct gv_placement_query query = conditions->query;
+    enum gv_err err = GV_OK;
+    (void)gv_slice_copy_text(plan->model, explain->model, sizeof explain->model);
+    bool may_wait = describe_queue(explain, conditions->shared, headers, &query);
+    for (; query.leg < plan->leg_count && err == GV_OK; query.leg++) {
+        err = explain_leg(explain, conditions->placement, query);
+    }
+    if (err == GV_OK) {
+        skip_prefill(explain, conditions->shared, plan);
+    }
+    if (err == GV_OK && may_wait) {
+        find_wait(explain, conditions->shared, plan);
+    }
+    return err;
+}
+
+static void forget_legs(struct gv_explain *explain)
+{
+    for (uint32_t i = 0; i < explain->leg_count; i++) {
+        gv_mem_free(GV_MEM_GENERAL, explain->legs[i].decision.candidates);
+    }
+    explain->leg_count = 0;
+}
+
+/* As in placing.c, a request that would be held chooses its model again. */
+static enum gv_err explain_rule(struct gv_explain *explain, struct gv_model_conditions conditions,
+                                struct gv_explain_headers headers,
+                                struct gv_model_plans *model_plans, struct gv_plan *plan)
+{
+    (void)pick_model(explain, conditions, model_plans, plan);
+    for (;;) {
+        enum gv_err err = explain_model(explain, &conditions, headers, plan);
+        struct gv_queued held = {.sender.priority = explain->wait.priority};
+        for (uint32_t i = 0; i < explain->leg_count && held.reason == GV_HOLD_NONE; i++) {
+            held.reason = explain->legs[i].decision.hold.reason;
+        }
+        struct gv_model_conditions waiting = conditions;
+        waiting.held = &held;
+        gv_skipping_undo(plan);
+        if (err != GV_OK || held.reason == GV_HOLD_NONE ||
+            !pick_model(explain, waiting, model_plans, plan)) {
+            return err;
+        }
+        forget_legs(explain);
+        memset(explain->legs, 0, sizeof explain->legs);
+        explain->wait = (struct gv_explain_wait){.reason = NULL};
+    }
+}
+
 static enum gv_err explain_plan(struct gv_explain *explain, const struct gv_proxy_shared *shared,
                                 struct gv_prompt_reader *reader, enum gv_api api,
                                 struct gv_slice body, struct gv_explain_headers headers)
@@ -186,31 +235,30 @@ static enum gv_err explain_plan(struct gv_explain *explain, const struct gv_prox
                                          .api = api,
                                          .body = body,
                                          .session = gv_model_plans_session(headers.routing_key)};
-    enum gv_err err = make_plan(explain, input, reader, &plan);
+    struct gv_model_plans *model_plans = NULL;
+    enum gv_err err = make_plan(explain, input, reader, &plan, &model_plans);
     if (err != GV_OK) {
         return err == GV_EINVAL ? GV_OK : err;
     }
-    (void)gv_slice_copy_text(plan.model, explain->model, sizeof explain->model);
     const struct gv_worker **eligible =
         gv_mem_resize(GV_MEM_REQUEST, NULL, GV_WORKERS_MAX * sizeof *eligible);
     struct gv_placement placement = gv_proxy_placement(shared, eligible);
     err = eligible == NULL ? GV_ENOMEM : GV_OK;
+    const struct gv_head head = {.method = GV_METHOD_POST, .path = headers.path};
     struct gv_placement_query query = {.plan = &plan,
+                                       .public_api = gv_public_api_of(&head),
                                        .routing_key = headers.routing_key,
                                        .target = headers.target,
                                        .now_ms = gv_clock_us() / 1000,
                                        .wall_ms = gv_clock_wall_ms(),
                                        .dry = true};
-    bool may_wait = describe_queue(explain, shared, headers, &query);
-    for (; query.leg < plan.leg_count && err == GV_OK; query.leg++) {
-        err = explain_leg(explain, &placement, query);
-    }
+    const struct gv_model_conditions conditions = {
+        .shared = shared, .placement = &placement, .view = explain->view, .query = query};
     if (err == GV_OK) {
-        skip_prefill(explain, shared, &plan);
+        err = model_plans != NULL ? explain_rule(explain, conditions, headers, model_plans, &plan)
+                                  : explain_model(explain, &conditions, headers, &plan);
     }
-    if (err == GV_OK && may_wait) {
-        find_wait(explain, shared, &plan);
-    }
+    gv_model_plans_free(model_plans);
     gv_mem_free(GV_MEM_REQUEST, eligible);
     gv_plan_deinit(&plan);
     return err;
@@ -239,9 +287,6 @@ enum gv_err gv_explain_init(struct gv_explain *explain, const struct gv_proxy_sh
 
 void gv_explain_deinit(struct gv_explain *explain)
 {
-    for (uint32_t i = 0; i < explain->leg_count; i++) {
-        gv_mem_free(GV_MEM_GENERAL, explain->legs[i].decision.candidates);
-    }
+    forget_legs(explain);
     gv_registry_release(explain->registry, explain->view);
-    explain->leg_count = 0;
 }

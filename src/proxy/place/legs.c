@@ -273,7 +273,7 @@ void gv_legs_find_alternatives(struct gv_request *request, uint32_t but,
     /* Another model may have a worker: a fallback, or another target of a split. */
     if (!event->has_another && may_change_model) {
         struct gv_model_conditions conditions = {
-            .placement = placement, .view = view, .query = query};
+            .shared = request->proxy->shared, .placement = placement, .view = view, .query = query};
         event->has_another = gv_model_plans_has_other(request->model_plans, &conditions);
         event->may_recover = event->may_recover || event->has_another;
     }

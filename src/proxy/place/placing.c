@@ -3,6 +3,25 @@
 
 #include "proxy/names/model_choice.h"
 
+/* Choose the model and its workers, or make the request wait. Only a request that admission holds
+ * may overflow, so one that has just joined a queue chooses its model again. By then its history
+ * has left the working set, and it has a place to which it can come back. */
+static enum gv_problem choose_by_rule(struct gv_request *request)
+{
+    const struct gv_queueing *queueing = &request->queueing;
+    enum gv_problem problem = gv_model_choice_update(request);
+    for (bool may_move = true; may_move && problem == GV_PROBLEM_NONE;) {
+        bool was_queued = queueing->state == GV_QUEUEING_QUEUED;
+        problem = gv_queueing_choose(request);
+        if (problem != GV_PROBLEM_NONE || was_queued || queueing->state != GV_QUEUEING_QUEUED) {
+            break;
+        }
+        problem = gv_model_choice_update(request);
+        may_move = queueing->state != GV_QUEUEING_QUEUED;
+    }
+    return problem;
+}
+
 enum gv_phase_result gv_placing_try(struct gv_request *request, struct gv_retry_event *failure)
 {
     bool is_first = request->placing.decided_us == 0;
@@ -11,8 +30,7 @@ enum gv_phase_result gv_placing_try(struct gv_request *request, struct gv_retry_
         gv_activity_miss_model(request->proxy->shared->activity, gv_request_now_ms(request));
     }
     enum gv_problem problem =
-        request->model_plans != NULL ? gv_model_choice_update(request) : GV_PROBLEM_NONE;
-    problem = problem == GV_PROBLEM_NONE ? gv_queueing_choose(request) : problem;
+        request->model_plans != NULL ? choose_by_rule(request) : gv_queueing_choose(request);
     if (is_first) {
         request->placing.decided_us = gv_clock_us();
     }

@@ -222,6 +222,23 @@ enum gv_err gv_queues_hold(struct gv_queues *queues, const char *key, struct gv_
     return err;
 }
 
+static void ignore_first(struct gv_queued *entry)
+{
+    (void)entry;
+}
+
+void gv_queues_count_diverted(struct gv_queues *queues, const char *key, struct gv_queued *entry,
+                              uint64_t wall_ms)
+{
+    char diverted[GV_KEY_MAX];
+    uint32_t again_ms = 0;
+    gv_queues_diverted_key(key, diverted);
+    *entry = (struct gv_queued){.sender = {.weight = 1, .priority = GV_PRIORITY_DEFAULT},
+                                .on_first = ignore_first};
+    enum gv_err err = gv_queues_hold(queues, diverted, entry, GV_HOLD_TURN, wall_ms, &again_ms);
+    (void)err;
+}
+
 void gv_queues_release(struct gv_queues *queues, struct gv_queued *request,
                        const struct gv_hold *hold, uint64_t wall_ms)
 {

@@ -390,6 +390,7 @@ static bool expand(struct resolution *resolution, struct gv_name_choice choice, 
         return is_allowed;
     }
     struct gv_name_choice fallback = {.is_idle = choice.is_idle,
+                                      .is_fallback = true,
                                       .relieves_from = resolution->choices->count,
                                       .wait_ms = rule->fallback_wait_ms};
     const char *order[GV_NAMES_TARGETS_MAX] = {rule->name};

@@ -220,6 +220,9 @@ static void print_resolution(const json_t *answer)
                    text_of(answer, "model"), is_fallback ? ", as a fallback for " : "",
                    is_fallback ? text_of(resolution, "preferred") : "");
     }
+    if (json_string_length(json_object_get(resolution, "why")) > 0) {
+        print_line(stdout, "because %s", text_of(resolution, "why"));
+    }
 }
 
 static void print_all_json(const struct answers *answers, const char *worker, bool agree)

@@ -135,6 +135,8 @@ SCHEMAS: dict[str, Json] = {
                 name=text("The name that was asked for."),
                 preferred=text("The model that the rule prefers."),
                 fallback=flag("Whether `model` is a fallback."),
+                reason=text("As `fallback_reason` in the access log; may be empty."),
+                why=text("The reason as a sentence."),
             )
         ),
     ),

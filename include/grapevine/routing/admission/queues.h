@@ -167,6 +167,11 @@ void gv_queues_parked_key(const char *key, char parked[GV_KEY_MAX]);
  * serves them. */
 void gv_queues_diverted_key(const char *key, char diverted[GV_KEY_MAX]);
 
+/** Count a request under that key, until gv_queues_leave() of `entry`, which is overwritten.
+ * Without room for another queue it is not counted. */
+void gv_queues_count_diverted(struct gv_queues *queues, const char *key, struct gv_queued *entry,
+                              uint64_t wall_ms);
+
 /* ---- the other nodes ---- */
 
 struct gv_notice_flow {

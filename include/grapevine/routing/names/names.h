@@ -94,7 +94,8 @@ struct gv_name_choice {
     /* Borrowed from the table. If it is the name of a pattern, it means the model that the client
      * asked for. */
     const char *model;
-    bool is_idle; /* it is reached only through a target of weight 0, so gets no request */
+    bool is_idle;     /* it is reached only through a target of weight 0, so gets no request */
+    bool is_fallback; /* it is reached through a fallback of a rule */
     /* For a fallback: it takes requests that have waited `wait_ms` for one of the earlier choices
      * from index `relieves_from` on. If `wait_ms` is 0, it is used only when those have no
      * worker. */

@@ -238,8 +238,8 @@ static enum gv_problem wait_or_refuse(struct gv_request *request, enum gv_queuei
 /*
  * May a retry wait for room? Only if its worker was lost, which is when the retry budget does not
  * apply. A worker that answers with errors seems to have room, so waiting would not help there. A
- * fallback that refused the prompt as too long is an exception: that says nothing about the model
- * to which the request has returned.
+ * provider that failed and a fallback that refused the prompt as too long are exceptions: they say
+ * nothing about the model to which the request has returned.
  *
  * After a wait the retry may get the lost worker again (readmit_workers()), so it must have two
  * attempts left. Once it has been placed after such a readmission, it does not wait again.
@@ -249,8 +249,11 @@ static bool may_retry_wait(const struct gv_request *request)
     const struct gv_retry *retry = &request->retry;
     bool has_returned =
         request->model_plans != NULL && request->model_plans->returned_attempt == retry->attempt;
-    return !retry->has_begun && (has_returned || !gv_retry_is_charged(retry, retry->last_cause)) &&
-           retry->attempt + 2 <= retry->limits.max_attempts &&
+    if (retry->has_begun || has_returned) {
+        return !retry->has_begun;
+    }
+    return !gv_retry_is_charged(retry, retry->last_cause) &&
+           retry->attempt - retry->past_count + 2 <= retry->limits.max_attempts &&
            retry->crash_count + 2 <= GV_RETRY_CRASHES_MAX &&
            (!request->queueing.has_readmitted || gv_queueing_is_waiting(&request->queueing));
 }
@@ -386,11 +389,11 @@ static enum gv_problem conclude_placement(struct gv_request *request, enum gv_pr
     return problem;
 }
 
-void gv_queueing_note_unserved(struct gv_request *request)
+void gv_queueing_note_unserved(struct gv_request *request, struct gv_slice model)
 {
     if (!request->queueing.has_lacked_worker) {
         request->queueing.has_lacked_worker = true;
-        gv_unserved_note(request->plan.model);
+        gv_unserved_note(model);
     }
 }
 
@@ -437,7 +440,7 @@ enum gv_problem gv_queueing_choose(struct gv_request *request)
     }
     bool has_no_worker = problem == GV_PROBLEM_NO_AVAILABLE || problem == GV_PROBLEM_NO_PAIR;
     if (has_no_worker) {
-        gv_queueing_note_unserved(request);
+        gv_queueing_note_unserved(request, request->plan.model);
     }
     return has_no_worker && may_park && should_park(request)
                ? park(request)

@@ -82,9 +82,9 @@ enum gv_problem gv_queueing_choose(struct gv_request *request);
  * follow. */
 void gv_queueing_follow_plan(struct gv_request *request);
 
-/** Count the request as demand that its current model could not serve (unserved.h). Further calls
+/** Count the request as demand that `model` could not serve (unserved.h). Further calls
  * do nothing until the model changes. */
-void gv_queueing_note_unserved(struct gv_request *request);
+void gv_queueing_note_unserved(struct gv_request *request, struct gv_slice model);
 
 /** The request ends: take it out of its queue, or charge its output tokens to its tenant's fair
  * share. Call this before the request is logged. `is_unserved`: the client got no part of an answer
