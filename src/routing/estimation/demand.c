@@ -4,6 +4,7 @@
 #include "grapevine/base/map.h"
 #include "grapevine/routing/admission/admission.h"
 #include "grapevine/routing/workers/departed_models.h"
+#include "routing/estimation/fallback_load.h"
 #include <math.h>
 
 #define BUCKETS 10u /* time buckets into which the averaging window is divided */
@@ -44,6 +45,8 @@ struct sample {
     double prefilling;       /* sum of the shares of time that workers spend on prefill */
     double crowding;         /* sum of the shares of time in which requests delay each other */
     double crowded_requests; /* the part of `requests` that would have ended without that delay */
+    double diverted_prefilling; /* workers that the prompts at fallbacks would keep busy */
+    uint32_t horizon_ms;        /* the longest of its workers; 0: few sessions return */
     bool is_active;
 };
 
@@ -58,6 +61,8 @@ struct row {
     char key[GV_KEY_MAX];
     bool is_known; /* the current sample has seen the model; otherwise the row is freed */
     struct sample sample;
+    /* Decaying sums of requests in flight: the model's at its fallbacks, and all at these. */
+    double diverted_ms, fallback_ms;
     struct bucket buckets[BUCKETS];
 };
 
@@ -220,6 +225,7 @@ static void add_limits(struct sample *sample, const struct gv_worker *worker,
     } else {
         sample->unlimited_running = fmax(sample->unlimited_running, reading->running);
     }
+    sample->horizon_ms = (uint32_t)fmax(sample->horizon_ms, reading->horizon_ms);
     add_limit(&sample->memory_bytes, (double)reading->memory_bytes);
     add_limit(&sample->cache_bytes, reading->cache_bytes);
     add_limit(&sample->prefill_speed, reading->service.prefill_bytes_per_ms * reading->ranks);
@@ -334,6 +340,55 @@ static double workers_for(double amount, struct limit limit)
     return limit.count > 0 ? amount * limit.count / limit.sum : 0;
 }
 
+/* The requests that fallbacks serve in the model's place. As in count_waiting(), a pair has the key
+ * of its prefill leg. */
+static double count_diverted(const struct gv_demand_sources *sources, const struct row *row)
+{
+    char key[GV_KEY_MAX];
+    char diverted[GV_KEY_MAX];
+    enum gv_hold_reason reason;
+    enum gv_pool pool = row->need.pool == GV_POOL_DECODE ? GV_POOL_PREFILL : row->need.pool;
+    if (gv_key_compose(pool, gv_slice_text(row->need.model), key) != GV_OK) {
+        return 0;
+    }
+    gv_queues_diverted_key(key, diverted);
+    return count_queue(sources, diverted, &reason);
+}
+
+/* Add the demand that has left to the sample. A fallback may have other clients too, so its prompts
+ * count by the model's share of its requests. They would be in the working set if sessions return,
+ * and otherwise each would need its prefill. */
+static void add_diverted(struct row *row, const struct gv_demand_sources *sources,
+                         const struct gv_demand_options *options, double span_ms)
+{
+    struct sample *sample = &row->sample;
+    double count = count_diverted(sources, row);
+    double kept = exp(-span_ms / SHARE_MS);
+    row->need.diverted = (uint32_t)fmin(count, UINT32_MAX);
+    row->diverted_ms = row->diverted_ms * kept + count * span_ms;
+    row->fallback_ms *= kept;
+    if (row->diverted_ms < 1) {
+        return;
+    }
+    struct gv_fallback_load load = gv_fallback_load_of(
+        sources, row->need.model, sample->horizon_ms > 0 ? sample->horizon_ms : SHARE_MS);
+    load.requests = fmax(load.requests, count);
+    row->fallback_ms += load.requests * span_ms;
+    double bytes =
+        load.blocks * options->block_bytes * fmin(row->diverted_ms / row->fallback_ms, 1);
+    /* A request is at a prefill worker for only a small part of its time. */
+    if (count > 0 && row->need.pool != GV_POOL_PREFILL) {
+        sample->requests += count;
+        sample->kv_bytes += load.kv_bytes * count / load.requests;
+    }
+    sample->is_active = sample->is_active || count > 0;
+    if (sample->horizon_ms > 0) {
+        sample->working_bytes += bytes;
+    } else if (row->need.pool != GV_POOL_DECODE) {
+        sample->diverted_prefilling = workers_for(bytes / SHARE_MS, sample->prefill_speed);
+    }
+}
+
 /* The batch slots of all workers. A worker with an unknown limit counts with the mean of the known
  * ones, but at least with the largest batch that such a worker runs. That is because a burst of
  * prefills can make a known limit far too low. */
@@ -388,6 +443,7 @@ static void find_parts(const struct sample *sample, double waiting,
             ? sample->prefilling + workers_for((sample->backlog_bytes + waiting_bytes) / BACKLOG_MS,
                                                sample->prefill_speed)
             : 0;
+    parts[GV_DEMAND_PREFILL] += sample->diverted_prefilling;
     for (int i = 0; i < GV_DEMAND_PART_COUNT; i++) {
         parts[i] /= per_engine * options->utilization;
     }
@@ -427,6 +483,7 @@ static void update_need(struct row *row, const struct gv_demand_sources *sources
 {
     double parts[GV_DEMAND_PART_COUNT];
     double waiting = count_waiting(sources, row);
+    add_diverted(row, sources, options, span_ms);
     find_parts(&row->sample, waiting, options, parts);
     uint64_t number = sources->wall_ms / (options->window_ms / BUCKETS + 1);
     struct bucket *bucket = &row->buckets[number % BUCKETS];

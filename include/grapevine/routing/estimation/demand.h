@@ -7,6 +7,9 @@
  * worker that serves several models divides its load among them by the prompts that it was given
  * lately, so the parts of these models can be added.
  *
+ * Requests that overflow to a fallback still count, or the fleet would never grow to take them
+ * back.
+ *
  * All inputs are those that the nodes share. Samples are averaged over a window of the wall clock,
  * so nodes agree but for the moments at which they sample. docs/scaling.md has the formulas.
  *
@@ -66,6 +69,7 @@ struct gv_need {
     uint32_t engines;       /* engines needed: the largest part, rounded up; 0: no demand */
     uint32_t ready_engines; /* engines that were ready at the last sample */
     uint32_t waiting;       /* requests in routers and engines at the last sample */
+    uint32_t diverted;      /* requests that fallbacks served in its place at the last sample */
     double parts[GV_DEMAND_PART_COUNT]; /* the engines that each limit alone would need */
     enum gv_demand_part deciding;
     double engine_seconds; /* the integral of the deciding part since the model became known */
