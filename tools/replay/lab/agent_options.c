@@ -112,6 +112,12 @@ void agent_flags_apply(const struct agent_flags *flags, struct lab_options *opti
     if (agents->adapters > 1 && options->fleet.most > 0) {
         flags_refuse("--fleet takes no --adapters");
     }
+    if (options->overflow.after_ms > 0 &&
+        (agents->adapters > 1 || options->fleet.most > 0 || options->situation != LAB_CALM ||
+         options->knowledge == LAB_TRUTH)) {
+        flags_refuse(
+            "--overflow-ms takes no --adapters, --fleet, --situation or --knowledge truth");
+    }
     if (flags->users != NULL && flags->fill != NULL) {
         flags_refuse("give either --users or --fill");
     }
@@ -142,6 +148,31 @@ static uint32_t read_sizes(const struct agent_flags *flags, const struct lab_opt
     return count;
 }
 
+/* Run the load with one number of users, and print the results. False: out of memory. */
+static bool run_size(const struct lab_options *options, struct lab_result *results, bool is_first)
+{
+    bool good = true;
+    if (options->fleet.most > 0) {
+        good = lab_run_fleets(options, results);
+        if (good) {
+            lab_print_fleets(options, results);
+        }
+    } else if (options->overflow.after_ms > 0) {
+        good = lab_run_overflows(options, results);
+        if (good) {
+            lab_print_overflows(options, results);
+        }
+    } else {
+        for (uint32_t i = 0; good && i < options->contender_count; i++) {
+            good = lab_run_agents(options, &options->contenders[i], &results[i]);
+        }
+        if (good) {
+            lab_print_agents(options, results, options->contender_count, is_first);
+        }
+    }
+    return good;
+}
+
 int agent_flags_run(struct agent_flags *flags, struct lab_options *options,
                     struct lab_result results[LAB_CONTENDERS_MAX])
 {
@@ -150,16 +181,8 @@ int agent_flags_run(struct agent_flags *flags, struct lab_options *options,
     bool good = true;
     for (uint32_t size = 0; good && size < count; size++) {
         options->agents.users = users[size];
-        bool has_fleet = options->fleet.most > 0;
-        good = !has_fleet || lab_run_fleets(options, results);
-        for (uint32_t i = 0; good && !has_fleet && i < options->contender_count; i++) {
-            good = lab_run_agents(options, &options->contenders[i], &results[i]);
-        }
-        if (good && has_fleet) {
-            lab_print_fleets(options, results);
-        } else if (good) {
-            lab_print_agents(options, results, options->contender_count, size == 0);
-        } else {
+        good = run_size(options, results, size == 0);
+        if (!good) {
             (void)fprintf(stderr, "replay lab: out of memory\n");
         }
     }

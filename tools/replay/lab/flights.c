@@ -63,6 +63,32 @@ static uint32_t random_router(struct lab *lab, const struct lab_turn *turn)
     return lab->router_up[router] ? router : next_router(lab);
 }
 
+static void wake_client(struct lab *lab, struct flight *flight, uint64_t after_us)
+{
+    flight->client_at_us = lab->now_us + after_us;
+    *queue_push(&lab->client_timers, flight->client_at_us) =
+        (struct world_event){.number = flight->client_at_us, .node = flight->job.number};
+}
+
+static void submit_to_provider(struct lab *lab, struct flight *flight)
+{
+    const struct lab_provider_answer answer =
+        lab_provider_serve(&lab->provider, lab->corpus, flight->job.prompt, lab->now_us);
+    tally_overflow(lab, flight, &answer);
+    flight->has_first = true;
+    wake_client(lab, flight, answer.last_us);
+}
+
+static void end_at_provider(struct lab *lab, struct flight *flight)
+{
+    lab->ops->handle_end(lab->state, &(struct lab_progress){.prompt = flight->job.prompt,
+                                                            .number = flight->job.number,
+                                                            .router = flight->router,
+                                                            .engine = lab->engine_count,
+                                                            .now_us = lab->now_us});
+    end_flight(lab, flight);
+}
+
 /* The router has chosen flight->engine, or found none. */
 static void submit(struct lab *lab, struct flight *flight)
 {
@@ -71,7 +97,12 @@ static void submit(struct lab *lab, struct flight *flight)
         end_flight(lab, flight);
         return;
     }
+    if (flight->engine == LAB_AT_PROVIDER) {
+        submit_to_provider(lab, flight);
+        return;
+    }
     GV_ASSERT(flight->engine < lab->engine_count);
+    tally_overflow(lab, flight, NULL);
     uint64_t tokens = flight->job.prompt->tokens;
     uint64_t missing = flight->bytes * LAB_BLOCK_TOKENS / LAB_BLOCK_BYTES;
     flight->predicted_tokens = missing < tokens ? tokens - missing : 0;
@@ -110,13 +141,6 @@ static void send(struct lab *lab, struct flight *flight, uint32_t avoid)
     } else {
         submit(lab, flight);
     }
-}
-
-static void wake_client(struct lab *lab, struct flight *flight, uint64_t after_us)
-{
-    flight->client_at_us = lab->now_us + after_us;
-    *queue_push(&lab->client_timers, flight->client_at_us) =
-        (struct world_event){.number = flight->client_at_us, .node = flight->job.number};
 }
 
 static void begin_try(struct lab *lab, struct flight *flight)
@@ -278,6 +302,8 @@ void flights_run_client(struct lab *lab)
     }
     if (flight->engine == LAB_BETWEEN_TRIES) {
         begin_try(lab, flight);
+    } else if (flight->engine == LAB_AT_PROVIDER) {
+        end_at_provider(lab, flight);
     } else {
         give_up(lab, flight);
     }
@@ -327,7 +353,7 @@ void flights_stop(struct lab *lab)
         }
         tally_leave(lab, flight);
         lab->result->turns.unfinished += 1;
-        if (flight->engine != LAB_HELD && flight->engine != LAB_BETWEEN_TRIES) {
+        if (flight->engine < lab->engine_count) {
             tally_running(lab, flight->engine, -1);
             lab_engine_remove(&lab->engines[flight->engine], &flight->job, lab->now_us);
         }

@@ -76,6 +76,9 @@ static bool open_router(struct grapevine *grapevine, uint32_t number)
             return false;
         }
     }
+    if (options->overflow.after_ms > 0 && !routers_add_provider(router)) {
+        return false;
+    }
     struct gv_estimator_options estimator = {.registry = placement->registry,
                                              .tries = placement->tries,
                                              .load = placement->load,
@@ -93,6 +96,7 @@ static void close_router(struct router_node *router)
         if (request->query.router == router->number) {
             gv_list_remove(&request->pending.link);
             routers_leave(request);
+            gv_queues_leave(router->queues, &request->diverted, router->grapevine->wall_ms);
         }
     }
     if (is_up(router)) {
@@ -106,6 +110,7 @@ static void close_router(struct router_node *router)
     if (router->placement.registry != NULL) {
         gv_registry_free(router->placement.registry);
     }
+    gv_providers_free(router->providers);
     *router = (struct router_node){.grapevine = NULL};
 }
 
@@ -246,7 +251,7 @@ static struct world_options world_options(struct grapevine *grapevine)
     const struct lab_context *context = &grapevine->context;
     const struct lab_options *options = context->options;
     grapevine->workload = (struct world_workload){.owner = grapevine,
-                                                  .worker_count = context->engine_count,
+                                                  .worker_count = worker_count_of(context),
                                                   .limits = options->tries,
                                                   .load_changed = routers_on_load};
     return (struct world_options){.node_count = context->contender->routers,

@@ -43,6 +43,9 @@
  * loses nothing that can be measured. */
 #define LAB_LOOK_QUICK_MS 100
 #define LAB_HELD          (LAB_NONE - 1) /* instead of an engine: the request waits in its router */
+#define LAB_AT_PROVIDER   (LAB_NONE - 3) /* instead of an engine: the provider serves it */
+#define LAB_OVERFLOWS     2              /* by session, and by request */
+#define LAB_MOVES_USUAL   2              /* of a session: to the provider, and back */
 
 /* X(NAME, "name", "what happens") */
 #define LAB_SITUATION_LIST(X)                                                                      \
@@ -139,10 +142,26 @@ struct lab_fleet_result {
     uint32_t deciding[GV_DEMAND_PART_COUNT]; /* scrapes */
 };
 
+/* A provider as the fallback of the engines' model; see provider.h. */
+struct lab_overflow {
+    uint32_t after_ms; /* --model-fallback-wait-secs; 0: there is no provider */
+    uint64_t stay_ms;  /* --model-fallback-stay-secs */
+};
+
+struct lab_overflow_result {
+    uint64_t turns, prompt_tokens, uncached_tokens; /* at the provider */
+    uint64_t longest_queue_us;                      /* the longest wait in a router */
+    double engine_s; /* the integral of gv_model_engines_needed, before it is rounded up */
+    /* These include the warm-up. A move is a turn on the other side than the turn before it. */
+    uint32_t sessions, moves, most_moves;
+    uint32_t restless_sessions; /* with more than LAB_MOVES_USUAL */
+};
+
 struct lab_options {
     struct options trace; /* file, format, rate, speed, seed ... */
     struct lab_agents agents;
     struct lab_fleet fleet;
+    struct lab_overflow overflow;
     uint32_t routers;
     uint32_t engines;
     struct sched_limits engine;
@@ -229,6 +248,7 @@ struct lab_result {
     char violation[160];     /* a broken promise of the mesh; "" none */
     struct lab_turns turns;
     struct lab_fleet_result fleet;
+    struct lab_overflow_result overflow; /* other members count the tokens and turns of engines */
     struct lab_bucket buckets[LAB_BUCKETS];
 };
 
@@ -413,6 +433,10 @@ void lab_print_agents(const struct lab_options *options, const struct lab_result
 bool lab_run_fleets(const struct lab_options *options, struct lab_result results[LAB_FLEETS]);
 void lab_print_fleets(const struct lab_options *options,
                       const struct lab_result results[LAB_FLEETS]);
+/** report_overflow.c. The same with each kind of overflow. */
+bool lab_run_overflows(const struct lab_options *options, struct lab_result results[LAB_OVERFLOWS]);
+void lab_print_overflows(const struct lab_options *options,
+                         const struct lab_result results[LAB_OVERFLOWS]);
 /** false: a message was printed. */
 bool lab_plot(const struct lab_options *options, const struct lab_possible *possible,
               const struct lab_result *results, uint32_t count);

@@ -146,6 +146,7 @@ void lab_options_init(struct lab_options *options)
                    .cache_tokens = 524288},
         .told = 1,
         .fleet = {.start_s = 120},
+        .overflow = {.stay_ms = config.fallback_stay_ms},
         .demand = gv_config_demand_options(&config),
         .sweep_ms = GV_MESH_SWEEP_MS,
         .poll_ms = config.load_monitor_interval_ms,
@@ -241,6 +242,10 @@ static const struct flag flags[] = {
      "compare autoscalers that begin with --engines and may have N, and fixed fleets, under the "
      "first contender",
      .u32 = &given.fleet.most, .min = 1, .max = 240},
+    {"--overflow-ms N",
+     "a provider is the fallback after this wait: compare overflow by session and by request, "
+     "under the first contender",
+     .u32 = &given.overflow.after_ms, .min = 1, .max = 3600000},
     {"--engine-start-s N", "from the order of an engine until it is ready (120)",
      .real = &given.fleet.start_s, .max = 1e6},
     {"--scaling-target-utilization X", "as the product", .real = &given.demand.utilization,
@@ -472,6 +477,9 @@ int lab_main(char **argv)
     }
     if (given.fleet.most > 0 && (agent_flags.name == NULL || given.situation != LAB_CALM)) {
         flags_refuse("--fleet needs --agents, and takes no --situation");
+    }
+    if (given.overflow.after_ms > 0 && agent_flags.name == NULL) {
+        flags_refuse("--overflow-ms needs --agents");
     }
     if (regret_seeds != NULL) {
         return run_drawn("--regret", regret_seeds, regret_run);

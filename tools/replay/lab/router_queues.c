@@ -49,7 +49,7 @@ static uint32_t look(struct routed *request)
         request->first_reason = gv_queued_is_waiting(queued) ? request->first_reason : reason;
         if (gv_queues_hold(queues, key_of(request), queued, reason, wall_ms, &again_ms) == GV_OK) {
             look_after(request, routers_look_interval_ms(request->grapevine, again_ms));
-            return LAB_HELD;
+            return routers_overflow(request) ? LAB_AT_PROVIDER : LAB_HELD;
         }
         engine = routers_place(request, (struct gv_queue_status){.position = GV_POSITION_EXEMPT});
     }
@@ -83,6 +83,9 @@ uint32_t routers_admit(struct routed *request)
         (struct gv_queued){.sender = sender_of(&context->options->agents, &request->query),
                            .on_first = on_first,
                            .fingerprint = gv_plan_fingerprint(&request->plan)};
+    if (routers_overflow(request)) {
+        return LAB_AT_PROVIDER;
+    }
     if (!context->contender->has_admission || request->query.avoid != LAB_NONE) {
         return routers_place(request, (struct gv_queue_status){.position = GV_POSITION_EXEMPT});
     }

@@ -116,6 +116,7 @@ uint32_t routers_place(struct routed *routed, struct gv_queue_status queue_statu
                                        .queue_status = queue_status,
                                        .excluded = &request->avoid,
                                        .excluded_count = request->avoid != LAB_NONE,
+                                       .public_api = PUBLIC_API,
                                        .owner = &grapevine->truth};
     if (grapevine->context.options->knowledge == LAB_TRUTH && plan.legs[0].count > 0) {
         uint64_t asked = plan.legs[0].asked_count;
@@ -132,6 +133,8 @@ uint32_t routers_place(struct routed *routed, struct gv_queue_status queue_statu
     if (engine != LAB_NONE) {
         gv_placement_record(placement, &plan, pick.worker, query.routing_key, reservation);
         mark_load_changed(router, engine);
+    }
+    if (engine != LAB_NONE && plan.provider == NULL) {
         lab_truth_add(&grapevine->truth, engine, prompt, &routed->pending);
     }
     gv_registry_release(placement->registry, view);
@@ -143,6 +146,9 @@ uint32_t routers_choose(void *state, const struct lab_query *query, uint64_t *by
     struct routed *routed = routed_of(state, query->number);
     routed->query = *query;
     make_plan(routed);
+    if (routed->grapevine->context.options->overflow.after_ms > 0) {
+        routers_locate_session(routed);
+    }
     uint32_t engine = routers_admit(routed);
     *bytes = routed->reservation.uncached_bytes;
     return engine;
@@ -207,6 +213,11 @@ void routers_handle_end(void *state, const struct lab_progress *end)
     (void)gv_placement_finish(&router->placement, reservation, is_whole ? GV_BREAKER_GOOD : cut,
                               ms_of(end->now_us));
     mark_load_changed(router, end->engine);
+    if (routed->plan.provider != NULL) {
+        gv_queues_leave(router->queues, &routed->diverted,
+                        world_now(grapevine->world, end->router).wall_ms);
+        return;
+    }
     routers_charge_answer(routed, end->output_tokens);
     if (end->is_given_up) {
         routers_leave(routed);

@@ -94,7 +94,7 @@ static void publish_loads(struct grapevine *grapevine, uint32_t number)
     bool has_news = false;
     router->any_changed = false;
     uint64_t wall_ms = world_now(grapevine->world, number).wall_ms;
-    for (uint32_t i = 0; i < grapevine->context.engine_count; i++) {
+    for (uint32_t i = 0; i < worker_count_of(&grapevine->context); i++) {
         struct gv_swap_record *swap = &router->swaps[i];
         bool has_changed = gv_swap_review(&swapper, i, wall_ms, swap) || router->changed[i];
         if (!has_changed || !is_heard) {

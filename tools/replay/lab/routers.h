@@ -10,6 +10,7 @@
  *     grapevine.c        routers begin and end
  *     router_requests.c  the proxy: the way of a request
  *     router_queues.c    requests that wait
+ *     router_overflow.c  requests that go to the provider
  *     router_time.c      the mesh thread: what is done periodically
  */
 #ifndef REPLAY_LAB_ROUTERS_H
@@ -17,6 +18,7 @@
 
 #include "grapevine/routing/admission/queues.h"
 #include "grapevine/routing/estimation/estimator.h"
+#include "grapevine/routing/names/fallback.h"
 #include "grapevine/routing/placement/placement.h"
 #include "knowledge.h"
 #include "mesh/sync/intervals.h"
@@ -24,6 +26,7 @@
 
 #define MODEL           "lab"
 #define POOL            "regular::" /* in a key, before the model */
+#define PUBLIC_API      1u          /* the API of all requests, as a bit of gv_provider.apis */
 #define STEP_US         (GV_MESH_BUSY_MS * UINT64_C(1000))
 #define BYTES_PER_TOKEN (LAB_BLOCK_BYTES / LAB_BLOCK_TOKENS)
 
@@ -46,15 +49,21 @@ struct routed {
     size_t chains_capacity;
     struct gv_reservation reservation;
     struct lab_pending pending;
+    /* With a provider: */
+    struct gv_planned_model options[2]; /* their plans borrow `chains`; `plan` is a copy of one */
+    struct gv_fallback_choice choice;
+    struct gv_fallback_session session;
+    struct gv_queued diverted;
 };
 
 /* Zeros while the router is down. */
 struct router_node {
     struct grapevine *grapevine; /* borrowed */
     uint32_t number;
-    struct gv_placement placement; /* owns its registry, load table and breakers */
-    struct gv_policy *policy;      /* owned */
-    struct gv_queues *queues;      /* owned */
+    struct gv_placement placement;  /* owns its registry, load table and breakers */
+    struct gv_policy *policy;       /* owned */
+    struct gv_queues *queues;       /* owned */
+    struct gv_providers *providers; /* owned; NULL: there is none */
     struct gv_estimator estimator;
     struct gv_load_prompts remote[LAB_ENGINES_MAX]; /* what the other routers have measured */
     struct received received[LAB_ENGINES_MAX];
@@ -94,6 +103,12 @@ static inline bool is_up(const struct router_node *router)
     return router->grapevine != NULL;
 }
 
+/* The provider's worker has the index after those of the engines. */
+static inline uint32_t worker_count_of(const struct lab_context *context)
+{
+    return context->engine_count + (context->options->overflow.after_ms > 0);
+}
+
 static inline char *key_of(const struct routed *request)
 {
     return request->grapevine->keys[request->query.adapter];
@@ -127,6 +142,14 @@ bool routers_take_released(void *state, uint64_t now_us, struct lab_release *rel
 void routers_charge_answer(const struct routed *request, uint32_t output_tokens);
 /** The request ends without any answer. If it has waited, its place is kept for a retry. */
 void routers_leave(struct routed *request);
+
+/* router_overflow.c */
+/** Make the provider the fallback of the engines' model. False: out of memory. */
+bool routers_add_provider(struct router_node *router);
+/** Find where the session of a request is that has just got its plan. */
+void routers_locate_session(struct routed *routed);
+/** Pick the request's model. True: it has been placed at the provider. */
+bool routers_overflow(struct routed *routed);
 
 /* router_time.c */
 /** The load of another router has arrived over the mesh. */

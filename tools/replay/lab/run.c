@@ -162,6 +162,7 @@ static bool step(struct lab *lab)
         flights_arrive(lab);
     }
     flights_take_released(lab);
+    tally_demand(lab);
     return true;
 }
 
@@ -230,6 +231,7 @@ static void free_lab(struct lab *lab)
     if (lab->clients != NULL) {
         lab->clients->free_clients(lab->clients);
     }
+    lab_provider_deinit(&lab->provider);
     queue_deinit(&lab->client_timers);
     gv_mem_free(GV_MEM_GENERAL, lab->flights);
     gv_mem_free(GV_MEM_GENERAL, lab->engines);
@@ -247,6 +249,7 @@ static struct lab *new_lab(const struct lab_options *options, const struct corpu
         lab->corpus = corpus;
         lab->contender = contender;
         lab->result = result;
+        lab_provider_init(&lab->provider);
     }
     return lab;
 }

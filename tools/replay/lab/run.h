@@ -12,6 +12,7 @@
 #include "clients.h"
 #include "faults.h"
 #include "fleet.h"
+#include "provider.h"
 #include "vinesim/world/queue.h"
 
 #define LAB_BETWEEN_TRIES (LAB_HELD - 1) /* instead of an engine: the request is at its client */
@@ -21,7 +22,8 @@ struct flight {
     struct lab_job job;
     struct lab_turn turn;
     uint64_t arrived_us, sent_us; /* its first try at a router, and its last one to an engine */
-    uint64_t client_at_us;        /* when its client gives up or tries again; LAB_NEVER */
+    uint64_t client_at_us; /* when its client gives up, tries again or has the provider's answer;
+                              LAB_NEVER */
     uint32_t timeouts;
     uint64_t bytes;            /* that its router counts as queued; 0 from the first token on */
     uint64_t predicted_tokens; /* that the router expected to be cached */
@@ -52,6 +54,8 @@ struct lab {
     struct engine_totals sums[LAB_ENGINES_MAX];
     uint32_t engine_count;
     struct fleet fleet;
+    struct lab_provider provider;
+    uint64_t demand_at_us; /* of the last sample of the demand, with a provider */
     struct fault_plan faults;
     uint32_t fault_at; /* the next of them */
     const struct lab_router_ops *ops;
@@ -99,6 +103,10 @@ void tally_arrival(struct lab *lab);
 void tally_release(struct lab *lab, const struct flight *flight, enum gv_hold_reason reason);
 void tally_first_token(struct lab *lab, const struct flight *flight, uint64_t at_us);
 void tally_last_token(struct lab *lab, const struct flight *flight, uint64_t at_us);
+/** With a provider: the request is sent there (`answer`), or to an engine (NULL). */
+void tally_overflow(struct lab *lab, const struct flight *flight,
+                    const struct lab_provider_answer *answer);
+void tally_demand(struct lab *lab);
 void tally_timeout(struct lab *lab, const struct flight *flight);
 /** A request leaves the run: answered, failed or unfinished. */
 void tally_leave(struct lab *lab, const struct flight *flight);

@@ -94,6 +94,38 @@ void tally_last_token(struct lab *lab, const struct flight *flight, uint64_t at_
     }
 }
 
+void tally_overflow(struct lab *lab, const struct flight *flight,
+                    const struct lab_provider_answer *answer)
+{
+    struct lab_overflow_result *result = &lab->result->overflow;
+    const struct corpus_prompt *prompt = flight->job.prompt;
+    uint64_t queue_us = lab->now_us - flight->arrived_us;
+    if (lab->options->overflow.after_ms == 0) {
+        return;
+    }
+    lab_provider_follow(&lab->provider, prompt->session, answer != NULL, result);
+    if (counts(lab) && queue_us > result->longest_queue_us) {
+        result->longest_queue_us = queue_us;
+    }
+    if (counts(lab) && answer != NULL) {
+        add_wait(lab, queue_us + answer->first_us);
+        result->turns += !flight->turn.is_chat;
+        result->prompt_tokens += prompt->tokens;
+        result->uncached_tokens += prompt->tokens - answer->cached_tokens;
+    }
+}
+
+void tally_demand(struct lab *lab)
+{
+    if (lab->options->overflow.after_ms > 0 &&
+        lab->now_us >= lab->demand_at_us + GV_DEMAND_SAMPLE_MS * UINT64_C(1000)) {
+        const struct gv_need *need = lab->ops->sample_demand(lab->state, lab->now_us);
+        lab->result->overflow.engine_s +=
+            need->parts[need->deciding] * (double)counted_us(lab, lab->demand_at_us) / 1e6;
+        lab->demand_at_us = lab->now_us;
+    }
+}
+
 void tally_timeout(struct lab *lab, const struct flight *flight)
 {
     if (counts(lab)) {
