@@ -16,6 +16,7 @@ static const struct row {
     /* OpenAI and Azure */
     {429, GV_PROVIDER_ERROR_QUOTA, NULL, "insufficient_quota"},
     {429, GV_PROVIDER_ERROR_QUOTA, NULL, "credit_balance_exhausted"},
+    {429, GV_PROVIDER_ERROR_QUOTA, NULL, "usage_limit_exceeded"},
     {429, GV_PROVIDER_ERROR_TOO_LONG, NULL, "Request too large"},
     {400, GV_PROVIDER_ERROR_TOO_LONG, NULL, "context_length_exceeded"},
     {404, GV_PROVIDER_ERROR_REFUSED, "code", "\"model_not_found"},

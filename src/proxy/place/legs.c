@@ -1,15 +1,14 @@
 /* legs.c - see legs.h. */
 #include "proxy/place/legs.h"
 
-#include "grapevine/api/public_api.h"
 #include "grapevine/base/log.h"
 #include "grapevine/engines/engine.h"
-#include "grapevine/proxy/peer.h"
 #include "proxy/attribution/prefill_causes.h"
 #include "proxy/continuation/stall.h"
 #include "proxy/names/model_plans.h"
 #include "proxy/pd/handover.h"
 #include "proxy/pd/skipping.h"
+#include "proxy/place/provider_leg.h"
 #include "proxy/relay/abort_check.h"
 #include "proxy/relay/leg_answer.h"
 #include "proxy/send/abort.h"
@@ -195,7 +194,6 @@ static struct gv_slice client_of(const struct gv_head *head)
 struct gv_placement_query gv_legs_query(struct gv_request *request, uint32_t leg)
 {
     const struct gv_head *head = &request->client->head;
-    bool may_leave = request->proxy->shared->config->providers != NULL && !gv_peer_has_sent(head);
     return (struct gv_placement_query){
         .plan = &request->plan,
         .leg = leg,
@@ -208,7 +206,7 @@ struct gv_placement_query gv_legs_query(struct gv_request *request, uint32_t leg
         .has_panicked = request->placing.has_panicked,
         .excluded = request->failures.excluded,
         .excluded_count = request->failures.excluded_count,
-        .public_api = may_leave ? gv_public_api_of(head) : GV_PUBLIC_NONE,
+        .public_api = gv_provider_leg_api(request),
         .allows = request->retry.has_begun ? can_continue : NULL,
         .owner = request,
     };
@@ -330,7 +328,8 @@ static enum gv_problem pick_leg(struct gv_request *request, const struct gv_plac
     }
     request->placing.has_panicked = request->placing.has_panicked || leg->reservation.panics;
     if (pick.result != GV_PICK_PLACED) {
-        return gv_plan_problem(&request->plan, pick.result);
+        enum gv_problem problem = gv_plan_problem(&request->plan, pick.result);
+        return request->plan.provider != NULL ? gv_provider_leg_problem(request, problem) : problem;
     }
     log_turn(pick.worker->url, pick.turn);
     choice->workers[query->leg] = pick.worker;

@@ -11,6 +11,7 @@ from .notation import (
     flag,
     integer,
     mapping,
+    nullable,
     number,
     ok,
     plain,
@@ -216,6 +217,25 @@ MODELS = {
     ),
 }
 
+PROVIDER = record(
+    name=text(),
+    url=text("The base URL."),
+    is_peer=flag("It is another Grapevine cluster."),
+    has_key=flag(),
+    proxy=nullable(text("Host and port of the forward proxy.")),
+    models=array(
+        record(
+            name=text(),
+            remote_name=text("Its name at the provider."),
+            state=text("`ready`, `throttled`, `quota`, `refused`, `failing`, `silent` or `shadowed`."),
+            advice=text("What the state means and what to do; empty while it is ready."),
+            resumes_in_secs=number("The rest of a pause, or 0."),
+            expected_wait_secs=nullable(number("What another cluster has told.")),
+            in_flight=integer("Requests of all nodes."),
+        )
+    ),
+)
+
 REQUESTS = {
     "POST /grapevine/v1/explain": Operation(
         "explain",
@@ -238,6 +258,11 @@ REQUESTS = {
         "Show the requests that wait",
         ok(record(node=NODE, **ADMISSION)),
         "The same is `admission` in the status and in the overview.",
+    ),
+    "GET /grapevine/v1/providers": Operation(
+        "listProviders",
+        "Show the providers and the states of their models at this node",
+        ok(record(providers=array(PROVIDER))),
     ),
     "GET /grapevine/v1/tenants": Operation(
         "listUsage",
