@@ -161,6 +161,21 @@ static const struct command commands[] = {
      "interrupted can be repeated. The nodes must have an API key. docs/security.md says what the "
      "cluster key protects.\n",
      true, keys_command},
+    {"cache", "[1m|10m|1h]",
+     "why engines compute prompts instead of finding them cached, by sender",
+     "Sums the last 10 minutes, or the time given, over all nodes. The sender whose prompts were "
+     "computed again the most comes first. Advice follows, and the hits that more KV memory would "
+     "bring. -o wide lists more than 20 senders.\n"
+     "  SENDER  the tenant, or else the kind of client and its address\n"
+     "  CACHED  the share of prompt tokens that engines had cached; ~ marks a prediction\n"
+     "  COMPUTED  the other prompt tokens; the next five columns are shares of these\n"
+     "  NEW  no worker has had them\n"
+     "  CHANGED  the client has changed something before them\n"
+     "  EVICTED  a worker had them, and has dropped them for lack of memory\n"
+     "  ELSEWHERE  they were lost to load, a failure, a drain, or a wait for room\n"
+     "  UNEXPLAINED  the engine should have had them\n"
+     "  CAUSE  the main cause other than NEW, if it has a tenth of the computed tokens\n",
+     true, cache_command},
     {"tenants", "[NAME]", "the requests and tokens of each tenant, summed over all nodes",
      "Lists the heaviest tenant first. Each node counts from its own start, so make bills from the "
      "access log. With NAME, it shows one tenant by model and by key; --filter, --sort and --limit "
@@ -286,9 +301,10 @@ static const struct entry notes[] = {
     {"Certificates",
      "Nodes advertise addresses. If their certificates are for the cluster's DNS name only, start "
      "the nodes with --cluster-tls-name NAME, which vinectl learns from the endpoint."},
-    {"Lists", "--filter, --sort and --limit apply to events, workers, nodes, explain, models and "
-              "tenants, and change no exit code. A row must pass every filter, of up to 16. Letter "
-              "case does not matter, and node-2 is sorted before node-10."},
+    {"Lists",
+     "--filter, --sort and --limit apply to events, cache, workers, nodes, explain, models and "
+     "tenants, and change no exit code. A row must pass every filter, of up to 16. Letter "
+     "case does not matter, and node-2 is sorted before node-10."},
     {"Output", "On a terminal, tables fit the window: minor columns are left out, and long texts "
                "wrap. In a pipe, a row is one line with every column. Scripts should read -o json, "
                "whose fields are stable; with --watch it prints one document a line."},

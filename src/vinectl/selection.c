@@ -36,8 +36,8 @@ struct row {
 
 bool selection_is_allowed(const char *command)
 {
-    static const char *const commands[] = {"events",  "workers", "nodes",
-                                           "explain", "models",  "tenants"};
+    static const char *const commands[] = {"events", "workers", "nodes", "explain",
+                                           "models", "tenants", "cache"};
     for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
         if (strcmp(commands[i], command) == 0) {
             return true;

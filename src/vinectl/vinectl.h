@@ -84,6 +84,7 @@ enum outcome models_command(const struct context *context);
 enum outcome settings_command(const struct context *context);
 enum outcome config_command(const struct context *context);
 enum outcome tenants_command(const struct context *context);
+enum outcome cache_command(const struct context *context);
 enum outcome reload_command(const struct context *context);
 
 /** Print `json` to stdout and free it: indented, unless the next one was called for --watch. */

@@ -1,9 +1,12 @@
 // Each computed prompt token gets its true cause, whatever the API, the size, and the nodes that a session meets.
 import assert from 'node:assert/strict';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { test } from 'node:test';
-import { overviewWhen, startNode } from './cluster.js';
+import { fail, overviewWhen, startNode } from './cluster.js';
 import { awaitWorkers, sumOf } from './nodes.js';
-import { startEngine, stop, until } from './programs.js';
+import { freePort, startEngine, stop, until } from './programs.js';
+import { run } from './releases.js';
 import { BODIES, HABITS, dialogOf, rendered } from './sessions.js';
 
 const CHAT = '/v1/chat/completions';
@@ -72,7 +75,7 @@ for (const unit of [700, 3100, 30000]) {
       Object.fromEntries(sessions.map(({ tenant, habit }) => [tenant, HABITS[habit][0]])));
     for (const { name, finding, causes, computed_tokens: computed } of senders) {
       if (name.startsWith('none')) assert.equal(causes.new, computed, name);
-      if (name.startsWith('timeFirst')) assert.match(finding, /^the system prompt changes with each request, within its first (256|512) bytes$/);
+      if (name.startsWith('timeFirst')) assert.match(finding, /^the system prompt changes .*, within its first (256|512) bytes$/);
       if (name.startsWith('timeLast')) assert.ok(Math.abs(/about (\S+) KiB/.exec(finding)[1] * 1024 - 4 * unit) < 256, finding);
     }
     const counted = await Promise.all(nodes.map((node) => sumOf(node, 'gv_prefill_tokens_total{')));
@@ -89,3 +92,92 @@ test('a client that applies the chat template itself is recognised', async (t) =
   assert.deepEqual(senders.map(({ name, cause }) => `${name} ${cause}`).sort(),
     ['none0 null', 'none1 null', 'timeFirst0 changed_message', 'timeFirst1 changed_message']);
 });
+
+const vinectl = (node, ...words) => run(`${process.env.GV_BIN}/vinectl`, ['--endpoint', node.url, '--timeout', '60', ...words]);
+
+test('vinectl and the access line name the sender, the place and the remedy, and no text', async (t) => {
+  const folder = mkdtempSync(`${tmpdir()}/grapevine-prefill-`);
+  t.after(() => rmSync(folder, { recursive: true }));
+  const { nodes } = await startCluster(t, 2, LARGE, '--access-log', `${folder}/log`);
+  assert.match((await vinectl(nodes[0], 'cache')).stdout, /^no engine has answered/);
+  await play(nodes, [{ tenant: 'good' }, { tenant: 'clock', habit: 'timeFirst', unit: 4000 },
+    { habit: 'shuffledTools', headers: { 'user-agent': 'OpenAI/Python 2.1.0' } }]);
+  await prefillAfter(nodes[0], 3 * TURNS);
+  const { code, stdout } = await vinectl(nodes[0], 'cache', '1h');
+  assert.equal(code, 0);
+  assert.match(stdout, /\nclock +- +node +mock-model +7 .* changed_system\nOpenAI\/Python at 127\.0\.0\.1 .* changed_tools\ngood .* -\n/);
+  assert.match(stdout, /^clock: \d+% cached; the system prompt changes with each request, within .*\n {2}This wastes \d+% .*\n {2}Advice: move/m);
+  assert.match(stdout, /^mock-model: (\d+%) cached; with 1\.5, 2 and 4 times the KV memory it would be \1, \1 and \1$/m);
+  assert.doesNotMatch(stdout, /^good:|It is 10/m);
+  const filtered = JSON.parse((await vinectl(nodes[1], 'cache', '--filter', 'SENDER=good', '-o', 'json')).stdout);
+  assert.deepEqual([filtered.window_secs, filtered.senders.map(({ name }) => name)], [600, ['good']]);
+  assert.equal((await vinectl(nodes[0], 'cache', '2h')).code, 2);
+  assert.equal((await fetch(`${nodes[0].metrics}/grapevine/v1/overview?prefill_secs=7`)).status, 400);
+  await until('the access line', () => /tenant=clock .* recomputed=changed_system:\d+@\d+B/.test(readFileSync(`${folder}/log`, 'utf8')));
+  nodes.push(await startNode('off', nodes[0], '--prefill-history-bytes', '0'));
+  await until('a node that does not count is missed', async () => (await vinectl(nodes[0], 'cache')).code === 4);
+});
+
+// What happens to the worker of a session between two of its turns.
+const control = (url, path, body = {}) => fetch(`${url}${path}`, { method: 'POST', body: JSON.stringify(body) });
+const MISHAPS = {
+  'a drain': ['elsewhere_drain', (node, url) => vinectl(node, 'workers', 'drain', url)],
+  'a removal': ['elsewhere_drain', (node, url) => vinectl(node, 'workers', 'remove', url)],
+  'an error': ['elsewhere_failure', (_, url) => fail({ url }, 1)],
+  'a flush': ['elsewhere_failure', (node) => control(node.url, '/flush_cache')],
+  'a loss that nobody announces': ['unexplained', (_, url) => control(url, '/flush_cache')],
+};
+
+for (const [mishap, [cause, happen]] of Object.entries(MISHAPS)) {
+  test(`after ${mishap}, the history is ${cause} and only the last step is new`, async (t) => {
+    const { nodes } = await startCluster(t, 2, `${LARGE} --count 2`);
+    const session = { tenant: 'good', unit: 5000 };
+    await play(nodes, [session], 0, 2);
+    const worker = (await sendTurn(nodes[0], session, 2)).headers.get('x-grapevine-worker');
+    await awaitGossip(nodes);
+    await prefillAfter(nodes[0], 3);
+    await happen(nodes[1], worker);
+    await sendTurn(nodes[1], session, 3);
+    const [{ causes, computed_tokens: computed }] = (await prefillAfter(nodes[0], 4)).senders;
+    assert.equal(causes[cause] + causes.new, computed, JSON.stringify(causes));
+    assert.ok(Math.abs(causes[cause] / causes.new - 0.9) < 0.05, JSON.stringify(causes));
+  });
+}
+
+test('a prompt that an engine has refused is still new when the client tries again', async (t) => {
+  const { engine, nodes } = await startCluster(t, 1, LARGE);
+  await control(engine.url, '/_mock/fault', { kind: 'error', status: 400, count: 1 });
+  await assert.rejects(sendTurn(nodes[0], { tenant: 'good' }, 3));
+  await sendTurn(nodes[0], { tenant: 'good' }, 3);
+  const [sender] = (await prefillAfter(nodes[0], 1)).senders;
+  assert.equal(sender.causes.new, sender.prompt_tokens);
+});
+
+test('a policy without tries sends histories elsewhere', async (t) => {
+  const { nodes } = await startCluster(t, 1, `${LARGE} --count 7`, '--policy', 'round_robin');
+  await play(nodes, [{ tenant: 'good' }]);
+  assert.equal((await prefillAfter(nodes[0], TURNS)).senders[0].cause, 'elsewhere_load');
+});
+
+test('changes are named, and marked as predicted, if engines report no cached tokens', async (t) => {
+  const { nodes } = await startCluster(t, 1, `${LARGE} --kind vllm`);
+  await play(nodes, [{ tenant: 'good' }, { tenant: 'clock', habit: 'timeFirst' }]);
+  const { senders } = await prefillAfter(nodes[0], 2 * TURNS);
+  assert.deepEqual(senders.map((sender) => [sender.cause, sender.computed_tokens - sender.estimated_tokens]), [['changed_system', 0], [null, 0]]);
+  assert.match((await vinectl(nodes[0], 'cache')).stdout, /^clock: ~\d+% cached[^]*^~ is predicted/m);
+});
+
+for (const kind of ['sglang', 'vllm']) {
+  test(`a pair of ${kind} names a change, and no well-behaved client`, async (t) => {
+    const flags = `--speed 0 --kind ${kind} --pd-protocol ${kind} --enable-prompt-tokens-details`.split(' ');
+    const port = `${await freePort()}`;
+    const engines = [await startEngine(...flags, '--role', 'prefill', '--bootstrap-port', port), await startEngine(...flags, '--role', 'decode')];
+    const node = await startNode('n', null, '--pd-disaggregation', '--pd-protocol', kind, '--prefill', engines[0].url, port,
+      '--decode', engines[1].url, '--trust-tenant-header', '--tenant-header-name', 'x-tenant');
+    t.after(() => Promise.all([node, ...engines].map((program) => stop(program, 'SIGKILL'))));
+    await awaitWorkers(node, 2);
+    await play([node], [{ tenant: 'good' }, { tenant: 'clock', habit: 'timeFirst' }]);
+    const { senders } = await prefillAfter(node, 2 * TURNS);
+    assert.deepEqual(senders.map(({ name, cause }) => [name, cause]), [['clock', 'changed_system'], ['good', null]]);
+  });
+}

@@ -1,12 +1,9 @@
 // Sessions of coding agents in each API, with the habits by which real clients lose their cache.
+import { createHash } from 'node:crypto';
 
 // Text that no other seed gives.
-export const prose = (seed, bytes) => {
-  let state = [...`${seed}`].reduce((sum, letter) => (sum * 31 + letter.charCodeAt(0)) % 2147483646, 7) + 1;
-  let text = '';
-  while (text.length < bytes) text += `${(state = state * 48271 % 2147483647).toString(36)} `;
-  return text.slice(0, bytes);
-};
+export const prose = (seed, bytes) =>
+  createHash('shake128', { outputLength: Math.ceil(bytes / 2) }).update(`${seed}`).digest('hex').slice(0, bytes);
 
 const schema = { type: 'object', properties: {} };
 

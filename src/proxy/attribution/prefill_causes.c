@@ -3,6 +3,7 @@
 
 #include "grapevine/api/caller.h"
 #include "grapevine/proxy/attribution/prefill_totals.h"
+#include <stdio.h>
 
 static uint32_t hash_of(const struct gv_placement *placement, struct gv_slice text, uint64_t seed)
 {
@@ -44,22 +45,44 @@ static struct gv_placement_answer answer_of(const struct gv_request *request,
                                         .has_cached = has_cached};
 }
 
-bool gv_prefill_causes_count(const struct gv_request *request,
-                             const struct gv_access_record *record,
-                             struct gv_attribution *attribution)
+static void describe(const struct gv_attribution *attribution, char text[GV_RECOMPUTED_TEXT_BYTES])
+{
+    for (enum gv_prefill_cause cause = GV_PREFILL_NEW + 1; cause < GV_PREFILL_CAUSE_COUNT;
+         cause++) {
+        char detail[16] = "";
+        if (attribution->tokens[cause] == 0) {
+            continue;
+        }
+        if (cause == GV_PREFILL_EVICTED) {
+            (void)snprintf(detail, sizeof detail, "@%us", attribution->age_s);
+        } else if (gv_prefill_cause_is_change(cause)) {
+            (void)snprintf(detail, sizeof detail, "@%uB", attribution->change_bytes);
+        }
+        size_t used = strlen(text);
+        (void)snprintf(text + used, GV_RECOMPUTED_TEXT_BYTES - used, "%s%s:%u%s",
+                       used > 0 ? "," : "", gv_prefill_cause_name(cause),
+                       (uint32_t)attribution->tokens[cause], detail);
+    }
+}
+
+const char *gv_prefill_causes_count(const struct gv_request *request,
+                                    const struct gv_access_record *record,
+                                    char text[GV_RECOMPUTED_TEXT_BYTES])
 {
     const struct gv_config *config = request->proxy->shared->config;
     const struct gv_plan *plan = &request->plan;
     const struct gv_leg *leg = &request->legs[0];
+    struct gv_attribution attribution;
+    text[0] = '\0';
     if (config->prefill_history_bytes == 0 || leg->endpoint == NULL || plan->leg_count == 0 ||
         plan->provider != NULL || record->spent.prompt_tokens == 0 ||
         record->spent.prompt_tokens > UINT32_MAX ||
         !(request->legs[plan->leg_count - 1].reader.has_output ||
           request->continuation.count > 0)) {
-        return false;
+        return text;
     }
     const struct gv_placement_answer answer = answer_of(request, &record->spent);
-    gv_attribute(&request->proxy->placement, plan, &leg->reservation, &answer, attribution);
+    gv_attribute(&request->proxy->placement, plan, &leg->reservation, &answer, &attribution);
     struct gv_prefill_sender sender = {
         {[GV_PREFILL_MODEL] = gv_slice_text(strchr(plan->legs[0].key, ':') + 2),
          [GV_PREFILL_TENANT] = gv_slice_text(record->tenant),
@@ -69,7 +92,10 @@ bool gv_prefill_causes_count(const struct gv_request *request,
         sender.names[GV_PREFILL_ADDRESS] =
             gv_slice_of(record->client.ip, record->client.family == 6 ? 16 : record->client.family);
     }
-    gv_prefill_totals_add(&sender, attribution, config->tenant_metrics_max,
+    gv_prefill_totals_add(&sender, &attribution, config->tenant_metrics_max,
                           gv_loop_now_ms(request->proxy->loop));
-    return true;
+    if (attribution.cause != GV_PREFILL_NEW) {
+        describe(&attribution, text);
+    }
+    return text;
 }

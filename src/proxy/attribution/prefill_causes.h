@@ -14,10 +14,12 @@ void gv_prefill_causes_trace(const struct gv_request *request,
                              const struct gv_queue_status *queue_status,
                              struct gv_reservation *reservation);
 
-/** The request has ended as `record` says. Returns false, and leaves `attribution` unset, if none
- * of our engines is known to have computed its prompt. */
-bool gv_prefill_causes_count(const struct gv_request *request,
-                             const struct gv_access_record *record,
-                             struct gv_attribution *attribution);
+#define GV_RECOMPUTED_TEXT_BYTES 256 /* four causes, each with two numbers */
+
+/** The request has ended as `record` says. If one of our engines has computed its prompt, count the
+ * causes. Returns `text`, with the field `recomputed` of the access line. */
+const char *gv_prefill_causes_count(const struct gv_request *request,
+                                    const struct gv_access_record *record,
+                                    char text[GV_RECOMPUTED_TEXT_BYTES]);
 
 #endif

@@ -189,9 +189,8 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
     if (gv_background_follow(request, leg, &record)) {
         record.spent = (struct gv_spent){.prompt_tokens = 0};
     }
-    struct gv_attribution attribution;
-    record.attribution =
-        gv_prefill_causes_count(request, &record, &attribution) ? &attribution : NULL;
+    char recomputed[GV_RECOMPUTED_TEXT_BYTES];
+    record.recomputed = gv_prefill_causes_count(request, &record, recomputed);
     gv_access_write(&record);
     gv_leg_metrics_count_times(request, leg, &record);
     add_to_usage_totals(request, &record);

@@ -228,6 +228,9 @@ const char *gv_access_outcome_name(const struct gv_access_record *record)
  * Field api_key: The key's name, or else 12 hex digits that are equal on all nodes: the beginning
  * of `b2sum -l 256` of the key, which is not the digest of `vinectl config`. `(short)` for a key
  * without a name of less than 20 bytes.
+ * Field recomputed: The computed prompt tokens that were not new, by their
+ * [cause](../prefill.md#the-causes). `changed_system:9000@256B,evicted:800@95s` says that the
+ * system prompt changed within its first 256 bytes, and that 800 tokens were last used 95 s before.
  * Field asked_model: The name in the request. Present only if a rule for model names has applied.
  * Field fallback: With `asked_model`: whether a fallback has served the request. */
 void gv_access_write(const struct gv_access_record *record)
@@ -291,6 +294,7 @@ void gv_access_write(const struct gv_access_record *record)
         GV_STR("estimated", gv_spent_mark(&record->spent)),
         GV_REAL("between_tokens_ms", gv_access_between_tokens_us(record) / 1e3),
         GV_STR("api_key", record->api_key != NULL ? record->api_key : ""),
+        GV_STR("recomputed", record->recomputed != NULL ? record->recomputed : ""),
         /* A field without a key ends the line, so the last two fields are logged only if a rule for
            model names has applied. */
         record->asked_model != NULL ? GV_STR("asked_model", record->asked_model)

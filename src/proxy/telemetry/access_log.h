@@ -78,8 +78,8 @@ struct gv_access_record {
     uint64_t cached_tokens; /* as the engine reported */
     bool has_cached;        /* the engine reported them */
     struct gv_spent spent;
-    const struct gv_attribution *attribution; /* the causes of its prefill; NULL: not known */
-    struct gv_slice model;                    /* as workers list it; empty: none */
+    const char *recomputed; /* see prefill_causes.h; may be NULL */
+    struct gv_slice model;  /* as workers list it; empty: none */
     struct gv_access_delays delays;
     const char *priority;     /* its priority class, static; NULL: it was not placed */
     const char *queue_reason; /* static: what it waited for in the router; NULL: it did not */

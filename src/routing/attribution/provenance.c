@@ -61,9 +61,15 @@ static uint32_t bytes_of(const struct tracing *tracing, uint64_t blocks)
     return (uint32_t)(bytes < tracing->plan->text_bytes ? bytes : tracing->plan->text_bytes);
 }
 
+/* A worker that had the whole history also had its own answer to it, unless it only prefills. */
 static void set_seen(struct tracing *tracing, struct gv_stretch stretch, uint32_t end_bytes)
 {
+    const struct gv_plan *plan = tracing->plan;
     if (end_bytes > tracing->known_bytes) {
+        if (end_bytes == tracing->leg->outline.history_bytes && plan->leg_count == 1 &&
+            plan->answered_bytes > end_bytes) {
+            end_bytes = (uint32_t)plan->answered_bytes;
+        }
         stretch.end_bytes = end_bytes;
         tracing->reservation->provenance.seen = stretch;
         tracing->known_bytes = end_bytes;
@@ -164,7 +170,7 @@ static void add_mark(const struct tracing *tracing, uint32_t hash)
 }
 
 /* Find a hash that stays the same from turn to turn. It is published only if that tells the other
- * nodes something new, which halves the traffic. */
+ * nodes something new. */
 static struct match find_and_renew(const struct tracing *tracing, uint32_t hash)
 {
     struct match match = find(tracing, hash);
@@ -202,7 +208,8 @@ static bool compare_with_session(struct tracing *tracing, struct match opening,
     const struct gv_outline *outline = &tracing->leg->outline;
     struct match previous = find(tracing, outline->previous);
     struct match match = previous.is_found ? previous : opening.is_found ? opening : session;
-    if (!match.is_found) {
+    /* The other marks may be those of a refused try of this same prompt. */
+    if (!match.is_found || (!previous.is_found && find(tracing, outline->last).is_found)) {
         return false;
     }
     if (!match.sighting.has_same_key && tracing->query->may_change_key) {
@@ -221,8 +228,10 @@ static bool compare_with_session(struct tracing *tracing, struct match opening,
     bool is_sure = previous.is_found && opening.is_found &&
                    previous.sighting.digests == opening.sighting.digests;
     enum gv_section section = first_difference(outline, match, is_sure ? 0 : tracing->known_bytes);
-    if (section != GV_SECTION_MESSAGES ||
-        outline->history_bytes >= tracing->known_bytes + tracing->error_bytes) {
+    uint32_t departure = tracing->known_bytes + tracing->error_bytes; /* at the latest */
+    bool is_in_history =
+        departure > outline->ends[GV_SECTION_SYSTEM] && departure <= outline->history_bytes;
+    if (section != GV_SECTION_MESSAGES || is_in_history) {
         set_changed(tracing, section, outline->history_bytes);
     }
     return true;

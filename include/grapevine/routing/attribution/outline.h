@@ -30,7 +30,8 @@ struct gv_outline {
     uint32_t history_bytes; /* what the turn before should have sent; 0: this is a first turn */
     uint32_t ends[GV_SECTION_MESSAGES]; /* in bytes */
     /* One byte of the fingerprint at each of `ends`, the first one lowest. So the lowest byte in
-     * which two prompts differ names the first section that was changed. */
+     * which two prompts differ names the first section that was changed. One change in 256 is
+     * missed or misplaced, which is the price of little traffic. */
     uint32_t digests;
     uint32_t head; /* also of the lengths of tools and system prompt */
     uint32_t opening, previous, last;

@@ -1,0 +1,222 @@
+/*
+ * cache.c - vinectl cache: where the prefill goes, who causes it, and what more memory would bring.
+ */
+#include "vinectl/ask.h"
+#include "vinectl/overview.h"
+#include "vinectl/selection.h"
+#include "vinectl/visible.h"
+
+#include <string.h>
+
+#define SENDER_ROWS  20 /* without -o wide or --limit */
+#define ADVICE_LINES 5
+
+static const struct window {
+    const char *argument, *path, *words;
+} windows[] = {{"10m", OVERVIEW_PATH "?prefill_secs=600", "10 minutes"},
+               {"1m", OVERVIEW_PATH "?prefill_secs=60", "minute"},
+               {"1h", OVERVIEW_PATH "?prefill_secs=3600", "hour"}};
+
+static struct figure_text percent(const char *mark, uint64_t part, uint64_t whole)
+{
+    struct figure_text out = {"-"};
+    if (whole > 0) {
+        (void)snprintf(out.text, sizeof out.text, "%s%.0f%%", mark,
+                       100.0 * (double)part / (double)whole);
+    }
+    return out;
+}
+
+static bool is_estimated(const json_t *item)
+{
+    return 2 * number_of(item, "estimated_tokens") > number_of(item, "computed_tokens");
+}
+
+static struct figure_text cached_share(const json_t *item)
+{
+    return percent(is_estimated(item) ? "~" : "", number_of(item, "cached_tokens"),
+                   number_of(item, "prompt_tokens"));
+}
+
+/* Add the columns from REQUESTS to UNEXPLAINED. Causes are grouped by how their names begin. */
+static void add_sums(struct table *table, const json_t *item)
+{
+    static const char *const groups[] = {"new", "changed", "evicted", "elsewhere", "unexplained"};
+    json_t *causes = json_object_get(item, "causes");
+    table_number(table, number_of(item, "requests"));
+    table_text(table, cached_share(item).text);
+    table_number(table, number_of(item, "computed_tokens"));
+    for (size_t i = 0; i < sizeof groups / sizeof groups[0]; i++) {
+        uint64_t tokens = 0;
+        const char *cause;
+        const json_t *count;
+        json_object_foreach(causes, cause, count)
+        {
+            bool belongs = strncmp(cause, groups[i], strlen(groups[i])) == 0;
+            tokens += belongs ? (uint64_t)json_integer_value(count) : 0;
+        }
+        table_text(table, percent("", tokens, number_of(item, "computed_tokens")).text);
+    }
+}
+
+#define SUM_COLUMNS                                                                                \
+    "#REQUESTS", "#CACHED", "#COMPUTED", "#NEW", "#CHANGED", "#EVICTED", "#ELSEWHERE",             \
+        "#UNEXPLAINED"
+
+static void list_senders(struct table *table, const json_t *senders)
+{
+    static const char *const names[] = {"SENDER",    "KEY",   "CLIENT", "MODEL",
+                                        SUM_COLUMNS, "CAUSE", NULL};
+    static const char *const optional[] = {"UNEXPLAINED", "ELSEWHERE", "EVICTED", "NEW",
+                                           "REQUESTS",    "CHANGED",   "KEY",     NULL};
+    table_init(table, names);
+    table->optional = optional;
+    for (size_t i = 0; i < json_array_size(senders); i++) {
+        const json_t *sender = json_array_get(senders, i);
+        table_text(table, text_of(sender, "name"));
+        table_text(table, text_of(sender, "key"));
+        table_text(table, text_of(sender, "client"));
+        table_text(table, text_of(sender, "model"));
+        add_sums(table, sender);
+        table_text(table, text_of(sender, "cause"));
+    }
+}
+
+static void print_models(const struct context *context, const json_t *models)
+{
+    static const char *const names[] = {"MODEL", SUM_COLUMNS, NULL};
+    struct table table;
+    table_init(&table, names);
+    for (size_t i = 0; i < json_array_size(models); i++) {
+        table_text(&table, text_of(json_array_get(models, i), "model"));
+        add_sums(&table, json_array_get(models, i));
+    }
+    overview_print_table(context, &table);
+}
+
+/* Advice that has just been given is not repeated. */
+static void print_findings(const json_t *senders, size_t count_max)
+{
+    const char *last_advice = "";
+    for (size_t i = 0; i < json_array_size(senders) && count_max > 0; i++) {
+        const json_t *sender = json_array_get(senders, i);
+        if (text_of(sender, "cause")[0] == '\0') {
+            continue;
+        }
+        print_line(stdout, "%s: %s cached; %s", text_of(sender, "name"), cached_share(sender).text,
+                   text_of(sender, "finding"));
+        if (flag_of(sender, "is_wasteful")) {
+            print_line(stdout, "  This wastes %s of the prefill of %s.",
+                       figure(sender, "waste_share", UNIT_SHARE).text, text_of(sender, "model"));
+        }
+        if (strcmp(text_of(sender, "advice"), last_advice) != 0) {
+            last_advice = text_of(sender, "advice");
+            print_line(stdout, "  Advice: %s.", last_advice);
+        }
+        count_max -= 1;
+    }
+}
+
+static void print_predictions(const json_t *models, size_t count_max)
+{
+    for (size_t i = 0; i < json_array_size(models) && i < count_max; i++) {
+        const json_t *model = json_array_get(models, i);
+        const json_t *hits = json_object_get(model, "hits_with_memory");
+        print_line(stdout,
+                   "%s: %s cached; with 1.5, 2 and 4 times the KV memory it would be %s, %s and %s",
+                   text_of(model, "model"), cached_share(model).text,
+                   figure(hits, "1.5", UNIT_SHARE).text, figure(hits, "2", UNIT_SHARE).text,
+                   figure(hits, "4", UNIT_SHARE).text);
+    }
+}
+
+static void print_legend(const json_t *senders)
+{
+    for (size_t i = 0; i < json_array_size(senders); i++) {
+        if (is_estimated(json_array_get(senders, i))) {
+            print_line(stdout, "~ is predicted: streams did not ask for usage, or engines do not "
+                               "report cached tokens (see `vinectl doctor`)");
+            return;
+        }
+    }
+}
+
+static enum outcome print_prefill(const struct context *context, const struct window *window,
+                                  json_t *prefill)
+{
+    json_t *senders = json_object_get(prefill, "senders");
+    const json_t *models = json_object_get(prefill, "models");
+    size_t count = json_array_size(senders);
+    struct selection selection = context->selection;
+    struct table table;
+    if (selection.limit == 0 && !context->wide && !context->json && context->headers) {
+        selection.limit = SENDER_ROWS;
+    }
+    list_senders(&table, senders);
+    bool is_valid = selection_apply(&selection, &table, senders);
+    if (is_valid && context->json) {
+        print_json(json_incref(prefill));
+    } else if (is_valid && !context->headers) {
+        table_print(&table, false);
+    } else if (is_valid && count == 0) {
+        print_line(stdout, "no engine has answered a prompt in the last %s", window->words);
+    } else if (is_valid) {
+        print_models(context, models);
+        table_print(&table, true);
+        putchar('\n');
+        print_findings(senders, context->wide ? count : ADVICE_LINES);
+        print_predictions(models, context->wide ? SIZE_MAX : ADVICE_LINES);
+        print_legend(senders);
+        print_line(stdout,
+                   "%zu of %zu senders in the last %s; NEW to UNEXPLAINED are shares of the "
+                   "COMPUTED tokens",
+                   json_array_size(senders), count, window->words);
+    }
+    table_deinit(&table);
+    return is_valid ? OUTCOME_OK : OUTCOME_USAGE;
+}
+
+static const struct window *find_window(const struct context *context)
+{
+    for (size_t i = 0; i < sizeof windows / sizeof windows[0] && context->arg_count <= 1; i++) {
+        if (context->arg_count == 0 || strcmp(context->args[0], windows[i].argument) == 0) {
+            return &windows[i];
+        }
+    }
+    return NULL;
+}
+
+static size_t count_live_nodes(const json_t *overview)
+{
+    const json_t *nodes = json_object_get(overview, "nodes");
+    size_t count = 0;
+    for (size_t i = 0; i < json_array_size(nodes); i++) {
+        count += strcmp(text_of(json_array_get(nodes, i), "state"), "dead") != 0;
+    }
+    return count;
+}
+
+enum outcome cache_command(const struct context *context)
+{
+    const struct window *window = find_window(context);
+    if (window == NULL) {
+        print_error("cache looks back for 1m, 10m or 1h; choose a sender with --filter");
+        return OUTCOME_USAGE;
+    }
+    enum outcome outcome = OUTCOME_OK;
+    json_t *overview = ask_one(context, window->path, gv_slice_of(NULL, 0), &outcome);
+    json_t *prefill = json_object_get(overview, "prefill");
+    size_t counted = number_of(prefill, "node_count");
+    if (counted > 0) {
+        outcome = print_prefill(context, window, prefill);
+    }
+    if (outcome == OUTCOME_OK && counted < count_live_nodes(overview)) {
+        print_error(
+            "only %zu of %zu nodes are counted; the others did not answer node %s, are of an "
+            "older version, or have --prefill-history-bytes 0",
+            counted, count_live_nodes(overview), text_of(overview, "node"));
+        outcome = OUTCOME_PARTIAL;
+    }
+    json_decref(overview);
+    return outcome;
+}
