@@ -30,8 +30,10 @@ struct gv_admin_request {
     const char *content_type;
     const char *origin;
     const char *host;
-    struct gv_slice body; /* borrowed */
-    struct gv_addr peer;  /* of the client */
+    struct gv_slice body;   /* borrowed */
+    struct gv_addr peer;    /* of the client */
+    struct gv_slice tenant; /* borrowed; as the data port has found it, like `has_key` */
+    bool has_key;
     bool is_from_data_port;
     bool accepts_gzip;
 };

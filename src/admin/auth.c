@@ -91,6 +91,22 @@ static bool admit_to_models(const struct gv_admin_parts *parts,
     return false;
 }
 
+struct gv_allowlist gv_auth_allowlist(const struct gv_admin_parts *parts,
+                                      const struct gv_admin_request *request)
+{
+    const struct gv_config *config = parts->shared->config;
+    struct gv_slice given;
+    bool has_bearer = read_bearer(request, &given); /* admit_to_models() has refused a wrong one */
+    if (request->has_key || !are_clients_checked(parts)) {
+        return gv_allowlist_of(config, request->tenant);
+    }
+    if (!has_bearer) {
+        return gv_allowlist_default(config);
+    }
+    const struct gv_tenant *tenant = gv_tenants_find(parts->shared->tenants, given);
+    return gv_allowlist_of(config, tenant != NULL ? gv_slice_text(tenant->name) : request->tenant);
+}
+
 static bool admit_to_metrics(const struct gv_admin_parts *parts,
                              const struct gv_admin_request *request, struct gv_response *response)
 {

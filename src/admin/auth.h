@@ -9,6 +9,7 @@
 #define GV_ADMIN_AUTH_H
 
 #include "admin/admin_internal.h"
+#include "grapevine/config/tenant_models.h"
 
 /* What a path needs, from the least to the most. */
 enum gv_auth_need {
@@ -34,5 +35,10 @@ struct gv_auth_caller {
 bool gv_auth_admit(const struct gv_admin_parts *parts, const struct gv_admin_request *request,
                    enum gv_auth_need need, struct gv_auth_caller *caller,
                    struct gv_response *response);
+
+/** The models that the caller is shown. Where inference needs a key, a caller without one sees the
+ * default list, so that a tenant gains nothing by leaving its key out. */
+struct gv_allowlist gv_auth_allowlist(const struct gv_admin_parts *parts,
+                                      const struct gv_admin_request *request);
 
 #endif

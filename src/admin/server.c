@@ -70,6 +70,8 @@ static void on_call(void *owner, void *message)
                                              .content_type = call->content_type,
                                              .origin = call->origin,
                                              .host = call->host,
+                                             .tenant = gv_slice_text(call->tenant),
+                                             .has_key = call->has_key,
                                              .body = call->body,
                                              .peer = call->peer,
                                              .is_from_data_port = true,

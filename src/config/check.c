@@ -571,6 +571,7 @@ void gv_config_check(struct gv_loading *loading)
     gv_config_check_terms(loading);
     gv_config_check_limit_rules(loading);
     gv_config_check_model_options(loading);
+    gv_config_check_tenant_models(loading);
     check_tls(loading);
     check_proxies(loading);
     gv_lenient_warn_of_joined_items(loading);

@@ -141,6 +141,9 @@ void gv_config_check_variables(struct gv_loading *loading, char **environment);
 /** Validate the options of waiting, and derive `admission_off` and `tenant_terms`. */
 void gv_config_check_terms(struct gv_loading *loading);
 
+/** Validate --tenant-models, and derive `allowlists`. */
+void gv_config_check_tenant_models(struct gv_loading *loading);
+
 /** Validate the limits of tenants, and derive `limit_rules`. */
 void gv_config_check_limit_rules(struct gv_loading *loading);
 

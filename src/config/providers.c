@@ -5,6 +5,7 @@
 #include "grapevine/api/public_api.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/config/key_file.h"
+#include "grapevine/config/limit_rules.h"
 #include "grapevine/config/model_option.h"
 #include "grapevine/config/tenant.h"
 #include "grapevine/config/variable.h"
@@ -229,6 +230,33 @@ static void add_context(struct gv_loading *loading, const char *item)
     model->worker.context_tokens = (uint32_t)tokens;
 }
 
+static void add_limit(struct gv_loading *loading, const char *text, bool is_daily)
+{
+    const char *flag = is_daily ? "--provider-daily-token-limit" : "--provider-token-limit";
+    struct gv_provider *provider = take_provider(loading, flag, &text, '=');
+    double tokens = 0;
+    if (provider == NULL) {
+        return;
+    }
+    uint64_t *limit = is_daily ? &provider->tokens_per_day : &provider->tokens_per_minute;
+    if (*limit > 0 || !gv_tenant_number_parse(text, GV_LIMIT_MOST, &tokens) || tokens < 1) {
+        gv_config_error(loading, "%s: give '%s' one limit of 1 to %.0f tokens", flag,
+                        provider->name, GV_LIMIT_MOST);
+        return;
+    }
+    *limit = (uint64_t)tokens;
+}
+
+static void add_minute_limit(struct gv_loading *loading, const char *item)
+{
+    add_limit(loading, item, false);
+}
+
+static void add_daily_limit(struct gv_loading *loading, const char *item)
+{
+    add_limit(loading, item, true);
+}
+
 static void check_peer(struct gv_loading *loading, const char *name)
 {
     if (!is_word(name) || !gv_tenant_has_key(loading->config, name)) {
@@ -263,6 +291,12 @@ void gv_config_check_providers(struct gv_loading *loading)
     for_each(loading, &config->provider_key_files, add_key);
     for_each(loading, &config->provider_models, add_model);
     for_each(loading, &config->provider_contexts, add_context);
+    for_each(loading, &config->provider_token_limits, add_minute_limit);
+    for_each(loading, &config->provider_daily_limits, add_daily_limit);
+    if (config->provider_daily_limits.count > 0 && config->state_dir[0] == '\0') {
+        gv_config_notice(loading, "WARNING: without --state-dir, --provider-daily-token-limit "
+                                  "counts from 0 again whenever all nodes are down at once");
+    }
     for_each(loading, &config->trusted_peers, check_peer);
     for (uint32_t i = 0; config->providers != NULL && i < config->providers->count; i++) {
         struct gv_provider *provider = config->providers->list[i];

@@ -304,6 +304,14 @@ static void add_words(struct gv_loading *loading, const struct gv_option *option
     while (*value != '\0') {
         value += strspn(value, separators);
         size_t len = strcspn(value, separators);
+        while (option->has_inner_commas && value[len] == ',') {
+            size_t next = len + 1 + strspn(value + len + 1, " ");
+            size_t next_len = strcspn(value + next, separators);
+            if (next_len == 0 || memchr(value + next, '=', next_len) != NULL) {
+                break;
+            }
+            len = next + next_len;
+        }
         struct gv_slice word = without_list_marks(gv_slice_of(value, len));
         if (word.len > 0) {
             gv_config_add_text(loading, list, word, named);
@@ -528,6 +536,10 @@ void gv_config_drop_tenants(struct gv_config *config)
     clear_list(&config->tenant_weights);
     clear_list(&config->tenant_max_classes);
     clear_list(&config->tenant_max_waits);
+    clear_list(&config->tenant_models);
+    gv_mem_free(GV_MEM_GENERAL, config->allowlists);
+    config->allowlists = NULL;
+    config->allowlist_count = 0;
     gv_mem_free(GV_MEM_GENERAL, config->tenant_terms);
     config->tenant_terms = NULL;
     config->tenant_terms_count = 0;

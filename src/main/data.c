@@ -76,6 +76,7 @@ static void fill_shared(struct gv_node *node, uint32_t loop_count)
         .latest = node->latest,
         .rate_limiter = node->rate_limiter,
         .token_limiter = node->token_limiter,
+        .daily_tokens = node->daily_tokens,
         .node_name = node->name,
         .client_tls = node->client_tls,
         .worker_tls = node->worker_tls,

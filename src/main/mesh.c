@@ -81,6 +81,7 @@ enum gv_err gv_node_open_mesh(struct gv_node *node)
                                       .load = node->load,
                                       .rate_limiter = node->rate_limiter,
                                       .token_limiter = node->token_limiter,
+                                      .daily_tokens = node->daily_tokens,
                                       .queues = node->queues,
                                       .events = {.on_synced = gv_lifecycle_on_synced,
                                                  .on_conflict = gv_lifecycle_on_conflict,

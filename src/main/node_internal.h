@@ -63,6 +63,7 @@ struct gv_node {
     struct gv_concurrency_limiter *concurrency; /* NULL without limits */
     struct gv_rate_limiter *rate_limiter;       /* NULL: no tenant has a limit */
     struct gv_token_limiter *token_limiter;     /* what tenants have spent; outlives reloads */
+    struct gv_daily_tokens *daily_tokens;       /* the same for providers */
     struct gv_tenants *tenants;                 /* NULL: clients need no key */
     struct gv_latest *latest;
     struct gv_generation *generation; /* of the last reload; NULL: there was none */

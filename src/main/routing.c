@@ -8,6 +8,7 @@
 #include "grapevine/proxy/recent.h"
 #include "grapevine/proxy/waiters.h"
 #include "grapevine/routing/admission/queues.h"
+#include "grapevine/routing/tenants/daily_tokens.h"
 #include "main/node_internal.h"
 
 #include <string.h>
@@ -85,7 +86,10 @@ static enum gv_err open_tenants(struct gv_node *node)
 {
     uint64_t secret[2];
     gv_random_bytes(secret, sizeof secret);
+    uint64_t origin;
+    gv_random_bytes(&origin, sizeof origin);
     enum gv_err err = gv_token_limiter_new(secret, &node->token_limiter);
+    err = err == GV_OK ? gv_daily_tokens_new(origin, &node->daily_tokens) : err;
     err = err == GV_OK ? gv_node_make_rate_limiter(node->config, &node->rate_limiter) : err;
     if (err == GV_OK && node->config->tenant_api_keys.count + node->config->api_keys.count > 0) {
         err = gv_tenants_new(node->config, node->rate_limiter, &node->tenants);
@@ -157,6 +161,7 @@ void gv_node_close_routing(struct gv_node *node)
     gv_tenants_free(node->tenants);
     gv_latest_free(node->latest);
     gv_rate_limiter_free(node->rate_limiter);
+    gv_daily_tokens_free(node->daily_tokens);
     gv_token_limiter_free(node->token_limiter);
     if (node->load != NULL) {
         gv_load_free(node->load);

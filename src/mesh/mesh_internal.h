@@ -27,6 +27,7 @@
  *       remote_state.c     loads and health of workers, as other nodes report them
  *       capacity.c         the estimates of workers' caches and speeds, to the log
  *       tenant_limit_sync.c       demands of tenants, over all nodes
+ *       daily_token_sync.c        today's tokens of providers, over all nodes and restarts
  *       queue_sync.c       requests that wait, over all nodes
  *       saved_state.c      what survives a restart
  *       rule_sync.c        aliases, splits and fallbacks: of the options, the cluster and the disk
@@ -431,6 +432,11 @@ struct gv_tenant_limit_sync {
     uint64_t *sums;        /* owned; of all other nodes, by the rate limiter's tenant */
 };
 
+struct gv_daily_token_sync {
+    uint64_t save_at_ms; /* the file is not written earlier */
+    bool is_unsaved;
+};
+
 GV_MUST_USE enum gv_err gv_tenant_limit_sync_open(struct gv_mesh *mesh);
 void gv_tenant_limit_sync_free(struct gv_mesh *mesh);
 /** Take a load record that is a tenant's demand; false when it is not one. */
@@ -587,6 +593,7 @@ struct gv_mesh {
     struct gv_remote_state remote_state;
     struct gv_estimator estimator;
     struct gv_tenant_limit_sync tenant_limit_sync;
+    struct gv_daily_token_sync daily_token_sync;
     struct gv_reclaim reclaim;
     struct gv_mesh_counters counters; /* each part counts its own */
     struct gv_alarms alarms;

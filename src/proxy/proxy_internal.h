@@ -183,6 +183,9 @@ bool gv_proxy_runs_pairs(struct gv_proxy *proxy);
  * steering, asks_description and keeps_body. */
 enum gv_problem gv_request_head_judge(struct gv_client *client, const struct gv_head *head);
 
+/** Does --tenant-models keep the sender of the current request from some models of the engines? */
+bool gv_request_head_has_model_list(const struct gv_client *client);
+
 /** Which steering fields (api/steering.h) must be removed from the current request. That depends on
  * whether its API key is a tenant's, and on whether the router runs prefill/decode pairs now. */
 enum gv_steering gv_request_head_steering(const struct gv_client *client);

@@ -186,6 +186,9 @@ static const struct command commands[] = {
      "  TOKENS/MIN  tokens of the requests that ended in about the last minute\n"
      "  IDLE  the time since the last request; shows whether a key is still in use\n"
      "  LIMIT/MIN, LEFT  the token limit over all models, and what remains of it now\n"
+     "  PROVIDERS  the part of PROMPT and OUTPUT that went to providers\n"
+     "  TODAY  the tokens of all callers at a provider since 00:00 UTC, with those reserved; "
+     "unlike the other counts, it survives restarts\n"
      "The tenant (none) has the requests with an --api-key. The model - has the requests that "
      "ended before their model was known.\n",
      true, tenants_command},

@@ -58,8 +58,10 @@ struct gv_prompt {
     bool several_answers;   /* to one prompt: "n" is above 1 */
     bool has_router_fields; /* the client has set a field that routers add for an engine: "rid", a
                                data-parallel rank or a bootstrap field */
-    bool may_steer;     /* the body may have steering fields, so gv_steering_remove() must see it */
-    bool is_background; /* "background" is set: the engine works on after the client has left */
+    bool may_steer; /* the body may have steering fields, so gv_steering_remove() must see it */
+    bool
+        has_more_models; /* other members than one "model" may choose a model; see model_fields.h */
+    bool is_background;  /* "background" is set: the engine works on after the client has left */
     struct gv_request_size size;
     enum gv_usage_request usage_request;
     struct gv_prompt_extras extras;

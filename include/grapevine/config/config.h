@@ -31,6 +31,7 @@ struct gv_config_prefill {
 
 struct gv_limit_rule;
 struct gv_providers;
+struct gv_tenant_allowlist;
 struct gv_tenant_terms;
 
 /* The member for each enum gv_option_type. Texts and lists are owned; an absent text is "". */
@@ -62,6 +63,8 @@ struct gv_config {
     size_t limit_rule_count;
     struct gv_tenant_terms *tenant_terms; /* owned; weights, classes and waits, sorted by tenant */
     size_t tenant_terms_count;
+    struct gv_tenant_allowlist *allowlists; /* owned; see tenant_models.h */
+    size_t allowlist_count;
     uint32_t error_code_set; /* `error_codes` as an enum gv_problem_codes */
     uint32_t header_policy_strict;
     uint32_t admission_off;

@@ -90,6 +90,7 @@ struct gv_option {
     const char *help;         /* a few whole sentences, for --help and docs/options.md */
     enum gv_reload_part reload;
     enum gv_option_scope scope; /* whether `vinectl diff` lets nodes differ */
+    bool has_inner_commas;      /* in a list, a comma ends a value only if NAME= follows it */
     bool is_ordered;            /* LIST: the order of its items has a meaning */
     bool is_policy;             /* TEXT: the name of a routing policy */
     bool zero_means_most;       /* SECONDS: 0 is replaced by `most` */

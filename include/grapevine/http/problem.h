@@ -85,8 +85,8 @@
       "keeps it from the workers.",                                                                \
       "Check the path and the port; [paths.md](paths.md) lists the paths.")                        \
     X(NO_MODEL, 404, "invalid_request_error", "model_not_found", "no worker serves this model",    \
-      "No worker lists the model, and no rule has that name.",                                     \
-      "Use a name from `GET /v1/models`, or add a worker or an alias for it.")                     \
+      "No worker lists the model and no rule has that name, or the caller may not use the model.", \
+      "Use a name from `GET /v1/models`, or add a worker, an alias or --tenant-models for it.")    \
     X(NOT_STORED, 404, "invalid_request_error", "not_stored",                                      \
       "nothing is stored under this id for this tenant",                                           \
       "A tenant names a stored response that another tenant has made.",                            \
@@ -158,6 +158,11 @@
       "The tenant has used up its requests or tokens, counted over all nodes.",                    \
       "Retry after `Retry-After`, or raise the tenant's limit. `vinectl tenants` shows the "       \
       "usage.")                                                                                    \
+    X(PROVIDER_LIMIT, 429, "rate_limit_error", "provider_limit_reached",                           \
+      "the router has reached its limit of tokens for the provider of this model",                 \
+      "The cluster is at --provider-token-limit or --provider-daily-token-limit, and the request " \
+      "has no other model.",                                                                       \
+      "Retry after `Retry-After`, or raise the limit. `vinectl tenants` shows what is left.")      \
     X(WAIT_LIMIT, 429, "rate_limit_error", "max_wait_exceeded",                                    \
       "no worker had room for this request within the time that it may wait",                      \
       "The engines stayed full for as long as --max-wait-secs, --tenant-max-wait-secs or the "     \

@@ -53,6 +53,7 @@ struct gv_mesh_options {
     struct gv_load_table *load;
     struct gv_rate_limiter *rate_limiter;   /* borrowed, too; NULL: no tenant has a limit */
     struct gv_token_limiter *token_limiter; /* borrowed, too; NULL: nothing is counted */
+    struct gv_daily_tokens *daily_tokens;   /* the same */
     struct gv_queues *queues;               /* borrowed, too; NULL: no request waits for room */
     struct gv_mesh_events events;           /* copied */
     void *owner;                            /* borrowed; first argument of each event */

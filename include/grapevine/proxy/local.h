@@ -36,9 +36,11 @@ struct gv_local_call {
     char *content_type;  /* value of the header; "" without, as the next two */
     char *origin;
     char *host;
+    char *tenant;         /* by the key or a trusted header; "" without */
     char *request_id;     /* the client's or a new one; the proxy adds it to the response */
     struct gv_slice body; /* owned; empty without */
     struct gv_addr peer;  /* the client */
+    bool has_key;         /* the proxy has verified the key of a client */
     bool accepts_gzip;
 };
 

@@ -29,6 +29,7 @@
 #define GV_PROXY_SOCKETS_MAX 16
 
 struct gv_concurrency_limiter;
+struct gv_daily_tokens;
 struct gv_token_limiter;
 struct gv_queues;
 struct gv_rate_limiter;
@@ -79,6 +80,7 @@ struct gv_proxy_shared {
     struct gv_latest *latest;                   /* NULL: there are no reloads. See latest.h */
     struct gv_rate_limiter *rate_limiter;       /* NULL: no tenant has a rate limit */
     struct gv_token_limiter *token_limiter;     /* may be NULL if no limit_rules are configured */
+    struct gv_daily_tokens *daily_tokens;       /* NULL: the tokens of providers are not counted */
     struct gv_recent *recent;                   /* NULL: no requests are kept for the dashboard */
     struct gv_tls *client_tls;                  /* for the port; NULL: plain HTTP */
     struct gv_tls *worker_tls;                  /* for https:// workers; NULL: there are none */

@@ -2,11 +2,13 @@
  * engine_api.c - paths whose responses come from the engines: their model and settings, a generated
  * token as a health check, loads, and the flush of all caches.
  */
+#include "admin/auth.h"
 #include "admin/fan_out.h"
 
 #include "grapevine/api/description.h"
 #include "grapevine/api/path.h"
 #include "grapevine/base/log.h"
+#include "grapevine/proxy/access/model_access.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -19,11 +21,15 @@
 #define USED_TOKENS_MAX                                                                            \
     1000000000000 /* of one rank; a higher number is ignored, so that the sum cannot overflow */
 
-/* The first ready worker of `pool`, or NULL. */
-static const struct gv_worker *first_ready(const struct gv_registry_view *view, enum gv_pool pool)
+static const struct gv_allowlist all_models = {.restricts_engines = false};
+
+/* The first ready worker of `pool` whose models are all in `list`, or NULL. */
+static const struct gv_worker *first_ready(const struct gv_registry_view *view, enum gv_pool pool,
+                                           const struct gv_allowlist *list)
 {
     for (uint32_t i = 0; i < view->count; i++) {
-        if (view->workers[i].pool == pool && view->workers[i].state == GV_WORKER_READY) {
+        if (view->workers[i].pool == pool && view->workers[i].state == GV_WORKER_READY &&
+            gv_model_access_allows_all(list, &view->workers[i])) {
             return &view->workers[i];
         }
     }
@@ -102,19 +108,24 @@ static void finish_server_info(struct gv_fan_out *fan_out, struct gv_response *r
     }
 }
 
-static struct gv_fan_out *ask_one(const struct gv_admin_parts *parts,
+static struct gv_fan_out *ask_one(const struct gv_admin_parts *parts, struct gv_allowlist list,
                                   const struct gv_fan_out_plan *plan, struct gv_response *response)
 {
     struct gv_registry *registry = parts->shared->registry;
     const struct gv_registry_view *view = gv_registry_acquire(registry);
-    const struct gv_worker *worker = first_ready(
-        view, parts->shared->config->pd_disaggregation ? GV_POOL_PREFILL : GV_POOL_REGULAR);
-    if (worker == NULL) {
-        gv_response_problem(response, GV_PROBLEM_NO_WORKERS, "%u are known", view->count);
-        gv_registry_release(registry, view);
-        return NULL;
+    enum gv_pool pool =
+        parts->shared->config->pd_disaggregation ? GV_POOL_PREFILL : GV_POOL_REGULAR;
+    const struct gv_worker *worker = first_ready(view, pool, &list);
+    if (worker != NULL) {
+        return gv_fan_out_new(parts, plan, view, &worker, 1, response);
     }
-    return gv_fan_out_new(parts, plan, view, &worker, 1, response);
+    if (first_ready(view, pool, &all_models) != NULL) {
+        gv_response_problem(response, GV_PROBLEM_NO_MODEL, GV_MODEL_ACCESS_DETAIL);
+    } else {
+        gv_response_problem(response, GV_PROBLEM_NO_WORKERS, "%u are known", view->count);
+    }
+    gv_registry_release(registry, view);
+    return NULL;
 }
 
 struct gv_fan_out *gv_engine_api_model_info(const struct gv_admin_parts *parts,
@@ -127,8 +138,7 @@ struct gv_fan_out *gv_engine_api_model_info(const struct gv_admin_parts *parts,
                                                 .second_path = "/get_model_info",
                                                 .timeout_ms = READ_TIMEOUT_MS,
                                                 .finish = finish_model_info};
-    (void)request;
-    return ask_one(parts, &plan, response);
+    return ask_one(parts, gv_auth_allowlist(parts, request), &plan, response);
 }
 
 struct gv_fan_out *gv_engine_api_server_info(const struct gv_admin_parts *parts,
@@ -140,8 +150,7 @@ struct gv_fan_out *gv_engine_api_server_info(const struct gv_admin_parts *parts,
                                                 .second_path = "/get_server_info",
                                                 .timeout_ms = READ_TIMEOUT_MS,
                                                 .finish = finish_server_info};
-    (void)request;
-    return ask_one(parts, &plan, response);
+    return ask_one(parts, gv_auth_allowlist(parts, request), &plan, response);
 }
 
 /* ---- /health_generate ---- */
@@ -188,11 +197,11 @@ struct gv_fan_out *gv_engine_api_health_generate(const struct gv_admin_parts *pa
                                                 .finish = finish_generate};
     (void)request;
     if (!parts->shared->config->pd_disaggregation) {
-        return ask_one(parts, &plan, response);
+        return ask_one(parts, all_models, &plan, response);
     }
     const struct gv_registry_view *view = gv_registry_acquire(parts->shared->registry);
-    const struct gv_worker *pair[2] = {first_ready(view, GV_POOL_PREFILL),
-                                       first_ready(view, GV_POOL_DECODE)};
+    const struct gv_worker *pair[2] = {first_ready(view, GV_POOL_PREFILL, &all_models),
+                                       first_ready(view, GV_POOL_DECODE, &all_models)};
     if (pair[0] == NULL || pair[1] == NULL) {
         /* Error no_healthy_worker_pair: `/health_generate` finds no ready prefill worker, or no
          * ready decode worker. Remedy: See in `vinectl workers` why. */

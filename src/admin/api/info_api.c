@@ -3,9 +3,12 @@
  * models, and what the registry knows of a worker.
  */
 #include "admin/admin_internal.h"
+#include "admin/auth.h"
 #include "grapevine/base/encoding.h"
+#include "grapevine/proxy/access/model_access.h"
 #include "grapevine/proxy/readiness.h"
 #include "grapevine/routing/names/names.h"
+#include "grapevine/routing/workers/providers.h"
 
 #include <string.h>
 
@@ -65,6 +68,11 @@ static uint32_t longest_context(const struct gv_registry_view *view, const char 
     if (kept != NULL) {
         return longest;
     }
+    const struct gv_provider_model *provided =
+        gv_registry_find_provider_model(view, gv_slice_text(model));
+    if (provided != NULL) {
+        return provided->worker.context_tokens;
+    }
     for (uint32_t i = 0; i < view->count; i++) {
         const struct gv_worker *worker = &view->workers[i];
         if (worker->context_tokens > longest && gv_worker_serves(worker, gv_slice_text(model))) {
@@ -75,24 +83,44 @@ static uint32_t longest_context(const struct gv_registry_view *view, const char 
     return longest;
 }
 
-/* Give the entry `model` the context that a client can rely on, whichever model `rule` gives it:
- * the shortest of their longest ones, since a long prompt finds the worker that can take it. */
-static void describe_rule(const struct gv_registry_view *view, const struct gv_name_rule *rule,
-                          json_t *model, json_t *contexts)
+static const struct gv_name_rule *find_rule(const struct gv_registry_view *view, const char *name)
 {
-    const char *id = json_string_value(json_object_get(model, "id"));
+    const struct gv_name_rule *rule = gv_names_find(view->names, gv_slice_text(name));
+    return rule != NULL ? rule : gv_names_find_pattern(view->names, gv_slice_text(name));
+}
+
+/* May the caller ask for `id`? If a rule applies to it, give its entry `model` the context that the
+ * caller can rely on, whichever model the rule gives it: the shortest of their longest ones, since
+ * a long prompt finds the worker that can take it. */
+static bool offer(const struct gv_registry_view *view, const struct gv_allowlist *list,
+                  const char *id, json_t *model, json_t *contexts)
+{
+    struct gv_ruled_name ruled = {list, view, find_rule(view, id), gv_slice_text(id)};
+    if (ruled.rule == NULL) {
+        return gv_model_access_allows(list, view, ruled.name);
+    }
     struct gv_name_choices choices;
     uint32_t shortest = 0;
-    gv_names_resolve(view->names, rule, 0, &choices);
-    for (uint32_t i = 0; i < choices.count && id != NULL; i++) {
+    gv_names_select(view->names, ruled.rule, gv_model_access_query(&ruled), &choices);
+    for (uint32_t i = 0; i < choices.count; i++) {
         const char *choice = choices.list[i].model;
         uint32_t longest =
-            longest_context(view, strcmp(choice, rule->name) == 0 ? id : choice, contexts);
+            longest_context(view, strcmp(choice, ruled.rule->name) == 0 ? id : choice, contexts);
         shortest = longest > 0 && (shortest == 0 || longest < shortest) ? longest : shortest;
     }
     if (shortest > 0) {
         json_object_set_new(model, "max_model_len", json_integer(shortest));
     }
+    return choices.count > 0;
+}
+
+static json_t *provider_model(const struct gv_provider_model *provided)
+{
+    json_t *model = bare_model(provided->name, provided->provider->name);
+    if (provided->worker.context_tokens > 0) {
+        json_object_set_new(model, "max_model_len", json_integer(provided->worker.context_tokens));
+    }
+    return model;
 }
 
 static void add_bare_model(json_t *by_name, const char *id)
@@ -116,6 +144,12 @@ static json_t *collect_models(const struct gv_admin_parts *parts,
             }
         }
     }
+    for (uint32_t i = 0; i < gv_providers_model_count(view->providers); i++) {
+        const struct gv_provider_model *provided = view->providers->models[i];
+        if (json_object_get(by_name, provided->name) == NULL) {
+            json_object_set_new(by_name, provided->name, provider_model(provided));
+        }
+    }
     const struct gv_config_list *known = &parts->shared->config->known_models;
     for (size_t i = 0; i < known->count; i++) {
         add_bare_model(by_name, known->items[i]);
@@ -129,33 +163,26 @@ static json_t *collect_models(const struct gv_admin_parts *parts,
     return by_name;
 }
 
-static const struct gv_name_rule *find_rule(const struct gv_registry_view *view, const char *name)
-{
-    const struct gv_name_rule *rule = gv_names_find(view->names, gv_slice_text(name));
-    return rule != NULL ? rule : gv_names_find_pattern(view->names, gv_slice_text(name));
-}
-
 void gv_info_api_models(const struct gv_admin_parts *parts, const struct gv_admin_request *request,
                         struct gv_response *response)
 {
-    (void)request;
+    struct gv_allowlist list = gv_auth_allowlist(parts, request);
     struct gv_registry *registry = parts->shared->registry;
     const struct gv_registry_view *view = gv_registry_acquire(registry);
     json_t *by_name = collect_models(parts, view);
+    bool knows_models = json_object_size(by_name) > 0;
     json_t *contexts = json_object();
     json_t *models = json_array();
     for (void *at = json_object_iter(by_name); at != NULL;
          at = json_object_iter_next(by_name, at)) {
-        const struct gv_name_rule *rule = find_rule(view, json_object_iter_key(at));
-        if (rule != NULL) {
-            describe_rule(view, rule, json_object_iter_value(at), contexts);
+        if (offer(view, &list, json_object_iter_key(at), json_object_iter_value(at), contexts)) {
+            json_array_append(models, json_object_iter_value(at));
         }
-        json_array_append(models, json_object_iter_value(at));
     }
     gv_registry_release(registry, view);
     json_decref(contexts);
     json_decref(by_name);
-    if (json_array_size(models) == 0) {
+    if (!knows_models) {
         json_decref(models);
         gv_response_problem(response, GV_PROBLEM_NO_MODELS, "%s", "");
         return;
@@ -181,11 +208,13 @@ static bool decode_name(const char *rest, char name[GV_WORKER_MODEL_MAX])
     return *rest == '\0' && strlen(name) == len;
 }
 
-/* The entry of one name; NULL: it is unknown. */
+/* The entry of one name; NULL: it is unknown, or not for this caller. */
 static json_t *find_model(const struct gv_admin_parts *parts, const struct gv_registry_view *view,
-                          const char *name)
+                          struct gv_allowlist list, const char *name)
 {
-    json_t *model = NULL;
+    const struct gv_provider_model *provided =
+        gv_registry_find_provider_model(view, gv_slice_text(name));
+    json_t *model = provided != NULL ? provider_model(provided) : NULL;
     for (uint32_t i = 0; i < view->count && model == NULL; i++) {
         const struct gv_worker *worker = &view->workers[i];
         for (uint32_t m = 0; m < worker->model_count && model == NULL; m++) {
@@ -205,11 +234,12 @@ static json_t *find_model(const struct gv_admin_parts *parts, const struct gv_re
         (rule->target_count > 0 || !gv_name_is_pattern(rule->name))) {
         model = bare_model(name, "grapevine");
     }
-    if (rule != NULL) {
-        json_t *contexts = json_object();
-        describe_rule(view, rule, model, contexts);
-        json_decref(contexts);
+    json_t *contexts = json_object();
+    if (!offer(view, &list, name, model, contexts)) {
+        json_decref(model);
+        model = NULL;
     }
+    json_decref(contexts);
     return model;
 }
 
@@ -221,7 +251,9 @@ void gv_info_api_model(const struct gv_admin_parts *parts, const struct gv_admin
     char name[GV_WORKER_MODEL_MAX];
     struct gv_registry *registry = parts->shared->registry;
     const struct gv_registry_view *view = gv_registry_acquire(registry);
-    json_t *model = decode_name(rest, name) ? find_model(parts, view, name) : NULL;
+    json_t *model = decode_name(rest, name)
+                        ? find_model(parts, view, gv_auth_allowlist(parts, request), name)
+                        : NULL;
     gv_registry_release(registry, view);
     if (model != NULL) {
         gv_response_json(response, 200, model);

@@ -14,6 +14,7 @@
 #include "api/request/message.h"
 #include "api/request/refusal.h"
 #include "api/request/sizing.h"
+#include "grapevine/api/model_fields.h"
 #include "grapevine/api/steering.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/http/escape.h"
@@ -39,6 +40,7 @@ struct reading {
     bool several_answers;
     bool has_router_fields;
     bool may_steer;
+    uint32_t model_field_count;
     bool lacks_history; /* see read_thread() */
     enum gv_usage_request usage_request;
     struct gv_prompt_extras extras;
@@ -274,6 +276,7 @@ static enum gv_err on_member(void *owner, struct gv_slice name, struct gv_json_v
     enum gv_field_use field = field_of(reading->spec->fields, name);
     field = field == GV_FIELD_NONE ? field_of(common_fields, name) : field;
     reading->may_steer = reading->may_steer || gv_steering_concerns(name);
+    reading->model_field_count += gv_model_fields_concern(name) ? 1 : 0;
     switch ((int)field) {
     case GV_FIELD_NONE:
         return GV_OK;
@@ -531,6 +534,8 @@ static void set_prompt(const struct reading *reading, struct gv_slice body,
         .several_answers = reading->several_answers,
         .has_router_fields = reading->has_router_fields,
         .may_steer = reading->may_steer,
+        .has_more_models =
+            reading->model_field_count > (reading->raw[GV_FIELD_MODEL].len > 0 ? 1 : 0),
         .is_background = reading->is_background,
         .size = gv_sizing_total(&reading->sizing, &reading->messages, reading->written_bytes),
         .usage_request = reading->usage_request,
@@ -572,7 +577,8 @@ enum gv_err gv_prompt_read(struct gv_prompt_reader *reader, enum gv_api api, str
     }
     gv_buf_clear(text);
     if (err == GV_EINVAL && reading.spec->is_opaque) {
-        *prompt = (struct gv_prompt){.may_steer = true, .canonical = gv_buf_slice(text)};
+        *prompt = (struct gv_prompt){
+            .may_steer = true, .has_more_models = true, .canonical = gv_buf_slice(text)};
         return GV_OK;
     }
     if (err == GV_EINVAL) {

@@ -15,6 +15,7 @@
 #include "grapevine/routing/tenants/rate_limit.h"
 #include "grapevine/routing/tenants/token_limit.h"
 #include "mesh/mesh_internal.h"
+#include "mesh/sync/daily_token_sync.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -84,6 +85,9 @@ bool gv_tenant_limit_sync_receive(struct gv_mesh *mesh, const char *node,
 {
     if (!gv_slice_starts_with(load->worker, SUBJECT)) {
         return false;
+    }
+    if (gv_daily_token_sync_receive(mesh, node, load)) {
+        return true;
     }
     char name[GV_TENANT_NAME_MAX];
     struct gv_slice given =
@@ -155,6 +159,7 @@ void gv_tenant_limit_sync_exchange(struct gv_mesh *mesh)
     uint64_t now_us = gv_clock_us();
     uint32_t nodes = gv_gossip_active(mesh->gossip);
     nodes = nodes > 0 ? nodes : 1; /* the last node does not count itself once it leaves */
+    gv_daily_token_sync_exchange(mesh);
     if (mesh->options.token_limiter != NULL) {
         gv_token_limiter_exchange(mesh->options.token_limiter, nodes, now_us / 1000, tell_report,
                                   mesh);
@@ -176,11 +181,13 @@ enum gv_err gv_tenant_limit_sync_open(struct gv_mesh *mesh)
     gv_map_init(&mesh->tenant_limit_sync.demands, GV_MEM_GOSSIP, GV_MESH_REMOTE_MAX, secret);
     mesh->tenant_limit_sync.sums =
         gv_mem_new(GV_MEM_GOSSIP, GV_TENANT_LIMITS_MAX * sizeof mesh->tenant_limit_sync.sums[0]);
+    gv_daily_token_sync_restore(mesh);
     return mesh->tenant_limit_sync.sums == NULL ? GV_ENOMEM : GV_OK;
 }
 
 void gv_tenant_limit_sync_free(struct gv_mesh *mesh)
 {
+    gv_daily_token_sync_exchange(mesh); /* saves the last tokens */
     gv_map_deinit_with_values(&mesh->tenant_limit_sync.demands, GV_MEM_GOSSIP);
     gv_mem_free(GV_MEM_GOSSIP, mesh->tenant_limit_sync.sums);
 }

@@ -97,6 +97,17 @@ static bool has_memory(struct gv_client *client, size_t arrived)
     return false;
 }
 
+/* Could the rest of a form name a second model that its sender may not use? */
+static bool may_hide_model(const struct gv_client *client)
+{
+    const struct gv_registry_view *view = gv_proxy_view(client->proxy);
+    bool has_choice = false;
+    for (uint32_t i = 0; i < view->count && !has_choice; i++) {
+        has_choice = view->workers[i].model_count != 1;
+    }
+    return has_choice && gv_request_head_has_model_list(client);
+}
+
 bool gv_client_can_start(const struct gv_client *client)
 {
     struct gv_slice body = gv_buf_slice(&client->body);
@@ -104,7 +115,7 @@ bool gv_client_can_start(const struct gv_client *client)
     bool is_beginning = body.len >= GV_UPLOAD_FIRST_BYTES && body.len < 4 * GV_UPLOAD_FIRST_BYTES;
     return is_beginning && client->route == GV_ROUTE_WORKER && gv_api_get(client->api)->is_opaque &&
            client->coding == GV_CODING_IDENTITY && client->request_problem == GV_PROBLEM_NONE &&
-           !gv_steering_may_be_object(body) &&
+           !gv_steering_may_be_object(body) && !may_hide_model(client) &&
            (!gv_plan_needs_model(client->proxy->shared, gv_proxy_view(client->proxy)) ||
             gv_form_find(gv_head_find(&client->head, "content-type"), body, "model", &model));
 }

@@ -12,6 +12,7 @@
 #include "grapevine/http/writer.h"
 #include "proxy/client/client_address.h"
 #include "proxy/proxy_internal.h"
+#include "proxy/read/limits/tenant_limits.h"
 
 struct gv_pending_call {
     struct gv_proxy_message message; /* first */
@@ -44,6 +45,7 @@ static void free_pending(struct gv_pending_call *pending)
     gv_mem_free(GV_MEM_REQUEST, pending->call.content_type);
     gv_mem_free(GV_MEM_REQUEST, pending->call.origin);
     gv_mem_free(GV_MEM_REQUEST, pending->call.host);
+    gv_mem_free(GV_MEM_REQUEST, pending->call.tenant);
     gv_mem_free(GV_MEM_REQUEST, pending->call.request_id);
     gv_mem_free(GV_MEM_REQUEST, (void *)(uintptr_t)pending->call.body.data);
     gv_mem_free(GV_MEM_REQUEST, pending->content_type);
@@ -72,13 +74,15 @@ static struct gv_pending_call *new_pending(struct gv_client *client)
     call->content_type = copy(gv_head_find(head, "content-type"));
     call->origin = copy(gv_head_find(head, "origin"));
     call->host = copy(gv_head_find(head, "host"));
+    call->tenant = copy(gv_tenant_limits_sender(client));
+    call->has_key = client->key_name[0] != '\0';
     call->request_id = copy(gv_slice_text(client->request_id));
     call->body = gv_slice_of(copy(gv_buf_slice(&client->body)), client->body.len);
     call->accepts_gzip = gv_coding_accepts_gzip(gv_head_find(head, "accept-encoding"));
     call->peer = gv_client_address(client);
     if (call->path == NULL || call->query == NULL || call->authorization == NULL ||
         call->content_type == NULL || call->origin == NULL || call->host == NULL ||
-        call->request_id == NULL || call->body.data == NULL) {
+        call->tenant == NULL || call->request_id == NULL || call->body.data == NULL) {
         free_pending(pending);
         return NULL;
     }

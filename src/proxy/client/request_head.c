@@ -6,6 +6,7 @@
 #include "grapevine/api/quirk.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/config/control.h"
+#include "grapevine/config/tenant_models.h"
 #include "grapevine/http/cors.h"
 #include "grapevine/http/writer.h"
 #include "grapevine/proxy/peer.h"
@@ -218,9 +219,18 @@ static enum gv_problem judge_coding(struct gv_client *client, const struct gv_he
     return GV_PROBLEM_NONE;
 }
 
+bool gv_request_head_has_model_list(const struct gv_client *client)
+{
+    const struct gv_config *config = client->proxy->shared->config;
+    return config->allowlist_count > 0 &&
+           gv_allowlist_of(config, gv_tenant_limits_sender(client)).restricts_engines;
+}
+
+/* A list of models holds only if the node reads all that an engine could, as it does for steering.
+ */
 enum gv_steering gv_request_head_steering(const struct gv_client *client)
 {
-    if (client->tenant != NULL) {
+    if (client->tenant != NULL || gv_request_head_has_model_list(client)) {
         return GV_STEERING_TENANT;
     }
     return gv_proxy_runs_pairs(client->proxy) ? GV_STEERING_PAIRS : GV_STEERING_NONE;
@@ -420,8 +430,8 @@ enum gv_err gv_request_head_lines(const struct gv_client *client, enum gv_proble
         const char *taken = client->route == GV_ROUTE_WORKER ? GV_CODING_ACCEPTED : "identity";
         err = gv_writer_header(out, gv_slice_text("Accept-Encoding"), gv_slice_text(taken));
     }
-    if (problem == GV_PROBLEM_TENANT_LIMIT || problem == GV_PROBLEM_WAIT_LIMIT ||
-        problem == GV_PROBLEM_PROVIDER_PAUSED) {
+    if (problem == GV_PROBLEM_TENANT_LIMIT || problem == GV_PROBLEM_PROVIDER_LIMIT ||
+        problem == GV_PROBLEM_WAIT_LIMIT || problem == GV_PROBLEM_PROVIDER_PAUSED) {
         err = gv_buf_append_format(out, "Retry-After: %u\r\n", client->retry_after_s);
     }
     if (err == GV_OK && client->request != NULL) {

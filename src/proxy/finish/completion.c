@@ -10,6 +10,7 @@
 #include "proxy/finish/billing.h"
 #include "proxy/names/model_plans.h"
 #include "proxy/read/limits/gate.h"
+#include "proxy/read/limits/provider_limits.h"
 #include "proxy/read/limits/tenant_limits.h"
 #include "proxy/relay/filters/token_counts.h"
 #include "proxy/telemetry/leg_metrics.h"
@@ -186,6 +187,7 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
         .protocol = gv_client_protocol(client),
     };
     add_names(&record, request->model_plans);
+    gv_provider_limits_settle(request, record.spent);
     if (gv_background_follow(request, leg, &record)) {
         record.spent = (struct gv_spent){.prompt_tokens = 0};
     }

@@ -11,6 +11,7 @@
 #include "proxy/pd/skipping.h"
 #include "proxy/place/legs.h"
 #include "proxy/read/body.h"
+#include "proxy/read/limits/provider_limits.h"
 #include "proxy/read/limits/tenant_limits.h"
 
 /* Call gv_body_replace(), and adjust the offset of the model name if the change lies before it. */
@@ -155,23 +156,29 @@ static struct gv_model_conditions conditions_of(struct gv_request *request)
     };
 }
 
+/* `*wait_ms` is set to 0, or to the time for which a limit refuses the current model. */
+static enum gv_problem reserve_tokens(struct gv_request *request, uint64_t *wait_ms)
+{
+    enum gv_problem problem = gv_tenant_limits_reserve(request);
+    *wait_ms = request->charge != NULL ? request->charge->wait_ms : 0;
+    return problem == GV_PROBLEM_NONE ? gv_provider_limits_reserve(request, wait_ms) : problem;
+}
+
 /* A token limit has refused the current model. Pass that model over while the limit says so, unless
  * the limit is the tenant's own for the model that it has asked for. Returns whether another model
  * can take the request. */
-static bool avoid_limited(struct gv_request *request)
+static bool avoid_limited(struct gv_request *request, uint64_t wait_ms)
 {
     struct gv_model_plans *plans = request->model_plans;
-    const struct gv_charge *charge = request->charge;
-    if (charge == NULL || charge->wait_ms == 0 ||
-        (plans->current == 0 && request->plan.provider == NULL)) {
+    if (wait_ms == 0 || (plans->current == 0 && request->plan.provider == NULL)) {
         return false;
     }
-    plans->options[plans->current].limited_until_ms = gv_request_now_ms(request) + charge->wait_ms;
+    plans->options[plans->current].limited_until_ms = gv_request_now_ms(request) + wait_ms;
     struct gv_model_conditions conditions = conditions_of(request);
     return gv_model_plans_has_other(plans, &conditions);
 }
 
-/* Make the best option the current one, and reserve the tenant's tokens for it. */
+/* Make the best option the current one, and reserve tokens for it. */
 static enum gv_problem pick_and_reserve(struct gv_request *request)
 {
     struct gv_model_plans *plans = request->model_plans;
@@ -180,8 +187,10 @@ static enum gv_problem pick_and_reserve(struct gv_request *request)
         struct gv_model_conditions conditions = conditions_of(request);
         struct gv_fallback_choice choice = gv_model_plans_pick(plans, &conditions);
         gv_model_plans_use(plans, choice.option, &request->plan);
-        enum gv_problem problem = gv_tenant_limits_reserve(request);
-        if (problem == GV_PROBLEM_NONE || tries == plans->count || !avoid_limited(request)) {
+        uint64_t wait_ms;
+        enum gv_problem problem = reserve_tokens(request, &wait_ms);
+        if (problem == GV_PROBLEM_NONE || tries == plans->count ||
+            !avoid_limited(request, wait_ms)) {
             plans->reason = choice.reason;
             return problem;
         }
@@ -216,8 +225,9 @@ enum gv_problem gv_model_choice_update(struct gv_request *request)
         return GV_PROBLEM_OVERLOADED;
     }
     uint32_t before = plans->current;
+    uint64_t wait_ms;
     enum gv_problem problem =
-        plans->count > 1 ? pick_and_reserve(request) : gv_tenant_limits_reserve(request);
+        plans->count > 1 ? pick_and_reserve(request) : reserve_tokens(request, &wait_ms);
     if (plans->current != before) {
         leave_model(request, &plans->options[before].plan);
     }

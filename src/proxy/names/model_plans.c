@@ -23,18 +23,48 @@ static void resolve(const struct gv_model_plans_input *input, const struct gv_na
                     struct gv_name_choices *choices)
 {
     const struct gv_names *names = input->view->names;
+    struct gv_ruled_name ruled = {&input->allowlist, input->view, rule, input->prompt->model};
+    struct gv_names_query query = gv_model_access_query(&ruled);
     /* The request follows up a stored response. Include the targets of weight 0, because one of
      * them may have stored the response before its weight was lowered. */
     if (input->prompt->previous.len > 0) {
-        gv_names_reach(names, rule, choices);
+        query.has_idle = true;
+        gv_names_select(names, rule, query, choices);
         return;
     }
-    gv_names_resolve(names, rule, input->session, choices);
+    query.conversation = input->session;
+    gv_names_select(names, rule, query, choices);
     /* Without a routing key, a conversation is identified by its opening. */
     if (choices->count > 1 && input->session == 0) {
         struct gv_slice opening = gv_conversation_find(input->prompt, input->body);
-        gv_names_resolve(names, rule, gv_model_plans_session(opening), choices);
+        query.conversation = gv_model_plans_session(opening);
+        gv_names_select(names, rule, query, choices);
     }
+}
+
+/* Make the plan of an allowed model. It keeps the whole name, by which the model is checked again
+ * after a reload. */
+static enum gv_err make_plan(struct gv_plan *plan, const struct gv_model_plans_input *input,
+                             const struct gv_prompt *prompt, enum gv_problem *problem)
+{
+    struct gv_slice name = prompt->model;
+    if (name.len > 0 && !gv_model_access_allows(&input->allowlist, input->view, name)) {
+        *problem = GV_PROBLEM_NO_MODEL;
+        return GV_EINVAL;
+    }
+    enum gv_err err =
+        gv_plan_make(plan, input->shared, input->view, input->api, prompt, input->body, problem);
+    if (err != GV_OK || gv_slice_equal(name, plan->model)) {
+        return err;
+    }
+    char text[2 * GV_WORKER_MODEL_MAX];
+    (void)gv_slice_copy_text(name, text, sizeof text);
+    plan->whole_name = gv_mem_copy_text(GV_MEM_REQUEST, text);
+    if (plan->whole_name == NULL) {
+        gv_plan_deinit(plan);
+        return GV_ENOMEM;
+    }
+    return GV_OK;
 }
 
 /* Set name_at and name_bytes. `name` usually points into `body`. A name with JSON escapes was
@@ -62,8 +92,7 @@ static enum gv_err add_option(struct gv_model_plans *plans,
     char detail[GV_PROMPT_DETAIL_BYTES];
     snprintf(name, sizeof name, "%s%s", choice.model, plans->adapter);
     prompt.model = gv_slice_text(name);
-    enum gv_err err = gv_plan_make(&option->plan, input->shared, input->view, input->api, &prompt,
-                                   input->body, problem);
+    enum gv_err err = make_plan(&option->plan, input, &prompt, problem);
     if (err != GV_OK) {
         return err;
     }
@@ -154,11 +183,14 @@ enum gv_err gv_model_plans_make(const struct gv_model_plans_input *input, struct
     const struct gv_name_rule *rule = gv_plan_find_rule(input->shared, input->view, name);
     *plans = NULL;
     if (rule == NULL) {
-        return gv_plan_make(plan, input->shared, input->view, input->api, input->prompt,
-                            input->body, problem);
+        return make_plan(plan, input, input->prompt, problem);
     }
     struct gv_name_choices choices;
     resolve(input, rule, &choices);
+    if (choices.count == 0) {
+        *problem = GV_PROBLEM_NO_MODEL;
+        return GV_EINVAL;
+    }
     struct gv_model_plans *made =
         gv_mem_new(GV_MEM_REQUEST, sizeof *made + choices.count * sizeof made->options[0]);
     if (made == NULL) {

@@ -10,6 +10,7 @@
 #ifndef GV_PROXY_MODEL_PLANS_H
 #define GV_PROXY_MODEL_PLANS_H
 
+#include "grapevine/proxy/access/model_access.h"
 #include "grapevine/proxy/plan_builder.h"
 #include "grapevine/routing/names/fallback.h"
 
@@ -40,6 +41,7 @@ struct gv_model_plans {
 struct gv_model_plans_input {
     const struct gv_proxy_shared *shared;
     const struct gv_registry_view *view;
+    struct gv_allowlist allowlist; /* of the caller */
     enum gv_api api;
     const struct gv_prompt *prompt;
     struct gv_slice body;
@@ -53,7 +55,8 @@ uint64_t gv_model_plans_session(struct gv_slice routing_key);
 
 /** Make `*plan` as gv_plan_make() does. If a rule applies to the model name, that plan is for the
  * preferred model, and `*plans`, which the caller owns, has the plans of the other models.
- * Otherwise `*plans` is NULL. */
+ * Otherwise `*plans` is NULL. Models that the caller may not use get no plan; if that leaves none,
+ * the error is GV_PROBLEM_NO_MODEL. */
 GV_MUST_USE enum gv_err gv_model_plans_make(const struct gv_model_plans_input *input,
                                             struct gv_plan *plan, struct gv_model_plans **plans,
                                             enum gv_problem *problem);

@@ -232,6 +232,8 @@ static enum gv_err explain_plan(struct gv_explain *explain, const struct gv_prox
     struct gv_plan plan;
     struct gv_model_plans_input input = {.shared = shared,
                                          .view = explain->view,
+                                         .allowlist =
+                                             gv_allowlist_of(shared->config, headers.tenant),
                                          .api = api,
                                          .body = body,
                                          .session = gv_model_plans_session(headers.routing_key)};

@@ -5,6 +5,7 @@
 #include "grapevine/engines/engine.h"
 #include "proxy/attribution/prefill_causes.h"
 #include "proxy/continuation/stall.h"
+#include "proxy/names/model_guard.h"
 #include "proxy/names/model_plans.h"
 #include "proxy/pd/handover.h"
 #include "proxy/pd/skipping.h"
@@ -120,10 +121,15 @@ bool gv_legs_may_reuse_worker(const struct gv_request *request, uint32_t index)
            gv_continuation_may_reuse_worker(request, index);
 }
 
+static bool is_permitted(void *owner, const struct gv_worker *worker)
+{
+    return gv_model_guard_allows(owner, worker);
+}
+
 static bool can_continue(void *owner, const struct gv_worker *worker)
 {
     const struct gv_request *request = owner;
-    return gv_continuation_allows(request, worker) &&
+    return gv_continuation_allows(request, worker) && is_permitted(owner, worker) &&
            !(request->continuation.avoids_stalls && gv_stall_affects_worker(request, worker));
 }
 
@@ -132,7 +138,7 @@ static bool has_room(void *owner, const struct gv_worker *worker)
     const struct gv_request *request = owner;
     return !gv_activity_is_full(request->proxy->shared->activity, worker->index,
                                 gv_request_now_ms(request)) &&
-           (!request->retry.has_begun || can_continue(owner, worker));
+           (request->retry.has_begun ? can_continue(owner, worker) : is_permitted(owner, worker));
 }
 
 static bool can_continue_without_replay(void *owner, const struct gv_worker *worker)
@@ -207,7 +213,9 @@ struct gv_placement_query gv_legs_query(struct gv_request *request, uint32_t leg
         .excluded = request->failures.excluded,
         .excluded_count = request->failures.excluded_count,
         .public_api = gv_provider_leg_api(request),
-        .allows = request->retry.has_begun ? can_continue : NULL,
+        .allows = request->retry.has_begun                        ? can_continue
+                  : request->guard.workers != GV_GUARD_ANY_WORKER ? is_permitted
+                                                                  : NULL,
         .owner = request,
     };
 }

@@ -2,6 +2,8 @@
 #include "proxy/place/placing.h"
 
 #include "proxy/names/model_choice.h"
+#include "proxy/names/model_guard.h"
+#include "proxy/read/limits/provider_limits.h"
 
 /* Choose the model and its workers, or make the request wait. Only a request that admission holds
  * may overflow, so one that has just joined a queue chooses its model again. By then its history
@@ -22,6 +24,22 @@ static enum gv_problem choose_by_rule(struct gv_request *request)
     return problem;
 }
 
+static enum gv_problem choose(struct gv_request *request)
+{
+    uint64_t wait_ms;
+    enum gv_problem problem;
+    if (request->model_plans != NULL && !request->retry.has_begun) {
+        problem = choose_by_rule(request);
+    } else {
+        problem = gv_provider_limits_reserve(request, &wait_ms);
+        problem = problem == GV_PROBLEM_NONE ? gv_queueing_choose(request) : problem;
+    }
+    if (problem != GV_PROBLEM_NONE || gv_queueing_is_waiting(&request->queueing)) {
+        gv_provider_limits_withdraw(request);
+    }
+    return problem;
+}
+
 enum gv_phase_result gv_placing_try(struct gv_request *request, struct gv_retry_event *failure)
 {
     bool is_first = request->placing.decided_us == 0;
@@ -29,8 +47,13 @@ enum gv_phase_result gv_placing_try(struct gv_request *request, struct gv_retry_
     if (is_first && request->plan.is_unlisted) {
         gv_activity_miss_model(request->proxy->shared->activity, gv_request_now_ms(request));
     }
-    enum gv_problem problem =
-        request->model_plans != NULL ? choose_by_rule(request) : gv_queueing_choose(request);
+    /* If tokens are still reserved, they are those of an attempt that has failed. */
+    gv_provider_limits_settle(request, (struct gv_spent){.prompt_tokens = 0});
+    bool is_allowed = gv_model_guard_check(request);
+    enum gv_problem problem = is_allowed ? choose(request) : GV_PROBLEM_NO_MODEL;
+    if (problem == GV_PROBLEM_NO_MODEL) {
+        gv_model_guard_word_refusal(request);
+    }
     if (is_first) {
         request->placing.decided_us = gv_clock_us();
     }
@@ -39,7 +62,8 @@ enum gv_phase_result gv_placing_try(struct gv_request *request, struct gv_retry_
     }
     /* After NOT_PICKED, the client may get the error of an earlier attempt. REFUSED makes sure that
      * it gets the error of an exceeded limit. */
-    bool is_final = problem == GV_PROBLEM_WAIT_LIMIT || problem == GV_PROBLEM_TENANT_LIMIT;
+    bool is_final = !is_allowed || problem == GV_PROBLEM_PROVIDER_LIMIT ||
+                    problem == GV_PROBLEM_WAIT_LIMIT || problem == GV_PROBLEM_TENANT_LIMIT;
     *failure = (struct gv_retry_event){.kind = is_final ? GV_RETRY_REFUSED : GV_RETRY_NOT_PICKED,
                                        .problem = problem};
     return GV_PHASE_FAILED;

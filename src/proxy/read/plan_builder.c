@@ -451,6 +451,8 @@ void gv_plan_deinit(struct gv_plan *plan)
 {
     gv_mem_free(GV_MEM_REQUEST, plan->model_text);
     plan->model_text = NULL;
+    gv_mem_free(GV_MEM_REQUEST, plan->whole_name);
+    plan->whole_name = NULL;
     for (uint32_t i = 0; i < GV_PLAN_LEGS_MAX; i++) {
         gv_mem_free(GV_MEM_REQUEST, plan->legs[i].chain);
         gv_mem_free(GV_MEM_REQUEST, plan->legs[i].key);

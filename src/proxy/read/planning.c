@@ -11,6 +11,7 @@
 #include "grapevine/http/form.h"
 #include "grapevine/net/work_queue.h"
 #include "proxy/names/model_choice.h"
+#include "proxy/names/model_guard.h"
 #include "proxy/names/model_plans.h"
 #include "proxy/pd/blame.h"
 #include "proxy/pd/handover.h"
@@ -25,6 +26,7 @@
 struct reading {
     const struct gv_proxy_shared *shared; /* borrowed, as all pointers here */
     const struct gv_registry_view *view;
+    struct gv_allowlist allowlist;
     struct gv_prompt_reader *reader;
     struct gv_buf *text; /* working memory */
     enum gv_api api;
@@ -97,6 +99,7 @@ static enum gv_problem read_body(const struct reading *reading)
     }
     struct gv_model_plans_input input = {.shared = reading->shared,
                                          .view = reading->view,
+                                         .allowlist = reading->allowlist,
                                          .api = reading->api,
                                          .prompt = reading->prompt,
                                          .body = body,
@@ -149,6 +152,9 @@ static void finish(struct gv_request *request, enum gv_problem problem, const ch
     }
     if (problem != GV_PROBLEM_NONE && request->reading.early_shared == NULL) {
         gv_request_set_detail(request, "%s", detail);
+        if (problem == GV_PROBLEM_NO_MODEL) {
+            gv_model_guard_word_refusal(request);
+        }
     }
 }
 
@@ -173,6 +179,8 @@ struct gv_planning {
     uint64_t session;
     uint64_t body_fingerprint;
     char detail[GV_PROMPT_DETAIL_BYTES];
+    struct gv_allowlist allowlist;
+    char patterns[]; /* a copy of those of `allowlist`, which a reload may free meanwhile */
 };
 
 static void read_once(struct gv_planning *planning)
@@ -187,6 +195,7 @@ static void read_once(struct gv_planning *planning)
     gv_buf_init(&text, GV_MEM_REQUEST, shared->config->max_payload_bytes * 2);
     struct reading reading = {.shared = shared,
                               .view = planning->view,
+                              .allowlist = planning->allowlist,
                               .reader = reader,
                               .text = &text,
                               .api = planning->api,
@@ -261,10 +270,15 @@ static void on_done(void *owner)
 static bool start_elsewhere(struct gv_request *request)
 {
     struct gv_proxy *proxy = request->proxy;
-    struct gv_planning *planning = gv_mem_new(GV_MEM_REQUEST, sizeof *planning);
+    struct gv_allowlist allowlist = gv_model_guard_list(request);
+    size_t len = allowlist.patterns.len;
+    struct gv_planning *planning = gv_mem_new(GV_MEM_REQUEST, sizeof *planning + len + 1);
     if (planning == NULL) {
         return false;
     }
+    (void)gv_slice_copy_text(allowlist.patterns, planning->patterns, len + 1);
+    planning->allowlist = allowlist;
+    planning->allowlist.patterns = gv_slice_of(planning->patterns, len);
     planning->proxy = proxy;
     planning->shared = proxy->shared;
     planning->request = request;
@@ -328,6 +342,7 @@ static enum gv_problem plan_without_prompt(struct gv_request *request)
     struct gv_model_plans_input input = {.shared = shared,
                                          .view = view,
                                          .api = request->client->api,
+                                         .allowlist = gv_model_guard_list(request),
                                          .prompt = &prompt,
                                          .body = body,
                                          .session = session_of(request, view)};
@@ -356,6 +371,7 @@ static void read_here(struct gv_request *request)
     struct reading reading = {
         .shared = proxy->shared,
         .view = view,
+        .allowlist = gv_model_guard_list(request),
         .reader = proxy->reader,
         .text = &proxy->prompt_text,
         .api = request->client->api,

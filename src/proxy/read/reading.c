@@ -44,6 +44,10 @@ enum gv_phase_result gv_reading_resume(struct gv_request *request, struct gv_ret
     if (problem == GV_PROBLEM_NONE && gv_stored_response_is_foreign(request)) {
         problem = GV_PROBLEM_NOT_STORED;
     }
-    problem = problem == GV_PROBLEM_NONE ? gv_tenant_limits_reserve(request) : problem;
+    /* At the limit of a provider's model, model_choice.c looks for another model. */
+    if (problem == GV_PROBLEM_NONE &&
+        (request->plan.provider == NULL || request->model_plans == NULL)) {
+        problem = gv_tenant_limits_reserve(request);
+    }
     return problem == GV_PROBLEM_NONE ? GV_PHASE_DONE : refuse(problem, failure);
 }

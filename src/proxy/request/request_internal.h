@@ -130,6 +130,19 @@ struct gv_gate {
     bool has_lent_permit; /* it gave up its permit to wait for a worker, and must get one again */
 };
 
+/* Which of a worker's models the caller must be allowed, besides the one that it has named. */
+enum gv_guarded_workers {
+    GV_GUARD_ANY_WORKER = 0,
+    GV_GUARD_FIRST_MODEL,
+    GV_GUARD_ALL_MODELS
+};
+
+/* See model_guard.h. */
+struct gv_model_guard {
+    const struct gv_proxy_shared *fields_checked_by; /* only compared; NULL: not yet */
+    enum gv_guarded_workers workers;
+};
+
 /* What the place phase keeps from one attempt to the next. */
 struct gv_placing {
     struct gv_timer *timer; /* owned: wakes the request; NULL until it is needed */
@@ -176,6 +189,7 @@ struct gv_request {
     /* Owner: read/limits/ */
     struct gv_gate gate;
     struct gv_charge *charge; /* owned: reserved tokens (tenant_limits.h); NULL: no limit applies */
+    struct gv_provider_charge *provider_charge; /* owned; see provider_limits.h; may be NULL */
     /* Owner: read/ */
     struct gv_buf body;        /* owned; see body.h */
     uint64_t body_fingerprint; /* see gv_body_remember(); 0: unknown */
@@ -185,6 +199,7 @@ struct gv_request {
     struct gv_plan plan;
     struct gv_stored_response stored;
     /* Owner: names/ */
+    struct gv_model_guard guard;
     struct gv_model_plans *model_plans; /* owned; NULL: no rule applies to the name of its model */
     /* Owner: place/ */
     struct gv_placing placing;

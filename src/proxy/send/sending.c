@@ -2,6 +2,7 @@
 #include "proxy/send/sending.h"
 
 #include "grapevine/net/work_queue.h"
+#include "proxy/names/model_guard.h"
 #include "proxy/pd/handover.h"
 #include "proxy/read/stored_response.h"
 #include "proxy/read/upload.h"
@@ -57,6 +58,9 @@ static bool start_leg(struct gv_request *request, uint32_t i,
         .is_open = request->upload.is_open,
         .on_drained = gv_upload_drained,
     };
+    if (!gv_model_guard_may_send(request, leg->endpoint)) {
+        return false;
+    }
     enum gv_err err = gv_upstream_start(&leg->upstream, leg->endpoint, sent, limits_of(request, i),
                                         events, request, i);
     if (err == GV_EFULL || err == GV_ENOMEM) {

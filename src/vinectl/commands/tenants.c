@@ -1,6 +1,6 @@
 /*
  * tenants.c - vinectl tenants: what each tenant has used, added up over all nodes; or what one
- * tenant has used of each model and with each key.
+ * tenant has used of each model and with each key. With providers, it shows what went to them.
  */
 #include "grapevine/base/text.h"
 #include "vinectl/ask.h"
@@ -17,7 +17,14 @@ static const char *const counts[] = {"requests",      "limited",       "prompt_t
                                      "cached_tokens", "output_tokens", "estimated_tokens",
                                      "tokens_per_min"};
 
-static void add_row(json_t *sums, const json_t *row, const char *column)
+static void add_number(json_t *sum, const char *name, uint64_t number)
+{
+    uint64_t total = number_of(sum, name) + number;
+    json_object_set_new(sum, name, json_integer((json_int_t)total));
+}
+
+/* Add the counts of `row` to the sum for its value of `column`, and return that sum. */
+static json_t *add_counts(json_t *sums, const json_t *row, const char *column)
 {
     const char *name = text_of(row, column);
     json_t *sum = json_object_get(sums, name);
@@ -26,8 +33,17 @@ static void add_row(json_t *sums, const json_t *row, const char *column)
         json_object_set_new(sums, name, sum);
     }
     for (size_t i = 0; i < sizeof counts / sizeof counts[0]; i++) {
-        uint64_t total = number_of(sum, counts[i]) + number_of(row, counts[i]);
-        json_object_set_new(sum, counts[i], json_integer((json_int_t)total));
+        add_number(sum, counts[i], number_of(row, counts[i]));
+    }
+    return sum;
+}
+
+static void add_row(json_t *sums, const json_t *row, const char *column)
+{
+    json_t *sum = add_counts(sums, row, column);
+    if (json_object_get(row, "provider") != NULL) {
+        add_number(sum, "provider_tokens",
+                   number_of(row, "prompt_tokens") + number_of(row, "output_tokens"));
     }
     if (strcmp(column, "tenant") == 0 && json_object_get(row, "token_limit") != NULL) {
         json_object_set(sum, "token_limit", json_object_get(row, "token_limit"));
@@ -82,6 +98,78 @@ static json_t *add_up(const struct answers *answers, const char *member, const c
     return sorted;
 }
 
+/* Each node tells the limits of the whole cluster. The one that knows of most tokens is believed.
+ */
+static void add_providers_of_node(json_t *sums, const json_t *answer)
+{
+    size_t at;
+    json_t *row;
+    json_array_foreach(json_object_get(answer, "providers"), at, row)
+    {
+        json_t *sum = add_counts(sums, row, "provider");
+        if (number_of(row, "tokens_today") >= number_of(sum, "tokens_today")) {
+            json_object_update(sum, row);
+        }
+    }
+    json_array_foreach(json_object_get(answer, "models"), at, row)
+    {
+        if (json_object_get(row, "provider") != NULL) {
+            (void)add_counts(sums, row, "provider");
+        }
+    }
+}
+
+/* A new array with a row for each provider. */
+static json_t *add_up_providers(const struct answers *answers)
+{
+    json_t *sums = json_object();
+    json_t *rows = json_array();
+    for (size_t i = 0; i < answers->count; i++) {
+        add_providers_of_node(sums, answers->items[i].json);
+    }
+    const char *name;
+    json_t *row;
+    json_object_foreach(sums, name, row)
+    {
+        json_array_append(rows, row);
+    }
+    json_decref(sums);
+    return rows;
+}
+
+static void add_optional_cell(struct table *table, const json_t *row, const char *member)
+{
+    if (json_object_get(row, member) != NULL) {
+        table_number(table, number_of(row, member));
+    } else {
+        table_text(table, "-");
+    }
+}
+
+static void print_providers(const json_t *rows)
+{
+    static const char *const names[] = {"PROVIDER",   "#REQUESTS",  "#PROMPT", "#CACHED",
+                                        "#OUTPUT",    "#LIMIT/MIN", "#LEFT",   "#TODAY",
+                                        "#LIMIT/DAY", NULL};
+    static const char *const members[] = {"requests",      "prompt_tokens",    "cached_tokens",
+                                          "output_tokens", "token_limit",      "tokens_left",
+                                          "tokens_today",  "daily_token_limit"};
+    struct table table;
+    size_t at;
+    json_t *row;
+    table_init(&table, names);
+    json_array_foreach(rows, at, row)
+    {
+        table_text(&table, text_of(row, "provider"));
+        for (size_t i = 0; i < sizeof members / sizeof members[0]; i++) {
+            add_optional_cell(&table, row, members[i]);
+        }
+    }
+    fputs("\n", stdout);
+    table_print(&table, true);
+    table_deinit(&table);
+}
+
 /* A member of the result, and its table. */
 struct list {
     const char *member, *source, *column, *title;
@@ -92,14 +180,18 @@ static const struct list lists[] = {{"tenants", "models", "tenant", "TENANT"},
                                     {"keys", "keys", "key", "KEY"}};
 #define LIST_COUNT (sizeof lists / sizeof lists[0])
 
-static void fill_table(struct table *table, const struct list *list, const json_t *rows)
+static void fill_table(struct table *table, const struct list *list, const json_t *rows,
+                       bool has_providers)
 {
     static const char *const optional[] = {"ESTIMATED", "CACHED", "LEFT", NULL};
     bool has_limits = list == &lists[0];
-    const char *const names[] = {
-        list->title, "#REQUESTS",  "#LIMITED",    "#PROMPT", "#CACHED",
-        "#OUTPUT",   "#ESTIMATED", "#TOKENS/MIN", "#IDLE",   has_limits ? "#LIMIT/MIN" : NULL,
-        "#LEFT",     NULL};
+    const char *const names[] = {list->title,  "#REQUESTS",
+                                 "#LIMITED",   "#PROMPT",
+                                 "#CACHED",    "#OUTPUT",
+                                 "#ESTIMATED", "#TOKENS/MIN",
+                                 "#IDLE",      has_limits ? "#LIMIT/MIN" : NULL,
+                                 "#LEFT",      has_providers ? "#PROVIDERS" : NULL,
+                                 NULL};
     size_t at;
     json_t *row;
     table_init(table, names);
@@ -111,12 +203,12 @@ static void fill_table(struct table *table, const struct list *list, const json_
             table_number(table, number_of(row, counts[i]));
         }
         table_age(table, number_of(row, "idle_s"));
-        if (json_object_get(row, "token_limit") != NULL) {
-            table_number(table, number_of(row, "token_limit"));
-            table_number(table, number_of(row, "tokens_left"));
-        } else if (has_limits) {
-            table_text(table, "-");
-            table_text(table, "-");
+        if (has_limits) {
+            add_optional_cell(table, row, "token_limit");
+            add_optional_cell(table, row, "tokens_left");
+        }
+        if (has_limits && has_providers) {
+            table_number(table, number_of(row, "provider_tokens"));
         }
     }
 }
@@ -149,12 +241,14 @@ static enum outcome show(const struct context *context, const struct answers *an
 {
     size_t count = context->arg_count > 0 ? LIST_COUNT : 1;
     struct table tables[LIST_COUNT];
-    json_t *sums = json_pack("{s:o}", "older", older_nodes(answers));
+    json_t *providers = add_up_providers(answers);
+    bool has_providers = json_array_size(providers) > 0;
+    json_t *sums = json_pack("{s:o, s:o}", "older", older_nodes(answers), "providers", providers);
     json_t *rows = NULL;
     for (size_t i = 0; i < count; i++) {
         rows = add_up(answers, lists[i].source, lists[i].column);
         json_object_set_new(sums, lists[i].member, rows);
-        fill_table(&tables[i], &lists[i], rows);
+        fill_table(&tables[i], &lists[i], rows, has_providers);
     }
     bool is_good = selection_apply(&context->selection, &tables[count - 1], rows);
     if (is_good && context->json) {
@@ -163,6 +257,9 @@ static enum outcome show(const struct context *context, const struct answers *an
         for (size_t i = 0; i < count; i++) {
             fputs(i > 0 ? "\n" : "", stdout);
             table_print(&tables[i], context->headers);
+        }
+        if (has_providers && context->headers) { /* a script would take its rows for tenants */
+            print_providers(providers);
         }
         print_verdict(answers, json_object_get(sums, "older"));
     }

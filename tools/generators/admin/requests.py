@@ -271,7 +271,18 @@ REQUESTS = {
             record(
                 node=NODE,
                 models=array(
-                    record(tenant=text(), model=text(), idle_s=IDLE, **SPENDING, **LIMIT), "By tenant and model."
+                    record(tenant=text(), model=text(), provider=Maybe(text()), idle_s=IDLE, **SPENDING, **LIMIT),
+                    "By tenant and model.",
+                ),
+                providers=array(
+                    record(
+                        provider=text(),
+                        tokens_today=integer("Used or reserved since 00:00 UTC."),
+                        daily_token_limit=Maybe(integer("The limit of these.")),
+                        token_limit=Maybe(integer("The provider's limit of tokens a minute.")),
+                        tokens_left=LIMIT["tokens_left"],
+                    ),
+                    "These counts are of all callers at all nodes.",
                 ),
                 keys=array(
                     record(tenant=text(), key=text("The name of the key."), idle_s=IDLE, **SPENDING),

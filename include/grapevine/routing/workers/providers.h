@@ -38,7 +38,9 @@ struct gv_provider {
     char query[64];                /* "api-version=...", or "" */
     char key_header[64];           /* "": the usual one of the request's API */
     uint32_t apis;                 /* the bits of enum gv_public_api that it speaks */
-    bool is_peer;                  /* it is another Grapevine cluster */
+    uint64_t tokens_per_minute;    /* the limit for the whole cluster; 0: none, as in the next */
+    uint64_t tokens_per_day;
+    bool is_peer; /* it is another Grapevine cluster */
 };
 
 /* Why a model gets no requests for a while. Nodes exchange these numbers. */

@@ -11,10 +11,14 @@
 
 struct gv_slice gv_tenant_limits_tenant(const struct gv_request *request)
 {
-    const struct gv_client *client = request->client;
+    return gv_tenant_limits_sender(request->client);
+}
+
+struct gv_slice gv_tenant_limits_sender(const struct gv_client *client)
+{
     return client->tenant != NULL
                ? gv_slice_text(client->tenant->name)
-               : gv_sender_named_tenant(request->proxy->shared->config, &client->head);
+               : gv_sender_named_tenant(client->proxy->shared->config, &client->head);
 }
 
 /* plan->model is empty if any worker may serve the request. The model is then taken from the trie
@@ -71,7 +75,8 @@ enum gv_problem gv_tenant_limits_reserve(struct gv_request *request)
         .has_history = request->prompt.previous.len > 0 && gv_route_needs_slot(request->route)};
     gv_limit_rules_find(shared->config, name, gv_tenant_limits_model(request), has_rate_limit,
                         &charge);
-    if (request->charge != NULL && has_same_accounts(request->charge, &charge)) {
+    if (request->charge != NULL && request->charge->wait_ms == 0 &&
+        has_same_accounts(request->charge, &charge)) {
         return GV_PROBLEM_NONE;
     }
     if (request->charge != NULL && request->charge->wait_ms == 0) {

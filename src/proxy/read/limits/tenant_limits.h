@@ -17,6 +17,9 @@ enum gv_problem gv_tenant_limits_reserve(struct gv_request *request);
  * field. Empty: the request has no tenant. Borrowed. */
 struct gv_slice gv_tenant_limits_tenant(const struct gv_request *request);
 
+/** The same, as soon as the head of a request has been judged. */
+struct gv_slice gv_tenant_limits_sender(const struct gv_client *client);
+
 /** The model that a request is charged to, in limits and in the log. Borrowed from its plan. */
 struct gv_slice gv_tenant_limits_model(const struct gv_request *request);
 

@@ -1,0 +1,87 @@
+/* model_fields.c - see model_fields.h. */
+#include "grapevine/api/model_fields.h"
+
+#include "grapevine/api/prompt.h"
+#include "grapevine/http/escape.h"
+#include "grapevine/http/form.h"
+#include "grapevine/http/splice.h"
+
+struct check {
+    gv_model_field_fn accepts;
+    void *owner;
+};
+
+/* A text that is too long to be any name stays as it is. */
+static struct gv_slice unescape(struct gv_slice text, uint8_t room[GV_PROMPT_MODEL_BYTES_MAX])
+{
+    return text.len <= GV_PROMPT_MODEL_BYTES_MAX ? gv_slice_of(room, gv_escape_decode(text, room))
+                                                 : text;
+}
+
+static bool check_string(struct check check, struct gv_slice value, bool is_adapter)
+{
+    uint8_t room[GV_PROMPT_MODEL_BYTES_MAX];
+    return value.len <= 2 || value.data[0] != '"' ||
+           check.accepts(check.owner, unescape(gv_slice_of(value.data + 1, value.len - 2), room),
+                         is_adapter);
+}
+
+/* A batch has a list with an adapter for each prompt. */
+static bool check_adapters(struct check check, struct gv_slice value)
+{
+    bool is_list = value.data[0] == '[';
+    bool is_accepted = check_string(check, value, true);
+    struct gv_slice item;
+    while (is_list && is_accepted && gv_splice_next(&value, &item)) {
+        is_accepted = check_string(check, item, true);
+    }
+    return is_accepted;
+}
+
+bool gv_model_fields_check_json(struct gv_slice body, gv_model_field_fn accepts, void *owner)
+{
+    struct check check = {accepts, owner};
+    struct gv_slice routed = gv_slice_of(NULL, 0);
+    struct gv_slice name;
+    struct gv_slice value;
+    bool is_accepted = gv_splice_error(body) == SIZE_MAX;
+    while (is_accepted && gv_splice_next_member(&body, &name, &value)) {
+        uint8_t room[GV_PROMPT_MODEL_BYTES_MAX];
+        name = unescape(name, room);
+        if (gv_slice_is(name, "model")) {
+            is_accepted = check_string(check, routed, false);
+            routed = value;
+        } else if (gv_slice_equal_nocase(name, gv_slice_text("model"))) {
+            is_accepted = check_string(check, value, false);
+        } else if (gv_slice_is(name, "lora_path") ||
+                   (gv_slice_is(name, "parameters") && /* of /vertex_generate */
+                    gv_splice_find(value, "lora_path", &value))) {
+            is_accepted = check_adapters(check, value);
+        }
+    }
+    return is_accepted;
+}
+
+bool gv_model_fields_check_form(const struct gv_head *head, struct gv_slice body,
+                                gv_model_field_fn accepts, void *owner)
+{
+    struct gv_slice type = gv_head_find(head, "content-type");
+    struct gv_slice name;
+    char text[GV_PROMPT_MODEL_BYTES_MAX];
+    bool is_accepted = !gv_query_find(head->query, "model", text, sizeof text) || text[0] == '\0' ||
+                       accepts(owner, gv_slice_text(text), false);
+    for (bool is_first = true; is_accepted && gv_form_find(type, body, "model", &name);
+         is_first = false) {
+        size_t end = (size_t)(name.data - body.data) + name.len;
+        is_accepted = is_first || name.len == 0 || accepts(owner, name, false);
+        body = gv_slice_of(body.data + end, body.len - end);
+    }
+    return is_accepted;
+}
+
+/* Ollama's /api/show also takes its model under the older name "name". */
+bool gv_model_fields_are_listed_at(struct gv_slice path, bool names_model)
+{
+    return gv_slice_is(path, "/api/tags") || gv_slice_is(path, "/api/ps") ||
+           gv_slice_is(path, "/lora-adapters") || (!names_model && gv_slice_is(path, "/api/show"));
+}

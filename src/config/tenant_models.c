@@ -1,0 +1,245 @@
+/* tenant_models.c - see tenant_models.h; and the checks of --tenant-models. */
+#include "grapevine/config/tenant_models.h"
+
+#include "config/config_internal.h"
+#include "grapevine/base/mem.h"
+#include "grapevine/config/limit_rules.h"
+#include "grapevine/routing/workers/worker.h"
+#include <stdlib.h>
+
+/* A row of config->allowlists. The texts follow the rows in the same allocation. */
+struct gv_tenant_allowlist {
+    struct gv_slice tenant;
+    struct gv_allowlist list;
+};
+
+/* Take the text before the next comma off `*rest`, without the blanks around it. */
+static bool next_pattern(struct gv_slice *rest, struct gv_slice *pattern)
+{
+    if (rest->len == 0) {
+        return false;
+    }
+    const uint8_t *comma = memchr(rest->data, ',', rest->len);
+    size_t len = comma != NULL ? (size_t)(comma - rest->data) : rest->len;
+    *pattern = gv_slice_trim(gv_slice_of(rest->data, len));
+    len += comma != NULL ? 1 : 0;
+    *rest = gv_slice_of(rest->data + len, rest->len - len);
+    return true;
+}
+
+/* ---- lookup ---- */
+
+static int by_tenant(const void *left, const void *right)
+{
+    struct gv_slice a = ((const struct gv_tenant_allowlist *)left)->tenant;
+    struct gv_slice b = ((const struct gv_tenant_allowlist *)right)->tenant;
+    return a.len != b.len ? (a.len > b.len) - (a.len < b.len) : memcmp(a.data, b.data, a.len);
+}
+
+static const struct gv_tenant_allowlist *find_row(const struct gv_config *config,
+                                                  struct gv_slice tenant)
+{
+    const struct gv_tenant_allowlist key = {.tenant = tenant};
+    return config->allowlist_count == 0
+               ? NULL
+               : bsearch(&key, config->allowlists, config->allowlist_count, sizeof key, by_tenant);
+}
+
+struct gv_allowlist gv_allowlist_default(const struct gv_config *config)
+{
+    const struct gv_tenant_allowlist *row = find_row(config, gv_slice_text(GV_LIMIT_DEFAULT));
+    return row != NULL ? row->list : (struct gv_allowlist){.restricts_engines = false};
+}
+
+struct gv_allowlist gv_allowlist_of(const struct gv_config *config, struct gv_slice tenant)
+{
+    if (tenant.len == 0) {
+        return (struct gv_allowlist){.has_all_providers = config->providers_without_tenant != 0};
+    }
+    const struct gv_tenant_allowlist *row = find_row(config, tenant);
+    return row != NULL ? row->list : gv_allowlist_default(config);
+}
+
+bool gv_allowlist_matches(const struct gv_allowlist *list, struct gv_slice name, size_t least_bytes)
+{
+    struct gv_slice pattern;
+    for (struct gv_slice rest = list->patterns; next_pattern(&rest, &pattern);) {
+        size_t stem = pattern.len - 1;
+        bool matches = pattern.data[stem] != '*'
+                           ? gv_slice_equal(pattern, name)
+                           : stem >= least_bytes && stem <= name.len &&
+                                 (stem == 0 || memcmp(pattern.data, name.data, stem) == 0);
+        if (matches) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool gv_allowlist_has_provider_model(const struct gv_allowlist *list, struct gv_slice name)
+{
+    return list->has_all_providers || (list->is_own && gv_allowlist_matches(list, name, SIZE_MAX));
+}
+
+/* ---- reading the option ---- */
+
+static bool is_pattern(struct gv_slice text)
+{
+    return text.len > 0 && text.len < GV_WORKER_MODEL_MAX &&
+           memchr(text.data, '*', text.len - 1) == NULL && memchr(text.data, '=', text.len) == NULL;
+}
+
+/* Fill `row` with slices of `item`. */
+static bool read_item(struct gv_loading *loading, const char *item, struct gv_tenant_allowlist *row)
+{
+    char name[GV_TENANT_NAME_MAX] = GV_LIMIT_DEFAULT;
+    bool is_default = gv_slice_starts_with(gv_slice_text(item), GV_LIMIT_DEFAULT "=");
+    const char *models = is_default ? item + 2 : gv_tenant_split(item, '=', name);
+    bool is_valid = models != NULL;
+    struct gv_slice pattern;
+    for (struct gv_slice rest = gv_slice_text(is_valid ? models : "");
+         is_valid && next_pattern(&rest, &pattern);) {
+        is_valid = is_pattern(pattern);
+    }
+    if (!is_valid) {
+        gv_config_error(loading,
+                        "--tenant-models: '%.300s' is not TENANT=MODEL or TENANT=MODEL,MODEL, with "
+                        "models of up to %d bytes that have no '=', and a '*' only at the end",
+                        item, GV_WORKER_MODEL_MAX - 1);
+        return false;
+    }
+    if (!is_default && !loading->config->trust_tenant_header &&
+        loading->config->trusted_peers.count == 0 && !gv_tenant_has_key(loading->config, name)) {
+        gv_config_error(loading,
+                        "--tenant-models: no request can be of tenant '%s'; add --tenant-api-keys "
+                        "%s:KEY, or --trust-tenant-header",
+                        name, name);
+        return false;
+    }
+    row->tenant = gv_slice_of(item, strlen(name));
+    row->list = (struct gv_allowlist){.patterns = gv_slice_text(models), .is_own = !is_default};
+    return true;
+}
+
+/* Join the sorted rows of each tenant into one, whose texts are copied to `text`. Returns the
+ * number of rows that are left. */
+static size_t join_rows(struct gv_tenant_allowlist *rows, size_t count, uint8_t *text)
+{
+    size_t joined = 0;
+    for (size_t i = 0; i < count; i++) {
+        struct gv_tenant_allowlist item = rows[i];
+        if (joined == 0 || by_tenant(&rows[joined - 1], &item) != 0) {
+            memcpy(text, item.tenant.data, item.tenant.len);
+            rows[joined].tenant = gv_slice_of(text, item.tenant.len);
+            text += item.tenant.len;
+            rows[joined++].list = (struct gv_allowlist){.patterns = gv_slice_of(text, 0),
+                                                        .restricts_engines = true,
+                                                        .is_own = item.list.is_own};
+        }
+        struct gv_allowlist *list = &rows[joined - 1].list;
+        struct gv_slice pattern;
+        while (next_pattern(&item.list.patterns, &pattern)) {
+            memcpy(text, pattern.data, pattern.len);
+            text[pattern.len] = ',';
+            text += pattern.len + 1;
+            list->patterns.len += pattern.len + 1;
+            list->restricts_engines = list->restricts_engines && !gv_slice_is(pattern, "*");
+        }
+    }
+    return joined;
+}
+
+/* ---- lists that are valid, but hardly what was meant ---- */
+
+/* Has the list an item `name`=VALUE, whose value is not that name again? */
+static bool defines(const struct gv_config_list *list, struct gv_slice name)
+{
+    for (size_t i = 0; i < list->count; i++) {
+        const char *item = list->items[i];
+        if (strncmp(item, (const char *)name.data, name.len) == 0 && item[name.len] == '=') {
+            return !gv_slice_is(name, item + name.len + 1);
+        }
+    }
+    return false;
+}
+
+/* Returns whether there was something to warn of. */
+static bool review_row(struct gv_loading *loading, const struct gv_tenant_allowlist *row)
+{
+    const struct gv_config *config = loading->config;
+    bool has_only_providers = row->list.patterns.len > 0;
+    struct gv_slice name;
+    for (struct gv_slice rest = row->list.patterns; next_pattern(&rest, &name);) {
+        bool is_provided = defines(&config->provider_models, name);
+        const char *fault = NULL;
+        if (is_provided && !row->list.is_own) {
+            fault = "a provider's model, which the default list gives to nobody; name each tenant";
+        } else if (defines(&config->model_aliases, name)) {
+            fault = "an alias; name the model that it leads to";
+        }
+        if (fault != NULL) {
+            gv_config_notice(loading, "WARNING: --tenant-models: '%.*s' is %s", (int)name.len,
+                             (const char *)name.data, fault);
+            return true;
+        }
+        has_only_providers = has_only_providers && is_provided;
+    }
+    if (has_only_providers) {
+        gv_config_notice(loading,
+                         "--tenant-models: tenant '%.*s' may use providers, but no model of the "
+                         "engines; the model * adds all of those",
+                         (int)row->tenant.len, (const char *)row->tenant.data);
+    }
+    return has_only_providers;
+}
+
+/* One message of each sort is enough where thousands of lists come from one template. */
+static void review(struct gv_loading *loading)
+{
+    const struct gv_config *config = loading->config;
+    bool has_warned = false;
+    bool restricts = false;
+    for (size_t i = 0; i < config->allowlist_count; i++) {
+        has_warned = has_warned || review_row(loading, &config->allowlists[i]);
+        restricts = restricts || config->allowlists[i].list.restricts_engines;
+    }
+    if (config->tenant_api_keys.count == 0 && !config->trust_tenant_header) {
+        gv_config_notice(loading, "WARNING: --tenant-models restricts nobody, since no caller is a "
+                                  "tenant. Give each caller a key by --tenant-api-keys NAME:KEY");
+    } else if (restricts && find_row(config, gv_slice_text(GV_LIMIT_DEFAULT)) == NULL) {
+        gv_config_notice(loading, "--tenant-models: a tenant without a list may use every model of "
+                                  "the engines; '*=MODEL' gives such tenants a list");
+    }
+}
+
+void gv_config_check_tenant_models(struct gv_loading *loading)
+{
+    struct gv_config *config = loading->config;
+    const struct gv_config_list *items = &config->tenant_models;
+    if (items->count == 0 && config->provider_models.count > 0 &&
+        !config->providers_without_tenant) {
+        gv_config_notice(loading, "WARNING: nobody may use the providers; add --tenant-models "
+                                  "TENANT=MODEL, or --allow-providers-without-tenant");
+    }
+    if (items->count == 0) {
+        return;
+    }
+    size_t bytes = items->count * sizeof *config->allowlists;
+    for (size_t i = 0; i < items->count; i++) {
+        bytes += strlen(items->items[i]); /* the last comma takes the room of the '=' */
+    }
+    struct gv_tenant_allowlist *rows = gv_mem_new(GV_MEM_GENERAL, bytes);
+    if (rows == NULL) {
+        gv_config_error(loading, "out of memory");
+        return;
+    }
+    config->allowlists = rows;
+    for (size_t i = 0; i < items->count; i++) {
+        if (!read_item(loading, items->items[i], &rows[i])) {
+            return;
+        }
+    }
+    qsort(rows, items->count, sizeof *rows, by_tenant);
+    config->allowlist_count = join_rows(rows, items->count, (uint8_t *)(rows + items->count));
+    review(loading);
+}
