@@ -16,15 +16,13 @@ void gv_prefill_causes_trace(const struct gv_request *request,
 {
     const struct gv_placement *placement = &request->proxy->placement;
     const struct gv_plan *plan = &request->plan;
-    uint64_t since_ms = queue_status->since_ms;
     const struct gv_provenance_query query = {
         .view = request->proxy->view,
         .excluded = request->failures.excluded,
         .excluded_count = request->failures.excluded_count,
         .tenant = hash_of(placement, request->queueing.tenant, 2),
         .session = hash_of(placement, gv_caller_session(&request->client->head), 3),
-        .waited_ms =
-            since_ms > 0 && since_ms < reservation->wall_ms ? reservation->wall_ms - since_ms : 0,
+        .waits_since_ms = queue_status->since_ms,
         .may_change_key = request->model_plans != NULL || plan->legs[0].pool != GV_POOL_REGULAR};
     gv_provenance_trace(placement, plan, &query, reservation);
 }

@@ -291,8 +291,11 @@ void gv_provenance_trace(const struct gv_placement *placement, const struct gv_p
                               .reservation = reservation,
                               .known_bytes = (uint32_t)reservation->decision.held_bytes,
                               .error_bytes = placement->block_bytes};
+    uint64_t since_ms = query->waits_since_ms;
+    uint64_t waited_ms =
+        since_ms > 0 && since_ms < reservation->wall_ms ? reservation->wall_ms - since_ms : 0;
     reservation->provenance =
-        (struct gv_provenance){.waited_s = (uint32_t)((query->waited_ms + 500) / 1000)};
+        (struct gv_provenance){.waited_s = (uint32_t)((waited_ms + 500) / 1000)};
     if (tracing.sightings == NULL || !plan->records || leg->count < GV_SIGHTINGS_MIN_BLOCKS) {
         return;
     }

@@ -109,6 +109,7 @@ static void submit(struct lab *lab, struct flight *flight)
     flight->sent_us = lab->now_us;
     tally_running(lab, flight->engine, 1);
     struct lab_engine *engine = &lab->engines[flight->engine];
+    causes_on_submit(lab, flight);
     if (flight->turn.is_stray) {
         lab_engine_lose(engine, flight->job.prompt);
         flight->turn.is_stray = false;
@@ -163,6 +164,7 @@ void flights_arrive(struct lab *lab)
     flight->job.prompt = flight->turn.prompt;
     flight->arrived_us = lab->now_us;
     tally_arrival(lab);
+    causes_on_arrival(lab, flight);
     begin_try(lab, flight);
 }
 
@@ -323,10 +325,13 @@ static void handle_first_token(struct lab *lab, struct flight *flight, uint64_t 
 
 static void handle_end(struct lab *lab, struct flight *flight, uint64_t at_us)
 {
-    const struct lab_progress answer = progress_of(lab, flight);
+    struct lab_progress answer = progress_of(lab, flight);
+    struct gv_attribution attribution = {.cached_tokens = 0};
+    answer.attribution = lab->options->judges_causes ? &attribution : NULL;
     tally_last_token(lab, flight, at_us);
     tally_running(lab, flight->engine, -1);
     lab->ops->handle_end(lab->state, &answer);
+    causes_on_end(lab, flight, &attribution);
     end_flight(lab, flight);
 }
 

@@ -254,6 +254,9 @@ static struct world_options world_options(struct grapevine *grapevine)
                                                   .worker_count = worker_count_of(context),
                                                   .limits = options->tries,
                                                   .load_changed = routers_on_load};
+    if (!options->judges_causes) {
+        grapevine->workload.limits.sightings_bytes = 0;
+    }
     return (struct world_options){.node_count = context->contender->routers,
                                   .seed = options->trace.seed,
                                   .loss = options->loss,

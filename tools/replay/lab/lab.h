@@ -16,6 +16,7 @@
 #ifndef REPLAY_LAB_LAB_H
 #define REPLAY_LAB_LAB_H
 
+#include "causes.h"
 #include "engine.h"
 #include "grapevine/base/hist.h"
 #include "grapevine/base/prng.h"
@@ -189,6 +190,7 @@ struct lab_options {
     struct gv_demand_options demand;
     struct lab_contender contenders[LAB_CONTENDERS_MAX];
     uint32_t contender_count;
+    bool judges_causes; /* routers give causes to computed tokens; see causes.h */
     bool json;
     const char *svg_file; /* NULL: none */
     /* The caller's own routers instead of the contender's (for tests). Borrowed; NULL: none. */
@@ -246,6 +248,7 @@ struct lab_result {
     uint64_t visible_p99_us; /* from an operation to the last router that applied it */
     double span_s;           /* virtual */
     char violation[160];     /* a broken promise of the mesh; "" none */
+    struct lab_causes causes;
     struct lab_turns turns;
     struct lab_fleet_result fleet;
     struct lab_overflow_result overflow; /* other members count the tokens and turns of engines */
@@ -289,9 +292,10 @@ struct lab_progress {
     uint64_t stream_us;     /* from the first to the last token; 0 at the first one */
     uint64_t prompt_tokens; /* as the engine counts them, with its first token; else 0 */
     uint64_t cached_tokens;
-    uint32_t output_tokens; /* so far */
-    bool is_broken;         /* the engine or the router stopped before the end */
-    bool is_given_up;       /* by the client, before it received anything */
+    uint32_t output_tokens;             /* so far */
+    bool is_broken;                     /* the engine or the router stopped before the end */
+    bool is_given_up;                   /* by the client, before it received anything */
+    struct gv_attribution *attribution; /* at the end, if not NULL: for the router to fill in */
 };
 
 /* The load that an engine reports. */

@@ -22,6 +22,7 @@ static const char agents_contenders[] =
 
 static const char *regret_seeds, *judged_seeds;
 static struct regret_plan regret = {.jobs = 1, .listed_count = 20};
+static double memory_times = 1;
 static char **arguments;
 static struct agent_flags agent_flags;
 static struct lab_options given; /* by the command line */
@@ -291,6 +292,8 @@ static const struct flag flags[] = {
      .u32 = &given.engine.max_batched_tokens, .min = 1, .max = 1e6},
     {"--prefill-first", "no request decodes while a prompt can be computed, as in SGLang",
      .on = &given.engine.prefill_first},
+    {"--memory-times X", "multiply the KV memory and the host tier, and keep the load (1)",
+     .real = &memory_times, .min = 1, .max = 64},
     {"--poll-ms N", "how often an engine is asked how busy it is; 0: never (10000)",
      .u64 = &given.poll_ms, .max = 3600000},
     {.name = "", .help = "The routers:"},
@@ -328,6 +331,8 @@ static const struct flag flags[] = {
      .min = 1, .max = 1e9},
     {.name = "", .help = "The result:"},
     {"--json", "for programs", .on = &given.json},
+    {"--causes", "with --agents and --json: judge the causes that routers give to computed tokens",
+     .on = &given.judges_causes},
     {"--svg FILE", "and draw it", .text = &given.svg_file},
     {.name = NULL}};
 
@@ -357,6 +362,9 @@ static void read_load(void)
     engine->context_us_per_token =
         per_context_us < 0 ? engine->context_us_per_token : per_context_us;
     engine->cache_tokens = has_cache_tokens ? engine->memory_tokens : engine->cache_tokens;
+    engine->cache_tokens = (uint64_t)(memory_times * (double)engine->cache_tokens);
+    engine->memory_tokens = (uint64_t)(memory_times * (double)engine->memory_tokens);
+    given.host_tokens = (uint64_t)(memory_times * (double)given.host_tokens);
     engine->step_us = decode_ms < 0 ? engine->step_us : 1000 * decode_ms;
     engine->per_running_us = per_running_ms < 0 ? engine->per_running_us : 1000 * per_running_ms;
     engine->prefill_us_per_token =
@@ -480,6 +488,12 @@ int lab_main(char **argv)
     }
     if (given.overflow.after_ms > 0 && agent_flags.name == NULL) {
         flags_refuse("--overflow-ms needs --agents");
+    }
+    if (given.judges_causes && (agent_flags.name == NULL || !given.json)) {
+        flags_refuse("--causes needs --agents and --json");
+    }
+    if (memory_times > 1 && agent_flags.fill != NULL) {
+        flags_refuse("--memory-times would change the users of --fill; give --users");
     }
     if (regret_seeds != NULL) {
         return run_drawn("--regret", regret_seeds, regret_run);

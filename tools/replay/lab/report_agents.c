@@ -155,6 +155,9 @@ static void print_json(const struct lab_options *options, const struct lab_resul
                                            "timeouts", (json_int_t)turns->timeouts,
                                            "failed_sessions", (json_int_t)turns->failed_sessions,
                                            "emptied", (json_int_t)result->emptied));
+    if (options->judges_causes) {
+        json_object_set_new(json, "causes", causes_json(&result->causes));
+    }
     add_lists(options, result, json);
     char *text = json_dumps(json, JSON_REAL_PRECISION(6));
     (void)printf("%s\n", text == NULL ? "{}" : text);

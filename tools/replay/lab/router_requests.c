@@ -88,6 +88,10 @@ static void make_plan(struct routed *routed)
     if (prompt->previous != NULL) {
         add_turn(routed, routed->chains + prompt->block_count);
     }
+    if (grapevine->context.options->judges_causes) {
+        routed->plan.legs[0].outline =
+            causes_outline(prompt, routed->chains, routed->chains + prompt->block_count);
+    }
 }
 
 /* Agents send no hint of their session, except to the policy that knows nothing else. */
@@ -131,6 +135,11 @@ uint32_t routers_place(struct routed *routed, struct gv_queue_status queue_statu
     struct gv_pick pick = gv_placement_pick(placement, view, &query, reservation);
     uint32_t engine = pick.result == GV_PICK_PLACED ? pick.worker->index : LAB_NONE;
     if (engine != LAB_NONE) {
+        const struct gv_provenance_query past = {.view = view,
+                                                 .excluded = query.excluded,
+                                                 .excluded_count = query.excluded_count,
+                                                 .waits_since_ms = queue_status.since_ms};
+        gv_provenance_trace(placement, &plan, &past, reservation);
         gv_placement_record(placement, &plan, pick.worker, query.routing_key, reservation);
         mark_load_changed(router, engine);
     }
@@ -189,6 +198,10 @@ static void learn(struct router_node *router, struct routed *routed, const struc
                                          .total_us = total_us,
                                          .output_tokens = end->output_tokens};
     answer.cached_tokens = answer.has_cached ? end->cached_tokens : 0;
+    if (end->attribution != NULL) {
+        gv_attribute(&router->placement, &routed->plan, &routed->reservation, &answer,
+                     end->attribution);
+    }
     router->grapevine->emptied_count +=
         gv_placement_learn(&router->placement, &routed->plan, &routed->reservation, &answer) > 0;
 }

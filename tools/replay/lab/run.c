@@ -234,6 +234,7 @@ static void free_lab(struct lab *lab)
     lab_provider_deinit(&lab->provider);
     queue_deinit(&lab->client_timers);
     gv_mem_free(GV_MEM_GENERAL, lab->flights);
+    gv_mem_free(GV_MEM_GENERAL, lab->computed.blocks);
     gv_mem_free(GV_MEM_GENERAL, lab->engines);
     gv_mem_free(GV_MEM_GENERAL, lab);
 }

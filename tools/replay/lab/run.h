@@ -21,6 +21,7 @@
 struct flight {
     struct lab_job job;
     struct lab_turn turn;
+    struct lab_whereabouts whereabouts;
     uint64_t arrived_us, sent_us; /* its first try at a router, and its last one to an engine */
     uint64_t client_at_us; /* when its client gives up, tries again or has the provider's answer;
                               LAB_NEVER */
@@ -56,6 +57,7 @@ struct lab {
     struct fleet fleet;
     struct lab_provider provider;
     uint64_t demand_at_us; /* of the last sample of the demand, with a provider */
+    struct lab_computed computed;
     struct fault_plan faults;
     uint32_t fault_at; /* the next of them */
     const struct lab_router_ops *ops;
