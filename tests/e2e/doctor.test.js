@@ -148,6 +148,23 @@ describe('engines', { concurrency: 4 }, () => {
       [`${urls[0]} key --worker-api-key-file`, `${urls[1]} answer null`, `${urls[2]} continuation null`]);
   });
 
+  test('behind a proxy that hides their metrics are not told to change a flag', async (t) => {
+    const url = await startProxy(t, (await mock(t, ...VLLM)).url, (request, response) => request.url === '/metrics' && response.writeHead(404).end());
+    expectFindings(await doctor(await nodeFor(t, [url], ...NO_EVENTS)), [`${url} load null`]);
+  });
+
+  test('that are so full that they evict each prompt at once lack no flag', async (t) => {
+    const uncached = { prompt_tokens: 99, prompt_tokens_details: { cached_tokens: 0 } };
+    const urls = await Promise.all([
+      [VLLM, uncached, '/metrics', 'vllm:num_requests_running 1\nvllm:num_requests_waiting 9\nvllm:cache_config_info{block_size="16",num_gpu_blocks="9"} 1\n'],
+      [[], { prompt_tokens: 99 }, '/v1/loads', JSON.stringify({ loads: [{ num_waiting_reqs: 9 }] })],
+      [['--kind', 'llamacpp', '--max-running', '4'], uncached, '/slots', JSON.stringify(Array(4).fill({ is_processing: true }))],
+    ].map(async ([flags, usage, path, load]) => startProxy(t, (await mock(t, ...flags)).url, (request, response) =>
+      request.method === 'POST' ? response.end(JSON.stringify({ usage })) : request.url.startsWith(path) && response.end(load))));
+    const { json, code } = await doctor(await nodeFor(t, urls, ...NO_EVENTS, '--stream-continuation', 'off'));
+    assert.deepEqual([json.findings, linesOf(json.untried), code], [[], urls.map((url) => `${url} engine null`).sort(), 4]);
+  });
+
   test('whose events do not arrive are told from those that publish none', async (t) => {
     const { url } = await mock(t, '--kv-events', '0');
     const node = await nodeFor(t, [url], '--kv-events', `${await freePort()}`);
@@ -278,6 +295,24 @@ describe('nodes', { concurrency: true }, () => {
       assert.deepEqual(run.json.findings[0].where.map(({ detail }) => detail), ['3 on a, b', '2 on c']);
       assert.deepEqual([run.json.tried_from, run.json.engines[0].checks.events], [name, true]);
     }
+  });
+
+  test('whose seeds lead nowhere are named, unlike one that is its own only seed', async (t) => {
+    const { url } = await mock(t);
+    const port = await freePort();
+    const first = await nodeFor(t, [url], ...NO_EVENTS, '--mesh-host', '127.0.0.1', '--mesh-port', `${port}`, '--seeds', `127.0.0.1:${port}`);
+    const lost = await nodeFor(t, [url], ...NO_EVENTS, ...MESH, '--node-name', 'lost', '--seeds', `127.0.0.1:${await freePort()}`);
+    await until('the alarm', async () => (await get(`${lost.url}/grapevine/v1/status`)).mesh.alarms.length > 0);
+    expectFindings(await doctor(lost), ['lost seeds --seeds']);
+    expectFindings(await doctor(first), []);
+  });
+
+  test('report a provider that has refused a client', async (t) => {
+    const provider = await listen(t, (_, response) => sendJson(response, 401, {}));
+    const node = await startNode(t, 0, '--provider', `paid=${provider}/v1`, '--provider-model', 'cloud=paid:large', '--allow-providers-without-tenant');
+    expectFindings(await doctor(node), []);
+    await (await send(node, '/v1/chat/completions', { model: 'cloud' })).text();
+    expectFindings(await doctor(node), ['cloud provider null']);
   });
 
   for (const version of ['0.1.0', '0.2.0', '0.3.0']) {

@@ -124,6 +124,7 @@ static void reply_server_info(struct conn *conn)
                   (json_int_t)options->max_running, "pp_size", 1);
     json_object_set_new(json, "disable_radix_cache",
                         json_boolean(options->engine.batch.cache_tokens == 0));
+    json_object_set_new(json, "enable_cache_report", json_boolean(!options->hides_cached_tokens));
     json_object_set_new(json, "start_time_ms", json_integer((json_int_t)worker->started_wall_ms));
     json_object_set_new(json, "generation", json_integer((json_int_t)worker->generation));
     if (options->role == MOCK_PREFILL) {

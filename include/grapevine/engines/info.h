@@ -63,6 +63,7 @@ struct gv_engine_info {
     enum gv_tier farthest;   /* the last tier of the KV cache that it is known to have */
     bool has_connector_hits; /* it has taken prefixes from a store, or from a prefill engine */
     bool is_cache_off;       /* prefix caching is disabled */
+    bool reports_cached;     /* it says that its answers count cached tokens, if there are any */
     uint16_t bootstrap_port; /* where a prefill engine hands over KV caches; 0: unknown */
     bool has_full_attention; /* no layer has a sliding window or a recurrent state */
     uint16_t block_tokens;   /* of a block of the KV cache; 0: unknown */

@@ -54,13 +54,17 @@ static void report_no_cache(struct gv_exam *exam, const char *detail)
 static void judge_misses(struct gv_exam *exam)
 {
     bool says_it_caches = exam->info.block_tokens > 0;
-    bool is_counted = exam->generation.usage.found[GV_USAGE_CACHED];
+    /* SGLang leaves a count of 0 out. */
+    bool is_counted = exam->generation.usage.found[GV_USAGE_CACHED] || exam->info.reports_cached;
     gv_exam_record(exam, "cached_tokens", is_counted);
     if (!is_counted) {
         if (says_it_caches) {
             gv_exam_record(exam, "prefix_cache", true);
         }
         gv_exam_report(exam, GV_DOCTOR_NO_CACHED_TOKENS, &exam->engine->flags.cached_tokens, "");
+    } else if (exam->is_full) {
+        gv_exam_report(exam, GV_DOCTOR_UNTRIED, NULL,
+                       "a repeated prompt had no hit, but other requests may have evicted it");
     } else if (says_it_caches) {
         gv_exam_report(exam, GV_DOCTOR_UNCERTAIN, NULL,
                        "it says that prefix caching is on, but a repeated prompt had no hit; its "

@@ -85,6 +85,7 @@ struct gv_exam {
     uint32_t nonce;          /* begins every prompt; a new one makes a prompt that is not cached */
     gv_exam_step_fn on_tick; /* set by a step that waits; called once, at the next tick */
     uint64_t wait_until_ms;
+    bool is_full; /* by its load, other requests may evict a prompt at once */
     bool uses_client_key;
     bool is_done;
 };

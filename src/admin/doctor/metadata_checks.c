@@ -37,18 +37,10 @@ void gv_exam_read_models(struct gv_exam *exam)
     get(exam, "/v1/models", on_models);
 }
 
-/* ---- size and ranks ---- */
+/* ---- ranks and sleep ---- */
 
 static void judge_metadata(struct gv_exam *exam)
 {
-    const struct gv_engine_flag *flag = &exam->engine->flags.size;
-    /* Without a flag that could have changed, the size that the node knows still holds. */
-    bool has_size = exam->info.capacity_tokens > 0 ||
-                    (flag->name == NULL && exam->own.worker->capacity_tokens > 0);
-    gv_exam_record(exam, "size", has_size);
-    if (!has_size) {
-        gv_exam_report(exam, GV_DOCTOR_NO_SIZE, flag, "");
-    }
     if (exam->info.dp_size > 1 && exam->own.uri.dp_rank < 0) {
         char detail[32];
         (void)snprintf(detail, sizeof detail, "%u ranks", (unsigned)exam->info.dp_size);
@@ -83,14 +75,49 @@ void gv_exam_check_metadata(struct gv_exam *exam)
     judge_metadata(exam);
 }
 
-/* ---- load ---- */
+/* ---- load and size ---- */
+
+static void judge_reports(struct gv_exam *exam, bool has_load)
+{
+    const struct gv_engine_flag *flag = &exam->engine->flags.size;
+    /* Without a flag that could have changed, the size that the node knows still holds. */
+    bool has_size = exam->info.capacity_tokens > 0 ||
+                    (flag->name == NULL && exam->own.worker->capacity_tokens > 0);
+    gv_exam_record(exam, "size", has_size);
+    if (!has_size) {
+        gv_exam_report(exam, GV_DOCTOR_NO_SIZE, flag, "");
+    }
+    if (exam->shared->node->config->load_monitor_interval_ms > 0) {
+        gv_exam_record(exam, "load", has_load);
+        if (!has_load) {
+            gv_exam_report(exam, GV_DOCTOR_NO_LOAD, &exam->engine->flags.load, "");
+        }
+    }
+    gv_exam_next(exam);
+}
+
+/* An engine without blocks has slots, each of which holds the longest prompt. */
+static bool is_full(const struct gv_engine_info *info, const struct gv_engine_load *load)
+{
+    uint64_t taken_tokens = (uint64_t)load->running * info->prompt_max_tokens;
+    return load->waiting > 0 ||
+           (info->block_tokens == 0 && taken_tokens > 0 && taken_tokens >= info->capacity_tokens);
+}
 
 static void on_load(struct gv_exam *exam, const struct gv_http_call_response *response)
 {
     struct gv_engine_load loads[GV_ENGINE_RANKS_MAX];
-    if (response->status == 200 &&
-        exam->engine->loads[exam->count].read(response->body, loads) > 0) {
-        gv_exam_record(exam, "load", true);
+    uint16_t status = response->status;
+    if (status == 200 && exam->engine->loads[exam->count].read(response->body, loads) > 0) {
+        exam->is_full = is_full(&exam->info, &loads[0]);
+        judge_reports(exam, true);
+    } else if ((status == 403 || status == 404) && exam->engine->flags.load.must_be_absent) {
+        /* That flag only empties the answer, so it is not the cause. */
+        char detail[GV_EXAM_DETAIL_BYTES];
+        gv_exam_describe(&exam->own, response, detail);
+        gv_exam_record(exam, "size", false);
+        gv_exam_record(exam, "load", false);
+        gv_exam_report(exam, GV_DOCTOR_NO_METRICS, NULL, detail);
         gv_exam_next(exam);
     } else if (!has_failed(exam, response)) {
         exam->count += 1;
@@ -100,13 +127,9 @@ static void on_load(struct gv_exam *exam, const struct gv_http_call_response *re
 
 void gv_exam_check_load(struct gv_exam *exam)
 {
-    if (exam->shared->node->config->load_monitor_interval_ms == 0) {
-        gv_exam_next(exam);
-    } else if (exam->count < GV_ENGINE_LOADS_MAX && exam->engine->loads[exam->count].path != NULL) {
+    if (exam->count < GV_ENGINE_LOADS_MAX && exam->engine->loads[exam->count].path != NULL) {
         get(exam, exam->engine->loads[exam->count].path, on_load);
     } else {
-        gv_exam_record(exam, "load", false);
-        gv_exam_report(exam, GV_DOCTOR_NO_LOAD, &exam->engine->flags.load, "");
-        gv_exam_next(exam);
+        judge_reports(exam, false);
     }
 }

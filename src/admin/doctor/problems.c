@@ -55,6 +55,10 @@ static const struct row {
         {.check = "load",
          .problem = "The engine does not report its load.",
          .lost = "Nodes see neither its queue nor the requests that reach it by other ways."},
+    [GV_DOCTOR_NO_METRICS] = {.check = "load",
+                              .problem = "The engine's metrics cannot be reached.",
+                              .lost = "Nodes know neither its load nor the size of its KV cache.",
+                              .remedy = "Let the proxy in front of the engine pass /metrics."},
     [GV_DOCTOR_RANKS] =
         {.check = "ranks",
          .problem = "The engine has data-parallel ranks, but is used as one worker.",

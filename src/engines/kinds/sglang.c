@@ -178,6 +178,7 @@ bool gv_sglang_read_server_info(struct gv_engine_info *info, struct gv_slice bod
         uint64_t page_size = gv_json_uint(json, "page_size");
         info->block_tokens = page_size <= UINT16_MAX ? (uint16_t)page_size : 0;
         info->is_cache_off = json_is_true(json_object_get(json, "disable_radix_cache"));
+        info->reports_cached = json_is_true(json_object_get(json, "enable_cache_report"));
         uint64_t port = gv_json_uint(json, "disaggregation_bootstrap_port");
         info->bootstrap_port = port <= UINT16_MAX ? (uint16_t)port : 0;
         info->has_full_attention = has_full_attention(json);

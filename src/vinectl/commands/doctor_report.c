@@ -2,12 +2,14 @@
 #include "vinectl/commands/doctor_report.h"
 
 #include "vinectl/overview.h"
+#include "vinectl/terminal.h"
 #include "vinectl/visible.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#define SHOWN_MAX 5 /* subjects of a finding without -o wide, and nodes of a subject */
+#define SHOWN_MAX     5 /* subjects of a finding without -o wide, and nodes of a subject */
+#define LABEL_COLUMNS 8u
 
 void doctor_report_init(struct doctor_report *report)
 {
@@ -74,7 +76,9 @@ static void add_row(struct table *table, const json_t *engines)
         }
     }
     char *text = join_texts(apis, json_array_size(apis));
-    table_text(table, text);
+    json_t *cell = json_sprintf("continued in %s", text);
+    table_text(table, text[0] != '\0' ? json_string_value(cell) : "");
+    json_decref(cell);
     free(text);
     json_decref(apis);
 }
@@ -82,10 +86,10 @@ static void add_row(struct table *table, const json_t *engines)
 /* Engines share a row if they differ in nothing but their URL. */
 static void print_engines(const struct context *context, const json_t *engines)
 {
-    static const char *const names[] = {"KIND",     "POOL",      "MODEL", "#ENGINES", "KEY",
-                                        "CACHE",    "USAGE",     "SIZE",  "LOAD",     "EVENTS",
-                                        "HANDOVER", "CONTINUES", NULL};
-    static const char *const optional[] = {"HANDOVER", "POOL", "KEY", "LOAD", NULL};
+    static const char *const names[] = {"KIND",     "POOL",     "MODEL", "#ENGINES", "KEY",
+                                        "CACHE",    "USAGE",    "SIZE",  "LOAD",     "EVENTS",
+                                        "HANDOVER", ">STREAMS", NULL};
+    static const char *const optional[] = {"POOL", "HANDOVER", "KEY", "LOAD", "SIZE", NULL};
     json_t *groups = json_object();
     for (size_t i = 0; i < json_array_size(engines); i++) {
         json_t *engine = json_copy(json_array_get(engines, i));
@@ -112,13 +116,28 @@ static void print_engines(const struct context *context, const json_t *engines)
 
 /* ---- findings ---- */
 
+/* On a terminal, `text` wraps beside its label. Nothing is printed for "". */
+static void print_labelled(const char *label, const char *text)
+{
+    size_t width = terminal_width() > LABEL_COLUMNS ? terminal_width() - LABEL_COLUMNS : 0;
+    char *shown = visible_text(text, GV_ENCODING_LINE);
+    for (const char *rest = shown; *rest != '\0'; rest += strspn(rest, " ")) {
+        size_t len = terminal_line_bytes(rest, width);
+        printf("%-*s%.*s\n", (int)LABEL_COLUMNS, rest == shown ? label : "", (int)len, rest);
+        rest += len;
+    }
+    free(shown);
+}
+
 static void print_place(const json_t *place)
 {
     const char *detail = text_of(place, "detail");
     char *nodes = join_texts(json_object_get(place, "nodes"), SHOWN_MAX);
-    print_line(stdout, "  at:   %s%s%s%s%s", text_of(place, "subject"),
-               nodes[0] != '\0' ? ", seen from " : "", nodes, detail[0] != '\0' ? ": " : "",
-               detail);
+    json_t *line = json_sprintf("%s%s%s%s%s", text_of(place, "subject"),
+                                nodes[0] != '\0' ? ", seen from " : "", nodes,
+                                detail[0] != '\0' ? ": " : "", detail);
+    print_labelled("  at:", line != NULL ? json_string_value(line) : "");
+    json_decref(line);
     free(nodes);
 }
 
@@ -136,12 +155,8 @@ static void print_findings(const struct context *context, const json_t *findings
         if (shown_count < count) {
             print_line(stdout, "        and %zu more, which -o wide lists", count - shown_count);
         }
-        if (text_of(finding, "lost")[0] != '\0') {
-            print_line(stdout, "  lost: %s", text_of(finding, "lost"));
-        }
-        if (text_of(finding, "remedy")[0] != '\0') {
-            print_line(stdout, "  do:   %s", text_of(finding, "remedy"));
-        }
+        print_labelled("  lost:", text_of(finding, "lost"));
+        print_labelled("  do:", text_of(finding, "remedy"));
         putchar('\n');
     }
 }
