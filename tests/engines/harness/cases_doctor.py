@@ -167,6 +167,17 @@ def names_a_wrong_protocol(fleet: Fleet) -> str:
     return check_pair(fleet, [*options, "vllm-store"], [*options, "vllm"], "--pd-protocol")
 
 
+def names_ranks(fleet: Fleet) -> str:
+    """The repeated prompt must reach the same rank, or its miss would be reported too."""
+    options = [*as_workers(fleet.engines), *NO_EVENTS]
+    with mesh(fleet.setup, options) as (router,):
+        expect_named(doctor(fleet, router), {fleet.engines[0].url: {"--dp-aware"}})
+    with mesh(fleet.setup, [*options, "--dp-aware"]) as (router,):
+        wait_for_workers(router)
+        expect_named(doctor(fleet, router), {})
+    return "--dp-aware"
+
+
 def cases(kind: str) -> list[Case]:
     checks = (names_each_missing_flag, names_the_key, names_no_flag_of_a_hung_engine)
     return [Case(f"{kind}_doctor_{check.__name__}", check) for check in checks]
@@ -176,6 +187,7 @@ GROUPS = [
     Group(cases("vllm"), three_vllm),
     Group(cases("sglang"), three_sglang),
     Group(cases("llama"), three_llama),
+    Group([Case("vllm_ranks_doctor_names_dp_aware", names_ranks)], cases_vllm.ranks),
     Group([Case("sglang_pair_doctor_names_a_wrong_bootstrap_port", names_a_wrong_bootstrap_port)], fleets.sglang_pair),
     Group([Case("vllm_pair_doctor_names_a_wrong_protocol", names_a_wrong_protocol)], cases_vllm.pair),
 ]
