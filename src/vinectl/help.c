@@ -37,7 +37,7 @@ static const struct command commands[] = {
      "  SIZE, LOAD  the engine reports the size of its KV cache, and its load\n"
      "  EVENTS  its KV cache events arrive\n"
      "  HANDOVER  it works in a pair of prefill and decode\n"
-     "  CONTINUES  the APIs in which it continues a broken stream without starting again\n"
+     "  STREAMS  the APIs in which it continues a broken stream without starting again\n"
      "Exit: 1 with a finding; otherwise 4 when a node or an engine could not be tried. A note "
      "changes no exit code.\n",
      true, doctor_command},
