@@ -127,6 +127,8 @@ static void on_sweep(void *owner)
     uint64_t now_ms = gv_loop_now_ms(admin->loop);
     gv_admin_connection_sweep(&admin->main.connections, now_ms, GV_ADMIN_IDLE_MS);
     gv_admin_connection_sweep(&admin->probes.connections, now_ms, GV_ADMIN_IDLE_MS);
+    gv_http_client_sweep(admin->fan_outs.client);
+    gv_http_client_sweep(admin->fan_outs.node_client);
     gv_window_tick(&admin->window, admin->parts.shared->config->dashboard_window_ms, now_ms);
     gv_pressures_tick(&admin->pressures, &admin->parts);
     gv_recorder_tick(&admin->recorder, &admin->parts);

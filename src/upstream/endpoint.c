@@ -467,7 +467,7 @@ bool gv_endpoints_sweep(struct gv_endpoints *endpoints, const struct gv_registry
         if (endpoint == NULL || endpoint->idle_count == 0) {
             continue;
         }
-        bool is_removed = endpoint->provider == NULL &&
+        bool is_removed = view != NULL && endpoint->provider == NULL &&
                           gv_registry_find(view, gv_slice_text(endpoint->url)) == NULL;
         uint64_t idle_ms = is_removed ? 0 : endpoints->config->pool_idle_timeout_ms;
         left -= gv_connections_expire(endpoint, idle_ms, left);

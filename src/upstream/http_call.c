@@ -320,6 +320,11 @@ enum gv_err gv_http_client_open(struct gv_loop *loop, const struct gv_config *co
     return GV_OK;
 }
 
+void gv_http_client_sweep(struct gv_http_client *client)
+{
+    (void)gv_endpoints_sweep(client->endpoints, NULL);
+}
+
 static void on_endpoints_closed(void *owner)
 {
     gv_mem_free(GV_MEM_NET, owner);

@@ -153,7 +153,7 @@ void gv_endpoint_note_port(const struct gv_endpoint *endpoint, bool is_open);
 bool gv_endpoint_check_silence(const struct gv_endpoint *endpoint);
 
 /** Close connections that were idle for too long, and all idle ones of workers that are not in
- * `view`. Only a few at a time; false: more may be due. */
+ * `view`, which may be NULL. Only a few at a time; false: more may be due. */
 bool gv_endpoints_sweep(struct gv_endpoints *endpoints, const struct gv_registry_view *view);
 
 /** Idle connections over all endpoints. */

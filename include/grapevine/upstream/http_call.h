@@ -98,6 +98,9 @@ struct gv_http_client;
 GV_MUST_USE enum gv_err gv_http_client_open(struct gv_loop *loop, const struct gv_config *config,
                                             struct gv_tls *tls, struct gv_http_client **client);
 
+/** Close some connections that were idle for --pool-idle-timeout-secs. The client has a config. */
+void gv_http_client_sweep(struct gv_http_client *client);
+
 /** End every call without a callback. The loop frees the memory later. NULL is fine. */
 void gv_http_client_close(struct gv_http_client *client);
 
