@@ -1,9 +1,10 @@
-// Three nodes and their engines. Each keeps its ports and its files when it is started again.
+// Three nodes, their engines and a provider. Each keeps its ports and its files when it is started again.
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { freePort } from '../e2e/ports.js';
-import { ADMIN_KEY, WORKER_KEY, modelsOf, optionsOf, scriptOf } from './features.js';
+import { ADMIN_KEY, PROVIDER_KEY, WORKER_KEY, modelsOf, optionsOf, scriptOf } from './features.js';
 import { PATIENCE_MS, Run, eventually, follow } from './programs.js';
+import { Provider } from './provider.js';
 
 const HOST = '127.0.0.1';
 
@@ -71,7 +72,7 @@ class Node {
   async start() {
     const { access_log: accessLog } = this.configure(this.runs.length + 1);
     const run = await Run.start(this.cluster.program, ['--config', `${this.path}.yaml`], `${this.path}.log`);
-    this.runs.push(Object.assign(run, { newAccessLines: follow(accessLog), bills: {} }));
+    this.runs.push(Object.assign(run, { newAccessLines: follow(accessLog), bills: {}, providerTokens: {} }));
     run.ended.then((end) => run.endedBy ?? this.cluster.onDeath(new Error(`${this.name} has ended with ${end}`)));
   }
 
@@ -103,20 +104,24 @@ export class Cluster {
         const own = { role, flags: [...common, ...timed, '--worker-api-key', WORKER_KEY, ...flags] };
         cluster.engines.push(Object.assign(await Engine.create(cluster, `${model}-${number}`, own), { model, kind }));
       }
+      if (model === 'cloud') cluster.provider = await Provider.create(await Engine.create(cluster, model, { flags: [...common, ...timed] }));
       cluster.references[model] =
         await Engine.create(cluster, `${model}-reference`, { flags: [...common, '--speed', '0'] });
     }
     writeFileSync(`${folder}/admin.key`, ADMIN_KEY, { mode: 0o600 });
+    writeFileSync(`${folder}/provider.key`, PROVIDER_KEY, { mode: 0o600 });
     // Only a file can list regular workers beside pairs.
     const workers = cluster.engines.map(({ url, role }) => ({ url, worker_type: role }));
     writeFileSync(`${folder}/workers.json`, JSON.stringify({ workers }));
-    cluster.options = { ...optionsOf(cluster.models, clients), discovery_file: `${folder}/workers.json` };
+    cluster.options = { ...optionsOf(cluster.models, clients), discovery_file: `${folder}/workers.json`,
+      provider: [`paid=${cluster.provider.url}/v1`], provider_api_key_file: [`paid=${folder}/provider.key`] };
     for (const name of ['node-a', 'node-b', 'node-c']) cluster.nodes.push(await Node.create(cluster, name));
     return cluster;
   }
 
   async start() {
-    await Promise.all([...this.engines, ...Object.values(this.references)].map((engine) => engine.start()));
+    const servers = [...this.engines, ...Object.values(this.references), this.provider.engine, this.provider];
+    await Promise.all(servers.map((server) => server.start()));
     await Promise.all(this.nodes.map((node) => node.start()));
   }
 

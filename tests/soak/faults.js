@@ -1,6 +1,7 @@
 // What goes wrong, and what operators do meanwhile. Each fault undoes itself before it returns.
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { VIEWS, view } from './checks/views.js';
 import { CHANGES, NAMES } from './features.js';
 import { eventually } from './programs.js';
 
@@ -59,6 +60,27 @@ const ofEngine = {
   }),
 };
 
+const inMode = async (provider, mode, ms) => {
+  provider.mode = mode;
+  await sleep(ms);
+  provider.mode = 'serves';
+};
+
+const ofProvider = {
+  'provider throttles': ({ provider }, random) => inMode(provider, 'throttles', random.between(500, 1500)),
+  async 'provider hangs'({ provider }, random) {
+    await inMode(provider, 'hangs', random.between(500, 3500));
+    provider.dropConnections();
+  },
+  'provider stalls in its answers': ({ provider }, random) => provider.engine.run.pause(random.between(200, 3500)),
+  async 'provider dies'({ provider }, random) {
+    await provider.stop();
+    await sleep(random.between(0, 1500));
+    await provider.start();
+  },
+  'provider is well': () => sleep(2000),
+};
+
 // The first node is never restarted, so that its memory can be compared from round to round.
 const restartNode = (signal, dueEnd) => async (cluster, random) => {
   const node = random.oneOf(cluster.nodes.slice(1));
@@ -101,11 +123,14 @@ const ofRules = {
   }),
 };
 
+const ofViews = Object.fromEntries(VIEWS.map((command) => [`vinectl ${command}`, (cluster) => view(cluster, command)]));
+
 // A lane is a list of faults that happen one after the other. Lanes run at the same time, so their faults overlap.
 export const lanesOf = (cluster) => {
   const lane = (faults, apply) => Object.entries(faults).map(([name, fault]) => ({ name, happen: apply(fault) }));
   const ofModel = (model) => lane(ofEngine, (fault) => (random) =>
     fault(random.oneOf(cluster.engines.filter((engine) => engine.model === model)), random, cluster));
   const ofCluster = (faults) => lane(faults, (fault) => (random) => fault(cluster, random));
-  return [...Object.keys(cluster.models).map(ofModel), ofCluster(ofNodes), ofCluster(ofRules)];
+  const models = new Set(cluster.engines.map(({ model }) => model));
+  return [...[...models].map(ofModel), ...[ofNodes, ofRules, ofProvider, ofViews].map(ofCluster)];
 };

@@ -2,13 +2,14 @@
 import { wordsOf } from './random.js';
 
 // For each model, its kind of engine and the flags of each engine. The engines of `small` have so little memory and so
-// few slots that requests wait in the nodes.
+// few slots that requests wait in the nodes. The nodes know no engine of `cloud`.
 export const modelsOf = (random) => {
   const pairKind = random.oneOf(['vllm', 'sglang']);
   const inPair = (role) => ({ role, flags: ['--role', role, '--pd-protocol', pairKind, '--pd-timeout-ms', '2000'] });
   const regular = (...flags) => ({ role: 'regular', flags });
   const small = regular('--capacity-tokens', '4096', '--max-running', '1', '--decode-ms', '8');
   return {
+    cloud: { kind: 'vllm', engines: [] },
     large: { kind: 'vllm', engines: [regular(), regular(), regular()] },
     small: { kind: 'sglang', engines: [small, small] },
     native: { kind: 'sglang', engines: [regular(), regular()] },
@@ -36,27 +37,39 @@ export const scriptOf = (random, hasNewlines = random.chance(0.5)) => ({
   }),
 });
 
-// The names that clients ask for, and the models that may answer. Faults change the rule of `moving`.
+// The names that clients ask for, and the models that may answer. Faults change the rule of `moving`. `cloud` is the
+// provider's model.
 export const NAMES = {
   large: { weight: 4, models: ['large'] },
-  small: { weight: 2, models: ['small', 'large'] },
-  native: { weight: 2, models: ['native'] },
+  small: { weight: 2, models: ['small', 'cloud', 'large'] },
+  native: { weight: 2, models: ['native', 'cloud'] },
   paired: { weight: 3, models: ['paired'] },
   alias: { weight: 2, models: ['large'] },
   split: { weight: 2, models: ['large', 'paired'] },
-  absent: { weight: 1, models: ['large'] },
-  moving: { weight: 2, models: ['large', 'small', 'paired'] },
+  absent: { weight: 1, models: ['cloud', 'large'] },
+  moving: { weight: 2, models: ['large', 'small', 'paired', 'cloud'] },
+  cloud: { weight: 1, models: ['cloud'] },
+  hybrid: { weight: 3, models: ['large', 'cloud'] },
 };
 
-// `isLimited`: its limit is so low that it may be refused. `guest` has a key, but is no tenant.
+// `isLimited`: its limit is so low that it may be refused. `guest` has a key, but is no tenant. `mayLeave`: it is
+// given the provider's model by name, though a reload takes that from `thrifty`. `barred`: the engines' models that are
+// not in its list.
 export const CALLERS = {
-  acme: { weight: 5, key: 'key-of-acme', tenant: 'acme' },
+  acme: { weight: 5, key: 'key-of-acme', tenant: 'acme', mayLeave: true },
   beta: { weight: 3, key: 'key-of-beta', tenant: 'beta' },
-  thrifty: { weight: 1, key: 'key-of-thrifty', tenant: 'thrifty', isLimited: true },
+  thrifty: { weight: 1, key: 'key-of-thrifty', tenant: 'thrifty', isLimited: true, mayLeave: true },
+  narrow: { weight: 1, key: 'key-of-narrow', tenant: 'narrow', barred: ['native', 'paired'] },
   guest: { weight: 2, key: 'key-of-guest', tenant: '' },
 };
+const LISTS = ['acme=*,cloud', 'beta=*,clo*', '*=large,small,absent,cloud'];
+export const mayUse = (caller, model) => (model === 'cloud' ? CALLERS[caller].mayLeave : !CALLERS[caller].barred?.includes(model));
+export const PRIVATE_WORD = 'zzq'; // begins every prompt and message of a caller that may not leave
+export const PROVIDER_KEY = 'secret-of-the-provider';
 export const ADMIN_KEY = 'key-of-the-operator';
 export const WORKER_KEY = 'key-of-the-engines';
+
+const HYBRID = ['hybrid=large:1', 'hybrid=cloud:3'];
 
 // The options that all nodes share. Times are short, so that faults of a few seconds reach them.
 export const optionsOf = (models, clientCount) => ({
@@ -65,8 +78,8 @@ export const optionsOf = (models, clientCount) => ({
   pd_protocol: models.paired.kind,
 
   model_alias: ['alias=large', 'moving=large'],
-  model_split: ['split=large:60', 'split=paired:40'],
-  model_fallback: ['small=large', 'absent=large'],
+  model_split: ['split=large:60', 'split=paired:40', ...HYBRID],
+  model_fallback: ['small=cloud', 'small=large', 'native=cloud', 'absent=cloud', 'absent=large'],
   model_fallback_wait_secs: 1,
   known_model: ['absent'],
 
@@ -77,6 +90,12 @@ export const optionsOf = (models, clientCount) => ({
   tenant_rate_limit: ['thrifty=5'],
   tenant_cache_salt: true,
   tenant_weight: ['acme=3'],
+  tenant_models: [...LISTS, 'thrifty=*,cloud'],
+
+  provider_api: ['paid=openai', 'paid=anthropic'],
+  provider_model: ['cloud=paid:cloud'],
+  provider_token_limit: ['paid=1000000000'],
+  provider_daily_token_limit: ['paid=1000000000000'],
 
   max_concurrent_requests: Math.ceil(clientCount / 2),
   queue_size: Math.ceil(clientCount / 4),
@@ -97,9 +116,12 @@ export const CHANGES = [
   { policy: 'cache_aware' },
   { policy: 'power_of_two' },
   { max_concurrent_requests: 8 },
-  { model_split: ['split=large:10', 'split=paired:90'] },
+  { model_split: ['split=large:10', 'split=paired:90', ...HYBRID] },
   { model_alias: ['alias=large', 'moving=small'] },
   { tenant_token_limit: ['*=1000000000', 'thrifty=20000'] },
   { tenant_cache_salt: false },
   { stream_usage: 'all' },
+  { tenant_models: [...LISTS, 'thrifty=*'] },
+  { provider_token_limit: ['paid=20000'] },
+  { provider_daily_token_limit: ['paid=50000'] },
 ];

@@ -2,7 +2,7 @@
 import { deflateSync, gzipSync } from 'node:zlib';
 import { PATHS, question, saidIn } from '../e2e/turns.js';
 import { MANNERS, PROTOCOLS } from './clients.js';
-import { CALLERS, NAMES, TURN_COUNT } from './features.js';
+import { CALLERS, NAMES, PRIVATE_WORD, TURN_COUNT, mayUse } from './features.js';
 import { randomOf, wordsOf } from './random.js';
 
 const CONVERSATION_COUNT = 200; // few enough that they return, and find their histories cached
@@ -59,7 +59,7 @@ export const APIS = {
   embeddings: {
     weight: 1,
     path: '/v1/embeddings',
-    names: ['large', 'small', 'alias'],
+    names: ['large', 'small', 'alias', 'hybrid'],
     bodyOf: (random) => ({ input: Array.from({ length: random.between(1, 3) }, () => promptOf(random)) }),
   },
 };
@@ -91,6 +91,13 @@ const MISTAKES = {
   json: { weight: 1, code: 'invalid_json', make(request) { request.text = request.text.slice(0, -1); } },
 };
 
+// A copy of `value` in which every prompt and message begins with the private word.
+const markedPrivate = (value, name) => {
+  if (Array.isArray(value)) return value.map((item) => markedPrivate(item, name));
+  if (typeof value === 'object') return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, markedPrivate(item, key)]));
+  return ['content', 'prompt', 'text', 'input'].includes(name) ? `${PRIVATE_WORD} ${value}` : value;
+};
+
 // The request with this number. `fixed` replaces what would be drawn.
 export const requestOf = (seed, number, fixed = {}) => {
   const random = randomOf(seed, 'request', number);
@@ -110,16 +117,18 @@ export const requestOf = (seed, number, fixed = {}) => {
   request.name ??= names ? random.oneOf(names) : random.nameIn(NAMES);
   request.path = path;
   request.body = { ...bodyOf(random, seed), model: request.name };
+  if (!CALLERS[request.caller].mayLeave) request.body = markedPrivate(request.body);
   request.text = (random.chance(0.005) ? ' '.repeat(LARGE_BODY_BYTES) : '') + JSON.stringify(request.body);
   request.headers = {
     'authorization': `Bearer ${CALLERS[request.caller].key}`,
+    'accept': `*/*; request=${request.id}`, // a provider gets this header, but not the id's own
     'content-type': 'application/json',
     'x-request-id': request.id,
     'x-smg-priority': random.oneOf(['interactive', 'default', 'default', 'bulk']),
     ...(request.mayWaitBriefly && { 'x-llm-d-inference-ttl': '200ms' }),
     ...(request.coding !== 'identity' && { 'content-encoding': request.coding }),
   };
-  request.dueCode = MISTAKES[request.mistake].code;
+  request.dueCode = MISTAKES[request.mistake].code ?? (mayUse(request.caller, request.name) ? undefined : 'model_not_found');
   MISTAKES[request.mistake].make(request);
   request.bytes = CODINGS[request.coding].pack(Buffer.from(request.text));
   return request;

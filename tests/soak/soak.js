@@ -6,7 +6,9 @@ import { checkLine, needsLine } from './checks/access.js';
 import { judgeAnswer } from './checks/answers.js';
 import { addToBills, checkBill, checkTallies } from './checks/bills.js';
 import { featuresOf, unseenOf } from './checks/coverage.js';
+import { addToDailyCount, checkArrivals, checkDailyCount, checkNodeLog } from './checks/egress.js';
 import { checkAgreement, checkGauges, checkMemory, checkSanitizers, checkWorkers, memoryOf } from './checks/rest.js';
+import { checkViews } from './checks/views.js';
 import { Connections, send } from './clients.js';
 import { Cluster } from './cluster.js';
 import { lanesOf, reload, repeatLostUndrains } from './faults.js';
@@ -54,7 +56,7 @@ export class Soak {
   async exchange(fixed, node) {
     const request = requestOf(this.seed, ++this.requestCount, fixed);
     node ??= request.random.shuffled(this.cluster.nodes).find(({ run }) => !run.endedBy);
-    const exchange = { request, node: node.name, run: node.run, sentAt: new Date(), lines: [], jobs: [] };
+    const exchange = { request, node: node.name, run: node.run, sentAt: new Date(), lines: [], jobs: [], atProvider: [] };
     this.exchanges.set(request.id, exchange);
     exchange.result = await send(this.connections, node.url, request);
     exchange.verdict = await this.check('answers', () => judgeAnswer(this, request, exchange.result, exchange.run), exchange);
@@ -111,7 +113,7 @@ export class Soak {
         else if (line.prompt_tokens > 0 || /^s\d+n\d+$/.test(line.request_id)) this.findings.push({ check: 'access', message: `a line has no request: ${JSON.stringify(line)}` });
       }
     }
-    for (const { name: engine, role, newLedgerLines } of this.cluster.engines) {
+    for (const { name: engine, role, newLedgerLines } of [...this.cluster.engines, this.cluster.provider.engine]) {
       for (const line of newLedgerLines()) {
         // A node adds a dash and the number of its attempt to the id.
         const jobs = this.exchanges.get(line.request_id.split('-')[0])?.jobs;
@@ -128,15 +130,19 @@ export class Soak {
       this.readLogs();
       assert.ok(exchanges.every((exchange) => exchange.lines.length > 0 || !needsLine(exchange)));
     }, this.options.patienceMs).catch(() => {}); // checkLine() names the requests
+    await this.check('egress', () => checkArrivals(this));
     for (const exchange of exchanges) {
       await this.check('access', () => checkLine(exchange), exchange);
       await this.check('bills', () => checkBill(this, exchange), exchange);
+      addToDailyCount(exchange);
       featuresOf(exchange).forEach((name) => this.count('features', name));
       if (exchange.isFaulty) this.keep(exchange);
     }
     for (const node of this.cluster.nodes) {
       await this.checkSoon('bills', () => { this.readLogs(); return checkTallies(node); });
+      await this.check('egress', () => checkNodeLog(node));
     }
+    await this.checkSoon('bills', () => checkDailyCount(this.cluster));
     this.exchanges.clear();
   }
 
@@ -151,6 +157,7 @@ export class Soak {
     await reload(cluster, {});
     await repeatLostUndrains(cluster);
     await this.checkRecovery();
+    await this.checkSoon('views', () => checkViews(cluster));
     this.connections.close();
     for (const node of cluster.nodes) await this.checkSoon('gauges', () => checkGauges(node));
     await this.checkLogs();

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import { copyOf, essenceOf, isError } from '../../e2e/turns.js';
 import { send } from '../clients.js';
-import { CALLERS, NAMES } from '../features.js';
+import { CALLERS, NAMES, mayUse } from '../features.js';
 import { APIS } from '../requests.js';
 
 const manual = (page) => readFileSync(new URL(`../../../docs/${page}`, import.meta.url), 'utf8');
@@ -14,7 +14,12 @@ const CUT_REASONS = rowsOf('continuation.md', /^\| (`.*`) \|/gm).flatMap(([names
 
 // Of the documented errors, those for which the soak gives cause, and which requests may get them.
 const always = () => true;
+const mayNeedProvider = ({ caller, name }) => mayUse(caller, 'cloud') && NAMES[name].models.includes('cloud');
 const CAUSES = {
+  // A rule can lead `moving` to a model that only `acme` is sure to have, and a reload takes `cloud` from `thrifty`.
+  model_not_found: ({ caller, name }) => (name === 'moving' && caller !== 'acme') || (name === 'cloud' && caller === 'thrifty'),
+  provider_throttled: mayNeedProvider,
+  provider_limit_reached: mayNeedProvider,
   tenant_rate_limited: (request) => CALLERS[request.caller].isLimited,
   max_wait_exceeded: (request) => request.mayWaitBriefly,
   admission_queue_full: always,
@@ -77,6 +82,7 @@ const checkCode = (request, code) => {
 const judgeRefusal = (request, { status, headers, text }) => {
   const { error } = JSON.parse(text);
   const code = headers['x-smg-error-code'];
+  if (!code && status === 429 && mayNeedProvider(request)) return "provider's 429";
   if (!code) {
     assert.ok([500, 503].includes(status), `no engine had cause for ${status}`);
     return `engine's ${status}`;
@@ -167,7 +173,7 @@ export const judgeAnswer = async (soak, request, result, run) => {
   assert.ok(!request.dueCode, `it was answered, though ${request.dueCode} was due`);
   const { models } = NAMES[request.name];
   const model = modelIn(events) ?? models[0];
-  assert.ok(models.includes(model), `${request.name} was answered by ${model}`);
+  assert.ok(models.includes(model) && mayUse(request.caller, model), `${request.name} of ${request.caller} was answered by ${model}`);
   const reference = await referenceOf(soak, request, model);
   if (ending !== 'exact') checkBeginning(request, events, reference.events);
   const showsBreak = ending === 'exact' && checkWhole(events, reference);

@@ -1,6 +1,7 @@
 // A cluster that answered nothing but errors would pass most checks. So a soak goes on until each feature has been seen
 // to work.
 import { MANNERS, PROTOCOLS } from '../clients.js';
+import { CALLERS } from '../features.js';
 import { APIS, CODINGS } from '../requests.js';
 
 const isExact = ({ verdict }) => verdict?.ending === 'exact';
@@ -22,6 +23,12 @@ const FEATURES = {
   'alias': exactAnd(({ request }) => request.name === 'alias'),
   'split': exactAnd(({ request }, line) => request.name === 'split' && line.model === 'paired'),
   'fallback': exactAnd(({ request }) => request.name === 'absent'),
+  'provider': exactAnd((exchange, line) => line.model === 'cloud'),
+  'fallback to the provider': exactAnd(({ request }, line) => request.name === 'absent' && line.model === 'cloud'),
+  'fallback past the provider': exactAnd(({ request }) => request.name === 'absent' && !CALLERS[request.caller].mayLeave),
+  ...each(['throttles', 'hangs'], (mode) =>
+    [`served at home when the provider ${mode}`, exactAnd(({ atProvider }, line) => atProvider.includes(mode) && line.model !== 'cloud')]),
+  'hidden model': ({ request, verdict }) => request.mistake === 'none' && verdict?.ending === 'model_not_found',
   'waited for room': exactAnd((exchange, line) => line.queue_reason),
   'limited': ({ verdict }) => verdict?.ending === 'tenant_rate_limited',
   'billed': (exchange, line) => line.prompt_tokens > 0,
