@@ -11,7 +11,7 @@ static uint32_t hash_of(const struct gv_placement *placement, struct gv_slice te
 }
 
 void gv_prefill_causes_trace(const struct gv_request *request,
-                             const struct gv_queue_status *queue_status,
+
                              struct gv_reservation *reservation)
 {
     const struct gv_placement *placement = &request->proxy->placement;
@@ -22,7 +22,7 @@ void gv_prefill_causes_trace(const struct gv_request *request,
         .excluded_count = request->failures.excluded_count,
         .tenant = hash_of(placement, request->queueing.tenant, 2),
         .session = hash_of(placement, gv_caller_session(&request->client->head), 3),
-        .waits_since_ms = queue_status->since_ms,
+        .first_hold = request->placing.first_hold,
         .may_change_key = request->model_plans != NULL || plan->legs[0].pool != GV_POOL_REGULAR};
     gv_provenance_trace(placement, plan, &query, reservation);
 }

@@ -11,7 +11,7 @@
 /** The request has its workers, and its prompt is about to be recorded. `reservation` is that of
  * its first leg. */
 void gv_prefill_causes_trace(const struct gv_request *request,
-                             const struct gv_queue_status *queue_status,
+
                              struct gv_reservation *reservation);
 
 #define GV_RECOMPUTED_TEXT_BYTES 256 /* four causes, each with two numbers */

@@ -449,6 +449,7 @@ enum gv_problem gv_legs_choose(struct gv_request *request,
     *hold = (struct gv_hold){.reason = GV_HOLD_NONE};
     (void)gv_proxy_view(proxy); /* brings proxy->view up to date */
     enum gv_problem problem = pick_legs(request, &choice);
+    gv_provenance_note_hold(&proxy->placement, hold, &request->placing.first_hold);
     enum gv_err err = problem == GV_PROBLEM_NONE ? gv_sending_write(request) : GV_OK;
     if (err != GV_OK) {
         problem = err == GV_ENOMEM ? GV_PROBLEM_OVERLOADED : GV_PROBLEM_BAD_FIELD;
@@ -463,7 +464,7 @@ enum gv_problem gv_legs_choose(struct gv_request *request,
             continue;
         }
         if (i == 0) {
-            gv_prefill_causes_trace(request, queue_status, reservation);
+            gv_prefill_causes_trace(request, reservation);
         }
         record_leg(request, i, choice.workers[i]);
         gv_access_decision(plan->legs[i].pool, &reservation->decision);

@@ -278,6 +278,18 @@ static void trace_head(struct tracing *tracing)
     }
 }
 
+void gv_provenance_note_hold(const struct gv_placement *placement, const struct gv_hold *hold,
+                             enum gv_first_hold *first_hold)
+{
+    const struct gv_session_history *history = &hold->history;
+    if (hold->reason != GV_HOLD_NONE && *first_hold == GV_FIRST_HOLD_NONE) {
+        bool is_cached =
+            history->blocks > 0 && gv_eviction_distance(&history->recall) <=
+                                       gv_tries_worker_capacity(placement->tries, history->worker);
+        *first_hold = is_cached ? GV_FIRST_HOLD_CACHED : GV_FIRST_HOLD_UNCACHED;
+    }
+}
+
 void gv_provenance_trace(const struct gv_placement *placement, const struct gv_plan *plan,
                          const struct gv_provenance_query *query,
                          struct gv_reservation *reservation)
@@ -291,11 +303,7 @@ void gv_provenance_trace(const struct gv_placement *placement, const struct gv_p
                               .reservation = reservation,
                               .known_bytes = (uint32_t)reservation->decision.held_bytes,
                               .error_bytes = placement->block_bytes};
-    uint64_t since_ms = query->waits_since_ms;
-    uint64_t waited_ms =
-        since_ms > 0 && since_ms < reservation->wall_ms ? reservation->wall_ms - since_ms : 0;
-    reservation->provenance =
-        (struct gv_provenance){.waited_s = (uint32_t)((waited_ms + 500) / 1000)};
+    reservation->provenance = (struct gv_provenance){.first_hold = query->first_hold};
     if (tracing.sightings == NULL || !plan->records || leg->count < GV_SIGHTINGS_MIN_BLOCKS) {
         return;
     }

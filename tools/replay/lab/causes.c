@@ -127,7 +127,7 @@ void causes_on_submit(struct lab *lab, struct flight *flight)
 static void find_truth(const struct flight *flight, uint64_t truth[GV_PREFILL_CAUSE_COUNT])
 {
     const struct lab_whereabouts *where = &flight->whereabouts;
-    bool has_waited = flight->sent_us >= flight->arrived_us + 500000; /* routers round to seconds */
+    bool has_waited = flight->sent_us > flight->arrived_us;
     const struct {
         uint64_t end;
         enum gv_prefill_cause cause;

@@ -133,12 +133,13 @@ uint32_t routers_place(struct routed *routed, struct gv_queue_status queue_statu
     *reservation = (struct gv_reservation){.has_load = false}; /* its last router may have died */
     const struct gv_registry_view *view = gv_registry_acquire(placement->registry);
     struct gv_pick pick = gv_placement_pick(placement, view, &query, reservation);
+    gv_provenance_note_hold(placement, &reservation->decision.hold, &routed->first_hold);
     uint32_t engine = pick.result == GV_PICK_PLACED ? pick.worker->index : LAB_NONE;
     if (engine != LAB_NONE) {
         const struct gv_provenance_query past = {.view = view,
                                                  .excluded = query.excluded,
                                                  .excluded_count = query.excluded_count,
-                                                 .waits_since_ms = queue_status.since_ms};
+                                                 .first_hold = routed->first_hold};
         gv_provenance_trace(placement, &plan, &past, reservation);
         gv_placement_record(placement, &plan, pick.worker, query.routing_key, reservation);
         mark_load_changed(router, engine);
@@ -154,6 +155,7 @@ uint32_t routers_choose(void *state, const struct lab_query *query, uint64_t *by
 {
     struct routed *routed = routed_of(state, query->number);
     routed->query = *query;
+    routed->first_hold = GV_FIRST_HOLD_NONE;
     make_plan(routed);
     if (routed->grapevine->context.options->overflow.after_ms > 0) {
         routers_locate_session(routed);

@@ -35,11 +35,15 @@ struct gv_provenance_query {
     const struct gv_registry_view *view; /* borrowed, as the next */
     const uint32_t *excluded;            /* workers or engines that have failed the request */
     uint32_t excluded_count;
-    uint32_t tenant;         /* a hash; sessions of different tenants are never taken for one */
-    uint32_t session;        /* a hash of its session headers; 0: it has none */
-    uint64_t waits_since_ms; /* gv_queue_status.since_ms */
-    bool may_change_key;     /* the router, and not only the client, chooses its model or pool */
+    uint32_t tenant;  /* a hash; sessions of different tenants are never taken for one */
+    uint32_t session; /* a hash of its session headers; 0: it has none */
+    enum gv_first_hold first_hold;
+    bool may_change_key; /* the router, and not only the client, chooses its model or pool */
 };
+
+/** Call this after each pick, with what admission has decided. It sets `*first_hold` once. */
+void gv_provenance_note_hold(const struct gv_placement *placement, const struct gv_hold *hold,
+                             enum gv_first_hold *first_hold);
 
 /** Set reservation->provenance of the first leg, after gv_placement_pick() and before
  * gv_placement_record(). */

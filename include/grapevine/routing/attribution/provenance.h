@@ -49,12 +49,19 @@ struct gv_stretch {
     float distance; /* if it was evicted: its LRU stack distance, as a multiple of the cache */
 };
 
+/* Was the history of a request cached when admission first held it? */
+enum gv_first_hold {
+    GV_FIRST_HOLD_NONE = 0,
+    GV_FIRST_HOLD_CACHED,
+    GV_FIRST_HOLD_UNCACHED
+};
+
 /* The past of a prompt, as it was known just before the prompt was recorded. */
 struct gv_provenance {
     struct gv_stretch seen;    /* some worker was given this, but the chosen one does not hold it */
     struct gv_stretch changed; /* the session has sent this before, with another prefix */
-    uint32_t waited_s;         /* in the cluster's queue */
-    struct gv_marks marks;     /* to be published with the prompt */
+    enum gv_first_hold first_hold;
+    struct gv_marks marks; /* to be published with the prompt */
 };
 
 #endif
