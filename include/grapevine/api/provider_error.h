@@ -1,7 +1,7 @@
 /*
  * provider_error.h - what an error of a provider says about further requests.
  *
- * The status does not tell. A used-up quota comes with 400, 402 or 429, and a 429 may concern only
+ * The status does not tell. A lack of credit comes with 400, 402 or 429, and a 429 may concern only
  * one request that is larger than the limit of a whole minute. Pure.
  */
 #ifndef GV_API_PROVIDER_ERROR_H
@@ -11,9 +11,9 @@
 
 enum gv_provider_error {
     GV_PROVIDER_ERROR_OTHER = 0, /* it concerns only this request */
-    GV_PROVIDER_ERROR_TOO_LONG,  /* so does this, and the request will never fit */
+    GV_PROVIDER_ERROR_TOO_LONG,  /* the request exceeds the model's context */
     GV_PROVIDER_ERROR_THROTTLED,
-    GV_PROVIDER_ERROR_QUOTA,
+    GV_PROVIDER_ERROR_NO_CREDIT,
     GV_PROVIDER_ERROR_REFUSED /* the key or the model is not known there */
 };
 

@@ -201,7 +201,7 @@
       "Retry after `Retry-After`. Raise the limit at the provider, or add a --model-fallback.")    \
     X(PROVIDER_REFUSED, 502, "server_error", "provider_refused",                                   \
       "the provider of this model does not serve the router's account",                            \
-      "The provider refuses the node's key, does not know the model, or says that the quota is "   \
+      "The provider refuses the node's key, does not know the model, or says that the credit is "  \
       "used up.",                                                                                  \
       "Check --provider-api-key-file, --provider-model and the account's credit.")                 \
     X(UPSTREAM_KEY, 502, "server_error", "upstream_key_refused",                                   \

@@ -16,7 +16,7 @@ static struct state state_of(const struct gv_proxy_shared *shared,
     static const char *const advice[GV_PAUSE_COUNT] = {
         [GV_PAUSE_NONE] = "",
         [GV_PAUSE_THROTTLED] = "the provider has asked for a pause; raise the rate limit there",
-        [GV_PAUSE_QUOTA] = "the account's quota is used up; add credit or raise its budget",
+        [GV_PAUSE_NO_CREDIT] = "the account's credit is used up; add more or raise its budget",
         [GV_PAUSE_REFUSED] = "the provider does not know the key or the model; check "
                              "--provider-api-key-file and --provider-model"};
     uint32_t index = model->worker.index;
@@ -32,6 +32,11 @@ static struct state state_of(const struct gv_proxy_shared *shared,
         !gv_breakers_can_admit(shared->breakers, index, gv_clock_us() / 1000)) {
         return (struct state){"failing", "its breaker is open; see exchange.leg_failed in the log"};
     }
+    if (pause == GV_PAUSE_NONE &&
+        gv_provider_condition(model, 0).wait_ms == GV_PROVIDER_PAUSE_MAX_MS) {
+        return (struct state){"failing", "the cluster has no ready engine for this model, or an "
+                                         "hour's wait; check the name in --provider-model"};
+    }
     return (struct state){gv_provider_pause_name(pause), advice[pause]};
 }
 
@@ -44,7 +49,7 @@ static json_t *describe_model(const struct gv_proxy_shared *shared,
     struct state state = state_of(shared, view, model, condition.pause);
     struct gv_load load = gv_load_get(shared->load, model->worker.index);
     uint64_t pause_ms = condition.pause != GV_PAUSE_NONE ? condition.resumes_at_ms - wall_ms : 0;
-    json_t *wait = condition.told_at_ms > 0
+    json_t *wait = condition.reported_at_ms > 0
                        ? json_real((double)gv_provider_wait_ms(model, wall_ms) / 1000)
                        : json_null();
     return json_pack("{s:s, s:s, s:s, s:s, s:f, s:o, s:I}", "name", model->name, "remote_name",

@@ -41,10 +41,10 @@ static void check_providers(const struct gv_providers *providers, json_t *findin
     for (uint32_t i = 0; i < gv_providers_model_count(providers); i++) {
         const struct gv_provider_model *model = providers->models[i];
         enum gv_provider_pause pause = gv_provider_condition(model, gv_clock_wall_ms()).pause;
-        if (pause == GV_PAUSE_QUOTA || pause == GV_PAUSE_REFUSED) {
+        if (pause == GV_PAUSE_NO_CREDIT || pause == GV_PAUSE_REFUSED) {
             add(findings, GV_DOCTOR_PROVIDER, model->name,
-                pause == GV_PAUSE_QUOTA ? "the credit is used up"
-                                        : "it refuses the key or the model");
+                pause == GV_PAUSE_NO_CREDIT ? "the credit is used up"
+                                            : "it refuses the key or the model");
         }
     }
 }

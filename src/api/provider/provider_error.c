@@ -14,27 +14,27 @@ static const struct row {
     const char *words;
 } rows[] = {
     /* OpenAI and Azure */
-    {429, GV_PROVIDER_ERROR_QUOTA, NULL, "insufficient_quota"},
-    {429, GV_PROVIDER_ERROR_QUOTA, NULL, "credit_balance_exhausted"},
-    {429, GV_PROVIDER_ERROR_QUOTA, NULL, "usage_limit_exceeded"},
-    {429, GV_PROVIDER_ERROR_TOO_LONG, NULL, "Request too large"},
+    {429, GV_PROVIDER_ERROR_NO_CREDIT, NULL, "insufficient_quota"},
+    {429, GV_PROVIDER_ERROR_NO_CREDIT, NULL, "credit_balance_exhausted"},
+    {429, GV_PROVIDER_ERROR_NO_CREDIT, NULL, "usage_limit_exceeded"},
+    {429, GV_PROVIDER_ERROR_OTHER, NULL, "Request too large"},
     {400, GV_PROVIDER_ERROR_TOO_LONG, NULL, "context_length_exceeded"},
     {404, GV_PROVIDER_ERROR_REFUSED, "code", "\"model_not_found"},
     {404, GV_PROVIDER_ERROR_REFUSED, "code", "\"DeploymentNotFound"},
     /* Anthropic */
-    {429, GV_PROVIDER_ERROR_QUOTA, NULL, "spend_limit"},
-    {400, GV_PROVIDER_ERROR_QUOTA, "message", "\"You have reached your specified"},
-    {400, GV_PROVIDER_ERROR_QUOTA, "message", "\"Your credit balance is too low"},
+    {429, GV_PROVIDER_ERROR_NO_CREDIT, NULL, "spend_limit"},
+    {400, GV_PROVIDER_ERROR_NO_CREDIT, "message", "\"You have reached your specified"},
+    {400, GV_PROVIDER_ERROR_NO_CREDIT, "message", "\"Your credit balance is too low"},
     {400, GV_PROVIDER_ERROR_TOO_LONG, NULL, "prompt is too long"},
     {404, GV_PROVIDER_ERROR_REFUSED, "message", "\"model: "},
     /* Gemini */
     {400, GV_PROVIDER_ERROR_REFUSED, "message", "\"API key not valid"},
     {400, GV_PROVIDER_ERROR_TOO_LONG, NULL, "exceeds the maximum number of tokens"},
     /* OpenRouter, if the credit covers smaller requests */
-    {402, GV_PROVIDER_ERROR_TOO_LONG, NULL, "fewer max_tokens"},
+    {402, GV_PROVIDER_ERROR_OTHER, NULL, "fewer max_tokens"},
     /* LiteLLM. Without a database, it answers any wrong key with the last of these. */
-    {400, GV_PROVIDER_ERROR_QUOTA, "type", "\"budget_exceeded"},
-    {429, GV_PROVIDER_ERROR_QUOTA, "type", "\"budget_exceeded"},
+    {400, GV_PROVIDER_ERROR_NO_CREDIT, "type", "\"budget_exceeded"},
+    {429, GV_PROVIDER_ERROR_NO_CREDIT, "type", "\"budget_exceeded"},
     {400, GV_PROVIDER_ERROR_REFUSED, "type", "\"no_db_connection"},
 };
 
@@ -66,9 +66,7 @@ enum gv_provider_error gv_provider_error_of(uint16_t status, struct gv_slice bod
     case 401:
         return GV_PROVIDER_ERROR_REFUSED;
     case 402:
-        return GV_PROVIDER_ERROR_QUOTA;
-    case 413:
-        return GV_PROVIDER_ERROR_TOO_LONG;
+        return GV_PROVIDER_ERROR_NO_CREDIT;
     case 429:
     case 503:
     case 529:

@@ -21,7 +21,7 @@ static const struct gv_providers *providers_of(struct gv_mesh *mesh)
 
 static bool is_shared(uint32_t pause)
 {
-    return pause == GV_PAUSE_THROTTLED || pause == GV_PAUSE_QUOTA;
+    return pause == GV_PAUSE_THROTTLED || pause == GV_PAUSE_NO_CREDIT;
 }
 
 /* Publish the pauses that last beyond `wall_ms`, and clear the records of all other models. */

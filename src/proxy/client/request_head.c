@@ -9,8 +9,8 @@
 #include "grapevine/config/tenant_models.h"
 #include "grapevine/http/cors.h"
 #include "grapevine/http/writer.h"
-#include "grapevine/proxy/peer.h"
 #include "grapevine/proxy/tenants.h"
+#include "proxy/peer/peer.h"
 #include "proxy/proxy_internal.h"
 #include "proxy/read/limits/tenant_limits.h"
 

@@ -3,10 +3,10 @@
 
 #include "grapevine/api/stored.h"
 #include "grapevine/base/mem.h"
-#include "grapevine/proxy/peer.h"
 #include "grapevine/proxy/usage_totals.h"
 #include "grapevine/routing/tenants/token_limit.h"
 #include "proxy/finish/billing.h"
+#include "proxy/peer/peer.h"
 #include "proxy/read/limits/tenant_limits.h"
 #include "proxy/send/abort.h"
 #include "proxy/send/provider_head.h"

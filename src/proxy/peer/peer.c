@@ -1,5 +1,5 @@
 /* peer.c - see peer.h. */
-#include "grapevine/proxy/peer.h"
+#include "proxy/peer/peer.h"
 
 #include "grapevine/api/isolation.h"
 #include "grapevine/base/text.h"

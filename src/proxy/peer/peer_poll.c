@@ -2,7 +2,7 @@
 #include "proxy/peer/peer_poll.h"
 
 #include "grapevine/base/log.h"
-#include "grapevine/proxy/peer.h"
+#include "proxy/peer/peer.h"
 #include "proxy/send/abort.h"
 #include "proxy/send/provider_head.h"
 
@@ -19,7 +19,7 @@ static void on_head(void *owner, const struct gv_head *head)
         news.pause = GV_PAUSE_REFUSED;
         news.resumes_at_ms = wall_ms + 2 * (uint64_t)INTERVAL_MS;
     } else if (gv_slice_to_u64(gv_head_find(head, GV_PEER_WAIT_HEADER), &wait_ms)) {
-        news.told_at_ms = wall_ms;
+        news.reported_at_ms = wall_ms;
         news.wait_ms = wait_ms < UINT32_MAX ? (uint32_t)wait_ms : UINT32_MAX;
     }
     if (endpoint->provider != NULL) {

@@ -4,7 +4,7 @@
 #include "grapevine/api/public_api.h"
 #include "grapevine/api/stored.h"
 #include "grapevine/http/charset.h"
-#include "grapevine/proxy/peer.h"
+#include "proxy/peer/peer.h"
 
 /* The node must be able to set the model, which it cannot guarantee in a form or an upload. A
  * request about a stored response goes only to the provider that is known to have it, since other

@@ -1,5 +1,5 @@
 /*
- * provider_leg.h - which requests can go to a provider at all, and what a client is told while its
+ * provider_leg.h - which requests can go to a provider at all, and what a client gets while its
  * provider pauses. Whether a tenant may use a provider is not decided here. One thread.
  */
 #ifndef GV_PROXY_PROVIDER_LEG_H

@@ -4,7 +4,7 @@
 #include "grapevine/api/provider_error.h"
 #include "grapevine/base/log.h"
 #include "grapevine/base/metric.h"
-#include "grapevine/proxy/peer.h"
+#include "proxy/peer/peer.h"
 
 /* The pauses if the provider names none. The second is for what only a person can mend. */
 #define THROTTLED_MS 1000u
@@ -12,10 +12,11 @@
 /* A shorter key is a placeholder such as "x", and masking it would garble the error. */
 #define SECRET_BYTES_MIN 8u
 
-GV_METRIC(pauses, COUNTER, "gv_provider_pauses_total",
-          "Pauses of a provider's model that began with an answer to this node.",
-          .labels = {"provider", "reason"}, .shown = GV_SHOWN_ONCE_USED,
-          .remark = "`reason` is `throttled`, `quota`, or `refused` for an unknown key or model.");
+GV_METRIC(
+    pauses, COUNTER, "gv_provider_pauses_total",
+    "Pauses of a provider's model that began with an answer to this node.",
+    .labels = {"provider", "reason"}, .shown = GV_SHOWN_ONCE_USED,
+    .remark = "`reason` is `throttled`, `no_credit`, or `refused` for an unknown key or model.");
 
 static void mask_key(struct gv_buf *text, const char *key)
 {
@@ -45,8 +46,8 @@ static void pause_model(const struct gv_request *request, const struct gv_leg *l
     }
     const char *name = worker->provider->provider->name;
     gv_metric_add(GV_CELL(pauses, name, gv_provider_pause_name(pause)), 1);
-    /* Event: A provider's model gets no requests for a while. `reason` is `throttled`, `quota`, or
-     * `refused` if the provider does not know the key or the model. */
+    /* Event: A provider's model gets no requests for a while. `reason` is `throttled`, `no_credit`,
+     * or `refused` if the provider does not know the key or the model. */
     gv_log(pause == GV_PAUSE_THROTTLED ? GV_LOG_INFO : GV_LOG_ERROR, "provider.paused",
            GV_STR("provider", name), GV_STR("model", worker->provider->name),
            GV_STR("reason", gv_provider_pause_name(pause)),
@@ -71,8 +72,8 @@ bool gv_provider_answer_judge(const struct gv_request *request, struct gv_leg *l
         verdict->kind = GV_VERDICT_REFUSED;
         pause_model(request, leg, GV_PAUSE_THROTTLED);
         break;
-    case GV_PROVIDER_ERROR_QUOTA:
-        pause_model(request, leg, GV_PAUSE_QUOTA);
+    case GV_PROVIDER_ERROR_NO_CREDIT:
+        pause_model(request, leg, GV_PAUSE_NO_CREDIT);
         return true;
     case GV_PROVIDER_ERROR_REFUSED:
         pause_model(request, leg, GV_PAUSE_REFUSED);

@@ -3,7 +3,7 @@
 
 #include "grapevine/api/public_api.h"
 #include "grapevine/http/writer.h"
-#include "grapevine/proxy/peer.h"
+#include "proxy/peer/peer.h"
 #include "proxy/place/legs.h"
 
 #define ANTHROPIC_VERSION "2023-06-01" /* Anthropic requires the field, and engines do not */

@@ -204,7 +204,7 @@ static void describe_provider(const struct gv_eligibility *search,
     static const char *const reasons[GV_PAUSE_COUNT] = {
         [GV_PAUSE_NONE] = "has failed lately; try again later",
         [GV_PAUSE_THROTTLED] = "has asked for a pause; try again later",
-        [GV_PAUSE_QUOTA] = "says that the quota is used up; tell the operator",
+        [GV_PAUSE_NO_CREDIT] = "says that the credit is used up; tell the operator",
         [GV_PAUSE_REFUSED] =
             "refuses the router's key or does not know the model; tell the operator"};
     const struct gv_worker *worker = find_provider(search);

@@ -177,8 +177,8 @@ bool gv_provider_note(const struct gv_provider_model *model, struct gv_provider_
         known->pause = news.pause;
         known->resumes_at_ms = least(news.resumes_at_ms, wall_ms + GV_PROVIDER_PAUSE_MAX_MS);
     }
-    if (news.told_at_ms > known->told_at_ms) {
-        known->told_at_ms = least(news.told_at_ms, wall_ms);
+    if (news.reported_at_ms > known->reported_at_ms) {
+        known->reported_at_ms = least(news.reported_at_ms, wall_ms);
         known->wait_ms = (uint32_t)least(news.wait_ms, GV_PROVIDER_PAUSE_MAX_MS);
     }
     bool is_paused = wall_ms < known->resumes_at_ms;
@@ -200,13 +200,13 @@ bool gv_provider_take_poll(const struct gv_provider_model *model, uint64_t now_m
 uint64_t gv_provider_wait_ms(const struct gv_provider_model *model, uint64_t wall_ms)
 {
     struct gv_provider_condition condition = gv_provider_condition(model, wall_ms);
-    uint64_t ends_at_ms = condition.told_at_ms + condition.wait_ms;
+    uint64_t ends_at_ms = condition.reported_at_ms + condition.wait_ms;
     return ends_at_ms > wall_ms ? least(ends_at_ms - wall_ms, condition.wait_ms) : 0;
 }
 
 const char *gv_provider_pause_name(enum gv_provider_pause pause)
 {
-    static const char *const names[GV_PAUSE_COUNT] = {"ready", "throttled", "quota", "refused"};
+    static const char *const names[GV_PAUSE_COUNT] = {"ready", "throttled", "no_credit", "refused"};
     GV_ASSERT(pause < GV_PAUSE_COUNT);
     return names[pause];
 }

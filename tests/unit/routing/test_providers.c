@@ -32,12 +32,12 @@ static void the_longest_pause_holds_up_to_the_limit(void)
     gv_providers_free(table);
 }
 
-static void a_told_wait_runs_down_and_is_asked_for_once_in_an_interval(void)
+static void a_reported_wait_runs_down_and_is_asked_for_once_in_an_interval(void)
 {
     struct gv_providers *table = table_of("http://a");
     const struct gv_provider_model *model = table->models[0];
-    (void)gv_provider_note(model, (struct gv_provider_condition){.told_at_ms = 10, .wait_ms = 90},
-                           10);
+    (void)gv_provider_note(model,
+                           (struct gv_provider_condition){.reported_at_ms = 10, .wait_ms = 90}, 10);
     CU_ASSERT_EQUAL(gv_provider_wait_ms(model, 40), 60);
     CU_ASSERT_EQUAL(gv_provider_wait_ms(model, 101), 0);
     CU_ASSERT(gv_provider_take_poll(model, 5, 10) && !gv_provider_take_poll(model, 14, 10));
@@ -68,5 +68,5 @@ static void a_reload_keeps_index_and_pause_unless_the_url_changes(void)
 }
 
 GV_SUITE("routing/providers", GV_CASE(the_longest_pause_holds_up_to_the_limit),
-         GV_CASE(a_told_wait_runs_down_and_is_asked_for_once_in_an_interval),
+         GV_CASE(a_reported_wait_runs_down_and_is_asked_for_once_in_an_interval),
          GV_CASE(a_reload_keeps_index_and_pause_unless_the_url_changes))

@@ -227,7 +227,7 @@ PROVIDER = record(
         record(
             name=text(),
             remote_name=text("Its name at the provider."),
-            state=text("`ready`, `throttled`, `quota`, `refused`, `failing`, `silent` or `shadowed`."),
+            state=text("`ready`, `throttled`, `no_credit`, `refused`, `failing`, `silent` or `shadowed`."),
             advice=text("What the state means and what to do; empty while it is ready."),
             resumes_in_secs=number("The rest of a pause, or 0."),
             expected_wait_secs=nullable(number("What another cluster has told.")),

@@ -47,7 +47,7 @@ struct gv_provider {
 enum gv_provider_pause {
     GV_PAUSE_NONE = 0,
     GV_PAUSE_THROTTLED, /* the provider has a rate limit, or is overloaded */
-    GV_PAUSE_QUOTA,     /* the account's credit or budget is used up */
+    GV_PAUSE_NO_CREDIT, /* the account's credit or budget is used up */
     GV_PAUSE_REFUSED,   /* the provider refuses this node's key, or does not know the model */
     GV_PAUSE_COUNT
 };
@@ -55,9 +55,9 @@ enum gv_provider_pause {
 /* What a provider has said of a model lately. Times are of the wall clock. */
 struct gv_provider_condition {
     enum gv_provider_pause pause;
-    uint64_t resumes_at_ms; /* the end of the pause */
-    uint64_t told_at_ms;    /* when a peer last told its wait; 0: never */
-    uint32_t wait_ms;       /* what a new session had to expect there at that time */
+    uint64_t resumes_at_ms;  /* the end of the pause */
+    uint64_t reported_at_ms; /* when a peer last reported its wait; 0: never */
+    uint32_t wait_ms;        /* what a new session had to expect there at that time */
 };
 
 struct gv_provider_model {
@@ -109,20 +109,20 @@ void gv_providers_inherit(struct gv_providers *providers, const struct gv_provid
 struct gv_provider_condition gv_provider_condition(const struct gv_provider_model *model,
                                                    uint64_t wall_ms);
 
-/** Merge `news` into the condition: the pause that ends later and the wait that was told later
+/** Merge `news` into the condition: the pause that ends later and the wait that was reported later
  * win, so the order of calls does not matter. Returns whether a pause has begun. */
 bool gv_provider_note(const struct gv_provider_model *model, struct gv_provider_condition news,
                       uint64_t wall_ms);
 
-/** Is it time to ask a peer for its wait? One caller in each `interval_ms` is told so. */
+/** Is it time to ask a peer for its wait? One caller in each `interval_ms` gets true. */
 bool gv_provider_take_poll(const struct gv_provider_model *model, uint64_t now_ms,
                            uint64_t interval_ms);
 
 /** The wait that a new session must expect at a peer; 0 for any other provider. What the peer has
- * told runs down with time, as its queue would without arrivals. */
+ * reported runs down with time, as its queue would without arrivals. */
 uint64_t gv_provider_wait_ms(const struct gv_provider_model *model, uint64_t wall_ms);
 
-/** "throttled", "quota" or "refused"; "ready" for GV_PAUSE_NONE. */
+/** "throttled", "no_credit" or "refused"; "ready" for GV_PAUSE_NONE. */
 const char *gv_provider_pause_name(enum gv_provider_pause pause);
 
 #endif

@@ -1,4 +1,4 @@
-/* providers.c - checks the options of providers, and makes config->providers of them. */
+/* check_providers.c - checks the options of providers, and makes config->providers of them. */
 #include "grapevine/routing/workers/providers.h"
 
 #include "config/config_internal.h"
