@@ -49,6 +49,7 @@ static bool close_options(const struct guard *guard)
         return false;
     }
     gv_model_plans_use(plans, first_open, &request->plan);
+    plans->reason = first_open > 0 ? GV_FALLBACK_NO_WORKER : GV_FALLBACK_UNAVAILABLE;
     gv_queueing_follow_plan(request);
     return true;
 }

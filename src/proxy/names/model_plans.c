@@ -150,6 +150,22 @@ static uint64_t hash_end(const struct gv_model_plans_input *input, const struct 
                                  gv_slice_of(input->prompt->canonical.data + at, bytes - at));
 }
 
+/* Give a prompt that overflows to a provider other fingerprints than one that asks for the
+ * provider's model by name. Otherwise a client that changes from that model to ours would be kept
+ * there. */
+static void mark_as_overflow(struct gv_planned_model *option)
+{
+    struct gv_plan_leg *leg = &option->plan.legs[0];
+    for (uint32_t i = 0; i < leg->count; i++) {
+        leg->chain[i] = -leg->chain[i];
+    }
+    for (uint32_t i = 0; i < leg->asked_count; i++) {
+        leg->asked[i] = -leg->asked[i];
+    }
+    option->opening_end = -option->opening_end;
+    option->history_end = -option->history_end;
+}
+
 /* Keep what gv_fallback_locate() needs of the prompt, if an option can keep a session. */
 static void describe_session(struct gv_model_plans *plans, const struct gv_model_plans_input *input)
 {
@@ -173,6 +189,9 @@ static void describe_session(struct gv_model_plans *plans, const struct gv_model
         struct gv_planned_model *option = &plans->options[i];
         option->opening_end = hash_end(input, &option->plan.legs[0], session->opening_bytes);
         option->history_end = hash_end(input, &option->plan.legs[0], session->history_bytes);
+        if (option->plan.provider != NULL && option->choice.is_fallback) {
+            mark_as_overflow(option);
+        }
     }
 }
 
@@ -321,5 +340,7 @@ void gv_model_plans_bind(struct gv_model_plans *plans, const struct gv_worker *h
         uint32_t option = gv_model_plans_find_served(plans, holder);
         gv_model_plans_use(plans, option < plans->count ? option : plans->current, plan);
         plans->is_bound = true;
+        plans->reason = plans->options[plans->current].choice.is_fallback ? GV_FALLBACK_STORED
+                                                                          : GV_FALLBACK_NONE;
     }
 }

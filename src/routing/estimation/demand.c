@@ -364,7 +364,6 @@ static void add_diverted(struct row *row, const struct gv_demand_sources *source
     struct sample *sample = &row->sample;
     double count = count_diverted(sources, row);
     double kept = exp(-span_ms / SHARE_MS);
-    row->need.diverted = (uint32_t)fmin(count, UINT32_MAX);
     row->diverted_ms = row->diverted_ms * kept + count * span_ms;
     row->fallback_ms *= kept;
     if (row->diverted_ms < 1) {

@@ -141,6 +141,14 @@ static bool was_overloaded(const struct gv_fallback_request *request)
                           request->query.wall_ms, &view);
 }
 
+/* Is the prefix most of a history whose end the client has edited? Then the last answer is new. */
+static bool is_edited_history(const struct gv_fallback_request *request, uint32_t depth)
+{
+    uint64_t bytes = (uint64_t)depth * request->placement->block_bytes;
+    uint64_t history_bytes = request->session.history_bytes;
+    return bytes <= history_bytes && (double)bytes >= GV_HIT_SHARE * (double)history_bytes;
+}
+
 /*
  * Does a session with a warm cache at its fallback stay there? At a provider it does. But it stays
  * only while the overload lasts in two cases. A fallback of our own is usually the weaker model,
@@ -150,10 +158,13 @@ static bool was_overloaded(const struct gv_fallback_request *request)
 static bool stays(const struct gv_fallback_request *request, struct gv_session_trace away,
                   struct gv_session_trace home)
 {
-    if (away.evidence == GV_EVIDENCE_PREFIX) {
-        return away.depth > home.depth && was_overloaded(request);
+    bool is_prefix = away.evidence == GV_EVIDENCE_PREFIX;
+    if (is_prefix && away.depth == home.depth) {
+        return false;
     }
-    return provider_of(request, request->session.option) != NULL || was_overloaded(request);
+    bool is_session = !is_prefix || is_edited_history(request, away.depth);
+    return (is_session && provider_of(request, request->session.option) != NULL) ||
+           was_overloaded(request);
 }
 
 struct gv_fallback_choice gv_fallback_locate(struct gv_fallback_request *request, uint64_t stay_ms)
@@ -288,8 +299,10 @@ static struct gv_fallback_choice relieve_queue(const struct gv_fallback_request 
             continue;
         }
         uint64_t wait_ms = wait_here(request, i);
+        /* A session that was at this fallback does not queue for its return. */
         bool goes_back =
-            request->current.reason == GV_FALLBACK_RETURNED && i == request->session.option;
+            i == request->session.option &&
+            (request->current.reason == GV_FALLBACK_RETURNED || provider_of(request, i) != NULL);
         if (wait_ms < choice->wait_ms && !goes_back) {
             continue;
         }

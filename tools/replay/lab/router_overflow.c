@@ -62,23 +62,36 @@ static struct gv_fallback_request describe(const struct routed *routed)
         .waited_ms = is_held ? wall_ms_of(routed) - routed->queued.since_ms : 0};
 }
 
-/* A corpus has the fingerprints of whole prompts only, so this is the end of the session's first
- * one. It is the end of this prompt's opening, unless the client has changed that since. */
-static uint64_t opening_end_of(const struct routed *routed)
+/* A corpus has the fingerprints of whole prompts only. So this is the last one of an `earlier`
+ * turn, or 0 if the request does not begin with that turn. */
+static uint64_t end_of(const struct routed *routed, const struct corpus_prompt *earlier)
 {
-    const struct corpus_prompt *first = routed->query.prompt;
-    while (first->previous != NULL) {
-        first = first->previous;
-    }
-    uint64_t *chain = gv_mem_resize(GV_MEM_GENERAL, NULL, first->block_count * sizeof *chain);
+    uint64_t *chain = gv_mem_resize(GV_MEM_GENERAL, NULL, earlier->block_count * sizeof *chain);
     GV_ASSERT(chain != NULL);
-    corpus_chain(routed->grapevine->context.corpus, first, chain);
+    corpus_chain(routed->grapevine->context.corpus, earlier, chain);
     const struct gv_plan_leg *leg = &routed->plan.legs[0];
-    uint32_t last = first->block_count - 1;
+    uint32_t last = earlier->block_count - 1;
     bool is_kept = last < leg->count && (last == 0 || leg->chain[last - 1] == chain[last - 1]);
     uint64_t end = is_kept ? chain[last] : 0;
     gv_mem_free(GV_MEM_GENERAL, chain);
     return end;
+}
+
+static void describe_session(struct routed *routed)
+{
+    const struct corpus_prompt *prompt = routed->query.prompt;
+    const struct corpus_prompt *first = prompt;
+    while (first->previous != NULL) {
+        first = first->previous;
+    }
+    routed->session = (struct gv_fallback_session){.option = 0};
+    if (prompt->previous != NULL && routed->plan.answered_bytes > 0) {
+        routed->session.opening_bytes = routed->plan.opening_bytes;
+        routed->session.history_bytes =
+            lab_earlier(prompt->previous->tokens, prompt->tokens) * BYTES_PER_TOKEN;
+        routed->options[0].opening_end = end_of(routed, first);
+        routed->options[0].history_end = end_of(routed, prompt->previous);
+    }
 }
 
 void routers_locate_session(struct routed *routed)
@@ -86,15 +99,8 @@ void routers_locate_session(struct routed *routed)
     static char key[] = POOL PROVIDED;
     const struct lab_overflow *overflow = &routed->grapevine->context.options->overflow;
     struct gv_planned_model *away = &routed->options[1];
-    routed->options[0] =
-        (struct gv_planned_model){.plan = routed->plan, .opening_end = opening_end_of(routed)};
-    routed->session = (struct gv_fallback_session){
-        .opening_bytes = routed->plan.answered_bytes > 0 ? routed->plan.opening_bytes : 0};
-    const struct gv_plan_leg *leg = &routed->plan.legs[0];
-    if (leg->asked_count > 0) {
-        routed->options[0].history_end = leg->asked[leg->asked_count - 1];
-        routed->session.history_bytes = routed->query.prompt->previous->tokens * BYTES_PER_TOKEN;
-    }
+    routed->options[0] = (struct gv_planned_model){.plan = routed->plan};
+    describe_session(routed);
     *away = routed->options[0];
     away->choice = (struct gv_name_choice){.wait_ms = overflow->after_ms, .is_fallback = true};
     away->plan.model = gv_slice_text(PROVIDED);

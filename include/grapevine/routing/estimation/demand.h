@@ -69,7 +69,6 @@ struct gv_need {
     uint32_t engines;       /* engines needed: the largest part, rounded up; 0: no demand */
     uint32_t ready_engines; /* engines that were ready at the last sample */
     uint32_t waiting;       /* requests in routers and engines at the last sample */
-    uint32_t diverted;      /* requests that fallbacks served in its place at the last sample */
     double parts[GV_DEMAND_PART_COUNT]; /* the engines that each limit alone would need */
     enum gv_demand_part deciding;
     double engine_seconds; /* the integral of the deciding part since the model became known */

@@ -36,6 +36,7 @@
     X(RETURNED, "returned", "the session returns from a fallback")                                 \
     X(UNAVAILABLE, "unavailable", "the fallback throttles, fails, is full, or lacks this API")     \
     X(TOO_LONG, "too_long", "the fallback's context is too short")                                 \
+    X(STORED, "stored_response", "the fallback has stored the response that is continued")         \
     X(SIGNED, "signed_reasoning", "signed reasoning binds the session to its model")
 
 enum gv_fallback_reason {
