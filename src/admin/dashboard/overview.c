@@ -1,9 +1,11 @@
 /* overview.c - see overview.h. */
 #include "admin/dashboard/overview.h"
 
+#include "admin/api/providers_api.h"
 #include "admin/api/queue_state.h"
 #include "admin/dashboard/alarms.h"
 #include "admin/dashboard/dashboard.h"
+#include "admin/dashboard/overflow.h"
 #include "admin/dashboard/pressures.h"
 #include "admin/dashboard/recorder.h"
 #include "admin/dashboard/spending.h"
@@ -32,6 +34,7 @@ enum gv_err gv_overview_init(struct gv_overview *overview, const struct gv_admin
     }
     overview->nodes = json_array();
     overview->histories = json_array();
+    overview->overflow = json_object();
     overview->spending = json_object();
     overview->prefills = json_array();
     overview->model_times = json_array();
@@ -47,6 +50,7 @@ void gv_overview_deinit(struct gv_overview *overview)
     json_decref(overview->failures);
     json_decref(overview->decisions);
     json_decref(overview->prefills);
+    json_decref(overview->overflow);
     json_decref(overview->spending);
     json_decref(overview->model_times);
     json_decref(overview->histories);
@@ -137,6 +141,7 @@ static void add_report(struct gv_overview *overview, json_t *node, const char *n
     merge_requests(overview->failures, json_object_get(report, "failures"), name, room);
     json_array_append(overview->histories, json_object_get(report, "history"));
     json_array_append(overview->prefills, json_object_get(report, "prefill"));
+    gv_overflow_add(overview->overflow, json_object_get(report, "overflow"));
     gv_spending_add(overview->spending, json_object_get(report, "tenants"));
     overview->report_count += 1;
 }
@@ -304,6 +309,8 @@ json_t *gv_overview_json(struct gv_overview *overview)
         gv_recorder_describe(overview->parts, overview->histories, json);
         json_object_set_new(json, "prefill",
                             gv_prefill_describe(overview->prefills, overview->prefill_window_s));
+        json_object_set_new(json, "overflow", gv_overflow_describe(overview->overflow));
+        json_object_update_new(json, gv_providers_state(shared));
         gv_spending_describe(overview->spending, shared, json);
         gv_alarms_summarize(json, &overview->per_second);
     }

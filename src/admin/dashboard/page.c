@@ -27,6 +27,9 @@ static const unsigned char elements_js[] = {
 static const unsigned char format_js[] = {
 #include "format.js.inc"
 };
+static const unsigned char overflow_js[] = {
+#include "overflow.js.inc"
+};
 static const unsigned char tenants_js[] = {
 #include "tenants.js.inc"
 };
@@ -52,6 +55,7 @@ static const struct file {
     {"dashboard.js", SCRIPT, dashboard_js, sizeof dashboard_js},
     {"elements.js", SCRIPT, elements_js, sizeof elements_js},
     {"format.js", SCRIPT, format_js, sizeof format_js},
+    {"overflow.js", SCRIPT, overflow_js, sizeof overflow_js},
     {"tenants.js", SCRIPT, tenants_js, sizeof tenants_js},
     {"verdict.js", SCRIPT, verdict_js, sizeof verdict_js},
     {"workers.js", SCRIPT, workers_js, sizeof workers_js},

@@ -6,6 +6,7 @@
  */
 #include "admin/api/queue_state.h"
 #include "admin/dashboard/dashboard.h"
+#include "admin/dashboard/overflow.h"
 #include "admin/dashboard/recorder.h"
 #include "admin/dashboard/spending.h"
 #include "admin/dashboard/window.h"
@@ -165,6 +166,7 @@ json_t *gv_dashboard_report_json(const struct gv_admin_parts *parts, bool with_h
     json_object_set_new(json, "alarms", alarms_json(parts, now_ms));
     json_object_set_new(json, "avoided", avoided_json(shared, view));
     json_object_set_new(json, "tenants", gv_spending_report(now_ms));
+    json_object_set_new(json, "overflow", gv_overflow_report());
     if (with_history) {
         json_object_set_new(json, "history", gv_history_encode(&parts->recorder->history, now_ms));
     }

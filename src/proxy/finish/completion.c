@@ -13,6 +13,7 @@
 #include "proxy/read/limits/provider_limits.h"
 #include "proxy/read/limits/tenant_limits.h"
 #include "proxy/relay/filters/token_counts.h"
+#include "proxy/telemetry/fallback_metrics.h"
 #include "proxy/telemetry/leg_metrics.h"
 #include "proxy/telemetry/trace.h"
 
@@ -134,6 +135,7 @@ static void add_names(struct gv_access_record *record, const struct gv_model_pla
         record->asked_model = model_plans->name;
         record->model_rule = model_plans->rule;
         record->chosen_model = model_plans->options[model_plans->current].model;
+        record->fallback_reason = gv_fallback_reason_name(model_plans->reason);
         record->is_fallback = gv_model_plans_is_fallback(model_plans);
     }
 }
@@ -194,6 +196,7 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
     char recomputed[GV_RECOMPUTED_TEXT_BYTES];
     record.recomputed = gv_prefill_causes_count(request, &record, recomputed);
     gv_access_write(&record);
+    gv_fallback_metrics_count(request->model_plans, &record.spent);
     gv_leg_metrics_count_times(request, leg, &record);
     add_to_usage_totals(request, &record);
     gv_tenant_limits_settle(request, record.spent.prompt_tokens, record.spent.output_tokens);

@@ -232,7 +232,9 @@ const char *gv_access_outcome_name(const struct gv_access_record *record)
  * [cause](../prefill.md#the-causes). `changed_system:9000@256B,evicted:800@95s` says that the
  * system prompt changed within its first 256 bytes, and that 800 tokens were last used 95 s before.
  * Field asked_model: The name in the request. Present only if a rule for model names has applied.
- * Field fallback: With `asked_model`: whether a fallback has served the request. */
+ * Field fallback: With `asked_model`: whether a fallback has served the request.
+ * Field fallback_reason: With `asked_model`: [why](../providers.md#seeing-what-went-where), or why
+ * not; empty if none was due. */
 void gv_access_write(const struct gv_access_record *record)
 {
     GV_ASSERT(record->api <= GV_ACCESS_LOCAL);
@@ -295,11 +297,12 @@ void gv_access_write(const struct gv_access_record *record)
         GV_REAL("between_tokens_ms", gv_access_between_tokens_us(record) / 1e3),
         GV_STR("api_key", record->api_key != NULL ? record->api_key : ""),
         GV_STR("recomputed", record->recomputed != NULL ? record->recomputed : ""),
-        /* A field without a key ends the line, so the last two fields are logged only if a rule for
-           model names has applied. */
+        /* A field without a key ends the line, so the last three fields are logged only if a rule
+           for model names has applied. */
         record->asked_model != NULL ? GV_STR("asked_model", record->asked_model)
                                     : (struct gv_log_field){.key = NULL},
         GV_FLAG("fallback", record->is_fallback),
+        GV_STR("fallback_reason", record->fallback_reason != NULL ? record->fallback_reason : ""),
         {.key = NULL},
     };
     /* Event access (debug or info): A request has ended. Successful readiness probes have the level

@@ -2,6 +2,7 @@
  * top.c - vinectl top: the dashboard as text. The node that is asked collects the figures of all.
  */
 #include "vinectl/ask.h"
+#include "vinectl/overflow_table.h"
 #include "vinectl/overview.h"
 #include "vinectl/visible.h"
 
@@ -270,6 +271,7 @@ enum outcome top_command(const struct context *context)
     for (size_t i = 0; i < json_array_size(queues); i++) {
         print_queue(context, json_array_get(queues, i));
     }
+    overflow_table_print(context, overview);
     overview_print_tenants(context, overview);
     struct table events;
     overview_list_events(&events, json_object_get(overview, "events"),

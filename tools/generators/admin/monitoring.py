@@ -150,6 +150,19 @@ SCHEMAS: dict[str, Json] = {
         names=array(ref("Rule")),
         tenants=array(record(name=text(), **SPENDING, **LIMIT), "The heaviest tenants."),
         has_more_tenants=flag(),
+        overflow=array(
+            record(
+                model=text("The preferred model."),
+                served_by=text("Its fallback; the model itself for requests that have stayed or returned."),
+                requests=integer(),
+                prompt_tokens=integer(),
+                cached_tokens=integer(),
+                output_tokens=integer(),
+                reasons=array(record(reason=text(), why=text(), requests=integer())),
+            ),
+            "Requests for which a fallback was due, since each node started.",
+        ),
+        providers=array(foreign("As in `GET /grapevine/v1/providers`.")),
         decisions=array(ref("RecentRequest"), "Newest first."),
         failures=array(ref("RecentRequest"), "Newest first."),
         events=array(
@@ -186,6 +199,7 @@ SCHEMAS: dict[str, Json] = {
         alarms=ALARMS,
         avoided=array(text(), "Workers whose health checks fail here, or whose circuit breaker is not closed."),
         prefill=Maybe(foreign("The sums of this node's models and senders, by the cause of prefill.")),
+        overflow=foreign("This node's `gv_fallback_requests_total` and `gv_fallback_tokens_total`."),
         tenants=mapping(mapping(integer()), "The usage of the 200 heaviest tenants."),
         decisions=array(ref("RecentRequest")),
         failures=array(ref("RecentRequest")),

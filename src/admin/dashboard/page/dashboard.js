@@ -3,6 +3,7 @@ import { showDecisions, showEvents, showNodes, showQueues } from './activity.js'
 import { lacksHistory, showCharts } from './charts.js';
 import { byId, setText } from './elements.js';
 import { clock } from './format.js';
+import { showOverflow } from './overflow.js';
 import { showNames, showTenants } from './tenants.js';
 import { showState, showVerdict } from './verdict.js';
 import { showModels, showWorkers } from './workers.js';
@@ -10,7 +11,7 @@ import { showModels, showWorkers } from './workers.js';
 const INTERVAL_MS = 2000;
 const LATE_MS = 6000; // until the figures are marked as old
 const TIMEOUT_MS = 60000;
-const PARTS = [showState, showCharts, showModels, showQueues, showEvents, showTenants, showNames, showWorkers, showNodes, showDecisions];
+const PARTS = [showState, showCharts, showModels, showQueues, showOverflow, showEvents, showTenants, showNames, showWorkers, showNodes, showDecisions];
 
 let overview; // the last one
 let shownAt = ''; // its time of day

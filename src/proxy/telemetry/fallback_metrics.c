@@ -1,0 +1,40 @@
+/* fallback_metrics.c - see fallback_metrics.h. */
+#include "proxy/telemetry/fallback_metrics.h"
+
+#include "grapevine/base/metric.h"
+
+GV_METRIC(requests_family, COUNTER, "gv_fallback_requests_total",
+          "Requests for which a fallback was due, by the preferred model, the model that they got, "
+          "and why.",
+          .labels = {"model", "served_by", "reason"},
+          .remark =
+              "[providers.md](../providers.md#seeing-what-went-where) lists the reasons. Where "
+              "`served_by` equals `model`, the request has stayed or returned.");
+GV_METRIC(tokens_family, COUNTER, "gv_fallback_tokens_total",
+          "Tokens of the requests that a fallback has served in the place of a model.",
+          .labels = {"model", "served_by", "kind"},
+          .remark = "`kind` is `prompt`, `cached` (a part of `prompt`) or `output`.");
+
+/* Clients can invent any number of names that match a pattern, so a label has the pattern. */
+static const char *label_of(const struct gv_model_plans *plans, uint32_t option)
+{
+    const char *model = plans->options[option].model;
+    return strcmp(model, plans->name) == 0 ? plans->rule : model;
+}
+
+void gv_fallback_metrics_count(const struct gv_model_plans *plans, const struct gv_spent *spent)
+{
+    if (plans == NULL || plans->reason == GV_FALLBACK_NONE) {
+        return;
+    }
+    const char *model = label_of(plans, 0);
+    const char *server = label_of(plans, plans->current);
+    gv_metric_add(GV_CELL(requests_family, model, server, gv_fallback_reason_name(plans->reason)),
+                  1);
+    if (plans->current > 0) {
+        gv_metric_add(GV_CELL(tokens_family, model, server, "prompt"), spent->prompt_tokens);
+        gv_metric_add(GV_CELL(tokens_family, model, server, "cached"),
+                      spent->has_cached ? spent->cached_tokens : 0);
+        gv_metric_add(GV_CELL(tokens_family, model, server, "output"), spent->output_tokens);
+    }
+}
