@@ -1,0 +1,225 @@
+// Whole sessions overflow to a fallback, at three nodes and in every API. The engine never begins to answer a blocker,
+// and admission gives it one long prompt at a time. So the model is overloaded exactly while a test says so.
+import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
+import { describe, test } from 'node:test';
+import { overviewWhen, startNode } from './cluster.js';
+import { awaitWorkers, send, sendJson, startOwnEngine, sumOf } from './nodes.js';
+import { until } from './programs.js';
+import { read } from './queues.js';
+import { expectRun, vinectl } from './vinectl.js';
+
+const CHAT = '/v1/chat/completions';
+const LONG = 400000; // bytes: 100,000 tokens
+const text = (bytes) => randomBytes(bytes / 2).toString('hex');
+
+// `turns` are the user's texts. `reasoning` is a list of blocks or items that begin each answer.
+const dialog = (turns, reasoning) => turns.flatMap((content, i) => [
+  ...(i > 0 ? [{ role: 'assistant', content: [...reasoning, { type: 'text', text: content.slice(0, 20) }] }] : []),
+  { role: 'user', content }]);
+const BODIES = {
+  [CHAT]: (turns) => ({ messages: dialog(turns, []) }),
+  '/v1/messages': (turns, reasoning) => ({ messages: dialog(turns, reasoning) }),
+  '/v1/responses': ([content, ...outputs], reasoning) => ({ input: [{ role: 'user', content }, ...outputs.flatMap((output, i) => [
+    ...reasoning, { type: 'function_call', call_id: `c${i}`, name: 'run', arguments: '{}' },
+    { type: 'function_call_output', call_id: `c${i}`, output }])] }),
+  '/v1/completions': (turns) => ({ prompt: turns.map((turn) => `<|im_start|>user\n${turn}<|im_start|>assistant\n`).join('Yes.') }),
+};
+const REASONING = {
+  '/v1/messages': { type: 'thinking', thinking: 'Let me see.', signature: 'c2lnbmVk' },
+  '/v1/responses': { type: 'reasoning', summary: [], encrypted_content: 'c2VhbGVk' },
+};
+
+const session = (path = CHAT, { bytes = LONG, reasoning = [] } = {}) => ({ path, reasoning, turns: [text(bytes)] });
+const bodyOf = ({ path, turns, reasoning }) => ({ model: 'own', ...BODIES[path](turns, reasoning) });
+
+// The fallback of the model "own" is "cloud": a provider's, or with `isOwn` an engine's. `cloud.answer` can be replaced.
+async function startCluster(t, { flags = [], isOwn = false } = {}) {
+  const engine = await startOwnEngine(t, 'own', ({ body }, response) => {
+    if (body.includes('poison')) sendJson(response, 500, {});
+    else if (!body.includes('blocker')) sendJson(response, 200, { model: 'own' });
+  });
+  const cloud = { count: 0, answer: (response) => sendJson(response, 200, { model: 'cloud' }) };
+  const { url } = await startOwnEngine(t, 'cloud', (_, response) => { cloud.count += 1; cloud.answer(response); });
+  const all = ['--worker-urls', engine.url, ...(isOwn ? [url] : ['--provider', `p=${url}`, '--provider-api', 'p=openai', 'p=anthropic',
+    '--provider-model', 'cloud=p:cloud', '--allow-providers-without-tenant']),
+  '--model-fallback', 'own=cloud', '--model-fallback-wait-secs', '0.1', '--swap-share', '0.01', ...flags];
+  const first = await startNode('a', null, ...all);
+  const nodes = [first, ...await Promise.all(['b', 'c'].map((name) => startNode(name, first, ...all)))];
+  t.after(() => nodes.forEach(({ child }) => child.kill('SIGKILL')));
+  const everyNode = (what, holds) => until(what, async () => (await Promise.all(nodes.map(holds))).every(Boolean));
+  await everyNode('the nodes have met', async (node) => (await read(node, 'status')).members.length === nodes.length);
+  await Promise.all(nodes.map((node) => awaitWorkers(node, isOwn ? 2 : 1)));
+  const awaitLoad = (count) => everyNode(`the engine has ${count} requests`, async (node) =>
+    (await read(node, 'workers')).workers.find((worker) => worker.url === engine.url).in_flight === count);
+  const awaitWaiting = (count) => everyNode(`${count} wait`, async (node) => (await read(node, 'queues')).waiting === count);
+
+  // Until all nodes explain the session's next turn so, and would not let it wait unless `waits`.
+  const expect = (one, model, reason, waits = false) => everyNode(`${one.path} gets ${model} for '${reason}'`, async (node) => {
+    const response = await fetch(`${node.metrics}/grapevine/v1/explain?endpoint=${one.path}`, { method: 'POST', body: JSON.stringify(bodyOf(one)) });
+    const told = await response.json();
+    return told.model === model && told.resolution.reason === reason && told.queue.waits === waits;
+  });
+
+  // Sends a turn, each to another node, and returns the model that has answered.
+  const turn = async (one) => {
+    const answer = await (await send(nodes[one.turns.length % nodes.length], one.path, bodyOf(one))).json();
+    one.turns.push(text(1000));
+    return answer.model ?? JSON.stringify(answer);
+  };
+
+  const sendBlocker = (path = CHAT, reasoning = []) => {
+    const blocker = new AbortController();
+    send(first, path, { ...bodyOf({ path, reasoning, turns: [text(LONG), 'blocker'] }), stream: true }, blocker).catch(() => {});
+    return blocker;
+  };
+
+  // Returns the function that ends the overload.
+  const overload = async () => {
+    await awaitWaiting(0);
+    await awaitLoad(0);
+    const blocker = sendBlocker();
+    await awaitLoad(1);
+    return () => blocker.abort();
+  };
+  return { nodes, cloud, everyNode, awaitLoad, awaitWaiting, expect, turn, sendBlocker, overload };
+}
+
+describe('overflow', { concurrency: 2 }, () => {
+  for (const isOwn of [false, true]) {
+    test(`to ${isOwn ? 'an engine' : 'a provider'} takes new sessions and keeps them, while running ones stay`, async (t) => {
+      const { nodes, expect, turn, overload, awaitLoad } = await startCluster(t, { isOwn });
+      const paths = Object.keys(BODIES);
+      const running = session();
+      const newcomers = paths.map((path, i) => session(path, { bytes: LONG + 62 * i }));
+      assert.equal(await turn(running), 'own');
+      const end = await overload();
+      for (const one of newcomers) {
+        assert.equal(await turn(one), 'cloud', one.path);
+        await expect(running, 'own', '');
+        assert.equal(await turn(running), 'own');
+        assert.equal(await turn(session(one.path, { bytes: 100 })), 'own', 'a short request does not wait');
+      }
+      end();
+      await awaitLoad(0);
+      for (const one of [...newcomers, ...newcomers, ...newcomers]) {
+        await expect(one, 'cloud', 'session');
+        assert.equal(await turn(one), 'cloud', one.path);
+      }
+      for (const one of newcomers) {
+        const sibling = { ...one, turns: [`${one.turns[0]} and more`] };
+        await expect(sibling, 'own', '');
+      }
+      newcomers[0].turns[2] = 'an edited message';
+      await expect(newcomers[0], 'cloud', 'session');
+      const { overflow } = await overviewWhen(nodes[1], (overview) => overview.overflow[0]?.requests === 4 * paths.length);
+      assert.deepEqual(overflow.map(({ model, served_by }) => [model, served_by]), [['own', 'cloud']]);
+      expectRun(await vinectl(['--endpoint', nodes[2].url, 'top']), 0, /own +cloud .* 12 session, 4 wait/);
+    });
+  }
+
+  test('ends for a session at a long pause, but only if there is room', async (t) => {
+    const { expect, turn, overload } = await startCluster(t, { flags: ['--model-fallback-stay-secs', '1'] });
+    const end = await overload();
+    const one = session();
+    assert.equal(await turn(one), 'cloud');
+    await expect(one, 'cloud', 'no_room');
+    assert.equal(await turn(one), 'cloud');
+    end();
+    await expect(one, 'own', 'returned');
+    assert.equal(await turn(one), 'own');
+    await expect(one, 'own', '');
+  });
+
+  test('keeps neither requests that only share a dialog of examples, nor a client that changes its model', async (t) => {
+    const { nodes, expect, turn } = await startCluster(t);
+    const changing = session();
+    assert.equal((await send(nodes[1], CHAT, { ...bodyOf(changing), model: 'cloud' })).status, 200);
+    changing.turns.push('Go on.');
+    const examples = [text(1000), text(1000)];
+    const question = (content) => ({ ...session(), turns: [...examples, content] });
+    const failed = question('poison');
+    assert.equal(await turn(failed), 'cloud');
+    await expect(failed, 'cloud', 'session');
+    assert.equal(await turn(question('Why?')), 'own');
+    assert.equal(await turn(changing), 'own');
+  });
+
+  test('moves no signed reasoning to or from a provider, and no prompt that is too long', async (t) => {
+    const { cloud, expect, turn, overload, awaitWaiting, awaitLoad } = await startCluster(t,
+      { flags: ['--model-fallback-stay-secs', '0', '--provider-context-tokens', 'cloud=150000'] });
+    const signed = () => Object.entries(REASONING).map(([path, block]) => session(path, { reasoning: [block] }));
+    const [away, home, long] = [signed(), signed(), session(CHAT, { bytes: 2 * LONG })];
+    const end = await overload();
+    for (const one of away) assert.equal(await turn(one), 'cloud');
+    for (const one of home) one.turns.push('Go on.');
+    const answers = [...home, long].map(turn);
+    await awaitWaiting(answers.length);
+    for (const one of home) await expect(one, 'own', 'signed_reasoning', true);
+    await expect(long, 'own', 'too_long', true);
+    await expect(session(), 'cloud', 'wait'); // without waiting first
+    end();
+    assert.deepEqual([await Promise.all(answers), cloud.count], [['own', 'own', 'own'], away.length]);
+    await awaitLoad(0);
+    for (const one of away) {
+      await expect(one, 'cloud', 'signed_reasoning');
+      assert.equal(await turn(one), 'cloud');
+    }
+  });
+
+  const error = (status, message, code) => (response) => sendJson(response.setHeader('retry-after', 600), status, { error: { message, code } });
+  for (const [fault, answer] of Object.entries({
+    throttles: error(429, 'Rate limit reached'),
+    fails: error(500, 'Internal error'),
+    'hangs up': (response) => response.destroy(),
+    'finds the prompt too long': error(400, "This model's maximum context length is 8192 tokens.", 'context_length_exceeded'),
+  })) {
+    test(`gives a request its place back when the provider ${fault}`, async (t) => {
+      const { cloud, turn, overload, sendBlocker, awaitWaiting } = await startCluster(t);
+      const end = await overload();
+      const atProvider = new Promise((resolve) => { cloud.answer = resolve; });
+      const first = turn(session());
+      const response = await atProvider;
+      await awaitWaiting(0);
+      const later = sendBlocker('/v1/messages', [REASONING['/v1/messages']]);
+      await awaitWaiting(1);
+      cloud.answer = answer;
+      answer(response);
+      await awaitWaiting(2);
+      end();
+      await awaitWaiting(0); // the later request would block the first one for minutes
+      assert.equal(await first, 'own');
+      later.abort();
+    });
+  }
+
+  test('lets requests wait for the engines once the provider has had its tokens for the day', async (t) => {
+    const { nodes, cloud, turn, overload, awaitWaiting } = await startCluster(t, { flags: ['--provider-daily-token-limit', 'p=1000000'] });
+    cloud.answer = (response) => sendJson(response, 200, { model: 'cloud', usage: { prompt_tokens: 1000000, completion_tokens: 1 } });
+    const end = await overload();
+    assert.equal(await turn(session()), 'cloud');
+    const second = turn(session());
+    await awaitWaiting(1);
+    await until('it has waited for many looks', async () => (await read(nodes[1], 'queues')).queues[0].longest_wait_ms > 1000);
+    end();
+    assert.deepEqual([await second, cloud.count], ['own', 1]);
+  });
+
+  test('still counts as demand for the preferred model, at every node', async (t) => {
+    const { cloud, everyNode, turn, overload, awaitLoad } = await startCluster(t,
+      { flags: ['--scaling-engine-requests', '1', '--scaling-target-utilization', '1', '--scaling-window-secs', '1'] });
+    const awaitDemand = (count) => everyNode(`a demand of ${count}`, async (node) =>
+      await sumOf(node, 'gv_model_demand_engines{pool="regular",model="own",part="requests"}') === count);
+    const open = [];
+    cloud.answer = (response) => open.push(response);
+    const end = await overload();
+    const answers = [session(), session(), session()].map(turn);
+    await until('all have left', () => open.length === answers.length);
+    end();
+    await awaitLoad(0);
+    await awaitDemand(answers.length);
+    open.forEach((response) => sendJson(response, 200, { model: 'cloud' }));
+    await Promise.all(answers);
+    await awaitDemand(0);
+  });
+});
