@@ -315,6 +315,14 @@ describe('nodes', { concurrency: true }, () => {
     expectFindings(await doctor(node), ['cloud provider null']);
   });
 
+  test('that lack the route, or fail during the run, leave the engines untried', async (t) => {
+    const node = await nodeFor(t, [(await mock(t)).url]);
+    const through = async (refuses) => doctor({ url: await startProxy(t, node.url, (request, response) =>
+      request.url.includes('/doctor') && refuses(request, response)) }, '-o', 'table');
+    expectRun(await through((_, response) => response.writeHead(404).end()), 4, /has no doctor/, /--enable-cache-report/);
+    expectRun(await through(({ method }, response) => method === 'POST' && response.writeHead(504).end()), 4, /did not finish/, /504/);
+  });
+
   for (const version of ['0.1.0', '0.2.0', '0.3.0']) {
     test(`of ${version} get the flags to look for, and one newer node tries the engines for them`, { skip: !process.env.GV_RELEASES }, async (t) => {
       const { url } = await mock(t, '--hide-cached-tokens', '--kv-events', '0');
