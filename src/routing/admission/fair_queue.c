@@ -271,12 +271,14 @@ struct gv_wait_estimate gv_fair_queue_estimate_wait(const struct gv_fair_queue *
     for (uint32_t i = 0; i < (uint32_t)priority; i++) {
         ahead += view.all[i];
     }
+    /* A forecast assumes no longer gap between releases than the time that has been observed. That
+     * time decays while all requests leave at once, until one waits again and renews the rate. */
+    uint64_t observed_ms = (uint64_t)(fmax(ahead, 1) * queue->release_span_ms);
     if (per_hour < HOUR_MS / GV_QUEUE_PERIOD_MS) {
-        uint64_t in_vain_ms = (uint64_t)(fmax(ahead, 1) * queue->release_span_ms);
-        return (struct gv_wait_estimate){view.longest_ms, later(view.longest_ms, in_vain_ms)};
+        return (struct gv_wait_estimate){view.longest_ms, later(view.longest_ms, observed_ms)};
     }
     uint64_t wait_ms = (uint64_t)((ahead + 1) * HOUR_MS / per_hour);
-    return (struct gv_wait_estimate){wait_ms, wait_ms};
+    return (struct gv_wait_estimate){wait_ms, earlier(wait_ms, observed_ms)};
 }
 
 static uint64_t debt_limit_ms(const struct gv_fair_queue *queue, uint64_t wall_ms)
@@ -320,6 +322,7 @@ void gv_fair_queue_remove(struct gv_queued *request, const struct gv_hold *hold,
     if (hold != NULL) {
         flow->released_ms = wall_ms;
         queue->release_count += 1;
+        queue->has_released = true;
         spend_credit(queue, hold, wall_ms);
     }
     if (request == queue->first) {
@@ -505,7 +508,8 @@ static void decay(struct gv_fair_queue *queue, uint64_t wall_ms)
         return;
     }
     double factor = gv_decay_by_time(queue->decayed_at_ms, wall_ms, GV_QUEUE_PERIOD_MS);
-    bool was_busy = gv_fair_queue_is_busy(queue) || queue->busy_ms > queue->decayed_at_ms;
+    bool was_busy = gv_fair_queue_is_busy(queue) || queue->has_released;
+    queue->has_released = false;
     queue->decayed_at_ms = wall_ms;
     queue->release_count = gv_decay(queue->release_count, factor, 0);
     queue->release_span_ms =

@@ -40,6 +40,7 @@ struct gv_fair_queue {
     uint64_t decayed_at_ms;   /* when those sums and the service of flows last decayed */
     uint64_t published_at_ms; /* when the last notice was made */
     bool must_publish;        /* publish a notice at the next tick */
+    bool has_released;        /* a request was released since `decayed_at_ms` */
     bool has_service;         /* a flow was charged since the last notice */
 };
 
