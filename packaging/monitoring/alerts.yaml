@@ -36,14 +36,42 @@ groups:
           description: "`vinectl workers` shows each worker's state and the reason. If the model was retired, the alert ends after --model-memory-secs."
 
       - alert: GrapevineHighErrorRate
+        # Nodes up to version 0.3.0 have only the status.
         expr: |
-          sum by (namespace, job) (rate(gv_http_requests_total{endpoint!="local", status=~"5.."}[5m]))
+          sum by (namespace, job) (
+            rate(gv_http_faults_total{fault="service"}[5m])
+            or on (namespace, job, instance) rate(gv_http_requests_total{endpoint!="local", status=~"5.."}[5m])
+          )
           / sum by (namespace, job) (rate(gv_http_requests_total{endpoint!="local"}[5m])) > 0.05
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of requests end with a 5xx status."
-          description: "The access log has the outcome and the worker of each."
+          summary: "{{ $value | humanizePercentage }} of requests fail through no fault of their clients."
+          description: "`vinectl status` names the cause, the worker and the next step. gv_http_faults_total has the causes."
+
+      - alert: GrapevineRequestsUnserved
+        expr: |
+          sum by (namespace, job, cause) (rate(gv_http_faults_total{fault="capacity"}[5m]))
+          / on (namespace, job) group_left sum by (namespace, job) (rate(gv_http_requests_total{endpoint!="local"}[5m])) > 0.05
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of requests find no room in time ({{ $labels.cause }})."
+          description: "`vinectl status` says whom it affects, and whether to add engines or raise a limit."
+
+      - alert: GrapevinePrefillWasted
+        # The second condition spares a tenant that compacts a history now and then, and is otherwise well cached.
+        expr: |
+          sum by (namespace, job, model, tenant, cause) (rate(gv_prefill_tokens_total{cause=~"changed_.*"}[5m]))
+          / on (namespace, job, model) group_left sum by (namespace, job, model) (rate(gv_prefill_tokens_total{cause!="cached"}[5m])) > 0.2
+          and on (namespace, job, model, tenant)
+          sum by (namespace, job, model, tenant) (rate(gv_prefill_tokens_total{cause=~"changed_.*"}[5m]))
+          / sum by (namespace, job, model, tenant) (rate(gv_prefill_tokens_total[5m])) > 0.2
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Tenant {{ $labels.tenant }} wastes {{ $value | humanizePercentage }} of the prefill of {{ $labels.model }} ({{ $labels.cause }})."
+          description: "Its prompts change where they could stay the same. `vinectl cache` names the client, the place and the remedy."
 
       - alert: GrapevineWorkerNotReady
         expr: count by (namespace, job, worker) (gv_worker_ready == 0)
@@ -84,7 +112,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} requests wait in the routers for a worker of {{ $labels.key }}."
+          summary: "{{ $value }} requests wait in the nodes for a worker of {{ $labels.key }}."
           description: "Its engines are full. `vinectl top` says who waits, and for what. Add workers or KV memory."
 
       - alert: GrapevineEngineSaturated
@@ -123,7 +151,22 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Worker {{ $labels.worker }} finds no prompt in its cache."
-          description: "Enable prefix caching in its engine."
+          description: "Enable prefix caching in its engine; `vinectl doctor` names the flag."
+
+      - alert: GrapevineTokenIdsIgnored
+        expr: time() - max by (namespace, job, worker) (gv_stream_token_ids_ignored_timestamp_seconds) < 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "Worker {{ $labels.worker }} has ignored the token ids of a broken stream."
+          description: "Such streams are cut. Start vLLM with --enable-prompt-token-ids; `vinectl doctor` checks all engines."
+
+      - alert: GrapevineNodeAlone
+        expr: gv_mesh_alarm{alarm="alone"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.instance }} has not joined its cluster."
+          description: "`vinectl status` at that node says why. Check its --seeds, and that their port is open for TCP and UDP."
 
       - alert: GrapevineMeshSplit
         expr: |
@@ -136,7 +179,7 @@ groups:
           description: "Cache hits suffer. Check --seeds, the key ring and `vinectl reachability`."
 
       - alert: GrapevineMeshAlarm
-        expr: gv_mesh_alarm > 0
+        expr: gv_mesh_alarm{alarm!="alone"} > 0
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -1,4 +1,4 @@
-# For `promtool test rules`: the alerts about missing workers, over times that are too long to wait for.
+# For `promtool test rules`: alerts over times that are too long to wait for, and beside older nodes.
 rule_files: [../../packaging/monitoring/alerts.yaml]
 tests:
   - name: a model idles at zero engines, is asked for, starts in eight minutes, and idles again
@@ -37,3 +37,30 @@ tests:
       - expr: count by (job) (ALERTS{alertstate="firing", severity="critical"})
         eval_time: 4m
         exp_samples: [{labels: '{job="fixed"}', value: 2}, {labels: '{job="old"}', value: 2}]
+
+  - name: an engine's 401 is critical and a client's is not; a 5xx counts once, also at an older node
+    interval: 1m
+    input_series:
+      - {series: 'gv_http_requests_total{job="engine", instance="a", endpoint="chat", status="401"}', values: 0+70x12}
+      - {series: 'gv_http_faults_total{job="engine", instance="a", fault="service", cause="engine_key"}', values: 0+70x12}
+      - {series: 'gv_http_requests_total{job="client", instance="b", endpoint="chat", status="401"}', values: 0+70x12}
+      - {series: 'gv_http_faults_total{job="client", instance="b", fault="client", cause="invalid_api_key"}', values: 0+70x12}
+      - {series: 'gv_http_requests_total{job="old", instance="c", endpoint="chat", status="502"}', values: 0+70x12}
+      - {series: 'gv_http_requests_total{job="few", instance="d", endpoint="chat", status="200"}', values: 0+96x12}
+      - {series: 'gv_http_requests_total{job="few", instance="d", endpoint="chat", status="500"}', values: 0+4x12}
+      - {series: 'gv_http_faults_total{job="few", instance="d", fault="service", cause="failed"}', values: 0+4x12}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples: [{labels: '{job="engine"}', value: 1}, {labels: '{job="old"}', value: 1}]
+
+  - name: a timestamp wastes prefill, and an occasional compaction does not
+    interval: 1m
+    input_series:
+      - {series: 'gv_prefill_tokens_total{job="j", model="m", tenant="stamps", cause="changed_system"}', values: 0+500x15}
+      - {series: 'gv_prefill_tokens_total{job="j", model="m", tenant="compacts", cause="changed_message"}', values: 0+500x15}
+      - {series: 'gv_prefill_tokens_total{job="j", model="m", tenant="compacts", cause="cached"}', values: 0+9000x15}
+    promql_expr_test:
+      - expr: count by (tenant) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{tenant="stamps"}', value: 1}]

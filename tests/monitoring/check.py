@@ -31,9 +31,13 @@ ENGINES = {
     "spare,failing": (8006, "--speed 0"),  # takes the retries
     "breaking": (8003, "--speed 1"),
     "forgetful": (8004, "--speed 0 --capacity-tokens 0 --kv-tokens 500000"),
+    "wasted": (8008, "--speed 0"),
+    "refusing": (8009, "--speed 0"),
+    "flagless": (8010, "--kind vllm --count 2"),
     "slow": (8005, "--max-running 1 --decode-ms 50"),
     "full": (8007, "--prefill-tps 1 --batch-tokens 16"),  # never ends a prefill, so further long prompts wait
 }
+PORTS = [*(port for port, _ in ENGINES.values()), 8011]  # with the second engine of "flagless"
 # A tenant's key is its name. No worker has the model "absent", so its requests take the fallback.
 TENANTS = "--tenant-api-keys modest:modest greedy:greedy --tenant-token-limit greedy=5000"
 NAMES = "--model-alias alias=good --model-fallback absent=good"
@@ -45,6 +49,8 @@ def chat(node: int, model: str, stream: bool = True, tenant: str = "modest") -> 
     mark = time.time() if model in ("failing", "full") else ""
     prompt = f"{mark} Why do vines climb?" * (20000 if model == "full" else 200)
     body: dict[str, Any] = {"model": model, "messages": [{"role": "user", "content": prompt}]}
+    if model == "wasted":
+        body["messages"].insert(0, {"role": "system", "content": f"It is {time.time()}."})
     if stream:
         body |= {"stream": True, "stream_options": {"include_usage": True}}
     return ask(ROUTER + node, "/v1/chat/completions", json.dumps(body), tenant)
@@ -70,7 +76,7 @@ class Cluster:
         }
         for engine in self.engines.values():
             engine.ready_ports()
-        workers = "--worker-urls " + " ".join(f"http://127.0.0.1:{port}" for port, _ in ENGINES.values())
+        workers = "--worker-urls " + " ".join(f"http://127.0.0.1:{port}" for port in PORTS)
         traces = f"--enable-trace --otlp-traces-endpoint 127.0.0.1:{COLLECTOR} --otel-queue-bytes 65536"
         exposed = "--stream-continuation off --disable-circuit-breaker"  # so that faults last
         self.nodes = [
@@ -118,18 +124,29 @@ class Cluster:
         limit = len(list(Path(f"/proc/{node.popen.pid}/fd").iterdir())) + 4
         resource.prlimit(node.popen.pid, resource.RLIMIT_NOFILE, (limit, limit))
 
+    def break_message(self) -> None:
+        """Only token ids could continue it, and the other engine lacks the flag for them."""
+        port = ENGINES["flagless"][0]
+        ask(port, "/_mock/turns", '{"turns": [{"text": "Vines climb towards the light, and hold on to trees."}]}')
+        ask(port, "/_mock/break", '{"at": "text"}')
+        body = {"model": "flagless", "stream": True, "max_tokens": 99, "messages": [{"role": "user", "content": "Hi"}]}
+        ask(ROUTER + 1, "/v1/messages", json.dumps(body), "modest")
+
     def cause_faults(self) -> None:
+        self.break_message()
         self.start_misconfigured_node()
         for process in (self.nodes[2], self.engines["dying"], self.collector):
             process.popen.kill()
         ask(ENGINES["failing"][0], "/_mock/fault", '{"kind": "error", "count": 0}')
         ask(ENGINES["breaking"][0], "/_mock/fault", '{"kind": "close_mid_stream", "count": 0, "after_bytes": 600}')
-        for model in ("dying", "failing", "breaking", "forgetful", "alias", "absent"):
+        ask(ENGINES["refusing"][0], "/_mock/fault", '{"kind": "error", "status": 429, "count": 0}')
+        for model in ("dying", "failing", "breaking", "forgetful", "alias", "absent", "wasted"):
             keep_asking(0, model)
         keep_asking(0, "good", "greedy")
         for _ in range(6):
             keep_asking(1, "slow")
             keep_asking(0, "full")
+            keep_asking(0, "refusing")
 
 
 def query(expression: str) -> list[Any]:
