@@ -210,6 +210,7 @@ enum gv_err gv_admin_open(struct gv_loop *loop, const struct gv_admin_parts *par
             gv_inbox_close(admin->inbox);
         }
         gv_events_deinit(&admin->recorder.events);
+        gv_window_deinit(&admin->window);
         gv_mem_free(GV_MEM_GENERAL, admin);
         return err;
     }

@@ -21,8 +21,10 @@ static const struct command commands[] = {
      "names an option or a set of keys that is not the same on all nodes; 'vinectl diff' has the "
      "details. A line 'alarms' names alarms of the mesh, which 'vinectl gossip' explains. Workers "
      "or nodes that are not ready for the same reason share one line.\n"
-     "Saturated models and waiting requests are shown, but do not change the exit code, so no "
-     "probe fails because the cluster is busy.\n",
+     "Each finding about the traffic of the last minute has its cause (why), who is behind it, and "
+     "the next step. The exit code is 1 while at least 5 % of requests, and at least five, get a "
+     "5xx status, a broken answer or an engine's 401. SATURATED and WARNING leave it at 0, so no "
+     "probe fails because the cluster is busy or a client misbehaves.\n",
      false, status_command},
     {"doctor", "[URL|MODEL]", "try the engines and check the nodes; names each missing flag",
      "One node sends tiny requests to every ready engine, or to those with this URL or model, for "
@@ -47,12 +49,12 @@ static const struct command commands[] = {
      "prints once, unless --watch is given. It lists the 20 busiest ready workers of each model, "
      "the five heaviest tenants and the last five events; -o wide lists more.\n"
      "  LOAD  requests in flight\n"
-     "  FAIL  5xx answers of a node; failed attempts at a worker, also those that a retry hid\n"
+     "  FAIL  5xx, broken answers and engines' 401; at a worker, also what a retry hid\n"
      "  HITS  the share of prompt tokens that the engines report as cached\n"
-     "  TTFT, P95  time to the first token: median, 95th percentile\n"
+     "  TTFT, P95  time to the first token: median, 95th percentile; with those that still wait\n"
      "  ITL  time between tokens: median\n"
      "  TOK/s  output tokens per second\n"
-     "  NEEDED  engines that the demand for a model needs\n"
+     "  NEEDED  engines that the demand for a model needs; (assumed): by a default speed or size\n"
      "  QUEUE  requests that wait in an engine; for a model, also those that wait in nodes\n"
      "  WAIT  requests that wait in a node until a worker has room\n"
      "  TOKENS  tokens that a waiting tenant was served in about the last minute\n"

@@ -1,13 +1,16 @@
 /* overview.c - see overview.h. */
 #include "vinectl/overview.h"
 
+#include "vinectl/terminal.h"
 #include "vinectl/visible.h"
 
 #include <ctype.h>
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define MODEL_ROWS   10
+#define ALARMS_SHOWN 8
 #define TENANT_ROWS  5
 #define FAULT_LINES  5   /* for nodes, and as many for workers */
 #define REASON_BYTES 512 /* that are compared */
@@ -73,7 +76,10 @@ static void add_model(struct table *table, const json_t *group)
     table_text(table, text_of(group, "model"));
     table_text(table, text_of(group, "pool"));
     table_text(table, ready);
-    table_text(table, figure(group, "engines_needed", UNIT_AMOUNT).text);
+    char needed[48];
+    snprintf(needed, sizeof needed, "%s%s", figure(group, "engines_needed", UNIT_AMOUNT).text,
+             flag_of(group, "engines_needed_assumed") ? " (assumed)" : "");
+    table_text(table, needed);
     table_number(table, load);
     table_number(table, number_of(group, "engine_waiting") + number_of(group, "queued"));
     table_text(table, figure(group, "kv_usage", UNIT_SHARE).text);
@@ -105,10 +111,23 @@ void overview_print_models(const struct context *context, const json_t *overview
     overview_print_table(context, &table);
 }
 
+static bool wastes_prefill(const json_t *overview, const char *tenant)
+{
+    size_t at;
+    json_t *sender;
+    json_array_foreach(json_object_get(json_object_get(overview, "prefill"), "senders"), at, sender)
+    {
+        if (flag_of(sender, "is_wasteful") && strcmp(text_of(sender, "tenant"), tenant) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void overview_print_tenants(const struct context *context, const json_t *overview)
 {
-    static const char *const names[] = {"HEAVIEST TENANT", "#TOKENS/min", "#LIMIT",
-                                        "#REQUESTS",       "#LIMITED",    NULL};
+    static const char *const names[] = {"HEAVIEST TENANT", "#TOKENS/min", "#LIMIT", "#REQUESTS",
+                                        "#LIMITED",        "NOTE",        NULL};
     const json_t *tenants = json_object_get(overview, "tenants");
     struct table table;
     table_init(&table, names);
@@ -119,6 +138,8 @@ void overview_print_tenants(const struct context *context, const json_t *overvie
         table_text(&table, figure(tenant, "token_limit", UNIT_AMOUNT).text);
         table_number(&table, number_of(tenant, "requests"));
         table_number(&table, number_of(tenant, "limited"));
+        table_text(&table,
+                   wastes_prefill(overview, text_of(tenant, "name")) ? "wastes prefill" : "");
     }
     overview_print_table(context, &table);
 }
@@ -275,21 +296,80 @@ void overview_list_events(struct table *table, const json_t *events, size_t coun
     }
 }
 
-json_t *overview_saturated_text(const json_t *items)
+/* Nodes up to version 0.3.0 give only a text. */
+static const char *title_of(const json_t *alarm)
 {
-    json_t *names = json_array();
-    for (size_t i = 0; i < json_array_size(items); i++) {
-        const json_t *item = json_array_get(items, i);
-        const json_t *inner = json_object_get(item, "saturation");
-        const char *key = text_of(inner != NULL ? inner : item, "key");
-        if (key[0] != '\0') {
-            json_array_append_new(names, json_string(key));
+    return text_of(alarm, json_object_get(alarm, "title") != NULL ? "title" : "text");
+}
+
+/* Wrapped so that the labels stand out. Nothing for an empty text. */
+static void print_part(const char *label, const char *text)
+{
+    const size_t indent = 8;
+    size_t width = terminal_width() > indent ? terminal_width() - indent : terminal_width();
+    char *shown = visible_text(text, GV_ENCODING_LINE);
+    for (const char *rest = shown; rest[0] != '\0'; rest += strspn(rest, " ")) {
+        size_t len = terminal_line_bytes(rest, width);
+        printf("  %-6s", rest == shown ? label : "");
+        terminal_print(STYLE_PLAIN, rest, len);
+        putchar('\n');
+        rest += len;
+    }
+    free(shown);
+}
+
+static void print_alarm(const json_t *alarm)
+{
+    static const char *const parts[][2] = {
+        {"why:", "evidence"}, {"who:", "culprit"}, {"next:", "remedy"}};
+    char more[64] = "";
+    if (number_of(alarm, "count") > 1) {
+        snprintf(more, sizeof more, " (and %" PRIu64 " more)", number_of(alarm, "count") - 1);
+    } else if (number_of(alarm, "since_ms") > 0) {
+        char age[AGE_TEXT_BYTES];
+        age_text(number_of(alarm, "since_ms") / 1000, age);
+        snprintf(more, sizeof more, " (for %s)", age);
+    }
+    print_line(stdout, "%s: %s%s", text_of(alarm, "level"), title_of(alarm), more);
+    for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
+        print_part(parts[i][0], text_of(alarm, parts[i][1]));
+    }
+}
+
+static bool is_about_state(const json_t *alarm)
+{
+    const char *kind = text_of(alarm, "kind");
+    return kind[0] == '\0' || strcmp(kind, "worker") == 0 || strncmp(kind, "node", 4) == 0 ||
+           strcmp(kind, "version") == 0;
+}
+
+void overview_print_alarms(const struct context *context, const json_t *overview, bool is_brief)
+{
+    size_t count = 0;
+    size_t at;
+    json_t *alarm;
+    json_array_foreach(json_object_get(overview, "alarms"), at, alarm)
+    {
+        if (is_brief && is_about_state(alarm)) {
+            continue;
+        }
+        count += 1;
+        if (context->wide || count <= ALARMS_SHOWN) {
+            print_alarm(alarm);
         }
     }
-    json_t *examples = examples_of(names);
-    json_t *text = json_sprintf("%s%s", json_array_size(names) > 0 ? "; saturated: " : "",
-                                json_string_value(examples));
-    json_decref(examples);
-    json_decref(names);
-    return text;
+    if (!context->wide && count > ALARMS_SHOWN) {
+        print_line(stdout, "%zu more findings; -o wide lists all", count - ALARMS_SHOWN);
+    }
+}
+
+struct headline overview_headline(const json_t *overview)
+{
+    const json_t *worst = json_array_get(json_object_get(overview, "alarms"), 0);
+    struct headline headline = {.word = "healthy"};
+    if (worst != NULL && strcmp(text_of(worst, "level"), "notice") != 0) {
+        headline.word = flag_of(overview, "saturated") ? "SATURATED" : "WARNING";
+        snprintf(headline.text, sizeof headline.text, "%.790s; ", title_of(worst));
+    }
+    return headline;
 }

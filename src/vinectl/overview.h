@@ -43,8 +43,16 @@ void overview_print_faults(const struct context *context, const json_t *overview
 /** Begin `table` with the newest `count_max` of the array `events`. */
 void overview_list_events(struct table *table, const json_t *events, size_t count_max);
 
-/** "; saturated: a, b", to end a verdict with, or "". `items` is an array of saturations, or of
- * groups that may have one. A new reference. */
-json_t *overview_saturated_text(const json_t *items);
+/** Print each alarm with its evidence, culprit and remedy. `is_brief` leaves out those about the
+ * states of nodes and workers, for a caller that prints these itself. */
+void overview_print_alarms(const struct context *context, const json_t *overview, bool is_brief);
+
+struct headline {
+    const char *word; /* "SATURATED" or "WARNING"; "healthy" if there are only notices */
+    char text[800];   /* the worst alarm and "; ", to put before a summary; or "" */
+};
+
+/** How the last line of a command begins, unless the command has found a fault. */
+struct headline overview_headline(const json_t *overview);
 
 #endif

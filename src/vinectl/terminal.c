@@ -82,8 +82,8 @@ enum style terminal_style_of(const char *word, size_t len)
 {
     static const char *const words[] = {
         [STYLE_GOOD] = " healthy alive ready yes ",
-        [STYLE_WARNING] =
-            " PARTIAL BREAKER alarms warning suspect pending draining silent untried ",
+        [STYLE_WARNING] = " PARTIAL SATURATED WARNING BREAKER alarms warning suspect pending "
+                          "draining silent untried ",
         [STYLE_BAD] =
             " DEGRADED DOWN FINDING PANIC TIMEOUT critical dead not_ready failed failing no ",
     };

@@ -4,6 +4,7 @@ import { after, test } from 'node:test';
 import axe from 'axe-core';
 import { startBrowser } from './browser.js';
 import { bearer, chat, fail, overviewOf, overviewWhen, startNode } from './cluster.js';
+import { INCIDENTS, Scene, overviewOnce } from './incidents.js';
 import { startEngine, stop, until } from './programs.js';
 import { startStuckCluster } from './queues.js';
 
@@ -53,7 +54,7 @@ const names = (page, table) => page.locator(`${table} tbody th`).allInnerTexts()
 // From now on the page gets what `overview()` returns, in place of its node's answer.
 const answerWith = (page, overview) => page.route('**/overview*', (route) => route.fulfill({ json: overview() }));
 
-const SATURATION = { cause: 'queue', since_ms: 300000, evidence: 'Requests queue: 112 wait at engines and 0 at routers, 8 run.', remedy: 'Add 28 engines to the 2.' };
+const SATURATION = { cause: 'queue', summary: 'requests queue up', since_ms: 300000, evidence: 'Requests queue: 112 wait at engines and 0 at nodes, 8 run.', remedy: 'Add 28 engines to the 2.' };
 
 test('the page follows a cluster from health to an outage', async (t) => {
   const engines = [await startEngine('--speed', '0'), await startEngine('--speed', '0', '--model', 'org/other')];
@@ -102,10 +103,10 @@ test('the page says who waits, and for what', async (t) => {
   const waiter = send(a, { 'x-tenant': MARKUP });
   const page = await open(t, a);
   await shows(page, '#queues', /regular::mock-model\s+1 default\s+1\s[^]*prefill\s+every worker[^]*<img src=x/);
-  await shows(page, '#traffic', /1 wait at routers/);
+  await shows(page, '#traffic', /1 wait at nodes/);
   if (process.env.GV_SCREENSHOTS) await page.screenshot({ path: `${process.env.GV_SCREENSHOTS}/queues.png`, fullPage: true });
   waiter.destroy();
-  await shows(page, '#traffic', /0 wait at routers/);
+  await shows(page, '#traffic', /0 wait at nodes/);
   assert.ok(await page.locator('#waiting').isHidden());
 });
 
@@ -157,6 +158,8 @@ test('names that look like markup stay text', async (t) => {
   // A node refuses such a name for a worker. The page must not rely on that, for any text.
   const overview = { ...await overviewOf(a), alarms: [{ level: '', text: '' }], events: [{ age_ms: 0, level: '', text: '' }] };
   overview.groups[0].saturation = SATURATION;
+  overview.alarms.push({ level: '', title: '', evidence: '', culprit: '', remedy: '' });
+  overview.prefill.senders = [{ model: '', name: '', client: '', finding: '', advice: '' }];
   overview.tenants = [{ name: '' }];
   overview.names = [{ name: '', fault: '', targets: [{ model: '', weight: 1 }], fallbacks: [''] }];
   const body = JSON.stringify(overview, (name, value) => (typeof value === 'string' ? `"'>${MARKUP}${name}` : value));
@@ -164,7 +167,8 @@ test('names that look like markup stay text', async (t) => {
   await shows(page, '#workers', /<img src=x onerror=alert\(1\)>url/);
   await shows(page, '#alarms', /<img src=x onerror=alert\(1\)>text/);
   for (const [place, fields] of Object.entries({
-    '#saturated': ['model', 'pool', 'cause', 'evidence', 'remedy'], '#models': ['model', 'cause'], '#events': ['text'],
+    '#findings': ['title', 'evidence', 'culprit', 'remedy'], '#models': ['model', 'summary'], '#events': ['text'],
+    '#prefill': ['model', 'name', 'client', 'finding', 'advice'],
     '#filter-model': ['model'], '#filter-state': ['state'], '#tenants': ['name'],
     '#names th[scope=row]': ['name', 'fault'], '#names td:nth-child(2)': ['model'], '#names td:nth-child(3)': ['0'],
   })) {
@@ -203,6 +207,19 @@ test('a saturated model is in the first screen, above charts that have a past wh
     assert.ok(await fitsSideways(page));
   }
   assert.deepEqual(await violations(page), []);
+});
+
+test('a sender that wastes prefill is named in the verdict, drawn, and marked among the tenants', async (t) => {
+  const { node } = await INCIDENTS.reordered_tools.stage(new Scene(t));
+  const overview = await overviewOnce(node, ({ verdict }) => verdict === 'warning');
+  await stop(node, 'SIGKILL');
+  const page = await open(t, await startNode('a', null), (opening) => answerWith(opening, () => overview));
+  await shows(page, '#verdict', /Warning[^]*birch wastes[^]*Why\s+The tools[^]*Who\s+Sent by tenant birch[^]*What helps/);
+  await shows(page, '#prefill', /at 1\.5×, \d+% at 2×, \d+% at 4×\s+birch wastes prefill[^]*% changed by the client/);
+  const width = await page.locator('#prefill .warning rect.changed').getAttribute('width');
+  assert.ok(Math.abs(parseFloat(width) - 100 * overview.prefill.senders[0].waste_share) < 0.1);
+  assert.deepEqual((await names(page, '#tenants')).filter((name) => /wastes/.test(name)).map((name) => name.split(' ')[0]), ['birch']);
+  assert.doesNotMatch(await page.locator('body').innerText(), /router/i);
 });
 
 test('a chart shows a gap as a gap, and is read by keys and by pointer', async (t) => {

@@ -101,7 +101,7 @@ describe('requests that wait', { concurrency: true }, () => {
     }
     assert.match((await vinectl(b, ['top'])).stdout,
       /regular::mock-model: 6 waiting, up to \S+; the first for prefill: every worker[^]*flood +default +5 [^]*bulky +bulk +1 /);
-    assert.match((await vinectl(b, ['status'])).stdout, /^waiting: 6 for regular::mock-model, .*\n(warning: .* saturated .*\n)?(alarms: .*\n)?healthy: /m);
+    assert.match((await vinectl(b, ['status'])).stdout, /^waiting: 6 for regular::mock-model, .*\n(alarms: .*\n)?(healthy|SATURATED): /m);
     assert.match((await vinectl(b, ['explain', '--priority', 'bulk', '--tenant', 'bulky', '-'], longChat())).stdout,
       /at c it would wait for turn: .* Class bulk, 6 ahead, longest wait .* s, expected wait [\d.]+ s/);
 

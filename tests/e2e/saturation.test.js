@@ -52,9 +52,9 @@ describe('why it is slow', { concurrency: true }, () => {
     assert.match(metrics, /^gv_model_saturated\{key="regular::mock-model",cause="queue"\} 1$/m);
     assert.match(metrics, /^gv_model_engines_needed\{.*\} 43$/m);
     for (const text of await Promise.all(['status', 'top'].map((command) => vinectl(node, command)))) {
-      assert.match(text, /^warning: .*112 wait at engines and 0 at routers, 8 run\. Add 41 engines to the 2\.$/m);
-      assert.match(text, /\nhealthy: .*; saturated: regular::mock-model\n$/);
-      assert.match(text, /^mock-model +regular +2\/2 +43 +120 +112 /m);
+      assert.match(text, /^warning: .*\n.*112 wait at engines and 0 at nodes, 8 run\..*\n(.*address 127\.0\.0\.1\.\n)? +next: Add 41 engines to the 2\.$/m);
+      assert.match(text, /\nSATURATED: mock-model is saturated: requests queue up; .*\n$/);
+      assert.match(text, /^mock-model +regular +2\/2 +43 \(assumed\) +120 +112 /m);
     }
     for (const command of ['top', 'events']) {
       assert.match(await vinectl(node, command), /^ *\w+ +warning +1 +Model mock-model is saturated: Requests queue/m);

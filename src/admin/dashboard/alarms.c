@@ -1,21 +1,37 @@
 /* alarms.c - see alarms.h. */
 #include "admin/dashboard/alarms.h"
 
-#include "admin/json_input.h"
+#include "admin/verdict/findings.h"
 
 #include <string.h>
 
-enum alarm_level {
-    CRITICAL = 0,
-    WARNING,
-    NOTICE,
-    LEVEL_COUNT
-};
-static const char *const level_names[LEVEL_COUNT] = {"critical", "warning", "notice"};
+void gv_symptoms_init(struct gv_symptoms *symptoms)
+{
+    *symptoms = (struct gv_symptoms){
+        .causes = json_object(), .waits = json_object(), .findings = json_object()};
+}
 
-/* Alarms of the same kind are one alarm with a count, so that an outage stays readable. */
+void gv_symptoms_deinit(struct gv_symptoms *symptoms)
+{
+    json_decref(symptoms->findings);
+    json_decref(symptoms->waits);
+    json_decref(symptoms->causes);
+}
+
+void gv_symptoms_add(struct gv_symptoms *symptoms, const json_t *report)
+{
+    gv_findings_add_failures(symptoms->causes, json_object_get(report, "causes"),
+                             gv_json_input_member_text(report, "node"));
+    gv_tally_add(symptoms->waits, json_object_get(report, "waits"));
+    gv_findings_merge(symptoms->findings, json_object_get(report, "findings"));
+    symptoms->request_count +=
+        gv_figures_decode(json_object_get(report, "counts")).of[GV_FIGURE_REQUESTS];
+}
+
 struct findings {
-    json_t *by_kind[LEVEL_COUNT]; /* owned objects */
+    json_t *by_subject; /* owned */
+    bool has_fault;
+    bool is_saturated;
     size_t node_count;
     size_t ready_node_count;
     size_t worker_count;
@@ -28,19 +44,35 @@ static bool is_in_state(const json_t *json, const char *state)
     return strcmp(gv_json_input_member_text(json, "state"), state) == 0;
 }
 
-/* `text` is moved. */
-static void add_alarm(struct findings *findings, enum alarm_level level, const char *kind,
-                      json_t *text)
+struct topic {
+    const char *kind;
+    const char *remedy; /* may be NULL */
+};
+
+static const struct topic node_state = {
+    "node", "Read its log. `vinectl reachability` shows which nodes hear it."};
+static const struct topic node_report = {"report", NULL};
+static const struct topic node_version = {"version", NULL};
+static const struct topic node_alarm = {"node_alarm", NULL};
+static const struct topic worker_state = {
+    "worker", "Repair or remove it. `vinectl workers` gives the reason for each worker."};
+static const struct topic model_state = {
+    "model", "Repair, undrain or add a worker. `vinectl workers` gives the reason for each."};
+static const struct topic no_workers = {"worker", NULL};
+
+/* Alarms with the same level, topic and `detail` are one with a count, so that an outage stays
+ * readable. `text` is moved. */
+static void add_alarm(struct findings *findings, enum gv_severity level, struct topic topic,
+                      const char *detail, json_t *text)
 {
-    json_t *count = json_object_get(json_object_get(findings->by_kind[level], kind), "count");
-    if (count != NULL) {
-        json_integer_set(count, json_integer_value(count) + 1);
-        json_decref(text);
-        return;
-    }
-    json_object_set_new(
-        findings->by_kind[level], kind,
-        json_pack("{s:s, s:o, s:i}", "level", level_names[level], "text", text, "count", 1));
+    findings->has_fault = findings->has_fault || level != GV_SEVERITY_NOTICE;
+    gv_findings_add(findings->by_subject,
+                    (struct gv_finding){.severity = level,
+                                        .kind = topic.kind,
+                                        .subject = json_sprintf("%s %s %s", gv_severity_name(level),
+                                                                topic.kind, detail),
+                                        .title = text,
+                                        .remedy = json_string(topic.remedy)});
 }
 
 /* "Worker URL is not ready: REASON" */
@@ -63,17 +95,17 @@ static void judge_node(struct findings *findings, const json_t *node, const json
     if (is_in_state(node, "ready")) {
         findings->ready_node_count += 1;
     } else {
-        add_alarm(findings, WARNING, gv_json_input_member_text(node, "state"),
-                  describe_state("Node", name, node));
+        add_alarm(findings, GV_SEVERITY_WARNING, node_state,
+                  gv_json_input_member_text(node, "state"), describe_state("Node", name, node));
     }
     if (gv_json_input_member_text(node, "no_report")[0] != '\0') {
-        add_alarm(findings, NOTICE, "report",
+        add_alarm(findings, GV_SEVERITY_NOTICE, node_report, "",
                   json_sprintf("The figures lack the traffic of %s: %s", name,
                                gv_json_input_member_text(node, "no_report")));
     }
     if (strcmp(gv_json_input_member_text(node, "version"),
                gv_json_input_member_text(first, "version")) != 0) {
-        add_alarm(findings, NOTICE, "version",
+        add_alarm(findings, GV_SEVERITY_NOTICE, node_version, "",
                   json_sprintf("Node %s has version %s, but %s has %s", name,
                                gv_json_input_member_text(node, "version"),
                                gv_json_input_member_text(first, "name"),
@@ -81,12 +113,8 @@ static void judge_node(struct findings *findings, const json_t *node, const json
     }
     json_array_foreach(json_object_get(node, "alarms"), at, alarm)
     {
-        enum alarm_level level = CRITICAL;
-        while (level < NOTICE &&
-               strcmp(level_names[level], gv_json_input_member_text(alarm, "level")) != 0) {
-            level++;
-        }
-        add_alarm(findings, level, gv_json_input_member_text(alarm, "text"),
+        add_alarm(findings, gv_severity_of(alarm), node_alarm,
+                  gv_json_input_member_text(alarm, "text"),
                   json_sprintf("Node %s: %s", name, gv_json_input_member_text(alarm, "text")));
     }
 }
@@ -107,42 +135,18 @@ static void judge_group(struct findings *findings, const json_t *group)
             findings->draining_count += 1; /* an operator wants it so */
         } else {
             faulty_count += 1;
-            add_alarm(findings, WARNING, "worker",
+            add_alarm(findings, GV_SEVERITY_WARNING, worker_state, "",
                       describe_state("Worker", gv_json_input_member_text(worker, "url"), worker));
         }
     }
+    findings->is_saturated = findings->is_saturated || json_object_get(group, "saturation") != NULL;
     if (serving_count == 0 && gv_json_input_member_text(group, "model")[0] != '\0') {
-        add_alarm(findings, faulty_count > 0 ? CRITICAL : NOTICE, "model",
+        add_alarm(findings, faulty_count > 0 ? GV_SEVERITY_CRITICAL : GV_SEVERITY_NOTICE,
+                  model_state, "",
                   json_sprintf("No %s worker of the model %s is ready",
                                gv_json_input_member_text(group, "pool"),
                                gv_json_input_member_text(group, "model")));
     }
-}
-
-static void judge_share(struct findings *findings, enum alarm_level level, const char *what,
-                        double part, double requests)
-{
-    if (requests > 0 && part >= GV_ALARMS_FAILED_SHARE * requests) {
-        add_alarm(findings, level, what,
-                  json_sprintf("%.0f%% of requests %s", 100 * part / requests, what));
-    }
-}
-
-/* Each model has an alarm of its own, since each has its own remedy. */
-static bool warn_of_saturation(struct findings *findings, const json_t *groups)
-{
-    bool is_saturated = false;
-    for (size_t i = 0; i < json_array_size(groups); i++) {
-        const json_t *found = json_object_get(json_array_get(groups, i), "saturation");
-        if (found != NULL) {
-            is_saturated = true;
-            json_object_set_new(findings->by_kind[WARNING], gv_json_input_member_text(found, "key"),
-                                json_pack("{s:s, s:s, s:s, s:i}", "level", level_names[WARNING],
-                                          "kind", "saturation", "text",
-                                          gv_json_input_member_text(found, "text"), "count", 1));
-        }
-    }
-    return is_saturated;
 }
 
 static json_t *summary_of(const struct findings *findings)
@@ -160,28 +164,50 @@ static json_t *summary_of(const struct findings *findings)
 static json_t *take_alarms(struct findings *findings)
 {
     json_t *alarms = json_array();
-    for (size_t level = 0; level < LEVEL_COUNT; level++) {
-        const char *kind;
+    for (enum gv_severity level = 0; level < GV_SEVERITY_COUNT; level++) {
+        const char *subject;
         json_t *alarm;
-        json_object_foreach(findings->by_kind[level], kind, alarm)
+        json_object_foreach(findings->by_subject, subject, alarm)
         {
-            json_array_append(alarms, alarm);
+            if (gv_severity_of(alarm) == level) {
+                json_array_append(alarms, alarm);
+            }
         }
-        json_decref(findings->by_kind[level]);
     }
+    json_decref(findings->by_subject);
     return alarms;
 }
 
-void gv_alarms_summarize(json_t *overview, const struct gv_figures *per_second)
+static void set_verdict(json_t *overview, struct findings *findings)
 {
-    struct findings findings = {.by_kind = {json_object(), json_object(), json_object()}};
+    json_t *alarms = take_alarms(findings);
+    const char *fault = findings->ready_node_count == 0 ? "down"
+                        : findings->has_fault           ? "degraded"
+                                                        : NULL;
+    const char *verdict = fault != NULL            ? fault
+                          : findings->is_saturated ? "saturated"
+                          : gv_severity_of(json_array_get(alarms, 0)) != GV_SEVERITY_NOTICE
+                              ? "warning"
+                              : "healthy";
+    json_object_set_new(overview, "state", json_string(fault != NULL ? fault : "healthy"));
+    json_object_set_new(overview, "verdict", json_string(verdict));
+    json_object_set_new(overview, "saturated", json_boolean(findings->is_saturated));
+    json_object_set_new(overview, "summary", summary_of(findings));
+    json_object_set_new(overview, "alarms", alarms);
+}
+
+void gv_alarms_summarize(json_t *overview, const struct gv_figures *per_second,
+                         const struct gv_symptoms *symptoms)
+{
     const json_t *nodes = json_object_get(overview, "nodes");
     const json_t *groups = json_object_get(overview, "groups");
     const double *of = per_second->of;
-    judge_share(&findings, WARNING, "fail with a 5xx status", of[GV_FIGURE_FAILED],
-                of[GV_FIGURE_REQUESTS]);
-    judge_share(&findings, NOTICE, "exceed a limit (429)", of[GV_FIGURE_LIMITED],
-                of[GV_FIGURE_REQUESTS]);
+    double failed_share =
+        of[GV_FIGURE_REQUESTS] > 0 ? of[GV_FIGURE_FAILED] / of[GV_FIGURE_REQUESTS] : 0;
+    struct findings findings = {.by_subject = json_object(),
+                                .has_fault = failed_share >= GV_FINDINGS_FAILED_SHARE};
+    bool is_failing = gv_findings_of_failures(findings.by_subject, symptoms->causes,
+                                              symptoms->request_count, failed_share);
     for (size_t i = 0; i < json_array_size(groups); i++) {
         judge_group(&findings, json_array_get(groups, i));
     }
@@ -189,18 +215,12 @@ void gv_alarms_summarize(json_t *overview, const struct gv_figures *per_second)
         judge_node(&findings, json_array_get(nodes, i), json_array_get(nodes, 0));
     }
     if (findings.worker_count == 0) {
-        add_alarm(&findings, CRITICAL, "worker",
+        add_alarm(&findings, GV_SEVERITY_CRITICAL, no_workers, "",
                   json_string("There are no workers; add one with: vinectl workers add URL"));
     }
-    bool is_degraded =
-        json_object_size(findings.by_kind[CRITICAL]) + json_object_size(findings.by_kind[WARNING]) >
-        0;
-    const char *state = findings.ready_node_count == 0 ? "down"
-                        : is_degraded                  ? "degraded"
-                                                       : "healthy";
-    json_object_set_new(overview, "state", json_string(state));
-    /* After the state: probes that read it must not fail because the cluster is busy. */
-    json_object_set_new(overview, "saturated", json_boolean(warn_of_saturation(&findings, groups)));
-    json_object_set_new(overview, "summary", summary_of(&findings));
-    json_object_set_new(overview, "alarms", take_alarms(&findings));
+    gv_findings_of_waits(findings.by_subject, overview, symptoms->waits);
+    gv_findings_of_prefill(findings.by_subject, json_object_get(overview, "prefill"));
+    gv_findings_merge(findings.by_subject, symptoms->findings);
+    json_object_set_new(overview, "failing", json_boolean(is_failing));
+    set_verdict(overview, &findings);
 }

@@ -26,8 +26,7 @@ static bool have_same(const json_t *a, const json_t *b, const char *name)
 
 /* An entry takes in further events only until one of another kind comes, which keeps the order of
  * the events of each subject. */
-static void add_event(struct gv_events *events, const json_t *condition, bool is_end,
-                      uint64_t now_ms)
+static void add_event(struct gv_events *events, json_t *condition, bool is_end, uint64_t now_ms)
 {
     json_t *last = json_array_get(events->entries, 0);
     if (have_same(last, condition, "kind") &&
@@ -42,6 +41,7 @@ static void add_event(struct gv_events *events, const json_t *condition, bool is
         json_pack("{s:O, s:b, s:I, s:s, s:O, s:i}", "kind", json_object_get(condition, "kind"),
                   "is_end", is_end, "at_ms", (json_int_t)now_ms, "level", level, "text",
                   json_object_get(condition, is_end ? "end" : "text"), "count", 1));
+    json_object_set(condition, "entry", json_array_get(events->entries, 0));
     json_array_remove(events->entries, GV_EVENTS_MAX);
 }
 
@@ -50,13 +50,30 @@ static bool is_event(const json_t *condition)
     return json_object_get(condition, "level") != NULL;
 }
 
+static void keep_entry(json_t *condition, const json_t *before)
+{
+    json_t *entry = json_object_get(before, "entry");
+    json_object_set(condition, "entry", entry);
+    if (json_object_get(condition, "cause") != NULL && !have_same(before, condition, "cause")) {
+        json_object_set(entry, "text", json_object_get(condition, "text"));
+    }
+}
+
 void gv_events_step(struct gv_events *events, json_t *conditions, uint64_t now_ms)
 {
     const char *subject;
     json_t *condition;
+    json_object_foreach(conditions, subject, condition)
+    {
+        json_object_set_new(condition, "until_ms",
+                            json_integer((json_int_t)now_ms + integer(condition, "linger_ms")));
+    }
     json_object_foreach(events->conditions, subject, condition)
     {
-        if (is_event(condition) && !is_event(json_object_get(conditions, subject))) {
+        if (json_object_get(conditions, subject) == NULL &&
+            (json_int_t)now_ms < integer(condition, "until_ms")) {
+            json_object_set(conditions, subject, condition);
+        } else if (is_event(condition) && !is_event(json_object_get(conditions, subject))) {
             add_event(events, condition, true, now_ms);
         }
     }
@@ -68,6 +85,8 @@ void gv_events_step(struct gv_events *events, json_t *conditions, uint64_t now_m
             json_integer(before != NULL ? integer(before, "at_ms") : (json_int_t)now_ms));
         if (is_event(condition) && !have_same(before, condition, "kind")) {
             add_event(events, condition, false, now_ms);
+        } else {
+            keep_entry(condition, before);
         }
     }
     json_decref(events->conditions);

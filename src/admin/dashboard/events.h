@@ -28,6 +28,9 @@ void gv_events_deinit(struct gv_events *events);
  * `conditions` (moved) are those that hold now: {SUBJECT: {"kind", "level", "text", "end"}}. "text"
  * is the event when a subject appears or changes its kind, "end" when it has gone. Events of one
  * kind are alike. A condition without "level" makes no event; only its age is kept.
+ *
+ * So that one trouble is one event, a condition with "linger_ms" ends only when it has been absent
+ * for that long, and one whose "cause" changes rewrites the text of its event.
  */
 void gv_events_step(struct gv_events *events, json_t *conditions, uint64_t now_ms);
 

@@ -13,13 +13,14 @@
 
 enum gv_figure {
     GV_FIGURE_REQUESTS = 0,
-    GV_FIGURE_FAILED,  /* of a node: 5xx; of a worker: attempts that ended with an error */
+    GV_FIGURE_FAILED,  /* of a node: by GV_FAULT_SERVICE; of a worker: failed attempts */
     GV_FIGURE_LIMITED, /* 429 */
     GV_FIGURE_INPUT_TOKENS,
     GV_FIGURE_OUTPUT_TOKENS,
     GV_FIGURE_CACHEABLE_TOKENS, /* input tokens reported by engines that also report cached ones */
     GV_FIGURE_CACHED_TOKENS,
-    GV_FIGURE_BLOCKS, /* of routed prompts */
+    GV_FIGURE_UNREPORTED_TOKENS, /* input tokens reported by engines that report no cached ones */
+    GV_FIGURE_BLOCKS,            /* of routed prompts */
     GV_FIGURE_MATCHED_BLOCKS,
     GV_FIGURE_FIRST_TOKEN, /* the first of the buckets of gv_metric_seconds_bounds */
     GV_FIGURE_COUNT = GV_FIGURE_FIRST_TOKEN + GV_WORKER_METRICS_BUCKETS

@@ -11,6 +11,7 @@
 #include "admin/dashboard/spending.h"
 #include "admin/dashboard/waiting_tenants.h"
 #include "admin/prefill/prefill_report.h"
+#include "admin/verdict/findings.h"
 #include "grapevine/mesh/model_rules.h"
 #include "grapevine/mesh/view.h"
 
@@ -32,6 +33,7 @@ enum gv_err gv_overview_init(struct gv_overview *overview, const struct gv_admin
     if (overview->workers == NULL) {
         return GV_ENOMEM;
     }
+    gv_symptoms_init(&overview->symptoms);
     overview->nodes = json_array();
     overview->histories = json_array();
     overview->overflow = json_object();
@@ -55,6 +57,7 @@ void gv_overview_deinit(struct gv_overview *overview)
     json_decref(overview->model_times);
     json_decref(overview->histories);
     json_decref(overview->nodes);
+    gv_symptoms_deinit(&overview->symptoms);
     gv_mem_free(GV_MEM_GENERAL, overview->workers);
 }
 
@@ -136,6 +139,7 @@ static void add_report(struct gv_overview *overview, json_t *node, const char *n
     const json_t *admission = json_object_get(report, "admission");
     json_object_set(node, "queued", json_object_get(admission, "waiting_here"));
     gv_waiting_tenants_add(overview->tenants, admission);
+    gv_symptoms_add(&overview->symptoms, report);
     add_to_workers(overview, report, per_window);
     merge_requests(overview->decisions, json_object_get(report, "decisions"), name, room);
     merge_requests(overview->failures, json_object_get(report, "failures"), name, room);
@@ -234,7 +238,7 @@ static int by_group_and_url(const void *first, const void *second)
     return order != 0 ? order : strcmp(a->url, b->url);
 }
 
-/* As clients see them, so with the wait at routers, and the same in both pools of a pair. */
+/* As clients see them, so with the wait at nodes, and the same in both pools of a pair. */
 static void set_model_times(const struct gv_overview *overview, const char *model, json_t *traffic)
 {
     struct gv_token_times times = {{{0}}};
@@ -247,6 +251,8 @@ static void set_model_times(const struct gv_overview *overview, const char *mode
         }
     }
     gv_token_times_describe(&times, !overview->lacks_token_times, traffic);
+    gv_findings_describe_waits(overview->symptoms.waits,
+                               model[0] != '\0' ? model : GV_MODEL_UNKNOWN, traffic);
 }
 
 static json_t *group_json(const struct gv_overview *overview,
@@ -263,8 +269,9 @@ static json_t *group_json(const struct gv_overview *overview,
                              gv_figures_describe(&per_second), "workers", list);
     set_model_times(overview, model_of(workers[0]), json_object_get(json, "traffic"));
     gv_pressures_describe(overview->parts->pressures, workers[0], json);
-    json_object_set_new(json, "engines_needed",
-                        json_integer(gv_pressures_engines(overview->parts, workers[0]).needed));
+    struct gv_engine_counts engines = gv_pressures_engines(overview->parts, workers[0]);
+    json_object_set_new(json, "engines_needed", json_integer(engines.needed));
+    json_object_set_new(json, "engines_needed_assumed", json_boolean(engines.is_assumed));
     return json;
 }
 
@@ -306,13 +313,15 @@ json_t *gv_overview_json(struct gv_overview *overview)
         json_object_set_new(json, "names", gv_mesh_model_rules(overview->parts->mesh));
         gv_token_times_describe(&overview->token_times, !overview->lacks_token_times,
                                 json_object_get(json, "traffic"));
+        gv_findings_describe_waits(overview->symptoms.waits, NULL,
+                                   json_object_get(json, "traffic"));
         gv_recorder_describe(overview->parts, overview->histories, json);
         json_object_set_new(json, "prefill",
                             gv_prefill_describe(overview->prefills, overview->prefill_window_s));
         json_object_set_new(json, "overflow", gv_overflow_describe(overview->overflow));
         json_object_update_new(json, gv_providers_state(shared));
         gv_spending_describe(overview->spending, shared, json);
-        gv_alarms_summarize(json, &overview->per_second);
+        gv_alarms_summarize(json, &overview->per_second, &overview->symptoms);
     }
     return json;
 }

@@ -9,6 +9,7 @@
 #define GV_ADMIN_DASHBOARD_OVERVIEW_H
 
 #include "admin/admin_internal.h"
+#include "admin/dashboard/alarms.h"
 #include "admin/dashboard/figures.h"
 #include "admin/dashboard/token_times.h"
 #include "grapevine/mesh/view.h"
@@ -32,6 +33,7 @@ struct gv_overview {
     json_t *model_times; /* owned; of each report: [its "model_token_times", 1 / its seconds] */
     struct gv_token_times token_times; /* per second */
     bool lacks_token_times; /* of a node of 0.2.0, so only `per_second` has all first tokens */
+    struct gv_symptoms symptoms;
     uint32_t report_count;
 };
 

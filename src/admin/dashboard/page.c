@@ -30,6 +30,9 @@ static const unsigned char format_js[] = {
 static const unsigned char overflow_js[] = {
 #include "overflow.js.inc"
 };
+static const unsigned char prefill_js[] = {
+#include "prefill.js.inc"
+};
 static const unsigned char tenants_js[] = {
 #include "tenants.js.inc"
 };
@@ -56,6 +59,7 @@ static const struct file {
     {"elements.js", SCRIPT, elements_js, sizeof elements_js},
     {"format.js", SCRIPT, format_js, sizeof format_js},
     {"overflow.js", SCRIPT, overflow_js, sizeof overflow_js},
+    {"prefill.js", SCRIPT, prefill_js, sizeof prefill_js},
     {"tenants.js", SCRIPT, tenants_js, sizeof tenants_js},
     {"verdict.js", SCRIPT, verdict_js, sizeof verdict_js},
     {"workers.js", SCRIPT, workers_js, sizeof workers_js},

@@ -3,10 +3,14 @@
 
 #include "admin/dashboard/dashboard.h"
 #include "admin/dashboard/pressures.h"
-#include "admin/json_input.h"
+#include "admin/prefill/prefill_report.h"
+#include "admin/verdict/findings.h"
 #include "grapevine/mesh/view.h"
 
 #include <string.h>
+
+#define JUDGE_MS  5000 /* a report reads the metrics of all workers, so not every tick makes one */
+#define LINGER_MS 30000
 
 /* ---- events ---- */
 
@@ -16,7 +20,6 @@ struct condition {
     const char *state;
     const char *level; /* NULL: too usual for an event */
     const char *detail;
-    const char *kind; /* NULL: all with this noun and state are alike */
 };
 
 static void add_condition(json_t *conditions, struct condition of)
@@ -28,9 +31,7 @@ static void add_condition(json_t *conditions, struct condition of)
         const char *who = json_string_value(subject);
         json_object_set_new(
             conditions, who,
-            json_pack("{s:o, s:s*, s:o, s:o}", "kind",
-                      json_sprintf("%s %s", of.kind != NULL ? who : of.noun,
-                                   of.kind != NULL ? of.kind : of.state),
+            json_pack("{s:o, s:s*, s:o, s:o}", "kind", json_sprintf("%s %s", of.noun, of.state),
                       "level", of.level, "text",
                       json_sprintf("%s is %s%s%s", who, of.state, of.detail[0] != '\0' ? ": " : "",
                                    json_string_value(detail)),
@@ -55,7 +56,7 @@ static void add_workers(json_t *conditions, const struct gv_registry_view *view)
         if (states[worker->state] != NULL) {
             add_condition(conditions,
                           (struct condition){"Worker", worker->url, states[worker->state], level,
-                                             worker->reason, NULL});
+                                             worker->reason});
         }
     }
 }
@@ -66,12 +67,19 @@ static void add_nodes(json_t *conditions, const struct gv_mesh_view *view)
         const struct gv_member *member = &view->members[i];
         if (member->status == GV_MEMBER_DEAD) {
             add_condition(conditions,
-                          (struct condition){"Node", member->name, "dead", "warning", "", NULL});
+                          (struct condition){"Node", member->name, "dead", "warning", ""});
         } else if (member->status == GV_MEMBER_SUSPECT || !member->ready) {
             add_condition(conditions,
-                          (struct condition){"Node", member->name, "not ready", NULL, "", NULL});
+                          (struct condition){"Node", member->name, "not ready", NULL, ""});
         }
     }
+}
+
+/* A condition that follows the traffic, and so comes and goes. `text` and `end` are moved. */
+static json_t *lingering(const char *subject, json_t *text, json_t *end)
+{
+    return json_pack("{s:s, s:s, s:o, s:o, s:i}", "kind", subject, "level", "warning", "text", text,
+                     "end", end, "linger_ms", LINGER_MS);
 }
 
 static void add_models(json_t *conditions, const struct gv_pressures *pressures)
@@ -81,11 +89,47 @@ static void add_models(json_t *conditions, const struct gv_pressures *pressures)
         const json_t *model = json_array_get(saturated, i);
         const char *key = gv_json_input_member_text(model, "key");
         const char *name = strncmp(key, "regular::", 9) == 0 ? key + 9 : key;
-        add_condition(conditions, (struct condition){"Model", name, "saturated", "warning",
-                                                     gv_json_input_member_text(model, "evidence"),
-                                                     gv_json_input_member_text(model, "cause")});
+        json_t *condition =
+            lingering(key,
+                      json_sprintf("Model %s is saturated: %s", name,
+                                   gv_json_input_member_text(model, "evidence")),
+                      json_sprintf("Model %s is no longer listed as saturated", name));
+        json_object_set(condition, "cause", json_object_get(model, "summary"));
+        json_object_set_new(conditions, key, condition);
     }
     json_decref(saturated);
+}
+
+/* They follow from this node's own traffic, since nodes exchange no reports while nobody looks. */
+static void add_findings(json_t *conditions, const struct gv_admin_parts *parts)
+{
+    json_t *report = gv_dashboard_report_json(parts, false);
+    json_t *findings = json_object_get(report, "findings");
+    json_t *saturated = gv_pressures_saturated(parts->pressures);
+    const json_t *counts = json_object_get(report, "counts");
+    double requests = gv_tally_get(counts, "requests");
+    (void)gv_findings_of_failures(findings, json_object_get(report, "causes"), requests,
+                                  requests > 0 ? gv_tally_get(counts, "failed") / requests : 0);
+    json_t *prefill = gv_prefill_local(gv_clock_us() / 1000);
+    gv_findings_of_prefill(findings, prefill);
+    json_decref(prefill);
+    const char *subject;
+    json_t *finding;
+    json_object_foreach(findings, subject, finding)
+    {
+        /* The refusals and evictions of an overload belong to its event. */
+        const char *kind = gv_json_input_member_text(finding, "kind");
+        bool is_overload = json_array_size(saturated) > 0 &&
+                           (strcmp(kind, "unserved") == 0 || strcmp(kind, "misses") == 0);
+        if (gv_severity_of(finding) != GV_SEVERITY_NOTICE && !is_overload) {
+            json_t *text = json_sprintf("%s. %s", gv_json_input_member_text(finding, "title"),
+                                        gv_json_input_member_text(finding, "culprit"));
+            json_object_set_new(conditions, subject,
+                                lingering(subject, text, json_sprintf("No longer: %s", subject)));
+        }
+    }
+    json_decref(saturated);
+    json_decref(report);
 }
 
 /* ---- the history ---- */
@@ -133,6 +177,10 @@ void gv_recorder_tick(struct gv_recorder *recorder, const struct gv_admin_parts 
     add_nodes(conditions, &mesh);
     add_workers(conditions, view);
     add_models(conditions, parts->pressures);
+    if (now_ms >= recorder->judged_at_ms + JUDGE_MS) {
+        recorder->judged_at_ms = now_ms;
+        add_findings(conditions, parts);
+    }
     gv_events_step(&recorder->events, conditions, now_ms);
     if (gv_history_is_due(&recorder->history, step_ms, now_ms)) {
         add_point(&recorder->history, parts, view, now_ms);

@@ -13,6 +13,7 @@
 struct gv_recorder {
     struct gv_history history;
     struct gv_events events;
+    uint64_t judged_at_ms; /* when this node's findings were last made */
 };
 
 /** Call it every second, after gv_pressures_tick(). */

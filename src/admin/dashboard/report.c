@@ -10,6 +10,7 @@
 #include "admin/dashboard/recorder.h"
 #include "admin/dashboard/spending.h"
 #include "admin/dashboard/window.h"
+#include "admin/verdict/findings.h"
 
 #include "admin/prefill/prefill_report.h"
 #include "grapevine/base/encoding.h"
@@ -103,7 +104,7 @@ static void add_alarm(json_t *alarms, const char *level, const char *text)
     json_array_append_new(alarms, json_pack("{s:s, s:s}", "level", level, "text", text));
 }
 
-static json_t *alarms_json(const struct gv_admin_parts *parts, uint64_t now_ms)
+static json_t *alarms_json(const struct gv_admin_parts *parts, json_t *findings, uint64_t now_ms)
 {
     json_t *alarms = json_array();
     struct gv_mesh_view view;
@@ -118,11 +119,13 @@ static json_t *alarms_json(const struct gv_admin_parts *parts, uint64_t now_ms)
         return alarms;
     }
     for (enum gv_alarm alarm = 0; alarm < GV_ALARM_COUNT; alarm++) {
-        if (view.alarms[alarm]) { /* as for `vinectl status`, only wrong clocks degrade */
+        /* As for `vinectl status`, only wrong clocks degrade. */
+        if (view.alarms[alarm] && alarm != GV_ALARM_ALONE) {
             add_alarm(alarms, alarm == GV_ALARM_CLOCKS_DIFFER ? "warning" : "notice",
                       gv_alarm_text(alarm));
         }
     }
+    gv_findings_of_mesh(findings, parts->shared->config, &view);
     gv_mesh_view_deinit(&view);
     return alarms;
 }
@@ -163,7 +166,11 @@ json_t *gv_dashboard_report_json(const struct gv_admin_parts *parts, bool with_h
                         json_integer((json_int_t)gv_load_own_total(shared->load)));
     json_object_set_new(json, "waiting", json_integer(gauge("gv_admission_waiting")));
     json_object_set_new(json, "admission", gv_queue_state_json(shared));
-    json_object_set_new(json, "alarms", alarms_json(parts, now_ms));
+    json_t *findings = json_object();
+    json_object_set_new(json, "alarms", alarms_json(parts, findings, now_ms));
+    gv_findings_of_providers(findings, shared);
+    gv_findings_of_engines(findings, parts, view, json);
+    json_object_set_new(json, "findings", findings);
     json_object_set_new(json, "avoided", avoided_json(shared, view));
     json_object_set_new(json, "tenants", gv_spending_report(now_ms));
     json_object_set_new(json, "overflow", gv_overflow_report());

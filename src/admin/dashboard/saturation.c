@@ -139,6 +139,15 @@ void gv_saturation_step(struct gv_saturation *state, const struct gv_pressure *p
     }
 }
 
+static const char *summary_of(const struct gv_saturation *state)
+{
+    static const char *const summaries[] = {"", "requests queue up", "KV memory is full",
+                                            "prompts miss the cache", "a worker is slow"};
+    return state->cause == GV_SATURATION_KV_MEMORY && !is_kv_full(&state->evidence)
+               ? "more sessions than the caches hold"
+               : summaries[state->cause];
+}
+
 static void describe_cause(const struct gv_saturation *state, char *text, size_t size)
 {
     const struct gv_pressure *seen = &state->evidence;
@@ -155,7 +164,9 @@ static void describe_cause(const struct gv_saturation *state, char *text, size_t
     } else if (is_kv_full(seen)) {
         (void)snprintf(text, size, "KV memory is %.0f%% full", 100 * kv_usage_of(seen));
     } else {
-        (void)snprintf(text, size, "The prompts in use fill the KV memory");
+        (void)snprintf(text, size,
+                       "Sessions keep their prompts cached between turns, which \"KV in use\" does "
+                       "not count, and new ones would evict them");
     }
 }
 
@@ -198,17 +209,18 @@ json_t *gv_saturation_json(const struct gv_saturation *state, struct gv_engine_c
     if (state->cause == GV_SATURATION_NONE) {
         return NULL;
     }
-    char why[100];
+    char why[160];
     char remedy[sizeof seen->slowest + 100];
     describe_cause(state, why, sizeof why);
     describe_remedy(state, engines, remedy, sizeof remedy);
     json_t *json = json_pack(
         "{s:s, s:o, s:o, s:I, s:I}", "cause", gv_saturation_cause_name(state->cause), "evidence",
-        json_sprintf("%s: %" PRIu64 " wait at engines and %" PRIu64 " at routers, %" PRIu64 " run.",
+        json_sprintf("%s: %" PRIu64 " wait at engines and %" PRIu64 " at nodes, %" PRIu64 " run.",
                      why, seen->engine_waiting, seen->queued, seen->running),
         "remedy", gv_dashboard_text(remedy), "since_ms",
         (json_int_t)(now_ms > state->since_ms ? now_ms - state->since_ms : 0), "more_engines",
         (json_int_t)more_engines(engines));
+    json_object_set_new(json, "summary", json_string(summary_of(state)));
     if (state->cause == GV_SATURATION_SLOW_WORKER) {
         json_object_set_new(json, "worker", gv_dashboard_text(seen->slowest));
     }

@@ -40,8 +40,8 @@ struct gv_pressure {
     uint32_t worker_count;
     uint64_t running;
     uint64_t engine_waiting;
-    uint64_t queued; /* at the routers */
-    double wait_ms;  /* about how long a request waits, at routers and engines together */
+    uint64_t queued; /* at the nodes */
+    double wait_ms;  /* about how long a request waits, at nodes and engines together */
     bool is_held_for_memory;
     uint32_t kv_count; /* workers that report their KV use */
     double kv_sum;
@@ -68,6 +68,7 @@ struct gv_saturation {
 struct gv_engine_counts {
     uint32_t needed;
     uint32_t ready;
+    bool is_assumed; /* `needed` rests on a default for the prefill speed or the cache's size */
 };
 
 /** "" for none. */
@@ -77,8 +78,8 @@ const char *gv_saturation_cause_name(enum gv_saturation_cause cause);
 void gv_saturation_step(struct gv_saturation *state, const struct gv_pressure *pressure,
                         uint64_t now_ms);
 
-/** "cause", "evidence", "remedy", "since_ms", "more_engines" and for a slow one "worker". A new
- * reference; NULL if the model is not saturated. */
+/** "cause", "summary", "evidence", "remedy", "since_ms", "more_engines" and for a slow one
+ * "worker". A new reference; NULL if the model is not saturated. */
 json_t *gv_saturation_json(const struct gv_saturation *state, struct gv_engine_counts engines,
                            uint64_t now_ms);
 

@@ -3,9 +3,10 @@
 
 #include "admin/dashboard/figures.h"
 
+#include <math.h>
 #include <string.h>
 
-static const char *const kinds[2] = {"first", "between"};
+static const char *const kinds[GV_TOKEN_TIME_COUNT] = {"first", "between", "waiting"};
 
 void gv_token_times_read(struct gv_token_times *counts, const char *token,
                          const struct gv_metric *cell)
@@ -19,17 +20,29 @@ void gv_token_times_read(struct gv_token_times *counts, const char *token,
 void gv_token_times_add(struct gv_token_times *times, const struct gv_token_times *more,
                         double factor)
 {
-    for (size_t kind = 0; kind < 2; kind++) {
+    for (size_t kind = 0; kind < GV_TOKEN_TIME_COUNT; kind++) {
         for (size_t i = 0; i <= GV_FINE_BOUND_COUNT; i++) {
             times->of[kind][i] += factor * more->of[kind][i];
         }
     }
 }
 
+static double total_of(const double *buckets)
+{
+    double total = 0;
+    for (size_t i = 0; i <= GV_FINE_BOUND_COUNT; i++) {
+        total += buckets[i];
+    }
+    return total;
+}
+
 json_t *gv_token_times_encode(const struct gv_token_times *counts)
 {
     json_t *json = json_object();
-    for (size_t kind = 0; kind < 2; kind++) {
+    for (size_t kind = 0; kind < GV_TOKEN_TIME_COUNT; kind++) {
+        if (kind == GV_TOKEN_TIME_WAITING && total_of(counts->of[kind]) <= 0) {
+            continue;
+        }
         json_t *list = json_array();
         for (size_t i = 0; i <= GV_FINE_BOUND_COUNT; i++) {
             json_array_append_new(list, json_integer((json_int_t)counts->of[kind][i]));
@@ -41,7 +54,7 @@ json_t *gv_token_times_encode(const struct gv_token_times *counts)
 
 void gv_token_times_add_encoded(struct gv_token_times *times, const json_t *json, double factor)
 {
-    for (size_t kind = 0; kind < 2; kind++) {
+    for (size_t kind = 0; kind < GV_TOKEN_TIME_COUNT; kind++) {
         const json_t *list = json_object_get(json, kinds[kind]);
         for (size_t i = 0; i <= GV_FINE_BOUND_COUNT; i++) {
             json_int_t count = json_integer_value(json_array_get(list, i));
@@ -50,21 +63,40 @@ void gv_token_times_add_encoded(struct gv_token_times *times, const json_t *json
     }
 }
 
+/* -1: there are no counts. */
+static double quantile_ms(const double *buckets, double share)
+{
+    double total = total_of(buckets);
+    return total > 0
+               ? gv_figures_quantile_ms(gv_fine_bounds, GV_FINE_BOUND_COUNT, buckets, share * total)
+               : -1;
+}
+
+/* A request that waits will take at least as long as it has so far. So it may raise a percentile,
+ * but must not lower it. */
+static double first_token_ms(const struct gv_token_times *times, double share)
+{
+    double all[GV_FINE_BOUND_COUNT + 1];
+    for (size_t i = 0; i <= GV_FINE_BOUND_COUNT; i++) {
+        all[i] = times->of[GV_TOKEN_TIME_FIRST][i] + times->of[GV_TOKEN_TIME_WAITING][i];
+    }
+    return fmax(quantile_ms(times->of[GV_TOKEN_TIME_FIRST], share), quantile_ms(all, share));
+}
+
+static void set_known(json_t *traffic, const char *name, double ms)
+{
+    if (ms >= 0) {
+        json_object_set_new(traffic, name, json_real(ms));
+    }
+}
+
 void gv_token_times_describe(const struct gv_token_times *times, bool with_first, json_t *traffic)
 {
-    static const char *const names[2][2] = {{"first_token_p50_ms", "first_token_p95_ms"},
-                                            {"between_tokens_p50_ms", "between_tokens_p95_ms"}};
-    static const double shares[2] = {0.5, 0.95};
-    for (size_t kind = with_first ? 0 : 1; kind < 2; kind++) {
-        double total = 0;
-        for (size_t i = 0; i <= GV_FINE_BOUND_COUNT; i++) {
-            total += times->of[kind][i];
-        }
-        for (size_t i = 0; total > 0 && i < 2; i++) {
-            json_object_set_new(
-                traffic, names[kind][i],
-                json_real(gv_figures_quantile_ms(gv_fine_bounds, GV_FINE_BOUND_COUNT,
-                                                 times->of[kind], shares[i] * total)));
-        }
+    const double *between = times->of[GV_TOKEN_TIME_BETWEEN];
+    if (with_first) {
+        set_known(traffic, "first_token_p50_ms", first_token_ms(times, 0.5));
+        set_known(traffic, "first_token_p95_ms", first_token_ms(times, 0.95));
     }
+    set_known(traffic, "between_tokens_p50_ms", quantile_ms(between, 0.5));
+    set_known(traffic, "between_tokens_p95_ms", quantile_ms(between, 0.95));
 }

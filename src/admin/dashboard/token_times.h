@@ -11,9 +11,16 @@
 #include <jansson.h>
 #include <stdbool.h>
 
-/* Counts, or counts per second: of first tokens, then of times between tokens. */
+enum gv_token_time {
+    GV_TOKEN_TIME_FIRST = 0,
+    GV_TOKEN_TIME_BETWEEN,
+    GV_TOKEN_TIME_WAITING, /* so far, of the requests that have no first token yet */
+    GV_TOKEN_TIME_COUNT
+};
+
+/* Counts, or counts per second. */
 struct gv_token_times {
-    double of[2][GV_FINE_BOUND_COUNT + 1];
+    double of[GV_TOKEN_TIME_COUNT][GV_FINE_BOUND_COUNT + 1];
 };
 
 /** Set the counts of one kind to those of a cell of gv_token_time_seconds, with its label `token`.
@@ -25,7 +32,8 @@ void gv_token_times_read(struct gv_token_times *counts, const char *token,
 void gv_token_times_add(struct gv_token_times *times, const struct gv_token_times *more,
                         double factor);
 
-/** {"first": [COUNT, ...], "between": [...]}, as nodes exchange them. A new reference. */
+/** {"first": [COUNT, ...], "between": [...], "waiting": [...]}, as nodes exchange them. A new
+ * reference. */
 json_t *gv_token_times_encode(const struct gv_token_times *counts);
 
 /** Add `factor` times the encoded counts; values that are no counts are ignored. */

@@ -1,8 +1,10 @@
 /* window.c - see window.h. */
 #include "admin/dashboard/window.h"
 
+#include "admin/verdict/findings.h"
 #include "grapevine/base/metric.h"
 #include "grapevine/net/loop.h"
+#include "grapevine/proxy/telemetry/wait_census.h"
 
 #include <string.h>
 
@@ -25,7 +27,7 @@ struct family_rule {
 
 static const struct family_rule rules[] = {
     {"gv_http_requests_total", false, GV_FIGURE_REQUESTS, 0, ""},
-    {"gv_http_requests_total", false, GV_FIGURE_FAILED, 1, "5"},
+    {"gv_http_faults_total", false, GV_FIGURE_FAILED, 0, "service"},
     {"gv_http_requests_total", false, GV_FIGURE_LIMITED, 1, "429"},
     {"gv_time_to_first_token_seconds", false, GV_FIGURE_FIRST_TOKEN, 0, ""},
     {"gv_prompt_blocks_total", false, GV_FIGURE_BLOCKS, 0, ""},
@@ -48,11 +50,15 @@ void gv_window_init(struct gv_window *window, uint64_t now_ms)
     gv_map_init(&window->models, GV_MEM_GENERAL, SERIES_MAX, secret);
     for (size_t i = 0; i < GV_WINDOW_STEPS; i++) {
         window->read_at_ms[i] = now_ms;
+        window->causes[i] = json_object();
     }
 }
 
 void gv_window_deinit(struct gv_window *window)
 {
+    for (size_t i = 0; i < GV_WINDOW_STEPS; i++) {
+        json_decref(window->causes[i]);
+    }
     gv_map_deinit_with_values(&window->models, GV_MEM_GENERAL);
     gv_map_deinit_with_values(&window->workers, GV_MEM_GENERAL);
 }
@@ -168,6 +174,7 @@ static struct gv_figures increase_of(const struct gv_window *window,
         gv_figures_add(&sum, &step, fell ? 0 : 1);
     }
     if (!series->reports_cached) {
+        sum.of[GV_FIGURE_UNREPORTED_TOKENS] = sum.of[GV_FIGURE_CACHEABLE_TOKENS];
         sum.of[GV_FIGURE_CACHEABLE_TOKENS] = 0; /* its hit rate is unknown, not 0 */
     }
     return sum;
@@ -177,6 +184,7 @@ void gv_window_tick(struct gv_window *window, uint64_t length_ms, uint64_t now_m
 {
     struct gv_slice url;
     void *value;
+    gv_findings_take_failures(window->causes[newest_of(window)]);
     if (now_ms < window->read_at_ms[newest_of(window)] + length_ms / GV_WINDOW_STEPS) {
         return;
     }
@@ -193,11 +201,45 @@ void gv_window_tick(struct gv_window *window, uint64_t length_ms, uint64_t now_m
         struct model_times *model = value;
         model->readings[window->oldest] = model->now;
     }
+    json_object_clear(window->causes[window->oldest]);
     window->read_at_ms[window->oldest] = now_ms;
     window->oldest = (window->oldest + 1) % GV_WINDOW_STEPS;
 }
 
-static void set_token_times(const struct gv_window *window, json_t *json)
+/* Add the requests that wait now to the token times in `total` and in the encoded `models`. Returns
+ * their tally, a new reference. */
+static json_t *add_waits(struct gv_token_times *total, json_t *models, uint64_t now_ms)
+{
+    uint32_t count;
+    struct gv_wait_row *rows = gv_wait_census_copy(now_ms, &count);
+    json_t *waits = json_object();
+    for (uint32_t row = 0; row < count; row++) {
+        const char *model = rows[row].group.model;
+        struct gv_token_times times = {{{0}}};
+        for (size_t i = 0; i <= GV_FINE_BOUND_COUNT; i++) {
+            times.of[GV_TOKEN_TIME_WAITING][i] = rows[row].buckets[i];
+        }
+        gv_token_times_add(total, &times, 1);
+        gv_token_times_add_encoded(&times, json_object_get(models, model), 1);
+        json_object_set_new(models, model, gv_token_times_encode(&times));
+        gv_findings_count_waits(waits, &rows[row]);
+    }
+    gv_mem_free(GV_MEM_GENERAL, rows);
+    return waits;
+}
+
+static json_t *causes_json(struct gv_window *window)
+{
+    json_t *causes = json_object();
+    gv_findings_take_failures(window->causes[newest_of(window)]);
+    /* The newest step comes first, so that its names are kept if there are too many. */
+    for (uint32_t i = GV_WINDOW_STEPS; i-- > 0;) {
+        gv_tally_add(causes, window->causes[(window->oldest + i) % GV_WINDOW_STEPS]);
+    }
+    return causes;
+}
+
+static void set_token_times(const struct gv_window *window, json_t *json, uint64_t now_ms)
 {
     struct gv_slice name;
     void *value;
@@ -211,6 +253,7 @@ static void set_token_times(const struct gv_window *window, json_t *json)
         json_object_setn_new(models, (const char *)name.data, name.len,
                              gv_token_times_encode(&times));
     }
+    json_object_set_new(json, "waits", add_waits(&total, models, now_ms));
     json_object_set_new(json, "token_times", gv_token_times_encode(&total));
     json_object_set_new(json, "model_token_times", models);
 }
@@ -222,8 +265,14 @@ json_t *gv_window_json(struct gv_window *window, uint64_t now_ms)
     read_metrics(window);
     struct gv_figures total = increase_of(window, &window->node);
     json_t *workers = json_object();
+    json_t *causes = causes_json(window);
+    /* The metrics of workers count a 401 among the rejections. */
+    const json_t *refusing = json_object_get(
+        json_object_get(json_object_get(causes, "service"), "engine_key"), "workers");
     for (size_t at = 0; gv_map_next(&window->workers, &at, &url, &series);) {
         struct gv_figures counts = increase_of(window, series);
+        counts.of[GV_FIGURE_FAILED] +=
+            json_number_value(json_object_getn(refusing, (const char *)url.data, url.len));
         /* Tokens are counted by worker only. */
         for (size_t i = GV_FIGURE_INPUT_TOKENS; i <= GV_FIGURE_CACHED_TOKENS; i++) {
             total.of[i] += counts.of[i];
@@ -236,6 +285,7 @@ json_t *gv_window_json(struct gv_window *window, uint64_t now_ms)
     json_t *json = json_pack("{s:I, s:o, s:o}", "window_ms",
                              (json_int_t)(now_ms - window->read_at_ms[window->oldest]), "counts",
                              gv_figures_encode(&total), "workers", workers);
-    set_token_times(window, json);
+    json_object_set_new(json, "causes", causes);
+    set_token_times(window, json, now_ms);
     return json;
 }

@@ -15,7 +15,7 @@
  * One thread: the loop of the proxy. The memory of a request that has finished is reused only at
  * the end of the loop's turn, and until then the state machine ignores its events.
  */
-#include "grapevine/proxy/wait_census.h"
+#include "grapevine/proxy/telemetry/wait_census.h"
 #include "proxy/continuation/inquiry_calls.h"
 #include "proxy/finish/completion.h"
 #include "proxy/finish/ending.h"

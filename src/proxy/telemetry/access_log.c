@@ -4,7 +4,7 @@
 #include "grapevine/base/access_output.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/log.h"
-#include "grapevine/proxy/failure_tally.h"
+#include "grapevine/proxy/telemetry/failure_tally.h"
 #include <stdio.h>
 
 #define ENDPOINT_COUNT (GV_ACCESS_LOCAL + 1)

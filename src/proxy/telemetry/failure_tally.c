@@ -1,5 +1,5 @@
 /* failure_tally.c - see failure_tally.h. */
-#include "grapevine/proxy/failure_tally.h"
+#include "grapevine/proxy/telemetry/failure_tally.h"
 
 #include "grapevine/base/lock.h"
 #include "grapevine/base/mem.h"
@@ -17,7 +17,8 @@ GV_METRIC(faults_family, COUNTER, "gv_http_faults_total",
           .remark = "`fault` is `service` (a 5xx status, a broken answer, or an engine's 401), "
                     "`capacity` (there was no room in time) or `client` (other 4xx, and tenants' "
                     "limits). `cause` is the `outcome` of `gv_http_failures_total`, `engine_key` "
-                    "for an engine's 401, or `gave_up` for a client that left after 5 s or more "
+                    "or `engine_not_found` for an engine's 401 or 404, or `gave_up` for a client "
+                    "that left after 5 s or more "
                     "without an answer. Other clients that leave are not counted.");
 
 static struct gv_mutex lock = {PTHREAD_MUTEX_INITIALIZER};
@@ -93,6 +94,9 @@ static const char *cause_of(const struct gv_access_record *record)
 {
     if (is_engine_key(record)) {
         return "engine_key";
+    }
+    if (record->status == 404 && record->outcome != GV_OUTCOME_PROBLEM) {
+        return "engine_not_found";
     }
     if (record->outcome != GV_OUTCOME_OK && record->outcome != GV_OUTCOME_CLIENT_GONE) {
         return gv_access_outcome_name(record);

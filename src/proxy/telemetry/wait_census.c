@@ -1,5 +1,5 @@
 /* wait_census.c - see wait_census.h. */
-#include "grapevine/proxy/wait_census.h"
+#include "grapevine/proxy/telemetry/wait_census.h"
 
 #include "grapevine/base/lock.h"
 #include "grapevine/base/mem.h"

@@ -11,9 +11,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#define OVERVIEW_TIMEOUT_MS 3000
-
 struct summary {
+    json_t *overview; /* owned; NULL: the endpoint gave none */
     size_t nodes;     /* members that have not left */
     size_t ready;     /* of them: accept requests */
     size_t not_alive; /* dead or suspect */
@@ -150,6 +149,9 @@ static const char *find_problem(const struct summary *summary, char text[200])
                  summary->workers_ready, summary->workers);
     } else if (summary->ready < summary->nodes) {
         snprintf(text, 200, "%zu of %zu nodes are ready", summary->ready, summary->nodes);
+    } else if (flag_of(summary->overview, "failing")) { /* any of the above may be the cause */
+        snprintf(text, 200, "%s",
+                 text_of(json_array_get(json_object_get(summary->overview, "alarms"), 0), "title"));
     }
     /* Other alarms are about events that the mesh repairs: they are printed, but not degraded. */
     return text;
@@ -196,31 +198,43 @@ static void print_status_json(const struct answers *answers, const struct summar
         json_pack("{s:b, s:s, s:b, s:o}", "healthy", problem[0] == '\0', "complaint", problem,
                   "agree", summary->groups == 1 && summary->differing == 0, "nodes", nodes);
     json_object_set(json, "saturation", json_object_get(answers_own(answers), "saturation"));
+    json_object_set(json, "findings", json_object_get(summary->overview, "alarms"));
     differences_to_json(differences, json);
     print_verdict_json(answers, json);
 }
 
-/* An addition, which the verdict does not depend on. The endpoint would wait for a silent node
- * again, unless that is dead. */
-static void print_overview(const struct context *context, const struct answers *answers)
+/* The endpoint would wait for a silent node again, unless that is dead; the verdict is bad then
+ * anyway. A new reference, or NULL. */
+static json_t *ask_overview(const struct context *context, const struct answers *answers)
 {
     for (size_t i = 0; i < answers->count; i++) {
         const struct answer *answer = &answers->items[i];
         if (answer->json == NULL && strcmp(answer->status, "dead") != 0 &&
             strcmp(answer->status, "left") != 0) {
-            return;
+            return NULL;
         }
     }
     struct context brief = *context;
     enum outcome ignored = OUTCOME_OK;
     brief.quiet = true;
-    brief.timeout_ms =
-        brief.timeout_ms < OVERVIEW_TIMEOUT_MS ? brief.timeout_ms : OVERVIEW_TIMEOUT_MS;
-    json_t *overview = ask_one(&brief, OVERVIEW_PATH, gv_slice_of(NULL, 0), &ignored);
+    return ask_one(&brief, OVERVIEW_PATH, gv_slice_of(NULL, 0), &ignored);
+}
+
+static void print_overview(const struct context *context, const struct answers *answers,
+                           const json_t *overview)
+{
+    if (overview == NULL) {
+        const json_t *saturation = json_object_get(answers_own(answers), "saturation");
+        for (size_t i = 0; i < json_array_size(saturation); i++) {
+            print_line(stdout, "warning: %s", text_of(json_array_get(saturation, i), "text"));
+        }
+        print_line(stdout, "notice: Failed requests were not checked; try `vinectl top`");
+        return;
+    }
     overview_print_models(context, overview);
     overview_print_tenants(context, overview);
+    overview_print_alarms(context, overview, true);
     overview_print_faults(context, overview);
-    json_decref(overview);
 }
 
 /* Requests that wait are no fault, so this does not change the verdict. */
@@ -244,10 +258,6 @@ static void print_admission(const json_t *admission)
 static void print_verdict(const struct answers *answers, const struct summary *summary,
                           const char *problem)
 {
-    const json_t *saturation = json_object_get(answers_own(answers), "saturation");
-    for (size_t i = 0; i < json_array_size(saturation); i++) {
-        print_line(stdout, "warning: %s", text_of(json_array_get(saturation, i), "text"));
-    }
     if (summary->alarms[0] != '\0') {
         print_line(stdout, "alarms: %s", summary->alarms);
     }
@@ -255,13 +265,14 @@ static void print_verdict(const struct answers *answers, const struct summary *s
         print_verdict_line(answers, "DEGRADED: %s", problem);
         return;
     }
-    json_t *saturated = overview_saturated_text(saturation);
+    struct headline headline = overview_headline(summary->overview);
+    bool is_one = summary->nodes == 1;
     print_line(stdout,
-               "healthy: %zu nodes of cluster %s agree, %" PRIu64 " of %" PRIu64
-               " workers ready, %" PRIu64 " requests in flight%s",
-               summary->nodes, text_of(answers_own(answers), "cluster_id"), summary->workers_ready,
-               summary->workers, summary->in_flight, json_string_value(saturated));
-    json_decref(saturated);
+               "%s: %s%zu node%s of cluster %s%s, %" PRIu64 " of %" PRIu64
+               " workers ready, %" PRIu64 " requests in flight",
+               headline.word, headline.text, summary->nodes, is_one ? "" : "s",
+               text_of(answers_own(answers), "cluster_id"), is_one ? "" : " agree",
+               summary->workers_ready, summary->workers, summary->in_flight);
 }
 
 enum outcome status_command(const struct context *context)
@@ -280,17 +291,19 @@ enum outcome status_command(const struct context *context)
     find_wrong_clocks(&answers, &summary);
     list_alarms(&answers, &summary);
     print_tables(context, &answers, json_object_get(answers_own(&answers), "workers"), &summary);
+    summary.overview = ask_overview(context, &answers);
     char text[200];
     const char *problem = find_problem(&summary, text);
     if (context->json) {
         print_status_json(&answers, &summary, &differences, problem);
     } else {
-        print_overview(context, &answers);
+        print_overview(context, &answers, summary.overview);
         differences_print_lines(&differences);
         print_admission(json_object_get(answers_own(&answers), "admission"));
         print_verdict(&answers, &summary, problem);
     }
     outcome = answers_outcome(&answers, problem[0] == '\0');
+    json_decref(summary.overview);
     differences_deinit(&differences);
     answers_deinit(&answers);
     return outcome;

@@ -36,8 +36,6 @@ static void print_summary(const json_t *overview)
     const json_t *traffic = json_object_get(overview, "traffic");
     bool is_predicted = json_object_get(traffic, "hit_rate") == NULL &&
                         json_object_get(traffic, "predicted_hit_rate") != NULL;
-    size_t at;
-    json_t *alarm;
     print_line(stdout, "Cluster %s, last %s s: %s requests/s, failed %s, %s output tokens/s",
                text_of(overview, "cluster_id"), figure(overview, "window_s", UNIT_AMOUNT).text,
                figure(traffic, "requests_per_s", UNIT_AMOUNT).text,
@@ -53,13 +51,10 @@ static void print_summary(const json_t *overview)
                    figure(traffic, "between_tokens_p50_ms", UNIT_MS).text,
                    figure(traffic, "between_tokens_p95_ms", UNIT_MS).text);
     }
-    json_array_foreach(json_object_get(overview, "alarms"), at, alarm)
-    {
-        char more[48] = "";
-        if (number_of(alarm, "count") > 1) {
-            snprintf(more, sizeof more, " (and %" PRIu64 " more)", number_of(alarm, "count") - 1);
-        }
-        print_line(stdout, "%s: %s%s", text_of(alarm, "level"), text_of(alarm, "text"), more);
+    if (number_of(traffic, "unanswered") > 0) {
+        print_line(stdout, "Still without a first token: %" PRIu64 ", for up to %s",
+                   number_of(traffic, "unanswered"),
+                   figure(traffic, "longest_wait_ms", UNIT_MS).text);
     }
 }
 
@@ -262,6 +257,7 @@ enum outcome top_command(const struct context *context)
     const json_t *admission = json_object_get(overview, "admission");
     const json_t *queues = json_object_get(admission, "queues");
     print_summary(overview);
+    overview_print_alarms(context, overview, false);
     if (text_of(admission, "note")[0] != '\0') {
         print_line(stdout, "%s", text_of(admission, "note"));
     }
@@ -284,14 +280,13 @@ enum outcome top_command(const struct context *context)
     print_requests(context, "LAST SENT TO", json_object_get(overview, "decisions"));
     print_requests(context, "LAST FAILED AT", json_object_get(overview, "failures"));
     const char *state = text_of(overview, "state");
-    json_t *saturated = overview_saturated_text(groups);
+    struct headline headline = overview_headline(overview);
     print_line(stdout, "%s: %s%s",
                strcmp(state, "down") == 0      ? "DOWN"
                : strcmp(state, "healthy") != 0 ? "DEGRADED"
                : outcome == OUTCOME_PARTIAL    ? "PARTIAL"
-                                               : "healthy",
-               text_of(overview, "summary"), json_string_value(saturated));
-    json_decref(saturated);
+                                               : headline.word,
+               headline.text, text_of(overview, "summary"));
     json_decref(overview);
     return outcome;
 }

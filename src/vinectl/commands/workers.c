@@ -36,7 +36,13 @@ static void add_wide_columns(struct table *table, const json_t *worker)
     table_number(table, number_of(worker, "capacity_tokens"));
     table_text(table, text);
     table_text(table, age);
-    table_bytes(table, number_of(worker, "prefill_bytes_per_s"));
+    if (flag_of(worker, "prefill_speed_assumed")) {
+        snprintf(text, sizeof text, "%.1f KiB (assumed)",
+                 (double)number_of(worker, "prefill_bytes_per_s") / 1024);
+        table_text(table, text);
+    } else {
+        table_bytes(table, number_of(worker, "prefill_bytes_per_s"));
+    }
     table_number(table, number_of(worker, "context_tokens"));
 }
 
@@ -50,6 +56,8 @@ static void add_cache_column(struct table *table, const json_t *worker)
     double trust = json_number_value(json_object_get(worker, "trust"));
     if (json_is_false(json_object_get(worker, "prefix_caching"))) {
         snprintf(text, sizeof text, "off");
+    } else if (flag_of(worker, "capacity_assumed") && strcmp(source, "told") == 0) {
+        snprintf(text, sizeof text, "assumed");
     } else if (json_object_get(worker, "trust") != NULL && trust != 1 &&
                number_of(worker, "capacity_tokens") == 0) {
         snprintf(text, sizeof text, "%.0f blocks", (double)number_of(worker, "capacity_blocks"));

@@ -469,7 +469,7 @@ static void vinectl_works_over_https(void)
     (void)snprintf(admin, sizeof admin, "%s", url_of("127.0.0.1", node->metrics_port, ""));
     CU_ASSERT_TRUE(gv_process_await(&node->process, "node.ready", NULL, 0));
     CU_ASSERT_EQUAL(vinectl(data, ARGS("--cacert", gv_cert("ca.pem"))), 0);
-    CU_ASSERT_PTR_NOT_NULL(strstr(said, "healthy: 1 nodes"));
+    CU_ASSERT_PTR_NOT_NULL(strstr(said, "healthy: 1 node of"));
     CU_ASSERT_EQUAL(vinectl(data, ARGS("--timeout", "30")), 3);
     CU_ASSERT_PTR_NOT_NULL(strstr(said, "certificate of /CN=server: unable to get local issuer"));
     CU_ASSERT_EQUAL(vinectl(admin, ARGS("--cacert", gv_cert("ca.pem"))), 3);

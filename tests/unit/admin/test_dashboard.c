@@ -128,7 +128,7 @@ static const char *summary_of(const char *node, const char *first, const char *s
                              "groups", "model", "m", "workers", "state", first, "state", second);
     size_t at;
     json_t *alarm;
-    gv_alarms_summarize(json, &figures);
+    gv_alarms_summarize(json, &figures, &(struct gv_symptoms){.request_count = 1000});
     snprintf(text, sizeof text, "%s", json_string_value(json_object_get(json, "state")));
     json_array_foreach(json_object_get(json, "alarms"), at, alarm)
     {

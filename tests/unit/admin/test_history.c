@@ -129,7 +129,30 @@ static void an_age_outlasts_a_change_of_kind_and_needs_no_event(void)
     gv_events_deinit(&events);
 }
 
-GV_SUITE("admin/history", GV_CASE(an_age_outlasts_a_change_of_kind_and_needs_no_event),
+static void an_overload_that_pauses_and_changes_its_cause_is_one_event(void)
+{
+    static const char *const causes[] = {"queue", "memory", "misses"};
+    struct gv_events events;
+    gv_events_init(&events);
+    for (uint64_t i = 0; i < 3; i++) {
+        gv_events_step(&events,
+                       json_pack("{s:{s:s, s:s, s:s, s:s, s:s, s:i}}", "m", "kind", "m", "level",
+                                 "warning", "text", causes[i], "cause", causes[i], "end", "over",
+                                 "linger_ms", 30000),
+                       i * 30000);
+        gv_events_step(&events, json_object(), i * 30000 + 29999);
+        CU_ASSERT_EQUAL(json_array_size(events.entries), 1);
+        CU_ASSERT_STRING_EQUAL(
+            json_string_value(json_object_get(json_array_get(events.entries, 0), "text")),
+            causes[i]);
+    }
+    gv_events_step(&events, json_object(), 90000);
+    CU_ASSERT_EQUAL(json_array_size(events.entries), 2);
+    gv_events_deinit(&events);
+}
+
+GV_SUITE("admin/history", GV_CASE(an_overload_that_pauses_and_changes_its_cause_is_one_event),
+         GV_CASE(an_age_outlasts_a_change_of_kind_and_needs_no_event),
          GV_CASE(nodes_add_up_without_dips_whenever_they_take_their_points),
          GV_CASE(a_time_without_points_is_a_gap_and_nonsense_is_ignored),
          GV_CASE(like_events_are_one_entry_while_they_are_close),

@@ -139,8 +139,8 @@ static void the_remedy_is_what_the_gauge_lacks(void)
     struct run run = {.now_ms = 7000};
     (void)hold(&run, queue_of(112), 9000);
     for (uint32_t i = 0; i < 4; i++) {
-        json_t *json =
-            gv_saturation_json(&run.state, (struct gv_engine_counts){i + 1, 2}, run.now_ms);
+        json_t *json = gv_saturation_json(
+            &run.state, (struct gv_engine_counts){.needed = i + 1, .ready = 2}, run.now_ms);
         CU_ASSERT_STRING_EQUAL(gv_json_input_member_text(json, "remedy"), remedies[i]);
         CU_ASSERT_EQUAL(json_integer_value(json_object_get(json, "since_ms")), 10000);
         json_decref(json);

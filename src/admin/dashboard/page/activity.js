@@ -1,4 +1,4 @@
-// The queues, the router nodes, and what has happened lately.
+// The queues, the nodes, and what has happened lately.
 import { TRAFFIC_COLUMNS, badge, byId, column, element, filled, head, note, patch, remark, row, setText, showTable,
   stateOf, troubleOf } from './elements.js';
 import { UNKNOWN, address, age, amount, clock, grouped, naturally, percent, time, whole } from './format.js';

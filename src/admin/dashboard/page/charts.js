@@ -10,6 +10,8 @@ const HEIGHT = 100;
 
 const shortTime = (ms) => (ms < 1000 ? `${amount(ms)} ms` : `${amount(ms / 1000)} s`);
 
+const longest = ({ all_waiting, longest_wait_ms }) => (all_waiting && longest_wait_ms ? `; up to ${age(longest_wait_ms / 1000)}` : '');
+
 // `lines` are fields of a point: the second is dotted. The scale reaches `least` at least.
 const CHARTS = [
   { title: 'First token', lines: ['first_token_p50_ms', 'first_token_p95_ms'], format: time, tick: shortTime, least: 10,
@@ -18,13 +20,13 @@ const CHARTS = [
     detail: (point) => `median; ┄ p95 ${time(point.between_tokens_p95_ms)}` },
   { title: 'In flight', lines: ['in_flight'], format: amount, least: 2, detail: () => 'at engines' },
   { title: 'Waiting', lines: ['all_waiting', 'waiting'], format: amount, least: 2,
-    detail: (point) => `┄ ${amount(point.waiting)} wait at routers` },
-  { title: 'KV in use', lines: ['kv_usage'], format: percent, least: 1, detail: () => 'in the fullest model' },
+    detail: (point) => `┄ ${amount(point.waiting)} wait at nodes${longest(point)}` },
+  { title: 'KV in use', lines: ['kv_usage'], format: percent, least: 1, detail: () => 'by running requests' },
   { title: 'Requests', lines: ['requests_per_s'], format: amount, least: 1, detail: () => 'per second' },
-  { title: 'Failed', lines: ['failed_share'], format: percent, least: 0.02, detail: () => 'answered with 5xx',
+  { title: 'Failed', lines: ['failed_share'], format: percent, least: 0.02, detail: () => 'errors and cut streams',
     isBad: (point) => point.failed_share >= 0.01 },
   { title: 'Cache hits', lines: ['hit_rate'], format: percent, least: 1,
-    detail: (point) => (point.isPredicted ? 'as the routers predict' : 'of prompt tokens') },
+    detail: (point) => (point.isPredicted ? 'as the nodes predict' : 'of prompt tokens') },
   { title: 'Input tokens', lines: ['input_tokens_per_s'], format: amount, least: 2, detail: () => 'per second' },
   { title: 'Output tokens', lines: ['output_tokens_per_s'], format: amount, least: 2, detail: () => 'per second' },
 ];

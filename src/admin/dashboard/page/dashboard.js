@@ -4,6 +4,7 @@ import { lacksHistory, showCharts } from './charts.js';
 import { byId, setText } from './elements.js';
 import { clock } from './format.js';
 import { showOverflow } from './overflow.js';
+import { showPrefill } from './prefill.js';
 import { showNames, showTenants } from './tenants.js';
 import { showState, showVerdict } from './verdict.js';
 import { showModels, showWorkers } from './workers.js';
@@ -11,7 +12,8 @@ import { showModels, showWorkers } from './workers.js';
 const INTERVAL_MS = 2000;
 const LATE_MS = 6000; // until the figures are marked as old
 const TIMEOUT_MS = 60000;
-const PARTS = [showState, showCharts, showModels, showQueues, showOverflow, showEvents, showTenants, showNames, showWorkers, showNodes, showDecisions];
+const PARTS = [showState, showCharts, showModels, showPrefill, showQueues, showOverflow, showEvents,
+  showTenants, showNames, showWorkers, showNodes, showDecisions];
 
 let overview; // the last one
 let shownAt = ''; // its time of day

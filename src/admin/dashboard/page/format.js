@@ -14,6 +14,7 @@ export const age = known((seconds) => {
 export const sum = (items, valueOf) => items.reduce((total, item) => total + (valueOf(item) ?? 0), 0);
 export const address = (url) => String(url).replace(/^http:\/\//, '');
 export const whole = known((value) => Math.round(value).toLocaleString('en'));
+export const sentence = (text) => text.charAt(0).toUpperCase() + text.slice(1);
 export const plural = (count, noun) => `${whole(count)} ${noun}${count === 1 ? '' : 's'}`;
 
 // Nodes give ages, and the page makes times of day of them, so that the clocks of nodes do not matter.

@@ -14,7 +14,8 @@ const estimatedShare = (tenant) => tenant.estimated_tokens / (tenant.prompt_toke
 const tokens = (title, field) => column('number', title, (tenant) => `${tenant.estimated_tokens > 0 ? '≈ ' : ''}${amount(tenant[field])}`);
 
 const TENANT_COLUMNS = [
-  column('text', 'Tenant', (tenant) => [element('bdi', {}, tenant.name), isNearLimit(tenant) && ' ', isNearLimit(tenant) && badge('near its limit', 'warning')]),
+  column('text', 'Tenant', (tenant) => [element('bdi', {}, tenant.name), ' ', isNearLimit(tenant) && badge('near its limit', 'warning'),
+    ' ', tenant.waste && badge('wastes prefill', 'warning'), note(tenant.waste?.finding)]),
   tokens('Tokens/min', 'tokens_per_min'),
   figure('Limit/min', (tenant) => tenant.token_limit, amount),
   { ...figure('Of its limit', usedShare, percent),
@@ -27,10 +28,12 @@ const TENANT_COLUMNS = [
   figure('Estimated', estimatedShare, percent),
 ];
 
-export function showTenants({ tenants = [], has_more_tenants }) {
+export function showTenants({ tenants = [], has_more_tenants, prefill }) {
+  const marked = tenants.map((tenant) =>
+    ({ ...tenant, waste: prefill?.senders?.find((sender) => sender.is_wasteful && sender.tenant === tenant.name) }));
   const columns = filled(TENANT_COLUMNS, tenants);
   byId('spending').hidden = tenants.length === 0;
-  showTable('tenants', columns, tenants.map((tenant) => row(columns, tenant, isNearLimit(tenant) ? 'warning' : '')),
+  showTable('tenants', columns, marked.map((tenant) => row(columns, tenant, isNearLimit(tenant) || tenant.waste ? 'warning' : '')),
     has_more_tenants && remark(columns, 'These use the most; “vinectl tenants” lists all.'));
 }
 

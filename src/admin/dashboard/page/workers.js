@@ -2,11 +2,13 @@
 import { TRAFFIC_COLUMNS, badge, bar, byId, column, element, figure, filled, note, patch, remark, row, setText, showTable,
   stateOf, toneOf, troubleOf } from './elements.js';
 import { address, amount, grouped, naturally, percent, plural, sum, whole } from './format.js';
-import { causeOf } from './verdict.js';
 
 const ROWS = 50; // of each table
 const LIKE_FAULTS = 3; // so many workers with the same fault share a row
+const FAILED_SHARE = 0.1; // of the attempts at a worker; from there on it is shown as failing
 
+const withFailures = (worker) =>
+  (worker.state === 'ready' && worker.traffic?.failed_share >= FAILED_SHARE ? { ...worker, state: 'failing' } : worker);
 const severity = ({ state }) => ['good', 'neutral', 'warning', 'bad'].indexOf(toneOf(state));
 const modelName = ({ model, pool }) => `${model || 'Model not known'}${pool === 'regular' ? '' : ` (${pool})`}`;
 
@@ -14,27 +16,36 @@ const modelName = ({ model, pool }) => `${model || 'Model not known'}${pool === 
 
 function modelOf(group) {
   const ready = group.workers.filter(({ state }) => state === 'ready').length;
-  const hasFault = group.workers.some(troubleOf);
+  const hasFault = group.workers.map(withFailures).some(troubleOf);
   const state = ready === 0 ? (hasFault ? 'down' : 'no_workers') : group.saturation ? 'saturated' : hasFault ? 'degraded' : 'ready';
   return { ...group, ready, state, in_flight: sum(group.workers, (worker) => worker.in_flight) };
+}
+
+function meanWorkingSet(model) {
+  const shares = model.workers.map((worker) => worker.working_set_share).filter(Number.isFinite);
+  return sum(shares, Number) / shares.length;
 }
 
 const MODEL_COLUMNS = [
   column('text', 'Model', ({ model, pool }) =>
     [element('bdi', {}, model || 'Model not known'), ' ', element('span', { class: 'pool' }, `${pool} pool`)]),
-  column('state', 'State', ({ state, saturation }) => [badge(state), note(saturation && causeOf(saturation))]),
+  column('state', 'State', ({ state, saturation }) => [badge(state), note(saturation?.summary)]),
   column('number', 'Engines', ({ ready, workers }) => `${ready}/${workers.length} ready`),
   { ...figure('Engines needed', (model) => model.engines_needed, whole, 'Needed'),
-    cell: ({ engines_needed, ready }) => element('span', { class: engines_needed > ready ? 'short' : '' }, whole(engines_needed)) },
+    cell: ({ engines_needed, engines_needed_assumed, ready, hasWaste }) =>
+      [element('span', { class: engines_needed > ready ? 'short' : '' }, whole(engines_needed)),
+        note(engines_needed_assumed && 'assumed'), note(hasWaste && 'with the waste')] },
   figure('In flight', (model) => model.in_flight, amount),
   figure('Engine queue', (model) => model.engine_waiting, amount, 'Queue'),
-  figure('Wait at routers', (model) => model.queued, amount, 'At routers'),
+  figure('Wait at nodes', (model) => model.queued, amount, 'At nodes'),
   figure('KV in use', (model) => model.kv_usage, percent),
+  figure('Working set', meanWorkingSet, percent),
   ...TRAFFIC_COLUMNS,
 ];
 
-export function showModels({ groups }) {
-  const models = groups.map(modelOf).sort((a, b) =>
+export function showModels({ groups, prefill }) {
+  const hasWaste = ({ model }) => prefill?.senders?.some((sender) => sender.is_wasteful && sender.model === model);
+  const models = groups.map((group) => ({ ...modelOf(group), hasWaste: hasWaste(group) })).sort((a, b) =>
     severity(b) - severity(a) || Boolean(b.saturation) - Boolean(a.saturation) || naturally(a.model, b.model));
   const columns = filled(MODEL_COLUMNS, models);
   showTable('models', columns, models.slice(0, ROWS).map((model) => row(columns, model, troubleOf(model))),
@@ -127,7 +138,7 @@ function draw() {
 }
 
 export function showWorkers({ groups }) {
-  workers = groups.flatMap((group) => group.workers.map((worker) => {
+  workers = groups.flatMap((group) => group.workers.map(withFailures).map((worker) => {
     const isSlow = group.saturation?.cause === 'slow_worker' && group.saturation.worker === worker.url;
     const { url, state, reason = '' } = worker;
     const text = `${url} ${state} ${reason} ${group.model} ${group.pool}`.toLowerCase();

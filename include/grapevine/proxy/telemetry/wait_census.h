@@ -9,7 +9,7 @@
 #define GV_PROXY_WAIT_CENSUS_H
 
 #include "grapevine/base/fine_bounds.h"
-#include "grapevine/proxy/failure_tally.h"
+#include "grapevine/proxy/telemetry/failure_tally.h"
 
 /* Limit of monitoring: Combinations of model, sender and place that a node tells apart among its
  * waiting requests. Beyond: Further requests count without their sender, and from twice as many on,

@@ -1,0 +1,103 @@
+/*
+ * findings.h - what is wrong, who causes it, and what to do next.
+ *
+ * A finding is worded once, by a node. The dashboard, `vinectl status`, `vinectl top` and the
+ * events only print it, so they cannot disagree. Each file of this folder looks at one subject, and
+ * dashboard/alarms.c draws the verdict from all. `findings` is always a JSON object with a finding
+ * for each subject. Service thread.
+ */
+#ifndef GV_ADMIN_VERDICT_FINDINGS_H
+#define GV_ADMIN_VERDICT_FINDINGS_H
+
+#include "admin/admin_internal.h"
+#include "admin/json_input.h"
+#include "admin/verdict/tally.h"
+
+#define GV_FINDINGS_FAILED_SHARE 0.01 /* of requests; fewer failures are no finding */
+#define GV_FINDINGS_LARGE_SHARE  0.05 /* as in the alert GrapevineHighErrorRate */
+#define GV_FINDINGS_REQUESTS_MIN 5    /* fewer requests are no large share, however idle the rest */
+
+struct gv_mesh_view;
+struct gv_wait_row;
+
+enum gv_severity {
+    GV_SEVERITY_CRITICAL = 0,
+    GV_SEVERITY_WARNING,
+    GV_SEVERITY_NOTICE, /* it changes no verdict, and is no event */
+    GV_SEVERITY_COUNT
+};
+
+/* The texts are JSON strings, which are moved. Without a subject or a title, nothing is added. */
+struct gv_finding {
+    enum gv_severity severity;
+    const char *kind;
+    json_t *subject;  /* names the trouble without figures, so it stays the same while that lasts */
+    json_t *title;    /* what clients get, or what is wrong; without a full stop */
+    json_t *evidence; /* whole sentences, or NULL; as the next two */
+    json_t *culprit;
+    json_t *remedy;
+};
+
+/* ---- findings.c ---- */
+
+const char *gv_severity_name(enum gv_severity severity);
+
+/** That of the member "level"; NOTICE if it is unknown. */
+enum gv_severity gv_severity_of(const json_t *finding);
+
+/** A sentence made of `clause`, followed by the sentences `more`. A new reference. */
+json_t *gv_findings_sentence(const char *clause, const char *more);
+
+/** Add a finding. One whose subject is there already raises the "count" of that. */
+void gv_findings_add(json_t *findings, struct gv_finding finding);
+
+/** Add those of a node's `reported` findings whose subjects are new. They may have any shape. */
+void gv_findings_merge(json_t *findings, json_t *reported);
+
+/* ---- failures.c ---- */
+
+/** Move the proxy's latest failures into the tally {FAULT: {CAUSE: {"count", "statuses", "workers",
+ * "senders", "models"}}}. */
+void gv_findings_take_failures(json_t *causes);
+
+/** Add the tally `causes` of a node to `sum`, in which each cause also has its "nodes". */
+void gv_findings_add_failures(json_t *sum, json_t *causes, const char *node);
+
+/** Judge such a tally of `request_count` requests, of which `failed_share` failed by the fault of
+ * the service. Returns whether that share is large. */
+bool gv_findings_of_failures(json_t *findings, json_t *causes, double request_count,
+                             double failed_share);
+
+/* ---- waits.c ---- */
+
+/** Add a row of the census to the tally {MODEL: {PLACE: {"count", "longest_ms", "senders"}}}. */
+void gv_findings_count_waits(json_t *waits, const struct gv_wait_row *row);
+
+/** Set "unanswered" and "longest_wait_ms" of `traffic`, for one model or, with NULL, for all. */
+void gv_findings_describe_waits(json_t *waits, const char *model, json_t *traffic);
+
+/** Saturated models, and long waits that no saturation explains. */
+void gv_findings_of_waits(json_t *findings, const json_t *overview, json_t *waits);
+
+/* ---- waste.c ---- */
+
+/** Senders that waste prefill, and engines that miss their caches. `prefill` may be NULL. */
+void gv_findings_of_prefill(json_t *findings, const json_t *prefill);
+
+/* ---- engines.c ---- */
+
+/** What this node has seen its engines lack. `window` is gv_window_json(). */
+void gv_findings_of_engines(json_t *findings, const struct gv_admin_parts *parts,
+                            const struct gv_registry_view *view, const json_t *window);
+
+/* ---- providers.c ---- */
+
+void gv_findings_of_providers(json_t *findings, const struct gv_proxy_shared *shared);
+
+/* ---- membership.c ---- */
+
+/** That this node is alone, and why. */
+void gv_findings_of_mesh(json_t *findings, const struct gv_config *config,
+                         const struct gv_mesh_view *view);
+
+#endif

@@ -1,0 +1,42 @@
+/* providers.c - findings about providers' models that take no requests; see findings.h. */
+#include "admin/verdict/findings.h"
+
+#include "admin/api/providers_api.h"
+
+#include <string.h>
+
+static void judge_model(json_t *findings, const json_t *provider, const json_t *model)
+{
+    const char *name = gv_json_input_member_text(model, "name");
+    const char *state = gv_json_input_member_text(model, "state");
+    if (strcmp(state, "ready") == 0) {
+        return;
+    }
+    json_t *title = json_sprintf("The provider's model %s takes no requests", name);
+    gv_findings_add(
+        findings,
+        (struct gv_finding){
+            /* Rate limits come and go without an operator. */
+            .severity = strcmp(state, "throttled") == 0 ? GV_SEVERITY_NOTICE : GV_SEVERITY_WARNING,
+            .kind = "provider",
+            .subject = json_incref(title),
+            .title = title,
+            .evidence = json_sprintf("Its state is `%s`, so nothing overflows to it.", state),
+            .culprit = json_sprintf("Provider %s.", gv_json_input_member_text(provider, "name")),
+            .remedy = gv_findings_sentence(gv_json_input_member_text(model, "advice"), "")});
+}
+
+void gv_findings_of_providers(json_t *findings, const struct gv_proxy_shared *shared)
+{
+    json_t *state = gv_providers_state(shared);
+    size_t at;
+    json_t *provider;
+    json_array_foreach(json_object_get(state, "providers"), at, provider)
+    {
+        const json_t *models = json_object_get(provider, "models");
+        for (size_t i = 0; i < json_array_size(models); i++) {
+            judge_model(findings, provider, json_array_get(models, i));
+        }
+    }
+    json_decref(state);
+}

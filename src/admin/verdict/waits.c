@@ -1,0 +1,164 @@
+/* waits.c - findings about requests that have no first token yet; see findings.h. */
+#include "admin/verdict/findings.h"
+
+#include "grapevine/proxy/telemetry/wait_census.h"
+
+#include <string.h>
+
+static const struct place {
+    const char *name;
+    double long_ms;     /* from this wait on, it is a finding */
+    const char *phrase; /* NULL: it never is */
+    const char *remedy;
+} places[GV_WAIT_PLACE_COUNT] = {
+    [GV_WAIT_AT_LIMIT] = {"limit", 2000, "at a node's own limit",
+                          "If the engines have room, raise --max-concurrent-requests or "
+                          "--rate-limit-tokens-per-second."},
+    [GV_WAIT_AT_NODE] = {"node", 30000, "for a worker",
+                         "`vinectl workers` shows whether one is ready, and `vinectl top` what its "
+                         "queue waits for."},
+    /* Computing a very long prompt takes tens of seconds. */
+    [GV_WAIT_AT_ENGINE] = {"engine", 60000, "for an engine's first token",
+                           "Find the worker with load but no tokens in `vinectl top`, and read its "
+                           "log. --first-byte-timeout-secs ends such waits."},
+    [GV_WAIT_FOR_WHOLE] = {"whole", 0, NULL, NULL},
+};
+
+void gv_findings_count_waits(json_t *waits, const struct gv_wait_row *row)
+{
+    json_t *tally =
+        gv_tally_part(gv_tally_part(waits, row->group.model), places[row->group.place].name);
+    gv_tally_count(tally, "count", row->count);
+    gv_tally_count(tally, "longest_ms", (json_int_t)row->longest_ms);
+    gv_tally_count(gv_tally_part(tally, "senders"), row->group.sender, row->count);
+}
+
+/* The sum over all places, of one model or, with NULL, of all. A new reference. */
+static json_t *sum_of(json_t *waits, const char *wanted)
+{
+    json_t *sum = json_object();
+    const char *model;
+    json_t *by_place;
+    json_object_foreach(waits, model, by_place)
+    {
+        for (size_t i = 0;
+             i < GV_WAIT_PLACE_COUNT && (wanted == NULL || strcmp(model, wanted) == 0); i++) {
+            gv_tally_add(sum, json_object_get(by_place, places[i].name));
+        }
+    }
+    return sum;
+}
+
+void gv_findings_describe_waits(json_t *waits, const char *model, json_t *traffic)
+{
+    json_t *sum = sum_of(waits, model);
+    if (gv_tally_get(sum, "count") > 0 && gv_tally_get(sum, "longest_ms") > 0) {
+        json_object_set(traffic, "unanswered", json_object_get(sum, "count"));
+        json_object_set(traffic, "longest_wait_ms", json_object_get(sum, "longest_ms"));
+    }
+    json_decref(sum);
+}
+
+static json_t *who_waits(json_t *tally)
+{
+    double count = gv_tally_get(tally, "count");
+    struct gv_tally_text senders = gv_tally_leaders(json_object_get(tally, "senders"), count);
+    return senders.text[0] != '\0'
+               ? json_sprintf("The waiting requests come from %s.", senders.text)
+               : NULL;
+}
+
+/* The name of the sender that wastes most of the model's prefill, or NULL. */
+static const char *find_waster(const json_t *overview, const char *model)
+{
+    const json_t *senders = json_object_get(json_object_get(overview, "prefill"), "senders");
+    for (size_t i = 0; i < json_array_size(senders); i++) {
+        const json_t *sender = json_array_get(senders, i);
+        if (json_is_true(json_object_get(sender, "is_wasteful")) &&
+            strcmp(gv_json_input_member_text(sender, "model"), model) == 0) {
+            return gv_json_input_member_text(sender, "name");
+        }
+    }
+    return NULL;
+}
+
+static void add_saturation(json_t *findings, const json_t *overview, const json_t *group,
+                           json_t *waits)
+{
+    const json_t *saturation = json_object_get(group, "saturation");
+    const char *model = gv_json_input_member_text(group, "model");
+    const char *key = gv_json_input_member_text(saturation, "key");
+    const char *worker = gv_json_input_member_text(saturation, "worker");
+    const char *remedy = gv_json_input_member_text(saturation, "remedy");
+    const char *waster = find_waster(overview, model);
+    json_t *sum = sum_of(waits, model);
+    char longest[64] = "";
+    if (gv_tally_get(sum, "longest_ms") > 0) {
+        (void)snprintf(longest, sizeof longest, " The longest wait so far is %.0f s.",
+                       gv_tally_get(sum, "longest_ms") / 1000);
+    }
+    gv_findings_add(
+        findings,
+        (struct gv_finding){
+            .severity = GV_SEVERITY_WARNING,
+            .kind = "saturation",
+            .subject = json_string(key),
+            .title =
+                json_sprintf("%s is saturated: %s",
+                             strncmp(key, "regular::", 9) == 0 && model[0] != '\0' ? model : key,
+                             gv_json_input_member_text(saturation, "summary")),
+            .evidence =
+                json_sprintf("%s%s", gv_json_input_member_text(saturation, "evidence"), longest),
+            .culprit = worker[0] != '\0' ? json_sprintf("Worker %s.", worker) : who_waits(sum),
+            .remedy = waster != NULL
+                          ? json_sprintf(
+                                "First stop the prefill that %s wastes. If that is not enough: %s",
+                                waster, remedy)
+                          : json_string(remedy)});
+    json_object_set(json_object_get(findings, key), "since_ms",
+                    json_object_get(saturation, "since_ms"));
+    json_decref(sum);
+}
+
+static void add_long_waits(json_t *findings, const char *model, json_t *by_place)
+{
+    const char *with = model[0] != '\0' ? " for " : "";
+    for (const struct place *place = places; place < places + GV_WAIT_PLACE_COUNT; place++) {
+        json_t *tally = json_object_get(by_place, place->name);
+        if (place->phrase == NULL || gv_tally_get(tally, "longest_ms") < place->long_ms) {
+            continue;
+        }
+        json_t *title = json_sprintf("Requests%s%s wait %s", with, model, place->phrase);
+        gv_findings_add(findings,
+                        (struct gv_finding){
+                            .severity = GV_SEVERITY_WARNING,
+                            .kind = "waits",
+                            .subject = json_incref(title),
+                            .title = title,
+                            .evidence = json_sprintf("The oldest of %.0f has waited for %.0f s.",
+                                                     gv_tally_get(tally, "count"),
+                                                     gv_tally_get(tally, "longest_ms") / 1000),
+                            .culprit = who_waits(tally),
+                            .remedy = json_string(place->remedy)});
+    }
+}
+
+void gv_findings_of_waits(json_t *findings, const json_t *overview, json_t *waits)
+{
+    const json_t *groups = json_object_get(overview, "groups");
+    json_t *unexplained = json_copy(waits);
+    for (size_t i = 0; i < json_array_size(groups); i++) {
+        const json_t *group = json_array_get(groups, i);
+        if (json_object_get(group, "saturation") != NULL) {
+            add_saturation(findings, overview, group, waits);
+            json_object_del(unexplained, gv_json_input_member_text(group, "model"));
+        }
+    }
+    const char *model;
+    json_t *by_place;
+    json_object_foreach(unexplained, model, by_place)
+    {
+        add_long_waits(findings, model, by_place);
+    }
+    json_decref(unexplained);
+}

@@ -1,0 +1,203 @@
+// Incidents that an operator must be able to explain from the views alone. To look at one for five minutes:
+//
+//     GV_BIN=$PWD/build/dev/bin GV_INCIDENT=timestamp node tests/e2e/incidents.test.js
+//
+// `stage` starts the programs and the load, and returns the node to ask and the text that names the culprit. The other
+// members say what every view must then show; `exit` is the exit code of `vinectl status`.
+import { randomBytes } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { bearer, chat, overviewOf, startNode } from './cluster.js';
+import { freePort, startEngine, until } from './programs.js';
+
+const TENANTS = ['amber', 'birch', 'cedar', 'dune'];
+const words = (bytes) => randomBytes(bytes / 2).toString('hex').replace(/(.{7})./g, '$1 ');
+const order = (url, path, body) => fetch(`${url}/_mock/${path}`, { method: 'POST', body: JSON.stringify(body) });
+
+// The first overview of which `condition` holds. Findings change about once a second.
+export const overviewOnce = async (node, condition) => {
+  let seen;
+  await until(String(condition), async () => condition(seen = await overviewOf(node)) || sleep(500), 90)
+    .catch((error) => { throw new Error(`${error.message}\n${JSON.stringify(seen?.alarms)}`); });
+  return seen;
+};
+
+// The means of an incident. All that it starts ends with the test `t`.
+export class Scene {
+  #programs = [];
+  #isOver = false;
+
+  constructor(t) {
+    t.after(() => {
+      this.#isOver = true;
+      this.#programs.forEach(({ child }) => child.kill('SIGKILL'));
+    });
+  }
+
+  #keep(program) {
+    this.#programs.push(program);
+    return program;
+  }
+
+  // Returns their URLs.
+  async engines(flags = '--count 2') {
+    return this.#keep(await startEngine('--prefill-tps', '20000', ...flags.split(' '))).urls;
+  }
+
+  async node(...parameters) {
+    return this.#keep(await startNode(...parameters));
+  }
+
+  async nodes(urls, flags = [], count = 2) {
+    const nodes = [];
+    while (nodes.length < count) {
+      nodes.push(await this.node(`vine-${nodes.length + 1}`, nodes[0], '--worker-urls', ...urls, '--load-monitor-interval', '1',
+        '--dashboard-window-secs', '60', '--trust-tenant-header', '--tenant-header-name', 'x-tenant', ...flags));
+    }
+    const ready = `${count} of ${count} nodes and ${urls.length} of ${urls.length} workers`;
+    for (const node of nodes) await overviewOnce(node, ({ summary }) => summary.startsWith(ready));
+    return nodes;
+  }
+
+  // Agents of four tenants, whose histories grow and whose turns go to each node in turn. `change` may alter a request.
+  agents(nodes, { count = 4, bytes = 8000, pauseMs = 500, change = () => {} } = {}) {
+    const run = async (agent) => {
+      const tenant = TENANTS[agent % TENANTS.length];
+      const tools = ['read', 'write', 'search', 'run', 'list'].map((name) => ({ type: 'function', function: { name, description: words(300) } }));
+      const messages = [{ role: 'system', content: words(bytes / 4) }, { role: 'user', content: words(3 * bytes / 4) }];
+      await sleep(pauseMs * agent / count);
+      for (let turn = 0; !this.#isOver; turn++) {
+        const request = structuredClone({ messages, tools, max_tokens: 4, stream: true, stream_options: { include_usage: true },
+          headers: { 'x-tenant': tenant, 'user-agent': 'coding-agent/1.0', ...bearer('any') } });
+        change(request, { tenant, turn });
+        await chat(nodes[(agent + turn) % nodes.length], request).catch(() => {});
+        messages.push({ role: 'assistant', content: words(16) }, { role: 'user', content: words(80) });
+        await sleep(pauseMs);
+      }
+    };
+    for (let agent = 0; agent < count; agent++) run(agent);
+  }
+}
+
+// One of two engines has `fault` (tools/mockworker/control.c) for good.
+const withFaultyEngine = (fault, ...flags) => async (scene) => {
+  const urls = await scene.engines();
+  const nodes = await scene.nodes(urls, flags);
+  await order(urls[1], 'fault', { count: 0, ...fault });
+  scene.agents(nodes, { count: 8 });
+  return { node: nodes[0], culprit: urls[1] };
+};
+
+const withOddTenant = (odd, change, options) => async (scene) => {
+  const nodes = await scene.nodes(await scene.engines());
+  scene.agents(nodes, { ...options, change: (request, { tenant, turn }) => tenant === odd && change(request, turn) });
+  return { node: nodes[0], culprit: `tenant ${odd}` };
+};
+
+const shortPrompt = (request) => Object.assign(request, { tools: undefined, messages: [{ role: 'user', content: words(600) }] });
+
+export const INCIDENTS = {
+  engine_key: {
+    stage: withFaultyEngine({ kind: 'error', status: 401 }),
+    verdict: 'degraded', exit: 1, title: /% of requests fail: an engine refuses the API key/, remedy: /--worker-api-key-file/,
+  },
+  cut_streams: {
+    stage: withFaultyEngine({ kind: 'close_mid_stream', after_bytes: 700 }, '--stream-continuation', 'off', '--disable-circuit-breaker'),
+    verdict: 'degraded', exit: 1, title: /% of requests fail: answers break off/, evidence: /status 200/, remedy: /stream\.cut/,
+  },
+  hidden_errors: {
+    stage: withFaultyEngine({ kind: 'close_before_head' }, '--policy', 'round_robin', '--disable-circuit-breaker', '--retry-budget-ratio', '1'),
+    verdict: 'warning', title: /Attempts at an engine fail/, remedy: /engine's log/,
+  },
+  odd_engine: {
+    stage: withFaultyEngine({ kind: 'error', status: 400 }, '--policy', 'round_robin'),
+    verdict: 'warning', title: /rejects requests that the others take/, remedy: /workers drain/,
+  },
+  wrong_model: {
+    stage: async (scene) => {
+      const nodes = await scene.nodes(await scene.engines('--kind vllm --enable-prompt-tokens-details'));
+      scene.agents(nodes, { count: 2, change: (request, { tenant }) => tenant === 'birch' && Object.assign(request, { model: 'retired' }) });
+      return { node: nodes[0], culprit: 'tenant birch' };
+    },
+    verdict: 'warning', title: /are rejected: an engine does not know their model/, evidence: /status 404/, remedy: /--model-alias/,
+  },
+  timestamp: {
+    stage: withOddTenant('cedar', ({ messages: [system] }) => { system.content = `It is ${new Date().toISOString()}. ${system.content}`; },
+      { count: 12, bytes: 40000, pauseMs: 1500 }),
+    verdict: 'warning', title: /cedar.* wastes \d+% of the prefill of mock-model/, evidence: /system prompt/, remedy: /vinectl cache/,
+  },
+  reordered_tools: {
+    stage: withOddTenant('birch', ({ tools }, turn) => {
+      const rest = tools.splice(0);
+      for (let code = turn; rest.length > 0; code = Math.floor(code / (rest.length + 1))) tools.push(...rest.splice(code % rest.length, 1));
+    }, { bytes: 40000, pauseMs: 1000 }),
+    verdict: 'warning', title: /birch.* wastes \d+% of the prefill of mock-model/, evidence: /tools/, remedy: /vinectl cache/,
+  },
+  closed_seed: {
+    stage: async (scene) => {
+      const seed = `127.0.0.1:${await freePort()}`;
+      const nodes = await scene.nodes(await scene.engines(), ['--seeds', seed], 1);
+      scene.agents(nodes);
+      return { node: nodes[0], culprit: seed };
+    },
+    verdict: 'warning', title: /vine-1 is alone/, evidence: /No node answers/, remedy: /--mesh-port/,
+  },
+  other_cluster_id: {
+    stage: async (scene) => {
+      const urls = await scene.engines();
+      const [{ mesh }] = await scene.nodes(urls, [], 1);
+      const [node] = await scene.nodes(urls, ['--seeds', mesh, '--node-name', 'vine-2', '--cluster-id', 'other'], 1);
+      return { node, culprit: mesh };
+    },
+    verdict: 'warning', title: /vine-2 is alone/, remedy: /the same --cluster-id/,
+  },
+  too_many_sessions: {
+    stage: async (scene) => {
+      const nodes = await scene.nodes(await scene.engines('--count 2 --kv-tokens 60000 --capacity-tokens 60000 --prefill-tps 10000'));
+      scene.agents(nodes, { count: 6, bytes: 40000, pauseMs: 1000 });
+      await overviewOnce(nodes[0], ({ traffic }) => traffic.hit_rate > 0.8);
+      scene.agents(nodes, { count: 36, bytes: 40000, pauseMs: 2000, change: ({ headers }) => { headers['x-tenant'] = 'dune'; } });
+      return { node: nodes[0], culprit: 'tenant dune' };
+    },
+    verdict: 'saturated', title: /mock-model is saturated: more sessions than the caches hold/, evidence: /longest wait/, remedy: /KV memory/,
+  },
+  concurrency_limit: {
+    stage: async (scene) => {
+      const nodes = await scene.nodes(await scene.engines('--decode-ms 200'), ['--max-concurrent-requests', '1'], 1);
+      scene.agents(nodes, { count: 12, change: ({ headers }) => { headers['x-tenant'] = 'amber'; } });
+      return { node: nodes[0], culprit: 'tenant amber' };
+    },
+    verdict: 'warning', title: /wait at a node's own limit/, remedy: /--max-concurrent-requests/, hasEvent: false,
+  },
+  unmeasured_speed: {
+    stage: async (scene) => {
+      const urls = await scene.engines('--prefill-tps 220');
+      const nodes = await scene.nodes(urls, [], 1);
+      scene.agents(nodes, { count: 1, pauseMs: 100, change: shortPrompt });
+      return { node: nodes[0], culprit: urls[0] };
+    },
+    verdict: 'healthy', title: /prefill speed is assumed/, remedy: /one new prompt/, hasEvent: false,
+  },
+  hidden_cached_tokens: {
+    stage: async (scene) => {
+      const urls = await scene.engines('--kind vllm');
+      const nodes = await scene.nodes(urls);
+      scene.agents(nodes);
+      return { node: nodes[0], culprit: urls[0] };
+    },
+    verdict: 'healthy', title: /does not report cached tokens/, remedy: /with --enable-prompt-tokens-details.*vinectl doctor/, hasEvent: false,
+  },
+  ignored_token_ids: {
+    stage: async (scene) => {
+      const urls = await scene.engines('--count 2 --kind vllm');
+      const nodes = await scene.nodes(urls);
+      await order(urls[0], 'turns', { turns: [{ text: 'Vines climb towards the light, and hold on to whatever they find on their way.' }] });
+      await order(urls[0], 'break', { at: 'text' });
+      const body = JSON.stringify({ model: 'mock-model', stream: true, max_tokens: 100, messages: [{ role: 'user', content: 'Why?' }] });
+      await (await fetch(`${nodes[0].url}/v1/messages`, { method: 'POST', body })).text();
+      const { answers } = await (await fetch(`${urls[0]}/_mock/turns`)).json();
+      scene.agents(nodes, { count: 8, change: (request) => { request.messages.length = 2; } });
+      return { node: nodes[0], culprit: urls.find((url) => !url.endsWith(`:${answers[0].port}`)) };
+    },
+    verdict: 'warning', title: /cannot continue broken streams/, remedy: /with --enable-prompt-token-ids.*vinectl doctor/,
+  },
+};

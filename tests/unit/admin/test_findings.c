@@ -1,0 +1,221 @@
+/*
+ * test_findings.c - whose fault a failure is, when it changes the verdict, and how waits count.
+ */
+#include "admin/dashboard/alarms.h"
+#include "admin/dashboard/token_times.h"
+#include "admin/verdict/findings.h"
+#include "grapevine/base/prng.h"
+#include "grapevine/proxy/telemetry/wait_census.h"
+#include "proxy/telemetry/access_log.h"
+#include "support/suite.h"
+
+#include <string.h>
+
+static struct gv_access_record record_of(uint16_t status, enum gv_outcome outcome)
+{
+    return (struct gv_access_record){.status = status,
+                                     .outcome = outcome,
+                                     .worker = "w",
+                                     .tenant = "t\xff\n",
+                                     .model = gv_slice_text("m")};
+}
+
+static struct gv_access_record problem_of(enum gv_problem problem)
+{
+    struct gv_access_record record = record_of(gv_problem_status(problem), GV_OUTCOME_PROBLEM);
+    record.problem = problem;
+    return record;
+}
+
+/* "LEVEL KIND" of the finding when `count` of `total` requests end so; "" without one. */
+static const char *judge(struct gv_access_record record, unsigned count, unsigned total)
+{
+    static char text[64];
+    json_t *causes = json_object();
+    json_t *findings = json_object();
+    for (unsigned i = 0; i < count; i++) {
+        gv_failure_tally_add(&record);
+    }
+    gv_findings_take_failures(causes);
+    bool is_failing = gv_findings_of_failures(
+        findings, causes, total,
+        json_object_get(causes, "service") != NULL ? (double)count / total : 0);
+    const json_t *found = json_object_iter_value(json_object_iter(findings));
+    CU_ASSERT_EQUAL(is_failing, gv_severity_of(found) == GV_SEVERITY_CRITICAL);
+    text[0] = '\0';
+    if (found != NULL) {
+        (void)snprintf(text, sizeof text, "%s %s", gv_json_input_member_text(found, "level"),
+                       gv_json_input_member_text(found, "kind"));
+        CU_ASSERT_PTR_NOT_NULL(strstr(gv_json_input_member_text(found, "culprit"), "tenant t\\"));
+        CU_ASSERT_PTR_NULL(strstr(gv_json_input_member_text(found, "remedy"), "newest version"));
+    }
+    json_decref(findings);
+    json_decref(causes);
+    return text;
+}
+
+static void the_fault_follows_the_outcome_in_every_api(void)
+{
+    static const struct {
+        uint16_t status;
+        enum gv_outcome outcome;
+        const char *found;
+    } rows[] = {{200, GV_OUTCOME_OK, ""},
+                {200, GV_OUTCOME_CUT, "critical failures"},
+                {200, GV_OUTCOME_FAILED, "critical failures"},
+                {200, GV_OUTCOME_ABORTED, "critical failures"},
+                {503, GV_OUTCOME_REFUSED, "critical failures"},
+                {401, GV_OUTCOME_REJECTED, "critical failures"},
+                {429, GV_OUTCOME_REFUSED, "warning unserved"},
+                {400, GV_OUTCOME_REJECTED, "warning rejections"},
+                {404, GV_OUTCOME_REJECTED, "warning rejections"},
+                {499, GV_OUTCOME_CLIENT_GONE, ""}};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct gv_access_record record = record_of(rows[i].status, rows[i].outcome);
+        for (record.api = 0; record.api < GV_API_COUNT; record.api++) {
+            bool needs_other_key =
+                record.status == 401 && gv_api_get((enum gv_api)record.api)->is_opaque;
+            CU_ASSERT_STRING_EQUAL(judge(record, 9, 10),
+                                   needs_other_key ? "warning rejections" : rows[i].found);
+        }
+        record.api = GV_ACCESS_LOCAL;
+        CU_ASSERT_STRING_EQUAL(judge(record, 9, 10), "");
+    }
+}
+
+static void every_error_of_a_node_is_a_finding_and_only_5xx_fails_the_cluster(void)
+{
+    for (enum gv_problem problem = GV_PROBLEM_NONE + 1; problem < GV_PROBLEM_COUNT; problem++) {
+        const char *found = judge(problem_of(problem), 9, 10);
+        CU_ASSERT(found[0] != '\0');
+        CU_ASSERT_EQUAL(strcmp(found, "critical failures") == 0, gv_problem_status(problem) >= 500);
+    }
+    CU_ASSERT_STRING_EQUAL(judge(problem_of(GV_PROBLEM_TENANT_LIMIT), 9, 10), "notice rejections");
+    CU_ASSERT_STRING_EQUAL(judge(problem_of(GV_PROBLEM_QUEUE_TIMEOUT), 9, 10), "warning unserved");
+}
+
+static void levels_change_at_their_shares_and_counts(void)
+{
+    struct gv_access_record cut = record_of(200, GV_OUTCOME_CUT);
+    CU_ASSERT_STRING_EQUAL(judge(cut, 9, 1000), "");
+    CU_ASSERT_STRING_EQUAL(judge(cut, 10, 1000), "warning failures");
+    CU_ASSERT_STRING_EQUAL(judge(cut, 49, 1000), "warning failures");
+    CU_ASSERT_STRING_EQUAL(judge(cut, 50, 1000), "critical failures");
+    CU_ASSERT_STRING_EQUAL(judge(cut, 4, 4), "warning failures");
+    CU_ASSERT_STRING_EQUAL(judge(cut, 5, 5), "critical failures");
+    CU_ASSERT_STRING_EQUAL(judge(problem_of(GV_PROBLEM_NO_MODEL), 24, 100), "notice rejections");
+    CU_ASSERT_STRING_EQUAL(judge(problem_of(GV_PROBLEM_NO_MODEL), 25, 100), "warning rejections");
+    struct gv_access_record gone = record_of(499, GV_OUTCOME_CLIENT_GONE);
+    gone.total_us = UINT64_C(1000) * GV_FAILURE_GAVE_UP_MS;
+    CU_ASSERT_STRING_EQUAL(judge(gone, 5, 10), "warning unserved");
+    gone.total_us -= 1;
+    CU_ASSERT_STRING_EQUAL(judge(gone, 5, 10), "");
+}
+
+static void failures_beyond_the_limits_count_without_names(void)
+{
+    json_t *causes = json_object();
+    struct gv_access_record record = record_of(200, GV_OUTCOME_CUT);
+    char name[16];
+    record.tenant = name;
+    for (unsigned i = 0; i < 1000; i++) {
+        (void)snprintf(name, sizeof name, "%u", i);
+        gv_failure_tally_add(&record);
+    }
+    gv_findings_take_failures(causes);
+    const json_t *cut = json_object_get(json_object_get(causes, "service"), "cut");
+    CU_ASSERT_EQUAL(gv_tally_get(cut, "count"), 1000);
+    CU_ASSERT_EQUAL(gv_tally_get(json_object_get(cut, "workers"), "w"), GV_FAILURE_ROWS_MAX);
+    CU_ASSERT_EQUAL(json_object_size(json_object_get(cut, "senders")), GV_TALLY_MEMBERS_MAX);
+    json_decref(causes);
+}
+
+static void the_census_counts_every_request_for_one_second(void)
+{
+    for (unsigned i = 0; i < 1000; i++) {
+        struct gv_wait_group group = {.place = i % GV_WAIT_PLACE_COUNT, .sender = "s"};
+        (void)snprintf(group.model, sizeof group.model, "%u", i);
+        gv_wait_census_add(group, UINT64_C(1000) * i, 7000 + i);
+    }
+    for (uint64_t second = 7; second <= 10; second++) {
+        uint32_t count, all = 0, with_sender = 0, with_model = 0;
+        struct gv_wait_row *rows = gv_wait_census_copy(1000 * second, &count);
+        for (uint32_t i = 0; i < count; i++) {
+            all += rows[i].count;
+            with_sender += rows[i].group.sender[0] != '\0';
+            with_model += rows[i].group.model[0] != '\0';
+        }
+        CU_ASSERT_EQUAL(all, second == 8 ? 1000 : 0);
+        CU_ASSERT_EQUAL(with_sender, second == 8 ? GV_WAIT_ROWS_MAX : 0);
+        CU_ASSERT_EQUAL(with_model, 2 * with_sender);
+        gv_mem_free(GV_MEM_GENERAL, rows);
+    }
+}
+
+static void waiting_requests_raise_a_percentile_and_never_lower_it(void)
+{
+    const size_t ended = 150;
+    for (size_t waiting = 0; waiting < GV_FINE_BOUND_COUNT; waiting++) {
+        struct gv_token_times times = {{{0}}};
+        json_t *traffic = json_object();
+        times.of[GV_TOKEN_TIME_FIRST][ended] = 10;
+        times.of[GV_TOKEN_TIME_WAITING][waiting] = 32;
+        gv_token_times_describe(&times, true, traffic);
+        double expected_ms = 1000 * gv_fine_bounds[waiting > ended ? waiting : ended];
+        CU_ASSERT_DOUBLE_EQUAL(gv_tally_get(traffic, "first_token_p50_ms"), expected_ms,
+                               expected_ms / 10);
+        json_decref(traffic);
+    }
+}
+
+/* Any value, with the names that a report has at each depth. */
+static json_t *draw(struct gv_prng *prng, unsigned depth)
+{
+    static const char *const names[][3] = {
+        {"causes", "waits", "findings"},    {"service", "client", ""}, {"cut", "limit", "title"},
+        {"count", "longest_ms", "senders"}, {"a", "b", "count"},       {"a", "b", "c"}};
+    uint64_t choice = gv_prng_next(prng) % (depth == 3 ? 6 : 12);
+    if (depth == 6 || choice < 4) {
+        const json_int_t numbers[] = {100000, INT64_MAX, -1};
+        return choice < 3 ? json_integer(numbers[choice]) : json_string("text");
+    }
+    json_t *json = json_object();
+    for (size_t i = 0; i < 3; i++) {
+        json_object_set_new(json, names[depth][i], draw(prng, depth + 1));
+    }
+    return json;
+}
+
+static void reports_of_any_shape_give_well_formed_findings(void)
+{
+    for (uint64_t seed = 0; seed < 200; seed++) {
+        struct gv_prng prng;
+        struct gv_symptoms symptoms;
+        gv_prng_init(&prng, seed);
+        gv_symptoms_init(&symptoms);
+        for (unsigned node = 0; node < 3; node++) {
+            json_t *report = draw(&prng, 0);
+            gv_symptoms_add(&symptoms, report);
+            json_decref(report);
+        }
+        json_t *overview = json_object();
+        gv_alarms_summarize(overview, &(struct gv_figures){{2, 1}}, &symptoms);
+        const json_t *alarms = json_object_get(overview, "alarms");
+        CU_ASSERT(json_array_size(alarms) >= 2);
+        for (size_t i = 0; i < json_array_size(alarms); i++) {
+            const char *text = gv_json_input_member_text(json_array_get(alarms, i), "text");
+            CU_ASSERT(text[0] != '\0' && strstr(text, "nan%") == NULL &&
+                      strstr(text, "inf%") == NULL);
+        }
+        json_decref(overview);
+        gv_symptoms_deinit(&symptoms);
+    }
+}
+
+GV_SUITE("admin/findings", GV_CASE(the_fault_follows_the_outcome_in_every_api),
+         GV_CASE(every_error_of_a_node_is_a_finding_and_only_5xx_fails_the_cluster),
+         GV_CASE(levels_change_at_their_shares_and_counts),
+         GV_CASE(failures_beyond_the_limits_count_without_names),
+         GV_CASE(the_census_counts_every_request_for_one_second),
+         GV_CASE(waiting_requests_raise_a_percentile_and_never_lower_it),
+         GV_CASE(reports_of_any_shape_give_well_formed_findings))
