@@ -5,7 +5,8 @@ import { after, test } from 'node:test';
 import { gzipSync } from 'node:zlib';
 import { as, keysOf, providerOptions, startNodeWith, startRecorder } from './access.js';
 import { PARKED, sendJson, sumOf } from './nodes.js';
-import { until } from './programs.js';
+import { startEngine, until } from './programs.js';
+import { events } from './stand_in.js';
 import { routes } from './tenancy.js';
 
 const readPaths = [...readFileSync(new URL('../../docs/reference/paths.md', import.meta.url), 'utf8')
@@ -113,6 +114,21 @@ test("an engine's other adapters are refused in every field that can choose one"
   }
 });
 
+test("an engine's error does not tell a tenant of other adapters", async (t) => {
+  const { answer } = shared;
+  t.after(() => Object.assign(shared, { answer, seen: [] }));
+  const error = { code: 400, message: `Got LoRA adapter that has never been loaded: basil\nAll loaded adapters: dict_keys(["a'", 'tuned-b']).` };
+  for (const stream of [false, true]) {
+    shared.answer = stream ? events([{ error }]) : (response) => sendJson(response, 400, { error });
+    for (const [tenant, path] of ['tuner', 'all'].flatMap((tenant) => ['/v1/completions', '/generate'].map((path) => [tenant, path]))) {
+      const body = JSON.stringify({ ...bodyOf('base:basil'), stream });
+      const text = await (await fetch(node.url + path, { method: 'POST', headers: as(tenant), body })).text();
+      const { message } = JSON.parse(/\{.*\}/.exec(text)[0]).error;
+      assert.equal(message.trim(), tenant === 'all' ? error.message : error.message.split('\n')[0]);
+    }
+  }
+});
+
 test('lists and descriptions show only what the caller may use', async () => {
   const common = ['mixed', 'open', 'to-open'];
   for (const caller of [as('a'), as('prefix'), as('unlisted'), {}]) assert.deepEqual(await modelsOf(caller), common);
@@ -169,6 +185,27 @@ test('a reload holds for requests that wait for a worker, for a permit, or for t
   slow.answer = (response) => sendJson(response, 500, { error: { message: 'broken' } });
   slow.answer(held[0]);
   assert.deepEqual([(await retried).status, (await gated).status, reached()], [500, 404, []]);
+});
+
+test('a request in the queue of a full engine does not overflow to a provider that a reload has taken away', async (t) => {
+  const engine = await startEngine('--capacity-tokens', '4096', '--max-running', '1', '--prefill-tps', '0', '--decode-ms', '1000');
+  const own = await startNodeWith(t, [engine], { ...options, tenant_models: ['a=*,cloud', 'all=*,cloud', 'paying=*,cloud'],
+    model_fallback: ['mock-model=cloud'], model_fallback_wait_secs: 0.01, provider_daily_token_limit: ['paid=1'] });
+  const refusals = () => sumOf(own, 'gv_provider_limit_refusals_total');
+  // Sends requests until one has found the engine full, and has been kept from the provider by its limit.
+  const enqueue = async (tenant) => {
+    for (let count = 0; ; count++) {
+      assert.ok(count < 120, 'no request has waited');
+      const before = await refusals();
+      const answer = own.chat(tenant, 'mock-model', { max_tokens: 1000, ignore_eos: true }).catch(() => ({}));
+      if (await until('a refusal', async () => await refusals() > before, 0.5).catch(() => false)) return { answer };
+    }
+  };
+  await enqueue('all');
+  const [barred, allowed] = [await enqueue('a'), await enqueue('paying')];
+  await own.reload({ tenant_models: ['a=', 'paying=*,cloud'], provider_daily_token_limit: [] });
+  assert.deepEqual([(await barred.answer).status, (await allowed.answer).status], [404, 200]);
+  assert.deepEqual(provider.seen.splice(0).filter(({ body }) => !body.includes('"paying ')), []);
 });
 
 test('10,000 tenants have lists of five models, which a reload replaces', async (t) => {

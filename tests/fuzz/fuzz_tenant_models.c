@@ -1,5 +1,5 @@
 /* fuzz_tenant_models.c - an item of --tenant-models on the first line, and then a body whose fields
- * are checked against it, as JSON and as a form. */
+ * are checked against it, as JSON and as a form. The body also serves as an engine's error. */
 #include "config/config_internal.h"
 #include "grapevine/api/model_fields.h"
 #include "grapevine/base/assert.h"
@@ -35,6 +35,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     const struct gv_head head = {.headers = &type, .header_count = 1, .query = body};
     (void)gv_model_fields_check_json(body, accepts, &list);
     (void)gv_model_fields_check_form(&head, body, accepts, &list);
+    gv_buf_clear(&errors);
+    if (gv_buf_append(&errors, body) == GV_OK) {
+        gv_model_fields_blank_in_error(&errors);
+    }
     gv_mem_free(GV_MEM_GENERAL, config.allowlists);
     gv_buf_deinit(&errors);
     return 0;

@@ -8,6 +8,7 @@
 #ifndef GV_API_MODEL_FIELDS_H
 #define GV_API_MODEL_FIELDS_H
 
+#include "grapevine/base/buf.h"
 #include "grapevine/http/head.h"
 
 /* Is `name` acceptable? It has its escapes decoded, and is not empty. */
@@ -31,5 +32,9 @@ bool gv_model_fields_check_form(const struct gv_head *head, struct gv_slice body
 /** Might an engine answer a request for `path` with the names of its models? `names_model`: the
  * request has a "model". */
 bool gv_model_fields_are_listed_at(struct gv_slice path, bool names_model);
+
+/** SGLang's error for an unknown adapter names all others. Overwrite those with spaces in `error`,
+ * which is JSON or events of JSON. */
+void gv_model_fields_blank_in_error(struct gv_buf *error);
 
 #endif

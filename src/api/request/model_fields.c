@@ -85,3 +85,19 @@ bool gv_model_fields_are_listed_at(struct gv_slice path, bool names_model)
     return gv_slice_is(path, "/api/tags") || gv_slice_is(path, "/api/ps") ||
            gv_slice_is(path, "/lora-adapters") || (!names_model && gv_slice_is(path, "/api/show"));
 }
+
+void gv_model_fields_blank_in_error(struct gv_buf *error)
+{
+    static const struct gv_slice opening = GV_SLICE("All loaded adapters");
+    struct gv_slice rest = gv_buf_slice(error);
+    const uint8_t *found;
+    while (rest.len > 0 && (found = gv_slice_find(rest, opening)) != NULL) {
+        const uint8_t *end = rest.data + rest.len;
+        uint8_t *at = error->data + (found - error->data);
+        for (bool is_escaped = false; at < end && (is_escaped || *at != '"'); at++) {
+            is_escaped = !is_escaped && *at == '\\';
+            *at = ' ';
+        }
+        rest = gv_slice_of(at, (size_t)(end - at));
+    }
+}

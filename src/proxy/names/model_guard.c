@@ -36,10 +36,14 @@ static bool close_options(const struct guard *guard)
     struct gv_request *request = guard->request;
     struct gv_model_plans *plans = request->model_plans;
     uint32_t first_open = plans->count;
+    bool is_reloaded = request->guard.checked_by != request->proxy->shared;
     for (uint32_t i = plans->count; i-- > 0;) {
         struct gv_planned_model *option = &plans->options[i];
         option->is_closed =
             !allows_plan(guard, i == plans->current ? &request->plan : &option->plan);
+        if (is_reloaded) { /* the limit may have been raised */
+            option->limited_until_ms = 0;
+        }
         first_open = option->is_closed || option->choice.is_idle ? first_open : i;
     }
     if (!plans->options[plans->current].is_closed) {
@@ -86,10 +90,9 @@ static bool allows_fields(struct guard *guard)
 {
     struct gv_request *request = guard->request;
     struct gv_slice body = gv_buf_slice(&request->body);
-    if (request->guard.fields_checked_by == request->proxy->shared) {
+    if (request->guard.checked_by == request->proxy->shared) {
         return true;
     }
-    request->guard.fields_checked_by = request->proxy->shared;
     return gv_model_fields_check_form(&request->client->head, body, allows_field, guard) &&
            (!request->prompt.has_more_models || body.len == 0 ||
             gv_model_fields_check_json(body, allows_field, guard));
@@ -101,10 +104,8 @@ static enum gv_guarded_workers workers_for(const struct gv_request *request)
 {
     const struct gv_client *client = request->client;
     const struct gv_plan *plan = &request->plan;
-    bool names_model = plan->model.len > 0 && !gv_slice_is(plan->model, GV_MODEL_UNKNOWN);
-    if (plan->provider != NULL) {
-        return GV_GUARD_ANY_WORKER;
-    }
+    bool names_model = plan->provider != NULL ||
+                       (plan->model.len > 0 && !gv_slice_is(plan->model, GV_MODEL_UNKNOWN));
     if (client->asks_description || gv_model_fields_are_listed_at(client->head.path, names_model)) {
         return GV_GUARD_ALL_MODELS;
     }
@@ -160,6 +161,7 @@ bool gv_model_guard_check(struct gv_request *request)
         is_allowed = allows_fields(&guard) &&
                      (request->guard.workers == GV_GUARD_ANY_WORKER || has_worker(&guard));
     }
+    request->guard.checked_by = request->proxy->shared;
     return is_allowed;
 }
 

@@ -1,6 +1,7 @@
 /* receiving.c - see receiving.h. */
 #include "proxy/relay/receiving.h"
 
+#include "grapevine/api/model_fields.h"
 #include "proxy/continuation/broken_answer.h"
 #include "proxy/continuation/migration.h"
 #include "proxy/continuation/stall.h"
@@ -190,6 +191,10 @@ static void take_held(struct gv_request *request, uint32_t i)
     if (leg->answer.is_of_provider && gv_provider_answer_judge(request, leg)) {
         fail_leg(request, i, GV_CAUSE_KEY);
         return;
+    }
+    if (leg->reader.verdict.kind == GV_VERDICT_NOT_FOUND &&
+        gv_request_head_has_model_list(request->client)) {
+        gv_model_fields_blank_in_error(&leg->reader.held);
     }
     enum gv_cause cause = gv_leg_events_cause(leg);
     bool is_answer = i == request->retry.answer_leg;

@@ -139,7 +139,7 @@ enum gv_guarded_workers {
 
 /* See model_guard.h. */
 struct gv_model_guard {
-    const struct gv_proxy_shared *fields_checked_by; /* only compared; NULL: not yet */
+    const struct gv_proxy_shared *checked_by; /* the options of the last check; only compared */
     enum gv_guarded_workers workers;
 };
 
