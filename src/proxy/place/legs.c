@@ -320,6 +320,8 @@ static enum gv_problem pick_leg(struct gv_request *request, const struct gv_plac
     }
     leg->endpoint = NULL;
     if (pick.result == GV_PICK_HELD) {
+        gv_provenance_note_hold(&proxy->placement, query, &leg->reservation.decision,
+                                &request->placing.first_hold);
         return gv_plan_problem(&request->plan, pick.result);
     }
     if (pick.result != GV_PICK_PLACED || leg->reservation.panics) {
@@ -449,7 +451,6 @@ enum gv_problem gv_legs_choose(struct gv_request *request,
     *hold = (struct gv_hold){.reason = GV_HOLD_NONE};
     (void)gv_proxy_view(proxy); /* brings proxy->view up to date */
     enum gv_problem problem = pick_legs(request, &choice);
-    gv_provenance_note_hold(&proxy->placement, hold, &request->placing.first_hold);
     enum gv_err err = problem == GV_PROBLEM_NONE ? gv_sending_write(request) : GV_OK;
     if (err != GV_OK) {
         problem = err == GV_ENOMEM ? GV_PROBLEM_OVERLOADED : GV_PROBLEM_BAD_FIELD;

@@ -145,7 +145,7 @@ struct gv_model_guard {
 
 /* What the place phase keeps from one attempt to the next. */
 struct gv_placing {
-    enum gv_first_hold first_hold;
+    struct gv_first_hold first_hold;
     struct gv_timer *timer; /* owned: wakes the request; NULL until it is needed */
     uint64_t decided_us;    /* when the first search for workers ended; 0: there was none */
     bool has_panicked;      /* an unhealthy worker was tried */

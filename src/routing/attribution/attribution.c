@@ -125,8 +125,25 @@ static uint32_t change_bytes_of(const struct gv_placement *placement, const stru
     return (uint32_t)(fmin(fmax(known + placement->block_bytes, start + 1), end) - start);
 }
 
-static void add(struct gv_attribution *attribution, struct gv_stretch stretch, uint64_t tokens)
+/* The computed tokens, which lie evenly between two offsets of the prompt. */
+struct division {
+    struct gv_attribution *attribution;
+    double from, upto;
+    uint64_t computed, divided;
+};
+
+/* Give the tokens up to the end of `stretch` its cause, unless they have one. */
+static void add(struct division *division, struct gv_stretch stretch)
 {
+    struct gv_attribution *attribution = division->attribution;
+    double share = fmax(stretch.end_bytes - division->from, 0) / (division->upto - division->from);
+    uint64_t divided =
+        share < 1 ? (uint64_t)(share * (double)division->computed) : division->computed;
+    if (divided <= division->divided) {
+        return;
+    }
+    uint64_t tokens = divided - division->divided;
+    division->divided = divided;
     attribution->tokens[GV_PREFILL_NEW] -= tokens;
     attribution->tokens[stretch.cause] += tokens;
     if (attribution->cause == GV_PREFILL_NEW ||
@@ -141,6 +158,24 @@ static void add(struct gv_attribution *attribution, struct gv_stretch stretch, u
             attribution->avoidable_tokens[i] += tokens;
         }
     }
+}
+
+/* What was evicted or left behind while the request waited is owed to its suspension. */
+static void add_after_wait(struct division *division, struct gv_stretch stretch,
+                           struct gv_first_hold hold)
+{
+    if (hold.distance > 0 &&
+        (stretch.cause == GV_PREFILL_EVICTED || stretch.cause == GV_PREFILL_LOAD)) {
+        stretch.distance = stretch.distance > 0 && stretch.distance < hold.distance
+                               ? stretch.distance
+                               : hold.distance;
+        add(division, (struct gv_stretch){.end_bytes = stretch.end_bytes < hold.cached_bytes
+                                                           ? stretch.end_bytes
+                                                           : hold.cached_bytes,
+                                          .cause = GV_PREFILL_SUSPENSION,
+                                          .distance = stretch.distance});
+    }
+    add(division, stretch);
 }
 
 void gv_attribute(const struct gv_placement *placement, const struct gv_plan *plan,
@@ -163,15 +198,10 @@ void gv_attribute(const struct gv_placement *placement, const struct gv_plan *pl
     double from = computed_from(placement, plan, &reservation->decision, answer);
     struct gv_stretch stretches[STRETCH_COUNT] = {{0}};
     list_stretches(placement, plan, reservation, from, stretches);
-    uint64_t divided = 0;
+    struct division division = {attribution, from, bytes, computed, 0};
     for (uint32_t i = 0; i < STRETCH_COUNT && from < bytes; i++) {
-        if (stretches[i].end_bytes > from) {
-            double share = (stretches[i].end_bytes - from) / (bytes - from);
-            uint64_t upto = share < 1 ? (uint64_t)(share * (double)computed) : computed;
-            if (upto > divided) {
-                add(attribution, stretches[i], upto - divided);
-                divided = upto;
-            }
+        if (stretches[i].end_bytes > 0) {
+            add_after_wait(&division, stretches[i], reservation->provenance.first_hold);
         }
     }
     if (stretches[STRETCH_CHANGED].end_bytes > 0) {

@@ -11,7 +11,7 @@ static inline uint64_t gv_eviction_distance(const struct gv_tries_recall *recall
 }
 
 /** The stretch that `worker` has last used at `stamp`, and has evicted at a stack distance of
- * `blocks`. If it was still cached when its request began to wait, the suspension is the cause. */
+ * `blocks`. */
 static inline struct gv_stretch gv_eviction_stretch(const struct gv_placement *placement,
                                                     const struct gv_reservation *reservation,
                                                     uint32_t worker, uint32_t stamp,
@@ -21,10 +21,8 @@ static inline struct gv_stretch gv_eviction_stretch(const struct gv_placement *p
     uint32_t age_s = now > stamp ? now - stamp : 0;
     double distance =
         (double)blocks / (double)(gv_tries_worker_capacity(placement->tries, worker) + 1);
-    bool was_cached = reservation->provenance.first_hold == GV_FIRST_HOLD_CACHED;
-    return (struct gv_stretch){.cause = was_cached ? GV_PREFILL_SUSPENSION : GV_PREFILL_EVICTED,
-                               .age_s = age_s,
-                               .distance = (float)distance};
+    return (struct gv_stretch){
+        .cause = GV_PREFILL_EVICTED, .age_s = age_s, .distance = (float)distance};
 }
 
 #endif

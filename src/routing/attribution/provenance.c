@@ -1,5 +1,6 @@
 /* provenance.c - finds where a prompt was seen before, and what its client has changed; see
  * attribution.h. */
+#include "grapevine/routing/admission/queues.h"
 #include "grapevine/routing/trie_set/sightings.h"
 #include "routing/attribution/eviction.h"
 
@@ -49,7 +50,7 @@ static struct gv_stretch explain(const struct tracing *tracing, uint32_t index, 
     } else if (has_failed(tracing, worker) ||
                stamp <= gv_tries_emptied_at(tracing->placement->tries, index)) {
         cause = GV_PREFILL_FAILURE;
-    } else if (index == reservation->decision.worker || evicted.cause == GV_PREFILL_SUSPENSION) {
+    } else if (index == reservation->decision.worker) {
         return evicted;
     }
     return (struct gv_stretch){.cause = cause};
@@ -278,17 +279,48 @@ static void trace_head(struct tracing *tracing)
     }
 }
 
-void gv_provenance_note_hold(const struct gv_placement *placement, const struct gv_hold *hold,
-                             enum gv_first_hold *first_hold)
+/* ---- what did a wait cost? ---- */
+
+/* The blocks that wait for each worker. Waiting requests are taken to be as large as running ones.
+ */
+static double waiting_blocks(const struct gv_placement *placement,
+                             const struct gv_placement_query *query,
+                             const struct gv_decision *decision)
 {
-    const struct gv_session_history *history = &hold->history;
-    if (hold->reason != GV_HOLD_NONE && *first_hold == GV_FIRST_HOLD_NONE) {
-        bool is_cached =
-            history->blocks > 0 && gv_eviction_distance(&history->recall) <=
-                                       gv_tries_worker_capacity(placement->tries, history->worker);
-        *first_hold = is_cached ? GV_FIRST_HOLD_CACHED : GV_FIRST_HOLD_UNCACHED;
+    struct gv_queues *queues = query->queue_status.queues;
+    struct gv_queue_view queue;
+    double count = 0;
+    if (queues != NULL &&
+        gv_queues_view(queues, query->plan->legs[0].key, query->wall_ms, &queue)) {
+        for (uint32_t i = 0; i < GV_PRIORITY_COUNT; i++) {
+            count += queue.all[i];
+        }
     }
+    struct gv_load load = gv_load_get(placement->load, decision->worker);
+    double blocks = (double)(load.own_kv_bytes + load.remote_kv_bytes) / placement->block_bytes +
+                    decision->hold.history.blocks;
+    return count / fmax(decision->eligible_count, 1) * blocks / (decision->load + 1);
 }
+
+void gv_provenance_note_hold(const struct gv_placement *placement,
+                             const struct gv_placement_query *query,
+                             const struct gv_decision *decision, struct gv_first_hold *first_hold)
+{
+    const struct gv_session_history *history = &decision->hold.history;
+    if (!first_hold->is_held && history->blocks > 0) {
+        double distance = (double)gv_eviction_distance(&history->recall);
+        double capacity = (double)gv_tries_worker_capacity(placement->tries, history->worker) + 1;
+        /* Engines evict a prompt from its end. */
+        uint32_t lost = (uint32_t)fmin(fmax(distance - capacity, 0), history->blocks);
+        first_hold->cached_bytes =
+            lost > 0 ? (history->recall.upto - lost) * placement->block_bytes : UINT32_MAX;
+        first_hold->distance =
+            (float)((distance + waiting_blocks(placement, query, decision)) / capacity);
+    }
+    first_hold->is_held = true;
+}
+
+/* ---- the whole ---- */
 
 void gv_provenance_trace(const struct gv_placement *placement, const struct gv_plan *plan,
                          const struct gv_provenance_query *query,

@@ -133,7 +133,9 @@ uint32_t routers_place(struct routed *routed, struct gv_queue_status queue_statu
     *reservation = (struct gv_reservation){.has_load = false}; /* its last router may have died */
     const struct gv_registry_view *view = gv_registry_acquire(placement->registry);
     struct gv_pick pick = gv_placement_pick(placement, view, &query, reservation);
-    gv_provenance_note_hold(placement, &reservation->decision.hold, &routed->first_hold);
+    if (pick.result == GV_PICK_HELD) {
+        gv_provenance_note_hold(placement, &query, &reservation->decision, &routed->first_hold);
+    }
     uint32_t engine = pick.result == GV_PICK_PLACED ? pick.worker->index : LAB_NONE;
     if (engine != LAB_NONE) {
         const struct gv_provenance_query past = {.view = view,
@@ -155,7 +157,7 @@ uint32_t routers_choose(void *state, const struct lab_query *query, uint64_t *by
 {
     struct routed *routed = routed_of(state, query->number);
     routed->query = *query;
-    routed->first_hold = GV_FIRST_HOLD_NONE;
+    routed->first_hold = (struct gv_first_hold){.is_held = false};
     make_plan(routed);
     if (routed->grapevine->context.options->overflow.after_ms > 0) {
         routers_locate_session(routed);

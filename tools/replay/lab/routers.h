@@ -43,7 +43,7 @@ struct routed {
     struct gv_queued queued;
     uint64_t look_at_us; /* while it waits; in the world's time */
     enum gv_hold_reason first_reason;
-    enum gv_first_hold first_hold;
+    struct gv_first_hold first_hold;
     struct lab_query query;
     struct gv_plan plan; /* borrows the next */
     uint64_t *chains; /* owned: the fingerprints of the prompt, then those of the one before it */

@@ -37,13 +37,14 @@ struct gv_provenance_query {
     uint32_t excluded_count;
     uint32_t tenant;  /* a hash; sessions of different tenants are never taken for one */
     uint32_t session; /* a hash of its session headers; 0: it has none */
-    enum gv_first_hold first_hold;
+    struct gv_first_hold first_hold;
     bool may_change_key; /* the router, and not only the client, chooses its model or pool */
 };
 
-/** Call this after each pick, with what admission has decided. It sets `*first_hold` once. */
-void gv_provenance_note_hold(const struct gv_placement *placement, const struct gv_hold *hold,
-                             enum gv_first_hold *first_hold);
+/** Admission has held the request with `decision`. This sets `*first_hold` once. */
+void gv_provenance_note_hold(const struct gv_placement *placement,
+                             const struct gv_placement_query *query,
+                             const struct gv_decision *decision, struct gv_first_hold *first_hold);
 
 /** Set reservation->provenance of the first leg, after gv_placement_pick() and before
  * gv_placement_record(). */

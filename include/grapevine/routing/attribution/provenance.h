@@ -49,18 +49,20 @@ struct gv_stretch {
     float distance; /* if it was evicted: its LRU stack distance, as a multiple of the cache */
 };
 
-/* Was the history of a request cached when admission first held it? */
-enum gv_first_hold {
-    GV_FIRST_HOLD_NONE = 0,
-    GV_FIRST_HOLD_CACHED,
-    GV_FIRST_HOLD_UNCACHED
+/* The history of a request at the time when admission first held it. */
+struct gv_first_hold {
+    bool is_held;
+    uint32_t cached_bytes; /* of the prompt; to lose these is the cost of the suspension */
+    /* Its stack distance if all sessions ran that then waited, as they would with enough memory; 0:
+     * not known. */
+    float distance;
 };
 
 /* The past of a prompt, as it was known just before the prompt was recorded. */
 struct gv_provenance {
     struct gv_stretch seen;    /* some worker was given this, but the chosen one does not hold it */
     struct gv_stretch changed; /* the session has sent this before, with another prefix */
-    enum gv_first_hold first_hold;
+    struct gv_first_hold first_hold;
     struct gv_marks marks; /* to be published with the prompt */
 };
 
