@@ -93,7 +93,7 @@ static bool discovers_workers(const struct gv_config *config)
 static void note_missing_workers(struct gv_loading *loading)
 {
     const struct gv_config *config = loading->config;
-    if (discovers_workers(config)) {
+    if (discovers_workers(config) || config->provider_models.count > 0) {
         return;
     }
     if (config->seeds.count > 0 || config->enable_mesh != 0 || is_given(config->mesh_keyring)) {
@@ -250,7 +250,7 @@ static void check_tenants(struct gv_loading *loading)
                             limits->items[i], GV_TENANT_RATE_MAX);
             continue;
         }
-        if (!config->trust_tenant_header && !gv_tenant_has_key(config, name)) {
+        if (!gv_tenant_can_be_named(config) && !gv_tenant_has_key(config, name)) {
             gv_config_error(loading,
                             "--tenant-rate-limit: no key of tenant '%s' is given; add "
                             "--tenant-api-keys %s:KEY",

@@ -207,8 +207,8 @@ static void warn_of_unknown_tenant(struct reading *reading, const yaml_node_t *k
     struct gv_loading *loading = reading->loading;
     const struct gv_config *config = loading->config;
     bool is_by_header = config->trust_tenant_header && strncmp(text_of(key), "header:", 7) == 0;
-    if (is_by_header || loading->limit_warning_count > WARNINGS_MAX ||
-        gv_tenant_has_key(config, name)) {
+    if (is_by_header || config->trusted_peers.count > 0 ||
+        loading->limit_warning_count > WARNINGS_MAX || gv_tenant_has_key(config, name)) {
         return;
     }
     char place[WARNING_BYTES];

@@ -144,7 +144,7 @@ static void read_options(struct gv_loading *loading, struct gv_buf *rules)
                             "--tenant-token-limit: '%s' is not NAME=TOKENS or NAME:MODEL=TOKENS "
                             "with 1 to %.0f tokens per minute",
                             item, GV_LIMIT_MOST);
-        } else if (strcmp(rule.tenant, GV_LIMIT_DEFAULT) != 0 && !config->trust_tenant_header &&
+        } else if (strcmp(rule.tenant, GV_LIMIT_DEFAULT) != 0 && !gv_tenant_can_be_named(config) &&
                    !gv_tenant_has_key(config, rule.tenant)) {
             gv_config_error(loading,
                             "--tenant-token-limit: no request can be of tenant '%s'; add "

@@ -108,8 +108,8 @@ static bool read_item(struct gv_loading *loading, const char *item, struct gv_te
                         item, GV_WORKER_MODEL_MAX - 1);
         return false;
     }
-    if (!is_default && !loading->config->trust_tenant_header &&
-        loading->config->trusted_peers.count == 0 && !gv_tenant_has_key(loading->config, name)) {
+    if (!is_default && !gv_tenant_can_be_named(loading->config) &&
+        !gv_tenant_has_key(loading->config, name)) {
         gv_config_error(loading,
                         "--tenant-models: no request can be of tenant '%s'; add --tenant-api-keys "
                         "%s:KEY, or --trust-tenant-header",

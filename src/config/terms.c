@@ -127,7 +127,7 @@ static void read_item(struct gv_loading *loading, const struct column *column, c
         gv_config_error(loading, "%s: '%s' is not %s", column->flag, item, column->form);
     } else if (was_given) {
         gv_config_error(loading, "%s: '%s' is given twice", column->flag, name);
-    } else if (!config->trust_tenant_header && !gv_tenant_has_key(config, name)) {
+    } else if (!gv_tenant_can_be_named(config) && !gv_tenant_has_key(config, name)) {
         gv_config_error(loading,
                         "%s: no request can be of tenant '%s'; add --tenant-api-keys %s:KEY, or "
                         "--trust-tenant-header",

@@ -7,7 +7,7 @@ import { connect, createServer } from 'node:net';
 import { describe, test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { bearer, startNode } from './cluster.js';
-import { OPERATOR_KEY, STREAM_PATHS, send, sendJson, startNodeFor, startOwnEngine } from './nodes.js';
+import { OPERATOR_KEY, STREAM_PATHS, send, sendJson, startNodeFor, startOwnEngine, sumOf } from './nodes.js';
 import { startEngine, until } from './programs.js';
 import { KEY, admin, flagsFor, makeCertificate, makeFile, startNodeWith, startProvider, stateOf } from './providers.js';
 import { routes } from './tenancy.js';
@@ -51,6 +51,7 @@ describe('a provider', { concurrency: true }, () => {
     for (const model of [undefined, '', 'unknown', 'other', 'cloud:adapter', 'theirs']) await ask(node, { model }, CHAT, ACME);
     await fetch(`${node.url}/flush_cache`, { method: 'POST', headers: bearer(OPERATOR_KEY) });
     assert.deepEqual(provider.got.map(({ url }) => url), [], 'no probe, fan-out or request for another model');
+    assert.equal(await sumOf(node, `gv_worker_requests_total{worker="${provider.url}#cloud",model="cloud"`), 12);
   });
 
   for (const [api, expected] of Object.entries({
@@ -181,6 +182,15 @@ describe('an error of a provider', { concurrency: true }, () => {
       const next = await ask(node, { model: `alone${i}` });
       assert.deepEqual([i, next.status, provider.got.length], [i, state === 'throttled' ? 429 : status, state === 'ready' ? 3 : 2]);
     }
+  });
+
+  test('is risked eight times for one request', async (t) => {
+    const provider = Object.assign(await startProvider(t), { answer: error(500) });
+    const names = [...'abcdefghij'];
+    const rules = names.slice(1).map((name, i) => `${'aaaaeeeei'[i]}=${name}`);
+    const node = await startNodeFor(t, [], ...flagsFor(t, provider.url), '--provider-model', ...names.map((name) => `${name}=p:m`),
+      '--model-fallback', ...rules);
+    assert.deepEqual([(await ask(node, { model: 'a' })).status, provider.got.length], [500, 8]);
   });
 
   test('is a timeout if it hangs before or within its answer', async (t) => {

@@ -28,6 +28,12 @@ bool gv_tenant_number_parse(const char *text, double most, double *number);
 /** Is a key of the tenant with this name given? A binary search, in keys that are sorted. */
 bool gv_tenant_has_key(const struct gv_config *config, const char *name);
 
+/** Can a request be of a tenant that has no key here? A gateway or another cluster may name it. */
+static inline bool gv_tenant_can_be_named(const struct gv_config *config)
+{
+    return config->trust_tenant_header || config->trusted_peers.count > 0;
+}
+
 /** The name of the key in a valid item, borrowed from it; empty: it has none. */
 struct gv_slice gv_tenant_key_name(const char *item);
 

@@ -127,7 +127,9 @@ static void copy_report(const struct gv_admin_parts *parts, const struct gv_work
 /* For gv_metric_drop(). */
 static bool is_known_worker(const void *owner, const char *url)
 {
-    return gv_registry_find(owner, gv_slice_text(url)) != NULL ||
+    const struct gv_registry_view *view = owner;
+    return gv_registry_find(view, gv_slice_text(url)) != NULL ||
+           gv_providers_find_worker(view->providers, url) != NULL ||
            strcmp(url, GV_WORKER_METRICS_OTHER) == 0;
 }
 

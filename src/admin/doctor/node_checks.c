@@ -112,7 +112,7 @@ static void check_limits(const struct gv_config *config, const struct gv_registr
         const struct gv_limit_rule *rule = &config->limit_rules[i];
         enum gv_doctor_problem problem = GV_DOCTOR_LIMIT_WITHOUT_TENANT;
         char subject[sizeof last];
-        if (!config->trust_tenant_header && json_object_get(tenants, rule->tenant) == NULL) {
+        if (!gv_tenant_can_be_named(config) && json_object_get(tenants, rule->tenant) == NULL) {
             (void)snprintf(subject, sizeof subject, "tenant %s", rule->tenant);
         } else if (!has_model(rule, models)) {
             problem = GV_DOCTOR_LIMIT_WITHOUT_MODEL;

@@ -68,7 +68,11 @@ static uint64_t model_wait_ms(const struct gv_proxy_shared *shared,
     const struct gv_queued queued = {.sender = {.weight = 1, .priority = GV_PRIORITY_DEFAULT}};
     char key[GV_KEY_MAX];
     for (int pool = 0; pool < GV_POOL_COUNT && shared->queues != NULL; pool++) {
-        if (gv_key_compose((enum gv_pool)pool, model, key) == GV_OK) {
+        /* A queue outlives its requests, and its forecast is only for one that has to wait. */
+        struct gv_queue_view queue;
+        if (gv_key_compose((enum gv_pool)pool, model, key) == GV_OK &&
+            gv_queues_view(shared->queues, key, gv_clock_wall_ms(), &queue) &&
+            queue.longest_ms > 0) {
             uint64_t wait_ms = gv_queues_forecast(shared->queues, key, &queued, gv_clock_wall_ms());
             longest_ms = wait_ms > longest_ms ? wait_ms : longest_ms;
         }

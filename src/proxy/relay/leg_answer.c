@@ -21,6 +21,9 @@ void gv_leg_on_output(struct gv_request *request, struct gv_leg *leg)
     if (leg->first_byte_us == 0 && leg->reservation.has_load && leg->reader.has_output) {
         leg->first_byte_us = gv_clock_us() - leg->upstream.sent_us;
         gv_placement_first_output(&request->proxy->placement, &leg->reservation);
+        if (leg->endpoint->provider != NULL) {
+            gv_provider_note_output(leg->endpoint->provider);
+        }
     }
 }
 

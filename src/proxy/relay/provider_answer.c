@@ -6,9 +6,6 @@
 #include "grapevine/base/metric.h"
 #include "proxy/peer/peer.h"
 
-/* The pauses if the provider names none. The second is for what only a person can mend. */
-#define THROTTLED_MS 1000u
-#define ACCOUNT_MS   30000u
 /* A shorter key is a placeholder such as "x", and masking it would garble the error. */
 #define SECRET_BYTES_MIN 8u
 
@@ -32,16 +29,23 @@ static void mask_key(struct gv_buf *text, const char *key)
 static void pause_model(const struct gv_request *request, const struct gv_leg *leg,
                         enum gv_provider_pause pause)
 {
-    /* A reload may have replaced the table since the request was sent. */
+    /* A reload may have replaced the table since the request was sent, and with it a refused key.
+     */
     const struct gv_worker *worker =
         gv_registry_find_index(gv_proxy_view(request->proxy), leg->worker);
+    if (worker == NULL ||
+        (pause == GV_PAUSE_REFUSED && worker->provider != request->plan.provider)) {
+        return;
+    }
     uint64_t wall_ms = gv_clock_wall_ms();
     uint64_t pause_ms = gv_provider_error_pause_ms(&leg->answer, wall_ms);
     if (pause_ms == 0) {
-        pause_ms = pause == GV_PAUSE_THROTTLED ? THROTTLED_MS : ACCOUNT_MS;
+        pause_ms = pause == GV_PAUSE_THROTTLED
+                       ? gv_provider_take_backoff_ms(worker->provider, wall_ms)
+                       : GV_PROVIDER_BACKOFF_MAX_MS;
     }
     struct gv_provider_condition news = {.pause = pause, .resumes_at_ms = wall_ms + pause_ms};
-    if (worker == NULL || !gv_provider_note(worker->provider, news, wall_ms)) {
+    if (!gv_provider_note(worker->provider, news, wall_ms)) {
         return;
     }
     const char *name = worker->provider->provider->name;

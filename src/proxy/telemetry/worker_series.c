@@ -132,6 +132,7 @@ static struct gv_worker_series series_of(const struct gv_registry_view *view,
     const char *separator = strstr(pair.key, "::");
     const char *model = separator != NULL ? separator + 2 : GV_MODEL_UNKNOWN;
     const struct gv_worker *worker = gv_registry_find(view, gv_slice_text(pair.url));
+    worker = worker != NULL ? worker : gv_providers_find_worker(view->providers, pair.url);
     if (!lists_model(worker, model)) {
         model = GV_MODEL_UNKNOWN;
     }
@@ -198,6 +199,12 @@ static bool is_in_view(const void *view, const char *const *values)
     return strcmp(values[1], GV_MODEL_UNKNOWN) == 0 || lists_model(worker, values[1]);
 }
 
+static bool is_kept(const void *owner, const char *const *values)
+{
+    const struct gv_registry_view *view = owner;
+    return is_in_view(view, values) || gv_providers_find_worker(view->providers, values[0]) != NULL;
+}
+
 static bool is_first_model(const void *owner, const char *const *values)
 {
     const struct gv_registry_view *view = owner;
@@ -206,14 +213,15 @@ static bool is_first_model(const void *owner, const char *const *values)
             return true;
         }
     }
-    return strcmp(values[0], GV_WORKER_METRICS_OTHER) == 0;
+    return strcmp(values[0], GV_WORKER_METRICS_OTHER) == 0 ||
+           gv_providers_find_model(view->providers, gv_slice_text(values[0])) != NULL;
 }
 
 void gv_worker_metrics_prune(const struct gv_registry_view *view)
 {
     gv_metric_retain(&token_times, is_first_model, view);
     for (size_t i = 0; i < PAIR_FAMILY_COUNT; i++) {
-        gv_metric_retain(pair_families[i], is_in_view, view);
+        gv_metric_retain(pair_families[i], is_kept, view);
     }
 }
 

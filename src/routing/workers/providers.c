@@ -6,11 +6,14 @@
 #include "grapevine/base/mem.h"
 #include <stdio.h>
 
+#define FIRST_BACKOFF_MS 1000u
+
 struct entry {
     struct gv_provider_model model; /* first member, so a model can be cast back */
     const char *listed;             /* the array model.worker.models */
     struct gv_mutex lock;           /* guards the members below */
     uint64_t poll_at_ms;
+    uint64_t backoff_ms; /* the last one; 0: there has been output since */
     struct gv_provider_condition condition;
 };
 
@@ -108,6 +111,17 @@ struct gv_provider_model *gv_providers_find_model(const struct gv_providers *pro
     return NULL;
 }
 
+const struct gv_worker *gv_providers_find_worker(const struct gv_providers *providers,
+                                                 const char *url)
+{
+    for (uint32_t i = 0; i < gv_providers_model_count(providers); i++) {
+        if (strcmp(url, providers->models[i]->worker.url) == 0) {
+            return &providers->models[i]->worker;
+        }
+    }
+    return NULL;
+}
+
 static bool has_same_key(const struct gv_provider *one, const struct gv_provider *other)
 {
     return strcmp(one->key != NULL ? one->key : "", other->key != NULL ? other->key : "") == 0;
@@ -184,6 +198,29 @@ bool gv_provider_note(const struct gv_provider_model *model, struct gv_provider_
     bool is_paused = wall_ms < known->resumes_at_ms;
     gv_mutex_unlock(&entry->lock);
     return is_paused && !was_paused;
+}
+
+/* Requests that were sent together are refused together, and count once. */
+uint64_t gv_provider_take_backoff_ms(const struct gv_provider_model *model, uint64_t wall_ms)
+{
+    struct entry *entry = entry_of(model);
+    gv_mutex_lock(&entry->lock);
+    if (entry->backoff_ms == 0) {
+        entry->backoff_ms = FIRST_BACKOFF_MS;
+    } else if (wall_ms >= entry->condition.resumes_at_ms) {
+        entry->backoff_ms = least(2 * entry->backoff_ms, GV_PROVIDER_BACKOFF_MAX_MS);
+    }
+    uint64_t backoff_ms = entry->backoff_ms;
+    gv_mutex_unlock(&entry->lock);
+    return backoff_ms;
+}
+
+void gv_provider_note_output(const struct gv_provider_model *model)
+{
+    struct entry *entry = entry_of(model);
+    gv_mutex_lock(&entry->lock);
+    entry->backoff_ms = 0;
+    gv_mutex_unlock(&entry->lock);
 }
 
 bool gv_provider_take_poll(const struct gv_provider_model *model, uint64_t now_ms,

@@ -45,6 +45,22 @@ static void a_reported_wait_runs_down_and_is_asked_for_once_in_an_interval(void)
     gv_providers_free(table);
 }
 
+static void the_backoff_doubles_with_each_pause_until_there_is_output(void)
+{
+    static const uint64_t expected[] = {1000, 2000, 4000, 8000, 16000, 30000, 30000};
+    struct gv_providers *table = table_of("http://a");
+    uint64_t wall_ms = 0;
+    for (size_t i = 0; i < sizeof expected / sizeof expected[0]; i++) {
+        CU_ASSERT_EQUAL(gv_provider_take_backoff_ms(table->models[0], wall_ms), expected[i]);
+        wall_ms += expected[i];
+        (void)throttle(table, wall_ms);
+        CU_ASSERT_EQUAL(gv_provider_take_backoff_ms(table->models[0], wall_ms - 1), expected[i]);
+    }
+    gv_provider_note_output(table->models[0]);
+    CU_ASSERT_EQUAL(gv_provider_take_backoff_ms(table->models[0], wall_ms), 1000);
+    gv_providers_free(table);
+}
+
 static void a_reload_keeps_index_and_pause_unless_the_url_changes(void)
 {
     struct gv_providers *tables[] = {table_of("http://a"), table_of("http://a"),
@@ -69,4 +85,5 @@ static void a_reload_keeps_index_and_pause_unless_the_url_changes(void)
 
 GV_SUITE("routing/providers", GV_CASE(the_longest_pause_holds_up_to_the_limit),
          GV_CASE(a_reported_wait_runs_down_and_is_asked_for_once_in_an_interval),
+         GV_CASE(the_backoff_doubles_with_each_pause_until_there_is_output),
          GV_CASE(a_reload_keeps_index_and_pause_unless_the_url_changes))

@@ -27,6 +27,9 @@
 /* Limit of models, in ms: The pause that a provider can ask for. Beyond: It is tried again after
  * this time. */
 #define GV_PROVIDER_PAUSE_MAX_MS 3600000u
+/* Limit of models, in ms: The pause for a provider that names none. Beyond: It is tried again after
+ * this time. */
+#define GV_PROVIDER_BACKOFF_MAX_MS 30000u
 
 struct gv_http_proxy;
 
@@ -93,6 +96,10 @@ struct gv_provider *gv_providers_find(const struct gv_providers *providers, stru
 struct gv_provider_model *gv_providers_find_model(const struct gv_providers *providers,
                                                   struct gv_slice name);
 
+/** Find the worker of a model by its URL. `providers` may be NULL. */
+const struct gv_worker *gv_providers_find_worker(const struct gv_providers *providers,
+                                                 const char *url);
+
 /** `providers` may be NULL. */
 static inline uint32_t gv_providers_model_count(const struct gv_providers *providers)
 {
@@ -113,6 +120,11 @@ struct gv_provider_condition gv_provider_condition(const struct gv_provider_mode
  * win, so the order of calls does not matter. Returns whether a pause has begun. */
 bool gv_provider_note(const struct gv_provider_model *model, struct gv_provider_condition news,
                       uint64_t wall_ms);
+
+/** The pause for a provider that throttles without naming one. It doubles with each pause, from a
+ * second to GV_PROVIDER_BACKOFF_MAX_MS, until gv_provider_note_output() is called. */
+uint64_t gv_provider_take_backoff_ms(const struct gv_provider_model *model, uint64_t wall_ms);
+void gv_provider_note_output(const struct gv_provider_model *model);
 
 /** Is it time to ask a peer for its wait? One caller in each `interval_ms` gets true. */
 bool gv_provider_take_poll(const struct gv_provider_model *model, uint64_t now_ms,
