@@ -168,7 +168,7 @@ static const struct command commands[] = {
      "Sums the last 10 minutes, or the time given, over all nodes. The sender whose prompts were "
      "computed again the most comes first. Advice follows, and the hits that more KV memory would "
      "bring. -o wide lists more than 20 senders.\n"
-     "  SENDER  the tenant, or else the kind of client and its address\n"
+     "  SENDER  the tenant, or else the key or kind of client with its address\n"
      "  CACHED  the share of prompt tokens that engines had cached; ~ marks a prediction\n"
      "  COMPUTED  the other prompt tokens; the next five columns are shares of these\n"
      "  NEW  no worker has had them\n"

@@ -153,6 +153,15 @@ test('a prompt that an engine has refused is still new when the client tries aga
   assert.equal(sender.causes.new, sender.prompt_tokens);
 });
 
+test('a session header that outlives its conversation is taken for one compaction at most', async (t) => {
+  const { nodes } = await startCluster(t, 2, LARGE);
+  const session = { tenant: 'good', headers: { 'x-session-id': 'constant' } };
+  const write = (dialog) => BODIES[CHAT]({ ...dialog, task: dialog.steps.at(-1).result.repeat(8), steps: [] });
+  await play(nodes, [session], 0, 2);
+  await play(nodes, [{ ...session, write }], 2);
+  assert.match((await prefillAfter(nodes[0], TURNS)).senders[0].finding, / in 1 of 7 requests/);
+});
+
 test('a policy without tries sends histories elsewhere', async (t) => {
   const { nodes } = await startCluster(t, 1, `${LARGE} --count 7`, '--policy', 'round_robin');
   await play(nodes, [{ tenant: 'good' }]);

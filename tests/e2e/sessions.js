@@ -58,6 +58,9 @@ const rotated = (list, by) => [...list.slice(by), ...list.slice(0, by)];
 // For each habit: the cause that it has, and what it changes of the dialog at a turn.
 export const HABITS = {
   none: [null, () => ({})],
+  noneWithExamples: [null, ({ task }, turn) =>
+    ({ steps: ['example', `document ${turn}`, `question ${turn}`].map((id) => ({ id, result: prose(id + task, task.length) })) })],
+  noneWithSaltOfUser: [null, ({ task }, turn) => ({ salt: `user ${turn}`, task: task + turn, steps: [] })],
   timeFirst: ['changed_system', ({ system }, turn) => ({ system: clock(turn) + system })],
   timeLast: ['changed_system', ({ system }, turn) => ({ system: system + clock(turn) })],
   timeWithoutSession: ['changed_system', ({ system, task }, turn) => ({ system: clock(turn) + system, task: turn + task + turn, steps: [] })],

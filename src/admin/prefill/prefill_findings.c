@@ -175,11 +175,13 @@ json_t *gv_prefill_model_json(const char *model, const struct gv_prefill_sums *s
     return json;
 }
 
-/* A sender is called by its tenant, or else by what there is: "curl at 10.0.0.7". */
+/* A sender is called by its tenant, or else by its key or its program, and its address: "curl
+ * at 10.0.0.7". */
 static json_t *name_of(const struct gv_prefill_sender *sender)
 {
     struct gv_slice tenant = sender->names[GV_PREFILL_TENANT];
-    struct gv_slice client = sender->names[GV_PREFILL_CLIENT];
+    struct gv_slice key = sender->names[GV_PREFILL_KEY];
+    struct gv_slice client = key.len > 0 ? key : sender->names[GV_PREFILL_CLIENT];
     struct gv_slice address = sender->names[GV_PREFILL_ADDRESS];
     if (tenant.len > 0) {
         return json_stringn((const char *)tenant.data, tenant.len);

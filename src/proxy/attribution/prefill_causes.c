@@ -90,8 +90,11 @@ const char *gv_prefill_causes_count(const struct gv_request *request,
         sender.names[GV_PREFILL_ADDRESS] =
             gv_slice_of(record->client.ip, record->client.family == 6 ? 16 : record->client.family);
     }
-    gv_prefill_totals_add(&sender, &attribution, config->tenant_metrics_max,
-                          gv_loop_now_ms(request->proxy->loop));
+    const struct gv_worker *worker = gv_registry_find_index(request->proxy->view, leg->worker);
+    const struct gv_prefill_labels labels = {
+        .model = worker != NULL && worker->model_count > 0 ? worker->models[0] : GV_MODEL_UNKNOWN,
+        .pairs_max = config->tenant_metrics_max};
+    gv_prefill_totals_add(&sender, &attribution, labels, gv_loop_now_ms(request->proxy->loop));
     if (attribution.cause != GV_PREFILL_NEW) {
         describe(&attribution, text);
     }

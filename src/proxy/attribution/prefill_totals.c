@@ -24,7 +24,8 @@ GV_METRIC(
     tokens_family, COUNTER, "gv_prefill_tokens_total",
     "Prompt tokens that engines had cached, or else by the cause for which they computed them.",
     .labels = {"model", "tenant", "cause"}, .shown = GV_SHOWN_ONCE_USED,
-    .remark = "`cause` is `cached`, or [a cause of prefill](../prefill.md#the-causes). Only the "
+    .remark = "`model` is the first one of the worker, so adapters count for their base. `cause` "
+              "is `cached`, or [a cause of prefill](../prefill.md#the-causes). Only the "
               "first --tenant-metrics-max pairs of model and tenant have series; later "
               "tenants are `(other)`.");
 GV_METRIC(avoidable_family, COUNTER, "gv_prefill_avoidable_tokens_total",
@@ -35,8 +36,9 @@ GV_METRIC(ages_family, COUNTER, "gv_prefill_evicted_token_seconds_total",
           "Evicted prompt tokens that were computed again, times the seconds since their last use.",
           .labels = {"model"}, .shown = GV_SHOWN_ONCE_USED);
 
-/* The metrics of a model and a tenant. They are never freed. */
+/* The metrics of a model and a tenant. */
 struct series {
+    uint64_t drop_count; /* gv_metric_drop_count() when the cells were looked up */
     struct gv_metric *cached, *ages;
     struct gv_metric *tokens[GV_PREFILL_CAUSE_COUNT];
     struct gv_metric *avoidable[GV_LARGER_CACHES];
@@ -52,28 +54,27 @@ struct windows {
 struct row {
     struct gv_list link; /* in `by_use` */
     uint32_t place;      /* in `rows` */
-    struct series *series;
+    struct series series;
     struct windows windows;
     size_t key_bytes;
     uint8_t key[]; /* each name behind a byte with its length */
 };
 
-/* The rows and series named GV_PREFILL_OTHER, one for each model, come on top of the limits. */
+/* The rows named GV_PREFILL_OTHER, one for each model, come on top of the limit. */
 #define OTHERS_MAX 1024u
 
 static struct gv_mutex lock = {PTHREAD_MUTEX_INITIALIZER};
-static struct gv_map rows_by_key, series_by_key;
+static struct gv_map rows_by_key;
 static struct gv_list by_use; /* the row that has been silent longest comes first */
 static struct row *rows[GV_PREFILL_SENDERS_MAX + OTHERS_MAX];
 static uint32_t row_count;
 
 /* ---- keys ---- */
 
-static struct gv_slice pack(const struct gv_prefill_sender *sender, uint32_t name_count,
-                            uint8_t key[KEY_BYTES])
+static struct gv_slice pack(const struct gv_prefill_sender *sender, uint8_t key[KEY_BYTES])
 {
     size_t used = 0;
-    for (uint32_t i = 0; i < name_count; i++) {
+    for (uint32_t i = 0; i < GV_PREFILL_NAME_COUNT; i++) {
         struct gv_slice name = sender->names[i];
         size_t len = name.len < GV_PREFILL_NAME_BYTES ? name.len : GV_PREFILL_NAME_BYTES;
         key[used] = (uint8_t)len;
@@ -116,33 +117,29 @@ static void open_cells(struct series *series, const char *model, const char *ten
     }
 }
 
-/* NULL: there are `count_max` others already, or there is no memory. */
-static struct series *series_of(const struct gv_prefill_sender *sender, size_t count_max)
+static void look_up(struct series *series, struct gv_slice tenant, struct gv_prefill_labels labels)
 {
-    uint8_t bytes[KEY_BYTES];
-    struct gv_slice key = pack(sender, GV_PREFILL_TENANT + 1, bytes);
-    struct series *series = gv_map_find(&series_by_key, key);
-    if (series != NULL || series_by_key.count >= count_max) {
-        return series;
+    struct gv_buf text;
+    gv_buf_init(&text, GV_MEM_GENERAL, (size_t)16 * GV_PREFILL_NAME_BYTES);
+    const char *values[] = {labels.model, GV_PREFILL_OTHER, "cached"};
+    if (gv_encoding_append_visible(&text, tenant, GV_ENCODING_LINE) == GV_OK &&
+        gv_buf_append(&text, gv_slice_of("", 1)) == GV_OK) {
+        values[1] = (const char *)gv_buf_slice(&text).data;
     }
-    struct gv_buf labels;
-    gv_buf_init(&labels, GV_MEM_GENERAL, (size_t)32 * GV_PREFILL_NAME_BYTES);
-    series = gv_mem_new(GV_MEM_GENERAL, sizeof *series);
-    bool is_made = series != NULL;
-    for (uint32_t i = 0; is_made && i <= GV_PREFILL_TENANT; i++) {
-        is_made =
-            gv_encoding_append_visible(&labels, sender->names[i], GV_ENCODING_LINE) == GV_OK &&
-            gv_buf_append(&labels, gv_slice_of("", 1)) == GV_OK;
-    }
-    if (is_made && gv_map_put(&series_by_key, key, series) == GV_OK) {
-        const char *model = (const char *)gv_buf_slice(&labels).data;
-        open_cells(series, model, model + strlen(model) + 1);
-    } else {
-        gv_mem_free(GV_MEM_GENERAL, series);
-        series = NULL;
-    }
-    gv_buf_deinit(&labels);
-    return series;
+    series->drop_count = gv_metric_drop_count();
+    bool fits =
+        gv_metric_find(&tokens_family, values) != NULL ||
+        gv_metric_cell_count(&tokens_family) / (GV_PREFILL_CAUSE_COUNT + 1) < labels.pairs_max;
+    open_cells(series, labels.model, fits ? values[1] : GV_PREFILL_OTHER);
+    gv_buf_deinit(&text);
+}
+
+void gv_prefill_totals_retain(bool (*is_wanted)(const void *owner, const char *const *values),
+                              const void *owner)
+{
+    gv_metric_retain(&tokens_family, is_wanted, owner);
+    gv_metric_retain(&avoidable_family, is_wanted, owner);
+    gv_metric_retain(&ages_family, is_wanted, owner);
 }
 
 /* ---- rows ---- */
@@ -152,7 +149,6 @@ static void open_tables(void)
     uint64_t secret[2]; /* clients choose names, so the hash is keyed */
     gv_random_bytes(secret, sizeof secret);
     gv_map_init(&rows_by_key, GV_MEM_GENERAL, sizeof rows / sizeof rows[0], secret);
-    gv_map_init(&series_by_key, GV_MEM_GENERAL, UINT32_MAX, secret);
     gv_list_init(&by_use);
 }
 
@@ -175,7 +171,7 @@ static struct row *row_of(const struct gv_prefill_sender *sender, uint32_t count
                           uint64_t now_ms)
 {
     uint8_t bytes[KEY_BYTES];
-    struct gv_slice key = pack(sender, GV_PREFILL_NAME_COUNT, bytes);
+    struct gv_slice key = pack(sender, bytes);
     struct row *row = gv_map_find(&rows_by_key, key);
     if (row != NULL || (row_count >= count_max && !forget_silent_row(now_ms))) {
         return row;
@@ -254,30 +250,26 @@ static void count(uint64_t sums[GV_PREFILL_SUM_COUNT], const struct series *seri
 }
 
 void gv_prefill_totals_add(const struct gv_prefill_sender *sender,
-                           const struct gv_attribution *attribution, uint32_t series_max,
-                           uint64_t now_ms)
+                           const struct gv_attribution *attribution,
+                           struct gv_prefill_labels labels, uint64_t now_ms)
 {
-    struct gv_prefill_sender others;
     gv_mutex_lock(&lock);
     if (by_use.next == NULL) {
         open_tables();
     }
     struct row *row = row_of(sender, GV_PREFILL_SENDERS_MAX, now_ms);
     if (row == NULL) {
-        others = others_of(sender);
-        sender = &others;
-        row = row_of(sender, GV_PREFILL_SENDERS_MAX + OTHERS_MAX, now_ms);
+        const struct gv_prefill_sender others = others_of(sender);
+        row = row_of(&others, GV_PREFILL_SENDERS_MAX + OTHERS_MAX, now_ms);
     }
-    if (row != NULL && row->series == NULL) {
-        struct series *own = series_of(sender, series_max);
-        others = others_of(sender);
-        row->series = own != NULL ? own : series_of(&others, (size_t)series_max + OTHERS_MAX);
-    }
-    if (row != NULL && row->series != NULL) {
+    if (row != NULL) {
+        if (row->series.cached == NULL || row->series.drop_count != gv_metric_drop_count()) {
+            look_up(&row->series, unpack(row->key).names[GV_PREFILL_TENANT], labels);
+        }
         gv_list_remove(&row->link);
         gv_list_add(&by_use, &row->link);
         advance(&row->windows, now_ms);
-        count(row->windows.minute, row->series, attribution);
+        count(row->windows.minute, &row->series, attribution);
     }
     gv_mutex_unlock(&lock);
 }

@@ -4,6 +4,7 @@
 #include "grapevine/base/assert.h"
 #include "grapevine/base/fine_bounds.h"
 #include "grapevine/net/loop.h"
+#include "grapevine/proxy/attribution/prefill_totals.h"
 
 /* A full cache is emptied. It can fill with names that clients invent, where a worker takes any. */
 #define CACHED_PAIRS_MAX (2 * GV_WORKERS_MAX)
@@ -220,6 +221,7 @@ static bool is_first_model(const void *owner, const char *const *values)
 void gv_worker_metrics_prune(const struct gv_registry_view *view)
 {
     gv_metric_retain(&token_times, is_first_model, view);
+    gv_prefill_totals_retain(is_first_model, view);
     for (size_t i = 0; i < PAIR_FAMILY_COUNT; i++) {
         gv_metric_retain(pair_families[i], is_kept, view);
     }

@@ -170,17 +170,15 @@ static void add_mark(const struct tracing *tracing, uint32_t hash)
     }
 }
 
-/* Find a hash that stays the same from turn to turn. It is published only if that tells the other
- * nodes something new. */
-static struct match find_and_renew(const struct tracing *tracing, uint32_t hash)
+/* A hash that stays the same from turn to turn is published only if that tells the other nodes
+ * something new. */
+static void renew(const struct tracing *tracing, uint32_t hash, struct match match)
 {
-    struct match match = find(tracing, hash);
     if (hash != 0 && (!match.is_found || match.sighting.digests != tracing->leg->outline.digests ||
                       match.sighting.stamp + MARK_REFRESH_S <
                           gv_stamp_from_wall_ms(tracing->reservation->wall_ms))) {
         add_mark(tracing, hash);
     }
-    return match;
 }
 
 /* The first section that ends behind `from_bytes`, and differs from the prompt of `match`. */
@@ -203,11 +201,10 @@ static void set_changed(const struct tracing *tracing, enum gv_section section, 
 }
 
 /* No worker was given the history of this later turn. Returns whether its session is known. */
-static bool compare_with_session(struct tracing *tracing, struct match opening,
-                                 struct match session)
+static bool compare_with_session(struct tracing *tracing, struct match previous,
+                                 struct match opening, struct match session)
 {
     const struct gv_outline *outline = &tracing->leg->outline;
-    struct match previous = find(tracing, outline->previous);
     struct match match = previous.is_found ? previous : opening.is_found ? opening : session;
     /* The other marks may be those of a refused try of this same prompt. */
     if (!match.is_found || (!previous.is_found && find(tracing, outline->last).is_found)) {
@@ -242,10 +239,16 @@ static bool compare_with_session(struct tracing *tracing, struct match opening,
 static bool trace_later_turn(struct tracing *tracing)
 {
     const struct gv_outline *outline = &tracing->leg->outline;
-    struct match opening = find_and_renew(tracing, outline->opening);
-    struct match session = find_and_renew(tracing, tracing->query->session);
+    struct match previous = find(tracing, outline->previous);
+    struct match opening = find(tracing, outline->opening);
+    /* A dialog of examples has an opening too, but no request has ever ended within it. */
+    if (previous.is_found || opening.is_found) {
+        renew(tracing, outline->opening, opening);
+    }
+    struct match session = find(tracing, tracing->query->session);
+    renew(tracing, tracing->query->session, session);
     return outline->history_bytes < tracing->known_bytes + tracing->placement->block_bytes ||
-           compare_with_session(tracing, opening, session);
+           compare_with_session(tracing, previous, opening, session);
 }
 
 /* A prompt without answers, in a session that had some, has replaced its history by a summary. With
@@ -256,12 +259,18 @@ static bool trace_first_turn(const struct tracing *tracing)
     if (!session.is_found || session.sighting.digests != tracing->leg->outline.digests) {
         return false;
     }
+    /* A history is replaced only once. The inverted hash tells all nodes that this has happened. */
+    struct match replaced = find(tracing, ~tracing->query->session);
+    if (replaced.is_found && replaced.sighting.stamp >= session.sighting.stamp) {
+        return false;
+    }
+    add_mark(tracing, ~tracing->query->session);
     set_changed(tracing, GV_SECTION_MESSAGES, (uint32_t)tracing->plan->text_bytes);
     return true;
 }
 
 /* Requests that belong to no session still share their tools and system prompt, unless these carry
- * something like the time. */
+ * something like the time. Another salt or other options rather mean another user. */
 static void trace_head(struct tracing *tracing)
 {
     const struct gv_outline *outline = &tracing->leg->outline;
@@ -269,11 +278,12 @@ static void trace_head(struct tracing *tracing)
     if (head_bytes < tracing->known_bytes + tracing->placement->block_bytes) {
         return;
     }
-    struct match head = find_and_renew(tracing, outline->head);
+    struct match head = find(tracing, outline->head);
+    renew(tracing, outline->head, head);
     if (head.is_found && head.sighting.has_same_key) {
         (void)recall_at(tracing, head.sighting.worker, 0);
         enum gv_section section = first_difference(outline, head, tracing->known_bytes);
-        if (section != GV_SECTION_MESSAGES) {
+        if (section == GV_SECTION_TOOLS || section == GV_SECTION_SYSTEM) {
             set_changed(tracing, section, head_bytes);
         }
     }

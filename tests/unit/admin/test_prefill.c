@@ -20,7 +20,7 @@ static void add(const char *tenant, uint64_t cached, uint64_t changed, uint64_t 
         .tokens = {[GV_PREFILL_NEW] = 10, [GV_PREFILL_CHANGED_SYSTEM] = changed},
         .cause = changed > 0 ? GV_PREFILL_CHANGED_SYSTEM : GV_PREFILL_NEW,
         .change_bytes = 200};
-    gv_prefill_totals_add(&sender, &attribution, SERIES, now_ms);
+    gv_prefill_totals_add(&sender, &attribution, (struct gv_prefill_labels){"m", SERIES}, now_ms);
 }
 
 static json_t *describe(uint32_t window_s, uint64_t now_ms)

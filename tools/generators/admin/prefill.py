@@ -25,7 +25,7 @@ PREFILL = record(
     ),
     senders=array(
         record(
-            name=text("The tenant, or else the client and its address."),
+            name=text("The tenant, or else the key or client with its address."),
             tenant=text(),
             key=text("The name or digest of the API key."),
             client=text("The first product of `User-Agent`."),

@@ -53,10 +53,20 @@ struct gv_prefill_sums {
     double of[GV_PREFILL_SUM_COUNT];
 };
 
-/** Count a request. The first `series_max` pairs of model and tenant get metrics of their own. */
+/* How a request appears in the metrics. */
+struct gv_prefill_labels {
+    const char *model;  /* borrowed; a name that no client has chosen */
+    uint32_t pairs_max; /* of model and tenant that get series of their own */
+};
+
+/** Count a request. */
 void gv_prefill_totals_add(const struct gv_prefill_sender *sender,
-                           const struct gv_attribution *attribution, uint32_t series_max,
-                           uint64_t now_ms);
+                           const struct gv_attribution *attribution,
+                           struct gv_prefill_labels labels, uint64_t now_ms);
+
+/** gv_metric_retain() for these metrics, whose first label is the model. */
+void gv_prefill_totals_retain(bool (*is_wanted)(const void *owner, const char *const *values),
+                              const void *owner);
 
 /** Call `on_sender` for each sender with requests in about the last gv_prefill_windows_s[window].
  * No lock is held meanwhile. */
