@@ -145,6 +145,14 @@ groups:
           summary: "Limits refuse {{ $value | humanizePercentage }} of the requests of tenant {{ $labels.tenant }}."
           description: "`vinectl tenants NAME` shows its use by model and key. Raise its limit, or ask it to send less."
 
+      - alert: GrapevineProviderAtLimit
+        expr: sum by (namespace, job, provider, window) (rate(gv_provider_limit_refusals_total[5m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The limit of tokens a {{ $labels.window }} keeps requests from provider {{ $labels.provider }}."
+          description: "`vinectl tenants` shows who uses it. Add engines, or raise --provider-token-limit or --provider-daily-token-limit."
+
       - alert: GrapevinePrefixCachingOff
         expr: max by (namespace, job, worker) (gv_worker_prefix_caching) == 0
         for: 30m

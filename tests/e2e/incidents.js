@@ -122,7 +122,7 @@ export const INCIDENTS = {
   },
   timestamp: {
     stage: withOddTenant('cedar', ({ messages: [system] }) => { system.content = `It is ${new Date().toISOString()}. ${system.content}`; },
-      { count: 12, bytes: 40000, pauseMs: 1500 }),
+      { count: 12, bytes: 24000, pauseMs: 1500 }),
     verdict: 'warning', title: /cedar.* wastes \d+% of the prefill of mock-model/, evidence: /system prompt/, remedy: /vinectl cache/,
   },
   reordered_tools: {
@@ -176,6 +176,25 @@ export const INCIDENTS = {
       return { node: nodes[0], culprit: urls[0] };
     },
     verdict: 'healthy', title: /prefill speed is assumed/, remedy: /one new prompt/, hasEvent: false,
+  },
+  provider_key: {
+    stage: async (scene) => {
+      const [provider] = await scene.engines('--worker-api-key theirs');
+      const nodes = await scene.nodes(await scene.engines(),
+        ['--provider', `paid=${provider}/v1`, '--provider-model', 'cloud=paid:mock-model', '--tenant-models', 'birch=*,cloud']);
+      scene.agents(nodes, { change: (request, { tenant }) => tenant === 'birch' && Object.assign(request, { model: 'cloud' }) });
+      return { node: nodes[0], culprit: 'Provider paid' };
+    },
+    verdict: 'degraded', exit: 1, title: /model cloud takes no requests/, remedy: /--provider-api-key-file/,
+  },
+  no_prefix_cache: {
+    stage: async (scene) => {
+      const urls = await scene.engines('--kind vllm --enable-prompt-tokens-details --capacity-tokens 0 --kv-tokens 500000');
+      const nodes = await scene.nodes(urls);
+      scene.agents(nodes);
+      return { node: nodes[0], culprit: urls[0] };
+    },
+    verdict: 'warning', title: /caches no prompts/, remedy: /with --enable-prefix-caching/,
   },
   hidden_cached_tokens: {
     stage: async (scene) => {

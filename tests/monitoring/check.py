@@ -41,6 +41,10 @@ PORTS = [*(port for port, _ in ENGINES.values()), 8011]  # with the second engin
 # A tenant's key is its name. No worker has the model "absent", so its requests take the fallback.
 TENANTS = "--tenant-api-keys modest:modest greedy:greedy --tenant-token-limit greedy=5000"
 NAMES = "--model-alias alias=good --model-fallback absent=good"
+PROVIDER = (
+    "--provider paid=http://127.0.0.1:8000/v1 --provider-model cloud=paid:good --provider-token-limit paid=5000 "
+    "--tenant-models modest=*,cloud"
+)
 Results = dict[str, bool]
 
 
@@ -50,7 +54,8 @@ def chat(node: int, model: str, stream: bool = True, tenant: str = "modest") -> 
     prompt = f"{mark} Why do vines climb?" * (20000 if model == "full" else 200)
     body: dict[str, Any] = {"model": model, "messages": [{"role": "user", "content": prompt}]}
     if model == "wasted":
-        body["messages"].insert(0, {"role": "system", "content": f"It is {time.time()}."})
+        history = [{"role": role, "content": f"{role} {list(range(500))}"} for role in ("user", "assistant")]
+        body["messages"][:0] = [{"role": "system", "content": f"It is {time.time()}."}, *history]
     if stream:
         body |= {"stream": True, "stream_options": {"include_usage": True}}
     return ask(ROUTER + node, "/v1/chat/completions", json.dumps(body), tenant)
@@ -93,7 +98,7 @@ class Cluster:
         return self.start(
             f"{BIN}/grapevine --host 127.0.0.1 --port {ROUTER + node} --prometheus-port {ADMIN + node} --threads 1 "
             f"--mesh-port {MESH + node} --seeds 127.0.0.1:{MESH} --load-monitor-interval 1 {flags} "
-            f"{TENANTS} {NAMES}"
+            f"{TENANTS} {NAMES} {PROVIDER}"
         )
 
     def start_prometheus(self) -> None:
@@ -140,7 +145,7 @@ class Cluster:
         ask(ENGINES["failing"][0], "/_mock/fault", '{"kind": "error", "count": 0}')
         ask(ENGINES["breaking"][0], "/_mock/fault", '{"kind": "close_mid_stream", "count": 0, "after_bytes": 600}')
         ask(ENGINES["refusing"][0], "/_mock/fault", '{"kind": "error", "status": 429, "count": 0}')
-        for model in ("dying", "failing", "breaking", "forgetful", "alias", "absent", "wasted"):
+        for model in ("dying", "failing", "breaking", "forgetful", "alias", "absent", "wasted", "cloud"):
             keep_asking(0, model)
         keep_asking(0, "good", "greedy")
         for _ in range(6):

@@ -40,7 +40,8 @@ static const struct wording wordings[] = {
     {"no_available_workers", "no worker of their model is available",
      "`vinectl workers` gives the reason for each worker."},
     {"model_not_found", "no worker serves their model",
-     "Have the sender use a name from GET /v1/models, or add a worker or a --model-alias."},
+     "Have the sender use a name from GET /v1/models, or add a worker or a --model-alias. If the "
+     "model exists, --tenant-models does not give it to this tenant."},
     {"invalid_api_key", "their API key is missing or unknown",
      "Give the sender a valid key. `vinectl diff` shows whether all nodes have the same keys."},
     {"tenant_rate_limited", "their tenant has reached its limit",
@@ -133,8 +134,9 @@ static json_t *culprit_of(enum gv_fault fault, json_t *tally)
         return json_sprintf("Sent by %s%s%s.", senders.text, has_worker ? "; rejected by " : "",
                             workers.text);
     }
-    return has_worker ? json_sprintf("Worker %s. It affects %s.", workers.text, senders.text)
-                      : json_sprintf("It affects %s.", senders.text);
+    return has_worker
+               ? json_sprintf("Worker %s. The requests came from %s.", workers.text, senders.text)
+               : json_sprintf("The requests came from %s.", senders.text);
 }
 
 /* The failures of one fault. */
