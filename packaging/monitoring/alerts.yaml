@@ -41,6 +41,7 @@ groups:
           sum by (namespace, job) (
             rate(gv_http_faults_total{fault="service"}[5m])
             or on (namespace, job, instance) rate(gv_http_requests_total{endpoint!="local", status=~"5.."}[5m])
+            unless on (namespace, job, instance) gv_http_faults_total
           )
           / sum by (namespace, job) (rate(gv_http_requests_total{endpoint!="local"}[5m])) > 0.05
         for: 5m
@@ -72,6 +73,17 @@ groups:
         annotations:
           summary: "Tenant {{ $labels.tenant }} wastes {{ $value | humanizePercentage }} of the prefill of {{ $labels.model }} ({{ $labels.cause }})."
           description: "Its prompts change where they could stay the same. `vinectl cache` names the client, the place and the remedy."
+
+      - alert: GrapevinePromptsChange
+        # One faulty program that many tenants use, none of which need be large.
+        expr: |
+          sum by (namespace, job, model, cause) (rate(gv_prefill_tokens_total{cause=~"changed_.*"}[5m]))
+          / on (namespace, job, model) group_left sum by (namespace, job, model) (rate(gv_prefill_tokens_total[5m])) > 0.2
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of all prompt tokens of {{ $labels.model }} miss the cache by {{ $labels.cause }}."
+          description: "`vinectl cache` names the clients, the place and the remedy."
 
       - alert: GrapevineWorkerNotReady
         expr: count by (namespace, job, worker) (gv_worker_ready == 0)

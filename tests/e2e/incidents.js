@@ -68,7 +68,7 @@ export class Scene {
       for (let turn = 0; !this.#isOver; turn++) {
         const request = structuredClone({ messages, tools, max_tokens: 4, stream: true, stream_options: { include_usage: true },
           headers: { 'x-tenant': tenant, 'user-agent': 'coding-agent/1.0', ...bearer('any') } });
-        change(request, { tenant, turn });
+        change(request, { agent, tenant, turn });
         await chat(nodes[(agent + turn) % nodes.length], request).catch(() => {});
         messages.push({ role: 'assistant', content: words(16) }, { role: 'user', content: words(80) });
         await sleep(pauseMs);
@@ -93,6 +93,7 @@ const withOddTenant = (odd, change, options) => async (scene) => {
   return { node: nodes[0], culprit: `tenant ${odd}` };
 };
 
+const stamp = ({ messages: [system] }) => { system.content = `It is ${new Date().toISOString()}. ${system.content}`; };
 const shortPrompt = (request) => Object.assign(request, { tools: undefined, messages: [{ role: 'user', content: words(600) }] });
 
 export const INCIDENTS = {
@@ -112,6 +113,15 @@ export const INCIDENTS = {
     stage: withFaultyEngine({ kind: 'error', status: 400 }, '--policy', 'round_robin'),
     verdict: 'warning', title: /rejects requests that the others take/, remedy: /workers drain/,
   },
+  wrong_key: {
+    stage: async (scene) => {
+      const nodes = await scene.nodes(await scene.engines('--worker-api-key any'), [], 1);
+      await chat(nodes[0], { headers: bearer('any') });
+      scene.agents(nodes, { count: 2, change: ({ headers }, { tenant }) => tenant === 'birch' && Object.assign(headers, bearer('old')) });
+      return { node: nodes[0], culprit: 'tenant birch' };
+    },
+    verdict: 'warning', title: /are rejected: an engine refuses their API key/, remedy: /Give the sender/,
+  },
   wrong_model: {
     stage: async (scene) => {
       const nodes = await scene.nodes(await scene.engines('--kind vllm --enable-prompt-tokens-details'));
@@ -121,9 +131,19 @@ export const INCIDENTS = {
     verdict: 'warning', title: /are rejected: an engine does not know their model/, evidence: /status 404/, remedy: /--model-alias/,
   },
   timestamp: {
-    stage: withOddTenant('cedar', ({ messages: [system] }) => { system.content = `It is ${new Date().toISOString()}. ${system.content}`; },
-      { count: 12, bytes: 24000, pauseMs: 1500 }),
+    stage: withOddTenant('cedar', stamp, { count: 12, bytes: 24000, pauseMs: 1500 }),
     verdict: 'warning', title: /cedar.* wastes \d+% of the prefill of mock-model/, evidence: /system prompt/, remedy: /vinectl cache/,
+  },
+  timestamp_of_many: {
+    stage: async (scene) => {
+      const nodes = await scene.nodes(await scene.engines());
+      scene.agents(nodes, { count: 8, pauseMs: 1000, change: (request, { agent }) => {
+        request.headers['x-tenant'] = `team-${agent}`;
+        stamp(request);
+      } });
+      return { node: nodes[0], culprit: 'client coding-agent' };
+    },
+    verdict: 'warning', title: /Several senders together waste/, evidence: /system prompt/, remedy: /vinectl cache/,
   },
   reordered_tools: {
     stage: withOddTenant('birch', ({ tools }, turn) => {

@@ -32,8 +32,8 @@ const FIGURES = {
     assert.ok(traffic.failed_share > 0.5);
     assert.ok(!(seen.traffic.first_token_p50_ms < 5), 'an error is no first token');
     assert.ok(await sumOf(node, 'gv_http_faults_total{fault="service",cause="engine_key"}') > 0);
-    const { healthy, findings } = JSON.parse((await vinectl(node, 'status', '-o', 'json')).text);
-    assert.deepEqual([healthy, findings[0].kind], [false, 'failures']);
+    const { healthy, traffic_checked, findings } = JSON.parse((await vinectl(node, 'status', '-o', 'json')).text);
+    assert.deepEqual([healthy, traffic_checked, findings[0].kind], [false, true, 'failures']);
   },
   timestamp({ seen }) {
     assert.doesNotMatch(JSON.stringify(seen.alarms.filter(({ kind }) => kind === 'waste')), /amber|birch|dune/);

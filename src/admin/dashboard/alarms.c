@@ -20,8 +20,7 @@ void gv_symptoms_deinit(struct gv_symptoms *symptoms)
 
 void gv_symptoms_add(struct gv_symptoms *symptoms, const json_t *report)
 {
-    gv_findings_add_failures(symptoms->causes, json_object_get(report, "causes"),
-                             gv_json_input_member_text(report, "node"));
+    gv_findings_add_failures(symptoms->causes, report);
     gv_tally_add(symptoms->waits, json_object_get(report, "waits"));
     gv_findings_merge(symptoms->findings, json_object_get(report, "findings"));
     symptoms->request_count +=

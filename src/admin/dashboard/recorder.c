@@ -101,7 +101,8 @@ static void add_models(json_t *conditions, const struct gv_pressures *pressures)
 }
 
 /* They follow from this node's own traffic, since nodes exchange no reports while nobody looks. */
-static void add_findings(json_t *conditions, const struct gv_admin_parts *parts)
+static void add_findings(json_t *conditions, const struct gv_admin_parts *parts,
+                         uint32_t node_count)
 {
     json_t *report = gv_dashboard_report_json(parts, false);
     json_t *findings = json_object_get(report, "findings");
@@ -111,6 +112,7 @@ static void add_findings(json_t *conditions, const struct gv_admin_parts *parts)
     (void)gv_findings_of_failures(findings, json_object_get(report, "causes"), requests,
                                   requests > 0 ? gv_tally_get(counts, "failed") / requests : 0);
     json_t *prefill = gv_prefill_local(gv_clock_us() / 1000);
+    gv_findings_extrapolate_prefill(prefill, node_count);
     gv_findings_of_prefill(findings, prefill);
     json_decref(prefill);
     const char *subject;
@@ -179,7 +181,7 @@ void gv_recorder_tick(struct gv_recorder *recorder, const struct gv_admin_parts 
     add_models(conditions, parts->pressures);
     if (now_ms >= recorder->judged_at_ms + JUDGE_MS) {
         recorder->judged_at_ms = now_ms;
-        add_findings(conditions, parts);
+        add_findings(conditions, parts, mesh.status_count[GV_MEMBER_ALIVE]);
     }
     gv_events_step(&recorder->events, conditions, now_ms);
     if (gv_history_is_due(&recorder->history, step_ms, now_ms)) {

@@ -19,6 +19,8 @@ struct wording {
 static const struct wording wordings[] = {
     {"engine_key", "an engine refuses the API key",
      "Put the engine's key into --worker-api-key-file on every node, and reload."},
+    {"client_key", "an engine refuses their API key, but takes others",
+     "Give the sender the engine's key, or let the nodes send it with --worker-api-key-file."},
     {"upstream_key_refused", "an engine refuses the node's API key",
      "Put the engine's key into --worker-api-key-file on every node, and reload."},
     {"cut", "answers break off and are not continued",
@@ -35,6 +37,8 @@ static const struct wording wordings[] = {
     {"engine_not_found", "an engine does not know their model or path",
      "Have the sender use a name from GET /v1/models, or map its name with --model-alias. If only "
      "one worker rejects, check what that engine serves."},
+    {"unreported", "older nodes do not say why",
+     "Their access logs have the outcome and the worker of each request."},
     {"gave_up", "clients give up before the first token",
      "Shorten the wait, or raise the timeout of the client or of a proxy in front."},
     {"no_available_workers", "no worker of their model is available",
@@ -91,8 +95,15 @@ void gv_findings_take_failures(json_t *causes)
     gv_mem_free(GV_MEM_GENERAL, rows);
 }
 
-void gv_findings_add_failures(json_t *sum, json_t *causes, const char *node)
+void gv_findings_add_failures(json_t *sum, const json_t *report)
 {
+    json_t *causes = json_incref(json_object_get(report, "causes"));
+    const char *node = gv_json_input_member_text(report, "node");
+    json_int_t failed =
+        json_integer_value(json_object_get(json_object_get(report, "counts"), "failed"));
+    if (causes == NULL && failed > 0) { /* a node up to version 0.3.0 */
+        causes = json_pack("{s:{s:{s:I}}}", "service", "unreported", "count", failed);
+    }
     const char *cause;
     json_t *tally;
     gv_tally_add(sum, causes);
@@ -104,6 +115,7 @@ void gv_findings_add_failures(json_t *sum, json_t *causes, const char *node)
                            json_integer_value(json_object_get(tally, "count")));
         }
     }
+    json_decref(causes);
 }
 
 static struct gv_tally_text leaders(json_t *tally, const char *name)
@@ -114,11 +126,12 @@ static struct gv_tally_text leaders(json_t *tally, const char *name)
 static json_t *evidence_of(const char *cause, json_t *tally)
 {
     struct gv_tally_text models = leaders(tally, "models");
+    struct gv_tally_text statuses = leaders(tally, "statuses");
     struct gv_tally_text nodes = leaders(tally, "nodes");
     double count = gv_tally_get(tally, "count");
-    return json_sprintf("%.0f request%s%s%s ended as `%s` with status %s%s%s.", count,
-                        count == 1 ? "" : "s", models.text[0] != '\0' ? " for " : "", models.text,
-                        cause, leaders(tally, "statuses").text,
+    return json_sprintf("%.0f request%s%s%s ended as `%s`%s%s%s%s.", count, count == 1 ? "" : "s",
+                        models.text[0] != '\0' ? " for " : "", models.text, cause,
+                        statuses.text[0] != '\0' ? " with status " : "", statuses.text,
                         nodes.text[0] != '\0' ? ", at node " : "", nodes.text);
 }
 
@@ -216,25 +229,11 @@ bool gv_findings_of_failures(json_t *findings, json_t *causes, double request_co
                              double failed_share)
 {
     struct failures ours = failures_of(causes, GV_FAULT_SERVICE, request_count);
-    /* This share is the one that the figures show. It includes nodes up to version 0.3.0, which
-     * report no causes. */
-    ours.share = failed_share;
-    bool is_failing =
-        is_large(ours.count > 0 ? ours.count : failed_share * request_count, failed_share);
-    if (ours.count <= 0 && failed_share >= GV_FINDINGS_FAILED_SHARE) {
-        gv_findings_add(
-            findings,
-            (struct gv_finding){
-                .severity = is_failing ? GV_SEVERITY_CRITICAL : GV_SEVERITY_WARNING,
-                .kind = "failures",
-                .subject = json_string("Requests fail"),
-                .title = json_sprintf("%.0f%% of requests fail", 100 * failed_share),
-                .remedy = json_string("The access log has the outcome and the worker of each.")});
-    }
+    ours.share = failed_share; /* as in the figures, which weigh the windows of nodes */
     add_causes(findings, &ours);
     for (enum gv_fault fault = GV_FAULT_CAPACITY; fault <= GV_FAULT_CLIENT; fault++) {
         struct failures others = failures_of(causes, fault, request_count);
         add_causes(findings, &others);
     }
-    return is_failing;
+    return is_large(ours.count, ours.share);
 }

@@ -60,8 +60,8 @@ void gv_findings_merge(json_t *findings, json_t *reported);
  * "senders", "models"}}}. */
 void gv_findings_take_failures(json_t *causes);
 
-/** Add the tally `causes` of a node to `sum`, in which each cause also has its "nodes". */
-void gv_findings_add_failures(json_t *sum, json_t *causes, const char *node);
+/** Add that tally of a node's report to `sum`, in which each cause also has its "nodes". */
+void gv_findings_add_failures(json_t *sum, const json_t *report);
 
 /** Judge such a tally of `request_count` requests, of which `failed_share` failed by the fault of
  * the service. Returns whether that share is large. */
@@ -83,6 +83,10 @@ void gv_findings_of_waits(json_t *findings, const json_t *overview, json_t *wait
 
 /** Senders that waste prefill, and engines that miss their caches. `prefill` may be NULL. */
 void gv_findings_of_prefill(json_t *findings, const json_t *prefill);
+
+/** `prefill` is that of one among `node_count` nodes, which sees only a part of each sender's
+ * requests. Mark the senders as wasteful that would be so if all nodes saw the same. */
+void gv_findings_extrapolate_prefill(json_t *prefill, uint32_t node_count);
 
 /* ---- engines.c ---- */
 

@@ -4,6 +4,7 @@
 #include "grapevine/base/access_output.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/log.h"
+#include "grapevine/net/loop.h"
 #include "grapevine/proxy/telemetry/failure_tally.h"
 #include <stdio.h>
 
@@ -122,7 +123,7 @@ static void count(const struct gv_access_record *record)
         gv_metric_add(
             GV_CELL(failures_family, api_label(record->api), gv_access_outcome_name(record)), 1);
     }
-    gv_failure_tally_add(record);
+    gv_failure_tally_add(record, gv_clock_us() / 1000);
     if (record->skip != GV_SKIP_NONE) {
         gv_metric_add(GV_CELL_AT(skips_family, record->skip, gv_skip_name(record->skip)), 1);
     }

@@ -6,24 +6,29 @@
 #include "grapevine/base/metric.h"
 #include "proxy/telemetry/access_log.h"
 
+#include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
 
-#define ROOM (GV_FAILURE_ROWS_MAX + 64u) /* with the rows that have a cause only */
+#define ACCEPTANCE_SLOTS 4096u
+#define ROOM             (GV_FAILURE_ROWS_MAX + 64u) /* with the rows that have a cause only */
 
-GV_METRIC(faults_family, COUNTER, "gv_http_faults_total",
-          "Requests for workers that got no whole answer, by whose fault it was and by cause.",
-          .labels = {"fault", "cause"},
-          .remark = "`fault` is `service` (a 5xx status, a broken answer, or an engine's 401), "
-                    "`capacity` (there was no room in time) or `client` (other 4xx, and tenants' "
-                    "limits). `cause` is the `outcome` of `gv_http_failures_total`, `engine_key` "
-                    "or `engine_not_found` for an engine's 401 or 404, or `gave_up` for a client "
-                    "that left after 5 s or more "
-                    "without an answer. Other clients that leave are not counted.");
+GV_METRIC(
+    faults_family, COUNTER, "gv_http_faults_total",
+    "Requests for workers that got no whole answer, by whose fault it was and by cause.",
+    .labels = {"fault", "cause"},
+    .remark =
+        "`fault` is [`service`, `capacity` or `client`](../verdict.md#whose-fault-a-failure-is). "
+        "`cause` is the `outcome` of `gv_http_failures_total`; or `engine_key` or `client_key` for "
+        "an engine's 401, `engine_not_found` for its 404, and `gave_up` for a client that left "
+        "after 5 s or more without an answer. Other clients that leave are not counted.");
 
 static struct gv_mutex lock = {PTHREAD_MUTEX_INITIALIZER};
 static struct gv_failure_row rows[ROOM];
 static uint32_t row_count;
+/* The hash of a worker's URL above the second of its last good answer. Workers may displace each
+ * other, so that a client's wrong key counts against the service. */
+static _Atomic uint64_t acceptances[ACCEPTANCE_SLOTS];
 
 const char *gv_fault_name(enum gv_fault fault)
 {
@@ -46,12 +51,27 @@ void gv_sender_name(const char *tenant, const char *api_key, const struct gv_add
     }
 }
 
-/* The node has let the client in, so the keys of node and engine do not fit together. A path that
- * the node does not know may need another key than inference does. */
-static bool is_engine_key(const struct gv_access_record *record)
+/* A node without keys passes on the client's. Only other answers of the worker then show whether
+ * this client has a wrong key, or all have. Records a good answer, and returns whether the worker
+ * has given one lately; false at a node that has checked the key. */
+static bool track_acceptance(const struct gv_access_record *record, uint64_t now_ms)
 {
-    return record->status == 401 && record->outcome != GV_OUTCOME_PROBLEM &&
-           !gv_api_get((enum gv_api)record->api)->is_opaque;
+    if (record->api_key != NULL && record->api_key[0] != '\0') {
+        return false;
+    }
+    uint64_t hash = gv_model_hash(gv_slice_text(record->worker));
+    uint32_t second = (uint32_t)(now_ms / 1000);
+    _Atomic uint64_t *slot = &acceptances[hash % ACCEPTANCE_SLOTS];
+    uint64_t last = atomic_load_explicit(slot, memory_order_relaxed);
+    if (record->status == 200 && last != (hash << 32 | second)) {
+        atomic_store_explicit(slot, hash << 32 | second, memory_order_relaxed);
+    }
+    return last >> 32 == hash && second < (uint32_t)last + GV_FAILURE_ACCEPTS_S;
+}
+
+static bool is_key_refused(const struct gv_access_record *record)
+{
+    return record->status == 401 && record->outcome != GV_OUTCOME_PROBLEM;
 }
 
 static enum gv_fault fault_of_problem(enum gv_problem problem)
@@ -61,12 +81,20 @@ static enum gv_fault fault_of_problem(enum gv_problem problem)
         (status == 429 && problem != GV_PROBLEM_TENANT_LIMIT)) {
         return GV_FAULT_CAPACITY;
     }
-    return status >= 500 ? GV_FAULT_SERVICE : GV_FAULT_CLIENT;
+    /* These have a 5xx status, but the request asks for what does not exist. */
+    bool is_unfit = status == 501 || problem == GV_PROBLEM_NO_TARGET;
+    return status >= 500 && !is_unfit ? GV_FAULT_SERVICE : GV_FAULT_CLIENT;
 }
 
-static enum gv_fault fault_of(const struct gv_access_record *record)
+static enum gv_fault fault_of(const struct gv_access_record *record, uint64_t now_ms)
 {
-    if (record->status >= 500 || is_engine_key(record)) {
+    /* A path that the node does not know may need another key than inference does, or none. */
+    bool is_clients_key =
+        gv_api_get((enum gv_api)record->api)->is_opaque || track_acceptance(record, now_ms);
+    if (is_key_refused(record)) {
+        return is_clients_key ? GV_FAULT_CLIENT : GV_FAULT_SERVICE;
+    }
+    if (record->status >= 500 && record->status != 501 && record->outcome != GV_OUTCOME_PROBLEM) {
         return GV_FAULT_SERVICE;
     }
     switch (record->outcome) {
@@ -90,10 +118,10 @@ static enum gv_fault fault_of(const struct gv_access_record *record)
     return GV_FAULT_SERVICE;
 }
 
-static const char *cause_of(const struct gv_access_record *record)
+static const char *cause_of(const struct gv_access_record *record, enum gv_fault fault)
 {
-    if (is_engine_key(record)) {
-        return "engine_key";
+    if (is_key_refused(record)) {
+        return fault == GV_FAULT_SERVICE ? "engine_key" : "client_key";
     }
     if (record->status == 404 && record->outcome != GV_OUTCOME_PROBLEM) {
         return "engine_not_found";
@@ -124,14 +152,14 @@ static bool count_in(const struct gv_failure_row *failure, uint32_t room)
     return true;
 }
 
-void gv_failure_tally_add(const struct gv_access_record *record)
+void gv_failure_tally_add(const struct gv_access_record *record, uint64_t now_ms)
 {
-    enum gv_fault fault = record->api != GV_ACCESS_LOCAL ? fault_of(record) : GV_FAULT_NONE;
+    enum gv_fault fault = record->api != GV_ACCESS_LOCAL ? fault_of(record, now_ms) : GV_FAULT_NONE;
     if (fault == GV_FAULT_NONE) {
         return;
     }
     struct gv_failure_row failure = {
-        .fault = fault, .cause = cause_of(record), .status = record->status, .count = 1};
+        .fault = fault, .cause = cause_of(record, fault), .status = record->status, .count = 1};
     (void)gv_slice_copy_text(gv_slice_text(record->worker), failure.worker, sizeof failure.worker);
     (void)gv_slice_copy_text(record->model, failure.model, sizeof failure.model);
     gv_sender_name(record->tenant, record->api_key, &record->client, failure.sender);

@@ -198,6 +198,8 @@ static void print_status_json(const struct answers *answers, const struct summar
         json_pack("{s:b, s:s, s:b, s:o}", "healthy", problem[0] == '\0', "complaint", problem,
                   "agree", summary->groups == 1 && summary->differing == 0, "nodes", nodes);
     json_object_set(json, "saturation", json_object_get(answers_own(answers), "saturation"));
+    json_object_set_new(json, "traffic_checked",
+                        json_boolean(json_object_get(summary->overview, "failing") != NULL));
     json_object_set(json, "findings", json_object_get(summary->overview, "alarms"));
     differences_to_json(differences, json);
     print_verdict_json(answers, json);

@@ -128,7 +128,13 @@ static const char *summary_of(const char *node, const char *first, const char *s
                              "groups", "model", "m", "workers", "state", first, "state", second);
     size_t at;
     json_t *alarm;
-    gv_alarms_summarize(json, &figures, &(struct gv_symptoms){.request_count = 1000});
+    struct gv_symptoms symptoms;
+    json_t *report = json_pack("{s:o}", "counts", gv_figures_encode(&figures));
+    gv_symptoms_init(&symptoms);
+    gv_symptoms_add(&symptoms, report);
+    gv_alarms_summarize(json, &figures, &symptoms);
+    gv_symptoms_deinit(&symptoms);
+    json_decref(report);
     snprintf(text, sizeof text, "%s", json_string_value(json_object_get(json, "state")));
     json_array_foreach(json_object_get(json, "alarms"), at, alarm)
     {

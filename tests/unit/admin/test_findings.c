@@ -11,11 +11,14 @@
 
 #include <string.h>
 
+static uint64_t now_ms;
+
 static struct gv_access_record record_of(uint16_t status, enum gv_outcome outcome)
 {
     return (struct gv_access_record){.status = status,
                                      .outcome = outcome,
                                      .worker = "w",
+                                     .api_key = "checked",
                                      .tenant = "t\xff\n",
                                      .model = gv_slice_text("m")};
 }
@@ -34,7 +37,7 @@ static const char *judge(struct gv_access_record record, unsigned count, unsigne
     json_t *causes = json_object();
     json_t *findings = json_object();
     for (unsigned i = 0; i < count; i++) {
-        gv_failure_tally_add(&record);
+        gv_failure_tally_add(&record, now_ms);
     }
     gv_findings_take_failures(causes);
     bool is_failing = gv_findings_of_failures(
@@ -88,10 +91,42 @@ static void every_error_of_a_node_is_a_finding_and_only_5xx_fails_the_cluster(vo
     for (enum gv_problem problem = GV_PROBLEM_NONE + 1; problem < GV_PROBLEM_COUNT; problem++) {
         const char *found = judge(problem_of(problem), 9, 10);
         CU_ASSERT(found[0] != '\0');
-        CU_ASSERT_EQUAL(strcmp(found, "critical failures") == 0, gv_problem_status(problem) >= 500);
+        CU_ASSERT_EQUAL(strcmp(found, "critical failures") == 0,
+                        gv_problem_status(problem) >= 500 && gv_problem_status(problem) != 501 &&
+                            problem != GV_PROBLEM_NO_TARGET);
     }
     CU_ASSERT_STRING_EQUAL(judge(problem_of(GV_PROBLEM_TENANT_LIMIT), 9, 10), "notice rejections");
     CU_ASSERT_STRING_EQUAL(judge(problem_of(GV_PROBLEM_QUEUE_TIMEOUT), 9, 10), "warning unserved");
+}
+
+static void a_key_that_is_passed_on_is_the_clients_fault_while_others_work(void)
+{
+    struct gv_access_record good = record_of(200, GV_OUTCOME_OK);
+    struct gv_access_record refused = record_of(401, GV_OUTCOME_REJECTED);
+    good.api_key = refused.api_key = "";
+    CU_ASSERT_STRING_EQUAL(judge(refused, 9, 10), "critical failures");
+    gv_failure_tally_add(&good, now_ms);
+    now_ms += 1000 * GV_FAILURE_ACCEPTS_S - 1;
+    CU_ASSERT_STRING_EQUAL(judge(refused, 9, 10), "warning rejections");
+    now_ms += 1;
+    CU_ASSERT_STRING_EQUAL(judge(refused, 9, 10), "critical failures");
+}
+
+static void failures_at_older_nodes_count_under_no_newer_nodes_cause(void)
+{
+    json_t *older = json_pack("{s:{s:i}}", "counts", "failed", 500);
+    json_t *newer = json_pack("{s:{s:{s:{s:i}}}}", "causes", "service", "cut", "count", 1);
+    struct gv_symptoms sum;
+    gv_symptoms_init(&sum);
+    gv_symptoms_add(&sum, older);
+    gv_symptoms_add(&sum, newer);
+    CU_ASSERT(gv_findings_of_failures(sum.findings, sum.causes, 1000, 0.501));
+    CU_ASSERT_EQUAL(json_object_size(sum.findings), 1);
+    CU_ASSERT_PTR_NOT_NULL(
+        json_object_get(sum.findings, "Requests fail: older nodes do not say why"));
+    gv_symptoms_deinit(&sum);
+    json_decref(newer);
+    json_decref(older);
 }
 
 static void levels_change_at_their_shares_and_counts(void)
@@ -120,7 +155,7 @@ static void failures_beyond_the_limits_count_without_names(void)
     record.tenant = name;
     for (unsigned i = 0; i < 1000; i++) {
         (void)snprintf(name, sizeof name, "%u", i);
-        gv_failure_tally_add(&record);
+        gv_failure_tally_add(&record, now_ms);
     }
     gv_findings_take_failures(causes);
     const json_t *cut = json_object_get(json_object_get(causes, "service"), "cut");
@@ -168,6 +203,27 @@ static void waiting_requests_raise_a_percentile_and_never_lower_it(void)
     }
 }
 
+static void a_few_changes_at_one_node_stand_for_those_at_all(void)
+{
+    static const struct {
+        int changes;
+        uint32_t node_count;
+        size_t finding_count;
+    } rows[] = {{3, 1, 0}, {3, 3, 1}, {2, 2, 0}, {2, 3, 1}, {1, 9, 0}};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        int count = rows[i].changes;
+        json_t *findings = json_object();
+        json_t *prefill = json_pack("{s:[{s:i, s:i, s:f, s:{s:i}}]}", "senders", "requests", count,
+                                    "prompt_tokens", 1000 * count, "waste_share", 0.9, "causes",
+                                    "changed_system", 950 * count);
+        gv_findings_extrapolate_prefill(prefill, rows[i].node_count);
+        gv_findings_of_prefill(findings, prefill);
+        CU_ASSERT_EQUAL(json_object_size(findings), rows[i].finding_count);
+        json_decref(prefill);
+        json_decref(findings);
+    }
+}
+
 /* Any value, with the names that a report has at each depth. */
 static json_t *draw(struct gv_prng *prng, unsigned depth)
 {
@@ -201,7 +257,7 @@ static void reports_of_any_shape_give_well_formed_findings(void)
         json_t *overview = json_object();
         gv_alarms_summarize(overview, &(struct gv_figures){{2, 1}}, &symptoms);
         const json_t *alarms = json_object_get(overview, "alarms");
-        CU_ASSERT(json_array_size(alarms) >= 2);
+        CU_ASSERT(json_array_size(alarms) >= 1);
         for (size_t i = 0; i < json_array_size(alarms); i++) {
             const char *text = gv_json_input_member_text(json_array_get(alarms, i), "text");
             CU_ASSERT(text[0] != '\0' && strstr(text, "nan%") == NULL &&
@@ -214,6 +270,9 @@ static void reports_of_any_shape_give_well_formed_findings(void)
 
 GV_SUITE("admin/findings", GV_CASE(the_fault_follows_the_outcome_in_every_api),
          GV_CASE(every_error_of_a_node_is_a_finding_and_only_5xx_fails_the_cluster),
+         GV_CASE(a_key_that_is_passed_on_is_the_clients_fault_while_others_work),
+         GV_CASE(failures_at_older_nodes_count_under_no_newer_nodes_cause),
+         GV_CASE(a_few_changes_at_one_node_stand_for_those_at_all),
          GV_CASE(levels_change_at_their_shares_and_counts),
          GV_CASE(failures_beyond_the_limits_count_without_names),
          GV_CASE(the_census_counts_every_request_for_one_second),

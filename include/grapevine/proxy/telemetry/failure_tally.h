@@ -1,8 +1,8 @@
 /*
  * failure_tally.h - why requests got no whole answer, whose fault that was, and who was involved.
  *
- * The status alone does not say it: a stream breaks after its 200, and an engine's 401 is no fault
- * of a client that the node has let in. Metrics count failures by fault and cause. Workers, senders
+ * The status alone does not say it: a stream breaks after its 200, and an engine's 401 may be no
+ * fault of the client. Metrics count failures by fault and cause. Workers, senders
  * and models would be too many labels, so they are tallied here until the admin API takes them,
  * about once a second. A good request takes no lock. One tally for the process; any thread.
  */
@@ -17,7 +17,9 @@
 #define GV_FAILURE_ROWS_MAX 256u
 /* A client that leaves before any answer after this long has run into its timeout. */
 #define GV_FAILURE_GAVE_UP_MS 5000u
-#define GV_SENDER_NAME_BYTES  96
+/* For so long after a good answer, a worker is known to accept some key that clients bring. */
+#define GV_FAILURE_ACCEPTS_S 30u
+#define GV_SENDER_NAME_BYTES 96
 
 struct gv_access_record;
 
@@ -46,7 +48,7 @@ void gv_sender_name(const char *tenant, const char *api_key, const struct gv_add
                     char name[GV_SENDER_NAME_BYTES]);
 
 /** Count the request if it has failed. */
-void gv_failure_tally_add(const struct gv_access_record *record);
+void gv_failure_tally_add(const struct gv_access_record *record, uint64_t now_ms);
 
 /** Move out the rows since the last call; the caller frees them (GV_MEM_GENERAL). May be NULL. */
 struct gv_failure_row *gv_failure_tally_take(uint32_t *count);
