@@ -1,10 +1,11 @@
 /* model_fields.c - see model_fields.h. */
 #include "grapevine/api/model_fields.h"
 
-#include "grapevine/api/prompt.h"
 #include "grapevine/http/escape.h"
 #include "grapevine/http/form.h"
 #include "grapevine/http/splice.h"
+
+#define NAME_ROOM 4096 /* for a model and its adapter, with every byte as an escape */
 
 struct check {
     gv_model_field_fn accepts;
@@ -12,15 +13,14 @@ struct check {
 };
 
 /* A text that is too long to be any name stays as it is. */
-static struct gv_slice unescape(struct gv_slice text, uint8_t room[GV_PROMPT_MODEL_BYTES_MAX])
+static struct gv_slice unescape(struct gv_slice text, uint8_t room[NAME_ROOM])
 {
-    return text.len <= GV_PROMPT_MODEL_BYTES_MAX ? gv_slice_of(room, gv_escape_decode(text, room))
-                                                 : text;
+    return text.len <= NAME_ROOM ? gv_slice_of(room, gv_escape_decode(text, room)) : text;
 }
 
 static bool check_string(struct check check, struct gv_slice value, bool is_adapter)
 {
-    uint8_t room[GV_PROMPT_MODEL_BYTES_MAX];
+    uint8_t room[NAME_ROOM];
     return value.len <= 2 || value.data[0] != '"' ||
            check.accepts(check.owner, unescape(gv_slice_of(value.data + 1, value.len - 2), room),
                          is_adapter);
@@ -46,7 +46,7 @@ bool gv_model_fields_check_json(struct gv_slice body, gv_model_field_fn accepts,
     struct gv_slice value;
     bool is_accepted = gv_splice_error(body) == SIZE_MAX;
     while (is_accepted && gv_splice_next_member(&body, &name, &value)) {
-        uint8_t room[GV_PROMPT_MODEL_BYTES_MAX];
+        uint8_t room[NAME_ROOM];
         name = unescape(name, room);
         if (gv_slice_is(name, "model")) {
             is_accepted = check_string(check, routed, false);
@@ -67,7 +67,7 @@ bool gv_model_fields_check_form(const struct gv_head *head, struct gv_slice body
 {
     struct gv_slice type = gv_head_find(head, "content-type");
     struct gv_slice name;
-    char text[GV_PROMPT_MODEL_BYTES_MAX];
+    char text[NAME_ROOM];
     bool is_accepted = !gv_query_find(head->query, "model", text, sizeof text) || text[0] == '\0' ||
                        accepts(owner, gv_slice_text(text), false);
     for (bool is_first = true; is_accepted && gv_form_find(type, body, "model", &name);
