@@ -6,6 +6,7 @@
 #include "vinectl/selection.h"
 #include "vinectl/visible.h"
 
+#include <inttypes.h>
 #include <string.h>
 
 #define SENDER_ROWS  20 /* without -o wide or --limit */
@@ -176,6 +177,22 @@ static enum outcome print_prefill(const struct context *context, const struct wi
     return is_valid ? OUTCOME_OK : OUTCOME_USAGE;
 }
 
+/* Admission keeps the hits high, so they alone do not show a lack of memory. */
+static void print_waiting(const json_t *groups)
+{
+    uint64_t count = 0;
+    for (size_t i = 0; i < json_array_size(groups); i++) {
+        count += number_of(json_array_get(groups, i), "queued");
+    }
+    if (count > 0) {
+        print_line(
+            stdout,
+            "requests that wait for room (%" PRIu64
+            " now) are not counted; more memory can shorten their wait even where it adds few hits",
+            count);
+    }
+}
+
 static const struct window *find_window(const struct context *context)
 {
     for (size_t i = 0; i < sizeof windows / sizeof windows[0] && context->arg_count <= 1; i++) {
@@ -209,6 +226,9 @@ enum outcome cache_command(const struct context *context)
     size_t counted = number_of(prefill, "node_count");
     if (counted > 0) {
         outcome = print_prefill(context, window, prefill);
+    }
+    if (outcome == OUTCOME_OK && !context->json && context->headers) {
+        print_waiting(json_object_get(overview, "groups"));
     }
     if (outcome == OUTCOME_OK && counted < count_live_nodes(overview)) {
         print_error(
