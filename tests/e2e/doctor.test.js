@@ -165,6 +165,18 @@ describe('engines', { concurrency: 4 }, () => {
     assert.deepEqual([json.findings, linesOf(json.untried), code], [[], urls.map((url) => `${url} engine null`).sort(), 4]);
   });
 
+  test('that are asked for by URL get their finding while they are down or drained', async (t) => {
+    const { url } = await mock(t, '--hide-cached-tokens');
+    const down = `http://127.0.0.1:${await freePort()}`;
+    const node = await nodeFor(t, [url, down], ...NO_EVENTS, '--drain-settle-secs', '0');
+    expectFindings(await doctor(node, down), [`${down} ready null`]);
+    const { id } = (await workersOf(node)).find((worker) => worker.url === url);
+    await fetch(`${node.url}/grapevine/v1/drained/${id}`, { method: 'PUT' });
+    await until('the drain', async () => (await get(`${node.url}/grapevine/v1/status`)).workers.regular.draining === 1);
+    expectFindings(await doctor(node), [`${down} ready null`]);
+    expectFindings(await doctor(node, new URL(url).host), [`${down} ready null`, `${url} cached_tokens --enable-cache-report`]);
+  });
+
   test('whose events do not arrive are told from those that publish none', async (t) => {
     const { url } = await mock(t, '--kv-events', '0');
     const node = await nodeFor(t, [url], '--kv-events', `${await freePort()}`);
@@ -194,7 +206,8 @@ describe('engines', { concurrency: 4 }, () => {
     const urls = (await Promise.all([1, 2, 3, 4, 5].map(() => mock(t, '--count', '52', '--capacity-tokens', '1024')))).flatMap((engine) => engine.urls);
     const odd = await mock(t, '--hide-cached-tokens');
     const run = await doctor(await nodeFor(t, [...urls, odd.url], '--stream-continuation', 'off'), '-o', 'table');
-    expectRun(run, 1, /mock-model +260 +yes +yes +yes/, /and 256 more/, /2 findings at 1 node and 261 engines/,
+    expectRun(run, 1, /mock-model +260 +yes +yes +yes/, /and 256 more/, /1 node and 261 engines/,
+      /were cached[^]*no KV cache events[^]*DEGRADED: 2 findings/,
       new RegExp(`cached.\n  at: +${odd.url}\n  lost: .*\n  do: +Start the engine with --enable-cache-report`));
     assert.ok(run.out.split('\n').length < 25, run.out);
   });
@@ -226,7 +239,7 @@ describe('engines', { concurrency: 4 }, () => {
       (await (await fetch(`${node.metrics}/metrics`)).text()).match(/^gv_(upstream_errors|stream_|\w*tokens_total).* [1-9]\d*$/gm)];
     const before = await state();
     expectFindings(await doctor(node), [`${urls[1]} answer null`]);
-    expectRun(await doctor(node, 'cloud'), 2, /no ready worker has the URL or model 'cloud'/);
+    expectRun(await doctor(node, 'cloud'), 2, /no worker has the URL or model 'cloud'/);
     assert.deepEqual(await state(), before);
     assert.equal(asked, 0);
     await (await send(node, '/v1/completions', { prompt: 'long '.repeat(999) })).text();

@@ -1,6 +1,10 @@
 /* problems.c - see problems.h. */
 #include "admin/doctor/problems.h"
 
+#define WITHOUT_EVENTS                                                                             \
+    "Usually little, and no request fails. Nodes infer evictions, and notice unexpected ones "     \
+    "later."
+
 static const struct row {
     const char *check;
     const char *problem;
@@ -68,15 +72,13 @@ static const struct row {
     [GV_DOCTOR_NO_EVENTS] =
         {.check = "events",
          .problem = "The engine announces no KV cache events.",
-         .lost = "Nodes infer evictions, and notice unexpected ones only after requests have "
-                 "missed the cache.",
+         .lost = WITHOUT_EVENTS,
          .remedy = "Open these ports to nodes only. If it has that flag, start the nodes with "
                    "--kv-events PORT. To do without events, start them with --kv-events off."},
     [GV_DOCTOR_SILENT_EVENTS] =
         {.check = "events",
          .problem = "The engine's KV cache events do not arrive.",
-         .lost = "Nodes infer evictions, and notice unexpected ones only after requests have "
-                 "missed the cache.",
+         .lost = WITHOUT_EVENTS,
          .remedy = "Let every node reach the ports in the engine's --kv-events-config. If a "
                    "container maps them, start the nodes with --kv-events PORT/REPLAY_PORT.",
          .node_flag = "--kv-events"},

@@ -37,6 +37,7 @@ struct run {
     struct gv_list exams;
     struct gv_fan_out *fan_out; /* borrowed; it owns the run */
     uint32_t worker_count;
+    uint32_t selected_count; /* of workers, also those that are not ready */
     uint32_t begun_count;
     uint32_t exam_count; /* in `exams` */
     uint64_t ends_at_ms;
@@ -44,15 +45,22 @@ struct run {
 
 /* ---- which engines ---- */
 
-static bool is_named(const struct gv_worker *worker, struct gv_slice name)
+/* The scheme and the rank may be left out. */
+static bool has_url(const struct gv_worker *worker, struct gv_slice name)
 {
     name.len -= name.len > 1 && name.data[name.len - 1] == '/' ? 1 : 0;
     struct gv_slice url = gv_worker_engine_url(worker->url);
     size_t scheme_len = strcspn(worker->url, ":") + strlen("://");
-    return name.len == 0 || gv_slice_is(name, worker->url) || gv_slice_equal(name, url) ||
+    return gv_slice_is(name, worker->url) || gv_slice_equal(name, url) ||
            (url.len > scheme_len &&
-            gv_slice_equal(name, gv_slice_of(url.data + scheme_len, url.len - scheme_len))) ||
-           (worker->model_count > 0 && gv_worker_serves(worker, name));
+            gv_slice_equal(name, gv_slice_of(url.data + scheme_len, url.len - scheme_len)));
+}
+
+/* The engine of a drained worker may be stopped, so only its URL selects it. */
+static bool is_selected(const struct gv_worker *worker, struct gv_slice name)
+{
+    bool has_model = name.len == 0 || (worker->model_count > 0 && gv_worker_serves(worker, name));
+    return has_url(worker, name) || (has_model && worker->state != GV_WORKER_DRAINING);
 }
 
 static json_t *new_result(const struct gv_worker *worker)
@@ -71,7 +79,11 @@ static bool choose_engines(struct run *run, struct gv_slice name)
     run->workers = gv_mem_new(GV_MEM_GENERAL, (view->count + 1) * sizeof(const struct gv_worker *));
     for (uint32_t i = 0; run->workers != NULL && i < view->count; i++) {
         const struct gv_worker *worker = &view->workers[i];
-        if (worker->state == GV_WORKER_READY && is_named(worker, name) &&
+        if (!is_selected(worker, name)) {
+            continue;
+        }
+        run->selected_count += 1;
+        if ((worker->state == GV_WORKER_READY || worker->state == GV_WORKER_DRAINING) &&
             (run->worker_count == 0 ||
              run->workers[run->worker_count - 1]->engine != worker->engine)) {
             run->workers[run->worker_count++] = worker;
@@ -133,8 +145,9 @@ static void respond(struct gv_fan_out *fan_out, struct gv_response *response)
             gv_doctor_describe(GV_DOCTOR_UNTRIED, NULL, url, "the time was over before its turn"));
     }
     gv_response_json(response, 200,
-                     json_pack("{s:s, s:O, s:O}", "node", run->shared.node->node_name, "engines",
-                               run->results, "findings", run->shared.findings));
+                     json_pack("{s:s, s:i, s:O, s:O}", "node", run->shared.node->node_name,
+                               "selected", (int)run->selected_count, "engines", run->results,
+                               "findings", run->shared.findings));
 }
 
 /* ---- beginning and end ---- */

@@ -236,9 +236,8 @@ enum outcome doctor_command(const struct context *context)
     } else {
         add(&report, &no_run, "the cluster", NULL);
     }
-    if (context->arg_count > 0 && report.run != NULL &&
-        json_array_size(json_object_get(report.run, "engines")) == 0) {
-        print_error("no ready worker has the URL or model '%s'; `vinectl workers` lists them",
+    if (context->arg_count > 0 && report.run != NULL && number_of(report.run, "selected") == 0) {
+        print_error("no worker has the URL or model '%s'; `vinectl workers` lists them",
                     context->args[0]);
         outcome = OUTCOME_USAGE;
     } else {

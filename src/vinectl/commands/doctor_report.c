@@ -161,17 +161,22 @@ static void print_findings(const struct context *context, const json_t *findings
     }
 }
 
+/* Events come last, since the least is lost without them. */
 static json_t *select_level(const struct doctor_report *report, const char *level)
 {
     json_t *selected = json_array();
+    json_t *last = json_array();
     const char *key;
     json_t *finding;
     json_object_foreach(report->findings, key, finding)
     {
         if (strcmp(text_of(finding, "level"), level) == 0) {
-            json_array_append(selected, finding);
+            json_array_append(strcmp(text_of(finding, "check"), "events") == 0 ? last : selected,
+                              finding);
         }
     }
+    json_array_extend(selected, last);
+    json_decref(last);
     return selected;
 }
 
@@ -191,12 +196,14 @@ static void print_text(const struct context *context, const struct answers *answ
     print_findings(context, json_object_get(json, "findings"), "FINDING");
     print_findings(context, json_object_get(json, "untried"), "untried");
     print_findings(context, json_object_get(json, "notes"), "note");
-    print_verdict_line(answers, "%s: %zu finding%s at %zu node%s and %zu engine%s%s%s%s",
-                       count > 0 ? "DEGRADED" : word, count, plural(count), answers->answered,
-                       plural(answers->answered), engine_count, plural(engine_count),
-                       engine_count > 0 ? ", tried from " : "",
-                       engine_count > 0 ? text_of(json, "tried_from") : "",
-                       has_untried ? "; not everything could be tried" : "");
+    print_line(stdout,
+               "Checked the setup of %zu node%s and %zu engine%s%s%s. For the traffic, run "
+               "`vinectl status`.",
+               answers->answered, plural(answers->answered), engine_count, plural(engine_count),
+               engine_count > 0 ? ", from " : "",
+               engine_count > 0 ? text_of(json, "tried_from") : "");
+    print_verdict_line(answers, "%s: %zu finding%s%s", count > 0 ? "DEGRADED" : word, count,
+                       plural(count), has_untried ? "; not everything could be tried" : "");
 }
 
 enum outcome doctor_report_print(const struct doctor_report *report, const struct context *context,

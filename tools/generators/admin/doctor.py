@@ -1,6 +1,21 @@
 """The routes behind `vinectl doctor`."""
 
-from .notation import Maybe, Operation, Refusal, array, flag, mapping, nullable, number, ok, record, ref, text, word
+from .notation import (
+    Maybe,
+    Operation,
+    Refusal,
+    array,
+    flag,
+    integer,
+    mapping,
+    nullable,
+    number,
+    ok,
+    record,
+    ref,
+    text,
+    word,
+)
 from .workers import NODE
 
 SCHEMAS = {
@@ -39,7 +54,14 @@ DOCTOR = {
     "POST /grapevine/v1/doctor": Operation(
         "tryEngines",
         "Try what nodes rely on at every ready engine",
-        ok(record(node=NODE, engines=array(ENGINE), findings=array(ref("Finding")))),
+        ok(
+            record(
+                node=NODE,
+                selected=integer("Workers that were asked for, also those that are not ready."),
+                engines=array(ENGINE),
+                findings=array(ref("Finding")),
+            )
+        ),
         "The node sends tiny requests, which are neither routed nor billed. Providers get none.",
         body=record(
             only=Maybe(nullable(text("The URL of a worker, or a model; by default all engines are tried."))),
