@@ -47,14 +47,14 @@ static void add_counts(json_t *sum, json_t *counts)
 void gv_overflow_add(json_t *sums, json_t *part)
 {
     const char *model = NULL;
-    const char *server = NULL;
-    json_t *servers = NULL;
+    const char *served_by = NULL;
+    json_t *fallbacks = NULL;
     json_t *counts = NULL;
-    json_object_foreach(part, model, servers)
+    json_object_foreach(part, model, fallbacks)
     {
-        json_object_foreach(servers, server, counts)
+        json_object_foreach(fallbacks, served_by, counts)
         {
-            add_counts(open_object(open_object(sums, model), server), counts);
+            add_counts(open_object(open_object(sums, model), served_by), counts);
         }
     }
 }
@@ -70,7 +70,7 @@ static void insert_by_requests(json_t *list, json_t *item)
     json_array_insert_new(list, at, item);
 }
 
-static json_t *describe_pair(const char *model, const char *server, const json_t *counts)
+static json_t *describe_pair(const char *model, const char *served_by, const json_t *counts)
 {
     json_t *reasons = json_array();
     json_int_t requests = 0;
@@ -84,7 +84,7 @@ static json_t *describe_pair(const char *model, const char *server, const json_t
                                          gv_fallback_reason_meaning(reason), "requests", count));
         }
     }
-    return json_pack("{s:s, s:s, s:I, s:I, s:I, s:I, s:o}", "model", model, "served_by", server,
+    return json_pack("{s:s, s:s, s:I, s:I, s:I, s:I, s:o}", "model", model, "served_by", served_by,
                      "requests", requests, "prompt_tokens", count_of(counts, "prompt"),
                      "cached_tokens", count_of(counts, "cached"), "output_tokens",
                      count_of(counts, "output"), "reasons", reasons);
@@ -94,14 +94,14 @@ json_t *gv_overflow_describe(json_t *sums)
 {
     json_t *list = json_array();
     const char *model = NULL;
-    const char *server = NULL;
-    json_t *servers = NULL;
+    const char *served_by = NULL;
+    json_t *fallbacks = NULL;
     json_t *counts = NULL;
-    json_object_foreach(sums, model, servers)
+    json_object_foreach(sums, model, fallbacks)
     {
-        json_object_foreach(servers, server, counts)
+        json_object_foreach(fallbacks, served_by, counts)
         {
-            insert_by_requests(list, describe_pair(model, server, counts));
+            insert_by_requests(list, describe_pair(model, served_by, counts));
             json_array_remove(list, GV_OVERFLOW_SHOWN);
         }
     }

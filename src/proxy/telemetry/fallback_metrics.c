@@ -28,13 +28,13 @@ void gv_fallback_metrics_count(const struct gv_model_plans *plans, const struct 
         return;
     }
     const char *model = label_of(plans, 0);
-    const char *server = label_of(plans, plans->current);
-    gv_metric_add(GV_CELL(requests_family, model, server, gv_fallback_reason_name(plans->reason)),
-                  1);
+    const char *served_by = label_of(plans, plans->current);
+    gv_metric_add(
+        GV_CELL(requests_family, model, served_by, gv_fallback_reason_name(plans->reason)), 1);
     if (plans->current > 0) {
-        gv_metric_add(GV_CELL(tokens_family, model, server, "prompt"), spent->prompt_tokens);
-        gv_metric_add(GV_CELL(tokens_family, model, server, "cached"),
+        gv_metric_add(GV_CELL(tokens_family, model, served_by, "prompt"), spent->prompt_tokens);
+        gv_metric_add(GV_CELL(tokens_family, model, served_by, "cached"),
                       spent->has_cached ? spent->cached_tokens : 0);
-        gv_metric_add(GV_CELL(tokens_family, model, server, "output"), spent->output_tokens);
+        gv_metric_add(GV_CELL(tokens_family, model, served_by, "output"), spent->output_tokens);
     }
 }
