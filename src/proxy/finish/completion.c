@@ -8,12 +8,12 @@
 #include "proxy/client/client_address.h"
 #include "proxy/finish/background.h"
 #include "proxy/finish/billing.h"
+#include "proxy/names/fallback_metrics.h"
 #include "proxy/names/model_plans.h"
 #include "proxy/read/limits/gate.h"
 #include "proxy/read/limits/provider_limits.h"
 #include "proxy/read/limits/tenant_limits.h"
 #include "proxy/relay/filters/token_counts.h"
-#include "proxy/telemetry/fallback_metrics.h"
 #include "proxy/telemetry/leg_metrics.h"
 #include "proxy/telemetry/trace.h"
 

@@ -1,5 +1,5 @@
 /* fallback_metrics.c - see fallback_metrics.h. */
-#include "proxy/telemetry/fallback_metrics.h"
+#include "proxy/names/fallback_metrics.h"
 
 #include "grapevine/base/metric.h"
 
