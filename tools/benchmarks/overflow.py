@@ -64,7 +64,7 @@ def main() -> None:
         Load("long pauses", [*SHAPE.split(), "--pause-s", "25~1.5"], 25),
     ]
     if options.trace:
-        loads.append(Load("agent trace", ["--agents", str(options.trace), "--half", "test"], 40))
+        loads.append(Load("agent trace", ["--agents", str(options.trace), "--half", "test"], 35))
     build("replay")
     print(
         "| load | overflow by | all turns / capacity | engines' turns / capacity | longest time to a first token "
