@@ -37,6 +37,7 @@ const bodyOf = ({ path, turns, reasoning }) => ({ model: 'own', ...BODIES[path](
 async function startCluster(t, { flags = [], isOwn = false } = {}) {
   const engine = await startOwnEngine(t, 'own', ({ body }, response) => {
     if (body.includes('poison')) sendJson(response, 500, {});
+    else if (body.includes('costly')) sendJson(response, 200, { model: 'own', usage: { prompt_tokens: 2, completion_tokens: 2000000 } });
     else if (!body.includes('blocker')) sendJson(response, 200, { model: 'own' });
   });
   const cloud = { count: 0, answer: (response) => sendJson(response, 200, { model: 'cloud' }) };
@@ -63,7 +64,7 @@ async function startCluster(t, { flags = [], isOwn = false } = {}) {
 
   // Sends a turn, each to another node, and returns the model that has answered.
   const turn = async (one) => {
-    const answer = await (await send(nodes[one.turns.length % nodes.length], one.path, bodyOf(one))).json();
+    const answer = await (await send(nodes[one.turns.length % nodes.length], one.path, bodyOf(one), one)).json();
     one.turns.push(text(1000));
     return answer.model ?? JSON.stringify(answer);
   };
@@ -203,6 +204,23 @@ describe('overflow', { concurrency: 2 }, () => {
     await until('it has waited for many looks', async () => (await read(nodes[1], 'queues')).queues[0].longest_wait_ms > 1000);
     end();
     assert.deepEqual([await second, cloud.count], ['own', 1]);
+  });
+
+  test('takes a request back although its tenant has meanwhile used up the limit of the preferred model', async (t) => {
+    const { cloud, turn, overload, awaitWaiting } = await startCluster(t, { flags: ['--trust-tenant-header', '--tenant-header-name', 'x-tenant',
+      '--tenant-models', 'acme=*,cloud', '--tenant-token-limit', 'acme:own=1000000'] });
+    const ask = (content) => turn({ ...session(), turns: [content], headers: { 'x-tenant': 'acme' } });
+    const end = await overload();
+    const atProvider = new Promise((resolve) => { cloud.answer = resolve; });
+    const first = ask(text(LONG));
+    const response = await atProvider;
+    await awaitWaiting(0);
+    assert.equal(await ask('costly'), 'own');
+    assert.match(await ask('Why?'), /the limit is 1000000 tokens/);
+    error(429, 'Rate limit reached')(response);
+    await awaitWaiting(1);
+    end();
+    assert.equal(await first, 'own');
   });
 
   test('still counts as demand for the preferred model, at every node', async (t) => {

@@ -159,7 +159,10 @@ static struct gv_model_conditions conditions_of(struct gv_request *request)
 /* `*wait_ms` is set to 0, or to the time for which a limit refuses the current model. */
 static enum gv_problem reserve_tokens(struct gv_request *request, uint64_t *wait_ms)
 {
-    enum gv_problem problem = gv_tenant_limits_reserve(request);
+    /* The read phase has asked the limits of a preferred model that engines serve. */
+    bool was_admitted = request->model_plans->current == 0 && request->plan.provider == NULL;
+    enum gv_problem problem =
+        was_admitted ? gv_tenant_limits_restore(request) : gv_tenant_limits_reserve(request);
     *wait_ms = request->charge != NULL ? request->charge->wait_ms : 0;
     return problem == GV_PROBLEM_NONE ? gv_provider_limits_reserve(request, wait_ms) : problem;
 }

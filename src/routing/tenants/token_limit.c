@@ -307,6 +307,9 @@ static uint64_t check_limit(struct gv_token_limiter *limiter, const struct gv_ch
     }
     note_change(limiter, account);
     estimate_output(account, charge, part);
+    if (charge->was_admitted) {
+        return 0;
+    }
     return wait_for(account, prompt_cost(charge, part) + part->held, part->risk, limiter->nodes,
                     now_ms);
 }

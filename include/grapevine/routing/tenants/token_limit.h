@@ -71,6 +71,7 @@ struct gv_charge {
     uint32_t max_tokens;    /* the request's limit for each answer; 0: not given */
     uint32_t answer_count;  /* 0: the request generates nothing */
     bool has_history;       /* the engine prepends a stored conversation of unknown length */
+    bool was_admitted;      /* these limits have admitted it before, so they do not refuse it */
     uint64_t prompt_tokens; /* an estimate */
     uint64_t at_ms;         /* when it was admitted */
     uint64_t wait_ms;       /* after a refusal: time until a retry makes sense; otherwise 0 */

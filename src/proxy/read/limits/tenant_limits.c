@@ -59,7 +59,7 @@ static void explain_refusal(struct gv_request *request)
         part->left, needed, kept);
 }
 
-enum gv_problem gv_tenant_limits_reserve(struct gv_request *request)
+static enum gv_problem reserve(struct gv_request *request, bool was_admitted)
 {
     const struct gv_proxy_shared *shared = request->proxy->shared;
     if (shared->config->limit_rule_count == 0 && request->charge == NULL) {
@@ -70,6 +70,7 @@ enum gv_problem gv_tenant_limits_reserve(struct gv_request *request)
     struct gv_slice name = gv_tenant_limits_tenant(request);
     const struct gv_request_size *size = &request->prompt.size;
     struct gv_charge charge = {
+        .was_admitted = was_admitted,
         .max_tokens = size->max_tokens,
         .answer_count = gv_route_generates(request->route) ? size->answer_count : 0,
         .has_history = request->prompt.previous.len > 0 && gv_route_needs_slot(request->route)};
@@ -98,6 +99,16 @@ enum gv_problem gv_tenant_limits_reserve(struct gv_request *request)
     }
     explain_refusal(request);
     return GV_PROBLEM_TENANT_LIMIT;
+}
+
+enum gv_problem gv_tenant_limits_reserve(struct gv_request *request)
+{
+    return reserve(request, false);
+}
+
+enum gv_problem gv_tenant_limits_restore(struct gv_request *request)
+{
+    return reserve(request, true);
 }
 
 /* Append the three x-ratelimit-* fields for tokens (`is_tokens`) or for requests. If several such

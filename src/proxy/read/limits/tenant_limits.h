@@ -13,6 +13,9 @@
  * or the error for the client, explained in request->detail. */
 enum gv_problem gv_tenant_limits_reserve(struct gv_request *request);
 
+/** The same for a model whose limits have admitted the request before it tried another one. */
+enum gv_problem gv_tenant_limits_restore(struct gv_request *request);
+
 /** The name of the tenant that owns the request's API key, or else the name in a trusted header
  * field. Empty: the request has no tenant. Borrowed. */
 struct gv_slice gv_tenant_limits_tenant(const struct gv_request *request);
