@@ -260,7 +260,8 @@ bool gv_path_is_id(struct gv_slice segment)
         uint8_t c = segment.data[i];
         bool is_digit = c >= '0' && c <= '9';
         bool is_letter = (c | 0x20) >= 'a' && (c | 0x20) <= 'z';
-        if (!is_digit && !is_letter && c != '_' && c != '-') {
+        if (!is_digit && !is_letter && c != '_' && c != '-' &&
+            c != '=') { /* LiteLLM's are base64 */
             return false;
         }
         has_digit = has_digit || is_digit;

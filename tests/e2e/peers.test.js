@@ -105,6 +105,7 @@ const scenario = (name, play) => test(name, async (t) => {
     const lines = cluster.lines().filter((line) => line.request_id.startsWith('user-'));
     assert.equal(new Set(lines.map((line) => line.request_id)).size, lines.length, 'no request enters a cluster twice');
     assert.deepEqual([...new Set(lines.map((line) => line.tenant))], ['acme']);
+    assert.ok(!cluster.lines().some((line) => line.path === '/v1/models' && line.status === 200), 'polls are not logged');
     assert.equal((await (await admin(cluster.nodes[0], 'status')).json()).members.length, 3);
   }
 });

@@ -7,9 +7,10 @@ import { connect, createServer } from 'node:net';
 import { describe, test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { bearer, startNode } from './cluster.js';
-import { OPERATOR_KEY, STREAM_PATHS, send, sendJson, startNodeFor, startOwnEngine, sumOf } from './nodes.js';
-import { startEngine, until } from './programs.js';
+import { OPERATOR_KEY, STREAM_PATHS, awaitWorkers, send, sendJson, startNodeFor, startOwnEngine, sumOf } from './nodes.js';
+import { startEngine, startRouterOf, until } from './programs.js';
 import { KEY, admin, flagsFor, makeCertificate, makeFile, startNodeWith, startProvider, stateOf } from './providers.js';
+import { longChat, read } from './queues.js';
 import { routes } from './tenancy.js';
 import { control } from './turns.js';
 
@@ -104,19 +105,22 @@ describe('a provider', { concurrency: true }, () => {
     }
   });
 
-  test('is asked for a response that it has stored, but only by its owner', async (t) => {
-    const provider = await startProvider(t);
-    provider.answer = (request, response) => sendJson(response, 200, { id: 'resp_1', object: 'response', model: 'theirs' });
-    const node = await startNodeFor(t, [await startHome(t)], ...flagsFor(t, provider.url), ...TENANTS, '--model-fallback', 'home=cloud');
-    await ask(node, {}, '/v1/responses', ACME);
-    assert.match((await ask(node, { model: 'home', previous_response_id: 'resp_1' }, '/v1/responses', ACME)).text, /theirs/);
-    for (const [method, path] of [['GET', ''], ['POST', '/cancel'], ['DELETE', '']]) {
-      const url = `${node.url}/v1/responses/resp_1${path}`;
-      assert.equal((await fetch(url, { method, headers: bearer('key-of-zeta') })).status, 404);
-      assert.match(await (await fetch(url, { method, ...ACME })).text(), /theirs/);
-    }
-    assert.equal(provider.got.length, 5);
-  });
+  for (const [kind, id] of [['OpenAI', 'resp_1'], ['LiteLLM', `resp_${'a1'.repeat(250)}==`], ['a peer', `resp_gv1${'1'.repeat(32)}`]]) {
+    test(`is asked for a stored response with an id of ${kind}, but only by its owner`, async (t) => {
+      const provider = await startProvider(t);
+      provider.answer = (request, response) => sendJson(response, 200, { id, object: 'response', model: 'theirs' });
+      const node = await startNodeFor(t, [await startHome(t)], ...flagsFor(t, provider.url), ...TENANTS, '--model-fallback', 'home=cloud');
+      assert.equal((await ask(node, { previous_response_id: id }, '/v1/responses', ACME)).status, 404, 'nobody is known to own it');
+      await ask(node, {}, '/v1/responses', ACME);
+      assert.match((await ask(node, { model: 'home', previous_response_id: id }, '/v1/responses', ACME)).text, /theirs/);
+      for (const [method, path] of [['GET', ''], ['POST', '/cancel'], ['DELETE', '']]) {
+        const url = `${node.url}/v1/responses/${id}${path}`;
+        assert.equal((await fetch(url, { method, headers: bearer('key-of-zeta') })).status, 404);
+        assert.match(await (await fetch(url, { method, ...ACME })).text(), /theirs/);
+      }
+      assert.equal(provider.got.length, 5);
+    });
+  }
 
   test('gets nothing under a name that an engine lists', async (t) => {
     const provider = await startProvider(t);
@@ -182,6 +186,47 @@ describe('an error of a provider', { concurrency: true }, () => {
       const next = await ask(node, { model: `alone${i}` });
       assert.deepEqual([i, next.status, provider.got.length], [i, state === 'throttled' ? 429 : status, state === 'ready' ? 3 : 2]);
     }
+  });
+
+  test('is not what the client gets if the engines fail afterwards', async (t) => {
+    const provider = Object.assign(await startProvider(t), { answer: error(400) });
+    const home = await startOwnEngine(t, 'home', (request) => request.socket.destroy());
+    const node = await startNodeFor(t, [home], ...flagsFor(t, provider.url), '--model-fallback', 'cloud=home');
+    assert.equal((await ask(node)).status, 502);
+  });
+
+  test('keeps a rejected request in the queue for good, and a throttled one behind it only for the pause', async (t) => {
+    const provider = Object.assign(await startProvider(t), { answer: error(400) });
+    const stuck = await startEngine('--prefill-tps', '1', '--batch-tokens', '16', '--capacity-tokens', '2000000');
+    const node = await startNodeFor(t, [stuck], ...flagsFor(t, provider.url), '--swap-share', '0.01', '--health-check-timeout-secs', '2',
+      '--model-fallback', 'mock-model=cloud', '--model-fallback-wait-secs', '0.1');
+    const begin = (user) => ask(node, { ...JSON.parse(longChat()), user }).catch(() => {});
+    await until('the size of the cache is known', async () => (await read(node, 'workers')).workers[0].horizon_ms >= 0);
+    begin('blocker');
+    await until('the engine is busy', async () => (await read(node, 'workers')).workers[0].in_flight === 1);
+    begin('rejected');
+    await until('it has left', () => provider.got.length === 1);
+    // The pause outlasts the time after which the first of a queue may use the engines again that failed it.
+    provider.answer = (request, response) => response.writeHead(provider.got.length === 2 ? 429 : 200, { 'retry-after': '3' }).end('{}');
+    assert.equal((await begin('throttled')).status, 200);
+    await begin('last');
+    assert.deepEqual(provider.got.map(({ text }) => JSON.parse(text).user), ['rejected', 'throttled', 'throttled', 'last']);
+  });
+
+  test('pauses it in a cluster with a node of 0.3.0, which sends nothing there', { skip: !process.env.GV_RELEASES }, async (t) => {
+    const provider = await startProvider(t);
+    const flags = [...flagsFor(t, provider.url), '--worker-urls', (await startHome(t)).url];
+    const a = await startNode('a', null, ...flags);
+    const old = await startRouterOf(`${process.env.GV_RELEASES}/0.3.0/bin`, '--node-name', 'old', '--mesh-host', '127.0.0.1',
+      '--mesh-port', '0', '--seeds', a.mesh);
+    const b = await startNode('b', old, ...flags);
+    await Promise.all([a, old, b].map((node) => awaitWorkers(node, 1)));
+    assert.equal((await ask(a)).status, 200);
+    provider.answer = error(429);
+    await ask(a);
+    await until('the pause is shared', async () => (await stateOf(b)).state === 'throttled');
+    await ask(old);
+    assert.deepEqual([provider.got.length, (await read(old, 'workers')).workers.length], [2, 1]);
   });
 
   test('is risked eight times for one request', async (t) => {

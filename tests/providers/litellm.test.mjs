@@ -86,6 +86,13 @@ test('LiteLLM as a provider', async (t) => {
     assert.match(readFileSync(`${folder}/tunnels`, 'utf8'), new RegExp(`CONNECT 127.0.0.1:${nginx}`));
   });
 
+  await t.test('gets the follow-up of a response that it has stored', async () => {
+    const { id } = JSON.parse((await ask(nodes[1], {}, '/v1/responses')).text);
+    t.diagnostic(`the id of a response has ${id.length} bytes`);
+    await ask(nodes[1], { previous_response_id: id }, '/v1/responses');
+    await until('nginx has logged both', () => accesses().length === 10);
+  });
+
   await t.test('is not paused by a request that it or nginx rejects', async () => {
     for (const members of [{ use_ssl: true }, { padding: 'x'.repeat(2000000) }]) {
       const { status, text } = await ask(nodes[1], members);

@@ -11,7 +11,7 @@
 
 /* Limit of requests, in bytes: The id of a stored response. Beyond: The node does not look for the
  * engine that has it. */
-#define GV_STORED_ID_BYTES_MAX 128
+#define GV_STORED_ID_BYTES_MAX 1024
 #define GV_STORED_SCAN_BYTES   4096u /* only so much of an answer is searched for its id */
 
 /* Collects the id of a new item while its answer arrives. Zero it first. */

@@ -7,6 +7,7 @@
 #include "grapevine/net/work_queue.h"
 #include "grapevine/proxy/usage_totals.h"
 #include "proxy/client/client_address.h"
+#include "proxy/peer/peer.h"
 #include "proxy/place/queue/shedding.h"
 #include "proxy/proxy_internal.h"
 #include "proxy/read/limits/tenant_limits.h"
@@ -136,7 +137,8 @@ static void write_access_log(struct gv_client *client, uint16_t status, enum gv_
         .client = gv_client_address(client),
         .is_routine =
             client->has_head && status == 200 &&
-            (client->route == GV_ROUTE_PROBE || gv_slice_is(head->path, GV_LOCAL_REPORT_PATH)),
+            (client->route == GV_ROUTE_PROBE || gv_slice_is(head->path, GV_LOCAL_REPORT_PATH) ||
+             (gv_slice_is(head->path, GV_PEER_POLL_PATH) && gv_peer_has_sent(head))),
         .protocol = gv_client_protocol(client),
     };
     gv_access_write(&record);

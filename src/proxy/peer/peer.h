@@ -19,6 +19,7 @@
 
 #define GV_PEER_NAME          "grapevine-peer"
 #define GV_PEER_VIA           "1.1 " GV_PEER_NAME " (v1)" /* with the version of these fields */
+#define GV_PEER_POLL_PATH     "/v1/models"
 #define GV_PEER_TENANT_HEADER "x-grapevine-tenant"
 #define GV_PEER_MODEL_HEADER  "x-grapevine-wait-for"
 #define GV_PEER_WAIT_HEADER   "x-grapevine-expected-wait-ms"

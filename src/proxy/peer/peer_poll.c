@@ -50,7 +50,7 @@ static enum gv_err ask(struct gv_proxy *proxy, const struct gv_provider_model *m
     }
     const struct gv_header field = {GV_SLICE(GV_PEER_MODEL_HEADER), gv_slice_text(model->remote)};
     const struct gv_http_call_request call = {
-        .path = "/v1/models",
+        .path = GV_PEER_POLL_PATH,
         .timeout_ms = config->worker_silence_ms > 0 ? config->worker_silence_ms : TIMEOUT_MS,
         .connect_ms = config->connect_timeout_ms,
         .on_head = on_head,

@@ -17,6 +17,7 @@ static bool has_fit_body(const struct gv_request *request)
     const struct gv_client *client = request->client;
     struct gv_slice id;
     bool names_response =
+        request->prompt.previous.len > 0 ||
         gv_stored_find(client->api, client->head.path, gv_slice_of(NULL, 0), &id) != NULL;
     return request->body.len > 0 && !names_response
                ? gv_charset_begins_object(gv_buf_slice(&request->body))

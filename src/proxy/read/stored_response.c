@@ -20,7 +20,7 @@ static struct gv_stored_chain chain_of(const struct gv_proxy_shared *shared, str
     struct gv_stored_chain chain = {.count = 1};
     uint64_t *blocks = chain.fingerprints;
     (void)gv_fingerprint_chain(shared->secret, key, id, GV_STORED_ID_BYTES_MAX, blocks, 1);
-    if (tenant.len > 0 && !gv_isolation_is_own_id(id)) {
+    if (tenant.len > 0) {
         blocks[1] = gv_fingerprint_extend(shared->secret, key, blocks[0], gv_slice_text("owned"));
         blocks[2] = gv_fingerprint_extend(shared->secret, key, blocks[1], tenant);
         chain.count = 3;
@@ -160,9 +160,11 @@ void gv_stored_response_record(struct gv_request *request, struct gv_slice id)
 {
     struct gv_proxy *proxy = request->proxy;
     struct gv_stored_record *stored = &request->stored.record;
-    struct gv_stored_record now = {
-        .chain = chain_of(proxy->shared, id, gv_tenant_limits_tenant(request)),
-        .worker = gv_request_answer_leg(request)->worker};
+    /* An id that this cluster has made shows its owner. One of another cluster may show only us. */
+    bool shows_owner = gv_isolation_is_own_id(id) && request->plan.provider == NULL;
+    struct gv_slice owner = shows_owner ? gv_slice_text("") : gv_tenant_limits_tenant(request);
+    struct gv_stored_record now = {.chain = chain_of(proxy->shared, id, owner),
+                                   .worker = gv_request_answer_leg(request)->worker};
     const struct gv_worker *found = gv_registry_find_index(gv_proxy_view(proxy), now.worker);
     if (stored->stamp > 0 && stored->chain.fingerprints[0] == now.chain.fingerprints[0] &&
         stored->worker != now.worker) {
@@ -221,12 +223,14 @@ bool gv_stored_response_is_foreign(struct gv_request *request)
     if (tenant.len == 0) {
         return false;
     }
-    if (gv_isolation_is_own_id(id)) {
-        return !gv_isolation_is_owner(id, gv_isolation_owner(tenant));
+    bool is_own_id = gv_isolation_is_own_id(id);
+    if (is_own_id && gv_isolation_is_owner(id, gv_isolation_owner(tenant))) {
+        return false;
     }
     const struct gv_proxy_shared *shared = request->proxy->shared;
     struct gv_stored_chain chain = chain_of(shared, id, tenant);
-    return look_up(shared, gv_proxy_view(request->proxy), chain).depth == chain.count - 1;
+    uint32_t depth = look_up(shared, gv_proxy_view(request->proxy), chain).depth;
+    return is_own_id ? depth < chain.count : depth == chain.count - 1;
 }
 
 /* ---- binding a plan to an engine ---- */

@@ -156,6 +156,7 @@ struct gv_failures {
     struct gv_leg_failure list[GV_REQUEST_FAILURES_MAX];
     uint32_t count;
     uint32_t excluded_count;
+    uint32_t lasting_count; /* the first so many of `excluded` are never readmitted */
     uint32_t *excluded; /* owned: indexes of workers, or of engines; NULL until one has failed */
     uint32_t throttled_worker;            /* the worker that throttled last */
     uint32_t charged_count;               /* retries that were taken from the budget */

@@ -23,9 +23,25 @@ void gv_exclusion_add(struct gv_request *request, uint32_t index)
     }
 }
 
+void gv_exclusion_add_provider(struct gv_request *request, const struct gv_leg *leg)
+{
+    struct gv_failures *failures = &request->failures;
+    bool is_refusal = leg->reader.verdict.kind == GV_VERDICT_REFUSED || leg->cause == GV_CAUSE_KEY;
+    if (is_refusal &&
+        gv_provider_condition(leg->endpoint->provider, gv_clock_wall_ms()).pause != GV_PAUSE_NONE) {
+        return;
+    }
+    uint32_t at = failures->excluded_count;
+    gv_exclusion_add(request, leg->worker);
+    if (failures->excluded_count > at && !is_refusal && leg->upstream.sent_us > 0) {
+        failures->excluded[at] = failures->excluded[failures->lasting_count];
+        failures->excluded[failures->lasting_count++] = leg->worker;
+    }
+}
+
 void gv_exclusion_remove(struct gv_request *request, uint32_t index)
 {
-    for (uint32_t i = 0; i < request->failures.excluded_count; i++) {
+    for (uint32_t i = request->failures.lasting_count; i < request->failures.excluded_count; i++) {
         if (request->failures.excluded[i] == index) {
             request->failures.excluded[i] =
                 request->failures.excluded[--request->failures.excluded_count];

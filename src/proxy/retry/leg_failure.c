@@ -134,9 +134,13 @@ static void note_failure(struct gv_request *request, const struct gv_retry_effec
 {
     struct gv_leg *leg = &request->legs[effects->failed_leg];
     gv_leg_failure_report(request, (uint32_t)effects->failed_leg, effects->cause);
-    gv_exclusion_add(request, effects->cause == GV_CAUSE_SILENT
-                                  ? leg->endpoint->engine /* all its ranks */
-                                  : gv_leg_exclusion(request, leg, effects->cause));
+    if (leg->endpoint->provider != NULL) {
+        gv_exclusion_add_provider(request, leg);
+    } else {
+        gv_exclusion_add(request, effects->cause == GV_CAUSE_SILENT
+                                      ? leg->endpoint->engine /* all its ranks */
+                                      : gv_leg_exclusion(request, leg, effects->cause));
+    }
     if (effects->is_throttled) {
         request->failures.throttled_worker = leg->worker;
     }

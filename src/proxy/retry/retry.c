@@ -126,6 +126,8 @@ static void give_up(struct gv_retry *retry, enum gv_problem problem,
 static void pick_again(struct gv_retry *retry, struct gv_retry_effects *effects)
 {
     gv_sm_move(&retry->sm, GV_RETRY_CHOOSING);
+    /* The request leaves the provider, whose error says nothing about the next model. */
+    retry->has_buffered = retry->has_buffered && !retry->is_at_provider;
     effects->retry = true;
     effects->is_charged = gv_retry_is_charged(retry, retry->last_cause);
     effects->cause = retry->last_cause;

@@ -212,7 +212,8 @@ static void describe_provider(const struct gv_eligibility *search,
              search->query->plan->provider->name,
              worker != NULL
                  ? reasons[gv_provider_condition(worker->provider, search->query->wall_ms).pause]
-                 : "does not speak this API, or the request has come from another cluster");
+                 : "takes no request in this API, with a form or an unknown stored response, or "
+                   "from another cluster");
 }
 
 /* ---- the eligible workers ---- */

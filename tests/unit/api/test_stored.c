@@ -25,8 +25,9 @@ static int times_found(int id_bytes, int to, size_t piece)
 static void the_first_id_is_found_within_the_limits(void)
 {
     for (size_t piece = 1; piece < 10000; piece += 1 + piece / 8) {
-        CU_ASSERT_EQUAL(times_found(GV_STORED_ID_BYTES_MAX, 200, piece), 1);
-        CU_ASSERT_EQUAL(times_found(GV_STORED_ID_BYTES_MAX + 1, 200, piece), 0);
+        CU_ASSERT_EQUAL(times_found(GV_STORED_ID_BYTES_MAX, 2 * GV_STORED_ID_BYTES_MAX, piece), 1);
+        CU_ASSERT_EQUAL(times_found(GV_STORED_ID_BYTES_MAX + 1, 2 * GV_STORED_ID_BYTES_MAX, piece),
+                        0);
         CU_ASSERT_EQUAL(times_found(8, GV_STORED_SCAN_BYTES, piece), 1);
         CU_ASSERT_EQUAL(times_found(8, GV_STORED_SCAN_BYTES + 1, piece), 0);
     }

@@ -121,7 +121,7 @@ struct gv_provider_condition gv_provider_condition(const struct gv_provider_mode
 bool gv_provider_note(const struct gv_provider_model *model, struct gv_provider_condition news,
                       uint64_t wall_ms);
 
-/** The pause for a provider that throttles without naming one. It doubles with each pause, from a
+/** The pause for a provider that throttles and names none. It doubles with each pause, from a
  * second to GV_PROVIDER_BACKOFF_MAX_MS, until gv_provider_note_output() is called. */
 uint64_t gv_provider_take_backoff_ms(const struct gv_provider_model *model, uint64_t wall_ms);
 void gv_provider_note_output(const struct gv_provider_model *model);
