@@ -215,7 +215,9 @@ test('a sender that wastes prefill is named in the verdict, drawn, and marked am
   await stop(node, 'SIGKILL');
   const page = await open(t, await startNode('a', null), (opening) => answerWith(opening, () => overview));
   await shows(page, '#verdict', /Warning[^]*birch wastes[^]*Why\s+The tools[^]*Who\s+Sent by tenant birch[^]*What helps/);
-  await shows(page, '#prefill', /at 1\.5×, \d+% at 2×, \d+% at 4×\s+birch wastes prefill[^]*% changed by the client/);
+  await shows(page, '#prefill', /would add no hits\s+birch wastes prefill[^]*% changed by the client/);
+  overview.prefill.models[0].hits_with_memory = { 1.5: 0.97, 2: 0.98, 4: 0.99 };
+  await shows(page, '#prefill', /97% at 1\.5×, 98% at 2×, 99% at 4×/);
   const width = await page.locator('#prefill .warning rect.changed').getAttribute('width');
   assert.ok(Math.abs(parseFloat(width) - 100 * overview.prefill.senders[0].waste_share) < 0.1);
   assert.deepEqual((await names(page, '#tenants')).filter((name) => /wastes/.test(name)).map((name) => name.split(' ')[0]), ['birch']);

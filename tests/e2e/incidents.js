@@ -178,7 +178,8 @@ export const INCIDENTS = {
       scene.agents(nodes, { count: 36, bytes: 40000, pauseMs: 2000, change: ({ headers }) => { headers['x-tenant'] = 'dune'; } });
       return { node: nodes[0], culprit: 'tenant dune' };
     },
-    verdict: 'saturated', title: /mock-model is saturated: more sessions than the caches hold/, evidence: /longest wait/, remedy: /KV memory/,
+    verdict: 'saturated', title: /mock-model is saturated: more sessions than the caches hold/, evidence: /longest wait/,
+    remedy: /KV memory.*tenant dune.*--tenant-token-limit/,
   },
   concurrency_limit: {
     stage: async (scene) => {
@@ -210,8 +211,8 @@ export const INCIDENTS = {
   no_prefix_cache: {
     stage: async (scene) => {
       const urls = await scene.engines('--kind vllm --enable-prompt-tokens-details --capacity-tokens 0 --kv-tokens 500000');
-      const nodes = await scene.nodes(urls);
-      scene.agents(nodes);
+      const nodes = await scene.nodes([...urls, ...await scene.engines('--kind vllm --enable-prompt-tokens-details')]);
+      scene.agents(nodes, { count: 8 });
       return { node: nodes[0], culprit: urls[0] };
     },
     verdict: 'warning', title: /caches no prompts/, remedy: /with --enable-prefix-caching/,

@@ -28,12 +28,17 @@ const stage = async (t, { stage: start, title, verdict, exit = 0, settleMs }) =>
 const FIGURES = {
   async engine_key({ seen, culprit, node }) {
     assert.ok(seen.traffic.failed_share >= 0.05);
-    const { traffic } = seen.groups[0].workers.find(({ url }) => url === culprit);
+    const { traffic, state } = seen.groups[0].workers.find(({ url }) => url === culprit);
     assert.ok(traffic.failed_share > 0.5);
+    assert.equal(state, 'failing');
     assert.ok(!(seen.traffic.first_token_p50_ms < 5), 'an error is no first token');
     assert.ok(await sumOf(node, 'gv_http_faults_total{fault="service",cause="engine_key"}') > 0);
     const { healthy, traffic_checked, findings } = JSON.parse((await vinectl(node, 'status', '-o', 'json')).text);
     assert.deepEqual([healthy, traffic_checked, findings[0].kind], [false, true, 'failures']);
+  },
+  no_prefix_cache({ seen }) {
+    assert.match(seen.alarms[0].title, /caches no prompts/);
+    assert.ok(!seen.alarms.some(({ kind }) => kind === 'slow_worker'));
   },
   timestamp({ seen }) {
     assert.doesNotMatch(JSON.stringify(seen.alarms.filter(({ kind }) => kind === 'waste')), /amber|birch|dune/);
@@ -47,6 +52,7 @@ const FIGURES = {
   async too_many_sessions({ node }) {
     const { traffic, groups, events } = await overviewOnce(node, (seen) => seen.traffic.longest_wait_ms > 10000);
     for (const times of [traffic, groups[0].traffic]) assert.ok(times.first_token_p95_ms > 5000, JSON.stringify(times));
+    assert.equal(groups[0].saturation.more_engines, groups[0].engines_needed - 2);
     assert.equal(events.length, 1, JSON.stringify(events));
   },
   async unmeasured_speed({ node, seen }) {

@@ -54,7 +54,7 @@ static const struct topic node_report = {"report", NULL};
 static const struct topic node_version = {"version", NULL};
 static const struct topic node_alarm = {"node_alarm", NULL};
 static const struct topic worker_state = {
-    "worker", "Repair or remove it. `vinectl workers` gives the reason for each worker."};
+    "worker", "Repair it. Until then, `vinectl workers drain URL` keeps requests away from it."};
 static const struct topic model_state = {
     "model", "Repair, undrain or add a worker. `vinectl workers` gives the reason for each."};
 static const struct topic no_workers = {"worker", NULL};
@@ -218,8 +218,9 @@ void gv_alarms_summarize(json_t *overview, const struct gv_figures *per_second,
                   json_string("There are no workers; add one with: vinectl workers add URL"));
     }
     gv_findings_of_waits(findings.by_subject, overview, symptoms->waits);
-    gv_findings_of_prefill(findings.by_subject, json_object_get(overview, "prefill"));
+    /* What an engine lacks comes before the misses that follow from it. */
     gv_findings_merge(findings.by_subject, symptoms->findings);
+    gv_findings_of_prefill(findings.by_subject, json_object_get(overview, "prefill"));
     json_object_set_new(overview, "failing", json_boolean(is_failing));
     set_verdict(overview, &findings);
 }

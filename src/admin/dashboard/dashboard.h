@@ -33,6 +33,8 @@ bool gv_dashboard_prefill_window(const struct gv_admin_request *request, uint32_
                                  struct gv_response *response);
 /** Whether the request has the parameter history=1. */
 bool gv_dashboard_wants_history(const struct gv_admin_request *request);
+
+/* text.c */
 /** A JSON string of any bytes, with escapes for invalid and invisible ones. A new reference. */
 json_t *gv_dashboard_text(const char *text);
 

@@ -20,6 +20,7 @@ enum gv_figure {
     GV_FIGURE_CACHEABLE_TOKENS, /* input tokens reported by engines that also report cached ones */
     GV_FIGURE_CACHED_TOKENS,
     GV_FIGURE_UNREPORTED_TOKENS, /* input tokens reported by engines that report no cached ones */
+    GV_FIGURE_PREDICTED_TOKENS,  /* expected to be cached, of the cacheable ones */
     GV_FIGURE_BLOCKS,            /* of routed prompts */
     GV_FIGURE_MATCHED_BLOCKS,
     GV_FIGURE_FIRST_TOKEN, /* the first of the buckets of gv_metric_seconds_bounds */

@@ -189,6 +189,26 @@ static json_t *listers_json(const struct gv_overview *overview, const struct gv_
     return count == 1 ? json_string(first[0]) : json_sprintf("%s and %u more", first[0], count - 1);
 }
 
+/* Why a worker that is ready here does not serve. A new reference; NULL: it does. Errors that
+ * retries hide, or that hardly any client gets, must not degrade the cluster. */
+static json_t *why_failing(const struct gv_overview *overview, const struct gv_worker *worker)
+{
+    const struct gv_overview_worker *sums = sums_of(overview, worker);
+    const double *of = sums->per_second.of;
+    if (sums->avoiding_count > 0) {
+        return json_sprintf("requests or health checks fail on %u of %u nodes",
+                            sums->avoiding_count, overview->report_count);
+    }
+    double unhidden =
+        gv_findings_count_failures(overview->symptoms.causes, GV_FAULT_SERVICE, worker->url);
+    if (unhidden >= GV_FINDINGS_REQUESTS_MIN &&
+        unhidden >= GV_FINDINGS_FAILED_SHARE * overview->symptoms.request_count &&
+        2 * of[GV_FIGURE_FAILED] > of[GV_FIGURE_REQUESTS]) {
+        return json_string("most of its requests fail");
+    }
+    return NULL;
+}
+
 static json_t *worker_json(const struct gv_overview *overview, const struct gv_worker *worker)
 {
     static const char *const states[GV_WORKER_STATE_COUNT] = {[GV_WORKER_PENDING] = "pending",
@@ -199,15 +219,14 @@ static json_t *worker_json(const struct gv_overview *overview, const struct gv_w
     const struct gv_overview_worker *sums = sums_of(overview, worker);
     struct gv_load load = gv_load_get(overview->parts->shared->load, worker->index);
     bool is_ready = worker->state == GV_WORKER_READY;
-    bool is_failing = is_ready && sums->avoiding_count > 0;
+    json_t *failure = is_ready ? why_failing(overview, worker) : NULL;
     json_t *json = json_object();
     json_object_set_new(json, "url", gv_dashboard_text(worker->url));
-    json_object_set_new(json, "state", json_string(is_failing ? "failing" : states[worker->state]));
+    json_object_set_new(json, "state",
+                        json_string(failure != NULL ? "failing" : states[worker->state]));
     json_object_set_new(json, "reason",
-                        is_failing
-                            ? json_sprintf("requests or health checks fail on %u of %u nodes",
-                                           sums->avoiding_count, overview->report_count)
-                            : gv_dashboard_text(is_ready ? "" : worker->reason));
+                        failure != NULL ? failure
+                                        : gv_dashboard_text(is_ready ? "" : worker->reason));
     json_object_set_new(json, "listed_only_by", listers_json(overview, worker));
     json_object_set_new(json, "model_count", json_integer(worker->model_count));
     json_object_set_new(json, "in_flight",
@@ -268,8 +287,8 @@ static json_t *group_json(const struct gv_overview *overview,
                              "model", gv_dashboard_text(model_of(workers[0])), "traffic",
                              gv_figures_describe(&per_second), "workers", list);
     set_model_times(overview, model_of(workers[0]), json_object_get(json, "traffic"));
-    gv_pressures_describe(overview->parts->pressures, workers[0], json);
     struct gv_engine_counts engines = gv_pressures_engines(overview->parts, workers[0]);
+    gv_pressures_describe(overview->parts->pressures, workers[0], engines, json);
     json_object_set_new(json, "engines_needed", json_integer(engines.needed));
     json_object_set_new(json, "engines_needed_assumed", json_boolean(engines.is_assumed));
     return json;

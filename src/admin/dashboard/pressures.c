@@ -297,9 +297,9 @@ void gv_pressures_tick(struct gv_pressures *pressures, const struct gv_admin_par
     gv_metric_retain(&saturated_family, is_present_cause, pressures);
 }
 
-static json_t *saturation_json(const struct model *model)
+static json_t *saturation_json(const struct model *model, struct gv_engine_counts engines)
 {
-    json_t *json = gv_saturation_json(&model->saturation, model->engines, gv_clock_us() / 1000);
+    json_t *json = gv_saturation_json(&model->saturation, engines, gv_clock_us() / 1000);
     if (json != NULL) {
         json_object_set_new(json, "key", gv_dashboard_text(model->key));
         json_object_set_new(
@@ -314,7 +314,7 @@ static json_t *saturation_json(const struct model *model)
 }
 
 void gv_pressures_describe(const struct gv_pressures *pressures, const struct gv_worker *worker,
-                           json_t *group)
+                           struct gv_engine_counts engines, json_t *group)
 {
     char key[GV_KEY_MAX];
     const struct model *model = gv_map_find(&pressures->models, key_of(worker, 0, key));
@@ -327,7 +327,7 @@ void gv_pressures_describe(const struct gv_pressures *pressures, const struct gv
     if (now->kv_count > 0) {
         json_object_set_new(group, "kv_usage", json_real(now->kv_sum / now->kv_count));
     }
-    json_object_set_new(group, "saturation", saturation_json(model));
+    json_object_set_new(group, "saturation", saturation_json(model, engines));
 }
 
 void gv_pressures_totals(const struct gv_pressures *pressures, double *engine_waiting,
@@ -352,7 +352,7 @@ json_t *gv_pressures_saturated(const struct gv_pressures *pressures)
     struct gv_slice key;
     void *model;
     for (size_t at = 0; gv_map_next(&pressures->models, &at, &key, &model);) {
-        json_array_append_new(list, saturation_json(model));
+        json_array_append_new(list, saturation_json(model, ((const struct model *)model)->engines));
     }
     return list;
 }

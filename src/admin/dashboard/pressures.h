@@ -27,7 +27,7 @@ struct gv_engine_counts gv_pressures_engines(const struct gv_admin_parts *parts,
 
 /** Set "engine_waiting", "queued", "kv_usage" and "saturation" of the group of `worker`. */
 void gv_pressures_describe(const struct gv_pressures *pressures, const struct gv_worker *worker,
-                           json_t *group);
+                           struct gv_engine_counts engines, json_t *group);
 
 /** The requests that wait in all engines, and the KV use of the fullest model; -1: not known. */
 void gv_pressures_totals(const struct gv_pressures *pressures, double *engine_waiting,

@@ -38,6 +38,7 @@ static const struct family_rule rules[] = {
     {"gv_worker_input_tokens_total", true, GV_FIGURE_INPUT_TOKENS, 0, ""},
     {"gv_worker_input_tokens_total", true, GV_FIGURE_CACHEABLE_TOKENS, 2, "reported"},
     {"gv_worker_output_tokens_total", true, GV_FIGURE_OUTPUT_TOKENS, 0, ""},
+    {"gv_cached_tokens_predicted_total", true, GV_FIGURE_PREDICTED_TOKENS, 0, ""},
     {"gv_cached_tokens_reported_total", true, GV_FIGURE_CACHED_TOKENS, 0, ""},
 };
 

@@ -8,8 +8,8 @@
 #include "admin/dashboard/figures.h"
 #include "grapevine/base/metric.h"
 #include "grapevine/engines/engine.h"
-#include "grapevine/proxy/telemetry/failure_tally.h"
 
+#include <math.h>
 #include <string.h>
 
 #define ANSWERS_MIN    10      /* of a worker in the window, before anything is concluded */
@@ -49,14 +49,14 @@ static const struct wording {
                          "worker of its model.",
                          "Drain it with `vinectl workers drain URL`, and compare its model, "
                          "context length and flags with the others'."},
-    [LACK_SPEED] =
-        {GV_SEVERITY_WARNING, "slow_worker", "An engine is slower than the others of its model",
-         "It takes at least 1.5 times as long for a token; `vinectl workers` has the factor.",
-         "Unless its hardware is weaker, drain it and look at its GPU and flags."},
+    [LACK_SPEED] = {GV_SEVERITY_WARNING, "slow_worker",
+                    "An engine is slower than the others of its model",
+                    "It takes much longer for each token of an answer.",
+                    "Unless its hardware is weaker, drain it and look at its GPU and flags."},
     [LACK_PROMPT_IDS] =
         {GV_SEVERITY_WARNING, "engine_flag", "An engine cannot continue broken streams",
-         "It has ignored the token ids of one, so streams that break in reasoning, "
-         "tool calls or /v1/messages are cut. Prompts with images do so despite the flag.",
+         "A stream broke at another engine, and this one would not take the answer so far as token "
+         "ids. Clients then get a cut stream. (If that prompt had images, no flag helps.)",
          NULL},
     [LACK_PREFIX_CACHE] = {GV_SEVERITY_WARNING, "engine_flag", "An engine caches no prompts",
                            "Prompts that return are computed again from their start.", NULL},
@@ -84,6 +84,7 @@ struct survey {
     const struct gv_proxy_shared *shared;
     const struct gv_registry_view *view;
     const json_t *window;
+    const json_t *causes;
     json_t *ignored_at_s; /* by URL */
     bool has_reuse;
 };
@@ -109,41 +110,30 @@ static bool hides_load(const struct gv_proxy_shared *shared, const struct gv_wor
            !gv_load_heard(shared->load, worker->index, &report);
 }
 
-/* The failures at the worker that reached clients. */
-static double count_failures(const struct survey *survey, const struct gv_worker *worker,
-                             enum gv_fault fault)
-{
-    double count = 0;
-    const char *cause;
-    json_t *tally;
-    json_object_foreach(
-        json_object_get(json_object_get(survey->window, "causes"), gv_fault_name(fault)), cause,
-        tally)
-    {
-        count += gv_tally_get(json_object_get(tally, "workers"), worker->url);
-    }
-    return count;
-}
-
 /* -1: it has had too few requests. */
 static double rejected_share(const struct survey *survey, const struct gv_worker *worker)
 {
     double requests = gv_tally_get(
         json_object_get(json_object_get(survey->window, "workers"), worker->url), "requests");
-    return requests >= ANSWERS_MIN ? count_failures(survey, worker, GV_FAULT_CLIENT) / requests
-                                   : -1;
+    return requests >= ANSWERS_MIN
+               ? gv_findings_count_failures(survey->causes, GV_FAULT_CLIENT, worker->url) / requests
+               : -1;
+}
+
+static bool is_peer(const struct gv_worker *worker, const struct gv_worker *other)
+{
+    return other->pool == worker->pool && worker->model_count > 0 &&
+           gv_worker_serves(other, gv_slice_text(worker->models[0]));
 }
 
 static bool rejects_alone(const struct survey *survey, const struct gv_worker *worker)
 {
-    if (worker->model_count == 0 || rejected_share(survey, worker) < REJECTED_SHARE) {
+    if (rejected_share(survey, worker) < REJECTED_SHARE) {
         return false;
     }
     for (uint32_t i = 0; i < survey->view->count; i++) {
         const struct gv_worker *other = &survey->view->workers[i];
-        bool is_peer = other->pool == worker->pool &&
-                       gv_worker_serves(other, gv_slice_text(worker->models[0]));
-        double share = is_peer ? rejected_share(survey, other) : -1;
+        double share = is_peer(worker, other) ? rejected_share(survey, other) : -1;
         if (share >= 0 && share < REJECTED_SHARE / 10) {
             return true;
         }
@@ -159,6 +149,22 @@ static bool has_slow_first_tokens(const struct gv_figures *counts)
     return is_slow;
 }
 
+/* Much prefill delays the tokens of all other answers, so such a worker only seems slow. */
+static bool misses_more_than_others(const struct survey *survey, const json_t *own)
+{
+    const json_t *all = json_object_get(survey->window, "counts");
+    return 2 * gv_tally_get(own, "cached_tokens") * gv_tally_get(all, "cacheable_tokens") <
+           gv_tally_get(all, "cached_tokens") * gv_tally_get(own, "cacheable_tokens");
+}
+
+/* The estimator takes a minute to conclude this, since it first tries smaller sizes. */
+static bool misses_everything(const struct gv_figures *counts)
+{
+    return counts->of[GV_FIGURE_CACHED_TOKENS] <= 0 &&
+           counts->of[GV_FIGURE_PREDICTED_TOKENS] >
+               REUSE_SHARE * counts->of[GV_FIGURE_CACHEABLE_TOKENS];
+}
+
 static void examine(const struct survey *survey, const struct gv_worker *worker,
                     bool lacks[LACK_COUNT])
 {
@@ -169,14 +175,16 @@ static void examine(const struct survey *survey, const struct gv_worker *worker,
     bool computes_prompts = worker->pool != GV_POOL_DECODE;
     bool is_off = gv_load_is_cache_off(load, worker->index);
     /* The policy sends such workers few requests, so these need no recent ones. */
-    lacks[LACK_SPEED] = belief.slowness >= SLOWNESS;
+    lacks[LACK_SPEED] = belief.slowness >= SLOWNESS && !belief.is_uncached && !is_off &&
+                        !misses_more_than_others(survey, encoded);
     lacks[LACK_PROMPT_IDS] = has_ignored_ids(survey, worker);
     lacks[LACK_PREFIX_CACHE] = computes_prompts && belief.is_uncached && !is_off;
     if (gv_tally_get(encoded, "requests") < ANSWERS_MIN) {
         return;
     }
     struct gv_figures counts = gv_figures_decode(encoded);
-    double hidden = counts.of[GV_FIGURE_FAILED] - count_failures(survey, worker, GV_FAULT_SERVICE);
+    double hidden = counts.of[GV_FIGURE_FAILED] -
+                    gv_findings_count_failures(survey->causes, GV_FAULT_SERVICE, worker->url);
     lacks[LACK_ANSWERS] =
         hidden >= GV_FINDINGS_REQUESTS_MIN && hidden >= ERROR_SHARE * counts.of[GV_FIGURE_REQUESTS];
     lacks[LACK_ACCEPTANCE] = rejects_alone(survey, worker);
@@ -186,7 +194,7 @@ static void examine(const struct survey *survey, const struct gv_worker *worker,
         (worker->pool == GV_POOL_REGULAR && counts.of[GV_FIGURE_OUTPUT_TOKENS] <= 0)) {
         return;
     }
-    lacks[LACK_PREFIX_CACHE] = belief.is_uncached || is_off;
+    lacks[LACK_PREFIX_CACHE] = belief.is_uncached || is_off || misses_everything(&counts);
     lacks[LACK_CACHED_TOKENS] = survey->has_reuse && !lacks[LACK_PREFIX_CACHE] &&
                                 gv_tally_get(encoded, "unreported_tokens") > 0;
     lacks[LACK_EVENTS] = belief.events == GV_EVENTS_SILENT && !lacks[LACK_PREFIX_CACHE];
@@ -211,6 +219,34 @@ static json_t *remedy_of(enum lack lack, const char *runtime)
     }
     return json_sprintf("Start %s %s %s. `vinectl doctor` checks this and the other flags.",
                         runtime, flag->must_be_absent ? "without" : "with", flag->name);
+}
+
+/* A worker's slowness is relative to the mean of its model, which a very slow one raises itself. */
+static double times_the_fastest(const struct survey *survey, const struct gv_worker *worker)
+{
+    double least = 1;
+    for (uint32_t i = 0; i < survey->view->count; i++) {
+        const struct gv_worker *other = &survey->view->workers[i];
+        if (is_peer(worker, other)) {
+            least = fmin(least, gv_load_belief(survey->shared->load, other->index).slowness);
+        }
+    }
+    return gv_load_belief(survey->shared->load, worker->index).slowness / least;
+}
+
+static void note_lack(json_t *found, enum lack lack, const struct survey *survey,
+                      const struct gv_worker *worker)
+{
+    json_t *urls = gv_tally_part(gv_tally_part(found, wordings[lack].title), worker->runtime);
+    if (lack == LACK_SPEED && json_object_size(urls) < GV_TALLY_MEMBERS_MAX) {
+        char text[GV_WORKER_URL_MAX + 64];
+        double times = times_the_fastest(survey, worker);
+        (void)snprintf(text, sizeof text, "%s (about %.0f times as long as the fastest)",
+                       worker->url, times);
+        gv_tally_count(urls, text, (json_int_t)times);
+    } else {
+        gv_tally_count(urls, worker->url, 1);
+    }
 }
 
 /* Each kind of engine has its own flags, and so a finding of its own. */
@@ -241,6 +277,7 @@ void gv_findings_of_engines(json_t *findings, const struct gv_admin_parts *parts
     struct survey survey = {.shared = parts->shared,
                             .view = view,
                             .window = window,
+                            .causes = json_object_get(window, "causes"),
                             .ignored_at_s = json_object(),
                             .has_reuse = gv_tally_get(counts, "matched_blocks") >
                                          REUSE_SHARE * gv_tally_get(counts, "blocks")};
@@ -255,8 +292,7 @@ void gv_findings_of_engines(json_t *findings, const struct gv_admin_parts *parts
         }
         for (enum lack lack = 0; lack < LACK_COUNT; lack++) {
             if (lacks[lack]) {
-                json_t *by_runtime = gv_tally_part(found, wordings[lack].title);
-                gv_tally_count(gv_tally_part(by_runtime, worker->runtime), worker->url, 1);
+                note_lack(found, lack, &survey, worker);
             }
         }
     }

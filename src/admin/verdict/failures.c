@@ -1,8 +1,6 @@
 /* failures.c - findings about requests that got no whole answer; see findings.h. */
 #include "admin/verdict/findings.h"
 
-#include "grapevine/proxy/telemetry/failure_tally.h"
-
 #include <string.h>
 
 /* Some requests of clients are always wrong. This share of all suggests a broken deployment. */
@@ -118,6 +116,18 @@ void gv_findings_add_failures(json_t *sum, const json_t *report)
     json_decref(causes);
 }
 
+double gv_findings_count_failures(const json_t *causes, enum gv_fault fault, const char *url)
+{
+    double count = 0;
+    const char *cause;
+    json_t *tally;
+    json_object_foreach(json_object_get(causes, gv_fault_name(fault)), cause, tally)
+    {
+        count += gv_tally_get(json_object_get(tally, "workers"), url);
+    }
+    return count;
+}
+
 static struct gv_tally_text leaders(json_t *tally, const char *name)
 {
     return gv_tally_leaders(json_object_get(tally, name), gv_tally_get(tally, "count"));
@@ -147,6 +157,8 @@ static json_t *culprit_of(enum gv_fault fault, json_t *tally)
         return json_sprintf("Sent by %s%s%s.", senders.text, has_worker ? "; rejected by " : "",
                             workers.text);
     }
+    /* Shares would be read as the rates at which these senders fail. */
+    senders = gv_tally_leaders(json_object_get(tally, "senders"), 0);
     return has_worker
                ? json_sprintf("Worker %s. The requests came from %s.", workers.text, senders.text)
                : json_sprintf("The requests came from %s.", senders.text);

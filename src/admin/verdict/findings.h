@@ -12,6 +12,7 @@
 #include "admin/admin_internal.h"
 #include "admin/json_input.h"
 #include "admin/verdict/tally.h"
+#include "grapevine/proxy/telemetry/failure_tally.h"
 
 #define GV_FINDINGS_FAILED_SHARE 0.01 /* of requests; fewer failures are no finding */
 #define GV_FINDINGS_LARGE_SHARE  0.05 /* as in the alert GrapevineHighErrorRate */
@@ -62,6 +63,9 @@ void gv_findings_take_failures(json_t *causes);
 
 /** Add that tally of a node's report to `sum`, in which each cause also has its "nodes". */
 void gv_findings_add_failures(json_t *sum, const json_t *report);
+
+/** The failures of this fault that clients got from the worker. */
+double gv_findings_count_failures(const json_t *causes, enum gv_fault fault, const char *url);
 
 /** Judge such a tally of `request_count` requests, of which `failed_share` failed by the fault of
  * the service. Returns whether that share is large. */

@@ -82,6 +82,38 @@ static const char *find_waster(const json_t *overview, const char *model)
     return NULL;
 }
 
+/* The tenant with most of the waiting requests, as "tenant NAME", if there are others; else NULL.
+ */
+static const char *find_crowding_tenant(const json_t *overview, json_t *waiting)
+{
+    const char *name;
+    json_t *count;
+    json_object_foreach(json_object_get(waiting, "senders"), name, count)
+    {
+        if (2 * json_number_value(count) > gv_tally_get(waiting, "count") &&
+            strncmp(name, "tenant ", 7) == 0 &&
+            json_array_size(json_object_get(overview, "tenants")) > 1) {
+            return name;
+        }
+    }
+    return NULL;
+}
+
+static json_t *remedy_of(const json_t *overview, const json_t *group, json_t *waiting)
+{
+    const char *remedy = gv_json_input_member_text(json_object_get(group, "saturation"), "remedy");
+    const char *waster = find_waster(overview, gv_json_input_member_text(group, "model"));
+    const char *tenant = find_crowding_tenant(overview, waiting);
+    if (waster != NULL) {
+        return json_sprintf("First stop the prefill that %s wastes. If that is not enough: %s",
+                            waster, remedy);
+    }
+    return tenant != NULL
+               ? json_sprintf("%s Or have %s send less, or give it a --tenant-token-limit.", remedy,
+                              tenant)
+               : json_string(remedy);
+}
+
 static void add_saturation(json_t *findings, const json_t *overview, const json_t *group,
                            json_t *waits)
 {
@@ -89,8 +121,6 @@ static void add_saturation(json_t *findings, const json_t *overview, const json_
     const char *model = gv_json_input_member_text(group, "model");
     const char *key = gv_json_input_member_text(saturation, "key");
     const char *worker = gv_json_input_member_text(saturation, "worker");
-    const char *remedy = gv_json_input_member_text(saturation, "remedy");
-    const char *waster = find_waster(overview, model);
     json_t *sum = sum_of(waits, model);
     char longest[64] = "";
     if (gv_tally_get(sum, "longest_ms") > 0) {
@@ -110,11 +140,7 @@ static void add_saturation(json_t *findings, const json_t *overview, const json_
             .evidence =
                 json_sprintf("%s%s", gv_json_input_member_text(saturation, "evidence"), longest),
             .culprit = worker[0] != '\0' ? json_sprintf("Worker %s.", worker) : who_waits(sum),
-            .remedy = waster != NULL
-                          ? json_sprintf(
-                                "First stop the prefill that %s wastes. If that is not enough: %s",
-                                waster, remedy)
-                          : json_string(remedy)});
+            .remedy = remedy_of(overview, group, sum)});
     json_object_set(json_object_get(findings, key), "since_ms",
                     json_object_get(saturation, "since_ms"));
     json_decref(sum);

@@ -119,8 +119,8 @@ static void add_reason_column(struct table *table, const json_t *worker, bool is
 {
     char text[80];
     double slowness = json_number_value(json_object_get(worker, "slowness"));
-    snprintf(text, sizeof text, "slow: %.3g times as long per token, so it gets fewer requests",
-             slowness);
+    snprintf(text, sizeof text,
+             "slow: %.3g times its model's mean per token, so it gets fewer requests", slowness);
     table_text(table, breaker != NULL            ? breaker
                       : is_ready && slowness > 1 ? text
                                                  : text_of(worker, "reason"));

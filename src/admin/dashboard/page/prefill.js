@@ -26,15 +26,20 @@ function picture(item) {
   ];
 }
 
-function withMemory({ hits_with_memory: hits }) {
-  const factors = Object.keys(hits ?? {}).sort((a, b) => a - b);
-  return factors.length > 0 && `Hits with more cache memory: ${factors.map((factor) => `${percent(hits[factor])} at ${factor}×`).join(', ')}`;
+function withMemory({ hits_with_memory: hits, cached_tokens, prompt_tokens }) {
+  if (!hits) return undefined;
+  const factors = Object.keys(hits).sort((a, b) => a - b);
+  if (hits[factors.at(-1)] - cached_tokens / prompt_tokens < 0.01) return 'More cache memory would add no hits';
+  return `Hits with more cache memory: ${factors.map((factor) => `${percent(hits[factor])} at ${factor}×`).join(', ')}`;
 }
 
-// A model's row does not repeat what that of a sender says.
+const isChange = ({ cause }) => String(cause).startsWith('changed');
+
+// A change is described in the row of its sender. Other causes, and any advice, stand only in the first row that has them.
 function adviceOf(item) {
-  const isSaid = item.finding && (item.name !== undefined || !String(item.cause).startsWith('changed'));
-  const parts = [isSaid && sentence(item.finding), note(isSaid && item.advice && withCode(sentence(item.advice))), note(withMemory(item))];
+  const isSaid = item.finding && (item.name === undefined ? !isChange(item) : isChange(item) || !item.isRepeated);
+  const parts = [isSaid && sentence(item.finding), note(isSaid && !item.isRepeated && item.advice && withCode(sentence(item.advice))),
+    note(withMemory(item))];
   return parts.some(Boolean) ? parts : UNKNOWN;
 }
 
@@ -52,8 +57,11 @@ const COLUMNS = [
 
 function bodyOf(model, senders) {
   const whole = model.computed_tokens || 1;
+  const above = (i) => [...isChange(model) ? [] : [model], ...senders.slice(0, i)];
+  const shown = senders.slice(0, SENDER_ROWS)
+    .map((sender, i) => ({ ...sender, whole, isRepeated: above(i).some(({ advice }) => advice === sender.advice) }));
   return element('tbody', {}, row(COLUMNS, { ...model, whole }, 'group'),
-    senders.slice(0, SENDER_ROWS).map((sender) => row(COLUMNS, { ...sender, whole }, sender.is_wasteful ? 'warning' : '')),
+    shown.map((sender) => row(COLUMNS, sender, sender.is_wasteful ? 'warning' : '')),
     senders.length > SENDER_ROWS && remark(COLUMNS, 'These lose the most; “vinectl cache” lists more.'));
 }
 

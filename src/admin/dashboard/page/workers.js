@@ -5,10 +5,7 @@ import { address, amount, grouped, naturally, percent, plural, sum, whole } from
 
 const ROWS = 50; // of each table
 const LIKE_FAULTS = 3; // so many workers with the same fault share a row
-const FAILED_SHARE = 0.1; // of the attempts at a worker; from there on it is shown as failing
 
-const withFailures = (worker) =>
-  (worker.state === 'ready' && worker.traffic?.failed_share >= FAILED_SHARE ? { ...worker, state: 'failing' } : worker);
 const severity = ({ state }) => ['good', 'neutral', 'warning', 'bad'].indexOf(toneOf(state));
 const modelName = ({ model, pool }) => `${model || 'Model not known'}${pool === 'regular' ? '' : ` (${pool})`}`;
 
@@ -16,7 +13,7 @@ const modelName = ({ model, pool }) => `${model || 'Model not known'}${pool === 
 
 function modelOf(group) {
   const ready = group.workers.filter(({ state }) => state === 'ready').length;
-  const hasFault = group.workers.map(withFailures).some(troubleOf);
+  const hasFault = group.workers.some(troubleOf);
   const state = ready === 0 ? (hasFault ? 'down' : 'no_workers') : group.saturation ? 'saturated' : hasFault ? 'degraded' : 'ready';
   return { ...group, ready, state, in_flight: sum(group.workers, (worker) => worker.in_flight) };
 }
@@ -138,7 +135,7 @@ function draw() {
 }
 
 export function showWorkers({ groups }) {
-  workers = groups.flatMap((group) => group.workers.map(withFailures).map((worker) => {
+  workers = groups.flatMap((group) => group.workers.map((worker) => {
     const isSlow = group.saturation?.cause === 'slow_worker' && group.saturation.worker === worker.url;
     const { url, state, reason = '' } = worker;
     const text = `${url} ${state} ${reason} ${group.model} ${group.pool}`.toLowerCase();
