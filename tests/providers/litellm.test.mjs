@@ -113,7 +113,8 @@ test('LiteLLM as a provider', async (t) => {
   await t.test('takes the overflow; after one 429 all nodes let requests wait, until Retry-After has passed', async () => {
     const overflow = (node) => ask(node, { ...JSON.parse(longChat()), max_tokens: 2 });
     const blocker = new AbortController();
-    send(nodes[0], CHAT, JSON.parse(longChat()), { signal: blocker.signal }).catch(() => {});
+    // A response that nobody reads is closed by the garbage collector.
+    send(nodes[0], CHAT, JSON.parse(longChat()), { signal: blocker.signal }).then((response) => response.text()).catch(() => {});
     await until('the engine is busy', async () => (await read(nodes[1], 'workers')).workers[0].in_flight === 1);
     const answers = [];
     const isThrottled = async (node) => (await stateOf(node, 'scarce')).state === 'throttled';

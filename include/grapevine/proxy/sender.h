@@ -34,4 +34,7 @@ struct gv_sender gv_sender_of(const struct gv_config *config, struct gv_slice te
 struct gv_wait_limit gv_sender_wait_limit(const struct gv_config *config, struct gv_slice tenant,
                                           const struct gv_head *head);
 
+/** The routing key of the request's session; empty: it has none. Borrowed from `head`. */
+struct gv_slice gv_sender_routing_key(const struct gv_config *config, const struct gv_head *head);
+
 #endif

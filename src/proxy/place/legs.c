@@ -174,16 +174,7 @@ static void avoid_full(const struct gv_request *request, struct gv_placement_que
 
 struct gv_slice gv_legs_routing_key(const struct gv_request *request)
 {
-    const struct gv_config_list *names = &request->proxy->shared->config->routing_key_headers;
-    const struct gv_head *head = &request->client->head;
-    if (names->count == 0) {
-        return gv_head_find(head, "x-smg-routing-key");
-    }
-    struct gv_slice key = gv_slice_of(NULL, 0);
-    for (size_t i = 0; i < names->count && key.len == 0; i++) {
-        key = gv_head_find(head, names->items[i]);
-    }
-    return key;
+    return gv_sender_routing_key(request->proxy->shared->config, &request->client->head);
 }
 
 /* Identifies the client for policies that need it, when the request has no routing key. */

@@ -3,8 +3,8 @@
 
 #include "grapevine/api/public_api.h"
 #include "grapevine/http/writer.h"
+#include "grapevine/proxy/sender.h"
 #include "proxy/peer/peer.h"
-#include "proxy/place/legs.h"
 
 #define ANTHROPIC_VERSION "2023-06-01" /* Anthropic requires the field, and engines do not */
 
@@ -94,7 +94,8 @@ static enum gv_err append_for_peer(const struct gv_request *request, struct gv_b
         {GV_SLICE(GV_PEER_TENANT_HEADER), queueing->tenant},
         {GV_SLICE("x-smg-priority"),
          gv_slice_text(gv_priority_name(queueing->queued.sender.priority))},
-        {GV_SLICE("x-smg-routing-key"), gv_legs_routing_key(request)},
+        {GV_SLICE("x-smg-routing-key"),
+         gv_sender_routing_key(request->proxy->shared->config, &request->client->head)},
         {GV_SLICE("x-request-id"), gv_slice_text(request->client->request_id)},
     };
     return append_fields(fields, sizeof fields / sizeof fields[0], out);

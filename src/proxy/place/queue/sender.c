@@ -18,6 +18,19 @@ struct gv_slice gv_sender_named_tenant(const struct gv_config *config, const str
     return name;
 }
 
+struct gv_slice gv_sender_routing_key(const struct gv_config *config, const struct gv_head *head)
+{
+    const struct gv_config_list *names = &config->routing_key_headers;
+    if (names->count == 0) {
+        return gv_head_find(head, "x-smg-routing-key");
+    }
+    struct gv_slice key = gv_slice_of(NULL, 0);
+    for (size_t i = 0; i < names->count && key.len == 0; i++) {
+        key = gv_head_find(head, names->items[i]);
+    }
+    return key;
+}
+
 /* Map the number in x-dynamo-request-priority to a class. In Dynamo a higher number is more urgent,
  * and the default is 0. Returns GV_PRIORITY_COUNT if `text` is not a number. */
 static enum gv_priority class_of_number(struct gv_slice text)
