@@ -46,6 +46,7 @@ PROVIDER = (
     "--tenant-models modest=*,cloud"
 )
 Results = dict[str, bool]
+history: list[dict[str, str]] = []  # of the one session at the model "wasted"
 
 
 def chat(node: int, model: str, stream: bool = True, tenant: str = "modest") -> str | None:
@@ -54,8 +55,8 @@ def chat(node: int, model: str, stream: bool = True, tenant: str = "modest") -> 
     prompt = f"{mark} Why do vines climb?" * (20000 if model == "full" else 200)
     body: dict[str, Any] = {"model": model, "messages": [{"role": "user", "content": prompt}]}
     if model == "wasted":
-        history = [{"role": role, "content": f"{role} {list(range(500))}"} for role in ("user", "assistant")]
-        body["messages"][:0] = [{"role": "system", "content": f"It is {time.time()}."}, *history]
+        history.extend({"role": role, "content": f"Turn {len(history)}. " * 9} for role in ("assistant", "user"))
+        body["messages"] = [{"role": "system", "content": f"It is {time.time()}."}, *body["messages"], *history]
     if stream:
         body |= {"stream": True, "stream_options": {"include_usage": True}}
     return ask(ROUTER + node, "/v1/chat/completions", json.dumps(body), tenant)
