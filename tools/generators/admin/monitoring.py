@@ -63,7 +63,7 @@ SCHEMAS: dict[str, Json] = {
         more_engines=integer("How many engines are missing."),
         worker=Maybe(text("The slow worker.")),
     ),
-    "Finding": record(
+    "Alarm": record(
         "Something that is wrong, who causes it, and what to do.",
         level=LEVEL,
         kind=text("Such as `failures`, `unserved`, `rejections`, `saturation`, `waste`, `engine_flag` or `alone`."),
@@ -137,7 +137,7 @@ SCHEMAS: dict[str, Json] = {
         failing=flag("Whether at least 5 % of requests, and at least five, fail by the fault of the service."),
         summary=text("The counts of nodes and workers in words."),
         saturated=flag("Whether a model is saturated. That leaves `state` as it is."),
-        alarms=array(ref("Finding"), "The most severe first."),
+        alarms=array(ref("Alarm"), "The most severe first."),
         traffic=ref("Traffic"),
         nodes=array(
             record(
@@ -208,7 +208,7 @@ SCHEMAS: dict[str, Json] = {
         model_token_times=foreign("The same by model."),
         admission=ref("Admission"),
         alarms=ALARMS,
-        findings=mapping(ref("Finding"), "What the node has seen of itself and of engines, by subject."),
+        findings=mapping(ref("Alarm"), "What the node has seen of itself and of engines, by subject."),
         causes=foreign("Counts of failed requests by fault and cause, with their workers, senders and models."),
         waits=foreign("Counts of requests without a first token, by model and place, with their senders."),
         avoided=array(text(), "Workers whose health checks fail here, or whose circuit breaker is not closed."),
