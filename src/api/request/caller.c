@@ -24,6 +24,11 @@ struct gv_slice gv_caller_session(const struct gv_head *head)
         GV_SLICE("x-claude-code-agent-id"), GV_SLICE("x-claude-code-session-id"),
         GV_SLICE("x-session-id"), GV_SLICE("session-id"), GV_SLICE("session_id")};
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        /* Most requests have none of these, so the call is saved where possible. */
+        if (head->name_lengths != 0 &&
+            (head->name_lengths & gv_head_length_bit(names[i].len)) == 0) {
+            continue;
+        }
         struct gv_slice id = gv_head_find(head, (const char *)names[i].data);
         if (id.len > 0) {
             return id;

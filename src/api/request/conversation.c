@@ -4,7 +4,7 @@
 #include "api/request/canonical.h"
 #include "grapevine/http/splice.h"
 
-#define MESSAGE_END_BYTES 240u /* the most that XXH3 hashes on its short path */
+#define MESSAGE_END_BYTES 128u /* XXH3 takes a slower path for more */
 #define CUE_BYTES         64u  /* room for a marker and what follows it, such as "<think>" */
 
 /* How chat templates begin an answer. */
