@@ -64,6 +64,7 @@ export const HABITS = {
   timeFirst: ['changed_system', ({ system }, turn) => ({ system: clock(turn) + system })],
   timeLast: ['changed_system', ({ system }, turn) => ({ system: system + clock(turn) })],
   timeWithoutSession: ['changed_system', ({ system, task }, turn) => ({ system: clock(turn) + system, task: turn + task + turn, steps: [] })],
+  timeInOneChat: ['changed_system', ({ task }, turn) => ({ system: clock(turn), steps: [{ id: 'call', result: `${task}.` }] })],
   shuffledTools: ['changed_tools', ({ tools }, turn) => ({ tools: rotated(tools, turn) })],
   twoOrdersOfTools: ['changed_tools', ({ tools }, turn) => ({ tools: rotated(tools, turn % 2) })],
   addedTools: ['changed_tools', ({ tools }, turn) => ({ tools: tools.slice(0, turn + 1) })],

@@ -205,9 +205,13 @@ static bool compare_with_session(struct tracing *tracing, struct match previous,
                                  struct match opening, struct match session)
 {
     const struct gv_outline *outline = &tracing->leg->outline;
-    struct match match = previous.is_found ? previous : opening.is_found ? opening : session;
-    /* The other marks may be those of a refused try of this same prompt. */
-    if (!match.is_found || (!previous.is_found && find(tracing, outline->last).is_found)) {
+    struct match match = previous.is_found ? previous : find(tracing, outline->last);
+    /* These messages were sent before. With the same start, that was a try which was refused. */
+    if (!previous.is_found && match.is_found && match.sighting.digests == outline->digests) {
+        return false;
+    }
+    match = match.is_found ? match : opening.is_found ? opening : session;
+    if (!match.is_found) {
         return false;
     }
     if (!match.sighting.has_same_key && tracing->query->may_change_key) {
@@ -284,7 +288,9 @@ static void trace_head(struct tracing *tracing)
         (void)recall_at(tracing, head.sighting.worker, 0);
         enum gv_section section = first_difference(outline, head, tracing->known_bytes);
         if (section == GV_SECTION_TOOLS || section == GV_SECTION_SYSTEM) {
-            set_changed(tracing, section, head_bytes);
+            bool is_repeated = find(tracing, outline->last).is_found;
+            set_changed(tracing, section,
+                        is_repeated ? (uint32_t)tracing->plan->text_bytes : head_bytes);
         }
     }
 }

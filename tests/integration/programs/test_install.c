@@ -146,7 +146,7 @@ static void bash_completes_flags_values_and_commands(void)
                                   "try 'add drain undrain remove wait' vinectl workers ''\n"
                                   "try 'usr' vinectl keys generate u\n"
                                   "try 'reload' vinectl rel\n"
-                                  "try 'config' vinectl c\n"
+                                  "try 'cache config' vinectl c\n"
                                   "try 'top' vinectl to\n"
                                   "try '--watch' vinectl workers --wa\n"
                                   "try 'never' vinectl --color n\n"
