@@ -31,10 +31,18 @@ const REASONING = {
 };
 
 const session = (path = CHAT, { bytes = LONG, reasoning = [] } = {}) => ({ path, reasoning, turns: [text(bytes)] });
-const bodyOf = ({ path, turns, reasoning }) => ({ model: 'own', ...BODIES[path](turns, reasoning) });
+const bodyOf = ({ path, turns, reasoning, change = (body) => body }) => change({ model: 'own', ...BODIES[path](turns, reasoning) });
+
+// Each of these gives every request another start.
+const CHANGES = [
+  [CHAT, (body) => ({ ...body, messages: [{ role: 'system', content: text(20) }, ...body.messages] })],
+  ['/v1/messages', (body) => ({ ...body, system: text(2 * body.messages.length + 20) })],
+  ['/v1/messages', (body) => ({ ...body, tools: [{ name: text(20), input_schema: { type: 'object' } }] })],
+  ['/v1/responses', (body) => ({ ...body, instructions: text(20) })],
+];
 
 // The fallback of the model "own" is "cloud": a provider's, or with `isOwn` an engine's. `cloud.answer` can be replaced.
-async function startCluster(t, { flags = [], isOwn = false } = {}) {
+async function startCluster(t, { flags = [], isOwn = false, limitSecs = 0.1 } = {}) {
   const engine = await startOwnEngine(t, 'own', ({ body }, response) => {
     if (body.includes('poison')) sendJson(response, 500, {});
     else if (body.includes('costly')) sendJson(response, 200, { model: 'own', usage: { prompt_tokens: 2, completion_tokens: 2000000 } });
@@ -44,7 +52,7 @@ async function startCluster(t, { flags = [], isOwn = false } = {}) {
   const { url } = await startOwnEngine(t, 'cloud', (_, response) => { cloud.count += 1; cloud.answer(response); });
   const all = ['--worker-urls', engine.url, ...(isOwn ? [url] : ['--provider', `p=${url}`, '--provider-api', 'p=openai', 'p=anthropic',
     '--provider-model', 'cloud=p:cloud', '--allow-providers-without-tenant']),
-  '--model-fallback', 'own=cloud', '--model-fallback-wait-secs', '0.1', '--swap-share', '0.01', ...flags];
+  '--model-fallback', 'own=cloud', '--model-fallback-wait-secs', String(limitSecs), '--swap-share', '0.01', ...flags];
   const first = await startNode('a', null, ...all);
   const nodes = [first, ...await Promise.all(['b', 'c'].map((name) => startNode(name, first, ...all)))];
   t.after(() => nodes.forEach(({ child }) => child.kill('SIGKILL')));
@@ -166,6 +174,40 @@ describe('overflow', { concurrency: 2 }, () => {
       await expect(one, 'cloud', 'signed_reasoning');
       assert.equal(await turn(one), 'cloud');
     }
+  });
+
+  for (const flags of [[], ['--prefill-history-bytes', '0']]) {
+    test(`follows a session whose start changes, with the flags [${flags}]`, async (t) => {
+      const { cloud, expect, turn, overload, awaitLoad } = await startCluster(t, { flags });
+      const changing = ([path, change]) => ({ ...session(path, { reasoning: path === CHAT ? [] : [REASONING[path]] }), change });
+      const away = CHANGES.map(changing);
+      const end = await overload();
+      for (const one of away) assert.equal(await turn(one), 'cloud');
+      const rejected = changing(CHANGES[1]);
+      const serve = cloud.answer;
+      cloud.answer = (response) => { sendJson(response, 400, {}); end(); };
+      assert.equal(await turn(rejected), 'own');
+      cloud.answer = serve;
+      await awaitLoad(0);
+      for (const one of [...away, ...away].filter(({ path }) => path !== CHAT)) {
+        await expect(one, 'cloud', 'signed_reasoning');
+        await expect({ ...one, turns: [`another ${one.turns[0]}`, ...one.turns.slice(1)] }, 'own', '');
+        assert.equal(await turn(one), 'cloud');
+      }
+      await expect(rejected, 'own', '');
+      await overload();
+      assert.equal(await turn(session()), 'cloud');
+      await expect(away[0], 'cloud', 'session');
+    });
+  }
+
+  test('to a provider counts the prefill of a request that has to wait', async (t) => {
+    const { expect, overload } = await startCluster(t, { limitSecs: 20 });
+    const long = session(CHAT, { bytes: 2 * LONG }); // 25 s at the speed that is assumed of a new engine
+    await expect(long, 'own', '');
+    await overload();
+    await expect(long, 'cloud', 'wait');
+    await expect(session(), 'own', '', true);
   });
 
   const error = (status, message, code) => (response) => sendJson(response.setHeader('retry-after', 600), status, { error: { message, code } });

@@ -150,6 +150,22 @@ static uint64_t hash_end(const struct gv_model_plans_input *input, const struct 
                                  gv_slice_of(input->prompt->canonical.data + at, bytes - at));
 }
 
+/* Hash the messages between the system prompt and `end`; 0: there are none. The routing key and the
+ * cache salt tell sessions with equal messages apart. */
+static uint64_t hash_messages(const struct gv_model_plans_input *input, size_t end)
+{
+    const struct gv_fingerprint_secret *secret = input->shared->secret;
+    const struct gv_prompt_ends *ends = &input->prompt->ends;
+    struct gv_slice text = input->prompt->canonical;
+    if (end <= ends->system || end > text.len) {
+        return 0;
+    }
+    uint64_t seed =
+        gv_fingerprint_extend(secret, "", input->session, gv_slice_of(text.data, ends->salt));
+    return gv_fingerprint_extend(secret, "", seed,
+                                 gv_slice_of(text.data + ends->system, end - ends->system));
+}
+
 /* Give a prompt that overflows to a provider other fingerprints than one that asks for the
  * provider's model by name. Otherwise a client that changes from that model to ours would be kept
  * there. */
@@ -184,7 +200,11 @@ static void describe_session(struct gv_model_plans *plans, const struct gv_model
     /* Of a plain prompt, only the last answer is known. */
     session->opening_bytes = prompt->opening_bytes < prompt->canonical.len ? prompt->opening_bytes
                                                                            : session->history_bytes;
-    session->is_signed = has_provider && gv_signed_reasoning_is_in(input->body);
+    if (has_provider) {
+        session->is_signed = gv_signed_reasoning_is_in(input->body);
+        session->messages_hash = hash_messages(input, prompt->canonical.len);
+        session->history_hash = hash_messages(input, session->history_bytes);
+    }
     for (uint32_t i = 0; i < plans->count; i++) {
         struct gv_planned_model *option = &plans->options[i];
         option->opening_end = hash_end(input, &option->plan.legs[0], session->opening_bytes);
@@ -296,6 +316,20 @@ struct gv_fallback_choice gv_model_plans_pick(struct gv_model_plans *plans,
         plans->is_located = true;
     }
     return request.current.option != plans->current ? request.current : gv_fallback_pick(&request);
+}
+
+void gv_model_plans_record(const struct gv_model_plans *plans, const struct gv_placement *placement,
+                           const struct gv_plan *plan, const struct gv_reservation *reservation)
+{
+    if (plans != NULL) {
+        const struct gv_fallback_request request = {.placement = placement,
+                                                    .query = {.plan = plan},
+                                                    .options = plans->options,
+                                                    .count = plans->count,
+                                                    .current = {plans->current, plans->reason},
+                                                    .session = plans->session};
+        gv_fallback_record(&request, reservation);
+    }
 }
 
 /* A model of our own that only stands in for missing workers takes the demand with it, so that the

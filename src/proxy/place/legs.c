@@ -421,6 +421,8 @@ static void record_leg(struct gv_request *request, uint32_t i, const struct gv_w
     }
     gv_placement_record(&request->proxy->placement, plan, worker, gv_legs_routing_key(request),
                         &request->legs[i].reservation);
+    gv_model_plans_record(request->model_plans, &request->proxy->placement, plan,
+                          &request->legs[i].reservation);
 }
 
 void gv_legs_record_decode(struct gv_request *request)

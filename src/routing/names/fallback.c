@@ -151,9 +151,9 @@ static bool is_edited_history(const struct gv_fallback_request *request, uint32_
 
 /*
  * Does a session with a warm cache at its fallback stay there? At a provider it does. But it stays
- * only while the overload lasts in two cases. A fallback of our own is usually the weaker model,
- * and its cache costs no money. And a mere prefix may be a dialog of examples, which would keep all
- * requests of an application away for ever.
+ * only while the overload lasts in three cases. A fallback of our own is usually the weaker model,
+ * and its cache costs no money. A changed start has lost the cache anyway. And a mere prefix may be
+ * a dialog of examples, which would keep all requests of an application away for ever.
  */
 static bool stays(const struct gv_fallback_request *request, struct gv_session_trace away,
                   struct gv_session_trace home)
@@ -162,8 +162,9 @@ static bool stays(const struct gv_fallback_request *request, struct gv_session_t
     if (is_prefix && away.depth == home.depth) {
         return false;
     }
-    bool is_session = !is_prefix || is_edited_history(request, away.depth);
-    return (is_session && provider_of(request, request->session.option) != NULL) ||
+    bool has_cache =
+        is_prefix ? is_edited_history(request, away.depth) : away.evidence != GV_EVIDENCE_MESSAGES;
+    return (has_cache && provider_of(request, request->session.option) != NULL) ||
            was_overloaded(request);
 }
 
@@ -289,6 +290,26 @@ static uint64_t wait_here(const struct gv_fallback_request *request, uint32_t op
                : longer(wait_ms, wait_at(request, request->current.option));
 }
 
+/* How long the fastest engine of the current model would take for the prompt. All of it counts,
+ * because a history seldom outlasts a wait for memory. A wait for a slot costs no cache. */
+static uint64_t prefill_ms(const struct gv_fallback_request *request)
+{
+    const struct gv_plan *plan = request->query.plan;
+    double fastest = 0;
+    if (request->held->reason == GV_HOLD_SLOTS) {
+        return 0;
+    }
+    for (uint32_t i = 0; i < request->view->count; i++) {
+        const struct gv_worker *worker = &request->view->workers[i];
+        if (worker->pool == plan->legs[0].pool && gv_worker_serves(worker, plan->model)) {
+            double speed = gv_load_belief(request->placement->load, worker->index)
+                               .service.prefill_bytes_per_ms;
+            fastest = speed > fastest ? speed : fastest;
+        }
+    }
+    return fastest > 0 ? (uint64_t)((double)plan->text_bytes / fastest) : 0;
+}
+
 /* A long wait moves a request only to later options, so it cannot oscillate between two queues. */
 static struct gv_fallback_choice relieve_queue(const struct gv_fallback_request *request)
 {
@@ -303,7 +324,9 @@ static struct gv_fallback_choice relieve_queue(const struct gv_fallback_request 
         bool goes_back =
             i == request->session.option &&
             (request->current.reason == GV_FALLBACK_RETURNED || provider_of(request, i) != NULL);
-        if (wait_ms < choice->wait_ms && !goes_back) {
+        /* A model of our own would need about as long for the prefill. */
+        uint64_t delay_ms = wait_ms + (provider_of(request, i) != NULL ? prefill_ms(request) : 0);
+        if (delay_ms < choice->wait_ms && !goes_back) {
             continue;
         }
         enum gv_fallback_reason obstacle = find_obstacle(request, i, true);

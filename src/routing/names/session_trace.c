@@ -3,6 +3,7 @@
 
 #include "grapevine/base/mem.h"
 #include "grapevine/routing/workers/providers.h"
+#include "routing/placement/recording.h"
 #include <string.h>
 
 #define BATCH 256u /* workers that are matched at a time */
@@ -101,6 +102,10 @@ struct gv_session_trace gv_session_trace_find(const struct gv_fallback_request *
         add_evidence(&trace, GV_EVIDENCE_FIRST_TURN,
                      stamp_of_turn(request, plan, (uint32_t)whole, model->opening_end));
     }
+    if (trace.evidence != GV_EVIDENCE_LAST_TURN && request->session.history_hash != 0) {
+        add_evidence(&trace, GV_EVIDENCE_MESSAGES,
+                     recall(request, plan, &request->session.history_hash, 1).stamp);
+    }
     trace.depth = trace.evidence != GV_EVIDENCE_NONE ? known.upto : 0;
     return trace;
 }
@@ -109,9 +114,38 @@ struct gv_session_trace gv_session_trace_find(const struct gv_fallback_request *
 bool gv_session_trace_is_later(struct gv_session_trace a, struct gv_session_trace b)
 {
     bool has_last_turn = a.evidence == GV_EVIDENCE_LAST_TURN;
+    if (a.evidence == GV_EVIDENCE_MESSAGES || b.evidence == GV_EVIDENCE_MESSAGES) {
+        return a.evidence != b.evidence ? a.evidence > b.evidence : a.stamp > b.stamp;
+    }
     if (a.depth != b.depth) {
         return a.depth > b.depth;
     }
     return has_last_turn != (b.evidence == GV_EVIDENCE_LAST_TURN) ? has_last_turn
                                                                   : a.stamp > b.stamp;
+}
+
+static bool has_provider_seen_messages(const struct gv_fallback_request *request)
+{
+    for (uint32_t i = 1; i < request->count; i++) {
+        const struct gv_plan *plan = gv_fallback_plan(request, i);
+        if (plan->provider != NULL &&
+            recall(request, plan, &request->session.messages_hash, 1).upto > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The preferred model needs the entry only to overrule a provider's, as when the provider has
+ * failed this request. So nothing is gossiped while nothing overflows. */
+void gv_fallback_record(const struct gv_fallback_request *request,
+                        const struct gv_reservation *reservation)
+{
+    const struct gv_plan *plan = request->query.plan;
+    bool has_left = request->current.option > 0 && plan->provider != NULL;
+    if (request->session.messages_hash != 0 && reservation->leg == 0 &&
+        reservation->recorded.is_in_trie && (has_left || has_provider_seen_messages(request))) {
+        (void)gv_recording_add(request->placement, reservation, plan->legs[0].key,
+                               &request->session.messages_hash, 1);
+    }
 }

@@ -6,6 +6,9 @@
  * partial one, with a fingerprint of its own. So the tries also tell where a prompt has ended, and
  * with that whether a model was given exactly an earlier turn of this session.
  *
+ * A changed start, such as a timestamp in the system prompt, changes every fingerprint. So the trie
+ * of a provider also gets a hash of each turn's messages, as an entry of one block.
+ *
  * Private to routing. Pure; any thread.
  */
 #ifndef GV_ROUTING_SESSION_TRACE_H
@@ -18,6 +21,7 @@ enum gv_session_evidence {
     GV_EVIDENCE_NONE = 0,
     GV_EVIDENCE_PREFIX,     /* a prefix that reaches into the first answer */
     GV_EVIDENCE_FIRST_TURN, /* the session's first prompt */
+    GV_EVIDENCE_MESSAGES,   /* the messages of the last turn, behind another start */
     GV_EVIDENCE_LAST_TURN   /* the prompt that the last answer was made for */
 };
 

@@ -2,6 +2,7 @@
  * router_overflow.c - a router chooses between the engines and the provider, with
  * grapevine/routing/names/fallback.h as the proxy does. See routers.h.
  */
+#include "causes.h"
 #include "routers.h"
 
 #define PROVIDED "cloud"
@@ -77,6 +78,21 @@ static uint64_t end_of(const struct routed *routed, const struct corpus_prompt *
     return end;
 }
 
+/* A trace does not say where the messages begin. So a prompt that departs within the session's
+ * first one is assumed to have a changed start, unless it has become shorter. */
+static void hash_messages(struct routed *routed)
+{
+    const struct gv_plan *plan = &routed->plan;
+    const struct gv_plan_leg *leg = &plan->legs[0];
+    if (leg->count > 0) {
+        struct gv_outline outline =
+            causes_outline(routed->query.prompt, leg->chain, leg->chain + leg->count);
+        routed->session.messages_hash = outline.last;
+        routed->session.history_hash =
+            plan->answered_bytes < plan->opening_bytes ? outline.previous : 0;
+    }
+}
+
 static void describe_session(struct routed *routed)
 {
     const struct corpus_prompt *prompt = routed->query.prompt;
@@ -85,7 +101,9 @@ static void describe_session(struct routed *routed)
         first = first->previous;
     }
     routed->session = (struct gv_fallback_session){.option = 0};
-    if (prompt->previous != NULL && routed->plan.answered_bytes > 0) {
+    hash_messages(routed);
+    if (prompt->previous != NULL &&
+        (routed->plan.answered_bytes > 0 || routed->session.history_hash != 0)) {
         routed->session.opening_bytes = routed->plan.opening_bytes;
         routed->session.history_bytes =
             lab_earlier(prompt->previous->tokens, prompt->tokens) * BYTES_PER_TOKEN;
@@ -130,6 +148,8 @@ bool routers_overflow(struct routed *routed)
     routers_leave(routed);
     GV_ASSERT(routers_place(routed, (struct gv_queue_status){.position = GV_POSITION_EXEMPT}) ==
               routed->plan.provider->worker.index);
+    request.current = routed->choice;
+    gv_fallback_record(&request, &routed->reservation);
     gv_queues_release(router->queues, &routed->queued, &routed->reservation.decision.hold,
                       wall_ms_of(routed));
     gv_queues_count_diverted(router->queues, key_of(routed), &routed->diverted, wall_ms_of(routed));

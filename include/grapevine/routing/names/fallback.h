@@ -73,6 +73,9 @@ struct gv_fallback_session {
     uint64_t history_bytes; /* before its last answer; 0: not known */
     bool is_signed;         /* the prompt has reasoning that a provider would verify */
     uint32_t option;        /* where its last turn went; 0 if that is not known */
+    /* Hashes of all messages, and of those before the last answer; 0: not known. Unlike
+     * fingerprints, they do not depend on the tools and the system prompt. */
+    uint64_t messages_hash, history_hash;
 };
 
 /* A request whose model is to be picked. All pointers are borrowed. */
@@ -100,5 +103,10 @@ struct gv_fallback_choice gv_fallback_pick(const struct gv_fallback_request *req
 
 /** The current model has no worker left for the request. Can the request change to another one? */
 bool gv_fallback_has_other(const struct gv_fallback_request *request);
+
+/** Call this after gv_placement_record(), so that the session's next turn is recognised even with
+ * other tools or another system prompt. Uses neither the view nor the queues of `request`. */
+void gv_fallback_record(const struct gv_fallback_request *request,
+                        const struct gv_reservation *reservation);
 
 #endif
