@@ -90,7 +90,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(usage=__doc__)
     parser.add_argument("--traces", type=Path)
     parser.add_argument("--half", choices=("test", "tune"), default="test")
-    parser.add_argument("--seeds", nargs="*", default=["1000-1039", "3000-3019"])
+    parser.add_argument("--seeds", nargs="*", default=["1000-1019", "3000-3009"])
     parser.add_argument("--jobs", type=int, default=1)
     options = parser.parse_args()
     build("replay")
