@@ -41,6 +41,21 @@ LEVELS: Members = {name: Maybe(number()) for name in ("in_flight", "waiting", "e
 SINCE = Maybe(integer("For how long it has not been ready, if the node that answers knows that."))
 LEVEL = word("critical, warning, notice")
 ALARMS = array(record(level=LEVEL, text=text()))
+FINDING = record(
+    "Something that is wrong, who causes it, and what to do.",
+    level=LEVEL,
+    kind=word(
+        "alone, assumed, engine_flag, failures, misses, model, node, node_alarm, provider, rejections, report, "
+        "saturation, slow_worker, unserved, version, waits, waste, worker, worker_errors"
+    ),
+    title=text(),
+    evidence=Maybe(text()),
+    culprit=Maybe(text()),
+    remedy=Maybe(text()),
+    text=text("The finding in one line."),
+    count=integer("How many like it there are; the texts are those of the first."),
+    since_ms=Maybe(integer("For how long a model has been saturated.")),
+)
 COUNTS = mapping(integer(), "Counts within the window, by name; those of 0 are left out.")
 BUCKETS = foreign("Histograms of the times to the first token and between tokens.")
 PANIC = Maybe(flag("Present while requests are tried on workers that are not ready."))
@@ -62,18 +77,6 @@ SCHEMAS: dict[str, Json] = {
         since_ms=integer("For how long the model has been saturated."),
         more_engines=integer("How many engines are missing."),
         worker=Maybe(text("The slow worker.")),
-    ),
-    "Alarm": record(
-        "Something that is wrong, who causes it, and what to do.",
-        level=LEVEL,
-        kind=text("Such as `failures`, `unserved`, `rejections`, `saturation`, `waste`, `engine_flag` or `alone`."),
-        title=text(),
-        evidence=Maybe(text()),
-        culprit=Maybe(text()),
-        remedy=Maybe(text()),
-        text=text("The finding in one line."),
-        count=integer("How many like it there are; the texts are those of the first."),
-        since_ms=Maybe(integer("For how long a model has been saturated.")),
     ),
     "RecentRequest": record(
         "A request that ended lately.",
@@ -137,7 +140,7 @@ SCHEMAS: dict[str, Json] = {
         failing=flag("Whether at least 5 % of requests, and at least five, fail by the fault of the service."),
         summary=text("The counts of nodes and workers in words."),
         saturated=flag("Whether a model is saturated. That leaves `state` as it is."),
-        alarms=array(ref("Alarm"), "The most severe first."),
+        alarms=array(FINDING, "The most severe first."),
         traffic=ref("Traffic"),
         nodes=array(
             record(
@@ -208,7 +211,7 @@ SCHEMAS: dict[str, Json] = {
         model_token_times=foreign("The same by model."),
         admission=ref("Admission"),
         alarms=ALARMS,
-        findings=mapping(ref("Alarm"), "What the node has seen of itself and of engines, by subject."),
+        findings=mapping(FINDING, "What the node has seen of itself and of engines, by subject."),
         causes=foreign("Counts of failed requests by fault and cause, with their workers, senders and models."),
         waits=foreign("Counts of requests without a first token, by model and place, with their senders."),
         avoided=array(text(), "Workers whose health checks fail here, or whose circuit breaker is not closed."),
