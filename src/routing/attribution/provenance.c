@@ -356,7 +356,11 @@ void gv_provenance_trace(const struct gv_placement *placement, const struct gv_p
         return;
     }
     find_longest_prefix(&tracing);
-    add_mark(&tracing, leg->outline.last);
+    /* For short single questions, a mark would add an eighth to the gossip. A session that begins
+     * like one is recognised a turn later. */
+    if (leg->outline.history_bytes > 0 || leg->count >= GV_SIGHTINGS_STEP_BLOCKS) {
+        add_mark(&tracing, leg->outline.last);
+    }
     bool is_explained =
         leg->outline.history_bytes > 0 ? trace_later_turn(&tracing) : trace_first_turn(&tracing);
     if (!is_explained) {

@@ -32,8 +32,8 @@ enum gv_fault {
 
 struct gv_failure_row {
     enum gv_fault fault;
-    const char *cause; /* static; see gv_http_faults_total */
     uint16_t status;
+    const char *cause; /* static; see gv_http_faults_total */
     uint64_t count;
     char worker[GV_WORKER_URL_MAX]; /* "" none, as the next two */
     char sender[GV_SENDER_NAME_BYTES];
