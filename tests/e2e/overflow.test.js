@@ -178,7 +178,7 @@ describe('overflow', { concurrency: 2 }, () => {
 
   for (const flags of [[], ['--prefill-history-bytes', '0']]) {
     test(`follows a session whose start changes, with the flags [${flags}]`, async (t) => {
-      const { cloud, expect, turn, overload, awaitLoad } = await startCluster(t, { flags });
+      const { nodes, cloud, expect, turn, overload, awaitLoad } = await startCluster(t, { flags });
       const changing = ([path, change]) => ({ ...session(path, { reasoning: path === CHAT ? [] : [REASONING[path]] }), change });
       const away = CHANGES.map(changing);
       const end = await overload();
@@ -196,7 +196,8 @@ describe('overflow', { concurrency: 2 }, () => {
       }
       await expect(rejected, 'own', '');
       await overload();
-      assert.equal(await turn(session()), 'cloud');
+      // A node need not hear of a queue that its requests leave at once. It would send the session away for 'no_room'.
+      for (const node of nodes) assert.equal((await (await send(node, CHAT, bodyOf(session()))).json()).model, 'cloud');
       await expect(away[0], 'cloud', 'session');
     });
   }
