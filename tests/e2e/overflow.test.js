@@ -72,7 +72,7 @@ async function startCluster(t, { flags = [], isOwn = false, limitSecs = 0.1 } = 
 
   // Sends a turn, each to another node, and returns the model that has answered.
   const turn = async (one) => {
-    const answer = await (await send(nodes[one.turns.length % nodes.length], one.path, bodyOf(one), one)).json();
+    const answer = await (await send(nodes[(one.turns.length + (one.shift ?? 0)) % nodes.length], one.path, bodyOf(one), one)).json();
     one.turns.push(text(1000));
     return answer.model ?? JSON.stringify(answer);
   };
@@ -101,6 +101,7 @@ describe('overflow', { concurrency: 2 }, () => {
       const paths = Object.keys(BODIES);
       const running = session();
       const newcomers = paths.map((path, i) => session(path, { bytes: LONG + 62 * i }));
+      newcomers.forEach((one, i) => { one.shift = i; }); // so that each node has a queue of its own
       assert.equal(await turn(running), 'own');
       const end = await overload();
       for (const one of newcomers) {
