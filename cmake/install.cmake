@@ -3,14 +3,30 @@
 
 include(GNUInstallDirs)
 install(TARGETS grapevine vinectl)
+
+# `vinectl demo` needs the simulated engine. install(TARGETS) cannot rename, and install(PROGRAMS)
+# does not strip.
+set_target_properties(mockworker PROPERTIES EXCLUDE_FROM_ALL OFF)
+install(PROGRAMS $<TARGET_FILE:mockworker> TYPE BIN RENAME grapevine-mockworker)
+install(CODE "set(GV_STRIP \"${CMAKE_STRIP}\")")
+install(CODE [[
+  if(CMAKE_INSTALL_DO_STRIP)
+    list(GET CMAKE_INSTALL_MANIFEST_FILES -1 mockworker)
+    execute_process(COMMAND "${GV_STRIP}" "$ENV{DESTDIR}${mockworker}" COMMAND_ERROR_IS_FATAL ANY)
+  endif()]])
+
 install(DIRECTORY packaging/monitoring DESTINATION ${CMAKE_INSTALL_DATADIR}/grapevine)
 
 # The manual keeps the layout of the checkout, so that the links between its pages work.
-install(FILES README.md ARCHITECTURE.md CHANGELOG.md CONTRIBUTING.md SECURITY.md TYPE DOC)
+install(FILES README.md ARCHITECTURE.md CHANGELOG.md CONTRIBUTING.md LICENSE SECURITY.md TYPE DOC)
 install(DIRECTORY docs cluster-configs TYPE DOC)
 
-if(CMAKE_CROSSCOMPILING)
-  message(STATUS "cross-compiling: no manual pages, completions and units, which need the programs to run")
+# Only the portable build has these. They describe the libraries that it links in.
+install(FILES ${CMAKE_BINARY_DIR}/components.txt TYPE DOC OPTIONAL)
+install(DIRECTORY ${CMAKE_BINARY_DIR}/licenses TYPE DOC OPTIONAL)
+
+if(CMAKE_CROSSCOMPILING AND NOT CMAKE_CROSSCOMPILING_EMULATOR)
+  message(STATUS "no emulator: no manual pages, completions and units, which need the programs to run")
   return()
 endif()
 
@@ -18,7 +34,7 @@ set(manual ${CMAKE_BINARY_DIR}/manual)
 file(GLOB manual_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/packaging/manual/*)
 add_custom_command(OUTPUT ${manual}/grapevine.yaml
   COMMAND ${CMAKE_SOURCE_DIR}/packaging/manual/make $<TARGET_FILE_DIR:grapevine> ${manual}
-          ${PROJECT_VERSION}
+          ${PROJECT_VERSION} ${CMAKE_CROSSCOMPILING_EMULATOR}
   DEPENDS grapevine vinectl ${manual_sources} VERBATIM)
 add_custom_target(manual ALL DEPENDS ${manual}/grapevine.yaml)
 
@@ -36,5 +52,5 @@ install(FILES packaging/grapevine.socket DESTINATION lib/systemd/system)
 install(FILES packaging/sysusers.conf RENAME grapevine.conf DESTINATION lib/sysusers.d)
 
 # The unit names files by their whole path, so it is written when the prefix is known.
-install(CODE "set(GV_SOURCE ${CMAKE_SOURCE_DIR})\nset(GV_MANUAL ${manual})")
+install(CODE "set(GV_SOURCE \"${CMAKE_SOURCE_DIR}\")\nset(GV_MANUAL \"${manual}\")")
 install(SCRIPT cmake/install_unit.cmake)

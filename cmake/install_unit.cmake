@@ -8,8 +8,11 @@ if(CMAKE_INSTALL_PREFIX STREQUAL "/usr")
 endif()
 set(GV_CONFIG ${etc}/grapevine/grapevine.yaml)
 
-configure_file(${GV_SOURCE}/packaging/grapevine.service.in ${GV_MANUAL}/grapevine.service @ONLY)
-file(INSTALL ${GV_MANUAL}/grapevine.service DESTINATION ${CMAKE_INSTALL_PREFIX}/lib/systemd/system)
+# It is written in place, because one build may be installed below several prefixes at once.
+set(unit ${CMAKE_INSTALL_PREFIX}/lib/systemd/system/grapevine.service)
+message(STATUS "Installing: $ENV{DESTDIR}${unit}")
+configure_file(${GV_SOURCE}/packaging/grapevine.service.in $ENV{DESTDIR}${unit} @ONLY NO_SOURCE_PERMISSIONS)
+list(APPEND CMAKE_INSTALL_MANIFEST_FILES ${unit})
 if(NOT EXISTS $ENV{DESTDIR}${GV_CONFIG})
   file(INSTALL ${GV_MANUAL}/grapevine.yaml DESTINATION ${etc}/grapevine)
 endif()

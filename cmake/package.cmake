@@ -1,5 +1,6 @@
 # The Debian package, made by `tools/package`: what `cmake --install --prefix /usr` installs, with the
-# libraries that the programs need as dependencies (dpkg-shlibdeps).
+# libraries that the programs need as dependencies (dpkg-shlibdeps). For the portable programs,
+# packaging/formats/deb.py names the architecture and the one library instead.
 
 set(GV_MAINTAINER "Grapevine maintainers <maintainers@grapevine.invalid>" CACHE STRING
   "Who maintains the package, with an address for its users")
@@ -17,8 +18,8 @@ inference engine that has most of the prompt in its KV cache, unless that one is
 too busy. Several nodes share what they know over an encrypted mesh, without a
 leader or an external store.
 .
-The package has the router, grapevine, and the tool that inspects a cluster,
-vinectl.")
+The package has the router, grapevine, the tool that inspects a cluster,
+vinectl, and a simulated engine, grapevine-mockworker.")
 set(CPACK_DEBIAN_PACKAGE_RELEASE 1)
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_SECTION net)

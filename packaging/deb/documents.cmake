@@ -1,8 +1,12 @@
 # Runs in CPack before the package is put together: the documents that Debian wants of each one.
 
 set(doc ${CPACK_TEMPORARY_INSTALL_DIRECTORY}/usr/share/doc/grapevine)
-file(COPY ${CPACK_GV_SOURCE}/packaging/deb/copyright DESTINATION ${doc})
-file(COPY_FILE ${CPACK_GV_SOURCE}/CHANGELOG.md ${doc}/changelog)
+file(COPY ${CPACK_GV_SOURCE}/packaging/deb/copyright DESTINATION ${doc} NO_SOURCE_PERMISSIONS)
+if(EXISTS ${doc}/components.txt)
+  file(APPEND ${doc}/copyright "Comment: The programs contain the libraries that components.txt lists.\n"
+    " Their copyright notices and licences are in the folder licenses.\n")
+endif()
+file(COPY_FILE ${doc}/CHANGELOG.md ${doc}/changelog)
 
 # Its date is that of the commit, or SOURCE_DATE_EPOCH, so that one source gives one package.
 set(epoch $ENV{SOURCE_DATE_EPOCH})
