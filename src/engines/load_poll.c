@@ -22,9 +22,8 @@
 #define SPREAD_DIVISOR 8u /* polls are spread over this fraction of the interval */
 
 GV_METRIC(
-    polls, COUNTER, "gv_engine_polls_total",
-    "Questions to engines about their load, by how they ended.", .labels = {"outcome"},
-    .shown = GV_SHOWN_ONCE_USED,
+    polls, COUNTER, "gv_engine_polls_total", "Polls of the engines' load, by their outcome.",
+    .labels = {"outcome"}, .shown = GV_SHOWN_ONCE_USED,
     .remark =
         "`outcome` is `good`, `not_understood`, or a cause as in `gv_upstream_errors_total`.");
 

@@ -13,8 +13,8 @@
 
 #include <string.h>
 
-/* Limit of routing: Without `--trie-memory-bytes`, the tries take at most one part in so many of
- * the memory of the machine or container. Beyond: The oldest prefixes are forgotten. */
+/* Limit of routing: Without `--trie-memory-bytes`, the tries may take the memory of the machine or
+ * container divided by this number. Beyond: The oldest prefixes are forgotten. */
 #define TRIE_MEMORY_PARTS 3u
 
 static enum gv_err make_policy(const struct gv_node *node, const char *name,

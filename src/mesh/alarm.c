@@ -90,12 +90,12 @@ static void set_alarm(struct gv_mesh *mesh, enum gv_alarm alarm, bool on)
     alarms->on[alarm] = on;
     mesh->dirty = true;
     if (on) {
-        /* Event: An alarm of the mesh has gone on. [metrics.md](metrics.md#alarms-of-the-mesh)
-         * lists them. */
+        /* Event: An alarm of the mesh was raised. [metrics.md](metrics.md#alarms-of-the-mesh) lists
+         * them. */
         gv_log(GV_LOG_WARN, "mesh.alarm", GV_STR("alarm", names[alarm]),
                GV_STR("meaning", meanings[alarm]));
     } else {
-        /* Event: An alarm of the mesh has gone off. */
+        /* Event: An alarm of the mesh has cleared. */
         gv_log(GV_LOG_INFO, "mesh.alarm_over", GV_STR("alarm", names[alarm]));
     }
 }

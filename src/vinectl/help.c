@@ -123,7 +123,7 @@ static const struct command commands[] = {
     {"explain", "[--one-node] FILE|-",
      "to which worker each node would send a request (a JSON body), and why",
      "  --one-node  ask only one node\n"
-     "  --request-path PATH  the path of the request [by the member that has the prompt]\n"
+     "  --request-path PATH  the path of the request [guessed from its body]\n"
      "  --routing-key KEY  as if it were sent with X-SMG-Routing-Key\n"
      "  --target-worker W  as if it were sent with X-SMG-Target-Worker\n"
      "  --priority CLASS  as if it were sent with X-SMG-Priority\n"
@@ -203,7 +203,7 @@ static const struct command commands[] = {
      "  models fallback NAME [TARGET...]  use these while NAME has no ready worker; without a "
      "TARGET, remove the fallbacks\n"
      "  models unset NAME  delete the rule, so that the options of each node apply again\n"
-     "  --after SECONDS  fallback: also for requests that wait so long in a node\n"
+     "  --after SECONDS  fallback: also for sessions that would wait this long in a node\n"
      "  --force  allow a target that has no worker yet\n"
      "  --no-wait  return before the other nodes have the change\n"
      "A rule holds on all nodes, overrides their options for that name, and is saved in their "
@@ -279,7 +279,7 @@ static const struct entry flags[] = {
     {"--no-wait", "workers, models: return once one node has accepted the change"},
     {"--nodes N", "wait: at least N nodes must be alive [1]"},
     {"--mesh-keyring FILE", "keys install: the key ring that the nodes have now"},
-    {"--request-path PATH", "explain: the path of the request [by the member that has the prompt]"},
+    {"--request-path PATH", "explain: the path of the request [guessed from its body]"},
     {"--routing-key KEY", "explain: as if it were sent with X-SMG-Routing-Key"},
     {"--target-worker W", "explain: as if it were sent with X-SMG-Target-Worker"},
     {"--priority CLASS", "explain: as if it were sent with X-SMG-Priority"},

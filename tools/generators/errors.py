@@ -78,7 +78,7 @@ def pages(tree: Tree) -> dict[str, str]:
     text = heading("Error codes", "the table in `include/grapevine/http/problem.h` and the comments `Error` in `src`")
     text += paragraph(INTRODUCTION) + EXAMPLE + paragraph(OTHERS) + paragraph(RENAMED)
     for title, digit in (("Status 4xx", "4"), ("Status 5xx", "5")):
-        rows = [row for row in problems if row[0][0] == digit]
+        rows = sorted((row for row in problems if row[0][0] == digit), key=lambda row: row[0])
         text += f"## {title}\n\n" + table(["Status", "Code", "Type", "When it happens", "What to do"], rows)
     text += "## Codes of single routes\n\n" + paragraph(ADMIN)
     return {"docs/reference/errors.md": text + table(["Status", "Code", "When it happens", "What to do"], others)}

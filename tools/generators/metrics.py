@@ -14,10 +14,11 @@ SECTIONS = {
     "Requests": r"http|time_to|token_time|router_|retries|client_|exchanges|proxy_",
     "Workers": r"worker(?!_(working|horizon))|engine_|upstream_|idle_up|panic_|discovery_",
     "Models and scaling": r"model_",
-    "Routing and caches": r"decisions|prompt_|cached_|trie_|prefills_",
+    "Routing and caches": r"decisions|prompt_|cached_|trie_|prefills?_",
     "Waiting": r"queue_|admission_|requests_awaiting|worker_",
     "Continued streams": r"stream_",
     "Tenants": r"tenant_",
+    "Providers and fallbacks": r"provider_|fallback_",
     "The mesh": r"mesh_",
     "The process and its network": r"",
 }
@@ -30,6 +31,9 @@ workers and models describe the whole cluster on every node, so take their `max`
 LABELS = """The label `worker` is the worker's URL, `pool` is `regular`, `prefill` or `decode`, and `key` is
 `POOL::MODEL`. `loop` is a thread of the node, `endpoint` is the API of a request (`local` if the node answers it
 itself), and `class` is a [priority class](../waiting.md)."""
+TERMS = """[concepts.md](../concepts.md) explains the terms. In the metrics of the mesh, an operation is one change to
+the index of cached prefixes, a batch is a message with several operations, and a snapshot is a copy of a node's state.
+A session is a TCP connection between two nodes there, and a datagram is a UDP message that checks who is alive."""
 
 
 @dataclass
@@ -76,7 +80,8 @@ def values(tree: Tree, title: str, macro: str) -> str:
 
 def pages(tree: Tree) -> dict[str, str]:
     metrics = read_metrics(tree)
-    text = heading("Metrics", "their definitions in `src`") + "".join(map(paragraph, (INTRODUCTION, ADDING, LABELS)))
+    text = heading("Metrics", "their definitions in `src`")
+    text += "".join(map(paragraph, (INTRODUCTION, ADDING, LABELS, TERMS)))
     for title in SECTIONS:
         rows = [[f"`{m.name}`", m.kind, code_list(m.labels), m.meaning] for m in metrics if section_of(m) == title]
         text += f"## {title}\n\n" + table(["Name", "Type", "Labels", "Meaning"], rows)

@@ -568,41 +568,41 @@ bool gv_gossip_is_ready(const struct gv_gossip *gossip);
 /* X(name, "what it counts") : counters since the start. */
 /* clang-format off */
 #define GV_GOSSIP_COUNTER_LIST(X)                                                                  \
-    X(operations_published, "operations of this node put on the log")                              \
+    X(operations_published, "operations that this node has published")                             \
     X(operations_applied, "operations of other nodes applied")                                     \
     X(operations_duplicate, "operations that were known already")                                  \
     X(batches_sent, "batches sent")                                                                \
     X(batches_received, "batches received")                                                        \
-    X(bytes_sent, "session bytes sent, plain")                                                     \
-    X(bytes_received, "session bytes received, plain")                                             \
+    X(bytes_sent, "session bytes sent, before encryption")                                         \
+    X(bytes_received, "session bytes received, after decryption")                                  \
     X(packets_sent, "datagrams sent")                                                              \
     X(packets_received, "datagrams received")                                                      \
-    X(packet_bytes_sent, "datagram bytes sent, plain")                                             \
-    X(packet_bytes_received, "datagram bytes received, plain")                                     \
+    X(packet_bytes_sent, "datagram bytes sent, before encryption")                                 \
+    X(packet_bytes_received, "datagram bytes received, after decryption")                          \
     X(batches_relayed, "batches of other nodes passed on")                                         \
-    X(announcements_sent, "announcements of what logs hold, to sessions off the tree")             \
+    X(announcements_sent, "announcements of new operations, to peers outside the relay tree")      \
     X(grafts, "changes of the parent in the tree that batches travel along")                       \
-    X(ranges_sent, "missing ranges sent")                                                          \
-    X(ranges_pulled, "missing ranges asked of a node that passes them on")                         \
-    X(snapshots_sent, "snapshots begun for peers")                                                 \
-    X(snapshots_received, "snapshots begun here")                                                  \
+    X(ranges_sent, "ranges of operations sent to a peer that lacked them")                         \
+    X(ranges_pulled, "missing ranges of operations requested from a relaying node")                \
+    X(snapshots_sent, "snapshots that this node has begun to send")                                \
+    X(snapshots_received, "snapshots that this node has begun to receive")                         \
     X(repairs, "repairs started after a digest differed")                                          \
-    X(comparisons, "live sets compared with a peer, bucket by bucket")                             \
-    X(operations_mended, "operations from peers whose live set differed")                          \
+    X(comparisons, "comparisons of the cached prefixes with those of a peer")                      \
+    X(operations_mended, "operations received from peers whose cached prefixes differed")          \
     X(notices_sent, "notices of waiting requests sent")                                            \
     X(notices_late, "notices of waiting requests dropped: seconds too late")                       \
     X(probes_sent, "SWIM probes sent")                                                             \
     X(probes_failed, "probes without an answer in time")                                           \
-    X(suspicions, "members doubted")                                                               \
-    X(refutations, "doubts of this node refuted")                                                  \
+    X(suspicions, "members suspected of being dead")                                               \
+    X(refutations, "times that this node has refuted a suspicion of itself")                       \
     X(deaths, "members declared dead")                                                             \
-    X(malformed, "messages that made no sense")                                                    \
+    X(malformed, "malformed messages")                                                             \
     X(forged, "records refused: not signed by their node, or its name has another key")            \
-    X(refused_stamps, "stamps too far ahead of the clock")                                         \
-    X(sessions_silent, "sessions closed because nothing whole came for seconds")                    \
-    X(records_refused, "members, workers, settings and sayings for which there was no room")       \
-    X(packets_unknown, "datagrams of believed nodes that are no members here (yet)")               \
-    X(queue_overflows, "sessions that fell back to ranges or a snapshot")
+    X(refused_stamps, "timestamps refused for being too far ahead of this node's clock")           \
+    X(sessions_silent, "sessions closed because no whole message came for seconds")                \
+    X(records_refused, "members, workers, rules, settings and reports refused, as at a limit")     \
+    X(packets_unknown, "datagrams accepted from nodes that are not known as members")              \
+    X(queue_overflows, "overflows of a session's send queue; ranges or a snapshot follow")
 /* clang-format on */
 
 struct gv_gossip_counters {

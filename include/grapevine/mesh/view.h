@@ -18,16 +18,16 @@
     X(refused_block, "peers refused: another block size")                                          \
     X(refused_protocol, "peers refused: no common protocol version")                               \
     X(refused_key, "peers refused: another key, or none")                                          \
-    X(refused_handshake, "peers refused: a handshake that made no sense or took too long")         \
+    X(refused_handshake, "peers refused: a handshake that was malformed or took too long")         \
     X(packets_unsealed, "datagrams dropped: not from a member, forged or damaged")                 \
     X(packets_early, "datagrams dropped: from a member that was not known yet")                    \
     X(packets_replayed, "datagrams dropped: seen before")                                          \
     X(packets_unsent, "datagrams the socket had no room for")                                      \
-    X(frames_broken, "sessions ended by a message that made no sense")                             \
-    X(publish_dropped, "operations that found no room and are told again from the tries")          \
+    X(frames_broken, "sessions ended by a malformed message")                                      \
+    X(publish_dropped, "operations dropped at a full queue, to be resent from the tries")          \
     X(apply_refused, "operations of other nodes that a limit of this node refused")                \
-    X(loads_dropped, "loads of other nodes that found no room")                                    \
-    X(numbers_beyond, "numbers of worker records that no operator may set, taken as not said")     \
+    X(loads_dropped, "load and health reports of other nodes that could not be stored")            \
+    X(numbers_beyond, "numbers in worker records that were out of range, and ignored")             \
     X(state_failed, "writes of the state directory that failed")
 
 struct gv_mesh_counters {
@@ -41,15 +41,14 @@ struct gv_mesh_counters {
     X(CLOCKS_DIFFER, "clocks_differ", "the clock of a member is off by half a minute or more")     \
     X(OPERATIONS_MISSING, "operations_missing",                                                    \
       "operations stamped by a wrong clock were refused and not made up for yet")                  \
-    X(QUEUE_OVERFLOWED, "queue_overflowed", "operations found no room in the last minute")         \
+    X(QUEUE_OVERFLOWED, "queue_overflowed", "a queue of operations overflowed in the last minute") \
     X(LIMIT_REACHED, "limit_reached",                                                              \
       "this node reached a limit in the last minute: of workers, of models, or of reports")        \
     X(RECORDS_FORGED, "records_forged", "records were refused as forged in the last minute")       \
-    X(NONSENSE_RECEIVED, "nonsense_received", "a message made no sense in the last minute")        \
+    X(NONSENSE_RECEIVED, "nonsense_received", "a malformed message came in the last minute")       \
     X(PEERS_REFUSED, "peers_refused", "a peer was refused in the last minute; the log says why")   \
     X(DATAGRAMS_DROPPED, "datagrams_dropped",                                                      \
-      "datagrams that prove nothing, came twice or could not be sent were dropped in the last "    \
-      "minute")                                                                                    \
+      "unauthenticated, repeated or unsendable datagrams were dropped in the last minute")         \
     X(STATE_UNWRITTEN, "state_unwritten", "the state directory could not be written lately")       \
     X(ALONE, "alone", "the node has seeds, but has joined no other node")
 

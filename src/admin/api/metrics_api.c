@@ -78,8 +78,8 @@ GV_METRIC(
     tries_bytes, GAUGE, "gv_trie_memory_bytes", "Memory of all tries.",
     .remark = "The tries are the node's index of cached prefixes; --trie-memory-bytes caps them.");
 GV_METRIC(tries_evictions, COUNTER, "gv_trie_evictions_total",
-          "Floors raised for capacity or memory.",
-          .remark = "Each time, the oldest prefixes of a worker are forgotten.");
+          "Times that the oldest prefixes of a worker were forgotten.",
+          .remark = "That happens when its cache is full, or the tries reach --trie-memory-bytes.");
 GV_METRIC(tries_refused, COUNTER, "gv_trie_refused_total",
           "Operations refused by a limit or for their stamp.",
           .remark = "An operation is a change to the index of cached prefixes, and its stamp is "
@@ -99,7 +99,7 @@ GV_METRIC(lines_lost, COUNTER, "gv_log_lines_lost_total",
           "main log, or of an access log that has a file of its own.",
           .labels = {"log"}, .remark = "Requests never wait for a log.");
 GV_METRIC(never, COUNTER, "gv_impossible_total",
-          "Conditions that only a mistake of ours can make true; please report.");
+          "Failed internal checks. Each is a bug in Grapevine; please report it.");
 
 static void set(const struct gv_metric_family *family, const char *a, const char *b, double value)
 {

@@ -16,8 +16,8 @@
 /* Limit of monitoring: Senders that each node reports to `vinectl cache`, and that it lists.
  * Beyond: Those with the most repeated prefill are listed; the sums of models have all. */
 #define GV_PREFILL_LISTED 2000u
-/* Limit of monitoring: The same for the dashboard. Beyond: Those with the most repeated prefill are
- * shown. */
+/* Limit of monitoring: Senders that each node reports to the dashboard, and that it shows. Beyond:
+ * Those with the most repeated prefill are shown. */
 #define GV_PREFILL_SHOWN 50u
 
 /* `window_s` is the parameter `prefill_secs` of a request. Without it, it is 0, which stands for

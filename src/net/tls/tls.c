@@ -56,14 +56,14 @@ struct gv_tls {
 /* ---- metrics ---- */
 
 GV_METRIC(handshakes_family, COUNTER, "gv_tls_handshakes_total",
-          "TLS handshakes that ended, by whom we spoke to and how they ended.",
+          "TLS handshakes that ended, by the kind of peer and their outcome.",
           .labels = {"of", "outcome"}, .shown = GV_SHOWN_ONCE_USED,
           .remark = "In all metrics of TLS, `of` is `clients`, `admin` or `workers`.");
 GV_METRIC(active_family, GAUGE, "gv_tls_handshakes_active", "TLS handshakes under way.",
           .labels = {"of"}, .shown = GV_SHOWN_ONCE_USED);
 GV_METRIC(expires_family, GAUGE, "gv_tls_certificate_expires_seconds",
-          "When the certificate that we show expires, in seconds since 1970.", .labels = {"of"},
-          .shown = GV_SHOWN_ONCE_USED);
+          "When the certificate that the node presents expires, in seconds since 1970.",
+          .labels = {"of"}, .shown = GV_SHOWN_ONCE_USED);
 GV_METRIC(bad_family, GAUGE, "gv_tls_files_bad",
           "1 while the certificate files cannot be used and the old certificate goes on.",
           .labels = {"of"}, .shown = GV_SHOWN_ONCE_USED);

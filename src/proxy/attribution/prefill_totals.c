@@ -20,18 +20,18 @@
 
 const uint32_t gv_prefill_windows_s[GV_PREFILL_WINDOWS] = {60, 600, 3600};
 
-GV_METRIC(
-    tokens_family, COUNTER, "gv_prefill_tokens_total",
-    "Prompt tokens that engines had cached, or else by the cause for which they computed them.",
-    .labels = {"model", "tenant", "cause"}, .shown = GV_SHOWN_ONCE_USED,
-    .remark = "`model` is the first one of the worker, so adapters count for their base. `cause` "
+GV_METRIC(tokens_family, COUNTER, "gv_prefill_tokens_total",
+          "Prompt tokens, by whether engines had them cached or why they computed them.",
+          .labels = {"model", "tenant", "cause"}, .shown = GV_SHOWN_ONCE_USED,
+          .remark =
+              "`model` is the first one of the worker, so adapters count for their base. `cause` "
               "is `cached`, or [a cause of prefill](../prefill.md#the-causes). Only the "
               "first --tenant-metrics-max pairs of model and tenant have series; later "
               "tenants are `(other)`.");
 GV_METRIC(avoidable_family, COUNTER, "gv_prefill_avoidable_tokens_total",
-          "Computed prompt tokens that so many times the KV memory would have had cached.",
+          "Computed prompt tokens that would have been cached with more KV memory.",
           .labels = {"model", "memory"}, .shown = GV_SHOWN_ONCE_USED,
-          .remark = "`memory` is `1.5`, `2` or `4`.");
+          .remark = "`memory` is the multiple of the present memory: `1.5`, `2` or `4`.");
 GV_METRIC(ages_family, COUNTER, "gv_prefill_evicted_token_seconds_total",
           "Evicted prompt tokens that were computed again, times the seconds since their last use.",
           .labels = {"model"}, .shown = GV_SHOWN_ONCE_USED);

@@ -8,8 +8,8 @@
 #define RID_BYTES_MAX 248u
 
 GV_METRIC(aborts, COUNTER, "gv_engine_aborts_total",
-          "Requests that engines were told to stop, by how the telling ended.",
-          .labels = {"outcome"}, .shown = GV_SHOWN_ONCE_USED,
+          "Calls that asked an engine to abort a request, by their outcome.", .labels = {"outcome"},
+          .shown = GV_SHOWN_ONCE_USED,
           .remark = "`outcome` is `good`, `refused`, `dropped` (the call was not made), or a cause "
                     "as in `gv_upstream_errors_total`.");
 

@@ -82,7 +82,7 @@ GV_METRIC(protocols_family, COUNTER, "gv_http_protocol_requests_total",
           "Requests answered, by the protocol that the client speaks.", .labels = {"protocol"},
           GV_METRIC_SLOTS(GV_ACCESS_PROTOCOL_COUNT));
 GV_METRIC(http2_ends_family, COUNTER, "gv_http2_connections_refused_total",
-          "HTTP/2 connections that the router ended, by what the client did.", .labels = {"why"});
+          "HTTP/2 connections that the node ended, by what the client did.", .labels = {"why"});
 
 static const char *protocol_name(enum gv_access_protocol protocol)
 {

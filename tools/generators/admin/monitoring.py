@@ -136,7 +136,10 @@ SCHEMAS: dict[str, Json] = {
         cluster_id=text(),
         window_s=number("The time over which rates are taken."),
         state=word("healthy, degraded, down"),
-        verdict=word("healthy, warning, saturated, degraded, down", "As `state`, but no warning leaves it `healthy`."),
+        verdict=word(
+            "healthy, warning, saturated, degraded, down",
+            "As `state`, but a healthy cluster with warnings is `warning` or `saturated`.",
+        ),
         failing=flag("Whether at least 5 % of requests, and at least five, fail by the fault of the service."),
         summary=text("The counts of nodes and workers in words."),
         saturated=flag("Whether a model is saturated. That leaves `state` as it is."),

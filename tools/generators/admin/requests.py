@@ -28,8 +28,9 @@ KEY = text("`POOL::MODEL`")
 ADMISSION: Members = {
     "state": word(
         "on, off, suspended, unsized",
-        """Requests wait where there is no room; this node has `--admission off`; a node of 0.2.0 or older is a member,
-        so nothing waits; or no ready worker has a cache of known size, so a size is assumed.""",
+        """`on`: requests wait where there is no room. `off`: this node has `--admission off`.
+        `suspended`: a node of 0.2.0 or older is a member, so nothing waits.
+        `unsized`: no ready worker has a cache of known size, so a size is assumed.""",
     ),
     "note": text("A sentence, if admission has no effect or only some."),
     "waiting": integer("The waiting requests of the cluster. Counts of other nodes are up to 250 ms old."),

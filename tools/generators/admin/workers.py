@@ -34,7 +34,7 @@ HEALTH = {
     "check_interval_secs": "The time between two health checks.",
     "success_threshold": "The successful checks in a row that make the worker ready.",
     "failure_threshold": "The failed checks in a row that make it not ready.",
-    "drain_settle_secs": "Stored for programs written for SMG; it has no effect.",
+    "drain_settle_secs": "The least time for which the worker stays `draining` after its removal.",
 }
 
 WORKER: Members = {

@@ -9,7 +9,7 @@
 
 GV_METRIC(
     holds_family, COUNTER, "gv_queue_holds_total",
-    "Requests that began to wait in the router for a worker, by what they waited for.",
+    "Requests that began to wait in the node for a worker, by what they waited for.",
     .labels = {"class", "reason"},
     .remark =
         "`reason` is `memory` (it would evict sessions that are in use, at every worker), "
@@ -24,11 +24,11 @@ GV_METRIC(exits_family, COUNTER, "gv_queue_exits_total",
 static const double wait_bounds[] = {0.01, 0.05, 0.1, 0.25, 0.5, 1,   2.5, 5,
                                      10,   20,   30,  60,   120, 300, 600, 1800};
 GV_METRIC(waits_family, HISTOGRAM, "gv_queue_wait_seconds",
-          "How long requests have waited in the router for a worker; those that went at once are "
-          "not counted.",
+          "How long requests have waited in the node for a worker; those that went at once are not "
+          "counted.",
           .labels = {"class"}, GV_METRIC_BOUNDS(wait_bounds));
 GV_METRIC(parked_family, GAUGE, "gv_requests_awaiting_worker",
-          "Requests that wait in the router while no worker of their model is eligible.",
+          "Requests that wait in the node while no worker of their model is eligible.",
           .labels = {"loop"});
 GV_METRIC(
     service_family, COUNTER, "gv_tenant_service_tokens_total",
