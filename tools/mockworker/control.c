@@ -5,6 +5,7 @@
  *    GET  /_mock/stats                                           counters, the last request
  *    POST /_mock/reset                                           no faults, counters at zero
  *    POST /_mock/restart                                         behave like a restarted engine
+ *    POST /_mock/kill                                            the process dies of SIGKILL
  *    POST /_mock/lose-events {"count":3,"replay":true}           the next three batches of KV cache
  *                                                                events are lost; can they be had
  *                                                                again?
@@ -16,6 +17,7 @@
  * status 503, after_bytes 64, ms 1000 (refuse: 0 means until a reset).
  */
 #include "turns/turns.h"
+#include <signal.h>
 #include <stdio.h>
 
 static const char *const kinds[] = {
@@ -227,6 +229,8 @@ void control_handle(struct conn *conn, struct gv_slice path, struct gv_slice que
         reply_done(conn);
     } else if (gv_slice_is(path, "/_mock/lose-events")) {
         lose_events(conn, worker);
+    } else if (gv_slice_is(path, "/_mock/kill")) {
+        (void)raise(SIGKILL);
     } else if (gv_slice_is(path, "/_mock/restart")) {
         conn->keep_alive = false;
         reply_done(conn);

@@ -115,6 +115,9 @@ static const struct flag flags[] = {
     {"--turns FILE",
      "reason and call tools: chats, messages and responses get the turns of this script (JSON)",
      .text = &given.turns_path},
+    {"--answer TEXT",
+     "chats, messages and responses get this text in every turn, instead of those of a script",
+     .text = &given.answer},
     {"--count-on",
      "completions and /generate go on with the three-digit number that ends their prompt, so an "
      "answer that is continued at another engine stays the same",
@@ -165,11 +168,11 @@ static const struct flag flags[] = {
     {"--tls-client-ca FILE", "demand certificates that this authority vouches for",
      .text = &given.tls_client_ca},
     {.name = "",
-     .help =
-         "Control: POST /_mock/fault, /_mock/reset, /_mock/restart, /_mock/turns, /_mock/break;\n"
-         "GET /_mock/stats, /_mock/turns (tools/mockworker/README.md). Add ?port=N to\n"
-         "reach another engine of the same process. SIGTERM acts as on an engine of its kind; "
-         "SIGINT ends it at once."},
+     .help = "Control: POST /_mock/fault, /_mock/reset, /_mock/restart, /_mock/kill, /_mock/turns, "
+             "/_mock/break;\n"
+             "GET /_mock/stats, /_mock/turns (tools/mockworker/README.md). Add ?port=N to\n"
+             "reach another engine of the same process. SIGTERM acts as on an engine of its kind; "
+             "SIGINT ends it at once."},
     {.name = NULL}};
 
 /* The limits of the scheduler, from all options together. */
@@ -270,6 +273,10 @@ static enum gv_err read_history_prefix(struct mock *mock)
 
 static enum gv_err read_turns(struct mock *mock)
 {
+    if (given.answer != NULL) {
+        /* An empty script turns on the template, the tokenizer, the breaks and the log. */
+        return turns_load(&mock->turns, json_pack("{s:[]}", "turns")) == NULL ? GV_OK : GV_ENOMEM;
+    }
     if (given.turns_path == NULL) {
         return GV_OK;
     }

@@ -127,6 +127,7 @@ struct mock_options {
     bool counts_on;          /* completions go on with the numbers of their prompt */
     const char *ledger_path; /* NULL: it writes no ledger */
     const char *turns_path;  /* NULL: it starts without a script */
+    const char *answer;      /* of every turn; NULL: the script decides */
     enum mock_role role;
     enum mock_kind kind;
     uint32_t dp_size;        /* data-parallel ranks in its metadata */

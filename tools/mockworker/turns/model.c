@@ -55,6 +55,10 @@ static bool has_news(const json_t *messages, const char *text)
 static json_t *make_turn(struct reply *reply, const struct conversation *asked, const char **why)
 {
     const json_t *script = reply->job->worker->mock->turns.script;
+    const char *answer = reply->job->worker->mock->options.answer;
+    if (answer != NULL) {
+        return json_pack("{s:s}", "content", answer);
+    }
     if (script == NULL && model_demanded_tool(reply->job->body) == NULL) {
         return json_pack("{s:s}", "content", "A vine grows along the wall, and up to the roof.");
     }
