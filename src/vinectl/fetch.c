@@ -60,8 +60,11 @@ static void finish(struct transfer *transfer, enum gv_err err)
 
 static void on_head(void *owner, const struct gv_head *head)
 {
+    struct transfer *transfer = owner;
     if (head->has_content_length && head->content_length > REPLY_MAX) {
-        finish(owner, GV_ETOOBIG);
+        finish(transfer, GV_ETOOBIG);
+    } else if (transfer->fetch->on_head != NULL) {
+        transfer->fetch->on_head(transfer->fetch, head);
     }
 }
 
@@ -71,6 +74,8 @@ static void on_body(void *owner, struct gv_slice bytes)
     enum gv_err err = gv_buf_append(&transfer->fetch->reply, bytes);
     if (err != GV_OK) {
         finish(transfer, err);
+    } else if (transfer->fetch->on_reply != NULL) {
+        transfer->fetch->on_reply(transfer->fetch);
     }
 }
 

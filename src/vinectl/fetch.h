@@ -13,6 +13,8 @@
 #define FETCH_ADDRS_MAX 16
 #define FETCH_GRACE_MS  2000 /* for optional requests, from the first response of a batch on */
 
+struct gv_head;
+
 struct fetch {
     const char *url;      /* borrowed: of the node, "http://host:port" */
     const char *path;     /* borrowed: "/grapevine/v1/status" */
@@ -22,6 +24,10 @@ struct fetch {
     struct gv_addr addr;  /* to connect to; unset: the first address of the host that accepts */
     bool is_optional;     /* it is given up after FETCH_GRACE_MS, since its host may be gone */
     bool is_anonymous;    /* it goes without the API key */
+    /* For a response that is read as it comes; each may be NULL. */
+    void (*on_head)(const struct fetch *fetch, const struct gv_head *head);
+    void (*on_reply)(const struct fetch *fetch); /* `reply` has grown */
+    void *owner;                                 /* borrowed */
     /* the result */
     enum gv_err err;     /* GV_OK: there is a response */
     uint16_t status;     /* of the response */

@@ -231,6 +231,25 @@ static const struct command commands[] = {
      "A node applies all changes or none, and keeps its connections.\n"
      "Exit: 1 when a node refuses; it names the mistake, or the option that needs a restart.\n",
      false, reload_command},
+    {"demo", "[ask|request|traffic|kill|nodes]",
+     "run three nodes and four simulated engines on this machine, and try them",
+     "  demo [-- OPTION...]  run them until Ctrl-C; every node gets these options of grapevine\n"
+     "  demo ask  send a long prompt to a running demo; shows how much of it was cached\n"
+     "  demo request  print that request, for 'vinectl explain -'\n"
+     "  demo traffic [SECONDS]  play 12 agents, which send each turn to another node [30]\n"
+     "  demo kill  ask, and kill the engine in the middle of its answer\n"
+     "  demo nodes -- OPTION...  run only the nodes, in front of the workers that the options "
+     "name\n"
+     "The nodes listen on 127.0.0.1, from port 30000 on, with dashboards from 29000 on, or on "
+     "other "
+     "ports if those are taken. They ignore GRAPEVINE_ variables, use no keys, write no file, and "
+     "log "
+     "warnings to stderr. An engine or node that is killed starts again after 10 seconds. The "
+     "programs grapevine and grapevine-mockworker must be beside vinectl, or in the folder "
+     "$VINECTL_DEMO_BIN.\n"
+     "Exit: 0 after Ctrl-C, 1 when a program or a request fails, 124 when the nodes and their "
+     "workers are not ready within a minute.\n",
+     true, demo_command},
 };
 
 struct entry {
@@ -415,6 +434,7 @@ void help_all(FILE *out)
     fputs("vinectl - inspect and manage a Grapevine cluster through any of its nodes\n\n"
           "Usage: vinectl [flags] COMMAND [arguments]\n\n"
           "Examples:\n"
+          "  vinectl demo\n"
           "  vinectl status\n"
           "  vinectl --endpoint node-1:30000 workers --watch\n"
           "  vinectl workers --filter 'state!=ready'\n"

@@ -317,6 +317,11 @@ static bool take_switch(const char *arg, struct context *context)
     return true;
 }
 
+static bool is_demo(const char *command)
+{
+    return command != NULL && strcmp(command, "demo") == 0;
+}
+
 /* Run the command, or print help, once the command line is parsed. */
 static enum outcome carry_out(struct values *values, struct context *context, const char *command,
                               bool wants_help)
@@ -338,6 +343,10 @@ static enum outcome carry_out(struct values *values, struct context *context, co
                        strcmp(command, "doctor") == 0;
         bool moves_worker = strcmp(command, "workers") == 0 && context->arg_count > 0;
         values->timeout = moves_worker ? "600" : is_slow ? "60" : "5";
+    }
+    if (is_demo(command)) {
+        /* Variables that were set for a real cluster must not keep the demo from running. */
+        values->key_file = values->cert = values->key = NULL;
     }
     enum outcome outcome = apply(values, context);
     if (outcome == OUTCOME_OK) {
@@ -366,12 +375,17 @@ int main(int argc, char **argv)
         .interval = "2",
         .color = "auto",
         .nodes = "1"};
-    struct context context = {.headers = true, .args = argv};
+    struct context context = {.headers = true, .args = argv, .program = argv[0]};
     const char *command = NULL;
     bool wants_help = false;
     gv_log_set_level(GV_LOG_ERROR);
     for (int at = 1; at < argc; at++) {
         const char *arg = argv[at];
+        if (strcmp(arg, "--") == 0 && is_demo(command)) {
+            context.node_options = argv + at + 1;
+            context.node_option_count = (size_t)(argc - at - 1);
+            break;
+        }
         int taken = take_value(&values, argc, argv, &at);
         if (taken < 0) {
             return (int)usage("%s needs a value", arg);

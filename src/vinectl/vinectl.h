@@ -60,6 +60,10 @@ struct context {
     bool quiet;              /* no messages on stderr about nodes that do not answer */
     int arg_count;           /* arguments behind the name of the command */
     char **args;             /* borrowed */
+    const char *program;     /* borrowed: vinectl, as the user has called it */
+
+    char **node_options; /* borrowed: what follows "--" behind demo */
+    size_t node_option_count;
 
     struct selection selection;
 };
@@ -85,6 +89,7 @@ enum outcome settings_command(const struct context *context);
 enum outcome config_command(const struct context *context);
 enum outcome tenants_command(const struct context *context);
 enum outcome cache_command(const struct context *context);
+enum outcome demo_command(const struct context *context);
 enum outcome reload_command(const struct context *context);
 
 /** Print `json` to stdout and free it: indented, unless the next one was called for --watch. */

@@ -1,0 +1,48 @@
+/*
+ * cluster.h - the nodes and simulated engines of vinectl demo: starts them, and keeps them running.
+ *
+ * Everything listens on 127.0.0.1, where the mesh needs no key. So the demo writes no file, and
+ * runs on a read-only file system too.
+ */
+#ifndef GV_VINECTL_DEMO_CLUSTER_H
+#define GV_VINECTL_DEMO_CLUSTER_H
+
+#include "vinectl/demo/children.h"
+#include "vinectl/vinectl.h"
+
+#define DEMO_NODES      3
+#define DEMO_ENGINES    4
+#define DEMO_HOST       "127.0.0.1"
+#define DEMO_URL        "http://" DEMO_HOST ":" /* a port follows */
+#define DEMO_MODEL      "mock-model"
+#define DEMO_PORT_BYTES sizeof "65535"
+
+extern const char *const demo_node_names[DEMO_NODES];
+
+/* A port is "" until its program has started for the first time. */
+struct demo_node {
+    char port[DEMO_PORT_BYTES];
+    char admin_port[DEMO_PORT_BYTES];
+    char mesh_port[DEMO_PORT_BYTES];
+};
+
+struct cluster {
+    char *const *options; /* borrowed: the user's, which every node gets behind its own */
+    size_t option_count;
+    size_t engine_count; /* DEMO_ENGINES, or 0 if the options name the workers */
+    /* cluster_start() sets the rest. */
+    char node_program[PATH_MAX];
+    char engine_program[PATH_MAX];
+    struct demo_node nodes[DEMO_NODES];
+    char engine_ports[DEMO_ENGINES][DEMO_PORT_BYTES];
+};
+
+/** Start everything, and wait until each node knows the others and can use all workers. A failure
+ * is explained on stderr. Call children_stop() afterwards in either case. */
+enum outcome cluster_start(struct cluster *cluster);
+
+/** Start again what the user kills or stops. It returns only when a program has failed, and says
+ * which. */
+void cluster_supervise(struct cluster *cluster);
+
+#endif
