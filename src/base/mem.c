@@ -20,6 +20,7 @@
 static _Atomic size_t used_bytes[GV_MEM_KIND_COUNT];
 
 static _Thread_local uint64_t calls_until_failure;
+static size_t simulated_page_bytes;
 
 static bool must_fail(void)
 {
@@ -90,6 +91,29 @@ void gv_mem_trim(void)
     (void)malloc_trim(0);
 }
 
+size_t gv_mem_page_bytes(void)
+{
+    size_t bytes = (size_t)sysconf(_SC_PAGESIZE);
+    return bytes > simulated_page_bytes ? bytes : simulated_page_bytes;
+}
+
+size_t gv_mem_round_to_pages(size_t bytes)
+{
+    size_t page = gv_mem_page_bytes();
+    return (bytes + page - 1) / page * page;
+}
+
+void gv_mem_simulate_page_bytes(size_t bytes)
+{
+    simulated_page_bytes = bytes;
+}
+
+/* The kernel silently rounds a length up, which would destroy the data in the rest of the page. */
+static bool is_whole_pages(const void *memory, size_t bytes)
+{
+    return ((uintptr_t)memory | bytes) % gv_mem_page_bytes() == 0;
+}
+
 static uint8_t *pages(size_t bytes)
 {
     void *got = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
@@ -99,6 +123,7 @@ static uint8_t *pages(size_t bytes)
 void *gv_mem_new_pages(enum gv_mem_kind kind, size_t alignment, size_t bytes)
 {
     GV_ASSERT((unsigned)kind < GV_MEM_KIND_COUNT && bytes > 0 && bytes % alignment == 0);
+    GV_ASSERT(alignment >= gv_mem_page_bytes());
     size_t reserved;
     if (must_fail() || bytes > PTRDIFF_MAX - alignment || !grant(kind, bytes, bytes, &reserved)) {
         return NULL;
@@ -138,6 +163,7 @@ void gv_mem_warm_pages(void *memory, size_t bytes)
 void gv_mem_free_pages(enum gv_mem_kind kind, void *memory, size_t bytes)
 {
     if (memory != NULL) {
+        GV_ASSERT(is_whole_pages(memory, bytes));
         GV_ASSERT(munmap(memory, bytes) == 0);
         subtract_used(kind, bytes);
     }
@@ -145,6 +171,7 @@ void gv_mem_free_pages(enum gv_mem_kind kind, void *memory, size_t bytes)
 
 void gv_mem_discard_pages(enum gv_mem_kind kind, void *memory, size_t bytes)
 {
+    GV_ASSERT(is_whole_pages(memory, bytes));
     GV_ASSERT(madvise(memory, bytes, MADV_DONTNEED) == 0);
     subtract_used(kind, bytes);
 }
@@ -156,7 +183,7 @@ void gv_mem_reuse_pages(enum gv_mem_kind kind, size_t bytes)
 
 void gv_mem_release_zeros(void *memory, size_t bytes)
 {
-    size_t page = (size_t)sysconf(_SC_PAGESIZE);
+    size_t page = gv_mem_page_bytes();
     size_t before = (page - (uintptr_t)memory % page) % page;
     if (bytes >= before + page) {
         /* If it fails, as for locked memory, the zeros stay where they are. */

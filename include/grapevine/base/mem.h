@@ -26,6 +26,15 @@ enum gv_mem_kind {
 /** Allocate `bytes` zeroed bytes. NULL when out of memory, or made to fail by a test. */
 GV_MUST_USE void *gv_mem_new(enum gv_mem_kind kind, size_t bytes);
 
+/** The size of a page: 4 KiB on x86-64; 4, 16 or 64 KiB on arm64, as the kernel was built. */
+size_t gv_mem_page_bytes(void);
+
+/** Round `bytes` up to whole pages. */
+size_t gv_mem_round_to_pages(size_t bytes);
+
+/** For tests, while no pages are mapped: act as if a page had at least `bytes`, a power of two. */
+void gv_mem_simulate_page_bytes(size_t bytes);
+
 /**
  * Map `bytes` zeroed bytes directly from the kernel, or NULL as gv_mem_new(). The address is a
  * multiple of `alignment`, which is a power of two, at least a page, and divides `bytes`. For large
@@ -43,7 +52,7 @@ void gv_mem_free_pages(enum gv_mem_kind kind, void *memory, size_t bytes);
 void gv_mem_warm_pages(void *memory, size_t bytes);
 
 /**
- * Give back the memory of some pages of gv_mem_new_pages(), but keep their addresses. They are not
+ * Give back the memory of whole pages of gv_mem_new_pages(), but keep their addresses. They are not
  * in use until gv_mem_reuse_pages() counts them again, and then are zeroed. All pages must be
  * counted when they are unmapped.
  */

@@ -12,18 +12,18 @@
 #define OWN_BIT      UINT64_C(1024)
 #define MOMENT_SHIFT 11u
 
-#define PAGE_BYTES  4096u
 #define FETCH_AHEAD 12u /* lines that gv_load_survey() prefetches */
 
 /* Whole pages, so that lines are aligned. */
 static size_t table_bytes(void)
 {
-    return (sizeof(struct gv_load_table) + PAGE_BYTES - 1) / PAGE_BYTES * PAGE_BYTES;
+    return gv_mem_round_to_pages(sizeof(struct gv_load_table));
 }
 
 enum gv_err gv_load_new(struct gv_load_table **table)
 {
-    struct gv_load_table *made = gv_mem_new_pages(GV_MEM_REGISTRY, PAGE_BYTES, table_bytes());
+    struct gv_load_table *made =
+        gv_mem_new_pages(GV_MEM_REGISTRY, gv_mem_page_bytes(), table_bytes());
     if (made == NULL) {
         return GV_ENOMEM;
     }

@@ -4,6 +4,10 @@
  * A few free chunks stay warm: they keep their memory. The others are cold: their slab has only the
  * addresses, and the memory is given back to the system and to the budget. Otherwise one chunk in
  * use would keep the memory of a whole slab, and after a change of the sizes most of the budget.
+ *
+ * The system takes and gives only whole pages, which on arm64 may be larger than a chunk. So chunks
+ * become warm and cold in groups: a group is the chunks of one page, or one chunk if pages are
+ * smaller. Larger chunks would waste memory, because every trie has one for each size that it uses.
  */
 #include "routing/trie/slabs.h"
 
@@ -13,7 +17,6 @@
 
 /* A chunk is aligned to its size, so the chunk of an array follows from the array's address. */
 #define CHUNK_BYTES 8192u
-#define PAGE_BYTES  4096u
 /* Larger allocations are mapped directly, so they leave no holes in the heap. */
 #define LARGE_BYTES 65536u
 /* Up to this size all pages are faulted in at once, which takes 0.1 ms. */
@@ -28,6 +31,7 @@ struct slab {
     struct gv_list all;
     struct gv_list with_cold;
     uint32_t cold; /* a bit for each cold chunk */
+    uint32_t warm; /* a bit for each chunk in warm_chunks */
     uint32_t chunk_count;
     uint32_t out_count; /* chunks that belong to a size class */
 };
@@ -61,20 +65,14 @@ void gv_mem_budget_give(struct gv_mem_budget *budget, size_t bytes)
     GV_ASSERT(before >= bytes);
 }
 
-/* Large allocations are rounded up to whole pages. */
-static size_t pages_of(size_t bytes)
-{
-    return (bytes + PAGE_BYTES - 1) / PAGE_BYTES * PAGE_BYTES;
-}
-
 void *gv_mem_budget_new(struct gv_mem_budget *budget, size_t bytes)
 {
     bool is_large = bytes >= LARGE_BYTES;
-    bytes = is_large ? pages_of(bytes) : bytes;
+    bytes = is_large ? gv_mem_round_to_pages(bytes) : bytes;
     if (!gv_mem_budget_take(budget, bytes)) {
         return NULL;
     }
-    void *memory = is_large ? gv_mem_new_pages(GV_MEM_TRIE, PAGE_BYTES, bytes)
+    void *memory = is_large ? gv_mem_new_pages(GV_MEM_TRIE, gv_mem_page_bytes(), bytes)
                             : gv_mem_new(GV_MEM_TRIE, bytes);
     if (memory == NULL) {
         gv_mem_budget_give(budget, bytes);
@@ -90,7 +88,7 @@ void gv_mem_budget_free(struct gv_mem_budget *budget, void *memory, size_t bytes
         return;
     }
     if (bytes >= LARGE_BYTES) {
-        bytes = pages_of(bytes);
+        bytes = gv_mem_round_to_pages(bytes);
         gv_mem_free_pages(GV_MEM_TRIE, memory, bytes);
     } else {
         gv_mem_free(GV_MEM_TRIE, memory);
@@ -102,7 +100,7 @@ size_t gv_mem_budget_free_end(struct gv_mem_budget *budget, void *memory, size_t
                               size_t piece)
 {
     GV_ASSERT(piece >= LARGE_BYTES && piece % LARGE_BYTES == 0 && bytes >= 2 * piece);
-    size_t left = pages_of(bytes) - piece;
+    size_t left = gv_mem_round_to_pages(bytes) - piece;
     gv_mem_free_pages(GV_MEM_TRIE, (uint8_t *)memory + left, piece);
     gv_mem_budget_give(budget, piece);
     return left;
@@ -157,6 +155,22 @@ void gv_slabs_init(struct gv_slabs *slabs, struct gv_mem_budget *budget)
     gv_list_init(&slabs->warm_chunks);
 }
 
+static uint32_t group_chunks(void)
+{
+    return (uint32_t)(gv_mem_round_to_pages(CHUNK_BYTES) / CHUNK_BYTES);
+}
+
+static size_t group_bytes(void)
+{
+    return (size_t)group_chunks() * CHUNK_BYTES;
+}
+
+/* The bits in slab.cold and slab.warm of the group that begins with chunk `first`. */
+static uint32_t group_bits(uint32_t first)
+{
+    return (uint32_t)((UINT64_C(1) << group_chunks()) - 1) << first;
+}
+
 static size_t slab_bytes(uint32_t chunk_count)
 {
     return sizeof(struct slab) + (size_t)chunk_count * CHUNK_BYTES;
@@ -193,11 +207,14 @@ void gv_slabs_deinit(struct gv_slabs *slabs)
 /* Allocate a slab without its chunk list. NULL: the budget or the heap refused. */
 static struct slab *slab_of(struct gv_slabs *slabs, uint32_t chunk_count)
 {
+    chunk_count = (chunk_count + group_chunks() - 1) / group_chunks() * group_chunks();
+    GV_ASSERT(chunk_count <= SLAB_CHUNKS_MAX);
     if (!gv_mem_budget_take(slabs->budget, slab_bytes(chunk_count))) {
         return NULL;
     }
     struct slab *slab = gv_mem_new(GV_MEM_TRIE, sizeof *slab);
-    uint8_t *memory = gv_mem_new_pages(GV_MEM_TRIE, CHUNK_BYTES, (size_t)chunk_count * CHUNK_BYTES);
+    uint8_t *memory =
+        gv_mem_new_pages(GV_MEM_TRIE, group_bytes(), (size_t)chunk_count * CHUNK_BYTES);
     if (slab == NULL || memory == NULL) {
         gv_mem_free(GV_MEM_TRIE, slab);
         gv_mem_free_pages(GV_MEM_TRIE, memory, (size_t)chunk_count * CHUNK_BYTES);
@@ -216,24 +233,42 @@ static struct chunk *chunk_at(const struct slab *slab, uint32_t number)
     return (struct chunk *)(void *)(slab->memory + (size_t)number * CHUNK_BYTES);
 }
 
+static uint32_t number_of(const struct chunk *chunk)
+{
+    return (uint32_t)(((const uint8_t *)chunk - chunk->slab->memory) / CHUNK_BYTES);
+}
+
 static void add_warm(struct gv_slabs *slabs, struct chunk *chunk)
 {
     gv_list_init(&chunk->list);
     gv_list_add(&slabs->warm_chunks, &chunk->list);
     slabs->warm_count += 1;
+    chunk->slab->warm |= UINT32_C(1) << number_of(chunk);
 }
 
 static void remove_warm(struct gv_slabs *slabs, struct chunk *chunk)
 {
     gv_list_remove(&chunk->list);
     slabs->warm_count -= 1;
+    chunk->slab->warm &= ~(UINT32_C(1) << number_of(chunk));
+}
+
+/* Add `count` chunks from `first` on, which have just got their memory, to the warm ones. */
+static void add_chunks(struct gv_slabs *slabs, struct slab *slab, uint32_t first, uint32_t count)
+{
+    slabs->chunk_count += count;
+    for (uint32_t i = first; i < first + count; i++) {
+        struct chunk *chunk = chunk_at(slab, i);
+        chunk->slab = slab;
+        add_warm(slabs, chunk);
+    }
 }
 
 /* Add a slab with warm chunks. false: the budget or the heap refused. */
 static bool slab_new(struct gv_slabs *slabs)
 {
     uint32_t count = slabs->chunk_count / SLAB_SHARE;
-    /* A trie of a few prompts, as there may be a thousand of, starts with one chunk. */
+    /* A trie of a few prompts, as there may be a thousand of, starts with one group. */
     uint32_t least = slabs->chunk_count < SLAB_CHUNKS_MIN ? 1 : SLAB_CHUNKS_MIN;
     count = count > least ? count : least;
     count = count < SLAB_CHUNKS_MAX ? count : SLAB_CHUNKS_MAX;
@@ -246,50 +281,51 @@ static bool slab_new(struct gv_slabs *slabs)
         return false;
     }
     slabs->bytes += slab_bytes(slab->chunk_count);
-    slabs->chunk_count += slab->chunk_count;
-    for (uint32_t i = 0; i < slab->chunk_count; i++) {
-        struct chunk *chunk = chunk_at(slab, i);
-        chunk->slab = slab;
-        add_warm(slabs, chunk);
-    }
+    add_chunks(slabs, slab, 0, slab->chunk_count);
     gv_list_init(&slab->with_cold);
     gv_list_add(&slabs->slabs, &slab->all);
     return true;
 }
 
-/* Give the memory of a free chunk back. */
-static void cool(struct gv_slabs *slabs, struct chunk *chunk)
+/* Give back the memory of the group of `chunk`, unless a part of it is in use. */
+static void cool(struct gv_slabs *slabs, const struct chunk *chunk)
 {
     struct slab *slab = chunk->slab;
-    uint32_t number = (uint32_t)(((uint8_t *)chunk - slab->memory) / CHUNK_BYTES);
+    uint32_t count = group_chunks();
+    uint32_t first = number_of(chunk) / count * count;
+    uint32_t bits = group_bits(first);
+    if ((slab->warm & bits) != bits) {
+        return;
+    }
+    for (uint32_t i = first; i < first + count; i++) {
+        remove_warm(slabs, chunk_at(slab, i));
+    }
     if (slab->cold == 0) {
         gv_list_init(&slab->with_cold);
         gv_list_add(&slabs->cold_slabs, &slab->with_cold);
     }
-    slab->cold |= UINT32_C(1) << number;
-    slabs->bytes -= CHUNK_BYTES;
-    slabs->chunk_count -= 1;
-    gv_mem_discard_pages(GV_MEM_TRIE, chunk, CHUNK_BYTES);
-    gv_mem_budget_give(slabs->budget, CHUNK_BYTES);
+    slab->cold |= bits;
+    slabs->bytes -= group_bytes();
+    slabs->chunk_count -= count;
+    gv_mem_discard_pages(GV_MEM_TRIE, chunk_at(slab, first), group_bytes());
+    gv_mem_budget_give(slabs->budget, group_bytes());
 }
 
-/* Take a cold chunk of a slab. NULL: the budget refused. */
-static struct chunk *reheat(struct gv_slabs *slabs, struct slab *slab)
+/* Make a cold group of a slab warm. false: the budget refused. */
+static bool reheat(struct gv_slabs *slabs, struct slab *slab)
 {
-    if (!gv_mem_budget_take(slabs->budget, CHUNK_BYTES)) {
-        return NULL;
+    if (!gv_mem_budget_take(slabs->budget, group_bytes())) {
+        return false;
     }
-    uint32_t number = (uint32_t)__builtin_ctz(slab->cold);
-    struct chunk *chunk = chunk_at(slab, number);
-    gv_mem_reuse_pages(GV_MEM_TRIE, CHUNK_BYTES);
-    slab->cold &= slab->cold - 1;
+    uint32_t first = (uint32_t)__builtin_ctz(slab->cold);
+    gv_mem_reuse_pages(GV_MEM_TRIE, group_bytes());
+    slab->cold &= ~group_bits(first);
     if (slab->cold == 0) {
         gv_list_remove(&slab->with_cold);
     }
-    slabs->bytes += CHUNK_BYTES;
-    slabs->chunk_count += 1;
-    chunk->slab = slab;
-    return chunk;
+    slabs->bytes += group_bytes();
+    add_chunks(slabs, slab, first, group_chunks());
+    return true;
 }
 
 /* Find a free chunk: warm, cold, or in a new slab. NULL: the budget or the heap refused. */
@@ -297,10 +333,9 @@ static struct chunk *free_chunk(struct gv_slabs *slabs)
 {
     struct gv_list *cold = gv_list_first(&slabs->cold_slabs);
     if (gv_list_first(&slabs->warm_chunks) == NULL) {
-        if (cold != NULL) {
-            return reheat(slabs, GV_CONTAINER(cold, struct slab, with_cold));
-        }
-        if (!slab_new(slabs)) {
+        bool has_warm = cold != NULL ? reheat(slabs, GV_CONTAINER(cold, struct slab, with_cold))
+                                     : slab_new(slabs);
+        if (!has_warm) {
             return NULL;
         }
     }
@@ -342,7 +377,6 @@ static void chunk_free(struct gv_slabs *slabs, struct chunk *chunk)
         }
         slab_free(slabs, slab);
     } else if (slabs->warm_count > (share > SLAB_CHUNKS_MIN ? share : SLAB_CHUNKS_MIN)) {
-        remove_warm(slabs, chunk);
         cool(slabs, chunk);
     }
 }

@@ -48,48 +48,50 @@ static void allocations_of_zero_bytes_succeed(void)
 
 static void pages_are_aligned_zeroed_and_counted(void)
 {
+    const size_t unit = 2 * gv_mem_page_bytes();
     size_t before = gv_mem_used(GV_MEM_TRIE);
-    uint8_t *memory = gv_mem_new_pages(GV_MEM_TRIE, 8192, 3 * 8192);
+    uint8_t *memory = gv_mem_new_pages(GV_MEM_TRIE, unit, 3 * unit);
     CU_ASSERT_PTR_NOT_NULL_FATAL(memory);
-    CU_ASSERT_EQUAL((uintptr_t)memory % 8192, 0);
-    CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_TRIE), before + 3 * 8192);
-    CU_ASSERT_TRUE(memory[0] == 0 && memory[3 * 8192 - 1] == 0);
-    memory[3 * 8192 - 1] = 1;
-    gv_mem_warm_pages(memory, 3 * 8192); /* has no visible effect */
-    CU_ASSERT_TRUE(memory[0] == 0 && memory[3 * 8192 - 1] == 1);
-    CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_TRIE), before + 3 * 8192);
-    gv_mem_free_pages(GV_MEM_TRIE, memory, 3 * 8192);
+    CU_ASSERT_EQUAL((uintptr_t)memory % unit, 0);
+    CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_TRIE), before + 3 * unit);
+    CU_ASSERT_TRUE(memory[0] == 0 && memory[3 * unit - 1] == 0);
+    memory[3 * unit - 1] = 1;
+    gv_mem_warm_pages(memory, 3 * unit); /* has no visible effect */
+    CU_ASSERT_TRUE(memory[0] == 0 && memory[3 * unit - 1] == 1);
+    CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_TRIE), before + 3 * unit);
+    gv_mem_free_pages(GV_MEM_TRIE, memory, 3 * unit);
     /* After a single page the next mapping is not aligned by chance. */
     uint8_t *few[4];
     for (int i = 0; i < 4; i++) {
-        size_t alignment = i % 2 == 0 ? 4096 : 65536;
+        size_t alignment = i % 2 == 0 ? unit / 2 : 8 * unit;
         few[i] = gv_mem_new_pages(GV_MEM_TRIE, alignment, alignment);
         CU_ASSERT_EQUAL((uintptr_t)few[i] % alignment, 0);
     }
     for (int i = 0; i < 4; i++) {
-        gv_mem_free_pages(GV_MEM_TRIE, few[i], i % 2 == 0 ? 4096 : 65536);
+        gv_mem_free_pages(GV_MEM_TRIE, few[i], i % 2 == 0 ? unit / 2 : 8 * unit);
     }
     CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_TRIE), before);
 
     gv_mem_fail_nth(1);
-    CU_ASSERT_PTR_NULL(gv_mem_new_pages(GV_MEM_TRIE, 8192, 8192));
+    CU_ASSERT_PTR_NULL(gv_mem_new_pages(GV_MEM_TRIE, unit, unit));
     gv_mem_fail_nth(0);
     CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_TRIE), before);
 }
 
 static void discarded_pages_are_not_counted_until_they_are_used_again(void)
 {
+    const size_t unit = 2 * gv_mem_page_bytes();
     size_t before = gv_mem_used(GV_MEM_TRIE);
-    uint8_t *memory = gv_mem_new_pages(GV_MEM_TRIE, 8192, 2 * 8192);
+    uint8_t *memory = gv_mem_new_pages(GV_MEM_TRIE, unit, 2 * unit);
     CU_ASSERT_PTR_NOT_NULL_FATAL(memory);
-    memory[8191] = 1;
-    memory[8192] = 2;
-    gv_mem_discard_pages(GV_MEM_TRIE, memory + 8192, 8192);
-    CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_TRIE), before + 8192);
-    CU_ASSERT_EQUAL(memory[8191], 1);
-    gv_mem_reuse_pages(GV_MEM_TRIE, 8192);
-    CU_ASSERT_EQUAL(memory[8192], 0);
-    gv_mem_free_pages(GV_MEM_TRIE, memory, 2 * 8192);
+    memory[unit - 1] = 1;
+    memory[unit] = 2;
+    gv_mem_discard_pages(GV_MEM_TRIE, memory + unit, unit);
+    CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_TRIE), before + unit);
+    CU_ASSERT_EQUAL(memory[unit - 1], 1);
+    gv_mem_reuse_pages(GV_MEM_TRIE, unit);
+    CU_ASSERT_EQUAL(memory[unit], 0);
+    gv_mem_free_pages(GV_MEM_TRIE, memory, 2 * unit);
     CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_TRIE), before);
 }
 
