@@ -57,8 +57,10 @@ void gv_window_read_counters(const struct gv_swapper *swapper, uint32_t worker,
                              const uint64_t traffic[GV_TRAFFIC_COUNT], uint64_t wall_ms)
 {
     struct gv_swap_state *state = gv_load_swap_state(swapper->load, worker);
+    /* The queries are read first, so the hits are at least as new; see gv_load_hear(). */
+    uint64_t queried_tokens = atomic_load_explicit(&state->queried_tokens, memory_order_acquire);
     struct gv_swap_poll poll = {
-        .queried_tokens = atomic_load_explicit(&state->queried_tokens, memory_order_relaxed),
+        .queried_tokens = queried_tokens,
         .cached_tokens = atomic_load_explicit(&state->cached_tokens, memory_order_relaxed),
         .wall_ms = wall_ms};
     const struct gv_swap_poll *last = &state->poll;

@@ -244,18 +244,20 @@ uint64_t gv_cache_size_blocks(struct gv_cache_size sum, uint64_t prior)
 
 void gv_engine_cache_set_events(struct gv_engine_cache *cache, const struct gv_cache_events *events)
 {
-    STORE(cache->state, events->state);
     STORE(cache->is_backlogged, events->is_backlogged);
     STORE(cache->watermark, events->watermark);
     for (int i = 0; i < GV_TIER_COUNT; i++) {
         STORE(cache->tokens[i], events->tokens[i]);
     }
     STORE(cache->heard_at_ms, events->heard_at_ms);
+    /* The state is released last, because it tells readers whether to trust the numbers. */
+    atomic_store_explicit(&cache->state, events->state, memory_order_release);
 }
 
 struct gv_cache_events gv_engine_cache_events(const struct gv_engine_cache *cache)
 {
-    struct gv_cache_events events = {.state = (enum gv_events_state)LOAD(cache->state),
+    uint32_t state = atomic_load_explicit(&cache->state, memory_order_acquire);
+    struct gv_cache_events events = {.state = (enum gv_events_state)state,
                                      .is_backlogged = LOAD(cache->is_backlogged) != 0,
                                      .heard_at_ms = LOAD(cache->heard_at_ms),
                                      .watermark = LOAD(cache->watermark)};

@@ -39,7 +39,10 @@ void gv_load_free(struct gv_load_table *table)
 void gv_load_reset(struct gv_load_table *table, uint32_t worker)
 {
     struct line *line = line_at(table, worker);
-    GV_ASSERT(atomic_load_explicit(&line->own_count, memory_order_relaxed) == 0);
+    /* This acquires what gv_load_give() has released. Otherwise the last request's subtractions
+     * could land after the zeros, and leave the next worker a load that has wrapped around. */
+    uint32_t own_count = atomic_load_explicit(&line->own_count, memory_order_acquire);
+    GV_ASSERT(own_count == 0);
     memset((void *)line, 0, sizeof *line); /* nobody uses it now */
     memset((void *)cell_at(table, worker), 0, sizeof(struct cell));
     memset((void *)extra_at(table, worker), 0, sizeof(struct line_extra));
@@ -76,7 +79,7 @@ void gv_load_give(struct gv_load_table *table, uint32_t worker, uint64_t bytes)
 {
     struct line *line = line_at(table, worker);
     drop_bytes(line, bytes);
-    uint32_t before = atomic_fetch_sub_explicit(&line->own_count, 1, memory_order_relaxed);
+    uint32_t before = atomic_fetch_sub_explicit(&line->own_count, 1, memory_order_release);
     GV_ASSERT(before >= 1); /* a request ends only once */
     atomic_fetch_sub_explicit(&table->own_total, 1, memory_order_relaxed);
 }
@@ -153,7 +156,8 @@ void gv_load_hear(struct gv_load_table *table, uint32_t worker, const struct gv_
     atomic_store_explicit(&line->heard_foreign, report->foreign, memory_order_relaxed);
     update_slots(line, cell, report);
     atomic_store_explicit(&cell->swap.cached_tokens, report->cached_tokens, memory_order_relaxed);
-    atomic_store_explicit(&cell->swap.queried_tokens, report->queried_tokens, memory_order_relaxed);
+    /* New queries beside the hits of the last report would look like misses. */
+    atomic_store_explicit(&cell->swap.queried_tokens, report->queried_tokens, memory_order_release);
     atomic_store_explicit(&cell->swap.reviewed_at, 0, memory_order_relaxed);
 }
 
@@ -202,12 +206,13 @@ void gv_load_believe(struct gv_load_table *table, uint32_t worker, struct gv_loa
     struct line *line = line_at(table, worker);
     struct cell *cell = cell_at(table, worker);
     const struct gv_service_time *service = &estimate.service;
-    atomic_store_explicit(&line->prefill_speed, service->prefill_bytes_per_ms,
-                          memory_order_relaxed);
     atomic_store_explicit(&line->token_ms, service->token_ms, memory_order_relaxed);
     atomic_store_explicit(&line->crowd_ms, service->crowd_ms, memory_order_relaxed);
     atomic_store_explicit(&table->extras[worker].answer_tokens, service->answer_tokens,
                           memory_order_relaxed);
+    /* A prefill speed above 0 tells readers that the three values above are set. */
+    atomic_store_explicit(&line->prefill_speed, service->prefill_bytes_per_ms,
+                          memory_order_release);
     atomic_store_explicit(&table->extras[worker].memory_bytes, estimate.memory_bytes,
                           memory_order_relaxed);
     atomic_store_explicit(&cell->slowness, estimate.slowness, memory_order_relaxed);
@@ -234,8 +239,9 @@ static struct gv_service_time usual_service(void)
 static struct gv_service_time service_of(const struct gv_load_table *table, uint32_t worker)
 {
     const struct line *line = &table->lines[worker];
+    double prefill_speed = atomic_load_explicit(&line->prefill_speed, memory_order_acquire);
     return (struct gv_service_time){
-        .prefill_bytes_per_ms = atomic_load_explicit(&line->prefill_speed, memory_order_relaxed),
+        .prefill_bytes_per_ms = prefill_speed,
         .token_ms = atomic_load_explicit(&line->token_ms, memory_order_relaxed),
         .crowd_ms = atomic_load_explicit(&line->crowd_ms, memory_order_relaxed),
         .answer_tokens =

@@ -184,10 +184,15 @@ static bool is_fresh(uint64_t said_at_ms, uint64_t now_ms)
 void gv_activity_await(struct gv_activity *activity, uint32_t engine, uint64_t now_ms)
 {
     struct cell *cell = cell_at(activity, engine);
-    if (!is_fresh(load_ms(&cell->awaited_at_ms), now_ms)) {
+    uint64_t at_ms = atomic_load_explicit(&cell->awaited_at_ms, memory_order_acquire);
+    if (!is_fresh(at_ms, now_ms)) {
         atomic_store_explicit(&cell->awaited_since_ms, now_ms, memory_order_relaxed);
     }
-    store_if_later(&cell->awaited_at_ms, now_ms);
+    /* This releases the start of the wait. With that of an earlier wait, a reader would conclude
+     * that the engine has been silent for the whole pause. */
+    if (at_ms < now_ms) {
+        atomic_store_explicit(&cell->awaited_at_ms, now_ms, memory_order_release);
+    }
 }
 
 bool gv_activity_is_awaited(const struct gv_activity *activity, uint32_t engine, uint64_t now_ms,
@@ -195,8 +200,9 @@ bool gv_activity_is_awaited(const struct gv_activity *activity, uint32_t engine,
 {
     GV_ASSERT(engine < GV_WORKERS_MAX);
     const struct cell *cell = &activity->cells[engine];
+    uint64_t at_ms = atomic_load_explicit(&cell->awaited_at_ms, memory_order_acquire);
     *since_ms = load_ms(&cell->awaited_since_ms);
-    return is_fresh(load_ms(&cell->awaited_at_ms), now_ms);
+    return is_fresh(at_ms, now_ms);
 }
 
 void gv_activity_silence(struct gv_activity *activity, uint32_t engine, uint64_t now_ms)

@@ -74,7 +74,7 @@ static bool get(const struct gv_sightings *sightings, uint64_t hash, struct entr
     const struct slot *set = set_of(sightings, hash);
     for (uint32_t i = 0; i < WAYS; i++) {
         uint64_t head = atomic_load_explicit(&set[i].head, memory_order_relaxed);
-        uint64_t data = atomic_load_explicit(&set[i].data, memory_order_relaxed);
+        uint64_t data = atomic_load_explicit(&set[i].data, memory_order_acquire);
         if (head >> 32 == check_of(hash, data) && data != 0) {
             *entry = (struct entry){.stamp = (uint32_t)(data >> 32),
                                     .value = (uint32_t)data,
@@ -107,7 +107,8 @@ static void put(struct gv_sightings *sightings, uint64_t hash, struct entry entr
     uint64_t head =
         (uint64_t)check_of(hash, data) << 32 | (uint64_t)entry.worker << 16 | entry.key_hash;
     atomic_store_explicit(&victim->head, head, memory_order_relaxed);
-    atomic_store_explicit(&victim->data, data, memory_order_relaxed);
+    /* A reader subtracts the value from `added_blocks`, so it must not see an older count there. */
+    atomic_store_explicit(&victim->data, data, memory_order_release);
 }
 
 void gv_sightings_note_marks(struct gv_sightings *sightings, const struct gv_operation *operation)

@@ -598,7 +598,7 @@ void gv_tries_set_capacity(struct gv_tries *tries, uint32_t worker, uint64_t blo
     GV_ASSERT(worker < GV_WORKERS_MAX);
     if (atomic_exchange_explicit(&tries->capacity[worker], blocks, memory_order_relaxed) !=
         blocks) {
-        gv_tries_count(&tries->capacity_changes, 1);
+        gv_tries_note_capacity_change(tries);
     }
 }
 

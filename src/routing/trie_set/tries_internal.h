@@ -97,6 +97,13 @@ static inline void gv_tries_count(_Atomic uint64_t *counter, uint64_t n)
     atomic_fetch_add_explicit(counter, n, memory_order_relaxed);
 }
 
+/* Call this after the change. The sweep acquires the count: if it saw the new count with the old
+ * capacity, it would not check an idle trie again. */
+static inline void gv_tries_note_capacity_change(struct gv_tries *tries)
+{
+    atomic_fetch_add_explicit(&tries->capacity_changes, 1, memory_order_release);
+}
+
 static inline struct gv_trie *gv_keyed_trie_get(const struct gv_keyed_trie *keyed)
 {
     return atomic_load_explicit(&keyed->trie, memory_order_acquire);

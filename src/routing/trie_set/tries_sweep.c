@@ -110,7 +110,7 @@ void gv_tries_widen_ghosts(struct gv_tries *tries, uint32_t worker, bool is_wide
     uint64_t bit = UINT64_C(1) << worker % 64;
     if (((atomic_load_explicit(word, memory_order_relaxed) & bit) != 0) != is_wide) {
         atomic_fetch_xor_explicit(word, bit, memory_order_relaxed);
-        gv_tries_count(&tries->capacity_changes, 1);
+        gv_tries_note_capacity_change(tries);
     }
 }
 
@@ -183,7 +183,7 @@ static void enforce_capacity(struct gv_tries *tries, struct gv_keyed_trie *keyed
     struct gv_sweep_state *state = &keyed->sweep;
     bool is_retired = atomic_load_explicit(&keyed->is_retired, memory_order_relaxed);
     uint64_t version = gv_trie_version(gv_keyed_trie_get(keyed));
-    uint64_t capacities = atomic_load_explicit(&tries->capacity_changes, memory_order_relaxed);
+    uint64_t capacities = atomic_load_explicit(&tries->capacity_changes, memory_order_acquire);
     if (!is_retired && state->checked_version == version && version != 0 &&
         state->checked_capacities == capacities) {
         return;

@@ -94,7 +94,7 @@ void gv_registry_release(struct gv_registry *registry, const struct gv_registry_
 
 uint64_t gv_registry_version(const struct gv_registry *registry)
 {
-    return atomic_load_explicit(&registry->version, memory_order_acquire);
+    return atomic_load(&registry->version);
 }
 
 static int compare_url(const void *item, const void *key)
@@ -222,7 +222,9 @@ static void count_ready(struct gv_registry_snapshot *next, const struct gv_worke
 static void publish(struct gv_registry *registry, struct gv_registry_snapshot *next)
 {
     uint64_t version = gv_snapshots_publish(&registry->snapshots, next);
-    atomic_store_explicit(&registry->version, version, memory_order_release);
+    /* A loop enables its watch and then reads the version, while this thread does the reverse. Only
+     * sequential consistency ensures that one of them sees what the other has stored. */
+    atomic_store(&registry->version, version);
     GV_LIST_EACH(&registry->watches, at, following)
     {
         struct gv_registry_watch *watch = GV_CONTAINER(at, struct gv_registry_watch, link);
