@@ -40,6 +40,23 @@ uint64_t gv_fingerprint_extend(const struct gv_fingerprint_secret *secret, const
     return gv_chain_next(secret, parent == 0 ? gv_chain_root(secret, key) : parent, piece);
 }
 
+uint64_t gv_fingerprint_root(const struct gv_fingerprint_secret *secret, const char *key)
+{
+    return gv_chain_root(secret, key);
+}
+
+uint64_t gv_fingerprint_prefix(const struct gv_fingerprint_secret *secret, uint64_t root,
+                               const uint64_t *chain, struct gv_slice prefix, uint32_t block_bytes)
+{
+    size_t whole = prefix.len / block_bytes;
+    size_t rest = prefix.len % block_bytes;
+    uint64_t parent = whole > 0 ? chain[whole - 1] : root;
+    if (whole > 0 && rest == 0) {
+        return parent;
+    }
+    return gv_chain_next(secret, parent, gv_slice_of(prefix.data + prefix.len - rest, rest));
+}
+
 uint64_t gv_fingerprint_rendezvous(uint64_t fingerprint, struct gv_slice worker_url)
 {
     return XXH3_64bits_withSeed(worker_url.data, worker_url.len, fingerprint);

@@ -39,6 +39,17 @@ uint32_t gv_fingerprint_chain(const struct gv_fingerprint_secret *secret, const 
 uint64_t gv_fingerprint_extend(const struct gv_fingerprint_secret *secret, const char *key,
                                uint64_t parent, struct gv_slice piece);
 
+/** The value from which all chains under `key` start. */
+uint64_t gv_fingerprint_root(const struct gv_fingerprint_secret *secret, const char *key);
+
+/**
+ * The fingerprint with which `prefix` would end as a prompt of its own. `root` and `chain` are
+ * those of a prompt that begins with it, and `chain` covers its whole blocks. Only the rest is
+ * hashed.
+ */
+uint64_t gv_fingerprint_prefix(const struct gv_fingerprint_secret *secret, uint64_t root,
+                               const uint64_t *chain, struct gv_slice prefix, uint32_t block_bytes);
+
 /** The weight of a worker for a fingerprint, for rendezvous hashing (Thaler, Ravishankar 1996). */
 uint64_t gv_fingerprint_rendezvous(uint64_t fingerprint, struct gv_slice worker_url);
 

@@ -7,21 +7,14 @@
 struct outlining {
     const struct gv_plan_leg *leg; /* all pointers are borrowed */
     const struct gv_proxy_shared *shared;
-    const char *hash_key;
     struct gv_slice text;
 };
 
-/* The last fingerprint that the first `bytes` of the prompt would have on their own. */
 static uint64_t fingerprint_at(const struct outlining *outlining, uint32_t bytes)
 {
-    uint32_t whole = bytes / outlining->shared->config->block_bytes;
-    uint32_t rest = bytes % outlining->shared->config->block_bytes;
-    uint64_t parent = whole > 0 ? outlining->leg->chain[whole - 1] : 0;
-    if (whole > 0 && rest == 0) {
-        return parent;
-    }
-    return gv_fingerprint_extend(outlining->shared->secret, outlining->hash_key, parent,
-                                 gv_slice_of(outlining->text.data + bytes - rest, rest));
+    return gv_fingerprint_prefix(outlining->shared->secret, outlining->leg->root,
+                                 outlining->leg->chain, gv_slice_of(outlining->text.data, bytes),
+                                 outlining->shared->config->block_bytes);
 }
 
 /* Hash the end of the message that ends at `end`, whatever precedes it. `seed` is not 0. */
@@ -43,9 +36,9 @@ static void digest_sections(const struct outlining *outlining, struct gv_outline
 }
 
 void gv_outlining_make(struct gv_plan_leg *leg, const struct gv_proxy_shared *shared,
-                       const char *hash_key, const struct gv_prompt *prompt)
+                       const struct gv_prompt *prompt)
 {
-    const struct outlining outlining = {leg, shared, hash_key, prompt->canonical};
+    const struct outlining outlining = {leg, shared, prompt->canonical};
     const struct gv_prompt_ends *ends = &prompt->ends;
     struct gv_outline *outline = &leg->outline;
     if (shared->config->prefill_history_bytes == 0 || !prompt->records ||

@@ -7,8 +7,8 @@
 
 #include "grapevine/proxy/plan_builder.h"
 
-/** Set leg->outline. The leg has its fingerprints already, which were made under `hash_key`. */
+/** Set leg->outline. The leg has its fingerprints already. */
 void gv_outlining_make(struct gv_plan_leg *leg, const struct gv_proxy_shared *shared,
-                       const char *hash_key, const struct gv_prompt *prompt);
+                       const struct gv_prompt *prompt);
 
 #endif

@@ -143,11 +143,8 @@ static uint64_t hash_end(const struct gv_model_plans_input *input, const struct 
         (bytes - 1) / block_bytes >= leg->count) {
         return 0;
     }
-    size_t whole = (bytes - 1) / block_bytes;
-    size_t at = whole * block_bytes;
-    return gv_fingerprint_extend(input->shared->secret, leg->key,
-                                 whole > 0 ? leg->chain[whole - 1] : 0,
-                                 gv_slice_of(input->prompt->canonical.data + at, bytes - at));
+    return gv_fingerprint_prefix(input->shared->secret, leg->root, leg->chain,
+                                 gv_slice_of(input->prompt->canonical.data, bytes), block_bytes);
 }
 
 /* Hash the messages between the system prompt and `end`; 0: there are none. The routing key and the

@@ -250,11 +250,10 @@ static bool needs_prefill(const struct gv_config *config, enum gv_api api,
 /* Fingerprints of the prompt up to the last answer in it: a number of whole blocks, which are those
  * of the chain, and usually a part of the next one. */
 static enum gv_err hash_asked(struct gv_plan_leg *leg, const struct gv_proxy_shared *shared,
-                              const char *hash_key, struct gv_slice asked)
+                              struct gv_slice asked)
 {
     uint32_t block_bytes = shared->config->block_bytes;
     size_t whole = asked.len / block_bytes;
-    struct gv_slice rest = gv_slice_of(asked.data + whole * block_bytes, asked.len % block_bytes);
     if (asked.len == 0 || whole >= leg->count) {
         return GV_OK; /* no answer, or it lies behind the blocks that are used */
     }
@@ -263,12 +262,9 @@ static enum gv_err hash_asked(struct gv_plan_leg *leg, const struct gv_proxy_sha
         return GV_ENOMEM;
     }
     memcpy(leg->asked, leg->chain, whole * sizeof *leg->asked);
-    leg->asked_count = (uint32_t)whole;
-    if (rest.len > 0) {
-        uint64_t parent = whole > 0 ? leg->chain[whole - 1] : 0;
-        leg->asked[whole] = gv_fingerprint_extend(shared->secret, hash_key, parent, rest);
-        leg->asked_count += 1;
-    }
+    leg->asked_count = (uint32_t)((asked.len + block_bytes - 1) / block_bytes);
+    leg->asked[leg->asked_count - 1] =
+        gv_fingerprint_prefix(shared->secret, leg->root, leg->chain, asked, block_bytes);
     return GV_OK;
 }
 
@@ -287,10 +283,11 @@ static enum gv_err hash_leg(struct gv_plan_leg *leg, const struct gv_proxy_share
     if (leg->chain == NULL) {
         return GV_ENOMEM;
     }
+    leg->root = gv_fingerprint_root(shared->secret, hash_key);
     leg->count = gv_fingerprint_chain(shared->secret, hash_key, canonical, block_bytes, leg->chain,
                                       (uint32_t)blocks);
     GV_ASSERT(leg->count <= blocks);
-    return hash_asked(leg, shared, hash_key, gv_slice_of(canonical.data, prompt->asked_bytes));
+    return hash_asked(leg, shared, gv_slice_of(canonical.data, prompt->asked_bytes));
 }
 
 /* `model` is that of the request, or the default model; `single` the pool of a plan with one leg.
@@ -320,7 +317,7 @@ static enum gv_err plan_legs(struct gv_plan *plan, const struct gv_proxy_shared 
         if (err != GV_OK) {
             return err;
         }
-        gv_outlining_make(leg, shared, hash_key, prompt);
+        gv_outlining_make(leg, shared, prompt);
     }
     return GV_OK;
 }

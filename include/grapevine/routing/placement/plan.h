@@ -32,6 +32,7 @@ struct gv_plan_leg {
     char *key;       /* owned: "pool::model" */
     uint64_t *chain; /* owned: block fingerprints of the prompt; NULL when the pool's policy does
                         not use prefixes */
+    uint64_t root;   /* from which `chain` starts; unlike `key`, it depends on the adapter */
     uint32_t count;  /* of chain */
     uint32_t asked_count;
     uint64_t *asked; /* owned: fingerprints of the prompt that the last answer in this prompt was
