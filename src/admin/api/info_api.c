@@ -264,7 +264,7 @@ void gv_info_api_model(const struct gv_admin_parts *parts, const struct gv_admin
 
 void gv_info_api_model_info(const struct gv_worker *worker, struct gv_response *response)
 {
-    const char *model = worker->model_count > 0 ? worker->models[0] : GV_MODEL_UNKNOWN;
+    const char *model = gv_worker_first_model(worker);
     gv_response_json(response, 200,
                      json_pack("{s:s, s:s, s:b}", "model_path", model, "served_model_name", model,
                                "is_generation", 1));
@@ -272,7 +272,7 @@ void gv_info_api_model_info(const struct gv_worker *worker, struct gv_response *
 
 void gv_info_api_server_info(const struct gv_worker *worker, struct gv_response *response)
 {
-    const char *model = worker->model_count > 0 ? worker->models[0] : GV_MODEL_UNKNOWN;
+    const char *model = gv_worker_first_model(worker);
     static const char *const modes[GV_POOL_COUNT] = {"null", "prefill", "decode"};
     gv_response_json(response, 200,
                      json_pack("{s:s, s:s, s:s, s:s, s:I}", "served_model_name", model,

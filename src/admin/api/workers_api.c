@@ -81,12 +81,11 @@ json_t *gv_workers_api_json(const struct gv_admin_parts *parts, const struct gv_
     }
     json_t *json = json_pack(
         "{s:s, s:s, s:s, s:o, s:s, s:s, s:s, s:i, s:f, s:b, s:s, s:i}", "id", worker->id, "url",
-        worker->url, "model_id", worker->model_count > 0 ? worker->models[0] : GV_MODEL_UNKNOWN,
-        "models", models, "worker_type", gv_pool_name(worker->pool), "connection_mode", "http",
-        "runtime_type", worker->runtime[0] ? worker->runtime : "unspecified", "priority",
-        (int)worker->priority, "cost", worker->cost, "is_healthy",
-        (int)(worker->state == GV_WORKER_READY), "status", status[worker->state], "load",
-        (int)(load.own_count + load.remote_count));
+        worker->url, "model_id", gv_worker_first_model(worker), "models", models, "worker_type",
+        gv_pool_name(worker->pool), "connection_mode", "http", "runtime_type",
+        worker->runtime[0] ? worker->runtime : "unspecified", "priority", (int)worker->priority,
+        "cost", worker->cost, "is_healthy", (int)(worker->state == GV_WORKER_READY), "status",
+        status[worker->state], "load", (int)(load.own_count + load.remote_count));
     if (json == NULL) {
         return NULL;
     }

@@ -10,9 +10,7 @@ static uint32_t hash_of(const struct gv_placement *placement, struct gv_slice te
     return text.len > 0 ? (uint32_t)gv_fingerprint_extend(placement->secret, "", seed, text) : 0;
 }
 
-void gv_prefill_causes_trace(const struct gv_request *request,
-
-                             struct gv_reservation *reservation)
+void gv_prefill_causes_trace(const struct gv_request *request, struct gv_reservation *reservation)
 {
     const struct gv_placement *placement = &request->proxy->placement;
     const struct gv_plan *plan = &request->plan;
@@ -91,9 +89,8 @@ const char *gv_prefill_causes_count(const struct gv_request *request,
             gv_slice_of(record->client.ip, record->client.family == 6 ? 16 : record->client.family);
     }
     const struct gv_worker *worker = gv_registry_find_index(request->proxy->view, leg->worker);
-    const struct gv_prefill_labels labels = {
-        .model = worker != NULL && worker->model_count > 0 ? worker->models[0] : GV_MODEL_UNKNOWN,
-        .pairs_max = config->tenant_metrics_max};
+    const struct gv_prefill_labels labels = {.model = gv_worker_first_model(worker),
+                                             .pairs_max = config->tenant_metrics_max};
     gv_prefill_totals_add(&sender, &attribution, labels, gv_loop_now_ms(request->proxy->loop));
     if (attribution.cause != GV_PREFILL_NEW) {
         describe(&attribution, text);

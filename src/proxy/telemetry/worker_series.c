@@ -106,13 +106,8 @@ void gv_series_cache_deinit(struct gv_series_cache *cache)
     gv_map_deinit_with_values(&cache->by_pair, GV_MEM_GENERAL);
 }
 
-/* The model under which a worker's token times are counted. Its other models are usually LoRA
- * adapters of the first, and may be hundreds, which is too many for a fine histogram each. */
-static const char *first_model(const struct gv_worker *worker)
-{
-    return worker != NULL && worker->model_count > 0 ? worker->models[0] : GV_MODEL_UNKNOWN;
-}
-
+/* A worker's token times are counted under its first model. It may have hundreds of adapters, which
+ * is too many for a fine histogram each. */
 static void look_up_times(struct gv_worker_series *series, const char *model)
 {
     const char *values[] = {GV_WORKER_METRICS_OTHER, "first"};
@@ -144,7 +139,7 @@ static struct gv_worker_series series_of(const struct gv_registry_view *view,
         gv_metric_find(&duration, values) != NULL || gv_metric_cell_count(&duration) < cells_max;
     struct gv_worker_series series =
         fits ? look_up(pair.url, model) : look_up(others[0], others[1]);
-    look_up_times(&series, first_model(worker));
+    look_up_times(&series, gv_worker_first_model(worker));
     return series;
 }
 
@@ -210,7 +205,7 @@ static bool is_first_model(const void *owner, const char *const *values)
 {
     const struct gv_registry_view *view = owner;
     for (uint32_t i = 0; i < view->count; i++) {
-        if (strcmp(first_model(&view->workers[i]), values[0]) == 0) {
+        if (strcmp(gv_worker_first_model(&view->workers[i]), values[0]) == 0) {
             return true;
         }
     }

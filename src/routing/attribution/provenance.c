@@ -24,12 +24,8 @@ struct tracing {
 static bool has_failed(const struct tracing *tracing, const struct gv_worker *worker)
 {
     const struct gv_provenance_query *query = tracing->query;
-    for (uint32_t i = 0; i < query->excluded_count; i++) {
-        if (query->excluded[i] == worker->index || query->excluded[i] == worker->engine) {
-            return true;
-        }
-    }
-    return worker->state != GV_WORKER_READY ||
+    return gv_worker_is_among(worker, query->excluded, query->excluded_count) ||
+           worker->state != GV_WORKER_READY ||
            gv_breakers_state(tracing->placement->breakers, worker->index) != GV_BREAKER_CLOSED;
 }
 

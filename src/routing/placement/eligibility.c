@@ -21,12 +21,7 @@ static enum gv_pool pool_of(const struct gv_placement_query *query)
 
 static bool is_excluded(const struct gv_placement_query *query, const struct gv_worker *worker)
 {
-    for (uint32_t i = 0; i < query->excluded_count; i++) {
-        if (query->excluded[i] == worker->index || query->excluded[i] == worker->engine) {
-            return true;
-        }
-    }
-    return false;
+    return gv_worker_is_among(worker, query->excluded, query->excluded_count);
 }
 
 /* Is this worker worth an attempt in panic mode? */

@@ -115,6 +115,25 @@ static inline const char *gv_worker_key(const struct gv_worker *worker)
                                                                   : worker->api_key;
 }
 
+/** The first model that the worker lists; the others are usually its LoRA adapters. It is
+ * GV_MODEL_UNKNOWN if there is none, or if `worker` is NULL. Borrowed. */
+static inline const char *gv_worker_first_model(const struct gv_worker *worker)
+{
+    return worker != NULL && worker->model_count > 0 ? worker->models[0] : GV_MODEL_UNKNOWN;
+}
+
+/** Is the index of the worker, or that of its engine, one of `indexes`? */
+static inline bool gv_worker_is_among(const struct gv_worker *worker, const uint32_t *indexes,
+                                      uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        if (indexes[i] == worker->index || indexes[i] == worker->engine) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /** The URL of the worker's engine: `url` without a rank ("url@3"). Borrowed. */
 struct gv_slice gv_worker_engine_url(const char *url);
 
