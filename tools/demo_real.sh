@@ -79,7 +79,7 @@ start_real_engines() {
 offer_real_faults() {
     printf '%s\n' "$scratch" "$keeper" "$GV_BIN/vinectl" "${routers[@]}" >"$real_state"
     cat <<TEXT
-Break an answer, as docs/tutorial.md shows:
+Break an answer, as docs/tutorial-engines.md shows:
 
   tools/demo --kill     kills the next engine that is in the middle of an answer
   tools/demo --revive   starts it again

@@ -4,11 +4,13 @@ import { copyFileSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { chat } from '../cluster.js';
 import { until } from '../programs.js';
 import { longChat, read } from '../queues.js';
+import { ROOT } from './commands.js';
+import { blocksOf, missingFrom } from './page.js';
 
-// The engines of tools/demo.
+// Engines that run 25 times as fast as real ones.
 const DEMO_ENGINE = ['--capacity-tokens', '1050000', '--prefill-tps', '12000', '--decode-ms', '30', '--speed', '25'];
 
-// The cluster of tools/demo, and a fifth engine that no node lists.
+// Three nodes and four engines, as in the demo, and a fifth engine that no node lists.
 const demo = async (stage) => {
   await stage.startEngines(4, ...DEMO_ENGINE);
   await stage.startNodes(3);
@@ -161,6 +163,12 @@ export const SCENES = {
     }
     await stage.vinectl('wait', '--for', 'ready', '--nodes', '3');
     files.forEach((file, i) => writeFileSync(file, `request_timeout_secs: 900\n${i === 0 ? 'block_bytes: 128\n' : ''}`));
+  },
+
+  // The tutorial's first terminal. That block cannot run with the others, since it never ends.
+  async 'vinectl-demo'(stage) {
+    const block = blocksOf(readFileSync(`${ROOT}/docs/tutorial.md`, 'utf8')).find(({ text }) => text === 'vinectl demo\n');
+    assert.deepEqual(missingFrom(await stage.startVinectlDemo(), block.expected), []);
   },
 
   // Eight prompts, each sent to every node.

@@ -6,6 +6,7 @@ import { once } from 'node:events';
 import { appendFileSync, copyFileSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { promisify } from 'node:util';
+import { ANY_PORTS, startDemo } from '../demo.js';
 import { freePort, startLogged, until } from '../programs.js';
 import { BIN } from './commands.js';
 
@@ -105,6 +106,17 @@ export class Stage {
     await this.everyNodeSays(new RegExp(`${count} of ${count} nodes? and ${urls.length} of ${urls.length} workers?`));
     await this.vinectl('wait', '--for', 'converged');
     return this.nodes;
+  }
+
+  // Instead of all other programs. Returns what it has printed.
+  async startVinectlDemo() {
+    const demo = await startDemo(this.#t, `${BIN}/vinectl`, ['demo', ...ANY_PORTS]);
+    this.nodes = demo.nodes;
+    for (const [index, { url, metrics }] of this.nodes.entries()) {
+      this.#ports.set(String(FIRST_PORTS.http + index), new URL(url).port);
+      this.#ports.set(String(FIRST_PORTS.metrics + index), new URL(metrics).port);
+    }
+    return demo.out;
   }
 
   // Until the overview of each node, as JSON, matches.

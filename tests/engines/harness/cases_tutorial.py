@@ -1,4 +1,4 @@
-"""docs/tutorial.md as a reader follows it: `tools/demo --real`, and the page's commands that need real engines."""
+"""docs/tutorial-engines.md as a reader follows it: `tools/demo --real`, and the page's commands."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import json
 import os
 import re
 import subprocess
+import time
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -24,17 +25,20 @@ END_OF_BLOCK = "\f"
 
 @dataclass
 class Step:
-    """A block of commands, the output that the page shows for it, and what it has printed."""
+    """A block of commands, the output that the page shows for it, what it has printed, and how long it took."""
 
     commands: str
     shown: str
     printed: str
+    seconds: int
 
 
 def follow_the_page(setup: Setup, ports: list[int]) -> list[Step]:
     """Run the blocks in one shell, with the ports of the demo's nodes. The output is kept among the logs."""
-    blocks = BLOCK.findall((ROOT / "docs/tutorial.md").read_text(encoding="utf-8"))
-    script = "".join(f"{commands}printf '{END_OF_BLOCK}'\n" for commands, _ in blocks)
+    blocks = BLOCK.findall((ROOT / "docs/tutorial-engines.md").read_text(encoding="utf-8"))
+    script = "".join(
+        f"SECONDS=0\n{commands}printf '{END_OF_BLOCK}%d{END_OF_BLOCK}' $SECONDS\n" for commands, _ in blocks
+    )
     script = re.sub(r"127\.0\.0\.1:3000(\d)", lambda found: f"127.0.0.1:{ports[int(found[1])]}", script)
     own = {"PATH": f"{setup.programs}:{os.environ['PATH']}", "GRAPEVINE_ENDPOINT": f"127.0.0.1:{ports[0]}"}
     log = setup.logs / "tutorial.log"
@@ -43,9 +47,13 @@ def follow_the_page(setup: Setup, ports: list[int]) -> list[Step]:
         shell = subprocess.run(
             command, cwd=ROOT, env=os.environ | own, stdout=output, stderr=output, timeout=START_S, check=False
         )
-    printed = log.read_text(encoding="utf-8").split(END_OF_BLOCK)
+    parts = log.read_text(encoding="utf-8").split(END_OF_BLOCK)
+    printed, seconds = parts[::2], parts[1::2]
     expect(shell.returncode == 0, f"block {len(printed)} ended with {shell.returncode}: {printed[-1]}")
-    return [Step(commands, shown, text) for (commands, shown), text in zip(blocks, printed[:-1], strict=True)]
+    return [
+        Step(commands, shown, text, int(took))
+        for (commands, shown), text, took in zip(blocks, printed[:-1], seconds, strict=True)
+    ]
 
 
 def step_with(steps: list[Step], words: str) -> Step:
@@ -90,10 +98,12 @@ def the_tutorial_holds(fleet: Fleet) -> str:
     setup = fleet.setup
     command = [str(ROOT / "tools/demo"), "--real", "--cache", str(setup.cache)]
     demo = Program("tools/demo", command, setup.logs / "demo.log", {"GV_BIN": str(setup.programs)})
+    began = time.monotonic()
     demo.start()
     try:
         wait_for(demo.name, lambda: "Ctrl-C" in demo.text() or not demo.is_running(), START_S)
         expect(demo.is_running(), f"the demo ended:\n{demo.text()}")
+        start_s = time.monotonic() - began
         nodes = re.findall(r"node \S+ +http://\S+:(\d+) +dashboard http://\S+:(\d+)/", demo.text())
         steps = follow_the_page(setup, [int(port) for port, _ in nodes])
         answer = step_with(steps, "capital of France")
@@ -109,7 +119,8 @@ def the_tutorial_holds(fleet: Fleet) -> str:
         demo.wait_until_ended()
     for port in re.findall(r"worker +http://\S+:(\d+)", demo.text()):
         expect(not listens(int(port)), f"the engine on port {port} outlives the demo")
-    return f"{answer.printed.strip()!r}; {hit}; {continued}"
+    times = f"the start took {start_s:.0f} s, the blocks {[step.seconds for step in steps]} s"
+    return f"{answer.printed.strip()!r}; {hit}; {continued}; {times}"
 
 
 def listens(port: int) -> bool:
