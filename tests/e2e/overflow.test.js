@@ -155,6 +155,13 @@ describe('overflow', { concurrency: 2 }, () => {
     assert.equal(await turn(changing), 'own');
   });
 
+  test('recognises a session with an adapter whose first turn is shorter than a block', async (t) => {
+    const { expect, turn } = await startCluster(t, { isOwn: true });
+    const one = { ...session(), turns: ['poison'], change: (body) => ({ ...body, model: 'own:tuned' }) };
+    assert.match(await turn(one), /^cloud/);
+    await expect(one, 'own', 'returned');
+  });
+
   test('moves no signed reasoning to or from a provider, and no prompt that is too long', async (t) => {
     const { cloud, expect, turn, overload, awaitWaiting, awaitLoad } = await startCluster(t,
       { flags: ['--model-fallback-stay-secs', '0', '--provider-context-tokens', 'cloud=150000'] });

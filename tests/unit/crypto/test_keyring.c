@@ -147,6 +147,28 @@ static void derived_keys_differ_by_key_purpose_and_context(void)
     gv_keyring_free(ring);
 }
 
+/* The first eight bytes of each key were computed with the BLAKE2b of Python's hashlib. */
+static void derived_keys_are_equal_on_every_processor(void)
+{
+    static const uint64_t golden[] = {[GV_KEY_FINGERPRINT] = UINT64_C(0xfd7ccd27cc69ec5e),
+                                      [GV_KEY_TRANSFER] = UINT64_C(0x5eb38aecffa2bb2b),
+                                      [GV_KEY_SESSION] = UINT64_C(0xabf562be1d8fb74b),
+                                      [GV_KEY_PACKET] = UINT64_C(0x2b034603f16aea82),
+                                      [GV_KEY_DIGEST] = UINT64_C(0x1c567f96d7c21b94)};
+    struct gv_keyring *ring;
+    struct gv_keyring_fault fault;
+    uint8_t key[GV_KEY_BYTES];
+    CU_ASSERT_EQUAL_FATAL(
+        gv_keyring_parse(gv_slice_text("key " ID " " SECRET " active"), &ring, &fault), GV_OK);
+    for (enum gv_key_purpose purpose = 0; purpose <= GV_KEY_DIGEST; purpose++) {
+        CU_ASSERT_EQUAL(gv_keyring_derive(ring, gv_keyring_active(ring), purpose,
+                                          gv_slice_text("\xC3\xA9"), key),
+                        GV_OK);
+        CU_ASSERT_EQUAL(memcmp(key, &golden[purpose], sizeof golden[0]), 0);
+    }
+    gv_keyring_free(ring);
+}
+
 static void a_ring_is_saved_with_mode_0600_and_loaded_again(void)
 {
     char folder[] = "/tmp/keyring-XXXXXX";
@@ -383,6 +405,7 @@ GV_SUITE("crypto/keyring", GV_CASE(a_key_file_may_have_comments_and_whitespace),
          GV_CASE(the_active_key_cannot_be_removed), GV_CASE(null_is_a_ring_without_keys),
          GV_CASE(key_ids_are_formatted_and_parsed),
          GV_CASE(derived_keys_differ_by_key_purpose_and_context),
+         GV_CASE(derived_keys_are_equal_on_every_processor),
          GV_CASE(a_ring_is_saved_with_mode_0600_and_loaded_again),
          GV_CASE(a_key_file_saved_on_windows_is_read),
          GV_CASE(a_key_file_of_another_owner_may_be_readable_by_its_group),

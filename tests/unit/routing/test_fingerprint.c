@@ -128,7 +128,22 @@ static void fingerprints_are_equal_on_every_processor(void)
     }
 }
 
+static void a_prefix_has_the_fingerprint_of_a_prompt_that_ends_there(void)
+{
+    struct gv_fingerprint_secret secret = secret_of(1);
+    uint64_t root = gv_fingerprint_root(&secret, "regular::m:adapter");
+    uint64_t whole[5];
+    uint64_t own[5];
+    chain_of(&secret, "regular::m:adapter", 70, whole, 5);
+    for (size_t len = 1; len <= 70; len++) {
+        uint32_t count = chain_of(&secret, "regular::m:adapter", len, own, 5);
+        CU_ASSERT_EQUAL(gv_fingerprint_prefix(&secret, root, whole, gv_slice_of(prompt, len), 16),
+                        own[count - 1]);
+    }
+}
+
 GV_SUITE("routing/fingerprint", GV_CASE(a_partial_block_counts_as_its_own),
          GV_CASE(a_fingerprint_depends_on_the_whole_prefix), GV_CASE(the_order_of_blocks_matters),
          GV_CASE(fingerprints_differ_between_pools_models_and_secrets),
+         GV_CASE(a_prefix_has_the_fingerprint_of_a_prompt_that_ends_there),
          GV_CASE(the_values_never_change), GV_CASE(fingerprints_are_equal_on_every_processor))
