@@ -14,6 +14,7 @@
 #include "grapevine/net/loop.h"
 #include "net/tls/tls_limit.h"
 #include "net/tls/tls_session.h"
+#include "net/tls/trust_store.h"
 #include <errno.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
@@ -219,9 +220,7 @@ static enum gv_err load_authorities(const struct gv_tls *tls, SSL_CTX *context,
 {
     const struct gv_tls_options *options = &tls->options;
     if (options->side == GV_TLS_CONNECTING && options->ca_count == 0) {
-        /* OpenSSL reads the files of the directory on demand. */
-        if (SSL_CTX_set_default_verify_file(context) != 1 ||
-            SSL_CTX_set_default_verify_dir(context) != 1) {
+        if (!gv_trust_store_load(context, "")) {
             (void)snprintf(trouble, GV_TLS_TROUBLE_BYTES, "the system's authorities: unreadable");
             ERR_clear_error();
             return GV_EINVAL;
