@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.25)
-project(grapevine VERSION 0.3.0 LANGUAGES C CXX)
+project(grapevine VERSION 0.4.0 LANGUAGES C CXX)
 
 # One static library per folder of src/. Each links only the folders below it, so that an upward
 # call does not link. The table in docs/internals.md and this file say the same thing.
@@ -21,6 +21,7 @@ option(GV_WERROR "Warnings are errors" OFF)
 option(GV_COVERAGE "Measure coverage" OFF)
 option(GV_FUZZ "Build the libFuzzer drivers (needs clang)" OFF)
 option(GV_LTO "Optimise programs across files when they are linked (gcc)" OFF)
+option(GV_PORTABLE "Link in everything but glibc; tools/build-portable sets it, and brings the libraries" OFF)
 
 find_package(PkgConfig REQUIRED)
 find_package(Threads REQUIRED)
@@ -78,6 +79,17 @@ if(GV_LTO)
   target_compile_options(gv_flags INTERFACE -flto=auto -ffat-lto-objects)
 endif()
 target_link_options(gv_flags INTERFACE -pie -Wl,-z,relro -Wl,-z,now)
+if(NOT CMAKE_SYSTEM_PROCESSOR MATCHES "^(x86_64|AMD64)$")
+  # A fused multiply-add rounds differently, and nodes of all architectures must compute the same scores.
+  target_compile_options(gv_flags INTERFACE -ffp-contract=off)
+endif()
+if(GV_PORTABLE)
+  target_compile_options(gv_flags INTERFACE -ffile-prefix-map=${CMAKE_SOURCE_DIR}/=)
+  target_link_options(gv_flags INTERFACE -static-libgcc -static-libstdc++ -Wl,--gc-sections,--as-needed,-z,noexecstack)
+  # Before 2.34, glibc has these parts in files of their own. They go behind the archives that call them.
+  set(CMAKE_C_STANDARD_LIBRARIES "-lpthread -ldl -lrt -lm")
+  set(CMAKE_CXX_STANDARD_LIBRARIES ${CMAKE_C_STANDARD_LIBRARIES})
+endif()
 
 # The layers, bottom up: gv_layer(NAME LIBS... ) with the folders below and the foreign libraries.
 gv_layer(base    Threads::Threads m)
@@ -112,6 +124,7 @@ gv_layer(admin   gv_proxy gv_mesh gv_config gv_api gv_http gv_routing gv_net gv_
 gv_protobuf(gossip proto/mesh.proto)
 gv_embed(gv_admin src/admin/dashboard/page/*)
 gv_embed(gv_admin docs/reference/openapi.json)
+include(cmake/components.cmake)
 
 # The default target is what users run. `tests` is everything else: tests, benches and their tools.
 # `thread_tests` is the part of that which runs under ThreadSanitizer.

@@ -10,7 +10,7 @@ endif()
 
 function(gv_embed target pattern)
   set(out ${CMAKE_BINARY_DIR}/embedded)
-  file(GLOB files CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/${pattern})
+  file(GLOB files CONFIGURE_DEPENDS ${pattern})
   foreach(file ${files})
     get_filename_component(name ${file} NAME)
     add_custom_command(OUTPUT ${out}/${name}.inc

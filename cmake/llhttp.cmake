@@ -1,7 +1,7 @@
 # llhttp, compiled in strict mode. Debian 12 ships the generated C with node-llhttp; where a newer
 # system library exists it is used instead. Either way our own guard stands in front of it.
 
-find_path(LLHTTP_SYSTEM_INCLUDE llhttp.h PATHS /usr/include NO_DEFAULT_PATH)
+find_path(LLHTTP_SYSTEM_INCLUDE llhttp.h PATHS ${CMAKE_PREFIX_PATH} /usr PATH_SUFFIXES include NO_DEFAULT_PATH)
 find_library(LLHTTP_SYSTEM_LIBRARY llhttp)
 if(LLHTTP_SYSTEM_INCLUDE AND LLHTTP_SYSTEM_LIBRARY)
   add_library(gv_llhttp INTERFACE)
@@ -25,3 +25,8 @@ else()
     target_compile_options(gv_llhttp PRIVATE -fsanitize=${GV_SANITIZE})
   endif()
 endif()
+
+get_target_property(llhttp_includes gv_llhttp INTERFACE_INCLUDE_DIRECTORIES)
+file(STRINGS ${llhttp_includes}/llhttp.h llhttp_defines REGEX "define LLHTTP_VERSION_")
+string(REGEX MATCHALL "[0-9]+" llhttp_numbers "${llhttp_defines}")
+list(JOIN llhttp_numbers . LLHTTP_VERSION)

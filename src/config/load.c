@@ -3,6 +3,7 @@
  */
 #include "config/config_internal.h"
 #include "grapevine/base/mem.h"
+#include "grapevine/config/components.h"
 #include "grapevine/config/variable.h"
 #include <stddef.h>
 #include <stdio.h>
@@ -15,6 +16,7 @@ enum command {
     COMMAND_HELP,
     COMMAND_MARKDOWN,
     COMMAND_VERSION,
+    COMMAND_COMPONENTS,
     COMMAND_TEST,
     COMMAND_PRINT
 };
@@ -46,7 +48,7 @@ static bool read_command(const char *arg, enum command *command)
         {"--help-markdown", COMMAND_MARKDOWN},
         {"--version", COMMAND_VERSION},
         {"-V", COMMAND_VERSION},
-        {"--version-verbose", COMMAND_VERSION}, /* of sglang-router */
+        {"--version-verbose", COMMAND_COMPONENTS},
         {"--config-test", COMMAND_TEST},
         {"--print-config", COMMAND_PRINT},
     };
@@ -87,7 +89,8 @@ static void find_commands(struct gv_loading *loading, struct command_line *line)
         enum command command;
         if (read_command(line->argv[i], &command)) {
             /* --help and --version take precedence over all other commands */
-            bool keeps = line->command == COMMAND_HELP || line->command == COMMAND_VERSION;
+            bool keeps = line->command == COMMAND_HELP || line->command == COMMAND_VERSION ||
+                         line->command == COMMAND_COMPONENTS;
             line->command = keeps ? line->command : command;
             continue;
         }
@@ -376,7 +379,11 @@ static enum gv_config_outcome load(struct gv_loading *loading, struct command_li
         gv_config_print_markdown(loading->out);
         return GV_CONFIG_DONE;
     case COMMAND_VERSION:
+    case COMMAND_COMPONENTS:
         err = gv_buf_append_text(loading->out, "grapevine " GV_VERSION "\n");
+        if (err == GV_OK && line->command == COMMAND_COMPONENTS) {
+            err = gv_buf_append_text(loading->out, gv_components_text());
+        }
         return err == GV_OK ? GV_CONFIG_DONE : GV_CONFIG_BAD;
     case COMMAND_RUN:
     case COMMAND_TEST:

@@ -151,7 +151,9 @@ static const char intro[] =
     "  --compat strict|warn\n"
     "      Whether an unsupported flag of the SMG router is an error or a warning.\n"
     "  --help, -h / --help-markdown / --version, -V\n"
-    "      Print this text, the same in Markdown, or the version.\n";
+    "      Print this text, the same in Markdown, or the version.\n"
+    "  --version-verbose\n"
+    "      Print the version, and the libraries of this build with their versions.\n";
 
 void gv_config_print_help(struct gv_buf *out)
 {

@@ -305,6 +305,7 @@ static const struct entry flags[] = {
     {"--tenant NAME", "explain: as if it were sent with a key of this tenant"},
     {"-h, --help", "this text; COMMAND --help has the details of a command"},
     {"--version", "the version"},
+    {"--version-verbose", "the version, and the libraries of this build"},
 };
 
 /* What holds for all commands. No `call` may contain a flag, or the completions would offer it. */

@@ -13,6 +13,7 @@
 
 #include "grapevine/base/assert.h"
 #include "grapevine/base/log.h"
+#include "grapevine/config/components.h"
 #include "grapevine/config/variable.h"
 #include "grapevine/http/uri.h"
 
@@ -404,8 +405,9 @@ int main(int argc, char **argv)
             wants_help = true;
             continue;
         }
-        if (strcmp(arg, "--version") == 0) {
-            puts("vinectl " GV_VERSION);
+        bool lists_components = strcmp(arg, "--version-verbose") == 0;
+        if (lists_components || strcmp(arg, "--version") == 0) {
+            printf("vinectl " GV_VERSION "\n%s", lists_components ? gv_components_text() : "");
             return OUTCOME_OK;
         }
         if (take_switch(arg, &context)) {

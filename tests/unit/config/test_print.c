@@ -2,6 +2,7 @@
  * The output of --help, --help-markdown and --print-config.
  */
 #include "run.h"
+#include <openssl/opensslv.h>
 
 static size_t occurrences(const char *text, const char *word)
 {
@@ -40,6 +41,12 @@ static void help_lists_every_option_once(void)
     load(&run, FLAGS("--version"), NULL);
     CU_ASSERT_EQUAL(run.outcome, GV_CONFIG_DONE);
     CU_ASSERT_STRING_EQUAL(text_of(&run.out), "grapevine " GV_VERSION "\n");
+    done(&run);
+    load(&run, FLAGS("--version-verbose", "--print-config"), NULL);
+    CU_ASSERT_EQUAL(run.outcome, GV_CONFIG_DONE);
+    const char *verbose = text_of(&run.out);
+    CU_ASSERT_PTR_EQUAL(strstr(verbose, "grapevine " GV_VERSION "\n"), verbose);
+    CU_ASSERT_PTR_NOT_NULL(strstr(verbose, "\n  openssl " OPENSSL_VERSION_STR));
     done(&run);
 }
 
