@@ -8,7 +8,7 @@ import lzma
 import re
 import subprocess
 
-import debian
+from portable import debian
 
 SUITES = ("trixie", "trixie-security")
 HEADER = """\

@@ -1,0 +1,82 @@
+"""The compiler and the build tools, from conda-forge. Its sysroot decides which glibc the programs need."""
+
+from __future__ import annotations
+
+import fcntl
+import hashlib
+import os
+import platform
+import re
+import shutil
+import subprocess
+import sys
+from collections.abc import Callable
+from pathlib import Path
+
+from portable.debian import CACHE
+
+GCC = "14.3.0"
+GLIBC = "2.28"
+COMPILERS = {
+    "x86_64": f"gxx_impl_linux-64={GCC} sysroot_linux-64={GLIBC} binutils_impl_linux-64=2.46.1",
+    "aarch64": f"gxx_impl_linux-aarch64={GCC} sysroot_linux-aarch64={GLIBC} binutils_impl_linux-aarch64=2.45.1",
+}
+# Tools that put no code into the programs may have any version. CMake 4 refuses the older libraries.
+TOOLS = "protobuf-c=1.5.2 cmake=3.31 ninja make perl pkg-config patch autoconf automake libtool"
+# These variables would let the headers, libraries or flags of the host into the build.
+HOST_SETTINGS = re.compile(
+    r"(C|CXX|CPP|LD)FLAGS|CPATH|\w+_INCLUDE_PATH|LIBRARY_PATH|LD_RUN_PATH|(PKG_CONFIG|CMAKE)_\w+"
+)
+
+
+def cached(name: str, inputs: object, make: Callable[[Path], None]) -> Path:
+    """The folder that `make` fills, once for the same inputs. What an interrupted run has left is made again."""
+    folder = CACHE / f"{name}-{hashlib.sha256(repr(inputs).encode()).hexdigest()[:12]}"
+    folder.parent.mkdir(parents=True, exist_ok=True)
+    with Path(f"{folder}.lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not (folder / ".complete").exists():
+            print(f"Preparing {name} ...", file=sys.stderr)
+            shutil.rmtree(folder, ignore_errors=True)
+            make(folder)
+            (folder / ".complete").touch()
+    return folder
+
+
+def install(packages: list[str], folder: Path) -> None:
+    installer = shutil.which("micromamba") or shutil.which("mamba") or shutil.which("conda")
+    if installer is None:
+        raise SystemExit("The portable build takes its compiler from conda-forge. Install micromamba, mamba or conda.")
+    options = ["--quiet", "--yes", "--override-channels", "--channel", "conda-forge", "--prefix", str(folder)]
+    subprocess.run([installer, "create", *options, *packages], check=True, stdout=sys.stderr)
+    # This gcc makes every program search the toolchain's folder for libraries, which a shipped one must not do.
+    for specs in folder.glob("lib/gcc/*/*/specs"):
+        text = specs.read_text().replace(f"-rpath {folder}/lib", "")
+        specs.unlink()  # It may be a hard link into conda's cache.
+        specs.write_text(text)
+
+
+class Toolchain:
+    def __init__(self, arch: str) -> None:
+        packages = f"{COMPILERS[arch]} {TOOLS}".split()
+        self.arch = arch
+        self.triple = f"{arch}-conda-linux-gnu"
+        self.is_foreign = arch != platform.machine()
+        inputs = (platform.machine(), packages)
+        self.folder = cached(f"{arch}/toolchain", inputs, lambda folder: install(packages, folder))
+        self.sysroot = self.folder / self.triple / "sysroot"
+
+    def activate(self) -> None:
+        """Make this the toolchain of every program that is started from now on."""
+        for name in list(filter(HOST_SETTINGS.fullmatch, os.environ)):
+            del os.environ[name]
+        os.environ["PATH"] = f"{self.folder}/bin:{os.environ['PATH']}"
+        os.environ["PKG_CONFIG_LIBDIR"] = str(self.sysroot)
+        for name, tool in {"CC": "gcc", "CXX": "g++", "AR": "ar", "RANLIB": "ranlib"}.items():
+            os.environ[name] = f"{self.triple}-{tool}"
+
+    def cmake_options(self) -> list[str]:
+        options = ["-GNinja", "-DCMAKE_BUILD_TYPE=Release"]
+        if self.is_foreign:
+            options += ["-DCMAKE_SYSTEM_NAME=Linux", f"-DCMAKE_SYSTEM_PROCESSOR={self.arch}"]
+        return options
