@@ -376,7 +376,7 @@ int main(int argc, char **argv)
         .interval = "2",
         .color = "auto",
         .nodes = "1"};
-    struct context context = {.headers = true, .args = argv, .program = argv[0]};
+    struct context context = {.headers = true, .args = argv};
     const char *command = NULL;
     bool wants_help = false;
     gv_log_set_level(GV_LOG_ERROR);

@@ -60,7 +60,6 @@ struct context {
     bool quiet;              /* no messages on stderr about nodes that do not answer */
     int arg_count;           /* arguments behind the name of the command */
     char **args;             /* borrowed */
-    const char *program;     /* borrowed: vinectl, as the user has called it */
 
     char **node_options; /* borrowed: what follows "--" behind demo */
     size_t node_option_count;

@@ -68,7 +68,7 @@ describe('vinectl demo', { concurrency: 3 }, () => {
   });
 
   test('a killed node returns at its address, and a crash ends the demo', async (t) => {
-    const demo = await start(t, { cwd: newFolder(t) });
+    const demo = await start(t);
     process.kill(childWith(demo, 'vine-a'), 'SIGKILL');
     await until('the node', () => demo.out.includes('The node vine-a is running again.'));
     expectRun(await vinectl(demo.nodes[0], 'wait', '--for', 'ready', '--nodes', '3'), 0, /3 nodes, 3 alive/);
@@ -128,6 +128,7 @@ describe('vinectl demo', { concurrency: 3 }, () => {
     assert.equal(childrenOf(demo).length, 3);
     const models = `${demo.nodes[2].url}/v1/models`;
     assert.match(await (await fetch(models, { headers: { authorization: `Bearer ${key}` } })).text(), /mock-model/);
+    expectRun(await vinectl(demo.nodes[0], 'demo', 'ask'), 5, /sends no key/);
   });
 
   test('another cluster gets no request', async () => {

@@ -34,14 +34,15 @@ static void print_quoted(const char *word)
     free(shown);
 }
 
-static void suggest(const char *program, const struct demo_node *node, const char *words)
+/* The command has its path, since another terminal may not have the virtual environment. */
+static void suggest(const struct demo_node *node, const char *words)
 {
     fputs("  ", stdout);
-    print_quoted(program);
+    print_quoted(children_own_path());
     printf(" --endpoint " DEMO_URL "%s %s\n", node->port, words);
 }
 
-static void print_suggestions(const char *program, const struct demo_node *nodes)
+static void print_suggestions(const struct demo_node *nodes)
 {
     bool has_proxy =
         getenv("http_proxy") != NULL || getenv("all_proxy") != NULL || getenv("ALL_PROXY") != NULL;
@@ -50,18 +51,18 @@ static void print_suggestions(const char *program, const struct demo_node *nodes
            "    -d '{\"model\": \"" DEMO_MODEL "\", \"messages\": [{\"role\": \"user\", "
            "\"content\": \"Who are you?\"}]}'\n",
            has_proxy ? "--noproxy " DEMO_HOST " " : "", nodes[0].port);
-    suggest(program, &nodes[1], "status");
+    suggest(&nodes[1], "status");
     puts("\nSend a long prompt to one node, and see another one find it cached:\n");
-    suggest(program, &nodes[0], "demo ask");
-    suggest(program, &nodes[1], "demo ask");
+    suggest(&nodes[0], "demo ask");
+    suggest(&nodes[1], "demo ask");
     puts("\nGive the dashboard some traffic to show, and kill an engine while it answers:\n");
-    suggest(program, &nodes[0], "demo traffic");
-    suggest(program, &nodes[0], "demo kill");
+    suggest(&nodes[0], "demo traffic");
+    suggest(&nodes[0], "demo kill");
     putchar('\n');
 }
 
 /* tools/demo reads the lines of the nodes, and waits for the last line. */
-static void introduce(const struct context *context, const struct cluster *cluster)
+static void introduce(const struct cluster *cluster)
 {
     printf("Three nodes are running in front of %s engines.\n\n",
            cluster->engine_count > 0 ? "four simulated" : "your");
@@ -74,7 +75,7 @@ static void introduce(const struct context *context, const struct cluster *clust
     }
     putchar('\n');
     if (cluster->engine_count > 0) {
-        print_suggestions(context->program, cluster->nodes);
+        print_suggestions(cluster->nodes);
     }
     puts("Ctrl-C stops everything.");
 }
@@ -86,7 +87,7 @@ static enum outcome run_cluster(const struct context *context, size_t engine_cou
                               .engine_count = engine_count};
     enum outcome outcome = cluster_start(&cluster);
     if (outcome == OUTCOME_OK) {
-        introduce(context, &cluster);
+        introduce(&cluster);
         cluster_supervise(&cluster);
         outcome = OUTCOME_DEGRADED;
     }

@@ -24,11 +24,16 @@ extern char **environ;
 static volatile sig_atomic_t pids[CHILDREN_MAX];
 static sigset_t stop_signals;
 
+const char *children_own_path(void)
+{
+    return (const char *)getauxval(AT_EXECFN);
+}
+
 static bool find_own_folder(char folder[PATH_MAX])
 {
-    /* A chroot may lack /proc. The kernel also passes the path that it was asked to execute. */
-    const char *executed = (const char *)getauxval(AT_EXECFN);
-    if (realpath("/proc/self/exe", folder) == NULL && realpath(executed, folder) == NULL) {
+    /* A chroot may lack /proc. */
+    if (realpath("/proc/self/exe", folder) == NULL &&
+        realpath(children_own_path(), folder) == NULL) {
         print_error("cannot find the folder of vinectl; name it in VINECTL_DEMO_BIN");
         return false;
     }

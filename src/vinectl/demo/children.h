@@ -15,6 +15,9 @@
 #define CHILDREN_MAX     7
 #define CHILD_LINE_BYTES 512
 
+/** The path by which vinectl was executed, after any search of the PATH. It is static. */
+const char *children_own_path(void);
+
 /** Find a program beside vinectl, or in $VINECTL_DEMO_BIN, as `name` or else as `other_name`, which
  * may be NULL. false: a message was printed. */
 bool children_find_program(const char *name, const char *other_name, char path[PATH_MAX]);

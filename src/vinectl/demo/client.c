@@ -16,7 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define FIRST_TURN_LINES 700 /* about 10,000 tokens */
+#define FIRST_TURN_LINES 700 /* about 8,400 tokens */
 #define LATER_TURN_LINES 20
 #define LINE_BYTES_MAX   80
 #define AGENTS           12
@@ -194,7 +194,10 @@ static enum outcome find_demo(const struct context *context, struct answers *nod
     enum outcome outcome = OUTCOME_OK;
     if (!members_list(context, nodes, &outcome)) {
         print_error(
-            "start 'vinectl demo' in another terminal, and use the commands that it prints");
+            "%s",
+            outcome == OUTCOME_REFUSED
+                ? "this command sends no key; it is for a 'vinectl demo' without one"
+                : "start 'vinectl demo' in another terminal, and use the commands that it prints");
         return outcome;
     }
     bool is_demo = nodes->count == DEMO_NODES;
