@@ -51,6 +51,9 @@ make install_dev
 ZEROMQ = """BUILD_SHARED=OFF BUILD_TESTS=OFF WITH_DOCS=OFF WITH_PERF_TOOL=OFF ENABLE_CPACK=OFF ENABLE_DRAFTS=OFF
     ENABLE_WS=OFF ENABLE_CURVE=OFF WITH_LIBSODIUM=OFF WITH_LIBBSD=OFF WITH_TLS=OFF
     ZMQ_HAVE_SOCK_CLOEXEC=1 ZMQ_HAVE_O_CLOEXEC=1 ZMQ_HAVE_EVENTFD_CLOEXEC=1"""
+# Its file for pkg-config is right only if the folders are given in full.
+MSGPACK = """MSGPACK_BUILD_TESTS=OFF MSGPACK_BUILD_EXAMPLES=OFF
+    CMAKE_INSTALL_LIBDIR=$PREFIX/lib CMAKE_INSTALL_INCLUDEDIR=$PREFIX/include"""
 ZSTD = "ZSTD_BUILD_SHARED=OFF ZSTD_BUILD_PROGRAMS=OFF ZSTD_LEGACY_SUPPORT=OFF ZSTD_BUILD_DICTBUILDER=OFF"
 # Generating llhttp's source takes Node.js. Debian's archive of it calls nothing that an old glibc lacks.
 LLHTTP = "mkdir $PREFIX/lib; cp usr/lib/*/libllhttp.a $PREFIX/lib; cp -r usr/include $PREFIX"
@@ -64,7 +67,7 @@ LIBRARIES = (
     Library("libyaml", "libyaml", "MIT", with_autotools()),
     Library("libzmq", "zeromq3", "MPL-2.0", with_cmake(ZEROMQ)),
     Library("llhttp", "libllhttp-dev", "MIT", LLHTTP),
-    Library("msgpack-c", "msgpack-c", "BSL-1.0", with_cmake("MSGPACK_BUILD_TESTS=OFF MSGPACK_BUILD_EXAMPLES=OFF")),
+    Library("msgpack-c", "msgpack-c", "BSL-1.0", with_cmake(MSGPACK)),
     Library("nghttp2", "nghttp2", "MIT", with_cmake("ENABLE_LIB_ONLY=ON BUILD_STATIC_LIBS=ON ENABLE_DOC=OFF")),
     Library("openssl", "openssl", "Apache-2.0", OPENSSL),
     Library("protobuf-c", "protobuf-c", "BSD-2-Clause", with_autotools("--disable-protoc")),
