@@ -1,5 +1,6 @@
 /* Every case runs with each page size that Linux has on arm64. mem.c asserts that it is only asked
  * to map, discard and unmap whole pages. */
+#include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/base/prng.h"
 #include "routing/trie/slabs.h"
@@ -34,7 +35,7 @@ static void take(uint32_t i, uint32_t words)
     if (arrays[i].memory == NULL) {
         arrays[i].words = words;
         arrays[i].memory = gv_slabs_take(&slabs, words);
-        CU_ASSERT_PTR_NOT_NULL_FATAL(arrays[i].memory);
+        GV_ASSERT(arrays[i].memory != NULL);
         arrays[i].memory[0] = arrays[i].memory[words - 1] = i + 1;
     }
 }
@@ -98,7 +99,7 @@ static void free_in_pieces(void)
 {
     size_t bytes = 3 * MIB + 5000;
     uint8_t *memory = gv_mem_budget_new(&budget, bytes);
-    CU_ASSERT_PTR_NOT_NULL_FATAL(memory);
+    GV_ASSERT(memory != NULL);
     while (bytes >= 2 * MIB) {
         bytes = gv_mem_budget_free_end(&budget, memory, bytes, MIB);
         CU_ASSERT_EQUAL(budget.used, bytes);
