@@ -106,6 +106,7 @@ struct gv_node {
     uint64_t set_settings;       /* a bit for each of gv_setting_names() */
     bool is_draining;
     bool knows_workers; /* see start.c */
+    bool has_started;   /* see gv_start_is_over() */
     uint32_t held_count;
     struct gv_local_call *held[GV_START_HELD_MAX]; /* owned */
 };

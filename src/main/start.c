@@ -8,8 +8,8 @@
  *
  *     begin --------> workers known ------------> over
  *             ^                          ^
- *             each had a health check,   the mesh is synchronised
- *             and one of them is ready
+ *             each had a health check,   the mesh is synchronised, and the workers that
+ *             and one of them is ready   other nodes use have been checked here, too
  *
  * Both steps have a time limit, and neither is taken back: what happens to workers later is not
  * part of the start.
@@ -17,12 +17,17 @@
 #include "main/node_internal.h"
 
 #include "grapevine/base/assert.h"
+#include "grapevine/mesh/view.h"
 #include "grapevine/proxy/readiness.h"
 
 #include <unistd.h>
 
 #define CHECK_MS 2000  /* the longest wait for the first health check of each worker */
 #define READY_MS 10000 /* the longest wait for engines that were started together with the node */
+
+/* Limit of clusters, in ms: The time for which a starting node awaits its own health checks of
+ * workers that are ready at other nodes. Beyond: It serves requests without those workers. */
+#define CATCH_UP_MS 30000
 
 void gv_start_begin(struct gv_node *node)
 {
@@ -57,6 +62,14 @@ static bool judge(const struct gv_config *config, const struct gv_registry_view 
     return !is_unchecked || age_ms >= CHECK_MS;
 }
 
+/* The health checks of a busy engine take longer than CHECK_MS. A node that began without that
+ * engine would move its sessions away from their cache, or refuse a model that the cluster serves.
+ */
+static bool is_catching_up(struct gv_node *node, uint64_t age_ms)
+{
+    return age_ms < CATCH_UP_MS && gv_mesh_has_unchecked_worker(node->mesh);
+}
+
 bool gv_start_knows_workers(struct gv_node *node)
 {
     gv_mutex_lock(&node->lock);
@@ -66,9 +79,11 @@ bool gv_start_knows_workers(struct gv_node *node)
     if (knows || began_at_ms == 0) {
         return knows;
     }
+    uint64_t age_ms = gv_clock_us() / 1000 - began_at_ms;
     const struct gv_registry_view *view = gv_registry_acquire(node->registry);
-    knows = judge(node->config, view, gv_clock_us() / 1000 - began_at_ms);
+    knows = judge(node->config, view, age_ms);
     gv_registry_release(node->registry, view);
+    knows = knows && !is_catching_up(node, age_ms);
     gv_mutex_lock(&node->lock);
     node->knows_workers = node->knows_workers || knows;
     gv_mutex_unlock(&node->lock);
@@ -77,7 +92,21 @@ bool gv_start_knows_workers(struct gv_node *node)
 
 bool gv_start_is_over(struct gv_node *node)
 {
-    return gv_start_knows_workers(node) && gv_mesh_is_synced(node->mesh);
+    if (!gv_start_knows_workers(node) || !gv_mesh_is_synced(node->mesh)) {
+        return false;
+    }
+    gv_mutex_lock(&node->lock);
+    bool has_started = node->has_started;
+    uint64_t age_ms = gv_clock_us() / 1000 - node->began_at_ms;
+    gv_mutex_unlock(&node->lock);
+    /* The mesh may have brought further workers since the node's own were known. */
+    if (!has_started && is_catching_up(node, age_ms)) {
+        return false;
+    }
+    gv_mutex_lock(&node->lock);
+    node->has_started = true;
+    gv_mutex_unlock(&node->lock);
+    return true;
 }
 
 /* ---- questions about workers ---- */

@@ -147,6 +147,9 @@ struct gv_mesh_opinion {
  */
 uint32_t gv_mesh_opinions(struct gv_mesh *mesh, struct gv_mesh_opinion *opinions, uint32_t room);
 
+/** Is a worker still pending at this node that another node reports as ready? Any thread. */
+bool gv_mesh_has_unchecked_worker(struct gv_mesh *mesh);
+
 /**
  * A digest that is equal on two nodes exactly when their live tries are equal. Walks all tries, so
  * compute it on request and not on a timer. Any thread. Errors: GV_ENOMEM.

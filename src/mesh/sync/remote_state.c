@@ -309,6 +309,25 @@ uint32_t gv_mesh_opinions(struct gv_mesh *mesh, struct gv_mesh_opinion *opinions
     return count;
 }
 
+bool gv_mesh_has_unchecked_worker(struct gv_mesh *mesh)
+{
+    struct gv_remote_state *remote_state = &mesh->remote_state;
+    const struct gv_registry_view *view = gv_registry_acquire(mesh->options.registry);
+    struct gv_slice key;
+    void *value;
+    bool has_one = false;
+    gv_mutex_lock(&remote_state->opinions_lock);
+    for (size_t at = 0; !has_one && gv_map_next(&remote_state->opinions, &at, &key, &value);) {
+        const struct gv_mesh_opinion *opinion = value;
+        const struct gv_worker *worker = gv_registry_find(view, gv_slice_text(opinion->worker));
+        has_one = opinion->state == GV_WORKER_READY && worker != NULL &&
+                  worker->state == GV_WORKER_PENDING;
+    }
+    gv_mutex_unlock(&remote_state->opinions_lock);
+    gv_registry_release(mesh->options.registry, view);
+    return has_one;
+}
+
 /* ---- nodes and workers that are gone -----------------------------------------------------------
  */
 
