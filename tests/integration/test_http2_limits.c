@@ -87,6 +87,7 @@ static void idle_connection_is_closed_after_its_timeout(void)
     CU_ASSERT(gv_h2_talk_await_end(&talk));
     CU_ASSERT_EQUAL(talk.goaways, 1);
     CU_ASSERT_EQUAL(talk.goaway, 0);
+    CU_ASSERT_EQUAL(talk.last_id, INT32_MAX); /* a request that is on its way is not lost */
     end();
 }
 

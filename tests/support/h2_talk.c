@@ -71,6 +71,7 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
     if (frame->hd.type == NGHTTP2_GOAWAY) {
         talk->goaways += 1;
         talk->goaway = frame->goaway.error_code;
+        talk->last_id = frame->goaway.last_stream_id;
     } else if (reply != NULL && frame->hd.type == NGHTTP2_RST_STREAM) {
         reply->reset = frame->rst_stream.error_code;
     } else if (reply != NULL && (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0) {

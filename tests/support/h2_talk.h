@@ -39,6 +39,7 @@ struct gv_h2_talk {
     bool is_over;     /* the router has closed the connection */
     uint32_t goaways; /* GOAWAY frames */
     uint32_t goaway;  /* the error code of the last one */
+    int32_t last_id;  /* the highest stream that it still admits */
 };
 
 /** Connect with prior knowledge. Streams have a window of 65535 bytes, the connection a larger one.

@@ -10,8 +10,9 @@
  * stream alone. When the socket takes no more bytes, frames are made no more, so that the streams
  * fill up, and each pauses its worker.
  *
- * While the node drains, the client is told to send new requests elsewhere, and a second later none
- * is accepted any more (RFC 9113, 6.8). The connection ends with its last stream.
+ * When the node drains or the connection has been idle for too long, the client is told to send new
+ * requests elsewhere, and a second later none is accepted any more (RFC 9113, 6.8). So a request
+ * that crosses the notice is still served. The connection ends with its last stream.
  */
 #include "grapevine/base/assert.h"
 #include "grapevine/base/log.h"
@@ -421,13 +422,9 @@ static void tick(struct gv_client_connection *connection, uint64_t now_ms)
                    now_ms >= http2->since_ms + proxy->shared->config->client_idle_timeout_ms;
     if (is_idle && http2->is_blocked) {
         gv_stream_close(connection->stream); /* the client would not read a GOAWAY frame either */
-    } else if (proxy->draining) {
+    } else if (proxy->draining || http2->drain != DRAIN_NONE ||
+               (is_idle && !gv_client_connection_has_news(connection))) {
         tick_drain(http2, now_ms);
-    } else if (is_idle && http2->drain == DRAIN_NONE &&
-               !gv_client_connection_has_news(connection)) {
-        http2->drain = DRAIN_FINISHING;
-        gv_h2_finish(http2->h2);
-        want_output(http2);
     }
 }
 
