@@ -13,7 +13,7 @@ jobs:
   packages:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
-    container: debian:12 # the portable build asks apt for a Debian mirror
+    container: debian:12 # the portable build asks apt for Debian's mirror and security archive
     steps:
       - name: Install what the portable build needs of its host
         run: >

@@ -10,13 +10,12 @@ import sys
 import tempfile
 from pathlib import Path
 
+from portable.programs import PROGRAMS, foreign_needs
+
 from . import source
 from .archive import Tree, read_tree
 
 ELF_MACHINES = {62: "x86_64", 183: "aarch64"}
-GLIBC = "2.28"  # Portable programs run with this version and with all later ones.
-GLIBC_LIBRARY = re.compile(r"(lib(c|m|dl|rt|pthread|resolv|util)|ld-linux-[\w-]+)\.so\.\d")
-PROGRAMS = ("grapevine", "vinectl", "mockworker")
 DOC = "share/doc/grapevine/"
 
 
@@ -30,14 +29,6 @@ def run(*command: str | Path, **variables: str) -> str:
     if done.returncode != 0:
         raise PackageError(f"{' '.join(map(str, command))} failed\n{done.stdout}")
     return done.stdout
-
-
-def beyond_glibc(readelf_output: str) -> set[str]:
-    """Return the libraries and symbol versions that a program needs and the oldest supported glibc lacks."""
-    supported = {f"GLIBC_2.{minor}" for minor in range(int(GLIBC.split(".")[1]) + 1)}
-    libraries = re.findall(r"\(NEEDED\).*\[(.+)\]", readelf_output)
-    versions = re.findall(r"Name: (GLIBC_\w+(?:\.\d+)?)", readelf_output)
-    return {name for name in libraries if not GLIBC_LIBRARY.fullmatch(name)} | (set(versions) - supported)
 
 
 class Build:
@@ -56,8 +47,7 @@ class Build:
 
     def host_dependencies(self) -> list[str]:
         """Return what keeps the programs from being portable."""
-        output = run(self.cache["CMAKE_READELF"], "--wide", "--dynamic", "--version-info", *self.programs, LC_ALL="C")
-        return sorted(beyond_glibc(output))
+        return sorted(set(foreign_needs(run(self.cache["CMAKE_OBJDUMP"], "-p", *self.programs))))
 
     def installed(self) -> Tree:
         """Return what `cmake --install` puts below /usr/local."""

@@ -7,9 +7,10 @@ import tempfile
 from pathlib import Path
 
 from portable.debian import ARCHITECTURES
+from portable.toolchain import GLIBC
 
 from . import source
-from .build import GLIBC, Build, run
+from .build import Build, run
 
 
 def write(build: Build, into: Path) -> Path:

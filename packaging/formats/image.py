@@ -14,7 +14,7 @@ from typing import Any
 from portable import debian
 
 from . import source
-from .archive import Entry, Tree, folder, link, read_tar, subtree, to_gzip, to_tar
+from .archive import Entry, Tree, folder, read_tar, subtree, to_gzip, to_tar
 from .build import Build
 
 USER = 65532  # The Helm chart and packaging/Containerfile have the same.
@@ -49,7 +49,6 @@ def own_layer(build: Build) -> Tree:
         "etc/group": Entry(f"root:x:0:\ngrapevine:x:{USER}:\n".encode()),
         "etc/nsswitch.conf": Entry(b"passwd: files\ngroup: files\nhosts: files dns\n"),
         "var/lib/grapevine": folder(0o700, USER),  # A new volume that is mounted here gets this owner.
-        "var/run": link("../run"),
     }
 
 

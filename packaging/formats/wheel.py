@@ -8,9 +8,11 @@ import hashlib
 import io
 from pathlib import Path
 
+from portable.toolchain import GLIBC
+
 from . import source
 from .archive import Entry, Tree, subtree, to_zip
-from .build import DOC, GLIBC, Build
+from .build import DOC, Build
 
 
 def metadata(version: str) -> bytes:

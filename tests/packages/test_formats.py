@@ -20,7 +20,7 @@ from unittest import mock
 
 from formats import archive, backend, deb, image, source, tarball, wheel
 from formats.__main__ import write_checksums
-from formats.build import DOC, Build, beyond_glibc, run
+from formats.build import DOC, Build, run
 
 BUILD = Build(Path(os.environ["GV_BIN"]).parent)
 PROGRAMS = ["grapevine", "grapevine-mockworker", "vinectl"]
@@ -125,19 +125,6 @@ class Formats(Case):
         checked = run("env", "-C", self.work, "sha256sum", "--check", "SHA256SUMS", LC_ALL="C")
         self.assertEqual(checked, "grapevine-1.whl: OK\ngrapevine_1.deb: OK\n")
 
-
-class Portability(Case):
-    def test_glibc_is_portable_up_to_2_28(self) -> None:
-        for name in ("GLIBC_2.2.5", "GLIBC_2.9", "GLIBC_2.28"):
-            self.assertEqual(beyond_glibc(f"Name: {name}  Flags: none"), set())
-        for name in ("GLIBC_2.29", "GLIBC_2.100", "GLIBC_PRIVATE", "GLIBC_ABI_DT_RELR"):
-            self.assertEqual(beyond_glibc(f"Name: {name}  Flags: none"), {name})
-
-    def test_other_libraries_are_not_portable(self) -> None:
-        others = {"libcrypto.so.3", "libstdc++.so.6", "libc.musl-x86_64.so.1"}
-        names = {"libc.so.6", "libpthread.so.0", "ld-linux-x86-64.so.2", "ld-linux-aarch64.so.1", *others}
-        self.assertEqual(beyond_glibc("".join(f"(NEEDED) Shared library: [{name}]\n" for name in names)), others)
-
     def test_tools_package_says_why_it_refuses(self) -> None:
         for arguments, code, words in (
             (["all", "--from", str(BUILD.folder)], 1, "is not portable: it needs .*libuv"),
@@ -202,10 +189,3 @@ class Backend(Case):
         self.assertLessEqual({"PKG-INFO", "pyproject.toml", "packaging/formats/backend.py", "src/main"}, set(tree))
         self.assertEqual(tree["tools/build"].mode, 0o755)
         self.assertNotIn("build", tree)
-
-
-if __name__ == "__main__":
-    result = unittest.main(exit=False).result
-    failed = len(result.failures) + len(result.errors)
-    print(f"packages: {result.testsRun - failed} passed, {failed} failed")
-    sys.exit(failed > 0)
