@@ -19,6 +19,7 @@ from .build import Build
 
 USER = 65532  # The Helm chart and packaging/Containerfile have the same.
 PORTS = ("30000/tcp", "29000/tcp", "39527/tcp", "39527/udp")
+AUTHORITIES = "usr/share/ca-certificates/mozilla/"
 DEBIAN_SOURCES = {"libc6": "glibc"}  # The other packages have the names of their sources.
 
 
@@ -33,7 +34,7 @@ def debian_base(arch: str) -> Tree:
             f"Package: {pin.package}\nSource: {DEBIAN_SOURCES.get(pin.package, pin.package)}\n"
             f"Status: install ok installed\nVersion: {pin.version}\nArchitecture: {pin.architecture}\n".encode()
         )
-    authorities = [tree.pop(name).data.strip() + b"\n" for name in sorted(tree) if name.endswith(".crt")]
+    authorities = [tree.pop(name).data.strip() + b"\n" for name in sorted(tree) if name.startswith(AUTHORITIES)]
     tree["etc/ssl/certs/ca-certificates.crt"] = Entry(b"".join(authorities))
     # The converters of character sets are most of glibc's size, and no program here loads them.
     return {name: entry for name, entry in tree.items() if "/gconv/" not in name}

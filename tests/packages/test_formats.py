@@ -118,6 +118,18 @@ class Formats(Case):
         process = json.loads((self.work / "bundle/config.json").read_text())["process"]
         self.assertEqual((process["args"], process["user"]), (["grapevine"], {"uid": 65532, "gid": 65532}))
 
+    def test_image_trusts_only_the_authorities_of_mozilla(self) -> None:
+        """Debian's package also has an example that is no certificate, for which OpenSSL refuses the whole bundle."""
+        files = {
+            "usr/share/ca-certificates/mozilla/a.crt": archive.Entry(b"a"),
+            "usr/share/ca-certificates/mozilla/b.crt": archive.Entry(b"b\n"),
+            "usr/share/doc/ca-certificates/examples/local.crt": archive.Entry(b"example"),
+        }
+        packed = self.work / "data.tar"
+        packed.write_bytes(archive.to_tar(files))
+        with mock.patch("portable.debian.open_deb", lambda _: tarfile.TarFile(packed)):
+            self.assertEqual(image.debian_base("x86_64")["etc/ssl/certs/ca-certificates.crt"].data, b"a\nb\n")
+
     def test_checksums_cover_the_packages_of_every_run(self) -> None:
         for name in ("grapevine-1.whl", "grapevine_1.deb", "notes"):
             (self.work / name).write_text(name)
