@@ -5,61 +5,20 @@
 // With GV_RELEASES, the folder that tools/build-releases fills, a cluster of each earlier release is replaced node by
 // node, too, and today's routers are started on the state directories that it has written. tools/check sets it.
 import assert from 'node:assert/strict';
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, readFileSync } from 'node:fs';
 import { connect } from 'node:net';
-import { tmpdir } from 'node:os';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
 import OpenAI from 'openai';
-import { freePort, startEngine, startRouter, startRouterOf, stop, until } from './programs.js';
-import { KEY, ask, run } from './releases.js';
+import { startRouter, stop, until } from './programs.js';
+import { KEY, ask } from './releases.js';
+import { NODES, awaitThree, prepare, startNode, startSeeded, vinectl } from './restarts.js';
 
-const NODES = [0, 1, 2];
 const CLIENTS = 8;
 const TODAY = process.env.GV_BIN;
 
 const get = async (node, path) => JSON.parse((await ask(node.url, 'GET', path)).text);
-
-// ---- a cluster ----
-
-// Engines, ports, and for each node a state directory with the key ring. `spare` is an engine that no node lists.
-const prepare = async (t, programs) => {
-  const folder = mkdtempSync(`${tmpdir()}/grapevine-restart-`);
-  t.after(() => rmSync(folder, { recursive: true }));
-  writeFileSync(`${folder}/key`, KEY, { mode: 0o600 });
-  assert.equal((await run(`${programs}/vinectl`, ['keys', 'generate', `${folder}/mesh.keys`])).code, 0);
-  const ports = [];
-  for (const i of NODES) {
-    mkdirSync(`${folder}/state/${i}`, { recursive: true });
-    cpSync(`${folder}/mesh.keys`, `${folder}/state/${i}/mesh.keys`);
-    ports.push({ http: await freePort(), mesh: await freePort(), metrics: await freePort() });
-  }
-  const [spare, ...engines] = await Promise.all([1, 2, 3].map(() => startEngine('--decode-ms', '2')));
-  return { folder, ports, engines, spare };
-};
-
-const startNode = async ({ folder, ports, engines }, programs, i, state, ...flags) => {
-  const router = await startRouterOf(programs, '--port', ports[i].http, '--mesh-port', ports[i].mesh,
-    '--prometheus-port', ports[i].metrics, '--mesh-host', '127.0.0.1', '--node-name', `node-${i}`, '--api-key', KEY,
-    '--state-dir', `${folder}/${state}/${i}`, '--mesh-keyring', `${folder}/${state}/${i}/mesh.keys`,
-    '--worker-urls', ...engines.map((engine) => engine.url), ...flags);
-  await until(`node ${i} is ready`, async () => (await fetch(`${router.url}/readiness`)).status === 200);
-  return router;
-};
-
-const startSeeded = (cluster, programs, i) => startNode(cluster, programs, i, 'state',
-  '--seeds', ...cluster.ports.filter((_, other) => other !== i).map(({ mesh }) => `127.0.0.1:${mesh}`));
-
-const vinectl = async ({ folder, ports }, programs, ...words) => {
-  const flags = ['--endpoint', `http://127.0.0.1:${ports[0].http}`, '--api-key-file', `${folder}/key`,
-    '--timeout', '60'];
-  const { code, stdout } = await run(`${programs}/vinectl`, [...flags, ...words]);
-  assert.equal(code, 0, `vinectl ${words.join(' ')}: ${stdout}`);
-  return stdout;
-};
-
-const awaitThree = (cluster, programs) => vinectl(cluster, programs, 'wait', '--for', 'ready', '--nodes', '3');
 
 // ---- clients ----
 
@@ -161,6 +120,9 @@ const awaitAdded = ({ spare }, nodes) => Promise.all(nodes.map((node) => until('
   (await get(node, '/workers')).workers.some(({ url, labels, is_healthy }) =>
     url === spare.url && labels.rack === 'r7' && is_healthy))));
 
+const awaitAlias = (nodes) => Promise.all(nodes.map((node) => until('the alias is listed', async () =>
+  (await get(node, '/v1/models')).data.some(({ id }) => id === 'coder'))));
+
 const assertKey = async (nodes, active) => {
   for (const node of nodes) {
     const ring = await get(node, '/grapevine/v1/keys');
@@ -176,7 +138,7 @@ const startFromDisk = async (cluster, programs, state, nodes) => {
   return started;
 };
 
-const upgrade = async (t, { version, savesWorkers, ...load }) => {
+const upgrade = async (t, { version, savesWorkers, savesRules, ...load }) => {
   const release = `${process.env.GV_RELEASES}/${version}/bin`;
   const cluster = await prepare(t, release);
   const identities = (state) => NODES.map((i) => readFileSync(`${cluster.folder}/${state}/${i}/node.key`, 'latin1'));
@@ -186,6 +148,10 @@ const upgrade = async (t, { version, savesWorkers, ...load }) => {
   await awaitAdded(cluster, nodes);
   await awaitSaved(cluster, 'mesh.state', /(^member .*\n){2}/m);
   if (savesWorkers) await awaitSaved(cluster, 'workers.json', /r7/);
+  if (savesRules) {
+    await vinectl(cluster, release, 'models', 'alias', 'coder', 'mock-model');
+    await awaitSaved(cluster, 'models.json', /coder/);
+  }
   const isWhole = (path) => !path.endsWith('.new'); // a node writes such a file, and then renames it
   cpSync(`${cluster.folder}/state`, `${cluster.folder}/old`, { recursive: true, filter: isWhole });
   const before = identities('state');
@@ -209,6 +175,7 @@ const upgrade = async (t, { version, savesWorkers, ...load }) => {
     await t.test(name, async () => {
       nodes = await startFromDisk(cluster, programs, state, nodes);
       if (hasWorker) await awaitAdded(cluster, nodes);
+      if (savesRules) await awaitAlias(nodes);
       await assertKey(nodes, key);
       assert.deepEqual(identities(state), before);
     });
@@ -240,7 +207,7 @@ const RELEASES = [
   // may be sending on one just then, so these clients keep none open to such a node.
   { version: '0.1.0', savesWorkers: false, wanted: 12000, oldHeaders: { connection: 'close' } },
   { version: '0.2.0', savesWorkers: true, wanted: 3000 },
-  { version: '0.3.0', savesWorkers: true, wanted: 3000 },
+  { version: '0.3.0', savesWorkers: true, savesRules: true, wanted: 3000 },
 ];
 
 test('upgrades', { concurrency: true, skip: !process.env.GV_RELEASES && 'needs GV_RELEASES' }, (all) =>
