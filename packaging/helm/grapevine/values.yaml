@@ -1,5 +1,5 @@
 image:
-  repository: grapevine # build it from packaging/Containerfile and push it to your registry
+  repository: grapevine # build it with `tools/package image` and push it to your registry
   tag: "" # empty: the chart's appVersion
   pullPolicy: IfNotPresent
   pullSecrets: []
@@ -31,13 +31,16 @@ config:
   prometheus_port: 29000
   health_check_port: 29001
   mesh_port: 39527
+  # Longer than gateways keep an idle connection (Envoy: one hour). A node that closes first can lose a request.
+  client_idle_timeout_secs: 3700
   # The pods' grace period is the sum of these two and 10 seconds.
-  drain_settle_secs: 5
+  drain_settle_secs: 15 # for gateways and kube-proxy to learn that a pod terminates
   shutdown_grace_period_secs: 180
 
 service:
   type: ClusterIP
   port: 80
+  appProtocol: "" # with kubernetes.io/h2c, gateways speak HTTP/2 to the nodes; see docs/gateways.md
   annotations: {}
 
 serviceAccountName: "" # empty: the chart creates one, which may list and watch the workers' pods

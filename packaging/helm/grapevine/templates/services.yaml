@@ -6,7 +6,12 @@ spec:
   type: {{ .Values.service.type }}
   selector: {{- include "grapevine.selector" . | nindent 4 }}
   ports:
-    - {name: http, port: {{ .Values.service.port }}, targetPort: http}
+    - name: http
+      port: {{ .Values.service.port }}
+      targetPort: http
+      {{- with .Values.service.appProtocol }}
+      appProtocol: {{ quote . }}
+      {{- end }}
 ---
 apiVersion: v1
 kind: Service
