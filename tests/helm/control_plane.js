@@ -1,4 +1,4 @@
-// etcd, kube-apiserver with RBAC, and kube-controller-manager, inside of the namespaces of packaging/helm/try.
+// etcd, kube-apiserver with RBAC, and kube-controller-manager, inside of the namespaces of tests/helm/isolated.
 import assert from 'node:assert/strict';
 import { execFile, spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
@@ -10,13 +10,13 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { certificateFor } from '../e2e/discovery.js';
 
-assert.ok(process.env.GV_HELM_ISOLATED, 'start this by packaging/helm/try');
+assert.ok(process.env.GV_HELM_ISOLATED, 'start this by packaging/helm/try or tests/gateways/run');
 
 export const PORT = 16443;
 export const certificate = certificateFor('IP:127.0.0.1');
 export const run = async (program, ...words) => (await promisify(execFile)(program, words)).stdout;
 export const helm = (...words) => run('helm', '--kubeconfig=/run/kubeconfig', ...words);
-const token = randomUUID();
+export const token = randomUUID();
 const children = {};
 
 // Repeat `check` until it no longer throws.
@@ -30,12 +30,13 @@ export const eventually = async (check) => {
   }
 };
 
-// A request as the administrator.
+// A request as the administrator. A `body` that is a string is YAML.
 export const api = async (method, path, body) => {
-  const type = method === 'PATCH' ? 'application/merge-patch+json' : 'application/json';
+  const isYaml = typeof body === 'string';
+  const type = method === 'PATCH' ? 'application/merge-patch+json' : `application/${isYaml ? 'yaml' : 'json'}`;
   const headers = { authorization: `Bearer ${token}`, 'content-type': type };
   const [response] = await once(request(`https://127.0.0.1:${PORT}${path}`, { method, headers, ca: certificate.cert })
-    .end(JSON.stringify(body)), 'response');
+    .end(isYaml ? body : JSON.stringify(body)), 'response');
   const answer = await text(response);
   assert.ok(response.statusCode < 300, `${method} ${path}: ${answer}`);
   return answer.startsWith('{') ? JSON.parse(answer) : answer;
@@ -53,19 +54,19 @@ const start = (program, ...flags) => {
   });
 };
 
-export const startApiServer = () => {
+export const startApiServer = (...flags) => {
   const key = `${certificate.path}.key`;
   start('kube-apiserver', '--etcd-servers=http://127.0.0.1:2379', '--bind-address=127.0.0.1', `--secure-port=${PORT}`,
     '--advertise-address=127.0.0.1', '--endpoint-reconciler-type=none', '--service-cluster-ip-range=10.96.0.0/24',
     `--tls-cert-file=${certificate.path}`, `--tls-private-key-file=${key}`, '--token-auth-file=/run/tokens',
     '--authorization-mode=RBAC', '--service-account-issuer=https://issuer.test',
-    `--service-account-key-file=${certificate.path}`, `--service-account-signing-key-file=${key}`);
+    `--service-account-key-file=${certificate.path}`, `--service-account-signing-key-file=${key}`, ...flags);
   return eventually(() => api('GET', '/readyz'));
 };
 
 export const killApiServer = () => children['kube-apiserver'].kill('SIGKILL');
 
-export const startControlPlane = async () => {
+export const startControlPlane = async (...apiServerFlags) => {
   writeFileSync('/run/tokens', `${token},admin,admin,system:masters\n`);
   writeFileSync('/run/kubeconfig', JSON.stringify({
     apiVersion: 'v1',
@@ -76,9 +77,9 @@ export const startControlPlane = async () => {
     'current-context': 'try',
   }), { mode: 0o600 });
   start('etcd', '--data-dir=/run/etcd');
-  await startApiServer();
+  await startApiServer(...apiServerFlags);
   start('kube-controller-manager', '--kubeconfig=/run/kubeconfig', '--leader-elect=false', '--secure-port=0',
-    '--controllers=statefulset,disruption,serviceaccount');
+    '--controllers=statefulset,disruption,serviceaccount,endpointslice');
 };
 
 export const stopControlPlane = () => Object.values(children).forEach((child) => child.kill('SIGKILL'));

@@ -1,7 +1,7 @@
 // Runs the router pods of one namespace as processes, in place of kubelet, a container runtime and cluster DNS.
 //
 // From a pod's spec it takes arguments, environment, user, volumes with their modes (mounted read-only), the
-// readiness probe, and the service account. Each pod gets a loopback address, and listens on that one only.
+// readiness probe, and the service account. Each pod gets an address of the loopback interface, and listens on that one only.
 import { spawn } from 'node:child_process';
 import { chownSync, copyFileSync, mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -11,14 +11,17 @@ export const statusOf = (podIP, isReady) => ({
   status: { phase: 'Running', podIP, podIPs: [{ ip: podIP }], conditions: [{ type: 'Ready', status: isReady ? 'True' : 'False' }] },
 });
 
+const hostLines = new Map(); // by namespace
+let podCount = 0;
+copyFileSync(`${process.env.GV_BIN}/grapevine`, '/run/router'); // where the pods' user may run it
+writeFileSync('/run/ca.crt', certificate.cert);
+
 export class Kubelet {
-  pods = new Map(); // by uid: { name, ip, url, child, log, isReady, hasEnded }
+  pods = new Map(); // by uid: { name, ip, url, metrics, child, log, isReady, hasEnded }
 
   constructor(namespace) {
     this.namespace = namespace;
     this.base = `/api/v1/namespaces/${namespace}`;
-    copyFileSync(`${process.env.GV_BIN}/grapevine`, '/run/router'); // where the pods' user may run it
-    writeFileSync('/run/ca.crt', certificate.cert);
   }
 
   get ready() {
@@ -26,7 +29,9 @@ export class Kubelet {
   }
 
   async run() {
-    for (; !this.isStopped; await sleep(500)) await this.#sync().catch((error) => { this.lastError = error; });
+    for (; !this.isStopped; await sleep(500)) {
+      if (!this.isPaused) await this.#sync().catch((error) => { this.lastError = error; });
+    }
     this.pods.forEach((pod) => pod.child.kill('SIGKILL'));
   }
 
@@ -45,7 +50,7 @@ export class Kubelet {
 
   async #start({ metadata: { name, uid }, spec }) {
     const [container] = spec.containers;
-    const ip = `127.0.1.${this.pods.size + 1}`;
+    const ip = `192.0.2.${++podCount}`; // an EndpointSlice takes no address of 127.0.0.0/8
     await api('POST', `${this.base}/pods/${name}/binding`, { metadata: { name }, target: { name: 'machine' } });
     if (spec.volumes.some((volume) => volume.projected)) {
       const { status } = await api('POST', `${this.base}/serviceaccounts/${spec.serviceAccountName}/token`, { spec: {} });
@@ -70,7 +75,7 @@ export class Kubelet {
     const urlOf = (port) => `http://${ip}:${container.ports.find((other) => other.name === port).containerPort}`;
     const probe = (kind) => fetch(urlOf(container[kind].httpGet.port) + container[kind].httpGet.path)
       .then((answer) => answer.ok, () => false);
-    const pod = { name, ip, child, probe, url: urlOf('http'), log: '' };
+    const pod = { name, ip, child, probe, url: urlOf('http'), metrics: urlOf('admin'), log: '' };
     child.stderr.on('data', (bytes) => { pod.log += bytes; });
     child.on('close', () => { pod.hasEnded = true; });
     this.pods.set(uid, pod);
@@ -94,7 +99,8 @@ export class Kubelet {
     const lines = services.filter(({ spec }) => spec.clusterIP === 'None').flatMap(({ metadata, spec }) => pods
       .filter((pod) => pod.status.podIP && Object.entries(spec.selector).every(([key, value]) => pod.metadata.labels[key] === value))
       .map((pod) => `${pod.status.podIP} ${metadata.name}.${this.namespace}.svc\n`));
-    writeFileSync('/run/hosts', `127.0.0.1 localhost\n${lines.join('')}`);
+    hostLines.set(this.namespace, lines.join(''));
+    writeFileSync('/run/hosts', `127.0.0.1 localhost\n${[...hostLines.values()].join('')}`);
     for (const pod of pods) await this.#syncPod(pod);
   }
 }

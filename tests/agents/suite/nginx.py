@@ -1,4 +1,4 @@
-"""nginx with the configuration of docs/agents.md."""
+"""nginx with the configuration of docs/gateways.md."""
 
 import contextlib
 import shutil

@@ -1,11 +1,12 @@
-"""Reads the clients' configuration from docs/agents.md, so that the tests run the lines that users copy."""
+"""Reads the clients' configuration from the manual, so that the tests run the lines that users copy."""
 
 import re
 from dataclasses import dataclass
 from pathlib import Path
 
-PAGE = Path(__file__).resolve().parents[3] / "docs" / "agents.md"
-# The page's placeholders.
+DOCS = Path(__file__).resolve().parents[3] / "docs"
+PAGES = ("agents.md", "gateways.md")
+# The pages' placeholders.
 ADDRESS = "grapevine.example:30000"
 MODEL = "my-model"
 KEY = "my-key"
@@ -20,10 +21,10 @@ class Block:
 
 def blocks_of(heading: str, port: int) -> list[Block]:
     """The code blocks of one section, for a cluster at that port of this machine."""
-    page = PAGE.read_text(encoding="utf-8")
-    section = re.search(rf"^### {re.escape(heading)}\n(.*?)(?=^##+ |\Z)", page, re.M | re.S)
+    page = "".join((DOCS / name).read_text(encoding="utf-8") for name in PAGES)
+    section = re.search(rf"^##+ {re.escape(heading)}\n(.*?)(?=^##+ |\Z)", page, re.M | re.S)
     if not section:
-        raise LookupError(f"{PAGE} has no section '{heading}'")
+        raise LookupError(f"none of {PAGES} has a section '{heading}'")
     found = re.findall(r"(?:`~/(\S+)`:\n\n)?^```(\w+)\n(.*?)^```$", section[1], re.M | re.S)
     address = f"127.0.0.1:{port}"
     return [Block(language, file or None, text.replace(ADDRESS, address)) for file, language, text in found]
