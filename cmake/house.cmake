@@ -117,6 +117,8 @@ function(gv_tests_under folder)
   add_library(gv_support STATIC EXCLUDE_FROM_ALL ${support})
   target_include_directories(gv_support PUBLIC ${root} ${CMAKE_SOURCE_DIR}/src)
   target_link_libraries(gv_support PUBLIC gv_base PkgConfig::CUNIT)
+  # Only the headers: a test that speaks HTTP/2 gets the library through its layer.
+  target_include_directories(gv_support SYSTEM PRIVATE ${NGHTTP2_INCLUDE_DIRS})
   set(count 0)
   file(GLOB units CONFIGURE_DEPENDS ${root}/unit/*/test_*.c)
   foreach(file ${units})
