@@ -96,6 +96,9 @@ check_linker_flag(C -fuse-ld=gold GV_HAS_GOLD)
 function(gv_test_program target)
   add_executable(${target} EXCLUDE_FROM_ALL ${ARGN})
   add_dependencies(tests ${target})
+  if(GV_PORTABLE) # the static libzmq needs the C++ library
+    set_target_properties(${target} PROPERTIES LINKER_LANGUAGE CXX)
+  endif()
   if(GV_LTO) # gcc optimises whatever intermediate code it finds, unless it is told not to
     target_link_options(${target} PRIVATE -fno-lto)
   endif()
