@@ -1,7 +1,9 @@
 #include "support/suite.h"
 
+#include "grapevine/base/mem.h"
 #include <CUnit/Basic.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #ifdef GV_SANITIZED
@@ -14,6 +16,10 @@ int gv_suite_main(const char *suite, const struct gv_case *cases, size_t count, 
                   char **argv)
 {
     const char *wanted = argc > 1 ? argv[1] : "";
+    const char *page_bytes = getenv("GV_TEST_PAGE_BYTES"); /* set by tests/arm64/run */
+    if (page_bytes != NULL) {
+        gv_mem_simulate_page_bytes(strtoul(page_bytes, NULL, 10));
+    }
     setvbuf(stdout, NULL, _IOLBF, 0);
     if (CU_initialize_registry() != CUE_SUCCESS) {
         return 2;
