@@ -171,6 +171,14 @@ static uint32_t group_bits(uint32_t first)
     return (uint32_t)((UINT64_C(1) << group_chunks()) - 1) << first;
 }
 
+static void count_spare(struct gv_slabs *slabs, int64_t chunks)
+{
+    if (group_chunks() > 1) {
+        atomic_fetch_add_explicit(&slabs->budget->spare, (size_t)chunks * CHUNK_BYTES,
+                                  memory_order_relaxed);
+    }
+}
+
 static size_t slab_bytes(uint32_t chunk_count)
 {
     return sizeof(struct slab) + (size_t)chunk_count * CHUNK_BYTES;
@@ -197,6 +205,7 @@ static void slab_free(struct gv_slabs *slabs, struct slab *slab)
 
 void gv_slabs_deinit(struct gv_slabs *slabs)
 {
+    count_spare(slabs, -(int64_t)slabs->warm_count);
     GV_LIST_EACH(&slabs->slabs, at, following)
     {
         slab_free(slabs, GV_CONTAINER(at, struct slab, all));
@@ -243,6 +252,7 @@ static void add_warm(struct gv_slabs *slabs, struct chunk *chunk)
     gv_list_init(&chunk->list);
     gv_list_add(&slabs->warm_chunks, &chunk->list);
     slabs->warm_count += 1;
+    count_spare(slabs, 1);
     chunk->slab->warm |= UINT32_C(1) << number_of(chunk);
 }
 
@@ -250,6 +260,7 @@ static void remove_warm(struct gv_slabs *slabs, struct chunk *chunk)
 {
     gv_list_remove(&chunk->list);
     slabs->warm_count -= 1;
+    count_spare(slabs, -1);
     chunk->slab->warm &= ~(UINT32_C(1) << number_of(chunk));
 }
 

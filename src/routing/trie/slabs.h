@@ -31,6 +31,9 @@ struct gv_mem_budget {
     size_t max;
     _Atomic bool
         was_refused; /* an allocation was refused; cleared by the sweep once it has freed memory */
+    /* The part of `used` in free chunks, counted only where a page has several chunks. There, much
+     * of what is evicted stays allocated, and the sweep must not evict more because of it. */
+    _Atomic size_t spare;
 };
 
 /* Take `bytes` from the budget. false: it has less left, and nothing was taken. */

@@ -237,6 +237,8 @@ static struct gv_keyed_trie *find_largest(struct gv_tries *tries, uint64_t limit
 static void relieve_memory(struct gv_tries *tries, struct sweep *sweep)
 {
     uint64_t bytes = atomic_load_explicit(&tries->budget.used, memory_order_relaxed);
+    uint64_t spare = atomic_load_explicit(&tries->budget.spare, memory_order_relaxed);
+    bytes -= spare < bytes ? spare : 0; /* the two counts may be of different moments */
     uint64_t pressure = tries->limits.max_bytes / 100 * PRESSURE_PERCENT;
     bool is_starved = atomic_load_explicit(&tries->budget.was_refused, memory_order_relaxed);
     if ((bytes <= pressure && !is_starved) || tries->sweeps_due > 0) {

@@ -26,6 +26,7 @@ static void with_each_page_size(void (*run)(void))
         run();
         gv_slabs_deinit(&slabs);
         CU_ASSERT_EQUAL(budget.used, 0);
+        CU_ASSERT_EQUAL(budget.spare, 0);
         CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_TRIE), 0);
     }
 }
