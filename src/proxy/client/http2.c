@@ -10,9 +10,9 @@
  * stream alone. When the socket takes no more bytes, frames are made no more, so that the streams
  * fill up, and each pauses its worker.
  *
- * When the node drains or the connection has been idle for too long, the client is told to send new
- * requests elsewhere, and a second later none is accepted any more (RFC 9113, 6.8). So a request
- * that crosses the notice is still served. The connection ends with its last stream.
+ * When the node drains or the connection has been idle for too long, the client is asked to send
+ * new requests elsewhere, and a second later none is accepted any more (RFC 9113, 6.8). So a
+ * request that crosses the notice is still served. The connection ends with its last stream.
  */
 #include "grapevine/base/assert.h"
 #include "grapevine/base/log.h"
