@@ -1,7 +1,8 @@
 // What the programs in a folder offer, found by asking them: options, commands, routes, JSON fields, metrics and error
 // codes. Each function returns a set of short texts, so that two versions can be compared.
-import { execFile } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { execFile, execFileSync } from 'node:child_process';
+import { readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { Agent, request } from 'node:http';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
@@ -51,7 +52,14 @@ const matchesOf = (said, pattern) => [...said.matchAll(pattern)].map((match) => 
 
 // ---- without a cluster ----
 
-export const programText = (folder) => readFileSync(`${folder}/grapevine`, 'latin1');
+// Without the symbols, since the name of a function can look like that of a metric.
+export const programText = (folder) => {
+  const stripped = `${tmpdir()}/grapevine-stripped-${process.pid}`;
+  execFileSync('strip', ['-o', stripped, `${folder}/grapevine`]);
+  const text = readFileSync(stripped, 'latin1');
+  rmSync(stripped);
+  return text;
+};
 
 // The string constants of the router that have this form.
 const constants = (folder, form) =>
