@@ -59,13 +59,15 @@ export class Scene {
   }
 
   // Agents of four tenants, whose histories grow and whose turns go to each node in turn. `change` may alter a request.
-  agents(nodes, { count = 4, bytes = 8000, pauseMs = 500, change = () => {} } = {}) {
+  // After `turns`, an agent begins a new session.
+  agents(nodes, { count = 4, bytes = 8000, pauseMs = 500, turns = Infinity, change = () => {} } = {}) {
     const run = async (agent) => {
       const tenant = TENANTS[agent % TENANTS.length];
       const tools = ['read', 'write', 'search', 'run', 'list'].map((name) => ({ type: 'function', function: { name, description: words(300) } }));
       const messages = [{ role: 'system', content: words(bytes / 4) }, { role: 'user', content: words(3 * bytes / 4) }];
       await sleep(pauseMs * agent / count);
       for (let turn = 0; !this.#isOver; turn++) {
+        if (turn === turns) return run(agent);
         const request = structuredClone({ messages, tools, max_tokens: 4, stream: true, stream_options: { include_usage: true },
           headers: { 'x-tenant': tenant, 'user-agent': 'coding-agent/1.0', ...bearer('any') } });
         change(request, { agent, tenant, turn });
@@ -212,7 +214,8 @@ export const INCIDENTS = {
     stage: async (scene) => {
       const urls = await scene.engines('--kind vllm --enable-prompt-tokens-details --capacity-tokens 0 --kv-tokens 500000');
       const nodes = await scene.nodes([...urls, ...await scene.engines('--kind vllm --enable-prompt-tokens-details')]);
-      scene.agents(nodes, { count: 8 });
+      // Endless sessions could all settle at the good engine, and an engine without requests is not judged.
+      scene.agents(nodes, { count: 8, turns: 10 });
       return { node: nodes[0], culprit: urls[0] };
     },
     verdict: 'warning', title: /caches no prompts/, remedy: /with --enable-prefix-caching/,
