@@ -72,6 +72,7 @@ void *gv_mem_new(enum gv_mem_kind kind, size_t bytes)
         return NULL;
     }
     void *memory = calloc(1, bytes);
+    gv_mem_limit_settle(memory, bytes, reserved);
     if (memory != NULL) {
         add_used(kind, malloc_usable_size(memory));
     }
@@ -142,6 +143,7 @@ void *gv_mem_new_pages(enum gv_mem_kind kind, size_t alignment, size_t bytes)
             got += before;
         }
     }
+    gv_mem_limit_settle(got, bytes, reserved);
     if (got != NULL) {
         add_used(kind, bytes);
     }
@@ -204,6 +206,7 @@ void *gv_mem_resize(enum gv_mem_kind kind, void *old, size_t bytes)
         return NULL;
     }
     void *memory = realloc(old, bytes);
+    gv_mem_limit_settle(memory, bytes, reserved);
     if (memory != NULL) {
         /* The unsigned difference wraps when the block shrank, and so does the sum. */
         add_used(kind, malloc_usable_size(memory) - old_bytes);

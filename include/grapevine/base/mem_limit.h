@@ -48,9 +48,13 @@ void gv_mem_limit_release(size_t bytes);
 
 /* ---- for mem.c ---- */
 
-/** May a block grow by `added_bytes` to `block_bytes`? If so, the caller releases `*reserved` once
- * it has counted the block. */
+/** May a block grow by `added_bytes` to `block_bytes`? If so, the caller allocates it, settles
+ * `*reserved`, counts the block, and releases `*reserved`. */
 bool gv_mem_limit_grant(size_t block_bytes, size_t added_bytes, size_t *reserved);
+
+/** End a grant. The last `reserved` bytes of `block` are new, and may be overwritten with zeros.
+ * `block` is NULL if the allocation failed. */
+void gv_mem_limit_settle(void *block, size_t block_bytes, size_t reserved);
 
 /** Count `bytes` as allocated, until gv_mem_limit_release(). */
 void gv_mem_limit_count(size_t bytes);

@@ -3,6 +3,8 @@
 #include "grapevine/base/mem_limit.h"
 #include "support/suite.h"
 #include <pthread.h>
+#include <string.h>
+#include <sys/mman.h>
 
 #define MIB          ((size_t)1024 * 1024)
 #define LIMIT        (64 * MIB)
@@ -112,10 +114,55 @@ static void large_buffer_fills_most_of_the_limit_and_keeps_its_content_beyond(vo
     gv_buf_deinit(&buf);
 }
 
+/* The pages at the ends are left out, since a block need not be aligned. */
+static size_t count_absent_pages(uint8_t *block, size_t bytes)
+{
+    size_t page = gv_mem_page_bytes();
+    size_t count = 0;
+    for (size_t at = page - (uintptr_t)block % page; at + 2 * page <= bytes; at += page) {
+        unsigned char state = 0;
+        CU_ASSERT_EQUAL(mincore(block + at, page, &state), 0);
+        count += (state & 1) == 0;
+    }
+    return count;
+}
+
+static void large_blocks_are_resident_at_once_beyond_half_of_the_limit(void)
+{
+    const size_t bytes = 4 * MIB;
+    for (size_t excess = 0; excess <= 1; excess++) {
+        begin(LIMIT / 2 - bytes + excess);
+        uint8_t *block = gv_mem_new_pages(GV_MEM_TRIE, MIB, bytes);
+        CU_ASSERT_PTR_NOT_NULL_FATAL(block);
+        CU_ASSERT_EQUAL(count_absent_pages(block, bytes) == 0, excess > 0);
+        gv_mem_free_pages(GV_MEM_TRIE, block, bytes);
+    }
+}
+
+static void block_that_grows_in_scarce_memory_is_resident_and_keeps_its_content(void)
+{
+    for (size_t bytes = MIB; bytes < 4 * MIB; bytes += MIB / 3) {
+        begin(LIMIT / 2);
+        uint8_t *block = gv_mem_new(GV_MEM_BUFFER, bytes);
+        CU_ASSERT_PTR_NOT_NULL_FATAL(block);
+        CU_ASSERT_EQUAL(count_absent_pages(block, bytes), 0);
+        memset(block, 1, bytes);
+        block = gv_mem_resize(GV_MEM_BUFFER, block, 3 * bytes);
+        CU_ASSERT_PTR_NOT_NULL_FATAL(block);
+        CU_ASSERT_EQUAL(count_absent_pages(block, 3 * bytes), 0);
+        CU_ASSERT_PTR_NULL(memchr(block, 0, bytes));
+        gv_mem_free(GV_MEM_BUFFER, block);
+    }
+    begin(0);
+    CU_ASSERT_EQUAL(gv_mem_limit_shortfall(NEW_MARK + 1), 1);
+}
+
 GV_SUITE("base/mem_limit", GV_CASE(large_blocks_and_new_work_end_at_three_quarters),
          GV_CASE(small_blocks_end_at_seven_eighths_except_for_the_cluster),
          GV_CASE(favoured_thread_goes_on_to_fifteen_sixteenths),
          GV_CASE(nothing_is_refused_by_an_old_measurement),
          GV_CASE(memory_that_nobody_counts_is_noticed_within_a_mebibyte),
          GV_CASE(reserved_bytes_count_until_they_are_released),
+         GV_CASE(large_blocks_are_resident_at_once_beyond_half_of_the_limit),
+         GV_CASE(block_that_grows_in_scarce_memory_is_resident_and_keeps_its_content),
          GV_CASE(large_buffer_fills_most_of_the_limit_and_keeps_its_content_beyond))
