@@ -16,6 +16,9 @@
 /* Limit of routing: Without `--trie-memory-bytes`, the tries may take the memory of the machine or
  * container divided by this number. Beyond: The oldest prefixes are forgotten. */
 #define TRIE_MEMORY_PARTS 3u
+/* Limit of routing: Without `--prefill-history-bytes`, the hashes of past prompts may take the
+ * memory of the machine or container divided by this number. Beyond: Older ones are forgotten. */
+#define HISTORY_MEMORY_PARTS 64u
 
 static enum gv_err make_policy(const struct gv_node *node, const char *name,
                                struct gv_policy_options options, enum gv_pool pool,
@@ -97,14 +100,24 @@ static enum gv_err open_tenants(struct gv_node *node)
     return err;
 }
 
+/* Cut the `bytes` of an option that nobody has set to one of `parts` of the memory. */
+static uint64_t fit_default(const struct gv_config *config, const char *name, uint64_t bytes,
+                            unsigned parts)
+{
+    const struct gv_option *option = gv_option_find(gv_slice_text(name));
+    uint64_t share = gv_memory_limit() / parts;
+    return strcmp(gv_option_source(option, config), "default") == 0 && share < bytes ? share
+                                                                                     : bytes;
+}
+
 static struct gv_tries_limits tries_limits(const struct gv_config *config)
 {
     struct gv_tries_limits limits = gv_config_tries_limits(config);
-    const struct gv_option *option = gv_option_find(gv_slice_text("trie-memory-bytes"));
-    uint64_t share = gv_memory_limit() / TRIE_MEMORY_PARTS;
-    if (strcmp(gv_option_source(option, config), "default") == 0 && share < limits.max_bytes) {
-        limits.max_bytes = share;
-    }
+    limits.max_bytes =
+        fit_default(config, "trie-memory-bytes", limits.max_bytes, TRIE_MEMORY_PARTS);
+    /* One large prompt makes most of this table resident, and the allocator cannot refuse that. */
+    limits.sightings_bytes =
+        fit_default(config, "prefill-history-bytes", limits.sightings_bytes, HISTORY_MEMORY_PARTS);
     return limits;
 }
 

@@ -12,6 +12,7 @@ import { availableParallelism } from 'node:os';
 import { describe, it } from 'node:test';
 import { gzipSync } from 'node:zlib';
 import { MiB, bytesOf, memoryFiles, noNamespace, startBy, startInContainer, startSink } from './container.js';
+import { sumOf } from './nodes.js';
 import { until } from './programs.js';
 import { read } from './queues.js';
 
@@ -233,7 +234,18 @@ describe('the limits of a container', { skip: noNamespace }, () => {
     const sink = await startSink(t);
     const node = await startInContainer(t, memoryFiles(2, 64 * MiB), ['--worker-urls', ...sink.urls]);
     assert.ok((await flood({ node, sink }, 12, chatOf(8000000))).filter((status) => status === 200).length < 6);
-    assert.ok(bytesOf(node, 'VmHWM') < 64 * MiB);
+    const peak = bytesOf(node, 'VmHWM');
+    assert.ok(peak < 64 * MiB, `the peak is ${peak / MiB} MiB`);
+  });
+
+  it('give the history of prompts at most 1/64 of the memory, unless its size is set', async (t) => {
+    const { urls } = await startSink(t);
+    const tablesOf = async (mib, ...flags) => sumOf(
+      await startInContainer(t, memoryFiles(2, mib * MiB), ['--worker-urls', ...urls, ...flags]), 'gv_memory_bytes{kind="general"}');
+    const others = await tablesOf(64, '--prefill-history-bytes=0');
+    for (const [expected, ...container] of [[1, 64], [7, 448], [8, 512], [8, 1024], [8, 64, '--prefill-history-bytes=8MiB']]) {
+      assert.equal(Math.round((await tablesOf(...container) - others) / MiB), expected, `${container}`);
+    }
   });
 
   const quotas = [[{ 'cpu.max': '50000 100000' }, [], 1], [{ 'cpu.max': '50000 100000' }, ['--threads', '3'], 3],
