@@ -5,13 +5,14 @@ import { startControlPlane, stopControlPlane } from '../helm/control_plane.js';
 import { groups, options } from './options.js';
 import { bodies } from './scenarios/bodies.js';
 import { idle, race } from './scenarios/connections.js';
+import { early } from './scenarios/early.js';
 import { requests } from './scenarios/requests.js';
 import { restart } from './scenarios/restart.js';
 import { waits } from './scenarios/waits.js';
 import { installDefinitions, startSite } from './site.js';
 
 // The rows run side by side, and the groups of a row one after another.
-const ROWS = [{ bodies, race, requests }, { restart, idle }, { waits }];
+const ROWS = [{ bodies, race, requests }, { restart, early, idle }, { waits }];
 const names = ROWS.flatMap(Object.keys);
 assert.ok(groups.every((name) => names.includes(name)), `the groups are: ${names.join(', ')}`);
 

@@ -32,14 +32,17 @@ export const installDefinitions = async () => {
 };
 
 // Creates the objects of the manual as they are written. Returns their specs by kind, as the API server has stored them.
+// Both gateways share the route, and envoy.js leaves out the filters, which are for Traefik.
 const applyManual = async (namespace) => {
   const page = readFileSync(new URL('../../docs/gateways.md', import.meta.url), 'utf8');
+  const [, filters] = /^```yaml\n( +filters:[^]*?)^```/m.exec(page);
   const specs = {};
   for (const yaml of [...page.matchAll(/^```yaml\n(apiVersion[^]*?)^```/gm)].flatMap(([, block]) => block.split('---\n'))) {
     const [, version, kind] = /^apiVersion: (.*)\nkind: (.*)/.exec(yaml);
     if (version.includes('envoyproxy') && !options.envoy) continue;
     const plural = `${kind.toLowerCase().replace(/y$/, 'ie')}s`;
-    specs[kind] = (await api('POST', `/apis/${version}/namespaces/${namespace}/${plural}?fieldValidation=Strict`, yaml)).spec;
+    specs[kind] = (await api('POST', `/apis/${version}/namespaces/${namespace}/${plural}?fieldValidation=Strict`,
+      kind === 'HTTPRoute' ? yaml + filters : yaml)).spec;
   }
   return specs;
 };
