@@ -21,8 +21,8 @@ install(DIRECTORY packaging/monitoring DESTINATION ${CMAKE_INSTALL_DATADIR}/grap
 install(FILES README.md ARCHITECTURE.md CHANGELOG.md CONTRIBUTING.md LICENSE SECURITY.md TYPE DOC)
 install(DIRECTORY docs cluster-configs TYPE DOC)
 
-# Only the portable build has these. They describe the libraries that it links in.
-install(FILES ${CMAKE_BINARY_DIR}/components.txt TYPE DOC OPTIONAL)
+install(FILES ${CMAKE_BINARY_DIR}/components.txt TYPE DOC)
+# Only the portable build has these: the licences of the libraries that it links in.
 install(DIRECTORY ${CMAKE_BINARY_DIR}/licenses TYPE DOC OPTIONAL)
 
 if(CMAKE_CROSSCOMPILING AND NOT CMAKE_CROSSCOMPILING_EMULATOR)

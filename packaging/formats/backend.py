@@ -7,10 +7,11 @@ Otherwise it makes the portable build.
 from __future__ import annotations
 
 import os
-import shutil
 import subprocess
 import sys
 from pathlib import Path
+
+from portable.toolchain import find_conda
 
 from . import source, wheel
 from .archive import Entry, read_file, subtree, to_gzip, to_tar
@@ -30,7 +31,7 @@ def build_programs() -> Build:
         return Build(folder)
     if (folder / "build.ninja").exists():  # CMake has found everything, so nothing was missing.
         raise PackageError(f"tools/build release failed; if the system has changed, delete {folder}")
-    if not any(map(shutil.which, ("micromamba", "mamba", "conda"))):
+    if not find_conda():
         raise PackageError(NO_WAY_TO_BUILD)
     print("This system lacks a tool or a library, so the portable build is made.", flush=True)
     return build_portable(os.uname().machine)

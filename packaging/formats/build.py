@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import os
 import re
-import shutil
 import subprocess
 import sys
 import tempfile
 from pathlib import Path
 
 from portable.programs import PROGRAMS, foreign_needs
+from portable.toolchain import find_qemu
 
 from . import source
 from .archive import Tree, read_tree
@@ -58,7 +58,7 @@ class Build:
 
 
 def build_portable(arch: str) -> Build:
-    if arch != os.uname().machine and not any(map(shutil.which, (f"qemu-{arch}", f"qemu-{arch}-static"))):
+    if arch != os.uname().machine and not find_qemu(arch):
         raise PackageError(f"the manual pages are made by running the programs for {arch}; install qemu-user")
     if subprocess.run([source.ROOT / "tools/build-portable", arch, "all"], stdout=sys.stderr).returncode != 0:
         raise PackageError(f"tools/build-portable {arch} failed; its output above says why")

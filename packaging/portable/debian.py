@@ -30,8 +30,12 @@ class Pin(NamedTuple):
     path: str
 
 
+def lock_rows() -> list[list[str]]:
+    return [line.split() for line in LOCK.read_text().splitlines() if line and not line.startswith("#")]
+
+
 def all_pins() -> list[Pin]:
-    return [Pin(*line.split()) for line in LOCK.read_text().splitlines() if line and not line.startswith("#")]
+    return [Pin(*row) for row in lock_rows()]
 
 
 def pins(group: str, arch: str) -> list[Pin]:

@@ -14,7 +14,7 @@ import subprocess
 from pathlib import Path
 
 from portable import debian, libraries, notices
-from portable.toolchain import GLIBC, Toolchain
+from portable.toolchain import GLIBC, Toolchain, find_qemu
 from portable.update import update_lock
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -30,7 +30,7 @@ def configure(toolchain: Toolchain, prefixes: list[Path], components: str, build
         f"-DCMAKE_PREFIX_PATH={';'.join(map(str, prefixes))}",
         f"-DPROTOC_C={toolchain.folder}/bin/protoc;--plugin={toolchain.folder}/bin/protoc-gen-c",
     ]
-    emulator = shutil.which(f"qemu-{toolchain.arch}-static") or shutil.which(f"qemu-{toolchain.arch}")
+    emulator = find_qemu(toolchain.arch)
     if toolchain.is_foreign and emulator:
         options.append(f"-DCMAKE_CROSSCOMPILING_EMULATOR={emulator};-L;{toolchain.sysroot}")
     if shutil.which("ccache"):

@@ -43,8 +43,16 @@ def cached(name: str, inputs: object, make: Callable[[Path], None]) -> Path:
     return folder
 
 
+def find_conda() -> str | None:
+    return shutil.which("micromamba") or shutil.which("mamba") or shutil.which("conda")
+
+
+def find_qemu(arch: str) -> str | None:
+    return shutil.which(f"qemu-{arch}-static") or shutil.which(f"qemu-{arch}")
+
+
 def install(packages: list[str], folder: Path) -> None:
-    installer = shutil.which("micromamba") or shutil.which("mamba") or shutil.which("conda")
+    installer = find_conda()
     if installer is None:
         raise SystemExit("The portable build takes its compiler from conda-forge. Install micromamba, mamba or conda.")
     options = ["--quiet", "--yes", "--override-channels", "--channel", "conda-forge", "--prefix", str(folder)]

@@ -50,9 +50,8 @@ def files_of(fields: dict[str, str]) -> list[tuple[str, str]]:
 
 
 def update_lock() -> None:
-    rows = [line.split() for line in debian.LOCK.read_text().splitlines() if line and not line.startswith("#")]
     text = HEADER.format(day=datetime.date.today())
-    for group, package, architecture in dict.fromkeys(tuple(row[:3]) for row in rows):
+    for group, package, architecture in dict.fromkeys(tuple(row[:3]) for row in debian.lock_rows()):
         fields = newest(package, architecture)
         for sha256, path in files_of(fields):
             text += " ".join(debian.Pin(group, package, architecture, fields["Version"], sha256, path)) + "\n"
