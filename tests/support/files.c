@@ -3,8 +3,10 @@
 
 #include "support/process.h"
 #include "support/suite.h"
+#include <limits.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #define PATH_BYTES 400
 
@@ -42,6 +44,24 @@ const char *gv_test_file(const char *name, const char *text)
     const char *path = gv_test_path(name);
     gv_test_write(path, text);
     return path;
+}
+
+void gv_test_make_parents(const char *root, const char *path)
+{
+    char parent[PATH_MAX];
+    for (const char *slash = path + strlen(root); (slash = strchr(slash + 1, '/')) != NULL;) {
+        (void)snprintf(parent, sizeof parent, "%.*s", (int)(slash - path), path);
+        (void)mkdir(parent, 0700);
+    }
+}
+
+void gv_test_remove_with_parents(const char *root, const char *path)
+{
+    char rest[PATH_MAX];
+    (void)snprintf(rest, sizeof rest, "%s", path);
+    while (strlen(rest) > strlen(root) && remove(rest) == 0) {
+        *strrchr(rest, '/') = '\0';
+    }
 }
 
 bool gv_test_read(const char *path, char *text, size_t size)

@@ -22,6 +22,12 @@ void gv_test_replace(const char *path, const char *text);
 /** Write `text` to gv_test_path(name), and return that path. */
 const char *gv_test_file(const char *name, const char *text);
 
+/** Make the folders between `root` and the file at `path`, which begins with `root`. */
+void gv_test_make_parents(const char *root, const char *path);
+
+/** Remove that file, and the folders below `root` that become empty. */
+void gv_test_remove_with_parents(const char *root, const char *path);
+
 /** Read as much of a file as fits into `text`, NUL-terminated. False, with "": it cannot be opened.
  */
 bool gv_test_read(const char *path, char *text, size_t size);

@@ -1,11 +1,11 @@
 /* The limits of control groups, read from folders that are laid out like those of real systems. */
 #include "grapevine/net/cgroup.h"
+#include "support/files.h"
 #include "support/suite.h"
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #define TOP "sys/fs/cgroup/"
@@ -19,13 +19,8 @@ static void write_file(const char *root, const struct file *file)
 {
     char path[PATH_MAX];
     (void)snprintf(path, sizeof path, "%s/%s", root, file->path);
-    for (char *slash = path + strlen(root); (slash = strchr(slash + 1, '/')) != NULL;) {
-        *slash = '\0';
-        (void)mkdir(path, 0700);
-        *slash = '/';
-    }
-    FILE *out = fopen(path, "we");
-    CU_ASSERT_FATAL(out != NULL && fputs(file->text, out) >= 0 && fclose(out) == 0);
+    gv_test_make_parents(root, path);
+    gv_test_write(path, file->text);
 }
 
 /* Also removes the folders above it that become empty. */
@@ -33,9 +28,7 @@ static void remove_file(const char *root, const struct file *file)
 {
     char path[PATH_MAX];
     (void)snprintf(path, sizeof path, "%s/%s", root, file->path);
-    while (strlen(path) > strlen(root) && remove(path) == 0) {
-        *strrchr(path, '/') = '\0';
-    }
+    gv_test_remove_with_parents(root, path);
 }
 
 static void expect(const struct file *files, uint64_t memory_bytes, uint64_t core_count)

@@ -1,11 +1,11 @@
 /* The host's certificate authorities, in folders that are laid out like the distributions. */
 #include "net/tls/trust_store.h"
+#include "support/files.h"
 #include "support/suite.h"
 #include <limits.h>
 #include <openssl/err.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 
 #define DEBIAN "/etc/ssl/certs/ca-certificates.crt"
 
@@ -33,11 +33,7 @@ static int trusted_count(const char *bundle, int count)
     CU_ASSERT_PTR_NOT_NULL_FATAL(mkdtemp(root));
     char path[PATH_MAX];
     (void)snprintf(path, sizeof path, "%s%s", root, bundle);
-    for (char *slash = path + strlen(root); (slash = strchr(slash + 1, '/')) != NULL;) {
-        *slash = '\0';
-        (void)mkdir(path, 0700);
-        *slash = '/';
-    }
+    gv_test_make_parents(root, path);
     write_authorities(path, count);
 
     SSL_CTX *context = SSL_CTX_new(TLS_client_method());
@@ -46,9 +42,8 @@ static int trusted_count(const char *bundle, int count)
     int trusted = sk_X509_OBJECT_num(X509_STORE_get0_objects(SSL_CTX_get_cert_store(context)));
     SSL_CTX_free(context);
 
-    while (strlen(path) >= strlen(root) && remove(path) == 0) {
-        *strrchr(path, '/') = '\0';
-    }
+    gv_test_remove_with_parents(root, path);
+    CU_ASSERT_EQUAL(remove(root), 0);
     return trusted;
 }
 
