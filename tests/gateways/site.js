@@ -32,17 +32,17 @@ export const installDefinitions = async () => {
 };
 
 // Creates the objects of the manual as they are written. Returns their specs by kind, as the API server has stored them.
-// Both gateways share the route, and envoy.js leaves out the filters, which are for Traefik.
+// Both gateways share the route, and envoy.js reads only its first rule.
 const applyManual = async (namespace) => {
   const page = readFileSync(new URL('../../docs/gateways.md', import.meta.url), 'utf8');
-  const [, filters] = /^```yaml\n( +filters:[^]*?)^```/m.exec(page);
+  const [, traefikRule] = /^```yaml\n( +- matches:[^]*?)^```/m.exec(page);
   const specs = {};
   for (const yaml of [...page.matchAll(/^```yaml\n(apiVersion[^]*?)^```/gm)].flatMap(([, block]) => block.split('---\n'))) {
     const [, version, kind] = /^apiVersion: (.*)\nkind: (.*)/.exec(yaml);
     if (version.includes('envoyproxy') && !options.envoy) continue;
     const plural = `${kind.toLowerCase().replace(/y$/, 'ie')}s`;
     specs[kind] = (await api('POST', `/apis/${version}/namespaces/${namespace}/${plural}?fieldValidation=Strict`,
-      kind === 'HTTPRoute' ? yaml + filters : yaml)).spec;
+      kind === 'HTTPRoute' ? yaml + traefikRule : yaml)).spec;
   }
   return specs;
 };

@@ -1,6 +1,6 @@
 // Answers that begin at once. Traefik cuts some of them unless the route has the manual's filter; README.md says why.
 import assert from 'node:assert/strict';
-import { KINDS, answerTo, assertWhole } from '../../e2e/answers.js';
+import { KINDS, answerTo, assertWhole, bodyOf } from '../../e2e/answers.js';
 import { startEngine } from '../../e2e/programs.js';
 import { prose } from '../../e2e/sessions.js';
 import { api, eventually } from '../../helm/control_plane.js';
@@ -15,7 +15,8 @@ const errorsAt = async (url) => {
   await Promise.all(Array.from({ length: CLIENTS }, async (_, first) => {
     for (let number = first; number < REQUESTS; number += CLIENTS) {
       const asked = { ...STREAMS[number % STREAMS.length], prompt: PROMPTS[number % PROMPTS.length], tokens: 30 };
-      await answerTo(url, asked).then(assertWhole).catch((error) => errors.push(error.message));
+      const inChunks = (sent) => sent.setHeader('transfer-encoding', 'chunked').end(bodyOf(asked));
+      await answerTo(url, asked, number % 5 === 0 ? inChunks : undefined).then(assertWhole).catch((error) => errors.push(error.message));
     }
   }));
   return errors;
@@ -24,7 +25,7 @@ const errorsAt = async (url) => {
 const removeFilter = async (namespace, traefik) => {
   const path = `/apis/gateway.networking.k8s.io/v1/namespaces/${namespace}/httproutes/grapevine`;
   const route = await api('GET', path);
-  delete route.spec.rules[0].filters;
+  route.spec.rules.pop();
   await api('PUT', path, route);
   await eventually(async () => assert.notEqual((await answerTo(traefik.url, {})).headers.connection, 'close'));
 };
