@@ -60,7 +60,13 @@ static int finish(struct on_terminal vinectl)
     struct termios mode;
     int status;
     (void)read_until(vinectl, NULL);
-    CU_ASSERT_EQUAL(waitpid(vinectl.pid, &status, 0), vinectl.pid);
+    bool has_ended;
+    GV_POLL(has_ended, waitpid(vinectl.pid, &status, WNOHANG) == vinectl.pid);
+    CU_ASSERT_TRUE(has_ended);
+    if (!has_ended) {
+        (void)kill(vinectl.pid, SIGKILL);
+        (void)waitpid(vinectl.pid, &status, 0);
+    }
     CU_ASSERT_TRUE(tcgetattr(vinectl.fd, &mode) == 0 && (mode.c_lflag & ECHO) &&
                    (mode.c_lflag & ICANON));
     (void)close(vinectl.fd);
@@ -165,6 +171,11 @@ static void watch_repeats_until_a_signal(void)
 {
     struct gv_fake *fake = gv_fake_start(reply_long_names);
     struct on_terminal watch = start(fake->port, 24, ARGS("nodes", "-w", "--interval", "600"));
+    CU_ASSERT_TRUE(read_until(watch, "every 600 s"));
+    /* A key ends the first wait. The signal comes after that, because the ThreadSanitizer of GCC 12
+     * can lose one that arrives as a thread enters its first poll(). */
+    all[0] = '\0';
+    CU_ASSERT_EQUAL(write(watch.fd, " ", 1), 1);
     CU_ASSERT_TRUE(read_until(watch, "every 600 s"));
     CU_ASSERT_EQUAL(write(watch.fd, "\003", 1), 1);
     CU_ASSERT_EQUAL(finish(watch), 128 + SIGINT);
