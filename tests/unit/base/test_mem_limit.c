@@ -1,4 +1,5 @@
 /* The limit on the memory of the process, with a resident size that the test chooses. */
+#include "grapevine/base/assert.h"
 #include "grapevine/base/buf.h"
 #include "grapevine/base/mem_limit.h"
 #include "support/suite.h"
@@ -144,11 +145,11 @@ static void block_that_grows_in_scarce_memory_is_resident_and_keeps_its_content(
     for (size_t bytes = MIB; bytes < 4 * MIB; bytes += MIB / 3) {
         begin(LIMIT / 2);
         uint8_t *block = gv_mem_new(GV_MEM_BUFFER, bytes);
-        CU_ASSERT_PTR_NOT_NULL_FATAL(block);
+        GV_ASSERT(block != NULL);
         CU_ASSERT_EQUAL(count_absent_pages(block, bytes), 0);
         memset(block, 1, bytes);
         block = gv_mem_resize(GV_MEM_BUFFER, block, 3 * bytes);
-        CU_ASSERT_PTR_NOT_NULL_FATAL(block);
+        GV_ASSERT(block != NULL);
         CU_ASSERT_EQUAL(count_absent_pages(block, 3 * bytes), 0);
         CU_ASSERT_PTR_NULL(memchr(block, 0, bytes));
         gv_mem_free(GV_MEM_BUFFER, block);
