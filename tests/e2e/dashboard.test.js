@@ -182,6 +182,7 @@ test('a saturated model is in the first screen, above charts that have a past wh
   const model = 'an-organisation/a-model-with-a-long-name-70B-Instruct-FP8';
   const { urls } = await startEngine('--count', '2', '--max-running', '4', '--decode-ms', '100', '--model', model);
   const flags = ['--worker-urls', ...urls, '--load-monitor-interval', '1', '--admission', 'off', '--scaling-window-secs', '1', '--dashboard-window-secs', '6'];
+  flags.push('--policy', 'round_robin'); // Both engines get the same queue, whatever speeds the nodes have measured.
   const a = await startNode('a', null, ...flags);
   const b = await startNode('b', a, ...flags);
   await overviewWhen(b, ({ summary }) => summary.startsWith('2 of 2 nodes and 2 of 2 workers'));

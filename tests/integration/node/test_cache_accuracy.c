@@ -6,6 +6,7 @@
 #include "support/harness.h"
 
 #define PROMPT_BYTES 900
+#define PROMPT_COUNT 60
 
 static void chat(int node, int seed)
 {
@@ -31,21 +32,25 @@ static bool is_trusted_less(long reported)
            of_worker(2, "capacity_blocks") == share;
 }
 
-/* Until that is so, send one more prompt twice. The first node to lose trust may do so on evidence
- * that another one still finds too thin. */
+/* Send prompts of about 225 tokens twice each, until that is so. The first node to lose trust may
+ * do so on evidence that another one still finds too thin. Evidence grows with prompts and not with
+ * time, so a slow machine may go on past the deadline until it has sent enough of them. */
 static bool is_trusted_less_over_time(long reported)
 {
-    static int round;
-    bool is_less = is_trusted_less(reported);
-    for (int i = 0; i < 3; i++) {
-        is_less = is_less && !all_nodes_report(i, "\"trust\":1.0");
+    uint64_t until_ms = gv_test_now_ms() + GV_PROCESS_DEADLINE_MS;
+    for (int round = 1; round <= 4 * PROMPT_COUNT || gv_test_now_ms() <= until_ms; round++) {
+        chat(round % 3, round % PROMPT_COUNT);
+        chat((round + 1) % 3, round % PROMPT_COUNT);
+        bool is_less = is_trusted_less(reported);
+        for (int i = 0; i < 3; i++) {
+            is_less = is_less && !all_nodes_report(i, "\"trust\":1.0");
+        }
+        if (is_less) {
+            return true;
+        }
+        gv_test_pause();
     }
-    if (!is_less) {
-        round += 1;
-        chat(round % 3, round % 60);
-        chat((round + 1) % 3, round % 60);
-    }
-    return is_less;
+    return false;
 }
 
 static void an_engine_that_caches_less_than_reported_loses_trust_on_all_nodes(void)
@@ -55,8 +60,7 @@ static void an_engine_that_caches_less_than_reported_loses_trust_on_all_nodes(vo
     gv_world_start_three(&world, 1, flags);
     long reported = of_worker(0, "capacity_blocks") / 2;
     CU_ASSERT_TRUE(reported > 1000);
-    /* 60 prompts of about 225 tokens, each sent twice: the second time it is cached. */
-    GV_AWAIT(is_trusted_less_over_time(reported));
+    CU_ASSERT_TRUE(is_trusted_less_over_time(reported));
     CU_ASSERT_TRUE(gv_world_await_agreement(&world));
     for (int i = 0; i < 3; i++) {
         CU_ASSERT_TRUE(all_nodes_report(i, "\"prefix_caching\":true"));
