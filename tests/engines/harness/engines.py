@@ -5,6 +5,7 @@ from __future__ import annotations
 import ctypes.util
 import json
 import os
+import signal
 import subprocess
 from dataclasses import dataclass
 from pathlib import Path
@@ -93,6 +94,17 @@ class Engine(Program):
 
     def wait(self) -> None:
         wait_for(self.name, lambda: self.answers(self.port, self.ready_path), START_S)
+
+    def wait_until_ended(self, seconds: float = 300) -> float:
+        """vLLM can wait forever for tasks of its own, after all connections have closed. Kubernetes then kills it,
+        and so does this. An engine that still waits for a router's connection is a failure."""
+        try:
+            return super().wait_until_ended(seconds)
+        except NotReadyError:
+            if b"Waiting for background tasks" not in self.log.read_bytes().rpartition(b"Started server process")[2]:
+                raise
+            self.stop(signal.SIGKILL)
+            return seconds
 
     def restart(self) -> None:
         """End what is left of it, start it, and wait until it is ready."""
