@@ -92,7 +92,8 @@ describe('why it is slow', { concurrency: true }, () => {
       const found = readFileSync(`${folder}/log`, 'utf8').split('\n').slice(0, -1).map((line) => JSON.parse(line)).filter(({ model }) => model);
       return found.length === 62 && found;
     });
-    const seen = await overviewOf(node);
+    // Requests that waited in the last second still raise the percentiles.
+    const seen = await overviewWhen(node, ({ traffic }) => !traffic.unanswered);
     for (const { model, traffic } of [seen, ...seen.groups]) {
       for (const [name, field] of [['first_token', 'ttft_ms'], ['between_tokens', 'between_tokens_ms']]) {
         const times = lines.filter((line) => !model || line.model === model).map((line) => line[field]).sort((a, b) => a - b);
