@@ -19,7 +19,10 @@ start_meshed() {
         --mesh-host 127.0.0.1 --mesh-port 0 --node-name "whole-$i" --policy cache_aware --log-level warn \
         --drain-settle-secs 0 "$@" --worker-urls "${urls[@]}" >"$scratch/whole$i.out" 2>"$scratch/whole$i.log" &
     pids+=("$!")
-    until [ -s "$scratch/whole$i.out" ]; do sleep 0.002; done
+    until has_line "whole$i"; do
+        kill -0 "${pids[-1]}" 2>/dev/null || { cat "$scratch/whole$i.log" >&2 && exit 1; }
+        sleep 0.002
+    done
     whole_port=$(sed -n 's/.* http=[^ ]*:\([0-9]*\) .*/\1/p' "$scratch/whole$i.out")
     whole_mesh=$(sed -n 's/.* mesh=\([^ ]*\).*/\1/p' "$scratch/whole$i.out")
 }

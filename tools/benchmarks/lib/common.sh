@@ -116,6 +116,7 @@ await_engines() {
 
 # start_engines COUNT: engines that take no time, in one process; their addresses go to `urls`.
 start_engines() {
+    rm -f "$scratch/engines.out" # or the line of earlier engines would pass for theirs
     "$bin/mockworker" --port 0 --count "$1" --speed 0 >"$scratch/engines.out" 2>"$scratch/engines.log" &
     pids+=("$!")
     await_engines engines
