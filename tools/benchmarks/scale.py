@@ -3,6 +3,7 @@
     body of 512 MB passes
 
 The wait is also measured while the same body goes straight to the engine: that much is due to the machine.
+A second body shows what only the first one costs, which touches the pages of the node's prefill history.
 """
 
 import argparse
@@ -69,7 +70,8 @@ def serve(engine: ThreadingHTTPServer) -> None:
 
 def send_body(port: int, megabytes: int) -> None:
     yield_cpu()
-    first, last = b'{"messages": [{"role": "user", "content": "', b'"}]}'
+    # Each body has a process of its own, whose number makes its prompt new to the router.
+    first, last = b'{"messages": [{"role": "user", "content": "%d ' % os.getpid(), b'"}]}'
     length = len(first) + megabytes * len(MEGABYTE) + len(last)
     with socket.create_connection(("127.0.0.1", port), timeout=60) as connection:
         connection.sendall(b"POST /v1/chat/completions HTTP/1.1\r\nhost: bench\r\ncontent-length: %d\r\n\r\n" % length)
@@ -111,16 +113,18 @@ def main() -> None:
     build("grapevine", "mockworker")
     engine = ThreadingHTTPServer(("127.0.0.1", 0), Sink)
     FORK.Process(target=serve, args=(engine,), daemon=True).start()
-    starts, through, past = [], [], []
+    starts, through, again, past = [], [], [], []
     for _ in rounds(options.rounds):
         starts.append(start_seconds(options.workers))
         with processes() as group:
             router = Setup(group, [engine.server_port], BOTH_CORES).grapevine("--threads=1")
             past.append(longest_wait_ms(router.port, engine.server_port, options.body_mb))
             through.append(longest_wait_ms(router.port, router.port, options.body_mb))
+            again.append(longest_wait_ms(router.port, router.port, options.body_mb))
     print(machine())
     report(f"seconds until {options.workers} workers are ready", starts)
     report(f"longest wait in ms while {options.body_mb} MB pass the router", through)
+    report("the same for a second body", again)
     report("the same while they go straight to the engine", past)
 
 
