@@ -66,10 +66,11 @@ main() {
 idle_streams() {
     local code=0 run said name verdict
     # What an operator asks while they idle. The machine is slow: so are the times that a peer is allowed.
+    # Keep-alives are off, because loadgen expects exactly the bytes that its engines sent.
     # shellcheck disable=SC2016  # for the shell that loadgen starts
     run=(loadgen idle --count "$count" --idle-secs "$seconds" --every-secs "$every" --wait-secs "$wait"
         --meanwhile 'vinectl --endpoint "http://$GV_METRICS" --timeout 60 status'
-        -- --policy cache_aware --max-connections $((count + 1000)) --connect-timeout-secs 60
+        -- --policy cache_aware --max-connections $((count + 1000)) --connect-timeout-secs 60 --sse-keepalive-secs 0
         --health-check-timeout-secs 60 --tcp-keepalive-secs 1800 --client-idle-timeout-secs 3600 --stream-idle-timeout-secs $((seconds * 2 + wait * 3)) --request-timeout-secs $((seconds * 2 + wait * 3)))
     prepare grapevine vinectl loadgen
     if [ "$where" = vm ]; then
