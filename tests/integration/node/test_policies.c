@@ -81,7 +81,7 @@ static void a_routing_key_keeps_its_worker(void)
     for (size_t i = 0; i < sizeof policies / sizeof policies[0]; i++) {
         struct gv_world_node *node = start(policies[i], "regular");
         uint32_t used = 0;
-        for (int key = 0; key < 8; key++) {
+        for (int key = 0; key < 20; key++) {
             char headers[64];
             char first[128];
             char again[128];
@@ -95,7 +95,7 @@ static void a_routing_key_keeps_its_worker(void)
         for (int w = 0; w < WORKERS; w++) {
             used += gv_world_stat(&world.workers[w], "requests") > 0 ? 1 : 0;
         }
-        CU_ASSERT_TRUE(used > 1); /* the chance that all 8 use one of 3 is 1 in 2,187 */
+        CU_ASSERT_TRUE(used > 1); /* the chance that all 20 use one of 3 is 1 in a billion */
         gv_world_end(&world);
     }
 }
