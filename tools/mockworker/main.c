@@ -118,6 +118,10 @@ static const struct flag flags[] = {
     {"--answer TEXT",
      "chats, messages and responses get this text in every turn, instead of those of a script",
      .text = &given.answer},
+    {"--exact-tokens",
+     "sglang, vllm: count chats, messages and responses as /tokenize does, not by their bytes, and "
+     "answer with one sentence; --turns and --answer count so too",
+     .on = &given.exact_tokens},
     {"--count-on",
      "completions and /generate go on with the three-digit number that ends their prompt, so an "
      "answer that is continued at another engine stays the same",

@@ -124,6 +124,7 @@ struct mock_options {
     bool is_older_vllm;      /* 0.32 */
     bool takes_token_ids;    /* vLLM does so only with its option */
     bool ignores_token_ids;  /* that a request has in place of its messages */
+    bool exact_tokens;       /* the template and the tokenizer apply even without a script */
     bool counts_on;          /* completions go on with the numbers of their prompt */
     const char *ledger_path; /* NULL: it writes no ledger */
     const char *turns_path;  /* NULL: it starts without a script */

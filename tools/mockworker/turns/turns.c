@@ -37,15 +37,12 @@ static json_t *make_message(json_t *turn)
                      "calls", calls);
 }
 
-/* Lengths by bytes are fast, but contradict /tokenize, as those of no real engine do. The doctor
- * compares the two. */
+/* Lengths by bytes are the default because they are fast, although they contradict /tokenize. */
 bool turns_apply_to(const struct conn *conn)
 {
     const struct mock_worker *worker = conn->worker;
     bool has_turns = worker_is(worker, MOCK_VLLM) || worker_is(worker, MOCK_SGLANG);
-    return worker->mock->turns.script != NULL ||
-           (has_turns && conn->request_id != NULL &&
-            gv_slice_starts_with(gv_slice_text(conn->request_id), "gv-doctor-"));
+    return worker->mock->turns.script != NULL || (has_turns && worker->mock->options.exact_tokens);
 }
 
 const char *turns_load(struct turns *turns, json_t *script)
