@@ -6,8 +6,9 @@ agent_count=24
 start_overflow_engines() {
     local line url
     engines=()
+    # --answer makes token counts exact, as vinectl doctor expects. The text outlasts the agents' 40 tokens.
     start engines "$GV_BIN/mockworker" --host 127.0.0.1 --port 0 --count 2 --capacity-tokens 100000 \
-        --prefill-tps 8000 --decode-ms 20 --kv-events 0
+        --prefill-tps 8000 --decode-ms 20 --kv-events 0 --answer "$(printf 'The vine grows by leaf %d. ' {1..5})"
     line=$(line_of engines)
     for url in ${line#*ready on }; do engines+=("http://$url"); done
     start provider "$GV_BIN/mockworker" --host 127.0.0.1 --port 0 --model hosted-model --capacity-tokens 4000000 \
@@ -19,7 +20,7 @@ start_overflow_engines() {
         --model-fallback mock-model=cloud --model-fallback-wait-secs 5)
 }
 
-random_text() { head -c $(($1 * 3 / 4)) /dev/urandom | base64 -w 0; }
+random_text() { head -c $(($1 * 3 / 4)) /dev/urandom | base64 -w 0 | tr +/ ab; }
 
 # play_agent NUMBER: sessions that begin with 10,000 tokens, one after another. Each turn goes to another node.
 play_agent() {
