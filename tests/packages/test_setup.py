@@ -1,0 +1,89 @@
+"""What tools/setup decides, on a system whose package managers are scripts that install nothing real."""
+
+import shutil
+import subprocess
+import tempfile
+import unittest
+from pathlib import Path
+
+from formats.source import ROOT
+
+UTILITIES = "awk bash cat cp dirname env flock grep ln mkdir mktemp paste readlink rm sed sha256sum sort tail touch tr"
+DEPENDENCIES = """\
+build 3.25 cmake cmake=3.31 program:cmake
+build 8.1 libnew|libold lib library:lib
+tests - tidy-14 tools=14 program:tidy-14
+tests - nginx-light - program:server
+"""
+
+
+class Setup(unittest.TestCase):
+    def setUp(self) -> None:
+        self.root = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        shutil.copytree(ROOT / "packaging/setup", self.root / "packaging/setup")
+        self.write("packaging/setup/dependencies.txt", DEPENDENCIES)
+        self.write("packaging/setup/conda.sh", (ROOT / "packaging/setup/conda.sh").read_text() + "add_llhttp() { :; }")
+        for name in ("tools/setup", "tools/environment.sh"):
+            self.write(name, (ROOT / name).read_text())
+        self.script("id", "echo 1000")
+        self.script("cmake", "echo cmake version 3.25.1")
+        self.script("pkg-config", "grep -q 'install.* lib' calls && echo 8.1")
+        self.script("conda", 'echo conda "${@:8}" >>calls; mkdir -p $7/bin; cp bin/id $7/bin/tidy')
+        for name in (*UTILITIES.split(), "uname", "xargs"):
+            (self.root / "bin" / name).symlink_to(str(shutil.which(name)))
+
+    def write(self, name: str, text: str) -> None:
+        (self.root / name).parent.mkdir(exist_ok=True)
+        (self.root / name).touch(0o755)
+        (self.root / name).write_text(text)
+
+    def script(self, name: str, text: str) -> None:
+        self.write(f"bin/{name}", f"#!/bin/bash\n{text}\n")
+
+    def apt(self, offers: dict[str, str], *, has_sudo: bool = True) -> None:
+        self.write("offers", "".join(f"{name}:\n  Candidate: {version}\n" for name, version in offers.items()))
+        self.script("apt-cache", "cat offers")
+        self.script("apt-get", "exit 1")
+        self.script("sudo", 'echo "$*" >>calls; [ $2 != tee ] || cat; [ $2 != test ]' if has_sudo else "exit 1")
+
+    def attempt(self, command: str = "tools/setup", status: int = 0) -> str:
+        """Returns the calls of the package managers, followed by the messages."""
+        self.write("calls", "")
+        variables = {"PATH": f"{self.root}/bin", "HOME": str(self.root), "TMPDIR": str(self.root)}
+        done = subprocess.run(["bash", "-ec", command], cwd=self.root, env=variables, input=b"", capture_output=True)
+        self.assertEqual(done.returncode, status, done.stderr)
+        return (self.root / "calls").read_text() + done.stderr.decode()
+
+    def test_installed_libraries_are_used_without_apt_unless_they_are_too_old(self) -> None:
+        self.script("pkg-config", "echo 8.1")
+        self.assertEqual(self.attempt('tools/setup; . tools/environment.sh; [ "$PATH" = "$HOME/bin" ]'), "")
+        self.script("pkg-config", "echo 8.0.9")
+        self.assertIn("conda cmake=3.31 lib ", self.attempt())
+
+    def test_the_first_package_that_apt_offers_is_installed(self) -> None:
+        for version, chosen in (("1:10.0-1", "libnew"), ("(none)", "libold"), ("9:6.0", "libold")):
+            self.apt({"libnew": version, "libold": "8.1.0~5"})
+            self.assertRegex(self.attempt(), f"recommends {chosen}\ntools/setup: installing {chosen}\n$")
+
+    def test_apt_installs_nothing_if_one_of_its_versions_is_too_old(self) -> None:
+        self.script("cmake", "echo cmake version 3.22.1")
+        self.apt({"cmake": "3.22.1-1ubuntu1", "libnew": "9"})
+        self.assertIn("apt-get update\nconda cmake", self.attempt())
+
+    def test_without_root_the_toolchain_is_installed_once_and_again_when_it_is_incomplete(self) -> None:
+        self.apt({"libnew": "9"}, has_sudo=False)
+        self.assertIn("conda cmake", self.attempt())
+        self.assertEqual(self.attempt('tools/setup; . tools/environment.sh; [ -f "$CMAKE_TOOLCHAIN_FILE" ]'), "")
+        self.assertIn("conda cmake", self.attempt("rm build/setup/toolchain/.complete; tools/setup"))
+        self.assertRegex(self.attempt("tools/setup --tests", 1), "sudo sh .*recommends nginx-light'")
+
+    def test_a_failure_says_why_and_activates_nothing(self) -> None:
+        self.script("conda", "mkdir $7; echo no network; exit 1")
+        self.assertIn("no network", self.attempt(status=1))
+        self.assertIn("needs micromamba", self.attempt("rm bin/conda; tools/setup", 1))
+        self.assertFalse((self.root / "build/setup/toolchain").is_symlink())
+
+    def test_servers_are_not_started_and_linters_that_apt_lacks_come_from_conda(self) -> None:
+        self.apt({"libnew": "9", "nginx-light": "1"})
+        calls = self.attempt("tools/setup --tests; . tools/environment.sh; tidy-14")
+        self.assertRegex(calls, r"policy-rc.d\n.* nginx-light\n.* nginx disable\n.*rm .*policy-rc.d\nconda tools=14\n")
