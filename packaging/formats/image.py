@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from portable import debian
+from portable.update import fetch_or_replace
 
 from . import source
 from .archive import Entry, Tree, folder, read_tar, subtree, to_gzip, to_tar
@@ -117,4 +118,5 @@ def write_on_base(build: Build, into: Path, base: Tree) -> Path:
 
 
 def write(build: Build, into: Path) -> Path:
+    fetch_or_replace(debian.pins("image", build.arch))
     return write_on_base(build, into, debian_base(build.arch))

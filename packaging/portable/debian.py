@@ -1,6 +1,6 @@
 """Pinned files of Debian's archive: fetching and unpacking them needs neither root nor Debian's tools.
 
-debian.lock has a line for each file. GV_MIRROR names the archive; without it, the one that apt uses is asked.
+debian.lock has a line for each file. GV_MIRROR names the archive; without it, those that the system knows are asked.
 """
 
 from __future__ import annotations
@@ -8,6 +8,7 @@ from __future__ import annotations
 import hashlib
 import io
 import os
+import re
 import shutil
 import subprocess
 import tarfile
@@ -19,6 +20,11 @@ LOCK = Path(__file__).with_name("debian.lock")
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "grapevine" / "portable"
 ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 SILENCE_MAX_S = 60
+APT_TEMPLATE = Path("/usr/share/python-apt/templates/Debian.info")
+
+
+class DownloadError(SystemExit):
+    """No mirror has delivered a file."""
 
 
 class Pin(NamedTuple):
@@ -30,12 +36,17 @@ class Pin(NamedTuple):
     path: str
 
 
-def lock_rows() -> list[list[str]]:
-    return [line.split() for line in LOCK.read_text().splitlines() if line and not line.startswith("#")]
+def lock_rows(lock: Path) -> list[list[str]]:
+    return [line.split() for line in lock.read_text().splitlines() if line and not line.startswith("#")]
+
+
+def amended_lock() -> Path:
+    """The user's copy of debian.lock, which has the successors of the files that Debian has removed."""
+    return CACHE / f"debian-{hashlib.sha256(LOCK.read_bytes()).hexdigest()[:12]}.lock"
 
 
 def all_pins() -> list[Pin]:
-    return [Pin(*row) for row in lock_rows()]
+    return [Pin(*row) for row in lock_rows(amended_lock() if amended_lock().exists() else LOCK)]
 
 
 def pins(group: str, arch: str) -> list[Pin]:
@@ -44,19 +55,31 @@ def pins(group: str, arch: str) -> list[Pin]:
     return [pin for pin in all_pins() if pin.group == group and pin.architecture in fitting]
 
 
+def apt_archives(selection: str) -> list[str]:
+    if not shutil.which("apt-get"):
+        return []
+    command = ["apt-get", "indextargets", "--format", "$(REPO_URI)", selection]
+    listed = subprocess.run(command, capture_output=True, text=True, check=False).stdout.split()
+    return [url for url in listed if url.startswith(("http:", "https:", "file:"))]
+
+
+def system_mirrors() -> list[str]:
+    """Ubuntu knows Debian's archive from a template. Before its first update, apt knows no archive's origin."""
+    urls = apt_archives("Origin: Debian")
+    if not urls and APT_TEMPLATE.exists():
+        urls = re.findall(r"^BaseURI: (\S+/debian/?)$", APT_TEMPLATE.read_text(), re.MULTILINE)
+    return urls or [url for url in apt_archives("--no-release-info") if re.search(r"//[^/]+/debian(-security)?/$", url)]
+
+
 def mirrors() -> list[str]:
-    """There are usually two, since security updates have an archive of their own."""
-    urls = os.environ.get("GV_MIRROR", "").split()
-    if not urls and shutil.which("apt-get"):
-        command = ["apt-get", "indextargets", "--format", "$(REPO_URI)", "Origin: Debian"]
-        listed = subprocess.run(command, capture_output=True, text=True, check=False).stdout.split()
-        urls = [url for url in listed if url.startswith(("http:", "https:", "file:"))]
+    """Security updates have an archive of their own, which most mirrors keep beside the main one."""
+    urls = [url.rstrip("/") for url in os.environ.get("GV_MIRROR", "").split() or system_mirrors()]
     if not urls:
         raise SystemExit(
-            "apt knows no Debian archive here. Set GV_MIRROR to the URLs of a Debian mirror and of its security "
-            "archive, with a space between them."
+            "This system knows no Debian archive, which has the sources for portable programs. Set GV_MIRROR to the "
+            "URL of a Debian mirror. After tools/setup, a build for this machine alone needs none."
         )
-    return list(dict.fromkeys(url.rstrip("/") for url in urls))
+    return list(dict.fromkeys(urls + [f"{url}-security" for url in urls if url.endswith("/debian")]))
 
 
 def download(path: str) -> bytes:
@@ -68,10 +91,17 @@ def download(path: str) -> bytes:
                 return bytes(answer.read())
         except (OSError, ValueError) as error:
             failures.append(f"  {mirror}: {error}\n")
-    raise SystemExit(
+    raise DownloadError(
         f"Cannot download {path}:\n{''.join(failures)}Debian removes a version when it has a newer one. Take that "
         f"with `tools/build-portable --update`, or set GV_MIRROR to a snapshot of the day that {LOCK.name} names."
     )
+
+
+def write_atomically(file: Path, content: bytes) -> None:
+    file.parent.mkdir(parents=True, exist_ok=True)
+    partial = file.with_name(f"partial-{os.getpid()}")
+    partial.write_bytes(content)
+    partial.replace(file)
 
 
 def fetch(pin: Pin) -> Path:
@@ -81,10 +111,7 @@ def fetch(pin: Pin) -> Path:
         content = download(pin.path)
         if hashlib.sha256(content).hexdigest() != pin.sha256:
             raise SystemExit(f"{pin.path} does not have the checksum in {LOCK.name}. Set GV_MIRROR to another mirror.")
-        file.parent.mkdir(parents=True, exist_ok=True)
-        partial = file.with_name(f"partial-{os.getpid()}")
-        partial.write_bytes(content)
-        partial.replace(file)
+        write_atomically(file, content)
     return file
 
 

@@ -1,7 +1,7 @@
 """Builds the programs so that they need nothing of the host but glibc 2.28, into build/portable-ARCH.
 
-It needs micromamba, mamba or conda, a Debian mirror (apt's, or GV_MIRROR), and no root. The compiler and the libraries
-are kept in ~/.cache/grapevine/portable. With qemu-user, the tests of a foreign architecture run too.
+It needs conda-forge, a Debian mirror (the system's, or GV_MIRROR), and no root. The compiler and the libraries are kept
+in ~/.cache/grapevine/portable. With qemu-user, the tests of a foreign architecture run too.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from pathlib import Path
 
 from portable import debian, libraries, notices
 from portable.toolchain import GLIBC, Toolchain, find_qemu
-from portable.update import update_lock
+from portable.update import fetch_or_replace, update_lock
 
 ROOT = Path(__file__).resolve().parents[2]
 PROGRAMS = ["grapevine", "vinectl", "mockworker"]
@@ -59,6 +59,7 @@ def build_programs(arch: str, targets: list[str]) -> None:
     if not re.fullmatch(r"[\w./@+-]+", str(debian.CACHE)):
         raise SystemExit(f"The libraries' build scripts cannot handle the path {debian.CACHE}. Set XDG_CACHE_HOME.")
     build = ROOT / "build" / f"portable-{arch}"
+    fetch_or_replace(debian.pins("libraries", arch) + debian.pins("licenses", "x86_64"))
     toolchain = Toolchain(arch)
     toolchain.activate()
     prefixes = {library: libraries.build(library, toolchain) for library in libraries.LIBRARIES}

@@ -15,6 +15,7 @@ from pathlib import Path
 
 from portable.debian import CACHE
 
+CONDA_CREATE = Path(__file__).resolve().parents[1] / "setup/conda-create"
 GCC = "14.3.0"
 GLIBC = "2.28"
 COMPILERS = {
@@ -52,11 +53,7 @@ def find_qemu(arch: str) -> str | None:
 
 
 def install(packages: list[str], folder: Path) -> None:
-    installer = find_conda()
-    if installer is None:
-        raise SystemExit("The portable build takes its compiler from conda-forge. Install micromamba, mamba or conda.")
-    options = ["--quiet", "--yes", "--override-channels", "--channel", "conda-forge", "--prefix", str(folder)]
-    subprocess.run([installer, "create", *options, *packages], check=True, stdout=sys.stderr)
+    subprocess.run([CONDA_CREATE, folder, *packages], check=True)
     # This gcc makes every program search the toolchain's folder for libraries, which a shipped one must not do.
     for specs in folder.glob("lib/gcc/*/*/specs"):
         text = specs.read_text().replace(f"-rpath {folder}/lib", "")

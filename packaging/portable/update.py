@@ -1,4 +1,4 @@
-"""Moves the pins of debian.lock to the newest versions of Debian's stable release. It needs dpkg to compare them."""
+"""Moves pins to the newest versions of Debian 13: all of them on request, and those that Debian has removed."""
 
 from __future__ import annotations
 
@@ -6,9 +6,10 @@ import datetime
 import functools
 import lzma
 import re
-import subprocess
+import sys
 
-from portable import debian
+from portable import debian, signed
+from portable.versions import is_newer
 
 SUITES = ("trixie", "trixie-security")
 HEADER = """\
@@ -21,12 +22,8 @@ HEADER = """\
 def index(architecture: str) -> list[str]:
     """The archive's paragraphs, one for each version of each package."""
     name = "source/Sources.xz" if architecture == "source" else f"binary-{architecture}/Packages.xz"
-    texts = [lzma.decompress(debian.download(f"dists/{suite}/main/{name}")).decode() for suite in SUITES]
+    texts = [lzma.decompress(signed.download(suite, f"main/{name}")).decode() for suite in SUITES]
     return [paragraph for text in texts for paragraph in text.split("\n\n")]
-
-
-def is_newer(version: str, other: str) -> bool:
-    return subprocess.run(["dpkg", "--compare-versions", version, "gt", other], check=False).returncode == 0
 
 
 def newest(package: str, architecture: str) -> dict[str, str]:
@@ -49,10 +46,38 @@ def files_of(fields: dict[str, str]) -> list[tuple[str, str]]:
     return [(sha256, f"{fields['Directory']}/{name}") for sha256, name in archives]
 
 
+def newest_pins(group: str, package: str, architecture: str) -> list[debian.Pin]:
+    fields = newest(package, architecture)
+    return [debian.Pin(group, package, architecture, fields["Version"], *file) for file in files_of(fields)]
+
+
+def lock_text(pins: list[debian.Pin]) -> str:
+    return HEADER.format(day=datetime.date.today()) + "".join(" ".join(pin) + "\n" for pin in pins)
+
+
 def update_lock() -> None:
-    text = HEADER.format(day=datetime.date.today())
-    for group, package, architecture in dict.fromkeys(tuple(row[:3]) for row in debian.lock_rows()):
-        fields = newest(package, architecture)
-        for sha256, path in files_of(fields):
-            text += " ".join(debian.Pin(group, package, architecture, fields["Version"], sha256, path)) + "\n"
-    debian.LOCK.write_text(text)
+    packages = dict.fromkeys(tuple(row[:3]) for row in debian.lock_rows(debian.LOCK))
+    debian.LOCK.write_text(lock_text([pin for package in packages for pin in newest_pins(*package)]))
+
+
+def replace(removed: debian.Pin) -> None:
+    """The version may stay the same, because a point release moves security updates into the main archive."""
+    successors = newest_pins(*removed[:3])
+    version = successors[0].version
+    if is_newer(removed.version, version):
+        raise SystemExit(f"The mirror's {removed.package} {version} is older than the pin. Set GV_MIRROR to another.")
+    for pin in successors:
+        debian.fetch(pin)
+    print(f"The mirror lacks {removed.path}. Taking version {version} from Debian's signed index.", file=sys.stderr)
+    others = [pin for pin in debian.all_pins() if pin[:3] != removed[:3]]
+    debian.write_atomically(debian.amended_lock(), lock_text(others + successors).encode())
+
+
+def fetch_or_replace(pins: list[debian.Pin]) -> None:
+    """Call this before reading versions from the pins, so that the notices name what is really built."""
+    for pin in pins:
+        try:
+            if pin in debian.all_pins():  # The files of a package are replaced together.
+                debian.fetch(pin)
+        except debian.DownloadError:
+            replace(pin)
