@@ -4,11 +4,12 @@
 #include "grapevine/base/mem.h"
 #include <stdatomic.h>
 
-#define WAYS 4u /* entries of a set, which fill one cache line */
+#define WAYS         4u                           /* entries of a set, which fill one cache line */
+#define GOLDEN_RATIO UINT64_C(0x9e3779b97f4a7c15) /* the multiplier of Fibonacci hashing */
 
-/* The two words of an entry are written one after the other. The tag is stored XORed with both
- * halves of `data`, so an entry that two threads have torn matches nothing (lockless hashing; Hyatt
- * and Mann, 2002). */
+/* The two words of an entry are written one after the other. The tag is stored XORed with a hash
+ * of `data`, so an entry that two threads have torn matches nothing (lockless hashing; Hyatt and
+ * Mann, 2002). */
 struct slot {
     _Atomic uint64_t head; /* the tag, 16 bits of worker, and 16 of the key's hash */
     _Atomic uint64_t data; /* the stamp and the value; 0: the slot is free */
@@ -56,7 +57,7 @@ static struct slot *set_of(const struct gv_sightings *sightings, uint64_t hash)
 
 static uint64_t hash_of_mark(uint32_t mark)
 {
-    return mark * UINT64_C(0x9e3779b97f4a7c15);
+    return mark * GOLDEN_RATIO;
 }
 
 static uint16_t hash_of_key(const char *key)
@@ -64,9 +65,11 @@ static uint16_t hash_of_key(const char *key)
     return (uint16_t)gv_fingerprint_rendezvous(0, gv_slice_text(key));
 }
 
+/* Stamps and values are counters, which differ in their low bits. Folding the halves of `data`
+ * would let those differences cancel; the high half of a product keeps near words far apart. */
 static uint32_t check_of(uint64_t hash, uint64_t data)
 {
-    return (uint32_t)(hash ^ data ^ data >> 32);
+    return (uint32_t)(hash ^ data * GOLDEN_RATIO >> 32);
 }
 
 static bool get(const struct gv_sightings *sightings, uint64_t hash, struct entry *entry)

@@ -88,6 +88,30 @@ struct writer {
     uint32_t first, false_count;
 };
 
+/* Stamp and digests are equal, so a check in which they cancel would pass every torn entry. */
+static void mark(struct gv_sightings *sightings, uint32_t number, uint32_t stamp)
+{
+    const struct gv_operation operation = {
+        .key = KEY,
+        .worker = stamp % 1000,
+        .stamp = stamp,
+        .marks = {.count = 1, .digests = stamp, .list = {number}}};
+    gv_sightings_note_marks(sightings, &operation);
+}
+
+static void *write_and_read_marks(void *argument)
+{
+    struct writer *writer = argument;
+    for (uint32_t i = 0; i < 300000; i++) {
+        struct gv_sighting found;
+        mark(writer->sightings, writer->first + i % 7, writer->first + i);
+        if (gv_sightings_find_mark(writer->sightings, 1 + i % 21, KEY, &found)) {
+            writer->false_count += found.worker != found.stamp % 1000;
+        }
+    }
+    return NULL;
+}
+
 static void *write_and_read(void *argument)
 {
     struct writer *writer = argument;
@@ -102,19 +126,25 @@ static void *write_and_read(void *argument)
     return NULL;
 }
 
-static void threads_never_read_a_torn_entry(void)
+static void race(void *(*work)(void *))
 {
     struct gv_sightings *sightings = gv_sightings_new(1);
     struct writer writers[3];
     pthread_t threads[3];
     for (uint32_t i = 0; i < 3; i++) {
         writers[i] = (struct writer){.sightings = sightings, .first = 1 + 7 * i};
-        CU_ASSERT_FATAL(pthread_create(&threads[i], NULL, write_and_read, &writers[i]) == 0);
+        CU_ASSERT_FATAL(pthread_create(&threads[i], NULL, work, &writers[i]) == 0);
     }
     for (uint32_t i = 0; i < 3; i++) {
         CU_ASSERT(pthread_join(threads[i], NULL) == 0 && writers[i].false_count == 0);
     }
     gv_sightings_free(sightings);
+}
+
+static void threads_never_read_a_torn_entry(void)
+{
+    race(write_and_read);
+    race(write_and_read_marks);
 }
 
 GV_SUITE("routing/sightings", GV_CASE(a_prompt_leaves_samples_its_end_and_its_marks),
