@@ -126,10 +126,8 @@ gv_embed(gv_admin src/admin/dashboard/page/*)
 gv_embed(gv_admin docs/reference/openapi.json)
 include(cmake/components.cmake)
 
-# The default target is what users run. `tests` is everything else: tests, benches and their tools.
-# `thread_tests` is the part of that which runs under ThreadSanitizer.
+# The default target is what users run. `tests` has the test programs and their tools.
 add_custom_target(tests)
-add_custom_target(thread_tests)
 gv_program(grapevine src/main gv_admin gv_kvevents)
 gv_program(vinectl src/vinectl gv_upstream PkgConfig::JANSSON m)
 add_library(gv_tool_common STATIC EXCLUDE_FROM_ALL tools/common/flags.c tools/common/poller.c)
@@ -149,8 +147,5 @@ include(cmake/package.cmake)
 
 if(CUNIT_FOUND)
   enable_testing()
-  gv_tests_under(tests)
-  if(TARGET manual)
-    add_dependencies(test_integration.install manual)
-  endif()
+  include(cmake/tests.cmake)
 endif()

@@ -1,11 +1,12 @@
 /*
  * replay_corpus.c - runs a fuzz target on every file of a directory, without libFuzzer.
  *
- * It is linked with each fuzz_*.c to replay_<name>, which ctest runs on corpus/<name>. It prints
+ * It is linked with all fuzz_*.c to test_fuzz, which ctest runs on each corpus/<name>. It prints
  * the number of files and fails when there are none. A file over the size limit is an error, to
  * keep the corpus small.
  */
 #include <dirent.h>
+#include <dlfcn.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -14,7 +15,7 @@
 #define FILE_BYTES_MAX ((size_t)1 << 20)
 #define PATH_BYTES_MAX 4096
 
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+static int (*target)(const uint8_t *data, size_t size);
 
 /* The input is in memory of its exact size, so that ASan detects a read beyond its end. */
 static int replay(const char *path)
@@ -36,20 +37,23 @@ static int replay(const char *path)
         return -1;
     }
     memcpy(exact, bytes, size);
-    (void)LLVMFuzzerTestOneInput(exact, size);
+    (void)target(exact, size);
     free(exact);
     return 0;
 }
 
 int main(int argc, char **argv)
 {
-    if (argc != 2) {
-        (void)fprintf(stderr, "usage: %s FOLDER\n", argv[0]);
+    char symbol[128];
+    (void)snprintf(symbol, sizeof symbol, "gv_fuzz_%s", argc == 3 ? argv[1] : "");
+    *(void **)&target = dlsym(dlopen(NULL, RTLD_NOW), symbol);
+    if (target == NULL) {
+        (void)fprintf(stderr, "usage: %s NAME FOLDER, for a file fuzz_NAME.c\n", argv[0]);
         return 2;
     }
-    DIR *folder = opendir(argv[1]);
+    DIR *folder = opendir(argv[2]);
     if (folder == NULL) {
-        perror(argv[1]);
+        perror(argv[2]);
         return 2;
     }
     size_t count = 0;
@@ -59,13 +63,13 @@ int main(int argc, char **argv)
         if (entry->d_name[0] == '.') {
             continue;
         }
-        int len = snprintf(path, sizeof path, "%s/%s", argv[1], entry->d_name);
+        int len = snprintf(path, sizeof path, "%s/%s", argv[2], entry->d_name);
         if (len < 0 || (size_t)len >= sizeof path || replay(path) != 0) {
             failed = 1;
         }
         count += 1;
     }
     (void)closedir(folder);
-    printf("replayed %zu files of %s\n", count, argv[1]);
+    printf("replayed %zu files of %s\n", count, argv[2]);
     return failed != 0 || count == 0 ? 1 : 0;
 }

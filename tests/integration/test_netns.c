@@ -15,7 +15,6 @@
 #include <errno.h>
 #include <sys/stat.h>
 
-#define SKIPPED        77
 #define DEATH_BOUND_MS 15000 /* until an unreachable host is dead; measured: under 3 s */
 #define HEAL_BOUND_MS  30000 /* all digests equal after the cable is back; measured: under 4 s */
 #define PROVE_BOUND_MS 20000 /* until a silent peer is disconnected; the limit is 5 s */
@@ -384,23 +383,12 @@ static void a_node_with_an_early_clock_changes_no_other_clock(void)
     gv_hosts_close(&hosts);
 }
 
-static const struct gv_case cases[] = {
-    GV_CASE(three_hosts_find_each_other_through_one_seed),
-    GV_CASE(an_unreachable_host_is_declared_dead_without_load_and_rejoins),
-    GV_CASE(both_sides_of_a_partition_serve_requests_and_merge_afterwards),
-    GV_CASE(a_one_way_link_failure_declares_no_reachable_node_dead),
-    GV_CASE(a_paused_node_does_not_restore_a_removed_worker),
-    GV_CASE(nodes_killed_together_rejoin_from_their_saved_members),
-    GV_CASE(unauthenticated_peers_are_disconnected_and_counted),
-    GV_CASE(a_node_with_a_late_clock_refuses_newer_stamps),
-    GV_CASE(a_node_with_an_early_clock_changes_no_other_clock),
-};
-
-int main(int argc, char **argv)
-{
-    if (!gv_lan_is_possible()) {
-        return SKIPPED;
-    }
-    setenv("GRAPEVINE_DNS_SERVERS", "10.77.0.254:53", 1); /* no server is there */
-    return gv_suite_main("integration/netns", cases, sizeof cases / sizeof cases[0], argc, argv);
-}
+GV_SUITE("integration/netns", GV_CASE(three_hosts_find_each_other_through_one_seed),
+         GV_CASE(an_unreachable_host_is_declared_dead_without_load_and_rejoins),
+         GV_CASE(both_sides_of_a_partition_serve_requests_and_merge_afterwards),
+         GV_CASE(a_one_way_link_failure_declares_no_reachable_node_dead),
+         GV_CASE(a_paused_node_does_not_restore_a_removed_worker),
+         GV_CASE(nodes_killed_together_rejoin_from_their_saved_members),
+         GV_CASE(unauthenticated_peers_are_disconnected_and_counted),
+         GV_CASE(a_node_with_a_late_clock_refuses_newer_stamps),
+         GV_CASE(a_node_with_an_early_clock_changes_no_other_clock))

@@ -15,7 +15,6 @@
 #include <sys/mount.h>
 #include <sys/stat.h>
 
-#define SKIPPED  77
 #define PAUSE_MS 30000
 
 static void end_in_agreement(struct gv_hosts *hosts, uint64_t mended_at_ms)
@@ -113,11 +112,6 @@ static void a_clock_set_a_day_ahead_is_reported_and_tries_agree_after_correction
 /* ---- a pause -----------------------------------------------------------------------------------
  */
 
-static bool has_passed(void *owner)
-{
-    return gv_test_now_ms() >= *(uint64_t *)owner;
-}
-
 static void a_node_paused_for_30_s_synchronises_again(void)
 {
     struct gv_hosts hosts;
@@ -131,7 +125,7 @@ static void a_node_paused_for_30_s_synchronises_again(void)
     gv_process_signal(&hosts.nodes[2], SIGSTOP);
     CU_ASSERT_TRUE(gv_hosts_await_status(&hosts, 0, 2, "dead"));
     gv_hosts_chat_some(&hosts, 0, 100, 20);
-    CU_ASSERT_TRUE(gv_test_await(has_passed, &until_ms, 2 * PAUSE_MS));
+    GV_AWAIT(gv_test_now_ms() >= until_ms);
     long deaths = gv_hosts_number(&hosts, 0, "/grapevine/v1/status", "", "deaths");
     uint64_t mended_at_ms = gv_test_now_ms();
     gv_process_signal(&hosts.nodes[2], SIGCONT);
@@ -208,18 +202,8 @@ static void a_full_disk_is_reported_and_the_state_is_written_once_there_is_room(
     CU_ASSERT_EQUAL(umount2(dir, MNT_DETACH), 0);
 }
 
-static const struct gv_case cases[] = {
-    GV_CASE(a_clock_set_back_an_hour_is_reported_and_tries_agree_after_correction),
-    GV_CASE(a_clock_set_a_day_ahead_is_reported_and_tries_agree_after_correction),
-    GV_CASE(a_node_paused_for_30_s_synchronises_again),
-    GV_CASE(a_full_disk_is_reported_and_the_state_is_written_once_there_is_room),
-};
-
-int main(int argc, char **argv)
-{
-    if (!gv_lan_is_possible()) {
-        return SKIPPED;
-    }
-    return gv_suite_main("integration/netns clocks", cases, sizeof cases / sizeof cases[0], argc,
-                         argv);
-}
+GV_SUITE("integration/netns_clocks",
+         GV_CASE(a_clock_set_back_an_hour_is_reported_and_tries_agree_after_correction),
+         GV_CASE(a_clock_set_a_day_ahead_is_reported_and_tries_agree_after_correction),
+         GV_CASE(a_node_paused_for_30_s_synchronises_again),
+         GV_CASE(a_full_disk_is_reported_and_the_state_is_written_once_there_is_room))

@@ -8,8 +8,7 @@
 #include "support/harness.h"
 #include "support/hosts.h"
 
-#define SKIPPED 77
-#define NAME    "mesh.mesh.internal"
+#define NAME "mesh.mesh.internal"
 
 /* The DNS server; it reads the file of its records again at SIGHUP. */
 struct dns {
@@ -35,6 +34,10 @@ static void start_dns(struct gv_hosts *hosts, struct dns *dns, const char *recor
                             "--log-facility=-",
                             addn};
     size_t count = 13;
+    if (access(argv[0], X_OK) != 0) {
+        printf("SKIPPED: %s (dnsmasq-base) is not installed\n", argv[0]);
+        exit(GV_SUITE_SKIPPED);
+    }
     snprintf(dns->path, sizeof dns->path, "%s/records-%ld", gv_test_folder(), (long)getpid());
     snprintf(addn, sizeof addn, "--addn-hosts=%s", dns->path);
     gv_test_write(dns->path, records);
@@ -150,22 +153,6 @@ static void a_cluster_survives_the_loss_of_its_dns_server(void)
     end(&hosts, &dns);
 }
 
-static const struct gv_case cases[] = {
-    GV_CASE(nodes_follow_changing_dns_records),
-    GV_CASE(service_records_name_host_and_port),
-    GV_CASE(a_cluster_survives_the_loss_of_its_dns_server),
-};
-
-int main(int argc, char **argv)
-{
-    if (access("/usr/sbin/dnsmasq", X_OK) != 0) {
-        printf("SKIPPED: /usr/sbin/dnsmasq (dnsmasq-base) is not installed\n");
-        return SKIPPED;
-    }
-    if (!gv_lan_is_possible()) {
-        return SKIPPED;
-    }
-    setenv("GRAPEVINE_DNS_SERVERS", "10.77.0.254:53", 1);
-    return gv_suite_main("integration/netns_dns", cases, sizeof cases / sizeof cases[0], argc,
-                         argv);
-}
+GV_SUITE("integration/netns_dns", GV_CASE(nodes_follow_changing_dns_records),
+         GV_CASE(service_records_name_host_and_port),
+         GV_CASE(a_cluster_survives_the_loss_of_its_dns_server))

@@ -6,7 +6,6 @@
 #include "support/harness.h"
 #include "support/hosts.h"
 
-#define SKIPPED   77
 #define WORKER    "http://127.0.0.1:9002"
 #define WORDS_MAX 5
 
@@ -164,17 +163,5 @@ static void a_host_without_a_default_route_advertises_its_address(void)
     gv_hosts_close(&hosts);
 }
 
-static const struct gv_case cases[] = {
-    GV_CASE(in_a_partition_each_node_is_asked_or_named),
-    GV_CASE(a_host_without_a_default_route_advertises_its_address),
-};
-
-int main(int argc, char **argv)
-{
-    if (!gv_lan_is_possible()) {
-        return SKIPPED;
-    }
-    setenv("GRAPEVINE_DNS_SERVERS", "10.77.0.254:53", 1);
-    return gv_suite_main("integration/netns_vinectl", cases, sizeof cases / sizeof cases[0], argc,
-                         argv);
-}
+GV_SUITE("integration/netns_vinectl", GV_CASE(in_a_partition_each_node_is_asked_or_named),
+         GV_CASE(a_host_without_a_default_route_advertises_its_address))

@@ -2,8 +2,8 @@
  * test_mock_engine.c - timing and cache of the engine of mockworker. The cache is compared with a
  * plain list that is searched from end to end.
  */
-#include "../../tools/mockworker/engine.c"
 #include "grapevine/base/prng.h"
+#include "mockworker/engine.h"
 #include "support/suite.h"
 
 /* Blocks of 2 tokens (8 bytes); an iteration takes 10 ms, and 1 ms more for each prompt token. */

@@ -82,7 +82,7 @@ static void demand(int code)
     }
 }
 
-bool gv_lan_is_possible(void)
+static bool is_possible(void)
 {
     if (geteuid() != 0) {
         printf("SKIPPED: hosts of our own need root (network namespaces)\n");
@@ -109,6 +109,13 @@ bool gv_lan_is_possible(void)
 
 void gv_lan_open(struct gv_lan *lan, size_t host_count)
 {
+    /* Only the first case may skip its suite, since a later one would hide earlier failures. */
+    static bool is_tried;
+    if (!is_tried && !is_possible()) {
+        exit(GV_SUITE_SKIPPED);
+    }
+    is_tried = true;
+    setenv("GRAPEVINE_DNS_SERVERS", "10.77.0.254:53", 1); /* a case may start one at the switch */
     *lan = (struct gv_lan){.home = here(), .host_count = host_count};
     for (size_t i = 0; i <= GV_LAN_HOSTS_MAX; i++) {
         lan->places[i] = -1;

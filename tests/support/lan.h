@@ -26,10 +26,8 @@ struct gv_lan {
     size_t host_count;
 };
 
-/** May this process create namespaces? If not, prints why in one line. */
-bool gv_lan_is_possible(void);
-
-/** Create `host_count` hosts that can all reach each other. Ends the program on failure. */
+/** Create `host_count` hosts that can all reach each other. Ends the program on failure, and skips
+ * the suite where this process may not create namespaces. */
 void gv_lan_open(struct gv_lan *lan, size_t host_count);
 void gv_lan_close(struct gv_lan *lan);
 

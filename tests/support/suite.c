@@ -1,3 +1,4 @@
+/* suite.c - the main() of the test programs; see suite.h. */
 #include "support/suite.h"
 
 #include "grapevine/base/mem.h"
@@ -6,37 +7,70 @@
 #include <stdlib.h>
 #include <string.h>
 
+#if __has_include(<sys/single_threaded.h>)
+#include <sys/single_threaded.h>
+#define HAS_STARTED_A_THREAD (!__libc_single_threaded)
+#else
+#define HAS_STARTED_A_THREAD false
+#endif
+
 #ifdef GV_SANITIZED
 #define RUNS_STATISTICS false
 #else
 #define RUNS_STATISTICS true
 #endif
 
-int gv_suite_main(const char *suite, const struct gv_case *cases, size_t count, int argc,
-                  char **argv)
+static struct gv_suite *suites;
+
+void gv_suite_enlist(struct gv_suite *suite)
 {
-    const char *wanted = argc > 1 ? argv[1] : "";
-    const char *page_bytes = getenv("GV_TEST_PAGE_BYTES"); /* set by tests/arm64/run */
-    if (page_bytes != NULL) {
-        gv_mem_simulate_page_bytes(strtoul(page_bytes, NULL, 10));
-    }
-    setvbuf(stdout, NULL, _IOLBF, 0);
+    suite->next = suites;
+    suites = suite;
+}
+
+static int run(const struct gv_suite *suite, const char *wanted)
+{
     if (CU_initialize_registry() != CUE_SUCCESS) {
         return 2;
     }
-    CU_pSuite registered = CU_add_suite(suite, NULL, NULL);
-    for (size_t i = 0; i < count; i++) {
-        if (strstr(cases[i].name, wanted) != NULL &&
-            (RUNS_STATISTICS || !cases[i].is_statistical)) {
-            CU_add_test(registered, cases[i].name, cases[i].run);
+    CU_pSuite registered = CU_add_suite(suite->title, NULL, NULL);
+    for (const struct gv_case *one = suite->cases; one->name != NULL; one++) {
+        if (strstr(one->name, wanted) != NULL && (RUNS_STATISTICS || !one->is_statistical)) {
+            CU_add_test(registered, one->name, one->run);
         }
     }
     CU_basic_set_mode(CU_BRM_VERBOSE);
     CU_basic_run_tests();
     unsigned ran = CU_get_number_of_tests_run();
     unsigned failed = CU_get_number_of_failures() + CU_get_number_of_suites_failed();
-    printf("%s: ran %u cases, %u assertions, %u failed\n", suite, ran, CU_get_number_of_asserts(),
-           failed);
+    printf("%s: ran %u cases, %u assertions, %u failed\n", suite->title, ran,
+           CU_get_number_of_asserts(), failed);
     CU_cleanup_registry();
+    if (HAS_STARTED_A_THREAD && getenv("GV_TEST_ONE_THREAD") != NULL) {
+        printf("FAILED: this suite starts threads, but does not run under ThreadSanitizer. Run "
+               "cmake again, or extend starts_threads in cmake/tests.cmake.\n");
+        return 1;
+    }
     return failed == 0 && ran > 0 ? 0 : 1;
+}
+
+int main(int argc, char **argv)
+{
+    const char *page_bytes = getenv("GV_TEST_PAGE_BYTES"); /* set by tests/arm64/run */
+    if (page_bytes != NULL) {
+        gv_mem_simulate_page_bytes(strtoul(page_bytes, NULL, 10));
+    }
+    setvbuf(stdout, NULL, _IOLBF, 0);
+    char file[128];
+    snprintf(file, sizeof file, "/test_%s.c", argc > 1 ? argv[1] : "");
+    for (const struct gv_suite *suite = suites; suite != NULL; suite = suite->next) {
+        if (strcmp(strrchr(suite->file, '/'), file) == 0) {
+            return run(suite, argc > 2 ? argv[2] : "");
+        }
+    }
+    fprintf(stderr, "usage: %s NAME [CASE], for one of these files test_NAME.c:\n", argv[0]);
+    for (const struct gv_suite *suite = suites; suite != NULL; suite = suite->next) {
+        fprintf(stderr, "  %s\n", suite->file);
+    }
+    return 2;
 }

@@ -1,12 +1,12 @@
 /*
- * suite.h - a test file is one CUnit suite and one program.
+ * suite.h - a test file is one CUnit suite, which runs in a process of its own.
  *
  *     static void an_empty_queue_has_no_head(void) { CU_ASSERT_PTR_NULL(...); }
  *
  *     GV_SUITE("base/fifo", GV_CASE(an_empty_queue_has_no_head))
  *
- * The name of a case is the rule that it checks. The program accepts an optional substring of the
- * names of the cases to run. It exits with 0 only if every case passed and at least one ran.
+ * The name of a case is the rule that it checks. `test_unit.base fifo [TEXT]` runs the cases of
+ * test_fifo.c whose names contain TEXT. It exits with 0 only if all passed and at least one ran.
  */
 #ifndef GV_TESTS_SUPPORT_SUITE_H
 #define GV_TESTS_SUPPORT_SUITE_H
@@ -21,10 +21,17 @@ struct gv_case {
     bool is_statistical;
 };
 
-/** Run the cases whose name contains `argv[1]`, or all, and print the result. Returns the program's
- * exit code. */
-int gv_suite_main(const char *suite, const struct gv_case *cases, size_t count, int argc,
-                  char **argv);
+struct gv_suite {
+    const char *title;
+    const char *file;
+    const struct gv_case *cases; /* up to one without a name */
+    struct gv_suite *next;
+};
+
+/* The exit code of a suite that cannot run on this machine, after it has printed why. */
+#define GV_SUITE_SKIPPED 77
+
+void gv_suite_enlist(struct gv_suite *suite);
 
 #define GV_CASE(function)                                                                          \
     {                                                                                              \
@@ -36,11 +43,12 @@ int gv_suite_main(const char *suite, const struct gv_case *cases, size_t count, 
     {                                                                                              \
         .name = #function, .run = (function), .is_statistical = true                               \
     }
-#define GV_SUITE(suite, ...)                                                                       \
-    static const struct gv_case gv_cases[] = {__VA_ARGS__};                                        \
-    int main(int argc, char **argv)                                                                \
+#define GV_SUITE(suite_title, ...)                                                                 \
+    __attribute__((constructor)) static void enlist_suite(void)                                    \
     {                                                                                              \
-        return gv_suite_main(suite, gv_cases, sizeof gv_cases / sizeof gv_cases[0], argc, argv);   \
+        static const struct gv_case gv_cases[] = {__VA_ARGS__, {.name = NULL}};                    \
+        static struct gv_suite suite = {suite_title, __FILE__, gv_cases, NULL};                    \
+        gv_suite_enlist(&suite);                                                                   \
     }
 
 #endif

@@ -85,7 +85,8 @@ def measure_lab(lab: Lab, program: Path, traces: Path) -> str:
 def measure_model(model: Model, program: Path) -> str:
     """A test with seeds prints a verdict for each. Of any other, the cases count."""
     environment = os.environ | {"GV_SEEDS": model.seeds, "GV_QUICK": "1"}
-    done = subprocess.run([program, model.case], env=environment, capture_output=True, text=True, check=False)
+    command = [str(program), model.suite, model.case]
+    done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
     verdicts = re.findall(r"(good|BAD) seed=" if model.seeds else r"(passed|FAILED)\n", done.stdout)
     if not verdicts or done.returncode < 0:
         raise BenchmarkError(f"{program.name} {model.case}: {done.stderr or done.stdout}")

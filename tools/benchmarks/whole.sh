@@ -52,7 +52,7 @@ whole_start() {
 # The test is the measurement: eight clients on three nodes, each restarted in turn.
 whole_restart() {
     local line
-    GV_BIN=$bin "$bin/test_integration.rolling" >"$scratch/rolling" ||
+    GV_BIN=$bin "$bin/test_integration" rolling >"$scratch/rolling" ||
         { tail -n 30 "$scratch/rolling" >&2 && exit 1; }
     line=$(grep -o '([0-9]* requests, went elsewhere.*meanwhile)' "$scratch/rolling")
     printf '\na rolling restart of three nodes under eight clients, half of the requests streamed; hit rate as the engines count tokens\n\n'
@@ -112,7 +112,7 @@ main() {
     local only=start,restart,memory rounds=10 rate=823 urls=()
     seconds=30
     read_options "only rounds rate seconds" "$@"
-    prepare grapevine mockworker replay vinectl test_integration.rolling
+    prepare grapevine mockworker replay vinectl test_integration
     : >"$scratch/figures"
     machine
     if wanted start; then whole_start "$rounds"; fi

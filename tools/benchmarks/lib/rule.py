@@ -25,12 +25,13 @@ class Model:
 
     name: str
     program: str
+    suite: str
     case: str
     seeds: str
 
     def describe(self) -> str:
         seeds = f"GV_QUICK=1 GV_SEEDS={self.seeds}" if self.seeds else ""
-        return f"good runs | `{f'{seeds} {self.program} {self.case}'.strip()}`"
+        return f"good runs | `{f'{seeds} {self.program} {self.suite} {self.case}'.strip()}`"
 
 
 Yardstick = Lab | Model

@@ -37,13 +37,13 @@ STRAYS = Lab("stray misses", f"{UNEVEN} --users 16 --stray-misses 0.3 --seconds 
 CONVERSATIONS = f"--trace DIR/conversation/trace.jsonl --requests 4000 --engines 8 --prefill 6000 {PLAIN}@3"
 CHAT_TRACE = Lab("chat trace", CONVERSATIONS, ("hit_rate", "first_token_ms_mean"), range(5101, 5102))
 MODEST = Lab("reports a quarter", f"{CONVERSATIONS} --told 0.25", ("hit_rate",), range(5101, 5102))
-SPEEDS = Model("overload", "test_model.prefill_speed", "", "5101-5164")
-HONEST = Model("honest size", "test_model.learning", "believed", "5101-5148")
-WRONG = Model("wrong size", "test_model.learning", "half", "5101-5148")
-TEMPLATES = Model("long system prompt", "test_model.learning", "", "6")
-POLICY = Model("pairs", "test_unit.routing.policy_cost", "", "")  # the laboratory has none
-PARTIAL = Model("partial hits", "test_unit.routing.placement", "", "")
-FLUSH = Model("flush", "test_model.learning", "emptied", "5101-5148")
+SPEEDS = Model("overload", "test_model", "prefill_speed", "", "5101-5164")
+HONEST = Model("honest size", "test_model", "learning", "believed", "5101-5148")
+WRONG = Model("wrong size", "test_model", "learning", "half", "5101-5148")
+TEMPLATES = Model("long system prompt", "test_model", "learning", "", "6")
+POLICY = Model("pairs", "test_unit.routing", "policy_cost", "", "")  # the laboratory has none
+PARTIAL = Model("partial hits", "test_unit.routing", "placement", "", "")
+FLUSH = Model("flush", "test_model", "learning", "emptied", "5101-5148")
 
 # Each row has a name, a file, what is there, what replaces it, the yardstick, and the purpose.
 # fmt: off
