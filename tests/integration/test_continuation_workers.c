@@ -45,9 +45,7 @@ static void stream_stays_at_a_removed_worker_while_there_is_no_other(void)
     int first = atomic_load(&first_engine);
     set_state(gv_fakes[1 - first].url, GV_WORKER_NOT_READY);
     set_state(gv_fakes[first].url, GV_WORKER_DRAINING);
-    for (uint64_t until_ms = gv_test_now_ms() + 400; gv_test_now_ms() < until_ms;) {
-        gv_test_pause();
-    }
+    gv_test_outlast_ms(400);
     CU_ASSERT_EQUAL(atomic_load(&request_count), 1);
     set_state(gv_fakes[1 - first].url, GV_WORKER_READY);
     CU_ASSERT_TRUE(gv_talk_read_until(fd, "[DONE]", seen, sizeof seen));

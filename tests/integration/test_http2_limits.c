@@ -116,8 +116,15 @@ static void preface_is_recognised_byte_by_byte(void)
     for (size_t i = 0; i < wire.len; i++) {
         CU_ASSERT(gv_talk_send(fd, gv_buf_slice(&wire).data + i, 1));
     }
-    char answer[4096];
-    CU_ASSERT(gv_talk_read_until(fd, "OK", answer, sizeof answer) || answer[0] == '\0');
+    uint8_t head[9], payload[4096];
+    size_t len;
+    do {
+        CU_ASSERT_FATAL(recv(fd, head, sizeof head, MSG_WAITALL) == sizeof head);
+        len = (size_t)head[0] << 16 | (size_t)head[1] << 8 | head[2];
+        CU_ASSERT_FATAL(len <= sizeof payload);
+        CU_ASSERT_FATAL(len == 0 || recv(fd, payload, len, MSG_WAITALL) == (ssize_t)len);
+    } while (head[3] != GV_H2_FRAME_DATA);
+    CU_ASSERT(len == 2 && memcmp(payload, "OK", 2) == 0);
     close(fd);
     gv_buf_deinit(&wire);
     gv_rig_stop(&rig);

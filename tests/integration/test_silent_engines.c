@@ -2,9 +2,8 @@
  * test_silent_engines.c - engines that have stopped with their connections open. Requests move away
  * from them until the first byte of a response; from an engine that computes for long they do not.
  */
+#include "integration/clock.h"
 #include "support/harness.h"
-
-#include <time.h>
 
 static void expect_answer_of_other(int fd, const char *stopped)
 {
@@ -63,10 +62,7 @@ static void request_waits_for_a_stopped_engine_that_is_the_only_one(void)
     gv_process_signal(&world.workers[0].process, SIGSTOP);
     int fd = gv_world_send_chat(node, "one moment", false);
     CU_ASSERT_TRUE(gv_world_await_load(node, world.workers[0].url, 1));
-    uint64_t begun_ms = gv_test_now_ms();
-    while (gv_test_now_ms() < begun_ms + 1000) {
-        gv_test_pause();
-    }
+    gv_test_outlast_ms(1000);
     gv_process_signal(&world.workers[0].process, SIGCONT);
     CU_ASSERT_EQUAL(gv_talk_finish(fd).status, 200);
     CU_ASSERT_EQUAL(gv_world_stat(&world.workers[0], "requests"), 1);
@@ -133,7 +129,7 @@ static void engine_that_answers_all_but_its_probe_stays_ready(void)
 static bool reply_late(struct gv_fake *fake, int fd)
 {
     if (gv_fake_was_sent(fake, "GET /health")) {
-        nanosleep(&(struct timespec){.tv_sec = 2, .tv_nsec = 100000000}, NULL);
+        gv_test_skip_ms(2100);
         gv_fake_say(fd, "HTTP/1.1 503 x\r\nContent-Length: 0\r\n\r\n");
         return true;
     }
@@ -190,7 +186,7 @@ static bool reply_to_clients_only(struct gv_fake *fake, int fd)
         GV_POLL(holds, atomic_load(&has_served));
     }
     if (is_probe) {
-        nanosleep(&(struct timespec){.tv_sec = 2, .tv_nsec = 100000000}, NULL);
+        gv_test_skip_ms(2100);
         gv_fake_say(fd, "HTTP/1.1 503 x\r\nContent-Length: 0\r\n\r\n");
     }
     return is_probe;

@@ -10,7 +10,7 @@
 #include "support/files.h"
 #include "support/keys.h"
 #include "support/null_store.h"
-#include "support/suite.h"
+#include "support/process.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -26,16 +26,6 @@
 
 #define DEADLINE_MS    20000
 #define HANDSHAKES_MAX 256 /* as in links.c: accepted and not authenticated yet */
-
-#define AWAIT(condition)                                                                           \
-    do {                                                                                           \
-        uint64_t until_us = gv_clock_us() + UINT64_C(1000) * DEADLINE_MS;                          \
-        struct timespec pause = {.tv_nsec = 1000000};                                              \
-        while (!(condition) && gv_clock_us() < until_us) {                                         \
-            nanosleep(&pause, NULL);                                                               \
-        }                                                                                          \
-        CU_ASSERT_TRUE_FATAL(condition);                                                           \
-    } while (0)
 
 /* ---- one node ----------------------------------------------------------------------------------
  */
@@ -140,7 +130,7 @@ static void silent_connections_do_not_block_new_ones(void)
         fds[i] = stranger();
         CU_ASSERT_TRUE(is_greeted(fds[i])); /* the last one, too: the oldest is closed for it */
     }
-    AWAIT(is_closed(fds[0]));
+    GV_AWAIT_FATAL(is_closed(fds[0]));
     CU_ASSERT_FALSE(is_closed(fds[1])); /* only one was closed, and not by the time limit */
     CU_ASSERT_FALSE(is_closed(fds[HANDSHAKES_MAX]));
     for (int i = 0; i <= HANDSHAKES_MAX; i++) {
@@ -160,13 +150,12 @@ static void a_handshake_that_takes_too_long_is_closed(void)
     uint8_t length[4] = {0, 0, 1, 0};
     CU_ASSERT_EQUAL(send(fd, length, 4, MSG_NOSIGNAL), 4);
     while (!is_closed(fd) && gv_clock_us() - began_us < UINT64_C(1000) * DEADLINE_MS) {
-        struct timespec pause = {.tv_nsec = 100000000};
         (void)send(fd, &magic[sent++ % sizeof magic], 1, MSG_NOSIGNAL);
-        nanosleep(&pause, NULL);
+        gv_test_outlast_ms(100);
     }
     CU_ASSERT_TRUE(is_closed(fd));
     CU_ASSERT_TRUE(gv_clock_us() - began_us < UINT64_C(1000) * DEADLINE_MS);
-    AWAIT(counters(NULL).refused_handshake == 1);
+    GV_AWAIT_FATAL(counters(NULL).refused_handshake == 1);
     (void)close(fd);
     end();
 }
@@ -182,8 +171,8 @@ static void malformed_handshakes_are_all_counted_but_logged_once(void)
     for (uint64_t i = 1; i <= 20; i++) { /* each from another port */
         int fd = stranger();
         CU_ASSERT_EQUAL(send(fd, "GET / HTTP/1.1\r\n\r\n", 18, MSG_NOSIGNAL), 18);
-        AWAIT(is_closed(fd));
-        AWAIT(counters(NULL).refused_handshake == i);
+        GV_AWAIT_FATAL(is_closed(fd));
+        GV_AWAIT_FATAL(counters(NULL).refused_handshake == i);
         (void)close(fd);
     }
     end();
@@ -208,7 +197,7 @@ static void unauthenticated_datagrams_are_counted_and_never_answered(void)
     for (uint64_t i = 0; i < sizeof lengths / sizeof lengths[0]; i++) {
         CU_ASSERT_EQUAL(sendto(fd, bytes, lengths[i], 0, (struct sockaddr *)&addr, sizeof addr),
                         (ssize_t)lengths[i]);
-        AWAIT(counters(NULL).packets_unsealed == i + 1);
+        GV_AWAIT_FATAL(counters(NULL).packets_unsealed == i + 1);
     }
     char answer;
     CU_ASSERT_EQUAL(recv(fd, &answer, 1, MSG_DONTWAIT), -1);
@@ -253,7 +242,7 @@ static void an_unwritable_state_directory_is_counted_and_the_node_runs(void)
 {
     (void)snprintf(state_dir, sizeof state_dir, "/proc/nothing/here");
     start();
-    AWAIT(counters(NULL).state_failed >= 1);
+    GV_AWAIT_FATAL(counters(NULL).state_failed >= 1);
     CU_ASSERT_TRUE(gv_mesh_is_synced(cluster));
     end();
     state_dir[0] = '\0';
@@ -380,8 +369,8 @@ static void a_hello_of_another_node_is_refused(void)
     start();
     connect_as(&odd, other);
     (void)shake_hands(&odd); /* the refusal arrives now or with the next byte */
-    AWAIT(is_closed(odd.fd));
-    AWAIT(counters(NULL).refused_handshake == 1);
+    GV_AWAIT_FATAL(is_closed(odd.fd));
+    GV_AWAIT_FATAL(counters(NULL).refused_handshake == 1);
     CU_ASSERT_EQUAL(counters(NULL).sessions_opened, 0);
     CU_ASSERT_EQUAL(waiting(&overflows), UINT64_MAX);
     part(&odd);
@@ -407,7 +396,7 @@ static void a_member_that_never_reads_has_a_bounded_queue_and_is_disconnected(vo
         GV_OK);
     connect_as(&odd, odd.key);
     CU_ASSERT_TRUE_FATAL(shake_hands(&odd));
-    AWAIT(waiting(&overflows) != UINT64_MAX);
+    GV_AWAIT_FATAL(waiting(&overflows) != UINT64_MAX);
     uint64_t until_us = gv_clock_us() + UINT64_C(1000) * DEADLINE_MS;
     bool is_in = true;
     for (uint64_t i = 1; is_in && gv_clock_us() < until_us; i++) {
@@ -436,7 +425,7 @@ static void a_member_that_sends_one_byte_a_second_is_disconnected(void)
     start();
     connect_as(&odd, odd.key);
     CU_ASSERT_TRUE_FATAL(shake_hands(&odd));
-    AWAIT(waiting(&overflows) != UINT64_MAX);
+    GV_AWAIT_FATAL(waiting(&overflows) != UINT64_MAX);
     CU_ASSERT_EQUAL(gv_session_send(odd.session, gv_slice_of(words, sizeof words), &odd.out),
                     GV_OK);
     struct gv_slice frame = gv_buf_slice(&odd.out);
@@ -453,7 +442,7 @@ static void a_member_that_sends_one_byte_a_second_is_disconnected(void)
     }
     CU_ASSERT_EQUAL(waiting(&overflows), UINT64_MAX);
     CU_ASSERT_TRUE(sent >= 1 && sent < frame.len); /* before the message was complete */
-    AWAIT(is_closed(odd.fd));
+    GV_AWAIT_FATAL(is_closed(odd.fd));
     CU_ASSERT_TRUE(gv_mesh_is_synced(cluster));
     part(&odd);
     end();
@@ -476,10 +465,10 @@ static void a_datagram_that_precedes_its_senders_handshake_is_not_held_against_i
     CU_ASSERT_EQUAL_FATAL(gv_packet_seal(&box, "node", 0, gv_slice_text("ping"), &packet), GV_OK);
     CU_ASSERT_EQUAL(send(fd, gv_buf_slice(&packet).data, packet.len, 0), (ssize_t)packet.len);
     CU_ASSERT_EQUAL(send(fd, "x", 1, 0), 1);
-    AWAIT(counters(NULL).packets_unsealed > 0);
+    GV_AWAIT_FATAL(counters(NULL).packets_unsealed > 0);
     connect_as(&odd, odd.key);
     CU_ASSERT_TRUE_FATAL(shake_hands(&odd));
-    AWAIT(counters(NULL).packets_early == 1);
+    GV_AWAIT_FATAL(counters(NULL).packets_early == 1);
     CU_ASSERT_EQUAL(counters(NULL).packets_unsealed, 1);
     gv_buf_deinit(&packet);
     (void)close(fd);

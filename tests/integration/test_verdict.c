@@ -56,13 +56,6 @@ static void busy_engine_keeps_its_breaker_closed_and_a_failing_one_does_not(void
     gv_world_end(&world);
 }
 
-static void pause_for(uint64_t ms)
-{
-    for (uint64_t until_ms = gv_test_now_ms() + ms; gv_test_now_ms() < until_ms;) {
-        gv_test_pause();
-    }
-}
-
 /* The request waits in the engine's queue for longer than an answer may pause. */
 static void events_before_the_output_are_no_first_token(void)
 {
@@ -75,7 +68,7 @@ static void events_before_the_output_are_no_first_token(void)
                             .moment = 1};
     int fd = post(node, &script);
     GV_AWAIT(held_count == 1 && gv_talk_has_arrived(fd)); /* the comment is not held */
-    pause_for(600);
+    gv_test_outlast_ms(600);
     is_held = false;
     CU_ASSERT(reads_whole(fd));
     CU_ASSERT(strtod(logged(node, 0, "ttft_ms"), NULL) >= 590);
@@ -165,7 +158,7 @@ static void streams_outlast_a_pause_of_all_engines_that_answer_probes(void)
                                              .moment = 3});
     }
     GV_AWAIT(held_count == 20);
-    pause_for(1400);
+    gv_test_outlast_ms(1400);
     is_held = false;
     for (int i = 0; i < 20; i++) {
         CU_ASSERT(reads_whole(fds[i]));

@@ -1,6 +1,8 @@
 /* ports.c - see ports.h. */
 #include "support/ports.h"
 
+#include "grapevine/base/map.h"
+#include <CUnit/CUnit.h>
 #include <netinet/in.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -16,6 +18,8 @@ static bool is_free(uint16_t port, int type)
 {
     struct sockaddr_in addr = {.sin_family = AF_INET, .sin_port = htons(port)};
     int fd = socket(AF_INET, type | SOCK_CLOEXEC, 0);
+    int ignores_time_wait = type == SOCK_STREAM;
+    (void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &ignores_time_wait, sizeof ignores_time_wait);
     bool is_bound = bind(fd, (struct sockaddr *)&addr, sizeof addr) == 0;
     (void)close(fd);
     return is_bound;
@@ -38,7 +42,9 @@ static bool reserve(uint16_t port)
 
 uint16_t gv_test_reserve_port(void)
 {
-    unsigned start = (unsigned)getpid() * 101u; /* so that tests seldom try the same ones */
+    const uint64_t secret[2] = {0, 0};
+    CU_pTest test = CU_get_current_test();
+    uint64_t start = gv_siphash(secret, gv_slice_text(test != NULL ? test->pName : ""));
     for (unsigned i = 0; i < PORT_COUNT; i++) {
         uint16_t port = (uint16_t)(PORT_FIRST + (start + i) % PORT_COUNT);
         if (reserve(port)) {

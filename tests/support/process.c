@@ -28,6 +28,13 @@ void gv_test_pause(void)
     nanosleep(&pause, NULL);
 }
 
+void gv_test_outlast_ms(uint64_t ms)
+{
+    for (uint64_t until_ms = gv_test_now_ms() + ms; gv_test_now_ms() <= until_ms;) {
+        gv_test_pause();
+    }
+}
+
 bool gv_test_await(bool (*condition)(void *owner), void *owner, uint64_t deadline_ms)
 {
     uint64_t until = gv_test_now_ms() + (deadline_ms == 0 ? GV_PROCESS_DEADLINE_MS : deadline_ms);

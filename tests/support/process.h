@@ -68,6 +68,10 @@ uint64_t gv_test_now_ms(void);
 /** Sleep for 5 ms; for loops that poll a condition until a deadline. */
 void gv_test_pause(void);
 
+/** Let at least `ms` pass, to show that something does not happen meanwhile or to make something
+ * old. A case must also pass if this takes any time longer. */
+void gv_test_outlast_ms(uint64_t ms);
+
 /** Poll `condition` until it holds. False: `deadline_ms` (0: GV_PROCESS_DEADLINE_MS) have passed.
  */
 bool gv_test_await(bool (*condition)(void *owner), void *owner, uint64_t deadline_ms);

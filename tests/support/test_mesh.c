@@ -2,13 +2,6 @@
 
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
-
-void gv_test_mesh_nap(void)
-{
-    struct timespec pause = {.tv_nsec = 1000000};
-    nanosleep(&pause, NULL);
-}
 
 void gv_test_mesh_prepare(struct gv_test_mesh_node *node, const char *name)
 {
@@ -133,8 +126,8 @@ void gv_test_mesh_start_three(struct gv_test_mesh_node nodes[3])
         gv_test_mesh_join(&nodes[i], names[i], NULL, i > 0 ? &nodes[0] : NULL);
     }
     for (int i = 0; i < 3; i++) {
-        GV_TEST_MESH_AWAIT(gv_test_mesh_alive(&nodes[i]) == 3);
-        GV_TEST_MESH_AWAIT(gv_mesh_is_synced(nodes[i].mesh));
+        GV_AWAIT_FATAL(gv_test_mesh_alive(&nodes[i]) == 3);
+        GV_AWAIT_FATAL(gv_mesh_is_synced(nodes[i].mesh));
     }
 }
 

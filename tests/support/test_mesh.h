@@ -11,11 +11,10 @@
 #include "grapevine/crypto/keyring.h"
 #include "grapevine/mesh/mesh.h"
 #include "grapevine/mesh/view.h"
-#include "support/suite.h"
+#include "support/process.h"
 
-#define GV_TEST_MESH_DEADLINE_MS 20000
-#define GV_TEST_MESH_CHAIN       40           /* fingerprints of a chain */
-#define GV_TEST_MESH_KEY         "regular::m" /* of the trie that is written and read */
+#define GV_TEST_MESH_CHAIN 40           /* fingerprints of a chain */
+#define GV_TEST_MESH_KEY   "regular::m" /* of the trie that is written and read */
 
 struct gv_test_mesh_node {
     char name[16];
@@ -31,19 +30,6 @@ struct gv_test_mesh_node {
     struct gv_mesh *mesh;
     bool runs;
 };
-
-/** Wait until the condition holds; the test ends when it never does. */
-#define GV_TEST_MESH_AWAIT(condition)                                                              \
-    do {                                                                                           \
-        uint64_t until_us = gv_clock_us() + UINT64_C(1000) * GV_TEST_MESH_DEADLINE_MS;             \
-        while (!(condition) && gv_clock_us() < until_us) {                                         \
-            gv_test_mesh_nap();                                                                    \
-        }                                                                                          \
-        CU_ASSERT_TRUE_FATAL(condition);                                                           \
-    } while (0)
-
-/** Sleep for a millisecond; for GV_TEST_MESH_AWAIT. */
-void gv_test_mesh_nap(void);
 
 /** Set the name and a usual configuration; the test may change it before the start. */
 void gv_test_mesh_prepare(struct gv_test_mesh_node *node, const char *name);

@@ -92,7 +92,9 @@ struct row {
 static void check_row(const struct row *row)
 {
     answer_with(row->bytes, row->len, row->ending);
-    struct gv_reply reply = chat();
+    /* Only the end of the connection shows that nothing follows a response without a body. */
+    const char *headers = row->status == 204 || row->status == 304 ? "Connection: close\r\n" : NULL;
+    struct gv_reply reply = gv_talk_ask(rig.port, "POST", CHAT, headers, BODY);
     bool is_whole = reply.status == row->status && reply.whole && row->body != NULL &&
                     strcmp(reply.body, row->body) == 0;
     bool is_cut = row->body == NULL && row->status == 200 && reply.status == 200 && !reply.whole;

@@ -151,10 +151,11 @@ static void head_is_get_without_a_body(void)
     char got[4096];
     fake = gv_rig_start_with(&rig, reply_hello);
     int fd = gv_talk_connect(rig.port);
-    CU_ASSERT(gv_talk_send_text(fd, "HEAD /health HTTP/1.1\r\nHost: x\r\n\r\n"
-                                    "HEAD /v1/models HTTP/1.1\r\nHost: x\r\n\r\n"
-                                    "HEAD /none HTTP/1.1\r\nHost: x\r\n\r\n"
-                                    "HEAD " CHAT " HTTP/1.1\r\nHost: x\r\n\r\n"));
+    CU_ASSERT(gv_talk_send_text(fd,
+                                "HEAD /health HTTP/1.1\r\nHost: x\r\n\r\n"
+                                "HEAD /v1/models HTTP/1.1\r\nHost: x\r\n\r\n"
+                                "HEAD /none HTTP/1.1\r\nHost: x\r\n\r\n"
+                                "HEAD " CHAT " HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n"));
     size_t have = 0;
     ssize_t more;
     while ((more = read(fd, got + have, sizeof got - 1 - have)) >

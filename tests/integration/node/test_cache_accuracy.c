@@ -129,7 +129,7 @@ static void an_engine_that_caches_more_than_reported_gets_a_larger_share(void)
     long wanted = 14 * 4;
     for (int i = 0; i < 23 + 8; i++) {
         if (i == 8) {
-            sleep(1); /* stamps are seconds */
+            gv_test_outlast_ms(1000); /* stamps are seconds */
         }
         chat(1, i % 23);
     }

@@ -3,6 +3,7 @@
  * connections that are closed, a port that two processes share, a socket that a supervisor keeps.
  */
 #include "grapevine/net/inbox.h"
+#include "integration/clock.h"
 #include "support/harness.h"
 
 #include <fcntl.h>
@@ -39,12 +40,9 @@ static void a_request_that_has_arrived_is_served_though_the_idle_time_is_over(vo
     int fd = gv_talk_connect(rig.port);
     CU_ASSERT_TRUE(gv_talk_send_text(fd, PROBE));
     (void)gv_talk_read(fd);
-    uint64_t idle_since_ms = gv_test_now_ms();
     CU_ASSERT_EQUAL_FATAL(gv_inbox_post(inbox, &rig), GV_OK);
     GV_AWAIT_FATAL(atomic_load(&is_busy));
-    while (gv_test_now_ms() <= idle_since_ms + IDLE_MS) {
-        gv_test_pause();
-    }
+    gv_test_skip_ms(IDLE_MS + 1);
     CU_ASSERT_TRUE(gv_talk_send_text(fd, PROBE));
     atomic_store(&may_go_on, true);
     CU_ASSERT_EQUAL(gv_talk_read_status(fd), 200);

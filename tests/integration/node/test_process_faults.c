@@ -51,8 +51,7 @@ static void without_descriptors_a_node_waits_without_using_cpu(void)
     }
     CU_ASSERT_TRUE(gv_process_await(&node->process, "listener.pause", NULL, 0));
     long ticks = used_ticks(pid);
-    uint64_t until_ms = gv_test_now_ms() + 1500;
-    GV_AWAIT(gv_test_now_ms() >= until_ms);
+    gv_test_outlast_ms(1500);
     CU_ASSERT_TRUE(used_ticks(pid) - ticks < 100); /* a spinning thread would use 150 */
     CU_ASSERT_EQUAL_FATAL(prlimit(pid, RLIMIT_NOFILE, &before, NULL), 0);
     for (int i = 0; i < CLIENTS; i++) { /* all are served, though late */

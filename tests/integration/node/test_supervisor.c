@@ -151,10 +151,7 @@ static void watchdog_is_silent_while_one_loop_hangs(void)
         CU_ASSERT_EQUAL(ptrace(PTRACE_INTERRUPT, thread, NULL, NULL), 0);
         CU_ASSERT_EQUAL(waitpid(thread, NULL, __WALL), thread);
         (void)count(fd, "WATCHDOG=1");
-        uint64_t until_ms = gv_test_now_ms() + 500; /* 20 times what lies between two of them */
-        while (gv_test_now_ms() < until_ms) {
-            gv_test_pause();
-        }
+        gv_test_outlast_ms(500);                 /* 20 times what lies between two of them */
         CU_ASSERT(count(fd, "WATCHDOG=1") <= 1); /* the thread may have answered before */
         CU_ASSERT_EQUAL(ptrace(PTRACE_DETACH, thread, NULL, NULL), 0);
     }
