@@ -161,16 +161,33 @@ static void a_flushed_cache_is_noticed_after_three_prompts(void)
     gv_world_end(&world);
 }
 
-/* A node withdraws nothing until it knows that no member is too old for that. */
+static long known_blocks(int node, int seed)
+{
+    char prompt[PROMPT_BYTES];
+    gv_world_prompt(prompt, sizeof prompt, seed);
+    struct gv_reply reply = gv_world_ask(&world.nodes[node], "/grapevine/v1/explain", NULL, prompt);
+    return gv_reply_number(&reply, "depth");
+}
+
+/* A log is applied in order, so a node that knows the other's newest prompt has all before it.
+ * Asking for deep digests would start repairs, which can bring a withdrawn prompt back. Returns the
+ * blocks that these prompts add. */
+static long await_both_logs(int seed)
+{
+    for (int i = 0; i < 2; i++) {
+        chat(i, seed + i);
+        GV_AWAIT_FATAL(known_blocks(1 - i, seed + i) > 0);
+    }
+    return known_blocks(0, seed) + known_blocks(1, seed + 1);
+}
+
 static bool withdraws(int node, const char *fault)
 {
     static int seed = 100;
-    CU_ASSERT_TRUE(gv_world_await_agreement(&world));
-    long blocks = of_worker(node, "blocks");
     gv_world_fault(&world.workers[0], fault);
-    CU_ASSERT_TRUE(gv_world_chat_seed(&world.nodes[node], seed++, NULL) >= 400);
+    CU_ASSERT_TRUE(gv_world_chat_seed(&world.nodes[node], ++seed, NULL) >= 400);
     CU_ASSERT_TRUE(gv_world_await_idle(&world));
-    return of_worker(node, "blocks") == blocks;
+    return known_blocks(node, seed) == 0;
 }
 
 /* The second node learns by gossip that the prompt was given, and that it was taken back. */
@@ -180,18 +197,15 @@ static void a_refused_prompt_leaves_the_tries_of_all_nodes(void)
                                          "{\"kind\":\"error\",\"status\":429}"};
     gv_world_init(&world, 1, NULL);
     gv_world_add_cluster(&world, 2, ARGS("--disable-retries"));
-    chat(0, 1);
+    /* A node withdraws nothing until it knows that no member is too old for that. */
     GV_AWAIT(withdraws(0, faults[0]) && withdraws(1, faults[0]));
-    CU_ASSERT_TRUE(gv_world_await_agreement(&world));
+    await_both_logs(1);
     long blocks = of_worker(1, "blocks");
-    for (int i = 0; i < 2; i++) {
-        gv_world_fault(&world.workers[0], faults[i]);
-        CU_ASSERT_TRUE(gv_world_chat_seed(&world.nodes[i], 2 + i, NULL) >= 400);
-    }
-    CU_ASSERT_TRUE(gv_world_await_idle(&world) && gv_world_await_agreement(&world));
-    CU_ASSERT_TRUE(blocks > 0);
+    CU_ASSERT_TRUE(withdraws(0, faults[0]) && withdraws(1, faults[1]));
+    blocks += await_both_logs(3);
     CU_ASSERT_EQUAL(of_worker(0, "blocks"), blocks);
     CU_ASSERT_EQUAL(of_worker(1, "blocks"), blocks);
+    CU_ASSERT_TRUE(gv_world_await_agreement(&world));
     gv_world_end(&world);
 }
 
