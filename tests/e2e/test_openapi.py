@@ -11,32 +11,20 @@ import re
 import subprocess
 import sys
 import tempfile
-import time
 import unittest
 import urllib.error
-import urllib.request
-from collections.abc import Callable
 from pathlib import Path
 from typing import Any
+
+sys.path.append(str(Path(__file__).resolve().parents[2] / "tools"))
+from launcher.cluster import start_cluster, start_engines
+from launcher.loopback import fetch, url_of
+from launcher.process import Processes, wait_for
 
 HERE = Path(__file__).resolve().parent
 PROGRAMS = Path(os.environ["GV_BIN"])
 SEED, EXAMPLES = os.environ.get("GV_OPENAPI_SEED", "1"), os.environ.get("GV_OPENAPI_EXAMPLES", "5")
 OPERATOR, TENANT = "key-of-the-operator", "key-of-the-tenant"
-
-
-def ask(url: str, body: Any = None, key: str = OPERATOR) -> bytes:
-    data = None if body is None else json.dumps(body).encode()
-    headers = {"Authorization": f"Bearer {key}", "Content-Type": "application/json"}
-    with urllib.request.urlopen(urllib.request.Request(url, data, headers), timeout=60) as answer:
-        return bytes(answer.read())
-
-
-def until(what: str, condition: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + 60
-    while not condition():
-        assert time.monotonic() < deadline, f"waited 60 s for: {what}"
-        time.sleep(0.02)
 
 
 def close(schema: Any) -> None:
@@ -66,71 +54,53 @@ def tightened(api: Any) -> Any:
 
 
 class AdminApi(unittest.TestCase):
-    def start(self, program: str, *flags: str) -> str:
-        """The first line that it prints. Its log is in the test's folder."""
-        log = self.enterContext((self.folder / f"{program}.log").open("a"))
-        child = self.enterContext(subprocess.Popen([PROGRAMS / program, *flags], stdout=subprocess.PIPE, stderr=log))
-        self.addCleanup(child.kill)
-        self.children.append(child)
-        assert child.stdout is not None
-        line = child.stdout.readline().decode()
-        self.assertTrue(line, Path(log.name).read_text())
-        return line
-
-    def start_node(self, name: str, *more: str) -> dict[str, str]:
-        """Its addresses: http, metrics and mesh."""
-        flags = f"""--node-name {name} --threads 1 --host 127.0.0.1 --port 0 --prometheus-host 127.0.0.1
-            --prometheus-port 0 --enable-mesh --mesh-host 127.0.0.1 --mesh-port 0 --kv-events off
-            --worker-urls {self.mocks[0]} --control-plane-api-keys 1:ann:admin:{OPERATOR}
-            --tenant-api-keys acme:{TENANT} --dashboard-window-secs 6 --dashboard-timeout-secs 30"""
-        line = self.start("grapevine", *flags.split(), "--mesh-keyring", str(self.folder / "mesh.keys"), *more)
-        return dict(re.findall(r" (\w+)=(\S+)", line))
+    def admin(self, path: str, body: object = None) -> Any:
+        return json.loads(fetch(self.admin_port, path, body, OPERATOR))
 
     def setUp(self) -> None:
         """Two nodes that have served a tenant and have a rule, so that the lists in their answers are not empty."""
         self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        self.children: list[subprocess.Popen[bytes]] = []
-        subprocess.run(
-            [PROGRAMS / "vinectl", "keys", "generate", self.folder / "mesh.keys"], check=True, stdout=subprocess.DEVNULL
-        )
-        line = self.start("mockworker", "--port", "0", "--count", "4")
-        self.mocks = sorted(f"http://{address}" for address in re.findall(r"\S+:\d+", line))
-        first = self.start_node("a")
-        self.start_node("b", "--seeds", first["mesh"])
-        self.data_port, self.admin_port = f"http://{first['http']}", f"http://{first['metrics']}"
+        self.group = self.enterContext(Processes(self.folder, PROGRAMS))
+        keyring = self.folder / "mesh.keys"
+        subprocess.run([PROGRAMS / "vinectl", "keys", "generate", keyring], check=True, stdout=subprocess.DEVNULL)
+        self.mocks = sorted(map(url_of, start_engines(self.group, "--count", 4)))
+        flags = f"""--threads 1 --kv-events off --worker-urls {self.mocks[0]} --tenant-api-keys acme:{TENANT}
+            --control-plane-api-keys 1:ann:admin:{OPERATOR} --dashboard-window-secs 6 --dashboard-timeout-secs 30"""
+        self.nodes = start_cluster(self.group, 2, *flags.split(), "--mesh-keyring", keyring)
+        self.data_port, self.admin_port = self.nodes[0].port, self.nodes[0].admin_port
 
         def ready_nodes() -> int:
-            nodes = json.loads(ask(f"{self.admin_port}/grapevine/v1/overview"))["nodes"]
+            nodes = self.admin("/grapevine/v1/overview")["nodes"]
             return sum(node["state"] == "ready" for node in nodes)
 
-        until("two ready nodes", lambda: ready_nodes() == 2)
-        ask(f"{self.admin_port}/grapevine/v1/models", {"name": "chat", "targets": [{"model": "mock-model"}]})
+        wait_for("two ready nodes", lambda: ready_nodes() == 2)
+        self.admin("/grapevine/v1/models", {"name": "chat", "targets": [{"model": "mock-model"}]})
         chat = {"model": "chat", "max_tokens": 2, "messages": [{"role": "user", "content": "vine " * 400}]}
-        ask(f"{self.data_port}/v1/chat/completions", chat, TENANT)
+        fetch(self.data_port, "/v1/chat/completions", chat, TENANT)
 
     def test_both_ports_serve_the_document_of_the_manual_without_a_key(self) -> None:
         for port in (self.admin_port, self.data_port):
-            with urllib.request.urlopen(f"{port}/grapevine/v1/openapi.json", timeout=60) as answer:
-                self.assertEqual(answer.read(), (HERE / "../../docs/reference/openapi.json").read_bytes())
+            served = fetch(port, "/grapevine/v1/openapi.json").encode()
+            self.assertEqual(served, (HERE / "../../docs/reference/openapi.json").read_bytes())
 
     def test_the_data_port_tells_which_method_and_which_kind_of_key_to_use(self) -> None:
         for path, header, value in (("reload", "Allow", "POST"), ("status", "WWW-Authenticate", "Bearer")):
             with self.assertRaises(urllib.error.HTTPError) as refused:
-                ask(f"{self.data_port}/grapevine/v1/{path}", key="wrong")
+                fetch(self.data_port, f"/grapevine/v1/{path}", key="wrong")
             with refused.exception as answer:
                 self.assertEqual(answer.headers.get_all(header), [value])
 
     def test_generated_requests_get_the_answers_that_are_described(self) -> None:
-        api = tightened(json.loads(ask(f"{self.admin_port}/grapevine/v1/openapi.json")))
+        api = tightened(self.admin("/grapevine/v1/openapi.json"))
         (self.folder / "api.json").write_text(json.dumps(api))
         known = {
-            "changed": json.loads(ask(f"{self.admin_port}/workers", {"url": self.mocks[1]})),
-            "removed": json.loads(ask(f"{self.admin_port}/workers", {"url": self.mocks[2]})),
+            "changed": self.admin("/workers", {"url": self.mocks[1]}),
+            "removed": self.admin("/workers", {"url": self.mocks[2]}),
             "spare": self.mocks[3],
-            "key": json.loads(ask(f"{self.admin_port}/grapevine/v1/keys"))["active"],
+            "key": self.admin("/grapevine/v1/keys")["active"],
         }
-        until("three ready workers", lambda: json.loads(ask(f"{self.admin_port}/readiness"))["healthy_workers"] == 3)
-        flags = f"run api.json --url {self.admin_port} --no-color --seed {SEED} --max-examples {EXAMPLES}".split()
+        wait_for("three ready workers", lambda: self.admin("/readiness")["healthy_workers"] == 3)
+        flags = f"run api.json --no-color --seed {SEED} --max-examples {EXAMPLES}".split()
         command = [sys.executable, "-m", "schemathesis.cli", "--config-file", str(HERE / "schemathesis.toml"), *flags]
         hooks = {
             "SCHEMATHESIS_HOOKS": str(HERE / "openapi_hooks.py"),
@@ -139,7 +109,7 @@ class AdminApi(unittest.TestCase):
             "PYTHONHASHSEED": "0",
         }
         run = subprocess.run(
-            [*command, "--header", f"Authorization: Bearer {OPERATOR}"],
+            [*command, "--url", url_of(self.admin_port), "--header", f"Authorization: Bearer {OPERATOR}"],
             cwd=self.folder,
             env=os.environ | hooks,
             capture_output=True,
@@ -148,8 +118,8 @@ class AdminApi(unittest.TestCase):
         )
         print(run.stdout, run.stderr)
         self.assertEqual(run.returncode, 0)
-        self.assertEqual([child.poll() for child in self.children], [None] * 3)
-        named = re.findall(r"admin\.audit .* url=(\w+://[^/ ]+)", (self.folder / "grapevine.log").read_text())
+        self.assertEqual([program.is_running() for program in self.group.started], [True] * 3)
+        named = re.findall(r"admin\.audit .* url=(\w+://[^/ ]+)", "".join(node.program.text() for node in self.nodes))
         self.assertEqual(set(named), set(self.mocks[1:]))
 
         # An operation that was only ever refused has not shown its answer. No generator can seal a key.

@@ -6,9 +6,9 @@ dashboards must yield a number. The rules are those that are installed, with sho
 
 import json
 import math
-import os
 import re
 import resource
+import signal
 import sys
 import threading
 import time
@@ -16,8 +16,10 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode
 
+from launcher.cluster import Node, start_engines, start_node, worker_flags
+from launcher.process import Processes, Program
 from lib.routers import isolate
-from lib.run import BIN, Process, Processes, ask, build, output_of, processes
+from lib.run import ask, build, output_of, processes
 
 FILES = Path("packaging/monitoring")
 WINDOW = "10s"
@@ -37,7 +39,6 @@ ENGINES = {
     "slow": (8005, "--max-running 1 --decode-ms 50"),
     "full": (8007, "--prefill-tps 1 --batch-tokens 16"),  # never ends a prefill, so further long prompts wait
 }
-PORTS = [*(port for port, _ in ENGINES.values()), 8011]  # with the second engine of "flagless"
 # A tenant's key is its name. No worker has the model "absent", so its requests take the fallback.
 TENANTS = "--tenant-api-keys modest:modest greedy:greedy --tenant-token-limit greedy=5000"
 NAMES = "--model-alias alias=good --model-fallback absent=good"
@@ -74,15 +75,14 @@ def keep_asking(node: int, model: str, tenant: str = "modest") -> None:
 class Cluster:
     def __init__(self, group: Processes) -> None:
         self.group = group
-        self.collector = self.start(f"build/collector 127.0.0.1:{COLLECTOR}")
-        self.collector.wait_until(lambda: "listening" in self.collector.log.read_text())
-        self.engines = {
-            model: self.start(f"{BIN}/mockworker --port {port} --model {model} {flags}")
-            for model, (port, flags) in ENGINES.items()
-        }
-        for engine in self.engines.values():
-            engine.ready_ports()
-        workers = "--worker-urls " + " ".join(f"http://127.0.0.1:{port}" for port in PORTS)
+        self.collector = group.start("build/collector", f"127.0.0.1:{COLLECTOR}")
+        self.collector.wait_for_output("listening")
+        self.engines = {}
+        ports = []
+        for model, (port, flags) in ENGINES.items():
+            ports += start_engines(group, "--port", port, "--model", model, *flags.split())
+            self.engines[model] = group.started[-1]
+        workers = " ".join(worker_flags(ports))
         traces = f"--enable-trace --otlp-traces-endpoint 127.0.0.1:{COLLECTOR} --otel-queue-bytes 65536"
         exposed = "--stream-continuation off --disable-circuit-breaker"  # so that faults last
         self.nodes = [
@@ -90,17 +90,13 @@ class Cluster:
             self.start_node(1, f"{workers} --max-concurrent-requests 3"),
             self.start_node(2, workers),
         ]
-        self.nodes[0].wait_until(lambda: all(ask(ROUTER + node, "/readiness") for node in range(3)))
+        for node in self.nodes:
+            node.wait_until_ready()
 
-    def start(self, command: str) -> Process:
-        return self.group.start(os.sched_getaffinity(0), *command.split())
-
-    def start_node(self, node: int, flags: str) -> Process:
-        return self.start(
-            f"{BIN}/grapevine --host 127.0.0.1 --port {ROUTER + node} --prometheus-port {ADMIN + node} --threads 1 "
-            f"--mesh-port {MESH + node} --seeds 127.0.0.1:{MESH} --load-monitor-interval 1 {flags} "
-            f"{TENANTS} {NAMES} {PROVIDER}"
-        )
+    def start_node(self, number: int, flags: str) -> Node:
+        ports = f"--port {ROUTER + number} --prometheus-port {ADMIN + number} --mesh-port {MESH + number}"
+        shared = f"--seeds 127.0.0.1:{MESH} --threads 1 --load-monitor-interval 1 {TENANTS} {NAMES} {PROVIDER}"
+        return start_node(self.group, *f"{ports} {shared} {flags}".split())
 
     def start_prometheus(self) -> None:
         folder = self.group.folder
@@ -113,10 +109,9 @@ class Cluster:
             "scrape_configs": [{"job_name": "routers", "static_configs": [{"targets": targets}]}],
         }
         (folder / "prometheus.yaml").write_text(json.dumps(config))
-        self.start(
-            f"prometheus --config.file {folder}/prometheus.yaml --storage.tsdb.path {folder}/data "
-            f"--web.listen-address 127.0.0.1:{PROMETHEUS}"
-        ).wait_until(lambda: len(query("count_over_time(gv_info[1m]) >= 6")) == 3)
+        files = (f"--config.file={folder}/prometheus.yaml", f"--storage.tsdb.path={folder}/data")
+        prometheus = self.group.start("prometheus", *files, f"--web.listen-address=127.0.0.1:{PROMETHEUS}")
+        prometheus.wait_until(lambda: len(query("count_over_time(gv_info[1m]) >= 6")) == 3)
 
     def start_misconfigured_node(self) -> None:
         """It has another cluster's name, no worker, few descriptors, and a certificate whose renewal fails."""
@@ -124,11 +119,11 @@ class Cluster:
         output_of(
             *f"openssl req -x509 -newkey ed25519 -nodes -days 1 -subj /CN=a -out {cert} -keyout {cert}.key".split()
         )
-        node = self.start_node(3, f"--cluster-id other --tls-cert-path {cert} --tls-key-path {cert}.key")
+        node = self.start_node(3, f"--cluster-id other --tls-cert-path {cert} --tls-key-path {cert}.key").program
         node.wait_until(lambda: ask(ADMIN + 3, "/metrics"))
         cert.write_text("")
-        limit = len(list(Path(f"/proc/{node.popen.pid}/fd").iterdir())) + 4
-        resource.prlimit(node.popen.pid, resource.RLIMIT_NOFILE, (limit, limit))
+        limit = len(list(Path(f"/proc/{node.pid}/fd").iterdir())) + 4
+        resource.prlimit(node.pid, resource.RLIMIT_NOFILE, (limit, limit))
 
     def break_message(self) -> None:
         """Only token ids could continue it, and the other engine lacks the flag for them."""
@@ -141,8 +136,8 @@ class Cluster:
     def cause_faults(self) -> None:
         self.break_message()
         self.start_misconfigured_node()
-        for process in (self.nodes[2], self.engines["dying"], self.collector):
-            process.popen.kill()
+        for process in (self.nodes[2].program, self.engines["dying"], self.collector):
+            process.stop(signal.SIGKILL)
         ask(ENGINES["failing"][0], "/_mock/fault", '{"kind": "error", "count": 0}')
         ask(ENGINES["breaking"][0], "/_mock/fault", '{"kind": "close_mid_stream", "count": 0, "after_bytes": 600}')
         ask(ENGINES["refusing"][0], "/_mock/fault", '{"kind": "error", "status": 429, "count": 0}')
@@ -195,7 +190,7 @@ def await_numbers(queries: dict[str, str]) -> Results:
     return results
 
 
-def check_traces(collector: Process) -> Results:
+def check_traces(collector: Program) -> Results:
     def spans() -> dict[str, Any]:
         batches = [json.loads(line) for line in re.findall(r"^(\{.*)\n", collector.log.read_text(), re.M)]
         return {span["name"]: span for batch in batches for span in batch["resourceSpans"][0]["scopeSpans"][0]["spans"]}

@@ -12,20 +12,13 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from lib.proxies import PROGRAMS, Proxy, Setup, load
-from lib.run import BIN, Processes, ask, build, free_port, machine, processes, run
+from lib.run import BIN, ask, build, machine, processes, run
 from lib.table import Table
-from waiting import count_instructions, start_engines
+from waiting import count_instructions, start_vllms
 
 SIDES = {"grapevine": [], "without": ["--prefill-history-bytes=0"]}
 LOADS = ((2048, 50), (2048, 500), (400_000, 10))  # bytes of a body, and requests a second
 SECONDS = 10
-
-
-def start_cluster(group: Processes, flags: list[str]) -> list[Proxy]:
-    setup = Setup(group, start_engines(group, 4, 40_000_000))
-    ports = [free_port() for _ in range(3)]
-    mesh = ("--enable-mesh", "--mesh-host=127.0.0.1", f"--seeds=127.0.0.1:{ports[0]}", "--threads=1")
-    return [setup.grapevine(*mesh, f"--mesh-port={port}", f"--node-name=n{port}", *flags) for port in ports]
 
 
 def bytes_sent(nodes: list[Proxy]) -> float:
@@ -41,7 +34,10 @@ def bytes_per_request(nodes: list[Proxy], body_bytes: int, rate: int) -> float:
 
 def measure_gossip(table: Table) -> None:
     with processes() as group, ThreadPoolExecutor(len(SIDES)) as pool:
-        clusters = {side: start_cluster(group, flags) for side, flags in SIDES.items()}
+        clusters = {
+            side: Setup(group, start_vllms(group, 4, 40_000_000)).cluster(3, "--threads=1", *flags)
+            for side, flags in SIDES.items()
+        }
         time.sleep(3)  # until the nodes have exchanged their states
         for size, rate in LOADS:
             runs = {side: pool.submit(bytes_per_request, nodes, size, rate) for side, nodes in clusters.items()}

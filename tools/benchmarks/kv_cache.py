@@ -7,46 +7,26 @@ The engines are mockworker: vLLM offloads only from GPUs.
 
 import argparse
 import json
-import os
 import random
 import time
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from lib.run import BIN, BenchmarkError, Process, Processes, ask, build, free_port, machine, processes, run
+from launcher.cluster import Node, start_cluster, start_engines, start_node, worker_flags
+from launcher.process import wait_for
+from lib.run import BIN, BenchmarkError, ask, build, machine, processes, run
 
 VLLM = ("--kind", "vllm", "--enable-prompt-tokens-details")
-CORES = os.sched_getaffinity(0)
+ROUTER = ("--threads", 1, "--log-level", "warn")
 
 
-@dataclass(frozen=True)
-class Router:
-    process: Process
-    port: int
+def wait_for_workers(router: Node, count: int, field: str, value: str) -> None:
+    def is_reached() -> bool:
+        return sum(worker[field] == value for worker in router.workers()) == count
 
-    def workers(self) -> list[Any]:
-        return list(json.loads(ask(self.port, "/grapevine/v1/workers") or "{}").get("workers", []))
-
-    def wait_for(self, count: int, field: str, value: str) -> None:
-        def is_reached() -> bool:
-            time.sleep(0.5)
-            return sum(worker[field] == value for worker in self.workers()) == count
-
-        self.process.wait_until(is_reached)
-
-
-def start_router(group: Processes, programs: Path, engines: list[int], *options: object) -> Router:
-    port = free_port()
-    process = group.start(
-        CORES,
-        *(programs / "grapevine", "--host", "127.0.0.1", "--port", port, "--threads", 1),
-        *("--prometheus-host", "127.0.0.1", "--prometheus-port", 0, "--log-level", "warn", *options),
-        *("--worker-urls", *(f"http://127.0.0.1:{engine}" for engine in engines)),
-    )
-    return Router(process, port)
+    wait_for(f"{count} workers with the {field} {value}", is_reached, pause_s=0.5)
 
 
 def complete(port: int, prompt: str, tokens: int) -> Any:
@@ -75,9 +55,9 @@ def tier_row(name: str, programs: Path, engine: Sequence[object], seconds: int) 
     source = random.Random(1)
     documents = [text(source, DOCUMENT_TOKENS) for _ in range(DOCUMENTS)]
     with processes() as group, ThreadPoolExecutor(16) as pool:
-        engines = group.start(CORES, BIN / "mockworker", "--port", 0, *TIERED, *SPEED, *engine).ready_ports()
-        router = start_router(group, programs, engines)
-        router.wait_for(len(engines), "status", "ready")
+        engines = start_engines(group, *TIERED, *SPEED, *engine)
+        router = start_node(group, *ROUTER, *worker_flags(engines), binary=programs / "grapevine")
+        wait_for_workers(router, len(engines), "status", "ready")
         answers = []
         for _ in range(seconds * REQUESTS_PER_S):
             answers.append(pool.submit(complete, router.port, source.choice(documents) + text(source, 50), 4))
@@ -107,12 +87,12 @@ def tiers(before: Path | None, seconds: int) -> None:
 NODES, ENGINES, PROMPT_TOKENS = 8, 240, 2000
 
 
-def listening_us(routers: list[Router]) -> float:
+def listening_us(routers: list[Node]) -> float:
     """The CPU time of the listeners' threads and those of libzmq."""
     return sum(
         int((thread / "schedstat").read_text().split()[0]) / 1000
         for router in routers
-        for thread in Path(f"/proc/{router.process.popen.pid}/task").iterdir()
+        for thread in Path(f"/proc/{router.program.pid}/task").iterdir()
         if (thread / "comm").read_text().startswith(("gv-kv-events", "ZMQbg"))
     )
 
@@ -121,7 +101,7 @@ def batch_count(engines: list[int]) -> int:
     return sum(json.loads(ask(port, "/_mock/stats") or "{}")["kv_event_batches"] for port in engines)
 
 
-def load(routers: list[Router], seconds: int) -> int:
+def load(routers: list[Node], seconds: int) -> int:
     """Send a new prompt for each engine every second, or as many as the machine manages. Returns how many."""
     end = time.monotonic() + seconds
 
@@ -141,14 +121,12 @@ def load(routers: list[Router], seconds: int) -> int:
 def events(seconds: int) -> None:
     with processes() as group:
         mock = ("--count", ENGINES, *VLLM, "--capacity-tokens", 32_000, "--batch-tokens", 256)
-        engines = group.start(CORES, BIN / "mockworker", "--port", 0, "--kv-events", 0, *mock).ready_ports()
-        seed = free_port()
-        mesh = ("--enable-mesh", "--mesh-host", "127.0.0.1", "--seeds", f"127.0.0.1:{seed}", "--mesh-port")
-        routers = [start_router(group, BIN, engines, *mesh, 0 if number else seed) for number in range(NODES)]
+        engines = start_engines(group, "--kv-events", 0, *mock)
+        routers = start_cluster(group, NODES, *ROUTER, *worker_flags(engines))
         for router in routers:
-            router.wait_for(ENGINES, "status", "ready")
+            wait_for_workers(router, ENGINES, "status", "ready")
         load(routers, 20)  # fills the caches
-        routers[0].wait_for(ENGINES, "capacity_source", "events")
+        wait_for_workers(routers[0], ENGINES, "capacity_source", "events")
         batches, cpu_us, began = batch_count(engines), listening_us(routers), time.monotonic()
         tokens = load(routers, seconds) * PROMPT_TOKENS
         cpu_us, took_s = listening_us(routers) - cpu_us, time.monotonic() - began

@@ -19,10 +19,11 @@ from pathlib import Path
 from statistics import mean, median
 from typing import Any
 
+from launcher.cluster import start_engines
 from lib import load_tool_setup, routers
 from lib.load_tool_setup import AIPERF, HOME, MULTI_TURN, SHARED, TOKENIZER
 from lib.proxies import Setup
-from lib.run import BIN, OTHER_CORE, BenchmarkError, ask, build, free_port, machine, processes, rounds, run
+from lib.run import OTHER_CORE, BenchmarkError, ask, build, machine, processes, rounds, run
 from lib.table import Table
 
 ROUTERS = ("grapevine", "smg", "round-robin")
@@ -130,9 +131,7 @@ def start_router(name: str, setup: Setup, smg: list[str]) -> int:
         return setup.peer(smg).port
     if name == "round-robin":
         return setup.haproxy().port
-    seed = free_port()
-    nodes = [setup.grapevine("--mesh-port", port, "--seeds", f"127.0.0.1:{seed}") for port in (seed, 0, 0)]
-    return Setup(setup.group, [node.port for node in nodes]).haproxy().port
+    return Setup(setup.group, [node.port for node in setup.cluster(3)]).haproxy().port
 
 
 def measure(tool: str, router: str, smg: list[str], trace: Path) -> dict[str, float]:
@@ -141,8 +140,8 @@ def measure(tool: str, router: str, smg: list[str], trace: Path) -> dict[str, fl
     shutil.rmtree(folder, ignore_errors=True)
     shutil.copytree(TOKENIZER, folder / "gpt2")
     with processes() as group:
-        flags = f"--port 0 --count 4 {engine_flags}".split()
-        engines = group.start({OTHER_CORE}, BIN / "mockworker", *flags).ready_ports()
+        flags = f"--count 4 {engine_flags}".split()
+        engines = start_engines(group, *flags, cores={OTHER_CORE})
         port = start_router(router, Setup(group, engines), smg)
         report = drive(Job(f"http://127.0.0.1:{port}", folder, trace))
         stats = [json.loads(ask(engine, "/_mock/stats") or "") for engine in engines]

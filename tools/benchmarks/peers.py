@@ -13,16 +13,18 @@ import random
 import time
 from dataclasses import dataclass
 
+from launcher.cluster import start_engines
+from launcher.loopback import free_port
 from lib.proxies import PROGRAMS, Proxy, Setup, haproxy_version, start_origin
 from lib.routers import ROUTERS, install, isolate
-from lib.run import BIN, OTHER_CORE, BenchmarkError, ask, build, free_port, machine, output_of, processes, rounds, run
+from lib.run import BIN, OTHER_CORE, BenchmarkError, ask, build, machine, output_of, processes, rounds, run
 from lib.table import Table
 
 PARTS = "cost,memory,cache"
 # 1,000 requests of a chat service, at a quarter of their length and 25 times their speed. The caches hold all of
 # it, so a miss is the router's. The speed counts against a mesh that takes seconds.
 TRACE = "--trace tools/replay/sample/conversation.jsonl --speed 25 --bytes-per-token 1 --output-max 32"
-ENGINES = "--port 0 --count 8 --capacity-tokens 4000000 --prefill-tps 12000 --decode-ms 6 --speed 25"
+ENGINES = "--count 8 --capacity-tokens 4000000 --prefill-tps 12000 --decode-ms 6 --speed 25"
 AGREEMENT_PROMPTS = 100
 AGREEMENT_AFTER_S = (1, 20)  # meshes differ in how soon the others know
 JOIN_S = 10
@@ -42,6 +44,8 @@ class Contender:
         """Those that have a mesh are joined by it."""
         if count == 1 or self.name not in ("grapevine", "smg"):
             return [self.start(setup) for _ in range(count)]
+        if self.name == "grapevine":
+            return setup.cluster(count)
         ports = [free_port() for _ in range(count)]
         nodes = []
         for port in ports:
@@ -101,7 +105,7 @@ def agreement(nodes: list[Proxy], after_s: int) -> float:
 def measure_cache(table: Table, contender: Contender, count: int) -> None:
     row = "one router" if count == 1 else f"{count} routers"
     with processes() as group:
-        setup = Setup(group, group.start({OTHER_CORE}, BIN / "mockworker", *ENGINES.split()).ready_ports())
+        setup = Setup(group, start_engines(group, *ENGINES.split(), cores={OTHER_CORE}))
         nodes = contender.start_cluster(setup, count)
         urls = ",".join(setup.url(node.port) for node in nodes)
         report = json.loads(output_of(BIN / "replay", *TRACE.split(), "--routers", urls, "-o", "json"))

@@ -15,8 +15,9 @@ import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from statistics import median
 
+from launcher.cluster import start_engines
 from lib.proxies import Setup
-from lib.run import BIN, OTHER_CORE, PROXY_CORE, BenchmarkError, ask, build, machine, processes, rounds, run
+from lib.run import OTHER_CORE, PROXY_CORE, BenchmarkError, ask, build, machine, processes, rounds, run
 
 BOTH_CORES = {PROXY_CORE, OTHER_CORE}
 ENGINES_PER_PROCESS = 200
@@ -29,7 +30,7 @@ def start_seconds(workers: int) -> float:
         ports: list[int] = []
         while len(ports) < workers:
             count = min(ENGINES_PER_PROCESS, workers - len(ports))
-            ports += group.start(BOTH_CORES, BIN / "mockworker", "--port=0", f"--count={count}").ready_ports()
+            ports += start_engines(group, f"--count={count}", cores=BOTH_CORES)
         began = time.monotonic()
         router = Setup(group, ports, BOTH_CORES).grapevine()
         router.process.wait_until(

@@ -19,16 +19,16 @@ from lib.table import Table
 def measure(table: Table, row: str, proxies: dict[str, Proxy], options: argparse.Namespace) -> None:
     """Only one proxy runs at a time, or the housekeeping of grapevine would delay HAProxy, too."""
     for proxy in proxies.values():
-        proxy.process.popen.send_signal(signal.SIGSTOP)
+        proxy.process.send(signal.SIGSTOP)
     for name in in_turns(proxies, options.rounds):
         proxy = proxies[name]
-        proxy.process.popen.send_signal(signal.SIGCONT)
+        proxy.process.send(signal.SIGCONT)
         figures = proxy.load(connections=64, rate=10000, warm_up=0.1, seconds=options.seconds)
-        proxy.process.popen.send_signal(signal.SIGSTOP)
+        proxy.process.send(signal.SIGSTOP)
         for percentile in ("p50", "p99", "p99.9"):
             table.add(f"{row}, {percentile} us", name, figures[percentile.replace(".", "") + "_us"])
     for proxy in proxies.values():
-        proxy.process.popen.send_signal(signal.SIGCONT)
+        proxy.process.send(signal.SIGCONT)
 
 
 def main() -> None:

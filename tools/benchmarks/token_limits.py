@@ -17,21 +17,10 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from http.client import HTTPConnection
 
+from launcher.cluster import start_engines
+from launcher.process import Processes
 from lib.proxies import Proxy, Setup
-from lib.run import (
-    BIN,
-    OTHER_CORE,
-    BenchmarkError,
-    Processes,
-    ask,
-    build,
-    free_port,
-    in_turns,
-    machine,
-    output_of,
-    processes,
-    run,
-)
+from lib.run import BIN, OTHER_CORE, BenchmarkError, ask, build, in_turns, machine, output_of, processes, run
 from lib.table import Table
 
 LIMIT = 1_000_000
@@ -47,7 +36,7 @@ def body_of(prompt: int, output: int, **more: object) -> str:
 
 
 def start_engine(group: Processes, *flags: str) -> Setup:
-    return Setup(group, group.start({OTHER_CORE}, BIN / "mockworker", "--port", 0, *flags).ready_ports())
+    return Setup(group, start_engines(group, *flags, cores={OTHER_CORE}))
 
 
 def measure_minutes(seconds: int) -> Table:
@@ -63,10 +52,7 @@ def measure_minutes(seconds: int) -> Table:
 
     with processes() as group, ThreadPoolExecutor(200) as pool:
         setup = start_engine(group, "--prefill-tps", "0", "--per-running-ms", "0")
-        mesh = [free_port() for _ in range(3)]
-        flags = (*KEYS, f"--tenant-token-limit=*={LIMIT}", "--enable-mesh", "--mesh-host=127.0.0.1")
-        joining = f"--mesh-peer-urls=127.0.0.1:{mesh[0]}"
-        ports = [setup.grapevine(*flags, joining, f"--mesh-port={at}", f"--node-name=n{at}").port for at in mesh]
+        ports = [node.port for node in setup.cluster(3, *KEYS, f"--tenant-token-limit=*={LIMIT}")]
         start, others = time.monotonic(), []
         while (now := time.monotonic() - start) < seconds:
             pool.submit(send, ports[int(now / 20) % 3], int(100 * 1000 ** draw.random()), draw.randint(1, 1000))
@@ -106,7 +92,7 @@ def measure_cost(requests: int, counts_instructions: bool) -> Table:
         def so_far() -> float:
             if not counts_instructions:
                 return proxy.process.cpu_us()
-            output_of("callgrind_control", "--dump", proxy.process.popen.pid)
+            output_of("callgrind_control", "--dump", proxy.process.pid)
             dumps = group.folder.glob("callgrind.*.*")
             return sum(int(count) for dump in dumps for count in re.findall(r"(?m)^totals: (\d+)", dump.read_text()))
 

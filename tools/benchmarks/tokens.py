@@ -165,8 +165,8 @@ def measure_instructions(engine: Engine, programs: dict[str, Path], tokens: int)
     with processes() as group:
 
         def so_far(proxy: Proxy) -> float:
-            output_of("callgrind_control", "--dump", proxy.process.popen.pid)
-            dumps = group.folder.glob(f"callgrind.{proxy.process.popen.pid}.*")
+            output_of("callgrind_control", "--dump", proxy.process.pid)
+            dumps = group.folder.glob(f"callgrind.{proxy.process.pid}.*")
             return sum(int(count) for dump in dumps for count in re.findall(r"(?m)^totals: (\d+)", dump.read_text()))
 
         setup = Setup(group, [engine.server_port])

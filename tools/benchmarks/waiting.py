@@ -15,8 +15,10 @@ import socket
 import time
 from pathlib import Path
 
+from launcher.cluster import start_engines
+from launcher.process import Processes
 from lib.proxies import PROGRAMS, Proxy, Setup, load
-from lib.run import BIN, OTHER_CORE, BenchmarkError, Processes, ask, build, machine, output_of, processes, run
+from lib.run import BIN, OTHER_CORE, BenchmarkError, ask, build, machine, output_of, processes, run
 from lib.table import Table
 
 PARTS = "room,many"
@@ -29,12 +31,12 @@ BODY_BYTES = 8192
 IDLE_S = 10
 
 
-def start_engines(group: Processes, count: int, capacity_tokens: int) -> list[int]:
+def start_vllms(group: Processes, count: int, capacity_tokens: int) -> list[int]:
     """They take no time, and tell the size of their caches. Without that, admission has nothing to judge."""
-    flags = f"--port 0 --count {count} --kind vllm --model bench-model --speed 0 --kv-tokens 0"
+    flags = f"--count {count} --kind vllm --model bench-model --speed 0 --kv-tokens 0"
     flags += " --enable-prompt-tokens-details"
     sizes = ("--capacity-tokens", capacity_tokens, "--told-tokens", capacity_tokens)
-    return group.start({OTHER_CORE}, BIN / "mockworker", *flags.split(), *sizes).ready_ports()
+    return start_engines(group, *flags.split(), *sizes, cores={OTHER_CORE})
 
 
 def metric(proxy: Proxy, name: str, label: str = "") -> int:
@@ -54,13 +56,13 @@ def count_instructions(table: Table, column: str, *command: object) -> None:
     with processes() as group:
         counts = group.folder / "counts"
         callgrind = ("valgrind", "--tool=callgrind", "--separate-threads=yes", f"--callgrind-out-file={counts}")
-        proxy = Setup(group, start_engines(group, 4, 4_000_000)).router(*callgrind, *command, "--threads=1")
+        proxy = Setup(group, start_vllms(group, 4, 4_000_000)).router(*callgrind, *command, "--threads=1")
         for number, (row, options) in enumerate(LOADS.items()):
             load(proxy.port, connections=1, warm_up=0, seconds=600, **{**options, "requests": 100})
             time.sleep(1.5)  # the node estimates the engines once a second
-            output_of("callgrind_control", "--zero", proxy.process.popen.pid)
+            output_of("callgrind_control", "--zero", proxy.process.pid)
             load(proxy.port, connections=1, warm_up=0, seconds=600, **options)
-            output_of("callgrind_control", "--dump", proxy.process.popen.pid)
+            output_of("callgrind_control", "--dump", proxy.process.pid)
             total = instructions_of_data_loop(group.folder, f"{counts.name}.{number + 1}-*")
             table.add(f"instructions of a request of {row}", column, total / options["requests"])
         if metric(proxy, "gv_queue_holds_total") > 0:
@@ -94,7 +96,7 @@ def read_answers(connections: list[socket.socket]) -> None:
 
 def measure_many(table: Table, count: int) -> None:
     with processes() as group:
-        engines = start_engines(group, 1, 65536)
+        engines = start_vllms(group, 1, 65536)
         # The limiter keeps the connections to the engine few when all requests are released at once.
         limits = ("--max-concurrent-requests=64", f"--queue-size={count}", "--client-idle-timeout-secs=600")
         proxy = Setup(group, engines).grapevine("--threads=1", *limits)

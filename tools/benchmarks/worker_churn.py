@@ -9,7 +9,6 @@ index of a worker, the operations on it and the trie of its model for ten minute
 import argparse
 import http.client
 import json
-import os
 import re
 import selectors
 import socket
@@ -22,7 +21,9 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from ipaddress import IPv4Address
 from typing import Any
 
-from lib.run import BIN, BenchmarkError, Process, ask, build, free_port, machine, processes, run
+from launcher.cluster import start_cluster
+from launcher.process import Program
+from lib.run import BenchmarkError, ask, build, machine, processes, run
 from lib.table import Table
 
 BATCH = 500
@@ -80,7 +81,7 @@ def engines(numbers: range) -> Iterator[list[str]]:
 
 
 class Node:
-    def __init__(self, process: Process, port: int) -> None:
+    def __init__(self, process: Program, port: int) -> None:
         process.wait_until(lambda: ask(port, "/workers"))
         self.process = process
         self.connection = http.client.HTTPConnection("127.0.0.1", port, timeout=60)
@@ -146,10 +147,9 @@ def main() -> None:
     print(machine())
     table = Table()
     with processes() as group, engines(range(PERMANENT)) as urls:
-        port = free_port()
-        flags = f"--host 127.0.0.1 --port {port} --prometheus-host 127.0.0.1 --prometheus-port 0 --threads 2"
-        flags += " --enable-mesh --mesh-port 0 --kv-events off --log-level warn --state-dir"
-        node = Node(group.start(os.sched_getaffinity(0), BIN / "grapevine", *flags.split(), group.folder), port)
+        flags = "--threads 2 --kv-events off --log-level warn --state-dir".split()
+        (started,) = start_cluster(group, 1, *flags, group.folder)
+        node = Node(started.program, started.port)
         node.add_and_use(range(PERMANENT), urls)
         node.measure(table, "before")
         firsts = range(PERMANENT, end, BATCH)

@@ -12,6 +12,7 @@ import tempfile
 import time
 from pathlib import Path
 
+from launcher.process import NotReadyError
 from suite.cases import ALIAS, BREAKS, PECULIARITIES, SURROUNDINGS, Case, Subject
 from suite.clients import CLIENTS, HOSTS, Client, Launcher
 from suite.cluster import FailedError, running_cluster
@@ -52,7 +53,7 @@ def try_case(case: Case, subject: Subject, number: int, obstacle: str) -> str:
     began = time.monotonic()
     try:
         cell = case.check(subject)
-    except FailedError as error:
+    except (FailedError, NotReadyError) as error:
         print(f"not ok {name}\n" + re.sub("^", "    ", str(error), flags=re.M))
         shutil.copytree(launcher.folder, f"{launcher.folder}-{number}", symlinks=True, ignore=lambda *_: ["home"])
         return FAILED

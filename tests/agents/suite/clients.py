@@ -14,8 +14,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from launcher.process import PATIENCE_S
 from suite import page
-from suite.cluster import PATIENCE_S, FailedError, expect
+from suite.cluster import FailedError, expect
 
 Call = dict[str, Any]  # in the form of mockworker's script
 

@@ -6,9 +6,10 @@ import socket
 from collections.abc import Iterator
 from pathlib import Path
 
+from launcher.process import Processes
 from suite import page
 from suite.clients import make_empty
-from suite.cluster import expect, start
+from suite.cluster import expect
 
 TEMPORARY_FILES = ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
 
@@ -19,9 +20,8 @@ def running_nginx(folder: Path, router_port: int) -> Iterator[int]:
     make_empty(folder)
     lines = page.code_of("nginx", "nginx", router_port)
     expect("listen 80;" in lines, "the page's nginx does not listen on port 80")
-    with contextlib.ExitStack() as stack:
+    with socket.socket() as reserved, Processes(folder, environment={}) as group:
         # nginx cannot let the kernel choose a port. This socket reserves one, and nginx shares it.
-        reserved = stack.enter_context(socket.socket())
         reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         reserved.bind(("127.0.0.1", 0))
         port = reserved.getsockname()[1]
@@ -35,5 +35,5 @@ def running_nginx(folder: Path, router_port: int) -> Iterator[int]:
             }}""")
         nginx = shutil.which("nginx") or "/usr/sbin/nginx"
         # It logs its limits when it listens.
-        start(stack, [nginx, "-e", "stderr", "-p", str(folder), "-c", "nginx.conf"], folder / "nginx.log", "getrlimit")
+        group.start(nginx, "-e", "stderr", "-p", folder, "-c", "nginx.conf", name="nginx").wait_for_output("getrlimit")
         yield port

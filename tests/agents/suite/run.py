@@ -6,9 +6,10 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import Any
 
+from launcher.process import wait_for
 from suite import task
 from suite.clients import Ending, Launcher, make_empty
-from suite.cluster import Cluster, expect, until
+from suite.cluster import Cluster, expect
 from suite.front import Exchange
 
 COUNTERS = {"retried": "gv_retries_total", "continued": "gv_stream_continuations_total", "cut": "gv_stream_cuts_total"}
@@ -41,7 +42,9 @@ def end_silence(cluster: Cluster, has_ended: Callable[[], bool]) -> None:
         streams = [exchange for exchange in cluster.front.exchanges if task.ORDER.encode() in exchange.body]
         return any(KEEP_ALIVE.search(bytes(exchange.answer)) for exchange in streams)
 
-    until("the break and a keep-alive", lambda: has_ended() or (has_kept_alive() and cluster.mock("turns")["broken"]))
+    wait_for(
+        "the break and a keep-alive", lambda: has_ended() or (has_kept_alive() and cluster.mock("turns")["broken"])
+    )
     expect(has_kept_alive(), "it ended before any keep-alive")
     cluster.mock("break", {"release": True})
 

@@ -18,9 +18,9 @@ from pathlib import Path
 
 from harness import cases_events, engines, model, reciter
 from harness.case import Case, Group, Report
-from harness.engines import Engine, Setup
+from harness.engines import Engine, NotInstalledError, Setup
 from harness.fleet import Fleet
-from harness.process import NotInstalledError, NotReadyError
+from launcher.process import NotReadyError
 
 ROOT = Path(__file__).resolve().parents[3]
 STARTERS: dict[str, Callable[..., Engine]] = {
@@ -55,7 +55,7 @@ def plan(before: Path | None, report: Report) -> Plan:
 
 
 def announce(fleet: Fleet, began: float) -> None:
-    cpu_s = sum(engine.cpu_s() for engine in fleet.all_engines)
+    cpu_s = sum(engine.session_cpu_s() for engine in fleet.all_engines)
     print(f"      {fleet.name}: ready after {time.monotonic() - began:.0f} s ({cpu_s:.0f} s of CPU)", flush=True)
 
 
@@ -85,9 +85,8 @@ def run(make_fleet: Callable[[Setup], Fleet], groups: list[list[Case]], setup: S
 
 def describe(engine: Engine) -> None:
     """tools/demo reads this line."""
-    assert engine.process is not None
     bootstrap = f" bootstrap_port={engine.bootstrap_port}" if engine.bootstrap_port else ""
-    print(f"{engine.name} {engine.url}{bootstrap} pid={engine.process.pid} log={engine.log}", flush=True)
+    print(f"{engine.name} {engine.url}{bootstrap} pid={engine.pid} log={engine.log}", flush=True)
 
 
 def keep_up(setup: Setup, commands: list[str]) -> None:

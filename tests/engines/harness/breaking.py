@@ -6,7 +6,6 @@ import contextlib
 import http.client
 import itertools
 import re
-import signal
 from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -17,10 +16,11 @@ from harness import client, streams
 from harness.apis import Body
 from harness.case import FailedError, expect
 from harness.engines import Engine
-from harness.fleet import Fleet, Router, start_router
-from harness.process import wait_for
+from harness.fleet import Fleet, mesh
 from harness.relay import Plan, Relay
 from harness.streams import Said
+from launcher.cluster import Node
+from launcher.process import wait_for
 
 MANUAL = Path(__file__).resolve().parents[3] / "docs" / "continuation.md"
 AT_ONCE = 8
@@ -34,18 +34,13 @@ def documented_reasons() -> set[str]:
 
 
 @contextlib.contextmanager
-def own_router(fleet: Fleet, urls: list[str], *options: str) -> Iterator[Router]:
-    name = f"continuation-router-{next(NUMBERS)}"
-    router = start_router(fleet.setup, name, ["--drain-settle-secs", "0", *options, "--worker-urls", *urls])
-
+def own_router(fleet: Fleet, urls: list[str], *options: str) -> Iterator[Node]:
     def healthy() -> int:
         return sum(worker["is_healthy"] for worker in client.ask(router.port, "/workers").json()["workers"])
 
-    try:
-        wait_for(name, lambda: healthy() == len(urls), 60)
+    with mesh(fleet.setup, ["--drain-settle-secs", "0", *options, "--worker-urls", *urls], wait=False) as (router,):
+        router.program.wait_until(lambda: healthy() == len(urls), 60)
         yield router
-    finally:
-        router.program.stop(signal.SIGKILL)
 
 
 @dataclass
@@ -129,7 +124,7 @@ class Tally:
 
 @dataclass
 class Breaker:
-    router: Router
+    router: Node
     engine: Engine
     plans: dict[str, Plan]
 

@@ -13,7 +13,7 @@ from typing import Any
 
 from harness.engines import MODEL, Setup
 from harness.fleet import Fleet
-from harness.process import NotReadyError
+from launcher.process import NotReadyError
 
 # Each is one token of the tiny model, with the space before it: 4 bytes a token on average, and 6 bytes.
 SHORT = "the and for its are all key not ask was run own two new log can any end has it of to by node with from".split()

@@ -17,7 +17,7 @@ from harness import client
 from harness.case import SHORT, Case, Group, expect
 from harness.engines import MODEL, Engine, Setup, vllm_trained
 from harness.fleet import READY_S, Fleet, as_workers, mesh
-from harness.process import wait_for
+from launcher.process import wait_for
 from lib.overload.client import Client
 from lib.overload.figures import WARM_UP_SHARE, Figures, measure
 from lib.overload.loads import Agents, Writer
@@ -55,7 +55,7 @@ class Reading:
     @staticmethod
     def of(engine: Engine) -> Reading:
         queried, cached = (client.metric(engine.port, f"vllm:prefix_cache_{n}_total") for n in ("queries", "hits"))
-        return Reading(time.monotonic(), engine.cpu_s(), queried, cached)
+        return Reading(time.monotonic(), engine.session_cpu_s(), queried, cached)
 
 
 @dataclass(frozen=True)

@@ -14,7 +14,7 @@ from harness.case import Case, Group, expect, words
 from harness.cases_usage import KEY, Billing, billing
 from harness.engines import MODEL, Setup, sglang, vllm
 from harness.fleet import Fleet
-from harness.process import wait_for
+from launcher.process import wait_for
 
 Body = dict[str, Any]
 OTHER_KEY = "key-of-another-tenant"

@@ -14,7 +14,7 @@ from harness.apis import Body
 from harness.breaking import Tally, breaking, own_router
 from harness.case import Case, Group, at_once, chat, expect
 from harness.engines import EXACT_LLAMA, MODEL, Setup, llama, sglang, vllm
-from harness.fleet import Fleet
+from harness.fleet import Fleet, remove_worker
 from harness.model import LORA_RANK
 
 TEMPLATE = str(Path(__file__).with_name("reasoning.jinja"))
@@ -81,7 +81,7 @@ def streams_outlive(fault: str, tokens: int, fleet: Fleet) -> str:
 
         def fail() -> None:
             if fault == "removed":
-                router.remove(victim.url)
+                remove_worker(router, victim.url)
             else:
                 victim.send(signal.SIGSTOP if fault == "stopped" else signal.SIGKILL)
 

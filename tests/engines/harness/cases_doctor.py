@@ -24,8 +24,10 @@ from harness.engines import (
     vllm,
     vllm_reciter,
 )
-from harness.fleet import Fleet, Router, as_sglang_pairs, as_workers, mesh
-from harness.process import free_port, wait_for
+from harness.fleet import Fleet, as_sglang_pairs, as_workers, mesh
+from launcher.cluster import Node
+from launcher.loopback import free_port
+from launcher.process import wait_for
 
 Report = dict[str, Any]
 
@@ -84,7 +86,7 @@ def three_llama(setup: Setup) -> Fleet:
     return Fleet(setup, "doctor-llama", engines, with_key, nodes=2)
 
 
-def doctor(fleet: Fleet, router: Router, *words: str) -> Report:
+def doctor(fleet: Fleet, router: Node, *words: str) -> Report:
     """What it prints, with its exit code as `code`."""
     command = [str(fleet.setup.programs / "vinectl"), "--endpoint", f"127.0.0.1:{router.port}", "doctor", "-o", "json"]
     ended = subprocess.run([*command, "--timeout", "600", *words], capture_output=True, text=True, check=False)
@@ -128,7 +130,7 @@ def names_the_key(fleet: Fleet) -> str:
     return "without a key, and with a wrong one"
 
 
-def wait_for_refusal(router: Router) -> None:
+def wait_for_refusal(router: Node) -> None:
     wait_for("a health check", lambda: "API key" in json.dumps(router.workers()), 120)
 
 

@@ -14,8 +14,7 @@ from harness.case import Case, Group, expect
 from harness.cases_continuation import two_llama, two_sglang, two_vllm
 from harness.cases_paths import MESSAGE, RESPONSE
 from harness.cases_vllm import pair
-from harness.fleet import Fleet, start_router
-from harness.process import wait_for
+from harness.fleet import Fleet, mesh
 
 TENANT = "key-of-a-tenant"
 ROUTES = Path(__file__).resolve().parents[2] / "integration" / "engine_routes.txt"
@@ -27,13 +26,8 @@ PATHS = {"vllm": ("/metrics2", "/v1/models"), "sglang": ("/v1/loads", "/server_i
 def router_with_a_tenant(fleet: Fleet) -> Iterator[int]:
     """The port of another router in front of the first engine."""
     options = ["--worker-urls", fleet.engines[0].url, "--tenant-api-keys", f"acme:{TENANT}"]
-    (fleet.setup.logs / "tenants-router.log").unlink(missing_ok=True)
-    router = start_router(fleet.setup, "tenants-router", options)
-    try:
-        wait_for("the router is ready", lambda: router.program.answers(router.port, "/readiness"), 60)
+    with mesh(fleet.setup, options) as (router,):
         yield router.port
-    finally:
-        router.program.stop()
 
 
 def redacted(own: Any, routed: Any, name: str = "") -> set[str]:

@@ -11,7 +11,7 @@ from harness import client, fleets
 from harness.case import Case, FailedError, Group, at_once, chat, expect, words
 from harness.engines import Engine
 from harness.fleet import Fleet
-from harness.process import wait_for
+from launcher.process import wait_for
 
 RUNNING = {
     "vllm": "vllm:num_requests_running",

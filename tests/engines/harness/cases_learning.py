@@ -11,8 +11,9 @@ from harness import client, fleets
 from harness.case import Case, Group, chat, expect, words
 from harness.cases_events import EVENTS
 from harness.engines import Setup, vllm
-from harness.fleet import Fleet, Router, as_workers, mesh
-from harness.process import wait_for
+from harness.fleet import Fleet, as_workers, mesh
+from launcher.cluster import Node
+from launcher.process import wait_for
 
 Messages = list[dict[str, str]]
 
@@ -25,7 +26,7 @@ ESTIMATE_S = 1.5  # until what was learnt shows
 class Observer:
     """Sends chats through one router, and remembers what that router has believed of its only worker."""
 
-    def __init__(self, router: Router) -> None:
+    def __init__(self, router: Node) -> None:
         self.router = router
         self.trusts: list[float] = []
         self.tiers = 1

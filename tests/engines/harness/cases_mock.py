@@ -14,9 +14,10 @@ from typing import Any
 
 from harness import client, fleets
 from harness.case import Case, Group, at_once, chat, expect, words
-from harness.engines import MODEL, Engine
+from harness.engines import MODEL
 from harness.fleet import Fleet
-from harness.process import free_port
+from launcher.cluster import start_engines
+from launcher.process import Processes
 
 FACTOR = 1.5
 PROBES = 16  # as many as the engine runs at a time
@@ -104,22 +105,13 @@ PLANS = {
 def case(name: str) -> Case:
     def check(fleet: Fleet) -> str:
         real = fleet.engines[0]
-        port = free_port()
         plan = PLANS[name]
         pace = pace_of(real.port, plan.context_words)
-        command = [
-            *(str(fleet.setup.programs / "mockworker"), "--port", str(port), "--model", MODEL, "--kind", "vllm"),
-            "--enable-prompt-tokens-details",
-            *("--max-running", str(PROBES), "--block-tokens", "32", *pace),
-        ]
-        mock = Engine("mockworker", port, command, fleet.setup.logs / "mockworker.log", {})
-        mock.start()
-        try:
-            mock.wait()
+        flags = f"--model {MODEL} --kind vllm --enable-prompt-tokens-details --max-running {PROBES} --block-tokens 32"
+        with Processes(fleet.setup.logs, fleet.setup.programs, own_sessions=True) as group:
+            (port,) = start_engines(group, *flags.split(), *pace)
             own = run(real.port, plan.clients, plan.requests, plan.body)
             mocked = run(port, plan.clients, plan.requests, plan.body)
-        finally:
-            mock.stop()
         said = f"vLLM: {own}; mockworker {' '.join(pace)}: {mocked}"
         for field in ("first_token_s", "between_tokens_s", "total_s"):
             factor = getattr(mocked, field) / getattr(own, field)

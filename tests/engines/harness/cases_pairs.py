@@ -12,8 +12,10 @@ from typing import Any
 from harness import cases_vllm, client
 from harness.case import Case, Group, at_once, chat, expect, words
 from harness.engines import MODEL, Engine, Setup, sglang, sglang_decode, sglang_prefill
-from harness.fleet import Fleet, Router, as_sglang_pairs, mesh
-from harness.process import free_port, wait_for
+from harness.fleet import Fleet, as_sglang_pairs, mesh
+from launcher.cluster import Node
+from launcher.loopback import free_port
+from launcher.process import wait_for
 
 CHAT = "/v1/chat/completions"
 COMPLETIONS = "/v1/completions"
@@ -30,7 +32,7 @@ def answer_of(port: int, path: str, body: dict[str, Any]) -> client.Answer:
     return answer
 
 
-def wait_for_workers(router: Router) -> None:
+def wait_for_workers(router: Node) -> None:
     """A router is ready with one worker in each pool."""
     wait_for(
         "all workers", lambda: all(w["is_healthy"] for w in client.ask(router.port, "/workers").json()["workers"]), 60

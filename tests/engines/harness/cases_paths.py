@@ -10,7 +10,7 @@ from harness.case import Case, Group, chat, expect
 from harness.cases_continuation import two_llama, two_sglang, two_vllm
 from harness.engines import MODEL
 from harness.fleet import Fleet
-from harness.process import wait_for
+from launcher.process import wait_for
 
 QUESTION = [{"role": "user", "content": "Which worker?"}]
 MESSAGE = {"model": MODEL, "messages": QUESTION, "max_tokens": 20, "temperature": 0}

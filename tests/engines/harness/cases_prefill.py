@@ -12,7 +12,8 @@ from typing import Any
 from harness import client
 from harness.case import LONG, SHORT, Case, Group, expect, words
 from harness.engines import MODEL, Setup, sglang, vllm
-from harness.fleet import Fleet, Router, as_workers, mesh
+from harness.fleet import Fleet, as_workers, mesh
+from launcher.cluster import Node
 
 TURNS = 7
 COMPACTED_AT = 5
@@ -27,7 +28,7 @@ class Agent:
     tenant: str
     messages: list[dict[str, str]] = field(default_factory=list)
 
-    def send(self, router: Router, turn: int) -> str:
+    def send(self, router: Node, turn: int) -> str:
         """Send one turn, and return its worker."""
         fixed, fresh = random.Random(self.tenant), random.Random(f"{self.tenant} {turn}")
         system = words(300, fixed)
@@ -52,14 +53,14 @@ class Agent:
         return answer.worker
 
 
-def vinectl(setup: Setup, router: Router, *arguments: str) -> str:
+def vinectl(setup: Setup, router: Node, *arguments: str) -> str:
     key = setup.logs / "operator.key"
     key.write_text(OPERATOR)
     command = [str(setup.programs / "vinectl"), f"--endpoint=http://127.0.0.1:{router.port}", f"--api-key-file={key}"]
     return subprocess.run([*command, *arguments], capture_output=True, text=True, check=True).stdout
 
 
-def senders(setup: Setup, router: Router) -> dict[str, Any]:
+def senders(setup: Setup, router: Node) -> dict[str, Any]:
     return {one["name"]: one for one in json.loads(vinectl(setup, router, "cache", "-o", "json"))["senders"]}
 
 

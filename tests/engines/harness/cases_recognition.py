@@ -8,7 +8,7 @@ import functools
 from harness import client, fleets
 from harness.case import Case, Group, chat, expect
 from harness.fleet import READY_S, Fleet, as_workers, mesh
-from harness.process import wait_for
+from launcher.process import wait_for
 
 STREAMS = 3
 

@@ -17,9 +17,10 @@ from harness import apis, client, streams
 from harness.breaking import own_router
 from harness.case import Case, Group, expect
 from harness.engines import Engine, Setup, vllm_reciter
-from harness.fleet import Fleet, Router
-from harness.process import wait_for
+from harness.fleet import Fleet
 from harness.scripts import SCRIPTS
+from launcher.cluster import Node
+from launcher.process import wait_for
 
 RESPONSES = apis.PATHS["responses"]
 PARTS = ("reasoning", "text", "call")
@@ -53,16 +54,15 @@ def part_at(engine: Engine, tokens: int) -> str:
 def let_it_abort(engine: Engine) -> None:
     """After SIGTERM the server passes the signal to its core, and kills that without waiting. The core aborts only if
     its step ends in between, which on a busy CPU is rare. So the server is held up until the core has done so."""
-    assert engine.process is not None
     before = engine.text()
-    os.kill(engine.process.pid, signal.SIGSTOP)
+    os.kill(engine.pid, signal.SIGSTOP)
     engine.terminate()
     os.kill(int(re.findall(r"\(EngineCore pid=(\d+)\)", before)[-1]), signal.SIGTERM)
     wait_for("the core aborts", lambda: "request processing complete" in engine.text()[len(before) :], 60)
-    os.kill(engine.process.pid, signal.SIGCONT)
+    os.kill(engine.pid, signal.SIGCONT)
 
 
-def read_stream(router: Router, api: str, name: str, has_begun: threading.Event) -> bytes:
+def read_stream(router: Node, api: str, name: str, has_begun: threading.Event) -> bytes:
     connection = client.request(router.port, apis.PATHS[api], question(api), name=name)
     came = b""
     try:

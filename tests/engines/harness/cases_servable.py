@@ -11,8 +11,10 @@ from typing import Any
 from harness import client, fleets
 from harness.case import Case, Group, chat, expect, words
 from harness.engines import MODEL, START_S, Engine, Setup, llama, sglang, sglang_ranks, vllm
-from harness.fleet import Fleet, Router, as_workers, mesh
-from harness.process import free_port, wait_for
+from harness.fleet import Fleet, as_workers, mesh
+from launcher.cluster import Node
+from launcher.loopback import free_port
+from launcher.process import wait_for
 
 CHAT = "/v1/chat/completions"
 HELLO = [{"role": "user", "content": "hello"}]
@@ -21,18 +23,18 @@ WAIT_S = 60.0
 ADMIN_KEY = "key-of-the-admin"
 
 
-def worker_of(router: Router, engine: Engine) -> dict[str, Any]:
+def worker_of(router: Node, engine: Engine) -> dict[str, Any]:
     return next((worker for worker in router.workers() if worker["url"] == engine.url), {})
 
 
-def wait_for_status(routers: list[Router], engine: Engine, status: str) -> float:
+def wait_for_status(routers: list[Node], engine: Engine, status: str) -> float:
     def has_status() -> bool:
         return all(worker_of(router, engine).get("status") == status for router in routers)
 
     return wait_for(f"{engine.name} is {status}", has_status, WAIT_S)
 
 
-def expect_answer(router: Router, body: dict[str, Any], path: str = CHAT) -> client.Answer:
+def expect_answer(router: Node, body: dict[str, Any], path: str = CHAT) -> client.Answer:
     answer = client.ask(router.port, path, body, WAIT_S)
     expect(answer.status == 200, f"status {answer.status}: {answer.body[:200]!r}")
     return answer

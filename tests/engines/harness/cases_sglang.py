@@ -9,8 +9,9 @@ from typing import Any
 from harness import cases_events, cases_vllm, client, fleets
 from harness.case import Case, Group, chat, expect, words
 from harness.engines import HICACHE, MODEL, Setup, sglang, sglang_events, sglang_ranks
-from harness.fleet import READY_S, Fleet, Router, as_sglang_pairs, as_workers, mesh
-from harness.process import wait_for
+from harness.fleet import READY_S, Fleet, as_sglang_pairs, as_workers, mesh, remove_worker
+from launcher.cluster import Node
+from launcher.process import wait_for
 
 CHAT = "/v1/chat/completions"
 POOLS = ("prefill", "decode")  # in the order of the pair's engines
@@ -27,20 +28,20 @@ def answered(port: int, body: dict[str, Any]) -> client.Answer:
     return answer
 
 
-def trie(router: Router, pool: str) -> dict[str, Any]:
+def trie(router: Node, pool: str) -> dict[str, Any]:
     """What `router` holds under the key of a pool, without the memory that it takes."""
     tries = client.ask(router.port, "/grapevine/v1/trees").json()["trees"]
     found: dict[str, Any] = next((trie for trie in tries if trie["key"] == f"{pool}::{MODEL}"), {})
     return {name: found.get(name) for name in ("blocks", "entries", "workers")}
 
 
-def known_blocks(router: Router, body: dict[str, Any]) -> dict[str, tuple[str, int, int]]:
+def known_blocks(router: Node, body: dict[str, Any]) -> dict[str, tuple[str, int, int]]:
     """By the key of each trie: the worker that `router` would choose, the blocks that it holds, and all blocks."""
     legs = client.ask(router.port, "/grapevine/v1/explain", body).json()["legs"]
     return {leg["key"]: (leg["worker"], leg["depth"], leg["blocks"]) for leg in legs}
 
 
-def share_prompt(fleet: Fleet, through: Router, other: Router, body: dict[str, Any]) -> int:
+def share_prompt(fleet: Fleet, through: Node, other: Node, body: dict[str, Any]) -> int:
     """Send a new prompt through one router, and wait until the other knows it in both pools. Returns its blocks."""
     before = known_blocks(other, body)
     blocks = before[f"prefill::{MODEL}"][2]
@@ -74,9 +75,9 @@ def removal_leaves_the_other_trie(removed: str, fleet: Fleet) -> str:
             share_prompt(fleet, routers[number % 2], routers[1 - number % 2], body)
         before = [trie(router, kept) for router in routers]
         expect(all(trie(router, pool)["workers"] for router in routers for pool in POOLS), "a trie is empty")
-        routers[0].remove(url)
+        remove_worker(routers[0], url)
 
-        def is_forgotten(router: Router) -> bool:
+        def is_forgotten(router: Node) -> bool:
             return not trie(router, removed)["entries"] and all(worker["url"] != url for worker in router.workers())
 
         wait_for("both routers forget the worker and its prompts", lambda: all(map(is_forgotten, routers)), READY_S)

@@ -11,7 +11,7 @@ from harness.case import Case, Group, expect
 from harness.engines import MODEL, Setup, sglang, vllm_trained
 from harness.fleet import READY_S, Fleet
 from harness.model import download_trained
-from harness.process import wait_for
+from launcher.process import wait_for
 
 CHAT = "/v1/chat/completions"
 MAX_TOKENS = 100

@@ -14,7 +14,7 @@ from harness import client
 from harness.case import Case, Group, expect
 from harness.engines import START_S, Setup
 from harness.fleet import Fleet
-from harness.process import Program, wait_for
+from launcher.process import Program
 
 ROOT = Path(__file__).resolve().parents[3]
 CHAT = "/v1/chat/completions"
@@ -97,12 +97,11 @@ def check_continued(step: Step, dashboards: list[int]) -> str:
 def the_tutorial_holds(fleet: Fleet) -> str:
     setup = fleet.setup
     command = [str(ROOT / "tools/demo"), "--real", "--cache", str(setup.cache)]
-    demo = Program("tools/demo", command, setup.logs / "demo.log", {"GV_BIN": str(setup.programs)})
+    demo = Program("tools/demo", command, setup.logs / "demo.log", os.environ | {"GV_BIN": str(setup.programs)})
     began = time.monotonic()
     demo.start()
     try:
-        wait_for(demo.name, lambda: "Ctrl-C" in demo.text() or not demo.is_running(), START_S)
-        expect(demo.is_running(), f"the demo ended:\n{demo.text()}")
+        demo.wait_until(lambda: "Ctrl-C" in demo.text(), START_S)
         start_s = time.monotonic() - began
         nodes = re.findall(r"node \S+ +http://\S+:(\d+) +dashboard http://\S+:(\d+)/", demo.text())
         steps = follow_the_page(setup, [int(port) for port, _ in nodes])

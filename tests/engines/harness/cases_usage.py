@@ -16,7 +16,7 @@ from harness.case import Case, Group, chat, expect, words
 from harness.cases_vllm import pair
 from harness.engines import MODEL, Setup, vllm
 from harness.fleet import Fleet, mesh
-from harness.process import wait_for
+from launcher.process import wait_for
 
 KEY = "key-of-a-tenant"
 CHAT, COMPLETIONS = "/v1/chat/completions", "/v1/completions"

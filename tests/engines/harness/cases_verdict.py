@@ -14,8 +14,9 @@ from typing import Any
 from harness import client
 from harness.case import Case, Group, chat, expect, words
 from harness.engines import MODEL, START_S, Engine, Setup, sglang, vllm
-from harness.fleet import Fleet, Router, as_workers, mesh
-from harness.process import wait_for
+from harness.fleet import Fleet, as_workers, mesh
+from launcher.cluster import Node
+from launcher.process import wait_for
 
 CHAT = "/v1/chat/completions"
 STREAMS = 16
@@ -42,12 +43,12 @@ def expect_whole(answers: list[client.Answer]) -> None:
     expect(not broken, f"{len(broken)} of {len(answers)} answers are not whole: {broken[:3]}")
 
 
-def has_request(router: Router, engine: Engine) -> bool:
+def has_request(router: Node, engine: Engine) -> bool:
     """Has the router sent the engine a request that has not ended?"""
     return any(worker["url"] == engine.url and worker["load"] > 0 for worker in router.workers())
 
 
-def wait_until_ready(routers: list[Router]) -> None:
+def wait_until_ready(routers: list[Node]) -> None:
     wait_for(
         "all workers are ready",
         lambda: all(worker["status"] == "ready" for router in routers for worker in router.workers()),

@@ -12,7 +12,7 @@ from harness.cases_events import EVENTS, source_of
 from harness.cases_routing import converse
 from harness.engines import MODEL, Engine, Setup, vllm
 from harness.fleet import Fleet
-from harness.process import wait_for
+from launcher.process import wait_for
 
 NOTICED_S = 10.0  # how soon routers know an adapter that engines load or unload
 QUESTION = [{"role": "user", "content": "Which worker gets the next request?"}]

@@ -9,11 +9,13 @@ import signal
 import subprocess
 from dataclasses import dataclass
 from pathlib import Path
+from typing import IO
 
 from harness import client
 from harness.forked import ForkServer
 from harness.model import download_trained
-from harness.process import NotInstalledError, NotReadyError, Program, free_port, wait_for
+from launcher.loopback import free_port, responds, url_of
+from launcher.process import Child, NotReadyError, Program
 
 START_S = 1200.0
 MODEL = "tiny"  # the name under which every model is served
@@ -80,20 +82,33 @@ class Setup:
         return self.logs / "models"
 
 
+class NotInstalledError(Exception):
+    """An optional engine is missing, so its tests are skipped."""
+
+
 class Engine(Program):
     """An engine on a port of its own, which it keeps when it is started again."""
 
     kind = ""
     ready_path = "/health"
     bootstrap_port = 0  # of an SGLang for prefill
+    fork_server: ForkServer | None = None  # for a command with `python -m`
 
     def __init__(self, name: str, port: int, command: list[str], log: Path, environment: Environment) -> None:
-        super().__init__(name, command, log, environment)
+        super().__init__(name, command, log, os.environ | environment)
         self.port = port
-        self.url = f"http://127.0.0.1:{port}"
+        self.url = url_of(port)
+
+    def spawn(self, log: IO[bytes]) -> Child:
+        if self.fork_server is None:
+            return super().spawn(log)
+        child = self.fork_server.start(self.command[self.command.index("-m") :], self.environment, log.fileno())
+        if child is None:
+            raise NotReadyError(f"the fork server ended:\n{self.fork_server.log.read_text()[-2000:]}")
+        return child
 
     def wait(self) -> None:
-        wait_for(self.name, lambda: self.answers(self.port, self.ready_path), START_S)
+        self.wait_until(lambda: responds(self.port, self.ready_path), START_S)
 
     def wait_until_ended(self, seconds: float = 300) -> float:
         """vLLM can wait forever for tasks of its own, after all connections have closed. Kubernetes then kills it,

@@ -4,82 +4,39 @@ from __future__ import annotations
 
 import contextlib
 import http.client
-import itertools
-import re
 import signal
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from types import TracebackType
-from typing import Any
 
 from harness import client
 from harness.engines import Engine, Setup
-from harness.process import Program, wait_for
+from launcher.cluster import Node, start_cluster, worker_flags
+from launcher.process import Processes
 
 READY_S = 180.0
-MESH_NUMBERS = itertools.count(1)
-
-
-@dataclass
-class Router:
-    """Where a started router listens."""
-
-    program: Program
-    port: int
-    admin_port: int
-    mesh: str
-
-    def workers(self) -> list[dict[str, Any]]:
-        """Its workers, as /grapevine/v1/workers describes them."""
-        workers: list[dict[str, Any]] = client.ask(self.port, "/grapevine/v1/workers").json()["workers"]
-        return workers
-
-    def remove(self, url: str) -> None:
-        """Begin to remove a worker from the cluster."""
-        name = next(worker["id"] for worker in self.workers() if worker["url"] == url)
-        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.port)) as connection:
-            connection.request("DELETE", f"/workers/{name}")
-            connection.getresponse()
-
-    def wait(self) -> None:
-        wait_for(self.program.name, lambda: self.program.answers(self.port, "/readiness"), READY_S)
-
-
-def start_router(setup: Setup, name: str, options: list[str]) -> Router:
-    command = [
-        *(str(setup.programs / "grapevine"), "--host", "127.0.0.1", "--port", "0"),
-        *("--prometheus-host", "127.0.0.1", "--prometheus-port", "0", "--threads", "1"),
-        *("--enable-mesh", "--mesh-host", "127.0.0.1", "--mesh-port", "0", "--node-name", name),
-        *("--decision-headers", *options),
-    ]
-    program = Program(name, command, setup.logs / f"{name}.log", {})
-    program.start()
-    said = re.compile(r"^grapevine \S+: node \S+ http=\S+:(\d+) mesh=(\S+) metrics=\S+:(\d+)$", re.M)
-    wait_for(f"{name} listens", lambda: said.search(program.text()) is not None, READY_S)
-    line = said.search(program.text())
-    assert line is not None
-    return Router(program, int(line[1]), int(line[3]), line[2])
 
 
 @contextlib.contextmanager
-def mesh(setup: Setup, options: list[str], nodes: int = 1, *, wait: bool = True) -> Iterator[list[Router]]:
+def mesh(setup: Setup, options: list[str], nodes: int = 1, *, wait: bool = True) -> Iterator[list[Node]]:
     """New routers in one mesh, which end with the block. With `wait` they are ready when it begins."""
-    name = f"mesh-{next(MESH_NUMBERS)}"
-    routers: list[Router] = []
-    try:
-        for number in range(nodes):
-            seeds = ["--seeds", routers[0].mesh] if routers else []
-            routers.append(start_router(setup, f"{name}-router-{number + 1}", options + seeds))
+    with Processes(setup.logs, setup.programs, own_sessions=True) as group:
+        routers = start_cluster(group, nodes, "--threads", 1, "--decision-headers", *options)
         for router in routers if wait else []:
-            router.wait()
+            router.wait_until_ready()
         yield routers
-    finally:
-        for router in routers:
-            router.program.stop(signal.SIGKILL)
+
+
+def remove_worker(router: Node, url: str) -> None:
+    """Begin to remove a worker from the cluster."""
+    name = next(worker["id"] for worker in router.workers() if worker["url"] == url)
+    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", router.port)) as connection:
+        connection.request("DELETE", f"/workers/{name}")
+        connection.getresponse()
 
 
 def as_workers(engines: list[Engine]) -> list[str]:
-    return ["--worker-urls", *(engine.url for engine in engines)]
+    return worker_flags(engine.port for engine in engines)
 
 
 def as_sglang_pairs(engines: list[Engine]) -> list[str]:
@@ -101,7 +58,7 @@ class Fleet:
     options: Callable[[list[Engine]], list[str]] = as_workers
     nodes: int = 3  # 0 for tests that start their own routers
     reference: Engine | None = None  # behind no router: it says what a pair must say
-    routers: list[Router] = field(default_factory=list)
+    routers: list[Node] = field(default_factory=list)
     running: contextlib.ExitStack = field(default_factory=contextlib.ExitStack)
 
     @property

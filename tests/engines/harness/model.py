@@ -23,7 +23,7 @@ import numpy.typing as npt
 from safetensors.numpy import load_file, save_file
 from tokenizers import Tokenizer, decoders, models, pre_tokenizers, trainers
 
-from harness.process import NotReadyError
+from launcher.process import NotReadyError
 
 Weights = dict[str, npt.NDArray[np.float32]]
 

@@ -7,7 +7,11 @@ from collections import Counter
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from .run import BIN, OTHER_CORE, PROXY_CORE, BenchmarkError, Process, Processes, ask, free_port, output_of
+from launcher.cluster import start_cluster, start_engines, start_node, worker_flags
+from launcher.loopback import free_port
+from launcher.process import Processes, Program
+
+from .run import BIN, OTHER_CORE, PROXY_CORE, BenchmarkError, ask, output_of
 
 PROGRAMS = ("grapevine", "loadgen", "mockworker")
 
@@ -31,7 +35,7 @@ def load(port: int, **options: float) -> dict[str, float]:
 
 def start_origin(group: Processes, ports: int = 4, **options: float) -> list[int]:
     """Engines that take no time to think. Returns their ports."""
-    return group.start({OTHER_CORE}, BIN / "mockworker", "instant", "--count", ports, *as_flags(options)).ready_ports()
+    return start_engines(group, "instant", "--count", ports, *as_flags(options), cores={OTHER_CORE})
 
 
 def haproxy_version() -> str:
@@ -40,11 +44,11 @@ def haproxy_version() -> str:
 
 @dataclass(frozen=True)
 class Proxy:
-    process: Process
+    process: Program
     port: int
 
     def load(self, **options: float) -> dict[str, float]:
-        return load(self.port, pid=self.process.popen.pid, **options)
+        return load(self.port, pid=self.process.pid, **options)
 
     def turns_above(self) -> dict[float, int]:
         """Of grapevine: how many turns of its loops have taken longer than so many milliseconds. 0 has all turns."""
@@ -68,7 +72,7 @@ class Setup:
         return f"http{'s' if self.certificate else ''}://127.0.0.1:{port}"
 
     def _start(self, port: int, ready_path: str, *command: object) -> Proxy:
-        process = self.group.start(self.cores, *command)
+        process = self.group.start(*command, cores=self.cores)
         probe = ["curl", "-fsk", "-m", "2", "-o", "/dev/null", self.url(port) + ready_path]
         process.wait_until(lambda: subprocess.run(probe, check=False).returncode == 0)
         return Proxy(process, port)
@@ -77,8 +81,7 @@ class Setup:
         """A program that takes the flags of SMG."""
         port = free_port()
         addresses = f"--host 127.0.0.1 --port {port} --prometheus-host 127.0.0.1 --prometheus-port {free_port()}"
-        urls = [f"http://127.0.0.1:{engine}" for engine in self.engines]
-        return self._start(port, "/readiness", *command, *addresses.split(), "--worker-urls", *urls)
+        return self._start(port, "/readiness", *command, *addresses.split(), *worker_flags(self.engines))
 
     def peer(self, command: list[str]) -> Proxy:
         """One of routers.ROUTERS, without a log of requests. Call routers.isolate() first."""
@@ -88,7 +91,16 @@ class Setup:
         """With the defaults, so the access log is on. It goes to a file."""
         if self.certificate:
             flags = (*flags, "--tls-cert-path", self.certificate, "--tls-key-path", f"{self.certificate}.key")
-        return self.router(program, *flags)
+        node = start_node(self.group, *flags, *worker_flags(self.engines), binary=program, cores=self.cores)
+        node.wait_until_ready()
+        return Proxy(node.program, node.port)
+
+    def cluster(self, count: int, *flags: object) -> list[Proxy]:
+        """Nodes in one mesh, which know each other and all engines."""
+        nodes = start_cluster(self.group, count, *flags, *worker_flags(self.engines), cores=self.cores)
+        for node in nodes:
+            node.wait_until_knows(count, len(self.engines))
+        return [Proxy(node.program, node.port) for node in nodes]
 
     def haproxy(self, is_bare: bool = False) -> Proxy:
         """Like grapevine, it logs each request and passes each token on at once.

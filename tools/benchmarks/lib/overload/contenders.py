@@ -6,11 +6,13 @@ import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+
+from launcher.cluster import start_cluster, start_engines, worker_flags
+from launcher.loopback import fetch
+from launcher.process import Processes
 
 from ..proxies import Setup
 from ..routers import ROUTERS, install
-from ..run import BIN, Processes, ask, free_port
 
 CORES = os.sched_getaffinity(0)
 ENGINE_COUNT = 4
@@ -32,8 +34,8 @@ TITLES = {
 
 
 def start_mocks(group: Processes, flags: str) -> list[int]:
-    command = (BIN / "mockworker", "--port", 0, "--count", ENGINE_COUNT, "--kind", "vllm", *flags.split())
-    return group.start(CORES, *command, "--enable-prompt-tokens-details").ready_ports()
+    own = ("--count", ENGINE_COUNT, "--kind", "vllm", "--enable-prompt-tokens-details")
+    return start_engines(group, *own, *flags.split())
 
 
 def start_smg(group: Processes, engines: list[int]) -> list[int]:
@@ -41,13 +43,10 @@ def start_smg(group: Processes, engines: list[int]) -> list[int]:
     return [Setup(group, engines, CORES).peer(install(SMG)).port]
 
 
-def _view(port: int, name: str) -> list[Any]:
-    return list(json.loads(ask(port, f"/grapevine/v1/{name}", key=OPERATOR_KEY) or "{}").get(name, []))
-
-
 def told_tokens(port: int) -> set[int]:
     """The sizes of the KV memories, as a node has read them from its engines."""
-    return {worker.get("capacity_tokens", 0) for worker in _view(port, "workers")}
+    workers = json.loads(fetch(port, "/grapevine/v1/workers", key=OPERATOR_KEY))["workers"]
+    return {worker.get("capacity_tokens", 0) for worker in workers}
 
 
 @dataclass(frozen=True)
@@ -60,18 +59,9 @@ class Grapevine:
     def start(self, name: str, group: Processes, engines: list[int], more: Sequence[str] = ()) -> list[int]:
         """A mesh of the contender `name`. Returns the ports of its nodes."""
         own = [*shlex.split(self.flags), *(["--admission", "off"] if name == "off" else [])]
-        command = [str(RELEASE_BIN / "grapevine")] if name == RELEASE else [str(self.programs / "grapevine"), *own]
-        command += ["--control-plane-api-keys", f"bench:bench:user:{OPERATOR_KEY}"]
-        setup, seed = Setup(group, engines, CORES), free_port()
-        mesh = ("--threads", 1, "--mesh-host", "127.0.0.1", "--seeds", f"127.0.0.1:{seed}", "--mesh-port")
-        nodes = [setup.router(*command, *more, *mesh, 0 if number else seed) for number in range(NODE_COUNT)]
-
-        def is_whole() -> bool:
-            return all(
-                sum(member["status"] == "alive" for member in _view(node.port, "nodes")) == NODE_COUNT
-                and sum(worker["status"] == "ready" for worker in _view(node.port, "workers")) == len(engines)
-                for node in nodes
-            )
-
-        nodes[0].process.wait_until(is_whole)
+        programs, flags = (RELEASE_BIN, []) if name == RELEASE else (self.programs, own)
+        flags += ["--control-plane-api-keys", f"bench:bench:user:{OPERATOR_KEY}", *more, "--threads", "1"]
+        nodes = start_cluster(group, NODE_COUNT, *flags, *worker_flags(engines), binary=programs / "grapevine")
+        for node in nodes:
+            node.wait_until_knows(NODE_COUNT, len(engines), OPERATOR_KEY)
         return [node.port for node in nodes]

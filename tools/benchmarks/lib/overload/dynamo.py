@@ -10,9 +10,12 @@ import sys
 from dataclasses import dataclass
 from pathlib import Path
 
-from ..run import Process, Processes, ask, free_port
+from launcher.loopback import free_port
+from launcher.process import Processes, Program
+
+from ..run import ask
 from .client import MODEL
-from .contenders import CORES, ENGINE_COUNT
+from .contenders import ENGINE_COUNT
 from .loads import WORDS
 
 CACHE = Path.home() / ".cache/grapevine/engines"  # as that of tests/engines/run
@@ -74,7 +77,7 @@ def _write_model(folder: Path) -> None:
 
 @dataclass(frozen=True)
 class Frontend:
-    process: Process
+    process: Program
     port: int
 
     def wait(self, rank_count: int) -> int:
@@ -99,15 +102,15 @@ class Dynamo:
     def _model(self) -> Path:
         return self.group.folder / "model"
 
-    def _start_python(self, namespace: str, *arguments: object) -> Process:
+    def _start_python(self, namespace: str, *arguments: object) -> Program:
         variables = [f"DYN_{name}_HOST=127.0.0.1" for name in HOSTS]
         variables += ["DYN_DISCOVERY_BACKEND=file", f"DYN_FILE_KV={self.group.folder / 'discovery'}"]
         variables += [f"DYN_NAMESPACE={namespace}"]
         variables += ["DYN_EVENT_PLANE=zmq", "DYN_REQUEST_PLANE=tcp", "DYN_LOG=warn"]
         variables += ["HF_HUB_OFFLINE=1", f"HOME={self.group.folder}"]
-        return self.group.start(CORES, "env", *variables, self.python, *arguments)
+        return self.group.start("env", *variables, self.python, *arguments)
 
-    def _start(self, namespace: str, module: str, *arguments: object) -> Process:
+    def _start(self, namespace: str, module: str, *arguments: object) -> Program:
         return self._start_python(namespace, "-m", f"dynamo.{module}", *arguments)
 
     def _start_namespace(self, namespace: str, engine_count: int, served: str, router_mode: str) -> Frontend:

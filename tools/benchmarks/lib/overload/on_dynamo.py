@@ -3,7 +3,8 @@
 import sys
 from dataclasses import replace
 
-from ..run import Processes
+from launcher.process import Processes
+
 from .client import Client
 from .contenders import ENGINE_COUNT, RELEASE, TITLES, told_tokens
 from .dynamo import BLOCK_TOKENS, Dynamo, install

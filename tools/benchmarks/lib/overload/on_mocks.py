@@ -1,6 +1,7 @@
 """More and more agents on mock engines that have memory for about 30 of them."""
 
-from ..run import Processes
+from launcher.process import Processes
+
 from .chart import Labels, line_chart
 from .client import Client
 from .contenders import RELEASE, TITLES, start_mocks, start_smg

@@ -4,7 +4,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from ..run import Processes
+from launcher.process import Processes
+
 from .contenders import Grapevine
 from .figures import Players
 from .points import Results

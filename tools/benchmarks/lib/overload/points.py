@@ -10,7 +10,9 @@ from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
 
-from ..run import Processes, processes
+from launcher.process import Processes
+
+from ..run import processes
 from .figures import Figures, Players, measure, quantile
 
 TICK_S = 0.1
@@ -72,11 +74,12 @@ def measure_points(points: Sequence[Point], plan: Plan) -> Results:
         with ExitStack() as stack:
             groups = [stack.enter_context(processes(own_sessions=True)) for _ in wave]
             started = [point.start(group) for point, group in zip(wave, groups, strict=True)]
-            start_cpu_s = [group.cpu_s() for group in groups]
+            start_cpu_s = [group.sessions_cpu_s() for group in groups]
             measured = asyncio.run(_measure_wave(started, plan, lateness_s))
             print(f"load of the machine: {os.getloadavg()[0]:.1f}", file=sys.stderr)
             for point, group, players, start_s in zip(wave, groups, measured, start_cpu_s, strict=True):
-                cpu = f"{start_s:.0f} s of CPU to start, then {(group.cpu_s() - start_s) / plan.seconds:.2f} cores"
+                cores = (group.sessions_cpu_s() - start_s) / plan.seconds
+                cpu = f"{start_s:.0f} s of CPU to start, then {cores:.2f} cores"
                 print(f"{point.contender} at {point.load}: {cpu}", file=sys.stderr)
                 figures[point.load, point.contender] = players
                 if plan.logs:

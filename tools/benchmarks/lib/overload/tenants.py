@@ -3,7 +3,8 @@
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from ..run import Processes
+from launcher.process import Processes
+
 from .client import Client
 from .contenders import start_mocks
 from .figures import Figures, Players
