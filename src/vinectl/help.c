@@ -231,9 +231,10 @@ static const struct command commands[] = {
      "A node applies all changes or none, and keeps its connections.\n"
      "Exit: 1 when a node refuses; it names the mistake, or the option that needs a restart.\n",
      false, reload_command},
-    {"demo", "[ask|request|traffic|kill|nodes]",
+    {"demo", "[pd|ask|request|traffic|kill|nodes]",
      "run three nodes and four simulated engines on this machine, and try them",
      "  demo [-- OPTION...]  run them until Ctrl-C; every node gets these options of grapevine\n"
+     "  demo pd [-- OPTION...]  the same with two prefill and two decode engines\n"
      "  demo ask  send a long prompt to a running demo; shows how much of it was cached\n"
      "  demo request  print that request, for 'vinectl explain -'\n"
      "  demo traffic [SECONDS]  play 12 agents, which send each turn to another node [30]\n"

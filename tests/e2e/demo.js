@@ -21,6 +21,6 @@ export const startDemo = async (t, program, words, options = {}) => {
   await until('the demo', () => demo.out.includes('Ctrl-C') || child.exitCode !== null, 120);
   assert.match(demo.out, /Ctrl-C/, demo.log);
   demo.nodes = [...demo.out.matchAll(/^ +node \S+ +(\S+) +dashboard (\S+)\/$/gm)].map(([, url, metrics]) => ({ url, metrics }));
-  demo.engines = [...demo.out.matchAll(/^ +worker +(\S+)$/gm)].map(([, url]) => ({ url }));
+  demo.engines = [...demo.out.matchAll(/^ +(?:worker|prefill|decode) +(\S+)$/gm)].map(([, url]) => ({ url }));
   return demo;
 };

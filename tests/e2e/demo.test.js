@@ -67,6 +67,17 @@ describe('vinectl demo', { concurrency: 3 }, () => {
     await until('four workers', async () => /healthy: 4 of 4/.test((await vinectl(b, 'workers')).out));
   });
 
+  test('with prefill and decode pools, the doctor is content and a second node finds the prompt cached', async (t) => {
+    const demo = await startDemo(t, VINECTL, ['demo', 'pd', ...ANY_PORTS]);
+    const [a, b] = demo.nodes;
+    assert.match(demo.out, /( {2}prefill .*\n){2}( {2}decode .*\n){2}/);
+    expectRun(await vinectl(a, 'doctor'), 0, /prefill +mock-model +2 [^]*decode +mock-model +2 /);
+    expectRun(await vinectl(a, 'demo', 'ask'), 0, /chose \S+: 0 of/);
+    expectRun(await vinectl(a, 'wait', '--for', 'converged'), 0, /healthy/);
+    const [warm, whole] = expectRun(await vinectl(b, 'demo', 'ask'), 0, /(\d+) of (\d+) tokens cached/);
+    assert.ok(warm > 0.99 * whole, `${warm} of ${whole}`);
+  });
+
   test('a killed node returns at its address, and a crash ends the demo', async (t) => {
     const demo = await start(t);
     process.kill(childWith(demo, 'vine-a'), 'SIGKILL');
@@ -131,6 +142,14 @@ describe('vinectl demo', { concurrency: 3 }, () => {
     expectRun(await vinectl(demo.nodes[0], 'demo', 'ask'), 5, /sends no key/);
   });
 
+  test("the user's engines are listed, and the printed request names their model", async (t) => {
+    const engine = await startEngine('--model', "ann's $model");
+    const demo = await startDemo(t, VINECTL, ['demo', 'nodes', ...ANY_PORTS, '--worker-urls', engine.url]);
+    assert.deepEqual(demo.engines, [{ url: engine.url }]);
+    const [command] = /curl .*\n.*/.exec(demo.out);
+    expectRun(await run('/bin/sh', ['-c', command], { PATH: process.env.PATH }), 0, /"model":"ann's \$model"/);
+  });
+
   test('another cluster gets no request', async () => {
     const engine = await startEngine();
     const node = await startRouter('--worker-urls', engine.url);
@@ -144,7 +163,7 @@ describe('vinectl demo', { concurrency: 3 }, () => {
       ['ask', 3, /start 'vinectl demo' in another terminal/], ['traffic 86400', 3, /another terminal/],
       ['traffic 86401', 2, /from 1 to 86400/], ['traffic 0', 2, /from 1 to/], ['-o json', 2, /only text/],
       ['stop', 2, /demo takes/], ['ask me', 2, /demo takes/], ['nodes', 2, /demo takes/], ['ask -- --port 0', 2, /demo takes/],
-      ['-- --polcy random', 2, /--policy[^]*vine-a did not start/],
+      ['pd ask', 2, /demo takes/], ['-- --polcy random', 2, /--policy[^]*vine-a did not start/],
     ]) expectRun(await vinectl(nobody, 'demo', ...words.split(' ')), code, pattern);
   });
 });

@@ -42,23 +42,69 @@ static void suggest(const struct demo_node *node, const char *words)
     printf(" --endpoint " DEMO_URL "%s %s\n", node->port, words);
 }
 
-static void print_suggestions(const struct demo_node *nodes)
+static void suggest_first_request(const struct demo_node *nodes, const char *model)
 {
+    json_t *chat = json_pack("{s:s, s:[{s:s, s:s}]}", "model", model, "messages", "role", "user",
+                             "content", "Who are you?");
+    char *body = json_dumps(chat, JSON_ENSURE_ASCII);
+    json_decref(chat);
+    if (body == NULL) {
+        return;
+    }
     bool has_proxy =
         getenv("http_proxy") != NULL || getenv("all_proxy") != NULL || getenv("ALL_PROXY") != NULL;
     puts("In another terminal, ask any node, and look at the cluster:\n");
     printf("  curl %s" DEMO_URL "%s/v1/chat/completions -H 'content-type: application/json' \\\n"
-           "    -d '{\"model\": \"" DEMO_MODEL "\", \"messages\": [{\"role\": \"user\", "
-           "\"content\": \"Who are you?\"}]}'\n",
+           "    -d ",
            has_proxy ? "--noproxy " DEMO_HOST " " : "", nodes[0].port);
+    print_quoted(body);
+    free(body);
+    putchar('\n');
     suggest(&nodes[1], "status");
-    puts("\nSend a long prompt to one node, and see another one find it cached:\n");
+    putchar('\n');
+}
+
+static void suggest_verbs(const struct demo_node *nodes)
+{
+    puts("Send a long prompt to one node, and see another one find it cached:\n");
     suggest(&nodes[0], "demo ask");
     suggest(&nodes[1], "demo ask");
     puts("\nGive the dashboard some traffic to show, and kill an engine while it answers:\n");
     suggest(&nodes[0], "demo traffic");
     suggest(&nodes[0], "demo kill");
     putchar('\n');
+}
+
+static const char *label_of(const char *pool)
+{
+    return strcmp(pool, "regular") == 0 ? "worker" : pool;
+}
+
+static void introduce_simulated_engines(const struct cluster *cluster)
+{
+    for (size_t i = 0; i < cluster->engine_count; i++) {
+        printf("  %-13s " DEMO_URL "%s\n", label_of(cluster_role(cluster, i).name),
+               cluster->engine_ports[i]);
+    }
+    putchar('\n');
+    suggest_first_request(cluster->nodes, DEMO_MODEL);
+    suggest_verbs(cluster->nodes);
+}
+
+static void introduce_given_engines(const struct cluster *cluster)
+{
+    json_t *response = cluster_fetch_workers(cluster);
+    const json_t *workers = json_object_get(response, "workers");
+    for (size_t i = 0; i < json_array_size(workers); i++) {
+        const json_t *worker = json_array_get(workers, i);
+        print_line(stdout, "  %-13s %s", label_of(text_of(worker, "worker_type")),
+                   text_of(worker, "url"));
+    }
+    putchar('\n');
+    if (json_array_size(workers) > 0) {
+        suggest_first_request(cluster->nodes, text_of(json_array_get(workers, 0), "model_id"));
+    }
+    json_decref(response);
 }
 
 /* tools/demo reads the lines of the nodes, and waits for the last line. */
@@ -70,21 +116,18 @@ static void introduce(const struct cluster *cluster)
         printf("  node %-8s " DEMO_URL "%s   dashboard " DEMO_URL "%s/\n", demo_node_names[i],
                cluster->nodes[i].port, cluster->nodes[i].admin_port);
     }
-    for (size_t i = 0; i < cluster->engine_count; i++) {
-        printf("  worker        " DEMO_URL "%s\n", cluster->engine_ports[i]);
-    }
-    putchar('\n');
     if (cluster->engine_count > 0) {
-        print_suggestions(cluster->nodes);
+        introduce_simulated_engines(cluster);
+    } else {
+        introduce_given_engines(cluster);
     }
     puts("Ctrl-C stops everything.");
 }
 
-static enum outcome run_cluster(const struct context *context, size_t engine_count)
+static enum outcome run_cluster(const struct context *context, struct cluster cluster)
 {
-    struct cluster cluster = {.options = context->node_options,
-                              .option_count = context->node_option_count,
-                              .engine_count = engine_count};
+    cluster.options = context->node_options;
+    cluster.option_count = context->node_option_count;
     enum outcome outcome = cluster_start(&cluster);
     if (outcome == OUTCOME_OK) {
         introduce(&cluster);
@@ -120,11 +163,15 @@ enum outcome demo_command(const struct context *context)
         return OUTCOME_USAGE;
     }
     if (context->arg_count == 0) {
-        return run_cluster(context, DEMO_ENGINES);
+        return run_cluster(context, (struct cluster){.engine_count = DEMO_ENGINES});
+    }
+    if (is_verb(context, "pd", 0)) {
+        return run_cluster(context,
+                           (struct cluster){.engine_count = DEMO_ENGINES, .has_pools = true});
     }
     if (context->node_option_count > 0) {
         if (is_verb(context, "nodes", 0)) {
-            return run_cluster(context, 0);
+            return run_cluster(context, (struct cluster){.engine_count = 0});
         }
     } else if (is_verb(context, "ask", 0) || is_verb(context, "kill", 0)) {
         return client_ask(context, is_verb(context, "kill", 0));
@@ -134,7 +181,7 @@ enum outcome demo_command(const struct context *context)
         client_print_request();
         return OUTCOME_OK;
     }
-    print_error("demo takes ask, request, kill, traffic [SECONDS], or [nodes] -- OPTION...; see "
+    print_error("demo takes ask, request, kill, traffic [SECONDS], or [pd|nodes] -- OPTION...; see "
                 "vinectl demo --help");
     return OUTCOME_USAGE;
 }

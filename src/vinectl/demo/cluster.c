@@ -63,12 +63,23 @@ static bool read_port(const char *line, const char *label, char port[DEMO_PORT_B
     return false;
 }
 
+struct demo_role cluster_role(const struct cluster *cluster, size_t index)
+{
+    if (!cluster->has_pools) {
+        return (struct demo_role){"regular", "--worker-urls"};
+    }
+    return index < DEMO_ENGINES / 2 ? (struct demo_role){"prefill", "--prefill"}
+                                    : (struct demo_role){"decode", "--decode"};
+}
+
 static bool start_engine(struct cluster *cluster, size_t index)
 {
     char *port = cluster->engine_ports[index];
     const char *argv[OWN_WORDS_MAX] = {cluster->engine_program};
     ADD(argv, "--host", DEMO_HOST, "--port", port[0] != '\0' ? port : "0");
     ADD(argv, "--model", DEMO_MODEL, "--answer", answer);
+    ADD(argv, "--role", cluster_role(cluster, index).name);
+    ADD(argv, "--pd-protocol", "vllm", "--bootstrap-port", "0");
     ADD(argv, "--capacity-tokens", "1000000", "--prefill-tps", "12000", "--decode-ms", "20");
     /* These are the flags that vinectl doctor wants of a real vLLM. */
     ADD(argv, "--kind", "vllm", "--kv-events", "0", "--enable-prompt-tokens-details",
@@ -91,7 +102,10 @@ static int start_node(struct cluster *cluster, size_t index, const struct demo_n
     ADD(argv, "--enable-mesh", "--mesh-host", DEMO_HOST, "--mesh-port", "0");
     for (size_t i = 0; i < cluster->engine_count; i++) {
         snprintf(urls[i], URL_BYTES, DEMO_URL "%s", cluster->engine_ports[i]);
-        ADD(argv, "--worker-urls", urls[i]);
+        ADD(argv, cluster_role(cluster, i).node_flag, urls[i]);
+    }
+    if (cluster->has_pools) {
+        ADD(argv, "--pd-disaggregation", "--pd-protocol", "vllm");
     }
     for (size_t i = 0; i < DEMO_NODES; i++) {
         if (i != index && cluster->nodes[i].mesh_port[0] != '\0') {
@@ -229,6 +243,19 @@ enum outcome cluster_start(struct cluster *cluster)
         outcome = start_new_node(cluster, i);
     }
     return outcome == OUTCOME_OK ? await_nodes(cluster) : outcome;
+}
+
+json_t *cluster_fetch_workers(const struct cluster *cluster)
+{
+    char url[URL_BYTES];
+    snprintf(url, sizeof url, DEMO_URL "%s", cluster->nodes[0].admin_port);
+    struct fetch fetch = {.url = url, .path = "/grapevine/v1/workers"};
+    fetch_all(&fetch, 1, &(struct fetch_options){.timeout_ms = READY_S * UINT64_C(1000)});
+    char error[ERROR_BYTES];
+    enum outcome outcome = OUTCOME_OK;
+    json_t *json = request_read(&fetch, error, &outcome);
+    fetch_deinit(&fetch);
+    return json;
 }
 
 /* ---- supervising ---- */

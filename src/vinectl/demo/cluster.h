@@ -30,6 +30,7 @@ struct cluster {
     char *const *options; /* borrowed: the user's, which every node gets behind its own */
     size_t option_count;
     size_t engine_count; /* DEMO_ENGINES, or 0 if the options name the workers */
+    bool has_pools; /* the first half of the engines is for prefill, and the second for decode */
     /* cluster_start() sets the rest. */
     char node_program[PATH_MAX];
     char engine_program[PATH_MAX];
@@ -37,9 +38,21 @@ struct cluster {
     char engine_ports[DEMO_ENGINES][DEMO_PORT_BYTES];
 };
 
+struct demo_role {
+    const char *name;      /* of the pool */
+    const char *node_flag; /* gives a node the engine's URL */
+};
+
+/** The role of a simulated engine. Its strings are static. */
+struct demo_role cluster_role(const struct cluster *cluster, size_t index);
+
 /** Start everything, and wait until each node knows the others and can use all workers. A failure
  * is explained on stderr. Call children_stop() afterwards in either case. */
 enum outcome cluster_start(struct cluster *cluster);
+
+/** The first node's response to /grapevine/v1/workers, which the caller owns. NULL: it gave none,
+ * as when the user's options demand a key. */
+json_t *cluster_fetch_workers(const struct cluster *cluster);
 
 /** Start again what the user kills or stops. It returns only when a program has failed, and says
  * which. */
