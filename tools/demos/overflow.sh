@@ -3,23 +3,6 @@
 
 agent_count=24
 
-start_overflow_engines() {
-    local line url
-    engines=()
-    # --answer makes token counts exact, as vinectl doctor expects. The text outlasts the agents' 40 tokens.
-    start engines "$GV_BIN/mockworker" --host 127.0.0.1 --port 0 --count 2 --capacity-tokens 100000 \
-        --prefill-tps 8000 --decode-ms 20 --kv-events 0 --answer "$(printf 'The vine grows by leaf %d. ' {1..5})"
-    line=$(line_of engines)
-    for url in ${line#*ready on }; do engines+=("http://$url"); done
-    start provider "$GV_BIN/mockworker" --host 127.0.0.1 --port 0 --model hosted-model --capacity-tokens 4000000 \
-        --prefill-tps 100000 --decode-ms 20
-    line=$(line_of provider)
-    provider=http://${line#*ready on }
-    worker_options=(--worker-urls "${engines[@]}" --provider "simulated=$provider/v1"
-        --provider-model cloud=simulated:hosted-model --allow-providers-without-tenant
-        --model-fallback mock-model=cloud --model-fallback-wait-secs 5)
-}
-
 random_text() { head -c $(($1 * 3 / 4)) /dev/urandom | base64 -w 0 | tr +/ ab; }
 
 # play_agent NUMBER: sessions that begin with 10,000 tokens, one after another. Each turn goes to another node.
@@ -43,18 +26,29 @@ play_agent() {
     done
 }
 
-start_agents() {
-    local i
-    for i in $(seq $agent_count); do start "agent-$i" play_agent "$i"; done
+describe_overflow() {
     cat <<TEXT
 $agent_count agents are starting, twice as many as the engines hold. Within half a minute, sessions that would wait for
 more than 5 s go to the model "cloud" of a simulated provider, and stay there. The dashboard shows them, and so does:
 
-  $GV_BIN/vinectl --endpoint ${routers[0]} top
+  $bin/vinectl --endpoint ${routers[0]} top
 
 Let the provider refuse its next 20 requests, and the sessions wait for the engines instead:
 
   curl $provider/_mock/fault -d '{"kind": "error", "status": 429, "count": 20}'
-
 TEXT
+}
+
+run_overflow() {
+    local i provider
+    start_engines provider --model hosted-model --capacity-tokens 4000000 --prefill-tps 100000 --decode-ms 20
+    provider=${urls[0]}
+    # --answer makes token counts exact, as vinectl doctor expects. The text outlasts the agents' 40 tokens.
+    start_engines engines --count 2 --capacity-tokens 100000 --prefill-tps 8000 --decode-ms 20 --kv-events 0 \
+        --answer "$(printf 'The vine grows by leaf %d. ' {1..5})"
+    start_demo nodes --worker-urls "${urls[@]}" --provider "simulated=$provider/v1" \
+        --provider-model cloud=simulated:hosted-model --allow-providers-without-tenant \
+        --model-fallback mock-model=cloud --model-fallback-wait-secs 5
+    for i in $(seq $agent_count); do start "agent-$i" play_agent "$i"; done
+    stay_up "$(describe_overflow)"
 }

@@ -45,6 +45,7 @@ prepare_real() {
     fi
     # Other systems have other package names; there, the installation says what it lacks.
     if [ -z "${GV_BIN:-}" ] || command -v dpkg-query >/dev/null; then tools/setup --real; fi
+    . tools/environment.sh
     tests/engines/run --cache "$cache" --install-only "${real_engines[@]}" ||
         fail "vLLM was not installed, for the reason above. The next run tries again to get it from PyPI."
 }
@@ -57,34 +58,23 @@ engine_urls() { awk '/ pid=/ && !seen[$2]++ { print $2 }' "$scratch/engines.out"
 # engine_pid URL: of its latest start.
 engine_pid() { sed -n "s|.* $1 pid=\([0-9]*\) .*|\1|p" "$scratch/engines.out" | tail -n 1; }
 
-# tests/engines/run has its own time limit for a start, and ends when an engine fails.
-start_real_engines() {
+run_real() {
+    local keeper patience_s=86400 # tests/engines/run has its own time limit, and ends when an engine fails
     echo "Starting two vLLM engines, which takes a minute or two ..."
-    start engines env TMPDIR="$scratch" GV_BIN="$GV_BIN" \
-        tests/engines/run --cache "$cache" --keep-logs "${real_engines[@]}"
-    keeper=${pids[-1]}
-    until grep -qs '^up until' "$scratch/engines.out"; do
-        if ! kill -0 "$keeper" 2>/dev/null; then
-            # vLLM's last lines only refer to an error of one of its other processes.
-            grep -hsE '^[^ ]*Error: |\] [^ ]*Error: ' "$scratch"/grapevine-engines-*/*.log | head -n 5 >&2 ||
-                tail -n 25 "$scratch/engines.log" >&2
-            fail "the engines did not start, for the reason above"
-        fi
-        sleep 0.2
-    done
+    TMPDIR=$scratch GV_BIN=$bin start engines tests/engines/run --cache "$cache" --keep-logs "${real_engines[@]}"
+    keeper=$started
+    if ! await_output engines "up until"; then
+        # vLLM's last lines only refer to an error of one of its other processes.
+        grep -hsE '^[^ ]*Error: |\] [^ ]*Error: ' "$scratch"/grapevine-engines-*/*.log | head -n 5 >&2 || true
+        fail "the engines did not start, for the reason above"
+    fi
     mapfile -t engines < <(engine_urls)
-    worker_options=(--worker-urls "${engines[@]}")
-}
-
-offer_real_faults() {
-    printf '%s\n' "$scratch" "$keeper" "$GV_BIN/vinectl" "${routers[@]}" >"$real_state"
-    cat <<TEXT
-Break an answer, as docs/tutorial-engines.md shows:
+    start_demo nodes --worker-urls "${engines[@]}"
+    printf '%s\n' "$scratch" "$keeper" "$bin/vinectl" "${routers[@]}" >"$real_state"
+    stay_up "Break an answer, as docs/tutorial-engines.md shows:
 
   tools/demo --kill     kills the next engine that is in the middle of an answer
-  tools/demo --revive   starts it again
-
-TEXT
+  tools/demo --revive   starts it again"
 }
 
 # --- from another terminal ---
@@ -117,7 +107,7 @@ await_missed() {
 }
 
 # Tokens are counted instead of seconds, so that the client has some text on a machine of any speed.
-kill_answering_engine() {
+run_kill() {
     local deadline=$((SECONDS + 120)) url
     local -A before
     find_real_demo
@@ -136,14 +126,14 @@ kill_answering_engine() {
     fail "no engine made 20 tokens within two minutes, so none was killed. Ask for a long answer while --kill waits."
 }
 
-revive_engines() {
+run_revive() {
     local url router
     find_real_demo
     kill -USR1 "$keeper"
     for url in "${engines[@]}"; do
         # The nodes may not have noticed the death, so the engine itself is asked first.
-        until curl -fs -m 5 -o /dev/null "$url/health"; do
-            kill -0 "$keeper" 2>/dev/null || fail "the demo has ended; its terminal says why"
+        until responds "$url/health" 2>/dev/null; do
+            is_running "$keeper" || fail "the demo has ended; its terminal says why"
             sleep 0.2
         done
         for router in "${routers[@]}"; do
