@@ -8,13 +8,13 @@ sample() {
     local i status rss=() entries=() queue=0 log=0 lost=0 failed
     for i in 0 1 2; do
         status=$scratch/status.$i
-        curl -fsS -m 10 "http://127.0.0.1:${soak_ports[$i]}/grapevine/v1/status" | sed 's/[{,]/&\n/g' >"$status"
-        rss+=("$(sed -n 's/^VmRSS:[^0-9]*\([0-9]*\).*/\1/p' "/proc/${soak_pids[$i]}/status")")
+        curl -fsS -m 10 "${node_urls[$i]}/grapevine/v1/status" | sed 's/[{,]/&\n/g' >"$status"
+        rss+=("$(sed -n 's/^VmRSS:[^0-9]*\([0-9]*\).*/\1/p' "/proc/${node_pids[$i]}/status")")
         entries+=("$(field entries "$status")")
         lost=$((lost + $(field publish_dropped "$status") + $(field queue_overflows "$status")))
-        queue=$((queue + $(curl -fsS -m 10 "http://127.0.0.1:${soak_metrics[$i]}/metrics" |
+        queue=$((queue + $(curl -fsS -m 10 "${admin_urls[$i]}/metrics" |
             sed -n 's/^gv_mesh_queue_bytes \([0-9]*\).*/\1/p')))
-        log=$((log + $(stat -c %s "$scratch/soak$i.log")))
+        log=$((log + $(stat -c %s "$scratch/node-$i.log")))
     done
     failed=$(field failed "$scratch/replay.json")
     printf '%6s %8s %8s %8s %8s %9s %9s %9s %8s %8s %7s %7s %7s\n' "$1" "${rss[@]}" \
@@ -27,7 +27,7 @@ sample() {
 # soak_verdict PERCENT: a node's memory is the median of a third of its samples; the last third against the first.
 soak_verdict() {
     local agrees=yes
-    "$bin/vinectl" --endpoint "http://127.0.0.1:${soak_ports[0]}" diff --deep || agrees=no
+    "$bin/vinectl" --endpoint "${node_urls[0]}" diff --deep || agrees=no
     awk -v agrees="$agrees" -v flat="$1" '
         function median(node, from, to,    n, i, j, v, t) {
             for (i = from; i <= to; i++) v[++n] = rss[node, i]
@@ -53,26 +53,6 @@ soak_verdict() {
         }' "$scratch/samples"
 }
 
-start_soak() {
-    local i urls=() mesh=() seeds=()
-    start_engines 4
-    soak_pids=() soak_ports=() soak_metrics=() soak_routers='' soak_round=0
-    for i in 0 1 2; do
-        [ "$i" -eq 0 ] || seeds=(--seeds "${mesh[0]}")
-        "$bin/grapevine" --host 127.0.0.1 --port 0 --prometheus-host 127.0.0.1 --prometheus-port 0 --enable-mesh \
-            --mesh-host 127.0.0.1 --mesh-port 0 --node-name "soak-$i" --policy cache_aware --max-tree-size 4MiB \
-            --threads 1 "${seeds[@]}" --worker-urls "${urls[@]}" >"$scratch/soak$i.out" 2>"$scratch/soak$i.log" &
-        pids+=("$!")
-        soak_pids+=("$!")
-        await "start of node $i" has_line "soak$i"
-        soak_ports+=("$(sed -n 's/.* http=[^ ]*:\([0-9]*\) .*/\1/p' "$scratch/soak$i.out")")
-        soak_metrics+=("$(sed -n 's/.* metrics=[^ ]*:\([0-9]*\).*/\1/p' "$scratch/soak$i.out")")
-        mesh+=("$(sed -n 's/.* mesh=\([^ ]*\).*/\1/p' "$scratch/soak$i.out")")
-        soak_routers+="${soak_routers:+,}http://127.0.0.1:${soak_ports[$i]}"
-    done
-    for i in 0 1 2; do await "readiness of node $i" answers "${soak_ports[$i]}" /readiness; done
-}
-
 main() {
     local minutes=30 rate=200 interval=10 warm_up=220000 flat=2 round rounds settle
     read_options "minutes rate interval warm-up flat" "$@"
@@ -80,7 +60,8 @@ main() {
     settle=$(awk -v m="$minutes" 'BEGIN { print int(m * 60 / 3 < 60 ? m * 60 / 3 : 60) }')
     rounds=$(awk -v m="$minutes" -v s="$interval" 'BEGIN { r = int(m * 60 / s); print (r < 3 ? 3 : r) }')
     prepare grapevine mockworker replay vinectl
-    start_soak
+    start_engines engines --count 4 --speed 0
+    start_cluster 3 --policy cache_aware --max-tree-size 4MiB --threads 1 --worker-urls "${urls[@]}"
     machine
     printf 'three meshed nodes, four engines, cache_aware, --max-tree-size 4MiB; warm-up of %s requests fills tries and\n' "$warm_up"
     printf 'operation logs; then %s requests/s, a sample each %s s, judged after %s s; RSS and tries in KiB, queues and logs\n' \

@@ -8,14 +8,11 @@
 
 # busy_streams: `count` streams through a router on one core; the line of loadgen goes to `said`.
 busy_streams() {
-    local other_core=$(($(nproc) > 1 ? 1 : 0)) urls=() port
-    start "$other_core" origin "$bin/mockworker" instant --count 4 --gap-us 100
-    await_engines origin
-    port=$(free_port)
-    start 0 router "$bin/grapevine" --host 127.0.0.1 --port "$port" --prometheus-host 127.0.0.1 --prometheus-port 0 \
-        --policy cache_aware --worker-urls "${urls[@]}"
-    await "readiness of grapevine" answers "$port" /readiness
-    said=$(taskset -c "$other_core" "$bin/loadgen" measure --port "$port" --pid "$started" --seconds "$seconds" \
+    local other_core=$(($(nproc) > 1 ? 1 : 0))
+    core=$other_core start_engines origin instant --count 4 --gap-us 100
+    core=0 start_node router --policy cache_aware --worker-urls "${urls[@]}"
+    await_ready "$node_url"
+    said=$(taskset -c "$other_core" "$bin/loadgen" measure --port "${node_url##*:}" --pid "$started" --seconds "$seconds" \
         --connections "$count" --stream 1000000)
     [ "$(value failed)" = 0 ] || { echo "tools/bench: answers other than 200: $said" >&2 && exit 1; }
 }

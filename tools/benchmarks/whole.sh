@@ -9,36 +9,21 @@
 since() { awk -v a="$1" -v b="$EPOCHREALTIME" 'BEGIN { printf "%.0f", (b - a) * 1000 }'; }
 
 chat='{"messages":[{"role":"user","content":"hello"}]}'
-routes() { curl -fsS -m 2 -o /dev/null -H 'Content-Type: application/json' -d "$chat" "http://127.0.0.1:$1/v1/chat/completions"; }
+routes() { responds -H 'Content-Type: application/json' -d "$chat" "$1/v1/chat/completions"; }
 
-# start_meshed I SEEDS...: node I; sets whole_port and whole_mesh. Its ports are known when it says so.
-start_meshed() {
-    local i=$1
-    shift
-    "$bin/grapevine" --host 127.0.0.1 --port 0 --prometheus-host 127.0.0.1 --prometheus-port 0 --enable-mesh \
-        --mesh-host 127.0.0.1 --mesh-port 0 --node-name "whole-$i" --policy cache_aware --log-level warn \
-        --drain-settle-secs 0 "$@" --worker-urls "${urls[@]}" >"$scratch/whole$i.out" 2>"$scratch/whole$i.log" &
-    pids+=("$!")
-    until has_line "whole$i"; do
-        kill -0 "${pids[-1]}" 2>/dev/null || { cat "$scratch/whole$i.log" >&2 && exit 1; }
-        sleep 0.002
-    done
-    whole_port=$(sed -n 's/.* http=[^ ]*:\([0-9]*\) .*/\1/p' "$scratch/whole$i.out")
-    whole_mesh=$(sed -n 's/.* mesh=\([^ ]*\).*/\1/p' "$scratch/whole$i.out")
-}
+node_flags=(--policy cache_aware --log-level warn --drain-settle-secs 0)
 
 whole_start() {
-    local round began seeds i
-    start_engines 4
+    local round began seeds i poll_s=0.002
+    start_engines engines --count 4 --speed 0
     for round in $(seq "$1"); do
         seeds=()
         for i in 1 2 3; do
-            rm -f "$scratch/whole$i.out"
             began=$EPOCHREALTIME
-            start_meshed "$i" "${seeds[@]}"
-            until routes "$whole_port" 2>/dev/null; do sleep 0.002; done
+            start_mesh_node "whole-$i" "${node_flags[@]}" "${seeds[@]}" --worker-urls "${urls[@]}"
+            await "the first routed request" routes "$node_url"
             note "first$i" "$(since "$began")"
-            seeds=(--seeds "$whole_mesh")
+            seeds=(--seeds "$mesh_address")
         done
         for i in 1 2 3; do kill -TERM "${pids[-$i]}"; done
         for i in 1 2 3; do wait "${pids[-1]}" || true && unset 'pids[-1]'; done
@@ -66,22 +51,14 @@ whole_restart() {
 
 # What eight nodes and the load cost is shared by the cores there are: the rate that was reached is told.
 whole_memory() {
-    local i seeds=() rss=() nodes=() rate=$1 seconds=$2
-    soak_routers='' soak_round=0
-    start_engines 240
-    for i in 1 2 3 4 5 6 7 8; do
-        rm -f "$scratch/whole$i.out"
-        start_meshed "$i" --threads 1 "${seeds[@]}"
-        seeds=(--seeds "$whole_mesh")
-        nodes+=("${pids[-1]}")
-        soak_routers+="${soak_routers:+,}http://127.0.0.1:$whole_port"
-    done
-    for i in ${soak_routers//,/ }; do await_long "readiness of $i" answers "${i##*:}" /readiness; done
-    for i in "${nodes[@]}"; do rss+=("$(sed -n 's/^VmRSS:[^0-9]*\([0-9]*\).*/\1/p' "/proc/$i/status")"); done
+    local i rss=() rate=$1 seconds=$2
+    start_engines engines --count 240 --speed 0
+    start_cluster 8 "${node_flags[@]}" --threads 1 --worker-urls "${urls[@]}"
+    for i in "${node_pids[@]}"; do rss+=("$(sed -n 's/^VmRSS:[^0-9]*\([0-9]*\).*/\1/p' "/proc/$i/status")"); done
     note idle_kib "$(printf '%s\n' "${rss[@]}" | sort -n | tail -n 1)"
     drive "$((rate * seconds))" "$rate"
     rss=()
-    for i in "${nodes[@]}"; do rss+=("$(sed -n 's/^VmRSS:[^0-9]*\([0-9]*\).*/\1/p' "/proc/$i/status")"); done
+    for i in "${node_pids[@]}"; do rss+=("$(sed -n 's/^VmRSS:[^0-9]*\([0-9]*\).*/\1/p' "/proc/$i/status")"); done
     printf '\n8 nodes of one loop each, 240 workers, %s requests/s asked for during %s s, on %s cores with the load itself\n\n' \
         "$rate" "$seconds" "$(nproc)"
     printf '%-44s %16s   %s\n' "" "" goal \
@@ -89,12 +66,10 @@ whole_memory() {
         "   before the load, MiB" "$(median idle_kib | awk '{ printf "%.0f", $1 / 1024 }')" "" \
         "   requests/s reached" "$(awk -v n="$(field sent "$scratch/replay.json")" -v s="$(field took_s "$scratch/replay.json")" \
             'BEGIN { printf "%.0f", n / s }')" "$rate" \
-        "   blocks held in the tries of one node" "$(curl -fsS -m 10 "${soak_routers%%,*}/grapevine/v1/status" | sed 's/[{,]/&\n/g' |
+        "   blocks held in the tries of one node" "$(curl -fsS -m 10 "${node_urls[0]}/grapevine/v1/status" | sed 's/[{,]/&\n/g' |
             sed -n 's/^"entries": *\([0-9]*\).*/\1/p' | head -n 1)" "" \
         "   failed" "$(field failed "$scratch/replay.json")" 0
 }
-
-await_long() { for _ in 1 2 3 4 5; do if (await "$@") 2>/dev/null; then return; fi; done && await "$@"; }
 
 # Programs and what they need; the tests are built by nobody who only uses them.
 whole_build() {

@@ -1,4 +1,6 @@
-# Sends synthetic conversations to the routers in soak_routers with `replay`, and reads its report.
+# Sends synthetic conversations to the nodes of start_cluster with `replay`, and reads its report.
+
+soak_round=0
 
 # conversations COUNT ROUND: a trace of COUNT requests, five turns each, that no other round has.
 conversations() {
@@ -14,7 +16,7 @@ conversations() {
 drive() {
     soak_round=$((soak_round + 1))
     conversations "$1" "$soak_round" >"$scratch/trace.jsonl"
-    "$bin/replay" --trace "$scratch/trace.jsonl" --format agentic --routers "$soak_routers" --rate "$2" \
+    "$bin/replay" --trace "$scratch/trace.jsonl" --format agentic --routers "$(with_commas "${node_urls[@]}")" --rate "$2" \
         --concurrency-max 64 --session-spread-s 1 --agreement 0 -o json >"$scratch/replay.json" 2>"$scratch/replay.log" || true
 }
 
