@@ -257,9 +257,17 @@ static void client_certificates_are_required_where_configured(void)
 /* ---- certificates that change ---- */
 
 #define RENEWALS  6
-#define REQUESTS  "120"
+#define REQUESTS  "20" /* of each client, during each renewal */
 #define ROUND_URL "/health?[1-" REQUESTS "]"
 
+static bool presents_renewed_certificate(uint16_t port)
+{
+    const char *url = url_of("localhost", port, "/health");
+    CU_ASSERT_EQUAL(curl(url, ARGS("--cacert", gv_cert("ca.pem"), "-v")), 200);
+    return strstr(said, "subject: CN=renewed") != NULL;
+}
+
+/* The clients use HTTP/1.1, so that each request has a handshake of its own. */
 static void certificates_are_renewed_without_a_failed_request(void)
 {
     char cert[512];
@@ -270,48 +278,32 @@ static void certificates_are_renewed_without_a_failed_request(void)
     gv_world_init(&world, 1, NULL);
     struct gv_world_node *node =
         gv_world_add_node(&world, ARGS("--tls-cert-path", cert, "--tls-key-path", key));
-    struct gv_process clients[2];
-    for (int i = 0; i < 2; i++) {
-        start_curl(&clients[i], url_of("localhost", node->port, ROUND_URL),
-                   ARGS("--cacert", gv_cert("ca.pem"), "-H", "Connection: close"));
-    }
-    for (int i = 0; i < RENEWALS; i++) {
-        bool renews = i % 2 == 0;
+    for (int renewal = 0; renewal < RENEWALS; renewal++) {
+        struct gv_process clients[2];
+        for (int i = 0; i < 2; i++) {
+            start_curl(&clients[i], url_of("localhost", node->port, ROUND_URL),
+                       ARGS("--cacert", gv_cert("ca.pem"), "--http1.1", "-H", "Connection: close"));
+        }
+        bool renews = renewal % 2 == 0;
         CU_ASSERT(gv_cert_replace(renews ? "renewed.pem" : "server.pem", cert));
-        gv_process_signal(&node->process,
-                          SIGHUP); /* certificate without its key: must change nothing */
+        gv_process_signal(&node->process, SIGHUP); /* without its key, it must change nothing */
         CU_ASSERT(gv_cert_replace(renews ? "renewed.key" : "server.key", key));
         gv_process_signal(&node->process, SIGHUP);
-    }
-    for (int i = 0; i < 2; i++) {
-        CU_ASSERT_EQUAL(gv_process_wait(&clients[i]), 0);
-        (void)gv_test_read(clients[i].log, said, sizeof said);
-        size_t good = 0;
-        for (const char *at = said; (at = strstr(at, " status=200")) != NULL; at++) {
-            good += 1;
+        for (int i = 0; i < 2; i++) {
+            CU_ASSERT_EQUAL(gv_process_wait(&clients[i]), 0);
+            (void)gv_test_read(clients[i].log, said, sizeof said);
+            CU_ASSERT_EQUAL(gv_test_count(said, " status=200"), strtol(REQUESTS, NULL, 10));
         }
-        CU_ASSERT_EQUAL(good, strtoul(REQUESTS, NULL, 10));
     }
     CU_ASSERT(gv_cert_replace("renewed.pem", cert) && gv_cert_replace("renewed.key", key));
     /* The change of the files is noticed without a signal. Then invalid files change nothing and
      * raise an alarm. */
-    char words[160];
     GV_AWAIT(gv_world_has_metric(node, "gv_tls_files_bad{of=\"clients\"} 0\n"));
-    (void)snprintf(words, sizeof words, "subject: CN=renewed");
-    bool renewed = false;
-    uint64_t until_ms = gv_test_now_ms() + GV_PROCESS_DEADLINE_MS;
-    while (!renewed && gv_test_now_ms() < until_ms) {
-        CU_ASSERT_EQUAL(curl(url_of("localhost", node->port, "/health"),
-                             ARGS("--cacert", gv_cert("ca.pem"), "-v")),
-                        200);
-        renewed = strstr(said, words) != NULL;
-        gv_test_pause();
-    }
-    CU_ASSERT_TRUE(renewed);
+    GV_AWAIT(presents_renewed_certificate(node->port));
     CU_ASSERT(gv_cert_replace("garbage.pem", cert));
     gv_process_signal(&node->process, SIGHUP);
     GV_AWAIT(gv_world_has_metric(node, "gv_tls_files_bad{of=\"clients\"} 1\n"));
-    CU_ASSERT_TRUE(gv_process_has_said(&node->process, "tls.files_bad"));
+    CU_ASSERT_TRUE(gv_process_await(&node->process, "tls.files_bad", NULL, 0));
     CU_ASSERT_EQUAL(ask(node->port, "/health"), 200);
     gv_world_end(&world);
 }
@@ -429,7 +421,7 @@ static void a_failed_handshake_is_retried_like_a_refused_connection(void)
         gv_talk_ask(node->port, "POST", CHAT, "Content-Type: application/json\r\n", BODY);
     GV_ASSERT_REPLY(reply, 502, "upstream_connect_failed");
     CU_ASSERT_TRUE(gv_process_await(&node->process, "cause=tls", NULL, 0));
-    CU_ASSERT_TRUE(gv_process_has_said(&node->process, "certificate has expired"));
+    CU_ASSERT_TRUE(gv_process_await(&node->process, "certificate has expired", NULL, 0));
     gv_world_end(&world);
     end_engine(&engine);
 }

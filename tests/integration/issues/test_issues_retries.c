@@ -32,7 +32,8 @@ static void an_engine_that_hangs_gives_504_and_is_avoided(void)
     gv_world_end(&world);
 }
 
-/* With another engine available, the request is retried there. */
+/* With another engine available, the request is retried there. On a busy machine that one can miss
+ * the timeout too, so the first hangs for every attempt. */
 static void a_request_to_a_hanging_engine_is_retried_on_another(void)
 {
     static const char *const flags[] = {"--first-byte-timeout-secs", "0.5", NULL};
@@ -40,21 +41,21 @@ static void a_request_to_a_hanging_engine_is_retried_on_another(void)
     char home[GV_WORLD_URL_BYTES];
     char worker[GV_WORLD_URL_BYTES];
     CU_ASSERT_EQUAL(chat(node, 1, home), 200);
-    gv_world_fault(gv_world_worker_at(&world, home), "{\"kind\":\"hang_before_head\"}");
+    gv_world_fault(gv_world_worker_at(&world, home), "{\"kind\":\"hang_before_head\",\"count\":0}");
     CU_ASSERT_EQUAL(chat(node, 1, worker), 200);
     CU_ASSERT_STRING_NOT_EQUAL(worker, home);
     gv_world_end(&world);
 }
 
 /* vllm-project/production-stack#382: users want few retries, at once and on another worker, because
- * a backoff exceeds a time to first token of 2 s. The first backoff is set to a minute, so any
- * backoff would be noticed. */
+ * a backoff exceeds a time to first token of 2 s. The first backoff is set to ten minutes, which
+ * is longer than the test's client waits for a response. */
 static void a_failed_attempt_is_retried_at_once_on_another_worker(void)
 {
     static const char *const flags[] = {"--retry-initial-backoff-ms",
-                                        "60000",
+                                        "600000",
                                         "--retry-max-backoff-ms",
-                                        "60000",
+                                        "600000",
                                         "--disable-circuit-breaker",
                                         "--retry-budget-ratio",
                                         "10",
@@ -68,7 +69,6 @@ static void a_failed_attempt_is_retried_at_once_on_another_worker(void)
         "{\"kind\":\"error\",\"status\":503,\"count\":0}",
     };
     struct gv_world_node *node = gv_world_start(&world, 3, flags);
-    uint64_t began_at_ms = gv_test_now_ms();
     for (size_t kind = 0; kind < sizeof faults / sizeof faults[0]; kind++) {
         gv_world_order(&world.workers[0], "reset");
         gv_world_order(&world.workers[1], "reset");
@@ -85,7 +85,6 @@ static void a_failed_attempt_is_retried_at_once_on_another_worker(void)
                            gv_world_stat(&world.workers[1], "requests") >
                        0);
     }
-    CU_ASSERT_TRUE(gv_test_now_ms() - began_at_ms < 40000);
     CU_ASSERT_TRUE(gv_world_await_idle(&world));
     gv_world_end(&world);
 }
@@ -94,8 +93,8 @@ static void a_failed_attempt_is_retried_at_once_on_another_worker(void)
  * replacement was not chosen by the policy. */
 static void a_failing_worker_is_excluded_and_the_policy_still_applies(void)
 {
-    static const char *const flags[] = {"--cb-failure-threshold", "3", NULL};
-    struct gv_world_node *node = gv_world_start(&world, 3, flags);
+    struct gv_world_node *node = gv_world_start(
+        &world, 3, ARGS("--cb-failure-threshold", "3", "--cb-timeout-duration-secs", "3600"));
     struct gv_world_worker *sick = &world.workers[1];
     gv_world_fault(sick, "{\"kind\":\"error\",\"status\":500,\"count\":0}");
     for (int i = 0; i < 90; i++) {
