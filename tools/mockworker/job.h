@@ -30,6 +30,7 @@ struct job {
     bool has_begun;       /* the head of the stream is sent */
     bool is_held;         /* by a pause; it has not started yet */
     bool is_aborted;      /* by an operator; work.request.output_tokens are those made until then */
+    bool has_broken;      /* a break of /_mock/break has taken place */
     bool is_too_long;     /* refused for its prompt */
     uint64_t sent_at_us;  /* when the stream last got bytes */
     char *model_json;     /* owned: the model's name with its quotes */

@@ -22,11 +22,13 @@ enum gv_err ledger_open(struct mock *mock)
 
 static void write_line(const struct job *job, const char *event, uint32_t output_tokens)
 {
+    bool is_broken =
+        job->has_broken || job->is_aborted || (job->conn != NULL && job->conn->stopped);
     json_t *line =
-        json_pack("{s:s,s:I,s:s,s:I,s:I}", "event", event, "job", (json_int_t)job->ledger_number,
-                  "request_id", json_string_value(job->request_id), "prompt_tokens",
-                  (json_int_t)job->work.request.prompt_tokens, "output_tokens",
-                  (json_int_t)output_tokens * job->item_count);
+        json_pack("{s:s,s:I,s:s,s:I,s:I,s:b}", "event", event, "job",
+                  (json_int_t)job->ledger_number, "request_id", json_string_value(job->request_id),
+                  "prompt_tokens", (json_int_t)job->work.request.prompt_tokens, "output_tokens",
+                  (json_int_t)output_tokens * job->item_count, "broken", is_broken);
     char *text = json_dumps(line, JSON_COMPACT);
     GV_ASSERT(text != NULL && dprintf(job->worker->mock->ledger, "%s\n", text) > 0);
     free(text);

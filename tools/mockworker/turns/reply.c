@@ -149,6 +149,7 @@ static void break_off(struct reply *reply)
     reply->break_at_event = UINT32_MAX;
     reply->break_at_byte = SIZE_MAX;
     json_object_set_new(reply->entry, "broken", json_true());
+    reply->job->has_broken = true;
     if (says(reply->order, "how", "abort")) {
         reply->is_shut_down = reply->job->is_aborted = true;
         operator_shut_down(reply->job->worker);
