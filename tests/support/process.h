@@ -2,7 +2,7 @@
  * process.h - starts and stops programs under test, and waits for lines of their output.
  *
  * Standard output and error go to one file, which is read repeatedly until it has the line that a
- * test waits for, or a deadline passes. No test waits for a fixed time. Processes that still run
+ * test waits for, or a deadline passes. Processes that still run
  * when the test program ends are killed.
  */
 #ifndef GV_TESTS_SUPPORT_PROCESS_H
