@@ -8,6 +8,7 @@
 
 #define LINE_BYTES 2048
 
+GV_PRINTF(3, 0)
 static void append_message(struct gv_buf *out, const char *kind, const char *format, va_list args)
 {
     char line[LINE_BYTES];

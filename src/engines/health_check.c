@@ -98,7 +98,7 @@ static bool is_needed(const struct gv_health_check *check,
     case GV_ENGINE_FOR_RUNTIME:
         return info->runtime[0] == '\0';
     }
-    GV_ASSERT(!"a need");
+    GV_ASSERT(false && "a need");
     return true;
 }
 
@@ -454,7 +454,7 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
     struct gv_health_check *check = owner;
     switch (check->step) {
     case GV_HEALTH_CHECK_IDLE:
-        GV_ASSERT(!"an answer without a request");
+        GV_ASSERT(false && "an answer without a request");
         return;
     case GV_HEALTH_CHECK_PROBE:
         on_probe(check, response);

@@ -44,6 +44,7 @@ static void print_styled(const char *line)
     terminal_print_indented(STYLE_PLAIN, line + len);
 }
 
+GV_PRINTF(3, 0)
 static void print(FILE *out, const char *before, const char *format, va_list args)
 {
     va_list again;

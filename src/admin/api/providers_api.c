@@ -17,8 +17,8 @@ static struct state state_of(const struct gv_proxy_shared *shared,
         [GV_PAUSE_NONE] = "",
         [GV_PAUSE_THROTTLED] = "the provider has asked for a pause; raise the rate limit there",
         [GV_PAUSE_NO_CREDIT] = "the account's credit is used up; add more or raise its budget",
-        [GV_PAUSE_REFUSED] = "the provider does not know the key or the model; check "
-                             "--provider-api-key-file and --provider-model"};
+        [GV_PAUSE_REFUSED] = ("the provider does not know the key or the model; check "
+                              "--provider-api-key-file and --provider-model")};
     uint32_t index = model->worker.index;
     if (gv_registry_find_provider_model(view, gv_slice_text(model->name)) == NULL) {
         return (struct state){"shadowed", "an engine lists this name and gets its requests; choose "

@@ -108,7 +108,7 @@ static bool fill_chunk(struct gv_gossip *gossip, struct gv_snapshot_out *out,
             break;
         }
         if (!gv_operation_is_valid(&operation)) {
-            GV_ASSERT(!"the store gave an operation that cannot travel");
+            GV_ASSERT(false && "the store gave an operation that cannot travel");
         }
         if (!add_operation(gossip, &pack, &operation)) {
             return false;

@@ -530,7 +530,7 @@ static void step_leg(struct gv_retry *retry, const struct gv_retry_event *event,
     case GV_RETRY_TICK:
         break;
     }
-    GV_ASSERT(!"an event of a leg");
+    GV_ASSERT(false && "an event of a leg");
 }
 
 void gv_retry_step(struct gv_retry *retry, const struct gv_retry_event *event, uint64_t now_ms,

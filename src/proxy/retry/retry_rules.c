@@ -29,7 +29,7 @@ enum gv_problem gv_retry_problem(const struct gv_retry *retry, uint32_t leg, enu
     case GV_CAUSE_COUNT:
         break;
     }
-    GV_ASSERT(!"a failed leg has a cause");
+    GV_ASSERT(false && "a failed leg has a cause");
     return GV_PROBLEM_INTERNAL;
 }
 

@@ -20,7 +20,7 @@ double gv_tier_cost(enum gv_tier tier, const struct gv_tier_sums *sums, double p
     GV_ASSERT(tier < GV_TIER_COUNT && prefill_bytes_per_ms > 0);
     if (tier == GV_TIER_DEVICE ||
         (double)sums->loaded_bytes < GV_ENOUGH_TOKENS * GV_LOAD_BYTES_PER_TOKEN) {
-        return TIER_COST_USUAL * tier;
+        return TIER_COST_USUAL * (double)tier;
     }
     double compute_us = (double)sums->loaded_bytes * 1000 / prefill_bytes_per_ms;
     return gv_round_to_level(fmin((double)sums->loaded_us / compute_us, 1));

@@ -36,7 +36,8 @@ static int requests_at(struct gv_window *window, uint64_t now_ms)
     gv_window_tick(window, 60000, now_ms);
     json_t *json = gv_window_json(window, now_ms);
     double seen = number(json_object_get(json_object_get(json, "workers"), "w"), "requests");
-    CU_ASSERT_EQUAL(number(json, "window_ms"), now_ms < 60000 ? now_ms : 50000 + now_ms % 10000);
+    CU_ASSERT_EQUAL(number(json, "window_ms"),
+                    (double)(now_ms < 60000 ? now_ms : 50000 + now_ms % 10000));
     json_decref(json);
     return (int)seen;
 }

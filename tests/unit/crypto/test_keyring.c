@@ -332,8 +332,8 @@ static void an_invalid_fingerprint_line_is_an_error(void)
     static const char key[] = "key 9ea90a6f9b50c44e AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8= "
                               "active\n";
     static const char *const wrong[] = {"fingerprint\n", "fingerprint AAEC\n",
-                                        "fingerprint AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8= "
-                                        "more\n"};
+                                        ("fingerprint AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8= "
+                                         "more\n")};
     static const char line[] = "fingerprint AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=\n";
     char text[512];
     for (size_t i = 0; i < 5; i++) {

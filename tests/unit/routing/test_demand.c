@@ -109,7 +109,7 @@ static void the_need_counts_engines_and_ignores_how_many_there_are(void)
                 }
             }
             pass(1000);
-            CU_ASSERT_EQUAL(need_of(GV_POOL_REGULAR, "m").engines, 24 / ranks);
+            CU_ASSERT_EQUAL(need_of(GV_POOL_REGULAR, "m").engines, (uint32_t)(24 / ranks));
             CU_ASSERT_EQUAL(need_of(GV_POOL_REGULAR, "m").ready_engines, engines);
             end();
         }
