@@ -15,6 +15,14 @@ const restart = async (engine, signal, random) => {
   await engine.start();
 };
 
+// A pause or a dropped connection leaves no trace in the engine's ledger, so its time is kept for the check of bills.
+const noteInterruption = (engine) => (engine.interruptions ??= []).push(new Date());
+
+const pause = (engine, random) => {
+  noteInterruption(engine);
+  return engine.run.pause(random.between(200, 3500));
+};
+
 const whileDrained = async (cluster, engine, random, action) => {
   // A node that has just started may not know the worker yet.
   const path = await eventually(async () => {
@@ -40,7 +48,7 @@ export const repeatLostUndrains = async ({ engines, nodes }) => {
 const ofEngine = {
   'engine killed': (engine, random) => restart(engine, 'SIGKILL', random),
   'engine terminated': (engine, random) => restart(engine, 'SIGTERM', random),
-  'engine stopped': (engine, random) => engine.run.pause(random.between(200, 3500)),
+  'engine stopped': pause,
   'engine drained and restarted': (engine, random, cluster) => whileDrained(cluster, engine, random, async () => {
     await sleep(random.between(0, 1500));
     await restart(engine, 'SIGTERM', random);
@@ -70,10 +78,12 @@ const ofProvider = {
   'provider throttles': ({ provider }, random) => inMode(provider, 'throttles', random.between(500, 1500)),
   async 'provider hangs'({ provider }, random) {
     await inMode(provider, 'hangs', random.between(500, 3500));
+    noteInterruption(provider.engine);
     provider.dropConnections();
   },
-  'provider stalls in its answers': ({ provider }, random) => provider.engine.run.pause(random.between(200, 3500)),
+  'provider stalls in its answers': ({ provider }, random) => pause(provider.engine, random),
   async 'provider dies'({ provider }, random) {
+    noteInterruption(provider.engine);
     await provider.stop();
     await sleep(random.between(0, 1500));
     await provider.start();

@@ -13,19 +13,14 @@ export const modelsOf = (random) => {
     large: { kind: 'vllm', engines: [regular(), regular(), regular()] },
     small: { kind: 'sglang', engines: [small, small] },
     native: { kind: 'sglang', engines: [regular(), regular()] },
-    paired: {
-      kind: pairKind,
-      engines: ['prefill', 'prefill', 'decode', 'decode'].map(inPair),
-      // A pair continues a chat by its text, and SGLang then drops the empty reasoning that these newlines make.
-      ...(pairKind === 'sglang' && { hasNewlines: false }),
-    },
+    paired: { kind: pairKind, engines: ['prefill', 'prefill', 'decode', 'decode'].map(inPair) },
   };
 };
 
 // What a model says in each turn of a conversation. No two turns or models say the same, so a mix-up shows.
 export const TURN_COUNT = 8;
-export const scriptOf = (random, hasNewlines = random.chance(0.5)) => ({
-  newlines: hasNewlines,
+export const scriptOf = (random) => ({
+  newlines: random.chance(0.5),
   turns: Array.from({ length: TURN_COUNT }, (_, number) => {
     const call = () => ({ name: 'f', arguments: { note: `${wordsOf(random, random.between(1, 8))} "é"` } });
     const calls = Array.from({ length: number % 3 }, call);
@@ -105,6 +100,8 @@ export const optionsOf = (models, clientCount) => ({
   health_check_interval_secs: 1,
   cb_timeout_duration_secs: 1,
   client_idle_timeout_secs: 3600, // a client that sends just as its idle connection is closed would get a reset
+  client_head_timeout_secs: 3600, // a starved machine must reach neither of these two, since no fault does
+  connect_timeout_secs: 3600,
   pool_idle_timeout_secs: 1,
   drain_timeout_secs: 1,
   drain_settle_secs: 0.2,

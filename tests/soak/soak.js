@@ -17,6 +17,10 @@ import { eventually, killAll } from './programs.js';
 import { randomOf } from './random.js';
 import { APIS, requestOf } from './requests.js';
 
+// A slow machine takes longer over a round instead of testing less. Coverage and the first reading of memory rely on it.
+const ROUND_REQUESTS_MIN = 1000;
+// All clients open a round with one of these at once. Their usual pace reaches the limits only on a fast machine.
+const BURSTS = [{ caller: 'thrifty' }, { caller: 'beta', api: 'chat', name: 'small' }];
 const EXTRA_ROUNDS_MAX = 10; // for features that have not shown in the planned ones
 
 export class Soak {
@@ -59,18 +63,20 @@ export class Soak {
     const exchange = { request, node: node.name, run: node.run, sentAt: new Date(), lines: [], jobs: [], atProvider: [] };
     this.exchanges.set(request.id, exchange);
     exchange.result = await send(this.connections, node.url, request);
+    exchange.endedAt = new Date();
     exchange.verdict = await this.check('answers', () => judgeAnswer(this, request, exchange.result, exchange.run), exchange);
     this.count('endings', exchange.verdict?.ending ?? 'WRONG');
     return exchange;
   }
 
-  // Clients send until each lane has played all its faults. A lane that is through early begins again.
+  // Clients send until each lane has played all its faults, and the round has its requests. Lanes repeat until then.
   async storm() {
     const lanes = lanesOf(this.cluster);
     const unplayed = new Set(lanes);
+    const goesOn = () => unplayed.size > 0 || this.exchanges.size < ROUND_REQUESTS_MIN;
     const play = async (lane, number) => {
       const random = randomOf(this.seed, 'faults', this.roundCount, number);
-      for (let faults = []; unplayed.size > 0;) {
+      for (let faults = []; goesOn();) {
         if (faults.length === 0) faults = random.shuffled(lane);
         const { name, happen } = faults.pop();
         await sleep(random.between(100, 1500));
@@ -81,7 +87,8 @@ export class Soak {
       }
     };
     const ask = async () => {
-      while (unplayed.size > 0) {
+      await this.exchange(BURSTS[this.roundCount % BURSTS.length]);
+      while (goesOn()) {
         const { verdict } = await this.exchange();
         if (verdict?.ending !== 'exact') await sleep(100);
       }
@@ -113,12 +120,12 @@ export class Soak {
         else if (line.prompt_tokens > 0 || /^s\d+n\d+$/.test(line.request_id)) this.findings.push({ check: 'access', message: `a line has no request: ${JSON.stringify(line)}` });
       }
     }
-    for (const { name: engine, role, newLedgerLines } of [...this.cluster.engines, this.cluster.provider.engine]) {
+    for (const { name: engine, role, interruptions = [], newLedgerLines } of [...this.cluster.engines, this.cluster.provider.engine]) {
       for (const line of newLedgerLines()) {
         // A node adds a dash and the number of its attempt to the id.
         const jobs = this.exchanges.get(line.request_id.split('-')[0])?.jobs;
         const begun = jobs?.findLast((job) => job.engine === engine && job.job === line.job);
-        if (line.event === 'begin') jobs?.push({ ...line, engine, role });
+        if (line.event === 'begin') jobs?.push({ ...line, engine, role, interruptions });
         else if (begun) Object.assign(begun, line);
       }
     }

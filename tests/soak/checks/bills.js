@@ -19,10 +19,17 @@ const limitOf = ({ max_tokens, max_output_tokens, sampling_params }) =>
 
 const isEstimated = (line, part) => [part, 'both'].includes(line.estimated);
 
-const checkWholeAnswer = ({ verdict }, line, usage, computed) => {
+// An engine that breaks off between its last token and its counts leaves a whole answer, which needs no retry. The
+// ledger shows that: the job is marked, or has no end since its engine was killed. Or the soak has interrupted it.
+const isDisturbed = ({ jobs, sentAt, endedAt }, line) => line.retries > 0 || jobs.some((job) => job.role !== 'prefill'
+  && (job.broken || job.event !== 'end' || job.interruptions.some((at) => at >= sentAt && at <= endedAt)));
+
+const checkWholeAnswer = (exchange, line, usage, computed) => {
+  const { verdict } = exchange;
   const billed = { prompt: line.prompt_tokens, output: line.output_tokens };
   assert.ok(computed >= usage.output, `the engines have computed only ${computed} of ${usage.output} tokens`);
   if (verdict.ending === 'exact' && verdict.toldUsage.prompt) assert.deepEqual(billed, verdict.toldUsage);
+  assert.ok(!line.tenant || !line.estimated || isDisturbed(exchange, line), 'a tenant has an estimate for an undisturbed answer');
   if (isEstimated(line, 'output')) {
     // It counts events, and the tags around reasoning and tool calls have none.
     checkCount('output', billed.output, true, verdict.pieceCount, usage.output);
