@@ -14,7 +14,8 @@
  * - SPACE shows which white space the chat template adds after reasoning.
  * - LENGTH and GROWTH measure the prompt without and with the answer, which shows whether the
  *   template keeps the reasoning. A worker of a pair cannot answer these alone. It gets OPENING,
- *   TURN and ANSWER instead, which count the answer with its markers.
+ *   TURN and ANSWER instead, which count the answer with its markers. SGLang also gets REASONING,
+ *   and is then sent the answer in that form.
  * - OPENING and TURN show how the template marks reasoning and tool calls (raw_answer.h).
  * - ANSWER, REASONING and PROMPT get the token ids of these three.
  * - PROOF sends the final request with a limit of one token. The engine must report exactly the

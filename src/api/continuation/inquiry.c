@@ -62,12 +62,20 @@ static bool has_markers(const struct gv_inquiry *inquiry)
     return inquiry->transcript->reasoning.len > 0 && inquiry->continued->format->probing != NULL;
 }
 
-/* May the current step fail? These only make the counts of the text method more exact. */
+/* SGLang drops the reasoning of a continued message, unless it is in the content with its markers.
+ * A pair cannot prove the token method, so there the text method sends that content. */
+static bool wants_raw_text(const struct gv_inquiry *inquiry)
+{
+    return inquiry->abilities.takes_raw_answer && !inquiry->abilities.answers_alone &&
+           has_markers(inquiry) && !inquiry->continued->has_unseen_tokens;
+}
+
+/* May the current step fail? These only make the text method more exact. */
 static bool is_optional(const struct gv_inquiry *inquiry)
 {
     return inquiry->step == STEP_COUNT ||
            (inquiry->plan.method == GV_RESUME_TEXT && inquiry->step >= STEP_OPENING_IDS &&
-            inquiry->step <= STEP_ANSWER);
+            inquiry->step <= STEP_REASONING);
 }
 
 static void begin_method(struct gv_inquiry *inquiry)
@@ -76,6 +84,7 @@ static void begin_method(struct gv_inquiry *inquiry)
     enum gv_resume_method method = gv_resume_methods_best(inquiry->methods, transcript);
     gv_buf_clear(&inquiry->opening);
     gv_buf_clear(&inquiry->raw.text);
+    inquiry->by_message = false;
     inquiry->plan = (struct gv_resume_plan){.method = method, .keeps_id = inquiry->plan.keeps_id};
     inquiry->step = method == GV_RESUME_TEXT     ? STEP_COUNT
                     : method == GV_RESUME_TOKENS ? STEP_OPENING_IDS
@@ -271,8 +280,10 @@ static bool read_text(struct gv_inquiry *inquiry, struct gv_slice answer)
     if (inquiry->step++ == STEP_OPENING_TEXT) {
         return text.len > 0 && gv_buf_append(&inquiry->opening, text) == GV_OK;
     }
-    return gv_raw_answer_build(gv_buf_slice(&inquiry->opening), text, inquiry->transcript,
-                               &inquiry->raw) == GV_OK;
+    bool is_built = gv_raw_answer_build(gv_buf_slice(&inquiry->opening), text, inquiry->transcript,
+                                        &inquiry->raw) == GV_OK;
+    inquiry->by_message = is_built && wants_raw_text(inquiry);
+    return is_built;
 }
 
 /* Tokenize the raw answer or its reasoning, apart from the prompt, as the model generated it.
@@ -294,14 +305,26 @@ static void ask_tokens(struct gv_inquiry *inquiry, struct gv_pieces *pieces)
     gv_pieces_text(pieces, "}");
 }
 
+/* The text method needs only the number of the ids. 0: the question has failed. */
+static void recount_text(struct gv_inquiry *inquiry, uint64_t count)
+{
+    if (count > 0 && inquiry->step == STEP_REASONING) {
+        inquiry->transcript->reasoning_tokens = count;
+    } else if (count > 0) {
+        gv_transcript_recount(inquiry->transcript, count);
+        if (inquiry->by_message) {
+            inquiry->step = STEP_REASONING;
+            return;
+        }
+    }
+    send_text(inquiry);
+}
+
 static bool read_tokens(struct gv_inquiry *inquiry, struct gv_slice answer)
 {
     struct gv_token_ids ids = tokens_in(answer);
-    if (inquiry->plan.method == GV_RESUME_TEXT && ids.count > 0) {
-        gv_transcript_recount(inquiry->transcript, ids.count);
-    }
     if (inquiry->plan.method == GV_RESUME_TEXT) {
-        send_text(inquiry);
+        recount_text(inquiry, ids.count);
         return true;
     }
     bool is_answer = inquiry->step == STEP_ANSWER;
@@ -480,10 +503,10 @@ static void write_request(struct gv_inquiry *inquiry, struct gv_pieces *pieces)
     struct gv_body_changes changes = {.made =
                                           plan->is_over ? GV_BODY_ONE_TOKEN : plan->answer_tokens,
                                       .keeps_limits = plan->method == GV_RESUME_REPLAY};
-    if (plan->method == GV_RESUME_TEXT) {
-        pieces->err = write_text(inquiry, changes, pieces->out);
-    } else if (plan->method == GV_RESUME_TOKENS) {
+    if (plan->method == GV_RESUME_TOKENS || inquiry->by_message) {
         pieces->err = write_tokens(inquiry, &changes, pieces->out);
+    } else if (plan->method == GV_RESUME_TEXT) {
+        pieces->err = write_text(inquiry, changes, pieces->out);
     } else if (plan->keeps_id && transcript->id_bytes == 0) {
         pieces->err = GV_EINVAL;
     } else {
@@ -591,7 +614,8 @@ enum gv_inquiry_result gv_inquiry_next(struct gv_inquiry *inquiry, struct gv_que
         steps[inquiry->step].write(inquiry, &pieces);
         if (pieces.err == GV_OK) {
             question->path = path_of(inquiry);
-            question->is_optional = is_optional(inquiry);
+            /* A passing failure of the worker must not cost the model its reasoning. */
+            question->is_optional = is_optional(inquiry) && !wants_raw_text(inquiry);
             return inquiry->step == STEP_SEND ? GV_INQUIRY_SEND : GV_INQUIRY_ASK;
         }
         gv_cut_reason_note(&inquiry->reason,

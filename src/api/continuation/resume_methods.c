@@ -42,7 +42,8 @@ static unsigned find_appending_methods(const struct gv_continued_body *continued
     bool takes_text = gv_transcript_is_reasoning(transcript) ? abilities->continues_reasoning
                                                              : abilities->continues_chat;
     bool has_text = takes_text && format->extend != NULL && !has_calls;
-    bool takes_raw = abilities->takes_raw_answer && format->extend != NULL;
+    bool takes_raw =
+        abilities->takes_raw_answer && abilities->answers_alone && format->extend != NULL;
     bool has_tokens = (abilities->takes_prompt_ids || takes_raw) && !continued->has_unseen_tokens;
     return (has_text ? GV_RESUME_BIT(GV_RESUME_TEXT) : 0) |
            (has_tokens ? GV_RESUME_BIT(GV_RESUME_TOKENS) : 0);

@@ -54,7 +54,7 @@ struct gv_abilities gv_engine_abilities(const struct gv_engine *engine, bool is_
         .continues_chat = engine->continues_chat,
         .continues_reasoning = engine->continues_reasoning,
         .takes_prompt_ids = is_alone && engine->takes_prompt_ids,
-        .takes_raw_answer = is_alone && engine->takes_raw_answer,
+        .takes_raw_answer = engine->takes_raw_answer,
         .stores_nothing = engine->stores_nothing,
         .reveals_store = engine->reveals_store,
     };

@@ -16,7 +16,7 @@ from harness import client, streams
 from harness.apis import Body
 from harness.case import FailedError, expect
 from harness.engines import Engine
-from harness.fleet import Fleet, mesh
+from harness.fleet import Fleet, as_sglang_pairs, mesh
 from harness.relay import Plan, Relay
 from harness.streams import Said
 from launcher.cluster import Node
@@ -35,11 +35,15 @@ def documented_reasons() -> set[str]:
 
 @contextlib.contextmanager
 def own_router(fleet: Fleet, urls: list[str], *options: str) -> Iterator[Node]:
+    """If the fleet has engines for prefill, `urls` are their decode workers."""
+    prefills = [engine for engine in fleet.engines if engine.bootstrap_port]
+    pool = [*as_sglang_pairs(prefills), "--decode"] if prefills else ["--worker-urls"]
+
     def healthy() -> int:
         return sum(worker["is_healthy"] for worker in client.ask(router.port, "/workers").json()["workers"])
 
-    with mesh(fleet.setup, ["--drain-settle-secs", "0", *options, "--worker-urls", *urls], wait=False) as (router,):
-        router.program.wait_until(lambda: healthy() == len(urls), 60)
+    with mesh(fleet.setup, ["--drain-settle-secs", "0", *options, *pool, *urls], wait=False) as (router,):
+        router.program.wait_until(lambda: healthy() == len(prefills) + len(urls), 60)
         yield router
 
 

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from harness import apis, client, streams
 from harness.breaking import Tally, breaking, own_router
 from harness.case import Case, Group, at_once, expect
-from harness.engines import Engine, Setup, llama_reciter, sglang_reciter, vllm_reciter, vllm_seeing
+from harness.engines import Engine, Setup, llama_reciter, sglang_reciter, sglang_reciter_pair, vllm_reciter, vllm_seeing
 from harness.fleet import Fleet
 
 STARTERS: dict[str, Callable[..., Engine]] = {"vllm": vllm_reciter, "sglang": sglang_reciter, "llama": llama_reciter}
@@ -43,6 +43,10 @@ def seeing(setup: Setup) -> Fleet:
     return Fleet(setup, "vllm-seeing", [vllm_seeing(setup, "vllm-seeing")], nodes=0)
 
 
+def pair(setup: Setup) -> Fleet:
+    return Fleet(setup, "sglang-reciter-pair", sglang_reciter_pair(setup), nodes=0)
+
+
 def goes_on(api: str, names: tuple[str, ...], fleet: Fleet, temperature: float = 0, again: int = 0) -> str:
     """Above temperature 0 the model says the same, but the router cannot know that and must not replay."""
     # A busy SGLang loses text that reaches its parser in one piece with a call. vLLM's parser for XML sends the line
@@ -54,6 +58,19 @@ def goes_on(api: str, names: tuple[str, ...], fleet: Fleet, temperature: float =
             breaker.after_each_event(tally, f"{api}_{name}", apis.PATHS[api], body, again)
     is_unread = fleet.engines[0].kind == "llama" and api != "chat"  # the router does not know its order of events
     return tally.verdict(GOAL if temperature == 0 and not is_unread else 0)
+
+
+def pair_keeps_its_reasoning(fleet: Fleet) -> str:
+    """A pair cannot resume inside reasoning. Behind it, the model is lost unless its prompt has that reasoning."""
+    path, body, tally = apis.PATHS["chat"], apis.questions("chat")["text"] | {"temperature": 1}, Tally()
+    with breaking(fleet, (1, 1)) as breaker:
+        own = breaker.ask("pair", path, body, []).stream
+        trials = [breaker.ask("pair", path, body, [count]) for count in range(1, own.count(b"\n\n"))]
+        breaker.read_log(trials)
+    for trial in trials:
+        tally.add(trial, streams.read(path, own, "sglang"))
+    expect(tally.ways["text"] > 0 and set(tally.cuts) <= {"reasoning"}, tally.verdict())
+    return tally.verdict()
 
 
 def stored_responses_are_whole(fleet: Fleet) -> str:
@@ -139,6 +156,7 @@ def groups(kind: str) -> list[Group]:
 GROUPS = [
     *groups("vllm"),
     *groups("sglang"),
+    Group([Case("sglang_agents_pair_keeps_its_reasoning", pair_keeps_its_reasoning)], pair),
     Group(at_both_temperatures("vllm", "image", ("image",)), seeing),
     Group(at_both_temperatures("llama", "answers", ("text", "calls", "odd")), reciters("llama", "reciter")),
 ]

@@ -235,6 +235,13 @@ def sglang_decode(setup: Setup, name: str, *options: str, model: Path | None = N
     return sglang(setup, name, "--disaggregation-mode", "decode", *options, model=model)
 
 
+def sglang_reciter_pair(setup: Setup) -> list[Engine]:
+    """An engine for prefill and one for decode, with the model that reasons."""
+    own, model = reciter_options(setup, "plain", "qwen"), setup.models / "reciter"
+    starters = {"prefill": sglang_prefill, "decode": sglang_decode}
+    return [start(setup, f"sglang-reciter-{role}", *own, model=model) for role, start in starters.items()]
+
+
 def sglang_ranks(setup: Setup, name: str, *options: str) -> Engine:
     """Two data-parallel ranks. SGLang wants a core named for each."""
     return sglang(setup, name, "--dp-size", "2", *options, environment={"SGLANG_CPU_OMP_THREADS_BIND": "0|1"})

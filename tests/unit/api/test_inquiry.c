@@ -35,7 +35,7 @@ static const struct gv_abilities vllm = {.tokenize_member = "prompt",
                                          .takes_prompt_ids = true,
                                          .reveals_store = true};
 static const struct gv_abilities sglang = {
-    .continues_chat = true, .takes_raw_answer = true, .reveals_store = true};
+    .answers_alone = true, .continues_chat = true, .takes_raw_answer = true, .reveals_store = true};
 static const struct gv_abilities unknown = {.continues_chat = false};
 
 struct talk {
@@ -373,6 +373,18 @@ static void pair_counts_the_markers_of_reasoning_if_it_can(void)
     }
 }
 
+static void sglang_pair_gets_the_reasoning_with_its_markers_if_they_are_known(void)
+{
+    const struct gv_abilities pair = {
+        .tokenize_member = "prompt", .continues_chat = true, .takes_raw_answer = true};
+    METHOD(TEXT, GV_API_CHAT, CHAT(""), &pair, .reasoning = "\\n\\n", .text = "\\n\\nyes",
+           .answers = {"{'tokens':[1]}", TEMPLATE, "{'tokens':[1,2,3,4,5]}", "{'tokens':[1,2,3]}"});
+    CU_ASSERT(inquiry.plan.answer_tokens == 5 && inquiry.plan.reasoning_tokens == 3);
+    HAS(last, "'content':'<t>\\n\\n</t>\\n\\nyes'}");
+    METHOD(TEXT, GV_API_CHAT, CHAT(""), &pair, .text = "yes", .answers = {"{'tokens':[1]}", "404"});
+    HAS(last, "'content':'yes','reasoning_content':'hm'");
+}
+
 static void plain_text_of_a_chat_needs_only_its_count(void)
 {
     METHOD(TEXT, GV_API_CHAT, CHAT("'max_tokens':9,"), .reasoning = "", .text = "yes",
@@ -398,4 +410,5 @@ GV_SUITE("api/inquiry", GV_CASE(chat_goes_on_by_ids_after_a_proof_with_one_token
          GV_CASE(text_with_reasoning_is_measured_and_gets_no_white_space_twice),
          GV_CASE(template_that_drops_the_reasoning_of_a_message_makes_a_replay_better),
          GV_CASE(pair_counts_the_markers_of_reasoning_if_it_can),
+         GV_CASE(sglang_pair_gets_the_reasoning_with_its_markers_if_they_are_known),
          GV_CASE(plain_text_of_a_chat_needs_only_its_count))
