@@ -22,6 +22,7 @@ struct scenario {
     size_t len; /* of log */
 };
 
+GV_PRINTF(2, 3)
 static inline void append(struct scenario *scenario, const char *format, ...)
 {
     va_list args;

@@ -101,8 +101,8 @@ static void a_failed_decode_worker_is_replaced_for_the_same_request(void)
 static void bootstrap_fields_of_a_client_never_reach_an_engine(void)
 {
     static const char *const forged[] = {
-        "\"bootstrap_host\":\"evil.example\",\"bootstrap_port\":7000000077,\"bootstrap_room\":"
-        "7000000077,",
+        ("\"bootstrap_host\":\"evil.example\",\"bootstrap_port\":7000000077,\"bootstrap_room\":"
+         "7000000077,"),
         "\"bootstrap_room\":7000000077,\"bootstrap_room\":70000000771,",
         "\"bootstrap\\u005froom\":7000000077,\"\\u0062ootstrap_host\":\"evil.example\",",
         "\"bootstrap_room\":[7000000077],\"bootstrap_host\":[\"evil.example\"],",
