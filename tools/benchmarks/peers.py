@@ -44,15 +44,17 @@ class Contender:
         """Those that have a mesh are joined by it."""
         if count == 1 or self.name not in ("grapevine", "smg"):
             return [self.start(setup) for _ in range(count)]
-        if self.name == "grapevine":
-            return setup.cluster(count)
+        nodes = setup.cluster(count) if self.name == "grapevine" else self.start_smg_mesh(setup, count)
+        time.sleep(JOIN_S)
+        return nodes
+
+    def start_smg_mesh(self, setup: Setup, count: int) -> list[Proxy]:
         ports = [free_port() for _ in range(count)]
         nodes = []
         for port in ports:
             mesh = f"--enable-mesh --mesh-server-name n{port} --mesh-host 127.0.0.1 --mesh-port {port}"
             seed = [] if port == ports[0] else ["--mesh-peer-urls", f"127.0.0.1:{ports[0]}"]
             nodes.append(self.start(setup, *mesh.split(), *seed))
-        time.sleep(JOIN_S)
         return nodes
 
 

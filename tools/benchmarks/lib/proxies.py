@@ -96,10 +96,10 @@ class Setup:
         return Proxy(node.program, node.port)
 
     def cluster(self, count: int, *flags: object) -> list[Proxy]:
-        """Nodes in one mesh, which know each other and all engines."""
+        """Ready nodes in one mesh."""
         nodes = start_cluster(self.group, count, *flags, *worker_flags(self.engines), cores=self.cores)
         for node in nodes:
-            node.wait_until_knows(count, len(self.engines))
+            node.wait_until_ready()
         return [Proxy(node.program, node.port) for node in nodes]
 
     def haproxy(self, is_bare: bool = False) -> Proxy:
