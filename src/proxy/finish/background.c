@@ -104,6 +104,10 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
 {
     struct background *background = owner;
     struct gv_usage usage = {.piece_count = 0};
+    /* A tick polls only the first few that are due. They take turns, since those at the end of a
+     * long list would otherwise be given up as silent without having been asked. */
+    gv_list_remove(&background->link);
+    gv_list_add(&background->proxy->backgrounds, &background->link);
     if (response->status != 200 && response->status != 404) {
         return; /* it is asked again */
     }
