@@ -2,29 +2,28 @@
 // those for arm64; see `run`.
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
-import { copyFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { test } from 'node:test';
-import { setTimeout } from 'node:timers/promises';
+import { copyFileSync, readFileSync } from 'node:fs';
+import { after, test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
-import { addWorker, awaitWorkers, send } from '../e2e/nodes.js';
-import { startEngine, startRouterOf, stop, until } from '../e2e/programs.js';
-import { run } from '../e2e/releases.js';
+import { BIN, inMesh, startEngine, startNode } from '../e2e/cluster.js';
+import { makeFolder } from '../e2e/files.js';
+import { run, stop } from '../e2e/programs.js';
+import { addWorker, send } from '../e2e/requests.js';
+import { readUntil } from '../e2e/until.js';
+import { awaitWorkers } from '../e2e/views.js';
 
-const PROGRAMS = { x86: process.env.GV_BIN, arm: process.env.GV_ARM64_BIN };
-const home = mkdtempSync(`${tmpdir()}/grapevine-mixed-`);
-process.on('exit', () => rmSync(home, { recursive: true }));
+const PROGRAMS = { x86: BIN, arm: process.env.GV_ARM64_BIN };
+const home = makeFolder();
 
 const vinectl = async (arch, ...words) => {
-  const { code, stdout } = await run(`${PROGRAMS[arch]}/vinectl`, ['--timeout', '120', ...words]);
-  assert.equal(code, 0, `${words.join(' ')}\n${stdout}`);
+  const { code, out } = await run(`${PROGRAMS[arch]}/vinectl`, ['--timeout', '120', ...words]);
+  assert.equal(code, 0, `${words.join(' ')}\n${out}`);
 };
 
-const startNode = (arch, name, ...flags) => {
+const startOn = (t, arch, name, ...flags) => {
   copyFileSync(`${home}/keys`, `${home}/${name}.keys`);
-  return startRouterOf(PROGRAMS[arch], '--node-name', name, '--enable-mesh', '--mesh-host', '127.0.0.1',
-    '--mesh-port', '0', '--mesh-keyring', `${home}/${name}.keys`, '--state-dir', `${home}/${name}`,
-    '--decision-headers', '--drain-settle-secs', '0', ...flags);
+  return startNode(t, { programs: PROGRAMS[arch] }, ...inMesh(name), '--mesh-keyring', `${home}/${name}.keys`, '--state-dir', `${home}/${name}`,
+    '--decision-headers', ...flags);
 };
 
 const admin = async (node, path, body) => {
@@ -35,12 +34,8 @@ const admin = async (node, path, body) => {
 
 // What all nodes say, once gossip has reached them.
 const agreed = async (nodes, ask) => {
-  let answers;
-  await until('the nodes agree', async () => {
-    answers = await Promise.all(nodes.map(ask));
-    return answers.every((answer) => isDeepStrictEqual(answer, answers[0])) || setTimeout(100, false);
-  }).catch((error) => assert.fail(`${error.message}: ${JSON.stringify(answers)}`));
-  return answers[0];
+  const areEqual = (answers) => answers.every((answer) => isDeepStrictEqual(answer, answers[0]));
+  return (await readUntil(() => Promise.all(nodes.map(ask)), areEqual))[0];
 };
 
 const agreedDecision = (nodes, path, body) => agreed(nodes, async (node) => {
@@ -67,16 +62,15 @@ const BODIES = {
 };
 
 await vinectl('arm', 'keys', 'generate', `${home}/keys`);
-const engines = await Promise.all(['old', 'new'].map((model) => startEngine('--count', '3', '--speed', '0', '--model', model)));
+const engines = await Promise.all(['old', 'new'].map((model) => startEngine({ after }, '--count', '3', '--speed', '0', '--model', model)));
 const urls = engines.flatMap((engine) => engine.urls);
 
 for (const [first, second] of [['x86', 'arm'], ['arm', 'x86']]) {
   test(`a cluster that ${first} founds and ${second} joins`, async (t) => {
-    const founder = await startNode(first, `${first}-1`);
-    const nodes = [founder, await startNode(second, `${first}-2`, '--seeds', founder.mesh)];
+    const founder = await startOn(t, first, `${first}-1`);
+    const nodes = [founder, await startOn(t, second, `${first}-2`, '--seeds', founder.mesh)];
     const requests = Object.keys(BODIES).flatMap((path) => [600, 20000, 400000].map((bytes) =>
       [path, { model: 'coder', ...BODIES[path](text(`${first} ${path} ${bytes}`, bytes)) }]));
-    t.after(() => nodes.forEach(({ child }) => child.kill('SIGKILL')));
 
     await t.test('shares workers and rules', async () => {
       await vinectl(second, '--endpoint', founder.url, 'wait', '--for', 'converged', '--nodes', '2');
@@ -100,7 +94,7 @@ for (const [first, second] of [['x86', 'arm'], ['arm', 'x86']]) {
 
     await t.test(`gives its tries to a new ${second} node`, async () => {
       await stop(nodes.pop());
-      nodes.push(await startNode(second, `${first}-3`, '--seeds', founder.mesh));
+      nodes.push(await startOn(t, second, `${first}-3`, '--seeds', founder.mesh));
       await awaitWorkers(nodes[1], urls.length);
       await agreedState(nodes);
       for (const [path, body] of requests) {
@@ -118,7 +112,7 @@ for (const [first, second] of [['x86', 'arm'], ['arm', 'x86']]) {
       const before = await stored(founder);
       assert.equal(before.rules.length, 1);
       while (nodes.length > 0) assert.equal(await stop(nodes.pop()), 0);
-      nodes.push(await startNode(second, `${first}-1`));
+      nodes.push(await startOn(t, second, `${first}-1`));
       await awaitWorkers(nodes[0], urls.length);
       assert.deepEqual(await stored(nodes[0]), before);
       assert.equal((await send(nodes[0], ...requests[0])).status, 200);

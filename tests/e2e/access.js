@@ -1,9 +1,9 @@
 // Engines and providers that record what reaches them, and nodes whose options a test changes by reloads.
 import assert from 'node:assert/strict';
-import { bearer } from './cluster.js';
-import { folder, replaceFile } from './discovery.js';
-import { OPERATOR_KEY, sendJson, startNodeFor } from './nodes.js';
-import { listen } from './servers.js';
+import { startNodeFor } from './cluster.js';
+import { folder, replaceFile } from './files.js';
+import { listen, sendJson } from './servers.js';
+import { OPERATOR_KEY, bearer } from './views.js';
 
 const MARK = 'marked'; // in the id of each request of a test, which tells it from a node's own
 let count = 0;

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import Anthropic from '@anthropic-ai/sdk';
+import { until } from './until.js';
 
 const routers = process.env.ROUTERS.split(' ');
 const workers = process.env.WORKERS.split(' ');
@@ -54,8 +55,7 @@ test('an aborted stream reaches the engine', async () => {
   await new Promise((resolve) => stream.once('text', resolve));
   stream.abort();
   await assert.rejects(stream.finalMessage(), Anthropic.APIUserAbortError);
-  const deadline = Date.now() + 30000;
-  while (await count('aborted') === before) assert.ok(Date.now() < deadline, 'no engine counts the abort');
+  await until('an engine counts the abort', async () => await count('aborted') > before);
 });
 
 test('tokens are counted, and models are listed', async () => {
@@ -68,8 +68,9 @@ test('tokens are counted, and models are listed', async () => {
 
 test('an engine that fails once is covered by the other', async () => {
   await fetch(`${workers[1]}/_mock/fault`, { method: 'POST', body: '{"kind":"error","status":500,"count":1}' });
-  for (let i = 0; i < 8; i++) {
-    const content = `attempt ${i} ${Date.now()} `.repeat(50);
+  for (let i = 0; i < 8 || await count('faults') === 0; i++) {
+    assert.ok(i < 200, 'no request has met the fault');
+    const content = `attempt ${i} `.repeat(50);
     const answer = await client(i % 3).messages.create({ model, max_tokens: 1, messages: [{ role: 'user', content }] });
     assert.equal(answer.type, 'message');
   }

@@ -1,13 +1,17 @@
 // All that an engine computes for a tenant is billed: on every path, for every shape of request, however it ends.
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
-import { startEngine, stop, until } from './programs.js';
+import { after, test } from 'node:test';
+import { answerTo } from './answers.js';
+import { startEngine } from './cluster.js';
+import { stop } from './programs.js';
 import { events, json, lines, plain, startStandIn } from './stand_in.js';
-import { fast, model, routes, startNode, textOf } from './tenancy.js';
+import { fast, model, routes, startTenantNode, textOf } from './tenancy.js';
 import { APIS, PATHS, control, logOf, question } from './turns.js';
+import { until } from './until.js';
+import { bearer, metricsOf } from './views.js';
 
-const standIn = await startStandIn();
-const node = await startNode(null, '--worker-urls', standIn.url, '--tenant-token-limit', '*=2000');
+const standIn = await startStandIn({ after });
+const node = await startTenantNode({ after }, '--worker-urls', standIn.url, '--tenant-token-limit', '*=2000');
 const text = textOf(1500);
 const messages = [{ role: 'user', content: text }];
 const isNear = (value, wanted) => Math.abs(value - wanted) <= wanted / 4;
@@ -109,9 +113,9 @@ const leaveAfter = async (response, isEnough) => {
   }
 };
 
-test('a client that leaves a batch pays for all its prompts', async () => {
-  const engine = await startEngine(...fast);
-  const own = await startNode(null, '--worker-urls', engine.url);
+test('a client that leaves a batch pays for all its prompts', async (t) => {
+  const engine = await startEngine(t, ...fast, '--decode-ms', '50'); // The batch would take minutes.
+  const own = await startTenantNode(t, '--worker-urls', engine.url);
   const batch = Array(20).fill(textOf(100));
   for (const [path, body] of [['/v1/completions', { prompt: batch, max_tokens: 4000 }],
     ['/generate', { text: batch, sampling_params: { max_new_tokens: 4000 } }]]) {
@@ -123,11 +127,11 @@ test('a client that leaves a batch pays for all its prompts', async () => {
 });
 
 for (const api of APIS) {
-  test(`a client that leaves while a tool call is held pays for it, in ${api}`, async () => {
-    const engine = await startEngine('--kind', 'vllm', ...fast);
+  test(`a client that leaves while a tool call is held pays for it, in ${api}`, async (t) => {
+    const engine = await startEngine(t, '--kind', 'vllm', ...fast);
     await control(engine, 'turns', { turns: [{ text: 'Now.', calls: [{ name: 'f', arguments: { a: 'the vine '.repeat(200) } }] }] });
     await control(engine, 'break', { at: 'event', events: 200, how: 'hang' });
-    const own = await startNode(null, '--worker-urls', engine.url);
+    const own = await startTenantNode(t, '--worker-urls', engine.url);
     const leaving = new AbortController();
     const response = await own.send('a', PATHS[api], question(api, { max_tokens: 4000 }), { signal: leaving.signal });
     await until('the engine hangs', async () => (await logOf(engine)).broken > 0);
@@ -138,12 +142,12 @@ for (const api of APIS) {
   });
 }
 
-test('a pair that continues behind the reasoning bills the prompt as its prefill has counted it', async () => {
+test('a pair that continues behind the reasoning bills the prompt as its prefill has counted it', async (t) => {
   const own = ['--kind', 'sglang', '--pd-protocol', 'sglang', '--bootstrap-port', '0', ...fast];
-  const [prefill, decode] = [await startEngine(...own, '--role', 'prefill'), await startEngine(...own, '--role', 'decode', '--count', '2')];
+  const [prefill, decode] = [await startEngine(t, ...own, '--role', 'prefill'), await startEngine(t, ...own, '--role', 'decode', '--count', '2')];
   const turns = [{ reasoning: 'the vine '.repeat(20), text: 'it grows '.repeat(20) }];
   for (const engine of [prefill, decode]) await control(engine, 'turns', { turns });
-  const pair = await startNode(null, '--pd-disaggregation', '--prefill', prefill.url, ...decode.urls.flatMap((url) => ['--decode', url]));
+  const pair = await startTenantNode(t, '--pd-disaggregation', '--prefill', prefill.url, ...decode.urls.flatMap((url) => ['--decode', url]));
   const [prompt, output] = await pair.bill('a', PATHS.chat, question('chat'));
   await control(decode, 'break', { at: 'text' });
   const broken = await pair.bill('a', PATHS.chat, question('chat'));
@@ -151,9 +155,9 @@ test('a pair that continues behind the reasoning bills the prompt as its prefill
   assert.ok(Math.abs(broken[1] - output) <= 2, `${broken[1]} of ${output}`);
 });
 
-test('a response in the background is billed once when it ends, whether it is fetched or not', async () => {
-  const engine = await startEngine('--kind', 'vllm', '--store', ...fast);
-  const own = await startNode(null, '--worker-urls', engine.url, '--tenant-token-limit', 'a=1000');
+test('a response in the background is billed once when it ends, whether it is fetched or not', async (t) => {
+  const engine = await startEngine(t, '--kind', 'vllm', '--store', ...fast);
+  const own = await startTenantNode(t, '--worker-urls', engine.url, '--tenant-token-limit', 'a=1000');
   const response = await own.send('a', '/v1/responses', { input: text, background: true, max_output_tokens: 40 });
   const { id } = await response.json();
   assert.deepEqual(await own.billOf(response), [0, 0, '']);
@@ -163,12 +167,12 @@ test('a response in the background is billed once when it ends, whether it is fe
   assert.deepEqual(bill, [counts.input_tokens, 40, '']);
   assert.deepEqual(await own.billOf(fetched), [0, 0, '']);
   assert.equal((await own.send('a', '/v1/responses', { input: 'a' })).status, 429);
-  assert.match(await (await fetch(`${own.metrics}/metrics`)).text(), /gv_tenant_tokens_total\{[^}]*output[^}]*\} 40\n/);
+  assert.match(await metricsOf(own), /gv_tenant_tokens_total\{[^}]*output[^}]*\} 40\n/);
 });
 
-test('a response in the background that is cancelled, or outlives the node, is billed as an estimate', async () => {
-  const engine = await startEngine('--kind', 'vllm', '--store', ...fast);
-  const own = await startNode(null, '--worker-urls', engine.url);
+test('a response in the background that is cancelled, or outlives the node, is billed as an estimate', async (t) => {
+  const engine = await startEngine(t, '--kind', 'vllm', '--store', ...fast, '--decode-ms', '100'); // No response ends by itself.
+  const own = await startTenantNode(t, '--worker-urls', engine.url);
   const begin = () => own.send('a', '/v1/responses', { input: text, background: true, max_output_tokens: 100000 });
   const [cancelled, running] = [await begin(), await begin()];
   assert.equal((await own.send('a', `/v1/responses/${(await cancelled.json()).id}/cancel`, {})).status, 200);
@@ -180,17 +184,20 @@ test('a response in the background that is cancelled, or outlives the node, is b
   }
 });
 
-test('beyond 4,096 responses in the background, the next is billed at once', async () => {
+test('beyond 4,096 responses in the background, the next is billed at once', async (t) => {
   let made = 0;
-  standIn.answer = (response) => json({ id: `resp_${++made}`, status: 'queued' })(response);
-  const own = await startNode(null, '--worker-urls', standIn.url);
-  const begin = async () => {
-    const response = await own.send('a', '/v1/responses', { input: 'a', background: true, max_output_tokens: 700 });
-    await response.text();
-    return response;
+  const polled = new Set();
+  standIn.answer = (response, request) => {
+    if (request.method === 'GET') polled.add(request.url);
+    json({ id: `resp_${++made}`, status: 'queued' })(response);
   };
-  for (let round = 0; round < 65; round++) await Promise.all(Array.from({ length: 63 }, begin));
-  assert.equal((await own.billOf(await begin()))[1], 0);
-  assert.equal((await own.billOf(await begin()))[1], 700);
+  const own = await startTenantNode(t, '--worker-urls', standIn.url);
+  const body = { model, input: 'a', background: true, max_output_tokens: 700 };
+  const fill = () => answerTo(own.url, { path: '/v1/responses', headers: bearer('key-a') }, (sent) => sent.end(JSON.stringify(body)));
+  for (let round = 0; round < 65; round++) await Promise.all(Array.from({ length: 63 }, fill));
+  assert.equal((await own.bill('a', '/v1/responses', body))[1], 0);
+  assert.equal((await own.bill('a', '/v1/responses', body))[1], 700);
+  // A response that is not polled for a minute is billed as an estimate, so all must get their turn.
+  await until('the node has polled each response', () => polled.size === 4096);
   await stop(own);
 });

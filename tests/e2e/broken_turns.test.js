@@ -2,17 +2,19 @@
 // The requests have no temperature, so the router must continue the answer, and cannot ask for it again.
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { startEngine, startRouter, until } from './programs.js';
+import { startEngine, startNode } from './cluster.js';
 import { APIS, control, essenceOf, isError, logOf, saidIn, stream } from './turns.js';
+import { until } from './until.js';
+import { workersOf } from './views.js';
 
 const turn = { reasoning: 'Is é so?', text: 'It is.', calls: [{ name: 'f', arguments: { a: 1 } }, { name: 'f' }] };
 
-const start = async (...flags) => {
-  const engine = await startEngine('--speed', '0', '--count', '2', ...flags);
-  const router = await startRouter('--worker-urls', ...engine.urls, '--disable-circuit-breaker',
+const start = async (t, ...flags) => {
+  const engine = await startEngine(t, '--speed', '0', '--count', '2', ...flags);
+  const router = await startNode(t, '--worker-urls', ...engine.urls, '--disable-circuit-breaker',
     '--retry-initial-backoff-ms', '1', '--retry-max-backoff-ms', '1', '--retry-budget-ratio', '1');
   await until('two known engines', async () => {
-    const { workers } = await (await fetch(`${router.url}/workers`)).json();
+    const workers = await workersOf(router);
     return workers.length === 2 && workers.every((one) => one.is_healthy && one.runtime_type === flags[1]);
   });
   return { engine, router };
@@ -59,38 +61,38 @@ const failuresOf = async ({ engine, router }, api, script, { order = {}, more = 
 const qwen = { turns: [turn], newlines: true };
 
 describe('a turn that is broken after each event', { concurrency: true }, () => {
-  test('is always continued by vLLM', async () => {
-    const fleet = await start('--kind', 'vllm', '--enable-prompt-tokens-details', '--enable-prompt-token-ids');
+  test('is always continued by vLLM', async (t) => {
+    const fleet = await start(t, '--kind', 'vllm', '--enable-prompt-tokens-details', '--enable-prompt-token-ids');
     for (const api of APIS) assert.deepEqual(await failuresOf(fleet, api, qwen), [], api);
   });
 
-  test('is always continued by vLLM after an error, with a template without newlines', async () => {
-    const fleet = await start('--kind', 'vllm', '--enable-prompt-tokens-details', '--enable-prompt-token-ids');
+  test('is always continued by vLLM after an error, with a template without newlines', async (t) => {
+    const fleet = await start(t, '--kind', 'vllm', '--enable-prompt-tokens-details', '--enable-prompt-token-ids');
     const [plain, order] = [{ turns: [turn] }, { how: 'error' }];
     for (const api of APIS) assert.deepEqual(await failuresOf(fleet, api, plain, { order }), [], api);
   });
 
-  test('counts the tokens of a call that its limit has cut before it showed', async () => {
-    const fleet = await start('--kind', 'vllm', '--enable-prompt-token-ids');
+  test('counts the tokens of a call that its limit has cut before it showed', async (t) => {
+    const fleet = await start(t, '--kind', 'vllm', '--enable-prompt-token-ids');
     const script = { turns: [{ reasoning: 'Is it so?', calls: [{ name: 'f' }] }] };
     assert.deepEqual(await failuresOf(fleet, 'chat', script, { more: { max_tokens: 10 } }), []);
   });
 
-  test('is continued behind the calls of a custom tool and of a namespace', async () => {
-    const fleet = await start('--kind', 'vllm', '--enable-prompt-tokens-details', '--enable-prompt-token-ids');
+  test('is continued behind the calls of a custom tool and of a namespace', async (t) => {
+    const fleet = await start(t, '--kind', 'vllm', '--enable-prompt-tokens-details', '--enable-prompt-token-ids');
     const calls = [{ name: 'patch', arguments: { input: '"é\n' } }, { name: 'g', namespace: 'n' }, { name: 'f' }];
     const tools = [{ type: 'custom', name: 'patch' }, { type: 'function', name: 'f' },
       { type: 'namespace', name: 'n', tools: [{ type: 'function', name: 'g' }] }];
     assert.deepEqual(await failuresOf(fleet, 'responses', { ...qwen, turns: [{ calls }] }, { more: { tools } }), []);
   });
 
-  test('is right or ends with an error if the engine ignores token ids', async () => {
-    const fleet = await start('--kind', 'vllm', '--enable-prompt-tokens-details');
+  test('is right or ends with an error if the engine ignores token ids', async (t) => {
+    const fleet = await start(t, '--kind', 'vllm', '--enable-prompt-tokens-details');
     for (const api of APIS) assert.notDeepEqual(await failuresOf(fleet, api, qwen), [], api);
   });
 
-  test('is always continued by SGLang as a chat, and is right or ends with an error in the other APIs', async () => {
-    const fleet = await start('--kind', 'sglang', '--no-store');
+  test('is always continued by SGLang as a chat, and is right or ends with an error in the other APIs', async (t) => {
+    const fleet = await start(t, '--kind', 'sglang', '--no-store');
     assert.deepEqual(await failuresOf(fleet, 'chat', qwen), []);
     for (const api of ['messages', 'responses']) await failuresOf(fleet, api, qwen);
   });

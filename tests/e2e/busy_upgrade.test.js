@@ -1,21 +1,19 @@
-// A rolling upgrade from 0.3.0 while agents wait for a full engine under aliases, and two tenants ask for more than their
+// A rolling upgrade while agents wait for a full engine under aliases, and two tenants ask for more than their
 // limits. A client goes to the next node when a port is closed; nothing else is forgiven. Each request has its own
 // connection; restart.test.js has clients that keep theirs.
-//
-// Needs GV_RELEASES, the folder that tools/build-releases fills. tools/check sets it.
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
-import { test } from 'node:test';
+import { describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KINDS, answerTo, assertWhole, startClients } from './answers.js';
-import { bearer } from './cluster.js';
-import { startEngine, stop, until } from './programs.js';
+import { BIN, NEEDS_RELEASES, releaseOf, startEngine } from './cluster.js';
+import { jsonLinesOf } from './files.js';
+import { stop } from './programs.js';
 import { ask } from './releases.js';
 import { NODES, awaitThree, prepare, startSeeded, vinectl } from './restarts.js';
 import { prose } from './sessions.js';
+import { until } from './until.js';
+import { bearer } from './views.js';
 
-const OLD = `${process.env.GV_RELEASES}/0.3.0/bin`;
-const TODAY = process.env.GV_BIN;
 const REQUESTS_PER_SECOND = 3;
 const TOKENS_PER_MINUTE = 30000;
 const NAMES = ['by-option', 'by-command', 'by-split']; // all lead to the model `full`
@@ -25,9 +23,8 @@ const FLAGS = ['--log-json', '--model-alias', 'by-option=full', '--model-alias',
   '--tenant-token-limit', `metered:mock-model=${TOKENS_PER_MINUTE}`, 'agents=1000000000'];
 
 const sum = (numbers) => numbers.reduce((total, number) => total + number, 0);
-const linesOf = (file) => readFileSync(file, 'utf8').split('\n').slice(0, -1).map((line) => JSON.parse(line));
 const requestsOf = (nodes, tenant, status) =>
-  nodes.flatMap(({ log }) => linesOf(log)).filter((line) => line.tenant === tenant && line.status === status);
+  nodes.flatMap(({ accessLog }) => jsonLinesOf(accessLog, tenant)).filter((line) => line.tenant === tenant && line.status === status);
 
 const startLoad = ({ ports }) => {
   const send = async (first, tenant, asked) => {
@@ -61,19 +58,19 @@ const isBusy = async (node) => requestsOf([node], 'agents', 200).some(({ queue_m
   ['rated', 'metered'].every((tenant) => [200, 429].every((status) => requestsOf([node], tenant, status).length > 0)) &&
   JSON.parse((await ask(node.url, 'GET', '/grapevine/v1/queues')).text).waiting_here >= 2;
 
-test('a rolling upgrade from 0.3.0 with waiting requests, aliases and limits', { skip: !process.env.GV_RELEASES && 'needs GV_RELEASES' }, async (t) => {
-  const cluster = await prepare(t, OLD);
+const upgrade = async (t, release) => {
+  const cluster = await prepare(t, release);
   const ledger = `${cluster.folder}/ledger`;
-  cluster.engines.push(await startEngine('--model', 'full', '--strict-model', '--prefill-tps', '400000', '--batch-tokens', '16384',
+  cluster.engines.push(await startEngine(t, '--model', 'full', '--strict-model', '--prefill-tps', '400000', '--batch-tokens', '16384',
     '--capacity-tokens', '250000', '--ledger', ledger));
   const start = async (programs, i) => {
-    const log = `${cluster.folder}/${programs === OLD ? 'old' : 'new'}-${i}.log`;
-    return { log, ...await startSeeded(cluster, programs, i, '--access-log', log, ...FLAGS) };
+    const log = `${cluster.folder}/${programs === release ? 'old' : 'new'}-${i}.log`;
+    return { accessLog: log, ...await startSeeded(cluster, programs, i, '--access-log', log, ...FLAGS) };
   };
-  const old = await Promise.all(NODES.map((i) => start(OLD, i)));
-  await awaitThree(cluster, OLD);
-  await vinectl(cluster, OLD, 'models', 'alias', 'by-command', 'full', '--force');
-  await vinectl(cluster, OLD, 'models', 'split', 'by-split', 'by-option:50', 'by-command:50', '--force');
+  const old = await Promise.all(NODES.map((i) => start(release, i)));
+  await awaitThree(cluster, release);
+  await vinectl(cluster, release, 'models', 'alias', 'by-command', 'full', '--force');
+  await vinectl(cluster, release, 'models', 'split', 'by-split', 'by-option:50', 'by-command:50', '--force');
   await Promise.all(old.map((node) => until('the node serves all names', async () => {
     const { text } = await ask(node.url, 'GET', '/v1/models');
     return [...NAMES, 'small'].every((name) => text.includes(name));
@@ -83,13 +80,13 @@ test('a rolling upgrade from 0.3.0 with waiting requests, aliases and limits', {
   const startedAt = performance.now();
   const load = startLoad(cluster);
   const errors = () => load.all.flatMap((clients) => clients.errors);
-  const awaitBusy = (node) => until(`${node.log} shows waits and limits`, () => errors().length > 0 || sleep(500, node).then(isBusy), 300);
+  const awaitBusy = (node) => until(`${node.accessLog} shows waits and limits`, () => errors().length > 0 || isBusy(node), 300);
   try {
     for (const i of NODES) {
       await awaitBusy(old[i]);
       assert.equal(await stop(old[i]), 0);
-      upgraded.push(await start(TODAY, i));
-      await awaitThree(cluster, TODAY);
+      upgraded.push(await start(BIN, i));
+      await awaitThree(cluster, BIN);
       await awaitBusy(upgraded[i]);
     }
   } finally {
@@ -103,7 +100,7 @@ test('a rolling upgrade from 0.3.0 with waiting requests, aliases and limits', {
     assert.deepEqual(errors(), []);
     const turns = requestsOf(nodes, 'agents', 200);
     assert.equal(turns.length, sum(load.agents.map(({ sent }) => sent)));
-    assert.equal(linesOf(ledger).filter(({ event, prompt_tokens }) => event === 'begin' && prompt_tokens >= 100000).length, turns.length);
+    assert.equal(jsonLinesOf(ledger).filter(({ event, prompt_tokens }) => event === 'begin' && prompt_tokens >= 100000).length, turns.length);
     one.diagnostic(`${sum(load.all.map(({ sent }) => sent))} requests in ${seconds.toFixed(0)} s; ` +
       `${turns.filter(({ queue_ms }) => queue_ms > 0).length} of ${turns.length} long prompts waited`);
   });
@@ -124,4 +121,10 @@ test('a rolling upgrade from 0.3.0 with waiting requests, aliases and limits', {
     one.diagnostic(`${sum(bills)} tokens of at most ${allowed.toFixed(0)} + ${forgotten}, ${requestsOf(nodes, 'metered', 429).length} requests refused`);
     assert.ok(sum(bills) <= allowed + forgotten);
   });
+};
+
+describe('busy clusters', { concurrency: true }, () => {
+  for (const version of ['0.3.0', '0.4.0']) {
+    test(`a rolling upgrade from ${version} with waiting requests, aliases and limits`, NEEDS_RELEASES, (t) => upgrade(t, releaseOf(version)));
+  }
 });

@@ -5,13 +5,13 @@ import { once } from 'node:events';
 import { connect } from 'node:http2';
 import { describe, test } from 'node:test';
 import Anthropic from '@anthropic-ai/sdk';
-import { startEngine, stop, until } from './programs.js';
-import { run } from './releases.js';
-import {
-  OPERATOR_KEY, REQUESTS, STREAM_PATHS, addWorker, awaitKnownModel, follow, send, sendJson, startNodeFor, startOwnEngine,
-  sumOf,
-} from './nodes.js';
+import { BIN, startEngine, startNodeFor } from './cluster.js';
+import { run, stop } from './programs.js';
+import { REQUESTS, STREAM_PATHS, addWorker, follow, send } from './requests.js';
+import { sendJson, startOwnEngine } from './servers.js';
 import { APIS, PATHS, control, question } from './turns.js';
+import { until } from './until.js';
+import { OPERATOR_KEY, awaitKnownModel, sumOf } from './views.js';
 
 const MODEL = 'mock-model';
 const GO = { 'x-stainless-lang': 'go' };
@@ -20,7 +20,7 @@ const KEYS = ['--api-key', OPERATOR_KEY, '--tenant-api-key', 'team:key'];
 const LANGCHAIN_CHUNK_TIMEOUT_S = 120;
 const COMMENT_PATHS = STREAM_PATHS.filter((path) => path !== '/v1/messages');
 
-const startMock = () => startEngine('--kind', 'vllm', '--speed', '0');
+const startMock = (t) => startEngine(t, '--kind', 'vllm', '--speed', '0');
 const eventsAt = async (engine, path, body) => (await (await send(engine, path, body)).text()).match(/.*?\n\n/gs);
 const beginStream = (response) => response.writeHead(200, { 'content-type': 'text/event-stream' });
 
@@ -33,14 +33,14 @@ const startEmptyNode = async (t, ...flags) => {
 
 describe('a long tool call', { concurrency: true }, () => {
   test('is by default held for less time than LangChain waits for an event', async () => {
-    const { stdout } = await run(`${process.env.GV_BIN}/grapevine`, ['--print-config']);
-    const seconds = Number(/^max_held_tool_call_secs: (\S+)/m.exec(stdout)[1]);
+    const { out } = await run(`${BIN}/grapevine`, ['--print-config']);
+    const seconds = Number(/^max_held_tool_call_secs: (\S+)/m.exec(out)[1]);
     assert.ok(seconds > 0 && seconds <= LANGCHAIN_CHUNK_TIMEOUT_S - 30, `${seconds} s`);
   });
 
   for (const api of APIS) {
     test(`of ${api} reaches the client while it is written, once that time is up`, async (t) => {
-      const mock = await startMock();
+      const mock = await startMock(t);
       await control(mock, 'turns', { turns: [{ calls: [{ name: 'f', arguments: { text: 'vine '.repeat(20) } }] }] });
       const events = await eventsAt(mock, PATHS[api], question(api, { max_tokens: 500, max_output_tokens: 500 }));
       const piece = events.findIndex((event) => event.includes('vine'));
@@ -68,7 +68,7 @@ describe('a keep-alive', { concurrency: true }, () => {
     const node = await startEmptyNode(t, '--sse-keepalive-secs', '0.05');
     const go = await Promise.all(COMMENT_PATHS.map((path) => keptAlive(node, path, GO)));
     const others = await Promise.all(COMMENT_PATHS.map((path) => keptAlive(node, path)));
-    await addWorker(node, await startMock());
+    await addWorker(node, await startMock(t));
     for (const client of [...go, ...others]) {
       assert.ok(await client.ended);
       assert.match(client.text, /"finish_reason": ?"|response\.(in)?complete/);
@@ -78,7 +78,7 @@ describe('a keep-alive', { concurrency: true }, () => {
   });
 
   test('for openai-go can follow output, and be followed by an error event', async (t) => {
-    const mock = await startMock();
+    const mock = await startMock(t);
     for (const path of COMMENT_PATHS) {
       const events = await eventsAt(mock, path, { stream: true });
       let answer;
@@ -124,7 +124,7 @@ describe('an error of the node', { concurrency: true }, () => {
   });
 
   test("names a wait below a minute, since Vercel's SDK ignores a longer one", async (t) => {
-    const mock = await startMock();
+    const mock = await startMock(t);
     for (const limit of [['--tenant-rate-limit', 'team=0.001'], ['--tenant-token-limit', 'team=10']]) {
       const node = await startNodeFor(t, [mock], ...KEYS, ...limit);
       const waitsOf = async () => {
@@ -153,7 +153,7 @@ describe('an error of the node', { concurrency: true }, () => {
 describe('a stream whose engine lingers behind the last event', { concurrency: true }, () => {
   // With `lacking`, the engine keeps back that many events as well.
   const startLingering = async (t, flags = [], lacking = 0) => {
-    const mock = await startMock();
+    const mock = await startMock(t);
     const streams = {};
     for (const path of STREAM_PATHS) {
       const events = await eventsAt(mock, path, { stream: true });
@@ -221,7 +221,7 @@ describe('a stream whose engine lingers behind the last event', { concurrency: t
   });
 
   test('gets no error when the node shuts down', async (t) => {
-    const { node, streams, readAll } = await startLingering(t, ['--drain-settle-secs', '0', '--shutdown-grace-period-secs', '0']);
+    const { node, streams, readAll } = await startLingering(t, ['--shutdown-grace-period-secs', '0']);
     const clients = await Promise.all(STREAM_PATHS.map((path) => readAll(path)));
     await stop(node);
     await expectWhole(clients, streams);

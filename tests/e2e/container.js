@@ -2,7 +2,7 @@
 // group lie in a mount namespace of the node's own, so no kernel enforces them: the tests read the peak of its memory.
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import { startLogged, until } from './programs.js';
+import { BIN, startReadyNode } from './cluster.js';
 import { answerProbe, listen } from './servers.js';
 
 export const MiB = 1024 * 1024;
@@ -16,17 +16,9 @@ export const noNamespace = spawnSync('unshare', [...UNSHARE, 'sh', '-c', MOUNT])
 export const memoryFiles = (version, bytes) =>
   (version === 1 ? { 'memory/memory.limit_in_bytes': bytes } : { 'memory.max': bytes });
 
-// `command` runs the node; the node is ready when this returns.
-export const startBy = async (t, command, flags) => {
-  const node = startLogged(t, command[0], [...command.slice(1), `${process.env.GV_BIN}/grapevine`, '--host', '127.0.0.1',
-    '--port', '0', '--prometheus-host', '127.0.0.1', '--prometheus-port', '0', '--access-log', 'off', ...flags],
-  { PATH: process.env.PATH });
-  await node.logged(/node.listening.*\n/);
-  const url = (name) => `http://${new RegExp(`node.listening.* ${name}=(\\S+)`).exec(node.log)[1]}`;
-  Object.assign(node, { url: url('http'), metrics: url('metrics') });
-  await until('the node is ready', async () => (await fetch(`${node.url}/readiness`)).ok);
-  return node;
-};
+// A node with default options, which the words of `wrapper` run.
+export const startBy = (t, wrapper, flags) =>
+  startReadyNode(t, { command: [...wrapper, `${BIN}/grapevine`], hasDefaults: true }, '--access-log', 'off', ...flags);
 
 export const startInContainer = (t, files, flags) => {
   const writes = Object.entries(files).map(([name, text]) => `echo '${text}' >/sys/fs/cgroup/${name}`);

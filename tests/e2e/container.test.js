@@ -12,9 +12,8 @@ import { availableParallelism } from 'node:os';
 import { describe, it } from 'node:test';
 import { gzipSync } from 'node:zlib';
 import { MiB, bytesOf, memoryFiles, noNamespace, startBy, startInContainer, startSink } from './container.js';
-import { sumOf } from './nodes.js';
-import { until } from './programs.js';
-import { read } from './queues.js';
+import { until } from './until.js';
+import { read, sumOf } from './views.js';
 
 const LIMIT = Number(process.env.GV_CONTAINER_MIB ?? 128) * MiB;
 const VERSION = Number(process.env.GV_CGROUP ?? 2);

@@ -1,12 +1,13 @@
 // What users of the official SDKs see of a stream that is cut, and of a long prefill behind nginx.
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
-import os from 'node:os';
-import path from 'node:path';
 import { describe, test } from 'node:test';
 import Anthropic from '@anthropic-ai/sdk';
 import OpenAI from 'openai';
-import { accepts, freePort, startEngine, startLogged, startRouter, until } from './programs.js';
+import { startEngine, startReadyNode } from './cluster.js';
+import { makeFolder } from './files.js';
+import { freePort } from './ports.js';
+import { startServer } from './programs.js';
 
 const model = 'mock-model';
 const messages = [{ role: 'user', content: 'Tell me a story about a vine.' }];
@@ -32,10 +33,9 @@ const readers = {
   'messages helper': (url, n) => anthropic(url).messages.stream({ model, messages, max_tokens: n }).finalText(),
 };
 
-const startCluster = async (...flags) => {
-  const engine = await startEngine('--kind', 'vllm', '--decode-ms', '1');
-  const router = await startRouter('--worker-urls', engine.url, '--health-check-interval-secs', '0.1', ...flags);
-  await until('the router is ready', async () => (await fetch(`${router.url}/readiness`)).ok);
+const startFaulty = async (t, ...flags) => {
+  const engine = await startEngine(t, '--kind', 'vllm', '--decode-ms', '1');
+  const router = await startReadyNode(t, '--worker-urls', engine.url, '--health-check-interval-secs', '0.1', ...flags);
   const fail = async (fault) =>
     assert.ok((await fetch(`${engine.url}/_mock/fault`, { method: 'POST', body: JSON.stringify(fault) })).ok);
   return { router, fail };
@@ -43,21 +43,19 @@ const startCluster = async (...flags) => {
 
 // nginx with its defaults, but for `lines`.
 const startNginx = async (t, router, lines) => {
-  const root = fs.mkdtempSync(path.join(os.tmpdir(), 'grapevine-nginx-'));
+  const root = makeFolder();
   const port = await freePort();
   const folders = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${root}/${name};`);
   fs.writeFileSync(`${root}/conf`, `daemon off; master_process off; pid ${root}/pid; error_log stderr; events {}
     http { access_log off; ${folders.join(' ')}
       server { listen 127.0.0.1:${port}; location / { proxy_pass ${router.url}; ${lines} } } }`);
-  startLogged(t, '/usr/sbin/nginx', ['-e', 'stderr', '-c', `${root}/conf`], {}, 'SIGKILL');
-  t.after(() => fs.rmSync(root, { recursive: true }));
-  await until('nginx listens', () => accepts(port));
+  await startServer(t, port, 'nginx', ['-e', 'stderr', '-c', `${root}/conf`]);
   return `http://127.0.0.1:${port}`;
 };
 
 describe('the ends of a stream', { concurrency: true }, () => {
   test('each SDK raises the error of a stream that is cut, also behind nginx', async (t) => {
-    const { router, fail } = await startCluster('--stream-continuation', 'off',
+    const { router, fail } = await startFaulty(t, '--stream-continuation', 'off',
       '--disable-circuit-breaker');
     await fail({ kind: 'close_mid_stream', count: 0, after_bytes: 3000 });
     for (const url of [router.url, await startNginx(t, router, '')]) {
@@ -73,18 +71,18 @@ describe('the ends of a stream', { concurrency: true }, () => {
 
   // The timeout of nginx is 60 s by default. A router without keep-alives shows that it bites.
   test('a prefill that outlasts the timeout of nginx passes it', async (t) => {
-    const fault = { kind: 'slow', count: 0, ms: 2600 };
-    const [alive, silent] = await Promise.all(['0.1', '0'].map(async (seconds) => {
-      const { router, fail } = await startCluster('--sse-keepalive-secs', seconds);
-      await fail(fault);
-      return startNginx(t, router, 'proxy_read_timeout 2s;');
+    const setups = [['0.1', { kind: 'slow', ms: 6000 }], ['0', { kind: 'hang_before_head' }]];
+    const [alive, silent] = await Promise.all(setups.map(async ([seconds, fault]) => {
+      const { router, fail } = await startFaulty(t, '--sse-keepalive-secs', seconds);
+      await fail({ ...fault, count: 0 });
+      return startNginx(t, router, 'proxy_read_timeout 5s;');
     }));
     await Promise.all([assert.rejects(readers.chat(silent, 5), { status: 504 }),
       ...Object.entries(readers).map(async ([name, read]) => assert.ok(await read(alive, 5), name))]);
   });
 
   test('nginx passes the first token on while the engine holds the rest back', async (t) => {
-    const { router, fail } = await startCluster();
+    const { router, fail } = await startFaulty(t);
     await fail({ kind: 'hang_mid_stream', after_bytes: 800 });
     const url = await startNginx(t, router, '');
     const stream = await openai(url).chat.completions.create({ model, messages, max_tokens: 200, stream: true },

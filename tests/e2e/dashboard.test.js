@@ -3,10 +3,13 @@ import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import axe from 'axe-core';
 import { startBrowser } from './browser.js';
-import { bearer, chat, fail, overviewOf, overviewWhen, startNode } from './cluster.js';
-import { INCIDENTS, Scene, overviewOnce } from './incidents.js';
-import { startEngine, stop, until } from './programs.js';
+import { startCluster, startEngine, startMember } from './cluster.js';
+import { INCIDENTS, Scene } from './incidents.js';
+import { stop } from './programs.js';
 import { startStuckCluster } from './queues.js';
+import { chat, fail } from './requests.js';
+import { until } from './until.js';
+import { bearer, overviewOf, overviewWhen } from './views.js';
 
 const MARKUP = '<img src=x onerror=alert(1)>';
 const MARKUP_NAME = '<b>coder';
@@ -57,9 +60,9 @@ const answerWith = (page, overview) => page.route('**/overview*', (route) => rou
 const SATURATION = { cause: 'queue', summary: 'requests queue up', since_ms: 300000, evidence: 'Requests queue: 112 wait at engines and 0 at nodes, 8 run.', remedy: 'Add 28 engines to the 2.' };
 
 test('the page follows a cluster from health to an outage', async (t) => {
-  const engines = [await startEngine('--speed', '0'), await startEngine('--speed', '0', '--model', 'org/other')];
-  const a = await startNode('vine-a', null, '--worker-urls', ...engines.map(({ url }) => url), '--health-check-interval-secs', '0.2');
-  const b = await startNode('vine-b', a, '--disable-retries');
+  const engines = [await startEngine(t, '--speed', '0'), await startEngine(t, '--speed', '0', '--model', 'org/other')];
+  const a = await startMember(t, 'vine-a', null, '--worker-urls', ...engines.map(({ url }) => url), '--health-check-interval-secs', '0.2');
+  const b = await startMember(t, 'vine-b', a, '--disable-retries');
   await overviewWhen(b, ({ state }) => state === 'healthy');
   const page = await open(t, a);
   await shows(page, '#verdict', /Healthy\s+2 of 2 nodes and 2 of 2 workers ready/);
@@ -94,7 +97,7 @@ test('the page follows a cluster from health to an outage', async (t) => {
   await shows(page, '#state', /Down/);
   await stop(a, 'SIGKILL');
   await shows(page, '#verdict', /No answer[^]*cannot be reached[^]*The figures are of/);
-  await startNode('vine-a', null, '--prometheus-port', new URL(a.metrics).port);
+  await startMember(t, 'vine-a', null, '--prometheus-port', new URL(a.metrics).port);
   await shows(page, '#verdict', /There are no workers/);
 });
 
@@ -111,10 +114,10 @@ test('the page says who waits, and for what', async (t) => {
 });
 
 test('a key is asked for, and everything works by keyboard', async (t) => {
-  const engine = await startEngine('--speed', '0');
+  const engine = await startEngine(t, '--speed', '0');
   const keys = ['--control-plane-api-keys', '1:viewer:user:secret', '--api-key', 'client'];
-  const a = await startNode('a', null, '--worker-urls', engine.url, ...keys);
-  const b = await startNode('b', a, ...keys);
+  const a = await startMember(t, 'a', null, '--worker-urls', engine.url, ...keys);
+  const b = await startMember(t, 'b', a, ...keys);
   const page = await open(t, a);
   const press = async (...names) => { for (const name of names) await page.keyboard.press(name); };
   await shows(page, '#state', /Key needed/);
@@ -147,8 +150,8 @@ test('a key is asked for, and everything works by keyboard', async (t) => {
 });
 
 test('names that look like markup stay text', async (t) => {
-  const engine = await startEngine('--speed', '0', '--model', MARKUP);
-  const a = await startNode('a', null, '--worker-urls', engine.url);
+  const engine = await startEngine(t, '--speed', '0', '--model', MARKUP);
+  const a = await startMember(t, 'a', null, '--worker-urls', engine.url);
   await overviewWhen(a, ({ state }) => state === 'healthy');
   await chat(a, { model: MARKUP });
   const page = await open(t, a);
@@ -180,15 +183,13 @@ test('names that look like markup stay text', async (t) => {
 
 test('a saturated model is in the first screen, above charts that have a past when the page opens', async (t) => {
   const model = 'an-organisation/a-model-with-a-long-name-70B-Instruct-FP8';
-  const { urls } = await startEngine('--count', '2', '--max-running', '4', '--decode-ms', '100', '--model', model);
+  const { urls } = await startEngine(t, '--count', '2', '--max-running', '4', '--decode-ms', '100', '--model', model);
   const flags = ['--worker-urls', ...urls, '--load-monitor-interval', '1', '--admission', 'off', '--scaling-window-secs', '1', '--dashboard-window-secs', '6'];
   flags.push('--policy', 'round_robin'); // Both engines get the same queue, whatever speeds the nodes have measured.
-  const a = await startNode('a', null, ...flags);
-  const b = await startNode('b', a, ...flags);
+  const [a, b] = await startCluster(t, 2, flags);
   await overviewWhen(b, ({ summary }) => summary.startsWith('2 of 2 nodes and 2 of 2 workers'));
   await chat(b, { model });
   for (let i = 0; i < 40; i++) chat(b, { model, content: `${i}`, max_tokens: 4000 }).catch(() => {});
-  t.after(() => Promise.all([a, b].map((node) => stop(node, 'SIGKILL'))));
   await overviewWhen(a, ({ groups }) => groups[0].saturation?.more_engines === 13);
   const { history } = await (await fetch(`${a.metrics}/grapevine/v1/overview?history=1`)).json();
   assert.ok(history.points.some((point) => point.node_count === 2));
@@ -212,9 +213,9 @@ test('a saturated model is in the first screen, above charts that have a past wh
 
 test('a sender that wastes prefill is named in the verdict, drawn, and marked among the tenants', async (t) => {
   const { node } = await INCIDENTS.reordered_tools.stage(new Scene(t));
-  const overview = await overviewOnce(node, ({ verdict }) => verdict === 'warning');
+  const overview = await overviewWhen(node, ({ verdict }) => verdict === 'warning');
   await stop(node, 'SIGKILL');
-  const page = await open(t, await startNode('a', null), (opening) => answerWith(opening, () => overview));
+  const page = await open(t, await startMember(t, 'a', null), (opening) => answerWith(opening, () => overview));
   await shows(page, '#verdict', /Warning[^]*birch wastes[^]*Why\s+The tools[^]*Who\s+Sent by tenant birch[^]*What helps/);
   await shows(page, '#prefill', /would add no hits\s+birch wastes prefill[^]*% changed by the client/);
   overview.prefill.models[0].hits_with_memory = { 1.5: 0.97, 2: 0.98, 4: 0.99 };
@@ -226,7 +227,7 @@ test('a sender that wastes prefill is named in the verdict, drawn, and marked am
 });
 
 test('a chart shows a gap as a gap, and is read by keys and by pointer', async (t) => {
-  const a = await startNode('a', null);
+  const a = await startMember(t, 'a', null);
   const points = [59, 58, 57, 2, 1].map((minutes) => ({ age_ms: minutes * 60000, requests_per_s: minutes }));
   const overview = { ...await overviewOf(a), history: { step_ms: 60000, points } };
   const page = await open(t, a, (opening) => answerWith(opening, () => overview));
@@ -246,7 +247,7 @@ test('a chart shows a gap as a gap, and is read by keys and by pointer', async (
 });
 
 test('of 2,000 workers the worst come first, and filter, order and focus survive an update', async (t) => {
-  const a = await startNode('a', null);
+  const a = await startMember(t, 'a', null);
   const workers = Array.from({ length: 2000 }, (_, i) =>
     ({ url: `engine-${i}`, in_flight: i, ...i < 1750 ? { state: 'ready' } : { state: 'not_ready', reason: `10.0.0.1:${i} refused` } }));
   workers[700].state = 'pending';
@@ -277,11 +278,10 @@ test('of 2,000 workers the worst come first, and filter, order and focus survive
 });
 
 test('tenants are added up over nodes and models, next to their limits and the names of models', async (t) => {
-  const engines = [await startEngine('--speed', '0'), await startEngine('--speed', '0', '--model', 'next')];
+  const engines = [await startEngine(t, '--speed', '0'), await startEngine(t, '--speed', '0', '--model', 'next')];
   const flags = ['--worker-urls', ...engines.map(({ url }) => url), '--trust-tenant-header', '--tenant-header-name', 'x-tenant',
     '--tenant-token-limit', 'acme=1000000', '--model-split', `${MARKUP_NAME}=mock-model:9`, `${MARKUP_NAME}=next:1`];
-  const a = await startNode('a', null, ...flags);
-  const b = await startNode('b', a, ...flags);
+  const [a, b] = await startCluster(t, 2, flags);
   for (const node of [a, b]) await overviewWhen(node, ({ summary }) => summary.startsWith('2 of 2 nodes and 2 of 2 workers'));
   const prompts = [];
   for (const [node, model] of [[a, 'next'], [b, 'next'], [b, 'mock-model']]) {
@@ -298,7 +298,7 @@ test('tenants are added up over nodes and models, next to their limits and the n
 });
 
 test('the page works behind a path prefix', async (t) => {
-  const a = await startNode('a', null);
+  const a = await startMember(t, 'a', null);
   const page = await open(t, { metrics: `${a.metrics}/some/prefix/` }, (opening) => opening.route('**/some/prefix/**', async (route) => {
     const url = route.request().url().replace('/some/prefix', '');
     await route.fulfill({ response: await route.fetch({ url }) });

@@ -4,10 +4,11 @@ import { execFile } from 'node:child_process';
 import { copyFileSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { describe, test } from 'node:test';
+import { BIN, startEngine, startNode } from './cluster.js';
 import { ANY_PORTS, startDemo } from './demo.js';
-import { freePort, startEngine, startRouter, until } from './programs.js';
+import { freePort } from './ports.js';
+import { until } from './until.js';
 
-const BIN = process.env.GV_BIN;
 const VINECTL = `${BIN}/vinectl`;
 
 const run = (program, words, env = {}) => new Promise((resolve) => {
@@ -133,7 +134,7 @@ describe('vinectl demo', { concurrency: 3 }, () => {
   }
 
   test("the nodes alone run in front of the user's engines, also with a key", async (t) => {
-    const engine = await startEngine();
+    const engine = await startEngine(t);
     const key = 'a-key-for-this-demo';
     const demo = await startDemo(t, VINECTL, ['demo', 'nodes', ...ANY_PORTS, '--worker-urls', engine.url, '--api-key', key]);
     assert.equal(childrenOf(demo).length, 3);
@@ -143,16 +144,16 @@ describe('vinectl demo', { concurrency: 3 }, () => {
   });
 
   test("the user's engines are listed, and the printed request names their model", async (t) => {
-    const engine = await startEngine('--model', "ann's $model");
+    const engine = await startEngine(t, '--model', "ann's $model");
     const demo = await startDemo(t, VINECTL, ['demo', 'nodes', ...ANY_PORTS, '--worker-urls', engine.url]);
     assert.deepEqual(demo.engines, [{ url: engine.url }]);
     const [command] = /curl .*\n.*/.exec(demo.out);
     expectRun(await run('/bin/sh', ['-c', command], { PATH: process.env.PATH }), 0, /"model":"ann's \$model"/);
   });
 
-  test('another cluster gets no request', async () => {
-    const engine = await startEngine();
-    const node = await startRouter('--worker-urls', engine.url);
+  test('another cluster gets no request', async (t) => {
+    const engine = await startEngine(t);
+    const node = await startNode(t, '--worker-urls', engine.url);
     for (const verb of ['ask', 'kill', 'traffic']) expectRun(await vinectl(node, 'demo', verb), 2, /not a node of 'vinectl demo'/);
     assert.equal((await read(`${engine.url}/_mock/stats`)).requests, 0);
   });

@@ -4,9 +4,13 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { request } from 'node:http';
 import { createServer } from 'node:https';
-import { describe, it } from 'node:test';
-import { MESH, certificateFor, chat, expectWorkers, folder, replaceFile, startNode, workersOf } from './discovery.js';
-import { freePort, startEngine, until } from './programs.js';
+import { after, describe, it } from 'node:test';
+import { GRACEFUL, MESH, startEngine, startNode } from './cluster.js';
+import { certificateFor, folder, replaceFile } from './files.js';
+import { freePort } from './ports.js';
+import { sendChat } from './requests.js';
+import { until } from './until.js';
+import { expectWorkers, workersOf } from './views.js';
 
 const [SERVFAIL, NXDOMAIN] = [2, 3];
 const u16 = (...numbers) => numbers.flatMap((number) => [number >> 8, number & 255]);
@@ -37,7 +41,7 @@ const startDns = async (t, zone, resolverEnv = {}) => {
   const env = { GRAPEVINE_DNS_SERVERS: `127.0.0.1:${socket.address().port}`, ...resolverEnv };
   return {
     dropped,
-    startNode: (...flags) => startNode(t, ['--dns-refresh-secs', '1', '--decision-headers', ...flags], env),
+    startNode: (...flags) => startNode(t, { ...GRACEFUL, env }, '--dns-refresh-secs', '1', '--decision-headers', ...flags),
     // Until the node has acted on an answer for the name, which it has when it asks again.
     answered: (name) => {
       asked.length = 0;
@@ -46,9 +50,9 @@ const startDns = async (t, zone, resolverEnv = {}) => {
   };
 };
 
-const a = await startEngine('--host', '127.0.53.1');
+const a = await startEngine({ after }, '--host', '127.0.53.1');
 const { port } = new URL(a.url);
-const [b, c] = await Promise.all([2, 3].map((n) => startEngine('--host', `127.0.53.${n}`, '--port', port)));
+const [b, c] = await Promise.all([2, 3].map((n) => startEngine({ after }, '--host', `127.0.53.${n}`, '--port', port)));
 const named = (name) => ({ url: `http://${name}:${port}` });
 const ENGINES = ['--worker-urls', named('engines.test').url];
 
@@ -75,7 +79,7 @@ describe('DNS', { concurrency: true }, () => {
     const node = await (await startDns(t, zone)).startNode(...ENGINES);
     await expectWorkers(node, [a, b]);
     const workerOfPrompt = async () => {
-      const answer = await chat(node, 'A long prompt that is worth caching. '.repeat(200));
+      const answer = await sendChat(node, 'A long prompt that is worth caching. '.repeat(200));
       await answer.text();
       return answer.headers.get('x-grapevine-worker');
     };
@@ -94,7 +98,7 @@ describe('DNS', { concurrency: true }, () => {
     await expectWorkers(one, [named('engines.test')]);
     zone['engines.test'] = [A(a), A(b)];
     await until('the named worker to go', async () => {
-      assert.equal((await chat(one, 'hello')).status, 200);
+      assert.equal((await sendChat(one, 'hello')).status, 200);
       return (await workersOf(one)).every(({ url }) => !url.includes('engines.test'));
     });
     zone['engines.test'] = [A(b)];
@@ -105,7 +109,7 @@ describe('DNS', { concurrency: true }, () => {
   });
 
   it('localhost, a dual-stack host and virtual hosts stay one worker each', async (t) => {
-    const local = { url: (await startEngine()).url.replace('127.0.0.1', 'localhost') };
+    const local = { url: (await startEngine(t)).url.replace('127.0.0.1', 'localhost') };
     const zone = { 'dual.test': [A(c), AAAA_LOOPBACK], 'one.test': [A(a), A(b)], 'two.test': [A(a), A(b)] };
     const workers = [local, ...Object.keys(zone).map(named)];
     const dns = await startDns(t, zone);
@@ -127,7 +131,7 @@ describe('DNS', { concurrency: true }, () => {
     await expectWorkers(node, fronts);
     let open;
     fronts[0].gate = fronts[1].gate = new Promise((resolve) => { open = resolve; });
-    const answer = chat(node, 'hello');
+    const answer = sendChat(node, 'hello');
     await until('the chat', () => fronts.some((front) => front.chats > 0));
     const idle = fronts.find((front) => front.chats === 0);
     zone['engines.test'] = [A(idle)];
@@ -181,10 +185,10 @@ describe('DNS', { concurrency: true }, () => {
       const dns = await startDns(t, { 'engines.test': [A(a)] });
       const node = await dns.startNode(...ENGINES, ...ALWAYS_NEW, '--threads', '4');
       await expectWorkers(node, [named('engines.test')]);
-      assert.equal((await chat(node, 'hello')).status, 200); // one thread has the address, and the others have none
+      assert.equal((await sendChat(node, 'hello')).status, 200); // one thread has the address, and the others have none
       await dns.answered('engines.test'); // its TTL is over
       types.forEach((type) => dns.dropped.add(type));
-      const statuses = await Promise.all(Array.from({ length: 24 }, async () => (await chat(node, 'hello')).status));
+      const statuses = await Promise.all(Array.from({ length: 24 }, async () => (await sendChat(node, 'hello')).status));
       assert.deepEqual([...new Set(statuses)], [200]);
       node.child.kill(); // with lookups under way
       assert.equal((await node.ended)[0], 0);
@@ -192,7 +196,7 @@ describe('DNS', { concurrency: true }, () => {
   }
 
   it('a name is resolved, and followed when it moves, although AAAA is never answered', async (t) => {
-    const engines = await Promise.all([1, 2].map((n) => startEngine('--host', `127.0.55.${n}`, '--port', port)));
+    const engines = await Promise.all([1, 2].map((n) => startEngine(t, '--host', `127.0.55.${n}`, '--port', port)));
     const zone = { 'engines.test': [A(engines[0])] };
     const dns = await startDns(t, zone);
     dns.dropped.add(28);
@@ -201,7 +205,7 @@ describe('DNS', { concurrency: true }, () => {
     await expectWorkers(node, [named('engines.test')]);
     zone['engines.test'] = [A(engines[1])];
     await until('a request at the new address', async () => {
-      assert.equal((await chat(node, 'hello')).status, 200);
+      assert.equal((await sendChat(node, 'hello')).status, 200);
       return (await (await fetch(`${engines[1].url}/_mock/stats`)).json()).requests > 0;
     });
     assert.doesNotMatch(node.log, /state=not_ready/);
@@ -233,7 +237,7 @@ describe('DNS', { concurrency: true }, () => {
   it('the reason of a worker tells a misspelt name, a failing or silent DNS and a closed port apart', async (t) => {
     const closed = `127.0.0.1:${await freePort()}`;
     const quick = ['--health-failure-threshold', '1', '--worker-busy-timeout-secs', '0'];
-    const node = await (await startDns(t, { 'failing.test': SERVFAIL })).startNode(...quick,
+    const node = await (await startDns(t, { 'failing.test': SERVFAIL })).startNode(...quick, '--health-check-timeout-secs', '60',
       '--worker-urls', named('misspelt.test').url, named('failing.test').url, `http://${closed}`);
     const silent = await startDns(t, {});
     [1, 28].forEach((type) => silent.dropped.add(type));
@@ -243,7 +247,7 @@ describe('DNS', { concurrency: true }, () => {
     await node.logged(new RegExp(`health probe: connect: ${closed} refuses the connection`));
     await other.logged(/health probe: timeout: DNS has not answered for engines.test/);
     const unchecked = await silent.startNode(...ENGINES, '--disable-health-check', '--connect-timeout-secs', '1');
-    assert.equal((await chat(unchecked, 'hello')).status, 504);
+    assert.equal((await sendChat(unchecked, 'hello')).status, 504);
     await unchecked.logged(/leg_failed.*cause=timeout why="DNS has not answered for engines.test"/);
   });
 
@@ -254,6 +258,6 @@ describe('DNS', { concurrency: true }, () => {
     await expectWorkers(node, [named('a.test'), named('b.test')]);
     zone['_http._tcp.test'] = [SRV(20, port, 'c.test')];
     await expectWorkers(node, [named('c.test')]);
-    assert.equal((await chat(node, 'hello')).status, 200);
+    assert.equal((await sendChat(node, 'hello')).status, 200);
   });
 });

@@ -1,15 +1,18 @@
 // `vinectl doctor` names what is missing, and nothing else. tests/engines has the same cases with real engines.
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { bearer } from './cluster.js';
-import { folder, replaceFile } from './discovery.js';
-import { send, sendJson, startOwnEngine } from './nodes.js';
-import { freePort, startEngine, startRouter, startRouterOf, stop, until } from './programs.js';
-import { listen } from './servers.js';
-import { expectRun, startCluster, vinectl } from './vinectl.js';
+import { MESH, NEEDS_RELEASES, releaseOf, startEngine, startNode } from './cluster.js';
+import { folder, replaceFile } from './files.js';
+import { startBehindName } from './named_cluster.js';
+import { freePort } from './ports.js';
+import { stop } from './programs.js';
+import { send } from './requests.js';
+import { listen, sendJson, startOwnEngine } from './servers.js';
+import { until } from './until.js';
+import { bearer, metricsOf } from './views.js';
+import { expectRun, vinectl } from './vinectl.js';
 
 const NO_EVENTS = ['--kv-events', 'off'];
-const MESH = ['--enable-mesh', '--mesh-host', '127.0.0.1', '--mesh-port', '0'];
 const VLLM = ['--kind', 'vllm', '--enable-prompt-tokens-details', '--enable-prompt-token-ids'];
 
 const get = async (url) => (await fetch(url, { headers: bearer('sesame') })).json();
@@ -17,20 +20,16 @@ const post = (url, body) => fetch(url, { method: 'POST', body: JSON.stringify(bo
 const workersOf = async (node) => (await get(`${node.url}/grapevine/v1/workers`)).workers;
 const fault = (url, kind, more) => post(`${url}/_mock/fault`, { kind, count: 0, ...more });
 
-const during = (t, program) => {
-  t.after(() => program.child.kill('SIGKILL'));
-  return program;
-};
-const mock = async (t, ...flags) => during(t, await startEngine('--speed', '0', ...flags));
+const mock = (t, ...flags) => startEngine(t, '--speed', '0', '--exact-tokens', ...flags);
 
 // A node that has judged `count` workers.
-const startNode = async (t, count, ...flags) => {
-  const node = during(t, await startRouter(...flags));
+const startJudged = async (t, count, ...flags) => {
+  const node = await startNode(t, ...flags);
   await until(`${count} workers`, async () =>
     (await workersOf(node)).filter((worker) => worker.is_healthy || worker.reason?.match(/API key|refuses/)).length === count);
   return node;
 };
-const nodeFor = (t, urls, ...flags) => startNode(t, urls.length, ...flags, '--worker-urls', ...urls);
+const nodeFor = (t, urls, ...flags) => startJudged(t, urls.length, ...flags, '--worker-urls', ...urls);
 
 const doctor = (node, ...words) => vinectl(['--endpoint', node.url, 'doctor', '-o', 'json', '--timeout', '240', ...words]);
 
@@ -49,8 +48,7 @@ const expectFindings = (run, lines) => {
 const startProxy = (t, url, answers) => listen(t, async (request, response) => {
   const body = Buffer.concat(await request.toArray().catch(() => []));
   if (answers(request, response, `${body}`)) return;
-  const headers = { 'x-request-id': request.headers['x-request-id'] ?? '' };
-  await fetch(`${url}${request.url}`, { method: request.method, headers, body: body.length > 0 ? body : undefined })
+  await fetch(`${url}${request.url}`, { method: request.method, body: body.length > 0 ? body : undefined })
     .then(async (answer) => response.writeHead(answer.status).end(await answer.text())).catch(() => response.destroy());
 });
 
@@ -124,7 +122,7 @@ describe('engines', { concurrency: 4 }, () => {
   test('with ranks are tried once, and need --dp-aware', async (t) => {
     const urls = [(await mock(t, '--dp-size', '4')).url, (await mock(t, ...VLLM, '--dp-size', '4')).url];
     expectFindings(await doctor(await nodeFor(t, urls, ...NO_EVENTS)), urls.map((url) => `${url} ranks --dp-aware`));
-    const run = await doctor(await startNode(t, 8, '--dp-aware', ...NO_EVENTS, '--worker-urls', ...urls));
+    const run = await doctor(await startJudged(t, 8, '--dp-aware', ...NO_EVENTS, '--worker-urls', ...urls));
     expectFindings(run, []);
     assert.equal(run.json.engines.length, 2);
   });
@@ -168,7 +166,7 @@ describe('engines', { concurrency: 4 }, () => {
   test('that are asked for by URL get their finding while they are down or drained', async (t) => {
     const { url } = await mock(t, '--hide-cached-tokens');
     const down = `http://127.0.0.1:${await freePort()}`;
-    const node = await nodeFor(t, [url, down], ...NO_EVENTS, '--drain-settle-secs', '0');
+    const node = await nodeFor(t, [url, down], ...NO_EVENTS);
     expectFindings(await doctor(node, down), [`${down} ready null`]);
     const { id } = (await workersOf(node)).find((worker) => worker.url === url);
     await fetch(`${node.url}/grapevine/v1/drained/${id}`, { method: 'PUT' });
@@ -216,7 +214,7 @@ describe('engines', { concurrency: 4 }, () => {
     let waiting = 0;
     const { url } = await startOwnEngine(t, 'hung', () => { waiting += 1; });
     const [hasty, node] = await Promise.all([nodeFor(t, [(await startOwnEngine(t, 'hung', () => {})).url]),
-      nodeFor(t, [url], '--drain-settle-secs', '0')]);
+      nodeFor(t, [url])]);
     expectRun(await doctor(hasty, '--timeout', '1', '-o', 'table'), 4, /untried: /, /PARTIAL: 0 findings/);
     const run = () => post(`${node.metrics}/grapevine/v1/doctor`, { timeout_ms: 1e300 });
     const runs = Promise.allSettled([1, 2, 3, 4].map(run));
@@ -236,7 +234,7 @@ describe('engines', { concurrency: 4 }, () => {
     const state = async () => [await get(`${node.url}/grapevine/v1/trees`).then(({ trees }) => trees),
       await get(`${node.url}/grapevine/v1/tenants`).then(({ tenants }) => tenants),
       (await workersOf(node)).map(({ breaker, blocks, trust, prefill_bytes_per_s: speed }) => [breaker, blocks, trust, speed]),
-      (await (await fetch(`${node.metrics}/metrics`)).text()).match(/^gv_(upstream_errors|stream_|\w*tokens_total).* [1-9]\d*$/gm)];
+      (await metricsOf(node)).match(/^gv_(upstream_errors|stream_|\w*tokens_total).* [1-9]\d*$/gm)];
     const before = await state();
     expectFindings(await doctor(node), [`${urls[1]} answer null`]);
     expectRun(await doctor(node, 'cloud'), 2, /no worker has the URL or model 'cloud'/);
@@ -248,7 +246,7 @@ describe('engines', { concurrency: 4 }, () => {
 });
 
 describe('pairs', { concurrency: true }, () => {
-  const pairNode = (t, count, protocol, ...flags) => startNode(t, count, '--pd-disaggregation', '--pd-protocol', protocol, ...NO_EVENTS, ...flags);
+  const pairNode = (t, count, protocol, ...flags) => startJudged(t, count, '--pd-disaggregation', '--pd-protocol', protocol, ...NO_EVENTS, ...flags);
 
   test('of SGLang: only the prefill engine with a wrong bootstrap port or without a flag is named', async (t) => {
     const role = ['--role', 'prefill', '--bootstrap-port', '0', '--pd-timeout-ms', '60000'];
@@ -300,7 +298,7 @@ describe('nodes', { concurrency: true }, () => {
 
   test('that differ in an option are named, and each sees the events that one of them receives', async (t) => {
     const { url } = await mock(t, '--kv-events', '0');
-    const cluster = await startCluster(t, { options: (name) => [`worker_urls: [${url}]`, `retry_max_retries: ${name === 'c' ? 2 : 3}`] });
+    const cluster = await startBehindName(t, { options: (name) => [`worker_urls: [${url}]`, `retry_max_retries: ${name === 'c' ? 2 : 3}`] });
     expectRun(await cluster.byName('wait', '--for', 'ready', '--nodes', '3'), 0);
     for (const [name, node] of Object.entries(cluster.nodes)) {
       const run = await doctor(node);
@@ -322,7 +320,7 @@ describe('nodes', { concurrency: true }, () => {
 
   test('report a provider that has refused a client', async (t) => {
     const provider = await listen(t, (_, response) => sendJson(response, 401, {}));
-    const node = await startNode(t, 0, '--provider', `paid=${provider}/v1`, '--provider-model', 'cloud=paid:large', '--allow-providers-without-tenant');
+    const node = await startJudged(t, 0, '--provider', `paid=${provider}/v1`, '--provider-model', 'cloud=paid:large', '--allow-providers-without-tenant');
     expectFindings(await doctor(node), []);
     await (await send(node, '/v1/chat/completions', { model: 'cloud' })).text();
     expectFindings(await doctor(node), ['cloud provider null']);
@@ -337,9 +335,9 @@ describe('nodes', { concurrency: true }, () => {
   });
 
   for (const version of ['0.1.0', '0.2.0', '0.3.0']) {
-    test(`of ${version} get the flags to look for, and one newer node tries the engines for them`, { skip: !process.env.GV_RELEASES }, async (t) => {
+    test(`of ${version} get the flags to look for, and one newer node tries the engines for them`, NEEDS_RELEASES, async (t) => {
       const { url } = await mock(t, '--hide-cached-tokens', '--kv-events', '0');
-      const old = during(t, await startRouterOf(`${process.env.GV_RELEASES}/${version}/bin`, ...MESH, '--node-name', 'old', '--worker-urls', url));
+      const old = await startNode(t, { programs: releaseOf(version) }, ...MESH, '--node-name', 'old', '--worker-urls', url);
       expectRun(await doctor(old, '-o', 'table'), 4, /has no doctor.*\n  at: +old/, /No node has tried/, /--enable-cache-report/);
       await nodeFor(t, [url], ...MESH, '--node-name', 'new', '--seeds', old.mesh);
       expectRun(await vinectl(['--endpoint', old.url, 'wait', '--for', 'ready', '--nodes', '2']), 0);
@@ -351,7 +349,7 @@ describe('nodes', { concurrency: true }, () => {
   }
 
   test('refuse a request that makes no sense', async (t) => {
-    const node = await startNode(t, 0, '--node-name', 'empty');
+    const node = await startJudged(t, 0, '--node-name', 'empty');
     for (const body of [[], { timeout_ms: 0 }, { timeout_ms: 'soon' }, { only: 3 }]) {
       assert.equal((await post(`${node.url}/grapevine/v1/doctor`, body)).status, 400);
     }

@@ -1,8 +1,8 @@
 // The operator's last word about a worker holds, also if it is said to a node that has not heard the one before.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { startNode } from './cluster.js';
-import { startEngine, until } from './programs.js';
+import { startEngine, startMember } from './cluster.js';
+import { until } from './until.js';
 
 const get = async (node, path) => (await fetch(node.metrics + path)).json();
 const workerAt = async (node) => (await get(node, '/workers')).workers[0];
@@ -15,14 +15,14 @@ const say = async (node, drains) => {
   await until('it has taken effect', async () => (await isDrained(node)) === drains);
 };
 
-test('an undrain wins over an earlier drain that arrives later', async () => {
-  const flags = ['--worker-urls', (await startEngine()).url];
-  const [first, second] = [await startNode('first', null, ...flags), await startNode('second', null, ...flags)];
+test('an undrain wins over an earlier drain that arrives later', async (t) => {
+  const flags = ['--worker-urls', (await startEngine(t)).url];
+  const [first, second] = [await startMember(t, 'first', null, ...flags), await startMember(t, 'second', null, ...flags)];
   await say(first, true);
   const saidAt = Date.now();
   await until('a later time', () => Date.now() > saidAt);
   await say(second, false);
-  await startNode('bridge', null, ...flags, '--seeds', first.mesh, second.mesh);
+  await startMember(t, 'bridge', null, ...flags, '--seeds', first.mesh, second.mesh);
   await until('the first node has the last word', async () => !(await isDrained(first)), 30);
   assert.equal(await isDrained(second), false);
 });

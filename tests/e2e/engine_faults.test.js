@@ -1,17 +1,17 @@
 // A failure of an engine is passed on neither as the client's fault nor as a whole answer, and a pause is no failure.
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { bearer } from './cluster.js';
-import { freePort, startEngine, startRouter, stop, until } from './programs.js';
-import { APIS, PATHS, control, essenceOf, eventsOf, isError, post, question, stream } from './turns.js';
+import { startEngine, startNode } from './cluster.js';
+import { freePort } from './ports.js';
+import { stop } from './programs.js';
 import { answerProbe, listen } from './servers.js';
+import { APIS, PATHS, control, essenceOf, eventsOf, isError, post, question, stream } from './turns.js';
+import { until } from './until.js';
+import { bearer, statsOf, workersOf } from './views.js';
 
 const RARE_PROBES = ['--health-check-interval-secs', '3600'];
-const workersOf = async (router, key) =>
-  (await (await fetch(`${router.url}/workers`, { headers: bearer(key) })).json()).workers;
 const untilReady = (router, count, key) => until('ready workers', async () =>
   (await workersOf(router, key)).filter((worker) => worker.is_healthy).length === count);
-const statsOf = async (engine) => (await fetch(`${engine.url}/_mock/stats`)).json();
 const drain = async (router, method = 'PUT') => {
   const [{ id }] = await workersOf(router);
   const response = await fetch(`${router.url}/grapevine/v1/drained/${id}`, { method });
@@ -31,9 +31,12 @@ describe('engines that have got another key', { concurrency: true }, () => {
     const response = await fetch(router.url + path, { method: 'POST', headers, body: JSON.stringify(bodies[path]) });
     return { status: response.status, text: await response.text() };
   };
-  // It refuses with `lock.status` once that is set, and never drops a connection.
-  const lockable = (t, lock) => serve(t, (request, response) =>
-    lock.status && request.url.startsWith('/v1') && response.writeHead(lock.status).end('{"error":"Unauthorized"}'));
+  // It refuses with `lock.status` once that is set, and never drops a connection. A request must be the first to meet
+  // the lock: after a refused probe, the node would send it none.
+  const lockable = (t, lock) => serve(t, (request, response) => {
+    lock.isMet ||= lock.status && request.method === 'POST';
+    return lock.isMet && request.url.startsWith('/v1') && response.writeHead(lock.status).end('{"error":"Unauthorized"}');
+  });
   const setups = {
     '--worker-api-key, 401': { status: 401, flags: ['--worker-api-key', 'old'] },
     '--worker-api-key, 403': { status: 403, flags: ['--worker-api-key', 'old'] },
@@ -45,8 +48,8 @@ describe('engines that have got another key', { concurrency: true }, () => {
   for (const [name, { status, key, admin = key, flags }] of Object.entries(setups)) {
     test(`are left for the one that has not: ${name}`, async (t) => {
       const lock = {};
-      const urls = [await lockable(t, lock), await lockable(t, lock), (await startEngine('--speed', '0')).url];
-      const router = await startRouter('--worker-urls', ...urls, '--policy', 'round_robin', ...RARE_PROBES, ...flags);
+      const urls = [await lockable(t, lock), await lockable(t, lock), (await startEngine(t, '--speed', '0')).url];
+      const router = await startNode(t, '--worker-urls', ...urls, '--policy', 'round_robin', ...RARE_PROBES, ...flags);
       await untilReady(router, 3, admin);
       lock.status = status;
       const paths = Object.keys(bodies).flatMap((path) => Array(8).fill(path));
@@ -61,7 +64,7 @@ describe('engines that have got another key', { concurrency: true }, () => {
 
   test('give an error of the server if no other is left', async (t) => {
     const lock = {};
-    const router = await startRouter('--worker-urls', await lockable(t, lock), '--worker-api-key', 'old', ...RARE_PROBES);
+    const router = await startNode(t, '--worker-urls', await lockable(t, lock), '--worker-api-key', 'old', ...RARE_PROBES);
     await untilReady(router, 1);
     lock.status = 401;
     const { status, text } = await ask(router, PATHS.chat);
@@ -70,7 +73,7 @@ describe('engines that have got another key', { concurrency: true }, () => {
 
   test('still tell a client that its own key is wrong', async (t) => {
     const lock = {};
-    const router = await startRouter('--worker-urls', await lockable(t, lock), ...RARE_PROBES);
+    const router = await startNode(t, '--worker-urls', await lockable(t, lock), ...RARE_PROBES);
     await untilReady(router, 1);
     lock.status = 401;
     assert.deepEqual(await ask(router, PATHS.chat, 'its-own'), { status: 401, text: '{"error":"Unauthorized"}' });
@@ -80,8 +83,8 @@ describe('engines that have got another key', { concurrency: true }, () => {
 describe('a failure that SGLang wraps in the status 400 at /v1/responses', { concurrency: true }, () => {
   const failing = (t, message) => serve(t, (request, response) => request.url === PATHS.responses &&
     response.writeHead(400).end(JSON.stringify({ error: { message, type: 'invalid_request_error', code: 400 } })), 'sglang');
-  const statusesAt = async (urls, ...flags) => {
-    const router = await startRouter('--worker-urls', ...urls, '--policy', 'round_robin', '--retry-max-backoff-ms', '1',
+  const statusesAt = async (t, urls, ...flags) => {
+    const router = await startNode(t, '--worker-urls', ...urls, '--policy', 'round_robin', '--retry-max-backoff-ms', '1',
       '--retry-initial-backoff-ms', '1', ...flags);
     await untilReady(router, urls.length);
     const ask = async () => (await post(router.url + PATHS.responses, question('responses', { stream: false }))).status;
@@ -90,15 +93,15 @@ describe('a failure that SGLang wraps in the status 400 at /v1/responses', { con
   for (const message of ['500: KV transfer has failed.', '503: The request queue is full.', '503: Another reason.']) {
     test(`is retried, or else has its true status: ${message}`, async (t) => {
       const [url, status] = [await failing(t, message), parseInt(message, 10)];
-      assert.deepEqual(await statusesAt([url, (await startEngine('--speed', '0')).url]), [200, 200]);
-      assert.deepEqual(await statusesAt([url]), [status, status]);
-      assert.deepEqual(await statusesAt([url], '--disable-retries'), [status, status]);
+      assert.deepEqual(await statusesAt(t, [url, (await startEngine(t, '--speed', '0')).url]), [200, 200]);
+      assert.deepEqual(await statusesAt(t, [url]), [status, status]);
+      assert.deepEqual(await statusesAt(t, [url], '--disable-retries'), [status, status]);
     });
   }
 
   test('is told from a fault of the request that begins with a number', async (t) => {
     for (const message of ['5000: too many', '500 tokens are too many', '5']) {
-      assert.deepEqual(await statusesAt([await failing(t, message)]), [400, 400]);
+      assert.deepEqual(await statusesAt(t, [await failing(t, message)]), [400, 400]);
     }
   });
 });
@@ -108,7 +111,7 @@ test('a worker that is drained and undrained during its health check keeps its k
   let held;
   let isHolding = false;
   const url = await serve(t, (request, response) => isHolding && request.url === '/kv_event_sources' && (held = response));
-  const router = await startRouter('--worker-urls', url, '--health-check-interval-secs', '1', '--health-success-threshold', '1');
+  const router = await startNode(t, '--worker-urls', url, '--health-check-interval-secs', '1', '--health-success-threshold', '1');
   await untilReady(router, 1);
   for (let round = 0; round < 4; round++) {
     [held, isHolding] = [undefined, true];
@@ -125,17 +128,17 @@ test('a worker that is drained and undrained during its health check keeps its k
 
 describe('an engine that is restarted before the node reads its abort', { concurrency: true }, () => {
   const text = 'word '.repeat(60).trim();
-  const startVllm = async (port, ...flags) => {
-    const engine = await startEngine('--kind', 'vllm', '--enable-prompt-token-ids', '--dev-mode', '--port', `${port}`, ...flags);
+  const startVllm = async (t, port, ...flags) => {
+    const engine = await startEngine(t, '--kind', 'vllm', '--enable-prompt-token-ids', '--dev-mode', '--port', `${port}`, ...flags);
     await control(engine, 'turns', { turns: [{ text, calls: [{ name: 'f', arguments: { path: 'a' } }] }] });
     return engine;
   };
   // The answer begins at an engine that would take minutes for it. `disturb` acts while the node is paused.
-  const disturbed = async (api, more, disturb) => {
+  const disturbed = async (t, api, more, disturb) => {
     const port = await freePort();
-    const slow = await startVllm(port, '--prefill-tps', '0', '--decode-ms', '1000');
-    const fast = await startVllm(0, '--speed', '0');
-    const router = await startRouter('--worker-urls', slow.url, ...RARE_PROBES, '--worker-silence-timeout-secs', '0');
+    const slow = await startVllm(t, port, '--prefill-tps', '0', '--decode-ms', '1000');
+    const fast = await startVllm(t, 0, '--speed', '0');
+    const router = await startNode(t, '--worker-urls', slow.url, ...RARE_PROBES, '--worker-silence-timeout-secs', '0');
     await untilReady(router, 1);
     await until('an engine that is older than the error of its clock', async () =>
       Date.now() > 1100 + 1000 * /process_start_time_seconds (\S+)/.exec(await (await fetch(`${slow.url}/metrics`)).text())[1]);
@@ -144,29 +147,29 @@ describe('an engine that is restarted before the node reads its abort', { concur
     assert.ok((await post(`${router.url}/workers`, { url: fast.url })).ok);
     await untilReady(router, 2);
     router.child.kill('SIGSTOP');
-    await disturb(slow, port);
+    await disturb(t, slow, port);
     router.child.kill('SIGCONT');
     return { response: await answer, fast };
   };
-  const restart = async (engine, port) => {
+  const restart = async (t, engine, port) => {
     await stop(engine);
-    await startVllm(port, '--speed', '0');
+    await startVllm(t, port, '--speed', '0');
   };
 
   for (const api of APIS) {
-    test(`has shut down, and the stream goes on: ${api}`, async () => {
-      const { response, fast } = await disturbed(api, { stream: true }, restart);
+    test(`has shut down, and the stream goes on: ${api}`, async (t) => {
+      const { response, fast } = await disturbed(t, api, { stream: true }, restart);
       assert.deepEqual(essenceOf((await eventsOf(response)).events), essenceOf((await stream(fast.url, api)).events));
     });
 
-    test(`has shut down, and the request is repeated: ${api}`, async () => {
-      const { response } = await disturbed(api, { stream: false, stream_options: undefined }, restart);
+    test(`has shut down, and the request is repeated: ${api}`, async (t) => {
+      const { response } = await disturbed(t, api, { stream: false, stream_options: undefined }, restart);
       assert.match(await response.text(), new RegExp(text));
     });
   }
 
-  test('is not taken for one whose operator has aborted the answer', async () => {
-    const { response } = await disturbed('chat', { stream: true }, (engine) => post(`${engine.url}/abort_requests`, {}));
+  test('is not taken for one whose operator has aborted the answer', async (t) => {
+    const { response } = await disturbed(t, 'chat', { stream: true }, (_, engine) => post(`${engine.url}/abort_requests`, {}));
     assert.ok((await eventsOf(response)).events.some((event) => event.choices?.[0]?.finish_reason === 'abort'));
   });
 });
@@ -196,7 +199,7 @@ describe('streams that cannot move stay at a live engine beyond the idle timeout
         response.writeHead(200, { 'content-type': 'text/event-stream' }).write(chunk({ content: 'a' }, null));
         return held.push(response);
       }, 'somebody');
-      const router = await startRouter('--worker-urls', url, '--stream-idle-timeout-secs', '2', ...RARE_PROBES, ...flags);
+      const router = await startNode(t, '--worker-urls', url, '--stream-idle-timeout-secs', '2', ...RARE_PROBES, ...flags);
       await untilReady(router, 1);
       const responses = await Promise.all([true, false].map((logprobs) => post(router.url + PATHS.chat, question('chat', { logprobs }))));
       await act?.(router);
@@ -213,7 +216,7 @@ describe('streams that cannot move stay at a live engine beyond the idle timeout
       response.writeHead(200, { 'content-type': 'text/event-stream' }).write(chunk({ content: 'a' }, null));
       return (isFrozen = true);
     }, 'somebody');
-    const router = await startRouter('--worker-urls', url, '--stream-idle-timeout-secs', '1', ...RARE_PROBES);
+    const router = await startNode(t, '--worker-urls', url, '--stream-idle-timeout-secs', '1', ...RARE_PROBES);
     await untilReady(router, 1);
     assert.ok(isError((await stream(router.url, 'chat', { logprobs: true })).events.at(-1)));
   });

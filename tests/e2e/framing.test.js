@@ -7,50 +7,29 @@
 // worker that answers ambiguously must not get words into the answer of the next client.
 
 import assert from 'node:assert/strict';
-import { spawn, spawnSync } from 'node:child_process';
+import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs';
-import http from 'node:http';
 import net from 'node:net';
-import os from 'node:os';
 import path from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { accepts, freePort, until } from './programs.js';
+import { GRACEFUL, startReadyNode } from './cluster.js';
+import { folder } from './files.js';
+import { freePort } from './ports.js';
+import { startServer } from './programs.js';
+import { listen } from './servers.js';
+import { until } from './until.js';
 
-const BIN = process.env.GV_BIN ?? path.resolve(import.meta.dirname ?? '.', '../../build/dev/bin');
 const DEADLINE_MS = 60_000;
 const CHAT = '/v1/chat/completions';
 const BODY = '{"messages":[{"role":"user","content":"hello"}]}';
 const SMUGGLED = 'POST /smuggled HTTP/1.1\r\nHost: x\r\nX-Case: smuggled\r\nContent-Length: 0\r\n\r\n';
 
-const programs = [];
-const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'grapevine-framing-'));
-after(() => {
-  for (const program of programs) program.kill('SIGKILL');
-  fs.rmSync(folder, { recursive: true, force: true });
-});
-
-function start(command, args) {
-  const program = spawn(command, args, { stdio: ['ignore', 'pipe', 'pipe'] });
-  programs.push(program);
-  program.said = '';
-  program.stdout.on('data', (bytes) => (program.said += bytes));
-  program.stderr.on('data', (bytes) => (program.said += bytes));
-  return program;
-}
-
-async function startRouter(workerUrl) {
-  const router = start(path.join(BIN, 'grapevine'), [
-    '--host', '127.0.0.1', '--port', '0', '--prometheus-host', '127.0.0.1', '--prometheus-port', '0', '--threads', '1',
-    '--disable-retries', '--disable-circuit-breaker', '--decision-headers', '--worker-urls', workerUrl,
-  ]);
-  const http = await until('the router listens', () => /node\.listening .*?http=(\S+)/.exec(router.said)?.[1]);
-  const port = Number(http.split(':').at(-1));
-  await until('the router is ready', async () => {
-    const answer = await fetch(`http://127.0.0.1:${port}/readiness`).catch(() => null);
-    return answer?.status === 200;
-  });
-  return port;
+// Returns the port of a node in front of the server at `workerPort`.
+async function startFront(t, workerPort) {
+  const node = await startReadyNode(t, '--disable-retries', '--disable-circuit-breaker', '--decision-headers',
+    '--worker-urls', `http://127.0.0.1:${workerPort}`);
+  return Number(new URL(node.url).port);
 }
 
 // Send `raw` and collect what comes until the connection ends.
@@ -228,9 +207,9 @@ const cases = [
 // ---- the servers behind us ------------------------------------------------------------------------------------------------
 
 // Each says where it listens and, later, what it saw: [{method, target, id}] in no order that matters.
-async function nodeOrigin() {
+async function nodeOrigin(t) {
   const seen = [];
-  const server = http.createServer((request, response) => {
+  const url = await listen(t, (request, response) => {
     const parts = [];
     request.on('data', (bytes) => parts.push(bytes));
     request.on('end', () => {
@@ -240,10 +219,7 @@ async function nodeOrigin() {
       response.end('{}');
     });
   });
-  server.keepAliveTimeout = DEADLINE_MS;
-  server.listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  return { port: server.address().port, seen: () => seen, close: () => server.close() };
+  return { port: new URL(url).port, seen: () => seen };
 }
 
 function fromLog(file) {
@@ -264,21 +240,17 @@ function files(name) {
   return root;
 }
 
-async function configured(name, command, config, args) {
+async function configured(t, name, command, config, args) {
   const root = files(name);
   const port = await freePort();
   const log = path.join(root, 'seen');
   const file = path.join(root, 'conf');
   fs.writeFileSync(file, config({ root, port, log }));
-  const program = start(command, args(file));
-  await until(`${name} listens`, async () => {
-    assert.equal(program.exitCode, null, `${name} ended: ${program.said}`);
-    return accepts(port);
-  });
-  return { port, seen: fromLog(log), flush: () => name === 'lighttpd' && program.kill('SIGHUP'), close: () => program.kill() };
+  const { child } = await startServer(t, port, command, args(file), GRACEFUL);
+  return { port, seen: fromLog(log), flush: () => name === 'lighttpd' && child.kill('SIGHUP') };
 }
 
-const nginx = (command) => configured('nginx', command, ({ root, port, log }) => `
+const nginx = (t, command) => configured(t, 'nginx', command, ({ root, port, log }) => `
 daemon off; worker_processes 1; pid ${root}/pid; error_log ${root}/errors; events {}
 http {
   log_format seen '$request_method $request_uri $http_x_case'; access_log ${log} seen;
@@ -288,7 +260,7 @@ http {
 }`, (file) => ['-c', file]);
 
 const MODULES = '/usr/lib/apache2/modules';
-const apache = (command) => configured('apache2', command, ({ root, port, log }) => `
+const apache = (t, command) => configured(t, 'apache2', command, ({ root, port, log }) => `
 LoadModule mpm_event_module ${MODULES}/mod_mpm_event.so
 LoadModule authz_core_module ${MODULES}/mod_authz_core.so
 ServerRoot ${root}
@@ -305,7 +277,7 @@ Require all granted
 </Directory>
 `, (file) => ['-f', file, '-D', 'FOREGROUND']);
 
-const lighttpd = (command) => configured('lighttpd', command, ({ root, port, log }) => `
+const lighttpd = (t, command) => configured(t, 'lighttpd', command, ({ root, port, log }) => `
 server.modules = ("mod_accesslog")
 server.document-root = "${root}/root"
 server.bind = "127.0.0.1"
@@ -320,22 +292,16 @@ const origins = [{ name: 'node', open: nodeOrigin }];
 for (const [name, open] of [['nginx', nginx], ['apache2', apache], ['lighttpd', lighttpd]]) {
   const command = [`/usr/sbin/${name}`, `/usr/bin/${name}`].find((file) => fs.existsSync(file)) ??
     spawnSync('sh', ['-c', `command -v ${name}`]).stdout.toString().trim();
-  if (command) origins.push({ name, open: () => open(command) });
+  if (command) origins.push({ name, open: (t) => open(t, command) });
 }
 
 const isProbe = (request) => request.method === 'GET' && request.id === '';
 
 for (const origin of origins) {
   describe(`before ${origin.name}`, () => {
-    let server;
-    let router;
-    before(async () => {
-      server = await origin.open();
-      router = await startRouter(`http://127.0.0.1:${server.port}`);
-    });
-    after(() => server?.close());
-
-    test(`${cases.length} requests are each refused or one`, async () => {
+    test(`${cases.length} requests are each refused or one`, async (t) => {
+      const server = await origin.open(t);
+      const router = await startFront(t, server.port);
       const wrong = [];
       const expected = new Map();
       const run = async ({ name, raw, wanted, maybe, bad }, at) => {
@@ -367,11 +333,10 @@ for (const origin of origins) {
       await exchange(router, last);
       expected.set('last', 0);
       server.flush?.();
-      const seen = await until(`${origin.name} tells what it saw`, () => {
-        const all = server.seen();
-        return all.some((request) => request.id === 'last') && all;
-      });
-      for (const request of seen.filter((request) => !isProbe(request))) {
+      // A server with several threads logs in any order. What is still missing after the wait is reported below.
+      const isLogged = (id) => server.seen().some((request) => request.id === id);
+      await until(`${origin.name} tells what it saw`, () => [...expected.keys()].every(isLogged)).catch(() => {});
+      for (const request of server.seen().filter((request) => !isProbe(request))) {
         if (!expected.delete(request.id) || request.method !== 'POST' || !request.target.startsWith(CHAT) || request.injected) {
           wrong.push(`${origin.name} saw ${JSON.stringify(request)} (${cases[parseInt(request.id.slice(1), 10)]?.name})`);
         }
@@ -411,7 +376,6 @@ const answers = [
 
 describe('behind a worker that answers ambiguously', () => {
   let server;
-  let router;
   before(async () => {
     server = net.createServer((socket) => {
       let text = '';
@@ -432,11 +396,11 @@ describe('behind a worker that answers ambiguously', () => {
       });
     }).listen(0, '127.0.0.1');
     await once(server, 'listening');
-    router = await startRouter(`http://127.0.0.1:${server.address().port}`);
   });
   after(() => server?.close());
 
-  test(`${answers.length} answers spoil nobody else's`, async () => {
+  test(`${answers.length} answers spoil nobody else's`, async (t) => {
+    const router = await startFront(t, server.address().port);
     const wrong = [];
     const ask = (id) => exchange(router,
       `POST ${CHAT} HTTP/1.1\r\nHost: x\r\nX-Case: ${id}\r\nConnection: close\r\n${CL}\r\n\r\n${BODY}`);

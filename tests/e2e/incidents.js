@@ -6,55 +6,38 @@
 // members say what every view must then show; `exit` is the exit code of `vinectl status`.
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { bearer, chat, overviewOf, startNode } from './cluster.js';
-import { freePort, startEngine, until } from './programs.js';
+import { startEngine, startMember } from './cluster.js';
+import { freePort } from './ports.js';
+import { chat } from './requests.js';
+import { bearer, overviewWhen } from './views.js';
 
 const TENANTS = ['amber', 'birch', 'cedar', 'dune'];
 const words = (bytes) => randomBytes(bytes / 2).toString('hex').replace(/(.{7})./g, '$1 ');
 const order = (url, path, body) => fetch(`${url}/_mock/${path}`, { method: 'POST', body: JSON.stringify(body) });
 
-// The first overview of which `condition` holds. Findings change about once a second.
-export const overviewOnce = async (node, condition) => {
-  let seen;
-  await until(String(condition), async () => condition(seen = await overviewOf(node)) || sleep(500), 90)
-    .catch((error) => { throw new Error(`${error.message}\n${JSON.stringify(seen?.alarms)}`); });
-  return seen;
-};
-
 // The means of an incident. All that it starts ends with the test `t`.
 export class Scene {
-  #programs = [];
+  #t;
   #isOver = false;
 
   constructor(t) {
-    t.after(() => {
-      this.#isOver = true;
-      this.#programs.forEach(({ child }) => child.kill('SIGKILL'));
-    });
-  }
-
-  #keep(program) {
-    this.#programs.push(program);
-    return program;
+    this.#t = t;
+    t.after(() => { this.#isOver = true; });
   }
 
   // Returns their URLs.
   async engines(flags = '--count 2') {
-    return this.#keep(await startEngine('--prefill-tps', '20000', ...flags.split(' '))).urls;
-  }
-
-  async node(...parameters) {
-    return this.#keep(await startNode(...parameters));
+    return (await startEngine(this.#t, '--prefill-tps', '20000', ...flags.split(' '))).urls;
   }
 
   async nodes(urls, flags = [], count = 2) {
     const nodes = [];
     while (nodes.length < count) {
-      nodes.push(await this.node(`vine-${nodes.length + 1}`, nodes[0], '--worker-urls', ...urls, '--load-monitor-interval', '1',
+      nodes.push(await startMember(this.#t, `vine-${nodes.length + 1}`, nodes[0], '--worker-urls', ...urls, '--load-monitor-interval', '1',
         '--dashboard-window-secs', '60', '--trust-tenant-header', '--tenant-header-name', 'x-tenant', ...flags));
     }
     const ready = `${count} of ${count} nodes and ${urls.length} of ${urls.length} workers`;
-    for (const node of nodes) await overviewOnce(node, ({ summary }) => summary.startsWith(ready));
+    for (const node of nodes) await overviewWhen(node, ({ summary }) => summary.startsWith(ready));
     return nodes;
   }
 
@@ -176,7 +159,7 @@ export const INCIDENTS = {
     stage: async (scene) => {
       const nodes = await scene.nodes(await scene.engines('--count 2 --kv-tokens 60000 --capacity-tokens 60000 --prefill-tps 10000'));
       scene.agents(nodes, { count: 6, bytes: 40000, pauseMs: 1000 });
-      await overviewOnce(nodes[0], ({ traffic }) => traffic.hit_rate > 0.8);
+      await overviewWhen(nodes[0], ({ traffic }) => traffic.hit_rate > 0.8);
       scene.agents(nodes, { count: 36, bytes: 40000, pauseMs: 2000, change: ({ headers }) => { headers['x-tenant'] = 'dune'; } });
       return { node: nodes[0], culprit: 'tenant dune' };
     },

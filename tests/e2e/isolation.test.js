@@ -1,9 +1,10 @@
 // A tenant gets nothing of another's: neither its stored responses nor, with a salt, its cached prefixes.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { startEngine, until } from './programs.js';
+import { startEngine } from './cluster.js';
 import { json, startStandIn } from './stand_in.js';
-import { fast, model, startCluster, startNode, textOf } from './tenancy.js';
+import { fast, model, startTenantCluster, startTenantNode, textOf } from './tenancy.js';
+import { until } from './until.js';
 
 // All ways to name the stored response `id`, as arguments of send().
 const usesOf = (id) => [
@@ -22,10 +23,10 @@ const assertHidden = async (node, tenant, id) => {
 };
 
 for (const kind of ['vllm', 'sglang']) {
-  test(`only its tenant gets a response that ${kind} has stored, also at a node that never saw it`, async () => {
-    const engine = await startEngine('--count', '2', '--kind', kind, '--store', ...fast);
-    const first = await startNode(null, '--worker-urls', ...engine.urls);
-    const stranger = await startNode(null, '--worker-urls', ...engine.urls);
+  test(`only its tenant gets a response that ${kind} has stored, also at a node that never saw it`, async (t) => {
+    const engine = await startEngine(t, '--count', '2', '--kind', kind, '--store', ...fast);
+    const first = await startTenantNode(t, '--worker-urls', ...engine.urls);
+    const stranger = await startTenantNode(t, '--worker-urls', ...engine.urls);
     const create = async (tenant, more) => (await (await first.send(tenant, '/v1/responses', { input: 'a', ...more })).json()).id;
     for (const id of [await create('a'), await create('a', { background: true })]) {
       assert.notEqual(await create('b', { request_id: id }), id);
@@ -40,9 +41,9 @@ for (const kind of ['vllm', 'sglang']) {
   });
 }
 
-test('the nodes remember the owner where an engine chooses the id', async () => {
-  const standIn = await startStandIn();
-  const nodes = await startCluster('--worker-urls', standIn.url);
+test('the nodes remember the owner where an engine chooses the id', async (t) => {
+  const standIn = await startStandIn(t);
+  const nodes = await startTenantCluster(t, '--worker-urls', standIn.url);
   for (const [collection, id] of [['/v1/responses', 'resp_1'], ['/v1/videos', 'video_1']]) {
     standIn.answer = json({ id });
     await nodes[0].bill('a', collection, { input: 'a' });
@@ -57,9 +58,9 @@ test('the nodes remember the owner where an engine chooses the id', async () => 
 });
 
 for (const [name, flags] of [['by default', []], ['not with --tenant-cache-salt', ['--tenant-cache-salt']]]) {
-  test(`tenants share cached prefixes ${name}`, async () => {
-    const engine = await startEngine('--kind', 'sglang', ...fast);
-    const node = await startNode(null, '--worker-urls', engine.url, ...flags);
+  test(`tenants share cached prefixes ${name}`, async (t) => {
+    const engine = await startEngine(t, '--kind', 'sglang', ...fast);
+    const node = await startTenantNode(t, '--worker-urls', engine.url, ...flags);
     let count = 0;
     for (const [path, bodyOf] of [
       ['/v1/chat/completions', (text) => ({ messages: [{ role: 'user', content: text }], max_tokens: 1 })],

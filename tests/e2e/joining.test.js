@@ -1,14 +1,15 @@
 // A node that joins a cluster, as in a rolling restart, while an engine is too busy to answer health checks.
 import assert from 'node:assert/strict';
-import { describe, test } from 'node:test';
+import { after, describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { chat, startNode } from './cluster.js';
-import { addWorker, awaitWorkers, sendJson } from './nodes.js';
-import { startEngine, until } from './programs.js';
-import { answerProbe, listen } from './servers.js';
+import { startEngine, startMember } from './cluster.js';
+import { addWorker, chat } from './requests.js';
+import { answerProbe, listen, sendJson } from './servers.js';
+import { until } from './until.js';
+import { awaitWorkers } from './views.js';
 
 const PATIENT = ['--health-check-timeout-secs', '600', '--mesh-sync-timeout-secs', '600'];
-const quick = await startEngine();
+const quick = await startEngine({ after });
 const isReady = async (node) => (await fetch(`${node.url}/readiness`)).ok;
 
 // The first node uses both engines. The second lists those that `listedOf` gives, and learns of the others from the mesh.
@@ -21,12 +22,11 @@ const join = async (t, listedOf) => {
     if (request.method === 'POST') sendJson(response, 200, {});
     else answerProbe(request, response, { id: 'busy' });
   });
-  const first = await startNode('first', null, ...PATIENT, '--worker-urls', quick.url);
+  const first = await startMember(t, 'first', null, ...PATIENT, '--worker-urls', quick.url);
   await addWorker(first, { url });
   await awaitWorkers(first, 2);
   held = new Promise((resolve) => { release = resolve; });
-  const second = await startNode('second', first, ...PATIENT, ...listedOf(url).flatMap((one) => ['--worker-urls', one]));
-  t.after(() => [first, second].forEach(({ child }) => child.kill('SIGKILL')));
+  const second = await startMember(t, 'second', first, ...PATIENT, ...listedOf(url).flatMap((one) => ['--worker-urls', one]));
   return { second, release };
 };
 
@@ -46,7 +46,7 @@ describe('a node that joins', { concurrency: true }, () => {
   test('begins without a worker that it cannot check within 30 s', async (t) => {
     const startedAt = performance.now();
     const { second } = await join(t, () => [quick.url]);
-    await until('the node is ready', () => sleep(500, second).then(isReady), 120);
+    await until('the node is ready', () => isReady(second), 120);
     assert.ok(performance.now() - startedAt >= 30000);
     assert.equal((await chat(second)).status, 200);
   });

@@ -4,10 +4,12 @@ import { spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync, renameSync, symlinkSync } from 'node:fs';
 import { test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
-import { MESH, folder, replaceFile, startNode } from './discovery.js';
-import { until } from './programs.js';
+import { BIN, GRACEFUL, MESH, startNode } from './cluster.js';
+import { folder, replaceFile } from './files.js';
+import { until } from './until.js';
+import { awaitMembers } from './views.js';
 
-const keys = (...words) => spawnSync(`${process.env.GV_BIN}/vinectl`, ['keys', ...words], { encoding: 'utf8' });
+const keys = (...words) => spawnSync(`${BIN}/vinectl`, ['keys', ...words], { encoding: 'utf8' });
 const ringOf = async (node) => (await fetch(`${node.url}/grapevine/v1/keys`)).json();
 const FLAGS = [...MESH, '--mesh-keyring', `${folder}/..data/mesh.keys`];
 
@@ -25,8 +27,8 @@ test('the cluster key is rotated through a ring that no node writes', async (t) 
   const [old] = /[0-9a-f]{16}/.exec(keys('generate', ring).stdout);
   const original = readFileSync(ring);
   mount(original);
-  const one = await startNode(t, FLAGS);
-  const nodes = [one, await startNode(t, [...FLAGS, '--seeds', one.mesh])];
+  const one = await startNode(t, GRACEFUL, ...FLAGS);
+  const nodes = [one, await startNode(t, GRACEFUL, ...FLAGS, '--seeds', one.mesh)];
   const distribute = async (ids, active) => {
     mount(readFileSync(ring));
     for (const node of nodes) {
@@ -45,10 +47,9 @@ test('the cluster key is rotated through a ring that no node writes', async (t) 
   await distribute([old, fresh], fresh);
   keys('edit', ring, 'retire', old);
   await distribute([fresh], fresh);
-  nodes.push(await startNode(t, [...FLAGS, '--seeds', one.mesh]));
+  nodes.push(await startNode(t, GRACEFUL, ...FLAGS, '--seeds', one.mesh));
   for (const node of nodes) {
-    await until('three members', async () => /gv_mesh_members\{status="alive"\} 3\n/.test(
-      await (await fetch(`${node.url}/metrics`)).text()));
+    await awaitMembers([node], 3);
     assert.doesNotMatch(node.log, /mesh.refused/);
   }
 

@@ -2,17 +2,19 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
-import { describe, it } from 'node:test';
-import {
-  MESH, certificateFor, chat, expectWorkers, folder, launch, replaceFile, startNode, workersOf,
-} from './discovery.js';
+import { after, describe, it } from 'node:test';
+import { GRACEFUL, MESH, NEEDS_RELEASES, inMesh, launchNode, releaseOf, startEngine, startNode } from './cluster.js';
+import { certificateFor, folder, replaceFile } from './files.js';
 import { KubernetesMock } from './kubernetes_mock.js';
-import { freePort, startEngine, stop, until } from './programs.js';
+import { freePort } from './ports.js';
+import { stop } from './programs.js';
+import { sendChat } from './requests.js';
+import { readUntil, until } from './until.js';
+import { awaitMembers, awaitMetric, expectWorkers, metricsOf, workersOf } from './views.js';
 
 const certificate = certificateFor('IP:127.0.0.1');
-const [a, b, c] = await Promise.all([startEngine(), startEngine(), startEngine()]);
+const [a, b, c] = await Promise.all([startEngine({ after }), startEngine({ after }), startEngine({ after })]);
 const portOf = (engine) => new URL(engine.url).port;
-const metricsOf = async (node) => (await fetch(`${node.url}/metrics`)).text();
 const SELECTOR = ['--service-discovery', '--selector', 'app=engine'];
 
 const podOf = (engine, metadata = {}, ready = 'True') => ({
@@ -31,7 +33,7 @@ const startApi = async (t, pods = { a: podOf(a) }) => {
   replaceFile(api.tokenPath, `${api.token}\n`);
   api.flags = ['--kubernetes-token-path', api.tokenPath, '--kubernetes-ca-path', certificate.path];
   api.env = { KUBERNETES_SERVICE_HOST: '127.0.0.1', KUBERNETES_SERVICE_PORT: api.port };
-  api.startNode = (...flags) => startNode(t, [...api.flags, ...flags], api.env);
+  api.startNode = (...flags) => startNode(t, { ...GRACEFUL, env: api.env }, ...api.flags, ...flags);
   api.watched = () => until('a watch', () => api.watches.size > 0);
   api.lists = () => api.requests.filter((query) => !query.watch);
   return api;
@@ -51,12 +53,12 @@ const smgArguments = (name) => `--policy cache_aware --enable-igw --enable-mesh 
   --health-check-interval-secs 60 --health-check-endpoint /health --log-level info --history-backend none
   --rate-limit-tokens-per-second 0`.split(/\s+/);
 
-describe('Kubernetes', { concurrency: true }, () => {
+describe('Kubernetes', { concurrency: 8 }, () => {
   it('a pod is a worker from when it is ready, while it matches and is not terminating', async (t) => {
     const api = await startApi(t, { a: podOf(a), b: podOf(b, {}, 'False'), c: podOf(c, { namespace: 'other' }) });
     const node = await api.startNode(...SELECTOR, 'track!=canary', '--service-discovery-namespace', 'llm');
     await expectWorkers(node, [a]);
-    assert.equal((await chat(node, 'hello')).status, 200);
+    assert.equal((await sendChat(node, 'hello')).status, 200);
     assert.equal((await workersOf(node))[0].labels['smg.ai/pod-name'], 'a');
     for (const unfit of [podOf(b, { uid: 'of-a-new-pod' }, 'False'), podOf(b, { deletionTimestamp: '2026-01-01T00:00:00Z' }),
       podOf(b, { labels: { app: 'engine', track: 'canary' } }), undefined]) {
@@ -65,14 +67,14 @@ describe('Kubernetes', { concurrency: true }, () => {
       api.set('b', unfit);
       await expectWorkers(node, [a]);
     }
-    assert.match(await metricsOf(node), /gv_discovery_workers\{source="kubernetes"\} 1\n/);
+    await awaitMetric(node, 'gv_discovery_workers{source="kubernetes"} 1\n');
     assert.match(node.log, /kubernetes.listed.* pods=2 ready=1\n/);
   });
 
   for (const [what, flags, ranks] of [['health checks', [], ['']], ['ranks', ['--dp-aware'], ['@0', '@1']],
     ['no health checks', ['--disable-health-check', '--model-id-from', 'label:model'], ['']]]) {
     it(`an unready pod gets no requests on any node, and keeps its model and cache; with ${what}`, async (t) => {
-      const large = await startEngine('--model', 'large', '--dp-size', `${ranks.length}`);
+      const large = await startEngine(t, '--model', 'large', '--dp-size', `${ranks.length}`);
       const labels = (model) => ({ labels: { app: 'engine', model } });
       const api = await startApi(t, { a: podOf(a, labels('mock-model')), large: podOf(large, labels('large')) });
       const one = await api.startNode(...SELECTOR, ...MESH, ...flags, '--node-name', 'one');
@@ -80,19 +82,18 @@ describe('Kubernetes', { concurrency: true }, () => {
       await expectWorkers(one, workers);
       const two = await api.startNode(...SELECTOR, ...MESH, ...flags, '--node-name', 'two', '--seeds', one.mesh);
       await expectWorkers(two, workers);
-      const ask = (node) => chat(node, 'A long prompt that is worth caching. '.repeat(200), { model: 'large' });
+      const ask = (node) => sendChat(node, 'A long prompt that is worth caching. '.repeat(200), { model: 'large' });
       const entries = async () => /gv_trie_entries\{key="regular::large"\} (\d+)/.exec(await metricsOf(one))?.[1];
       await (await ask(one)).text();
-      const cached = await entries();
-      assert.ok(cached > 0);
+      const cached = await readUntil(entries, (count) => count > 0);
 
       api.set('large', podOf(large, labels('large'), 'False'));
       for (const node of [one, two]) {
         await until('no ready worker of large', async () => (await workersOf(node))
           .every(({ url, status }) => url === a.url || status !== 'ready'));
         assert.equal((await ask(node)).status, 503);
-        assert.equal((await chat(node, 'hello')).status, 200);
-        assert.match(await metricsOf(node), /gv_model_workers_ready\{pool="regular",model="large"\} 0\n/);
+        assert.equal((await sendChat(node, 'hello')).status, 200);
+        await awaitMetric(node, 'gv_model_workers_ready{pool="regular",model="large"} 0\n');
       }
       api.set('large', podOf(large, labels('large')));
       for (const node of [one, two]) await expectWorkers(node, workers);
@@ -104,7 +105,7 @@ describe('Kubernetes', { concurrency: true }, () => {
 
   it('an unready pod with ranks whose engine has died returns with them, and with an empty cache', async (t) => {
     const flags = ['--model', 'large', '--dp-size', '2', '--port', `${await freePort()}`];
-    const large = await startEngine(...flags);
+    const large = await startEngine(t, ...flags);
     const api = await startApi(t, { a: podOf(a), large: podOf(large) });
     const node = await api.startNode(...SELECTOR, '--dp-aware');
     const workers = [a, { url: `${large.url}@0` }, { url: `${large.url}@1` }];
@@ -114,19 +115,18 @@ describe('Kubernetes', { concurrency: true }, () => {
     await until('no ready worker of large', async () => (await workersOf(node))
       .every(({ url, status }) => url === a.url || status !== 'ready'));
     assert.equal((await workersOf(node)).length, 3);
-    assert.equal((await chat(node, 'hello', { model: 'large' })).status, 503);
-    await startEngine(...flags);
+    assert.equal((await sendChat(node, 'hello', { model: 'large' })).status, 503);
+    await startEngine(t, ...flags);
     api.set('large', podOf(large));
     await expectWorkers(node, workers);
     await node.logged(/worker.forgotten/);
   });
 
   it('an unready pod gets no requests from a node of version 0.2.0 either',
-    { skip: !process.env.GV_RELEASES && 'needs GV_RELEASES' }, async (t) => {
+    NEEDS_RELEASES, async (t) => {
       const api = await startApi(t, { a: podOf(a), b: podOf(b) });
-      const flags = [...api.flags, ...SELECTOR, ...MESH];
-      const old = await startNode(t, [...flags, '--node-name', 'old'], api.env, `${process.env.GV_RELEASES}/0.2.0/bin`);
-      const fresh = await startNode(t, [...flags, '--node-name', 'fresh', '--seeds', old.mesh], api.env);
+      const old = await startNode(t, { programs: releaseOf('0.2.0'), env: api.env }, ...api.flags, ...SELECTOR, ...inMesh('old'));
+      const fresh = await api.startNode(...SELECTOR, ...inMesh('fresh', old));
       await until('two watches', () => api.watches.size === 2);
       await expectWorkers(fresh, [a, b]);
       for (const [ready, workers] of [['False', [a]], ['True', [a, b]]]) {
@@ -136,26 +136,26 @@ describe('Kubernetes', { concurrency: true }, () => {
     });
 
   it('a model whose last pod has gone gets 503 and a gauge of 0, until --model-memory-secs are over', async (t) => {
-    const large = await startEngine('--model', 'large');
+    const large = await startEngine(t, '--model', 'large');
     const api = await startApi(t, { a: podOf(a), large: podOf(large) });
     const node = await api.startNode(...SELECTOR);
     await expectWorkers(node, [a, large]);
     api.set('large', undefined);
     await expectWorkers(node, [a]);
-    for (const model of ['large', 'large:adapter']) assert.equal((await chat(node, 'hello', { model })).status, 503);
-    assert.equal((await chat(node, 'hello', { model: 'another-name' })).status, 200);
-    assert.match(await metricsOf(node), /gv_model_workers_ready\{pool="regular",model="large"\} 0\n/);
+    for (const model of ['large', 'large:adapter']) assert.equal((await sendChat(node, 'hello', { model })).status, 503);
+    assert.equal((await sendChat(node, 'hello', { model: 'another-name' })).status, 200);
+    await awaitMetric(node, 'gv_model_workers_ready{pool="regular",model="large"} 0\n');
 
     api.set('large', podOf(large));
     const forgetful = await api.startNode(...SELECTOR, '--model-memory-secs', '0.2', '--unknown-model', 'refuse');
     await expectWorkers(forgetful, [a, large]);
     api.set('large', undefined);
     await until('the gauge to go', async () => !/workers_ready\{.*"large"/.test(await metricsOf(forgetful)));
-    assert.equal((await chat(forgetful, 'hello', { model: 'large' })).status, 404);
+    assert.equal((await sendChat(forgetful, 'hello', { model: 'large' })).status, 404);
   });
 
   it('a node that starts after a model has gone learns that, and forgets it with the others', async (t) => {
-    const large = await startEngine('--model', 'large');
+    const large = await startEngine(t, '--model', 'large');
     const api = await startApi(t, { a: podOf(a), large: podOf(large) });
     const path = `${folder}/memory.yaml`;
     replaceFile(path, 'model_memory_secs: 3600\n');
@@ -167,11 +167,11 @@ describe('Kubernetes', { concurrency: true }, () => {
     await expectWorkers(later, [a]);
     const hasGauge = async () => /gv_model_workers_ready\{pool="regular",model="large"\} 0\n/.test(await metricsOf(later));
     await until('the gauge', hasGauge);
-    assert.equal((await chat(later, 'hello', { model: 'large' })).status, 503);
+    assert.equal((await sendChat(later, 'hello', { model: 'large' })).status, 503);
     replaceFile(path, 'model_memory_secs: 0.1\n');
     first.child.kill('SIGHUP');
     await until('the gauge to go', async () => !(await hasGauge()));
-    assert.equal((await chat(later, 'hello', { model: 'large' })).status, 200);
+    assert.equal((await sendChat(later, 'hello', { model: 'large' })).status, 200);
   });
 
   it('an overloaded API gets no request before its Retry-After, and no new list', async (t) => {
@@ -179,7 +179,6 @@ describe('Kubernetes', { concurrency: true }, () => {
     api.retryAfter = '2';
     const node = await api.startNode(...SELECTOR);
     await node.logged(/kubernetes.failed.*status=429.*Too many requests/);
-    api.retryAfter = undefined;
     await api.watched();
     const failedAt = performance.now();
     api.failWatches(429, 'storage is (re)initializing', { retryAfterSeconds: 1 });
@@ -246,7 +245,7 @@ describe('Kubernetes', { concurrency: true }, () => {
   it('a watch that stays silent beyond its time is replaced', async (t) => {
     const api = await startApi(t);
     api.isSilent = true;
-    const node = await api.startNode(...SELECTOR, '--kubernetes-watch-secs', '1', '--connect-timeout-secs', '1');
+    const node = await api.startNode(...SELECTOR, '--kubernetes-watch-secs', '1', '--connect-timeout-secs', '5');
     await api.watched();
     api.set('b', podOf(b));
     await expectWorkers(node, [a, b]);
@@ -255,14 +254,14 @@ describe('Kubernetes', { concurrency: true }, () => {
   it('a missing right, a foreign certificate and a start outside of a pod are explained', async (t) => {
     const api = await startApi(t);
     const url = ['--kubernetes-api-url', `https://127.0.0.1:${api.port}`];
-    await launch(t, [...SELECTOR, ...url]).logged(/kubernetes.failed.*certificate/);
+    await launchNode(t, GRACEFUL, ...SELECTOR, ...url).logged(/kubernetes.failed.*certificate/);
     assert.deepEqual(api.requests, []);
     api.isForbidden = true;
     await (await api.startNode(...SELECTOR)).logged(/status=403.*cannot list resource.*ClusterRole/);
-    const outside = launch(t, [...SELECTOR, ...api.flags]);
+    const outside = launchNode(t, GRACEFUL, ...SELECTOR, ...api.flags);
     assert.equal((await outside.ended)[0], 1);
     assert.match(outside.log, /outside of a pod.*--kubernetes-api-url/);
-    const tested = launch(t, ['--config-test', ...SELECTOR, ...url, '--kubernetes-token-path', `${folder}/none`]);
+    const tested = launchNode(t, GRACEFUL, '--config-test', ...SELECTOR, ...url, '--kubernetes-token-path', `${folder}/none`);
     assert.equal((await tested.ended)[0], 2);
     assert.match(tested.log, /the token .*none/);
   });
@@ -270,7 +269,7 @@ describe('Kubernetes', { concurrency: true }, () => {
   it('a node stops cleanly during a handshake with the API', async (t) => {
     const silent = createServer().listen(0, '127.0.0.1').unref();
     await once(silent, 'listening');
-    const node = launch(t, [...SELECTOR, '--kubernetes-api-url', `https://127.0.0.1:${silent.address().port}`]);
+    const node = launchNode(t, GRACEFUL, ...SELECTOR, '--kubernetes-api-url', `https://127.0.0.1:${silent.address().port}`);
     const [socket] = await once(silent, 'connection');
     await once(socket.on('error', () => {}), 'data');
     node.child.kill();
@@ -278,8 +277,8 @@ describe('Kubernetes', { concurrency: true }, () => {
   });
 
   it('prefill and decode pods form their pools', async (t) => {
-    const prefill = await startEngine('--role', 'prefill', '--bootstrap-port', '0');
-    const decode = await startEngine('--role', 'decode');
+    const prefill = await startEngine(t, '--role', 'prefill', '--bootstrap-port', '0');
+    const decode = await startEngine(t, '--role', 'decode');
     const annotations = { 'smg.ai/worker-ports': portOf(prefill), 'sglang.ai/bootstrap-port': portOf(prefill) };
     const api = await startApi(t, {
       p: podOf(prefill, { labels: { role: 'p' }, annotations }), d: podOf(decode, { labels: { role: 'd' } }),
@@ -292,7 +291,7 @@ describe('Kubernetes', { concurrency: true }, () => {
   });
 
   it('a pod serves the model of --model-id-from, and its ranks go with it', async (t) => {
-    const engine = await startEngine('--dp-size', '2');
+    const engine = await startEngine(t, '--dp-size', '2');
     const api = await startApi(t, { ranks: podOf(engine) });
     const node = await api.startNode(...SELECTOR, '--dp-aware', '--model-id-from', 'namespace');
     await expectWorkers(node, [{ url: `${engine.url}@0` }, { url: `${engine.url}@1` }]);
@@ -316,7 +315,7 @@ describe('Kubernetes', { concurrency: true }, () => {
   it("the arguments of SMG's chart start a cluster, or ask for a key ring", async (t) => {
     const labels = (component) => ({ 'app.kubernetes.io/instance': 'smg', 'app.kubernetes.io/component': component });
     const api = await startApi(t, { a: podOf(a, { labels: labels('worker'), annotations: {} }) });
-    const keyless = launch(t, ['--config-test', ...api.flags, ...smgArguments('r'), '--mesh-host', '192.0.2.1']);
+    const keyless = launchNode(t, GRACEFUL, '--config-test', ...api.flags, ...smgArguments('r'), '--mesh-host', '192.0.2.1');
     assert.equal((await keyless.ended)[0], 2);
     assert.match(keyless.log, /--mesh-keyring FILE.*--mesh-insecure/);
     const nodes = await Promise.all(['r0', 'r1', 'r2'].map(async (name) => {
@@ -326,10 +325,9 @@ describe('Kubernetes', { concurrency: true }, () => {
       return node;
     }));
     for (const node of nodes) {
-      await until('three members', async () => /gv_mesh_members\{status="alive"\} 3\n/.test(
-        await (await fetch(`${node.url}/metrics`)).text()));
+      await awaitMembers([node], 3);
       await expectWorkers(node, [a]);
-      assert.equal((await chat(node, 'hello')).status, 200);
+      assert.equal((await sendChat(node, 'hello')).status, 200);
     }
   });
 });

@@ -16,7 +16,7 @@ export class KubernetesMock {
   isForbidden = false;
   isSilent = false; // open watches get nothing, as on a connection that was lost without a sign
   expiredPages = 0; // so many requests for a further page get 410
-  retryAfter; // if set, a new watch gets 429 with this header
+  retryAfter; // if set, the next watch gets 429 with this header
   requests = []; // their queries, and the time as `at`
   watches = new Set();
   version = 1;
@@ -120,6 +120,7 @@ export class KubernetesMock {
     else if (this.isForbidden) reply(status(403, 'pods is forbidden: User "router" cannot list resource "pods"'));
     else if (query.watch && this.retryAfter) {
       response.setHeader('retry-after', this.retryAfter);
+      this.retryAfter = undefined;
       reply(status(429, 'Too many requests, please try again later.'));
     } else if (query.watch) this.#watch(query, matcher(url), response);
     else reply(this.#list(query, matcher(url)));

@@ -1,19 +1,20 @@
 // What a user of the official openai SDK sees behind a router that lets one request through in three seconds.
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { after, test } from 'node:test';
 import OpenAI from 'openai';
-import { startRouter } from './programs.js';
+import { startEngine, startReadyNode } from './cluster.js';
+import { metricsOf } from './views.js';
 
-const workers = process.env.WORKERS.split(' ');
-const router = await startRouter('--rate-limit-tokens-per-second', '0.333', '--queue-size', '0',
-  '--worker-urls', ...workers);
+const engine = await startEngine({ after }, '--speed', '0');
+const router = await startReadyNode({ after }, '--rate-limit-tokens-per-second', '0.333', '--queue-size', '0',
+  '--worker-urls', engine.url);
 
 const client = (maxRetries) => new OpenAI({ baseURL: `${router.url}/v1`, apiKey: 'unused', maxRetries });
 const ask = (maxRetries) => client(maxRetries).chat.completions.create({
   model: 'mock-model', max_tokens: 1, messages: [{ role: 'user', content: 'One at a time.' }],
 });
 const refused = async () => {
-  const text = await (await fetch(`${router.metrics}/metrics`)).text();
+  const text = await metricsOf(router);
   return Number(/^gv_admission_requests_total\{result="refused"\} (\d+)$/m.exec(text)[1]);
 };
 

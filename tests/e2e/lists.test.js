@@ -1,44 +1,42 @@
 // Workers belong to the nodes that list them: real routers whose files differ, also beside earlier releases.
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import { describe, it } from 'node:test';
-import { MESH, chat, expectWorkers, folder, launch, replaceFile, startNode, workersOf } from './discovery.js';
-import { freePort, startEngine, until } from './programs.js';
+import { after, describe, it } from 'node:test';
+import { BIN, GRACEFUL, MESH, NEEDS_RELEASES, inMesh, launchNode, releaseOf, startEngine, startNode } from './cluster.js';
+import { folder, replaceFile } from './files.js';
+import { freePort } from './ports.js';
+import { stop } from './programs.js';
+import { sendChat } from './requests.js';
+import { until } from './until.js';
+import { expectWorkers, workersOf } from './views.js';
+import { vinectlAt } from './vinectl.js';
 
 const [a, b, other, ranked] = await Promise.all([
-  startEngine(), startEngine(), startEngine('--model', 'other-model'), startEngine('--dp-size', '2')]);
+  startEngine({ after }), startEngine({ after }), startEngine({ after }, '--model', 'other-model'), startEngine({ after }, '--dp-size', '2')]);
 const wrong = { url: `http://127.0.0.1:${await freePort()}` };
 const NAMES = ['n0', 'n1', 'n2'];
-const TODAY = process.env.GV_BIN;
-const release = (version) => `${process.env.GV_RELEASES}/${version}/bin`;
-const needsReleases = { skip: !process.env.GV_RELEASES && 'needs GV_RELEASES' };
 
 const urls = (...engines) => `worker_urls: ${JSON.stringify(engines.map(({ url }) => url))}\n`;
-const fileOf = (...entries) => JSON.stringify({ workers: entries.map(({ child, ...entry }) => entry) });
+const fileOf = (...entries) => JSON.stringify({ workers: entries.map((entry) => (entry.child ? { url: entry.url } : entry)) });
 const workerAt = async (node, { url }) => (await workersOf(node)).find((worker) => worker.url === url);
 const send = (node, method, path, body) => fetch(node.url + path, {
   method, headers: { 'content-type': 'application/json' }, body: JSON.stringify(body),
 });
-const vinectl = (node, ...words) => new Promise((resolve) => {
-  execFile(`${TODAY}/vinectl`, ['--endpoint', node.url, ...words],
-    (error, out, err) => resolve({ code: error?.code ?? 0, text: out + err }));
-});
 const expectListers = (node, engine, names) => until(`${engine.url} is listed by ${names}`,
-  async () => `${(await workerAt(node, engine))?.listed_by}` === `${names}`, 20);
+  async () => `${(await workerAt(node, engine))?.listed_by}` === `${names}`);
 const assertNeverGone = (nodes, ...engines) => nodes.forEach((node) => engines.forEach(({ url }) =>
   assert.doesNotMatch(node.log, new RegExp(`worker.gone.*${url}\\s`))));
 
 // Three nodes with a file of options each. `texts` is what the files hold, `programs` the folders of the programs.
 let clusterCount = 0;
-const startCluster = async (t, texts, programs = [TODAY, TODAY, TODAY]) => {
+const startListers = async (t, texts, programs = [BIN, BIN, BIN]) => {
   const prefix = `${folder}/cluster-${clusterCount++}`;
   const cluster = { nodes: [], all: [], pathOf: (i) => `${prefix}-${i}.yaml` };
   cluster.write = (i, text) => replaceFile(cluster.pathOf(i), `drain_settle_secs: 0\n${text}`);
   const start = async (i, program) => {
     const seeds = cluster.nodes.filter((_, j) => j !== i).map(({ mesh }) => mesh);
-    const node = await startNode(t, ['--config', cluster.pathOf(i), ...MESH, '--node-name', NAMES[i],
-      ...(seeds.length > 0 ? ['--seeds', ...seeds] : [])], {}, program);
+    const node = await startNode(t, { ...GRACEFUL, programs: program }, '--config', cluster.pathOf(i), ...inMesh(NAMES[i]),
+      ...(seeds.length > 0 ? ['--seeds', ...seeds] : []));
     await node.logged(/mesh.synced/);
     cluster.all.push(node);
     cluster.nodes[i] = node;
@@ -47,17 +45,16 @@ const startCluster = async (t, texts, programs = [TODAY, TODAY, TODAY]) => {
     const node = cluster.nodes[i];
     node.isStopping = true;
     await node.request;
-    node.child.kill();
-    await node.ended;
+    await stop(node);
   };
-  cluster.restart = async (i, program = TODAY) => {
+  cluster.restart = async (i, program = BIN) => {
     await cluster.stop(i);
     await start(i, program);
     await cluster.nodes[i].logged(/node.ready/);
   };
   cluster.reload = (i, text) => {
     cluster.write(i, text);
-    return vinectl(cluster.nodes[i], 'reload');
+    return vinectlAt(cluster.nodes[i], 'reload');
   };
   cluster.expect = (engines) => Promise.all(cluster.nodes.map((node) => expectWorkers(node, engines)));
   // Run `work` while chats go to all nodes in turn. None may fail.
@@ -68,7 +65,7 @@ const startCluster = async (t, texts, programs = [TODAY, TODAY, TODAY]) => {
       for (let i = 0; !isOver || i < 2 * NAMES.length; i++) {
         const node = cluster.nodes[i % NAMES.length];
         if (node.isStopping) continue;
-        node.request = chat(node, `hello ${i}`).then((answer) => answer.text().then(() => answer.status), String);
+        node.request = sendChat(node, `hello ${i}`).then((answer) => answer.text().then(() => answer.status), String);
         statuses.add(await node.request);
       }
     })();
@@ -86,28 +83,28 @@ const thrice = (text) => [text, text, text];
 
 describe('lists of workers', { concurrency: 4 }, () => {
   it("a wrong port in one node's file takes no worker from any node", async (t) => {
-    const cluster = await startCluster(t, thrice(urls(a, b)));
+    const cluster = await startListers(t, thrice(urls(a, b)));
     await cluster.expect([a, b]);
     await cluster.underLoad(async () => {
       assert.equal((await cluster.reload(0, urls(wrong))).code, 0);
       await until('the wrong worker', () => workerAt(cluster.nodes[2], wrong));
-      assert.equal((await chat(cluster.nodes[2], 'hello')).status, 200);
+      assert.equal((await sendChat(cluster.nodes[2], 'hello')).status, 200);
       await expectListers(cluster.nodes[2], wrong, ['n0']);
       assert.equal((await cluster.reload(0, urls(a))).code, 0);
       await cluster.expect([a, b]);
-      await expectListers(cluster.nodes[2], b, ['n1', 'n2']);
+      for (const node of cluster.nodes) await expectListers(node, b, ['n1', 'n2']);
     });
     assertNeverGone(cluster.all, a, b);
-    assert.match((await vinectl(cluster.nodes[0], 'workers')).text, new RegExp(`LISTED-BY[^]*${b.url} .* n1,n2`));
+    assert.match((await vinectlAt(cluster.nodes[0], 'workers')).out, new RegExp(`LISTED-BY[^]*${b.url} .* n1,n2`));
   });
 
   it('a wrong port in all files keeps the old workers until a new one is ready', async (t) => {
-    const cluster = await startCluster(t, thrice(urls(a)));
+    const cluster = await startListers(t, thrice(urls(a)));
     await cluster.expect([a]);
     await cluster.underLoad(async () => {
-      for (const { code, text } of await Promise.all(NAMES.map((_, i) => cluster.reload(i, urls(wrong))))) {
+      for (const { code, all } of await Promise.all(NAMES.map((_, i) => cluster.reload(i, urls(wrong))))) {
         assert.equal(code, 0);
-        assert.match(text, new RegExp(`waiting: ${a.url} stays until a new worker of model mock-model is ready`));
+        assert.match(all, new RegExp(`waiting: ${a.url} stays until a new worker of model mock-model is ready`));
       }
       await expectListers(cluster.nodes[0], wrong, NAMES);
       await expectListers(cluster.nodes[0], a, NAMES);
@@ -117,16 +114,16 @@ describe('lists of workers', { concurrency: 4 }, () => {
   });
 
   it('a reload that takes the last worker of a model is refused until that is drained', async (t) => {
-    const cluster = await startCluster(t, [urls(a, other), urls(a, other)]);
+    const cluster = await startListers(t, [urls(a, other), urls(a, other)]);
     await cluster.expect([a, other]);
     await expectListers(cluster.nodes[0], other, ['n0', 'n1']);
     assert.equal((await cluster.reload(0, urls(a))).code, 0);
     await expectListers(cluster.nodes[1], other, ['n1']);
-    const { code, text } = await cluster.reload(1, urls(a));
+    const { code, all } = await cluster.reload(1, urls(a));
     assert.equal(code, 1);
-    assert.match(text, new RegExp(`model other-model would have no ready worker.*workers drain ${other.url}`));
-    assert.equal((await chat(cluster.nodes[0], 'hello', { model: 'other-model' })).status, 200);
-    assert.equal((await vinectl(cluster.nodes[1], 'workers', 'drain', other.url)).code, 0);
+    assert.match(all, new RegExp(`model other-model would have no ready worker.*workers drain ${other.url}`));
+    assert.equal((await sendChat(cluster.nodes[0], 'hello', { model: 'other-model' })).status, 200);
+    assert.equal((await vinectlAt(cluster.nodes[1], 'workers', 'drain', other.url)).code, 0);
     assert.equal((await cluster.reload(1, urls(a))).code, 0);
     await cluster.expect([a]);
   });
@@ -134,20 +131,20 @@ describe('lists of workers', { concurrency: 4 }, () => {
   it("one node's discovery file that lists nothing takes no worker from any node", async (t) => {
     const paths = NAMES.map((name) => `${folder}/empty-${name}.json`);
     paths.forEach((path) => replaceFile(path, fileOf(a, b)));
-    const cluster = await startCluster(t, paths.map((path) => `discovery_file: ${path}\n`));
+    const cluster = await startListers(t, paths.map((path) => `discovery_file: ${path}\n`));
     await cluster.expect([a, b]);
     await cluster.underLoad(async () => {
       replaceFile(paths[0], fileOf());
       await cluster.nodes[0].logged(/worker_file.applied.*workers=0/);
       await expectListers(cluster.nodes[0], a, ['n1', 'n2']);
     }).finally(() => assertNeverGone(cluster.all, a, b));
-    assert.match((await vinectl(cluster.nodes[1], 'workers')).text, new RegExp(`${a.url} .* file `));
+    assert.match((await vinectlAt(cluster.nodes[1], 'workers')).out, new RegExp(`${a.url} .* file `));
     paths.slice(1).forEach((path) => replaceFile(path, fileOf(b)));
     await cluster.expect([b]);
   });
 
   it('a rolling restart completes a change of the workers', async (t) => {
-    const cluster = await startCluster(t, thrice(`${urls(a)}discovery_settle_secs: 3600\n`));
+    const cluster = await startListers(t, thrice(`${urls(a)}discovery_settle_secs: 3600\n`));
     await cluster.expect([a]);
     await cluster.underLoad(async () => {
       for (const i of NAMES.keys()) {
@@ -160,7 +157,7 @@ describe('lists of workers', { concurrency: 4 }, () => {
 
   it('the workers and ranks of a node that stays away go after the settle time', async (t) => {
     const common = 'dp_aware: true\ndiscovery_settle_secs: 1\n';
-    const cluster = await startCluster(t, [common + urls(a, ranked), common + urls(a)]);
+    const cluster = await startListers(t, [common + urls(a, ranked), common + urls(a)]);
     await cluster.expect([a, { url: `${ranked.url}@0` }, { url: `${ranked.url}@1` }]);
     await expectListers(cluster.nodes[1], { url: `${ranked.url}@1` }, ['n0']);
     await cluster.stop(0);
@@ -171,7 +168,7 @@ describe('lists of workers', { concurrency: 4 }, () => {
   it('workers stay when their source is silent after a restart, and go with its answer', async (t) => {
     const path = `${folder}/silent.json`;
     replaceFile(path, fileOf(a, b));
-    const cluster = await startCluster(t, [`discovery_file: ${path}\n`, ''].map((text) => `${text}discovery_settle_secs: 3600\n`));
+    const cluster = await startListers(t, [`discovery_file: ${path}\n`, ''].map((text) => `${text}discovery_settle_secs: 3600\n`));
     await cluster.expect([a, b]);
     replaceFile(path, '{"workers": [');
     await cluster.restart(0);
@@ -184,24 +181,24 @@ describe('lists of workers', { concurrency: 4 }, () => {
   it('a field that one node of three has wrong changes no worker', async (t) => {
     const paths = NAMES.map((name) => `${folder}/vote-${name}.json`);
     paths.forEach((path) => replaceFile(path, fileOf(a)));
-    const cluster = await startCluster(t, paths.map((path) => `discovery_file: ${path}\n`));
+    const cluster = await startListers(t, paths.map((path) => `discovery_file: ${path}\n`));
     await cluster.expect([a]);
     await expectListers(cluster.nodes[0], a, NAMES);
     await cluster.underLoad(async () => {
-      replaceFile(paths[0], fileOf({ ...a, worker_type: 'decode' }, b));
+      replaceFile(paths[0], fileOf({ url: a.url, worker_type: 'decode' }, b));
       await cluster.expect([a, b]);
       await cluster.restart(0);
       await cluster.expect([a, b]);
     });
     assert.equal((await workerAt(cluster.nodes[0], a)).worker_type, 'regular');
-    replaceFile(paths[1], fileOf({ ...a, worker_type: 'decode' }));
+    replaceFile(paths[1], fileOf({ url: a.url, worker_type: 'decode' }));
     await until('the new pool', async () => (await workerAt(cluster.nodes[2], a)).worker_type === 'decode');
   });
 
   it('pool is a field of a worker, and unknown fields are named', async (t) => {
     const path = `${folder}/fields.json`;
-    replaceFile(path, fileOf({ ...a, pool: 'decode', priorty: 9 }));
-    const node = await startNode(t, ['--discovery-file', path]);
+    replaceFile(path, fileOf({ url: a.url, pool: 'decode', priorty: 9 }));
+    const node = await startNode(t, GRACEFUL, '--discovery-file', path);
     const answer = await send(node, 'POST', '/workers', {
       url: b.url, pool: 'prefill', priorty: 9, provider: null, health: { timeout: 1 }, [`a${'ü'.repeat(99)}`]: 1,
     });
@@ -215,7 +212,7 @@ describe('lists of workers', { concurrency: 4 }, () => {
     assert.equal((await workerAt(node, b)).worker_type, 'prefill');
     const named = new RegExp(`worker.field_ignored.*${a.url}.*priorty`);
     await node.logged(named);
-    await launch(t, ['--config-test', '--discovery-file', path]).logged(named);
+    await launchNode(t, GRACEFUL, '--config-test', '--discovery-file', path).logged(named);
     const many = Object.fromEntries(Array.from({ length: 17 }, (_, i) => [`unknown${i}`, i]));
     const { warnings } = await (await send(node, 'POST', '/workers', { ...wrong, pool: 'x', ...many })).json();
     assert.match(warnings[0], /'pool' has no effect/);
@@ -224,22 +221,24 @@ describe('lists of workers', { concurrency: 4 }, () => {
 
   it('priority and cost do not change routing, and the manual says so', async (t) => {
     const path = `${folder}/priority.json`;
-    replaceFile(path, fileOf({ ...a, priority: 1000, cost: 0.01 }, { ...b, priority: 0, cost: 100 }));
-    const node = await startNode(t, ['--discovery-file', path, '--policy', 'round_robin', '--decision-headers']);
+    replaceFile(path, fileOf({ url: a.url, priority: 1000, cost: 0.01 }, { url: b.url, priority: 0, cost: 100 }));
+    const node = await startNode(t, GRACEFUL, '--discovery-file', path, '--policy', 'round_robin', '--decision-headers');
     await expectWorkers(node, [a, b]);
-    const chosen = [await chat(node, 'one'), await chat(node, 'two')].map(({ headers }) => headers.get('x-grapevine-worker'));
+    const chosen = [await sendChat(node, 'one'), await sendChat(node, 'two')].map(({ headers }) => headers.get('x-grapevine-worker'));
     assert.deepEqual(chosen.sort(), [a.url, b.url].sort());
     assert.match(readFileSync(new URL('../../docs/workers.md', import.meta.url), 'utf8'),
       /`priority` and `cost` have no effect on routing/);
   });
 
-  for (const [way, from, to] of [['an upgrade from', release('0.2.0'), TODAY], ['a downgrade to', TODAY, release('0.2.0')]]) {
-    it(`${way} 0.2.0 loses no worker and no request`, needsReleases, async (t) => {
+  const moves = ['0.2.0', '0.4.0'].flatMap((version) =>
+    [[`an upgrade from ${version}`, releaseOf(version), BIN], [`a downgrade to ${version}`, BIN, releaseOf(version)]]);
+  for (const [way, from, to] of moves) {
+    it(`${way} loses no worker and no request`, NEEDS_RELEASES, async (t) => {
       const path = `${folder}/${way}.json`;
       replaceFile(path, fileOf(b));
       const text = `${urls(a, ranked)}discovery_file: ${path}\ndp_aware: true\ndiscovery_settle_secs: 1\n`;
-      const cluster = await startCluster(t, thrice(text), thrice(from));
-      const added = await startEngine();
+      const cluster = await startListers(t, thrice(text), thrice(from));
+      const added = await startEngine(t);
       assert.equal((await send(cluster.nodes[0], 'POST', '/workers', { url: added.url })).status, 202);
       const workers = [a, b, added, { url: `${ranked.url}@0` }, { url: `${ranked.url}@1` }];
       await cluster.expect(workers);
@@ -249,9 +248,9 @@ describe('lists of workers', { concurrency: 4 }, () => {
           await cluster.expect(workers);
         }
         // A worker that only this node lists takes the settle time to go, so all others have outlasted that time.
-        const witness = await startEngine();
+        const witness = await startEngine(t);
         replaceFile(`${path}.more`, fileOf(b, witness));
-        const guest = await startNode(t, [...MESH, '--seeds', cluster.nodes[0].mesh, '--discovery-file', `${path}.more`]);
+        const guest = await startNode(t, GRACEFUL, ...MESH, '--seeds', cluster.nodes[0].mesh, '--discovery-file', `${path}.more`);
         await cluster.expect([...workers, witness]);
         guest.child.kill();
         await cluster.expect(workers);
@@ -260,8 +259,8 @@ describe('lists of workers', { concurrency: 4 }, () => {
     });
   }
 
-  it('beside a node of 0.2.0 no mistake of a new node takes a worker, and removals work', needsReleases, async (t) => {
-    const cluster = await startCluster(t, thrice(urls(a, b, other)), [release('0.2.0'), TODAY, TODAY]);
+  it('beside a node of 0.2.0 no mistake of a new node takes a worker, and removals work', NEEDS_RELEASES, async (t) => {
+    const cluster = await startListers(t, thrice(urls(a, b, other)), [releaseOf('0.2.0'), BIN, BIN]);
     await cluster.expect([a, b, other]);
     for (const i of [1, 2]) assert.equal((await cluster.reload(i, urls(b, other))).code, 0);
     await expectListers(cluster.nodes[1], a, []);
@@ -275,8 +274,8 @@ describe('lists of workers', { concurrency: 4 }, () => {
     await cluster.expect([a]);
   });
 
-  it('what was added and removed through 0.1.0 outlasts the upgrade', needsReleases, async (t) => {
-    const cluster = await startCluster(t, thrice(urls(a, b)), thrice(release('0.1.0')));
+  it('what was added and removed through 0.1.0 outlasts the upgrade', NEEDS_RELEASES, async (t) => {
+    const cluster = await startListers(t, thrice(urls(a, b)), thrice(releaseOf('0.1.0')));
     await send(cluster.nodes[0], 'POST', '/workers', { url: other.url });
     await cluster.expect([a, b, other]);
     await cluster.restart(0);

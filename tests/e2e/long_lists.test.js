@@ -3,18 +3,19 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { get } from 'node:http';
 import { buffer } from 'node:stream/consumers';
-import { it } from 'node:test';
+import { after, it } from 'node:test';
 import { gunzipSync } from 'node:zlib';
-import { folder, replaceFile } from './discovery.js';
-import { freePort, startEngine, startRouter, until } from './programs.js';
-import { expectRun, vinectl } from './vinectl.js';
+import { MESH, inMesh, startEngine, startNode } from './cluster.js';
+import { folder, replaceFile } from './files.js';
+import { freePort } from './ports.js';
+import { until } from './until.js';
+import { expectRun, vinectlAt } from './vinectl.js';
 
 const NAMES = ['node-1', 'node-2', 'node-03', 'node-10', 'node-11'];
-const [small, large] = [await startEngine('--count', '3', '--model', 'small'), await startEngine('--count', '30', '--model', 'large')];
+const [small, large] = [await startEngine({ after }, '--count', '3', '--model', 'small'), await startEngine({ after }, '--count', '30', '--model', 'large')];
 const GONE = [await freePort(), await freePort()].map((port) => `http://127.0.0.1:${port}`);
-const MESH = ['--enable-mesh', '--mesh-host', '127.0.0.1', '--mesh-port', '0'];
-const router = await startRouter('--node-name', 'node-10', ...MESH, '--worker-urls', ...GONE, ...small.urls, ...large.urls);
-const run = (...words) => vinectl(['--endpoint', router.url, '--timeout', '60', ...words]);
+const router = await startNode({ after }, '--node-name', 'node-10', ...MESH, '--worker-urls', ...GONE, ...small.urls, ...large.urls);
+const run = (...words) => vinectlAt(router, ...words);
 const urlsOf = async (...flags) => (await run('workers', '-o', 'json', ...flags)).json.workers.map(({ url }) => url);
 const byPort = (urls) => [...urls].sort((a, b) => new URL(a).port - new URL(b).port);
 await until('ready workers', async () => (await urlsOf('--filter', 'state=ready')).length === 33);
@@ -72,8 +73,8 @@ it('packs /metrics for those who accept gzip, on both ports', async () => {
   }
 });
 
-it('lists nodes by their numbers, and fits their matrix to the width', async () => {
-  for (const name of NAMES.filter((other) => other !== 'node-10')) await startRouter('--node-name', name, ...MESH, '--seeds', router.mesh);
+it('lists nodes by their numbers, and fits their matrix to the width', async (t) => {
+  for (const name of NAMES.filter((other) => other !== 'node-10')) await startNode(t, ...inMesh(name, router));
   await until('five nodes', async () => /all 5 nodes/.test((await run('reachability')).out));
   const firstWords = ({ out }) => out.match(/^node-\d+/gm);
   assert.deepEqual(firstWords(await run('nodes')), NAMES);

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { describe, test } from 'node:test';
-import { foreignHosts, hiddenPorts, ROOT, syntaxError, unknownWords } from './manual/commands.js';
+import { ROOT, foreignHosts, hiddenPorts, syntaxError, unknownWords } from './manual/commands.js';
 import { blocksOf, missingFrom, runsOf } from './manual/page.js';
 import { SCENES } from './manual/scenes.js';
 import { runBlocks } from './manual/shell.js';

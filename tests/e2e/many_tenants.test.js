@@ -3,11 +3,13 @@
 // went on serving. The node had 38 MiB of resident memory after the start, and 62 MiB after reloads.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { test } from 'node:test';
-import { bearer, chat, startNode } from './cluster.js';
-import { folder, replaceFile } from './discovery.js';
-import { startEngine, until } from './programs.js';
-import { expectRun, vinectl } from './vinectl.js';
+import { after, test } from 'node:test';
+import { startEngine, startMember } from './cluster.js';
+import { folder, replaceFile } from './files.js';
+import { chat } from './requests.js';
+import { until } from './until.js';
+import { bearer, metricsOf } from './views.js';
+import { expectRun, vinectlAt } from './vinectl.js';
 
 const TENANTS = 10000;
 const SERIES = 5;
@@ -21,14 +23,14 @@ const configure = (round, limit = 1000000 + round) => replaceFile(file,
   list('tenant_token_limit', TENANTS, (i) => `team-${i}=${limit}`) + list('tenant_weight', TENANTS, (i) => `team-${i}=${1 + i % 9}`));
 
 configure(0);
-const engine = await startEngine('--prefill-tps', '0', '--decode-ms', '5');
+const engine = await startEngine({ after }, '--prefill-tps', '0', '--decode-ms', '5');
 const began = Date.now();
-const node = await startNode('many', null, '--config', file, '--worker-urls', engine.url, '--api-key', 'sesame', '--threads', '2',
+const node = await startMember({ after }, 'many', null, '--config', file, '--worker-urls', engine.url, '--api-key', 'sesame', '--threads', '2',
   '--log-json', '--access-log', log, '--tenant-metrics-max', SERIES);
 const loadMs = Date.now() - began;
-const at = (...words) => vinectl(['--endpoint', node.url, '--timeout', '60', ...words]);
+const at = (...words) => vinectlAt(node, ...words);
 const use = async (number) => (await chat(node, { content: 'vine', headers: bearer(keyOf(number)) })).status;
-const page = async () => (await fetch(`${node.metrics}/metrics`)).text();
+const page = async () => metricsOf(node);
 const mebibytes = async (series) => (await page()).split(`\n${series} `)[1].split('\n')[0] / 2 ** 20;
 const used = () => mebibytes('gv_memory_bytes{kind="general"}');
 
@@ -81,16 +83,16 @@ test('the views work at this size, and stay short', async () => {
   expectRun(tenant, 0, /^key-0 +1 /m, /^key-100000 +2 /m);
 });
 
-test('status compares up to 1,000 keys one by one and more as a whole, and diff names the key', async () => {
+test('status compares up to 1,000 keys one by one and more as a whole, and diff names the key', async (t) => {
   const path = (name) => `${folder}/${name}.keys`;
   const write = (name, numbers) => replaceFile(path(name), numbers.map((i) => `team@key-${i}:${keyOf(i)}\n`).join(''));
   const range = (from, count) => Array.from({ length: count }, (_, i) => from + i);
-  const start = (name, seed) => startNode(name, seed, '--worker-urls', engine.url, '--api-key', 'sesame', '--tenant-api-keys-file', path(name));
+  const start = (name, seed) => startMember(t, name, seed, '--worker-urls', engine.url, '--api-key', 'sesame', '--tenant-api-keys-file', path(name));
   write('a', range(0, 1001));
   write('b', range(0, 1001).reverse());
   const a = await start('a', null);
   await start('b', a);
-  const run = (...words) => vinectl(['--endpoint', a.url, '--timeout', '60', ...words]);
+  const run = (...words) => vinectlAt(a, ...words);
   const differing = async (command) => (await run(command, '-o', 'json')).json.differences
     .filter(({ kind }) => kind === 'keys').flatMap(({ groups }) => groups.flatMap(({ values }) => values.map((value) => value.split(':')[0]))).sort();
   await until('two nodes', async () => (await run('nodes', '-o', 'json')).json.nodes.length === 2);

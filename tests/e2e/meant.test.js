@@ -1,18 +1,18 @@
 // Configuration that is accepted takes effect as it was meant; otherwise a message names the cause.
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { randomUUID } from 'node:crypto';
-import { describe, it } from 'node:test';
+import { after, describe, it } from 'node:test';
+import { BIN, GRACEFUL, startEngine, startNode } from './cluster.js';
 import { MiB, bytesOf } from './container.js';
-import { chat, expectWorkers, folder, replaceFile, startNode, workersOf } from './discovery.js';
-import { freePort, startEngine, until } from './programs.js';
+import { makeFile, replaceFile } from './files.js';
+import { freePort } from './ports.js';
+import { ENVIRONMENT } from './programs.js';
+import { sendChat } from './requests.js';
+import { until } from './until.js';
+import { expectWorkers, workersOf } from './views.js';
 
-const engine = await startEngine('--speed', '0');
-const fileOf = (text) => {
-  const path = `${folder}/${randomUUID()}.yaml`;
-  replaceFile(path, text);
-  return path;
-};
+const engine = await startEngine({ after }, '--speed', '0');
+const fileOf = (text) => makeFile(text, 'options.yaml');
 const KEYS = ['--tenant-api-keys', 'acme:key-of-acme', 'beta:key-of-beta'];
 const DEFAULT = 'default_policy: {tokens_per_minute: 900000, requests_per_minute: 600}\n';
 const tenant = (key, tokens, more = '') =>
@@ -24,15 +24,15 @@ const listItem = (option, ...items) => ['--config', fileOf(`${option}: ${JSON.st
 
 // What --config-test says of a configuration that it accepts.
 const notesOn = (flags) => {
-  const run = spawnSync(`${process.env.GV_BIN}/grapevine`, ['--config-test', '--worker-urls', engine.url, ...flags],
-    { encoding: 'utf8', env: {} });
+  const run = spawnSync(`${BIN}/grapevine`, ['--config-test', '--worker-urls', engine.url, ...flags],
+    { encoding: 'utf8', env: ENVIRONMENT });
   assert.equal(run.status, 0, run.stderr);
   return run.stderr;
 };
 
 const start = async (t, flags) => {
-  const node = await startNode(t, ['--worker-urls', engine.url, ...flags]);
-  await until('the node is ready', async () => (await fetch(`${node.url}/readiness`)).ok);
+  const node = await startNode(t, GRACEFUL, '--worker-urls', engine.url, ...flags);
+  await node.logged(/node.ready/);
   return node;
 };
 
@@ -122,23 +122,23 @@ const addWorker = async (node, worker) => {
 };
 
 it('--pd-disaggregation starts without workers, and serves the pair that is added', async (t) => {
-  const node = await startNode(t, ['--pd-disaggregation']);
-  assert.match(node.log, /WARNING: no workers were given.*a pair is added by POST \/workers/);
-  assert.equal((await chat(node, 'hello')).status, 503);
+  const node = await startNode(t, GRACEFUL, '--pd-disaggregation');
+  await node.logged(/WARNING: no workers were given.*a pair is added by POST \/workers/);
+  assert.equal((await sendChat(node, 'hello')).status, 503);
   const pair = [];
   const port = await freePort();
   for (const role of ['prefill', 'decode']) {
-    pair.push(await startEngine('--speed', '0', '--role', role, '--bootstrap-port', `${role === 'prefill' ? port : 0}`));
+    pair.push(await startEngine(t, '--speed', '0', '--role', role, '--bootstrap-port', `${role === 'prefill' ? port : 0}`));
     await addWorker(node, { url: pair.at(-1).url, worker_type: role, ...role === 'prefill' && { bootstrap_port: port } });
   }
   await expectWorkers(node, pair);
-  assert.equal((await chat(node, 'hello')).status, 200);
+  assert.equal((await sendChat(node, 'hello')).status, 200);
 });
 
 it('a removed worker drains for its drain_settle_secs', async (t) => {
-  const node = await startNode(t, []);
-  const slow = await startEngine();
-  const brief = await startEngine();
+  const node = await startNode(t, GRACEFUL);
+  const slow = await startEngine(t);
+  const brief = await startEngine(t);
   await addWorker(node, { url: slow.url, health: { drain_settle_secs: 3600 } });
   await addWorker(node, { url: brief.url, health: { drain_settle_secs: 1 } });
   await expectWorkers(node, [slow, brief]);
@@ -151,9 +151,9 @@ it('a removed worker drains for its drain_settle_secs', async (t) => {
 });
 
 it('reloads of the policy manual keep its sessions, and take no memory', async (t) => {
-  const { urls } = await startEngine('--speed', '0', '--count', '4');
+  const { urls } = await startEngine(t, '--speed', '0', '--count', '4');
   const path = fileOf('policy: manual\n');
-  const node = await startNode(t, ['--config', path, '--worker-urls', ...urls, '--decision-headers', '--assignment-mode', 'min_group']);
+  const node = await startNode(t, GRACEFUL, '--config', path, '--worker-urls', ...urls, '--decision-headers', '--assignment-mode', 'min_group');
   await expectWorkers(node, urls.map((url) => ({ url })));
   const workersOfKeys = async (keys) => {
     const workers = {};

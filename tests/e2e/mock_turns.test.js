@@ -1,12 +1,13 @@
 // mockworker's script of turns, its breaks and its log. tests/engines/blackbox compares its streams with real engines'.
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
-import { startEngine, until } from './programs.js';
+import { after, test } from 'node:test';
+import { startEngine } from './cluster.js';
 import { APIS, PATHS, control, eventsOf, isError, logOf, post, question, saidIn, stream } from './turns.js';
+import { until } from './until.js';
 
 const flags = ['--kind', 'vllm', '--enable-prompt-tokens-details', '--speed', '0'];
 const [engine, older] = await Promise.all([
-  startEngine(...flags, '--enable-prompt-token-ids', '--store', '--count', '2'), startEngine(...flags)]);
+  startEngine({ after }, ...flags, '--enable-prompt-token-ids', '--store', '--count', '2'), startEngine({ after }, ...flags)]);
 const first = {
   reasoning: 'Think of the vine.',
   text: 'Here it comes.',

@@ -4,15 +4,15 @@ import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { describe, test } from 'node:test';
 import { gzipSync } from 'node:zlib';
-import { startEngine, until } from './programs.js';
-import { read } from './queues.js';
-import {
-  PARKED, STREAM_PATHS, addWorker, awaitKnownModel, send, sendJson, startNodeFor, startOwnEngine, sumOf,
-} from './nodes.js';
-import { APIS, PATHS, control, isError, eventsOf, question } from './turns.js';
+import { startEngine, startNodeFor } from './cluster.js';
+import { STREAM_PATHS, addWorker, send } from './requests.js';
+import { sendJson, startOwnEngine } from './servers.js';
+import { APIS, PATHS, control, eventsOf, isError, question } from './turns.js';
+import { until } from './until.js';
+import { PARKED, awaitKnownModel, metricsOf, read, sumOf } from './views.js';
 
 const CLAUDE_CODE = { 'user-agent': 'claude-cli/2.1.358 (external, sdk-cli)' };
-const startMock = (...flags) => startEngine('--kind', 'vllm', '--speed', '0', ...flags);
+const startMock = (t, ...flags) => startEngine(t, '--kind', 'vllm', '--speed', '0', ...flags);
 const namesIn = (text) => [...new Set([...text.matchAll(/"model": ?("(?:[^"\\]|\\.)*")/g)].map(([, name]) => JSON.parse(name)))];
 const namesOf = async (...request) => {
   const response = await send(...request);
@@ -29,7 +29,7 @@ describe('the name in an answer', { concurrency: true }, () => {
     [['--answer-model', 'served'], 'mock-model', 'mock-model'],
   ]) {
     test(`with [${flags}] is ${forClaudeCode} for Claude Code and ${forOthers} for others`, async (t) => {
-      const node = await startNodeFor(t, [await startMock()], '--model-alias', 'coder=mock-model', ...flags);
+      const node = await startNodeFor(t, [await startMock(t)], '--model-alias', 'coder=mock-model', ...flags);
       for (const path of STREAM_PATHS) {
         for (const members of [{ model: 'coder' }, { model: 'coder', stream: true }]) {
           assert.deepEqual(await namesOf(node, path, members, { headers: CLAUDE_CODE }), [forClaudeCode], path);
@@ -40,7 +40,7 @@ describe('the name in an answer', { concurrency: true }, () => {
   }
 
   test('stays the asked one wherever the stream breaks, and a call keeps its own "model"', async (t) => {
-    const mock = await startMock('--count', '2', '--enable-prompt-token-ids');
+    const mock = await startMock(t, '--count', '2', '--enable-prompt-token-ids');
     const node = await startNodeFor(t, [mock], '--model-alias', 'coder=mock-model', '--stream-usage', 'all',
       '--disable-circuit-breaker', '--retry-initial-backoff-ms', '1', '--retry-budget-ratio', '1');
     await until('known kinds', async () =>
@@ -103,20 +103,20 @@ describe('a fallback with a shorter context', { concurrency: true }, () => {
   });
 
   test('that refuses a prompt after all gives it back, also as a stream', async (t) => {
-    const small = await startMock('--model', 'small', '--context-tokens', '4096', '--bytes-per-token', '1');
+    const small = await startMock(t, '--model', 'small', '--context-tokens', '4096', '--bytes-per-token', '1');
     const node = await startNodeFor(t, [small], ...RULES);
     await awaitKnownModel(node, 'large');
     let ended = 0;
     const answers = STREAM_PATHS.flatMap((path) => [false, true].map((stream) =>
       ask(node, path, 'vine '.repeat(1200), { stream }).finally(() => { ended += 1; })));
     await until('all wait', async () => ended + await sumOf(node, PARKED) >= answers.length);
-    await addWorker(node, await startMock('--model', 'large', '--context-tokens', '32768'));
+    await addWorker(node, await startMock(t, '--model', 'large', '--context-tokens', '32768'));
     assert.deepEqual(await Promise.all(answers), answers.map(() => ['large']));
   });
 
   test('relieves a queue only of requests that fit with their answers', async (t) => {
     // The engine never ends a prefill, and the node gives it one long prompt at a time.
-    const large = await startEngine('--model', 'large', '--context-tokens', '1000000', '--capacity-tokens', '2000000',
+    const large = await startEngine(t, '--model', 'large', '--context-tokens', '1000000', '--capacity-tokens', '2000000',
       '--prefill-tps', '1', '--batch-tokens', '16');
     const node = await startNodeFor(t, [large, await startOwnEngine(t, 'small', echo, 120000)], ...RULES, '--swap-share', '0.01');
     const workerOf = async () => (await read(node, 'workers')).workers.find(({ url }) => url === large.url);
@@ -154,7 +154,7 @@ describe('a name that ends in a star', () => {
     const { id, max_model_len: context } = await get('/claude-haiku-4-5');
     assert.deepEqual([id, context], ['claude-haiku-4-5', 4096]);
     assert.equal(await sumOf(node, 'gv_model_name_requests_total{name="claude-haiku-*",model="small"'), 3);
-    assert.doesNotMatch(await (await fetch(`${node.metrics}/metrics`)).text(), /haiku-4|qwen-b/, 'clients make no series');
+    assert.doesNotMatch(await metricsOf(node), /haiku-4|qwen-b/, 'clients make no series');
   });
 });
 

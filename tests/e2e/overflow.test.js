@@ -3,10 +3,11 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { describe, test } from 'node:test';
-import { overviewWhen, startNode } from './cluster.js';
-import { awaitWorkers, send, sendJson, startOwnEngine, sumOf } from './nodes.js';
-import { until } from './programs.js';
-import { read } from './queues.js';
+import { startCluster } from './cluster.js';
+import { send } from './requests.js';
+import { sendJson, startOwnEngine } from './servers.js';
+import { until, untilAll } from './until.js';
+import { awaitWorkers, overviewWhen, read, sumOf } from './views.js';
 import { expectRun, vinectl } from './vinectl.js';
 
 const CHAT = '/v1/chat/completions';
@@ -42,7 +43,7 @@ const CHANGES = [
 ];
 
 // The fallback of the model "own" is "cloud": a provider's, or with `isOwn` an engine's. `cloud.answer` can be replaced.
-async function startCluster(t, { flags = [], isOwn = false, limitSecs = 0.1 } = {}) {
+async function startOverflowing(t, { flags = [], isOwn = false, limitSecs = 0.1 } = {}) {
   const engine = await startOwnEngine(t, 'own', ({ body }, response) => {
     if (body.includes('poison')) sendJson(response, 500, {});
     else if (body.includes('costly')) sendJson(response, 200, { model: 'own', usage: { prompt_tokens: 2, completion_tokens: 2000000 } });
@@ -53,11 +54,8 @@ async function startCluster(t, { flags = [], isOwn = false, limitSecs = 0.1 } = 
   const all = ['--worker-urls', engine.url, ...(isOwn ? [url] : ['--provider', `p=${url}`, '--provider-api', 'p=openai', 'p=anthropic',
     '--provider-model', 'cloud=p:cloud', '--allow-providers-without-tenant']),
   '--model-fallback', 'own=cloud', '--model-fallback-wait-secs', String(limitSecs), '--swap-share', '0.01', ...flags];
-  const first = await startNode('a', null, ...all);
-  const nodes = [first, ...await Promise.all(['b', 'c'].map((name) => startNode(name, first, ...all)))];
-  t.after(() => nodes.forEach(({ child }) => child.kill('SIGKILL')));
-  const everyNode = (what, holds) => until(what, async () => (await Promise.all(nodes.map(holds))).every(Boolean));
-  await everyNode('the nodes have met', async (node) => (await read(node, 'status')).members.length === nodes.length);
+  const nodes = await startCluster(t, 3, all);
+  const everyNode = (what, holds) => untilAll(what, nodes, holds);
   await Promise.all(nodes.map((node) => awaitWorkers(node, isOwn ? 2 : 1)));
   const awaitLoad = (count) => everyNode(`the engine has ${count} requests`, async (node) =>
     (await read(node, 'workers')).workers.find((worker) => worker.url === engine.url).in_flight === count);
@@ -79,7 +77,7 @@ async function startCluster(t, { flags = [], isOwn = false, limitSecs = 0.1 } = 
 
   const sendBlocker = (path = CHAT, reasoning = []) => {
     const blocker = new AbortController();
-    send(first, path, { ...bodyOf({ path, reasoning, turns: [text(LONG), 'blocker'] }), stream: true }, blocker).catch(() => {});
+    send(nodes[0], path, { ...bodyOf({ path, reasoning, turns: [text(LONG), 'blocker'] }), stream: true }, blocker).catch(() => {});
     return blocker;
   };
 
@@ -97,7 +95,7 @@ async function startCluster(t, { flags = [], isOwn = false, limitSecs = 0.1 } = 
 describe('overflow', { concurrency: 2 }, () => {
   for (const isOwn of [false, true]) {
     test(`to ${isOwn ? 'an engine' : 'a provider'} takes new sessions and keeps them, while running ones stay`, async (t) => {
-      const { nodes, expect, turn, overload, awaitLoad } = await startCluster(t, { isOwn });
+      const { nodes, expect, turn, overload, awaitLoad } = await startOverflowing(t, { isOwn });
       const paths = Object.keys(BODIES);
       const running = session();
       const newcomers = paths.map((path, i) => session(path, { bytes: LONG + 62 * i }));
@@ -129,7 +127,7 @@ describe('overflow', { concurrency: 2 }, () => {
   }
 
   test('ends for a session at a long pause, but only if there is room', async (t) => {
-    const { expect, turn, overload } = await startCluster(t, { flags: ['--model-fallback-stay-secs', '1'] });
+    const { expect, turn, overload } = await startOverflowing(t, { flags: ['--model-fallback-stay-secs', '1'] });
     const end = await overload();
     const one = session();
     assert.equal(await turn(one), 'cloud');
@@ -142,7 +140,7 @@ describe('overflow', { concurrency: 2 }, () => {
   });
 
   test('keeps neither requests that only share a dialog of examples, nor a client that changes its model', async (t) => {
-    const { nodes, expect, turn } = await startCluster(t);
+    const { nodes, expect, turn } = await startOverflowing(t);
     const changing = session();
     assert.equal((await send(nodes[1], CHAT, { ...bodyOf(changing), model: 'cloud' })).status, 200);
     changing.turns.push('Go on.');
@@ -156,14 +154,14 @@ describe('overflow', { concurrency: 2 }, () => {
   });
 
   test('recognises a session with an adapter whose first turn is shorter than a block', async (t) => {
-    const { expect, turn } = await startCluster(t, { isOwn: true });
+    const { expect, turn } = await startOverflowing(t, { isOwn: true });
     const one = { ...session(), turns: ['poison'], change: (body) => ({ ...body, model: 'own:tuned' }) };
     assert.match(await turn(one), /^cloud/);
     await expect(one, 'own', 'returned');
   });
 
   test('moves no signed reasoning to or from a provider, and no prompt that is too long', async (t) => {
-    const { cloud, expect, turn, overload, awaitWaiting, awaitLoad } = await startCluster(t,
+    const { cloud, expect, turn, overload, awaitWaiting, awaitLoad } = await startOverflowing(t,
       { flags: ['--model-fallback-stay-secs', '0', '--provider-context-tokens', 'cloud=150000'] });
     const signed = () => Object.entries(REASONING).map(([path, block]) => session(path, { reasoning: [block] }));
     const [away, home, long] = [signed(), signed(), session(CHAT, { bytes: 2 * LONG })];
@@ -186,7 +184,7 @@ describe('overflow', { concurrency: 2 }, () => {
 
   for (const flags of [[], ['--prefill-history-bytes', '0']]) {
     test(`follows a session whose start changes, with the flags [${flags}]`, async (t) => {
-      const { nodes, cloud, expect, turn, overload, awaitLoad } = await startCluster(t, { flags });
+      const { nodes, cloud, expect, turn, overload, awaitLoad } = await startOverflowing(t, { flags });
       const changing = ([path, change]) => ({ ...session(path, { reasoning: path === CHAT ? [] : [REASONING[path]] }), change });
       const away = CHANGES.map(changing);
       const end = await overload();
@@ -211,7 +209,7 @@ describe('overflow', { concurrency: 2 }, () => {
   }
 
   test('to a provider counts the prefill of a request that has to wait', async (t) => {
-    const { expect, overload } = await startCluster(t, { limitSecs: 20 });
+    const { expect, overload } = await startOverflowing(t, { limitSecs: 20 });
     const long = session(CHAT, { bytes: 2 * LONG }); // 25 s at the speed that is assumed of a new engine
     await expect(long, 'own', '');
     await overload();
@@ -227,7 +225,7 @@ describe('overflow', { concurrency: 2 }, () => {
     'finds the prompt too long': error(400, "This model's maximum context length is 8192 tokens.", 'context_length_exceeded'),
   })) {
     test(`gives a request its place back when the provider ${fault}`, async (t) => {
-      const { cloud, turn, overload, sendBlocker, awaitWaiting } = await startCluster(t);
+      const { cloud, turn, overload, sendBlocker, awaitWaiting } = await startOverflowing(t);
       const end = await overload();
       const atProvider = new Promise((resolve) => { cloud.answer = resolve; });
       const first = turn(session());
@@ -246,7 +244,7 @@ describe('overflow', { concurrency: 2 }, () => {
   }
 
   test('lets requests wait for the engines once the provider has had its tokens for the day', async (t) => {
-    const { nodes, cloud, turn, overload, awaitWaiting } = await startCluster(t, { flags: ['--provider-daily-token-limit', 'p=1000000'] });
+    const { nodes, cloud, turn, overload, awaitWaiting } = await startOverflowing(t, { flags: ['--provider-daily-token-limit', 'p=1000000'] });
     cloud.answer = (response) => sendJson(response, 200, { model: 'cloud', usage: { prompt_tokens: 1000000, completion_tokens: 1 } });
     const end = await overload();
     assert.equal(await turn(session()), 'cloud');
@@ -258,7 +256,7 @@ describe('overflow', { concurrency: 2 }, () => {
   });
 
   test('takes a request back although its tenant has meanwhile used up the limit of the preferred model', async (t) => {
-    const { cloud, turn, overload, awaitWaiting } = await startCluster(t, { flags: ['--trust-tenant-header', '--tenant-header-name', 'x-tenant',
+    const { cloud, turn, overload, awaitWaiting } = await startOverflowing(t, { flags: ['--trust-tenant-header', '--tenant-header-name', 'x-tenant',
       '--tenant-models', 'acme=*,cloud', '--tenant-token-limit', 'acme:own=1000000'] });
     const ask = (content) => turn({ ...session(), turns: [content], headers: { 'x-tenant': 'acme' } });
     const end = await overload();
@@ -275,7 +273,7 @@ describe('overflow', { concurrency: 2 }, () => {
   });
 
   test('still counts as demand for the preferred model, at every node', async (t) => {
-    const { cloud, everyNode, turn, overload, awaitLoad } = await startCluster(t,
+    const { cloud, everyNode, turn, overload, awaitLoad } = await startOverflowing(t,
       { flags: ['--scaling-engine-requests', '1', '--scaling-target-utilization', '1', '--scaling-window-secs', '1'] });
     const awaitDemand = (count) => everyNode(`a demand of ${count}`, async (node) =>
       await sumOf(node, 'gv_model_demand_engines{pool="regular",model="own",part="requests"}') === count);

@@ -1,29 +1,32 @@
 // GET /grapevine/v1/overview, from which the dashboard and `vinectl top` take everything.
 import assert from 'node:assert/strict';
-import { execFile, execFileSync, spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { test } from 'node:test';
-import { bearer, chat, fail, overviewOf, overviewWhen, startNode } from './cluster.js';
-import { startEngine, stop, until } from './programs.js';
+import { execFileSync } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import { after, test } from 'node:test';
+import { startEngine, startMember } from './cluster.js';
+import { folder } from './files.js';
+import { stop } from './programs.js';
+import { chat, fail } from './requests.js';
 import { listen } from './servers.js';
+import { until } from './until.js';
+import { bearer, metricsOf, overviewOf, overviewWhen } from './views.js';
+import { vinectlAt } from './vinectl.js';
 
-const engine = await startEngine('--speed', '0');
+const engine = await startEngine({ after }, '--speed', '0');
 const workers = ['--worker-urls', engine.url];
 const allReady = (count) => ({ nodes }) => nodes.filter(({ state }) => state === 'ready').length === count;
-const top = (endpoint, ...flags) =>
-  spawnSync(`${process.env.GV_BIN}/vinectl`, ['--endpoint', endpoint, '--timeout', '60', 'top', ...flags], { encoding: 'utf8' });
+const top = (url, ...flags) => vinectlAt({ url }, 'top', ...flags);
 const near = (actual, expected) => assert.ok(Math.abs(actual - expected) < 1e-9, `${actual} is not ${expected}`);
 
 // A member whose reports come from `answer`.
 const startImpostor = async (t, seed, answer) => {
   const server = await listen(t, answer);
-  await startNode('b', seed, '--advertise-url', server);
+  await startMember(t, 'b', seed, '--advertise-url', server);
 };
 
-test('any node shows the traffic of the others, as the engines reported it', async () => {
-  const a = await startNode('a', null, ...workers, '--dashboard-decisions', '3');
-  const b = await startNode('b', a, '--disable-retries');
+test('any node shows the traffic of the others, as the engines reported it', async (t) => {
+  const a = await startMember(t, 'a', null, ...workers, '--dashboard-decisions', '3');
+  const b = await startMember(t, 'b', a, '--disable-retries');
   await overviewWhen(a, allReady(2));
   const ask = (node, id) => chat(node, { headers: { 'x-request-id': id } });
   await ask(b, '1');
@@ -39,7 +42,7 @@ test('any node shows the traffic of the others, as the engines reported it', asy
   }
   assert.ok(seen.decisions[0].depth > 0 && seen.decisions[1].depth === 0);
   assert.doesNotMatch(JSON.stringify(seen), /vine vine/);
-  assert.match(top(a.url).stdout, /cache hits (4\d|50)%[^]*\nhealthy: 2 of 2 nodes and 1 of 1 workers ready\n$/);
+  assert.match((await top(a.url)).out, /cache hits (4\d|50)%[^]*\nhealthy: 2 of 2 nodes and 1 of 1 workers ready\n$/);
 
   await ask(a, '3');
   await ask(b, '4');
@@ -50,13 +53,13 @@ test('any node shows the traffic of the others, as the engines reported it', asy
   assert.deepEqual([seen.failures[0].request_id, seen.failures[0].node], ['5', 'b']);
   near(seen.nodes[1].traffic.failed_share, 1 / 4);
   assert.match(seen.alarms[0].text, /% of requests fail/);
-  assert.equal(top(a.url).status, 1);
+  assert.equal((await top(a.url)).code, 1);
   await stop(b);
   await overviewWhen(a, ({ state, nodes }) => state === 'healthy' && nodes.length === 1);
 });
 
-test('without cached tokens in the answers, the hit rate is a prediction', async () => {
-  const a = await startNode('a', null, ...workers);
+test('without cached tokens in the answers, the hit rate is a prediction', async (t) => {
+  const a = await startMember(t, 'a', null, ...workers);
   await overviewWhen(a, allReady(1));
   await chat(a, { stream: true });
   await chat(a, { stream: true });
@@ -66,13 +69,13 @@ test('without cached tokens in the answers, the hit rate is a prediction', async
   assert.ok(traffic.predicted_hit_rate > 0.4);
 });
 
-test('top has one line for many workers with the same fault', async () => {
+test('top has one line for many workers with the same fault', async (t) => {
   const urls = [1, 2, 3, 4, 5, 6].map((i) => `${engine.url}/none${i}`);
-  const a = await startNode('a', null, '--worker-urls', ...urls);
+  const a = await startMember(t, 'a', null, '--worker-urls', ...urls);
   await overviewWhen(a, ({ groups }) => groups[0]?.workers.length === 6);
-  const rows = (...flags) => top(a.metrics, ...flags).stdout.match(/^127\S*none\d/gm)?.length ?? 0;
-  assert.deepEqual([rows(), rows('-o', 'wide')], [0, 6]);
-  await until('one line for all', () => /^6 workers not ready for up to \d+s \((\S+none\d,? ){3}and 3 more\)/m.test(top(a.metrics).stdout));
+  const rows = async (...flags) => (await top(a.metrics, ...flags)).out.match(/^127\S*none\d/gm)?.length ?? 0;
+  await until('one line for all', async () => /^6 workers not ready for up to \d+s \((\S+none\d,? ){3}and 3 more\)/m.test((await top(a.metrics)).out));
+  assert.deepEqual([await rows(), await rows('-o', 'wide')], [0, 6]);
 });
 
 test('top stays short for 2,000 workers whose reasons name their addresses, and many tenants', async (t) => {
@@ -82,19 +85,18 @@ test('top stays short for 2,000 workers whose reasons name their addresses, and 
   const tenants = Array.from({ length: 50 }, (_, i) => ({ name: `team-${i}`, tokens_per_min: 900 - i, token_limit: 1000 }));
   const overview = JSON.stringify({ state: 'degraded', groups: [{ model: 'm', pool: 'regular', workers: all }], tenants });
   const server = await listen(t, (_, response) => response.end(overview));
-  const text = await new Promise((resolve) => execFile(`${process.env.GV_BIN}/vinectl`,
-    ['--endpoint', new URL(server).host, '--timeout', '60', 'top'], (_, stdout) => resolve(stdout)));
+  const { out: text } = await top(new URL(server).host);
   assert.match(text, /^200 workers not ready for up to 3m19s \(engine-0:8000, .* and 197 more\): connect.*\n50 workers .* 4m09s .*host\n\n/m);
   assert.match(text, /^m +regular +1750\/2000 [^]*^team-0 +900 +1000 /m);
   assert.deepEqual([/^team-/gm, /^engine-/gm].map((row) => text.match(row).length), [5, 20]);
 });
 
-test('each node checks the key, and no more nodes are asked than configured', async () => {
-  const a = await startNode('a', null, ...workers, '--api-key', 'ours', '--tenant-api-keys', 't:tenant',
+test('each node checks the key, and no more nodes are asked than configured', async (t) => {
+  const a = await startMember(t, 'a', null, ...workers, '--api-key', 'ours', '--tenant-api-keys', 't:tenant',
     '--dashboard-max-peers', '2');
-  await startNode('b', a, '--api-key', 'ours');
-  await startNode('c', a, '--api-key', 'theirs');
-  await startNode('d', a, '--api-key', 'ours');
+  await startMember(t, 'b', a, '--api-key', 'ours');
+  await startMember(t, 'c', a, '--api-key', 'theirs');
+  await startMember(t, 'd', a, '--api-key', 'ours');
   const { nodes } = await overviewWhen(a, allReady(4), 'ours');
   assert.ok(nodes[1].traffic);
   assert.match(nodes[2].no_report, /does not accept this key/);
@@ -108,27 +110,24 @@ test('each node checks the key, and no more nodes are asked than configured', as
 });
 
 test('a key that came over TLS goes on over TLS only', async (t) => {
-  const folder = mkdtempSync(`${tmpdir()}/grapevine-overview-`);
-  t.after(() => rmSync(folder, { recursive: true }));
   const [cert, key] = [`${folder}/node.pem`, `${folder}/node.key`];
   execFileSync('openssl', ['req', '-x509', '-newkey', 'ed25519', '-noenc', '-subj', '/CN=node', '-addext',
     'subjectAltName=IP:127.0.0.1', '-keyout', key, '-out', cert], { stdio: 'ignore' });
   writeFileSync(`${folder}/api.keys`, 'ours\n');
   const tls = ['--tls-cert-path', cert, '--tls-key-path', key, '--api-key', 'ours'];
-  const a = await startNode('a', null, ...workers, ...tls, '--ca-cert-path', cert);
-  const b = await startNode('b', a, ...tls);
-  await startNode('c', a, '--api-key', 'ours');
+  const a = await startMember(t, 'a', null, ...workers, ...tls, '--ca-cert-path', cert);
+  const b = await startMember(t, 'b', a, ...tls);
+  await startMember(t, 'c', a, '--api-key', 'ours');
   await overviewWhen(a, allReady(3), 'ours');
   assert.match((await overviewOf(b, 'ours')).nodes[0].no_report, /--ca-cert-path/);
-  const { status, stdout } = top(a.url.replace('http', 'https'), '--cacert', cert, '--api-key-file', `${folder}/api.keys`, '-o', 'json');
-  const { nodes } = JSON.parse(stdout);
+  const { code, json: { nodes } } = await top(a.url.replace('http', 'https'), '--cacert', cert, '--api-key-file', `${folder}/api.keys`, '-o', 'json');
   assert.ok(nodes[1].traffic);
   assert.match(nodes[2].no_report, /the key came over TLS/);
-  assert.equal(status, 4);
+  assert.equal(code, 4);
 });
 
 test('a report that is none, or makes no sense, does no harm', async (t) => {
-  const a = await startNode('a', null, ...workers);
+  const a = await startMember(t, 'a', null, ...workers);
   let reply = [404, '{}'];
   await startImpostor(t, a, (request, response) => response.writeHead(reply[0]).end(reply[1]));
   assert.match((await overviewWhen(a, allReady(2))).nodes[1].no_report, /its version has no dashboard/);
@@ -148,8 +147,8 @@ test('a report that is none, or makes no sense, does no harm', async (t) => {
 });
 
 test('a node that hangs delays the overview until the timeout, and no stop', async (t) => {
-  const a = await startNode('a', null, ...workers, '--dashboard-timeout-secs', '0.2');
-  const c = await startNode('c', a);
+  const a = await startMember(t, 'a', null, ...workers, '--dashboard-timeout-secs', '0.2');
+  const c = await startMember(t, 'c', a);
   let isAskedByC = false;
   await startImpostor(t, a, (request) => { isAskedByC ||= request.headers.authorization === 'Bearer c'; });
   assert.match((await overviewWhen(a, allReady(3))).nodes[1].no_report, /timeout/);
@@ -159,14 +158,14 @@ test('a node that hangs delays the overview until the timeout, and no stop', asy
   assert.equal(await stop(c), 0);
 });
 
-test('32 models have token times of their own, and further ones share theirs', async () => {
+test('32 models have token times of their own, and further ones share theirs', async (t) => {
   const models = Array.from({ length: 34 }, (_, i) => `m${i}`);
-  const engines = await Promise.all(models.map((model) => startEngine('--model', model, '--speed', '0')));
-  const a = await startNode('a', null, '--worker-urls', ...engines.map(({ url }) => url));
+  const engines = await Promise.all(models.map((model) => startEngine(t, '--model', model, '--speed', '0')));
+  const a = await startMember(t, 'a', null, '--worker-urls', ...engines.map(({ url }) => url));
   await overviewWhen(a, ({ summary }) => summary.includes('34 of 34 workers'));
   for (const model of models) await chat(a, { model, content: 'vine' });
   const labels = await until('all are counted', async () => {
-    const text = await (await fetch(`${a.metrics}/metrics`)).text();
+    const text = await metricsOf(a);
     return text.includes('{model="other",token="first"} 2\n') && text.match(/(?<=^gv_token_time_seconds_count\{model=")\w+(?=",token="first")/gm);
   });
   assert.deepEqual(labels.sort(), [...models.slice(0, 32), 'other'].sort());

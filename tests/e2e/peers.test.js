@@ -2,21 +2,20 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
 import { request as httpRequest } from 'node:http';
 import { connect, createServer } from 'node:net';
 import { test } from 'node:test';
-import { bearer, chat, startNode } from './cluster.js';
-import { OPERATOR_KEY, awaitWorkers, startNodeFor } from './nodes.js';
-import { startEngine, until } from './programs.js';
-import { admin, flagsFor, makeFile, startProvider, stateOf } from './providers.js';
+import { startEngine, startNodeFor, startReadyCluster } from './cluster.js';
+import { jsonLinesOf, makeFile, makeFolder } from './files.js';
+import { admin, flagsFor, startProvider, stateOf } from './providers.js';
+import { chat } from './requests.js';
 import { listen } from './servers.js';
-
-const linesOf = (log) => readFileSync(log, 'utf8').split('\n').slice(0, -1).map((line) => JSON.parse(line));
+import { until, untilAll } from './until.js';
+import { OPERATOR_KEY, awaitWorkers, bearer } from './views.js';
 
 // An engine that computes nothing between stall() and resume(). `users` has the member "user" of each request.
 const startStallingEngine = async (t) => {
-  const mock = await startEngine('--speed', '0', '--batch-tokens', '16', '--capacity-tokens', '20000000');
+  const mock = await startEngine(t, '--speed', '0', '--batch-tokens', '16', '--capacity-tokens', '20000000');
   const engine = { users: [], stall: () => { engine.gate = new Promise((resolve) => { engine.resume = resolve; }); } };
   engine.url = await listen(t, async (request, response) => {
     const body = Buffer.concat(await request.toArray().catch(() => []));
@@ -45,22 +44,16 @@ const startFront = async (t) => {
   return Object.assign(front, { url: `http://127.0.0.1:${server.address().port}` });
 };
 
-const startCluster = async (t, front, other) => {
+const startSide = async (t, front, other) => {
   const engine = await startStallingEngine(t);
-  const logs = [];
-  for (const name of ['a', 'b', 'c']) {
-    logs.push(makeFile(t, ''));
-    const node = await startNode(name, front.nodes[0], '--worker-urls', engine.url, '--swap-share', '0.01',
-      '--provider', `p=${other.url}`, '--provider-api', 'p=grapevine', '--provider-model', 'cloud=p:mock-model',
-      '--provider-api-key-file', `p=${makeFile(t, 'key-of-peer')}`, '--trusted-peers', 'peer', '--api-key', OPERATOR_KEY,
-      '--tenant-api-keys', 'peer:key-of-peer', 'acme:key-of-acme', '--tenant-models', 'acme=*,cloud', 'peer=*,cloud',
-      '--model-fallback', 'mock-model=cloud', '--model-fallback-wait-secs', '1', '--log-json', '--access-log', logs.at(-1));
-    t.after(() => node.child.kill('SIGKILL'));
-    front.nodes.push(node);
-  }
-  const cluster = Object.assign(front, { engine, lines: () => logs.flatMap(linesOf) });
-  cluster.every = (what, holds) => until(what, async () => (await Promise.all(cluster.nodes.map(holds))).every(Boolean));
-  await cluster.every('the nodes are ready', async (node) => (await (await admin(node, 'status')).json()).ready);
+  const logs = makeFolder();
+  const nodes = await startReadyCluster(t, 3, (name) => ['--worker-urls', engine.url, '--swap-share', '0.01',
+    '--provider', `p=${other.url}`, '--provider-api', 'p=grapevine', '--provider-model', 'cloud=p:mock-model',
+    '--provider-api-key-file', `p=${makeFile('key-of-peer')}`, '--trusted-peers', 'peer', '--api-key', OPERATOR_KEY,
+    '--tenant-api-keys', 'peer:key-of-peer', 'acme:key-of-acme', '--tenant-models', 'acme=*,cloud', 'peer=*,cloud',
+    '--model-fallback', 'mock-model=cloud', '--model-fallback-wait-secs', '1', '--log-json', '--access-log', `${logs}/${name}`]);
+  const cluster = Object.assign(front, { nodes, engine, lines: () => nodes.flatMap(({ name }) => jsonLinesOf(`${logs}/${name}`)) });
+  cluster.every = (what, holds) => untilAll(what, nodes, holds);
   await Promise.all(cluster.nodes.map((node) => awaitWorkers(node, 1)));
   return cluster;
 };
@@ -69,7 +62,7 @@ const startCluster = async (t, front, other) => {
 // nodes that have measured these engines' speed would let nothing wait.
 const scenario = (name, play) => test(name, async (t) => {
   const fronts = [await startFront(t), await startFront(t)];
-  const [east, west] = await Promise.all([startCluster(t, ...fronts), startCluster(t, ...fronts.toReversed())]);
+  const [east, west] = await Promise.all([startSide(t, ...fronts), startSide(t, fronts[1], fronts[0])]);
   const sent = [];
   // Starts new sessions of 100,000 tokens, at each node in turn.
   const begin = (cluster, count) => Array.from({ length: count }, (_, i) => {
@@ -148,15 +141,15 @@ scenario('one is cut off: requests that wait there come home, and it is used aga
 });
 
 test('tenant and class are taken only from a trusted peer, whose requests never leave again', async (t) => {
-  const [third, log] = [await startProvider(t), makeFile(t, '')];
-  const far = await startNodeFor(t, [await startEngine('--speed', '0')], ...flagsFor(t, third.url), '--api-key', OPERATOR_KEY,
+  const [third, log] = [await startProvider(t), makeFile('')];
+  const far = await startNodeFor(t, [await startEngine(t, '--speed', '0')], ...flagsFor(third.url), '--api-key', OPERATOR_KEY,
     '--tenant-api-keys', 'friend:key-friend', 'other:key-other', '--trusted-peers', 'friend', '--tenant-models', 'acme=*,cloud', 'other=*,cloud',
     '--model-alias', 'theirs=cloud', '--model-fallback', 'cloud=mock-model', '--tenant-rate-limit', 'slow=0.001', '--log-json', '--access-log', log);
   for (const [owner, api, tenant] of [['friend', 'grapevine', 'acme'], ['other', 'grapevine', 'other'], ['other', 'openai', 'other']]) {
-    const near = await startNodeFor(t, [], ...flagsFor(t, far.url, `key-${owner}`), '--provider-api', `p=${api}`, '--trust-tenant-header',
+    const near = await startNodeFor(t, [], ...flagsFor(far.url, `key-${owner}`), '--provider-api', `p=${api}`, '--trust-tenant-header',
       '--tenant-models', 'acme=cloud', 'slow=cloud', '--tenant-max-class', 'acme=system');
     const ask = (name) => chat(near, { model: 'cloud', headers: { 'x-smg-tenant-id': name, 'x-smg-priority': 'system' } });
-    const served = () => linesOf(log).filter((line) => line.prompt_tokens > 0 && line.tenant !== 'slow');
+    const served = () => jsonLinesOf(log).filter((line) => line.prompt_tokens > 0 && line.tenant !== 'slow');
     if (owner === 'friend') await until('the limit of one tenant is reached', async () => (await ask('slow')).status === 429);
     const { length } = served();
     assert.equal((await ask('acme')).status, 200);

@@ -1,25 +1,23 @@
 // Each computed prompt token gets its true cause, whatever the API, the size, and the nodes that a session meets.
 import assert from 'node:assert/strict';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { fail, overviewWhen, startNode } from './cluster.js';
-import { awaitWorkers, sumOf } from './nodes.js';
-import { freePort, startEngine, stop, until } from './programs.js';
-import { run } from './releases.js';
+import { startCluster, startEngine, startMember } from './cluster.js';
+import { makeFolder } from './files.js';
+import { freePort } from './ports.js';
+import { fail } from './requests.js';
 import { BODIES, HABITS, dialogOf, rendered } from './sessions.js';
+import { until } from './until.js';
+import { awaitWorkers, overviewWhen, read, sumOf } from './views.js';
+import { vinectlAt } from './vinectl.js';
 
 const CHAT = '/v1/chat/completions';
 const TURNS = 7;
 
-const startCluster = async (t, nodeCount, mockFlags, ...flags) => {
-  const engine = await startEngine('--speed', '0', ...mockFlags.split(' '));
-  const nodes = [];
-  t.after(() => Promise.all([engine, ...nodes].map((program) => stop(program, 'SIGKILL'))));
-  for (let i = 0; i < nodeCount; i++) {
-    nodes.push(await startNode(`n${i}`, nodes[0], '--worker-urls', ...engine.urls, '--trust-tenant-header', '--tenant-header-name', 'x-tenant',
-      '--admission', 'off', '--decision-headers', ...flags));
-  }
+const startCounting = async (t, nodeCount, mockFlags, ...flags) => {
+  const engine = await startEngine(t, '--speed', '0', ...mockFlags.split(' '));
+  const nodes = await startCluster(t, nodeCount, ['--worker-urls', ...engine.urls, '--trust-tenant-header', '--tenant-header-name', 'x-tenant',
+    '--admission', 'off', '--decision-headers', ...flags]);
   for (const node of nodes) {
     await awaitWorkers(node, engine.urls.length);
     await overviewWhen(node, ({ prefill }) => prefill.node_count === nodeCount);
@@ -27,11 +25,9 @@ const startCluster = async (t, nodeCount, mockFlags, ...flags) => {
   return { engine, nodes };
 };
 
-const getJson = async (url) => (await fetch(url)).json();
-
 // Real agents pause for longer than gossip takes.
 const awaitGossip = (nodes) => until('all nodes have the same prompts', async () => {
-  const all = await Promise.all(nodes.map((node) => getJson(`${node.metrics}/grapevine/v1/trees`)));
+  const all = await Promise.all(nodes.map((node) => read(node, 'trees')));
   return new Set(all.map(({ trees }) => trees.reduce((sum, tree) => sum + tree.blocks, 0))).size === 1;
 });
 
@@ -58,7 +54,7 @@ const play = async (nodes, sessions, from = 0, upto = TURNS) => {
 };
 
 const prefillAfter = (node, requests) => until(`${requests} requests are counted`, async () => {
-  const { prefill } = await getJson(`${node.metrics}/grapevine/v1/overview?prefill_secs=3600`);
+  const { prefill } = await read(node, 'overview?prefill_secs=3600');
   return prefill.models[0]?.requests === requests && prefill;
 });
 
@@ -66,7 +62,7 @@ const LARGE = '--capacity-tokens 40000000';
 
 for (const unit of [700, 3100, 30000]) {
   test(`each habit is named in each API, with prompts of up to ${13 * unit} bytes`, async (t) => {
-    const { nodes } = await startCluster(t, 3, LARGE, '--max-tree-size', '1GiB');
+    const { nodes } = await startCounting(t, 3, LARGE, '--max-tree-size', '1GiB');
     const sessions = Object.keys(BODIES).flatMap((path) =>
       Object.keys(HABITS).map((habit) => ({ tenant: `${habit}-${path.split('/')[2]}`, path, habit, unit })));
     await play(nodes, sessions);
@@ -84,7 +80,7 @@ for (const unit of [700, 3100, 30000]) {
 }
 
 test('a client that applies the chat template itself is recognised', async (t) => {
-  const { nodes } = await startCluster(t, 2, LARGE);
+  const { nodes } = await startCounting(t, 2, LARGE);
   const writers = { '/v1/completions': (dialog) => ({ prompt: rendered(dialog) }), '/generate': (dialog) => ({ text: rendered(dialog) }) };
   await play(nodes, Object.entries(writers).flatMap(([path, write], i) =>
     ['none', 'timeFirst'].map((habit) => ({ tenant: habit + i, path, habit, write }))));
@@ -93,36 +89,33 @@ test('a client that applies the chat template itself is recognised', async (t) =
     ['none0 null', 'none1 null', 'timeFirst0 changed_message', 'timeFirst1 changed_message']);
 });
 
-const vinectl = (node, ...words) => run(`${process.env.GV_BIN}/vinectl`, ['--endpoint', node.url, '--timeout', '60', ...words]);
-
 test('vinectl and the access line name the sender, the place and the remedy, and no text', async (t) => {
-  const folder = mkdtempSync(`${tmpdir()}/grapevine-prefill-`);
-  t.after(() => rmSync(folder, { recursive: true }));
-  const { nodes } = await startCluster(t, 2, LARGE, '--access-log', `${folder}/log`);
-  assert.match((await vinectl(nodes[0], 'cache')).stdout, /^no engine has answered/);
+  const folder = makeFolder();
+  const { nodes } = await startCounting(t, 2, LARGE, '--access-log', `${folder}/log`);
+  assert.match((await vinectlAt(nodes[0], 'cache')).out, /^no engine has answered/);
   await play(nodes, [{ tenant: 'good' }, { tenant: 'clock', habit: 'timeFirst', unit: 4000 },
     { habit: 'shuffledTools', headers: { 'user-agent': 'OpenAI/Python 2.1.0' } }]);
   await prefillAfter(nodes[0], 3 * TURNS);
-  const { code, stdout } = await vinectl(nodes[0], 'cache', '1h');
+  const { code, out } = await vinectlAt(nodes[0], 'cache', '1h');
   assert.equal(code, 0);
-  assert.match(stdout, /\nclock +- +node +mock-model +7 .* changed_system\nOpenAI\/Python at 127\.0\.0\.1 .* changed_tools\ngood .* -\n/);
-  assert.match(stdout, /^clock: \d+% cached; the system prompt changes with each request, within .*\n {2}This wastes \d+% .*\n {2}Advice: move/m);
-  assert.match(stdout, /^mock-model: (\d+%) cached; with 1\.5, 2 and 4 times the KV memory it would be \1, \1 and \1$/m);
-  assert.doesNotMatch(stdout, /^good:|It is 10/m);
-  const filtered = JSON.parse((await vinectl(nodes[1], 'cache', '--filter', 'SENDER=good', '-o', 'json')).stdout);
+  assert.match(out, /\nclock +- +node +mock-model +7 .* changed_system\nOpenAI\/Python at 127\.0\.0\.1 .* changed_tools\ngood .* -\n/);
+  assert.match(out, /^clock: \d+% cached; the system prompt changes with each request, within .*\n {2}This wastes \d+% .*\n {2}Advice: move/m);
+  assert.match(out, /^mock-model: (\d+%) cached; with 1\.5, 2 and 4 times the KV memory it would be \1, \1 and \1$/m);
+  assert.doesNotMatch(out, /^good:|It is 10/m);
+  const filtered = JSON.parse((await vinectlAt(nodes[1], 'cache', '--filter', 'SENDER=good', '-o', 'json')).out);
   assert.deepEqual([filtered.window_secs, filtered.senders.map(({ name }) => name)], [600, ['good']]);
-  assert.equal((await vinectl(nodes[0], 'cache', '2h')).code, 2);
+  assert.equal((await vinectlAt(nodes[0], 'cache', '2h')).code, 2);
   assert.equal((await fetch(`${nodes[0].metrics}/grapevine/v1/overview?prefill_secs=7`)).status, 400);
   await until('the access line', () => /tenant=clock .* recomputed=changed_system:\d+@\d+B/.test(readFileSync(`${folder}/log`, 'utf8')));
-  nodes.push(await startNode('off', nodes[0], '--prefill-history-bytes', '0'));
-  await until('a node that does not count is missed', async () => (await vinectl(nodes[0], 'cache')).code === 4);
+  nodes.push(await startMember(t, 'off', nodes[0], '--prefill-history-bytes', '0'));
+  await until('a node that does not count is missed', async () => (await vinectlAt(nodes[0], 'cache')).code === 4);
 });
 
 // What happens to the worker of a session between two of its turns.
 const control = (url, path, body = {}) => fetch(`${url}${path}`, { method: 'POST', body: JSON.stringify(body) });
 const MISHAPS = {
-  'a drain': ['elsewhere_drain', (node, url) => vinectl(node, 'workers', 'drain', url)],
-  'a removal': ['elsewhere_drain', (node, url) => vinectl(node, 'workers', 'remove', url)],
+  'a drain': ['elsewhere_drain', (node, url) => vinectlAt(node, 'workers', 'drain', url)],
+  'a removal': ['elsewhere_drain', (node, url) => vinectlAt(node, 'workers', 'remove', url)],
   'an error': ['elsewhere_failure', (_, url) => fail({ url }, 1)],
   'a flush': ['elsewhere_failure', (node) => control(node.url, '/flush_cache')],
   'a loss that nobody announces': ['unexplained', (_, url) => control(url, '/flush_cache')],
@@ -130,7 +123,7 @@ const MISHAPS = {
 
 for (const [mishap, [cause, happen]] of Object.entries(MISHAPS)) {
   test(`after ${mishap}, the history is ${cause} and only the last step is new`, async (t) => {
-    const { nodes } = await startCluster(t, 2, `${LARGE} --count 2`);
+    const { nodes } = await startCounting(t, 2, `${LARGE} --count 2`);
     const session = { tenant: 'good', unit: 5000 };
     await play(nodes, [session], 0, 2);
     const worker = (await sendTurn(nodes[0], session, 2)).headers.get('x-grapevine-worker');
@@ -145,7 +138,7 @@ for (const [mishap, [cause, happen]] of Object.entries(MISHAPS)) {
 }
 
 test('a prompt that an engine has refused is still new when the client tries again', async (t) => {
-  const { engine, nodes } = await startCluster(t, 1, LARGE);
+  const { engine, nodes } = await startCounting(t, 1, LARGE);
   await control(engine.url, '/_mock/fault', { kind: 'error', status: 400, count: 1 });
   await assert.rejects(sendTurn(nodes[0], { tenant: 'good' }, 3));
   await sendTurn(nodes[0], { tenant: 'good' }, 3);
@@ -154,7 +147,7 @@ test('a prompt that an engine has refused is still new when the client tries aga
 });
 
 test('a session header that outlives its conversation is taken for one compaction at most', async (t) => {
-  const { nodes } = await startCluster(t, 2, LARGE);
+  const { nodes } = await startCounting(t, 2, LARGE);
   const session = { tenant: 'good', headers: { 'x-session-id': 'constant' } };
   const write = (dialog) => BODIES[CHAT]({ ...dialog, task: dialog.steps.at(-1).result.repeat(8), steps: [] });
   await play(nodes, [session], 0, 2);
@@ -163,27 +156,26 @@ test('a session header that outlives its conversation is taken for one compactio
 });
 
 test('a policy without tries sends histories elsewhere', async (t) => {
-  const { nodes } = await startCluster(t, 1, `${LARGE} --count 7`, '--policy', 'round_robin');
+  const { nodes } = await startCounting(t, 1, `${LARGE} --count 7`, '--policy', 'round_robin');
   await play(nodes, [{ tenant: 'good' }]);
   assert.equal((await prefillAfter(nodes[0], TURNS)).senders[0].cause, 'elsewhere_load');
 });
 
 test('changes are named, and marked as predicted, if engines report no cached tokens', async (t) => {
-  const { nodes } = await startCluster(t, 1, `${LARGE} --kind vllm`);
+  const { nodes } = await startCounting(t, 1, `${LARGE} --kind vllm`);
   await play(nodes, [{ tenant: 'good' }, { tenant: 'clock', habit: 'timeFirst' }]);
   const { senders } = await prefillAfter(nodes[0], 2 * TURNS);
   assert.deepEqual(senders.map((sender) => [sender.cause, sender.computed_tokens - sender.estimated_tokens]), [['changed_system', 0], [null, 0]]);
-  assert.match((await vinectl(nodes[0], 'cache')).stdout, /^clock: ~\d+% cached[^]*^~ is predicted/m);
+  assert.match((await vinectlAt(nodes[0], 'cache')).out, /^clock: ~\d+% cached[^]*^~ is predicted/m);
 });
 
 for (const kind of ['sglang', 'vllm']) {
   test(`a pair of ${kind} names a change, and no well-behaved client`, async (t) => {
     const flags = `--speed 0 --kind ${kind} --pd-protocol ${kind} --enable-prompt-tokens-details`.split(' ');
     const port = `${await freePort()}`;
-    const engines = [await startEngine(...flags, '--role', 'prefill', '--bootstrap-port', port), await startEngine(...flags, '--role', 'decode')];
-    const node = await startNode('n', null, '--pd-disaggregation', '--pd-protocol', kind, '--prefill', engines[0].url, port,
+    const engines = [await startEngine(t, ...flags, '--role', 'prefill', '--bootstrap-port', port), await startEngine(t, ...flags, '--role', 'decode')];
+    const node = await startMember(t, 'n', null, '--pd-disaggregation', '--pd-protocol', kind, '--prefill', engines[0].url, port,
       '--decode', engines[1].url, '--trust-tenant-header', '--tenant-header-name', 'x-tenant');
-    t.after(() => Promise.all([node, ...engines].map((program) => stop(program, 'SIGKILL'))));
     await awaitWorkers(node, 2);
     await play([node], [{ tenant: 'good' }, { tenant: 'clock', habit: 'timeFirst' }]);
     const { senders } = await prefillAfter(node, 2 * TURNS);

@@ -4,8 +4,9 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { request } from 'node:http';
 import { test } from 'node:test';
-import { startEngine, startRouter, until } from './programs.js';
-import { read } from './queues.js';
+import { startEngine, startReadyNode } from './cluster.js';
+import { until } from './until.js';
+import { read } from './views.js';
 
 const MiB = 1024 * 1024;
 const BLOCKERS = 3;
@@ -13,16 +14,12 @@ const chat = (bytes, more) => JSON.stringify({ model: 'mock-model', max_tokens: 
   messages: [{ role: 'user', content: randomBytes(bytes / 2).toString('hex') }] });
 
 const startBlockedNode = async (t, limit) => {
-  const engine = await startEngine('--kind', 'vllm', '--max-running', '1', '--prefill-tps', '0', '--decode-ms', '2',
+  const engine = await startEngine(t, '--kind', 'vllm', '--max-running', '1', '--prefill-tps', '0', '--decode-ms', '2',
     '--output-tokens-max', '120000');
-  const node = await startRouter('--worker-urls', engine.url, '--threads', '3', '--load-monitor-interval', '0.1',
+  const node = await startReadyNode(t, '--worker-urls', engine.url, '--threads', '3', '--load-monitor-interval', '0.1',
     '--swap-share', '0.01', '--trust-tenant-header',
     '--tenant-header-name', 'x-tenant', '--tenant-max-class', 'evals=bulk', 'chat=interactive', ...limit);
   const calls = [];
-  t.after(() => {
-    calls.forEach((call) => call.cancel());
-    [engine, node].forEach(({ child }) => child.kill('SIGKILL'));
-  });
   // A node that refuses a body before its end may reset the connection, so that the client misses the 503.
   const send = (tenant, body) => {
     const headers = { 'x-tenant': tenant, 'x-smg-priority': 'interactive' };
@@ -40,7 +37,6 @@ const startBlockedNode = async (t, limit) => {
   // Nothing is answered meanwhile, so every request that was not refused is at the engine or in the queue.
   const settle = () => until('each request waits, runs or was refused', async () =>
     await inFlight() + (await read(node, 'queues')).waiting_here === calls.filter(({ status }) => status !== 503).length);
-  await until('the node is ready', async () => (await read(node, 'status')).ready);
   const blockers = Array.from({ length: BLOCKERS }, () => send('chat', chat(10, { max_tokens: 120000 })));
   await until('the node knows that the engine is full', async () => {
     const response = await fetch(`${node.metrics}/grapevine/v1/explain?tenant=evals`, { method: 'POST', body: chat(10) });

@@ -1,74 +1,79 @@
-// Starts a mock engine, or a router with flags of its own. Both end with the test file.
+// Child processes. Each ends with its owner `t`: a test, `{ after }` of node:test for a whole file, or PROCESS.
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { after } from 'node:test';
+import { accepts } from './ports.js';
+import { until } from './until.js';
 
-export { accepts, freePort } from './ports.js';
+export const PROCESS = { after: () => {} };
+
+// No program may find the user's proxy, Grapevine settings or Kubernetes cluster. No test trusts the system's
+// certificate authorities either, and reading them takes most of the time that a node needs to start.
+export const ENVIRONMENT = {
+  ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !/_proxy$|^GRAPEVINE_|^KUBERNETES_/i.test(name))),
+  PATH: `${process.env.PATH}:/usr/sbin`,
+  SSL_CERT_FILE: '/dev/null',
+};
 
 const running = new Set();
-after(() => running.forEach((child) => child.kill('SIGKILL')));
+export const killAll = () => running.forEach((child) => child.kill('SIGKILL'));
+process.prependListener('exit', killAll);
 
-// The program's first line of output.
-const start = (program, flags, folder = process.env.GV_BIN) => new Promise((resolve, reject) => {
-  const child = spawn(`${folder}/${program}`, flags, { stdio: ['ignore', 'pipe', 'ignore'] });
-  let said = '';
-  running.add(child);
-  child.on('exit', (code) => {
-    running.delete(child);
-    reject(new Error(`${program} ${flags.join(' ')} ended with ${code}`));
-  });
-  child.stdout.on('data', (bytes) => {
-    said += bytes;
-    if (said.includes('\n')) resolve({ child, line: said });
-  });
-});
-
-export const startEngine = async (...flags) => {
-  const { child, line } = await start('mockworker', ['--port', '0', '--speed', '1', ...flags]);
-  const urls = line.match(/\S+:\d+/g).map((address) => `http://${address}`); // several with --count
-  return { child, url: urls[0], urls };
+// Returns the exit code, or null if the signal has killed the program.
+export const stop = async ({ child, ended }, signal = 'SIGTERM') => {
+  child.kill(signal);
+  return (await ended)[0];
 };
 
-export const startRouter = (...flags) => startRouterOf(process.env.GV_BIN, ...flags);
-
-// A router of another build, whose programs are in `folder`.
-export const startRouterOf = async (folder, ...flags) => {
-  const { child, line } = await start('grapevine', [
-    '--host', '127.0.0.1', '--port', '0', '--prometheus-host', '127.0.0.1', '--prometheus-port', '0',
-    '--threads', '1', ...flags], folder);
-  const url = (name) => `http://${new RegExp(` ${name}=(\\S+)`).exec(line)[1]}`;
-  return { child, url: url('http'), metrics: url('metrics'), mesh: url('mesh').slice('http://'.length) };
-};
-
-// The end of a program that was told to stop; its exit code.
-export const stop = (program, signal = 'SIGTERM') => new Promise((resolve) => {
-  program.child.on('exit', resolve);
-  program.child.kill(signal);
-});
-
-// The first value of `condition` that is truthy.
-export const until = async (what, condition, seconds = 60) => {
-  const deadline = Date.now() + seconds * 1000;
-  for (;;) {
-    const value = await condition();
-    if (value) return value;
-    assert.ok(Date.now() < deadline, `waited ${seconds} s for: ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 10));
+// An owner has one hook for all its programs, because node:test skips the remaining hooks when one fails.
+const programsByOwner = new WeakMap();
+const programsOf = (t) => {
+  if (!programsByOwner.has(t)) {
+    const programs = [];
+    programsByOwner.set(t, programs);
+    t.after(async () => {
+      await Promise.all(programs.map((program) => stop(program, program.lastSignal)));
+      for (const { log } of programs) assert.doesNotMatch(log, /Sanitizer|runtime error|assertion/);
+    });
   }
+  return programsByOwner.get(t);
 };
 
-// A program that gets `lastSignal` at the end of the test `t`. What it writes to stderr is in `log`.
-export const startLogged = (t, program, flags, env, lastSignal) => {
-  const child = spawn(program, flags, { env, stdio: ['ignore', 'ignore', 'pipe'] });
-  const ended = once(child, 'close');
-  const started = { child, log: '', ended, kill: (signal = 'SIGKILL') => { child.kill(signal); return ended; } };
-  child.stderr.on('data', (bytes) => { started.log += bytes; });
-  started.logged = (pattern) =>
-    until(pattern, () => pattern.test(started.log)).catch(() => assert.match(started.log, pattern));
-  t.after(async () => {
-    await started.kill(lastSignal);
-    assert.doesNotMatch(started.log, /Sanitizer|runtime error|assertion/);
+// Starts a program without waiting for it. Its stdout is collected in `out`, and its stderr in `log`. It gets
+// `lastSignal` when its owner ends; the other options are those of spawn().
+export const launch = (t, command, flags, { lastSignal = 'SIGKILL', ...options } = {}) => {
+  t.signal?.throwIfAborted(); // Nothing would stop a program that starts after its test has failed.
+  const child = spawn(command, flags, { env: ENVIRONMENT, stdio: ['ignore', 'pipe', 'pipe'], ...options });
+  const program = { child, lastSignal, out: '', log: '', ended: once(child, 'close') };
+  running.add(child.on('exit', () => running.delete(child)));
+  if (t !== PROCESS) programsOf(t).push(program);
+  child.stdout?.setEncoding('utf8').on('data', (text) => { program.out += text; });
+  child.stderr?.setEncoding('utf8').on('data', (text) => { program.log += text; });
+  program.logged = (pattern) =>
+    until(pattern, () => pattern.test(program.log)).catch(() => assert.match(program.log, pattern));
+  return program;
+};
+
+// Waits until the stdout of a program that was just launched matches `pattern`, and returns the match.
+export const printed = (program, pattern) => new Promise((resolve, reject) => {
+  const { child, ended } = program;
+  child.stdout.on('data', () => {
+    if (pattern.test(program.out)) resolve(pattern.exec(program.out));
   });
-  return started;
+  ended.then(([code, signal]) => reject(new Error(`${child.spawnargs.join(' ')} ended with ${signal ?? code}\n${program.log}`)), reject);
+});
+
+// Launches a third-party server, and waits until it accepts connections at `port`.
+export const startServer = async (t, port, command, flags, options) => {
+  const server = launch(t, command, flags, options);
+  await until(`${command} listens`, () => (server.child.exitCode === null ? accepts(port) : assert.fail(server.log)), 300);
+  return server;
+};
+
+// Runs a command to its end, with `input` as its stdin.
+export const run = async (command, words, { input, ...options } = {}) => {
+  const program = launch(PROCESS, command, words, { stdio: 'pipe', ...options });
+  program.child.stdin.on('error', () => {}).end(input); // Most commands end without reading it.
+  const [code] = await program.ended;
+  return { code, out: program.out, err: program.log };
 };

@@ -4,8 +4,11 @@ import { readFileSync } from 'node:fs';
 import { request as httpRequest } from 'node:http';
 import { describe, test } from 'node:test';
 import { deflateSync, gzipSync } from 'node:zlib';
-import { startEngine, until } from './programs.js';
-import { PARKED, addWorker, awaitKnownModel, awaitWorkers, sendJson, startNodeFor, startOwnEngine, sumOf } from './nodes.js';
+import { startEngine, startNodeFor } from './cluster.js';
+import { addWorker } from './requests.js';
+import { sendJson, startOwnEngine } from './servers.js';
+import { until } from './until.js';
+import { PARKED, awaitKnownModel, awaitWorkers, sumOf } from './views.js';
 
 // The page is generated from the route table. Paths with an id belong to one engine, and have tests of their own.
 const page = readFileSync(new URL('../../docs/reference/paths.md', import.meta.url), 'utf8');
@@ -144,7 +147,7 @@ describe('at every path and with every body, a request', () => {
   }
 
   test('waits for an engine that is paused', async (t) => {
-    const paused = await startEngine('--kind', 'vllm', '--dev-mode', '--model', 'm');
+    const paused = await startEngine(t, '--kind', 'vllm', '--dev-mode', '--model', 'm');
     const node = await startNodeFor(t, [paused], '--health-check-interval-secs', '0.1');
     await fetch(`${paused.url}/pause`, { method: 'POST' });
     await awaitWorkers(node, 0);

@@ -4,9 +4,12 @@ import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { as, keysOf, providerOptions, startNodeWith, startRecorder } from './access.js';
-import { folder } from './discovery.js';
-import { PARKED, sendJson, sumOf } from './nodes.js';
-import { startEngine, stop, until } from './programs.js';
+import { startEngine } from './cluster.js';
+import { folder } from './files.js';
+import { stop } from './programs.js';
+import { sendJson } from './servers.js';
+import { until } from './until.js';
+import { PARKED, sumOf } from './views.js';
 import { expectRun, vinectl } from './vinectl.js';
 
 const EACH = 1010; // the tokens that a recorder reports for a request
@@ -15,7 +18,7 @@ const untilMidnightMs = DAY_MS - Date.now() % DAY_MS;
 if (untilMidnightMs < 120000) await sleep(untilMidnightMs); // the count begins anew then
 
 const optionsOf = (provider, more) => ({ ...providerOptions(provider), tenant_api_keys: keysOf('a', 'b'),
-  tenant_models: ['a=*,cloud', 'b=*,cloud'], drain_settle_secs: 0, ...more });
+  tenant_models: ['a=*,cloud', 'b=*,cloud'], ...more });
 const inMesh = (name, seed) => ({ node_name: name, enable_mesh: true, mesh_host: '127.0.0.1', mesh_port: 0, ...(seed && { seeds: [seed.mesh] }) });
 const accountAt = async (node) => (await node.ask(as(null), '/grapevine/v1/tenants')).json.providers[0];
 const awaitToday = (nodes, tokens) =>
@@ -101,7 +104,7 @@ for (const [name, limit] of Object.entries({ provider_token_limit: 'paid=1500', 
 
 test('an overload fills the daily limit, and the engine serves the rest from its queue', async (t) => {
   const provider = await startRecorder(t);
-  const engine = await startEngine('--capacity-tokens', '4096', '--max-running', '1', '--prefill-tps', '0', '--decode-ms', '5');
+  const engine = await startEngine(t, '--capacity-tokens', '4096', '--max-running', '1', '--prefill-tps', '0', '--decode-ms', '5');
   const node = await startNodeWith(t, [engine], optionsOf(provider, { provider_daily_token_limit: ['paid=2600'],
     model_fallback: ['mock-model=cloud'], model_fallback_wait_secs: 0.01 }));
   await until('the limit keeps a request from the provider', async () => {

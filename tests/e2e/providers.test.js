@@ -1,18 +1,21 @@
 // What a provider gets, what its clients get, and what its errors do.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { createServer as createSecureServer } from 'node:https';
 import { connect, createServer } from 'node:net';
 import { describe, test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { bearer, startNode } from './cluster.js';
-import { OPERATOR_KEY, STREAM_PATHS, awaitWorkers, send, sendJson, startNodeFor, startOwnEngine, sumOf } from './nodes.js';
-import { startEngine, startRouterOf, until } from './programs.js';
-import { KEY, admin, flagsFor, makeCertificate, makeFile, startNodeWith, startProvider, stateOf } from './providers.js';
-import { longChat, read } from './queues.js';
+import { GRACEFUL, NEEDS_RELEASES, inMesh, releaseOf, startEngine, startMember, startNode, startNodeFor } from './cluster.js';
+import { certificateFor, makeFile } from './files.js';
+import { KEY, admin, flagsFor, startProvider, stateOf } from './providers.js';
+import { longChat } from './queues.js';
+import { STREAM_PATHS, send } from './requests.js';
+import { sendJson, startOwnEngine } from './servers.js';
 import { routes } from './tenancy.js';
 import { control } from './turns.js';
+import { until } from './until.js';
+import { OPERATOR_KEY, awaitWorkers, bearer, read, sumOf } from './views.js';
 
 const CHAT = '/v1/chat/completions';
 const BOTH = ['--provider-api', 'p=openai', 'p=anthropic'];
@@ -25,12 +28,12 @@ const ask = async (node, members, path = CHAT, options = {}) => {
 };
 const startHome = (t) => startOwnEngine(t, 'home', (request, response) => response.end(request.body));
 
-describe('a provider', { concurrency: true }, () => {
+describe('a provider', { concurrency: 3 }, () => {
   test('gets its key and model in every API, and nothing of the client or for engines', async (t) => {
     const provider = await startProvider(t);
     provider.answer = (request, response) => response.writeHead(200, { 'content-type': 'application/json', 'set-cookie': 'private',
       'openai-organization': 'private', 'x-ratelimit-limit-tokens': 'private' }).end('{"model":"theirs"}');
-    const node = await startNodeFor(t, [await startHome(t)], ...flagsFor(t, provider.url), ...BOTH, ...TENANTS, '--tenant-cache-salt');
+    const node = await startNodeFor(t, [await startHome(t)], ...flagsFor(provider.url), ...BOTH, ...TENANTS, '--tenant-cache-salt');
     const headers = { ...ACME.headers, cookie: 'private', 'x-smg-routing-key': 'private', 'x-request-id': 'private',
       'openai-project': 'private', 'user-agent': 'private', 'anthropic-beta': 'wanted' };
     const withheld = { Model: 'private', models: ['private'], fallbacks: ['private'], api_key: 'private', vllm_xargs: { private: 1 } };
@@ -63,7 +66,7 @@ describe('a provider', { concurrency: true }, () => {
   })) {
     test(`that speaks ${api} gets only those paths of the route table`, async (t) => {
       const provider = await startProvider(t);
-      const node = await startNodeFor(t, [], ...flagsFor(t, provider.url), '--provider-api', `p=${api}`);
+      const node = await startNodeFor(t, [], ...flagsFor(provider.url), '--provider-api', `p=${api}`);
       const members = { messages: [{ role: 'user', content: 'a' }], prompt: 'a', input: 'a', text: 'a', query: 'a', documents: ['a'] };
       const form = new FormData();
       form.append('model', 'cloud');
@@ -86,7 +89,7 @@ describe('a provider', { concurrency: true }, () => {
       ['/anthropic', '/v1/messages?beta=true', '/anthropic/v1/messages?beta=true'],
       ['/anthropic/v1', '/v1/messages', '/anthropic/v1/messages'],
     ]) {
-      const node = await startNodeFor(t, [], ...flagsFor(t, provider.url + base), '--provider-key-header', 'p=api-key');
+      const node = await startNodeFor(t, [], ...flagsFor(provider.url + base), '--provider-key-header', 'p=api-key');
       await ask(node, { messages: [{ role: 'user', content: 'a' }] }, path);
       const { url, headers } = provider.got.pop();
       assert.deepEqual([url, headers['api-key'], headers.authorization], [expected, KEY, undefined]);
@@ -94,8 +97,8 @@ describe('a provider', { concurrency: true }, () => {
   });
 
   test('streams in the APIs of agents, and a stream that breaks there ends with an error', async (t) => {
-    const mock = await startEngine('--kind', 'vllm', '--speed', '0', '--model', 'theirs');
-    const node = await startNodeFor(t, [await startHome(t)], ...flagsFor(t, mock.url), ...BOTH, '--model-fallback', 'cloud=home');
+    const mock = await startEngine(t, '--kind', 'vllm', '--speed', '0', '--model', 'theirs');
+    const node = await startNodeFor(t, [await startHome(t)], ...flagsFor(mock.url), ...BOTH, '--model-fallback', 'cloud=home');
     await control(mock, 'turns', { turns: [{ text: 'A vine climbs. '.repeat(5) }] });
     for (const path of STREAM_PATHS.filter((one) => one !== '/v1/completions')) {
       const members = { stream: true, max_tokens: 30, max_output_tokens: 30 };
@@ -109,7 +112,7 @@ describe('a provider', { concurrency: true }, () => {
     test(`is asked for a stored response with an id of ${kind}, but only by its owner`, async (t) => {
       const provider = await startProvider(t);
       provider.answer = (request, response) => sendJson(response, 200, { id, object: 'response', model: 'theirs' });
-      const node = await startNodeFor(t, [await startHome(t)], ...flagsFor(t, provider.url), ...TENANTS, '--model-fallback', 'home=cloud');
+      const node = await startNodeFor(t, [await startHome(t)], ...flagsFor(provider.url), ...TENANTS, '--model-fallback', 'home=cloud');
       assert.equal((await ask(node, { previous_response_id: id }, '/v1/responses', ACME)).status, 404, 'nobody is known to own it');
       await ask(node, {}, '/v1/responses', ACME);
       assert.match((await ask(node, { model: 'home', previous_response_id: id }, '/v1/responses', ACME)).text, /theirs/);
@@ -124,7 +127,7 @@ describe('a provider', { concurrency: true }, () => {
 
   test('gets nothing under a name that an engine lists', async (t) => {
     const provider = await startProvider(t);
-    const node = await startNodeFor(t, [await startHome(t)], ...flagsFor(t, provider.url), '--provider-model', 'home=p:theirs');
+    const node = await startNodeFor(t, [await startHome(t)], ...flagsFor(provider.url), '--provider-model', 'home=p:theirs');
     assert.equal(JSON.parse((await ask(node, { model: 'home' })).text).model, 'home');
     assert.equal((await stateOf(node, 'home')).state, 'shadowed');
   });
@@ -132,8 +135,8 @@ describe('a provider', { concurrency: true }, () => {
   test('is added, changed and removed by reloads, and its key is shown nowhere', async (t) => {
     const [first, second] = [await startProvider(t), await startProvider(t)];
     const start = 'allow_providers_without_tenant: true\nlog_level: debug\n';
-    const [config, keyFile] = [makeFile(t, start), makeFile(t, KEY)];
-    const node = await startNodeWith(t, {}, '--config', config);
+    const [config, keyFile] = [makeFile(start), makeFile(KEY)];
+    const node = await startNode(t, GRACEFUL, '--config', config);
     const reload = async (provider, key) => {
       writeFileSync(keyFile, key);
       writeFileSync(config, `${start}provider: ["p=${provider.url}"]\nprovider_model: ["cloud=p:theirs"]\n`
@@ -157,7 +160,7 @@ describe('a provider', { concurrency: true }, () => {
   });
 });
 
-describe('an error of a provider', { concurrency: true }, () => {
+describe('an error of a provider', { concurrency: 3 }, () => {
   const error = (status, members) => (request, response) => response.writeHead(status, { 'retry-after': '600', 'set-cookie': 'a' })
     .end(JSON.stringify({ error: { message: `about ${KEY}`, ...members } }));
   const event = (type) => (request, response) => response.writeHead(200, { 'content-type': 'text/event-stream', 'retry-after': '600' })
@@ -175,7 +178,7 @@ describe('an error of a provider', { concurrency: true }, () => {
   test('sends the request to the engines even without retries, and pauses the model if it concerns all', async (t) => {
     const provider = await startProvider(t);
     const models = CASES.flatMap((_, i) => ['--provider-model', `alone${i}=p:m`, `backed${i}=p:m`, '--model-fallback', `backed${i}=home`]);
-    const node = await startNodeFor(t, [await startHome(t)], ...flagsFor(t, provider.url), ...models, '--disable-retries');
+    const node = await startNodeFor(t, [await startHome(t)], ...flagsFor(provider.url), ...models, '--disable-retries');
     for (const [i, [answer, state, status]] of CASES.entries()) {
       Object.assign(provider, { answer, got: [] });
       const backed = JSON.parse((await ask(node, { model: `backed${i}`, priority: 7 })).text);
@@ -191,14 +194,14 @@ describe('an error of a provider', { concurrency: true }, () => {
   test('is not what the client gets if the engines fail afterwards', async (t) => {
     const provider = Object.assign(await startProvider(t), { answer: error(400) });
     const home = await startOwnEngine(t, 'home', (request) => request.socket.destroy());
-    const node = await startNodeFor(t, [home], ...flagsFor(t, provider.url), '--model-fallback', 'cloud=home');
+    const node = await startNodeFor(t, [home], ...flagsFor(provider.url), '--model-fallback', 'cloud=home');
     assert.equal((await ask(node)).status, 502);
   });
 
   test('keeps a rejected request in the queue for good, and a throttled one behind it only for the pause', async (t) => {
     const provider = Object.assign(await startProvider(t), { answer: error(400) });
-    const stuck = await startEngine('--prefill-tps', '1', '--batch-tokens', '16', '--capacity-tokens', '2000000');
-    const node = await startNodeFor(t, [stuck], ...flagsFor(t, provider.url), '--swap-share', '0.01', '--health-check-timeout-secs', '2',
+    const stuck = await startEngine(t, '--prefill-tps', '1', '--batch-tokens', '16', '--capacity-tokens', '2000000');
+    const node = await startNodeFor(t, [stuck], ...flagsFor(provider.url), '--swap-share', '0.01', '--health-check-timeout-secs', '2',
       '--model-fallback', 'mock-model=cloud', '--model-fallback-wait-secs', '0.1');
     const begin = (user) => ask(node, { ...JSON.parse(longChat()), user }).catch(() => {});
     await until('the size of the cache is known', async () => (await read(node, 'workers')).workers[0].horizon_ms >= 0);
@@ -213,13 +216,12 @@ describe('an error of a provider', { concurrency: true }, () => {
     assert.deepEqual(provider.got.map(({ text }) => JSON.parse(text).user), ['rejected', 'throttled', 'throttled', 'last']);
   });
 
-  test('pauses it in a cluster with a node of 0.3.0, which sends nothing there', { skip: !process.env.GV_RELEASES }, async (t) => {
+  test('pauses it in a cluster with a node of 0.3.0, which sends nothing there', NEEDS_RELEASES, async (t) => {
     const provider = await startProvider(t);
-    const flags = [...flagsFor(t, provider.url), '--worker-urls', (await startHome(t)).url];
-    const a = await startNode('a', null, ...flags);
-    const old = await startRouterOf(`${process.env.GV_RELEASES}/0.3.0/bin`, '--node-name', 'old', '--mesh-host', '127.0.0.1',
-      '--mesh-port', '0', '--seeds', a.mesh);
-    const b = await startNode('b', old, ...flags);
+    const flags = [...flagsFor(provider.url), '--worker-urls', (await startHome(t)).url];
+    const a = await startMember(t, 'a', null, ...flags);
+    const old = await startNode(t, { programs: releaseOf('0.3.0') }, ...inMesh('old', a));
+    const b = await startMember(t, 'b', old, ...flags);
     await Promise.all([a, old, b].map((node) => awaitWorkers(node, 1)));
     assert.equal((await ask(a)).status, 200);
     provider.answer = error(429);
@@ -229,18 +231,30 @@ describe('an error of a provider', { concurrency: true }, () => {
     assert.deepEqual([provider.got.length, (await read(old, 'workers')).workers.length], [2, 1]);
   });
 
+  test('pauses it for nodes of 0.4.0 and of today, whichever of them got the error', NEEDS_RELEASES, async (t) => {
+    const provider = Object.assign(await startProvider(t), { answer: error(429) });
+    const flags = [...flagsFor(provider.url), '--provider-model', 'second=p:other'];
+    const today = await startMember(t, 'today', null, ...flags);
+    const old = await startNode(t, { programs: releaseOf('0.4.0') }, ...inMesh('old', today), ...flags);
+    for (const [asked, other, model] of [[today, old, 'cloud'], [old, today, 'second']]) {
+      await ask(asked, { model });
+      await until('the pause is shared', async () => (await stateOf(other, model)).state === 'throttled');
+    }
+    assert.equal(provider.got.length, 2);
+  });
+
   test('is risked eight times for one request', async (t) => {
     const provider = Object.assign(await startProvider(t), { answer: error(500) });
     const names = [...'abcdefghij'];
     const rules = names.slice(1).map((name, i) => `${'aaaaeeeei'[i]}=${name}`);
-    const node = await startNodeFor(t, [], ...flagsFor(t, provider.url), '--provider-model', ...names.map((name) => `${name}=p:m`),
+    const node = await startNodeFor(t, [], ...flagsFor(provider.url), '--provider-model', ...names.map((name) => `${name}=p:m`),
       '--model-fallback', ...rules);
     assert.deepEqual([(await ask(node, { model: 'a' })).status, provider.got.length], [500, 8]);
   });
 
   test('is a timeout if it hangs before or within its answer', async (t) => {
     const provider = await startProvider(t);
-    const node = await startNodeFor(t, [], ...flagsFor(t, provider.url), '--first-byte-timeout-secs', '3', '--stream-idle-timeout-secs', '0.3');
+    const node = await startNodeFor(t, [], ...flagsFor(provider.url), '--first-byte-timeout-secs', '3', '--stream-idle-timeout-secs', '0.3');
     provider.answer = () => {};
     assert.equal((await ask(node)).status, 504);
     provider.answer = (request, response) => response.writeHead(200, { 'content-type': 'text/event-stream' })
@@ -251,9 +265,9 @@ describe('an error of a provider', { concurrency: true }, () => {
 
   test('with Retry-After is obeyed on all nodes, also on one that joins later, and no longer', async (t) => {
     const provider = await startProvider(t);
-    const flags = flagsFor(t, provider.url);
-    const a = await startNode('a', null, ...flags);
-    const b = await startNode('b', a, ...flags);
+    const flags = flagsFor(provider.url);
+    const a = await startMember(t, 'a', null, ...flags);
+    const b = await startMember(t, 'b', a, ...flags);
     await until('both answer', () => Promise.all([a, b].map((node) => ask(node))).catch(() => false));
     provider.answer = (request, response) => response.writeHead(429, { 'retry-after-ms': '300', 'retry-after': '600' }).end();
     const began = Date.now();
@@ -261,7 +275,7 @@ describe('an error of a provider', { concurrency: true }, () => {
     Object.assign(provider, { answer: error(429), got: [] });
     await until('the short pause ends', async () => await ask(a) && provider.got.length > 0);
     assert.ok(Date.now() - began >= 300);
-    for (const node of [b, await startNode('c', a, ...flags)]) {
+    for (const node of [b, await startMember(t, 'c', a, ...flags)]) {
       await until('it knows', async () => (await stateOf(node)).resumes_in_secs > 400);
       const { text, headers } = await until('it listens', () => ask(node).catch(() => false));
       assert.match(text, /provider_throttled/);
@@ -271,7 +285,7 @@ describe('an error of a provider', { concurrency: true }, () => {
   });
 });
 
-describe('the way to a provider', { concurrency: true }, () => {
+describe('the way to a provider', { concurrency: 3 }, () => {
   const listenOn = async (t, server) => {
     t.after(() => server.close());
     await once(server.listen(0, '127.0.0.1'), 'listening');
@@ -279,9 +293,9 @@ describe('the way to a provider', { concurrency: true }, () => {
   };
   // A provider with TLS, and a proxy that writes its `reply` byte by byte, and leads every tunnel to that provider.
   const startBoth = async (t, name) => {
-    const { cert, key } = makeCertificate(t, name);
-    const way = { cert, key, heads: [], reply: 'HTTP/1.0 200 Connection established\r\n\r\n' };
-    way.port = await listenOn(t, createSecureServer({ cert: readFileSync(cert), key: readFileSync(key), requestCert: true,
+    const { path, cert, key } = certificateFor(name);
+    const way = { cert: path, key: `${path}.key`, heads: [], reply: 'HTTP/1.0 200 Connection established\r\n\r\n' };
+    way.port = await listenOn(t, createSecureServer({ cert, key, requestCert: true,
       rejectUnauthorized: false }, ({ socket, headers }, response) =>
       sendJson(response, 200, { name: socket.servername, shown: socket.getPeerCertificate().subject, user: headers['proxy-authorization'] })));
     way.proxy = `127.0.0.1:${await listenOn(t, createServer({ noDelay: true }, (socket) => socket.on('error', () => {}).once('data', async (head) => {
@@ -296,7 +310,8 @@ describe('the way to a provider', { concurrency: true }, () => {
 
   test('leads through HTTPS_PROXY, whose refusals are named, without the certificate for workers', async (t) => {
     const way = await startBoth(t, 'DNS:localhost');
-    const node = await startNodeWith(t, { HTTPS_PROXY: `http://user:pass%40word@${way.proxy}/` }, ...flagsFor(t, `https://localhost:${way.port}`),
+    const node = await startNode(t, { ...GRACEFUL, env: { HTTPS_PROXY: `http://user:pass%40word@${way.proxy}/` } },
+      ...flagsFor(`https://localhost:${way.port}`),
       '--provider-ca-cert-path', way.cert, '--client-cert-path', way.cert, '--client-key-path', way.key, '--disable-circuit-breaker');
     const { reply } = way;
     for (const [refusal, logged] of [['HTTP/1.1 407 No\r\nContent-Length: 2\r\n\r\nno', /CONNECT with 407; check USER/],
@@ -317,8 +332,8 @@ describe('the way to a provider', { concurrency: true }, () => {
       for (const [name, flag, status] of [['IP:127.0.0.1', '--provider-ca-cert-path', 200], ['IP:127.0.0.1', '--ca-cert-path', 502],
         ['DNS:other.test', '--provider-ca-cert-path', 502]]) {
         const way = await startBoth(t, name);
-        const node = await startNodeWith(t, { https_proxy: way.proxy, NO_PROXY: bypassed }, ...flagsFor(t, `https://127.0.0.1:${way.port}`),
-          flag, way.cert);
+        const node = await startNode(t, { ...GRACEFUL, env: { https_proxy: way.proxy, NO_PROXY: bypassed } },
+          ...flagsFor(`https://127.0.0.1:${way.port}`), flag, way.cert);
         const answer = await ask(node);
         assert.deepEqual([answer.status, /tls/.test(answer.text), way.heads.length], [status, status === 502, bypassed ? 0 : 1]);
       }

@@ -2,35 +2,26 @@
 // a time. So the next request goes exactly when the test cancels the one before.
 import { randomBytes } from 'node:crypto';
 import { request } from 'node:http';
-import { startNode } from './cluster.js';
-import { startEngine, until } from './programs.js';
-
-export const read = async (node, path) => (await fetch(`${node.metrics}/grapevine/v1/${path}`)).json();
+import { startEngine, startReadyCluster } from './cluster.js';
+import { untilAll } from './until.js';
+import { read } from './views.js';
 
 // The engine's share for requests without room lets such a prompt go only after minutes.
 export const longChat = () => JSON.stringify({ model: 'mock-model', stream: true,
   messages: [{ role: 'user', content: randomBytes(300000).toString('hex') }] });
 
 export const startStuckCluster = async (t, count) => {
-  const engine = await startEngine('--prefill-tps', '1', '--batch-tokens', '16', '--capacity-tokens', '2000000');
+  const engine = await startEngine(t, '--prefill-tps', '1', '--batch-tokens', '16', '--capacity-tokens', '2000000');
   const flags = ['--worker-urls', engine.url, '--trust-tenant-header', '--tenant-header-name', 'x-tenant',
     '--swap-share', '0.01'];
-  const first = await startNode('a', null, ...flags);
-  const nodes = [first, ...await Promise.all(['b', 'c'].slice(0, count - 1).map((name) => startNode(name, first, ...flags)))];
-  const sent = [];
-  t.after(() => {
-    sent.forEach((one) => one.destroy());
-    [engine, ...nodes].forEach(({ child }) => child.kill('SIGKILL'));
-  });
-  const everyNode = (what, path, holds) =>
-    until(what, async () => (await Promise.all(nodes.map((node) => read(node, path)))).every(holds));
-  await everyNode('all nodes are ready', 'status', ({ ready, members }) => ready && members.length === count);
+  const nodes = await startReadyCluster(t, count, flags);
+  const everyNode = (what, path, holds) => untilAll(what, nodes, async (node) => holds(await read(node, path)));
   await everyNode('the size of the cache is known', 'workers', ({ workers }) => workers[0]?.horizon_ms >= 0);
 
   // Returns the request; destroy() cancels it.
   const send = (node, headers = {}) => {
     const one = request(`${node.url}/v1/chat/completions`, { method: 'POST', headers, agent: false });
-    sent.push(one.on('error', () => {}).on('response', (response) => response.on('error', () => {}).resume()));
+    one.on('error', () => {}).on('response', (response) => response.on('error', () => {}).resume());
     return one.end(longChat());
   };
   const awaitWaiting = (number) => everyNode(`${number} wait`, 'queues', ({ waiting }) => waiting === number);

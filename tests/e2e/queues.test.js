@@ -4,10 +4,12 @@ import { once } from 'node:events';
 import { describe, test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
 import OpenAI from 'openai';
-import { overviewWhen } from './cluster.js';
-import { startRouterOf, stop, until } from './programs.js';
-import { longChat, read, startStuckCluster } from './queues.js';
-import { run } from './releases.js';
+import { NEEDS_RELEASES, inMesh, releaseOf, startNode } from './cluster.js';
+import { stop } from './programs.js';
+import { longChat, startStuckCluster } from './queues.js';
+import { until } from './until.js';
+import { awaitMetric, metricsOf, overviewWhen, read } from './views.js';
+import { vinectl, vinectlAt } from './vinectl.js';
 
 const waitingAt = async (node) => (await read(node, 'queues')).waiting_here;
 const sum = (numbers) => numbers.reduce((total, number) => total + number, 0);
@@ -18,9 +20,6 @@ const whenFewerWait = (nodes, count) => until(`fewer than ${count} wait`, async 
   const [one, other] = [await Promise.all(nodes.map(waitingAt)), await Promise.all(nodes.map(waitingAt))];
   return sum(one) < count && String(one) === String(other) && one;
 });
-
-const vinectl = (node, words, input) => run(`${process.env.GV_BIN}/vinectl`, ['--endpoint', node.url, ...words], input);
-const metricsOf = async (node) => (await fetch(`${node.metrics}/metrics`)).text();
 
 // The tests mostly wait for timers of the product, so they run at once.
 describe('requests that wait', { concurrency: true }, () => {
@@ -59,7 +58,8 @@ describe('requests that wait', { concurrency: true }, () => {
     const awaitAt = (numbers) => until(`${numbers} wait at the nodes`, async () =>
       String(await Promise.all(nodes.map(waitingAt))) === String(numbers));
     await awaitWaiting(1);
-    await setTimeout(2500); // a place loses the time for which its news travel, which is less than two seconds
+    // A place loses the time for which its news travel, which is less than two seconds.
+    await until('the place is older than that', async () => (await read(a, 'queues')).queues[0].longest_wait_ms > 2500);
     [1, 2, 3].forEach(() => send(a));
     await awaitAt([4, 0, 0]);
     await tries[0].timeOut();
@@ -87,22 +87,21 @@ describe('requests that wait', { concurrency: true }, () => {
     send(b, { 'x-tenant': 'bulky', 'x-smg-priority': 'bulk' });
     await awaitWaiting(6);
 
-    const { admission, nodes, groups } = await overviewWhen(b, ({ admission }) => admission.queues[0].reason === 'prefill');
+    const { admission, nodes, groups } = await overviewWhen(b, ({ admission: { queues: [queue] } }) =>
+      queue.reason === 'prefill' && queue.longest_wait_ms >= 300);
     assert.deepEqual(admission.queues[0].classes, { system: 0, interactive: 0, default: 5, bulk: 1 });
     assert.deepEqual(admission.queues[0].tenants.map(({ tenant, waiting }) => [tenant, waiting]), [['flood', 5], ['bulky', 1]]);
-    assert.ok(admission.queues[0].longest_wait_ms >= 300);
     assert.deepEqual(nodes.map(({ queued }) => queued), [4, 1, 1]);
     assert.ok(Math.abs(groups[0].workers[0].working_set_share - 600000 / 4 / 2000000) < 0.02);
-    const metrics = await metricsOf(b);
     for (const line of ['gv_queue_waiting{key="regular::mock-model",class="default",scope="cluster"} 5',
       'gv_queue_waiting{key="regular::mock-model",class="default",scope="node"} 0',
       'gv_queue_reason{key="regular::mock-model",reason="prefill"} 1', 'gv_queue_state{state="on"} 1']) {
-      assert.ok(metrics.includes(`${line}\n`), line);
+      await awaitMetric(b, `${line}\n`);
     }
-    assert.match((await vinectl(b, ['top'])).stdout,
+    assert.match((await vinectlAt(b, 'top')).out,
       /regular::mock-model: 6 waiting, up to \S+; the first for prefill: every worker[^]*flood +default +5 [^]*bulky +bulk +1 /);
-    assert.match((await vinectl(b, ['status'])).stdout, /^waiting: 6 for regular::mock-model, .*\n(alarms: .*\n)?(healthy|SATURATED): /m);
-    assert.match((await vinectl(b, ['explain', '--priority', 'bulk', '--tenant', 'bulky', '-'], longChat())).stdout,
+    assert.match((await vinectlAt(b, 'status')).out, /^waiting: 6 for regular::mock-model, .*\n(alarms: .*\n)?(healthy|SATURATED): /m);
+    assert.match((await vinectl(['--endpoint', b.url, 'explain', '--priority', 'bulk', '--tenant', 'bulky', '-'], { input: longChat() })).out,
       /at c it would wait for turn: .* Class bulk, 6 ahead, longest wait .* s, expected wait [\d.]+ s/);
 
     blocker.destroy();
@@ -129,44 +128,43 @@ describe('requests that wait', { concurrency: true }, () => {
     });
   }
 
-  test('are in one order with those at a node of 0.3.0', { skip: !process.env.GV_RELEASES }, async (t) => {
-    const { engine, nodes: [a], send, blocker, awaitWaiting } = await startStuckCluster(t, 1);
-    const old = await startRouterOf(`${process.env.GV_RELEASES}/0.3.0/bin`, '--node-name', 'old', '--enable-mesh',
-      '--mesh-host', '127.0.0.1', '--mesh-port', '0', '--seeds', a.mesh, '--worker-urls', engine.url);
-    t.after(() => stop(old, 'SIGKILL'));
-    await until('the old node knows the busy engine', async () =>
-      (await read(old, 'workers')).workers.some(({ in_flight, horizon_ms }) => in_flight === 1 && horizon_ms >= 0));
-    const requests = [blocker];
-    for (const node of [a, old, a]) {
-      requests.push(send(node));
-      await awaitWaiting(requests.length - 1);
-      await until('the old node counts it', async () => (await read(old, 'queues')).waiting === requests.length - 1);
-      await setTimeout(300); // requests that arrive together have no order
-    }
-    // Two nodes may take the same room, but no request may pass an earlier one.
-    for (let left = 3; left > 0;) {
-      requests.slice(0, requests.length - left).forEach((one) => one.destroy());
-      const waiting = await whenFewerWait([a, old], left);
-      left = sum(waiting);
-      assert.deepEqual(waiting, [[0, 0], [1, 0], [1, 1]][left]);
-    }
-    for (const node of [a, old]) assert.doesNotMatch(await metricsOf(node), /malformed\S* [1-9]/);
-  });
+  for (const version of ['0.3.0', '0.4.0']) {
+    test(`are in one order with those at a node of ${version}`, NEEDS_RELEASES, async (t) => {
+      const { engine, nodes: [a], send, blocker, awaitWaiting } = await startStuckCluster(t, 1);
+      const old = await startNode(t, { programs: releaseOf(version) }, ...inMesh('old', a), '--worker-urls', engine.url);
+      await until('the old node knows the busy engine', async () =>
+        (await read(old, 'workers')).workers.some(({ in_flight, horizon_ms }) => in_flight === 1 && horizon_ms >= 0));
+      const requests = [blocker];
+      for (const node of [a, old, a]) {
+        requests.push(send(node));
+        await awaitWaiting(requests.length - 1);
+        await until('the old node counts it', async () => (await read(old, 'queues')).waiting === requests.length - 1);
+        await setTimeout(300); // requests that arrive together have no order
+      }
+      // Two nodes may take the same room, but no request may pass an earlier one.
+      for (let left = 3; left > 0;) {
+        requests.slice(0, requests.length - left).forEach((one) => one.destroy());
+        const waiting = await whenFewerWait([a, old], left);
+        left = sum(waiting);
+        assert.deepEqual(waiting, [[0, 0], [1, 0], [1, 1]][left]);
+      }
+      for (const node of [a, old]) assert.doesNotMatch(await metricsOf(node), /malformed\S* [1-9]/);
+    });
+  }
 
-  test('go at once while a node of 0.2.0 is a member', { skip: !process.env.GV_RELEASES }, async (t) => {
+  test('go at once while a node of 0.2.0 is a member', NEEDS_RELEASES, async (t) => {
     const { engine, nodes: [a, b], send, awaitWaiting } = await startStuckCluster(t, 2);
     const awaitState = (wanted) => until(`admission is ${wanted}`, async () =>
       (await Promise.all([a, b].map((node) => read(node, 'queues')))).every(({ state }) => state === wanted));
     const awaitInFlight = (count) => until(`${count} at the engine`, async () => (await read(a, 'status')).in_flight === count);
     send(a);
     await awaitWaiting(1);
-    const old = await startRouterOf(`${process.env.GV_RELEASES}/0.2.0/bin`, '--node-name', 'old', '--enable-mesh',
-      '--mesh-host', '127.0.0.1', '--mesh-port', '0', '--seeds', a.mesh, '--worker-urls', engine.url, '--drain-settle-secs', '0');
+    const old = await startNode(t, { programs: releaseOf('0.2.0') }, ...inMesh('old', a), '--worker-urls', engine.url);
     await awaitState('suspended');
     await awaitInFlight(1);
     send(a);
     await awaitInFlight(2);
-    assert.match((await vinectl(a, ['top'])).stdout, /Admission is suspended/);
+    assert.match((await vinectlAt(a, 'top')).out, /Admission is suspended/);
     // It was sent notices until then.
     assert.match(await metricsOf(old), /malformed\S* 0\n/);
 

@@ -1,39 +1,37 @@
 // docs/reference: what real nodes emit is in the pages, and `tools/reference --check` fails for what is not described.
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { after, test } from 'node:test';
+import { cpSync, readFileSync, writeFileSync } from 'node:fs';
+import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { bearer, chat, fail } from './cluster.js';
-import { startEngine, startLogged, until } from './programs.js';
+import { inMesh, startEngine, startNode } from './cluster.js';
+import { makeFolder } from './files.js';
+import { stop } from './programs.js';
+import { chat, fail } from './requests.js';
+import { until } from './until.js';
+import { bearer } from './views.js';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
-const scratch = mkdtempSync(`${tmpdir()}/grapevine-reference-`);
-after(() => rmSync(scratch, { recursive: true }));
+const scratch = makeFolder();
 
 const quoted = (cell) => [...cell.matchAll(/`([^`]+)`/g)].map((match) => match[1]);
 const rowsOf = (page) => readFileSync(`${root}/docs/reference/${page}`, 'utf8').split('\n')
   .filter((line) => line.startsWith('| ')).map((line) => line.split(/(?<!\\)\|/).slice(1, -1).map((cell) => cell.trim()));
 const rowOf = (rows, name) => rows.find((row) => row[0] === `\`${name}\``) ?? assert.fail(`${name} is not in its page`);
 
-const startNode = async (t, name, ...flags) => {
-  const node = startLogged(t, `${process.env.GV_BIN}/grapevine`, [
-    '--host', '127.0.0.1', '--port', '0', '--prometheus-host', '127.0.0.1', '--prometheus-port', '0', '--threads', '1',
-    '--enable-mesh', '--mesh-host', '127.0.0.1', '--mesh-port', '0', '--node-name', name, '--drain-settle-secs', '0',
-    '--state-dir', `${scratch}/${name}`, '--log-json', '--log-level', 'debug', ...flags]);
+const startVerbose = async (t, name, ...flags) => {
+  const node = await startNode(t, ...inMesh(name), '--state-dir', `${scratch}/${name}`, '--log-json', '--log-level', 'debug', ...flags);
   node.lines = () => node.log.split('\n').slice(0, -1).map((line) => JSON.parse(line));
   node.saw = (event) => until(event, () => node.lines().find((line) => line.event === event));
-  const { http, metrics, mesh } = await node.saw('node.listening');
-  return Object.assign(node, { url: `http://${http}`, metrics: `http://${metrics}`, mesh });
+  return node;
 };
 
 test('the metrics and log events of a cluster at work are in the pages, as they are emitted', async (t) => {
-  const engine = await startEngine();
+  const engine = await startEngine(t);
   const flags = ['--worker-urls', engine.url, '--api-key', 'sesame', '--tenant-api-keys', 'blue:blue-key',
     '--tenant-rate-limit', 'blue=1000', '--model-alias', 'short=mock-model', '--max-concurrent-requests', '8'];
-  const a = await startNode(t, 'a', ...flags);
-  const b = await startNode(t, 'b', '--seeds', a.mesh, ...flags);
+  const a = await startVerbose(t, 'a', ...flags);
+  const b = await startVerbose(t, 'b', '--seeds', a.mesh, ...flags);
   await Promise.all([a.saw('node.ready'), b.saw('node.ready'), a.saw('member.alive')]);
   const headers = bearer('blue-key');
   await fail(engine, 1);
@@ -43,9 +41,9 @@ test('the metrics and log events of a cluster at work are in the pages, as they 
   a.child.kill('SIGHUP');
   await Promise.all([a.saw('reload.done'), b.saw('setting.changed')]);
   const page = await (await fetch(`${a.metrics}/metrics`, { headers: bearer('sesame') })).text();
-  await b.kill('SIGTERM');
+  await stop(b);
   await a.saw('member.left');
-  await a.kill('SIGTERM');
+  await stop(a);
 
   const metrics = rowsOf('metrics.md');
   const families = page.split(/^# HELP /m).slice(1);
@@ -85,9 +83,9 @@ test('the errors of a node are in the page, with their status and type, under bo
     ['/sleep', post('{}')], ['/grapevine/v1/absent'], ['/grapevine/v1/status', post('{}')], [`/${'x'.repeat(9000)}`],
     ['/grapevine/v1/status?node=other'], ['/workers', post('[]')], ['/workers/00000000-0000-0000-0000-000000000000'],
     ['/grapevine/v1/models', post('{"name": "a", "targets": [{"model": "absent"}]}')]];
-  const engine = await startEngine();
+  const engine = await startEngine(t);
   for (const version of ['0.2', '0.1']) {
-    const node = await startNode(t, `errors-${version}`, '--worker-urls', engine.url, '--api-key', 'sesame',
+    const node = await startVerbose(t, `errors-${version}`, '--worker-urls', engine.url, '--api-key', 'sesame',
       '--max-payload-size', '2048', '--error-codes', version);
     await node.saw('node.ready');
     const seen = new Set();

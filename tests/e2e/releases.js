@@ -1,23 +1,20 @@
 // What the programs in a folder offer, found by asking them: options, commands, routes, JSON fields, metrics and error
 // codes. Each function returns a set of short texts, so that two versions can be compared.
-import { execFile, execFileSync } from 'node:child_process';
-import { readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { execFileSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { Agent, request } from 'node:http';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
-import { startEngine, startRouterOf, stop, until } from './programs.js';
+import { inMesh, startEngine, startNode } from './cluster.js';
+import { makeFile } from './files.js';
+import { run, stop } from './programs.js';
+import { until } from './until.js';
 
 export const KEY = 'key-of-the-test';
 const NO_ID = '00000000-0000-4000-8000-000000000000';
 const CHAT = JSON.stringify({ model: 'mock-model', max_tokens: 2,
   messages: [{ role: 'user', content: 'vine '.repeat(400) }] });
 const agent = new Agent({ keepAlive: true, maxSockets: 8 });
-
-export const run = (program, args, input = '') => new Promise((resolve) => {
-  const child = execFile(program, args, (error, stdout) => resolve({ code: error?.code ?? 0, stdout }));
-  child.stdin.on('error', () => {}).end(input); // most commands end without reading it
-});
 
 export const ask = (base, method, path, body, headers = {}) => new Promise((resolve, reject) => {
   const all = { authorization: `Bearer ${KEY}`, 'content-type': 'application/json', ...headers };
@@ -33,17 +30,16 @@ export const startEndless = (base) => new Promise((resolve, reject) => {
     (response) => resolve(response.on('error', () => {}).resume())).on('error', reject).end(JSON.stringify(body));
 });
 
-const startNode = (folder, ...flags) => startRouterOf(folder, '--api-key', KEY, '--load-monitor-interval', '1',
+const startVersion = (t, folder, ...flags) => startNode(t, { programs: folder }, '--api-key', KEY, '--load-monitor-interval', '1',
   '--health-check-interval-secs', '0.2', ...flags);
 
 const awaitAnswer = (node) =>
   until('the node answers', async () => (await ask(node.url, 'POST', '/v1/chat/completions', CHAT)).status === 200);
 
 // The first of two nodes in one mesh, which have both served a request.
-export const startCluster = async (folder, ...flags) => {
-  const mesh = ['--enable-mesh', '--mesh-host', '127.0.0.1', '--mesh-port', '0', ...flags];
-  const first = await startNode(folder, '--node-name', 'first', ...mesh);
-  await awaitAnswer(await startNode(folder, '--node-name', 'second', '--seeds', first.mesh, ...mesh));
+export const startServingPair = async (t, folder, ...flags) => {
+  const first = await startVersion(t, folder, ...inMesh('first'), ...flags);
+  await awaitAnswer(await startVersion(t, folder, ...inMesh('second', first), ...flags));
   await awaitAnswer(first);
   return first;
 };
@@ -54,11 +50,9 @@ const matchesOf = (said, pattern) => [...said.matchAll(pattern)].map((match) => 
 
 // Without the symbols, since the name of a function can look like that of a metric.
 export const programText = (folder) => {
-  const stripped = `${tmpdir()}/grapevine-stripped-${process.pid}`;
+  const stripped = makeFile('');
   execFileSync('strip', ['-o', stripped, `${folder}/grapevine`]);
-  const text = readFileSync(stripped, 'latin1');
-  rmSync(stripped);
-  return text;
+  return readFileSync(stripped, 'latin1');
 };
 
 // The string constants of the router that have this form.
@@ -74,19 +68,19 @@ export const counterNames = (folder) => constants(folder, /gv_[a-z0-9_]+_total/)
 
 // Flags, file keys and variables: the first three columns of the table, and the variables of the text above it.
 export const options = async (folder) => {
-  const { stdout } = await run(`${folder}/grapevine`, ['--help-markdown']);
-  const columns = stdout.split('\n').filter((line) => line.startsWith('| `--')).flatMap((line) => line.split('|').slice(1, 4));
-  return new Set([...matchesOf(columns.join(' '), /`([^`]+)`/g), ...matchesOf(stdout, /\b(GRAPEVINE_[A-Z0-9_]+)/g)]);
+  const { out } = await run(`${folder}/grapevine`, ['--help-markdown']);
+  const columns = out.split('\n').filter((line) => line.startsWith('| `--')).flatMap((line) => line.split('|').slice(1, 4));
+  return new Set([...matchesOf(columns.join(' '), /`([^`]+)`/g), ...matchesOf(out, /\b(GRAPEVINE_[A-Z0-9_]+)/g)]);
 };
 
 // Commands, such as "keys" and "keys list", flags and variables.
 export const vinectlWords = async (folder) => {
-  const { stdout } = await run(`${folder}/vinectl`, ['--help']);
-  const section = stdout.slice(stdout.indexOf('\nCommands:'), stdout.indexOf('\nFlags:'));
-  const words = [...matchesOf(stdout, /[ ,](--[a-z-]+|-[a-z])\b/g), ...matchesOf(stdout, /(\$[A-Z_]+)/g)];
+  const { out } = await run(`${folder}/vinectl`, ['--help']);
+  const section = out.slice(out.indexOf('\nCommands:'), out.indexOf('\nFlags:'));
+  const words = [...matchesOf(out, /[ ,](--[a-z-]+|-[a-z])\b/g), ...matchesOf(out, /(\$[A-Z_]+)/g)];
   for (const command of matchesOf(section, /^ {2}([a-z]+)/gm)) {
     const help = await run(`${folder}/vinectl`, [command, '--help']);
-    words.push(command, ...matchesOf(help.stdout, new RegExp(`^ {2}(${command} [a-z]+)`, 'gm')));
+    words.push(command, ...matchesOf(help.out, new RegExp(`^ {2}(${command} [a-z]+)`, 'gm')));
   }
   return new Set(words);
 };
@@ -165,8 +159,8 @@ export const changeFields = async (node, engine) => {
 
 // A worker fails and is removed, so that the overview has an event. Otherwise it has one only by chance, when the
 // node has looked at a worker just as it drained. The first releases have no list of events.
-export const causeEvent = async (node) => {
-  const engine = await startEngine();
+export const causeEvent = async (t, node) => {
+  const engine = await startEngine(t);
   const worker = await addWorker(node, engine);
   await stop(engine, 'SIGKILL');
   await until('the overview has an event', async () => {
@@ -183,7 +177,7 @@ export const vinectlFields = async (folder, node, keyFile, commands) => {
   const fields = [];
   for (const command of readers.filter((one) => commands.has(one.split(' ')[0]))) {
     const flags = ['--endpoint', node.url, '--api-key-file', keyFile, '--timeout', '60', '-o', 'json'];
-    fields.push(...fieldsOfText((await run(`${folder}/vinectl`, [...flags, ...command.split(' ')], CHAT)).stdout, command));
+    fields.push(...fieldsOfText((await run(`${folder}/vinectl`, [...flags, ...command.split(' ')], { input: CHAT })).out, command));
   }
   return new Set(fields);
 };
@@ -251,8 +245,8 @@ export const errors = async (node) => {
 };
 
 // Of a node that serves one request at a time and lets one wait. Its engine does not end the first one.
-export const admissionErrors = async (folder, engine, ...flags) => {
-  const node = await startNode(folder, '--worker-urls', engine.url, '--max-concurrent-requests', '1',
+export const admissionErrors = async (t, folder, engine, ...flags) => {
+  const node = await startVersion(t, folder, '--worker-urls', engine.url, '--max-concurrent-requests', '1',
     '--queue-size', '1', '--queue-timeout-secs', '200ms', ...flags);
   await awaitAnswer(node);
   const stream = await startEndless(node.url);
@@ -264,5 +258,6 @@ export const admissionErrors = async (folder, engine, ...flags) => {
     return seen.has(408) && seen.has(429);
   });
   stream.destroy();
+  await stop(node, 'SIGKILL');
   return new Set(seen.values());
 };

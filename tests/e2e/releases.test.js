@@ -1,13 +1,12 @@
 // Whatever an earlier release offered, today's programs offer too. Only exceptions are listed here: each release
 // is asked what it has (releases.js), so every name that is removed or changed fails.
-//
-// Needs GV_RELEASES, the folder that tools/build-releases fills. tools/check sets it.
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
-import { freePort, startEngine } from './programs.js';
+import { BIN, NEEDS_RELEASES, releaseOf, startEngine } from './cluster.js';
+import { makeFile } from './files.js';
+import { freePort } from './ports.js';
+import { run } from './programs.js';
 import * as offered from './releases.js';
 
 // `own`: the release refuses paths that it does not know. `asIt`: today's router has the error codes of the release.
@@ -15,8 +14,8 @@ const RELEASES = [
   { version: '0.1.0', own: [], asIt: ['--error-codes', '0.1'] },
   { version: '0.2.0', own: ['--forward-paths', 'known'], asIt: [] },
   { version: '0.3.0', own: ['--forward-paths', 'known'], asIt: [] },
+  { version: '0.4.0', own: ['--forward-paths', 'known'], asIt: [] },
 ];
-const today = process.env.GV_BIN;
 
 // `least` guards against a way of asking that finds nothing. Some fields appear a while after the start, so `askToday`
 // is repeated until it has them.
@@ -34,28 +33,28 @@ const assertKept = async (old, least, askToday, seconds = 0) => {
 };
 
 const compare = async (t, { version, own, asIt }, [engine, spare], keyFile) => {
-  const release = `${process.env.GV_RELEASES}/${version}/bin`;
-  const flags = ['--worker-urls', engine.url, '--drain-settle-secs', '0'];
+  const release = releaseOf(version);
+  const flags = ['--worker-urls', engine.url];
   const [old, node, oldAdmission, admission] = await Promise.all([
-    offered.startCluster(release, ...flags, ...own),
-    offered.startCluster(today, ...flags, '--forward-paths', 'known', ...asIt),
-    offered.admissionErrors(release, spare),
-    offered.admissionErrors(today, spare, ...asIt)]);
+    offered.startServingPair(t, release, ...flags, ...own),
+    offered.startServingPair(t, BIN, ...flags, '--forward-paths', 'known', ...asIt),
+    offered.admissionErrors(t, release, spare),
+    offered.admissionErrors(t, BIN, spare, ...asIt)]);
   const routes = await offered.servedRoutes(old, offered.possibleRoutes(release));
   routes.delete('GET url /v1/videos'); // closed on purpose: it lists the videos of all clients
   const commands = await offered.vinectlWords(release);
 
   await t.test(`the flags, file keys and variables of ${version} are kept`, async () =>
-    assertKept(await offered.options(release), 300, () => offered.options(today)));
+    assertKept(await offered.options(release), 300, () => offered.options(BIN)));
 
   await t.test(`the commands, flags and variables of vinectl ${version} are kept`, () =>
-    assertKept(commands, 35, () => offered.vinectlWords(today)));
+    assertKept(commands, 35, () => offered.vinectlWords(BIN)));
 
   await t.test(`the exit codes of vinectl ${version} are kept`, async () => {
     const closed = `http://127.0.0.1:${await freePort()}`;
     const codesOf = (folder, url) => Promise.all([['nothing'], ['--endpoint', closed, 'status'], ['--endpoint', url, 'status']]
-      .map(async (args) => (await offered.run(`${folder}/vinectl`, ['--timeout', '60', ...args])).code));
-    assert.deepEqual(await codesOf(today, node.url), await codesOf(release, old.url));
+      .map(async (args) => (await run(`${folder}/vinectl`, ['--timeout', '60', ...args])).code));
+    assert.deepEqual(await codesOf(BIN, node.url), await codesOf(release, old.url));
   });
 
   await t.test(`the routes of ${version} are kept`, () =>
@@ -67,18 +66,18 @@ const compare = async (t, { version, own, asIt }, [engine, spare], keyFile) => {
   });
 
   await t.test(`the JSON fields of ${version} are kept`, async () => {
-    await Promise.all([old, node].map(offered.causeEvent));
+    await Promise.all([old, node].map((one) => offered.causeEvent(t, one)));
     await assertKept(await offered.changeFields(old, spare), 20, () => offered.changeFields(node, spare));
     await assertKept(await offered.readFields(old, routes), 400, () => offered.readFields(node, routes), 60);
     await assertKept(await offered.vinectlFields(release, old, keyFile, commands), 200,
-      () => offered.vinectlFields(today, node, keyFile, commands), 60);
+      () => offered.vinectlFields(BIN, node, keyFile, commands), 60);
   });
 
   await t.test(`the metrics of ${version} are kept`, async () =>
     assertKept(await offered.metrics(old), 80, () => offered.metrics(node), 60));
 
   await t.test(`the log events and the rarer counters of ${version} are kept`, async () => {
-    const program = offered.programText(today);
+    const program = offered.programText(BIN);
     const inProgram = () => ({ has: (name) => program.includes(`${name}\0`) });
     const events = offered.logEvents(release);
     events.delete('worker.undeleted'); // 0.2.0 has already lost the step whose failure this reported
@@ -87,16 +86,10 @@ const compare = async (t, { version, own, asIt }, [engine, spare], keyFile) => {
   });
 };
 
-if (process.env.GV_RELEASES) {
-  const folder = mkdtempSync(`${tmpdir()}/grapevine-releases-`);
-  after(() => rmSync(folder, { recursive: true }));
-  writeFileSync(`${folder}/key`, offered.KEY, { mode: 0o600 });
-  const engines = [await startEngine('--decode-ms', '10', '--output-tokens-max', '100000'),
-    await startEngine('--decode-ms', '10')];
-  const stream = await offered.startEndless(engines[0].url); // some fields are there only while an engine has load
-  after(() => stream.destroy());
-  test('what earlier releases offered is kept', { concurrency: true }, (all) => Promise.all(RELEASES.map((release) =>
-    all.test(release.version, { concurrency: 1 }, (t) => compare(t, release, engines, `${folder}/key`)))));
-} else {
-  test('what earlier releases offered is kept', { skip: 'GV_RELEASES is not set' });
-}
+test('what earlier releases offered is kept', { ...NEEDS_RELEASES, concurrency: 2 }, async (t) => {
+  const engines = [await startEngine(t, '--decode-ms', '10', '--output-tokens-max', '100000'),
+    await startEngine(t, '--decode-ms', '10')];
+  await offered.startEndless(engines[0].url); // some fields are there only while an engine has load
+  await Promise.all(RELEASES.map((release) =>
+    t.test(release.version, { concurrency: 1 }, (one) => compare(one, release, engines, makeFile(offered.KEY)))));
+});

@@ -1,12 +1,12 @@
 // A request reserves about what it can cost, no more and no less.
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
-import { until } from './programs.js';
+import { after, test } from 'node:test';
 import { json, startStandIn } from './stand_in.js';
-import { model, routes, startCluster, textOf } from './tenancy.js';
+import { model, routes, startTenantCluster, textOf } from './tenancy.js';
+import { until } from './until.js';
 
-const standIn = await startStandIn();
-const nodes = await startCluster('--worker-urls', standIn.url, '--disable-retries', '--admission', 'off',
+const standIn = await startStandIn({ after });
+const nodes = await startTenantCluster({ after }, '--worker-urls', standIn.url, '--disable-retries', '--admission', 'off',
   '--tenant-token-limit', '*=10000', 'long=20000');
 let tenants = 0;
 const fresh = () => `tenant-${++tenants}`;

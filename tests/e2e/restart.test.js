@@ -1,6 +1,4 @@
-// A rolling restart of three routers under load of the openai SDK, whose connections are kept between requests. Its
-// own retries are off. The clients know all routers and go to the next one when a port is closed, as a client does
-// whose name has several addresses; nothing else is forgiven.
+// A rolling restart of three routers under the load of sdk_load.js loses no request.
 //
 // With GV_RELEASES, the folder that tools/build-releases fills, a cluster of each earlier release is replaced node by
 // node, too, and today's routers are started on the state directories that it has written. tools/check sets it.
@@ -10,91 +8,42 @@ import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
-import OpenAI from 'openai';
-import { startRouter, stop, until } from './programs.js';
+import { BIN, NEEDS_RELEASES, releaseOf, startNode } from './cluster.js';
+import { run, stop } from './programs.js';
 import { KEY, ask } from './releases.js';
-import { NODES, awaitThree, prepare, startNode, startSeeded, vinectl } from './restarts.js';
+import { NODES, awaitThree, prepare, startInPlace, startSeeded, vinectl } from './restarts.js';
+import { chatOf, clientOf, readWhole, startSdkLoad } from './sdk_load.js';
+import { readUntil, until } from './until.js';
 
-const CLIENTS = 8;
-const TODAY = process.env.GV_BIN;
+// The first requests are slow while the SDK is compiled. They are over before the first node drains.
+const WARM_UP_ANSWERS = 100;
+const SDK_KEEP_ALIVE_SECS = 5;
+// A draining node closes connections that were idle for a second longer than this. As docs/upgrades.md advises, it is
+// well above the time for which the SDK keeps them, so that a client that a busy machine delays is still the first.
+const SETTLE_SECS = 2 * SDK_KEEP_ALIVE_SECS;
 
+const start = (cluster, programs, i) => startSeeded(cluster, programs, i, '--drain-settle-secs', SETTLE_SECS);
 const get = async (node, path) => JSON.parse((await ask(node.url, 'GET', path)).text);
 
-// ---- clients ----
-
-const isRefused = (error) => error instanceof OpenAI.APIConnectionError &&
-  /ECONNREFUSED/.test(`${error.cause?.code} ${error.cause?.cause?.code}`);
-
-const chatOf = (number, tokens, stream) => ({
-  model: 'mock-model', max_tokens: tokens, ignore_eos: true, stream,
-  messages: [{ role: 'user', content: `conversation ${number % 30} `.repeat(30) }],
-});
-
-// The SDK takes a stream that just ends for a whole one. The mock sends one token in a chunk.
-const readWhole = async (stream, tokens) => {
-  const choices = [];
-  for await (const chunk of stream) choices.push(...chunk.choices);
-  assert.equal(choices.filter(({ delta }) => delta.content).length, tokens);
-  assert.equal(choices.at(-1).finish_reason, 'length');
-};
-
-const startLoad = (clients) => {
-  const load = { answers: 0, streams: 0, errors: [] };
-  const send = async (first, body) => {
-    for (const i of NODES) {
-      try {
-        const answer = await clients[(first + i) % NODES.length].chat.completions.create(body);
-        if (body.stream) await readWhole(answer, body.max_tokens);
-        load.answers += 1;
-        load.streams += body.stream;
-        return;
-      } catch (error) {
-        if (!isRefused(error)) {
-          load.errors.push(`${error.constructor.name} ${error.message} ${error.cause} ${error.cause?.cause}`);
-          return;
-        }
-      }
-    }
-    load.errors.push('all ports were closed');
-  };
-  let is_over = false;
-  const running = Array.from({ length: CLIENTS }, async (_, i) => {
-    for (let number = i; !is_over; number += CLIENTS) {
-      await send(Math.floor(Math.random() * NODES.length), chatOf(number, 1 + (number % 20), number % 3 === 0));
-    }
-  });
-  load.end = () => {
-    is_over = true;
-    return Promise.all(running);
-  };
-  return load;
-};
-
-const clientOf = ({ url }, defaultHeaders) =>
-  new OpenAI({ baseURL: `${url}/v1`, apiKey: KEY, maxRetries: 0, defaultHeaders });
-
-// Replace all nodes by today's while clients ask, and go on until `wanted` requests were answered. `oldHeaders` go to
-// the nodes that have not been replaced yet.
+// Replaces all nodes by today's while clients ask, and goes on until `wanted` requests were answered.
 const roll = async (t, cluster, nodes, { wanted, oldHeaders }) => {
-  const clients = nodes.map((node) => clientOf(node, oldHeaders));
-  const load = startLoad(clients);
-  try {
-    for (const i of NODES) {
-      const before = load.answers;
-      const long = await clients[i].chat.completions.create(chatOf(i, 1000, true)); // under way at the signal
-      const [code] = await Promise.all([stop(nodes[i]), readWhole(long, 1000)]);
-      assert.equal(code, 0);
-      clients[i] = clientOf(nodes[i]);
-      nodes[i] = await startSeeded(cluster, TODAY, i);
-      await awaitThree(cluster, TODAY);
-      await until('requests are answered', () => load.errors.length > 0 || load.answers >= before + wanted / 3, 300);
-    }
-  } finally {
-    await load.end();
+  const load = startSdkLoad(t, { urls: nodes.map(({ url }) => url), key: KEY, oldHeaders,
+    perSecond: wanted / (NODES.length * SETTLE_SECS) });
+  for (const i of NODES) {
+    const before = await readUntil(load.progress, ({ answers }) => answers >= WARM_UP_ANSWERS, 300);
+    const client = clientOf(nodes[i].url, KEY, oldHeaders);
+    const long = await client.chat.completions.create(chatOf(i, 1000, true)); // under way at the signal
+    const [code] = await Promise.all([stop(nodes[i]), readWhole(long, 1000)]);
+    assert.equal(code, 0);
+    await load.markReplaced(i);
+    nodes[i] = await start(cluster, BIN, i);
+    await awaitThree(cluster, BIN);
+    await readUntil(load.progress, ({ answers, errors }) => errors.length > 0 || answers >= before.answers + wanted / 3, 300);
   }
-  assert.deepEqual(load.errors, []);
-  assert.ok(load.answers >= wanted);
-  t.diagnostic(`${load.answers} answers, ${load.streams} of them streams, and 3 long streams`);
+  const { answers, errors } = await load.end();
+  assert.deepEqual(errors, []);
+  assert.ok(answers >= wanted);
+  t.diagnostic(`${answers} answers, a third of them streams, and 3 long streams`);
 };
 
 // ---- what a cluster remembers ----
@@ -133,16 +82,16 @@ const assertKey = async (nodes, active) => {
 // Without seeds, so that only the addresses in `state` can bring the nodes together.
 const startFromDisk = async (cluster, programs, state, nodes) => {
   await Promise.all(nodes.map((node) => stop(node, 'SIGKILL')));
-  const started = await Promise.all(NODES.map((i) => startNode(cluster, programs, i, state)));
+  const started = await Promise.all(NODES.map((i) => startInPlace(cluster, programs, i, state)));
   await awaitThree(cluster, programs);
   return started;
 };
 
 const upgrade = async (t, { version, savesWorkers, savesRules, ...load }) => {
-  const release = `${process.env.GV_RELEASES}/${version}/bin`;
+  const release = releaseOf(version);
   const cluster = await prepare(t, release);
   const identities = (state) => NODES.map((i) => readFileSync(`${cluster.folder}/${state}/${i}/node.key`, 'latin1'));
-  let nodes = await Promise.all(NODES.map((i) => startSeeded(cluster, release, i)));
+  let nodes = await Promise.all(NODES.map((i) => start(cluster, release, i)));
   await awaitThree(cluster, release);
   const key = await operate(cluster, release, nodes);
   await awaitAdded(cluster, nodes);
@@ -169,8 +118,8 @@ const upgrade = async (t, { version, savesWorkers, savesRules, ...load }) => {
   await awaitSaved(cluster, 'mesh.state', /(^member .*\n){2}/m);
   await awaitSaved(cluster, 'workers.json', /r7/);
   for (const [name, programs, state, hasWorker] of [
-    [`the state directories that ${version} has written open whole`, TODAY, 'old', savesWorkers],
-    [`a cluster that was upgraded from ${version} starts from its disks`, TODAY, 'state', true],
+    [`the state directories that ${version} has written open whole`, BIN, 'old', savesWorkers],
+    [`a cluster that was upgraded from ${version} starts from its disks`, BIN, 'state', true],
     [`${version} opens today's state directories`, release, 'state', savesWorkers]]) {
     await t.test(name, async () => {
       nodes = await startFromDisk(cluster, programs, state, nodes);
@@ -180,26 +129,29 @@ const upgrade = async (t, { version, savesWorkers, savesRules, ...load }) => {
       assert.deepEqual(identities(state), before);
     });
   }
-  await Promise.all(nodes.map((node) => stop(node, 'SIGKILL')));
 };
 
-test('a node that drains keeps an idle connection for its next request', async () => {
-  const router = await startRouter('--drain-settle-secs', '100');
+test('a node that drains keeps an idle connection for its next request', async (t) => {
+  const router = await startNode(t, '--drain-settle-secs', '100');
   const idle = connect(new URL(router.url).port, '127.0.0.1');
   const answer = text(idle);
   await until('the node runs', async () => (await fetch(`${router.url}/liveness`)).ok);
   router.child.kill('SIGTERM');
   await until('the node drains', async () => (await fetch(`${router.url}/liveness`)).headers.get('connection') === 'close');
-  await setTimeout(2000);
+  await setTimeout(2000); // The idle time is the input: twice what a node without a settle time allows.
   idle.write('GET /liveness HTTP/1.1\r\nhost: test\r\n\r\n');
   assert.match(await answer, /^HTTP\/1.1 200 .*connection: close/is);
 });
 
+test('by default a node drains for as long as the SDKs keep an idle connection', async () => {
+  const { out } = await run(`${BIN}/grapevine`, ['--print-config']);
+  assert.ok(Number(/^drain_settle_secs: (\S+)/m.exec(out)[1]) >= SDK_KEEP_ALIVE_SECS, out);
+});
+
 test('no request of the SDK is lost in a rolling restart', async (t) => {
-  const cluster = await prepare(t, TODAY);
-  const nodes = await Promise.all(NODES.map((i) => startSeeded(cluster, TODAY, i)));
-  await roll(t, cluster, nodes, { wanted: 150 });
-  await Promise.all(nodes.map((node) => stop(node, 'SIGKILL')));
+  const cluster = await prepare(t, BIN);
+  const nodes = await Promise.all(NODES.map((i) => start(cluster, BIN, i)));
+  await roll(t, cluster, nodes, { wanted: 1500 });
 });
 
 const RELEASES = [
@@ -208,7 +160,8 @@ const RELEASES = [
   { version: '0.1.0', savesWorkers: false, wanted: 12000, oldHeaders: { connection: 'close' } },
   { version: '0.2.0', savesWorkers: true, wanted: 3000 },
   { version: '0.3.0', savesWorkers: true, savesRules: true, wanted: 3000 },
+  { version: '0.4.0', savesWorkers: true, savesRules: true, wanted: 3000 },
 ];
 
-test('upgrades', { concurrency: true, skip: !process.env.GV_RELEASES && 'needs GV_RELEASES' }, (all) =>
+test('upgrades', { ...NEEDS_RELEASES, concurrency: 2 }, (all) =>
   Promise.all(RELEASES.map((release) => all.test(release.version, { concurrency: 1 }, (t) => upgrade(t, release)))));

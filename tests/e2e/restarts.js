@@ -1,16 +1,17 @@
 // A cluster of three nodes that keep their ports and state directories when they are replaced.
 import assert from 'node:assert/strict';
-import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { freePort, startEngine, startRouterOf, until } from './programs.js';
-import { KEY, run } from './releases.js';
+import { cpSync, mkdirSync, writeFileSync } from 'node:fs';
+import { startEngine, startReadyNode } from './cluster.js';
+import { makeFolder } from './files.js';
+import { freePort } from './ports.js';
+import { run } from './programs.js';
+import { KEY } from './releases.js';
 
 export const NODES = [0, 1, 2];
 
 // Engines, ports, and for each node a state directory with the key ring. `spare` is an engine that no node lists.
 export const prepare = async (t, programs) => {
-  const folder = mkdtempSync(`${tmpdir()}/grapevine-restart-`);
-  t.after(() => rmSync(folder, { recursive: true }));
+  const folder = makeFolder();
   writeFileSync(`${folder}/key`, KEY, { mode: 0o600 });
   assert.equal((await run(`${programs}/vinectl`, ['keys', 'generate', `${folder}/mesh.keys`])).code, 0);
   const ports = [];
@@ -19,28 +20,26 @@ export const prepare = async (t, programs) => {
     cpSync(`${folder}/mesh.keys`, `${folder}/state/${i}/mesh.keys`);
     ports.push({ http: await freePort(), mesh: await freePort(), metrics: await freePort() });
   }
-  const [spare, ...engines] = await Promise.all([1, 2, 3].map(() => startEngine('--decode-ms', '2')));
-  return { folder, ports, engines, spare };
+  const [spare, ...engines] = await Promise.all([1, 2, 3].map(() => startEngine(t, '--decode-ms', '2')));
+  return { t, folder, ports, engines, spare };
 };
 
-export const startNode = async ({ folder, ports, engines }, programs, i, state, ...flags) => {
-  const router = await startRouterOf(programs, '--port', ports[i].http, '--mesh-port', ports[i].mesh,
+// Unlike most nodes of tests, it takes time to drain, which is what protects the requests of its clients.
+export const startInPlace = ({ t, folder, ports, engines }, programs, i, state, ...flags) =>
+  startReadyNode(t, { programs, hasDefaults: true }, '--threads', '1', '--port', ports[i].http, '--mesh-port', ports[i].mesh,
     '--prometheus-port', ports[i].metrics, '--mesh-host', '127.0.0.1', '--node-name', `node-${i}`, '--api-key', KEY,
     '--state-dir', `${folder}/${state}/${i}`, '--mesh-keyring', `${folder}/${state}/${i}/mesh.keys`,
     '--worker-urls', ...engines.map((engine) => engine.url), ...flags);
-  await until(`node ${i} is ready`, async () => (await fetch(`${router.url}/readiness`)).status === 200);
-  return router;
-};
 
-export const startSeeded = (cluster, programs, i, ...flags) => startNode(cluster, programs, i, 'state', ...flags,
+export const startSeeded = (cluster, programs, i, ...flags) => startInPlace(cluster, programs, i, 'state', ...flags,
   '--seeds', ...cluster.ports.filter((_, other) => other !== i).map(({ mesh }) => `127.0.0.1:${mesh}`));
 
 export const vinectl = async ({ folder, ports }, programs, ...words) => {
   const flags = ['--endpoint', `http://127.0.0.1:${ports[0].http}`, '--api-key-file', `${folder}/key`,
     '--timeout', '60'];
-  const { code, stdout } = await run(`${programs}/vinectl`, [...flags, ...words]);
-  assert.equal(code, 0, `vinectl ${words.join(' ')}: ${stdout}`);
-  return stdout;
+  const { code, out } = await run(`${programs}/vinectl`, [...flags, ...words]);
+  assert.equal(code, 0, `vinectl ${words.join(' ')}: ${out}`);
+  return out;
 };
 
 export const awaitThree = (cluster, programs) => vinectl(cluster, programs, 'wait', '--for', 'ready', '--nodes', '3');

@@ -1,23 +1,25 @@
 // A model whose requests wait is a warning with its cause in every view, and fails no probe.
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { describe, test } from 'node:test';
-import { promisify } from 'node:util';
-import { chat, overviewOf, overviewWhen, startNode } from './cluster.js';
-import { startEngine, stop, until } from './programs.js';
+import { startEngine, startMember } from './cluster.js';
+import { jsonLinesOf, makeFolder } from './files.js';
+import { chat } from './requests.js';
+import { until } from './until.js';
+import { awaitMetric, overviewWhen } from './views.js';
+import { expectRun, vinectlAt } from './vinectl.js';
 
 // Fails unless the exit code is 0.
-const vinectl = async (node, ...words) =>
-  (await promisify(execFile)(`${process.env.GV_BIN}/vinectl`, ['--endpoint', node.url, '--timeout', '60', ...words])).stdout;
+const vinectl = async (node, ...words) => {
+  const result = await vinectlAt(node, ...words);
+  expectRun(result, 0);
+  return result.out;
+};
 
 // A node with a mock for each of `mocks`, which are their flags.
 const startFleet = async (t, mocks, ...flags) => {
-  const engines = await Promise.all(mocks.map((mock) => startEngine(...mock.split(' '))));
+  const engines = await Promise.all(mocks.map((mock) => startEngine(t, ...mock.split(' '))));
   const urls = engines.flatMap((engine) => engine.urls);
-  const node = await startNode('a', null, '--worker-urls', ...urls, '--load-monitor-interval', '1', '--scaling-window-secs', '1', ...flags);
-  t.after(() => Promise.all([node, ...engines].map((program) => stop(program, 'SIGKILL'))));
+  const node = await startMember(t, 'a', null, '--worker-urls', ...urls, '--load-monitor-interval', '1', '--scaling-window-secs', '1', ...flags);
   await overviewWhen(node, ({ summary }) => summary.includes(`${urls.length} of ${urls.length} workers`));
   return { ...node, urls };
 };
@@ -32,25 +34,18 @@ const load = (node, count, requestOf) => {
   for (let client = 0; client < count; client++) run(client).catch(() => {});
 };
 
-const saturationFor = async (node, cause) => {
-  let seen;
-  await until(cause, async () => {
-    await new Promise((resolve) => setTimeout(resolve, 100)); // the overview changes once a second
-    return (seen = (await overviewOf(node)).groups[0]).saturation?.cause === cause;
-  }).catch(() => assert.fail(JSON.stringify(seen)));
-  return seen.saturation;
-};
+const saturationFor = async (node, cause) =>
+  (await overviewWhen(node, ({ groups }) => groups[0].saturation?.cause === cause)).groups[0].saturation;
 
 describe('why it is slow', { concurrency: true }, () => {
   test('two engines with 4 places each and 120 requests', async (t) => {
     const node = await startFleet(t, ['--count 2 --max-running 4 --decode-ms 100'], '--admission', 'off');
     load(node, 120, (client) => ({ content: `${client}`, max_tokens: 4000 }));
     await saturationFor(node, 'queue');
-    const seen = await overviewWhen(node, ({ groups }) => groups[0].saturation.more_engines === 41);
+    const seen = await overviewWhen(node, ({ groups }) => groups[0].saturation?.more_engines === 41);
     assert.deepEqual([seen.state, seen.saturated, seen.groups[0].engines_needed], ['healthy', true, 43]);
-    const metrics = await (await fetch(`${node.metrics}/metrics`)).text();
-    assert.match(metrics, /^gv_model_saturated\{key="regular::mock-model",cause="queue"\} 1$/m);
-    assert.match(metrics, /^gv_model_engines_needed\{.*\} 43$/m);
+    await awaitMetric(node, 'gv_model_saturated{key="regular::mock-model",cause="queue"} 1\n');
+    await awaitMetric(node, 'gv_model_engines_needed{pool="regular",model="mock-model"} 43\n');
     for (const text of await Promise.all(['status', 'top'].map((command) => vinectl(node, command)))) {
       assert.match(text, /^warning: .*\n.*112 wait at engines and 0 at nodes, 8 run\..*\n(.*address 127\.0\.0\.1\.\n)? +next: Add 41 engines to the 2\.$/m);
       assert.match(text, /\nSATURATED: mock-model is saturated: requests queue up; .*\n$/);
@@ -83,13 +78,12 @@ describe('why it is slow', { concurrency: true }, () => {
   });
 
   test('the quantiles of the cluster and of each model are within 10 % of the access log', async (t) => {
-    const folder = mkdtempSync(`${tmpdir()}/grapevine-quantiles-`);
-    t.after(() => rmSync(folder, { recursive: true }));
+    const folder = makeFolder();
     const node = await startFleet(t, ['--model quick --decode-ms 3', '--model slow --decode-ms 60'], '--access-log', `${folder}/log`, '--log-json');
     await Promise.all(['quick', 'slow'].flatMap((model) => Array.from({ length: 31 }, (_, i) =>
       chat(node, { ...STREAM, model, content: `${i} vine `.repeat(5 * i), max_tokens: 5 }))));
     const lines = await until('all lines', () => {
-      const found = readFileSync(`${folder}/log`, 'utf8').split('\n').slice(0, -1).map((line) => JSON.parse(line)).filter(({ model }) => model);
+      const found = jsonLinesOf(`${folder}/log`).filter(({ model }) => model);
       return found.length === 62 && found;
     });
     // Requests that waited in the last second still raise the percentiles.

@@ -1,28 +1,23 @@
 // Signals for scaling and scaling from zero, on real nodes.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { chat, startNode } from './cluster.js';
-import { freePort, startEngine, until } from './programs.js';
+import { startCluster, startEngine } from './cluster.js';
+import { freePort } from './ports.js';
+import { chat } from './requests.js';
+import { untilAll } from './until.js';
+import { awaitReady, metricsOf, sumOf } from './views.js';
 
 const MODEL = 'mock-model';
-const metricsOf = async (node) => (await fetch(`${node.metrics}/metrics`)).text();
 const valueIn = (text, series) =>
   Number(text.split('\n').find((line) => line.startsWith(`${series} `))?.split(' ').at(-1));
 const needed = (pool = 'regular') => `gv_model_engines_needed{pool="${pool}",model="${MODEL}"}`;
 const UNSERVED = `gv_model_requests_unserved_total{model="${MODEL}"}`;
-const everywhere = (nodes, series, value) => until(`${series} is ${value}`,
-  async () => (await Promise.all(nodes.map(metricsOf))).every((text) => valueIn(text, series) === value));
+const everywhere = (nodes, series, value) =>
+  untilAll(`${series} is ${value}`, nodes, async (node) => valueIn(await metricsOf(node), series) === value);
 
-const startNodes = async (t, count, ...more) => {
-  const flags = ['--known-model', MODEL, '--scaling-window-secs', '1', ...more];
-  const first = await startNode('a', null, ...flags);
-  const nodes = [first, ...await Promise.all(['b', 'c'].slice(0, count - 1).map((name) => startNode(name, first, ...flags)))];
-  t.after(() => nodes.forEach(({ child }) => child.kill('SIGKILL')));
-  return nodes;
-};
+const startNodes = (t, count, ...flags) => startCluster(t, count, ['--known-model', MODEL, '--scaling-window-secs', '1', ...flags]);
 const addEngine = async (t, node, flags, spec = {}) => {
-  const engine = await startEngine(...flags);
-  t.after(() => engine.child.kill('SIGKILL'));
+  const engine = await startEngine(t, ...flags);
   const response = await fetch(`${node.url}/workers`, { method: 'POST', body: JSON.stringify({ url: engine.url, ...spec }) });
   assert.ok(response.ok, await response.text());
 };
@@ -33,17 +28,15 @@ test('scaling', { concurrency: true }, (all) => Promise.all([
   all.test('a request waits, all nodes ask for an engine, and the new engine serves it', async (t) => {
     const nodes = await startNodes(t, 3, '--worker-wait-secs', '120');
     await everywhere(nodes, needed(), 0);
-    for (const node of nodes) await until('ready without a worker', async () => (await fetch(`${node.url}/readiness`)).ok);
+    for (const node of nodes) await awaitReady(node);
     const answer = chat(nodes[1]);
     await everywhere(nodes, needed(), 1);
     await addEngine(t, nodes[0], ['--decode-ms', '1']);
     assert.equal((await answer).status, 200);
     const texts = await Promise.all(nodes.map(metricsOf));
     assert.deepEqual(texts.map((text) => valueIn(text, UNSERVED)), [0, 1, 0]);
-    for (const text of texts) {
-      assert.ok(valueIn(text, `gv_model_demand_engine_seconds_total{pool="regular",model="${MODEL}"}`) > 0);
-      assert.doesNotMatch(text, /parked::/);
-    }
+    for (const text of texts) assert.doesNotMatch(text, /parked::/);
+    await untilAll('the demand is counted', nodes, (node) => sumOf(node, `gv_model_demand_engine_seconds_total{pool="regular",model="${MODEL}"}`));
   }),
 
   all.test('three nodes agree on a steady demand, and on 0 after it', async (t) => {

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import OpenAI from 'openai';
+import { until } from './until.js';
 
 const routers = process.env.ROUTERS.split(' ');
 const workers = process.env.WORKERS.split(' ');
@@ -10,13 +11,6 @@ const client = (n = 0, options = {}) =>
 const messages = [{ role: 'user', content: 'Tell me a story about a vine. '.repeat(40) }];
 const stats = async () =>
   Promise.all(workers.map(async (url) => (await fetch(`${url}/_mock/stats`)).json()));
-const until = async (what, condition) => {
-  const deadline = Date.now() + 30000;
-  while (!(await condition())) {
-    assert.ok(Date.now() < deadline, `waited 30 s for: ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 10));
-  }
-};
 
 test('a chat completion comes back whole', async () => {
   const answer = await client().chat.completions.create({ model: 'mock-model', messages, max_tokens: 5 });
@@ -26,7 +20,7 @@ test('a chat completion comes back whole', async () => {
 });
 
 test('the second router finds the prefix that the first one learnt', async () => {
-  const own = [{ role: 'user', content: `A prompt of its own, ${Date.now()}. `.repeat(60) }];
+  const own = [{ role: 'user', content: `A prompt of its own. `.repeat(60) }];
   const first = await client(0).chat.completions.create({ model: 'mock-model', messages: own }).withResponse();
   const worker = first.response.headers.get('x-grapevine-worker');
   assert.ok(workers.includes(worker), `${worker} is one of ${workers}`);
@@ -106,8 +100,9 @@ test('an engine that fails once is covered by the other', async () => {
   await Promise.all([fetch(`${workers[0]}/_mock/fault`, {
     method: 'POST', body: JSON.stringify({ kind: 'error', status: 503, count: 1 }),
   })]);
-  for (let i = 0; i < 8; i++) {
-    const own = [{ role: 'user', content: `attempt ${i} ${Date.now()} `.repeat(50) }];
+  for (let i = 0; i < 8 || (await stats())[0].faults === 0; i++) {
+    assert.ok(i < 200, 'no request has met the fault');
+    const own = [{ role: 'user', content: `attempt ${i} `.repeat(50) }];
     const answer = await client(i % 3).chat.completions.create({ model: 'mock-model', messages: own, max_tokens: 1 });
     assert.equal(answer.choices.length, 1);
   }

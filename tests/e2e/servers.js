@@ -16,3 +16,21 @@ export const answerProbe = (request, response, model) => {
   if (request.url === '/v1/models') response.end(JSON.stringify({ object: 'list', data: [model] }));
   else response.writeHead(request.url === '/health' ? 200 : 404).end();
 };
+
+// `answer` gets each POST with its whole `body`. `context` is the context length that it lists; 0: none.
+export const startOwnEngine = async (t, model, answer, context = 0) => {
+  const url = await listen(t, async (request, response) => {
+    if (request.method === 'POST') {
+      const pieces = await request.toArray().catch(() => null);
+      if (pieces) answer(Object.assign(request, { body: Buffer.concat(pieces) }), response);
+    } else {
+      answerProbe(request, response, { id: model, max_model_len: context || undefined });
+    }
+  });
+  return { url };
+};
+
+export const sendJson = (response, status, value) => {
+  const body = JSON.stringify(value);
+  response.writeHead(status, { 'content-type': 'application/json', 'content-length': Buffer.byteLength(body) }).end(body);
+};

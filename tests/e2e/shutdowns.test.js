@@ -2,8 +2,10 @@
 // answer completed. The requests have no temperature, so the router must continue it.
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { startEngine, startRouter, until } from './programs.js';
+import { startEngine, startNode } from './cluster.js';
 import { APIS, control, essenceOf, logOf, stream } from './turns.js';
+import { until } from './until.js';
+import { workersOf } from './views.js';
 
 const calls = [{ name: 'f', arguments: { path: 'a b c d' } }, { name: 'f', arguments: { path: 'e f g h' } }];
 const script = { turns: [{ reasoning: 'Is it so or not?', text: 'It is, and so on.', calls }], newlines: true };
@@ -11,14 +13,14 @@ const places = [{ at: 'reasoning' }, { at: 'text' }, { at: 'call', call: 0 }, { 
 
 describe('a turn whose engine shuts down goes on at another', { concurrency: true }, () => {
   for (const api of APIS) {
-    test(api, async () => {
+    test(api, async (t) => {
       const count = places.length + 1;
-      const engine = await startEngine('--kind', 'vllm', '--enable-prompt-token-ids', '--speed', '0',
+      const engine = await startEngine(t, '--kind', 'vllm', '--enable-prompt-token-ids', '--speed', '0',
         '--count', `${count + 1}`);
       const urls = engine.urls.slice(1); // the first one stays up for the orders of this test
-      const router = await startRouter('--worker-urls', ...urls, '--retry-initial-backoff-ms', '1');
+      const router = await startNode(t, '--worker-urls', ...urls, '--retry-initial-backoff-ms', '1');
       await until('known engines', async () => {
-        const { workers } = await (await fetch(`${router.url}/workers`)).json();
+        const workers = await workersOf(router);
         return workers.filter((one) => one.is_healthy && one.runtime_type === 'vllm').length === count;
       });
       await control(engine, 'turns', script);

@@ -1,6 +1,5 @@
 // An engine for the paths that mockworker lacks. A test says how it answers each request.
 import { once } from 'node:events';
-import { after } from 'node:test';
 import { answerProbe, listen } from './servers.js';
 
 const send = (response, type, text) => response.writeHead(200, { 'content-type': type }).end(text);
@@ -12,9 +11,9 @@ export const events = (values) => (response) =>
   send(response, 'text/event-stream', `${values.map((value) => `data: ${JSON.stringify(value)}\n\n`).join('')}data: [DONE]\n\n`);
 
 // Set `answer` to a function of the response and the request. Until then, every answer is an empty object.
-export const startStandIn = async () => {
+export const startStandIn = async (t) => {
   const engine = { answer: json({}) };
-  engine.url = await listen({ after }, async (request, response) => {
+  engine.url = await listen(t, async (request, response) => {
     request.resume();
     await once(request, 'end');
     const isProbe = request.method === 'GET' && !/\d/.test(request.url.replace('/v1', ''));

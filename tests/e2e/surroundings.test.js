@@ -1,17 +1,20 @@
 // How a node copes with a log that is not read, a collector that refuses traces, a worker that cannot be trusted, and
 // peers that come and go.
 import assert from 'node:assert/strict';
-import { execFileSync, spawn } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { constants, openSync, writeSync } from 'node:fs';
 import { connect } from 'node:net';
-import { describe, it } from 'node:test';
-import { MESH, certificateFor, chat, folder, replaceFile, startNode, workersOf } from './discovery.js';
-import { startEngine, until } from './programs.js';
+import { after, describe, it } from 'node:test';
+import { GRACEFUL, MESH, startEngine, startNode } from './cluster.js';
+import { certificateFor, folder, replaceFile } from './files.js';
+import { sendChat } from './requests.js';
 import { listen } from './servers.js';
+import { until } from './until.js';
+import { workersOf } from './views.js';
 
-const engine = await startEngine();
+const engine = await startEngine({ after });
 
 // A named pipe that is full, and that the test keeps open without reading.
 const fullPipe = (name) => {
@@ -22,14 +25,7 @@ const fullPipe = (name) => {
   return { path, fd };
 };
 
-const startUnread = async (t, stderr, ...flags) => {
-  const child = spawn(`${process.env.GV_BIN}/grapevine`, ['--host', '127.0.0.1', '--port', '0', '--threads', '1',
-    '--prometheus-host', '127.0.0.1', '--prometheus-port', '0', '--drain-settle-secs', '0', '--worker-urls', engine.url,
-    ...flags], { env: {}, stdio: ['ignore', 'pipe', stderr] });
-  t.after(() => child.kill('SIGKILL'));
-  const [line] = await once(child.stdout, 'data');
-  return { child, url: `http://${/ http=(\S+)/.exec(line)[1]}` };
-};
+const startUnread = (t, stderr, ...flags) => startNode(t, { stdio: ['ignore', 'pipe', stderr] }, '--worker-urls', engine.url, ...flags);
 
 const lostLines = async (node, log) => Number(new RegExp(`gv_log_lines_lost_total\\{log="${log}"\\} (\\d+)`)
   .exec(await (await fetch(`${node.url}/metrics`)).text())[1]);
@@ -43,9 +39,9 @@ const startCollector = async (t, ...answers) => {
     response.writeHead(status, headers).end(body);
   }));
   const trace = async (...flags) => {
-    const node = await startNode(t, ['--worker-urls', engine.url, '--enable-trace', '--otel-sampling-ratio', '1',
-      '--otlp-traces-endpoint', new URL(server).host, ...flags]);
-    assert.equal((await chat(node, 'hello')).status, 200);
+    const node = await startNode(t, GRACEFUL, '--worker-urls', engine.url, '--enable-trace', '--otel-sampling-ratio', '1',
+      '--otlp-traces-endpoint', new URL(server).host, ...flags);
+    assert.equal((await sendChat(node, 'hello')).status, 200);
     return node;
   };
   return { requests, trace };
@@ -56,7 +52,7 @@ describe('the surroundings of a node', { concurrency: true }, () => {
     it(`SIGTERM ends a node although nobody reads its ${log} log`, async (t) => {
       const pipe = fullPipe(log);
       const node = await (log === 'main' ? startUnread(t, pipe.fd) : startUnread(t, 'ignore', '--access-log', pipe.path));
-      assert.equal((await chat(node, 'hello')).status, 200);
+      assert.equal((await sendChat(node, 'hello')).status, 200);
       node.child.kill();
       await until('the end of the node', () => node.child.exitCode !== null);
       assert.equal(node.child.exitCode, 0);
@@ -75,7 +71,7 @@ describe('the surroundings of a node', { concurrency: true }, () => {
     });
     assert.equal(await lostLines(unread, 'access'), 0);
     const full = await startUnread(t, 'ignore', '--access-log', '/dev/full');
-    await chat(full, 'hello');
+    await sendChat(full, 'hello');
     await until('a lost line', async () => (await lostLines(full, 'access')) > 0);
   });
 
@@ -110,16 +106,16 @@ describe('the surroundings of a node', { concurrency: true }, () => {
   for (const [what, engineFlags, flags] of [['an unknown authority', [], []],
     ['no client certificate', ['--tls-client-ca', certificate.path], ['--ca-cert-path', certificate.path]]]) {
     it(`the first requests do not wait for a worker whose handshake fails: ${what}`, async (t) => {
-      const secure = await startEngine('--tls-cert', certificate.path, '--tls-key', `${certificate.path}.key`, ...engineFlags);
-      const node = await startNode(t, ['--worker-urls', secure.url.replace('http', 'https'), '--queue-timeout-secs', '8', ...flags]);
-      const answer = await chat(node, 'hello');
+      const secure = await startEngine(t, '--tls-cert', certificate.path, '--tls-key', `${certificate.path}.key`, ...engineFlags);
+      const node = await startNode(t, GRACEFUL, '--worker-urls', secure.url.replace('http', 'https'), '--queue-timeout-secs', '8', ...flags);
+      const answer = await sendChat(node, 'hello');
       assert.deepEqual([answer.status, answer.headers.get('x-smg-error-code')], [503, 'no_available_workers']);
       assert.equal((await workersOf(node))[0].status, 'failed');
     });
   }
 
   it('a well-formed datagram whose sender never joins raises the alarm', async (t) => {
-    const node = await startNode(t, MESH);
+    const node = await startNode(t, GRACEFUL, ...MESH);
     const socket = createSocket('udp4');
     t.after(() => socket.close());
     const head = Buffer.alloc(50).fill(1, 0, 1).fill(7, 10, 34); // version 1, no key; sender, boot and counter
@@ -128,8 +124,8 @@ describe('the surroundings of a node', { concurrency: true }, () => {
   });
 
   it('a session that ends in good order is logged without an error', async (t) => {
-    const one = await startNode(t, [...MESH, '--node-name', 'one']);
-    const two = await startNode(t, [...MESH, '--node-name', 'two', '--seeds', one.mesh]);
+    const one = await startNode(t, GRACEFUL, ...MESH, '--node-name', 'one');
+    const two = await startNode(t, GRACEFUL, ...MESH, '--node-name', 'two', '--seeds', one.mesh);
     await Promise.all([one, two].map((node) => node.logged(/session.opened/)));
     two.child.kill();
     await one.logged(/session.closed/);

@@ -1,11 +1,9 @@
 // Nodes with tenants and an access log, for the tests of bills, reservations and isolation.
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { after } from 'node:test';
-import { startRouter, until } from './programs.js';
+import { readFileSync } from 'node:fs';
+import { startReadyCluster } from './cluster.js';
+import { jsonLinesOf, makeFolder } from './files.js';
+import { until } from './until.js';
 
-const folder = mkdtempSync(`${tmpdir()}/grapevine-tenancy-`);
-after(() => rmSync(folder, { recursive: true }));
 let count = 0;
 
 export const model = 'mock-model';
@@ -13,14 +11,10 @@ export const textOf = (tokens) => 'vine'.repeat(tokens);
 export const fast = ['--prefill-tps', '0', '--decode-ms', '1', '--per-running-ms', '0'];
 
 // Any name in the header `x-tenant` is a tenant, so that each case can have a fresh limit. `a` and `b` have keys.
-// `seed` is a node of the cluster to join, or null.
-export const startNode = async (seed, ...flags) => {
-  const log = `${folder}/${++count}.log`;
-  const node = await startRouter('--log-json', '--access-log', log, '--trust-tenant-header', '--tenant-header-name',
-    'x-tenant', '--tenant-api-keys', 'a:key-a', 'b:key-b', '--api-key', 'key-all', '--node-name', `node-${count}`,
-    '--enable-mesh', '--mesh-host', '127.0.0.1', '--mesh-port', '0', ...(seed ? ['--seeds', seed.mesh] : []),
-    '--drain-settle-secs', '0', ...flags);
-  await until('readiness', async () => (await fetch(`${node.url}/readiness`)).ok);
+const flagsWith = (log) => ['--log-json', '--access-log', log, '--trust-tenant-header', '--tenant-header-name', 'x-tenant',
+  '--tenant-api-keys', 'a:key-a', 'b:key-b', '--api-key', 'key-all'];
+
+const addMethods = (node, log) => {
   // A body that is a FormData or a string is sent as it is. Without one, the method is GET.
   node.send = async (tenant, path, body, options = {}) => {
     const id = `request-${++count}`;
@@ -33,8 +27,7 @@ export const startNode = async (seed, ...flags) => {
     });
     return Object.assign(response, { id });
   };
-  node.linesOf = ({ id }) => readFileSync(log, 'utf8').split('\n').slice(0, -1).map((line) => JSON.parse(line))
-    .filter((line) => line.request_id === id);
+  node.linesOf = ({ id }) => jsonLinesOf(log, `"request_id":"${id}"`);
   // What a request was billed, as [prompt, output, estimated], once it has `lineCount` access lines.
   node.billOf = async (response, lineCount = 1) => {
     const line = await until('the access line', () => node.linesOf(response)[lineCount - 1]);
@@ -49,10 +42,14 @@ export const startNode = async (seed, ...flags) => {
   return node;
 };
 
-export const startCluster = async (...flags) => {
-  const first = await startNode(null, ...flags);
-  return [first, ...await Promise.all([1, 2].map(() => startNode(first, ...flags)))];
+const start = async (t, nodeCount, flags) => {
+  const logs = makeFolder();
+  const nodes = await startReadyCluster(t, nodeCount, (name) => [...flagsWith(`${logs}/${name}`), ...flags]);
+  return nodes.map((node) => addMethods(node, `${logs}/${node.name}`));
 };
+
+export const startTenantCluster = (t, ...flags) => start(t, 3, flags);
+export const startTenantNode = async (t, ...flags) => (await start(t, 1, flags))[0];
 
 // The paths to which a tenant may POST, each with what it computes, from the reference that the route table generates.
 export const routes = [...readFileSync(new URL('../../docs/reference/paths.md', import.meta.url), 'utf8')

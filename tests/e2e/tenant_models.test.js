@@ -4,10 +4,12 @@ import { readFileSync } from 'node:fs';
 import { after, test } from 'node:test';
 import { gzipSync } from 'node:zlib';
 import { as, keysOf, providerOptions, startNodeWith, startRecorder } from './access.js';
-import { PARKED, sendJson, sumOf } from './nodes.js';
-import { startEngine, until } from './programs.js';
+import { startEngine } from './cluster.js';
+import { sendJson } from './servers.js';
 import { events } from './stand_in.js';
 import { routes } from './tenancy.js';
+import { until } from './until.js';
+import { PARKED, sumOf } from './views.js';
 
 const readPaths = [...readFileSync(new URL('../../docs/reference/paths.md', import.meta.url), 'utf8')
   .matchAll(/^\| `(\/[^`]*)` \| \w+ \| GET/gm)].map(([, path]) => path.replace('{id}', 'resp_0'));
@@ -188,7 +190,7 @@ test('a reload holds for requests that wait for a worker, for a permit, or for t
 });
 
 test('a request in the queue of a full engine does not overflow to a provider that a reload has taken away', async (t) => {
-  const engine = await startEngine('--capacity-tokens', '4096', '--max-running', '1', '--prefill-tps', '0', '--decode-ms', '1000');
+  const engine = await startEngine(t, '--capacity-tokens', '4096', '--max-running', '1', '--prefill-tps', '0', '--decode-ms', '1000');
   const own = await startNodeWith(t, [engine], { ...options, tenant_models: ['a=*,cloud', 'all=*,cloud', 'paying=*,cloud'],
     model_fallback: ['mock-model=cloud'], model_fallback_wait_secs: 0.01, provider_daily_token_limit: ['paid=1'] });
   const refusals = () => sumOf(own, 'gv_provider_limit_refusals_total');

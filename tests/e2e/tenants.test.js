@@ -1,23 +1,23 @@
 // Who uses what: vinectl tenants and the metrics of several nodes, held against their access logs.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { test } from 'node:test';
-import { bearer, chat, startNode } from './cluster.js';
-import { folder } from './discovery.js';
-import { startEngine, startRouterOf, stop, until } from './programs.js';
-import { expectRun, vinectl } from './vinectl.js';
+import { after, test } from 'node:test';
+import { MESH, NEEDS_RELEASES, releaseOf, startEngine, startNode, startReadyCluster } from './cluster.js';
+import { folder } from './files.js';
+import { stop } from './programs.js';
+import { chat } from './requests.js';
+import { until } from './until.js';
+import { awaitMembers, bearer } from './views.js';
+import { expectRun, vinectlAt } from './vinectl.js';
 
 const SERIES = 12;
-const engine = await startEngine('--prefill-tps', '0', '--decode-ms', '0');
+const engine = await startEngine({ after }, '--prefill-tps', '0', '--decode-ms', '0');
 const flagsOf = (name) => ['--worker-urls', engine.url, '--api-key', 'sesame', '--log-json', '--access-log', `${folder}/${name}.log`,
   '--tenant-api-keys', 'acme@old:sk-old', '--tenant-api-keys', 'acme@new:sk-new', '--tenant-api-keys', 'beta@ci:sk-beta',
   '--trust-tenant-header', '--tenant-token-limit', 'poor=100', 'beta=900000', '--tenant-metrics-max', SERIES];
-const a = await startNode('a', null, ...flagsOf('a'));
-const nodes = { a, b: await startNode('b', a, ...flagsOf('b')), c: await startNode('c', a, ...flagsOf('c')) };
-const at = (...words) => vinectl(['--endpoint', a.url, '--timeout', '60', ...words]);
-const hasMembers = (count) => until(`${count} members`, async () =>
-  (await (await fetch(`${a.url}/grapevine/v1/nodes`, { headers: bearer('sesame') })).json()).nodes.length === count);
-await hasMembers(3);
+const [a, b, c] = await startReadyCluster({ after }, 3, flagsOf);
+const nodes = { a, b, c };
+const at = (...words) => vinectlAt(a, ...words);
 
 let sent = 0;
 const headersOf = (key, tenant) => ({ ...bearer(key), 'x-request-id': `counted-${++sent}`, ...(tenant && { 'x-smg-tenant-id': tenant }) });
@@ -86,9 +86,10 @@ test('one tenant is shown by model and by key, with the last use of each key', a
   for (const key of ['old', 'new']) assert.deepEqual(countsOfRow(before[key]), countsOfLines(lines.filter((line) => line.api_key === key)));
   const began = Date.now();
   assert.equal((await fetch(`${nodes.c.url}/v1/models`, { headers: headersOf('sk-new') })).status, 200);
-  const after = await keys();
-  assert.equal(after.new.requests, before.new.requests + 1);
-  assert.ok(after.new.idle_s <= (Date.now() - began) / 1000 && after.old.idle_s >= 1);
+  await allLines(); // A request is counted a moment after its response.
+  const later = await keys();
+  assert.equal(later.new.requests, before.new.requests + 1);
+  assert.ok(later.new.idle_s <= (Date.now() - began) / 1000 && later.old.idle_s >= 1);
   expectRun(await at('tenants', 'acme'), 0, /^acme +10 /m, /^mock-model +9 /m, /^KEY /m, /^old +3 /m);
 });
 
@@ -136,10 +137,9 @@ test('series end at their bound, and nothing is lost behind it', async () => {
   expectRun(await at('tenants'), 0, /^beyond-1 +1 /m, /^beyond-2 +1 /m);
 });
 
-test('a node of 0.2.0 is named as too old', { skip: !process.env.GV_RELEASES }, async () => {
-  await startRouterOf(`${process.env.GV_RELEASES}/0.2.0/bin`, '--node-name', 'old', '--api-key', 'sesame', '--enable-mesh',
-    '--mesh-host', '127.0.0.1', '--mesh-port', '0', '--seeds', a.mesh);
-  await hasMembers(4);
+test('a node of 0.2.0 is named as too old', NEEDS_RELEASES, async (t) => {
+  await startNode(t, { programs: releaseOf('0.2.0') }, '--node-name', 'old', '--api-key', 'sesame', ...MESH, '--seeds', a.mesh);
+  await awaitMembers([a], 4);
   expectRun(await at('tenants'), 0, /^beta +3 /m, /PARTIAL: usage at 3 nodes.*too old to count it: old/);
   assert.deepEqual((await at('tenants', '-o', 'json')).json.older, ['old']);
 });

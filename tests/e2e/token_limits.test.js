@@ -1,17 +1,18 @@
 // Token limits of tenants, as users of the official SDKs and operators see them.
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { request as forward } from 'node:http';
-import { tmpdir } from 'node:os';
 import { after, test } from 'node:test';
 import Anthropic from '@anthropic-ai/sdk';
 import OpenAI from 'openai';
-import { startEngine, startRouter, startRouterOf, until } from './programs.js';
+import { startClients } from './answers.js';
+import { BIN, MESH, NEEDS_RELEASES, releaseOf, startEngine, startNode, startReadyCluster } from './cluster.js';
+import { folder } from './files.js';
 import { listen } from './servers.js';
+import { until, untilAll } from './until.js';
+import { metricsOf } from './views.js';
 
-const folder = mkdtempSync(`${tmpdir()}/limits-`);
-after(() => rmSync(folder, { recursive: true }));
 const policy = (tokens) => `default_policy: {tokens_per_minute: 10000, requests_per_minute: 1000}
 tenants:
   - tenant_key: header:red
@@ -28,15 +29,13 @@ tenants:
 const file = `${folder}/limits.yaml`;
 writeFileSync(file, policy(50000));
 
-const engine = await startEngine('--prefill-tps', '0');
-const common = ['--worker-urls', engine.url, '--enable-mesh', '--mesh-host', '127.0.0.1', '--mesh-port', '0',
-  '--tenant-api-keys', 'acme:sk-acme', '--tenant-rate-limit', 'acme=90'];
+const engine = await startEngine({ after }, '--prefill-tps', '0');
+const common = ['--worker-urls', engine.url, '--tenant-api-keys', 'acme:sk-acme', '--tenant-rate-limit', 'acme=90'];
 const flags = [...common, '--trust-tenant-header', '--tenant-header-name', 'x-tenant', '--tenant-rate-limit-enabled',
   '--tenant-rate-limit-config', file, '--tenant-token-limit', 'green:mock-*=7000', '--api-key', 'sk-all',
   '--model-alias', 'nickname=mock-model', '--model-fallback', 'absent=mock-model'];
-const first = await startRouter(...flags, '--node-name', 'a');
-const joining = (name) => ['--node-name', name, '--mesh-peer-urls', first.mesh];
-const nodes = [first, ...await Promise.all(['b', 'c'].map((name) => startRouter(...flags, ...joining(name))))];
+const nodes = await startReadyCluster({ after }, 3, flags);
+const [first] = nodes;
 
 const model = 'mock-model';
 const body = (tokens) => ({ model, max_tokens: 1, messages: [{ role: 'user', content: 'vine'.repeat(tokens) }] });
@@ -50,7 +49,7 @@ const ask = async (node, tenant, tokens, key) => {
 };
 const left = (answer) => Number(answer.field('x-ratelimit-remaining-tokens'));
 const metric = async (node, line) =>
-  Number((await (await fetch(`${node.metrics}/metrics`)).text()).split(`\n${line} `)[1]?.split('\n')[0]);
+  Number((await metricsOf(node)).split(`\n${line} `)[1]?.split('\n')[0]);
 
 test('what a tenant spends at one node is missing at the others, and other tenants are untouched', async () => {
   const spent = await ask(nodes[0], 'mover', 30000); // above the limit, so the first and the last
@@ -103,7 +102,7 @@ test('usage settles the reservation, and a reload of the file keeps what was spe
   await until('the reload', async () => (await ask(first, 'red', 70000)).field('x-ratelimit-limit-tokens') === '60000');
   assert.equal(left(await ask(first, 'red', 70000)), 60000 - usage.total_tokens);
   writeFileSync(`${folder}/key`, 'sk-all\n', { mode: 0o600 });
-  const table = spawnSync(`${process.env.GV_BIN}/vinectl`, ['--endpoint', first.url, '--api-key-file', `${folder}/key`,
+  const table = spawnSync(`${BIN}/vinectl`, ['--endpoint', first.url, '--api-key-file', `${folder}/key`,
     'tenants'], { encoding: 'utf8', timeout: 60000 });
   assert.match(table.stdout + table.stderr, new RegExp(`^red .* 60,?000 +${String(60000 - usage.total_tokens).replace(/\d{3}$/, ',?$&')}$`, 'm'));
 });
@@ -135,20 +134,20 @@ test('the SDKs wait by themselves and are served', async () => {
   assert.equal(anthropic.error.type, 'rate_limit_error');
 });
 
-test('the default rate holds for each tenant of a header', async () => {
-  const node = await startRouter('--worker-urls', engine.url, '--trust-tenant-header', '--tenant-header-name', 'x-tenant',
+test('the default rate holds for each tenant of a header', async (t) => {
+  const node = await startNode(t, '--worker-urls', engine.url, '--trust-tenant-header', '--tenant-header-name', 'x-tenant',
     '--tenant-rate-limit', '*=0.1');
   const answers = await Promise.all(['x', 'x', 'y'].map((tenant) => ask(node, tenant, 1)));
   assert.deepEqual(answers.map(({ status }) => status).sort(), [200, 200, 429]);
   assert.equal(answers[2].status, 200);
 });
 
-test('the last tenant of a list of rates is limited, however long reloads make the list', async () => {
+test('the last tenant of a list of rates is limited, however long reloads make the list', async (t) => {
   const list = (count, item) => Array.from({ length: count }, (_, i) => `- ${item(i + 1)}\n`).join('');
   const configure = (count) => writeFileSync(`${folder}/rates.yaml`,
     `tenant_api_keys:\n${list(count, (i) => `t${i}:sk-${count}-${i}`)}tenant_rate_limit:\n${list(count, (i) => `t${i}=0.001`)}`);
   configure(300);
-  const node = await startRouter('--worker-urls', engine.url, '--config', `${folder}/rates.yaml`);
+  const node = await startNode(t, '--worker-urls', engine.url, '--config', `${folder}/rates.yaml`);
   for (const count of [300, 256, 257, 10000]) {
     configure(count);
     node.child.kill('SIGHUP');
@@ -166,7 +165,7 @@ test('the fields of an engine are replaced for a tenant with a limit, and passed
     from.pipe(forward(engine.url + from.url, { method: from.method, headers: from.headers }, (answer) =>
       answer.pipe(response.writeHead(answer.statusCode, { ...answer.headers, ...own }))).on('error', () => response.destroy()));
   });
-  const node = await startRouter('--worker-urls', front, '--trust-tenant-header',
+  const node = await startNode(t, '--worker-urls', front, '--trust-tenant-header',
     '--tenant-header-name', 'x-tenant', '--tenant-token-limit', 'held=5000');
   await until('the engine', async () => (await ask(node, '', 1)).status === 200);
   for (const stream of [false, true]) {
@@ -178,8 +177,8 @@ test('the fields of an engine are replaced for a tenant with a limit, and passed
   }
 });
 
-test('a request that moves to a fallback with other rules counts once', async () => {
-  const node = await startRouter('--worker-urls', engine.url, '--trust-tenant-header', '--tenant-header-name', 'x-tenant',
+test('a request that moves to a fallback with other rules counts once', async (t) => {
+  const node = await startNode(t, '--worker-urls', engine.url, '--trust-tenant-header', '--tenant-header-name', 'x-tenant',
     '--model-fallback', 'absent=mock-model', '--tenant-rate-limit', '*=0.002', '--tenant-token-limit', '*:mock-model=7000',
     '--tenant-token-limit', '*:absent=6000');
   await until('the engine', async () => (await ask(node, '', 1)).status === 200);
@@ -192,7 +191,7 @@ test('a request that moves to a fallback with other rules counts once', async ()
 });
 
 test('wrong limits are refused with their place', () => {
-  const errorOf = (...given) => spawnSync(`${process.env.GV_BIN}/grapevine`, ['--config-test', ...given],
+  const errorOf = (...given) => spawnSync(`${BIN}/grapevine`, ['--config-test', ...given],
     { encoding: 'utf8', timeout: 60000 }).stderr;
   for (const item of ['a', '*=0', '*=1e13', '*:=5', '**=5', '=5', '*:*=5']) {
     assert.match(errorOf('--tenant-token-limit', item), /is not NAME=TOKENS/, item);
@@ -207,16 +206,13 @@ test('wrong limits are refused with their place', () => {
   }
 });
 
-test('earlier releases ignore reports of tokens, and still share a rate', { skip: !process.env.GV_RELEASES }, async () => {
+test('earlier releases ignore reports of tokens, and still share a rate', NEEDS_RELEASES, async (t) => {
   const olds = await Promise.all(['0.1.0', '0.2.0'].map((version) =>
-    startRouterOf(`${process.env.GV_RELEASES}/${version}/bin`, ...common, ...joining(`old-${version}`))));
+    startNode(t, { programs: releaseOf(version) }, ...common, '--node-name', `old-${version}`, ...MESH, '--mesh-peer-urls', first.mesh)));
   for (const old of olds) {
     const share = () => metric(old, 'gv_tenant_share{tenant="acme"}');
     await until('an equal share', async () => Math.abs(await share() - 90 / 5) < 0.1);
   }
-  await until('the demand at a new node', async () => {
-    await ask(first, '', 1, 'sk-acme');
-    const shares = await Promise.all(olds.map((old) => metric(old, 'gv_tenant_share{tenant="acme"}')));
-    return shares.every((share) => share < 9);
-  });
+  const demand = startClients(1, () => ask(first, '', 1, 'sk-acme'));
+  await untilAll('the demand at a new node', olds, async (old) => await metric(old, 'gv_tenant_share{tenant="acme"}') < 9).finally(demand.end);
 });

@@ -6,17 +6,19 @@ import { connect as connectHttp2 } from 'node:http2';
 import { get } from 'node:https';
 import { connect } from 'node:net';
 import { describe, it } from 'node:test';
+import { GRACEFUL, launchNode, startNode } from './cluster.js';
 import { startSink } from './container.js';
-import { certificateFor, launch, startNode } from './discovery.js';
-import { until } from './programs.js';
+import { certificateFor } from './files.js';
+import { stop } from './programs.js';
 import { listen } from './servers.js';
+import { until } from './until.js';
 
 const CHAT = '/v1/chat/completions';
 const BODY = '{"model":"m","messages":[{"role":"user","content":"hi"}]}';
 
 const start = async (t, flags) => {
   const sink = await startSink(t);
-  const node = await startNode(t, ['--worker-urls', ...sink.urls, ...flags]);
+  const node = await startNode(t, GRACEFUL, '--worker-urls', ...sink.urls, ...flags);
   await node.logged(/node.ready/);
   return { node, sink };
 };
@@ -24,12 +26,12 @@ const send = (node, id, headers = {}, path = CHAT) =>
   request(node.url, { path, method: 'POST', agent: false, headers: { 'x-request-id': id, ...headers } },
     (response) => response.resume()).on('error', () => {});
 const linesOf = (node, id) => node.log.split('\n').filter((line) => line.includes(` request_id=${id} `));
-const lineOf = (node, id) => until(`the line of ${id}`, () => linesOf(node, id)[0], 20);
+const lineOf = (node, id) => until(`the line of ${id}`, () => linesOf(node, id)[0]);
 
 describe('a client that leaves has one access line', () => {
   const expectOneDeparture = async (node, id) => {
     assert.match(await lineOf(node, id), / status=499 outcome=client_gone /);
-    await node.kill('SIGTERM');
+    await stop(node);
     assert.equal(linesOf(node, id).length, 1);
   };
 
@@ -93,7 +95,7 @@ describe('X-Forwarded-For', () => {
 
   it('is trusted only from what is an address or a network', async (t) => {
     for (const wrong of ['proxy.example', '10.0.0.0/33', '::/129', '10.0.0.1:80', '10.0.0.0/']) {
-      const node = launch(t, ['--trusted-proxies', wrong]);
+      const node = launchNode(t, GRACEFUL, '--trusted-proxies', wrong);
       assert.equal((await node.ended)[0], 2);
       assert.ok(node.log.includes(`'${wrong}' is no IP address`), node.log);
     }

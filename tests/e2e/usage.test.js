@@ -1,12 +1,13 @@
 // The tokens in the access log, and the bill that docs/tenants.md makes of them.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { connect } from 'node:http2';
-import { tmpdir } from 'node:os';
 import { test } from 'node:test';
-import { startEngine, startRouter, until } from './programs.js';
+import { startEngine, startReadyNode } from './cluster.js';
+import { jsonLinesOf, makeFolder } from './files.js';
 import { answerProbe, listen } from './servers.js';
+import { until } from './until.js';
 
 const model = 'mock-model';
 const text = 'Tell me a story about a vine. '.repeat(40);
@@ -18,22 +19,19 @@ const tenant = ['--tenant-api-keys', `acme:${key}`, '--api-key', 'key-of-nobody'
 
 // `send` returns the response, and `line` waits for the access line of the last one.
 const route = async (t, ...flags) => {
-  const folder = mkdtempSync(`${tmpdir()}/grapevine-usage-`);
-  t.after(() => rmSync(folder, { recursive: true }));
-  const router = await startRouter('--log-json', '--access-log', `${folder}/access.log`, ...flags);
-  await until('readiness', async () => (await fetch(`${router.url}/readiness`)).ok);
+  const folder = makeFolder();
+  const router = await startReadyNode(t, '--log-json', '--access-log', `${folder}/access.log`, ...flags);
   let count = 0;
   const headers = () => ({ 'content-type': 'application/json', 'x-request-id': `usage-${++count}`, authorization: `Bearer ${key}` });
   const send = (path, body, options = {}) => fetch(`${router.url}${path}`, {
     method: 'POST', body: JSON.stringify({ model, ...body }), ...options, headers: { ...headers(), ...options.headers },
   });
-  const line = () => until('the access line', () => readFileSync(`${folder}/access.log`, 'utf8').split('\n').slice(0, -1)
-    .map((one) => JSON.parse(one)).find((one) => one.request_id === `usage-${count}`));
+  const line = () => until('the access line', () => jsonLinesOf(`${folder}/access.log`, `"request_id":"usage-${count}"`)[0]);
   return { ...router, folder, headers, send, line };
 };
 
 const start = async (t, kind, ...flags) => {
-  const engine = await startEngine('--count', '2', '--kind', kind, '--enable-prompt-tokens-details', ...fast);
+  const engine = await startEngine(t, '--count', '2', '--kind', kind, '--enable-prompt-tokens-details', ...fast);
   return { engine, ...await route(t, '--worker-urls', ...engine.urls, ...flags) };
 };
 
@@ -70,7 +68,8 @@ for (const kind of ['vllm', 'sglang']) {
 }
 
 test('what no engine has reported is estimated, and what none has answered is free', async (t) => {
-  const { send, line } = await start(t, 'vllm');
+  const engine = await startEngine(t, '--kind', 'vllm', '--enable-prompt-tokens-details', '--decode-ms', '20'); // 4,000 tokens take 80 s.
+  const { send, line } = await route(t, '--worker-urls', engine.url);
   await (await send(chat, { messages, max_tokens: 50, stream: true })).text();
   let one = await line();
   assert.equal(one.estimated, 'both');
@@ -112,7 +111,7 @@ const checkAsking = async (t, flags, cases) => {
 
 for (const kind of ['vllm', 'sglang', 'llamacpp', 'ollama']) {
   test(`${kind} is asked for counts that a tenant does not get`, async (t) => {
-    const engine = await startEngine('--kind', kind, '--enable-prompt-tokens-details', ...fast);
+    const engine = await startEngine(t, '--kind', kind, '--enable-prompt-tokens-details', ...fast);
     const batch = ['/v1/completions', { prompt: [text, 'Go on.'], max_tokens: 5 }, 10];
     const cases = [...requests.slice(0, 2), ['/v1/completions', { prompt: text, max_tokens: 1 }, 1], ...kind === 'sglang' ? [batch] : []];
     const { asking, plain } = await checkAsking(t, ['--worker-urls', engine.url], cases);
@@ -127,7 +126,7 @@ for (const kind of ['vllm', 'sglang', 'llamacpp', 'ollama']) {
 for (const kind of ['vllm', 'sglang']) {
   test(`a pair of ${kind} is asked, too`, async (t) => {
     const own = ['--kind', kind, '--enable-prompt-tokens-details', '--pd-protocol', kind, '--bootstrap-port', '0'];
-    const [prefill, decode] = await Promise.all(['prefill', 'decode'].map((role) => startEngine(...own, '--role', role, ...fast)));
+    const [prefill, decode] = await Promise.all(['prefill', 'decode'].map((role) => startEngine(t, ...own, '--role', role, ...fast)));
     const flags = ['--pd-disaggregation', '--pd-protocol', kind, '--prefill', prefill.url, '--decode', decode.url];
     await checkAsking(t, flags, requests.slice(0, 2));
   });
@@ -208,7 +207,7 @@ test('a limit reserves a prompt by what was learnt of its model', async (t) => {
   await until('a refusal that expects about a token for each byte', async () => {
     const needed = /needs about (\d+)/.exec(await read(router, chat, { messages, max_tokens: 1 }))?.[1];
     return Math.abs(needed - text.length) < 50;
-  }, 20);
+  });
 });
 
 test('the prompt of a replayed answer is exact', async (t) => {

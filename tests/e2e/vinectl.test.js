@@ -4,22 +4,25 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createServer, request as httpRequest } from 'node:http';
-import { describe, it } from 'node:test';
-import { certificateFor, folder, replaceFile } from './discovery.js';
-import { freePort, startEngine, startRouter, stop, until } from './programs.js';
-import { NAME, NODES, expectRun, startCluster, startDnsmasq, startHaproxy, vinectl } from './vinectl.js';
+import { after, describe, it } from 'node:test';
+import { BIN, NEEDS_RELEASES, releaseOf, startEngine, startNode } from './cluster.js';
+import { certificateFor, folder, replaceFile } from './files.js';
+import { NAME, NODES, startBehindName, startDnsmasq, startHaproxy } from './named_cluster.js';
+import { freePort } from './ports.js';
+import { stop } from './programs.js';
+import { until } from './until.js';
+import { expectRun, vinectl } from './vinectl.js';
 
 const TIMES = 20;
-const engine = await startEngine('--speed', '0');
+const engine = await startEngine({ after }, '--speed', '0');
 const WORKER = `worker_urls: [${engine.url}]`;
 const REQUEST = `${folder}/request.json`;
 replaceFile(REQUEST, JSON.stringify({ model: 'mock-model', messages: [{ role: 'user', content: 'hello' }] }));
-const releases = process.env.GV_RELEASES;
 
 const statusOf = async (node, key) => (await fetch(`${node.url}/v1/models`, { headers: { authorization: `Bearer ${key}` } })).status;
 const get = async (node, path) => (await fetch(node.url + path, { headers: { authorization: 'Bearer sesame' } })).json();
 const startReady = async (t, settings = {}) => {
-  const cluster = await startCluster(t, { options: () => [WORKER], ...settings });
+  const cluster = await startBehindName(t, { options: () => [WORKER], ...settings });
   await cluster.formed();
   await until('a cluster that is ready', async () => (await cluster.at('a', 'wait', '--for', 'ready')).code === 0);
   expectRun(await cluster.at('a', 'wait', '--for', 'converged'), 0);
@@ -120,7 +123,7 @@ const checkForgetting = async (cluster, ask) => {
     const name = `guest-${i}`;
     await cluster.add(name, `127.0.61.${100 + i}`);
     await until(`${name} to join`, () => isListed(name, 'alive'));
-    await cluster.nodes[name].kill('SIGTERM');
+    await stop(cluster.nodes[name]);
     await until(`${name} to leave`, () => isListed(name, 'left'));
   });
   await repeat(4, async (i) => {
@@ -133,7 +136,7 @@ const checkForgetting = async (cluster, ask) => {
 describe('vinectl', { concurrency: true }, () => {
   for (const [way, open] of [['dnsmasq', (t, cluster) => cluster.byName], ['HAProxy', throughHaproxy]]) {
     it(`every command reaches each node exactly once, ${TIMES} times through ${way}`, async (t) => {
-      const everywhere = await startEngine('--speed', '0', '--count', `${TIMES}`);
+      const everywhere = await startEngine(t, '--speed', '0', '--count', `${TIMES}`);
       const cluster = await startReady(t, { options: () => [WORKER, 'health_success_threshold: 1', 'dashboard_timeout_secs: 50'] });
       const ask = await open(t, cluster);
       await checkReaders(cluster, ask);
@@ -156,7 +159,7 @@ describe('vinectl', { concurrency: true }, () => {
   it('nothing is changed at a URL where another node answers', async (t) => {
     const balancer = await freePort();
     const cluster = await startReady(t);
-    await cluster.nodes.c.kill('SIGTERM');
+    await stop(cluster.nodes.c);
     await startHaproxy(t, balancer, [`${cluster.hosts[1]}:${cluster.port}`]);
     cluster.configure('c', [WORKER, `advertise_url: http://127.0.0.1:${balancer}`]);
     await cluster.start('c');
@@ -170,20 +173,20 @@ describe('vinectl', { concurrency: true }, () => {
     const [misdirected] = await once(httpRequest(`${cluster.nodes.b.url}/grapevine/v1/reload?node=c`,
       { method: 'POST', headers: { authorization: 'Bearer sesame' } }).end(), 'response');
     assert.equal(misdirected.resume().statusCode, 421);
-    await cluster.nodes.b.kill('SIGTERM'); // now its log is whole
+    await stop(cluster.nodes.b); // now its log is whole
     assert.deepEqual(cluster.nodes.b.log.match(/(?<=admin.audit.*status=)\d+/g), ['200', '200', '421']);
   });
 
   it('nodes that all advertise one URL are not taken for each other', async (t) => {
     const balancer = await freePort();
-    const cluster = await startCluster(t, { options: () => [WORKER, `advertise_url: http://127.0.0.1:${balancer}`] });
+    const cluster = await startBehindName(t, { options: () => [WORKER, `advertise_url: http://127.0.0.1:${balancer}`] });
     await startHaproxy(t, balancer, cluster.hosts.map((host) => `${host}:${cluster.port}`));
     await cluster.formed();
     expectRun(await cluster.at('a', 'reload', '--all-nodes'), 4, /its own --advertise-url/, /not reached: b, c\n/);
   });
 
   it('a node that has not found the others does not pass for the cluster', async (t) => {
-    const cluster = await startCluster(t, { options: (name) => [WORKER, `cluster_id: ${name === 'b' ? 'other' : 'one'}`] });
+    const cluster = await startBehindName(t, { options: (name) => [WORKER, `cluster_id: ${name === 'b' ? 'other' : 'one'}`] });
     await cluster.listing(['a', 'c'], ['a alive', 'c alive']);
     for (let i = 0; i < 3; i++) {
       expectRun(await cluster.byName('reload', '--all-nodes'), 0, /0 of 3 nodes/);
@@ -215,20 +218,20 @@ describe('vinectl', { concurrency: true }, () => {
 
   it('the digest of a key is another in every cluster', async (t) => {
     const digests = await Promise.all([true, true, false, false].map(async (hasRing) => {
-      const { json } = await (await startCluster(t, { hasRing })).at('a', 'config', 'api-key', '-o', 'json');
+      const { json } = await (await startBehindName(t, { hasRing })).at('a', 'config', 'api-key', '-o', 'json');
       return json.options.find(({ name }) => name === 'api-key').digests[0];
     }));
     assert.equal(new Set(digests).size, 4);
   });
 
   it('another list of workers is shown, but is no fault', async (t) => {
-    const second = await startEngine('--speed', '0');
+    const second = await startEngine(t, '--speed', '0');
     const cluster = await startReady(t, { options: (name) => [name === 'c' ? `worker_urls: [${second.url}, ${engine.url}]` : WORKER] });
     await until('both workers', async () => /2 of 2 workers ready/.test((await cluster.at('a', 'status')).out));
     expectRun(await cluster.byName('status'), 0, /lists other workers: worker-urls on c\n/);
     expectRun(await cluster.byName('diff'), 0, new RegExp(`worker-urls +workers +c +${second.url}\n`));
 
-    const discovered = await startEngine('--speed', '0');
+    const discovered = await startEngine(t, '--speed', '0');
     replaceFile(`${cluster.home}/workers.json`, JSON.stringify({ workers: [{ url: discovered.url }] }));
     cluster.configure('b', [WORKER, `discovery_file: ${cluster.home}/workers.json`]);
     expectRun(await cluster.at('b', 'reload'), 0);
@@ -243,7 +246,7 @@ describe('vinectl', { concurrency: true }, () => {
     const refusal = await fetch(`${cluster.nodes.a.url}/grapevine/v1/nodes/forget`,
       { method: 'POST', headers: { authorization: 'Bearer sesame' }, body: '{"name": "c"}' });
     assert.equal(refusal.status, 409);
-    await cluster.nodes.c.kill();
+    await stop(cluster.nodes.c, 'SIGKILL');
     await cluster.listing(['a', 'b'], ['a alive', 'b alive', 'c dead']);
     const keys = [];
     const heir = createServer((request, response) => {
@@ -254,8 +257,7 @@ describe('vinectl', { concurrency: true }, () => {
     expectRun(await cluster.at('a', 'status'), 4, /vinectl nodes forget c/);
     await once(heir.close(), 'close');
     assert.deepEqual(keys, [undefined], 'another program at its address gets no key');
-    const alone = await startRouter('--host', cluster.hosts[2], '--port', cluster.port, '--node-name', 'c', '--api-key', 'sesame',
-      '--drain-settle-secs', '0');
+    const alone = await startNode(t, '--host', cluster.hosts[2], '--port', cluster.port, '--node-name', 'c', '--api-key', 'sesame');
     expectRun(await cluster.at('a', 'nodes', 'forget', 'c'), 2, /cannot forget c/); // a node there gets it, and answers
     await stop(alone);
     expectRun(await cluster.byName('status'), 4, /vinectl nodes forget c/);
@@ -263,7 +265,7 @@ describe('vinectl', { concurrency: true }, () => {
     expectRun(await cluster.byName('nodes', 'forget', 'c'), 0, /2 of 2 nodes have forgotten c/);
     expectRun(await cluster.byName('wait', '--for', 'ready'), 0, /2 nodes, 2 alive/);
     for (const name of ['a', 'b']) {
-      await cluster.nodes[name].kill('SIGTERM');
+      await stop(cluster.nodes[name]);
       await cluster.start(name);
       await cluster.listing(['a', 'b'], ['a alive', 'b alive']);
     }
@@ -274,10 +276,10 @@ describe('vinectl', { concurrency: true }, () => {
   it('certificates for the name of the cluster are verified by that name', async (t) => {
     const { path } = certificateFor(`DNS:${NAME}`);
     const tls = [WORKER, `tls_cert_path: ${path}`, `tls_key_path: ${path}.key`, `ca_cert_path: [${path}]`, 'dashboard_timeout_secs: 50'];
-    const cluster = await startCluster(t, { scheme: 'https', options: (name) => (name === 'a' ? [...tls, `cluster_tls_name: ${NAME}`] : tls) });
+    const cluster = await startBehindName(t, { scheme: 'https', options: (name) => (name === 'a' ? [...tls, `cluster_tls_name: ${NAME}`] : tls) });
     const trust = ['--cacert', path];
     await cluster.formed(...trust, '--tls-name', NAME);
-    const admin = (name, ...words) => vinectl(['--endpoint', cluster.nodes[name].admin, '--timeout', '60', ...trust, ...words]);
+    const admin = (name, ...words) => vinectl(['--endpoint', cluster.nodes[name].metrics, '--timeout', '60', ...trust, ...words]);
     expectRun(await admin('b', 'reachability'), 4, /node a: .*mismatch.*--tls-name/, /not reached: a, c\n/);
     expectRun(await admin('b', 'reachability', '--tls-name', 'other.test'), 4, /not reached: a, c\n/);
     expectRun(await admin('b', 'reachability', '--tls-name', NAME), 0);
@@ -288,9 +290,9 @@ describe('vinectl', { concurrency: true }, () => {
   });
 
   it('nodes of both earlier releases are each reached once, and compared as far as they tell',
-    { skip: !releases && 'GV_RELEASES is not set' }, async (t) => {
+    NEEDS_RELEASES, async (t) => {
       const cluster = await startReady(t, {
-        programs: (name) => ({ a: process.env.GV_BIN, b: `${releases}/0.2.0/bin`, c: `${releases}/0.1.0/bin` })[name],
+        programs: (name) => ({ a: BIN, b: releaseOf('0.2.0'), c: releaseOf('0.1.0') })[name],
         options: (name) => [WORKER, ...({ b: ['queue_size: 7'], c: ['policy: random'] }[name] ?? [])] });
       const ask = await throughHaproxy(t, cluster);
       for (let i = 0; i < 3; i++) {
@@ -304,7 +306,7 @@ describe('vinectl', { concurrency: true }, () => {
       expectRun(await ask('diff'), 1, /policy +option +c +random\n/, /queue-size +option +b +7\n/,
         /note: c: too old/, /note: b: API keys are only counted/);
 
-      await cluster.nodes.c.kill();
+      await stop(cluster.nodes.c, 'SIGKILL');
       await cluster.listing(['a', 'b'], ['a alive', 'b alive', 'c dead']);
       expectRun(await ask('--endpoint', cluster.nodes.a.url, 'nodes', 'forget', 'c'), 4, /node b: it is too old/, /1 of 2 nodes/);
       await cluster.listing(['a'], ['a alive', 'b alive']);
@@ -313,7 +315,7 @@ describe('vinectl', { concurrency: true }, () => {
   it('wait says that the name does not exist', async (t) => {
     const env = await startDnsmasq(t, []);
     for (const words of [['wait', '--for', 'ready'], ['wait', '--for', 'ready', '-o', 'json']]) {
-      expectRun(await vinectl(['--endpoint', NAME, '--timeout', '1', ...words], env), 124, /host 'router.test'/);
+      expectRun(await vinectl(['--endpoint', NAME, '--timeout', '1', ...words], { env }), 124, /host 'router.test'/);
     }
   });
 
@@ -321,7 +323,7 @@ describe('vinectl', { concurrency: true }, () => {
     const cluster = await startReady(t);
     const { a } = cluster.nodes;
     const post = (path, body, key = 'sesame') =>
-      fetch(`http://${a.admin}${path}`, { method: 'POST', headers: { authorization: `Bearer ${key}` }, body: JSON.stringify(body) });
+      fetch(`${a.metrics}${path}`, { method: 'POST', headers: { authorization: `Bearer ${key}` }, body: JSON.stringify(body) });
     expectRun(await cluster.at('a', 'workers', 'drain', engine.url, '--no-wait'), 0);
     await a.logged(new RegExp(`admin.audit.*method=PUT .*outcome=admitted url=${engine.url} status=20\\d result=done`));
     await post('/workers', { url: engine.url, priority: 'high' });

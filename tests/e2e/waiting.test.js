@@ -4,7 +4,9 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import Anthropic from '@anthropic-ai/sdk';
 import OpenAI from 'openai';
-import { startEngine, startRouter, until } from './programs.js';
+import { startEngine, startNode } from './cluster.js';
+import { until } from './until.js';
+import { workersOf } from './views.js';
 
 const model = 'mock-model';
 const messages = [{ role: 'user', content: 'Tell me a story about a vine.' }];
@@ -45,12 +47,12 @@ const begin = (api, router, defaultHeaders = {}) => {
 };
 const beginAll = (...how) => Object.keys(readers).map((api) => begin(api, ...how));
 
-const startCluster = async (keepAliveSeconds) => {
-  const engine = await startEngine('--kind', 'vllm', '--dev-mode', '--decode-ms', '1');
-  const router = await startRouter('--worker-urls', engine.url, '--sse-keepalive-secs', keepAliveSeconds,
+const startPausable = async (t, keepAliveSeconds) => {
+  const engine = await startEngine(t, '--kind', 'vllm', '--dev-mode', '--decode-ms', '1');
+  const router = await startNode(t, '--worker-urls', engine.url, '--sse-keepalive-secs', keepAliveSeconds,
     '--health-check-interval-secs', '0.1');
   const becomes = (isReady) => until(`readiness is ${isReady}`, async () => {
-    const { workers } = await (await fetch(`${router.url}/workers`)).json();
+    const workers = await workersOf(router);
     return (workers[0]?.status === 'ready') === isReady;
   });
   await becomes(true);
@@ -59,8 +61,8 @@ const startCluster = async (keepAliveSeconds) => {
 };
 
 describe('a stream that waits', { concurrency: true }, () => {
-  test('after keep-alives each SDK reads the same answer as without a wait', async () => {
-    const { router, pause, resume } = await startCluster('0.05');
+  test('after keep-alives each SDK reads the same answer as without a wait', async (t) => {
+    const { router, pause, resume } = await startPausable(t, '0.05');
     const undisturbed = await Promise.all(beginAll(router).map((stream) => stream.outcome));
     for (const text of undisturbed) assert.match(text, /\w/);
     await pause();
@@ -70,8 +72,8 @@ describe('a stream that waits', { concurrency: true }, () => {
     assert.deepEqual(await Promise.all(streams.map((stream) => stream.outcome)), undisturbed);
   });
 
-  test('a refusal after keep-alives is an error that each SDK raises', async () => {
-    const { router, pause } = await startCluster('0.001');
+  test('a refusal after keep-alives is an error that each SDK raises', async (t) => {
+    const { router, pause } = await startPausable(t, '0.001');
     await pause();
     for (const { api, outcome, keepAlives } of beginAll(router, { 'x-llm-d-inference-ttl': '1s' })) {
       const error = await outcome;
@@ -82,8 +84,8 @@ describe('a stream that waits', { concurrency: true }, () => {
     }
   });
 
-  test('a refusal before any keep-alive is RateLimitError with Retry-After', async () => {
-    const { router, pause } = await startCluster('3600');
+  test('a refusal before any keep-alive is RateLimitError with Retry-After', async (t) => {
+    const { router, pause } = await startPausable(t, '3600');
     await pause();
     for (const { api, outcome } of beginAll(router, { 'x-llm-d-inference-ttl': '1ms' })) {
       const error = await outcome;

@@ -1,19 +1,19 @@
 // An earlier release knows no withdrawals. Beside it, refused prompts must not make the tries of the nodes differ.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { chat, startNode } from './cluster.js';
-import { startEngine, startRouterOf, until } from './programs.js';
+import { MESH, NEEDS_RELEASES, releaseOf, startEngine, startMember, startNode } from './cluster.js';
+import { chat } from './requests.js';
+import { until } from './until.js';
+import { awaitReady, read } from './views.js';
 
-const read = async (node, path) => (await fetch(`${node.url}/grapevine/v1/${path}`)).json();
 const blocksOf = async (node) => (await read(node, 'workers')).workers[0].blocks;
 
-test('a cluster with 0.2.0 agrees after refused prompts', { skip: !process.env.GV_RELEASES }, async () => {
-  const engine = await startEngine('--context-tokens', '1000');
+test('a cluster with 0.2.0 agrees after refused prompts', NEEDS_RELEASES, async (t) => {
+  const engine = await startEngine(t, '--context-tokens', '1000');
   const flags = ['--worker-urls', engine.url];
-  const old = await startRouterOf(`${process.env.GV_RELEASES}/0.2.0/bin`, '--node-name', 'old', '--enable-mesh',
-    '--mesh-host', '127.0.0.1', '--mesh-port', '0', ...flags);
-  const nodes = [old, await startNode('a', old, ...flags), await startNode('b', old, ...flags)];
-  for (const node of nodes) await until('a node is ready', async () => (await fetch(`${node.url}/readiness`)).ok);
+  const old = await startNode(t, { programs: releaseOf('0.2.0') }, '--node-name', 'old', ...MESH, ...flags);
+  const nodes = [old, await startMember(t, 'a', old, ...flags), await startMember(t, 'b', old, ...flags)];
+  for (const node of nodes) await awaitReady(node);
 
   // A node learns of the old member a moment after it is ready, so prompts are refused until one stays.
   let round = 0;

@@ -5,8 +5,10 @@ import { once } from 'node:events';
 import { existsSync, mkdtempSync } from 'node:fs';
 import { get } from 'node:http';
 import { createInterface } from 'node:readline';
-import { replaceFile } from '../e2e/discovery.js';
-import { freePort, startLogged, until } from '../e2e/programs.js';
+import { replaceFile } from '../e2e/files.js';
+import { freePort } from '../e2e/ports.js';
+import { launch } from '../e2e/programs.js';
+import { until } from '../e2e/until.js';
 import { api } from '../helm/control_plane.js';
 import { startLaggingApi } from './lagging_api.js';
 import { options } from './options.js';
@@ -98,7 +100,7 @@ export const startEnvoy = async (t, namespace, { HTTPRoute: { rules: [rule] }, B
     listeners: [listenerOf(port, rule, ClientTrafficPolicy)],
     clusters: [clusterOf(file, spec.ports.find((one) => one.port === backend.port), BackendTrafficPolicy)],
   };
-  const envoy = startLogged(t, options.envoy, ['--disable-hot-restart', '--concurrency', '2', '--log-level', 'warn',
+  const envoy = launch(t, options.envoy, ['--disable-hot-restart', '--concurrency', '2', '--log-level', 'warn',
     '--config-yaml', JSON.stringify({ node: { id: 'gateway', cluster: 'gateways' }, staticResources })]);
   return Object.assign(envoy, { name: 'Envoy', url: `http://127.0.0.1:${port}`, idleSeconds: 3600 });
 };

@@ -2,8 +2,9 @@
 import assert from 'node:assert/strict';
 import { readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { awaitWorkers, sumOf } from '../e2e/nodes.js';
-import { freePort } from '../e2e/programs.js';
+import { BIN } from '../e2e/cluster.js';
+import { freePort } from '../e2e/ports.js';
+import { awaitWorkers, sumOf } from '../e2e/views.js';
 import { api, eventually, helm, run } from '../helm/control_plane.js';
 import { Kubelet } from '../helm/kubelet.js';
 import { startEnvoy } from './envoy.js';
@@ -13,7 +14,7 @@ import { startTraefik } from './traefik.js';
 export const CHART = fileURLToPath(new URL('../../packaging/helm/grapevine', import.meta.url));
 const apiVersion = 'gateway.networking.k8s.io/v1';
 const RING = '/run/mesh.keys';
-const vinectl = (...words) => run(`${process.env.GV_BIN}/vinectl`, ...words);
+const vinectl = (...words) => run(`${BIN}/vinectl`, ...words);
 
 const define = async (folder, pattern) => {
   for (const name of readdirSync(folder).filter((one) => pattern.test(one))) {

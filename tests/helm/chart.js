@@ -4,20 +4,19 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { after, before, describe, it } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { chat, expectWorkers, workersOf } from '../e2e/discovery.js';
-import { startEngine } from '../e2e/programs.js';
-import {
-  api, eventually, helm, killApiServer, run, startApiServer, startControlPlane, stopControlPlane,
-} from './control_plane.js';
+import { BIN, startEngine } from '../e2e/cluster.js';
+import { sendChat } from '../e2e/requests.js';
+import { expectWorkers, workersOf } from '../e2e/views.js';
+import { api, eventually, helm, killApiServer, run, startApiServer, startControlPlane, stopControlPlane } from './control_plane.js';
 import { Kubelet, statusOf } from './kubelet.js';
 
 const CHART = fileURLToPath(new URL('../../packaging/helm/grapevine', import.meta.url));
 const ENGINE_PODS = '/api/v1/namespaces/engines/pods';
 const RING = '/run/mesh.keys';
 const kubelet = new Kubelet('routers');
-const vinectl = (...words) => run(`${process.env.GV_BIN}/vinectl`, ...words);
+const vinectl = (...words) => run(`${BIN}/vinectl`, ...words);
 const ringSecret = () => ({ metadata: { name: 'mesh' }, data: { 'mesh.keys': readFileSync(RING, 'base64') } });
-const [a, b, c] = await Promise.all([1, 2, 3].map((n) => startEngine('--host', `127.0.2.${n}`, '--port', '8000')));
+const [a, b, c] = await Promise.all([1, 2, 3].map((n) => startEngine({ after }, '--host', `127.0.2.${n}`, '--port', '8000')));
 
 const addPod = async (name, engine) => {
   const spec = { nodeName: 'machine', containers: [{ name: 'engine', image: 'engine' }] };
@@ -40,7 +39,7 @@ const underLoad = async (t, action) => {
   const statuses = [];
   const load = async () => {
     for (; !isDone; await sleep(50)) {
-      const answer = await chat(kubelet.ready[statuses.length % kubelet.ready.length], `prompt ${statuses.length}`);
+      const answer = await sendChat(kubelet.ready[statuses.length % kubelet.ready.length], `prompt ${statuses.length}`);
       statuses.push(answer.status);
       await answer.text();
     }

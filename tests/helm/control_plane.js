@@ -1,6 +1,6 @@
 // etcd, kube-apiserver with RBAC, and kube-controller-manager, inside of the namespaces of tests/helm/isolated.
 import assert from 'node:assert/strict';
-import { execFile, spawn } from 'node:child_process';
+import { execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
@@ -8,7 +8,8 @@ import { request } from 'node:https';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { certificateFor } from '../e2e/discovery.js';
+import { certificateFor } from '../e2e/files.js';
+import { PROCESS, launch } from '../e2e/programs.js';
 
 assert.ok(process.env.GV_HELM_ISOLATED, 'start this by packaging/helm/try or tests/gateways/run');
 
@@ -43,13 +44,11 @@ export const api = async (method, path, body) => {
 };
 
 const start = (program, ...flags) => {
-  const child = spawn(program, flags, { stdio: ['ignore', 'ignore', 'pipe'] });
-  let log = '';
-  children[program] = child;
-  child.stderr.on('data', (bytes) => { log = (log + bytes).slice(-2000); });
-  child.on('close', () => {
-    if (child.killed) return;
-    console.error(`${program} has ended:\n${log}`);
+  const started = launch(PROCESS, program, flags);
+  children[program] = started.child;
+  started.ended.then(() => {
+    if (started.child.killed) return;
+    console.error(`${program} has ended:\n${started.log.slice(-2000)}`);
     process.exit(1);
   });
 };

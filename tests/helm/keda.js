@@ -1,18 +1,19 @@
 // Started by tests/helm/keda. Helm also serves as the reader of YAML and as the validator of JSON Schema.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { once } from 'node:events';
-import { tmpdir } from 'node:os';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { chat } from '../e2e/cluster.js';
-import { freePort, startLogged, startRouter, until } from '../e2e/programs.js';
+import { startNode } from '../e2e/cluster.js';
+import { folder } from '../e2e/files.js';
+import { freePort } from '../e2e/ports.js';
+import { launch } from '../e2e/programs.js';
+import { chat } from '../e2e/requests.js';
+import { until } from '../e2e/until.js';
 
 const CHART = fileURLToPath(new URL('../../packaging/helm/grapevine', import.meta.url));
-const folder = mkdtempSync(`${tmpdir()}/grapevine-keda-`);
-after(() => rmSync(folder, { recursive: true }));
 
 const template = (chart, values) => execFileSync('helm', ['template', 'r', chart, '-n', 'routers', '-f', '-'],
   { input: JSON.stringify(values), encoding: 'utf8', stdio: 'pipe' });
@@ -63,7 +64,7 @@ test('the query wakes a model, also after a refusal, and adds up models but not 
   const config = parse(render(keda, 'ConfigMap')[0].data['grapevine.yaml']);
   assert.equal(config.worker_wait_secs, 600);
   writeFileSync(`${folder}/router.yaml`, `known_model: ${JSON.stringify(config.known_model)}\n`);
-  const router = await startRouter('--config', `${folder}/router.yaml`);
+  const router = await startNode(t, '--config', `${folder}/router.yaml`);
   const parts = [['base', 'requests', 1.2], ['adapter', 'requests', 1.1], ['base', 'memory', 1.9], ['other', 'requests', 9]];
   const busy = createServer((request, response) => response.setHeader('content-type', 'text/plain; version=0.0.4').end(
     ['a', 'b'].flatMap((node) => parts.map(([model, part, value]) =>
@@ -74,7 +75,7 @@ test('the query wakes a model, also after a refusal, and adds up models but not 
     static_configs: [{ targets: [new URL(router.metrics).host, `127.0.0.1:${busy.address().port}`],
       labels: { namespace: 'routers', service: 'r-grapevine-mesh' } }] }] }));
   const address = `127.0.0.1:${await freePort()}`;
-  startLogged(t, 'prometheus', [`--config.file=${folder}/prometheus.yaml`, `--storage.tsdb.path=${folder}/data`,
+  launch(t, 'prometheus', [`--config.file=${folder}/prometheus.yaml`, `--storage.tsdb.path=${folder}/data`,
     `--web.listen-address=${address}`]);
   const [asleep, shared] = render(keda, 'ScaledObject').map(({ spec }) => spec.triggers[0].metadata.query);
   const expect = (query, value) => until(`${query} is ${value}`, async () => {

@@ -2,9 +2,10 @@
 //
 // From a pod's spec it takes arguments, environment, user, volumes with their modes (mounted read-only), the
 // readiness probe, and the service account. Each pod gets an address of the loopback interface, and listens on that one only.
-import { spawn } from 'node:child_process';
 import { chownSync, copyFileSync, mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { BIN } from '../e2e/cluster.js';
+import { PROCESS, launch } from '../e2e/programs.js';
 import { PORT, api, certificate } from './control_plane.js';
 
 export const statusOf = (podIP, isReady) => ({
@@ -13,7 +14,7 @@ export const statusOf = (podIP, isReady) => ({
 
 const hostLines = new Map(); // by namespace
 let podCount = 0;
-copyFileSync(`${process.env.GV_BIN}/grapevine`, '/run/router'); // where the pods' user may run it
+copyFileSync(`${BIN}/grapevine`, '/run/router'); // where the pods' user may run it
 writeFileSync('/run/ca.crt', certificate.cert);
 
 export class Kubelet {
@@ -70,14 +71,13 @@ export class Kubelet {
     const mounts = container.volumeMounts.filter(({ mountPath }) => mountPath.startsWith('/run/')).map((mount) =>
       `mkdir -p ${mount.mountPath}; mount --bind -o ro /run/pods/${uid}/${mount.name} ${mount.mountPath};`);
     const { runAsUser, runAsGroup, fsGroup } = spec.securityContext;
-    const child = spawn('unshare', ['--mount', 'sh', '-ec', `${mounts.join('')} exec "$@"`, 'sh', 'setpriv',
+    const pod = launch(PROCESS, 'unshare', ['--mount', 'sh', '-ec', `${mounts.join('')} exec "$@"`, 'sh', 'setpriv',
       `--reuid=${runAsUser}`, `--regid=${runAsGroup}`, `--groups=${fsGroup}`, '/run/router', ...container.args], { env });
     const urlOf = (port) => `http://${ip}:${container.ports.find((other) => other.name === port).containerPort}`;
     const probe = (kind) => fetch(urlOf(container[kind].httpGet.port) + container[kind].httpGet.path)
       .then((answer) => answer.ok, () => false);
-    const pod = { name, ip, child, probe, url: urlOf('http'), metrics: urlOf('admin'), log: '' };
-    child.stderr.on('data', (bytes) => { pod.log += bytes; });
-    child.on('close', () => { pod.hasEnded = true; });
+    Object.assign(pod, { name, ip, probe, url: urlOf('http'), metrics: urlOf('admin') });
+    pod.ended.then(() => { pod.hasEnded = true; });
     this.pods.set(uid, pod);
   }
 

@@ -2,26 +2,30 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { STREAM_PATHS, awaitWorkers, send } from '../e2e/nodes.js';
-import { accepts, freePort, startEngine, startLogged, until } from '../e2e/programs.js';
-import { KEY, flagsFor, makeCertificate, makeFile, makeFolder, startNodeWith, stateOf } from '../e2e/providers.js';
-import { longChat, read } from '../e2e/queues.js';
+import { inMesh, startEngine, startNode } from '../e2e/cluster.js';
+import { certificateFor, makeFile, makeFolder } from '../e2e/files.js';
+import { freePort } from '../e2e/ports.js';
+import { ENVIRONMENT, startServer } from '../e2e/programs.js';
+import { KEY, flagsFor, stateOf } from '../e2e/providers.js';
+import { longChat } from '../e2e/queues.js';
+import { STREAM_PATHS, send } from '../e2e/requests.js';
 import { listen } from '../e2e/servers.js';
+import { until } from '../e2e/until.js';
+import { awaitWorkers, read } from '../e2e/views.js';
 
 const CHAT = '/v1/chat/completions';
 
 // `flagsOf` gets the port, which is returned.
-const startServer = async (t, program, flagsOf, env = process.env) => {
+const startAtFreePort = async (t, program, flagsOf, env = ENVIRONMENT) => {
   const port = await freePort();
-  const server = startLogged(t, program, flagsOf(port), env, 'SIGKILL');
-  await until(`${program} listens`, () => server.child.exitCode === null ? accepts(port) : assert.fail(server.log), 300);
+  await startServer(t, port, program, flagsOf(port), { env });
   return port;
 };
 
 const startLiteLlm = async (t) => {
-  const engine = await startEngine('--kind', 'vllm', '--speed', '0', '--capacity-tokens', '2000000');
+  const engine = await startEngine(t, '--kind', 'vllm', '--speed', '0', '--capacity-tokens', '2000000');
   const params = { model: 'hosted_vllm/mock-model', api_base: `${engine.url}/v1`, api_key: 'unused' };
-  const config = makeFile(t, JSON.stringify({
+  const config = makeFile(JSON.stringify({
     model_list: [{ model_name: 'theirs', litellm_params: params }, { model_name: 'limited', litellm_params: { ...params, default_api_key_rpm_limit: 3 } },
       { model_name: 'terse', litellm_params: { ...params, rpm: 1 } }],
     router_settings: { optional_pre_call_checks: ['enforce_model_rate_limits'], num_retries: 0 },
@@ -30,41 +34,40 @@ const startLiteLlm = async (t) => {
   // LiteLLM fetches lists from the internet unless told not to. Any other such call ends at a proxy that refuses it.
   const lists = ['MODEL_COST_MAP', 'ANTHROPIC_BETA_HEADERS', 'AUTOROUTER_PRESETS', 'BLOG_POSTS', 'POLICY_TEMPLATES'];
   const nowhere = await listen(t, (request, response) => response.writeHead(403).end());
-  return startServer(t, process.env.LITELLM, (port) => ['--host', '127.0.0.1', '--port', port, '--config', config],
-    { PATH: process.env.PATH, HOME: makeFolder(t), HTTP_PROXY: nowhere, HTTPS_PROXY: nowhere, NO_PROXY: '127.0.0.1',
+  return startAtFreePort(t, process.env.LITELLM, (port) => ['--host', '127.0.0.1', '--port', port, '--config', config],
+    { PATH: process.env.PATH, HOME: makeFolder(), HTTP_PROXY: nowhere, HTTPS_PROXY: nowhere, NO_PROXY: '127.0.0.1',
       ...Object.fromEntries(lists.map((name) => [`LITELLM_LOCAL_${name}`, 'True'])) });
 };
 
-const startNginx = (t, upstream, { cert, key }, folder) => startServer(t, 'nginx', (port) => ['-e', 'stderr', '-c', makeFile(t, `
+const startNginx = (t, upstream, { path }, folder) => startAtFreePort(t, 'nginx', (port) => ['-e', 'stderr', '-c', makeFile(`
   daemon off; master_process off; pid ${folder}/pid; events {}
   http {
     log_format short '$status $request_method $request_uri'; access_log ${folder}/access short;
     ${['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${folder}/${name};`).join(' ')}
     server {
-      listen 127.0.0.1:${port} ssl; ssl_certificate ${cert}; ssl_certificate_key ${key};
+      listen 127.0.0.1:${port} ssl; ssl_certificate ${path}; ssl_certificate_key ${path}.key;
       location /gateway/ { proxy_pass http://127.0.0.1:${upstream}/; proxy_buffering off; }
     }
   }`)]);
 
 test('LiteLLM as a provider', async (t) => {
-  const [folder, certificate] = [makeFolder(t), makeCertificate(t, 'IP:127.0.0.1')];
+  const [folder, certificate] = [makeFolder(), certificateFor('IP:127.0.0.1')];
   const nginx = await startNginx(t, await startLiteLlm(t), certificate, folder);
-  const proxy = await startServer(t, 'tinyproxy', (port) => ['-d', '-c', makeFile(t,
+  const proxy = await startAtFreePort(t, 'tinyproxy', (port) => ['-d', '-c', makeFile(
     `Port ${port}\nListen 127.0.0.1\nConnectPort ${nginx}\nBasicAuth user secret\nMaxClients 50\nLogFile "${folder}/tunnels"\n`)]);
   const accesses = () => readFileSync(`${folder}/access`, 'utf8').split('\n').slice(0, -1);
-  const start = ({ key = KEY, password = 'secret' }, ...flags) => startNodeWith(t, { HTTPS_PROXY: `http://user:${password}@127.0.0.1:${proxy}` },
-    ...flagsFor(t, `https://127.0.0.1:${nginx}/gateway/v1`, key), '--provider-api', 'p=openai', 'p=anthropic',
-    '--provider-ca-cert-path', certificate.cert, '--provider-model', 'scarce=p:limited', 'terse=p:terse', ...flags);
+  const start = ({ key = KEY, password = 'secret' }, ...flags) => startNode(t, { env: { HTTPS_PROXY: `http://user:${password}@127.0.0.1:${proxy}` } },
+    ...flagsFor(`https://127.0.0.1:${nginx}/gateway/v1`, key), '--provider-api', 'p=openai', 'p=anthropic',
+    '--provider-ca-cert-path', certificate.path, '--provider-model', 'scarce=p:limited', 'terse=p:terse', ...flags);
   const ask = async (node, members, path = CHAT) => {
     const response = await send(node, path, { model: 'cloud', ...members });
     return { status: response.status, headers: [...response.headers.keys()], text: await response.text() };
   };
   // This engine never ends the prefill of a long prompt.
-  const home = await startEngine('--prefill-tps', '1', '--batch-tokens', '16', '--capacity-tokens', '2000000');
-  const meshPorts = [await freePort(), await freePort(), await freePort()];
+  const home = await startEngine(t, '--prefill-tps', '1', '--batch-tokens', '16', '--capacity-tokens', '2000000');
   const nodes = [];
-  for (const port of meshPorts) {
-    nodes.push(await start({}, '--node-name', `node-${port}`, '--mesh-host', '127.0.0.1', '--mesh-port', port, '--seeds', `127.0.0.1:${meshPorts[0]}`,
+  for (const name of ['a', 'b', 'c']) {
+    nodes.push(await start({}, ...inMesh(name, nodes[0]),
       '--worker-urls', home.url, '--swap-share', '0.01', '--model-fallback', 'mock-model=scarce', '--model-fallback-wait-secs', '1',
       '--log-json', '--access-log', `${folder}/${nodes.length}.log`));
     await awaitWorkers(nodes.at(-1), 1);

@@ -1,6 +1,7 @@
 // Three nodes, their engines and a provider. Each keeps its ports and its files when it is started again.
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
+import { inMesh, startEngine, startNode } from '../e2e/cluster.js';
 import { freePort } from '../e2e/ports.js';
 import { ADMIN_KEY, PROVIDER_KEY, WORKER_KEY, modelsOf, optionsOf, scriptOf } from './features.js';
 import { PATIENCE_MS, Run, eventually, follow } from './programs.js';
@@ -29,7 +30,7 @@ class Engine {
 
   async start() {
     const { folder, tools } = this.cluster;
-    const run = await Run.start(`${tools}/mockworker`, this.flags, `${folder}/${this.name}.log`);
+    const run = await Run.start(startEngine, { programs: tools }, this.flags, `${folder}/${this.name}.log`);
     this.run = run;
     run.ended.then((end) => run.endedBy ?? this.cluster.onDeath(new Error(`${this.name} has ended with ${end}`)));
   }
@@ -59,8 +60,6 @@ class Node {
   configure(runNumber = this.runs.length) {
     const options = {
       ...this.cluster.options, ...this.cluster.change,
-      node_name: this.name, host: HOST, port: this.port, prometheus_host: HOST, prometheus_port: this.adminPort,
-      enable_mesh: true, mesh_host: HOST, mesh_port: this.meshPort,
       seeds: this.cluster.nodes.map((node) => `${HOST}:${node.meshPort}`),
       state_dir: `${this.path}.state`, log_json: true, access_log: `${this.path}.${runNumber}.access`,
     };
@@ -71,7 +70,9 @@ class Node {
 
   async start() {
     const { access_log: accessLog } = this.configure(this.runs.length + 1);
-    const run = await Run.start(this.cluster.program, ['--config', `${this.path}.yaml`], `${this.path}.log`);
+    const flags = ['--config', `${this.path}.yaml`, ...inMesh(this.name),
+      '--port', this.port, '--prometheus-port', this.adminPort, '--mesh-port', this.meshPort];
+    const run = await Run.start(startNode, { command: [this.cluster.program], hasDefaults: true }, flags, `${this.path}.log`);
     this.runs.push(Object.assign(run, { newAccessLines: follow(accessLog), bills: {}, providerTokens: {} }));
     run.ended.then((end) => run.endedBy ?? this.cluster.onDeath(new Error(`${this.name} has ended with ${end}`)));
   }

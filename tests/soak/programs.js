@@ -1,15 +1,10 @@
 // The processes of a soak, and the files that they write.
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { closeSync, existsSync, fstatSync, openSync, readSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { PROCESS } from '../e2e/programs.js';
 
 // How long anything may take before it counts as stuck. It is far above what a busy machine needs.
 export const PATIENCE_MS = 120_000;
-
-const running = new Set();
-export const killAll = () => running.forEach((child) => child.kill('SIGKILL'));
-process.on('exit', killAll);
 
 // Calls `attempt` until it no longer throws, and gives its result. In the end its last error stands.
 export const eventually = async (attempt, patienceMs = PATIENCE_MS) => {
@@ -28,19 +23,12 @@ export const eventually = async (attempt, patienceMs = PATIENCE_MS) => {
 export class Run {
   endedBy = null; // the signal with which the soak has ended it
 
-  // It has started when it has printed a line.
-  static async start(program, flags, log) {
-    const run = new Run();
+  // `start` is startEngine or startNode of the cluster launcher, and gets `settings` and `flags`.
+  static async start(start, settings, flags, log) {
     const file = openSync(log, 'a');
-    run.child = spawn(program, flags, { stdio: ['ignore', 'pipe', file] });
-    closeSync(file);
-    running.add(run.child);
-    run.ended = once(run.child, 'exit').then(([code, signal]) => signal ?? code);
-    run.ended.finally(() => running.delete(run.child)).catch(() => {});
-    const hasStarted = await Promise.race([once(run.child.stdout, 'data'), run.ended.then(() => false)]);
-    if (!hasStarted) throw new Error(`${program} did not start; see ${log}`);
-    run.child.stdout.resume();
-    return run;
+    const { child, ended } = await start(PROCESS, { ...settings, stdio: ['ignore', 'pipe', file] }, ...flags)
+      .catch((error) => { throw new Error(`${error.message}see ${log}`); }).finally(() => closeSync(file));
+    return Object.assign(new Run(), { child, ended: ended.then(([code, signal]) => signal ?? code) });
   }
 
   // Gives the exit code, or the signal of which it died.

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { appendFileSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { killAll } from '../e2e/programs.js';
 import { checkLine, needsLine } from './checks/access.js';
 import { judgeAnswer } from './checks/answers.js';
 import { addToBills, checkBill, checkTallies } from './checks/bills.js';
@@ -13,7 +14,7 @@ import { Connections, send } from './clients.js';
 import { Cluster } from './cluster.js';
 import { lanesOf, reload, repeatLostUndrains } from './faults.js';
 import { NAMES } from './features.js';
-import { eventually, killAll } from './programs.js';
+import { eventually } from './programs.js';
 import { randomOf } from './random.js';
 import { APIS, requestOf } from './requests.js';
 

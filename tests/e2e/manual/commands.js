@@ -1,11 +1,11 @@
 // What can be said of a block without running it. Each check returns a list of faults.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, readFileSync, statSync } from 'node:fs';
-import { basename, resolve } from 'node:path';
+import { basename } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { BIN } from '../cluster.js';
 
 export const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
-export const BIN = resolve(process.env.GV_BIN ?? `${ROOT}/build/dev/bin`);
 export const PROGRAMS = ['grapevine', 'vinectl', 'mockworker'];
 
 export const syntaxError = (text) => {

@@ -1,9 +1,11 @@
 // What a page can ask for with `<!-- given: SCENE -->`. A scene returns when its nodes show what it has done.
 import assert from 'node:assert/strict';
-import { copyFileSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
-import { chat } from '../cluster.js';
-import { until } from '../programs.js';
-import { longChat, read } from '../queues.js';
+import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
+import { stop } from '../programs.js';
+import { longChat } from '../queues.js';
+import { chat } from '../requests.js';
+import { until } from '../until.js';
+import { metricsOf, read } from '../views.js';
 import { ROOT } from './commands.js';
 import { blocksOf, missingFrom } from './page.js';
 
@@ -22,21 +24,21 @@ const STREAM = { stream: true, stream_options: { include_usage: true } };
 const post = (node, body, headers) => fetch(`${node.url}/v1/chat/completions`, { method: 'POST', body, headers });
 
 // The page reads this node's log as grapevine.log.
-const showLog = (stage, node) => symlinkSync(node.logFile, `${stage.home}/grapevine.log`);
+const showLog = (stage, node) => writeFileSync(`${stage.home}/grapevine.log`, node.log);
 
 // The faults of docs/troubleshooting.md.
 const FAULTS = {
   async 'dead-engines'(stage) {
     const engines = await stage.startEngines(2, ...DEMO_ENGINE);
     await stage.startNodes(3, '--health-check-interval-secs', '1');
-    await Promise.all(engines.map((engine) => engine.kill()));
+    await Promise.all(engines.map((engine) => stop(engine, 'SIGKILL')));
     // "0 of 2 workers" is not enough: a node says so once any node avoids both. Its own probes must have failed.
     await stage.everyNodeSays(/^(?=.*0 of 3 nodes)(.*"state":"not_ready","reason":"health probe: connect){2}/s);
     await stage.vinectl('wait', '--for', 'converged');
   },
 
   async 'missing-flag'(stage) {
-    const flags = [...DEMO_ENGINE, '--kind', 'vllm', '--enable-prompt-tokens-details', '--kv-events', '0'];
+    const flags = [...DEMO_ENGINE, '--kind', 'vllm', '--exact-tokens', '--enable-prompt-tokens-details', '--kv-events', '0'];
     await stage.startEngines(3, ...flags, '--enable-prompt-token-ids');
     await stage.startEngines(1, ...flags);
     await stage.startNodes(3);
@@ -105,7 +107,7 @@ const FAULTS = {
       messages: [{ role: 'user', content: 'Sing.' }] }));
     const stream = response.body.getReader();
     await stream.read();
-    await engines.find(({ url }) => url === response.headers.get('x-grapevine-worker')).kill();
+    await stop(engines.find(({ url }) => url === response.headers.get('x-grapevine-worker')), 'SIGKILL');
     await node.logged(/outcome=cut.*\n/);
     showLog(stage, node);
   },
@@ -126,7 +128,7 @@ export const SCENES = {
     const [node] = stage.nodes;
     assert.equal((await chat(node)).status, 200);
     await until('the need for an engine', async () =>
-      /^gv_model_engines_needed.* 1$/m.test(await (await fetch(`${node.metrics}/metrics`)).text()));
+      /^gv_model_engines_needed.* 1$/m.test(await metricsOf(node)));
   },
 
   // The node of docs/tenants.md. One prompt has spent more than the tenant's limit, so it is refused for minutes.

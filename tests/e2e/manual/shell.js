@@ -2,7 +2,8 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
-import { BIN, PROGRAMS } from './commands.js';
+import { BIN } from '../cluster.js';
+import { PROGRAMS } from './commands.js';
 
 // All that a block finds on its PATH besides our programs. Nothing here installs, or gains rights.
 const TOOLS = ['awk', 'b2sum', 'cat', 'chmod', 'cp', 'curl', 'cut', 'date', 'diff', 'grep', 'head', 'jq', 'ls', 'mkdir', 'mv',

@@ -4,9 +4,9 @@ import { Agent } from 'node:http';
 import { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { answerTo, bodyOf } from '../../e2e/answers.js';
-import { bearer } from '../../e2e/cluster.js';
-import { OPERATOR_KEY, sendJson, startOwnEngine } from '../../e2e/nodes.js';
+import { sendJson, startOwnEngine } from '../../e2e/servers.js';
 import { prose } from '../../e2e/sessions.js';
+import { OPERATOR_KEY, bearer } from '../../e2e/views.js';
 
 const MIB = 1 << 20;
 const MAX_BODY_BYTES = 65 * MIB;

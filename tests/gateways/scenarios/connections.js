@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { answerTo, assertWhole } from '../../e2e/answers.js';
-import { startEngine } from '../../e2e/programs.js';
+import { startEngine } from '../../e2e/cluster.js';
 import { api, run } from '../../helm/control_plane.js';
 
 const burst = (url, count) => Promise.all(Array.from({ length: count }, () => answerTo(url, {})));
@@ -13,7 +13,7 @@ const connectionsOf = async ({ child }) => (await run('ss', '-Htnp', 'state', 'e
   .filter((line) => line.includes(`pid=${child.pid},`)).map((line) => line.split(/\s+/)[2]).sort();
 
 export const idle = async (t, startSite) => {
-  const site = await startSite([await startEngine()]);
+  const site = await startSite([await startEngine(t)]);
   await site.atOnce('the nodes leave it to the gateway to close idle connections', async (gateway) => {
     (await burst(gateway.url, 60)).forEach(assertWhole);
     const open = await connectionsOf(gateway);
@@ -28,7 +28,7 @@ export const idle = async (t, startSite) => {
 
 // The nodes close first, several times a second.
 export const race = async (t, startSite) => {
-  const site = await startSite([await startEngine('--speed', '0')], { client_idle_timeout_secs: 0.3 });
+  const site = await startSite([await startEngine(t, '--speed', '0')], { client_idle_timeout_secs: 0.3 });
   const isH2c = site.protocol === 'h2c';
   await site.atOnce(`a node that closes first ${isH2c ? 'loses no request' : 'causes no error but 502 or 503'}`, async ({ name, url }, one) => {
     if (name === 'Traefik' && isH2c) one.todo('Traefik can fail with "invalid Read on closed Body" when a connection ends');

@@ -1,7 +1,7 @@
 // Answers that begin at once. Traefik cuts some of them unless the route has the manual's filter; README.md says why.
 import assert from 'node:assert/strict';
 import { KINDS, answerTo, assertWhole, bodyOf } from '../../e2e/answers.js';
-import { startEngine } from '../../e2e/programs.js';
+import { startEngine } from '../../e2e/cluster.js';
 import { prose } from '../../e2e/sessions.js';
 import { api, eventually } from '../../helm/control_plane.js';
 
@@ -31,7 +31,7 @@ const removeFilter = async (namespace, traefik) => {
 };
 
 export const early = async (t, startSite) => {
-  const { namespace, gateways: [traefik], inTurn } = await startSite([await startEngine('--speed', '0')]);
+  const { namespace, gateways: [traefik], inTurn } = await startSite([await startEngine(t, '--speed', '0')]);
   await inTurn(`${REQUESTS} streams that begin at once arrive whole`, async ({ url }) => assert.deepEqual(await errorsAt(url), []));
   // How often the race is lost depends on the machine, so this is only reported.
   await removeFilter(namespace, traefik);

@@ -3,9 +3,10 @@ import assert from 'node:assert/strict';
 import { EventEmitter, once, setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KINDS, answerTo, assertWhole, begin } from '../../e2e/answers.js';
-import { bearer } from '../../e2e/cluster.js';
-import { OPERATOR_KEY, sendJson, startOwnEngine } from '../../e2e/nodes.js';
-import { startEngine, until } from '../../e2e/programs.js';
+import { startEngine } from '../../e2e/cluster.js';
+import { sendJson, startOwnEngine } from '../../e2e/servers.js';
+import { until } from '../../e2e/until.js';
+import { OPERATOR_KEY, bearer } from '../../e2e/views.js';
 import { startEnvoy } from '../envoy.js';
 import { options } from '../options.js';
 import { awaitRoutes, logOf } from '../site.js';
@@ -105,7 +106,7 @@ const envoyDefaults = async (t, { namespace, kubelet, specs: { HTTPRoute } }) =>
 export const requests = async (t, startSite) => {
   const arrivals = new EventEmitter();
   const own = await startOwnEngine(t, 'own', (request, response) => arrivals.emit('request', request, response));
-  const site = await startSite([own, await startEngine()], { api_key: [OPERATOR_KEY],
+  const site = await startSite([own, await startEngine(t)], { api_key: [OPERATOR_KEY],
     known_model: ['late'], worker_wait_secs: 600, trusted_proxies: ['192.0.2.0/24'] });
   for (const group of [heads, streams]) await group(site, () => once(arrivals, 'request', { signal: AbortSignal.timeout(120000) }));
   await t.test("Envoy: without the manual's settings, underscores, long waits and crowds fail", { skip: !options.envoy },

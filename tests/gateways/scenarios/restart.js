@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KINDS, answerTo, assertWhole, startClients } from '../../e2e/answers.js';
-import { sumOf } from '../../e2e/nodes.js';
-import { startEngine } from '../../e2e/programs.js';
+import { startEngine } from '../../e2e/cluster.js';
 import { prose } from '../../e2e/sessions.js';
+import { sumOf } from '../../e2e/views.js';
 import { eventually, helm } from '../../helm/control_plane.js';
 import { LAG_MS } from '../options.js';
 import { CHART, awaitRoutes, logOf } from '../site.js';
@@ -27,9 +27,9 @@ const lastArrivalAt = (pod) => {
 };
 
 export const restart = async (t, startSite) => {
-  const engines = [await startEngine('--speed', '0'),
-    await startEngine('--model', 'slow', '--decode-ms', '200', '--per-running-ms', '0'),
-    await startEngine('--model', 'full', '--prefill-tps', '100000', '--capacity-tokens', '400000')];
+  const engines = [await startEngine(t, '--speed', '0'),
+    await startEngine(t, '--model', 'slow', '--decode-ms', '200', '--per-running-ms', '0'),
+    await startEngine(t, '--model', 'full', '--prefill-tps', '100000', '--capacity-tokens', '400000')];
   const { namespace, kubelet, gateways, inTurn } = await startSite(engines);
   kubelet.isPaused = false;
   const old = kubelet.ready;

@@ -2,15 +2,15 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KINDS, answerTo, assertWhole, begin } from '../../e2e/answers.js';
-import { addWorker } from '../../e2e/nodes.js';
-import { startEngine } from '../../e2e/programs.js';
+import { startEngine } from '../../e2e/cluster.js';
+import { addWorker } from '../../e2e/requests.js';
 
 const SECONDS = 310;
 const KEEP_ALIVE_SECONDS = 15;
 
 export const waits = async (t, startSite) => {
-  const slow = await startEngine('--decode-ms', '1000', '--per-running-ms', '0');
-  const late = await startEngine('--model', 'late');
+  const slow = await startEngine(t, '--decode-ms', '1000', '--per-running-ms', '0');
+  const late = await startEngine(t, '--model', 'late');
   const site = await startSite([slow], { known_model: ['late'], worker_wait_secs: 600 });
   let isWaiting = true;
 

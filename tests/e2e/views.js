@@ -1,0 +1,49 @@
+// Reading the state of nodes and mock engines. Gauges are sampled and most other state is gossiped, so a test waits for
+// the value that it expects.
+import assert from 'node:assert/strict';
+import { isDeepStrictEqual } from 'node:util';
+import { readUntil, until, untilAll } from './until.js';
+
+// A node that has keys of tenants must be given this one, too.
+export const OPERATOR_KEY = 'operator';
+export const PARKED = 'gv_queue_holds_total{class="default",reason="worker"}';
+
+export const bearer = (key) => (key ? { authorization: `Bearer ${key}` } : {});
+const getJson = async (url, key) => (await fetch(url, { headers: bearer(key) })).json();
+
+export const read = (node, path, key) => getJson(`${node.metrics}/grapevine/v1/${path}`, key);
+export const workersOf = async (node, key) => (await getJson(`${node.url}/workers`, key)).workers;
+export const statsOf = (engine) => getJson(`${engine.url}/_mock/stats`);
+export const overviewOf = (node, key) => read(node, 'overview', key);
+
+// The first overview of which `condition` holds.
+export const overviewWhen = (node, condition, key) => readUntil(() => overviewOf(node, key), condition, 90);
+
+export const metricsOf = async (node) => (await fetch(`${node.metrics}/metrics`)).text();
+
+// The sum of the series whose line begins with `start`.
+export const sumOf = async (node, start) => (await metricsOf(node)).split('\n')
+  .filter((line) => line.startsWith(start)).reduce((sum, line) => sum + Number(line.split(' ').at(-1)), 0);
+
+// Waits until the metrics of the node contain `text`.
+export const awaitMetric = (node, text) => until(text, async () => (await metricsOf(node)).includes(text));
+
+export const awaitKnownModel = (node, model) => awaitMetric(node, `gv_model_engines_needed{pool="regular",model="${model}"}`);
+
+export const awaitMembers = (nodes, count = nodes.length) =>
+  untilAll(`${count} members`, nodes, async (node) => await sumOf(node, 'gv_mesh_members{status="alive"}') === count);
+
+// The status alone is not enough: on a slow machine a node turns ready before it has checked all its workers.
+export const awaitReady = (node) => readUntil(() => getJson(`${node.metrics}/readiness`),
+  (readiness) => readiness.status === 'ready' && readiness.healthy_workers === readiness.total_workers);
+
+export const awaitWorkers = (node, count) => until(`${count} workers have told their models`, async () =>
+  (await workersOf(node, OPERATOR_KEY)).filter((worker) => worker.is_healthy && worker.model_id !== 'unknown').length === count);
+
+// Waits until the node has the workers of these engines, all ready, and no others.
+export const expectWorkers = async (node, engines) => {
+  const wanted = engines.map(({ url }) => `${url} ready`).sort();
+  const found = async () => (await workersOf(node)).map(({ url, status }) => `${url} ${status}`).sort();
+  await until('workers', async () => isDeepStrictEqual(await found(), wanted))
+    .catch(async () => assert.fail(`wanted ${wanted}, found ${await found()}\n${node.log.slice(-3000)}`));
+};
