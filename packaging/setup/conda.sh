@@ -53,11 +53,12 @@ conda_install_toolchain() {
 
 # conda_install_programs ROWS: only the programs themselves get onto the PATH, so that they hide none of the system's.
 conda_install_programs() {
-    local package probe name
+    local package packages probe name
     while read -r _ _ _ package probe; do
         [ "${package:--}" != - ] || continue
         name=${probe#program:}
-        cached "${package%=*}" packaging/setup/conda-create "$package"
+        IFS=, read -ra packages <<<"$package"
+        cached "${package%%=*}" packaging/setup/conda-create "${packages[@]}"
         mkdir -p build/setup/bin
         ln -sf "$prefix/bin/${name%-[0-9]*}" "build/setup/bin/$name" # Only Debian's names end with the version.
     done <<<"$1"
