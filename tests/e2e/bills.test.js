@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { answerTo } from './answers.js';
 import { startEngine } from './cluster.js';
+import { jsonLinesOf, makeFolder } from './files.js';
 import { stop } from './programs.js';
 import { events, json, lines, plain, startStandIn } from './stand_in.js';
 import { fast, model, routes, startTenantNode, textOf } from './tenancy.js';
@@ -142,17 +143,32 @@ for (const api of APIS) {
   });
 }
 
+test('a whole answer is billed by estimate only if its engine breaks off before the counts', async (t) => {
+  const ledger = `${makeFolder()}/ledger`;
+  const engine = await startEngine(t, '--kind', 'vllm', '--answer', 'It is', '--ledger', ledger, ...fast);
+  const own = await startTenantNode(t, '--worker-urls', engine.url);
+  const markOf = async () => (await own.bill('a', PATHS.chat, { messages, stream: true }))[2];
+  assert.equal(await markOf(), '');
+  // The events are the role, two words, the finish reason and the counts.
+  for (const [count, mark] of [[4, 'both'], [5, '']]) {
+    await control(engine, 'break', { at: 'event', events: count });
+    assert.equal(await markOf(), mark);
+  }
+  const ends = () => jsonLinesOf(ledger, '"end"').map(({ broken }) => broken);
+  await until('the ledger', () => ends().length >= 3);
+  assert.deepEqual(ends(), [false, true, true]);
+});
+
 test('a pair that continues behind the reasoning bills the prompt as its prefill has counted it', async (t) => {
   const own = ['--kind', 'sglang', '--pd-protocol', 'sglang', '--bootstrap-port', '0', ...fast];
   const [prefill, decode] = [await startEngine(t, ...own, '--role', 'prefill'), await startEngine(t, ...own, '--role', 'decode', '--count', '2')];
   const turns = [{ reasoning: 'the vine '.repeat(20), text: 'it grows '.repeat(20) }];
-  for (const engine of [prefill, decode]) await control(engine, 'turns', { turns });
+  for (const engine of [prefill, decode]) await control(engine, 'turns', { turns, newlines: true });
   const pair = await startTenantNode(t, '--pd-disaggregation', '--prefill', prefill.url, ...decode.urls.flatMap((url) => ['--decode', url]));
   const [prompt, output] = await pair.bill('a', PATHS.chat, question('chat'));
   await control(decode, 'break', { at: 'text' });
-  const broken = await pair.bill('a', PATHS.chat, question('chat'));
-  assert.deepEqual([broken[0], broken[2]], [prompt, 'output']);
-  assert.ok(Math.abs(broken[1] - output) <= 2, `${broken[1]} of ${output}`);
+  assert.deepEqual(await pair.bill('a', PATHS.chat, question('chat')), [prompt, output, 'output']);
+  assert.equal((await logOf(decode)).wrong, 0, 'the second prompt has the reasoning');
 });
 
 test('a response in the background is billed once when it ends, whether it is fetched or not', async (t) => {

@@ -96,8 +96,8 @@ export class Cluster {
   static async create({ program, tools, folder, clients }, random) {
     const cluster = Object.assign(new Cluster(), { program, tools, folder, models: modelsOf(random) });
     cluster.died = new Promise((resolve, reject) => { cluster.onDeath = reject; });
-    for (const [model, { kind, engines, hasNewlines }] of Object.entries(cluster.models)) {
-      writeFileSync(`${folder}/${model}.json`, JSON.stringify(scriptOf(random, hasNewlines)));
+    for (const [model, { kind, engines }] of Object.entries(cluster.models)) {
+      writeFileSync(`${folder}/${model}.json`, JSON.stringify(scriptOf(random)));
       const common = ['--model', model, '--kind', kind, '--turns', `${folder}/${model}.json`, '--count-on', '--no-store',
         '--enable-prompt-token-ids', '--enable-prompt-tokens-details'];
       const timed = ['--decode-ms', '3', '--per-running-ms', '0.2', '--prefill-tps', '20000'];
