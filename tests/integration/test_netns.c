@@ -171,12 +171,12 @@ static void a_paused_node_does_not_restore_a_removed_worker(void)
     start_three(&hosts);
     gv_hosts_chat_some(&hosts, 1, 0, 20);
     CU_ASSERT_TRUE_FATAL(gv_hosts_await_agreement(&hosts));
-    gv_process_signal(&hosts.nodes[1], SIGSTOP);
+    gv_process_signal(&hosts.nodes[1].process, SIGSTOP);
     CU_ASSERT_TRUE(gv_hosts_await_status(&hosts, 0, 1, "dead"));
     CU_ASSERT_EQUAL(gv_hosts_remove_worker(&hosts, 0, SECOND), 202);
     CU_ASSERT_TRUE(gv_hosts_await_without(&hosts, 2, SECOND));
     uint64_t healed_at_ms = gv_test_now_ms();
-    gv_process_signal(&hosts.nodes[1], SIGCONT);
+    gv_process_signal(&hosts.nodes[1].process, SIGCONT);
     for (size_t i = 0; i < 3; i++) {
         CU_ASSERT_TRUE(gv_hosts_await_alive(&hosts, i, 3));
         CU_ASSERT_TRUE(gv_hosts_await_without(&hosts, i, SECOND));
@@ -214,7 +214,7 @@ static void nodes_killed_together_rejoin_from_their_saved_members(void)
         GV_AWAIT(remembers_two(path));
     }
     for (size_t i = 0; i < 3; i++) {
-        gv_process_kill(&hosts.nodes[i]);
+        gv_process_kill(&hosts.nodes[i].process);
     }
     for (size_t i = 0; i < 3; i++) { /* the seed is a name that does not exist */
         CU_ASSERT_TRUE_FATAL(
@@ -311,7 +311,7 @@ static void unauthenticated_peers_are_disconnected_and_counted(void)
 
 static bool says_clocks_differ(struct gv_hosts *hosts, size_t host)
 {
-    return gv_process_await(&hosts->nodes[host], "mesh.clocks_differ", NULL, 0);
+    return gv_process_await(&hosts->nodes[host].process, "mesh.clocks_differ", NULL, 0);
 }
 
 static long refused_stamps(struct gv_hosts *hosts, size_t host)

@@ -79,8 +79,8 @@ static void check_wrong_clock(const char *offset, long offset_ms, const char *wo
     }
     set_clock(offset);
     GV_AWAIT(is_seen(&hosts, offset_ms - 60000, offset_ms + 60000));
-    CU_ASSERT_TRUE(gv_process_await(&hosts.nodes[0], "mesh.clocks_differ", NULL, 0));
-    CU_ASSERT_TRUE(gv_process_await(&hosts.nodes[0], "alarm=clocks_differ", NULL, 0));
+    CU_ASSERT_TRUE(gv_process_await(&hosts.nodes[0].process, "mesh.clocks_differ", NULL, 0));
+    CU_ASSERT_TRUE(gv_process_await(&hosts.nodes[0].process, "alarm=clocks_differ", NULL, 0));
     gv_hosts_chat_some(&hosts, 0, 100, 10);
     gv_hosts_chat_some(&hosts, 2, 200, 10);
     /* The wrong clock is named, and vinectl does not report agreement. */
@@ -122,13 +122,13 @@ static void a_node_paused_for_30_s_synchronises_again(void)
     gv_hosts_await_whole(&hosts, 3);
     gv_hosts_chat_some(&hosts, 1, 0, 10);
     uint64_t until_ms = gv_test_now_ms() + PAUSE_MS;
-    gv_process_signal(&hosts.nodes[2], SIGSTOP);
+    gv_process_signal(&hosts.nodes[2].process, SIGSTOP);
     CU_ASSERT_TRUE(gv_hosts_await_status(&hosts, 0, 2, "dead"));
     gv_hosts_chat_some(&hosts, 0, 100, 20);
     GV_AWAIT(gv_test_now_ms() >= until_ms);
     long deaths = gv_hosts_number(&hosts, 0, "/grapevine/v1/status", "", "deaths");
     uint64_t mended_at_ms = gv_test_now_ms();
-    gv_process_signal(&hosts.nodes[2], SIGCONT);
+    gv_process_signal(&hosts.nodes[2].process, SIGCONT);
     for (size_t i = 0; i < 3; i++) {
         CU_ASSERT_TRUE(gv_hosts_await_alive(&hosts, i, 3));
     }
@@ -185,8 +185,8 @@ static void a_full_disk_is_reported_and_the_state_is_written_once_there_is_room(
     gv_hosts_open(&hosts, 3);
     CU_ASSERT_TRUE_FATAL(fill(dir));
     CU_ASSERT_TRUE_FATAL(gv_hosts_start(&hosts, 0, "10.77.0.2", ARGS("--state-dir", dir)));
-    CU_ASSERT_TRUE(gv_process_await(&hosts.nodes[0], "state.unwritten", NULL, 0));
-    CU_ASSERT_TRUE(gv_process_await(&hosts.nodes[0], "alarm=state_unwritten", NULL, 0));
+    CU_ASSERT_TRUE(gv_process_await(&hosts.nodes[0].process, "state.unwritten", NULL, 0));
+    CU_ASSERT_TRUE(gv_process_await(&hosts.nodes[0].process, "alarm=state_unwritten", NULL, 0));
     for (size_t i = 1; i < 3; i++) {
         CU_ASSERT_TRUE_FATAL(gv_hosts_start(&hosts, i, "10.77.0.1", NULL));
     }

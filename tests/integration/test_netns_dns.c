@@ -104,7 +104,7 @@ static void nodes_follow_changing_dns_records(void)
     /* A is removed from the record: members stay connected, and a new node joins through the
      * others. */
     change_records(&dns, "10.77.0.2 " NAME "\n10.77.0.3 " NAME "\n");
-    gv_process_kill(&hosts.nodes[2]);
+    gv_process_kill(&hosts.nodes[2].process);
     await_alive(&hosts, 0, 1, 2);
     for (int i = 0; i < 4; i++) {            /* each address comes first in turn; C does not run */
         CU_ASSERT_EQUAL(ask_any(&hosts), 1); /* not 3: B answers, and finds C missing */

@@ -58,7 +58,8 @@ static void check_node_that_only_the_operator_reaches(struct gv_hosts *hosts)
 {
     const struct gv_lan *lan = &hosts->lan;
     expect(lan, ARGS("reload", "--all-nodes"), 0, "0 of 3 nodes asked had changes");
-    CU_ASSERT_TRUE(gv_process_await(&hosts->nodes[2], "path=/grapevine/v1/reload", NULL, 0));
+    CU_ASSERT_TRUE(
+        gv_process_await(&hosts->nodes[2].process, "path=/grapevine/v1/reload", NULL, 0));
     expect(lan, ARGS("nodes", "forget", "node-c"), 2, "it is alive, says node-c");
     expect(lan, ARGS("settings", "set", "cache-threshold", "0.9"), 4, "node node-c is dead");
     expect(lan, ARGS("workers", "drain", WORKER, "--no-wait"), 4, "node node-c is dead");
@@ -135,7 +136,7 @@ static void in_a_partition_each_node_is_asked_or_named(void)
 static void start_as_documented(struct gv_hosts *hosts, size_t host, const char *name,
                                 const char *seed)
 {
-    start_at(&hosts->lan, host, &hosts->nodes[host],
+    start_at(&hosts->lan, host, &hosts->nodes[host].process,
              ARGS("grapevine", "--worker-urls", WORKER, "--mesh-host", "0.0.0.0", "--mesh-keyring",
                   hosts->keyring, "--seeds", seed, "--node-name", name, "--threads", "1"));
 }
@@ -147,13 +148,13 @@ static void a_host_without_a_default_route_advertises_its_address(void)
     struct gv_process dns;
     gv_hosts_open(&hosts, 2);
     start_as_documented(&hosts, 0, "one-address", "router.internal:39527"); /* no such name yet */
-    CU_ASSERT_TRUE_FATAL(gv_process_await(&hosts.nodes[0], "node.listening", NULL, 0));
+    CU_ASSERT_TRUE_FATAL(gv_process_await(&hosts.nodes[0].process, "node.listening", NULL, 0));
 
     start_at(&hosts.lan, 1, &helper, ARGS("/bin/sh", "-c", "ip addr add 10.78.0.2/24 dev eth0"));
     CU_ASSERT_EQUAL_FATAL(gv_process_wait(&helper), 0);
     start_dns(&hosts.lan, &dns, NULL);
     start_as_documented(&hosts, 1, "two-addresses", "misspelt.internal:39527");
-    expect_end(&hosts.nodes[1], 1, "--mesh-advertise-host");
+    expect_end(&hosts.nodes[1].process, 1, "--mesh-advertise-host");
     start_as_documented(&hosts, 1, "two-addresses", "router.internal:39527");
 
     expect(&hosts.lan, ARGS("wait", "--for", "ready", "--nodes", "2"), 0, "healthy");

@@ -130,34 +130,11 @@ static void workers_of_a_file_follow_its_changes(void)
 /* Start a router with these flags (NULL-terminated) and nothing else but free ports of loopback. */
 static struct gv_world_node *start_router(const char *name, const char *const *flags)
 {
-    const char *list[32] = {"grapevine",
-                            "launch",
-                            "--host",
-                            "127.0.0.1",
-                            "--port",
-                            "0",
-                            "--prometheus-host",
-                            "127.0.0.1",
-                            "--prometheus-port",
-                            "0"};
+    const char *const *common = ARGS("launch", "--host", "127.0.0.1", "--port", "0",
+                                     "--prometheus-host", "127.0.0.1", "--prometheus-port", "0");
     struct gv_world_node *node = &world.nodes[world.node_count++];
-    char line[1024];
-    char address[128];
-    size_t count = 10;
-    for (size_t i = 0; flags[i] != NULL && count < 31; i++) {
-        list[count++] = flags[i];
-    }
-    memset(node, 0, sizeof *node);
     (void)snprintf(node->name, sizeof node->name, "%s", name);
-    CU_ASSERT_TRUE_FATAL(gv_process_start(&node->process, name, list));
-    CU_ASSERT_TRUE_FATAL(gv_process_await(&node->process, "node.listening", line, sizeof line));
-    CU_ASSERT_TRUE_FATAL(gv_line_value(line, "http", address, sizeof address));
-    node->port = (uint16_t)atoi(strrchr(address, ':') + 1);
-    const char *colon = NULL; /* "-": without a mesh */
-    if (gv_line_value(line, "mesh", address, sizeof address)) {
-        colon = strrchr(address, ':');
-    }
-    node->mesh_port = colon == NULL ? 0 : (uint16_t)atoi(colon + 1);
+    CU_ASSERT_TRUE_FATAL(gv_world_launch(node, common, flags));
     return node;
 }
 

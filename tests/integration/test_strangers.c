@@ -10,7 +10,8 @@
 #include "support/files.h"
 #include "support/keys.h"
 #include "support/null_store.h"
-#include "support/process.h"
+#include "support/talk.h"
+#include "support/test_mesh.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -30,72 +31,20 @@
 /* ---- one node ----------------------------------------------------------------------------------
  */
 
-static char cluster_id[] = "test";
 static char state_dir[64];
-static struct gv_config config;
-static struct gv_registry *registry;
-static struct gv_tries *tries;
-static struct gv_load_table *load;
-static struct gv_loop *loop;
-static struct gv_mesh *cluster;
+static struct gv_test_mesh_node node;
 
 static void start(void)
 {
-    struct gv_tries_limits limits = {.max_bytes = 1 << 24, .max_keys = 4, .worker_blocks = 10000};
-    config = (struct gv_config){.cluster_id = cluster_id,
-                                .block_bytes = 256,
-                                .mesh_host = "127.0.0.1",
-                                .mesh_advertise_host = "",
-                                .mesh_sync_timeout_ms = 10000,
-                                .worker_api_key = "",
-                                .state_dir = state_dir,
-                                .enable_mesh = 1};
-    CU_ASSERT_EQUAL_FATAL(gv_registry_new(&registry), GV_OK);
-    CU_ASSERT_EQUAL_FATAL(gv_tries_new(limits, &tries), GV_OK);
-    CU_ASSERT_EQUAL_FATAL(gv_load_new(&load), GV_OK);
-    CU_ASSERT_EQUAL_FATAL(gv_loop_new("node", &loop), GV_OK);
-    struct gv_mesh_options options = {.config = &config,
-                                      .node = "node",
-                                      .http_url = "",
-                                      .registry = registry,
-                                      .tries = tries,
-                                      .load = load};
-    CU_ASSERT_EQUAL_FATAL(gv_mesh_open(loop, &options, &cluster), GV_OK);
-    CU_ASSERT_EQUAL_FATAL(gv_loop_start(loop), GV_OK);
-}
-
-static void end(void)
-{
-    gv_loop_stop(loop);
-    gv_loop_join(loop);
-    gv_mesh_close(cluster);
-    gv_loop_free(loop);
-    gv_load_free(load);
-    gv_tries_free(tries);
-    gv_registry_free(registry);
-}
-
-static struct gv_mesh_counters counters(uint64_t *incarnation)
-{
-    struct gv_mesh_view view;
-    CU_ASSERT_EQUAL_FATAL(gv_mesh_view_get(cluster, &view), GV_OK);
-    struct gv_mesh_counters now = view.mesh;
-    if (incarnation != NULL) {
-        *incarnation = view.incarnation;
-    }
-    gv_mesh_view_deinit(&view);
-    return now;
+    gv_test_mesh_prepare(&node, "node");
+    node.config.state_dir = state_dir;
+    gv_test_mesh_start(&node);
 }
 
 static int stranger(void)
 {
-    struct gv_addr bound = gv_mesh_addr(cluster);
-    struct sockaddr_in addr = {.sin_family = AF_INET,
-                               .sin_port = htons(bound.port),
-                               .sin_addr = {.s_addr = htonl(INADDR_LOOPBACK)}};
-    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    int fd = gv_talk_connect(gv_mesh_addr(node.mesh).port);
     CU_ASSERT_TRUE_FATAL(fd >= 0);
-    CU_ASSERT_EQUAL_FATAL(connect(fd, (struct sockaddr *)&addr, sizeof addr), 0);
     return fd;
 }
 
@@ -136,7 +85,7 @@ static void silent_connections_do_not_block_new_ones(void)
     for (int i = 0; i <= HANDSHAKES_MAX; i++) {
         (void)close(fds[i]);
     }
-    end();
+    gv_test_mesh_kill(&node);
 }
 
 /* Single bytes do not extend the limit: the whole handshake has five seconds. */
@@ -155,9 +104,9 @@ static void a_handshake_that_takes_too_long_is_closed(void)
     }
     CU_ASSERT_TRUE(is_closed(fd));
     CU_ASSERT_TRUE(gv_clock_us() - began_us < UINT64_C(1000) * DEADLINE_MS);
-    GV_AWAIT_FATAL(counters(NULL).refused_handshake == 1);
+    GV_AWAIT_FATAL(gv_test_mesh_counters(&node).refused_handshake == 1);
     (void)close(fd);
-    end();
+    gv_test_mesh_kill(&node);
 }
 
 static void malformed_handshakes_are_all_counted_but_logged_once(void)
@@ -172,10 +121,10 @@ static void malformed_handshakes_are_all_counted_but_logged_once(void)
         int fd = stranger();
         CU_ASSERT_EQUAL(send(fd, "GET / HTTP/1.1\r\n\r\n", 18, MSG_NOSIGNAL), 18);
         GV_AWAIT_FATAL(is_closed(fd));
-        GV_AWAIT_FATAL(counters(NULL).refused_handshake == i);
+        GV_AWAIT_FATAL(gv_test_mesh_counters(&node).refused_handshake == i);
         (void)close(fd);
     }
-    end();
+    gv_test_mesh_kill(&node);
     gv_log_close();
     int count = gv_test_count_lines(path, "session.broken");
     CU_ASSERT_EQUAL(count, 1);
@@ -186,7 +135,7 @@ static void malformed_handshakes_are_all_counted_but_logged_once(void)
 static void unauthenticated_datagrams_are_counted_and_never_answered(void)
 {
     start();
-    struct gv_addr bound = gv_mesh_addr(cluster);
+    struct gv_addr bound = gv_mesh_addr(node.mesh);
     struct sockaddr_in addr = {.sin_family = AF_INET,
                                .sin_port = htons(bound.port),
                                .sin_addr = {.s_addr = htonl(INADDR_LOOPBACK)}};
@@ -197,12 +146,12 @@ static void unauthenticated_datagrams_are_counted_and_never_answered(void)
     for (uint64_t i = 0; i < sizeof lengths / sizeof lengths[0]; i++) {
         CU_ASSERT_EQUAL(sendto(fd, bytes, lengths[i], 0, (struct sockaddr *)&addr, sizeof addr),
                         (ssize_t)lengths[i]);
-        GV_AWAIT_FATAL(counters(NULL).packets_unsealed == i + 1);
+        GV_AWAIT_FATAL(gv_test_mesh_counters(&node).packets_unsealed == i + 1);
     }
     char answer;
     CU_ASSERT_EQUAL(recv(fd, &answer, 1, MSG_DONTWAIT), -1);
     (void)close(fd);
-    end();
+    gv_test_mesh_kill(&node);
 }
 
 /* It was saved while the clock was far ahead. Other nodes would refuse it. */
@@ -222,13 +171,13 @@ static void a_saved_incarnation_more_than_a_day_ahead_is_not_used(void)
         (void)fprintf(file, "grapevine-mesh 1\nincarnation %llu\n", (unsigned long long)kept);
         (void)fclose(file);
         start();
-        (void)counters(&incarnation);
+        incarnation = gv_test_mesh_summary(&node).incarnation;
         if (i == 0) {
             CU_ASSERT_EQUAL(incarnation, kept + 1);
         } else {
             CU_ASSERT_TRUE(incarnation >= wall_ms && incarnation < wall_ms + day_ms);
         }
-        end();
+        gv_test_mesh_kill(&node);
     }
     (void)unlink(path);
     (void)snprintf(path, sizeof path, "%s/node.key", state_dir);
@@ -242,9 +191,9 @@ static void an_unwritable_state_directory_is_counted_and_the_node_runs(void)
 {
     (void)snprintf(state_dir, sizeof state_dir, "/proc/nothing/here");
     start();
-    GV_AWAIT_FATAL(counters(NULL).state_failed >= 1);
-    CU_ASSERT_TRUE(gv_mesh_is_synced(cluster));
-    end();
+    GV_AWAIT_FATAL(gv_test_mesh_counters(&node).state_failed >= 1);
+    CU_ASSERT_TRUE(gv_mesh_is_synced(node.mesh));
+    gv_test_mesh_kill(&node);
     state_dir[0] = '\0';
 }
 
@@ -354,7 +303,7 @@ static void part(struct member *member)
 static uint64_t waiting(uint64_t *overflows)
 {
     struct gv_mesh_view view;
-    CU_ASSERT_EQUAL_FATAL(gv_mesh_view_get(cluster, &view), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_mesh_view_get(node.mesh, &view), GV_OK);
     uint64_t bytes = view.session_count == 0 ? UINT64_MAX : view.sessions[0].queued_bytes;
     *overflows = view.gossip.queue_overflows;
     gv_mesh_view_deinit(&view);
@@ -370,12 +319,12 @@ static void a_hello_of_another_node_is_refused(void)
     connect_as(&odd, other);
     (void)shake_hands(&odd); /* the refusal arrives now or with the next byte */
     GV_AWAIT_FATAL(is_closed(odd.fd));
-    GV_AWAIT_FATAL(counters(NULL).refused_handshake == 1);
-    CU_ASSERT_EQUAL(counters(NULL).sessions_opened, 0);
+    GV_AWAIT_FATAL(gv_test_mesh_counters(&node).refused_handshake == 1);
+    CU_ASSERT_EQUAL(gv_test_mesh_counters(&node).sessions_opened, 0);
     CU_ASSERT_EQUAL(waiting(&overflows), UINT64_MAX);
     part(&odd);
     gv_identity_free(other);
-    end();
+    gv_test_mesh_kill(&node);
 }
 
 /* The engine sends no more of its log while 4 MiB are queued for a session. */
@@ -392,7 +341,7 @@ static void a_member_that_never_reads_has_a_bounded_queue_and_is_disconnected(vo
     uint64_t most = 0;
     start();
     CU_ASSERT_EQUAL_FATAL(
-        gv_registry_index(registry, gv_slice_text("http://10.1.1.1:8000"), &operation.worker),
+        gv_registry_index(node.registry, gv_slice_text("http://10.1.1.1:8000"), &operation.worker),
         GV_OK);
     connect_as(&odd, odd.key);
     CU_ASSERT_TRUE_FATAL(shake_hands(&odd));
@@ -404,7 +353,7 @@ static void a_member_that_never_reads_has_a_bounded_queue_and_is_disconnected(vo
         for (uint64_t at = 0; at < 2000; at++) {
             prints[at] = i << 16 | (at + 1);
         }
-        gv_mesh_publish(cluster, &operation);
+        gv_mesh_publish(node.mesh, &operation);
         nanosleep(&pause, NULL);
         uint64_t bytes = waiting(&overflows);
         is_in = bytes != UINT64_MAX;
@@ -413,7 +362,7 @@ static void a_member_that_never_reads_has_a_bounded_queue_and_is_disconnected(vo
     CU_ASSERT_FALSE(is_in); /* it answers no probe either, so it is declared dead */
     CU_ASSERT_TRUE(most <= 2 * (4 << 20) + GV_GOSSIP_FRAME_MAX);
     part(&odd);
-    end();
+    gv_test_mesh_kill(&node);
 }
 
 /* It answers no probe meanwhile, so it is declared dead. */
@@ -443,9 +392,9 @@ static void a_member_that_sends_one_byte_a_second_is_disconnected(void)
     CU_ASSERT_EQUAL(waiting(&overflows), UINT64_MAX);
     CU_ASSERT_TRUE(sent >= 1 && sent < frame.len); /* before the message was complete */
     GV_AWAIT_FATAL(is_closed(odd.fd));
-    CU_ASSERT_TRUE(gv_mesh_is_synced(cluster));
+    CU_ASSERT_TRUE(gv_mesh_is_synced(node.mesh));
     part(&odd);
-    end();
+    gv_test_mesh_kill(&node);
 }
 
 /* The byte behind the datagram is counted at once, which shows that the datagram has been read. */
@@ -456,7 +405,7 @@ static void a_datagram_that_precedes_its_senders_handshake_is_not_held_against_i
     struct gv_buf packet;
     start();
     struct sockaddr_in addr = {.sin_family = AF_INET,
-                               .sin_port = htons(gv_mesh_addr(cluster).port),
+                               .sin_port = htons(gv_mesh_addr(node.mesh).port),
                                .sin_addr = {.s_addr = htonl(INADDR_LOOPBACK)}};
     int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     CU_ASSERT_EQUAL_FATAL(connect(fd, (struct sockaddr *)&addr, sizeof addr), 0);
@@ -465,15 +414,15 @@ static void a_datagram_that_precedes_its_senders_handshake_is_not_held_against_i
     CU_ASSERT_EQUAL_FATAL(gv_packet_seal(&box, "node", 0, gv_slice_text("ping"), &packet), GV_OK);
     CU_ASSERT_EQUAL(send(fd, gv_buf_slice(&packet).data, packet.len, 0), (ssize_t)packet.len);
     CU_ASSERT_EQUAL(send(fd, "x", 1, 0), 1);
-    GV_AWAIT_FATAL(counters(NULL).packets_unsealed > 0);
+    GV_AWAIT_FATAL(gv_test_mesh_counters(&node).packets_unsealed > 0);
     connect_as(&odd, odd.key);
     CU_ASSERT_TRUE_FATAL(shake_hands(&odd));
-    GV_AWAIT_FATAL(counters(NULL).packets_early == 1);
-    CU_ASSERT_EQUAL(counters(NULL).packets_unsealed, 1);
+    GV_AWAIT_FATAL(gv_test_mesh_counters(&node).packets_early == 1);
+    CU_ASSERT_EQUAL(gv_test_mesh_counters(&node).packets_unsealed, 1);
     gv_buf_deinit(&packet);
     (void)close(fd);
     part(&odd);
-    end();
+    gv_test_mesh_kill(&node);
 }
 
 GV_SUITE("integration/strangers",

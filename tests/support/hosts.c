@@ -1,32 +1,8 @@
 #include "support/hosts.h"
-#include "support/suite.h"
 
-#include "support/world.h"
-
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
+#include "support/harness.h"
 
 #define FAKETIME_LIBRARY "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1"
-
-static struct gv_world_node at_http(void)
-{
-    return (struct gv_world_node){.port = GV_HOSTS_HTTP_PORT, .name = "node"};
-}
-
-static void start_engines(struct gv_hosts *hosts, size_t host)
-{
-    gv_lan_enter(&hosts->lan, host);
-    bool ok = gv_process_start(&hosts->engines[host], "engines",
-                               (const char *const[]){"mockworker", "--port", "9001", "--count", "2",
-                                                     "--speed", "0", NULL}) &&
-              gv_process_await(&hosts->engines[host], "ready on", NULL, 0);
-    gv_lan_leave(&hosts->lan);
-    if (!ok) {
-        exit(2);
-    }
-}
 
 void gv_hosts_open(struct gv_hosts *hosts, size_t count)
 {
@@ -36,15 +12,19 @@ void gv_hosts_open(struct gv_hosts *hosts, size_t count)
     snprintf(hosts->keyring, sizeof hosts->keyring, "%s/mesh-%u.keys", gv_test_folder(), made++);
     gv_test_generate_keys(hosts->keyring);
     for (size_t i = 0; i < count; i++) {
-        start_engines(hosts, i);
+        hosts->nodes[i].port = GV_HOSTS_HTTP_PORT;
+        hosts->engines[i].port = 9001;
+        gv_lan_enter(&hosts->lan, i);
+        gv_world_launch_worker(&hosts->engines[i], ARGS("--count", "2"));
+        gv_lan_leave(&hosts->lan);
     }
 }
 
 void gv_hosts_close(struct gv_hosts *hosts)
 {
     for (size_t i = 0; i < hosts->lan.host_count; i++) {
-        gv_process_kill(&hosts->nodes[i]);
-        gv_process_kill(&hosts->engines[i]);
+        gv_process_kill(&hosts->nodes[i].process);
+        gv_process_kill(&hosts->engines[i].process);
     }
     gv_lan_close(&hosts->lan);
 }
@@ -52,49 +32,19 @@ void gv_hosts_close(struct gv_hosts *hosts)
 bool gv_hosts_start(struct gv_hosts *hosts, size_t host, const char *seeds,
                     const char *const *flags)
 {
-    char name[16];
+    struct gv_world_node *node = &hosts->nodes[host];
     char url[64];
     const char *address = gv_lan_address(host);
-    snprintf(name, sizeof name, "node-%c", (char)('a' + host));
+    snprintf(node->name, sizeof node->name, "node-%c", (char)('a' + host));
     snprintf(url, sizeof url, "http://%s:%d", address, GV_HOSTS_HTTP_PORT);
-    const char *argv[GV_PROCESS_ARGS_MAX] = {"grapevine",
-                                             "--host",
-                                             "0.0.0.0",
-                                             "--port",
-                                             "30000",
-                                             "--prometheus-port",
-                                             "29000",
-                                             "--mesh-host",
-                                             address,
-                                             "--mesh-port",
-                                             "39527",
-                                             "--mesh-keyring",
-                                             hosts->keyring,
-                                             "--node-name",
-                                             name,
-                                             "--advertise-url",
-                                             url,
-                                             "--threads",
-                                             "1",
-                                             "--worker-urls",
-                                             "http://127.0.0.1:9001",
-                                             "http://127.0.0.1:9002",
-                                             "--seeds",
-                                             seeds,
-                                             "--drain-settle-secs",
-                                             "0",
-                                             "--log-level",
-                                             "debug"};
-    size_t count = 0;
-    while (argv[count] != NULL) {
-        count += 1;
-    }
-    for (size_t i = 0; flags != NULL && flags[i] != NULL; i++) {
-        argv[count++] = flags[i];
-    }
+    const char *const *common =
+        ARGS("--host", "0.0.0.0", "--port", "30000", "--prometheus-port", "29000", "--mesh-host",
+             address, "--mesh-port", "39527", "--mesh-keyring", hosts->keyring, "--node-name",
+             node->name, "--advertise-url", url, "--threads", "1", "--worker-urls",
+             "http://127.0.0.1:9001", "http://127.0.0.1:9002", "--seeds", seeds,
+             "--drain-settle-secs", "0", "--log-level", "debug");
     gv_lan_enter(&hosts->lan, host);
-    bool ok = gv_process_start(&hosts->nodes[host], name, argv) &&
-              gv_process_await(&hosts->nodes[host], "node.listening", NULL, 0);
+    bool ok = gv_world_launch(node, common, flags);
     gv_lan_leave(&hosts->lan);
     return ok;
 }
@@ -137,13 +87,6 @@ static struct gv_reply ask(struct gv_hosts *hosts, size_t host, const char *path
     return reply;
 }
 
-static bool sees_alive(struct gv_hosts *hosts, size_t host, int count)
-{
-    struct gv_reply reply = ask(hosts, host, "/grapevine/v1/nodes");
-    int alive = gv_test_count(reply.body, "\"status\":\"alive\"");
-    return alive == count;
-}
-
 static bool is_ready_status(struct gv_hosts *hosts, size_t host)
 {
     struct gv_reply reply = ask(hosts, host, "/readiness");
@@ -168,7 +111,9 @@ static bool knows_not(struct gv_hosts *hosts, size_t host, const char *url)
 bool gv_hosts_await_alive(struct gv_hosts *hosts, size_t host, int count)
 {
     bool holds;
-    GV_POLL(holds, sees_alive(hosts, host, count));
+    gv_lan_enter(&hosts->lan, host);
+    GV_POLL(holds, gv_world_alive(&hosts->nodes[host]) == count);
+    gv_lan_leave(&hosts->lan);
     return holds;
 }
 
@@ -196,24 +141,14 @@ bool gv_hosts_await_without(struct gv_hosts *hosts, size_t host, const char *url
 static bool agree(void *owner)
 {
     struct gv_hosts *hosts = owner;
-    char first[2][40] = {"", ""};
-    for (size_t i = 0; i < hosts->lan.host_count; i++) {
-        char digest[40] = "";
-        char deep[40] = "";
-        if (hosts->nodes[i].pid == 0) {
-            continue;
-        }
-        struct gv_reply reply = ask(hosts, i, "/grapevine/v1/digest?deep=1");
-        gv_reply_text(&reply, "digest", digest, sizeof digest);
-        gv_reply_text(&reply, "deep", deep, sizeof deep);
-        if (deep[0] == '\0' || (first[0][0] != '\0' &&
-                                (strcmp(first[0], digest) != 0 || strcmp(first[1], deep) != 0))) {
-            return false;
-        }
-        memcpy(first[0], digest, sizeof digest);
-        memcpy(first[1], deep, sizeof deep);
+    char first[GV_WORLD_DIGEST_BYTES] = "";
+    bool holds = true;
+    for (size_t i = 0; holds && i < hosts->lan.host_count; i++) {
+        gv_lan_enter(&hosts->lan, i);
+        holds = hosts->nodes[i].process.pid == 0 || gv_world_has_digest(&hosts->nodes[i], first);
+        gv_lan_leave(&hosts->lan);
     }
-    return true;
+    return holds;
 }
 
 void gv_hosts_await_whole(struct gv_hosts *hosts, size_t count)
@@ -231,11 +166,10 @@ bool gv_hosts_await_agreement(struct gv_hosts *hosts)
 
 int gv_hosts_chat(struct gv_hosts *hosts, size_t host, int seed)
 {
-    struct gv_world_node node = at_http();
     char prompt[2000];
     gv_world_prompt(prompt, sizeof prompt, seed);
     gv_lan_enter(&hosts->lan, host);
-    int status = gv_world_chat(&node, prompt, NULL, 0);
+    int status = gv_world_chat(&hosts->nodes[host], prompt, NULL, 0);
     gv_lan_leave(&hosts->lan);
     return status;
 }
@@ -249,11 +183,10 @@ void gv_hosts_chat_some(struct gv_hosts *hosts, size_t host, int from, int count
 
 int gv_hosts_chat_begin(struct gv_hosts *hosts, size_t host, int seed)
 {
-    struct gv_world_node node = at_http();
     char prompt[2000];
     gv_world_prompt(prompt, sizeof prompt, seed);
     gv_lan_enter(&hosts->lan, host);
-    int fd = gv_world_send_chat(&node, prompt, false);
+    int fd = gv_world_send_chat(&hosts->nodes[host], prompt, false);
     gv_lan_leave(&hosts->lan);
     return fd;
 }
@@ -261,18 +194,16 @@ int gv_hosts_chat_begin(struct gv_hosts *hosts, size_t host, int seed)
 long gv_hosts_number(struct gv_hosts *hosts, size_t host, const char *path, const char *after,
                      const char *name)
 {
-    struct gv_world_node node = at_http();
     gv_lan_enter(&hosts->lan, host);
-    long number = gv_world_number(&node, path, after, name);
+    long number = gv_world_number(&hosts->nodes[host], path, after, name);
     gv_lan_leave(&hosts->lan);
     return number;
 }
 
 int gv_hosts_remove_worker(struct gv_hosts *hosts, size_t host, const char *url)
 {
-    struct gv_world_node node = at_http();
     gv_lan_enter(&hosts->lan, host);
-    int status = gv_world_remove_worker(&node, url);
+    int status = gv_world_remove_worker(&hosts->nodes[host], url);
     gv_lan_leave(&hosts->lan);
     return status;
 }

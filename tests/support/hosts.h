@@ -10,15 +10,15 @@
 #define GV_TESTS_SUPPORT_HOSTS_H
 
 #include "support/lan.h"
-#include "support/process.h"
+#include "support/world.h"
 
 #define GV_HOSTS_HTTP_PORT 30000
 #define GV_HOSTS_MESH_PORT 39527
 
 struct gv_hosts {
     struct gv_lan lan;
-    struct gv_process engines[GV_LAN_HOSTS_MAX];
-    struct gv_process nodes[GV_LAN_HOSTS_MAX];
+    struct gv_world_worker engines[GV_LAN_HOSTS_MAX];
+    struct gv_world_node nodes[GV_LAN_HOSTS_MAX];
     char keyring[256]; /* file */
 };
 

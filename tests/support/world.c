@@ -54,17 +54,18 @@ static void add_flags(struct arguments *arguments, const char *const *flags)
     }
 }
 
-static void start_worker(const struct gv_world *world, struct gv_world_worker *worker)
+void gv_world_launch_worker(struct gv_world_worker *worker, const char *const *flags)
 {
     struct arguments arguments = {.count = 0};
+    const char *role = worker->role[0] != '\0' ? worker->role : "regular";
     char line[512];
     add(&arguments, "mockworker");
     add_number(&arguments, "--port", worker->port);
     add_pair(&arguments, "--speed", "0");
-    add_pair(&arguments, "--role", worker->role);
+    add_pair(&arguments, "--role", role);
     add_number(&arguments, "--bootstrap-port", worker->bootstrap_port);
-    add_flags(&arguments, world->worker_flags);
-    if (!gv_process_start(&worker->process, worker->role, arguments.list) ||
+    add_flags(&arguments, flags);
+    if (!gv_process_start(&worker->process, role, arguments.list) ||
         !gv_process_await(&worker->process, "ready on", line, sizeof line)) {
         exit(2);
     }
@@ -83,13 +84,13 @@ struct gv_world_worker *gv_world_add_worker(struct gv_world *world, const char *
     memset(worker, 0, sizeof *worker);
     snprintf(worker->role, sizeof worker->role, "%s", role);
     worker->port = gv_test_reserve_port(); /* it may be stopped or restarted */
-    start_worker(world, worker);
+    gv_world_launch_worker(worker, world->worker_flags);
     return worker;
 }
 
 void gv_world_restart_worker(struct gv_world *world, struct gv_world_worker *worker)
 {
-    start_worker(world, worker);
+    gv_world_launch_worker(worker, world->worker_flags);
 }
 
 struct gv_world_worker *gv_world_worker_at(struct gv_world *world, const char *url)
@@ -141,12 +142,29 @@ static void add_seeds(const struct gv_world *world, const struct gv_world_node *
     }
 }
 
-static bool start_node(struct gv_world *world, struct gv_world_node *node, const char *const *flags)
+bool gv_world_launch(struct gv_world_node *node, const char *const *common,
+                     const char *const *flags)
 {
     struct arguments arguments = {.count = 0};
     char line[1024];
     char address[128];
     add(&arguments, "grapevine");
+    add_flags(&arguments, common);
+    add_flags(&arguments, flags);
+    if (!gv_process_start(&node->process, node->name, arguments.list) ||
+        !gv_process_await(&node->process, "node.listening", line, sizeof line)) {
+        return false;
+    }
+    node->port = gv_line_value(line, "http", address, sizeof address) ? port_of(address) : 0;
+    node->mesh_port = gv_line_value(line, "mesh", address, sizeof address) ? port_of(address) : 0;
+    node->metrics_port =
+        gv_line_value(line, "metrics", address, sizeof address) ? port_of(address) : 0;
+    return node->port != 0;
+}
+
+static bool start_node(struct gv_world *world, struct gv_world_node *node, const char *const *flags)
+{
+    struct arguments arguments = {.count = 0};
     add_pair(&arguments, "--host", "127.0.0.1");
     add_number(&arguments, "--port", node->port);
     add_pair(&arguments, "--prometheus-host", "127.0.0.1");
@@ -162,16 +180,7 @@ static bool start_node(struct gv_world *world, struct gv_world_node *node, const
     add_workers(world, &arguments);
     add_seeds(world, node, &arguments);
     add_flags(&arguments, world->node_flags);
-    add_flags(&arguments, flags);
-    if (!gv_process_start(&node->process, node->name, arguments.list) ||
-        !gv_process_await(&node->process, "node.listening", line, sizeof line)) {
-        return false;
-    }
-    node->port = gv_line_value(line, "http", address, sizeof address) ? port_of(address) : 0;
-    node->mesh_port = gv_line_value(line, "mesh", address, sizeof address) ? port_of(address) : 0;
-    node->metrics_port =
-        gv_line_value(line, "metrics", address, sizeof address) ? port_of(address) : 0;
-    return node->port != 0;
+    return gv_world_launch(node, arguments.list, flags);
 }
 
 struct gv_world_node *gv_world_add_node(struct gv_world *world, const char *const *flags)
@@ -270,7 +279,7 @@ bool gv_world_await_started(struct gv_world_node *node)
     return gv_test_await(has_started, node, 0);
 }
 
-static int count_alive(const struct gv_world_node *node)
+int gv_world_alive(const struct gv_world_node *node)
 {
     struct gv_reply reply = gv_talk_ask(node->port, "GET", "/grapevine/v1/nodes", NULL, NULL);
     return gv_test_count(reply.body, "\"status\":\"alive\"");
@@ -280,7 +289,7 @@ static bool has_members(const struct gv_world *world, int count)
 {
     for (size_t i = 0; i < world->node_count; i++) {
         const struct gv_world_node *node = &world->nodes[i];
-        if (node->process.pid != 0 && count_alive(node) != count) {
+        if (node->process.pid != 0 && gv_world_alive(node) != count) {
             return false;
         }
     }
@@ -294,25 +303,30 @@ bool gv_world_await_members(struct gv_world *world, int count)
     return holds;
 }
 
+bool gv_world_has_digest(const struct gv_world_node *node, char first[GV_WORLD_DIGEST_BYTES])
+{
+    char digest[40], deep[40], both[GV_WORLD_DIGEST_BYTES];
+    struct gv_reply reply =
+        gv_talk_ask(node->port, "GET", "/grapevine/v1/digest?deep=1", NULL, NULL);
+    if (!gv_reply_text(&reply, "digest", digest, sizeof digest) ||
+        !gv_reply_text(&reply, "deep", deep, sizeof deep)) {
+        return false;
+    }
+    snprintf(both, sizeof both, "%s%s", digest, deep);
+    if (first[0] == '\0') {
+        memcpy(first, both, sizeof both);
+    }
+    return strcmp(first, both) == 0;
+}
+
 static bool agrees(void *owner)
 {
     struct gv_world *world = owner;
-    char first[80] = "";
+    char first[GV_WORLD_DIGEST_BYTES] = "";
     for (size_t i = 0; i < world->node_count; i++) {
-        char deep[40] = "";
-        char digest[80] = "";
-        if (world->nodes[i].process.pid == 0) {
-            continue;
-        }
-        struct gv_reply reply =
-            gv_talk_ask(world->nodes[i].port, "GET", "/grapevine/v1/digest?deep=1", NULL, NULL);
-        gv_reply_text(&reply, "digest", digest, sizeof digest);
-        gv_reply_text(&reply, "deep", deep, sizeof deep);
-        strncat(digest, deep, sizeof digest - strlen(digest) - 1);
-        if (digest[0] == '\0' || (first[0] != '\0' && strcmp(first, digest) != 0)) {
+        if (world->nodes[i].process.pid != 0 && !gv_world_has_digest(&world->nodes[i], first)) {
             return false;
         }
-        snprintf(first, sizeof first, "%s", digest);
     }
     return true;
 }

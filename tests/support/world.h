@@ -8,9 +8,10 @@
 #include "support/process.h"
 #include "support/talk.h"
 
-#define GV_WORLD_WORKERS_MAX 16
-#define GV_WORLD_NODES_MAX   8
-#define GV_WORLD_URL_BYTES   600
+#define GV_WORLD_WORKERS_MAX  16
+#define GV_WORLD_NODES_MAX    8
+#define GV_WORLD_URL_BYTES    600
+#define GV_WORLD_DIGEST_BYTES 80
 
 struct gv_world_worker {
     struct gv_process process;
@@ -41,6 +42,9 @@ struct gv_world {
 /** Initialise the world, and start `workers` regular engines with `worker_flags` (or NULL). */
 void gv_world_init(struct gv_world *world, int workers, const char *const *worker_flags);
 
+/** Start an engine that need not belong to a world. A zeroed `worker` is regular, at any port. */
+void gv_world_launch_worker(struct gv_world_worker *worker, const char *const *flags);
+
 /** Start an engine of `role` ("regular", "prefill" or "decode") that answers without delay. */
 struct gv_world_worker *gv_world_add_worker(struct gv_world *world, const char *role);
 
@@ -49,6 +53,11 @@ void gv_world_restart_worker(struct gv_world *world, struct gv_world_worker *wor
 
 /** The engine at `url`; NULL: there is none in this world. */
 struct gv_world_worker *gv_world_worker_at(struct gv_world *world, const char *url);
+
+/** Start a node with these two lists of flags and no others, wait until it listens, and note its
+ * ports. It need not belong to a world. */
+bool gv_world_launch(struct gv_world_node *node, const char *const *common,
+                     const char *const *flags);
 
 /** Start a node with all workers started so far and all earlier nodes as seeds, and wait until it
  * listens. `flags` (NULL-terminated, or NULL) are appended last. */
@@ -80,6 +89,12 @@ bool gv_world_node_is_ready(void *node);
 
 /** Wait until the node accepts requests, even if there is no worker for them. */
 bool gv_world_await_started(struct gv_world_node *node);
+
+/** The members that the node sees alive. */
+int gv_world_alive(const struct gv_world_node *node);
+
+/** Has the node the digest in `first`? If that is "", it becomes the node's. */
+bool gv_world_has_digest(const struct gv_world_node *node, char first[GV_WORLD_DIGEST_BYTES]);
 
 /** Wait until every node sees `count` members alive. */
 bool gv_world_await_members(struct gv_world *world, int count);

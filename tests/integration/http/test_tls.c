@@ -63,27 +63,15 @@ static int chat(uint16_t port, const char *body)
 
 /* ---- engines that speak HTTPS ---- */
 
-struct engine {
-    struct gv_process process;
-    uint16_t port;
-};
-
-static void start_engine(struct engine *engine, const char *cert, const char *key,
+static void start_engine(struct gv_world_worker *engine, const char *cert, const char *key,
                          const char *client_ca)
 {
-    const char *argv[] = {"mockworker", "--port",
-                          "0",          "--speed",
-                          "0",          "--tls-cert",
-                          cert,         "--tls-key",
-                          key,          client_ca == NULL ? NULL : "--tls-client-ca",
-                          client_ca,    NULL};
-    char line[512];
-    CU_ASSERT_TRUE_FATAL(gv_process_start(&engine->process, "engine", argv));
-    CU_ASSERT_TRUE_FATAL(gv_process_await(&engine->process, "ready on", line, sizeof line));
-    engine->port = (uint16_t)strtoul(strrchr(line, ':') + 1, NULL, 10);
+    *engine = (struct gv_world_worker){.port = gv_test_reserve_port()};
+    gv_world_launch_worker(engine, ARGS("--tls-cert", cert, "--tls-key", key,
+                                        client_ca == NULL ? NULL : "--tls-client-ca", client_ca));
 }
 
-static void end_engine(struct engine *engine)
+static void end_engine(struct gv_world_worker *engine)
 {
     CU_ASSERT_TRUE(gv_process_end(&engine->process));
 }
@@ -324,8 +312,8 @@ static void a_node_with_an_unusable_certificate_does_not_start(void)
 
 static void workers_are_used_over_https(void)
 {
-    struct engine open;
-    struct engine closed;
+    struct gv_world_worker open;
+    struct gv_world_worker closed;
     start_engine(&open, gv_cert("server.pem"), gv_cert("server.key"), NULL);
     start_engine(&closed, gv_cert("server.pem"), gv_cert("server.key"), gv_cert("ca.pem"));
     char by_flag[160];
@@ -363,10 +351,10 @@ static void workers_are_used_over_https(void)
 
 static void a_worker_with_an_invalid_certificate_is_not_ready_and_has_a_reason(void)
 {
-    struct engine expired;
-    struct engine elsewhere;
-    struct engine stranger;
-    struct engine demanding;
+    struct gv_world_worker expired;
+    struct gv_world_worker elsewhere;
+    struct gv_world_worker stranger;
+    struct gv_world_worker demanding;
     start_engine(&expired, gv_cert("expired.pem"), gv_cert("expired.key"), NULL);
     start_engine(&elsewhere, gv_cert("elsewhere.pem"), gv_cert("elsewhere.key"), NULL);
     start_engine(&stranger, gv_cert("stranger.pem"), gv_cert("stranger.key"), NULL);
@@ -403,7 +391,7 @@ static void a_failed_handshake_is_retried_like_a_refused_connection(void)
 {
     char cert[512];
     char key[512];
-    struct engine engine;
+    struct gv_world_worker engine;
     (void)snprintf(cert, sizeof cert, "%s", gv_cert("engine.pem"));
     (void)snprintf(key, sizeof key, "%s", gv_cert("engine.key"));
     CU_ASSERT_FATAL(gv_cert_replace("server.pem", cert) && gv_cert_replace("server.key", key));

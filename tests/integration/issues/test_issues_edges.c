@@ -93,25 +93,13 @@ static void a_stream_counts_against_the_limit_until_its_end(void)
  * engines that require a certificate never became ready. */
 static void probes_and_requests_use_the_same_client_certificate(void)
 {
-    const char *const engine[] = {"mockworker",
-                                  "--port",
-                                  "0",
-                                  "--speed",
-                                  "0",
-                                  "--tls-cert",
-                                  gv_cert("server.pem"),
-                                  "--tls-key",
-                                  gv_cert("server.key"),
-                                  "--tls-client-ca",
-                                  gv_cert("ca.pem"),
-                                  NULL};
-    struct gv_process process;
-    char line[512];
+    struct gv_world_worker engine = {.port = 0};
     char url[64];
     char worker[600];
-    CU_ASSERT_TRUE_FATAL(gv_process_start(&process, "engine", engine));
-    CU_ASSERT_TRUE_FATAL(gv_process_await(&process, "ready on", line, sizeof line));
-    snprintf(url, sizeof url, "https://localhost:%s", strrchr(line, ':') + 1);
+    gv_world_launch_worker(&engine,
+                           ARGS("--tls-cert", gv_cert("server.pem"), "--tls-key",
+                                gv_cert("server.key"), "--tls-client-ca", gv_cert("ca.pem")));
+    snprintf(url, sizeof url, "https://localhost:%u", (unsigned)engine.port);
     const char *const known[] = {"--worker-urls",
                                  url,
                                  "--ca-cert-path",
@@ -136,7 +124,7 @@ static void probes_and_requests_use_the_same_client_certificate(void)
     CU_ASSERT_TRUE(gv_process_await(&node->process, "tls", NULL, 0));
     CU_ASSERT_EQUAL(gv_world_healthy(node), NONE);
     gv_world_end(&world);
-    CU_ASSERT_TRUE(gv_process_end(&process));
+    CU_ASSERT_TRUE(gv_process_end(&engine.process));
 }
 
 /* ---- host names ---- */
@@ -223,13 +211,10 @@ static void stop_names(void)
 /* Start an engine at this address; port 0: any. */
 static uint16_t start_engine(struct gv_process *process, const char *host, uint16_t port)
 {
-    char text[16];
-    char line[512];
-    snprintf(text, sizeof text, "%u", (unsigned)port);
-    const char *const argv[] = {"mockworker", "--host", host, "--port", text, "--speed", "0", NULL};
-    CU_ASSERT_TRUE_FATAL(gv_process_start(process, host, argv));
-    CU_ASSERT_TRUE_FATAL(gv_process_await(process, "ready on", line, sizeof line));
-    return (uint16_t)atoi(strrchr(line, ':') + 1);
+    struct gv_world_worker engine = {.port = port != 0 ? port : gv_test_reserve_port()};
+    gv_world_launch_worker(&engine, ARGS("--host", host));
+    *process = engine.process;
+    return engine.port;
 }
 
 static struct gv_world_node *start_named(uint16_t port, char *url, size_t size)

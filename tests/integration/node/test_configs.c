@@ -228,39 +228,25 @@ static bool start_dns(struct gv_process *dns, uint16_t port)
     return false;
 }
 
-static void start_behind_dns(struct gv_process *node, int i, uint16_t dns, uint16_t mesh,
-                             char http[64])
+static void start_behind_dns(struct gv_world_node *node, int i, uint16_t dns, uint16_t mesh)
 {
     char path[400];
     char host[32];
-    char name[32];
     char port[8];
     char seeds[64];
-    char line[1024];
     char servers[32];
     path_of("behind-dns/node.yaml", path);
     snprintf(host, sizeof host, "127.0.0.%d", i + 1);
-    snprintf(name, sizeof name, "dns-%d", i + 1);
+    snprintf(node->name, sizeof node->name, "dns-%c", '1' + i);
     snprintf(port, sizeof port, "%u", (unsigned)mesh);
     snprintf(seeds, sizeof seeds, "grapevine.internal:%u", (unsigned)mesh);
     snprintf(servers, sizeof servers, "127.0.0.1:%u", (unsigned)dns);
     setenv("GRAPEVINE_DNS_SERVERS", servers, 1);
-    const char *const argv[] = {"grapevine", "--config",
-                                path,        "--mesh-keyring",
-                                keys,        "--host",
-                                host,        "--port",
-                                "0",         "--mesh-host",
-                                host,        "--mesh-port",
-                                port,        "--seeds",
-                                seeds,       "--node-name",
-                                name,        "--prometheus-host",
-                                host,        "--prometheus-port",
-                                "0",         "--threads",
-                                "1",         "--log-level",
-                                "debug",     NULL};
-    CU_ASSERT_TRUE_FATAL(gv_process_start(node, name, argv));
-    CU_ASSERT_TRUE_FATAL(gv_process_await(node, "node.listening", line, sizeof line));
-    CU_ASSERT_TRUE_FATAL(gv_line_value(line, "http", http, 64));
+    const char *const *flags = ARGS(
+        "--config", path, "--mesh-keyring", keys, "--host", host, "--port", "0", "--mesh-host",
+        host, "--mesh-port", port, "--seeds", seeds, "--node-name", node->name, "--prometheus-host",
+        host, "--prometheus-port", "0", "--threads", "1", "--log-level", "debug");
+    CU_ASSERT_TRUE_FATAL(gv_world_launch(node, flags, NULL));
 }
 
 /* The members are updated a moment after the log lines. */
@@ -275,15 +261,14 @@ static bool sees_three_alive(const char *endpoint)
 static void the_dns_config_lets_routers_find_each_other(void)
 {
     struct gv_process dns;
-    struct gv_process nodes[3];
-    char http[3][64];
+    struct gv_world_node nodes[3];
     make_keys();
     expect_valid("behind-dns/node.yaml");
     uint16_t dns_port = gv_test_reserve_port();
     uint16_t mesh_port = gv_test_reserve_port();
     CU_ASSERT_TRUE_FATAL(start_dns(&dns, dns_port));
     for (int i = 0; i < 3; i++) {
-        start_behind_dns(&nodes[i], i, dns_port, mesh_port, http[i]);
+        start_behind_dns(&nodes[i], i, dns_port, mesh_port);
     }
     unsetenv("GRAPEVINE_DNS_SERVERS");
     /* There are no engines here, so no node becomes ready. The name is used to find members. */
@@ -292,15 +277,15 @@ static void the_dns_config_lets_routers_find_each_other(void)
             char words[32];
             snprintf(words, sizeof words, "member=dns-%d", other + 1);
             if (other != i) {
-                CU_ASSERT_TRUE_FATAL(gv_process_await(&nodes[i], words, NULL, 0));
+                CU_ASSERT_TRUE_FATAL(gv_process_await(&nodes[i].process, words, NULL, 0));
             }
         }
     }
     char endpoint[80];
-    snprintf(endpoint, sizeof endpoint, "http://%s", http[1]);
+    snprintf(endpoint, sizeof endpoint, "http://127.0.0.2:%u", (unsigned)nodes[1].port);
     GV_AWAIT(sees_three_alive(endpoint));
     for (int i = 0; i < 3; i++) {
-        gv_process_kill(&nodes[i]);
+        gv_process_kill(&nodes[i].process);
     }
     gv_process_kill(&dns);
 }
