@@ -43,7 +43,7 @@ export class Scene {
 
   // Agents of four tenants, whose histories grow and whose turns go to each node in turn. `change` may alter a request.
   // After `turns`, an agent begins a new session.
-  agents(nodes, { count = 4, bytes = 8000, pauseMs = 500, turns = Infinity, change = () => {} } = {}) {
+  agents(nodes, { count = 4, bytes = 8000, tokens = 4, pauseMs = 500, turns = Infinity, change = () => {} } = {}) {
     const run = async (agent) => {
       const tenant = TENANTS[agent % TENANTS.length];
       const tools = ['read', 'write', 'search', 'run', 'list'].map((name) => ({ type: 'function', function: { name, description: words(300) } }));
@@ -51,7 +51,7 @@ export class Scene {
       await sleep(pauseMs * agent / count);
       for (let turn = 0; !this.#isOver; turn++) {
         if (turn === turns) return run(agent);
-        const request = structuredClone({ messages, tools, max_tokens: 4, stream: true, stream_options: { include_usage: true },
+        const request = structuredClone({ messages, tools, max_tokens: tokens, stream: true, stream_options: { include_usage: true },
           headers: { 'x-tenant': tenant, 'user-agent': 'coding-agent/1.0', ...bearer('any') } });
         change(request, { agent, tenant, turn });
         await chat(nodes[(agent + turn) % nodes.length], request).catch(() => {});
@@ -158,9 +158,10 @@ export const INCIDENTS = {
   too_many_sessions: {
     stage: async (scene) => {
       const nodes = await scene.nodes(await scene.engines('--count 2 --kv-tokens 60000 --capacity-tokens 60000 --prefill-tps 10000'));
-      scene.agents(nodes, { count: 6, bytes: 40000, pauseMs: 1000 });
+      // With more than one token, the engine that happens to get more prefills between them would also be called slow.
+      scene.agents(nodes, { count: 6, bytes: 40000, tokens: 1, pauseMs: 1000 });
       await overviewWhen(nodes[0], ({ traffic }) => traffic.hit_rate > 0.8);
-      scene.agents(nodes, { count: 36, bytes: 40000, pauseMs: 2000, change: ({ headers }) => { headers['x-tenant'] = 'dune'; } });
+      scene.agents(nodes, { count: 36, bytes: 40000, tokens: 1, pauseMs: 2000, change: ({ headers }) => { headers['x-tenant'] = 'dune'; } });
       return { node: nodes[0], culprit: 'tenant dune' };
     },
     verdict: 'saturated', title: /mock-model is saturated: more sessions than the caches hold/, evidence: /longest wait/,

@@ -91,7 +91,9 @@ export const vinectlWords = async (folder) => {
 // path as the end of a longer one.
 export const possibleRoutes = (folder) => {
   const ends = (path) => [...path.matchAll(/\//g)].map((slash) => path.slice(slash.index));
-  const paths = new Set([...constants(folder, /\/[a-z][a-z0-9_./{}-]+/)].flatMap(ends).filter((path) => path.length > 1));
+  const isSourceFile = (path) => /\.(c|h|cpp)$/.test(path); // Assertions name these, and they are most of all paths.
+  const mentioned = [...constants(folder, /\/[a-z][a-z0-9_./{}-]+/)].filter((path) => !isSourceFile(path));
+  const paths = new Set(mentioned.flatMap(ends).filter((path) => path.length > 1));
   return [...paths].flatMap((path) => ['GET', 'POST', 'PUT', 'PATCH', 'DELETE'].flatMap((method) =>
     ['url', 'metrics'].map((port) => `${method} ${port} ${path}`)));
 };

@@ -26,16 +26,16 @@ const start = (cluster, programs, i) => startSeeded(cluster, programs, i, '--dra
 const get = async (node, path) => JSON.parse((await ask(node.url, 'GET', path)).text);
 
 // Replaces all nodes by today's while clients ask, and goes on until `wanted` requests were answered.
-const roll = async (t, cluster, nodes, { wanted, oldHeaders }) => {
-  const load = startSdkLoad(t, { urls: nodes.map(({ url }) => url), key: KEY, oldHeaders,
-    perSecond: wanted / (NODES.length * SETTLE_SECS) });
+const roll = async (t, cluster, nodes, { wanted, mustBeTakenOut }) => {
+  const load = startSdkLoad(t, { urls: nodes.map(({ url }) => url), key: KEY, perSecond: wanted / (NODES.length * SETTLE_SECS) });
   for (const i of NODES) {
     const before = await readUntil(load.progress, ({ answers }) => answers >= WARM_UP_ANSWERS, 300);
-    const client = clientOf(nodes[i].url, KEY, oldHeaders);
+    if (mustBeTakenOut) await load.avoid([i]);
+    const client = clientOf(nodes[i].url, KEY);
     const long = await client.chat.completions.create(chatOf(i, 1000, true)); // under way at the signal
     const [code] = await Promise.all([stop(nodes[i]), readWhole(long, 1000)]);
     assert.equal(code, 0);
-    await load.markReplaced(i);
+    await load.avoid([]);
     nodes[i] = await start(cluster, BIN, i);
     await awaitThree(cluster, BIN);
     await readUntil(load.progress, ({ answers, errors }) => errors.length > 0 || answers >= before.answers + wanted / 3, 300);
@@ -155,9 +155,9 @@ test('no request of the SDK is lost in a rolling restart', async (t) => {
 });
 
 const RELEASES = [
-  // When 0.1.0 drains, it closes connections that were idle for a second (docs/upgrades.md). A client on a busy machine
-  // may be sending on one just then, so these clients keep none open to such a node.
-  { version: '0.1.0', savesWorkers: false, wanted: 12000, oldHeaders: { connection: 'close' } },
+  // When 0.1.0 drains, it closes any connection that was idle for a second, even a new one whose client is merely slow.
+  // So the node is taken out of the rotation first, as docs/upgrades.md demands.
+  { version: '0.1.0', savesWorkers: false, wanted: 12000, mustBeTakenOut: true },
   { version: '0.2.0', savesWorkers: true, wanted: 3000 },
   { version: '0.3.0', savesWorkers: true, savesRules: true, wanted: 3000 },
   { version: '0.4.0', savesWorkers: true, savesRules: true, wanted: 3000 },

@@ -12,7 +12,7 @@ import { startClients } from './answers.js';
 
 const CLIENTS = 8;
 
-export const clientOf = (url, apiKey, defaultHeaders) => new OpenAI({ baseURL: `${url}/v1`, apiKey, maxRetries: 0, defaultHeaders });
+export const clientOf = (url, apiKey) => new OpenAI({ baseURL: `${url}/v1`, apiKey, maxRetries: 0 });
 
 export const chatOf = (number, tokens, stream) => ({
   model: 'mock-model', max_tokens: tokens, ignore_eos: true, stream,
@@ -45,22 +45,29 @@ const send = async (clients, number) => {
   assert.fail('all ports were closed');
 };
 
-const runThread = ({ urls, key, perSecond, oldHeaders }) => {
-  const clients = urls.map((url) => clientOf(url, key, oldHeaders));
+const runThread = ({ urls, key, perSecond }) => {
+  const clients = urls.map((url) => clientOf(url, key));
+  const underWay = new Set();
+  let targets = clients;
   let answers = 0;
   const load = startClients(CLIENTS, async (number) => {
-    await Promise.all([send(clients, number), sleep(CLIENTS * 1000 / perSecond)]);
+    const request = send(targets, number).finally(() => underWay.delete(request));
+    underWay.add(request);
+    await Promise.all([request, sleep(CLIENTS * 1000 / perSecond)]);
     answers += 1;
   });
-  parentPort.on('message', async ({ replaced, isOver }) => {
-    if (replaced !== undefined) clients[replaced] = clientOf(urls[replaced], key);
+  parentPort.on('message', async ({ avoided, isOver }) => {
+    if (avoided) {
+      targets = clients.filter((_, i) => !avoided.includes(i));
+      await Promise.allSettled(underWay);
+    }
     if (isOver) await load.end();
     parentPort.postMessage({ answers, errors: load.errors });
   });
 };
 
-// Sends up to `settings.perSecond` requests. `settings.oldHeaders` go to each node until it is marked as replaced.
-// Each method returns `answers` and `errors` so far.
+// Sends up to `settings.perSecond` requests. Each method returns the `answers` and `errors` so far. `avoid` takes the
+// indexes of the nodes that are to get no requests, and returns when none is under way to them.
 export const startSdkLoad = (t, settings) => {
   const thread = new Worker(new URL(import.meta.url), { workerData: settings });
   t.after(() => thread.terminate());
@@ -68,7 +75,7 @@ export const startSdkLoad = (t, settings) => {
     thread.postMessage(message);
     return (await once(thread, 'message'))[0];
   };
-  return { progress: () => tell({}), markReplaced: (index) => tell({ replaced: index }), end: () => tell({ isOver: true }) };
+  return { progress: () => tell({}), avoid: (avoided) => tell({ avoided }), end: () => tell({ isOver: true }) };
 };
 
 if (!isMainThread) runThread(workerData);

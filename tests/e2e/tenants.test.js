@@ -11,11 +11,12 @@ import { awaitMembers, bearer } from './views.js';
 import { expectRun, vinectlAt } from './vinectl.js';
 
 const SERIES = 12;
-const engine = await startEngine({ after }, '--prefill-tps', '0', '--decode-ms', '0');
+const wholeFile = { after };
+const engine = await startEngine(wholeFile, '--prefill-tps', '0', '--decode-ms', '0');
 const flagsOf = (name) => ['--worker-urls', engine.url, '--api-key', 'sesame', '--log-json', '--access-log', `${folder}/${name}.log`,
   '--tenant-api-keys', 'acme@old:sk-old', '--tenant-api-keys', 'acme@new:sk-new', '--tenant-api-keys', 'beta@ci:sk-beta',
   '--trust-tenant-header', '--tenant-token-limit', 'poor=100', 'beta=900000', '--tenant-metrics-max', SERIES];
-const [a, b, c] = await startReadyCluster({ after }, 3, flagsOf);
+const [a, b, c] = await startReadyCluster(wholeFile, 3, flagsOf);
 const nodes = { a, b, c };
 const at = (...words) => vinectlAt(a, ...words);
 
@@ -137,8 +138,8 @@ test('series end at their bound, and nothing is lost behind it', async () => {
   expectRun(await at('tenants'), 0, /^beyond-1 +1 /m, /^beyond-2 +1 /m);
 });
 
-test('a node of 0.2.0 is named as too old', NEEDS_RELEASES, async (t) => {
-  await startNode(t, { programs: releaseOf('0.2.0') }, '--node-name', 'old', '--api-key', 'sesame', ...MESH, '--seeds', a.mesh);
+test('a node of 0.2.0 is named as too old', NEEDS_RELEASES, async () => {
+  await startNode(wholeFile, { programs: releaseOf('0.2.0') }, '--node-name', 'old', '--api-key', 'sesame', ...MESH, '--seeds', a.mesh);
   await awaitMembers([a], 4);
   expectRun(await at('tenants'), 0, /^beta +3 /m, /PARTIAL: usage at 3 nodes.*too old to count it: old/);
   assert.deepEqual((await at('tenants', '-o', 'json')).json.older, ['old']);
