@@ -234,23 +234,6 @@ describe('DNS', { concurrency: true }, () => {
     assert.deepEqual([...front.names], [`dotted.test dotted.test.:${front.port}`]);
   });
 
-  it('the reason of a worker tells a misspelt name, a failing or silent DNS and a closed port apart', async (t) => {
-    const closed = `127.0.0.1:${await freePort()}`;
-    const quick = ['--health-failure-threshold', '1', '--worker-busy-timeout-secs', '0'];
-    const node = await (await startDns(t, { 'failing.test': SERVFAIL })).startNode(...quick, '--health-check-timeout-secs', '60',
-      '--worker-urls', named('misspelt.test').url, named('failing.test').url, `http://${closed}`);
-    const silent = await startDns(t, {});
-    [1, 28].forEach((type) => silent.dropped.add(type));
-    const other = await silent.startNode(...quick, ...ENGINES, '--health-check-timeout-secs', '1');
-    await node.logged(/health probe: connect: DNS knows no address of misspelt.test/);
-    await node.logged(/health probe: connect: DNS has failed to resolve failing.test/);
-    await node.logged(new RegExp(`health probe: connect: ${closed} refuses the connection`));
-    await other.logged(/health probe: timeout: DNS has not answered for engines.test/);
-    const unchecked = await silent.startNode(...ENGINES, '--disable-health-check', '--connect-timeout-secs', '1');
-    assert.equal((await sendChat(unchecked, 'hello')).status, 504);
-    await unchecked.logged(/leg_failed.*cause=timeout why="DNS has not answered for engines.test"/);
-  });
-
   it('the SRV targets of the best priority are workers', async (t) => {
     const zone = { 'a.test': [A(a)], 'b.test': [A(b)], 'c.test': [A(c)] };
     zone['_http._tcp.test'] = [SRV(20, port, 'c.test'), SRV(10, port, 'A.test'), SRV(10, port, 'b.test')];
@@ -260,4 +243,23 @@ describe('DNS', { concurrency: true }, () => {
     await expectWorkers(node, [named('c.test')]);
     assert.equal((await sendChat(node, 'hello')).status, 200);
   });
+});
+
+// The log has only the first reason, and a late reply counts as silence. So this test does not run beside the others,
+// whose starts of programs block the event loop of the name server.
+it('the reason of a worker tells a misspelt name, a failing or silent DNS and a closed port apart', async (t) => {
+  const closed = `127.0.0.1:${await freePort()}`;
+  const quick = ['--health-failure-threshold', '1', '--worker-busy-timeout-secs', '0'];
+  const node = await (await startDns(t, { 'failing.test': SERVFAIL })).startNode(...quick,
+    '--worker-urls', named('misspelt.test').url, named('failing.test').url, `http://${closed}`);
+  const silent = await startDns(t, {});
+  [1, 28].forEach((type) => silent.dropped.add(type));
+  const other = await silent.startNode(...quick, ...ENGINES, '--health-check-timeout-secs', '1');
+  await node.logged(/health probe: connect: DNS knows no address of misspelt.test/);
+  await node.logged(/health probe: connect: DNS has failed to resolve failing.test/);
+  await node.logged(new RegExp(`health probe: connect: ${closed} refuses the connection`));
+  await other.logged(/health probe: timeout: DNS has not answered for engines.test/);
+  const unchecked = await silent.startNode(...ENGINES, '--disable-health-check', '--connect-timeout-secs', '1');
+  assert.equal((await sendChat(unchecked, 'hello')).status, 504);
+  await unchecked.logged(/leg_failed.*cause=timeout why="DNS has not answered for engines.test"/);
 });
