@@ -130,3 +130,6 @@ foreach(file ${files})
   target_link_libraries(${name} PRIVATE gv_support gv_tool_common gv_admin)
   gv_optimise_link(${name})
 endforeach()
+
+# Before glibc 2.34, forkpty() is in a library of its own.
+target_link_libraries(test_integration PRIVATE util)
