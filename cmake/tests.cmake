@@ -106,6 +106,7 @@ foreach(kind model scenario sim integration)
   endforeach()
 endforeach()
 target_sources(test_integration PRIVATE tests/integration/clock.c)
+target_link_libraries(test_integration PRIVATE util) # has forkpty() before glibc 2.34
 if(TARGET manual) # for the suite `install`
   add_dependencies(test_integration manual)
 endif()
@@ -130,6 +131,3 @@ foreach(file ${files})
   target_link_libraries(${name} PRIVATE gv_support gv_tool_common gv_admin)
   gv_optimise_link(${name})
 endforeach()
-
-# Before glibc 2.34, forkpty() is in a library of its own.
-target_link_libraries(test_integration PRIVATE util)
