@@ -26,7 +26,7 @@ static bool answer_question(int fd, enum state own)
     char byte;
     questions += 1;
     if (own == IS_BUSY) {
-        return recv(fd, &byte, 1, 0) > 0;
+        return gv_talk_recv(fd, &byte, 1, 0) > 0;
     }
     bool is_stopping = own == ABORTS || own == DRAINS;
     gv_fake_answer(fd, is_stopping ? 500 : 200, is_stopping ? CLOSED : "{\"prompt\":\"\"}");

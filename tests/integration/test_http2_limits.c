@@ -119,10 +119,10 @@ static void preface_is_recognised_byte_by_byte(void)
     uint8_t head[9], payload[4096];
     size_t len;
     do {
-        CU_ASSERT_FATAL(recv(fd, head, sizeof head, MSG_WAITALL) == sizeof head);
+        CU_ASSERT_FATAL(gv_talk_recv(fd, head, sizeof head, MSG_WAITALL) == sizeof head);
         len = (size_t)head[0] << 16 | (size_t)head[1] << 8 | head[2];
         CU_ASSERT_FATAL(len <= sizeof payload);
-        CU_ASSERT_FATAL(len == 0 || recv(fd, payload, len, MSG_WAITALL) == (ssize_t)len);
+        CU_ASSERT_FATAL(len == 0 || gv_talk_recv(fd, payload, len, MSG_WAITALL) == (ssize_t)len);
     } while (head[3] != GV_H2_FRAME_DATA);
     CU_ASSERT(len == 2 && memcmp(payload, "OK", 2) == 0);
     close(fd);

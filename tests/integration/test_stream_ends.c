@@ -203,7 +203,7 @@ static bool ends_in_a_reset(int fd)
 {
     char bytes[TEXT_BYTES];
     ssize_t len;
-    while ((len = recv(fd, bytes, sizeof bytes, 0)) > 0) {
+    while ((len = gv_talk_recv(fd, bytes, sizeof bytes, 0)) > 0) {
     }
     bool is_reset = len < 0 && errno == ECONNRESET;
     close(fd);

@@ -90,7 +90,7 @@ static inline void expect_numbered(int fd, size_t from, size_t count)
     for (size_t at = 0; at < count;) {
         uint8_t bytes[65536];
         size_t wanted = count - at < sizeof bytes ? count - at : sizeof bytes;
-        ssize_t got = recv(fd, bytes, wanted, 0);
+        ssize_t got = gv_talk_recv(fd, bytes, wanted, 0);
         CU_ASSERT_FATAL(got > 0);
         for (size_t i = 0; i < (size_t)got; i++) {
             wrong += bytes[i] != numbered(from + at + i);
@@ -105,7 +105,7 @@ static inline void read_head(int fd)
 {
     size_t len = 0;
     while (len < 4 || memcmp(head + len - 4, "\r\n\r\n", 4) != 0) {
-        CU_ASSERT_FATAL(len + 1 < 4096 && recv(fd, head + len, 1, 0) == 1);
+        CU_ASSERT_FATAL(len + 1 < 4096 && gv_talk_recv(fd, head + len, 1, 0) == 1);
         len += 1;
     }
     head[len] = '\0';

@@ -49,6 +49,15 @@ int gv_talk_listen(int waiting, uint16_t *port)
     return fd;
 }
 
+ssize_t gv_talk_recv(int fd, void *into, size_t size, int flags)
+{
+    ssize_t got;
+    do {
+        got = recv(fd, into, size, flags);
+    } while (got < 0 && errno == EINTR);
+    return got;
+}
+
 bool gv_talk_send(int fd, const void *bytes, size_t len)
 {
     const char *at = bytes;
@@ -73,7 +82,7 @@ bool gv_talk_read_until(int fd, const char *needle, char *into, size_t size)
     size_t len = 0;
     into[0] = '\0';
     while (strstr(into, needle) == NULL) {
-        ssize_t got = len + 1 < size ? recv(fd, into + len, size - len - 1, 0) : 0;
+        ssize_t got = len + 1 < size ? gv_talk_recv(fd, into + len, size - len - 1, 0) : 0;
         if (got <= 0) {
             return false;
         }
@@ -87,7 +96,7 @@ bool gv_talk_read_end(int fd)
 {
     char bytes[4096];
     ssize_t got;
-    while ((got = recv(fd, bytes, sizeof bytes, 0)) > 0) {
+    while ((got = gv_talk_recv(fd, bytes, sizeof bytes, 0)) > 0) {
     }
     return got == 0 || errno == ECONNRESET;
 }
@@ -152,7 +161,7 @@ static bool read_more(struct input *input)
         input->capacity = capacity;
     }
     char *data = input->data;
-    ssize_t got = recv(input->fd, data + input->len, READ_BYTES, 0);
+    ssize_t got = gv_talk_recv(input->fd, data + input->len, READ_BYTES, 0);
     if (got <= 0) {
         data[input->len] = '\0';
         input->ended = true;

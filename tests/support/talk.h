@@ -9,6 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
+#include <sys/types.h>
 
 /* The texts of a reply are valid until the program ends, or until gv_reply_deinit(). */
 struct gv_reply {
@@ -143,5 +144,9 @@ struct gv_reply gv_talk_finish(int fd);
 
 /** As gv_talk_get(), presenting `key` unless it is NULL. */
 int gv_talk_get_with_key(uint16_t port, const char *path, const char *key);
+
+/** recv() that goes on after an interruption. From libuv 1.45 on a loop has an io_uring, and some
+ * time after it is closed the kernel interrupts the thread that has created it. */
+ssize_t gv_talk_recv(int fd, void *into, size_t size, int flags);
 
 #endif

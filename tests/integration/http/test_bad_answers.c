@@ -367,7 +367,7 @@ static void an_event_of_ten_megabytes_passes_without_being_buffered(void)
     int fd = gv_talk_connect(rig.port);
     CU_ASSERT(gv_talk_send_text(fd, "POST " CHAT " HTTP/1.1\r\nHost: x\r\nConnection: close\r\n"
                                     "Content-Length: 29\r\n\r\n{\"messages\":[],\"stream\":true}"));
-    while ((got = recv(fd, bytes, sizeof bytes, 0)) > 0) {
+    while ((got = gv_talk_recv(fd, bytes, sizeof bytes, 0)) > 0) {
         size_t used = gv_mem_used(GV_MEM_BUFFER) + gv_mem_used(GV_MEM_NET);
         most = used > most ? used : most;
         count += (size_t)got;

@@ -91,8 +91,8 @@ static void a_silent_connection_is_closed_without_an_answer(void)
     CU_ASSERT(gv_talk_send_text(resting, REQUEST));
     CU_ASSERT_EQUAL(gv_talk_read_status(resting), 200);
     char byte;
-    CU_ASSERT_EQUAL(recv(silent, &byte, 1, 0), 0);
-    CU_ASSERT_EQUAL(recv(resting, &byte, 1, 0), 0);
+    CU_ASSERT_EQUAL(gv_talk_recv(silent, &byte, 1, 0), 0);
+    CU_ASSERT_EQUAL(gv_talk_recv(resting, &byte, 1, 0), 0);
     close(silent);
     close(resting);
     gv_rig_stop(&rig);
@@ -119,7 +119,7 @@ static void a_half_closed_connection_counts_as_a_disconnect(void)
     GV_AWAIT(worker_has_one_more(fake));
     CU_ASSERT_EQUAL(shutdown(fd, SHUT_WR), 0);
     char byte;
-    CU_ASSERT_EQUAL(recv(fd, &byte, 1, 0), 0);
+    CU_ASSERT_EQUAL(gv_talk_recv(fd, &byte, 1, 0), 0);
     GV_AWAIT(worker_saw_the_end(fake));
     GV_AWAIT(gv_rig_is_unloaded(&rig));
     close(fd);
@@ -201,7 +201,7 @@ static void a_reset_during_an_answer_ends_the_workers_request(void)
         if (i > 0) { /* a head is held back until a byte of the body follows, since an empty answer
                         can be retried */
             char byte;
-            CU_ASSERT_EQUAL(recv(fd, &byte, 1, 0), 1);
+            CU_ASSERT_EQUAL(gv_talk_recv(fd, &byte, 1, 0), 1);
         }
         gv_talk_reset(fd);
         GV_AWAIT(worker_saw_the_end(fake));
@@ -230,7 +230,7 @@ static size_t pipeline(int fd, const char *out, size_t len, size_t count)
         if ((ready.revents & POLLIN) == 0) {
             continue;
         }
-        ssize_t got = recv(fd, text + have, sizeof text - 1 - have, 0);
+        ssize_t got = gv_talk_recv(fd, text + have, sizeof text - 1 - have, 0);
         if (got <= 0) {
             break;
         }

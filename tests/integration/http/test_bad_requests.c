@@ -41,7 +41,7 @@ static char *read_all(int fd)
             room *= 2;
             text = realloc(text, room);
         }
-        ssize_t got = recv(fd, text + len, room - len - 1, 0);
+        ssize_t got = gv_talk_recv(fd, text + len, room - len - 1, 0);
         if (got <= 0) {
             break;
         }

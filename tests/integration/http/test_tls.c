@@ -19,9 +19,9 @@ static char said[TEXT_BYTES]; /* output of the last curl or vinectl */
 
 static void start_curl(struct gv_process *curl, const char *url, const char *const *args)
 {
-    const char *argv[ARGS_MAX] = {"/usr/bin/curl",        "-sSN", "--max-time", "60", "-w",
+    const char *argv[ARGS_MAX] = {"/usr/bin/env",         "curl", "-sSN", "--max-time", "60", "-w",
                                   " status=%{http_code}", url};
-    size_t count = 7;
+    size_t count = 8;
     for (size_t i = 0; args[i] != NULL && count < ARGS_MAX - 1; i++) {
         argv[count++] = args[i];
     }
@@ -111,10 +111,13 @@ static void clients_are_answered_over_https(void)
     CU_ASSERT_PTR_NOT_NULL(strstr(said, "chat.completion"));
     CU_ASSERT_EQUAL(chat(node->port, STREAM), 200);
     CU_ASSERT_PTR_NOT_NULL(strstr(said, "data: [DONE]"));
-    CU_ASSERT_EQUAL(curl(url_of("localhost", node->port, "/health"), ARGS("-4")), 0);
-    CU_ASSERT_PTR_NOT_NULL(strstr(said, "certificate problem")); /* without the test's authority */
     CU_ASSERT_EQUAL(curl(url_of("localhost", node->port, "/health"),
-                         ARGS("--cacert", gv_cert("ca.pem"), "--tls-max", "1.1")),
+                         ARGS("-4", "--cacert", gv_cert("other_ca.pem"))),
+                    0);
+    CU_ASSERT_PTR_NOT_NULL(strstr(said, "curl: (60)")); /* the certificate is not trusted */
+    CU_ASSERT_EQUAL(curl(url_of("localhost", node->port, "/health"),
+                         ARGS("--cacert", gv_cert("ca.pem"), "--tlsv1.1", "--tls-max", "1.1",
+                              "--ciphers", "DEFAULT:@SECLEVEL=0")),
                     0);
     CU_ASSERT_EQUAL(curl(url_of("localhost", node->port, "/health"),
                          ARGS("--cacert", gv_cert("ca.pem"), "--tls-max", "1.2")),

@@ -97,7 +97,8 @@ static bool is_answered(const struct gv_world_node *node, const char *key, const
     snprintf(url, sizeof url, "https://localhost:%u/v1/chat/completions", (unsigned)node->port);
     snprintf(header, sizeof header, "Authorization: Bearer %s", key);
     char *body = gv_world_chat_body("hello", false);
-    const char *const argv[] = {"/usr/bin/curl",
+    const char *const argv[] = {"/usr/bin/env",
+                                "curl",
                                 "-sS",
                                 "--max-time",
                                 "60",
