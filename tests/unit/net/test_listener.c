@@ -3,8 +3,11 @@
  */
 #include "grapevine/net/listener.h"
 #include "support/suite.h"
+#include <errno.h>
+#include <linux/filter.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <stdio.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -77,8 +80,24 @@ static void finish_accepts_the_backlog_before_closing(void)
     close(late);
 }
 
+/* Some kernels let only privileged processes attach a filter to a TCP socket. */
+static bool are_filters_forbidden(void)
+{
+    struct sock_filter drop = BPF_STMT(BPF_RET | BPF_K, 0);
+    const struct sock_fprog filter = {.len = 1, .filter = &drop};
+    int fd = socket(AF_INET, SOCK_STREAM, 0);
+    bool is_forbidden =
+        setsockopt(fd, SOL_SOCKET, SO_ATTACH_FILTER, &filter, sizeof filter) != 0 && errno == EPERM;
+    close(fd);
+    return is_forbidden;
+}
+
 static void shut_drops_new_connections_and_keeps_the_backlog(void)
 {
+    if (are_filters_forbidden()) {
+        printf("(this user may not filter TCP sockets: skipped) ");
+        return;
+    }
     struct fixture fixture;
     begin(&fixture, 0);
     int waiting = connect_client(&fixture);
