@@ -87,6 +87,11 @@ static nghttp2_option *new_options(void)
     nghttp2_option_set_stream_reset_rate_limit(options, UINT32_MAX, UINT32_MAX);
     nghttp2_option_set_max_continuations(options, UINT32_MAX);
 #endif
+#if NGHTTP2_VERSION_NUM >= 0x014300
+    /* Since 1.67 it counts empty frames among others, and must not end a connection before we do.
+     */
+    nghttp2_option_set_glitch_rate_limit(options, 2 * GV_FLOOD_EMPTY_MAX, GV_FLOOD_EMPTY_MAX);
+#endif
     return options;
 }
 

@@ -8,6 +8,7 @@
 #include "grapevine/http/h2.h"
 #include "support/h2_frames.h"
 #include "support/suite.h"
+#include <nghttp2/nghttp2.h>
 
 #define WIRE_BYTES_MAX (64u * 1024 * 1024)
 #define ENDS           GV_H2_END_STREAM
@@ -173,6 +174,13 @@ static inline void deliver(struct world *world, size_t step)
     }
     gv_buf_clear(&world->wire);
     take_output(world);
+}
+
+/* From 1.67 on, nghttp2 may end the whole connection for a malformed request (RFC 9113, 5.4.1). */
+static inline bool has_ended_as_malformed(struct world *world)
+{
+    return nghttp2_version(0x014300) != NULL && world->goaway == NGHTTP2_PROTOCOL_ERROR &&
+           gv_h2_is_over(world->h2);
 }
 
 #endif
