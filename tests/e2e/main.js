@@ -71,8 +71,13 @@ const files = [...new Set([...LONGEST, ...readdirSync('.').filter((name) => /\.t
 const jobs = files.flatMap((file) =>
   (ALSO_TLS.includes(file) ? [false, true] : [ONLY_TLS.includes(file)]).map((isTls) => ({ file, isTls })));
 
+const jobCount = jobs.length;
+let doneCount = 0;
 await Promise.all(Array.from({ length: FILES_AT_ONCE }, async () => {
-  while (jobs.length > 0) await runJob(jobs.shift());
+  while (jobs.length > 0) {
+    await runJob(jobs.shift());
+    console.log(`${++doneCount}/${jobCount} files`);
+  }
 }));
 console.log(`e2e: ${total.passed} passed, ${total.failed} failed`);
 process.exitCode = total.failed === 0 && total.passed > 0 ? 0 : 1;
