@@ -43,7 +43,7 @@ static void check_cut(const char *extra, const char *says, const char *reason)
     CU_ASSERT_EQUAL(atomic_load(&request_count), 1);
     GV_AWAIT(gv_rig_is_unloaded(&rig));
     struct lines lines = {"stream.cut", field, before + 1};
-    if (!gv_test_await(has_lines, &lines, 5000)) {
+    if (!gv_test_await(has_lines, &lines, 0)) {
         CU_FAIL("the log does not say why the stream was cut");
         printf("\nnot cut for %s: %s\n", reason, extra);
     }
@@ -152,8 +152,8 @@ static void engine_that_refuses_to_continue_ends_the_stream(void)
     GV_AWAIT(gv_rig_is_unloaded(&rig));
     struct lines cut = {"stream.cut", "reason=refused ", 1};
     struct lines access = {"access ", "status=200 outcome=cut", 1};
-    CU_ASSERT_TRUE(gv_test_await(has_lines, &cut, 5000));
-    CU_ASSERT_TRUE(gv_test_await(has_lines, &access, 5000));
+    CU_ASSERT_TRUE(gv_test_await(has_lines, &cut, 0));
+    CU_ASSERT_TRUE(gv_test_await(has_lines, &access, 0));
     gv_rig_stop(&rig);
     gv_capture_close();
 }

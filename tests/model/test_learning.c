@@ -6,31 +6,20 @@
  *
  * The nodes share one set of tries, and see each other's sums at each estimate.
  */
-#include "grapevine/routing/estimation/estimator.h"
-#include "grapevine/routing/placement/placement.h"
 #include "model/learning_settings.h"
+#include "model/node.h"
 #include "model/paged_cache.h"
 #include "model/seeds.h"
-#include "support/suite.h"
-#include "support/usual_limits.h"
 #include <stdio.h>
 #include <string.h>
 
 #define KEY           "regular::m"
-#define BLOCK_BYTES   256u
 #define TREE_BYTES    (UINT64_C(64) << 20)
 #define WALL_MS       ((GV_STAMP_EPOCH_S + 1000) * 1000)
 #define SESSIONS_MAX  2048u
 #define RUNNING_MAX   4u
 #define NAMES_MAX     65536u
 #define NODE_REQUESTS 1500u /* of a run, for each node */
-
-struct node {
-    struct gv_placement placement;
-    struct gv_policy *policies[GV_POOL_COUNT];
-    struct gv_estimator estimator;
-    struct gv_load_prompts remote;
-};
 
 struct session {
     struct dialog dialog;
@@ -86,41 +75,6 @@ static uint32_t now_s(void)
     return gv_stamp_from_wall_ms(WALL_MS + now_ms());
 }
 
-static void publish(void *owner, const struct gv_operation *operation)
-{
-    (void)owner;
-    (void)operation;
-}
-
-static void open_node(struct node *node)
-{
-    static const struct gv_worker *eligible[1];
-    static struct gv_policy *const keyed[GV_POOL_COUNT];
-    struct gv_placement *placement = &node->placement;
-    *placement = (struct gv_placement){.registry = run.registry,
-                                       .tries = run.tries,
-                                       .policies = node->policies,
-                                       .keyed = keyed,
-                                       .block_bytes = BLOCK_BYTES,
-                                       .eligible = eligible,
-                                       .publish = publish};
-    CU_ASSERT_FATAL(gv_load_new(&placement->load) == GV_OK &&
-                    gv_breakers_new((struct gv_breaker_limits){10, 2, 10000, 1000},
-                                    &placement->breakers) == GV_OK &&
-                    gv_policy_new("prefix_cost", gv_usual_policy(BLOCK_BYTES), run.tries,
-                                  placement->load, &node->policies[GV_POOL_REGULAR]) == GV_OK);
-    struct gv_estimator_options options = {.registry = run.registry,
-                                           .tries = run.tries,
-                                           .load = placement->load,
-                                           .remote = &node->remote,
-                                           .max_tree_bytes = TREE_BYTES,
-                                           .block_bytes = BLOCK_BYTES};
-    CU_ASSERT_EQUAL_FATAL(gv_estimator_init(&node->estimator, options), GV_OK);
-    struct gv_cache_told told = {.block_tokens = run.setting.page_tokens,
-                                 .has_full_attention = run.setting.attention == ATTENTION_FULL};
-    gv_engine_cache_set_told(gv_load_cache(placement->load, 0), &told);
-}
-
 static void estimate(void)
 {
     struct gv_operation watermarks[8];
@@ -164,7 +118,10 @@ static void begin(struct setting setting)
                     gv_registry_put(run.registry, &worker) == GV_OK &&
                     gv_tries_new(limits, &run.tries) == GV_OK);
     for (uint32_t i = 0; i < setting.node_count; i++) {
-        open_node(&run.nodes[i]);
+        open_node(&run.nodes[i], run.registry, run.tries, TREE_BYTES);
+        struct gv_cache_told told = {.block_tokens = run.setting.page_tokens,
+                                     .has_full_attention = run.setting.attention == ATTENTION_FULL};
+        gv_engine_cache_set_told(gv_load_cache(run.nodes[i].placement.load, 0), &told);
     }
     /* Only SGLang has pages of one token, and it keeps the window of each prefix. */
     uint32_t window =
@@ -178,10 +135,7 @@ static void begin(struct setting setting)
 static void end(void)
 {
     for (uint32_t i = 0; i < run.setting.node_count; i++) {
-        gv_estimator_deinit(&run.nodes[i].estimator);
-        gv_policy_free(run.nodes[i].policies[GV_POOL_REGULAR]);
-        gv_breakers_free(run.nodes[i].placement.breakers);
-        gv_load_free(run.nodes[i].placement.load);
+        close_node(&run.nodes[i]);
     }
     gv_tries_free(run.tries);
     gv_registry_free(run.registry);

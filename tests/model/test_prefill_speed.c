@@ -6,17 +6,13 @@
  * The nodes share one set of tries, and see each other's loads at once.
  */
 #include "grapevine/base/prng.h"
-#include "grapevine/routing/estimation/estimator.h"
-#include "grapevine/routing/placement/placement.h"
 #include "mockworker/scheduler.h"
+#include "model/node.h"
 #include "model/seeds.h"
-#include "support/suite.h"
-#include "support/usual_limits.h"
 #include <math.h>
 #include <stdio.h>
 #include <string.h>
 
-#define BLOCK_BYTES 256u
 #define TREE_BLOCKS 1048576u
 #define WALL_MS     ((GV_STAMP_EPOCH_S + 1000) * 1000)
 #define NODES_MAX   3u
@@ -40,13 +36,6 @@ static const struct scene scenes[] = {
      100000,
      1500,
      300}};
-
-struct node {
-    struct gv_placement placement;
-    struct gv_policy *policies[GV_POOL_COUNT];
-    struct gv_estimator estimator;
-    struct gv_load_prompts remote;
-};
 
 struct user {
     struct sched_request work;
@@ -109,38 +98,6 @@ static void trim(void *cache, uint64_t tokens)
 }
 
 /* ---- the nodes ---- */
-
-static void publish(void *owner, const struct gv_operation *operation)
-{
-    (void)owner;
-    (void)operation;
-}
-
-static void open_node(struct node *node)
-{
-    static const struct gv_worker *eligible[1];
-    static struct gv_policy *const keyed[GV_POOL_COUNT];
-    struct gv_placement *placement = &node->placement;
-    *placement = (struct gv_placement){.registry = run.registry,
-                                       .tries = run.tries,
-                                       .policies = node->policies,
-                                       .keyed = keyed,
-                                       .block_bytes = BLOCK_BYTES,
-                                       .eligible = eligible,
-                                       .publish = publish};
-    CU_ASSERT_FATAL(gv_load_new(&placement->load) == GV_OK &&
-                    gv_breakers_new((struct gv_breaker_limits){10, 2, 10000, 1000},
-                                    &placement->breakers) == GV_OK &&
-                    gv_policy_new("prefix_cost", gv_usual_policy(BLOCK_BYTES), run.tries,
-                                  placement->load, &node->policies[GV_POOL_REGULAR]) == GV_OK);
-    struct gv_estimator_options options = {.registry = run.registry,
-                                           .tries = run.tries,
-                                           .load = placement->load,
-                                           .remote = &node->remote,
-                                           .max_tree_bytes = (uint64_t)TREE_BLOCKS * BLOCK_BYTES,
-                                           .block_bytes = BLOCK_BYTES};
-    CU_ASSERT_EQUAL_FATAL(gv_estimator_init(&node->estimator, options), GV_OK);
-}
 
 static void gossip(void)
 {
@@ -272,7 +229,7 @@ static void begin(uint64_t seed, bool is_stream)
                     gv_registry_put(run.registry, &worker) == GV_OK &&
                     gv_tries_new(gv_usual_tries(64u << 20, 8, TREE_BLOCKS), &run.tries) == GV_OK);
     for (uint32_t i = 0; i < run.node_count; i++) {
-        open_node(&run.nodes[i]);
+        open_node(&run.nodes[i], run.registry, run.tries, (uint64_t)TREE_BLOCKS * BLOCK_BYTES);
     }
     /* They begin at once, or about as fast as the engine computes their first prompts. */
     double start_us = (seed & 16) != 0 ? run.scene.users * run.scene.prompt_tokens *
@@ -293,10 +250,7 @@ static void end(void)
     }
     sched_deinit(&run.sched);
     for (uint32_t i = 0; i < run.node_count; i++) {
-        gv_estimator_deinit(&run.nodes[i].estimator);
-        gv_policy_free(run.nodes[i].policies[GV_POOL_REGULAR]);
-        gv_breakers_free(run.nodes[i].placement.breakers);
-        gv_load_free(run.nodes[i].placement.load);
+        close_node(&run.nodes[i]);
     }
     gv_tries_free(run.tries);
     gv_registry_free(run.registry);

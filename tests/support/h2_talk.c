@@ -245,11 +245,6 @@ bool gv_h2_is_closed(const struct gv_h2_reply *reply)
     return reply->is_closed;
 }
 
-bool gv_h2_has_head(const struct gv_h2_reply *reply)
-{
-    return reply->status >= 200;
-}
-
 bool gv_h2_has_body(const struct gv_h2_reply *reply)
 {
     return reply->body_len > 0;

@@ -74,7 +74,6 @@ void gv_h2_talk_read_on(struct gv_h2_talk *talk, struct gv_h2_reply *reply);
 
 /** Conditions for gv_h2_talk_await(). */
 bool gv_h2_is_closed(const struct gv_h2_reply *reply);
-bool gv_h2_has_head(const struct gv_h2_reply *reply);
 bool gv_h2_has_body(const struct gv_h2_reply *reply);
 bool gv_h2_is_sent(const struct gv_h2_reply *reply); /* as much of the body as there is */
 
