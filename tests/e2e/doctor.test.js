@@ -265,6 +265,14 @@ describe('pairs', { concurrency: true }, () => {
     expectFindings(await doctor(node), [`${plain.url} handover --pd-protocol`, `${lonely.url} handover null`]);
   });
 
+  test('are listed with prefill before decode, whatever their addresses', async (t) => {
+    const [a, b] = (await mock(t, ...VLLM, '--count', '2')).urls;
+    for (const [prefill, decode] of [[a, b], [b, a]]) {
+      const node = await pairNode(t, 2, 'vllm', '--decode', decode, '--prefill', prefill);
+      assert.match((await vinectl(['--endpoint', node.url, 'doctor', '--timeout', '240'])).all, /\nvllm +prefill .*\nvllm +decode /);
+    }
+  });
+
   test('of vLLM with a store must share it', async (t) => {
     const { urls: [sharing, apart] } = await mock(t, ...VLLM, '--count', '2');
     const decode = await startProxy(t, sharing, () => false);

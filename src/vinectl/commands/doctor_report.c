@@ -83,6 +83,33 @@ static void add_row(struct table *table, const json_t *engines)
     json_decref(apis);
 }
 
+/* Rows are ordered by model, then regular before prefill before decode, then larger groups first.
+ */
+static bool precedes(const json_t *group, const json_t *other)
+{
+    const json_t *a = json_array_get(group, 0);
+    const json_t *b = json_array_get(other, 0);
+    int order = strcmp(text_of(a, "model"), text_of(b, "model"));
+    order = order != 0 ? order : strcmp(text_of(b, "pool"), text_of(a, "pool"));
+    return order != 0 ? order < 0 : json_array_size(group) > json_array_size(other);
+}
+
+static json_t *sorted_groups(json_t *groups)
+{
+    json_t *sorted = json_array();
+    const char *key;
+    json_t *group;
+    json_object_foreach(groups, key, group)
+    {
+        size_t at = json_array_size(sorted);
+        while (at > 0 && precedes(group, json_array_get(sorted, at - 1))) {
+            at -= 1;
+        }
+        json_array_insert(sorted, at, group);
+    }
+    return sorted;
+}
+
 /* Engines share a row if they differ in nothing but their URL. */
 static void print_engines(const struct context *context, const json_t *engines)
 {
@@ -102,15 +129,14 @@ static void print_engines(const struct context *context, const json_t *engines)
         free(key);
     }
     struct table table;
-    const char *key;
-    json_t *group;
+    json_t *rows = sorted_groups(groups);
     table_init(&table, names);
     table.optional = optional;
-    json_object_foreach(groups, key, group)
-    {
-        add_row(&table, group);
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        add_row(&table, json_array_get(rows, i));
     }
     overview_print_table(context, &table);
+    json_decref(rows);
     json_decref(groups);
 }
 
