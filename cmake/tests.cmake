@@ -105,7 +105,11 @@ foreach(kind model scenario sim integration)
     gv_suite(${kind} ${file} 600 gv_tool_replay gv_tool_vinesim gv_admin)
   endforeach()
 endforeach()
-target_sources(test_integration PRIVATE tests/integration/clock.c)
+add_library(gv_test_clock SHARED EXCLUDE_FROM_ALL tests/integration/clock.c)
+target_include_directories(gv_test_clock PRIVATE tests)
+target_compile_options(gv_test_clock PRIVATE -Wall -Wextra -Wconversion $<$<BOOL:${GV_WERROR}>:-Werror>)
+target_link_libraries(gv_test_clock PRIVATE ${CMAKE_DL_LIBS})
+target_link_libraries(test_integration PRIVATE gv_test_clock)
 target_link_libraries(test_integration PRIVATE util) # has forkpty() before glibc 2.34
 if(TARGET manual) # for the suite `install`
   add_dependencies(test_integration manual)

@@ -1,16 +1,26 @@
 /*
- * clock.h - virtual time for a router that runs inside the test program (rig.h, test_mesh.h).
+ * clock.h - virtual time for a test program and the real nodes and engines that it starts.
  *
- * A case that would only wait for a timer skips that time instead. Other processes, and timeouts
- * of the kernel, keep the real time.
+ * Their clocks run as usual, and can also jump forward together. Event loops notice a jump at once.
+ * The kernel keeps the real time, so its absolute deadlines come late by all that was skipped. That
+ * delays the access log and `mockworker script`, whose suites therefore stay in real time.
  */
 #ifndef GV_TESTS_INTEGRATION_CLOCK_H
 #define GV_TESTS_INTEGRATION_CLOCK_H
 
 #include <stdint.h>
 
-/** Move the clocks of this process forward. A loop runs the timers that are due when it next wakes
- * up, so wait for their effect. Any thread. */
+/* A suite that mostly waits for timers. Time is skipped only while all threads of the test program
+ * and its children sleep, so a thread that waits for a core does not miss more deadlines. */
+#define GV_VIRTUAL_SUITE(...) GV_PREPARED_SUITE(gv_test_skip_idle_time, __VA_ARGS__)
+void gv_test_skip_idle_time(void);
+
+/** Move the clocks forward, from any thread. In other suites, this affects the test program only.
+ */
 void gv_test_skip_ms(uint64_t ms);
+
+/** Set by how much the wall clock is wrong in children that have this environment variable. */
+#define GV_TEST_WRONG_CLOCK "GV_TEST_WRONG_CLOCK"
+void gv_test_set_clock_error_ms(int64_t ms);
 
 #endif

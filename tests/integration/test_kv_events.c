@@ -334,14 +334,15 @@ static void a_new_listener_keeps_what_came_after_an_old_flush(void)
     gv_world_end(&world);
 }
 
-GV_SUITE("integration/kv_events", GV_CASE(what_an_engine_drops_is_forgotten_on_all_nodes),
-         GV_CASE(another_node_listens_when_the_listener_is_killed),
-         GV_CASE(lost_events_are_had_again), GV_CASE(after_a_gap_that_stays_the_nodes_still_agree),
-         GV_CASE(an_engine_that_restarts_is_known_to_be_empty),
-         GV_CASE(a_late_probe_keeps_what_came_after_a_restart),
-         GV_CASE(a_cleared_cache_is_known_to_be_empty),
-         GV_CASE(the_port_of_a_worker_can_be_given_with_it),
-         GV_CASE(each_rank_is_heard_on_a_port_of_its_own),
-         GV_CASE(prompts_in_the_memory_of_the_host_stay_known),
-         GV_CASE(a_host_tier_that_sglang_tells_is_known_without_events),
-         GV_CASE(a_new_listener_keeps_what_came_after_an_old_flush))
+GV_VIRTUAL_SUITE("integration/kv_events", GV_CASE(what_an_engine_drops_is_forgotten_on_all_nodes),
+                 GV_CASE(another_node_listens_when_the_listener_is_killed),
+                 GV_CASE(lost_events_are_had_again),
+                 GV_CASE(after_a_gap_that_stays_the_nodes_still_agree),
+                 GV_CASE(an_engine_that_restarts_is_known_to_be_empty),
+                 GV_CASE(a_late_probe_keeps_what_came_after_a_restart),
+                 GV_CASE(a_cleared_cache_is_known_to_be_empty),
+                 GV_CASE(the_port_of_a_worker_can_be_given_with_it),
+                 GV_CASE(each_rank_is_heard_on_a_port_of_its_own),
+                 GV_CASE(prompts_in_the_memory_of_the_host_stay_known),
+                 GV_CASE(a_host_tier_that_sglang_tells_is_known_without_events),
+                 GV_CASE(a_new_listener_keeps_what_came_after_an_old_flush))

@@ -4,6 +4,7 @@
  */
 #include "support/test_mesh.h"
 #include "grapevine/base/lock.h"
+#include "integration/clock.h"
 #include "support/files.h"
 #include "support/log_capture.h"
 
@@ -511,17 +512,19 @@ static void operations_are_visible_on_all_nodes(void)
            (double)took_us[ROUNDS - 1] / 1e3);
     gv_test_mesh_kill_three(nodes);
 }
-GV_SUITE("integration/mesh", GV_CASE(operations_of_one_node_reach_all_tries),
-         GV_CASE(an_operation_longer_than_a_message_arrives_complete),
-         GV_CASE(a_worker_is_added_on_all_nodes_without_its_api_key),
-         GV_CASE(a_removed_worker_has_no_entries_when_it_is_added_again),
-         GV_CASE(loads_are_summed_over_nodes_and_removed_with_them),
-         GV_CASE(health_opinions_reach_the_other_nodes),
-         GV_CASE(health_opinions_are_removed_with_the_worker),
-         GV_CASE(out_of_range_numbers_of_a_worker_record_become_defaults),
-         GV_CASE(a_killed_node_is_declared_dead_and_synchronises_after_a_restart),
-         GV_CASE(a_leaving_node_has_the_status_left), GV_CASE(readiness_reaches_the_other_nodes),
-         GV_CASE(a_node_without_a_mesh_opens_no_socket),
-         GV_CASE(a_node_with_a_state_directory_finds_the_others_without_a_seed),
-         GV_CASE(a_malformed_state_file_is_logged_and_replaced),
-         GV_CASE(lost_operations_are_published_again), GV_CASE(operations_are_visible_on_all_nodes))
+GV_VIRTUAL_SUITE("integration/mesh", GV_CASE(operations_of_one_node_reach_all_tries),
+                 GV_CASE(an_operation_longer_than_a_message_arrives_complete),
+                 GV_CASE(a_worker_is_added_on_all_nodes_without_its_api_key),
+                 GV_CASE(a_removed_worker_has_no_entries_when_it_is_added_again),
+                 GV_CASE(loads_are_summed_over_nodes_and_removed_with_them),
+                 GV_CASE(health_opinions_reach_the_other_nodes),
+                 GV_CASE(health_opinions_are_removed_with_the_worker),
+                 GV_CASE(out_of_range_numbers_of_a_worker_record_become_defaults),
+                 GV_CASE(a_killed_node_is_declared_dead_and_synchronises_after_a_restart),
+                 GV_CASE(a_leaving_node_has_the_status_left),
+                 GV_CASE(readiness_reaches_the_other_nodes),
+                 GV_CASE(a_node_without_a_mesh_opens_no_socket),
+                 GV_CASE(a_node_with_a_state_directory_finds_the_others_without_a_seed),
+                 GV_CASE(a_malformed_state_file_is_logged_and_replaced),
+                 GV_CASE(lost_operations_are_published_again),
+                 GV_CASE(operations_are_visible_on_all_nodes))

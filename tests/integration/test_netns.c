@@ -330,34 +330,18 @@ static bool two_are_equal(struct gv_hosts *hosts)
     return entries(hosts, 0) > 0 && entries(hosts, 0) == entries(hosts, 1);
 }
 
-/* Start two routers with the right time and one with another, and send requests. false: libfaketime
- * is missing. */
-static bool start_apart(struct gv_hosts *hosts, const char *offset)
+/* Start two routers with the right time and one with another, and send requests. */
+static void start_apart(struct gv_hosts *hosts, int64_t error_ms)
 {
-    if (!gv_hosts_have_clocks()) {
-        return false;
-    }
-    gv_hosts_open(hosts, 3);
-    for (size_t i = 0; i < 3; i++) {
-        CU_ASSERT_TRUE_FATAL(
-            i < 2 ? gv_hosts_start(hosts, i, "10.77.0.1", NULL)
-                  : gv_hosts_start_with_clock(hosts, 2, "10.77.0.1", "FAKETIME", offset));
-        CU_ASSERT_TRUE_FATAL(gv_hosts_await_ready(hosts, i));
-    }
-    for (size_t i = 0; i < 3; i++) {
-        CU_ASSERT_TRUE_FATAL(gv_hosts_await_alive(hosts, i, 3));
-    }
+    gv_hosts_open_with_clock_error(hosts, error_ms);
     gv_hosts_chat_some(hosts, 0, 0, 10);
     gv_hosts_chat_some(hosts, 2, 100, 10);
-    return true;
 }
 
 static void a_node_with_a_late_clock_refuses_newer_stamps(void)
 {
     struct gv_hosts hosts;
-    if (!start_apart(&hosts, "-1h")) {
-        return;
-    }
+    start_apart(&hosts, -3600000);
     CU_ASSERT_TRUE(says_clocks_differ(&hosts, 2));
     GV_AWAIT(refused_stamps(&hosts, 2) >= 10);
     GV_AWAIT(two_are_equal(&hosts));
@@ -369,9 +353,7 @@ static void a_node_with_a_late_clock_refuses_newer_stamps(void)
 static void a_node_with_an_early_clock_changes_no_other_clock(void)
 {
     struct gv_hosts hosts;
-    if (!start_apart(&hosts, "+1d")) {
-        return;
-    }
+    start_apart(&hosts, 86400000);
     CU_ASSERT_TRUE(says_clocks_differ(&hosts, 0));
     CU_ASSERT_TRUE(says_clocks_differ(&hosts, 1));
     CU_ASSERT_EQUAL(refused_stamps(&hosts, 2), 0);
@@ -383,12 +365,12 @@ static void a_node_with_an_early_clock_changes_no_other_clock(void)
     gv_hosts_close(&hosts);
 }
 
-GV_SUITE("integration/netns", GV_CASE(three_hosts_find_each_other_through_one_seed),
-         GV_CASE(an_unreachable_host_is_declared_dead_without_load_and_rejoins),
-         GV_CASE(both_sides_of_a_partition_serve_requests_and_merge_afterwards),
-         GV_CASE(a_one_way_link_failure_declares_no_reachable_node_dead),
-         GV_CASE(a_paused_node_does_not_restore_a_removed_worker),
-         GV_CASE(nodes_killed_together_rejoin_from_their_saved_members),
-         GV_CASE(unauthenticated_peers_are_disconnected_and_counted),
-         GV_CASE(a_node_with_a_late_clock_refuses_newer_stamps),
-         GV_CASE(a_node_with_an_early_clock_changes_no_other_clock))
+GV_VIRTUAL_SUITE("integration/netns", GV_CASE(three_hosts_find_each_other_through_one_seed),
+                 GV_CASE(an_unreachable_host_is_declared_dead_without_load_and_rejoins),
+                 GV_CASE(both_sides_of_a_partition_serve_requests_and_merge_afterwards),
+                 GV_CASE(a_one_way_link_failure_declares_no_reachable_node_dead),
+                 GV_CASE(a_paused_node_does_not_restore_a_removed_worker),
+                 GV_CASE(nodes_killed_together_rejoin_from_their_saved_members),
+                 GV_CASE(unauthenticated_peers_are_disconnected_and_counted),
+                 GV_CASE(a_node_with_a_late_clock_refuses_newer_stamps),
+                 GV_CASE(a_node_with_an_early_clock_changes_no_other_clock))

@@ -2,9 +2,8 @@
  * test_netns_clocks.c - a clock that is set wrong while a node runs, a node that is paused for half
  * a minute, a full disk: each is reported, and the tries are equal again afterwards.
  *
- * Hosts are network namespaces (support/hosts.h). The clock of one router is libfaketime's, which
- * reads a file again every second; the full disk is a tmpfs of 64 KiB in a mount namespace of this
- * program. Skipped (exit code 77) without root.
+ * Hosts are network namespaces (support/hosts.h). The full disk is a tmpfs of 64 KiB in a mount
+ * namespace of this program. Skipped (exit code 77) without root.
  */
 #define _GNU_SOURCE
 #include "support/harness.h"
@@ -28,36 +27,6 @@ static void end_in_agreement(struct gv_hosts *hosts, uint64_t mended_at_ms)
 /* ---- clocks ------------------------------------------------------------------------------------
  */
 
-static char clock_file[300];
-
-static void set_clock(const char *offset)
-{
-    char line[32];
-    (void)snprintf(line, sizeof line, "%s\n", offset);
-    gv_test_replace(clock_file, line);
-}
-
-/* Start three routers; set_clock() sets the clock of the third. false: libfaketime is missing. */
-static bool start_with_a_clock_of_its_own(struct gv_hosts *hosts)
-{
-    if (!gv_hosts_have_clocks()) {
-        return false;
-    }
-    (void)snprintf(clock_file, sizeof clock_file, "%s/clock", gv_test_folder());
-    set_clock("+0");
-    gv_hosts_open(hosts, 3);
-    for (size_t i = 0; i < 3; i++) {
-        CU_ASSERT_TRUE_FATAL(i < 2 ? gv_hosts_start(hosts, i, "10.77.0.1", NULL)
-                                   : gv_hosts_start_with_clock(hosts, i, "10.77.0.1",
-                                                               "FAKETIME_TIMESTAMP_FILE",
-                                                               clock_file));
-    }
-    gv_hosts_await_whole(hosts, 3);
-    gv_hosts_chat_some(hosts, 0, 0, 10);
-    CU_ASSERT_TRUE_FATAL(gv_hosts_await_agreement(hosts));
-    return true;
-}
-
 static long offset_of_third(struct gv_hosts *hosts)
 {
     return gv_hosts_number(hosts, 0, "/grapevine/v1/nodes", "\"name\":\"node-c\"",
@@ -71,13 +40,13 @@ static bool is_seen(struct gv_hosts *hosts, long least_ms, long most_ms)
 }
 
 /* Set the clock of a running router wrong, check what is reported, and set it right again. */
-static void check_wrong_clock(const char *offset, long offset_ms, const char *words)
+static void check_wrong_clock(long offset_ms, const char *words)
 {
     struct gv_hosts hosts;
-    if (!start_with_a_clock_of_its_own(&hosts)) {
-        return;
-    }
-    set_clock(offset);
+    gv_hosts_open_with_clock_error(&hosts, 0);
+    gv_hosts_chat_some(&hosts, 0, 0, 10);
+    CU_ASSERT_TRUE_FATAL(gv_hosts_await_agreement(&hosts));
+    gv_test_set_clock_error_ms(offset_ms);
     GV_AWAIT(is_seen(&hosts, offset_ms - 60000, offset_ms + 60000));
     CU_ASSERT_TRUE(gv_process_await(&hosts.nodes[0].process, "mesh.clocks_differ", NULL, 0));
     CU_ASSERT_TRUE(gv_process_await(&hosts.nodes[0].process, "alarm=clocks_differ", NULL, 0));
@@ -92,7 +61,7 @@ static void check_wrong_clock(const char *offset, long offset_ms, const char *wo
     CU_ASSERT_EQUAL(gv_hosts_vinectl(&hosts, 0, "diff", NULL), 1);
 
     uint64_t mended_at_ms = gv_test_now_ms();
-    set_clock("+0");
+    gv_test_set_clock_error_ms(0);
     GV_AWAIT(is_seen(&hosts, -20000, 20000));
     CU_ASSERT_TRUE(gv_hosts_await_agreement(&hosts));
     gv_hosts_chat_some(&hosts, 2, 300, 5); /* stamped with the right time, so all nodes accept it */
@@ -101,12 +70,12 @@ static void check_wrong_clock(const char *offset, long offset_ms, const char *wo
 
 static void a_clock_set_back_an_hour_is_reported_and_tries_agree_after_correction(void)
 {
-    check_wrong_clock("-1h", -3600000, "the clock is wrong: node-c by -36");
+    check_wrong_clock(-3600000, "the clock is wrong: node-c by -36");
 }
 
 static void a_clock_set_a_day_ahead_is_reported_and_tries_agree_after_correction(void)
 {
-    check_wrong_clock("+1d", 86400000, "the clock is wrong: node-c by +86");
+    check_wrong_clock(86400000, "the clock is wrong: node-c by +86");
 }
 
 /* ---- a pause -----------------------------------------------------------------------------------
@@ -115,11 +84,7 @@ static void a_clock_set_a_day_ahead_is_reported_and_tries_agree_after_correction
 static void a_node_paused_for_30_s_synchronises_again(void)
 {
     struct gv_hosts hosts;
-    gv_hosts_open(&hosts, 3);
-    for (size_t i = 0; i < 3; i++) {
-        CU_ASSERT_TRUE_FATAL(gv_hosts_start(&hosts, i, "10.77.0.1", NULL));
-    }
-    gv_hosts_await_whole(&hosts, 3);
+    gv_hosts_open_with_clock_error(&hosts, 0);
     gv_hosts_chat_some(&hosts, 1, 0, 10);
     uint64_t until_ms = gv_test_now_ms() + PAUSE_MS;
     gv_process_signal(&hosts.nodes[2].process, SIGSTOP);
@@ -202,8 +167,8 @@ static void a_full_disk_is_reported_and_the_state_is_written_once_there_is_room(
     CU_ASSERT_EQUAL(umount2(dir, MNT_DETACH), 0);
 }
 
-GV_SUITE("integration/netns_clocks",
-         GV_CASE(a_clock_set_back_an_hour_is_reported_and_tries_agree_after_correction),
-         GV_CASE(a_clock_set_a_day_ahead_is_reported_and_tries_agree_after_correction),
-         GV_CASE(a_node_paused_for_30_s_synchronises_again),
-         GV_CASE(a_full_disk_is_reported_and_the_state_is_written_once_there_is_room))
+GV_VIRTUAL_SUITE("integration/netns_clocks",
+                 GV_CASE(a_clock_set_back_an_hour_is_reported_and_tries_agree_after_correction),
+                 GV_CASE(a_clock_set_a_day_ahead_is_reported_and_tries_agree_after_correction),
+                 GV_CASE(a_node_paused_for_30_s_synchronises_again),
+                 GV_CASE(a_full_disk_is_reported_and_the_state_is_written_once_there_is_room))

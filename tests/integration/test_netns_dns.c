@@ -153,6 +153,6 @@ static void a_cluster_survives_the_loss_of_its_dns_server(void)
     end(&hosts, &dns);
 }
 
-GV_SUITE("integration/netns_dns", GV_CASE(nodes_follow_changing_dns_records),
-         GV_CASE(service_records_name_host_and_port),
-         GV_CASE(a_cluster_survives_the_loss_of_its_dns_server))
+GV_VIRTUAL_SUITE("integration/netns_dns", GV_CASE(nodes_follow_changing_dns_records),
+                 GV_CASE(service_records_name_host_and_port),
+                 GV_CASE(a_cluster_survives_the_loss_of_its_dns_server))

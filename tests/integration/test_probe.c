@@ -297,14 +297,15 @@ static void engines_that_hang_do_not_block_probes_of_others(void)
     close(listener);
 }
 
-GV_SUITE("integration/probe", GV_CASE(health_settings_of_a_registration_override_the_options),
-         GV_CASE(ranks_of_one_engine_are_probed_once_and_change_state_together),
-         GV_CASE(engines_that_hang_do_not_block_probes_of_others),
-         GV_CASE(worker_registered_again_becomes_ready_again),
-         GV_CASE(worker_becomes_ready_with_metadata_and_its_restart_is_noticed),
-         GV_CASE(worker_with_a_changed_model_serves_only_the_new_one),
-         GV_CASE(worker_with_a_contradicting_role_is_refused),
-         GV_CASE(uptime_or_prompt_tokens_that_go_back_mean_a_restart),
-         GV_CASE(another_random_seed_means_a_restart),
-         GV_CASE(failed_connection_causes_a_probe_at_once),
-         GV_CASE(failing_worker_is_not_ready_and_is_probed_forever))
+GV_VIRTUAL_SUITE("integration/probe",
+                 GV_CASE(health_settings_of_a_registration_override_the_options),
+                 GV_CASE(ranks_of_one_engine_are_probed_once_and_change_state_together),
+                 GV_CASE(engines_that_hang_do_not_block_probes_of_others),
+                 GV_CASE(worker_registered_again_becomes_ready_again),
+                 GV_CASE(worker_becomes_ready_with_metadata_and_its_restart_is_noticed),
+                 GV_CASE(worker_with_a_changed_model_serves_only_the_new_one),
+                 GV_CASE(worker_with_a_contradicting_role_is_refused),
+                 GV_CASE(uptime_or_prompt_tokens_that_go_back_mean_a_restart),
+                 GV_CASE(another_random_seed_means_a_restart),
+                 GV_CASE(failed_connection_causes_a_probe_at_once),
+                 GV_CASE(failing_worker_is_not_ready_and_is_probed_forever))

@@ -2,7 +2,6 @@
  * test_silent_engines.c - engines that have stopped with their connections open. Requests move away
  * from them until the first byte of a response; from an engine that computes for long they do not.
  */
-#include "integration/clock.h"
 #include "support/harness.h"
 
 static void expect_answer_of_other(int fd, const char *stopped)
@@ -213,13 +212,13 @@ static void engine_that_answers_only_its_clients_stays_ready(void)
     }
 }
 
-GV_SUITE("integration/silent_engines",
-         GV_CASE(waiting_and_new_requests_move_away_from_a_stopped_engine),
-         GV_CASE(prefill_moves_away_from_a_stopped_engine),
-         GV_CASE(request_waits_for_a_stopped_engine_that_is_the_only_one),
-         GV_CASE(request_stays_at_an_engine_that_computes_for_long),
-         GV_CASE(engine_that_answers_all_but_its_probe_stays_ready),
-         GV_CASE(engine_whose_probe_fails_after_seconds_is_busy),
-         GV_CASE(busy_engine_is_ready_for_a_router_that_has_just_started),
-         GV_CASE(engine_that_is_busy_for_too_long_is_not_ready),
-         GV_CASE(engine_that_answers_only_its_clients_stays_ready))
+GV_VIRTUAL_SUITE("integration/silent_engines",
+                 GV_CASE(waiting_and_new_requests_move_away_from_a_stopped_engine),
+                 GV_CASE(prefill_moves_away_from_a_stopped_engine),
+                 GV_CASE(request_waits_for_a_stopped_engine_that_is_the_only_one),
+                 GV_CASE(request_stays_at_an_engine_that_computes_for_long),
+                 GV_CASE(engine_that_answers_all_but_its_probe_stays_ready),
+                 GV_CASE(engine_whose_probe_fails_after_seconds_is_busy),
+                 GV_CASE(busy_engine_is_ready_for_a_router_that_has_just_started),
+                 GV_CASE(engine_that_is_busy_for_too_long_is_not_ready),
+                 GV_CASE(engine_that_answers_only_its_clients_stays_ready))

@@ -7,6 +7,7 @@
 #include "grapevine/crypto/session.h"
 #include "grapevine/mesh/mesh.h"
 #include "grapevine/mesh/view.h"
+#include "integration/clock.h"
 #include "support/files.h"
 #include "support/keys.h"
 #include "support/null_store.h"
@@ -425,14 +426,14 @@ static void a_datagram_that_precedes_its_senders_handshake_is_not_held_against_i
     gv_test_mesh_kill(&node);
 }
 
-GV_SUITE("integration/strangers",
-         GV_CASE(a_datagram_that_precedes_its_senders_handshake_is_not_held_against_it),
-         GV_CASE(silent_connections_do_not_block_new_ones),
-         GV_CASE(a_handshake_that_takes_too_long_is_closed),
-         GV_CASE(malformed_handshakes_are_all_counted_but_logged_once),
-         GV_CASE(unauthenticated_datagrams_are_counted_and_never_answered),
-         GV_CASE(a_saved_incarnation_more_than_a_day_ahead_is_not_used),
-         GV_CASE(an_unwritable_state_directory_is_counted_and_the_node_runs),
-         GV_CASE(a_member_that_sends_one_byte_a_second_is_disconnected),
-         GV_CASE(a_hello_of_another_node_is_refused),
-         GV_CASE(a_member_that_never_reads_has_a_bounded_queue_and_is_disconnected))
+GV_VIRTUAL_SUITE("integration/strangers",
+                 GV_CASE(a_datagram_that_precedes_its_senders_handshake_is_not_held_against_it),
+                 GV_CASE(silent_connections_do_not_block_new_ones),
+                 GV_CASE(a_handshake_that_takes_too_long_is_closed),
+                 GV_CASE(malformed_handshakes_are_all_counted_but_logged_once),
+                 GV_CASE(unauthenticated_datagrams_are_counted_and_never_answered),
+                 GV_CASE(a_saved_incarnation_more_than_a_day_ahead_is_not_used),
+                 GV_CASE(an_unwritable_state_directory_is_counted_and_the_node_runs),
+                 GV_CASE(a_member_that_sends_one_byte_a_second_is_disconnected),
+                 GV_CASE(a_hello_of_another_node_is_refused),
+                 GV_CASE(a_member_that_never_reads_has_a_bounded_queue_and_is_disconnected))

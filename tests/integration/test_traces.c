@@ -259,10 +259,11 @@ static void a_drain_sends_the_last_spans_and_ends_without_an_answer(void)
     CU_ASSERT_PTR_NOT_NULL(strstr(collector->request, REQUEST_SPAN));
 }
 
-GV_SUITE("traces", GV_CASE(spans_lie_between_that_of_the_client_and_that_of_the_engine),
-         GV_CASE(wait_for_a_worker_has_a_span), GV_CASE(an_invalid_traceparent_begins_a_new_trace),
-         GV_CASE(the_client_decides_on_sampling_unless_it_is_ignored),
-         GV_CASE(each_attempt_has_a_span_with_its_failure),
-         GV_CASE(spans_outlast_an_outage_as_far_as_the_queue_holds_them),
-         GV_CASE(rejected_spans_are_counted_and_not_sent_again),
-         GV_CASE(a_drain_sends_the_last_spans_and_ends_without_an_answer))
+GV_VIRTUAL_SUITE("traces", GV_CASE(spans_lie_between_that_of_the_client_and_that_of_the_engine),
+                 GV_CASE(wait_for_a_worker_has_a_span),
+                 GV_CASE(an_invalid_traceparent_begins_a_new_trace),
+                 GV_CASE(the_client_decides_on_sampling_unless_it_is_ignored),
+                 GV_CASE(each_attempt_has_a_span_with_its_failure),
+                 GV_CASE(spans_outlast_an_outage_as_far_as_the_queue_holds_them),
+                 GV_CASE(rejected_spans_are_counted_and_not_sent_again),
+                 GV_CASE(a_drain_sends_the_last_spans_and_ends_without_an_answer))

@@ -181,9 +181,9 @@ static void requests_that_wait_for_a_worker_are_refused_in_the_same_order(void)
     stop();
 }
 
-GV_SUITE("integration/waiting_limits",
-         GV_CASE(beyond_the_mark_of_connections_the_newest_of_the_lowest_class_is_refused),
-         GV_CASE(retry_of_a_refused_request_displaces_a_newer_one),
-         GV_CASE(at_the_limit_of_connections_probes_and_higher_classes_still_get_in),
-         GV_CASE(at_the_limit_of_memory_a_higher_class_still_gets_in),
-         GV_CASE(requests_that_wait_for_a_worker_are_refused_in_the_same_order))
+GV_VIRTUAL_SUITE("integration/waiting_limits",
+                 GV_CASE(beyond_the_mark_of_connections_the_newest_of_the_lowest_class_is_refused),
+                 GV_CASE(retry_of_a_refused_request_displaces_a_newer_one),
+                 GV_CASE(at_the_limit_of_connections_probes_and_higher_classes_still_get_in),
+                 GV_CASE(at_the_limit_of_memory_a_higher_class_still_gets_in),
+                 GV_CASE(requests_that_wait_for_a_worker_are_refused_in_the_same_order))

@@ -9,6 +9,7 @@
 #ifndef GV_TESTS_SUPPORT_HARNESS_H
 #define GV_TESTS_SUPPORT_HARNESS_H
 
+#include "integration/clock.h"
 #include "support/engine.h"
 #include "support/files.h"
 #include "support/ports.h"

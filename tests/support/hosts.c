@@ -2,8 +2,6 @@
 
 #include "support/harness.h"
 
-#define FAKETIME_LIBRARY "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1"
-
 void gv_hosts_open(struct gv_hosts *hosts, size_t count)
 {
     static unsigned made;
@@ -49,32 +47,19 @@ bool gv_hosts_start(struct gv_hosts *hosts, size_t host, const char *seeds,
     return ok;
 }
 
-bool gv_hosts_have_clocks(void)
+void gv_hosts_open_with_clock_error(struct gv_hosts *hosts, int64_t error_ms)
 {
-#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
-    bool can_preload = false; /* the runtime of a sanitizer must be loaded first */
-#else
-    bool can_preload = access(FAKETIME_LIBRARY, R_OK) == 0;
-#endif
-    if (!can_preload) {
-        printf("(without libfaketime, or with a sanitizer: skipped) ");
+    gv_test_set_clock_error_ms(error_ms);
+    gv_hosts_open(hosts, 3);
+    for (size_t i = 0; i < 3; i++) {
+        if (i == 2) {
+            setenv(GV_TEST_WRONG_CLOCK, "1", 1);
+        }
+        CU_ASSERT_TRUE_FATAL(gv_hosts_start(hosts, i, "10.77.0.1", NULL));
+        CU_ASSERT_TRUE_FATAL(gv_hosts_await_ready(hosts, i));
     }
-    return can_preload;
-}
-
-bool gv_hosts_start_with_clock(struct gv_hosts *hosts, size_t host, const char *seeds,
-                               const char *name, const char *value)
-{
-    setenv("LD_PRELOAD", FAKETIME_LIBRARY, 1);
-    setenv("FAKETIME_CACHE_DURATION", "1", 1);
-    setenv("FAKETIME_DONT_FAKE_MONOTONIC", "1", 1);
-    setenv(name, value, 1);
-    bool started = gv_hosts_start(hosts, host, seeds, NULL);
-    unsetenv("LD_PRELOAD");
-    unsetenv("FAKETIME_CACHE_DURATION");
-    unsetenv("FAKETIME_DONT_FAKE_MONOTONIC");
-    unsetenv(name);
-    return started;
+    unsetenv(GV_TEST_WRONG_CLOCK);
+    gv_hosts_await_whole(hosts, 3);
 }
 
 /* ---- requests -------------------------------------------------------------------------------- */

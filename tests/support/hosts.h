@@ -30,14 +30,9 @@ void gv_hosts_close(struct gv_hosts *hosts);
 bool gv_hosts_start(struct gv_hosts *hosts, size_t host, const char *seeds,
                     const char *const *flags);
 
-/** Can a router have its own wall clock here (libfaketime)? If not, prints why. */
-bool gv_hosts_have_clocks(void);
-
-/** Start a router whose wall clock is controlled by libfaketime. `name` is the environment variable
- * with the time: FAKETIME (an offset) or FAKETIME_TIMESTAMP_FILE (a file with one, read every
- * second). */
-bool gv_hosts_start_with_clock(struct gv_hosts *hosts, size_t host, const char *seeds,
-                               const char *name, const char *value);
+/** Open three hosts with a ready cluster, in a suite in virtual time. The wall clock of the third
+ * router is wrong by `error_ms`, which gv_test_set_clock_error_ms() changes. */
+void gv_hosts_open_with_clock_error(struct gv_hosts *hosts, int64_t error_ms);
 
 /** Wait until the router of `host`: sees `count` members alive; is ready, with both engines; sees
  * the router of `about` as `status`; no longer has the worker at `url`. */

@@ -39,6 +39,9 @@ static int run(const struct gv_suite *suite, const char *wanted)
             CU_add_test(registered, one->name, one->run);
         }
     }
+    if (suite->prepare != NULL) {
+        suite->prepare();
+    }
     CU_basic_set_mode(CU_BRM_VERBOSE);
     CU_basic_run_tests();
     unsigned ran = CU_get_number_of_tests_run();

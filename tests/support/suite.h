@@ -25,6 +25,7 @@ struct gv_suite {
     const char *title;
     const char *file;
     const struct gv_case *cases; /* up to one without a name */
+    void (*prepare)(void);       /* NULL, or called before the first case */
     struct gv_suite *next;
 };
 
@@ -43,11 +44,12 @@ void gv_suite_enlist(struct gv_suite *suite);
     {                                                                                              \
         .name = #function, .run = (function), .is_statistical = true                               \
     }
-#define GV_SUITE(suite_title, ...)                                                                 \
+#define GV_SUITE(...) GV_PREPARED_SUITE(NULL, __VA_ARGS__)
+#define GV_PREPARED_SUITE(preparation, suite_title, ...)                                           \
     __attribute__((constructor)) static void enlist_suite(void)                                    \
     {                                                                                              \
         static const struct gv_case gv_cases[] = {__VA_ARGS__, {.name = NULL}};                    \
-        static struct gv_suite suite = {suite_title, __FILE__, gv_cases, NULL};                    \
+        static struct gv_suite suite = {suite_title, __FILE__, gv_cases, preparation, NULL};       \
         gv_suite_enlist(&suite);                                                                   \
     }
 

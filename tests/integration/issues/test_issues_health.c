@@ -301,16 +301,17 @@ static void workers_get_their_own_key_before_that_of_the_clients(void)
     gv_world_end(&world);
 }
 
-GV_SUITE("integration/issues_health", GV_CASE(a_router_without_workers_is_not_ready_and_says_so),
-         GV_CASE(readiness_says_whether_a_request_can_be_routed_now),
-         GV_CASE(the_error_and_the_worker_list_have_the_reason),
-         GV_CASE(a_restarted_worker_is_used_again_with_an_empty_cache),
-         GV_CASE(a_worker_learned_over_the_mesh_is_probed_before_it_is_used),
-         GV_CASE(metadata_requests_skip_a_dead_worker),
-         GV_CASE(workers_get_the_only_client_key_unless_they_have_one),
-         GV_CASE(a_worker_that_refuses_the_key_gets_no_requests),
-         GV_CASE(a_draining_worker_gets_no_new_requests_and_finishes_the_others),
-         GV_CASE(after_sigterm_a_node_is_unready_but_still_serves),
-         GV_CASE(after_sigterm_a_stream_under_way_is_completed),
-         GV_CASE(the_admin_port_answers_while_the_data_port_is_full),
-         GV_CASE(workers_get_their_own_key_before_that_of_the_clients))
+GV_VIRTUAL_SUITE("integration/issues_health",
+                 GV_CASE(a_router_without_workers_is_not_ready_and_says_so),
+                 GV_CASE(readiness_says_whether_a_request_can_be_routed_now),
+                 GV_CASE(the_error_and_the_worker_list_have_the_reason),
+                 GV_CASE(a_restarted_worker_is_used_again_with_an_empty_cache),
+                 GV_CASE(a_worker_learned_over_the_mesh_is_probed_before_it_is_used),
+                 GV_CASE(metadata_requests_skip_a_dead_worker),
+                 GV_CASE(workers_get_the_only_client_key_unless_they_have_one),
+                 GV_CASE(a_worker_that_refuses_the_key_gets_no_requests),
+                 GV_CASE(a_draining_worker_gets_no_new_requests_and_finishes_the_others),
+                 GV_CASE(after_sigterm_a_node_is_unready_but_still_serves),
+                 GV_CASE(after_sigterm_a_stream_under_way_is_completed),
+                 GV_CASE(the_admin_port_answers_while_the_data_port_is_full),
+                 GV_CASE(workers_get_their_own_key_before_that_of_the_clients))

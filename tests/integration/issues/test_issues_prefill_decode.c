@@ -384,17 +384,17 @@ static void each_leg_uses_the_key_of_its_own_engine(void)
     gv_world_end(&world);
 }
 
-GV_SUITE("integration/issues_prefill_decode",
-         GV_CASE(a_failed_prefill_ends_decode_at_once_and_is_counted),
-         GV_CASE(a_failed_decode_ends_prefill_at_once_and_is_counted),
-         GV_CASE(a_failed_decode_worker_is_replaced_for_the_same_request),
-         GV_CASE(bootstrap_fields_of_a_client_never_reach_an_engine),
-         GV_CASE(usage_is_passed_on_unchanged),
-         GV_CASE(a_stream_of_a_pair_is_passed_on_token_by_token),
-         GV_CASE(a_disconnect_before_the_first_token_ends_both_legs),
-         GV_CASE(at_a_low_rate_all_prefill_workers_are_used),
-         GV_CASE(slow_prefills_are_counted_before_their_first_answer),
-         GV_CASE(dead_pooled_connections_of_both_legs_are_replaced_silently),
-         GV_CASE(after_many_faults_of_pairs_no_load_is_left),
-         GV_CASE(without_a_decode_worker_the_error_names_pool_and_states),
-         GV_CASE(each_leg_uses_the_key_of_its_own_engine))
+GV_VIRTUAL_SUITE("integration/issues_prefill_decode",
+                 GV_CASE(a_failed_prefill_ends_decode_at_once_and_is_counted),
+                 GV_CASE(a_failed_decode_ends_prefill_at_once_and_is_counted),
+                 GV_CASE(a_failed_decode_worker_is_replaced_for_the_same_request),
+                 GV_CASE(bootstrap_fields_of_a_client_never_reach_an_engine),
+                 GV_CASE(usage_is_passed_on_unchanged),
+                 GV_CASE(a_stream_of_a_pair_is_passed_on_token_by_token),
+                 GV_CASE(a_disconnect_before_the_first_token_ends_both_legs),
+                 GV_CASE(at_a_low_rate_all_prefill_workers_are_used),
+                 GV_CASE(slow_prefills_are_counted_before_their_first_answer),
+                 GV_CASE(dead_pooled_connections_of_both_legs_are_replaced_silently),
+                 GV_CASE(after_many_faults_of_pairs_no_load_is_left),
+                 GV_CASE(without_a_decode_worker_the_error_names_pool_and_states),
+                 GV_CASE(each_leg_uses_the_key_of_its_own_engine))

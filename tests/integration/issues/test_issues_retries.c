@@ -238,10 +238,11 @@ static void after_many_aborts_and_faults_no_load_is_left(void)
     gv_world_end(&world);
 }
 
-GV_SUITE("integration/issues_retries", GV_CASE(an_engine_that_hangs_gives_504_and_is_avoided),
-         GV_CASE(a_request_to_a_hanging_engine_is_retried_on_another),
-         GV_CASE(a_failed_attempt_is_retried_at_once_on_another_worker),
-         GV_CASE(a_failing_worker_is_excluded_and_the_policy_still_applies),
-         GV_CASE(a_dead_pooled_connection_is_replaced_silently),
-         GV_CASE(probes_and_requests_use_the_engines_key_not_the_clients),
-         GV_CASE(after_many_aborts_and_faults_no_load_is_left))
+GV_VIRTUAL_SUITE("integration/issues_retries",
+                 GV_CASE(an_engine_that_hangs_gives_504_and_is_avoided),
+                 GV_CASE(a_request_to_a_hanging_engine_is_retried_on_another),
+                 GV_CASE(a_failed_attempt_is_retried_at_once_on_another_worker),
+                 GV_CASE(a_failing_worker_is_excluded_and_the_policy_still_applies),
+                 GV_CASE(a_dead_pooled_connection_is_replaced_silently),
+                 GV_CASE(probes_and_requests_use_the_engines_key_not_the_clients),
+                 GV_CASE(after_many_aborts_and_faults_no_load_is_left))

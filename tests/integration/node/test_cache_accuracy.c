@@ -345,14 +345,15 @@ static void every_answer_has_its_decision_and_metrics_count_latency(void)
     gv_world_end(&world);
 }
 
-GV_SUITE("integration/cache_accuracy",
-         GV_CASE(an_engine_that_caches_less_than_reported_loses_trust_on_all_nodes),
-         GV_CASE(the_limit_falls_on_all_nodes_by_the_counters_of_an_engine_that_tells_no_hits),
-         GV_CASE(an_engine_that_caches_more_than_reported_gets_a_larger_share),
-         GV_CASE(a_flushed_cache_is_noticed_after_three_prompts),
-         GV_CASE(a_cache_that_is_too_small_does_not_count_as_disabled),
-         GV_CASE(a_disabled_prefix_cache_is_noticed_and_the_engine_keeps_its_share),
-         GV_CASE(prefill_speed_is_measured_and_shared_with_all_nodes),
-         GV_CASE(every_answer_has_its_decision_and_metrics_count_latency),
-         GV_CASE(a_refused_prompt_leaves_the_tries_of_all_nodes),
-         GV_CASE(the_size_of_an_engine_that_reports_none_is_found))
+GV_VIRTUAL_SUITE(
+    "integration/cache_accuracy",
+    GV_CASE(an_engine_that_caches_less_than_reported_loses_trust_on_all_nodes),
+    GV_CASE(the_limit_falls_on_all_nodes_by_the_counters_of_an_engine_that_tells_no_hits),
+    GV_CASE(an_engine_that_caches_more_than_reported_gets_a_larger_share),
+    GV_CASE(a_flushed_cache_is_noticed_after_three_prompts),
+    GV_CASE(a_cache_that_is_too_small_does_not_count_as_disabled),
+    GV_CASE(a_disabled_prefix_cache_is_noticed_and_the_engine_keeps_its_share),
+    GV_CASE(prefill_speed_is_measured_and_shared_with_all_nodes),
+    GV_CASE(every_answer_has_its_decision_and_metrics_count_latency),
+    GV_CASE(a_refused_prompt_leaves_the_tries_of_all_nodes),
+    GV_CASE(the_size_of_an_engine_that_reports_none_is_found))

@@ -3,7 +3,6 @@
  * connections that are closed, a port that two processes share, a socket that a supervisor keeps.
  */
 #include "grapevine/net/inbox.h"
-#include "integration/clock.h"
 #include "support/harness.h"
 
 #include <fcntl.h>

@@ -216,13 +216,14 @@ static void one_warning_says_that_a_port_is_open_to_everybody(void)
     CU_ASSERT_EQUAL(count_lines("metrics.open ", shared), 1);
 }
 
-GV_SUITE("integration/node_start", GV_CASE(a_configuration_test_reads_every_file_of_a_start),
-         GV_CASE(a_configuration_test_does_not_call_an_empty_file_good),
-         GV_CASE(the_port_of_another_process_is_shared_only_on_request),
-         GV_CASE(a_node_whose_name_is_taken_stops_whichever_seed_it_has),
-         GV_CASE(a_node_that_was_replaced_takes_its_name_again),
-         GV_CASE(a_request_right_after_the_start_waits_and_is_served),
-         GV_CASE(questions_about_models_wait_for_the_first_health_checks),
-         GV_CASE(an_engine_that_starts_after_the_node_serves_its_first_request),
-         GV_CASE(a_worker_that_one_node_calls_healthy_gets_requests_of_all),
-         GV_CASE(one_warning_says_that_a_port_is_open_to_everybody))
+GV_VIRTUAL_SUITE("integration/node_start",
+                 GV_CASE(a_configuration_test_reads_every_file_of_a_start),
+                 GV_CASE(a_configuration_test_does_not_call_an_empty_file_good),
+                 GV_CASE(the_port_of_another_process_is_shared_only_on_request),
+                 GV_CASE(a_node_whose_name_is_taken_stops_whichever_seed_it_has),
+                 GV_CASE(a_node_that_was_replaced_takes_its_name_again),
+                 GV_CASE(a_request_right_after_the_start_waits_and_is_served),
+                 GV_CASE(questions_about_models_wait_for_the_first_health_checks),
+                 GV_CASE(an_engine_that_starts_after_the_node_serves_its_first_request),
+                 GV_CASE(a_worker_that_one_node_calls_healthy_gets_requests_of_all),
+                 GV_CASE(one_warning_says_that_a_port_is_open_to_everybody))

@@ -87,7 +87,7 @@ static void serves_with_files(const char *files)
     uint16_t port = gv_test_reserve_port();
     snprintf(command, sizeof command,
              "exec %s/grapevine --host 127.0.0.1 --port %u --prometheus-host 127.0.0.1 "
-             "--prometheus-port 0 --threads 1 --log-level debug %s",
+             "--prometheus-port 0 --threads 1 --drain-settle-secs 0 --log-level debug %s",
              gv_test_bin(), (unsigned)port, files);
     const char *const argv[] = {"/bin/bash", "-c", command, NULL};
     struct gv_process process;

@@ -241,12 +241,13 @@ static void mistakes_are_named(void)
     gv_world_end(&world);
 }
 
-GV_SUITE("integration/worker_verbs",
-         GV_CASE(removed_worker_is_listed_as_draining_until_no_node_has_a_request_there),
-         GV_CASE(drained_worker_gets_no_request_from_any_node_until_it_is_undrained),
-         GV_CASE(drained_worker_hands_a_long_stream_over),
-         GV_CASE(configured_workers_stay_removed_and_drained_over_restarts),
-         GV_CASE(added_worker_survives_a_restart_with_its_fields_and_key),
-         GV_CASE(node_that_was_down_does_not_bring_a_removed_worker_back),
-         GV_CASE(verbs_take_all_ranks_of_an_engine),
-         GV_CASE(unusable_file_is_set_aside_and_the_node_starts), GV_CASE(mistakes_are_named))
+GV_VIRTUAL_SUITE("integration/worker_verbs",
+                 GV_CASE(removed_worker_is_listed_as_draining_until_no_node_has_a_request_there),
+                 GV_CASE(drained_worker_gets_no_request_from_any_node_until_it_is_undrained),
+                 GV_CASE(drained_worker_hands_a_long_stream_over),
+                 GV_CASE(configured_workers_stay_removed_and_drained_over_restarts),
+                 GV_CASE(added_worker_survives_a_restart_with_its_fields_and_key),
+                 GV_CASE(node_that_was_down_does_not_bring_a_removed_worker_back),
+                 GV_CASE(verbs_take_all_ranks_of_an_engine),
+                 GV_CASE(unusable_file_is_set_aside_and_the_node_starts),
+                 GV_CASE(mistakes_are_named))
