@@ -2,11 +2,10 @@
  * fuzz_answer.c - the reader of answers, in every API and form: each byte is passed on once,
  * however the input is split, and the end brings a verdict.
  */
+#include "driver.h"
 #include "grapevine/api/answer_reader.h"
 #include "grapevine/api/sse.h"
 #include "grapevine/http/splice.h"
-
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void read_in_steps(enum gv_api api, const struct gv_head *head, struct gv_slice body,
                           size_t step)

@@ -3,13 +3,10 @@
  *
  * A message that a decoder accepts can be encoded, and the result decodes to the same message.
  */
+#include "driver.h"
 #include "gossip/codec.h"
 #include "gossip/limits.h"
 #include "grapevine/base/assert.h"
-
-#include <string.h>
-
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void try_hello(struct gv_slice bytes)
 {

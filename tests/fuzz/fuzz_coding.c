@@ -2,11 +2,10 @@
  * fuzz_coding.c - gv_coding_unpack() with arbitrary bodies in each coding. A failure leaves the
  * body as it was, and what unpacks does so at exactly its size and at no smaller limit.
  */
+#include "driver.h"
 #include "grapevine/http/coding.h"
 
 #define UNPACKED_BYTES_MAX ((size_t)1 << 18)
-
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 /* Returns the unpacked size; SIZE_MAX: it has failed. */
 static size_t unpack(enum gv_coding coding, struct gv_slice packed, size_t max_bytes)

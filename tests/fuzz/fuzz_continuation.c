@@ -3,22 +3,11 @@
  * request, the events of the first worker and those of the second, with '|' between them. The
  * client must get the first events unchanged, and the text must not depend on how they are split.
  */
+#include "driver.h"
 #include "grapevine/api/continued_body.h"
 #include "grapevine/api/resumed_stream.h"
 
 #define MAX_BYTES ((size_t)1 << 24)
-
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
-
-static struct gv_slice next_part(struct gv_slice *rest)
-{
-    const uint8_t *bar = memchr(rest->data, '|', rest->len);
-    struct gv_slice part =
-        gv_slice_of(rest->data, bar != NULL ? (size_t)(bar - rest->data) : rest->len);
-    size_t used = part.len + (bar != NULL ? 1 : 0);
-    *rest = gv_slice_of(rest->data + used, rest->len - used);
-    return part;
-}
 
 /* Relay `bytes` in pieces of `step`, or event by event if that is 0. Can they be continued? */
 static bool relay(struct gv_transcript *transcript, struct gv_slice bytes, size_t step)

@@ -1,9 +1,8 @@
 /* fuzz_daily_tokens.c - the saved count of providers' tokens. What is read of it is written as a
  * sound text, which reads as the same count. */
+#include "driver.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/routing/tenants/daily_tokens.h"
-
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static bool rewrite(struct gv_slice text, struct gv_buf *out)
 {

@@ -4,12 +4,11 @@
  * after another, with '|' between them. What the client gets of the first must not depend on how
  * the bytes are split, and it gets only whole events of any.
  */
+#include "driver.h"
 #include "grapevine/api/resumed_stream.h"
 
 #define MAX_BYTES  ((size_t)1 << 24)
 #define HELD_BYTES 4096u
-
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static struct gv_slice take(struct gv_slice *rest, size_t len)
 {

@@ -7,14 +7,11 @@
  * has only 64 entries, because clearing a large one would take more time than the messages. The
  * decoders are tested by fuzz_codec.c. Notices go on to queues, in which a request waits.
  */
+#include "driver.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/gossip/engine.h"
 #include "mesh/sync/queue_sync.h"
 #include "routing/admission/kept_places.h"
-
-#include <string.h>
-
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void apply(void *owner, const struct gv_gossip_operation *operation)
 {

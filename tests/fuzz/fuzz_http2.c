@@ -5,6 +5,7 @@
  * answered, some at once, some at the end, so that all states of a stream are met. Checked are the
  * heads, which become header lines of an HTTP/1.1 request, and that each stream has one last event.
  */
+#include "driver.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/http/h2.h"
 
@@ -23,8 +24,6 @@ struct run {
 };
 
 static struct run run;
-
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 /* No CR, LF or NUL, so that the bytes can be forwarded in a header line. */
 static void check_clean(struct gv_slice bytes)

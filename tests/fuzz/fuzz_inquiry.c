@@ -3,21 +3,10 @@
  * API and the engine, a request, the events of the first worker, and the answers of the second,
  * with '|' between them. Whatever those are, the questions end, and each body is valid JSON.
  */
+#include "driver.h"
 #include "grapevine/api/inquiry.h"
 
 #define MAX_BYTES ((size_t)1 << 24)
-
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
-
-static struct gv_slice next_part(struct gv_slice *rest)
-{
-    const uint8_t *bar = memchr(rest->data, '|', rest->len);
-    struct gv_slice part =
-        gv_slice_of(rest->data, bar != NULL ? (size_t)(bar - rest->data) : rest->len);
-    size_t used = part.len + (bar != NULL ? 1 : 0);
-    *rest = gv_slice_of(rest->data + used, rest->len - used);
-    return part;
-}
 
 /* An answer that begins with '!' has the status 400. */
 static void ask(struct gv_inquiry *inquiry, struct gv_slice answers, struct gv_buf *body)

@@ -1,10 +1,9 @@
 /*
  * fuzz_keyring.c - key files: an accepted file is the same after writing and parsing it again.
  */
+#include "driver.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/crypto/keyring.h"
-
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {

@@ -2,12 +2,11 @@
  * fuzz_kv_events.c - batches of KV cache events: whatever an engine sends, the table of its blocks
  * stays within its limit and consistent.
  */
+#include "driver.h"
 #include "grapevine/base/assert.h"
 #include "kvevents/kv_blocks.h"
 
 #define BLOCKS_MAX 64
-
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 struct run {
     struct gv_kv_blocks blocks;

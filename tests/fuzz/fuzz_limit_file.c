@@ -1,9 +1,7 @@
 /* fuzz_limit_file.c - SMG's file of limits. It is refused, or gives rules that can be used. */
 #include "config/limit_file.h"
+#include "driver.h"
 #include "grapevine/base/assert.h"
-#include <string.h>
-
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {

@@ -2,11 +2,10 @@
  * fuzz_merge.c - joining the responses of prefill and decode, which a NUL separates in the input:
  * valid JSON stays valid, and the result does not depend on how it is split.
  */
+#include "driver.h"
 #include "grapevine/api/merge.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/http/splice.h"
-
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void join(struct gv_slice prefill, struct gv_slice decode, size_t step, struct gv_buf *out)
 {

@@ -2,11 +2,10 @@
  * fuzz_model_option.c - values of --model-alias and --model-split: what is accepted is within the
  * limits, and no byte of a name is lost.
  */
+#include "driver.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/config/model_option.h"
 #include "grapevine/routing/workers/worker.h"
-
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {

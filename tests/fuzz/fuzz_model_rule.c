@@ -2,10 +2,9 @@
  * fuzz_model_rule.c - a rule as JSON, from the admin API or models.json: what is accepted makes a
  * table, and reads the same after it was written.
  */
+#include "driver.h"
 #include "grapevine/base/assert.h"
 #include "mesh/sync/rule_forms.h"
-
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {

@@ -2,12 +2,11 @@
  * fuzz_packet.c - datagrams of an unauthenticated sender. A node with keys never accepts one, and a
  * node without keys reads it without leaving its bounds.
  */
+#include "driver.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/crypto/packet.h"
 
 #define KEYRING "key 9ea90a6f9b50c44e AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8= active\n"
-
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void receive(const struct gv_keyring *ring, struct gv_slice packet)
 {

@@ -2,12 +2,11 @@
  * fuzz_path.c - request paths: the normal form is final, and no escape changes it. The same bytes
  * are also read as a form and as a query.
  */
+#include "driver.h"
 #include "grapevine/api/path.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/http/form.h"
 #include <stdio.h>
-
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void check_path(struct gv_slice path)
 {

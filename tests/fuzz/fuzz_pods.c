@@ -4,9 +4,8 @@
  * A NUL in the input ends one answer and begins the next.
  */
 #include "admin/discovery/pod_cache.h"
+#include "driver.h"
 #include "grapevine/base/log.h"
-
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void answer(struct gv_pod_cache *cache, struct gv_slice bytes, size_t step)
 {

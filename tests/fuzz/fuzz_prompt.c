@@ -5,6 +5,7 @@
  * prefix of the longer one; an object that jansson accepts is not reported as invalid JSON; and the
  * name of the model is the one that jansson decodes.
  */
+#include "driver.h"
 #include "grapevine/api/prompt.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/http/charset.h"
@@ -12,8 +13,6 @@
 
 #define TEXT_BYTES_MAX ((size_t)4 << 20)
 #define SMALL_BYTES    64
-
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void check_prompt(const struct gv_prompt *prompt, struct gv_slice body)
 {

@@ -2,13 +2,12 @@
  * fuzz_provider.c - the input as a request for a provider, as its error, and as the variables of a
  * proxy. A body that is sent is valid, and names no model but the provider's.
  */
+#include "driver.h"
 #include "grapevine/api/provider_body.h"
 #include "grapevine/api/provider_error.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/http/http_proxy.h"
 #include "grapevine/http/splice.h"
-
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void check_body(struct gv_slice input, bool is_peer)
 {

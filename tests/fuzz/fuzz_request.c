@@ -1,9 +1,8 @@
 /*
  * fuzz_request.c - requests of clients, see parse_twice.h.
  */
+#include "driver.h"
 #include "parse_twice.h"
-
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {

@@ -1,9 +1,8 @@
 /*
  * fuzz_response.c - responses of workers, which are not trusted either, see parse_twice.h.
  */
+#include "driver.h"
 #include "parse_twice.h"
-
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {

@@ -2,11 +2,10 @@
  * fuzz_sender.c - the header fields that give a request its class, tenant and longest wait.
  * Whatever they say, the operator's limits hold.
  */
+#include "driver.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/http/duration.h"
 #include "grapevine/proxy/sender.h"
-
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {

@@ -2,17 +2,15 @@
  * fuzz_session.c - session data of an unauthenticated peer. The events do not depend on how the
  * data is split, and there is never a message, because the peer cannot sign our ephemeral key.
  */
+#include "driver.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/crypto/session.h"
 
 #include <stdio.h>
-#include <string.h>
 
 #define MESSAGE_BYTES_MAX 4096
 #define PIECES_MAX        24 /* into which an input is split */
 #define KEYRING           "key 9ea90a6f9b50c44e AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8= active\n"
-
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void on_opened(struct gv_session *session, const struct gv_session_event *event,
                       struct gv_buf *out)

@@ -4,6 +4,7 @@
  * that are built on its scanner take the same bodies, and leave valid JSON.
  */
 #include "api/request/cache_marker.h"
+#include "driver.h"
 #include "grapevine/api/billing_line.h"
 #include "grapevine/api/description.h"
 #include "grapevine/api/steering.h"
@@ -14,8 +15,6 @@
 
 #define OUT_BYTES_MAX    ((size_t)4 << 20)
 #define SPLICE_DEPTH_MAX 1024
-
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static json_t *load(struct gv_slice text, size_t flags)
 {

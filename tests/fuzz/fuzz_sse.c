@@ -1,12 +1,11 @@
 /*
  * fuzz_sse.c - server-sent events: the same events however the input is split.
  */
+#include "driver.h"
 #include "grapevine/api/sse.h"
 #include "grapevine/base/assert.h"
 
 #define TRACE_BYTES_MAX ((size_t)4 << 20)
-
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static enum gv_err on_event(void *owner, struct gv_slice event)
 {

@@ -1,12 +1,11 @@
 /* fuzz_tenant_models.c - an item of --tenant-models on the first line, and then a body whose fields
  * are checked against it, as JSON and as a form. The body also serves as an engine's error. */
 #include "config/config_internal.h"
+#include "driver.h"
 #include "grapevine/api/model_fields.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/text.h"
 #include "grapevine/config/tenant_models.h"
-
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static bool accepts(void *list, struct gv_slice name, bool is_adapter)
 {

@@ -2,11 +2,10 @@
  * fuzz_trace.c - the same bytes as a traceparent, as the answer of a collector, and as the text of
  * a span, which must be valid JSON whatever it holds.
  */
+#include "driver.h"
 #include "grapevine/http/traceparent.h"
 #include "proxy/telemetry/otlp.h"
 #include <jansson.h>
-
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {

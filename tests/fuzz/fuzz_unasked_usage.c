@@ -2,10 +2,9 @@
  * fuzz_unasked_usage.c - as a stream, the input gives the client the same bytes however it is
  * split. As a request that is JSON, it still is that when it asks for the counts.
  */
+#include "driver.h"
 #include "grapevine/api/unasked_usage.h"
 #include "grapevine/http/splice.h"
-
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void pass(struct gv_slice all, size_t step, struct gv_buf *got)
 {

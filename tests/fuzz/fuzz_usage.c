@@ -1,8 +1,7 @@
 /* fuzz_usage.c - on every route, the input has the same token counts however it is split. */
+#include "driver.h"
 #include "grapevine/api/usage.h"
 #include "grapevine/base/assert.h"
-
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 /* Without its mark, the format has every event walked, whether or not the input is JSON. */
 static struct gv_usage count(struct gv_usage_format format, struct gv_slice all, size_t step)

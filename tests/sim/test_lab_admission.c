@@ -7,32 +7,19 @@
  * two routers.
  */
 #include "replay/lab/regret.h"
-#include "support/suite.h"
+#include "sim/lab_fixture.h"
 #include <math.h>
-#include <stdio.h>
 
 #define FITTING     20
 #define TWICE       60
 #define WAIT_MAX_S  90
 #define SAMPLE_HALF 4
 
-static struct lab_options options;
-
 static void use_coding(uint32_t users)
 {
-    lab_options_init(&options);
-    CU_ASSERT_TRUE_FATAL(lab_agents_named("coding", &options));
-    options.agents.users = users;
-    options.agents.ramp_s = 20;
-    options.agents.warm_up_s = 50;
-    options.end_s = 150;
+    init_coding(users, 20, 50, 150);
     options.routers = 2;
     options.sweep_ms = LAB_SWEEP_QUICK_MS;
-}
-
-static double longest_s(const struct lab_result *result)
-{
-    return (double)result->turns.longest_wait_us / 1e6;
 }
 
 static double median_s(const struct gv_hist *us)
@@ -42,12 +29,7 @@ static double median_s(const struct gv_hist *us)
 
 static struct lab_result run(const char *name)
 {
-    struct lab_contender contender;
-    struct lab_result result;
-    CU_ASSERT_TRUE_FATAL(lab_contender_parse(name, &contender));
-    contender.routers = contender.routers == 0 ? options.routers : contender.routers;
-    CU_ASSERT_TRUE_FATAL(lab_run_agents(&options, &contender, &result));
-    CU_ASSERT_STRING_EQUAL(result.violation, "");
+    struct lab_result result = run_contender(name);
     printf(
         "\n    %s, seed %llu, %u users, %s: %.0f turns a minute of %.2f s, cached %.2f, held %.3f, "
         "longest wait %.1f s ",

@@ -4,35 +4,17 @@
  */
 #include "replay/lab/agent_options.h"
 #include "replay/lab/regret.h"
-#include "support/suite.h"
+#include "sim/lab_fixture.h"
 #include <jansson.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
 #define TURNS      12
 #define BLOCKS_MAX 256
 
-static struct lab_options options;
-
 static void use_coding(uint32_t users, double end_s)
 {
-    lab_options_init(&options);
-    CU_ASSERT_TRUE_FATAL(lab_agents_named("coding", &options));
-    options.agents.users = users;
-    options.agents.ramp_s = end_s / 8;
-    options.agents.warm_up_s = end_s / 3;
-    options.end_s = end_s;
-}
-
-static struct lab_result run(const char *name)
-{
-    struct lab_contender contender;
-    struct lab_result result;
-    CU_ASSERT_TRUE_FATAL(lab_contender_parse(name, &contender));
-    CU_ASSERT_TRUE_FATAL(lab_run_agents(&options, &contender, &result));
-    CU_ASSERT_STRING_EQUAL(result.violation, "");
-    return result;
+    init_coding(users, end_s / 8, end_s / 3, end_s);
 }
 
 /* ---- text ---- */
@@ -215,7 +197,7 @@ static void the_time_of_a_turn_and_the_rate_obey_littles_law(void)
 {
     for (uint32_t users = 4; users <= 64; users *= 4) {
         use_coding(users, 300);
-        struct lab_result result = run("least_load@1");
+        struct lab_result result = run_contender("least_load@1");
         double busy = lab_turns_per_minute(&result) / 60 * (lab_turn_s(&result) + 1);
         CU_ASSERT_DOUBLE_EQUAL(busy, users, 0.02 * users);
         CU_ASSERT(result.turns.unfinished <= users);
@@ -227,7 +209,7 @@ static void turns_that_never_end_count_in_the_mean_and_in_the_longest_wait(void)
     use_coding(8, 24);
     options.engines = 1;
     options.situation = LAB_STALL; /* from 12 s to the end */
-    struct lab_result result = run("least_load@1");
+    struct lab_result result = run_contender("least_load@1");
     CU_ASSERT_EQUAL(result.turns.unfinished, 8);
     CU_ASSERT(result.turns.longest_wait_us > 10000000);
     CU_ASSERT(result.turns.sum_us > 8 * 10e6 && result.turns.sum_us <= 8 * 16e6);
@@ -240,7 +222,7 @@ static void visitors_and_chats_arrive_at_their_rates(void)
     options.agents.source.shape.turns = (struct spread){3, 3, 0};
     options.agents.visitors_per_s = 2;
     options.agents.chats_per_s = 3;
-    struct lab_result result = run("least_load@1");
+    struct lab_result result = run_contender("least_load@1");
     CU_ASSERT_DOUBLE_EQUAL(lab_turns_per_minute(&result) / 60, 2 * 3, 0.5);
     CU_ASSERT_DOUBLE_EQUAL((double)result.turns.chat_first_us.count / 600, 3, 0.25);
 }
@@ -248,12 +230,12 @@ static void visitors_and_chats_arrive_at_their_rates(void)
 static void a_host_tier_keeps_what_the_device_has_evicted(void)
 {
     use_coding(60, 120);
-    struct lab_result without = run("manual:min_load@1");
+    struct lab_result without = run_contender("manual:min_load@1");
     options.host_tokens = 4 * options.engine.memory_tokens;
-    struct lab_result with = run("manual:min_load@1");
+    struct lab_result with = run_contender("manual:min_load@1");
     options.engine.memory_tokens = options.engine.cache_tokens = options.host_tokens;
     options.host_tokens = 0;
-    struct lab_result device = run("manual:min_load@1");
+    struct lab_result device = run_contender("manual:min_load@1");
     CU_ASSERT(lab_hit_rate(&without) < 0.2 && lab_hit_rate(&with) > 0.9);
     CU_ASSERT(lab_turn_s(&with) < lab_turn_s(&without) / 4);
     CU_ASSERT(lab_turn_s(&with) > 1.2 * lab_turn_s(&device)); /* loading takes time */
@@ -265,14 +247,14 @@ static void one_seed_gives_one_run_of_agents_that_wait(void)
     use_coding(60, 90);
     options.situation = LAB_ROUTER_CHURN;
     options.loss = 0.02;
-    first = run("prefix_cost@3");
-    second = run("prefix_cost@3");
+    first = run_contender("prefix_cost@3");
+    second = run_contender("prefix_cost@3");
     CU_ASSERT(lab_held_share(&first) > 0);
     CU_ASSERT_EQUAL(first.turns.sum_us, second.turns.sum_us);
     CU_ASSERT_EQUAL(first.cached_tokens, second.cached_tokens);
     CU_ASSERT_EQUAL(first.mesh_bytes, second.mesh_bytes);
     options.trace.seed = 2;
-    second = run("prefix_cost@3");
+    second = run_contender("prefix_cost@3");
     CU_ASSERT_NOT_EQUAL(first.turns.sum_us, second.turns.sum_us);
 }
 
@@ -353,8 +335,8 @@ static void regret_is_listed_worst_first_whatever_the_jobs_and_what_was_kept(voi
         CU_ASSERT(regrets[0] > regrets[1] && regrets[1] > regrets[2]);
         CU_ASSERT(seeds[2] == 1 && regrets[2] == 1); /* one engine leaves no choice */
         (void)options_of_seed((uint64_t)seeds[0]);
-        struct lab_result own = run("round_robin@1");
-        struct lab_result best = run("manual:min_load@1");
+        struct lab_result own = run_contender("round_robin@1");
+        struct lab_result best = run_contender("manual:min_load@1");
         CU_ASSERT_DOUBLE_EQUAL(regrets[0], lab_turn_s(&own) / lab_turn_s(&best), 1e-4);
     }
     char line[128];

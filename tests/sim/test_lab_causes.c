@@ -2,31 +2,14 @@
  * test_lab_causes.c - the causes that routers give to computed tokens are the true ones, the hits
  * that they predict for more memory come true, and this bookkeeping changes no decision.
  */
-#include "replay/lab/lab.h"
-#include "support/suite.h"
-
-static struct lab_options options;
+#include "sim/lab_fixture.h"
 
 static void use_coding(uint32_t users)
 {
-    lab_options_init(&options);
-    CU_ASSERT_TRUE_FATAL(lab_agents_named("coding", &options));
-    options.agents.users = users;
-    options.agents.ramp_s = 5;
-    options.agents.warm_up_s = 50;
-    options.end_s = 150;
+    init_coding(users, 5, 50, 150);
     options.engines = 2;
     options.sweep_ms = LAB_SWEEP_QUICK_MS;
     options.judges_causes = true;
-}
-
-static struct lab_result run(const char *name)
-{
-    struct lab_contender contender;
-    struct lab_result result;
-    CU_ASSERT_TRUE_FATAL(lab_contender_parse(name, &contender));
-    CU_ASSERT_TRUE_FATAL(lab_run_agents(&options, &contender, &result));
-    return result;
 }
 
 static void expect_right(const struct lab_causes *causes, enum gv_prefill_cause large)
@@ -38,11 +21,11 @@ static void expect_right(const struct lab_causes *causes, enum gv_prefill_cause 
 static void thrashing_is_eviction_that_twice_the_memory_ends(void)
 {
     use_coding(22);
-    struct lab_result result = run("prefix_cost/off@2");
+    struct lab_result result = run_contender("prefix_cost/off@2");
     expect_right(&result.causes, GV_PREFILL_EVICTED);
     options.engine.cache_tokens *= 2;
     options.engine.memory_tokens *= 2;
-    struct lab_result doubled = run("prefix_cost/off@2");
+    struct lab_result doubled = run_contender("prefix_cost/off@2");
     CU_ASSERT(lab_hit_rate(&doubled) > lab_hit_rate(&result) + 0.2);
     CU_ASSERT_DOUBLE_EQUAL(causes_predicted_hits(&result.causes, 1), lab_hit_rate(&doubled), 0.05);
 }
@@ -51,7 +34,7 @@ static void stray_misses_are_unexplained(void)
 {
     use_coding(4);
     options.agents.stray_misses = 0.1;
-    struct lab_result result = run("prefix_cost@2");
+    struct lab_result result = run_contender("prefix_cost@2");
     expect_right(&result.causes, GV_PREFILL_UNEXPLAINED);
 }
 
@@ -59,10 +42,10 @@ static void suspensions_are_named_and_no_decision_changes(void)
 {
     use_coding(30);
     options.agents.source.shape.turns = (struct spread){60, 60, 0};
-    struct lab_result with = run("prefix_cost@3");
+    struct lab_result with = run_contender("prefix_cost@3");
     expect_right(&with.causes, GV_PREFILL_SUSPENSION);
     options.judges_causes = false;
-    struct lab_result without = run("prefix_cost@3");
+    struct lab_result without = run_contender("prefix_cost@3");
     CU_ASSERT(with.requests == without.requests && with.cached_tokens == without.cached_tokens &&
               with.turns.longest_wait_us == without.turns.longest_wait_us);
     CU_ASSERT(with.mesh_bytes > without.mesh_bytes &&

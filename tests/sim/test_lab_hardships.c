@@ -5,36 +5,14 @@
  */
 #include "replay/lab/judge.h"
 #include "replay/lab/routers.h"
-#include "support/suite.h"
+#include "sim/lab_fixture.h"
 #include <math.h>
-
-static struct lab_options options;
 
 static void use_coding(uint32_t users, uint32_t engines)
 {
-    lab_options_init(&options);
-    CU_ASSERT_TRUE_FATAL(lab_agents_named("coding", &options));
-    options.agents.users = users;
-    options.agents.ramp_s = 5;
-    options.agents.warm_up_s = 0;
-    options.end_s = 60;
+    init_coding(users, 5, 0, 60);
     options.engines = engines;
     options.sweep_ms = LAB_SWEEP_QUICK_MS;
-}
-
-static struct lab_result run(const char *name)
-{
-    struct lab_contender contender;
-    struct lab_result result;
-    CU_ASSERT_TRUE_FATAL(lab_contender_parse(name, &contender));
-    CU_ASSERT_TRUE_FATAL(lab_run_agents(&options, &contender, &result));
-    CU_ASSERT_STRING_EQUAL(result.violation, "");
-    return result;
-}
-
-static double longest_s(const struct lab_result *result)
-{
-    return (double)result->turns.longest_wait_us / 1e6;
 }
 
 /* ---- engines ---- */
@@ -91,11 +69,11 @@ static void stray_misses_lose_histories_from_all_tiers_but_not_the_system_prompt
     use_coding(2, 1);
     options.end_s = 400;
     options.host_tokens = 1000000;
-    struct lab_result none = run("least_load@1");
+    struct lab_result none = run_contender("least_load@1");
     options.agents.stray_misses = 0.3;
-    struct lab_result some = run("least_load@1");
+    struct lab_result some = run_contender("least_load@1");
     options.agents.stray_misses = 1;
-    struct lab_result all = run("least_load@1");
+    struct lab_result all = run_contender("least_load@1");
     CU_ASSERT_DOUBLE_EQUAL(lab_hit_rate(&some),
                            0.7 * lab_hit_rate(&none) + 0.3 * lab_hit_rate(&all), 0.07);
     CU_ASSERT_DOUBLE_EQUAL((double)all.cached_tokens / (double)all.first_us.count, 960, 10);
@@ -151,7 +129,7 @@ static void adapters_share_an_engines_cache_but_no_system_prompt(void)
     options.agents.source.shape.first_tokens = (struct spread){100, 100, 0};
     options.agents.source.shape.turns = (struct spread){1, 1, 0};
     options.agents.adapters = 3;
-    struct lab_result result = run("prefix_cost@2");
+    struct lab_result result = run_contender("prefix_cost@2");
     CU_ASSERT_EQUAL(result.failed, 0);
     CU_ASSERT_EQUAL(result.cached_tokens, (result.first_us.count - 3) * 960);
 }
@@ -163,11 +141,11 @@ static void routers_count_emptied_caches_unless_answers_hide_the_cached_tokens(v
     options.agents.source.shape.first_tokens = (struct spread){2000, 2000, 0};
     options.agents.source.shape.pause_s = (struct spread){4, 8, 0};
     options.end_s = 120;
-    CU_ASSERT_EQUAL(run("prefix_cost/off@1").emptied, 0);
+    CU_ASSERT_EQUAL(run_contender("prefix_cost/off@1").emptied, 0);
     options.situation = LAB_RESTART;
-    CU_ASSERT(run("prefix_cost/off@1").emptied > 0);
+    CU_ASSERT(run_contender("prefix_cost/off@1").emptied > 0);
     options.knowledge = LAB_COUNTERS;
-    CU_ASSERT_EQUAL(run("prefix_cost/off@1").emptied, 0);
+    CU_ASSERT_EQUAL(run_contender("prefix_cost/off@1").emptied, 0);
 }
 
 /* ---- clients ---- */
@@ -179,7 +157,7 @@ static void a_session_fails_after_its_last_try_and_its_wait_counts_from_the_firs
     options.engine.prefill_us_per_token = 1e6;
     options.agents.patience_s = 2;
     options.agents.tries = 3;
-    struct lab_result result = run("prefix_cost@2");
+    struct lab_result result = run_contender("prefix_cost@2");
     CU_ASSERT_EQUAL(lab_turns_per_minute(&result), 0);
     CU_ASSERT(result.turns.failed_sessions >= 5 && result.turns.failed_sessions <= 8);
     CU_ASSERT_EQUAL(result.turns.timeouts / 3, result.turns.failed_sessions);
@@ -192,10 +170,10 @@ static void a_client_waits_for_a_stream_that_has_begun_but_not_for_an_answer_in_
     use_coding(1, 1);
     options.agents.source.shape.answer_tokens = (struct spread){1000, 1000, 0};
     options.agents.patience_s = 3;
-    struct lab_result result = run("prefix_cost@1");
+    struct lab_result result = run_contender("prefix_cost@1");
     CU_ASSERT(result.turns.timeouts == 0 && lab_turns_per_minute(&result) > 0);
     options.agents.unstreamed = 1;
-    result = run("prefix_cost@1");
+    result = run_contender("prefix_cost@1");
     CU_ASSERT(result.turns.failed_sessions > 0 && lab_turns_per_minute(&result) == 0);
 }
 
@@ -206,18 +184,18 @@ static void clients_also_give_up_requests_that_wait_in_routers_which_come_and_go
     options.agents.unstreamed = 0.5;
     options.agents.patience_s = 3;
     options.agents.tries = 2;
-    struct lab_result result = run("prefix_cost@3");
+    struct lab_result result = run_contender("prefix_cost@3");
     CU_ASSERT(result.turns.failed_sessions > 0 && lab_turns_per_minute(&result) > 0);
     CU_ASSERT(result.turns.unfinished <= 40 && longest_s(&result) <= 7.5);
-    CU_ASSERT_EQUAL(run("prefix_cost@3").turns.sum_us, result.turns.sum_us);
+    CU_ASSERT_EQUAL(run_contender("prefix_cost@3").turns.sum_us, result.turns.sum_us);
 }
 
 static void fresh_routers_have_forgotten_the_sessions_and_lose_no_request(void)
 {
     use_coding(16, 4);
-    struct lab_result calm = run("prefix_cost/off@2");
+    struct lab_result calm = run_contender("prefix_cost/off@2");
     options.situation = LAB_FRESH_ROUTERS;
-    struct lab_result fresh = run("prefix_cost/off@2");
+    struct lab_result fresh = run_contender("prefix_cost/off@2");
     CU_ASSERT(fresh.failed == 0 && fresh.retries > 0);
     CU_ASSERT(lab_hit_rate(&fresh) < lab_hit_rate(&calm) - 0.005);
     CU_ASSERT(lab_turns_per_minute(&fresh) > 0.7 * lab_turns_per_minute(&calm));
@@ -227,9 +205,9 @@ static void requests_that_look_less_often_finish_about_as_many_turns(void)
 {
     use_coding(16, 1);
     options.end_s = 200;
-    struct lab_result often = run("prefix_cost@1");
+    struct lab_result often = run_contender("prefix_cost@1");
     options.look_ms = LAB_LOOK_QUICK_MS;
-    struct lab_result seldom = run("prefix_cost@1");
+    struct lab_result seldom = run_contender("prefix_cost@1");
     CU_ASSERT_DOUBLE_EQUAL(lab_turns_per_minute(&seldom) / lab_turns_per_minute(&often), 1, 0.25);
 }
 

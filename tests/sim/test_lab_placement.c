@@ -3,13 +3,9 @@
  * time. Whatever its size, all engines are used, and a turn takes about as long as when each
  * session stays at the engine that was least loaded at its start.
  */
-#include "replay/lab/lab.h"
-#include "support/suite.h"
-#include <stdio.h>
+#include "sim/lab_fixture.h"
 
 #define SEEDS 12u
-
-static struct lab_options options;
 
 static uint32_t draw(struct gv_prng *prng, uint32_t low, uint32_t high)
 {
@@ -46,11 +42,7 @@ static void draw_load(uint32_t seed)
 
 static struct lab_result run(const char *name)
 {
-    struct lab_contender contender;
-    struct lab_result result;
-    CU_ASSERT_TRUE_FATAL(lab_contender_parse(name, &contender));
-    contender.routers = contender.routers == 0 ? options.routers : contender.routers;
-    CU_ASSERT_TRUE_FATAL(lab_run_agents(&options, &contender, &result));
+    struct lab_result result = run_contender(name);
     CU_ASSERT_EQUAL(result.failed, 0);
     return result;
 }
