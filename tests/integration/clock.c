@@ -47,7 +47,9 @@ __attribute__((constructor)) static void attach(void)
 int clock_gettime(clockid_t clock, struct timespec *now)
 {
     int failed = (int)syscall(SYS_clock_gettime, clock, now);
-    if (failed == 0 && clock != CLOCK_PROCESS_CPUTIME_ID && clock != CLOCK_THREAD_CPUTIME_ID) {
+    bool is_cpu_time =
+        clock < 0 || clock == CLOCK_PROCESS_CPUTIME_ID || clock == CLOCK_THREAD_CPUTIME_ID;
+    if (failed == 0 && !is_cpu_time) {
         int64_t error_ms = is_wrong && clock == CLOCK_REALTIME ? offsets->error_ms : 0;
         int64_t ns = now->tv_sec * NS_PER_S + now->tv_nsec;
         ns += (offsets->skipped_ms + error_ms) * 1000000;

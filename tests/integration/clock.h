@@ -11,7 +11,8 @@
 #include <stdint.h>
 
 /* A suite that mostly waits for timers. Time is skipped only while all threads of the test program
- * and its children sleep, so a thread that waits for a core does not miss more deadlines. */
+ * and its children sleep, so a thread that waits for a core does not miss more deadlines.
+ * Grandchildren are not watched, so this does not fit loadgen, which starts its own router. */
 #define GV_VIRTUAL_SUITE(...) GV_PREPARED_SUITE(gv_test_skip_idle_time, __VA_ARGS__)
 void gv_test_skip_idle_time(void);
 

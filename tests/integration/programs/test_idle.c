@@ -3,7 +3,6 @@
  * completely, and leave no state in the router. `tools/bench streams --vm` does the same with tens
  * of thousands of streams.
  */
-#include "integration/clock.h"
 #include "support/process.h"
 #include "support/suite.h"
 
@@ -47,7 +46,7 @@ static void streams_ended_by_a_timeout_are_reported(void)
     run_idle(argv, "verdict=BAD", 1);
 }
 
-GV_VIRTUAL_SUITE("integration/idle", GV_CASE(silent_streams_are_delivered_completely),
-                 GV_CASE(slow_streams_on_two_loops_are_delivered_completely),
-                 GV_CASE(streams_over_http2_are_delivered_completely),
-                 GV_CASE(streams_ended_by_a_timeout_are_reported))
+GV_SUITE("integration/idle", GV_CASE(silent_streams_are_delivered_completely),
+         GV_CASE(slow_streams_on_two_loops_are_delivered_completely),
+         GV_CASE(streams_over_http2_are_delivered_completely),
+         GV_CASE(streams_ended_by_a_timeout_are_reported))
