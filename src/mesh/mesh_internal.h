@@ -208,10 +208,10 @@ void gv_rounds_close(struct gv_mesh *mesh);
 struct gv_published_load {
     uint32_t count;
     uint64_t bytes, watched_bytes, kv_bytes;
-    uint64_t report_ms;    /* the report's at_ms */
-    uint32_t trust;        /* permille; 0: not sent */
-    uint32_t cache_digest; /* of what is known of its cache */
-    bool has_faded;        /* the measurements of its speed, since then */
+    uint64_t report_ms;                               /* the report's at_ms */
+    uint32_t trust;                                   /* permille; 0: not sent */
+    uint32_t cache_digest;                            /* of what is known of its cache */
+    uint64_t prompt_bytes, prefill_bytes, service_us; /* these change with each measurement */
     struct gv_swap_record swap;
 };
 

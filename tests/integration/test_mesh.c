@@ -191,6 +191,10 @@ static void loads_are_summed_over_nodes_and_removed_with_them(void)
     GV_AWAIT_FATAL(remote_count(&nodes[0], WORKER) == 1);
     gv_load_give(nodes[2].load, index, 500);
     GV_AWAIT_FATAL(remote_count(&nodes[0], WORKER) == 0);
+    /* A short request ends before its load is published. Its measurements must still spread. */
+    gv_load_note_prompt(nodes[2].load, index, 800000, 100000);
+    CU_ASSERT_EQUAL(gv_registry_index(nodes[0].registry, gv_slice_text(WORKER), &index), GV_OK);
+    GV_AWAIT(gv_load_belief(nodes[0].load, index).bytes_per_token > 6);
     gv_test_mesh_kill_three(nodes);
 }
 
@@ -471,47 +475,21 @@ static void a_malformed_state_file_is_logged_and_replaced(void)
     CU_ASSERT_EQUAL(rmdir(dir), 0);
 }
 
-/* ---- latency ----------------------------------------------------------------------------------
- */
-
-static int by_value(const void *a, const void *b)
-{
-    uint64_t left = *(const uint64_t *)a;
-    uint64_t right = *(const uint64_t *)b;
-    return left < right ? -1 : left > right;
-}
-
-/* Prints the latencies. Only the arrival is checked, because no test depends on speed. */
 static void operations_are_visible_on_all_nodes(void)
 {
-    enum {
-        ROUNDS = 200
-    };
     static struct gv_test_mesh_node nodes[3];
-    uint64_t took_us[ROUNDS];
     uint64_t chain[GV_TEST_MESH_CHAIN];
     gv_test_mesh_start_three(nodes);
-    for (uint64_t i = 0; i < ROUNDS; i++) {
+    for (uint64_t i = 0; i < 200; i++) {
         gv_test_mesh_chain(chain, 100 + i);
-        uint64_t from_us = gv_clock_us();
         gv_test_mesh_record(&nodes[i % 3], WORKER, chain, GV_TEST_MESH_CHAIN);
-        uint64_t until_us = from_us + UINT64_C(1000) * GV_PROCESS_DEADLINE_MS;
-        struct timespec pause = {.tv_nsec = 100000};
         for (int k = 0; k < 3; k++) {
-            while (depth(&nodes[k], WORKER, chain) != GV_TEST_MESH_CHAIN &&
-                   gv_clock_us() < until_us) {
-                nanosleep(&pause, NULL);
-            }
-            CU_ASSERT_EQUAL_FATAL(depth(&nodes[k], WORKER, chain), GV_TEST_MESH_CHAIN);
+            GV_AWAIT_FATAL(depth(&nodes[k], WORKER, chain) == GV_TEST_MESH_CHAIN);
         }
-        took_us[i] = gv_clock_us() - from_us;
     }
-    qsort(took_us, ROUNDS, sizeof took_us[0], by_value);
-    printf("visible on all three: p50 %.2f ms, p99 %.2f ms, worst %.2f ms\n",
-           (double)took_us[ROUNDS / 2] / 1e3, (double)took_us[ROUNDS * 99 / 100] / 1e3,
-           (double)took_us[ROUNDS - 1] / 1e3);
     gv_test_mesh_kill_three(nodes);
 }
+
 GV_VIRTUAL_SUITE("integration/mesh", GV_CASE(operations_of_one_node_reach_all_tries),
                  GV_CASE(an_operation_longer_than_a_message_arrives_complete),
                  GV_CASE(a_worker_is_added_on_all_nodes_without_its_api_key),

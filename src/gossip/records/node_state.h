@@ -39,6 +39,7 @@ struct gv_node_state_row {
     uint32_t sent_trust;
     uint32_t sent_cache_digest;
     uint64_t sent_answers; /* the first of the service sums */
+    uint64_t sent_prompt_bytes, sent_prefill_bytes;
 };
 
 struct gv_node_state {

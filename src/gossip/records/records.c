@@ -86,8 +86,15 @@ static bool bytes_differ(uint64_t bytes, uint64_t sent_bytes)
     return (bytes < sent_bytes ? sent_bytes - bytes : bytes - sent_bytes) > sent_bytes / 20;
 }
 
-/* Has the load changed by more than 5 % since it was sent, or anything else at all? Sums of
- * measurements grow with requests, which change the load; only their fading needs a message. */
+static bool has_new_measurements(const struct gv_node_state_row *row)
+{
+    return row->prompt_bytes != row->sent_prompt_bytes ||
+           row->learned.prefill_bytes != row->sent_prefill_bytes ||
+           row->learned.service[0] != row->sent_answers;
+}
+
+/* Has the load changed by more than 5 % since it was sent, or anything else at all? New
+ * measurements of a busy worker can wait for its refresh, but an idle one has none. */
 static bool differs_enough(const struct gv_node_state_row *row)
 {
     if (row->count != row->sent_count || row->report.at_ms != row->sent_report_ms ||
@@ -95,7 +102,8 @@ static bool differs_enough(const struct gv_node_state_row *row)
         row->admission.correction != row->sent_correction ||
         row->learned.trust != row->sent_trust ||
         row->learned.cache_digest != row->sent_cache_digest ||
-        row->learned.service[0] < row->sent_answers) {
+        row->learned.service[0] < row->sent_answers ||
+        (!is_busy(row) && has_new_measurements(row))) {
         return true;
     }
     return bytes_differ(row->bytes, row->sent_bytes) ||
@@ -115,6 +123,8 @@ static void note_load_sent(struct gv_node_state_row *row)
     row->sent_correction = row->admission.correction;
     row->sent_trust = row->learned.trust;
     row->sent_cache_digest = row->learned.cache_digest;
+    row->sent_prompt_bytes = row->prompt_bytes;
+    row->sent_prefill_bytes = row->learned.prefill_bytes;
     row->sent_answers = row->learned.service[0];
 }
 

@@ -1,7 +1,6 @@
 /*
  * capacity.c - connects the estimator of workers' caches and speeds
- * (routing/estimation/estimator.h) with the sums of other nodes, with the loads that this node
- * publishes, and with the log.
+ * (routing/estimation/estimator.h) with the sums of other nodes and with the log.
  */
 #include "mesh/mesh_internal.h"
 
@@ -9,11 +8,8 @@
 
 static void on_estimate(void *owner, const struct gv_estimate *estimate)
 {
-    struct gv_mesh *mesh = owner;
+    (void)owner;
     const struct gv_worker *worker = estimate->worker;
-    if (estimate->has_dropped_speed) {
-        mesh->own_loads.published[worker->index].has_faded = true;
-    }
     bool is_slow = estimate->after.slowness > 1;
     if (is_slow != (estimate->before.slowness > 1)) {
         /* Event: A worker has become slower than the others of its model and gets fewer requests,
@@ -51,7 +47,6 @@ enum gv_err gv_capacity_open(struct gv_mesh *mesh)
                                            .remote = mesh->remote_state.prompts,
                                            .max_tree_bytes = mesh->options.config->max_tree_bytes,
                                            .block_bytes = mesh->options.config->block_bytes,
-                                           .on_estimate = on_estimate,
-                                           .owner = mesh};
+                                           .on_estimate = on_estimate};
     return gv_estimator_init(&mesh->estimator, options);
 }

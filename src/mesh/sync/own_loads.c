@@ -41,10 +41,19 @@ _Static_assert(GV_GOSSIP_SERVICE_COUNT == GV_SERVICE_SUM_COUNT, "the same sums, 
 _Static_assert(GV_GOSSIP_TRAFFIC_COUNT == GV_TRAFFIC_COUNT, "the same sums, in order");
 _Static_assert(GV_GOSSIP_TIERS_COUNT == 3 * GV_TIER_COUNT, "three sums for each tier");
 
+/* Measurements also change while the load seems not to: a request may begin and end between two
+ * comparisons, and the estimator drops old samples of a slow worker. */
+static bool has_measured(const struct gv_published_load *since, const struct gv_load_prompts *now)
+{
+    return now->bytes != since->prompt_bytes || now->prefill_bytes != since->prefill_bytes ||
+           now->service.of[GV_SERVICE_US] != since->service_us;
+}
+
 /* Publish one worker's load when it has changed. true: this node has requests in flight there. */
 static bool publish_load(struct gv_mesh *mesh, uint32_t index, struct gv_now now)
 {
     struct gv_load load = gv_load_get(mesh->options.load, index);
+    struct gv_load_prompts prompts = gv_load_own_prompts(mesh->options.load, index);
     struct gv_gossip_report report = own_report(mesh, index);
     struct gv_published_load *published = &mesh->own_loads.published[index];
     uint32_t trust = trust_to_publish(mesh, index);
@@ -59,15 +68,21 @@ static bool publish_load(struct gv_mesh *mesh, uint32_t index, struct gv_now now
                    load.own_watched_bytes == published->watched_bytes &&
                    load.own_kv_bytes == published->kv_bytes &&
                    report.at_ms == published->report_ms && trust == published->trust &&
-                   cache_digest == published->cache_digest && !published->has_faded;
+                   cache_digest == published->cache_digest && !has_measured(published, &prompts);
     if (is_same || !gv_registry_url(mesh->options.registry, index, url)) {
         return load.own_count > 0;
     }
-    *published =
-        (struct gv_published_load){load.own_count,    load.own_bytes, load.own_watched_bytes,
-                                   load.own_kv_bytes, report.at_ms,   trust,
-                                   cache_digest,      false,          swap};
-    struct gv_load_prompts prompts = gv_load_own_prompts(mesh->options.load, index);
+    *published = (struct gv_published_load){load.own_count,
+                                            load.own_bytes,
+                                            load.own_watched_bytes,
+                                            load.own_kv_bytes,
+                                            report.at_ms,
+                                            trust,
+                                            cache_digest,
+                                            prompts.bytes,
+                                            prompts.prefill_bytes,
+                                            prompts.service.of[GV_SERVICE_US],
+                                            swap};
     struct gv_gossip_load record = {
         .worker = gv_slice_text(url),
         .count = load.own_count,

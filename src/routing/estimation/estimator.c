@@ -149,9 +149,9 @@ static enum gv_events_state events_state(const struct gv_load_prompts *sums)
 /* ---- all workers ---- */
 
 /* Drop this node's samples of a slow worker when it may have been repaired: after a restart or a
- * drain, and every SLOWNESS_MEMORY_MS. Returns whether they were dropped. Only this node's samples
+ * drain, and every SLOWNESS_MEMORY_MS. Only this node's samples
  * are looked at, because the cluster's estimate changes as soon as other nodes drop theirs. */
-static bool forget_slowness(struct gv_estimator *estimator, const struct gv_worker *worker,
+static void forget_slowness(struct gv_estimator *estimator, const struct gv_worker *worker,
                             const struct gv_service_time *kind)
 {
     const struct gv_estimator_options *options = &estimator->options;
@@ -161,14 +161,12 @@ static bool forget_slowness(struct gv_estimator *estimator, const struct gv_work
                   estimator->updated_at_ms >= estimator->expire_at_ms;
     estimator->incarnations[worker->index] = incarnation;
     if (!is_due) {
-        return false;
+        return;
     }
     struct gv_load_prompts here = gv_load_own_prompts(options->load, worker->index);
-    bool is_slow = gv_service_seems_slow(kind, &here.service);
-    if (is_slow) {
+    if (gv_service_seems_slow(kind, &here.service)) {
         gv_load_forget_service(options->load, worker->index);
     }
-    return is_slow;
 }
 
 /* Workers of a model are taken to be equally fast, until the answers of one show otherwise. */
@@ -188,7 +186,7 @@ static void set_service(struct gv_estimator *estimator, const struct gv_load_pro
     if (after->slowness != 1 && own_prefill > 0) {
         after->service.prefill_bytes_per_ms = own_prefill;
     }
-    estimate->has_dropped_speed = forget_slowness(estimator, estimate->worker, &kind);
+    forget_slowness(estimator, estimate->worker, &kind);
     for (enum gv_tier tier = GV_TIER_HOST; tier < GV_TIER_COUNT; tier++) {
         after->tier_costs[tier] =
             gv_tier_cost(tier, &model->tiers[tier], after->service.prefill_bytes_per_ms);

@@ -76,20 +76,23 @@ static void watched_bytes_and_kv_bytes_are_sent_when_they_change_alone(void)
 
 static void measurements_are_sent_with_the_next_load_or_when_they_fade(void)
 {
-    struct gv_gossip_load load = {.worker = gv_slice_text("http://w"), .learned.service = {64}};
-    begin_with_a_load(1000);
-    gv_gossip_set_load(here, &load, now);
-    advance(50);
-    CU_ASSERT_EQUAL(sent_bytes(), 0);
-    load.learned.service[0] = 65;
-    gv_gossip_set_load(here, &load, now);
-    advance(50);
-    CU_ASSERT_EQUAL(sent_bytes(), UINT64_MAX);
-    load.learned.service[0] = 33;
-    gv_gossip_set_load(here, &load, now);
-    advance(50);
-    CU_ASSERT_EQUAL(sent_bytes(), 0);
-    end();
+    for (uint32_t count = 0; count <= 1; count++) {
+        struct gv_gossip_load load = {
+            .worker = gv_slice_text("http://w"), .count = count, .learned.service = {64}};
+        begin_with_a_load(1000);
+        gv_gossip_set_load(here, &load, now);
+        advance(50);
+        CU_ASSERT_EQUAL(sent_bytes(), 0);
+        load.learned.service[0] = 65;
+        gv_gossip_set_load(here, &load, now);
+        advance(50);
+        CU_ASSERT_EQUAL(sent_bytes(), count > 0 ? UINT64_MAX : 0); /* idle: no load may follow */
+        load.learned.service[0] = 33;
+        gv_gossip_set_load(here, &load, now);
+        advance(50);
+        CU_ASSERT_EQUAL(sent_bytes(), 0);
+        end();
+    }
 }
 
 /* Is a load sent to the peer now? Then `row` is what the peer reads in it. */

@@ -145,9 +145,9 @@ static void check_second_chance(void (*chance)(void), uint32_t slow_count)
     answer(usual, 4000, 10000);
     CU_ASSERT(token_ms(slow) > 2 * token_ms(usual));
     CU_ASSERT(gv_load_belief(mesh.options.load, slow).slowness > 2);
-    CU_ASSERT_FALSE(mesh.own_loads.published[slow].has_faded);
+    CU_ASSERT(gv_load_own_prompts(mesh.options.load, slow).service.of[GV_SERVICE_US] > 0);
     chance();
-    CU_ASSERT_TRUE(mesh.own_loads.published[slow].has_faded);
+    CU_ASSERT_EQUAL(gv_load_own_prompts(mesh.options.load, slow).service.of[GV_SERVICE_US], 0);
     CU_ASSERT_EQUAL(token_ms(slow), token_ms(usual));
     CU_ASSERT_EQUAL(gv_load_belief(mesh.options.load, slow).slowness, 1);
     CU_ASSERT_EQUAL(gv_load_own_prompts(mesh.options.load, usual).service.of[GV_SERVICE_ANSWERS],

@@ -55,7 +55,6 @@ struct gv_estimate {
     const struct gv_worker *worker; /* borrowed for the call */
     struct gv_load_belief before, after;
     uint64_t reported_blocks; /* the capacity that its engine reports, or else the default */
-    bool has_dropped_speed;   /* it seemed slow, and this node's samples of that have expired */
 };
 
 /* All pointers are borrowed. */
