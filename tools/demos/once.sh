@@ -9,9 +9,12 @@ speed=25
 pool_tokens=16800000 # of the trace, in all caches
 pool_size=4
 [ "$pd" = no ] || pool_size=2 # prefill engines have the caches, and decode engines give the answers
-# Responses have one token. From longer ones, nodes learn each engine's own speed and avoid a slow engine, and here
-# that would be the one that the kernel happened to delay. tests/sim/test_lab.c has this comparison with learning.
-trace=(--trace tools/replay/sample/conversation.jsonl --bytes-per-token 1 --output-max 1 -o json)
+# From responses of several tokens, nodes learn each engine's speed and avoid a slow engine: here, the one that the
+# kernel happened to delay. Without pairs that moves prompts away from their caches, so responses have one token there,
+# and tests/sim/test_lab.c has the comparison with learning.
+output_tokens=1
+[ "$pd" = no ] || output_tokens=32
+trace=(--trace tools/replay/sample/conversation.jsonl --bytes-per-token 1 --output-max "$output_tokens" -o json)
 verdict=0
 
 # --- starting ---
@@ -79,12 +82,14 @@ replay_all() {
 # estimates URL: the loads, sizes and speeds by which that node decides.
 estimates() {
     curl -fsS -m 60 --noproxy '*' "$1/grapevine/v1/workers" |
-        grep -oE '"(load|queued_bytes|kv_bytes|capacity_blocks|trust|prefill_bytes_per_s)":[0-9.]+'
+        grep -oE '"(load|queued_bytes|kv_bytes|capacity_blocks|trust|slowness|prefill_bytes_per_s)":[0-9.]+'
 }
 
 all_estimate() {
     local url
-    for url in "${routers[@]}"; do [ "$(estimates "$url")" = "$1" ] || return; done
+    for url in "${routers[@]}"; do
+        diff <(echo "$1") <(estimates "$url") >"$scratch/estimates.diff" || return
+    done
 }
 
 # Loads arrive by gossip, and each node updates its estimates once a second. This fails unless they are the same at
