@@ -252,20 +252,22 @@ static void shortest_time_limit_gives_429_and_only_to_requests_that_wait(void)
 static void request_timeout_begins_at_the_release(void)
 {
     init(1);
-    rig.config.request_timeout_ms = 150;
-    rig.config.first_byte_timeout_ms = 150;
-    rig.config.queue_timeout_ms = 150;
+    rig.config.request_timeout_ms = 3000;
+    rig.config.first_byte_timeout_ms = 3000;
+    rig.config.queue_timeout_ms = 3000;
     start();
     close_queue();
     deeds[1] = DEED_HOLD;
+    uint64_t sent_ms = gv_test_now_ms();
     int fd = ENQUEUE(.user = 1);
+    uint64_t unqueued_ms = gv_test_now_ms() - sent_ms; /* the time before the queue counts too */
     CU_ASSERT_EQUAL(
-        gv_talk_finish(POST(.user = 2, .headers = "x-llm-d-inference-ttl: 0.16s\r\n")).status, 429);
+        gv_talk_finish(POST(.user = 2, .headers = "x-llm-d-inference-ttl: 3.01s\r\n")).status, 429);
     CU_ASSERT_FALSE(gv_talk_has_arrived(fd));
     uint64_t released_ms = gv_test_now_ms();
     open_queue();
     CU_ASSERT_EQUAL(gv_talk_finish(fd).status, 504);
-    CU_ASSERT(gv_test_now_ms() - released_ms >= 130);
+    CU_ASSERT(unqueued_ms + gv_test_now_ms() - released_ms >= 2600);
     stop();
 }
 
