@@ -143,8 +143,8 @@ static void add_to_variable(const char *name, const char *item)
 void gv_test_skip_idle_time(void)
 {
     pid_t test = getpid();
-    bool is_shaken =
-        getenv("LD_PRELOAD") != NULL; /* the delays of tools/shake look like idleness */
+    /* The delays that tools/shake preloads would look like idle time, so none is skipped there. */
+    bool has_other_preload = getenv("LD_PRELOAD") != NULL;
     Dl_info self;
     char library[64];
     if (dup2(memfd_create("clock", MFD_CLOEXEC), OFFSETS_FD) < 0 ||
@@ -159,7 +159,7 @@ void gv_test_skip_idle_time(void)
     add_to_variable("ASAN_OPTIONS", "verify_asan_link_order=0");
     setenv("GV_TEST_SHARED_CLOCK", "1", 1);
     attach();
-    if (is_shaken || fork() != 0) {
+    if (has_other_preload || fork() != 0) {
         return;
     }
     for (; getppid() == test; usleep(LOOK_US)) {

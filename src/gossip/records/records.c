@@ -94,7 +94,7 @@ static bool has_new_measurements(const struct gv_node_state_row *row)
 }
 
 /* Has the load changed by more than 5 % since it was sent, or anything else at all? New
- * measurements of a busy worker can wait for its refresh, but an idle one has none. */
+ * measurements of a busy worker can wait, because its row is sent every REFRESH_MS anyway. */
 static bool differs_enough(const struct gv_node_state_row *row)
 {
     if (row->count != row->sent_count || row->report.at_ms != row->sent_report_ms ||

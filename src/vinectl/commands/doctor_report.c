@@ -83,8 +83,8 @@ static void add_row(struct table *table, const json_t *engines)
     json_decref(apis);
 }
 
-/* Rows are ordered by model, then regular before prefill before decode, then larger groups first.
- */
+/* Rows are ordered by model, pool and descending size. The names of pools are compared in reverse,
+ * which gives regular, prefill, decode. */
 static bool precedes(const json_t *group, const json_t *other)
 {
     const json_t *a = json_array_get(group, 0);
