@@ -8,6 +8,7 @@
  * engines' own reports, reach all routers without delay.
  *
  *     grapevine.c        routers begin and end
+ *     router_plans.c     the proxy: what it reads from a request
  *     router_requests.c  the proxy: the way of a request
  *     router_queues.c    requests that wait
  *     router_overflow.c  requests that go to the provider
@@ -127,6 +128,9 @@ static inline uint64_t ms_of(uint64_t now_us)
 /** Send an operation of the router `owner` to the others. */
 void routers_publish(void *owner, const struct gv_operation *operation);
 void routers_set_engine(void *state, uint32_t engine, bool up);
+
+/* router_plans.c */
+void routers_make_plan(struct routed *routed);
 
 /* router_requests.c */
 uint32_t routers_choose(void *state, const struct lab_query *query, uint64_t *bytes);

@@ -9,6 +9,7 @@
 #define GV_ROUTING_PLAN_H
 
 #include "grapevine/routing/attribution/outline.h"
+#include "grapevine/routing/sessions/session.h"
 #include "grapevine/routing/workers/worker.h"
 
 #define GV_PLAN_LEGS_MAX 2
@@ -61,6 +62,7 @@ struct gv_plan {
     uint32_t max_tokens;     /* of the response; 0: not limited by the request */
     uint32_t min_context_tokens; /* workers with a shorter or unknown context are not eligible */
     const struct gv_provider_model *provider; /* borrowed; NULL: engines serve the model */
+    struct gv_session session;
     enum gv_skip skip;
     uint32_t leg_count; /* 1, or 2 for prefill and decode, in this order */
     struct gv_plan_leg legs[GV_PLAN_LEGS_MAX];
