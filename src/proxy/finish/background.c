@@ -35,6 +35,7 @@ struct background {
     /* Copied from the request, for the second line in the access log. */
     struct gv_addr client;
     enum gv_access_protocol protocol;
+    uint32_t session;
     char *url, *tenant, *api_key, *request_id; /* owned */
     char model[GV_WORKER_MODEL_MAX];
     char path[GV_STORED_ID_BYTES_MAX + 32];
@@ -70,6 +71,7 @@ static void bill(struct background *background, struct gv_spent spent)
                                             .api_key = background->api_key,
                                             .client = background->client,
                                             .protocol = background->protocol,
+                                            .session = background->session,
                                             .is_late_bill = true};
     const struct gv_usage_totals_request ended = {.tenant = gv_slice_text(background->tenant),
                                                   .model = record.model,
@@ -198,6 +200,7 @@ static struct background *new_background(const struct gv_request *request, const
         .running_at_ms = now_ms,
         .client = record->client,
         .protocol = record->protocol,
+        .session = record->session,
         .url = gv_mem_copy_text(GV_MEM_REQUEST, record->worker),
         .tenant = gv_mem_copy_text(GV_MEM_REQUEST, record->tenant),
         .api_key = gv_mem_copy_text(GV_MEM_REQUEST, record->api_key),

@@ -183,6 +183,7 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
         .body_bytes = request->relay.body_bytes,
         .retry_count = request->retry.attempt > 0 ? request->retry.attempt - 1 : 0,
         .request_id = client->request_id,
+        .session = request->plan.session.id,
         .tenant = tenant_of(request, named),
         .api_key = gv_request_head_key_name(client),
         .client = gv_client_address(client),

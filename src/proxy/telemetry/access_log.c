@@ -6,6 +6,7 @@
 #include "grapevine/base/log.h"
 #include "grapevine/net/loop.h"
 #include "grapevine/proxy/telemetry/failure_tally.h"
+#include "grapevine/proxy/telemetry/session_id.h"
 #include <stdio.h>
 
 #define ENDPOINT_COUNT (GV_ACCESS_LOCAL + 1)
@@ -232,6 +233,8 @@ const char *gv_access_outcome_name(const struct gv_access_record *record)
  * Field recomputed: The computed prompt tokens that were not new, by their
  * [cause](../prefill.md#the-causes). `changed_system:9000@256B,evicted:800@95s` says that the
  * system prompt changed within its first 256 bytes, and that 800 tokens were last used 95 s before.
+ * Field session: The id of the request's session, which is the same on all nodes; empty if it has
+ * none.
  * Field asked_model: The name in the request. Present only if a rule for model names has applied.
  * Field fallback: With `asked_model`: whether a fallback has served the request.
  * Field fallback_reason: With `asked_model`: [why](../providers.md#seeing-what-went-where), or why
@@ -246,6 +249,7 @@ void gv_access_write(const struct gv_access_record *record)
     const struct gv_access_delays *delays = &record->delays;
     enum gv_log_level level = record->is_routine ? GV_LOG_DEBUG : GV_LOG_INFO;
     char client[GV_ADDR_TEXT_BYTES] = "";
+    char session[GV_SESSION_ID_BYTES];
     if (!record->is_late_bill) {
         count(record);
     }
@@ -298,6 +302,7 @@ void gv_access_write(const struct gv_access_record *record)
         GV_REAL("between_tokens_ms", gv_access_between_tokens_us(record) / 1e3),
         GV_STR("api_key", record->api_key != NULL ? record->api_key : ""),
         GV_STR("recomputed", record->recomputed != NULL ? record->recomputed : ""),
+        GV_STR("session", gv_session_id_format(record->session, session)),
         /* A field without a key ends the line, so the last three fields are logged only if a rule
            for model names has applied. */
         record->asked_model != NULL ? GV_STR("asked_model", record->asked_model)

@@ -91,6 +91,7 @@ struct gv_access_record {
     uint64_t body_bytes; /* sent to the client */
     uint32_t retry_count;
     const char *request_id;
+    uint32_t session;    /* its id; 0: none */
     const char *tenant;  /* owner of the API key, or as a trusted header says; "" none */
     const char *api_key; /* its name or digest; "" or NULL none */
     struct gv_addr client;

@@ -6,6 +6,7 @@
 
 #include "grapevine/http/traceparent.h"
 #include "grapevine/http/writer.h"
+#include "grapevine/proxy/telemetry/session_id.h"
 #include "proxy/telemetry/exporter.h"
 #include "proxy/telemetry/leg_metrics.h"
 #include <stdio.h>
@@ -205,6 +206,7 @@ void gv_trace_end(struct gv_request *request, const struct gv_access_record *rec
 {
     /* Other paths may hold ids, and the names of spans must be few. */
     char name[64];
+    char session[GV_SESSION_ID_BYTES];
     int route_len = gv_api_get(request->client->api)->is_opaque ? 0 : (int)record->path.len;
     (void)snprintf(name, sizeof name, "%s%s%.*s", gv_method_name(request->client->head.method),
                    route_len > 0 ? " " : "", route_len, (const char *)record->path.data);
@@ -227,6 +229,8 @@ void gv_trace_end(struct gv_request *request, const struct gv_access_record *rec
     gv_otlp_add_text(&attributes, "error.type", span.error);
     gv_otlp_add_text(&attributes, "grapevine.outcome", gv_access_outcome_name(record));
     gv_otlp_add_text(&attributes, "grapevine.request_id", record->request_id);
+    gv_otlp_add_text(&attributes, "grapevine.session",
+                     gv_session_id_format(record->session, session));
     gv_otlp_add_text(&attributes, "grapevine.tenant", record->tenant);
     gv_otlp_add_number(&attributes, "grapevine.retries", record->retry_count);
     gv_otlp_add_text(&attributes, "grapevine.class", record->priority);
