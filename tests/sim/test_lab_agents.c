@@ -300,15 +300,15 @@ static const struct lab_options *options_of_seed(uint64_t seed)
     return &options;
 }
 
-/* The seeds and regrets that regret_run() prints, in their order. */
-static void run_regret(const struct regret_plan *plan, int seeds[3], double regrets[3])
+/* The seeds and regrets that ranking_run() prints, in their order. */
+static void run_regret(const struct ranking_plan *plan, int seeds[3], double regrets[3])
 {
     FILE *printed = tmpfile();
     CU_ASSERT_PTR_NOT_NULL_FATAL(printed);
     (void)fflush(stdout);
     int saved = dup(STDOUT_FILENO);
     (void)dup2(fileno(printed), STDOUT_FILENO);
-    int code = regret_run(plan);
+    int code = ranking_run(plan, &regret_method);
     (void)fflush(stdout);
     (void)dup2(saved, STDOUT_FILENO);
     (void)close(saved);
@@ -326,7 +326,7 @@ static void regret_is_listed_worst_first_whatever_the_jobs_and_what_was_kept(voi
 {
     char name[] = "/tmp/grapevine-kept-XXXXXX";
     (void)close(mkstemp(name));
-    struct regret_plan plan = {.first_seed = 1, .load_count = 3, .options_of = options_of_seed};
+    struct ranking_plan plan = {.first_seed = 1, .load_count = 3, .options_of = options_of_seed};
     for (plan.jobs = 1; plan.jobs <= 3; plan.jobs++) {
         int seeds[3] = {0};
         double regrets[3] = {0};

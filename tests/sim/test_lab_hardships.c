@@ -250,16 +250,15 @@ static void harder_drawn_loads_have_each_hardship_and_leave_none_behind(void)
 
 static bool breaks_rule(double turns_per_minute, double longest_wait_s)
 {
-    const struct judge_run without = {.turns_per_minute = 100, .longest_wait_s = 10};
-    const struct judge_run with = {.turns_per_minute = turns_per_minute,
-                                   .longest_wait_s = longest_wait_s};
-    struct judge_verdict verdict = judge_compare(&with, &without);
-    return fmax(verdict.turns_excess, verdict.wait_excess) > 1;
+    const struct figures without = {.steady.turns_per_minute = 100, .longest_wait_s = 10};
+    const struct figures with = {.steady.turns_per_minute = turns_per_minute,
+                                 .longest_wait_s = longest_wait_s};
+    return judge_compare(&with, &without, JUDGE_OFF).excess > 1;
 }
 
 static void the_judge_allows_a_longer_wait_only_where_admission_gains(void)
 {
-    CU_ASSERT(!breaks_rule(95.1, 10) && breaks_rule(94.9, 10));
+    CU_ASSERT(!breaks_rule(97.1, 10) && breaks_rule(96.9, 10));
     CU_ASSERT(!breaks_rule(109, 35) && breaks_rule(109, 35.1));
     CU_ASSERT(!breaks_rule(111, 50) && breaks_rule(111, 50.1));
 }

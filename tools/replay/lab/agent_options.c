@@ -15,7 +15,8 @@ void agent_flags_choose_load(struct agent_flags *flags, struct lab_options *opti
     if (strcmp(flags->name, AGENTS_DRAWN) == 0) {
         lab_agents_draw(options->trace.seed, options);
     } else if (!lab_agents_named(flags->name, options)) {
-        if (!sessions_read(&flags->library, flags->name, flags->half)) {
+        if (flags->library.count == 0 &&
+            !sessions_read(&flags->library, flags->name, flags->half)) {
             flags_refuse("--agents takes an agentic trace or a name; not: %s", flags->name);
         }
         lab_agents_of_trace(&flags->library, options);
@@ -76,6 +77,24 @@ static void read_spread(const char *name, const char *text, struct spread *sprea
     }
 }
 
+static void apply_resize(struct lab_options *options)
+{
+    struct lab_fleet *fleet = &options->fleet;
+    enum lab_situation situation = options->situation;
+    if (fleet->resize_to == 0) {
+        return;
+    }
+    fleet->resize_at_s = fleet->resize_at_s > 0 ? fleet->resize_at_s : options->agents.warm_up_s;
+    if (fleet->resize_at_s >= options->end_s) {
+        flags_refuse("--resize-at-s must be below --seconds, which is %g", options->end_s);
+    }
+    if (fleet->most > 0 || situation == LAB_WORKER_CHURN || situation == LAB_ROUTER_CHURN ||
+        situation == LAB_FRESH_ROUTERS) {
+        flags_refuse(
+            "--resize-to takes no --fleet, and no --situation that stops engines or routers");
+    }
+}
+
 void agent_flags_apply(const struct agent_flags *flags, struct lab_options *options)
 {
     struct lab_agents *agents = &options->agents;
@@ -96,6 +115,8 @@ void agent_flags_apply(const struct agent_flags *flags, struct lab_options *opti
     if (agents->warm_up_s >= options->end_s) {
         flags_refuse("--warm-up-s must be below --seconds, which is %g", options->end_s);
     }
+    agents->ramp_s = flags->has_ramp ? flags->ramp_s : agents->ramp_s;
+    apply_resize(options);
     if (agents->source.library != NULL && shape->shared_tokens > 0) {
         flags_refuse("the sessions of a trace have no --shared-tokens");
     }
@@ -146,6 +167,15 @@ static uint32_t read_sizes(const struct agent_flags *flags, const struct lab_opt
         at = *end == ',' ? end + 1 : NULL;
     }
     return count;
+}
+
+void agent_flags_set_users(const struct agent_flags *flags, struct lab_options *options)
+{
+    uint32_t users[AGENT_SIZES_MAX];
+    if (read_sizes(flags, options, users) != 1) {
+        flags_refuse("this comparison takes one number in --users or --fill");
+    }
+    options->agents.users = users[0];
 }
 
 /* Run the load with one number of users, and print the results. False: out of memory. */

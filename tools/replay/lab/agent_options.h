@@ -16,8 +16,8 @@ struct agent_flags {
     const char *users, *fill, *tenants;
     const char *first_tokens, *growth_tokens, *answer_tokens, *pause_s, *turns;
     enum session_half half;
-    double warm_up_s;
-    bool has_warm_up;
+    double warm_up_s, ramp_s;
+    bool has_warm_up, has_ramp;
     double usual_end_s;             /* of the load */
     struct session_library library; /* owned until agent_flags_run() returns */
 };
@@ -27,6 +27,9 @@ void agent_flags_choose_load(struct agent_flags *flags, struct lab_options *opti
 
 /** Override them with the other flags. */
 void agent_flags_apply(const struct agent_flags *flags, struct lab_options *options);
+
+/** Set the number of users, of which only one may be given. */
+void agent_flags_set_users(const struct agent_flags *flags, struct lab_options *options);
 
 /** Run and print all contenders for each number of users. Returns an exit code. */
 int agent_flags_run(struct agent_flags *flags, struct lab_options *options,

@@ -1,5 +1,5 @@
 /*
- * agents.c - clients that play sessions: a turn follows the answer before it after its pause. See
+ * agents.c - clients that play sessions: a turn follows the one before it after its pause. See
  * clients.h, and struct lab_agents for the three kinds: users, visitors and chats.
  *
  * Each client draws from a generator of its own, so all contenders meet the same sessions however
@@ -21,6 +21,9 @@ enum client_kind {
 struct client {
     struct corpus_prompt *prompts; /* owned: of its session */
     size_t count, next;
+    uint32_t open_count; /* requests */
+    uint64_t sent_at_us; /* of the latest */
+    bool is_queued;      /* its next turn has a time */
     struct gv_prng prng;
     struct gv_prng traits; /* of its session; apart, so that they change none of its sizes */
     uint32_t adapter;
@@ -42,6 +45,8 @@ struct agents {
     struct session_list drawn;
     struct gv_prng prngs[CLIENT_KIND_COUNT]; /* of the arrivals */
     uint64_t session_count;
+    uint32_t open_count;            /* requests */
+    struct corpus_prompt *repeated; /* owned: by system prompt and question; NULL: none repeat */
 };
 
 static void draw_chat(struct agents *agents)
@@ -88,6 +93,33 @@ static uint32_t draw_system_prompt(const struct session_shape *shape, struct cli
            (uint32_t)gv_prng_below(&client->prng, shape->shared_count);
 }
 
+/* A prompt that repeats gets its text when it is first sent. Each request is a session of its own.
+ */
+static void repeat_prompt(struct agents *agents, struct client *client,
+                          const struct corpus_session *session)
+{
+    uint32_t questions = agents->load->questions;
+    uint64_t number =
+        (uint64_t)session->shared * questions + gv_prng_below(&client->prng, questions);
+    struct corpus_prompt *prompt = &agents->repeated[number];
+    const struct corpus_turn own = session->turns[0];
+    if (prompt->tokens == 0) {
+        /* Its size must not depend on which client comes first. */
+        struct gv_prng prng;
+        gv_prng_init(&prng, number);
+        sessions_draw(&agents->load->source, &prng, &agents->drawn);
+        agents->drawn.turns[0].has_answer = false;
+        corpus_add_session(agents->corpus,
+                           &(struct corpus_session){
+                               .turns = agents->drawn.turns, .count = 1, .shared = session->shared},
+                           prompt);
+    }
+    client->prompts[0] = *prompt;
+    client->prompts[0].session = session->name;
+    client->prompts[0].at_us = own.pause_us;
+    client->prompts[0].output_tokens = own.output_tokens;
+}
+
 static void begin_session(struct agents *agents, struct client *client, bool is_under_way)
 {
     const struct session_source *source = &agents->load->source;
@@ -100,6 +132,9 @@ static void begin_session(struct agents *agents, struct client *client, bool is_
     } else {
         sessions_draw(source, &client->prng, &agents->drawn);
     }
+    for (size_t i = 0; agents->load->pacing == LAB_PACING_OVERLAP && i < agents->drawn.count; i++) {
+        agents->drawn.turns[i].has_answer = false;
+    }
     const struct corpus_session session = {
         .turns = agents->drawn.turns,
         .count = agents->drawn.count,
@@ -109,13 +144,18 @@ static void begin_session(struct agents *agents, struct client *client, bool is_
     client->prompts =
         gv_mem_resize(GV_MEM_GENERAL, client->prompts, session.count * sizeof *client->prompts);
     GV_ASSERT(client->prompts != NULL);
-    corpus_add_session(agents->corpus, &session, client->prompts);
+    if (agents->repeated != NULL && session.count == 1 && client->kind != CLIENT_CHAT) {
+        repeat_prompt(agents, client, &session);
+    } else {
+        corpus_add_session(agents->corpus, &session, client->prompts);
+    }
     client->count = session.count;
     client->next = first;
 }
 
 static void queue_turn(struct agents *agents, uint32_t client, uint64_t at_us)
 {
+    agents->list[client].is_queued = true;
     *queue_push(&agents->turns, at_us) = (struct world_event){.number = at_us, .node = client};
 }
 
@@ -149,6 +189,7 @@ static uint32_t add_client(struct agents *agents, enum client_kind kind, double 
     client->kind = kind;
     client->tenant = tenant_at(agents->load, tenant_point);
     client->is_first = true;
+    agents->clients.session_count += kind != CLIENT_CHAT;
     gv_prng_init(&client->prng, gv_prng_next(&agents->prngs[kind]));
     return number;
 }
@@ -181,15 +222,18 @@ static void add_arrival(struct agents *agents, enum client_kind kind, uint64_t n
 
 static uint64_t due(const struct lab_clients *clients)
 {
-    const struct world_event *turn = queue_first(&((const struct agents *)clients)->turns);
-    return turn == NULL ? LAB_NEVER : turn->number;
+    const struct agents *agents = (const struct agents *)clients;
+    const struct world_event *turn = queue_first(&agents->turns);
+    bool is_full = agents->load->concurrency > 0 && agents->open_count == agents->load->concurrency;
+    return turn == NULL || is_full ? LAB_NEVER : turn->number;
 }
 
 static struct lab_turn take(struct lab_clients *clients, uint64_t now_us)
 {
     struct agents *agents = (struct agents *)clients;
     struct world_event event;
-    GV_ASSERT(queue_pop(&agents->turns, LAB_NEVER, &now_us, &event));
+    uint64_t due_us;
+    GV_ASSERT(queue_pop(&agents->turns, LAB_NEVER, &due_us, &event));
     struct client *client = &agents->list[event.node];
     bool is_stray = client->next > 0 && gv_prng_unit(&client->traits) < agents->load->stray_misses;
     const struct lab_turn turn = {.prompt = &client->prompts[client->next++],
@@ -201,8 +245,16 @@ static struct lab_turn take(struct lab_clients *clients, uint64_t now_us)
                                   .is_stray = is_stray};
     bool has_arrived = client->is_first && client->kind != CLIENT_USER;
     client->is_first = false;
+    client->is_queued = false;
+    client->sent_at_us = now_us;
+    client->open_count += 1;
+    agents->open_count += 1;
+    if (agents->load->pacing == LAB_PACING_OVERLAP && client->next < client->count) {
+        queue_turn(agents, event.node,
+                   now_us + client->prompts[client->next].at_us + LAB_PAUSE_MIN_US);
+    }
     if (has_arrived) {
-        add_arrival(agents, client->kind, now_us);
+        add_arrival(agents, client->kind, due_us);
     }
     return turn;
 }
@@ -211,8 +263,14 @@ static void on_answer(struct lab_clients *clients, const struct lab_turn *turn, 
 {
     struct agents *agents = (struct agents *)clients;
     struct client *client = &agents->list[turn->client];
-    client->next = turn->is_given_up ? client->count : client->next;
+    client->open_count -= 1;
+    agents->open_count -= 1;
+    client->count = turn->is_given_up ? client->next + client->is_queued : client->count;
+    if (client->open_count > 0 || client->is_queued) {
+        return;
+    }
     if (client->next == client->count && client->kind != CLIENT_USER) {
+        clients->session_count -= client->kind != CLIENT_CHAT;
         client->next_free = agents->free_client;
         agents->free_client = turn->client;
         return;
@@ -220,9 +278,12 @@ static void on_answer(struct lab_clients *clients, const struct lab_turn *turn, 
     if (client->next == client->count) {
         begin_session(agents, client, false);
     }
+    uint64_t pause_us = client->prompts[client->next].at_us;
+    if (agents->load->pacing != LAB_PACING_PAUSE) {
+        pause_us -= lab_earlier(pause_us, now_us - client->sent_at_us);
+    }
     /* Without a pause, requests that fail at once would keep the time from passing. */
-    queue_turn(agents, turn->client,
-               now_us + client->prompts[client->next].at_us + LAB_PAUSE_MIN_US);
+    queue_turn(agents, turn->client, now_us + pause_us + LAB_PAUSE_MIN_US);
 }
 
 static void free_clients(struct lab_clients *clients)
@@ -233,6 +294,7 @@ static void free_clients(struct lab_clients *clients)
     }
     queue_deinit(&agents->turns);
     gv_mem_free(GV_MEM_GENERAL, agents->drawn.turns);
+    gv_mem_free(GV_MEM_GENERAL, agents->repeated);
     gv_mem_free(GV_MEM_GENERAL, agents->list);
     gv_mem_free(GV_MEM_GENERAL, agents);
 }
@@ -257,12 +319,18 @@ struct lab_clients *lab_agents_new(const struct lab_options *options, struct cor
     if (agents == NULL) {
         return NULL;
     }
-    *agents = (struct agents){.clients = {due, take, on_answer, free_clients},
+    *agents = (struct agents){.clients = {due, take, on_answer, free_clients, 0},
                               .load = &options->agents,
                               .corpus = corpus,
                               .free_client = LAB_NONE};
     for (uint64_t kind = 0; kind < CLIENT_KIND_COUNT; kind++) {
         gv_prng_init(&agents->prngs[kind], options->trace.seed + ((kind + 1) << 56));
+    }
+    if (agents->load->questions > 0) {
+        size_t count = (size_t)agents->load->questions * agents->load->source.shape.shared_count *
+                       lab_model_count(agents->load);
+        agents->repeated = gv_mem_new(GV_MEM_GENERAL, count * sizeof *agents->repeated);
+        GV_ASSERT(agents->repeated != NULL);
     }
     add_users(agents);
     add_arrival(agents, CLIENT_VISITOR, 0);

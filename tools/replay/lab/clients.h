@@ -28,6 +28,7 @@ struct lab_clients {
     /** A request has ended, also by a failure. */
     void (*on_answer)(struct lab_clients *clients, const struct lab_turn *turn, uint64_t now_us);
     void (*free_clients)(struct lab_clients *clients);
+    uint32_t session_count; /* of agents, that are under way */
 };
 
 /** The prompts of `corpus`, which is borrowed, until `closes_at_us`. NULL: out of memory. */

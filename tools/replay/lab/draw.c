@@ -6,10 +6,10 @@
  * engines are then drawn until they go with those: the users must not be too many to simulate, and
  * the engines must keep up with an open loop. A rough model of the engines gives the duration.
  *
- * Tests and published figures rely on the loads of the seeds below LAB_HARD_SEED. Whatever is added
- * to the space must leave their draws as they are.
+ * Tests and published figures rely on the loads of the seeds. Whatever is added to the space needs
+ * a range of seeds of its own.
  */
-#include "lab.h"
+#include "moves.h"
 #include <math.h>
 
 #define SHARED_TOKENS_MAX 20480 /* 80 KB */
@@ -22,6 +22,12 @@
 #define HARD_USERS_MAX    600 /* most of them may wait, and each that waits costs time */
 #define HARD_SECONDS_MAX  5400
 #define REAL_SHARE        0.35 /* of the harder loads have engines of real size */
+
+/* These keep a varied load at about a second of CPU time, and its quantiles meaningful. */
+#define VARIED_USERS_MAX   300
+#define VARIED_SECONDS_MAX 900
+#define VARIED_TURNS_MIN   600
+#define VARIED_TURNS_MAX   4000
 
 struct range {
     double low, high;
@@ -58,6 +64,12 @@ static const struct family families[] = {
 static const struct family long_family = {"long",          1,           {8000, SHARED_TOKENS_MAX},
                                           {20000, 100000}, {800, 4000}, {150, 600},
                                           {2, 60},         {20, 100}};
+
+/* Single requests: questions on one of many prefixes, and prompts that share nothing. */
+static const struct family groups_family = {"groups", 1,          {1000, 8000}, {50, 2000},
+                                            {1, 1},   {50, 1000}, {1, 1},       {1, 1}};
+static const struct family unique_family = {"unique", 1,          {1, 1}, {500, 16000},
+                                            {1, 1},   {50, 1000}, {1, 1}, {1, 1}};
 
 static double uniform(struct gv_prng *prng, double low, double high)
 {
@@ -278,15 +290,179 @@ static void draw_hard(struct gv_prng *prng, struct lab_options *options)
     options->look_ms = (uint32_t)(LAB_LOOK_QUICK_MS * options->end_s / HARD_SECONDS_MAX);
 }
 
+/* ---- varied loads ---- */
+
+/* What is drawn once for a varied load. */
+struct variety {
+    const struct family *single; /* NULL: sessions have many turns */
+    double level;                /* a multiple of the estimated saturation of the smaller fleet */
+    bool is_open, is_serial, overlaps, has_many_prefixes, grows, shrinks;
+};
+
+static struct variety draw_variety(struct gv_prng *prng)
+{
+    double kind = gv_prng_unit(prng);
+    double change = gv_prng_unit(prng);
+    bool is_light = chance(prng, 0.15);
+    struct variety variety = {
+        .overlaps = kind >= 0.85, .grows = change < 0.2, .shrinks = change >= 0.9};
+    if (kind < 0.35) {
+        variety.single = kind < 0.25 ? &groups_family : &unique_family;
+    }
+    variety.has_many_prefixes =
+        variety.single == NULL ? chance(prng, 0.3) : variety.single == &groups_family;
+    variety.is_serial =
+        is_light && variety.single == NULL && !variety.overlaps && chance(prng, 0.6);
+    variety.is_open = !variety.is_serial && chance(prng, 0.5);
+    struct range levels = {0.4, variety.is_open || variety.overlaps ? 1.4 : 2.5};
+    if (is_light) {
+        levels = variety.is_serial ? (struct range){0.3, 0.9} : (struct range){0.05, 0.3};
+    }
+    variety.level = scale(prng, levels);
+    return variety;
+}
+
+/* Many prefixes do not fit into each engine, so they are drawn as a share of the fleet's memory. */
+static void draw_varied_shape(struct gv_prng *prng, const struct variety *variety,
+                              struct lab_options *options)
+{
+    struct lab_agents *agents = &options->agents;
+    struct session_shape *shape = &agents->source.shape;
+    const struct family *family = variety->single != NULL ? variety->single : draw_family(prng);
+    begin_load(prng, family, options);
+    if (variety->single != NULL) {
+        shape->turns = (struct spread){1, 1, 0};
+        shape->pause_s = (struct spread){0, 0, 0};
+        shape->shared_tokens = 0;
+        shape->shared_count = 1;
+    }
+    if (variety->has_many_prefixes) {
+        shape->shared_tokens = (uint32_t)scale(prng, family->shared_tokens);
+        shape->shared_count =
+            family == &groups_family ? (uint32_t)scale(prng, (struct range){4, 24}) : 1;
+    }
+    draw_engine(prng, options);
+    if (variety->has_many_prefixes) {
+        double share = scale(prng, variety->single != NULL ? (struct range){0.2, 1.5}
+                                                           : (struct range){0.1, 0.5});
+        double tokens = share * options->engines * (double)options->engine.memory_tokens;
+        shape->shared_count = (uint32_t)fmax(8, fmin(600, tokens / shape->shared_tokens));
+    }
+    if (family == &groups_family && chance(prng, 0.3)) {
+        agents->questions = (uint32_t)scale(prng, (struct range){2, 16});
+    }
+    agents->pacing = variety->overlaps ? LAB_PACING_OVERLAP : LAB_PACING_PAUSE;
+    agents->concurrency = variety->is_serial ? 1 : 0;
+}
+
+/* One engine as a processor-sharing queue, whose sessions find their histories cached. */
+struct queue_model {
+    double work_s;  /* by which a turn delays all others */
+    double alone_s; /* that it takes on an idle engine */
+    double pause_s;
+    double users; /* that saturate it: they fill its batch, or their histories fill its memory */
+};
+
+/* Turns a second, from users = rate * (pause + alone / (1 - rate * work)). */
+static double rate_of(const struct queue_model *model, double users)
+{
+    double sum = model->pause_s + model->alone_s + users * model->work_s;
+    return 2 * users / (sum + sqrt(sum * sum - 4 * model->pause_s * model->work_s * users));
+}
+
+static struct queue_model model_of(const struct variety *variety, const struct lab_options *options)
+{
+    const struct sched_limits *engine = &options->engine;
+    const struct session_shape *shape = &options->agents.source.shape;
+    struct session_means means = sessions_measure(&options->agents.source);
+    double memory = (double)engine->memory_tokens;
+    double prefixes = variety->has_many_prefixes ? (double)shape->shared_count / options->engines
+                                                 : shape->shared_count;
+    double shared = prefixes * shape->shared_tokens;
+    double missed = variety->has_many_prefixes ? shared / (shared + memory) : 0;
+    double context = means.own_tokens + shape->shared_tokens;
+    double fit = fmax(memory / context, (memory - shared) / means.own_tokens);
+    double batch = fmin(fit, engine->max_running);
+    double prefill = means.new_tokens + missed * shape->shared_tokens / means.turns;
+    struct queue_model model = {.pause_s = 0};
+    model.work_s =
+        (prefill * engine->prefill_us_per_token +
+         means.answer_tokens * (engine->per_running_us + engine->context_us_per_token * context)) /
+        1e6;
+    model.alone_s = model.work_s + means.answer_tokens * engine->step_us / 1e6;
+    double most_rate = rate_of(&model, batch);
+    model.pause_s = means.pause_s;
+    model.users = fmin(fit, (variety->overlaps ? 0 : batch) + most_rate * means.pause_s);
+    return model;
+}
+
+/* Set users and times. False: the run would be too costly, or too short for its figures. */
+static bool finish_varied(const struct variety *variety, struct lab_options *options)
+{
+    struct lab_agents *agents = &options->agents;
+    struct queue_model model = model_of(variety, options);
+    double users = variety->level * model.users;
+    double rate = variety->is_open ? variety->level * rate_of(&model, model.users)
+                                   : rate_of(&model, fmin(users, model.users));
+    if (variety->overlaps) {
+        rate = users / model.pause_s;
+    } else if (variety->is_open) {
+        users = variety->level >= 1
+                    ? model.users
+                    : rate * (model.pause_s + model.alone_s / (1 - rate * model.work_s));
+    }
+    rate = fmin(rate * options->engines, variety->is_serial ? 1 / model.alone_s : INFINITY);
+    agents->users = (uint32_t)fmax(2, round(users * options->engines));
+    agents->visitors_per_s = variety->is_open ? rate / sessions_measure(&agents->source).turns : 0;
+    double period_s = agents->users / rate;
+    double least_s =
+        fmax(LAB_FRESH_S, period_s * (variety->grows ? MOVES_ROUND + MOVES_ROUNDS_AROUND : 6));
+    agents->warm_up_s = LAB_FRESH_S;
+    agents->ramp_s = fmin(LAB_FRESH_S / 2.0, fmax(period_s, estimate_of(options, 1).start_s));
+    if (variety->is_open && variety->single != NULL) {
+        agents->users = 1; /* more would double the rate of arrivals during the ramp */
+    }
+    options->end_s = ceil(
+        LAB_FRESH_S + fmax(least_s, fmin(TURNS_MEASURED / rate, VARIED_SECONDS_MAX - LAB_FRESH_S)));
+    return users * options->engines <= VARIED_USERS_MAX && options->end_s <= VARIED_SECONDS_MAX &&
+           rate * options->end_s >= VARIED_TURNS_MIN && rate * options->end_s <= VARIED_TURNS_MAX;
+}
+
+static void draw_varied(struct gv_prng *prng, struct lab_options *options)
+{
+    const struct variety variety = draw_variety(prng);
+    options->routers = chance(prng, 0.6) ? 1 : 2 + (uint32_t)gv_prng_below(prng, 2);
+    options->situation = LAB_CALM;
+    options->has_raw_prompts = chance(prng, 0.25);
+    do {
+        options->engines = (uint32_t)round(scale(prng, (struct range){1.3, 8.4}));
+        draw_varied_shape(prng, &variety, options);
+    } while (!finish_varied(&variety, options));
+    if (variety.grows || variety.shrinks) {
+        uint32_t fewer = options->engines;
+        uint32_t more = fewer + 1 + (uint32_t)gv_prng_below(prng, fewer);
+        options->engines = variety.grows ? fewer : more;
+        options->fleet.resize_to = variety.grows ? more : fewer;
+        options->fleet.resize_at_s = options->agents.warm_up_s;
+    }
+}
+
 void lab_agents_draw(uint64_t seed, struct lab_options *options)
 {
     struct gv_prng prng;
     gv_prng_init(&prng, seed ^ UINT64_C(0x6472617700000000));
     options->trace.seed = seed;
-    /* The options may be those of a harder load. */
+    /* The options may be those of another load. */
     options->host_tokens = 0;
     options->told = 1;
     options->knowledge = LAB_ANSWERS;
     options->look_ms = 0;
-    (seed < LAB_HARD_SEED ? draw_usual : draw_hard)(&prng, options);
+    options->has_raw_prompts = false;
+    options->fleet.resize_to = 0;
+    options->fleet.resize_at_s = 0;
+    if (seed >= LAB_VARIED_SEED) {
+        draw_varied(&prng, options);
+    } else {
+        (seed < LAB_HARD_SEED ? draw_usual : draw_hard)(&prng, options);
+    }
 }

@@ -8,7 +8,8 @@
 void fleet_begin(struct lab *lab)
 {
     struct fleet *fleet = &lab->fleet;
-    fleet->due_us = lab->options->fleet.kind != LAB_FLEET_NONE ? TICK_US : LAB_NEVER;
+    const struct lab_fleet *plan = &lab->options->fleet;
+    fleet->due_us = plan->kind != LAB_FLEET_NONE || plan->resize_to > 0 ? TICK_US : LAB_NEVER;
     fleet->replicas = lab->options->engines;
     fleet->next_number = fleet->replicas;
     fleet->wishes[0] = fleet->replicas;
@@ -18,15 +19,14 @@ void fleet_begin(struct lab *lab)
 }
 
 /* false: all numbers are taken by engines that drain. */
-static bool order_engine(struct lab *lab)
+static bool order_engine(struct lab *lab, double start_s)
 {
     struct fleet *fleet = &lab->fleet;
     for (uint32_t tried = 0; tried < lab->engine_count; tried++) {
         uint32_t number = fleet->next_number++ % lab->engine_count;
         if (fleet->states[number] == FLEET_ABSENT) {
             fleet->states[number] = FLEET_STARTING;
-            fleet->ready_at_us[number] =
-                lab->now_us + (uint64_t)(lab->options->fleet.start_s * 1e6);
+            fleet->ready_at_us[number] = lab->now_us + (uint64_t)(start_s * 1e6);
             fleet->replicas += 1;
             return true;
         }
@@ -70,16 +70,15 @@ static uint32_t decide(struct fleet *fleet, uint32_t most)
     return (uint32_t)lab_earlier(largest, now);
 }
 
-static void scale(struct lab *lab)
+static void scale(struct lab *lab, uint32_t replicas, double start_s)
 {
     struct fleet *fleet = &lab->fleet;
-    uint32_t replicas = decide(fleet, lab->options->fleet.most);
     if (replicas != fleet->replicas) {
         int direction = replicas > fleet->replicas ? 1 : -1;
         lab->result->fleet.reversals += direction == -fleet->direction;
         fleet->direction = direction;
     }
-    while (fleet->replicas < replicas && order_engine(lab)) {
+    while (fleet->replicas < replicas && order_engine(lab, start_s)) {
     }
     while (fleet->replicas > replicas) {
         give_up_engine(lab);
@@ -108,14 +107,21 @@ void fleet_tick(struct lab *lab)
 {
     struct fleet *fleet = &lab->fleet;
     struct lab_fleet_result *result = &lab->result->fleet;
-    enum lab_fleet_kind kind = lab->options->fleet.kind;
+    const struct lab_fleet *plan = &lab->options->fleet;
+    enum lab_fleet_kind kind = plan->kind;
     fleet->due_us += TICK_US;
     fleet->tick_count += 1;
+    if (plan->resize_to > 0 && !fleet->is_resized &&
+        (double)lab->now_us >= plan->resize_at_s * 1e6) {
+        fleet->is_resized = true;
+        scale(lab, plan->resize_to, 0);
+        moves_on_resize(lab);
+    }
     uint32_t count = advance_engines(lab);
     result->engine_s += count * (double)TICK_US / 1e6;
     result->most = count > result->most ? count : result->most;
     result->engines[lab_earlier(lab->now_us * LAB_BUCKETS / lab->span_us, LAB_BUCKETS - 1)] = count;
-    if (kind == LAB_FLEET_FIXED) {
+    if (kind <= LAB_FLEET_FIXED) {
         return;
     }
     const struct gv_need *need = lab->ops->sample_demand(lab->state, lab->now_us);
@@ -125,6 +131,6 @@ void fleet_tick(struct lab *lab)
                              : (need->waiting + FLEET_QUEUE_TARGET - 1) / FLEET_QUEUE_TARGET;
         result->deciding[need->deciding] += 1;
     } else if (fleet->tick_count % SYNC_TICKS == 0) {
-        scale(lab);
+        scale(lab, decide(fleet, plan->most), plan->start_s);
     }
 }

@@ -1,10 +1,11 @@
 /*
- * fleet.h - engines that an autoscaler starts and stops during a run (--fleet).
+ * fleet.h - engines that an autoscaler starts and stops during a run (--fleet), or an operator
+ * at a given time (--resize-to).
  *
- * It acts as Kubernetes' horizontal pod autoscaler does on the metric of a KEDA ScaledObject with
- * the chart's defaults. The metric is what the product's routing/estimation/demand.h finds at the
- * first router. An engine costs from its order to the end of its last request. It starts with an
- * empty cache.
+ * The autoscaler acts as Kubernetes' horizontal pod autoscaler does on the metric of a KEDA
+ * ScaledObject with the chart's defaults. The metric is what the product's
+ * routing/estimation/demand.h finds at the first router. An engine costs from its order to the end
+ * of its last request. It starts with an empty cache.
  */
 #ifndef REPLAY_LAB_FLEET_H
 #define REPLAY_LAB_FLEET_H
@@ -35,6 +36,7 @@ struct fleet {
     uint32_t scraped;  /* the metric */
     uint32_t next_number;
     int direction; /* of the last change */
+    bool is_resized;
     uint64_t tick_count;
     uint64_t due_us; /* LAB_NEVER: the run has no fleet */
 };

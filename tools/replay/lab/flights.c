@@ -110,6 +110,9 @@ static void submit(struct lab *lab, struct flight *flight)
     tally_running(lab, flight->engine, 1);
     struct lab_engine *engine = &lab->engines[flight->engine];
     causes_on_submit(lab, flight);
+    if (!flight->turn.is_chat) {
+        moves_on_turn(lab, flight->job.prompt, flight->engine);
+    }
     if (flight->turn.is_stray) {
         lab_engine_lose(engine, flight->job.prompt);
         flight->turn.is_stray = false;

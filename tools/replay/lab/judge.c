@@ -1,163 +1,185 @@
-/*
- * judge.c - see judge.h.
- */
+/* judge.c - see judge.h. */
 #include "judge.h"
-#include "drawn_runs.h"
-#include <jansson.h>
 #include <math.h>
 #include <stdio.h>
-#include <stdlib.h>
 
 #define LITTLE_GAIN         1.1
-#define GAIN_MIN            0.95
+#define GAIN_MIN            0.97
+#define TTFT_FACTOR         1.25
+#define TTFT_SLACK_S        1
 #define LITTLE_WAIT_FACTOR  3
 #define LITTLE_WAIT_SLACK_S 5
 #define WAIT_FACTOR         5
+#define ADDED_SHARE_MIN     0.8
 #define TINY                1e-3 /* stands for 0 in a quotient */
 
-struct row {
-    uint64_t seed;
-    struct judge_run with, without;
-    struct judge_verdict verdict;
-};
+static const char *const part_names[JUDGE_PART_COUNT] = {
+    "turns", "p50", "p99", "fresh_turns", "fresh_p50", "fresh_p99", "longest_wait"};
+static const char *const against_names[JUDGE_AGAINST_COUNT] = {"admission off", "the best policy"};
 
-struct judge_verdict judge_compare(const struct judge_run *with, const struct judge_run *without)
+/* Set the three parts of a window, and return the gain in it. */
+static double compare_window(const struct window_figures *own, const struct window_figures *other,
+                             double *parts)
 {
-    double gain = fmax(TINY, with->turns_per_minute) / fmax(TINY, without->turns_per_minute);
-    bool gains_little = gain < LITTLE_GAIN;
-    double allowed_s = gains_little
-                           ? LITTLE_WAIT_FACTOR * without->longest_wait_s + LITTLE_WAIT_SLACK_S
-                           : WAIT_FACTOR * without->longest_wait_s;
-    return (struct judge_verdict){.gain = gain,
-                                  .gains_little = gains_little,
-                                  .turns_excess = GAIN_MIN / gain,
-                                  .wait_excess = with->longest_wait_s / fmax(TINY, allowed_s)};
-}
-
-static double excess_of(const struct row *row)
-{
-    return fmax(row->verdict.turns_excess, row->verdict.wait_excess);
-}
-
-static bool run_contender(const struct lab_options *options, uint32_t which, struct judge_run *run)
-{
-    static struct lab_result result;
-    if (!lab_run_agents(options, &options->contenders[which], &result)) {
-        return false;
+    double gain = fmax(TINY, own->turns_per_minute) / fmax(TINY, other->turns_per_minute);
+    parts[JUDGE_TURNS] = GAIN_MIN / gain;
+    if (gain < LITTLE_GAIN) {
+        parts[JUDGE_P50] = own->ttft_p50_s / (TTFT_FACTOR * other->ttft_p50_s + TTFT_SLACK_S);
+        parts[JUDGE_P99] = own->ttft_p99_s / (TTFT_FACTOR * other->ttft_p99_s + TTFT_SLACK_S);
     }
-    *run = (struct judge_run){.turns_per_minute = lab_turns_per_minute(&result),
-                              .longest_wait_s = (double)result.turns.longest_wait_us / 1e6,
-                              .hit_rate = lab_hit_rate(&result),
-                              .failed_sessions = result.turns.failed_sessions,
-                              .emptied = result.emptied};
-    return true;
+    return gain;
 }
 
-static bool run_load(const struct regret_plan *plan, uint64_t seed, void *into)
+struct judge_verdict judge_compare(const struct figures *own, const struct figures *other,
+                                   enum judge_against against)
 {
-    struct row *row = into;
-    const struct lab_options *options = plan->options_of(seed);
-    row->seed = seed;
-    if (!run_contender(options, 0, &row->with) || !run_contender(options, 1, &row->without)) {
-        return false;
+    struct judge_verdict verdict = {.excess = 0};
+    double allowed_s = WAIT_FACTOR * other->longest_wait_s;
+    verdict.gain = compare_window(&own->steady, &other->steady, verdict.parts);
+    if (verdict.gain < LITTLE_GAIN) {
+        (void)compare_window(&own->fresh, &other->fresh, verdict.parts + JUDGE_FRESH_TURNS);
+        allowed_s = LITTLE_WAIT_FACTOR * other->longest_wait_s + LITTLE_WAIT_SLACK_S;
     }
-    row->verdict = judge_compare(&row->with, &row->without);
-    return true;
-}
-
-static int worst_first(const void *a, const void *b)
-{
-    const struct row *x = a;
-    const struct row *y = b;
-    if (excess_of(x) != excess_of(y)) {
-        return excess_of(x) > excess_of(y) ? -1 : 1;
+    if (against == JUDGE_OFF) {
+        verdict.parts[JUDGE_LONGEST] = own->longest_wait_s / fmax(TINY, allowed_s);
     }
-    return x->seed < y->seed ? -1 : 1;
+    for (uint32_t i = 0; i < JUDGE_PART_COUNT; i++) {
+        verdict.excess = fmax(verdict.excess, verdict.parts[i]);
+    }
+    return verdict;
 }
 
-static void print_run(const char *name, const struct judge_run *run)
+static struct judge_verdict verdict_of(const struct ranking_row *row, enum judge_against against)
 {
-    (void)printf("        %-16s %8.1f turns a minute, longest wait %6.1f s, cached %.2f, %llu "
-                 "sessions failed\n",
-                 name, run->turns_per_minute, run->longest_wait_s, run->hit_rate,
-                 (unsigned long long)run->failed_sessions);
+    return judge_compare(&row->runs[0], &row->runs[against == JUDGE_OFF ? 1 : row->best], against);
 }
 
-static void print_row(const struct lab_options *options, const struct row *row)
+static double score(const struct ranking_row *row)
 {
-    char description[DRAWN_TEXT_BYTES];
-    drawn_describe(options, "        ", description);
-    (void)printf("%6.3f  replay lab --agents drawn --seed %llu --contenders %s,%s\n"
-                 "        %.2f times the turns, %.2f times the wait allowed\n",
-                 excess_of(row), (unsigned long long)row->seed, options->contenders[0].name,
-                 options->contenders[1].name, row->verdict.gain, row->verdict.wait_excess);
-    print_run(options->contenders[0].name, &row->with);
-    print_run(options->contenders[1].name, &row->without);
-    (void)printf("%s", description);
+    return fmax(verdict_of(row, JUDGE_OFF).excess,
+                row->best > 0 ? verdict_of(row, JUDGE_BEST).excess : 0);
 }
 
-static json_t *json_of(const struct judge_run *run)
+static void print_run(const char *name, const struct figures *run)
 {
-    return json_pack("{s:f,s:f,s:f,s:I,s:I}", "turns_per_minute", run->turns_per_minute,
-                     "longest_wait_s", run->longest_wait_s, "hit_rate", run->hit_rate,
-                     "failed_sessions", (json_int_t)run->failed_sessions, "emptied",
-                     (json_int_t)run->emptied);
+    (void)printf(
+        "        %-16s %8.1f %6.2f %6.2f  %8.1f %6.2f %6.2f  %7.1f %6.2f %5.2f %6.0f %5.0f", name,
+        run->steady.turns_per_minute, run->steady.ttft_p50_s, run->steady.ttft_p99_s,
+        run->fresh.turns_per_minute, run->fresh.ttft_p50_s, run->fresh.ttft_p99_s,
+        run->longest_wait_s, run->hit_rate, run->held, run->moves, run->moves_back);
+    if (run->added_share >= 0) {
+        (void)printf("; added engines %.2f", run->added_share);
+    }
+    if (run->failed_sessions > 0) {
+        (void)printf("; %.0f sessions failed", run->failed_sessions);
+    }
+    (void)printf("\n");
 }
 
-static void print_json(const struct lab_options *options, const struct row *row)
+static void print_verdict(const struct ranking_row *row, enum judge_against against)
 {
-    const struct lab_agents *agents = &options->agents;
-    json_t *json =
-        json_pack("{s:I,s:f,s:f,s:o,s:o,s:s,s:b,s:f}", "seed", (json_int_t)row->seed, "excess",
-                  excess_of(row), "gain", row->verdict.gain, "with", json_of(&row->with), "without",
-                  json_of(&row->without), "sessions", agents->name, "open_loop",
-                  agents->visitors_per_s > 0, "fill", agents->users / lab_agents_that_fit(options));
-    char *text = json_dumps(json, JSON_REAL_PRECISION(6));
-    (void)printf("%s\n", text == NULL ? "{}" : text);
-    free(text);
-    json_decref(json);
+    struct judge_verdict verdict = verdict_of(row, against);
+    const char *before = "; breaks";
+    (void)printf("        %.2f times the turns of %s", verdict.gain, against_names[against]);
+    for (uint32_t i = 0; i < JUDGE_PART_COUNT; i++) {
+        if (verdict.parts[i] > 1) {
+            (void)printf("%s %s %.2f", before, part_names[i], verdict.parts[i]);
+            before = ",";
+        }
+    }
+    (void)printf("\n");
 }
 
-static void print_summary(const struct row *rows, uint32_t count)
+static void print_row(const struct lab_options *options, const struct ranking_row *row)
 {
-    uint32_t broken = 0, little = 0, slow = 0, little_late = 0, late = 0, failing = 0, emptied = 0;
+    const struct lab_contender *contenders = options->contenders;
+    bool has_best = row->best > 0;
+    (void)printf(" --contenders %s,%s%s%s\n", contenders[0].name, contenders[1].name,
+                 has_best ? "," : "", has_best ? contenders[row->best].name : "");
+    (void)printf("%33s %6s %6s  %8s %6s %6s  longest cached  held  moves  back\n", "turns a minute",
+                 "p50", "p99", "fresh", "p50", "p99");
+    print_run(contenders[0].name, &row->runs[0]);
+    print_run(contenders[1].name, &row->runs[1]);
+    if (has_best) {
+        print_run(contenders[row->best].name, &row->runs[row->best]);
+        print_verdict(row, JUDGE_BEST);
+    }
+    print_verdict(row, JUDGE_OFF);
+}
+
+static json_t *verdict_json(const struct ranking_row *row, enum judge_against against)
+{
+    struct judge_verdict verdict = verdict_of(row, against);
+    json_t *json = json_object();
+    for (uint32_t i = 0; i < JUDGE_PART_COUNT; i++) {
+        json_object_set_new(json, part_names[i], json_real(verdict.parts[i]));
+    }
+    return json;
+}
+
+static json_t *row_json(const struct lab_options *options, const struct ranking_row *row)
+{
+    json_t *json = json_pack("{s:f,s:f,s:o,s:o,s:o,s:b}", "excess", row->score, "gain",
+                             verdict_of(row, JUDGE_OFF).gain, "with", figures_json(&row->runs[0]),
+                             "without", figures_json(&row->runs[1]), "against_off",
+                             verdict_json(row, JUDGE_OFF), "raw", options->has_raw_prompts);
+    if (row->best > 0) {
+        json_object_set_new(json, "of_best", figures_json(&row->runs[row->best]));
+        json_object_set_new(json, "against_best", verdict_json(row, JUDGE_BEST));
+    }
+    return json;
+}
+
+static void print_counts(const struct ranking_row *rows, uint32_t count, enum judge_against against)
+{
+    uint32_t broken = 0;
+    uint32_t little = 0;
+    uint32_t parts[JUDGE_PART_COUNT] = {0};
     double logs = 0;
-    for (const struct row *row = rows; row < rows + count; row++) {
-        const struct judge_verdict *verdict = &row->verdict;
-        broken += excess_of(row) > 1;
-        little += verdict->gains_little;
-        slow += verdict->turns_excess > 1;
-        little_late += verdict->gains_little && verdict->wait_excess > 1;
-        late += !verdict->gains_little && verdict->wait_excess > 1;
-        failing += row->with.failed_sessions > row->without.failed_sessions;
-        emptied += row->with.emptied > 0;
-        logs += log(verdict->gain);
+    for (const struct ranking_row *row = rows; row < rows + count; row++) {
+        struct judge_verdict verdict = verdict_of(row, against);
+        broken += verdict.excess > 1;
+        little += verdict.gain < LITTLE_GAIN;
+        logs += log(verdict.gain);
+        for (uint32_t i = 0; i < JUDGE_PART_COUNT; i++) {
+            parts[i] += verdict.parts[i] > 1;
+        }
     }
-    (void)printf("\n%u loads: %u break the rule; %.3f times the turns in the geometric mean\n",
-                 count, broken, exp(logs / count));
-    (void)printf("%u gain under a tenth: %u have under %.2f of the turns, %u wait over %d times as "
-                 "long plus %d s\n",
-                 little, slow, GAIN_MIN, little_late, LITTLE_WAIT_FACTOR, LITTLE_WAIT_SLACK_S);
-    (void)printf("%u gain more: %u wait over %d times as long\n", count - little, late,
-                 WAIT_FACTOR);
+    (void)printf("against %s: %.3f times the turns in the geometric mean; %u gain under a tenth\n  "
+                 "  %u break the rule",
+                 against_names[against], exp(logs / count), little, broken);
+    for (uint32_t i = 0; i < (against == JUDGE_OFF ? JUDGE_PART_COUNT : JUDGE_LONGEST); i++) {
+        (void)printf("%s %s %u", i == 0 ? ":" : ",", part_names[i], parts[i]);
+    }
+    (void)printf("\n");
+}
+
+static void print_summary(const struct ranking_row *rows, uint32_t count)
+{
+    uint32_t broken = 0, failing = 0, emptied = 0, grown = 0, unused = 0;
+    for (const struct ranking_row *row = rows; row < rows + count; row++) {
+        const struct figures *own = &row->runs[0];
+        broken += row->score > 1;
+        failing += own->failed_sessions > row->runs[1].failed_sessions;
+        emptied += own->emptied > 0;
+        grown += own->added_share >= 0;
+        unused += own->added_share >= 0 && own->added_share < ADDED_SHARE_MIN;
+    }
+    (void)printf("\n%u loads: %u break the rule\n", count, broken);
+    print_counts(rows, count, JUDGE_OFF);
+    if (rows[0].best > 0) {
+        print_counts(rows, count, JUDGE_BEST);
+    }
     (void)printf("in %u more sessions fail than without admission; in %u a cache seemed emptied\n",
                  failing, emptied);
+    if (grown > 0) {
+        (void)printf("in %u of %u, added engines have under %.1f of an even share\n", unused, grown,
+                     ADDED_SHARE_MIN);
+    }
 }
 
-int judge_run_loads(const struct regret_plan *plan)
-{
-    bool json = plan->options_of(plan->first_seed)->json;
-    struct row *rows = drawn_run(plan, sizeof *rows, run_load);
-    if (rows == NULL) {
-        return 2;
-    }
-    qsort(rows, plan->load_count, sizeof *rows, worst_first);
-    for (uint32_t i = 0; i < plan->load_count && (json || i < plan->listed_count); i++) {
-        (json ? print_json : print_row)(plan->options_of(rows[i].seed), &rows[i]);
-    }
-    if (!json) {
-        print_summary(rows, plan->load_count);
-    }
-    gv_mem_free(GV_MEM_GENERAL, rows);
-    return 0;
-}
+const struct ranking_method judge_method = {.first_rival = 2,
+                                            .score = score,
+                                            .print_row = print_row,
+                                            .row_json = row_json,
+                                            .print_summary = print_summary};

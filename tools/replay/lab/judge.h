@@ -1,33 +1,47 @@
 /*
- * judge.h - `replay lab --judge`: admission against none on drawn loads, by turns and by the
- * longest wait together, since either can be bought with the other.
+ * judge.h - `replay lab --judge`: the default against itself without admission, and against the
+ * best simple policy. Throughput and TTFT are judged together, since either can be bought with the
+ * other.
  *
- * Where admission gains under a tenth, it must keep 0.95 of the turns, and its longest wait may be
- * 3 times that without it, plus 5 s. Elsewhere the wait may be 5 times as long.
+ * Where the default gains under a tenth on the other, it must keep 0.97 of the turns, and its TTFT
+ * p50 and p99 may be 1.25 times the other's, plus 1 s. That also holds for the first minutes,
+ * unless it gains a tenth in those. Its longest wait may be 3 times that without admission, plus 5
+ * s, or 5 times where it gains more.
  */
 #ifndef REPLAY_LAB_JUDGE_H
 #define REPLAY_LAB_JUDGE_H
 
-#include "regret.h"
+#include "ranking.h"
 
-#define JUDGE_CONTENDERS "prefix_cost,prefix_cost/off"
+#define JUDGE_CONTENDERS "prefix_cost,prefix_cost/off,round_robin@1,least_load@1,cache_aware@1"
 
-struct judge_run {
-    double turns_per_minute, longest_wait_s, hit_rate;
-    uint64_t failed_sessions, emptied;
+enum judge_part {
+    JUDGE_TURNS = 0,
+    JUDGE_P50,
+    JUDGE_P99,
+    JUDGE_FRESH_TURNS,
+    JUDGE_FRESH_P50,
+    JUDGE_FRESH_P99,
+    JUDGE_LONGEST,
+    JUDGE_PART_COUNT
+};
+
+enum judge_against {
+    JUDGE_OFF = 0,
+    JUDGE_BEST,
+    JUDGE_AGAINST_COUNT
 };
 
 struct judge_verdict {
-    double gain; /* turns with admission over those without */
-    bool gains_little;
-    double turns_excess; /* the least gain allowed over the gain; above 1 it breaks the rule */
-    double wait_excess;  /* the longest wait over that allowed; the same */
+    double gain;                    /* the default's turns over the other's */
+    double parts[JUDGE_PART_COUNT]; /* the factor by which each exceeds its limit; 0: it has none */
+    double excess;                  /* the largest of these; above 1 it breaks the rule */
 };
 
-struct judge_verdict judge_compare(const struct judge_run *with, const struct judge_run *without);
+struct judge_verdict judge_compare(const struct figures *own, const struct figures *other,
+                                   enum judge_against against);
 
-/** Run the first two contenders on each load, and print. Nothing is kept. Returns an exit code,
- * which does not depend on the verdicts. */
-int judge_run_loads(const struct regret_plan *plan);
+/* The second contender is the first without admission. Any further ones are the simple policies. */
+extern const struct ranking_method judge_method;
 
 #endif

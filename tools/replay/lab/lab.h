@@ -33,7 +33,10 @@
 #define LAB_ADAPTERS_MAX   16
 #define LAB_FLEETS         4 /* gauge, queue, fixed at the peak of the first, and at its mean */
 #define LAB_WAVE_LOW       0.1
-#define LAB_HARD_SEED      2000 /* from this seed on, drawn loads are harder ones */
+#define LAB_HARD_SEED      2000  /* from this seed on, drawn loads are harder ones */
+#define LAB_VARIED_SEED    10000 /* and from this one on, small ones of more kinds */
+#define LAB_FRESH_S        180   /* the first minutes of a run, in which the routers know little */
+#define LAB_QUESTIONS_MAX  64
 #define LAB_TRIES          5
 #define LAB_USERS_MAX      1000000
 #define LAB_PAUSE_MIN_US   1000 /* between an answer and an agent's next turn */
@@ -94,6 +97,13 @@ struct lab_tenant {
     uint32_t first_router, router_count; /* where its requests arrive; a count of 0: anywhere */
 };
 
+/* When the next turn of a session is sent. */
+enum lab_pacing {
+    LAB_PACING_PAUSE = 0, /* a pause after the response */
+    LAB_PACING_INTERVAL,  /* a pause after the request, but not before the response */
+    LAB_PACING_OVERLAP    /* a pause after the request, so the prompt has a recorded response */
+};
+
 /* A load of agents. In a closed loop, each of `users` plays one session after another. In an open
  * one they leave after their first, and visitors arrive at random for one session each. Chats are
  * single short questions beside either. Every request goes to a random router. */
@@ -106,6 +116,9 @@ struct lab_agents {
     double ramp_s;         /* users begin within this time */
     double warm_up_s;      /* is not measured; below lab_options.end_s */
     bool begins_under_way; /* users begin in the middle of a session */
+    enum lab_pacing pacing;
+    uint32_t concurrency; /* requests that all clients together have open at most; 0: no limit */
+    uint32_t questions;   /* single turns repeat so many for each system prompt; 0: all differ */
     double chats_per_s;
     uint32_t chat_tokens, chat_answer_tokens;
     bool chats_are_interactive; /* they have the priority class of that name */
@@ -132,7 +145,9 @@ enum lab_fleet_kind {
 struct lab_fleet {
     enum lab_fleet_kind kind;
     uint32_t most;
-    double start_s; /* from the order of an engine until it is ready */
+    double start_s;     /* from the order of an engine until it is ready */
+    uint32_t resize_to; /* without an autoscaler: the engines from `resize_at_s` on; 0: no change */
+    double resize_at_s;
 };
 
 struct lab_fleet_result {
@@ -176,8 +191,9 @@ struct lab_options {
     uint32_t sweep_ms; /* interval at which routers sweep their tries */
     uint32_t
         look_ms; /* least interval between the looks of a request that waits; 0: the product's */
-    size_t skip_count; /* requests to skip at the beginning of the trace */
-    double gap_max_s;  /* limit of the gap between two requests of a session; 0: none */
+    size_t skip_count;    /* requests to skip at the beginning of the trace */
+    double gap_max_s;     /* limit of the gap between two requests of a session; 0: none */
+    bool has_raw_prompts; /* they are token ids, in which a router sees no messages */
     /* for ablations */
     bool no_prefix_sync, no_load_sync;
     uint32_t load_age_ms; /* interval at which routers exchange loads; 0: the product's */
@@ -226,6 +242,19 @@ struct lab_turns {
     struct lab_served tenants[LAB_TENANTS_MAX];
 };
 
+/* The turns of a part of a run. */
+struct lab_window {
+    double seconds;
+    uint64_t turns;         /* that finished in it */
+    struct gv_hist ttft_us; /* a turn that never got a token counts with the time that it waited */
+};
+
+/* See moves.h. */
+struct lab_moves {
+    uint64_t count, back_count;
+    double added_share; /* of the turns, as a multiple of an even share; below 0: not measured */
+};
+
 /* Chats count only in `requests`, `retries`, `failed`, `preemptions`, `turns` and `buckets`. */
 struct lab_result {
     struct lab_contender contender;
@@ -250,6 +279,10 @@ struct lab_result {
     char violation[160];     /* a broken promise of the mesh; "" none */
     struct lab_causes causes;
     struct lab_turns turns;
+    struct lab_window steady; /* after the warm-up */
+    struct lab_window
+        fresh; /* the first LAB_FRESH_S, with the TTFT of all turns that arrived then */
+    struct lab_moves moves;
     struct lab_fleet_result fleet;
     struct lab_overflow_result overflow; /* other members count the tokens and turns of engines */
     struct lab_bucket buckets[LAB_BUCKETS];
@@ -359,6 +392,13 @@ static inline uint32_t lab_model_count(const struct lab_agents *agents)
     return agents->adapters > 0 ? agents->adapters : 1;
 }
 
+/** The engines of a run whose fleet may be resized. */
+static inline uint32_t lab_most_engines(const struct lab_options *options)
+{
+    return options->fleet.resize_to > options->engines ? options->fleet.resize_to
+                                                       : options->engines;
+}
+
 /** grapevine.c. NULL: out of memory. */
 void *lab_grapevine_new(const struct lab_context *context);
 extern const struct lab_router_ops lab_grapevine_ops;
@@ -383,6 +423,9 @@ bool lab_load(struct trace *trace, const char *name, const struct lab_options *o
  * left.
  */
 size_t lab_skip(struct trace *trace, size_t count);
+
+/** trace_loads.c. Read or generate options->trace. False: a message was printed. */
+bool lab_read_corpus(const struct lab_options *options, struct corpus *corpus);
 
 /** run.c. false: out of memory. */
 bool lab_run(const struct lab_options *options, const struct corpus *corpus,

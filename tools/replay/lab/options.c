@@ -4,7 +4,6 @@
 #include "agent_options.h"
 #include "common/flags.h"
 #include "grapevine/config/reload.h"
-#include "grapevine/routing/fingerprint.h"
 #include "judge.h"
 #include "mesh/sync/intervals.h"
 #include "regret.h"
@@ -21,7 +20,7 @@ static const char agents_contenders[] =
     "prefix_cost,prefix_cost/off,least_load,cache_aware,manual:min_load";
 
 static const char *regret_seeds, *judged_seeds;
-static struct regret_plan regret = {.jobs = 1, .listed_count = 20};
+static struct ranking_plan ranking = {.jobs = 1, .listed_count = 20};
 static double memory_times = 1;
 static char **arguments;
 static struct agent_flags agent_flags;
@@ -29,71 +28,6 @@ static struct lab_options given; /* by the command line */
 
 /* ---- contenders --------------------------------------------------------------------------------
  */
-
-static bool is_policy(const char *name)
-{
-    for (const char *const *at = gv_policy_names(); *at != NULL; at++) {
-        if (strcmp(*at, name) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Cut off `mark` and the number behind it; `none` if there is no mark. False: not a valid number.
- */
-static bool cut_number(char *text, char mark, uint32_t none, uint32_t max, uint32_t *number)
-{
-    char *at = strchr(text, mark);
-    *number = none;
-    if (at == NULL) {
-        return true;
-    }
-    uint64_t value = 0;
-    *at = '\0';
-    if (!gv_slice_to_u64(gv_slice_text(at + 1), &value) || value < 1 || value > max) {
-        return false;
-    }
-    *number = (uint32_t)value;
-    return true;
-}
-
-/* Cut off `end`. False: the text has another. */
-static bool cut_end(char *text, const char *end)
-{
-    size_t from = strlen(text) > strlen(end) ? strlen(text) - strlen(end) : 0;
-    bool has_end = strcmp(text + from, end) == 0;
-    if (has_end) {
-        text[from] = '\0';
-    }
-    return has_end;
-}
-
-bool lab_contender_parse(const char *text, struct lab_contender *contender)
-{
-    char name[LAB_NAME_BYTES];
-    *contender = (struct lab_contender){.routers = 0};
-    if (strlen(text) >= sizeof name) {
-        return false;
-    }
-    (void)snprintf(contender->name, sizeof contender->name, "%s", text);
-    (void)snprintf(name, sizeof name, "%s", text);
-    if (!cut_number(name, '@', 0, LAB_ROUTERS_MAX, &contender->routers)) {
-        return false;
-    }
-    bool is_off = cut_end(name, "/off");
-    char *colon = strchr(name, ':');
-    if (colon != NULL && gv_assignment_parse(colon + 1, &contender->assignment)) {
-        *colon = '\0';
-    }
-    if (!cut_number(name, ':', 4, GV_FINGERPRINTS_MAX, &contender->hash_blocks) ||
-        !is_policy(name)) {
-        return false;
-    }
-    contender->has_admission = !is_off && strcmp(name, "prefix_cost") == 0;
-    (void)snprintf(contender->policy, sizeof contender->policy, "%s", name);
-    return true;
-}
 
 static void read_contenders(const char *list)
 {
@@ -187,6 +121,8 @@ static const struct flag flags[] = {
      .real = &given.trace.session_spread_s, .max = 1e9},
     {"--gap-max-s N", "a session's requests are at most so far apart (as in the trace)",
      .real = &given.gap_max_s, .min = 1e-6, .max = 1e9},
+    {"--raw", "prompts are token ids, in which routers see no messages",
+     .on = &given.has_raw_prompts},
     {"--seed S", "of everything drawn at random (1)", .u64 = &given.trace.seed},
     {.name = "", .help = "Agents instead of a trace. They bring engines, routers and times:"},
     {"--agents FILE|NAME",
@@ -203,10 +139,20 @@ static const struct flag flags[] = {
      .real = &given.agents.visitors_per_s, .max = 1e5},
     {"--warm-up-s N", "the part of --seconds that is not measured", .real = &agent_flags.warm_up_s,
      .max = 1e6, .on = &agent_flags.has_warm_up},
+    {"--ramp-s N", "users begin within this time", .real = &agent_flags.ramp_s, .max = 1e6,
+     .on = &agent_flags.has_ramp},
+    {"--concurrency N", "requests that all clients together have open at most (0: no limit)",
+     .u32 = &given.agents.concurrency},
+    {"--pacing P",
+     "a turn follows the response after its \"pause\"; or it follows the request after that "
+     "\"interval\", but awaits the response; or turns may \"overlap\" (pause)",
+     .u32 = &given.agents.pacing, FLAG_NAMES("pause", "interval", "overlap")},
     {"--shared-tokens N", "of the system prompt", .u32 = &given.agents.source.shape.shared_tokens,
      .max = 1e6},
     {"--shared-count N", "different system prompts", .u32 = &given.agents.source.shape.shared_count,
      .min = 1, .max = SESSIONS_SHARED_MAX},
+    {"--questions N", "single turns repeat so many for each system prompt (0: all differ)",
+     .u32 = &given.agents.questions, .max = LAB_QUESTIONS_MAX},
     {"--first-tokens D",
      "of a session's first message. D is LOW[-HIGH][~SIGMA]: uniform, times a log-normal factor",
      .text = &agent_flags.first_tokens},
@@ -239,6 +185,10 @@ static const struct flag flags[] = {
      .text = &agent_flags.tenants},
     {"--wave-s N", "visitors and chats rise from a tenth of their rate and fall again in this time",
      .real = &given.agents.wave_s, .min = 1, .max = 1e6},
+    {"--resize-to N", "empty engines are added, or the last ones drained, so that there are N",
+     .u32 = &given.fleet.resize_to, .max = 240},
+    {"--resize-at-s N", "at this time (the end of the warm-up)", .real = &given.fleet.resize_at_s,
+     .min = 1e-3, .max = 1e6},
     {"--fleet N",
      "compare autoscalers that begin with --engines and may have N, and fixed fleets, under the "
      "first contender",
@@ -252,19 +202,21 @@ static const struct flag flags[] = {
     {"--scaling-target-utilization X", "as the product", .real = &given.demand.utilization,
      .min = 0.05, .max = 1},
     {"--scaling-engine-requests N", "as the product", .u32 = &given.demand.engine_requests},
-    {.name = "", .help = "Or many drawn loads. The other flags change each of them:"},
+    {.name = "",
+     .help = "Many seeds. Each draws a load, unless one is named; other flags change it:"},
     {"--regret FIRST-LAST",
      "for these seeds, the first contender's mean time of a turn over the least of the others', "
      "worst first",
      .text = &regret_seeds},
     {"--judge FIRST-LAST",
-     "or admission against none, by turns and the longest wait, worst first. Seeds from 2000 on "
-     "draw harder loads",
+     "or the first contender against the second (no admission) and the best of the others, by "
+     "turns, TTFT and the longest wait. Seeds from 2000 on draw harder loads, and from 10000 on "
+     "more varied ones",
      .text = &judged_seeds},
-    {"--worst N", "loads that the table lists (20)", .u32 = &regret.listed_count},
-    {"--jobs N", "processes (1)", .u32 = &regret.jobs, .min = 1, .max = REGRET_JOBS_MAX},
-    {"--keep FILE", "of the other contenders' results, which later runs use instead of theirs",
-     .text = &regret.kept_file},
+    {"--worst N", "loads that the table lists (20)", .u32 = &ranking.listed_count},
+    {"--jobs N", "processes (1)", .u32 = &ranking.jobs, .min = 1, .max = RANKING_JOBS_MAX},
+    {"--keep FILE", "of the other policies' results, which later runs use instead of theirs",
+     .text = &ranking.kept_file},
     {.name = "", .help = "The cluster:"},
     {"--routers N", "1 to 16 (8)", .u32 = &given.routers, .min = 1, .max = LAB_ROUTERS_MAX},
     {"--engines N", "1 to 240 (16)", .u32 = &given.engines, .min = 1, .max = 240},
@@ -376,11 +328,11 @@ static const char *contenders_of_load(void)
     if (contenders != NULL) {
         return contenders;
     }
+    if (judged_seeds != NULL || regret_seeds != NULL) {
+        return judged_seeds != NULL ? JUDGE_CONTENDERS : REGRET_CONTENDERS;
+    }
     if (agent_flags.name == NULL) {
         return usual_contenders;
-    }
-    if (judged_seeds != NULL) {
-        return JUDGE_CONTENDERS;
     }
     return strcmp(agent_flags.name, AGENTS_DRAWN) == 0 ? REGRET_CONTENDERS : agents_contenders;
 }
@@ -391,6 +343,9 @@ static const struct lab_options *options_of_seed(uint64_t seed)
     given.contender_count = 0;
     read_load();
     given.trace.seed = seed;
+    if (agent_flags.name != NULL) {
+        agent_flags_set_users(&agent_flags, &given);
+    }
     read_contenders(contenders_of_load());
     if (given.contender_count < 2) {
         flags_refuse("--regret and --judge need at least two --contenders");
@@ -398,64 +353,28 @@ static const struct lab_options *options_of_seed(uint64_t seed)
     return &given;
 }
 
-static int run_drawn(const char *flag, const char *seeds,
-                     int (*run)(const struct regret_plan *plan))
+static int run_ranking(const char *flag, const char *seeds, const struct ranking_method *method)
 {
     struct gv_slice text = gv_slice_text(seeds);
     size_t len = strcspn(seeds, "-");
     uint64_t last;
-    if (len == text.len || !gv_slice_to_u64(gv_slice_of(text.data, len), &regret.first_seed) ||
-        !gv_slice_to_u64(gv_slice_text(seeds + len + 1), &last) || last < regret.first_seed ||
-        last - regret.first_seed >= REGRET_LOADS_MAX) {
-        flags_refuse("%s takes up to %d seeds, as 1-200; not: %s", flag, REGRET_LOADS_MAX, seeds);
+    if (len == text.len || !gv_slice_to_u64(gv_slice_of(text.data, len), &ranking.first_seed) ||
+        !gv_slice_to_u64(gv_slice_text(seeds + len + 1), &last) || last < ranking.first_seed ||
+        last - ranking.first_seed >= RANKING_LOADS_MAX) {
+        flags_refuse("%s takes up to %d seeds, as 1-200; not: %s", flag, RANKING_LOADS_MAX, seeds);
     }
-    if (agent_flags.users != NULL || agent_flags.fill != NULL) {
+    if (agent_flags.name == NULL && given.trace.trace_file == NULL) {
+        agent_flags.name = AGENTS_DRAWN;
+    }
+    ranking.is_drawn = agent_flags.name != NULL && strcmp(agent_flags.name, AGENTS_DRAWN) == 0;
+    if (ranking.is_drawn && (agent_flags.users != NULL || agent_flags.fill != NULL)) {
         flags_refuse("%s draws the number of users", flag);
     }
-    agent_flags.name = AGENTS_DRAWN;
-    regret.load_count = (uint32_t)(last - regret.first_seed) + 1;
-    regret.options_of = options_of_seed;
-    return run(&regret);
-}
-
-size_t lab_skip(struct trace *trace, size_t count)
-{
-    count = count < trace->request_count ? count : trace->request_count;
-    while (count < trace->request_count && trace->requests[count].follows) {
-        count += 1; /* a next turn cannot be the first request */
-    }
-    size_t left = trace->request_count - count;
-    uint64_t begin_us = left > 0 ? trace->requests[count].at_us : 0;
-    for (size_t i = 0; i < count; i++) {
-        gv_mem_free(GV_MEM_GENERAL, trace->requests[i].text);
-    }
-    memmove(trace->requests, trace->requests + count, left * sizeof *trace->requests);
-    for (size_t i = 0; i < left; i++) {
-        trace->requests[i].at_us -= begin_us;
-    }
-    trace->request_count = left;
-    return left;
-}
-
-static bool read_corpus(const struct lab_options *options, struct corpus *corpus)
-{
-    struct trace trace;
-    struct options trace_options = options->trace;
-    trace_options.gap_max_s = options->gap_max_s;
-    bool good = lab_load(&trace, options->trace.trace_file, options) ||
-                lab_synthetic(&trace, options->trace.trace_file, &options->trace) ||
-                trace_read(&trace, &trace_options);
-    if (good && lab_skip(&trace, options->skip_count) == 0) {
-        (void)fprintf(stderr, "replay lab: --skip leaves no request\n");
-        good = false;
-    }
-    if (good && !corpus_make(corpus, &trace, &options->trace)) {
-        (void)fprintf(stderr, "replay lab: out of memory\n");
-        corpus_free(corpus);
-        good = false;
-    }
-    trace_free(&trace);
-    return good;
+    ranking.load_count = (uint32_t)(last - ranking.first_seed) + 1;
+    ranking.options_of = options_of_seed;
+    int code = ranking_run(&ranking, method);
+    sessions_free(&agent_flags.library);
+    return code;
 }
 
 static bool run_all(const struct lab_options *options, const struct corpus *corpus,
@@ -478,10 +397,16 @@ int lab_main(char **argv)
     arguments = argv;
     lab_options_init(&given);
     flags_read("replay lab", summary, flags, arguments);
-    if ((given.trace.trace_file != NULL) + (agent_flags.name != NULL) + (regret_seeds != NULL) +
-            (judged_seeds != NULL) !=
-        1) {
+    int loads = (given.trace.trace_file != NULL) + (agent_flags.name != NULL);
+    int methods = (regret_seeds != NULL) + (judged_seeds != NULL);
+    if (loads > 1 || methods > 1 || loads + methods == 0) {
         flags_refuse("one of --trace, --agents, --regret and --judge is needed");
+    }
+    if (methods > 0 && (given.fleet.most > 0 || given.overflow.after_ms > 0)) {
+        flags_refuse("--fleet and --overflow-ms make comparisons of their own");
+    }
+    if (given.fleet.resize_to > 0 && given.trace.trace_file != NULL) {
+        flags_refuse("--resize-to needs --agents");
     }
     if (given.fleet.most > 0 && (agent_flags.name == NULL || given.situation != LAB_CALM)) {
         flags_refuse("--fleet needs --agents, and takes no --situation");
@@ -496,20 +421,17 @@ int lab_main(char **argv)
         flags_refuse("--memory-times would change the users of --fill; give --users");
     }
     if (regret_seeds != NULL) {
-        return run_drawn("--regret", regret_seeds, regret_run);
-    }
-    if (judged_seeds != NULL && regret.kept_file != NULL) {
-        flags_refuse("--judge takes no --keep");
+        return run_ranking("--regret", regret_seeds, &regret_method);
     }
     if (judged_seeds != NULL) {
-        return run_drawn("--judge", judged_seeds, judge_run_loads);
+        return run_ranking("--judge", judged_seeds, &judge_method);
     }
     read_load();
     read_contenders(contenders_of_load());
     if (agent_flags.name != NULL) {
         return agent_flags_run(&agent_flags, &given, results);
     }
-    if (!read_corpus(&given, &corpus)) {
+    if (!lab_read_corpus(&given, &corpus)) {
         return 2;
     }
     lab_possible(&given, &corpus, &possible);

@@ -144,6 +144,8 @@ static json_t *result_json(const struct lab_possible *possible, const struct lab
     json_object_set_new(json, "requests", json_integer((json_int_t)result->requests));
     json_object_set_new(json, "retries", json_integer((json_int_t)result->retries));
     json_object_set_new(json, "failed", json_integer((json_int_t)result->failed));
+    json_object_set_new(json, "moves", json_integer((json_int_t)result->moves.count));
+    json_object_set_new(json, "moves_back", json_integer((json_int_t)result->moves.back_count));
     json_object_set_new(json, "node_bytes", json_integer((json_int_t)result->node_bytes));
     json_object_set_new(json, "node_blocks", json_integer((json_int_t)result->node_blocks));
     json_object_set_new(json, "mesh_bytes", json_integer((json_int_t)result->mesh_bytes));

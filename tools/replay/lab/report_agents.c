@@ -2,11 +2,10 @@
  * report_agents.c - prints the results of a load of agents: as rows of a table, or as a line of
  * JSON for each contender.
  */
-#include "lab.h"
+#include "figures.h"
 #include <jansson.h>
 #include <math.h>
 #include <stdio.h>
-#include <stdlib.h>
 
 #define ENGINES_LISTED_MAX 8 /* in the table; of more, it has the least and the most */
 
@@ -18,7 +17,7 @@ static double quantile_s(const struct gv_hist *us, double at)
 static double engine_share(const struct lab_options *options, const struct lab_result *result,
                            uint32_t engine)
 {
-    return (double)result->turns.by_engine[engine] * options->engines /
+    return (double)result->turns.by_engine[engine] * lab_most_engines(options) /
            fmax(1, (double)result->first_us.count);
 }
 
@@ -63,10 +62,11 @@ static void print_head(const struct lab_options *options)
 
 static void print_details(const struct lab_options *options, const struct lab_result *result)
 {
-    for (uint32_t i = 0; options->engines <= ENGINES_LISTED_MAX && i < options->engines; i++) {
+    uint32_t engines = lab_most_engines(options);
+    for (uint32_t i = 0; engines <= ENGINES_LISTED_MAX && i < engines; i++) {
         (void)printf(" %.2f", engine_share(options, result, i));
     }
-    if (options->engines > ENGINES_LISTED_MAX) {
+    if (engines > ENGINES_LISTED_MAX) {
         (void)printf(" %.2f to %.2f", result->least_requests, result->most_requests);
     }
     const char *before = "; held for";
@@ -78,6 +78,13 @@ static void print_details(const struct lab_options *options, const struct lab_re
     }
     for (uint32_t i = 0; i < options->agents.tenant_count; i++) {
         (void)printf("%s %.3f", i == 0 ? "; tenants' tokens" : "", lab_tenant_share(result, i));
+    }
+    if (options->fleet.resize_to > 0) {
+        (void)printf("; %llu moves, %llu back", (unsigned long long)result->moves.count,
+                     (unsigned long long)result->moves.back_count);
+    }
+    if (result->moves.added_share >= 0) {
+        (void)printf("; added engines have %.2f of an even share", result->moves.added_share);
     }
     if (result->failed > 0) {
         (void)printf("; %llu failed", (unsigned long long)result->failed);
@@ -116,7 +123,7 @@ static void add_lists(const struct lab_options *options, const struct lab_result
     json_t *engines = json_array();
     json_t *held = json_object();
     json_t *tenants = json_array();
-    for (uint32_t i = 0; i < options->engines; i++) {
+    for (uint32_t i = 0; i < lab_most_engines(options); i++) {
         json_array_append_new(engines, json_real(engine_share(options, result, i)));
     }
     for (uint32_t i = 0; i < GV_HOLD_COUNT; i++) {
@@ -159,10 +166,9 @@ static void print_json(const struct lab_options *options, const struct lab_resul
         json_object_set_new(json, "causes", causes_json(&result->causes));
     }
     add_lists(options, result, json);
-    char *text = json_dumps(json, JSON_REAL_PRECISION(6));
-    (void)printf("%s\n", text == NULL ? "{}" : text);
-    free(text);
-    json_decref(json);
+    const struct figures figures = figures_of(result);
+    json_object_update_new(json, figures_json(&figures));
+    figures_print_line(json);
 }
 
 void lab_print_agents(const struct lab_options *options, const struct lab_result *results,

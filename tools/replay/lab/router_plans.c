@@ -43,14 +43,15 @@ void routers_make_plan(struct routed *routed)
 {
     const struct grapevine *grapevine = routed->grapevine;
     const struct corpus_prompt *prompt = routed->query.prompt;
-    routed->plan =
-        (struct gv_plan){.model = gv_slice_text(grapevine->models[routed->query.adapter]),
-                         .stream = !routed->query.is_unstreamed,
-                         .records = true,
-                         .text_bytes = prompt->tokens * BYTES_PER_TOKEN,
-                         .opening_bytes = opening_bytes_of(prompt),
-                         .leg_count = 1,
-                         .legs = {{.pool = GV_POOL_REGULAR, .key = key_of(routed)}}};
+    bool is_raw = grapevine->context.options->has_raw_prompts;
+    routed->plan = (struct gv_plan){
+        .model = gv_slice_text(grapevine->models[routed->query.adapter]),
+        .stream = !routed->query.is_unstreamed,
+        .records = true,
+        .text_bytes = prompt->tokens * BYTES_PER_TOKEN,
+        .opening_bytes = is_raw ? prompt->tokens * BYTES_PER_TOKEN : opening_bytes_of(prompt),
+        .leg_count = 1,
+        .legs = {{.pool = GV_POOL_REGULAR, .key = key_of(routed)}}};
     if (!gv_policy_uses_prefix(grapevine->routers[routed->query.router].policy) ||
         prompt->block_count == 0) {
         return;
@@ -63,6 +64,9 @@ void routers_make_plan(struct routed *routed)
     corpus_chain(grapevine->context.corpus, prompt, routed->chains);
     routed->plan.legs[0].chain = routed->chains;
     routed->plan.legs[0].count = prompt->block_count;
+    if (is_raw) {
+        return;
+    }
     if (prompt->previous != NULL) {
         add_turn(routed, routed->chains + prompt->block_count);
     }

@@ -176,7 +176,7 @@ static bool open_lab(struct lab *lab)
     if (options->fleet.kind > LAB_FLEET_FIXED) {
         later = options->fleet.most * FLEET_NUMBERS_SPARE;
     }
-    lab->engine_count = (uint32_t)lab_earlier(options->engines + later, LAB_ENGINES_MAX);
+    lab->engine_count = (uint32_t)lab_earlier(lab_most_engines(options) + later, LAB_ENGINES_MAX);
     fleet_begin(lab);
     lab->engines = gv_mem_new(GV_MEM_GENERAL, lab->engine_count * sizeof *lab->engines);
     if (lab->engines == NULL || lab->clients == NULL) {
@@ -207,6 +207,8 @@ static bool open_lab(struct lab *lab)
     gv_hist_init(&lab->result->first_us);
     gv_hist_init(&lab->result->last_us);
     gv_hist_init(&lab->result->turns.chat_first_us);
+    gv_hist_init(&lab->result->steady.ttft_us);
+    gv_hist_init(&lab->result->fresh.ttft_us);
     faults_plan(&lab->faults, options->situation, options->engines, lab->contender->routers,
                 lab->span_us);
     const struct lab_context context = {.options = options,
@@ -231,6 +233,7 @@ static void free_lab(struct lab *lab)
     if (lab->clients != NULL) {
         lab->clients->free_clients(lab->clients);
     }
+    moves_deinit(lab);
     lab_provider_deinit(&lab->provider);
     queue_deinit(&lab->client_timers);
     gv_mem_free(GV_MEM_GENERAL, lab->flights);
@@ -250,6 +253,7 @@ static struct lab *new_lab(const struct lab_options *options, const struct corpu
         lab->corpus = corpus;
         lab->contender = contender;
         lab->result = result;
+        moves_init(lab);
         lab_provider_init(&lab->provider);
     }
     return lab;

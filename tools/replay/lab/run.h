@@ -4,7 +4,8 @@
  *     run.c      the order of events, faults, the beginning and the end
  *     flights.c  the way of a request: client, router, engine
  *     fleet.c    engines that an autoscaler starts and stops
- *     tally.c    what is measured of it
+ *     moves.c    sessions that change their engine
+ *     tally.c    what is measured of a request
  */
 #ifndef REPLAY_LAB_RUN_H
 #define REPLAY_LAB_RUN_H
@@ -12,6 +13,7 @@
 #include "clients.h"
 #include "faults.h"
 #include "fleet.h"
+#include "moves.h"
 #include "provider.h"
 #include "vinesim/world/queue.h"
 
@@ -55,6 +57,7 @@ struct lab {
     struct engine_totals sums[LAB_ENGINES_MAX];
     uint32_t engine_count;
     struct fleet fleet;
+    struct moves moves;
     struct lab_provider provider;
     uint64_t demand_at_us; /* of the last sample of the demand, with a provider */
     struct lab_computed computed;

@@ -12,7 +12,7 @@
 
 #include "corpus.h"
 
-#define SESSIONS_SHARED_MAX 64 /* different shared prompts */
+#define SESSIONS_SHARED_MAX 4096 /* different shared prompts */
 #define SPREAD_TEXT_BYTES   48
 
 /* A random value: uniform from `low` to `high`, times a log-normal factor with the mean 1. */

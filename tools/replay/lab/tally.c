@@ -5,6 +5,8 @@
 #include "run.h"
 #include <math.h>
 
+#define FRESH_US (LAB_FRESH_S * UINT64_C(1000000))
+
 static bool counts(const struct lab *lab)
 {
     return lab->now_us >= lab->counts_from_us;
@@ -48,6 +50,16 @@ static void add_wait(struct lab *lab, uint64_t wait_us)
     turns->longest_wait_us = wait_us > turns->longest_wait_us ? wait_us : turns->longest_wait_us;
 }
 
+static void add_ttft(struct lab *lab, const struct flight *flight, uint64_t ttft_us)
+{
+    if (!flight->turn.is_chat && counts(lab)) {
+        gv_hist_add(&lab->result->steady.ttft_us, ttft_us);
+    }
+    if (!flight->turn.is_chat && flight->arrived_us < FRESH_US) {
+        gv_hist_add(&lab->result->fresh.ttft_us, ttft_us);
+    }
+}
+
 void tally_first_token(struct lab *lab, const struct flight *flight, uint64_t at_us)
 {
     struct lab_result *result = lab->result;
@@ -59,6 +71,7 @@ void tally_first_token(struct lab *lab, const struct flight *flight, uint64_t at
     bucket->cached_tokens += cached_tokens;
     bucket->first_count += 1;
     bucket->first_sum_us += (double)wait_us;
+    add_ttft(lab, flight, wait_us);
     if (!counts(lab)) {
         return;
     }
@@ -82,6 +95,7 @@ void tally_last_token(struct lab *lab, const struct flight *flight, uint64_t at_
 {
     struct lab_result *result = lab->result;
     struct lab_served *served = &result->turns.tenants[flight->turn.tenant];
+    result->fresh.turns += !flight->turn.is_chat && at_us < FRESH_US;
     if (!counts(lab)) {
         return;
     }
@@ -139,6 +153,9 @@ void tally_leave(struct lab *lab, const struct flight *flight)
     if (!flight->turn.is_chat) {
         lab->result->turns.sum_us += (double)counted_us(lab, flight->arrived_us);
     }
+    if (!flight->has_first) {
+        add_ttft(lab, flight, lab->now_us - flight->arrived_us);
+    }
     if (!flight->has_first && counts(lab)) {
         add_wait(lab, lab->now_us - flight->arrived_us);
     }
@@ -181,6 +198,9 @@ void tally_summarize(struct lab *lab)
     result->spread_load = lab_variation(area, count);
     result->span_s = (double)lab->now_us / 1e6;
     result->turns.counted_s = (double)counted_us(lab, 0) / 1e6;
+    result->steady.seconds = result->turns.counted_s;
+    result->steady.turns = result->last_us.count;
+    result->fresh.seconds = fmin(result->span_s, LAB_FRESH_S);
     result->busy = count == 0 || lab->now_us == 0 ? 0 : busy_us / count / (double)lab->now_us;
     lab->ops->add_result(lab->state, result);
 }

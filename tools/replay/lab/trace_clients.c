@@ -74,7 +74,7 @@ struct lab_clients *lab_trace_clients_new(const struct corpus *corpus, uint64_t 
     if (own == NULL) {
         return NULL;
     }
-    *own = (struct trace_clients){.clients = {due, take, on_answer, free_clients},
+    *own = (struct trace_clients){.clients = {due, take, on_answer, free_clients, 0},
                                   .corpus = corpus,
                                   .closes_at_us = closes_at_us};
     find_arrival(own);

@@ -1,0 +1,18 @@
+/*
+ * description.h - the parameters of a load: as text for the reader, and as the key of kept results.
+ */
+#ifndef REPLAY_LAB_DESCRIPTION_H
+#define REPLAY_LAB_DESCRIPTION_H
+
+#include "lab.h"
+
+#define DESCRIPTION_BYTES 2048
+
+/** Write lines that begin with `indent`. */
+void description_write(const struct lab_options *options, const char *indent,
+                       char text[DESCRIPTION_BYTES]);
+
+/** A hash of what flags can change about a run. A file counts by its name. */
+uint64_t description_key(const struct lab_options *options, const struct lab_contender *contender);
+
+#endif
