@@ -203,7 +203,7 @@ static bool run_size(const struct lab_options *options, struct lab_result *resul
     return good;
 }
 
-int agent_flags_run(struct agent_flags *flags, struct lab_options *options,
+int agent_flags_run(const struct agent_flags *flags, struct lab_options *options,
                     struct lab_result results[LAB_CONTENDERS_MAX])
 {
     uint32_t users[AGENT_SIZES_MAX];
@@ -216,6 +216,5 @@ int agent_flags_run(struct agent_flags *flags, struct lab_options *options,
             (void)fprintf(stderr, "replay lab: out of memory\n");
         }
     }
-    sessions_free(&flags->library);
     return good ? 0 : 2;
 }

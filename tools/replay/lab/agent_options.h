@@ -19,7 +19,7 @@ struct agent_flags {
     double warm_up_s, ramp_s;
     bool has_warm_up, has_ramp;
     double usual_end_s;             /* of the load */
-    struct session_library library; /* owned until agent_flags_run() returns */
+    struct session_library library; /* owned; for sessions_free() */
 };
 
 /** Set the options of the load that is named. */
@@ -32,7 +32,7 @@ void agent_flags_apply(const struct agent_flags *flags, struct lab_options *opti
 void agent_flags_set_users(const struct agent_flags *flags, struct lab_options *options);
 
 /** Run and print all contenders for each number of users. Returns an exit code. */
-int agent_flags_run(struct agent_flags *flags, struct lab_options *options,
+int agent_flags_run(const struct agent_flags *flags, struct lab_options *options,
                     struct lab_result results[LAB_CONTENDERS_MAX]);
 
 /** "3x2@0-1": weight, part of the users, routers. False: not valid. */

@@ -2,15 +2,13 @@
  * options.c - `replay lab`: reads the command line, runs all contenders and prints the report.
  */
 #include "agent_options.h"
+#include "capacity.h"
 #include "common/flags.h"
-#include "grapevine/config/reload.h"
 #include "judge.h"
-#include "mesh/sync/intervals.h"
 #include "regret.h"
+#include "workloads.h"
 #include <stdio.h>
 #include <stdlib.h>
-
-#define NOTES_BYTES_MAX 4096
 
 /* The default of --contenders. */
 static const char usual_contenders[] =
@@ -22,9 +20,14 @@ static const char agents_contenders[] =
 static const char *regret_seeds, *judged_seeds;
 static struct ranking_plan ranking = {.jobs = 1, .listed_count = 20};
 static double memory_times = 1;
+static double saturation_times, ttft_limit_s;
+static double saturation; /* 0 until it is found */
+static const char *workload_name;
+static const struct workload *workload;
 static char **arguments;
 static struct agent_flags agent_flags;
-static struct lab_options given; /* by the command line */
+static struct lab_options given;        /* by the command line */
+static struct lab_options without_load; /* `given` before read_load() */
 
 /* ---- contenders --------------------------------------------------------------------------------
  */
@@ -45,52 +48,6 @@ static void read_contenders(const char *list)
 
 /* ---- other options -----------------------------------------------------------------------------
  */
-
-/* The configuration of a node that is started without options. */
-static void load_defaults(struct gv_config *config)
-{
-    static char name[] = "grapevine";
-    struct gv_buf notes; /* it warns that there are no workers */
-    gv_buf_init(&notes, GV_MEM_GENERAL, NOTES_BYTES_MAX);
-    enum gv_config_outcome outcome =
-        gv_config_load_into(1, (char *[]){name, NULL}, (char *[]){NULL}, config, &notes, &notes);
-    GV_ASSERT(outcome == GV_CONFIG_RUN && config->block_bytes == LAB_BLOCK_BYTES);
-    gv_buf_deinit(&notes);
-}
-
-void lab_options_init(struct lab_options *options)
-{
-    struct gv_config config;
-    load_defaults(&config);
-    *options = (struct lab_options){
-        .trace = {.request_max = SIZE_MAX,
-                  .speed = 1,
-                  .seed = 1,
-                  .bytes_per_token = 4,
-                  .output_max = 4096,
-                  .model = "lab",
-                  .session_spread_s = 600},
-        .routers = 8,
-        .engines = 16,
-        .engine = {.step_us = 12000,
-                   .per_running_us = 100,
-                   .prefill_us_per_token = 1e6 / 8000,
-                   .max_running = 256,
-                   .max_batched_tokens = 2048,
-                   .memory_tokens = 524288,
-                   .cache_tokens = 524288},
-        .told = 1,
-        .fleet = {.start_s = 120},
-        .overflow = {.stay_ms = config.fallback_stay_ms},
-        .demand = gv_config_demand_options(&config),
-        .sweep_ms = GV_MESH_SWEEP_MS,
-        .poll_ms = config.load_monitor_interval_ms,
-        .policy = gv_config_policy_options(&config),
-        .tries = gv_config_tries_limits(&config),
-        .breakers = gv_config_breaker_limits(&config),
-    };
-    gv_config_deinit(&config);
-}
 
 /* Values that the options have in another form. Below 0: not given. */
 static double decode_ms = -1, per_running_ms = -1, per_context_us = -1, prefill_per_s = -1;
@@ -202,6 +159,17 @@ static const struct flag flags[] = {
     {"--scaling-target-utilization X", "as the product", .real = &given.demand.utilization,
      .min = 0.05, .max = 1},
     {"--scaling-engine-requests N", "as the product", .u32 = &given.demand.engine_requests},
+    {.name = "", .help = "Public workloads, and the intensity of any load:"},
+    {"--workload NAME",
+     "shared-prefix, generated-shared-prefix, prefix-repetition, multi-round-qa, rl-rollouts, "
+     "toolagent (with --trace FILE) or agentx (with --agents FILE). Other flags change it",
+     .text = &workload_name},
+    {"--saturation X",
+     "set --users, --visitors, --rate or --speed to X times that at which simple policies reach "
+     "their peak throughput; --keep saves the search",
+     .real = &saturation_times, .min = 0.01, .max = 100},
+    {"--ttft-limit-s N", "find how much of it each contender carries within this TTFT p99",
+     .real = &ttft_limit_s, .min = 1e-3, .max = 1e6},
     {.name = "",
      .help = "Many seeds. Each draws a load, unless one is named; other flags change it:"},
     {"--regret FIRST-LAST",
@@ -295,10 +263,17 @@ static void read_load(void)
 {
     struct sched_limits *engine = &given.engine;
     /* A named load sets the options of its engines, and flags override them. */
-    if (agent_flags.name != NULL) {
-        agent_flags_choose_load(&agent_flags, &given);
-    } else {
+    if (agent_flags.name == NULL) {
         (void)lab_load_options(given.trace.trace_file, &given);
+    } else if (workload == NULL || workload->source == WORKLOAD_SESSIONS) {
+        agent_flags_choose_load(&agent_flags, &given);
+    }
+    if (workload != NULL && workload->source == WORKLOAD_SESSIONS &&
+        agent_flags.library.count == 0) {
+        flags_refuse("--workload %s takes --agents FILE", workload_name);
+    }
+    if (workload != NULL) {
+        workload_apply(workload, &given);
     }
     if (engine_name != NULL && !lab_engine_named(engine_name, &given)) {
         flags_refuse("--engine takes h100 or h100-host; not: %s", engine_name);
@@ -328,8 +303,8 @@ static const char *contenders_of_load(void)
     if (contenders != NULL) {
         return contenders;
     }
-    if (judged_seeds != NULL || regret_seeds != NULL) {
-        return judged_seeds != NULL ? JUDGE_CONTENDERS : REGRET_CONTENDERS;
+    if (judged_seeds != NULL || regret_seeds != NULL || workload != NULL || ttft_limit_s > 0) {
+        return regret_seeds == NULL ? JUDGE_CONTENDERS : REGRET_CONTENDERS;
     }
     if (agent_flags.name == NULL) {
         return usual_contenders;
@@ -339,18 +314,24 @@ static const char *contenders_of_load(void)
 
 static const struct lab_options *options_of_seed(uint64_t seed)
 {
+    given = without_load;
     given.trace.seed = seed;
-    given.contender_count = 0;
     read_load();
     given.trace.seed = seed;
     if (agent_flags.name != NULL) {
         agent_flags_set_users(&agent_flags, &given);
     }
     read_contenders(contenders_of_load());
-    if (given.contender_count < 2) {
-        flags_refuse("--regret and --judge need at least two --contenders");
+    if (saturation > 0) {
+        capacity_set_intensity(&given, saturation_times * saturation);
     }
     return &given;
+}
+
+static bool draws_loads(void)
+{
+    return agent_flags.name != NULL ? strcmp(agent_flags.name, AGENTS_DRAWN) == 0
+                                    : given.trace.trace_file == NULL;
 }
 
 static int run_ranking(const char *flag, const char *seeds, const struct ranking_method *method)
@@ -363,18 +344,17 @@ static int run_ranking(const char *flag, const char *seeds, const struct ranking
         last - ranking.first_seed >= RANKING_LOADS_MAX) {
         flags_refuse("%s takes up to %d seeds, as 1-200; not: %s", flag, RANKING_LOADS_MAX, seeds);
     }
-    if (agent_flags.name == NULL && given.trace.trace_file == NULL) {
-        agent_flags.name = AGENTS_DRAWN;
-    }
-    ranking.is_drawn = agent_flags.name != NULL && strcmp(agent_flags.name, AGENTS_DRAWN) == 0;
+    ranking.is_drawn = draws_loads();
+    agent_flags.name = ranking.is_drawn ? AGENTS_DRAWN : agent_flags.name;
     if (ranking.is_drawn && (agent_flags.users != NULL || agent_flags.fill != NULL)) {
         flags_refuse("%s draws the number of users", flag);
     }
     ranking.load_count = (uint32_t)(last - ranking.first_seed) + 1;
     ranking.options_of = options_of_seed;
-    int code = ranking_run(&ranking, method);
-    sessions_free(&agent_flags.library);
-    return code;
+    if (options_of_seed(ranking.first_seed)->contender_count < 2) {
+        flags_refuse("--regret and --judge need at least two --contenders");
+    }
+    return ranking_run(&ranking, method);
 }
 
 static bool run_all(const struct lab_options *options, const struct corpus *corpus,
@@ -389,21 +369,52 @@ static bool run_all(const struct lab_options *options, const struct corpus *corp
     return true;
 }
 
-int lab_main(char **argv)
+static int run_trace(struct lab_result *results)
 {
-    static struct lab_result results[LAB_CONTENDERS_MAX];
     struct corpus corpus;
     struct lab_possible possible;
-    arguments = argv;
-    lab_options_init(&given);
-    flags_read("replay lab", summary, flags, arguments);
-    int loads = (given.trace.trace_file != NULL) + (agent_flags.name != NULL);
-    int methods = (regret_seeds != NULL) + (judged_seeds != NULL);
-    if (loads > 1 || methods > 1 || loads + methods == 0) {
-        flags_refuse("one of --trace, --agents, --regret and --judge is needed");
+    if (!lab_read_corpus(&given, &corpus)) {
+        return 2;
     }
-    if (methods > 0 && (given.fleet.most > 0 || given.overflow.after_ms > 0)) {
-        flags_refuse("--fleet and --overflow-ms make comparisons of their own");
+    lab_possible(&given, &corpus, &possible);
+    bool good = run_all(&given, &corpus, results);
+    if (good) {
+        lab_print(&given, &corpus, &possible, results, given.contender_count);
+        good =
+            given.svg_file == NULL || lab_plot(&given, &possible, results, given.contender_count);
+    }
+    corpus_free(&corpus);
+    return good ? 0 : 2;
+}
+
+static void find_workload(void)
+{
+    static const char *const needs[] = {"neither --trace nor --agents", "--trace FILE",
+                                        "--agents FILE"};
+    workload = workload_find(workload_name);
+    if (workload == NULL) {
+        flags_refuse("no such workload: %s", workload_name);
+    }
+    if ((given.trace.trace_file != NULL) != (workload->source == WORKLOAD_TRACE) ||
+        (agent_flags.name != NULL) != (workload->source == WORKLOAD_SESSIONS)) {
+        flags_refuse("--workload %s takes %s", workload_name, needs[workload->source]);
+    }
+    agent_flags.name = workload->source == WORKLOAD_GENERATED ? workload_name : agent_flags.name;
+}
+
+static void check_combination(void)
+{
+    int loads = (given.trace.trace_file != NULL) + (agent_flags.name != NULL);
+    int rankings = (regret_seeds != NULL) + (judged_seeds != NULL);
+    if (loads > 1 || loads + rankings == 0) {
+        flags_refuse("one of --trace, --agents, --workload, --regret and --judge is needed");
+    }
+    if (rankings + (ttft_limit_s > 0) + (given.fleet.most > 0 || given.overflow.after_ms > 0) > 1) {
+        flags_refuse(
+            "give only one of --regret, --judge, --ttft-limit-s, --fleet and --overflow-ms");
+    }
+    if (saturation_times > 0 && rankings > 0 && draws_loads()) {
+        flags_refuse("--saturation needs one load, but each seed draws another");
     }
     if (given.fleet.resize_to > 0 && given.trace.trace_file != NULL) {
         flags_refuse("--resize-to needs --agents");
@@ -420,27 +431,50 @@ int lab_main(char **argv)
     if (memory_times > 1 && agent_flags.fill != NULL) {
         flags_refuse("--memory-times would change the users of --fill; give --users");
     }
+}
+
+static int run(void)
+{
+    static struct lab_result results[LAB_CONTENDERS_MAX];
+    uint64_t seed = given.trace.seed;
+    if (saturation_times > 0 &&
+        !capacity_find_saturation(options_of_seed(seed), ranking.kept_file, &saturation)) {
+        return 2;
+    }
+    if (saturation > 0 && !given.json) {
+        (void)printf("saturation  %s %g\n", capacity_flag(&given), saturation);
+    }
     if (regret_seeds != NULL) {
         return run_ranking("--regret", regret_seeds, &regret_method);
     }
     if (judged_seeds != NULL) {
         return run_ranking("--judge", judged_seeds, &judge_method);
     }
-    read_load();
-    read_contenders(contenders_of_load());
-    if (agent_flags.name != NULL) {
-        return agent_flags_run(&agent_flags, &given, results);
+    if (ttft_limit_s > 0) {
+        return capacity_report(options_of_seed(seed), ttft_limit_s);
     }
-    if (!lab_read_corpus(&given, &corpus)) {
-        return 2;
+    if (saturation > 0) {
+        (void)options_of_seed(seed);
+        agent_flags.users = agent_flags.fill = NULL; /* they said where the search begins */
+    } else {
+        read_load();
+        read_contenders(contenders_of_load());
     }
-    lab_possible(&given, &corpus, &possible);
-    bool good = run_all(&given, &corpus, results);
-    if (good) {
-        lab_print(&given, &corpus, &possible, results, given.contender_count);
-        good =
-            given.svg_file == NULL || lab_plot(&given, &possible, results, given.contender_count);
+    return agent_flags.name != NULL ? agent_flags_run(&agent_flags, &given, results)
+                                    : run_trace(results);
+}
+
+int lab_main(char **argv)
+{
+    arguments = argv;
+    lab_options_init(&given);
+    flags_read("replay lab", summary, flags, arguments);
+    if (workload_name != NULL) {
+        find_workload();
     }
-    corpus_free(&corpus);
-    return good ? 0 : 2;
+    check_combination();
+    without_load = given;
+    int code = run();
+    sessions_free(&agent_flags.library);
+    return code;
 }

@@ -3,6 +3,7 @@
  * for each run into one pipe.
  */
 #include "ranking.h"
+#include "capacity.h"
 #include "description.h"
 #include <limits.h>
 #include <stdio.h>
@@ -140,6 +141,8 @@ static void print_json(const struct work *work)
                       row->best > 0 ? options->contenders[row->best].name : NULL, "engines",
                       (int)options->engines, "routers", (int)options->routers);
         json_object_update_new(json, work->method->row_json(options, row));
+        json_object_set_new(json, "intensity_flag", json_string(capacity_flag(options)));
+        json_object_set_new(json, "intensity", json_real(capacity_intensity(options)));
         if (agents->name != NULL) {
             json_object_update_new(
                 json, json_pack("{s:s,s:b,s:i,s:f,s:i}", "sessions", agents->name, "open_loop",
