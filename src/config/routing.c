@@ -48,7 +48,9 @@ struct gv_tries_limits gv_config_tries_limits(const struct gv_config *config)
                                     .min_age_s = MIN_AGE_S,
                                     .max_ahead_s = MAX_AHEAD_S,
                                     .sweep_blocks = SWEEP_BLOCKS,
-                                    .sightings_bytes = config->prefill_history_bytes};
+                                    .sightings_bytes = config->prefill_history_bytes,
+.sessions_bytes = config->session_memory_bytes,
+.block_bytes = config->block_bytes};
 }
 
 struct gv_breaker_limits gv_config_breaker_limits(const struct gv_config *config)

@@ -21,6 +21,13 @@ struct gv_slice gv_conversation_find(const struct gv_prompt *prompt, struct gv_s
  * A plain prompt has turns if it ends with a known chat template's marker for an answer. */
 size_t gv_conversation_history_bytes(const struct gv_prompt *prompt);
 
+/** Does the prompt consist of messages, and not of raw text or token ids? */
+bool gv_conversation_has_messages(const struct gv_prompt *prompt);
+
+/** How much of an earlier prompt of `bytes` this one has, if it extends that: all but the bracket
+ * that closes token ids. 0: no prompt can end there. `bytes` is 1 to the canonical length. */
+size_t gv_conversation_kept_bytes(const struct gv_prompt *prompt, size_t bytes);
+
 /** The last bytes of `text`, a canonical prompt or its beginning, as far as they belong to one
  * message. */
 struct gv_slice gv_conversation_message_end(struct gv_slice text);

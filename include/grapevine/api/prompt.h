@@ -71,6 +71,7 @@ struct gv_prompt {
                               the prompt of an earlier request; 0: there is no such message */
     size_t answered_bytes; /* the same part and this message */
     size_t opening_bytes;  /* bytes of `canonical` before the first answer, or all of them */
+    uint32_t answer_count; /* among its messages, behind the first question */
     struct gv_prompt_ends ends;
     /* A user message follows the last assistant message, and ends a round of several assistant
      * messages, such as a tool loop. Some chat templates then drop the reasoning of that round. */

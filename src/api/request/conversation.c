@@ -65,10 +65,29 @@ static size_t end_of_earlier_cue(struct gv_slice text, struct gv_slice marker, s
     return end;
 }
 
+static bool begins_with(const struct gv_prompt *prompt, enum gv_tag tag)
+{
+    struct gv_slice text = prompt->canonical;
+    return prompt->ends.system < text.len && text.data[prompt->ends.system] == tag;
+}
+
+bool gv_conversation_has_messages(const struct gv_prompt *prompt)
+{
+    return begins_with(prompt, GV_TAG_ROLE);
+}
+
+size_t gv_conversation_kept_bytes(const struct gv_prompt *prompt, size_t bytes)
+{
+    if (!begins_with(prompt, GV_TAG_TOKENS)) {
+        return bytes;
+    }
+    return bytes == prompt->canonical.len || prompt->canonical.data[bytes - 1] == ',' ? bytes - 1 : 0;
+}
+
 size_t gv_conversation_history_bytes(const struct gv_prompt *prompt)
 {
     struct gv_slice text = prompt->canonical;
-    if (prompt->ends.system >= text.len || text.data[prompt->ends.system] != GV_TAG_PROMPT) {
+    if (!begins_with(prompt, GV_TAG_PROMPT)) {
         return prompt->ends.history;
     }
     for (size_t i = 0; i < sizeof markers / sizeof markers[0]; i++) {

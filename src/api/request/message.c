@@ -236,6 +236,7 @@ static void find_ends(struct gv_messages *messages, const struct message *messag
         }
     } else if (is_answer && !messages->is_in_answer) {
         messages->history_bytes = from;
+        messages->answer_count += 1;
     }
     messages->is_in_answer = is_answer;
 }
@@ -303,6 +304,7 @@ enum gv_err gv_messages_read(struct gv_messages *messages, struct gv_json_value 
     messages->opening_bytes = 0;
     messages->instruction_bytes = 0;
     messages->history_bytes = 0;
+    messages->answer_count = 0;
     messages->has_question = false;
     messages->round_answers = 0;
     messages->batch_size = 0;
@@ -321,6 +323,7 @@ enum gv_err gv_messages_read_input(struct gv_messages *messages, struct gv_json_
     messages->opening_bytes = 0;
     messages->instruction_bytes = 0;
     messages->history_bytes = 0;
+    messages->answer_count = 0;
     enum gv_err err = gv_canonical_append(messages->text, GV_TAG_ROLE, gv_slice_text("user"));
     return err == GV_OK ? append_value(messages->text, GV_TAG_TEXT, value) : err;
 }

@@ -546,6 +546,7 @@ static void set_prompt(const struct reading *reading, struct gv_slice body,
         .asked_bytes = is_answered ? asked : 0,
         .answered_bytes = is_answered ? answered : 0,
         .opening_bytes = has_opening ? opening : text->len,
+        .answer_count = reading->messages.answer_count,
         .ends = ends_of(reading),
         .ends_round = is_answered && reading->messages.ends_round,
     };

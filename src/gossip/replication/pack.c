@@ -46,12 +46,28 @@ static bool pack_marks(struct gv_pack *pack, const struct gv_marks *marks, Mesh_
     return true;
 }
 
-/* A later version may send more marks than this one knows. */
+static bool pack_note(struct gv_pack *pack, const struct gv_marks *marks, Mesh__TreeOp *op)
+{
+    op->note.len = marks->note_bytes;
+    op->note.data = gv_arena_take(pack->arena, op->note.len);
+    if (op->note.data == NULL) {
+        return false;
+    }
+    memcpy(op->note.data, marks->note, op->note.len);
+    pack->bytes += 2 + op->note.len;
+    return true;
+}
+
+/* A later version may send more marks, or a longer note, than this one knows. */
 static struct gv_marks marks_in(const Mesh__TreeOp *op)
 {
     struct gv_marks marks = {.digests = op->n_marks > 0 ? op->marks[0] : 0};
     for (size_t i = 1; i < op->n_marks && i <= GV_MARKS_MAX; i++) {
         marks.list[marks.count++] = op->marks[i];
+    }
+    if (op->note.len > 0) {
+        marks.note_bytes = (uint8_t)(op->note.len < sizeof marks.note ? op->note.len : sizeof marks.note);
+        memcpy(marks.note, op->note.data, marks.note_bytes);
     }
     return marks;
 }
@@ -67,7 +83,7 @@ bool gv_pack_add(struct gv_pack *pack, const struct gv_gossip_operation *operati
         return false;
     }
     mesh__tree_op__init(op);
-    if (operation->marks.count > 0 && !pack_marks(pack, &operation->marks, op)) {
+    if ((operation->marks.count > 0 && !pack_marks(pack, &operation->marks, op)) || (operation->marks.note_bytes > 0 && !pack_note(pack, &operation->marks, op))) {
         return false;
     }
     if (operation->kind == KIND_WITHDRAW) {

@@ -5,11 +5,6 @@
 #include "grapevine/proxy/attribution/prefill_totals.h"
 #include <stdio.h>
 
-static uint32_t hash_of(const struct gv_placement *placement, struct gv_slice text, uint64_t seed)
-{
-    return text.len > 0 ? (uint32_t)gv_fingerprint_extend(placement->secret, "", seed, text) : 0;
-}
-
 void gv_prefill_causes_trace(const struct gv_request *request, struct gv_reservation *reservation)
 {
     const struct gv_placement *placement = &request->proxy->placement;
@@ -18,8 +13,6 @@ void gv_prefill_causes_trace(const struct gv_request *request, struct gv_reserva
         .view = request->proxy->view,
         .excluded = request->failures.excluded,
         .excluded_count = request->failures.excluded_count,
-        .tenant = hash_of(placement, request->queueing.tenant, 2),
-        .session = hash_of(placement, gv_caller_session(&request->client->head), 3),
         .first_hold = request->placing.first_hold,
         .may_change_key = request->model_plans != NULL || plan->legs[0].pool != GV_POOL_REGULAR};
     gv_provenance_trace(placement, plan, &query, reservation);

@@ -8,6 +8,7 @@
 #include "grapevine/net/loop.h"
 #include "grapevine/routing/admission/queues.h"
 #include "proxy/place/queue/exemption.h"
+#include "proxy/read/outlining.h"
 #include <stdio.h>
 
 /* ---- the plans ---- */
@@ -175,6 +176,7 @@ static void mark_as_overflow(struct gv_planned_model *option)
     for (uint32_t i = 0; i < leg->asked_count; i++) {
         leg->asked[i] = -leg->asked[i];
     }
+    leg->is_overflow = true;
     option->opening_end = -option->opening_end;
     option->history_end = -option->history_end;
 }
@@ -212,6 +214,15 @@ static void describe_session(struct gv_model_plans *plans, const struct gv_model
     }
 }
 
+static void identify(struct gv_model_plans *plans, const struct gv_model_plans_input *input)
+{
+    struct gv_plan *all[GV_NAMES_CHOICES_MAX];
+    for (uint32_t i = 0; i < plans->count; i++) {
+        all[i] = &plans->options[i].plan;
+    }
+    gv_outlining_identify(all, plans->count, input->shared, input->prompt, input->sender);
+}
+
 enum gv_err gv_model_plans_make(const struct gv_model_plans_input *input, struct gv_plan *plan,
                                 struct gv_model_plans **plans, enum gv_problem *problem)
 {
@@ -219,7 +230,11 @@ enum gv_err gv_model_plans_make(const struct gv_model_plans_input *input, struct
     const struct gv_name_rule *rule = gv_plan_find_rule(input->shared, input->view, name);
     *plans = NULL;
     if (rule == NULL) {
-        return make_plan(plan, input, input->prompt, problem);
+        enum gv_err err = make_plan(plan, input, input->prompt, problem);
+        if (err == GV_OK) {
+            gv_outlining_identify(&plan, 1, input->shared, input->prompt, input->sender);
+        }
+        return err;
     }
     struct gv_name_choices choices;
     resolve(input, rule, &choices);
@@ -249,6 +264,7 @@ enum gv_err gv_model_plans_make(const struct gv_model_plans_input *input, struct
         return err;
     }
     describe_session(made, input);
+    identify(made, input);
     *plan = made->options[0].plan;
     made->options[0].plan = (struct gv_plan){.leg_count = 0};
     *plans = made;

@@ -47,6 +47,7 @@ struct gv_model_plans_input {
     struct gv_slice body;
     bool is_form;
     uint64_t session; /* gv_model_plans_session() */
+    struct gv_session_sender sender;
 };
 
 /** Hash a routing key to the number that keeps its conversation on one target of a weighted split.

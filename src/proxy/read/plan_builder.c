@@ -7,7 +7,6 @@
 #include "grapevine/engines/engine.h"
 #include "grapevine/routing/names/names.h"
 #include "grapevine/routing/workers/departed_models.h"
-#include "proxy/attribution/outlining.h"
 #include <stdio.h>
 
 static bool pool_lists(const struct gv_registry_view *view, enum gv_pool pool,
@@ -317,7 +316,6 @@ static enum gv_err plan_legs(struct gv_plan *plan, const struct gv_proxy_shared 
         if (err != GV_OK) {
             return err;
         }
-        gv_outlining_make(leg, shared, prompt);
     }
     return GV_OK;
 }

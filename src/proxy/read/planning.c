@@ -2,6 +2,7 @@
 #include "proxy/read/planning.h"
 
 #include "grapevine/api/billing_line.h"
+#include "grapevine/api/caller.h"
 #include "grapevine/api/effort.h"
 #include "grapevine/api/isolation.h"
 #include "grapevine/api/pair.h"
@@ -19,6 +20,7 @@
 #include "proxy/read/body.h"
 #include "proxy/read/limits/gate.h"
 #include "proxy/read/limits/tenant_limits.h"
+#include "proxy/read/outlining.h"
 #include "proxy/read/unpacking.h"
 #include <stdio.h>
 
@@ -39,6 +41,7 @@ struct reading {
     struct gv_plan *plan;                /* set when the result is GV_PROBLEM_NONE */
     struct gv_model_plans **model_plans; /* may be set even if the reading fails */
     uint64_t session;                    /* see session_of() */
+    struct gv_session_sender sender;
     char *detail;                        /* GV_PROMPT_DETAIL_BYTES, for the client; "" without */
 };
 
@@ -103,7 +106,8 @@ static enum gv_problem read_body(const struct reading *reading)
                                          .api = reading->api,
                                          .prompt = reading->prompt,
                                          .body = body,
-                                         .session = reading->session};
+                                         .session = reading->session,
+.sender = reading->sender};
     err = gv_model_plans_make(&input, reading->plan, reading->model_plans, &problem);
     if (err != GV_OK) {
         return problem_of(err, problem);
@@ -122,6 +126,12 @@ static enum gv_problem read_body(const struct reading *reading)
 static uint64_t session_of(const struct gv_request *request, const struct gv_registry_view *view)
 {
     return view->names != NULL ? gv_model_plans_session(gv_legs_routing_key(request)) : 0;
+}
+
+static struct gv_session_sender sender_of(const struct gv_request *request)
+{
+    return gv_outlining_sender(request->proxy->shared, gv_tenant_limits_tenant(request),
+                               gv_caller_session(&request->client->head), gv_legs_routing_key(request));
 }
 
 /* The tenant whose cache salt the request gets; 0: none. The salt is added before the prompt is
@@ -177,6 +187,7 @@ struct gv_planning {
     struct gv_plan plan;
     struct gv_model_plans *model_plans; /* owned */
     uint64_t session;
+    struct gv_session_sender sender;
     uint64_t body_fingerprint;
     char detail[GV_PROMPT_DETAIL_BYTES];
     struct gv_allowlist allowlist;
@@ -208,6 +219,7 @@ static void read_once(struct gv_planning *planning)
                               .plan = &planning->plan,
                               .model_plans = &planning->model_plans,
                               .session = planning->session,
+.sender = planning->sender,
                               .detail = planning->detail};
     planning->problem = read_body(&reading);
     planning->body_fingerprint = gv_body_fingerprint(shared->secret, gv_buf_slice(&planning->body));
@@ -291,6 +303,7 @@ static bool start_elsewhere(struct gv_request *request)
     gv_buf_init(&planning->pair_members, GV_MEM_BUFFER, SIZE_MAX / 2);
     planning->view = gv_registry_acquire(proxy->shared->registry);
     planning->session = session_of(request, planning->view);
+    planning->sender = sender_of(request);
     if (gv_work_start(proxy->loop, run, on_done, planning) != GV_OK) {
         gv_registry_release(proxy->shared->registry, planning->view);
         gv_mem_free(GV_MEM_REQUEST, planning);
@@ -384,6 +397,7 @@ static void read_here(struct gv_request *request)
         .plan = &request->plan,
         .model_plans = &request->model_plans,
         .session = session_of(request, view),
+.sender = sender_of(request),
         .detail = detail};
     enum gv_problem problem = read_body(&reading);
     if (proxy->prompt_text.room > GV_PROXY_TEXT_KEEP_BYTES) {

@@ -1,12 +1,9 @@
 /* provenance.c - finds where a prompt was seen before, and what its client has changed; see
  * attribution.h. */
 #include "grapevine/routing/admission/queues.h"
+#include "grapevine/routing/sessions/sessions.h"
 #include "grapevine/routing/trie_set/sightings.h"
 #include "routing/attribution/eviction.h"
-
-/* A mark that has not changed is published again after this time, so that it is not replaced as the
- * oldest entry, and reaches nodes that have joined since. */
-#define MARK_REFRESH_S 60u
 
 struct tracing {
     const struct gv_placement *placement; /* all pointers are borrowed */
@@ -142,19 +139,10 @@ static void find_longest_prefix(struct tracing *tracing)
 
 /* ---- what has the client changed? ---- */
 
-/* What a hash of the outline has led to. */
-struct match {
-    struct gv_sighting sighting;
-    bool is_found;
-};
-
-static struct match find(const struct tracing *tracing, uint32_t hash)
+static bool find_mark(const struct tracing *tracing, uint32_t hash, struct gv_sighting *found)
 {
-    struct match match = {.is_found = false};
-    match.is_found =
-        hash != 0 && gv_sightings_find_mark(tracing->sightings, hash ^ tracing->query->tenant,
-                                            tracing->leg->key, &match.sighting);
-    return match;
+    return hash != 0 && gv_sightings_find_mark(tracing->sightings, hash ^ tracing->plan->session.sender.tenant,
+                                            tracing->leg->key, found);
 }
 
 static void add_mark(const struct tracing *tracing, uint32_t hash)
@@ -162,26 +150,15 @@ static void add_mark(const struct tracing *tracing, uint32_t hash)
     struct gv_marks *marks = &tracing->reservation->provenance.marks;
     if (hash != 0) {
         marks->digests = tracing->leg->outline.digests;
-        marks->list[marks->count++] = hash ^ tracing->query->tenant;
+        marks->list[marks->count++] = hash ^ tracing->plan->session.sender.tenant;
     }
 }
 
-/* A hash that stays the same from turn to turn is published only if that tells the other nodes
- * something new. */
-static void renew(const struct tracing *tracing, uint32_t hash, struct match match)
-{
-    if (hash != 0 && (!match.is_found || match.sighting.digests != tracing->leg->outline.digests ||
-                      match.sighting.stamp + MARK_REFRESH_S <
-                          gv_stamp_from_wall_ms(tracing->reservation->wall_ms))) {
-        add_mark(tracing, hash);
-    }
-}
-
-/* The first section that ends behind `from_bytes`, and differs from the prompt of `match`. */
-static enum gv_section first_difference(const struct gv_outline *outline, struct match match,
+/* The first section that ends behind `from_bytes`, and differs from a prompt with `digests`. */
+static enum gv_section first_difference(const struct gv_outline *outline, uint32_t digests,
                                         uint32_t from_bytes)
 {
-    uint32_t differing = outline->digests ^ match.sighting.digests;
+    uint32_t differing = digests != 0 ? outline->digests ^ digests : 0;
     uint32_t section = 0;
     while (section < GV_SECTION_MESSAGES &&
            ((differing >> 8 * section & 0xff) == 0 || outline->ends[section] < from_bytes)) {
@@ -196,77 +173,67 @@ static void set_changed(const struct tracing *tracing, enum gv_section section, 
         (struct gv_stretch){.end_bytes = end_bytes, .cause = gv_prefill_cause_of(section)};
 }
 
-/* No worker was given the history of this later turn. Returns whether its session is known. */
-static bool compare_with_session(struct tracing *tracing, struct match previous,
-                                 struct match opening, struct match session)
+/* The client has sent the first `resent_bytes` before, as the prompt `earlier`, but no worker was
+ * given them in this form. */
+static void compare(struct tracing *tracing, struct gv_sighting earlier, uint32_t resent_bytes)
 {
     const struct gv_outline *outline = &tracing->leg->outline;
-    struct match match = previous.is_found ? previous : find(tracing, outline->last);
-    /* These messages were sent before. With the same start, that was a try which was refused. */
-    if (!previous.is_found && match.is_found && match.sighting.digests == outline->digests) {
-        return false;
+    if (!earlier.has_same_key && tracing->query->may_change_key) {
+        set_seen(tracing, (struct gv_stretch){.cause = GV_PREFILL_LOAD}, resent_bytes);
+        return;
     }
-    match = match.is_found ? match : opening.is_found ? opening : session;
-    if (!match.is_found) {
-        return false;
+    if (!earlier.has_same_key) {
+        set_changed(tracing, GV_SECTION_OPTIONS, resent_bytes); /* it names another model */
+        return;
     }
-    if (!match.sighting.has_same_key && tracing->query->may_change_key) {
-        set_seen(tracing, (struct gv_stretch){.cause = GV_PREFILL_LOAD}, outline->history_bytes);
-        return true;
-    }
-    if (!match.sighting.has_same_key) {
-        set_changed(tracing, GV_SECTION_OPTIONS,
-                    outline->history_bytes); /* it names another model */
-        return true;
-    }
-    (void)recall_at(tracing, match.sighting.worker, 0);
-    /* One mark may be that of another session with the same message, so a section inside the known
-     * prefix is blamed only if two agree. A client that alternates between two orders of its tools
-     * has such a section. */
-    bool is_sure = previous.is_found && opening.is_found &&
-                   previous.sighting.digests == opening.sighting.digests;
-    enum gv_section section = first_difference(outline, match, is_sure ? 0 : tracing->known_bytes);
+    (void)recall_at(tracing, earlier.worker, 0);
+    /* A section inside the known prefix is blamed only within a session. A client that alternates
+     * between two orders of its tools has such a section. */
+    enum gv_section section = first_difference(
+        outline, earlier.digests, tracing->plan->session.turns > 0 ? 0 : tracing->known_bytes);
     uint32_t departure = tracing->known_bytes + tracing->error_bytes; /* at the latest */
-    bool is_in_history =
-        departure > outline->ends[GV_SECTION_SYSTEM] && departure <= outline->history_bytes;
+    bool is_in_history = departure > outline->ends[GV_SECTION_SYSTEM] && departure <= resent_bytes;
     if (section != GV_SECTION_MESSAGES || is_in_history) {
-        set_changed(tracing, section, outline->history_bytes);
+        set_changed(tracing, section, resent_bytes);
     }
-    return true;
+}
+
+/* How much of the prompt stands for text that the session has sent before. A summary does as a
+ * whole. So does a long text that has left the history while the newest message is long too. */
+static uint32_t resent_bytes_of(const struct tracing *tracing)
+{
+    const struct gv_session *session = &tracing->plan->session;
+    uint32_t history_bytes = tracing->leg->outline.history_bytes;
+    uint32_t before_bytes = bytes_of(tracing, session->blocks);
+    if (history_bytes == 0 && session->link == GV_LINK_REPLACES && session->sender.is_header) {
+        return (uint32_t)tracing->plan->text_bytes;
+    }
+    bool has_moved = session->link == GV_LINK_MOVES &&
+        before_bytes >= history_bytes + GV_OUTLINE_LONG_BLOCKS * tracing->placement->block_bytes;
+    return has_moved ? before_bytes : history_bytes;
 }
 
 /* Returns whether the start of the prompt needs no further look. */
-static bool trace_later_turn(struct tracing *tracing)
+static bool trace_history(struct tracing *tracing)
 {
+    const struct gv_session *session = &tracing->plan->session;
     const struct gv_outline *outline = &tracing->leg->outline;
-    struct match previous = find(tracing, outline->previous);
-    struct match opening = find(tracing, outline->opening);
-    /* A dialog of examples has an opening too, but no request has ever ended within it. */
-    if (previous.is_found || opening.is_found) {
-        renew(tracing, outline->opening, opening);
+    uint32_t resent_bytes = resent_bytes_of(tracing);
+    if (resent_bytes < tracing->known_bytes + tracing->placement->block_bytes) {
+        return resent_bytes > 0;
     }
-    struct match session = find(tracing, tracing->query->session);
-    renew(tracing, tracing->query->session, session);
-    return outline->history_bytes < tracing->known_bytes + tracing->placement->block_bytes ||
-           compare_with_session(tracing, previous, opening, session);
-}
-
-/* A prompt without answers, in a session that had some, has replaced its history by a summary. With
- * other tools or another system prompt it is rather a side question, such as for a title. */
-static bool trace_first_turn(const struct tracing *tracing)
-{
-    struct match session = find(tracing, tracing->query->session);
-    if (!session.is_found || session.sighting.digests != tracing->leg->outline.digests) {
-        return false;
+    struct gv_sighting earlier = {.worker = session->worker,
+                                  .digests = session->digests,
+                                  .has_same_key = gv_session_was_at(session, tracing->leg)};
+    bool is_next_turn = session->turns > 0 && session->link != GV_LINK_REPEATS &&
+                        (session->link != GV_LINK_REPLACES || session->sender.is_header);
+    /* Otherwise the same messages may have been sent behind another start. */
+    if (is_next_turn ||
+        (find_mark(tracing, outline->last, &earlier) && earlier.digests != outline->digests)) {
+        compare(tracing, earlier, resent_bytes);
+        return true;
     }
-    /* A history is replaced only once. The inverted hash tells all nodes that this has happened. */
-    struct match replaced = find(tracing, ~tracing->query->session);
-    if (replaced.is_found && replaced.sighting.stamp >= session.sighting.stamp) {
-        return false;
-    }
-    add_mark(tracing, ~tracing->query->session);
-    set_changed(tracing, GV_SECTION_MESSAGES, (uint32_t)tracing->plan->text_bytes);
-    return true;
+    return false;
 }
 
 /* Requests that belong to no session still share their tools and system prompt, unless these carry
@@ -278,13 +245,17 @@ static void trace_head(struct tracing *tracing)
     if (head_bytes < tracing->known_bytes + tracing->placement->block_bytes) {
         return;
     }
-    struct match head = find(tracing, outline->head);
-    renew(tracing, outline->head, head);
-    if (head.is_found && head.sighting.has_same_key) {
-        (void)recall_at(tracing, head.sighting.worker, 0);
-        enum gv_section section = first_difference(outline, head, tracing->known_bytes);
+    struct gv_sighting head;
+    bool is_found = find_mark(tracing, outline->head, &head);
+    if (!is_found || head.digests != outline->digests ||
+        head.stamp + GV_MARKS_REFRESH_S < gv_stamp_from_wall_ms(tracing->reservation->wall_ms)) {
+        add_mark(tracing, outline->head);
+    }
+    if (is_found && head.has_same_key) {
+        (void)recall_at(tracing, head.worker, 0);
+        enum gv_section section = first_difference(outline, head.digests, tracing->known_bytes);
         if (section == GV_SECTION_TOOLS || section == GV_SECTION_SYSTEM) {
-            bool is_repeated = find(tracing, outline->last).is_found;
+            bool is_repeated = find_mark(tracing, outline->last, &head);
             set_changed(tracing, section,
                         is_repeated ? (uint32_t)tracing->plan->text_bytes : head_bytes);
         }
@@ -352,14 +323,13 @@ void gv_provenance_trace(const struct gv_placement *placement, const struct gv_p
         return;
     }
     find_longest_prefix(&tracing);
-    /* For short single questions, a mark would add an eighth to the gossip. A session that begins
-     * like one is recognised a turn later. */
-    if (leg->outline.history_bytes > 0 || leg->count >= GV_SIGHTINGS_STEP_BLOCKS) {
+    if (leg->count == GV_FINGERPRINTS_MAX) {
+        return; /* the history may lie behind the blocks that are known */
+    }
+    if (gv_plan_has_marks(plan)) {
         add_mark(&tracing, leg->outline.last);
     }
-    bool is_explained =
-        leg->outline.history_bytes > 0 ? trace_later_turn(&tracing) : trace_first_turn(&tracing);
-    if (!is_explained) {
+    if (!trace_history(&tracing)) {
         trace_head(&tracing);
     }
 }

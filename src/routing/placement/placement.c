@@ -203,11 +203,13 @@ static void record(const struct gv_placement *placement, const struct gv_plan *p
     if (plan->records && leg->count > 0 &&
         (plan->provider != NULL || gv_policy_uses_trie(placement->policies[leg->pool])) &&
         !gv_load_is_cache_off(placement->load, reservation->decision.worker)) {
-        gv_recording_begin(placement, leg, reservation);
+        gv_recording_begin(placement, plan, reservation);
         if (routing_key.len > 0 && reservation->has_queue) {
             entry = gv_swap_session_fingerprint(hash_of(placement, routing_key));
             (void)gv_recording_add(placement, reservation, leg->key, &entry, 1);
         }
+    } else {
+        gv_recording_add_turn(placement, plan, reservation);
     }
 }
 

@@ -15,8 +15,12 @@ uint32_t gv_recording_add(const struct gv_placement *placement,
                           const struct gv_reservation *reservation, const char *key,
                           const uint64_t *chain, uint32_t count);
 
-/** Record a prompt that is not computed yet. reservation->recall must be set. */
-void gv_recording_begin(const struct gv_placement *placement, const struct gv_plan_leg *leg,
+/** Record a prompt that is not computed yet, and its turn. reservation->recall must be set. */
+void gv_recording_begin(const struct gv_placement *placement, const struct gv_plan *plan,
                         struct gv_reservation *reservation);
+
+/** Count the turn of a prompt that goes into no trie. Only this node learns of it. */
+void gv_recording_add_turn(const struct gv_placement *placement, const struct gv_plan *plan,
+                           const struct gv_reservation *reservation);
 
 #endif

@@ -9,6 +9,7 @@
 
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
+#include "grapevine/routing/sessions/sessions.h"
 #include "grapevine/routing/trie_set/sightings.h"
 #include "routing/trie_set/tries_internal.h"
 #include <string.h>
@@ -45,6 +46,10 @@ enum gv_err gv_tries_new(struct gv_tries_limits limits, struct gv_tries **tries)
         made->sightings = gv_sightings_new(limits.sightings_bytes);
         err = made->sightings != NULL ? GV_OK : GV_ENOMEM;
     }
+    if (err == GV_OK && limits.sessions_bytes > 0) {
+        made->sessions = gv_sessions_new(limits.sessions_bytes, limits.block_bytes);
+        err = made->sessions != NULL ? GV_OK : GV_ENOMEM;
+    }
     if (err != GV_OK) {
         gv_tries_free(made);
         return err;
@@ -59,6 +64,7 @@ void gv_tries_free(struct gv_tries *tries)
         return;
     }
     struct gv_mem_budget *budget = &tries->budget;
+    gv_sessions_free(tries->sessions);
     gv_sightings_free(tries->sightings);
     gv_tries_free_table(tries);
     gv_mem_budget_free(budget, (void *)tries->star_watermarks,
@@ -248,6 +254,11 @@ struct gv_sightings *gv_tries_sightings(const struct gv_tries *tries)
     return tries->sightings;
 }
 
+struct gv_sessions *gv_tries_sessions(const struct gv_tries *tries)
+{
+    return tries->sessions;
+}
+
 /* Prefetch the row of a worker. */
 static void fetch_row(const struct gv_watermarks *watermarks, uint32_t worker)
 {
@@ -428,6 +439,7 @@ enum gv_err gv_tries_apply(struct gv_tries *tries, const struct gv_operation *op
     if (operation->kind == GV_OPERATION_WITHDRAW) {
         return count_result(tries, apply_withdrawal(tries, operation));
     }
+    gv_sessions_apply(tries->sessions, operation);
     struct gv_keyed_trie *keyed;
     enum gv_err err = gv_tries_lock(tries, operation->key, &keyed);
     if (err == GV_OK) {

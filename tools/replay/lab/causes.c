@@ -1,48 +1,6 @@
 /* causes.c - see causes.h. */
 #include "run.h"
 
-#define BYTES_PER_TOKEN (LAB_BLOCK_BYTES / LAB_BLOCK_TOKENS)
-
-/* ---- what routers see ---- */
-
-static uint32_t hash_of(const struct corpus_prompt *prompt, uint64_t turn)
-{
-    return (uint32_t)gv_fingerprint_rendezvous(prompt->session, gv_slice_of(&turn, sizeof turn));
-}
-
-/* A trace says where a prompt departs from the one before, but not what follows. So this is
- * assumed: a prompt that has not become shorter keeps its opening, and the last message of the one
- * before unless it departs within that message. A shorter one keeps no message behind its
- * departure. No client sends a session header. */
-struct gv_outline causes_outline(const struct corpus_prompt *prompt, const uint64_t *chain,
-                                 const uint64_t *previous_chain)
-{
-    const struct corpus_prompt *previous = prompt->previous;
-    const struct corpus_prompt *first = prompt;
-    uint64_t turn = 0;
-    for (; first->previous != NULL; first = first->previous) {
-        turn += 1;
-    }
-    struct gv_outline outline = {.last = hash_of(prompt, turn)};
-    if (previous == NULL) {
-        return outline;
-    }
-    uint32_t kept = 0;
-    while (kept < previous->full_count && kept < prompt->block_count &&
-           chain[kept] == previous_chain[kept]) {
-        kept += 1;
-    }
-    bool is_whole = kept == previous->full_count;
-    bool is_shorter = prompt->tokens < previous->tokens;
-    bool departs_earlier = previous->previous == NULL || kept < previous->previous->full_count;
-    outline.history_bytes =
-        (uint32_t)lab_earlier(previous->tokens, prompt->tokens) * BYTES_PER_TOKEN;
-    outline.history_fingerprint = is_whole ? previous_chain[previous->block_count - 1] : 0;
-    outline.previous = is_whole || (!is_shorter && departs_earlier) ? hash_of(prompt, turn - 1) : 0;
-    outline.opening = !is_shorter || kept >= first->full_count ? hash_of(prompt, 0) : 0;
-    return outline;
-}
-
 /* ---- the truth ---- */
 
 static uint64_t cached_at(const struct lab_engine *engine, const struct corpus_prompt *prompt)

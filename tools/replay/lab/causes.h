@@ -11,7 +11,6 @@
 
 struct lab;
 struct flight;
-struct corpus_prompt;
 
 /* Sums of tokens. All changes of clients count as GV_PREFILL_CHANGED_MESSAGE, because a simulated
  * prompt has no tools or options. */
@@ -41,10 +40,6 @@ struct lab_computed {
 void causes_on_arrival(struct lab *lab, struct flight *flight);
 void causes_on_submit(struct lab *lab, struct flight *flight);
 void causes_on_end(struct lab *lab, const struct flight *flight, const struct gv_attribution *said);
-
-/** The outline that a router would make of the prompt, if that had a text. */
-struct gv_outline causes_outline(const struct corpus_prompt *prompt, const uint64_t *chain,
-                                 const uint64_t *previous_chain);
 
 /** The share of computed tokens with the right cause. */
 double causes_right_share(const struct lab_causes *causes);

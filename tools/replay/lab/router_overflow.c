@@ -86,7 +86,7 @@ static void hash_messages(struct routed *routed)
     const struct gv_plan_leg *leg = &plan->legs[0];
     if (leg->count > 0) {
         struct gv_outline outline =
-            causes_outline(routed->query.prompt, leg->chain, leg->chain + leg->count);
+            leg->outline;
         routed->session.messages_hash = outline.last;
         routed->session.history_hash =
             plan->answered_bytes < plan->opening_bytes ? outline.previous : 0;

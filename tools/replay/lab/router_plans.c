@@ -64,14 +64,8 @@ void routers_make_plan(struct routed *routed)
     corpus_chain(grapevine->context.corpus, prompt, routed->chains);
     routed->plan.legs[0].chain = routed->chains;
     routed->plan.legs[0].count = prompt->block_count;
-    if (is_raw) {
-        return;
-    }
-    if (prompt->previous != NULL) {
+    if (prompt->previous != NULL && !is_raw) {
         add_turn(routed, routed->chains + prompt->block_count);
     }
-    if (grapevine->context.options->judges_causes) {
-        routed->plan.legs[0].outline =
-            causes_outline(prompt, routed->chains, routed->chains + prompt->block_count);
-    }
+    routers_identify(routed);
 }

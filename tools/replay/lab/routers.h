@@ -131,6 +131,8 @@ void routers_set_engine(void *state, uint32_t engine, bool up);
 
 /* router_plans.c */
 void routers_make_plan(struct routed *routed);
+/** Set the outline and the session of a plan that has its fingerprints. */
+void routers_identify(struct routed *routed);
 
 /* router_requests.c */
 uint32_t routers_choose(void *state, const struct lab_query *query, uint64_t *bytes);

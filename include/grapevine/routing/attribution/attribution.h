@@ -35,8 +35,6 @@ struct gv_provenance_query {
     const struct gv_registry_view *view; /* borrowed, as the next */
     const uint32_t *excluded;            /* workers or engines that have failed the request */
     uint32_t excluded_count;
-    uint32_t tenant;  /* a hash; sessions of different tenants are never taken for one */
-    uint32_t session; /* a hash of its session headers; 0: it has none */
     struct gv_first_hold first_hold;
     bool may_change_key; /* the router, and not only the client, chooses its model or pool */
 };

@@ -3,7 +3,7 @@
 #define GV_ROUTING_PROVENANCE_H
 
 #include "grapevine/base/marks.h"
-#include "grapevine/routing/attribution/outline.h"
+#include "grapevine/routing/sessions/outline.h"
 #include <stdbool.h>
 
 /* X(NAME, "name in logs"). Those named CHANGED are in the order of enum gv_section. */

@@ -8,7 +8,7 @@
 #ifndef GV_ROUTING_PLAN_H
 #define GV_ROUTING_PLAN_H
 
-#include "grapevine/routing/attribution/outline.h"
+#include "grapevine/routing/sessions/outline.h"
 #include "grapevine/routing/sessions/session.h"
 #include "grapevine/routing/workers/worker.h"
 
@@ -39,6 +39,9 @@ struct gv_plan_leg {
     uint64_t *asked; /* owned: fingerprints of the prompt that the last answer in this prompt was
                         made for; NULL: there is no answer in it */
     struct gv_outline outline;
+    /* The leg goes to a provider as a fallback. Its fingerprints are negated, so that they differ
+     * from those of a request that names the provider's model. */
+    bool is_overflow;
 };
 
 struct gv_plan {
@@ -74,6 +77,16 @@ static inline uint64_t gv_plan_fingerprint(const struct gv_plan *plan)
 {
     const struct gv_plan_leg *leg = &plan->legs[0];
     return leg->count > 0 ? leg->chain[leg->count - 1] + plan->text_bytes : 0;
+}
+
+/** Is the last message of the prompt published as a mark? For short single questions, that would
+ * add an eighth to the gossip. If a session begins like one and then changes its start, it is
+ * recognised a turn later. */
+static inline bool gv_plan_has_marks(const struct gv_plan *plan)
+{
+    const struct gv_plan_leg *leg = &plan->legs[0];
+    return leg->outline.last != 0 && (leg->outline.history_bytes > 0 || plan->session.turns > 0 ||
+                                      leg->count >= GV_OUTLINE_LONG_BLOCKS || leg->is_overflow);
 }
 
 /** `worker` has refused the request as too long. From now on, only workers are eligible whose

@@ -11,14 +11,41 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+/* Keyed hashes of what the head of a request says; 0: it has none. */
+struct gv_session_sender {
+    uint32_t tenant;
+    uint32_t name;  /* of its session header, or else its routing key, with the tenant */
+    bool is_header; /* a routing key may also stand for a user with many conversations */
+};
+
+/* How a prompt relates to an earlier turn of its session. */
+enum gv_session_link {
+    GV_LINK_NONE = 0,
+    GV_LINK_EXTENDS,
+    GV_LINK_REPEATS, /* the client tries a turn again */
+    GV_LINK_EDITS,   /* it has another start, or other earlier messages */
+    GV_LINK_MOVES, /* that turn's last message differs, as if a document has moved out of it */
+    GV_LINK_REPLACES /* only the name is the same, as after a compaction */
+};
+
 /* All zero if the request belongs to no session, as one for embeddings. */
 struct gv_session {
     uint32_t id;    /* the same on all nodes */
+    struct gv_session_sender sender;
     uint32_t turns; /* the earlier turns that the cluster knows of; 0: the rest is zero too */
     /* The latest of these turns. Of a pair, the prefill leg counts. */
     uint32_t worker;
     uint32_t stamp;      /* when it was sent */
     uint32_t turns_here; /* how many turns in a row have gone to that worker */
+    uint32_t digests;    /* gv_outline.digests of its prompt; 0: not known */
+    uint16_t blocks;     /* of its prompt */
+    uint16_t key;        /* see gv_session_was_at() */
+    bool has_overflowed; /* gv_plan_leg.is_overflow of its leg */
+    /* This turn: */
+    bool is_compacted; /* it or an earlier one has replaced the history */
+    bool is_in_step;   /* other nodes can derive its name and position from the latest turn */
+    uint8_t branch;    /* tells the branches of a session that forks apart */
+    enum gv_session_link link;
 };
 
 #endif

@@ -61,7 +61,7 @@ struct gv_operation {
     const uint64_t *fingerprints; /* borrowed for the call that takes the operation */
     uint32_t withdrawn;           /* WITHDRAW: number of blocks, 1 to depth + count */
     uint32_t former_stamp; /* WITHDRAW: below `stamp`; 0: the worker did not have the blocks */
-    struct gv_marks marks; /* INSERT and TOUCH: for sightings.h; they change no trie */
+    struct gv_marks marks; /* INSERT and TOUCH: for sessions.h and sightings.h */
 };
 
 /** Does the operation say that a worker was given a prompt? */

@@ -30,6 +30,8 @@ struct gv_tries_limits {
     uint32_t sweep_blocks;  /* a sweep ends once it has freed as many, unless memory is short; 0: no
                                limit */
     size_t sightings_bytes; /* for sightings.h, beside `max_bytes`; 0: none are kept */
+    size_t sessions_bytes; /* the same for sessions.h */
+    uint32_t block_bytes; /* needed only with `sessions_bytes` */
 };
 
 GV_MUST_USE enum gv_err gv_tries_new(struct gv_tries_limits limits, struct gv_tries **tries);
@@ -80,6 +82,9 @@ uint32_t gv_tries_watermark(struct gv_tries *tries, const char *key, uint32_t wo
 
 /** What the operations have left in the longer memory of sightings.h. Borrowed; may be NULL. */
 struct gv_sightings *gv_tries_sightings(const struct gv_tries *tries);
+
+/** The turns that the operations have told of (sessions.h). Borrowed; may be NULL. */
+struct gv_sessions *gv_tries_sessions(const struct gv_tries *tries);
 
 /* The part of a prompt that a worker was given longest ago, and still may have. */
 struct gv_tries_recall {

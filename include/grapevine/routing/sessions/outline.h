@@ -1,5 +1,5 @@
 /*
- * outline.h - what attribution.h knows of a prompt's structure. It has offsets and hashes, no text.
+ * outline.h - the structure of a prompt, for sessions.h and attribution.h: offsets and hashes.
  *
  *     | salt | options | tools | system | user .. | answer | .. tool | answer | .. tool |
  *                                    head   opening          previous              last
@@ -13,6 +13,9 @@
 #define GV_ROUTING_OUTLINE_H
 
 #include <stdint.h>
+
+#define GV_OUTLINE_POSITIONS   16u /* the low bits of a position count responses modulo this */
+#define GV_OUTLINE_LONG_BLOCKS 16u /* a shorter text is taken for a mere question */
 
 /* The sections of a canonical prompt. The mesh protocol depends on this order. */
 enum gv_section {
@@ -34,7 +37,13 @@ struct gv_outline {
      * missed or misplaced, which is the price of little traffic. */
     uint32_t digests;
     uint32_t head; /* also of the lengths of tools and system prompt */
-    uint32_t opening, previous, last;
+    uint32_t previous, last;
+    /* The opening times GV_OUTLINE_POSITIONS, plus the responses in the prompt. So it grows by one
+     * with each turn. */
+    uint32_t position;
+    /* Hashes of the whole prompt and of the history. Nearly always they are the low halves of the
+     * fingerprints there, and then cost no gossip. */
+    uint32_t end, history_end;
 };
 
 #endif

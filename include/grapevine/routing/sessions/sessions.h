@@ -1,0 +1,68 @@
+/*
+ * sessions.h - finds the session of a request (session.h) among the recent turns of the cluster.
+ *
+ * The operation that records a prompt carries a note of its turn, so every node fills the same
+ * table. A request continues the session of an earlier one, by the first rule that holds:
+ *
+ *   1. The part before its last response is the earlier prompt.
+ *   2. That part ends with the same message, or it has the same opening and one response more.
+ *   3. It extends the earlier prompt at any other offset, as raw text and token ids do.
+ *   4. It has the same session header or routing key, tools and system prompt.
+ *
+ * Only one request continues a first prompt. For all others that prompt is a shared prefix. If a
+ * session forks later and both branches go on, the younger branch becomes a session of its own.
+ *
+ * The table has a fixed size, and holds only keyed hashes and counts. Losing an entry costs only
+ * accuracy. Pure; any thread. A table of NULL is empty and stays so.
+ */
+#ifndef GV_ROUTING_SESSIONS_H
+#define GV_ROUTING_SESSIONS_H
+
+#include "grapevine/routing/placement/plan.h"
+#include "grapevine/routing/trie_set/operation.h"
+
+/* Limit of routing: Bytes that a prompt without messages must add to an earlier one to be its next
+ * turn. Beyond: A prompt that adds fewer is another question, and begins a session. */
+#define GV_SESSION_GROWTH_BYTES_MIN 16u
+/* Limit of routing: Lengths that are remembered of the prompts that end within one block after the
+ * same prefix. Beyond: A session of raw prompts that began with an older one is recognised a turn
+ * later. */
+#define GV_SESSION_ENDS_MAX 8u
+
+struct gv_sessions;
+
+/** Make a table of about `bytes`. NULL: out of memory. */
+struct gv_sessions *gv_sessions_new(size_t bytes, uint32_t block_bytes);
+void gv_sessions_free(struct gv_sessions *sessions);
+
+/* All pointers are borrowed. */
+struct gv_session_query {
+    /* The legs of all plans of the request, with their outlines. An earlier turn may have used any
+     * of them. */
+    const struct gv_plan_leg *const *legs;
+    uint32_t leg_count; /* at least 1 */
+    uint32_t text_bytes;
+    struct gv_session_sender sender;
+    /** The gv_outline.end that `leg` would have if the prompt had only `bytes`; 0: no prompt can
+     * end there. */
+    uint32_t (*end_at)(const void *owner, const struct gv_plan_leg *leg, uint32_t bytes);
+    const void *owner;
+};
+
+/** The session of a request. This changes nothing: a turn counts only once it is sent. */
+struct gv_session gv_sessions_identify(struct gv_sessions *sessions,
+                                       const struct gv_session_query *query);
+
+/** The first leg of `plan` is sent to `worker` at `stamp`: count the turn, and add to `marks` what
+ * other nodes need to do the same. Another attempt with the same plan only changes the worker.
+ * Returns false if the table had this turn at this worker already. */
+bool gv_sessions_add_turn(struct gv_sessions *sessions, const struct gv_plan *plan, uint32_t worker,
+                          uint32_t stamp, struct gv_marks *marks);
+
+/** Count the turn that an insert or a touch of another node tells of. */
+void gv_sessions_apply(struct gv_sessions *sessions, const struct gv_operation *operation);
+
+/** Did the latest turn of `session` go to the pool and model of `leg`? */
+bool gv_session_was_at(const struct gv_session *session, const struct gv_plan_leg *leg);
+
+#endif

@@ -1,0 +1,308 @@
+/* identify.c - the rules by which a request continues a session; see sessions.h. */
+#include "routing/sessions/turn_table.h"
+
+struct search {
+    struct gv_sessions *sessions; /* all pointers are borrowed */
+    const struct gv_session_query *query;
+    const struct gv_plan_leg *leg; /* the one whose fingerprints are tried */
+    uint32_t position;             /* of the request */
+    /* What a rule has found: */
+    struct gv_turn earlier; /* the turn that the request continues */
+    struct gv_turn latest;  /* of the same session */
+    enum gv_session_link link;
+};
+
+typedef bool rule_fn(struct search *search);
+
+/* ---- lookups ---- */
+
+static void find_latest(struct search *search)
+{
+    union gv_turn_entry entry;
+    uint64_t key = gv_turn_key(GV_BY_ID, search->earlier.id, 0);
+    search->latest = gv_turn_table_read(search->sessions, key, &entry) ? entry.turn : search->earlier;
+}
+
+static bool find(struct search *search, enum gv_turn_index index, uint32_t first, uint32_t second)
+{
+    union gv_turn_entry entry;
+    if (first == 0 ||
+        !gv_turn_table_read(search->sessions, gv_turn_key(index, first, second), &entry)) {
+        return false;
+    }
+    search->earlier = entry.turn;
+    find_latest(search);
+    return true;
+}
+
+static bool find_end(struct search *search, uint32_t end, uint32_t bytes)
+{
+    const struct gv_session_sender *sender = &search->query->sender;
+    return end != 0 &&
+           ((sender->name != 0 && find(search, GV_BY_OWN_END, end ^ sender->tenant, sender->name)) ||
+            find(search, GV_BY_END, end ^ sender->tenant, gv_turn_blocks(search->sessions, bytes)));
+}
+
+static uint32_t own_end(const struct search *search)
+{
+    return search->leg->outline.end ^ search->query->sender.tenant;
+}
+
+static bool has_other_name(const struct search *search)
+{
+    uint32_t name = search->query->sender.name;
+    return name != 0 && search->earlier.name != 0 && search->earlier.name != name;
+}
+
+/* Is the earlier turn a first prompt that another request has continued? */
+static bool is_shared_prefix(const struct search *search)
+{
+    const struct gv_session_sender *sender = &search->query->sender;
+    bool is_own = sender->is_header && sender->name == search->latest.name &&
+                  search->leg->outline.history_bytes > 0;
+    return search->earlier.number == 0 && search->latest.number > 0 && !is_own;
+}
+
+/* Many conversations have one message in common. So a message counts only if its session still
+ * waits for the next turn, or if this request is another try of that turn. */
+static bool is_awaited(const struct search *search)
+{
+    bool is_retry = search->position != 0 && search->latest.position == search->position;
+    return (search->earlier.end == search->latest.end || is_retry) && !has_other_name(search) &&
+           !is_shared_prefix(search);
+}
+
+/* ---- the rules ---- */
+
+static bool repeats_prompt(struct search *search)
+{
+    search->link = GV_LINK_REPEATS;
+    return find_end(search, search->leg->outline.end, search->query->text_bytes) &&
+           !has_other_name(search);
+}
+
+static bool extends_history(struct search *search)
+{
+    const struct gv_outline *outline = &search->leg->outline;
+    search->link = GV_LINK_EXTENDS;
+    return find_end(search, outline->history_end, outline->history_bytes) &&
+           !is_shared_prefix(search);
+}
+
+/* The start or the opening may have changed, but not both. The questions of a few-shot dialog may
+ * all end alike, so an ending that the request has twice counts only with one more response. */
+static bool keeps_last_message(struct search *search)
+{
+    const struct gv_outline *outline = &search->leg->outline;
+    search->link = GV_LINK_EDITS;
+    if (outline->previous == 0 ||
+        !find(search, GV_BY_LAST, outline->previous ^ search->query->sender.tenant, 0)) {
+        return false;
+    }
+    const struct gv_turn *earlier = &search->earlier;
+    bool is_alike = earlier->digests == outline->digests || earlier->position == 0 ||
+                    earlier->position == search->position;
+    return is_awaited(search) && (earlier->position + 1 == search->position ||
+                                  (is_alike && outline->previous != outline->last));
+}
+
+/* Few-shot dialogs with different numbers of examples look like this too. So a dialog that has not
+ * been continued yet counts only if a long text has moved from its last message to the new one. */
+static bool keeps_opening(struct search *search)
+{
+    uint32_t history_bytes = search->leg->outline.history_bytes;
+    search->link = GV_LINK_MOVES;
+    if (history_bytes == 0 || search->position == 0 ||
+        !find(search, GV_BY_POSITION, search->position - 1, 0)) {
+        return false;
+    }
+    uint32_t moved = gv_turn_blocks(search->sessions, history_bytes) + GV_OUTLINE_LONG_BLOCKS;
+    return is_awaited(search) &&
+           (search->earlier.number > 0 ||
+            (search->earlier.blocks >= moved &&
+             gv_turn_blocks(search->sessions, search->query->text_bytes) >= moved));
+}
+
+static bool read_lengths(const struct search *search, enum gv_turn_index index, uint32_t blocks,
+                         union gv_turn_entry *entry)
+{
+    uint64_t fingerprint = blocks > 0 ? search->leg->chain[blocks - 1] : 0;
+    return gv_turn_table_read(search->sessions, gv_turn_key(index, fingerprint, 0), entry);
+}
+
+/* The longest of `found` and those `lengths` at which an earlier prompt equals this one. */
+static uint32_t try_lengths(struct search *search, const uint32_t *lengths, uint32_t found)
+{
+    const struct gv_session_query *query = search->query;
+    for (uint32_t i = 0; i < GV_SESSION_ENDS_MAX && lengths[i] != 0; i++) {
+        uint32_t bytes = lengths[i];
+        if (bytes > found && (uint64_t)bytes + GV_SESSION_GROWTH_BYTES_MIN <= query->text_bytes &&
+            find_end(search, query->end_at(query->owner, search->leg, bytes), bytes)) {
+            found = bytes;
+        }
+    }
+    return found;
+}
+
+static bool find_end_behind(struct search *search, uint32_t anchored)
+{
+    union gv_turn_entry entry;
+    if (!read_lengths(search, GV_BY_ANCHOR, anchored, &entry)) {
+        return false;
+    }
+    uint32_t found = try_lengths(search, entry.lengths, 0);
+    uint32_t upto = entry.lengths[GV_SESSION_ENDS_MAX - 1] != 0 ? anchored + GV_ANCHOR_BLOCKS : 0;
+    for (uint32_t blocks = anchored; blocks < upto && blocks < search->leg->count; blocks++) {
+        if (read_lengths(search, GV_BY_BLOCK, blocks, &entry)) {
+            found = try_lengths(search, entry.lengths, found);
+        }
+    }
+    return found > 0;
+}
+
+/* The last block of an earlier prompt is a partial one, whose fingerprint is not in this chain. So
+ * the table says at which lengths to compute one. */
+static bool extends_prompt(struct search *search)
+{
+    search->link = GV_LINK_EXTENDS;
+    for (uint32_t i = (search->leg->count + GV_ANCHOR_BLOCKS - 1) / GV_ANCHOR_BLOCKS; i-- > 0;) {
+        if (find_end_behind(search, i * GV_ANCHOR_BLOCKS)) {
+            return !is_shared_prefix(search);
+        }
+    }
+    return false;
+}
+
+/* A name may also stand for a user with many single questions. So only a history that has grown
+ * can be replaced. Subagents and side questions have other tools or another system prompt. */
+static bool keeps_name(struct search *search)
+{
+    if (!find(search, GV_BY_NAME, search->query->sender.name, search->leg->outline.digests)) {
+        return false;
+    }
+    const struct gv_turn *latest = &search->latest;
+    bool is_next = search->query->sender.is_header && search->leg->outline.history_bytes > 0 &&
+                   (search->position - latest->position) % GV_OUTLINE_POSITIONS == 1;
+    search->earlier = *latest;
+    search->link = is_next ? GV_LINK_MOVES : GV_LINK_REPLACES;
+    return is_next || (latest->number > 0 && (latest->flags & GV_TURN_REPLACES) == 0);
+}
+
+/* The tenant of such a turn is not known, so each tenant derives an id of its own from it. */
+static bool extends_bare_history(struct search *search)
+{
+    const struct gv_outline *outline = &search->leg->outline;
+    const struct gv_session_sender *sender = &search->query->sender;
+    if (!find(search, GV_BY_BARE_END, (uint32_t)outline->history_fingerprint,
+              gv_turn_blocks(search->sessions, outline->history_bytes))) {
+        return false;
+    }
+    search->link = GV_LINK_EXTENDS;
+    search->earlier.id = gv_turn_first_id(outline->history_end ^ sender->tenant, sender->name);
+    search->earlier.flags = search->leg->is_overflow ? GV_TURN_OVERFLOW : 0;
+    find_latest(search);
+    return !is_shared_prefix(search);
+}
+
+static bool holds(struct search *search, rule_fn *rule)
+{
+    for (uint32_t i = 0; i < search->query->leg_count; i++) {
+        search->leg = search->query->legs[i];
+        if (rule(search)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The turn before came without a note. An older turn may still tell the session's id. */
+static void recover_id(struct search *search)
+{
+    struct search older = *search;
+    if (holds(&older, extends_prompt) && !has_other_name(&older)) {
+        search->latest.id = older.latest.id;
+        search->latest.number = gv_turn_saturate((uint64_t)older.latest.number + 1);
+        search->latest.branch = older.latest.branch;
+        search->earlier = search->latest;
+    }
+}
+
+static bool find_earlier_turn(struct search *search)
+{
+    bool has_history = search->leg->outline.history_bytes > 0;
+    if (holds(search, repeats_prompt) || (has_history && holds(search, extends_history))) {
+        return true;
+    }
+    if (has_history && holds(search, extends_bare_history)) {
+        recover_id(search);
+        return true;
+    }
+    return (has_history && (holds(search, keeps_last_message) || holds(search, keeps_opening))) ||
+           holds(search, extends_prompt) || holds(search, keeps_name);
+}
+
+/* ---- the result ---- */
+
+/* A turn that does not simply extend the latest one opens a branch. Usually the old branch has
+ * ended, as after an edit. If it goes on, it keeps the id, and the younger branch gets another one
+ * at its next turn. Returns false in that case. */
+static bool choose_branch(const struct search *search, uint8_t *branch)
+{
+    uint32_t lead = ((uint32_t)search->earlier.branch - search->latest.branch) % GV_TURN_BRANCHES;
+    bool is_straight = search->link == GV_LINK_EXTENDS && search->earlier.end == search->latest.end;
+    bool opens = lead == 0 && !is_straight && search->link != GV_LINK_REPEATS;
+    *branch = (uint8_t)((search->earlier.branch + (opens ? 1U : 0U)) % GV_TURN_BRANCHES);
+    /* After more turns than that, the numbers may have wrapped. */
+    bool is_comparable = search->latest.number < search->earlier.number + GV_TURN_BRANCHES / 2;
+    return lead == 0 || lead >= (is_comparable ? GV_TURN_BRANCHES / 2 : 2);
+}
+
+static void continue_session(const struct search *search, struct gv_session *session)
+{
+    bool is_repeat = search->link == GV_LINK_REPEATS;
+    bool is_same = (choose_branch(search, &session->branch) && !has_other_name(search)) ||
+                   is_repeat || search->latest.number == 0;
+    const struct gv_turn *turn = is_same ? &search->latest : &search->earlier;
+    session->id = is_same ? turn->id : session->id;
+    session->turns = turn->number + (is_repeat ? 0U : 1U);
+    session->worker = turn->worker;
+    session->stamp = turn->stamp;
+    session->turns_here = turn->turns_here < session->turns ? turn->turns_here : session->turns;
+    session->digests = turn->digests;
+    session->blocks = turn->blocks;
+    session->key = turn->key;
+    session->link = search->link;
+    session->has_overflowed = (turn->flags & GV_TURN_OVERFLOW) != 0;
+    session->is_compacted = (search->earlier.flags & GV_TURN_COMPACTED) != 0 ||
+                            search->link == GV_LINK_REPLACES;
+    session->is_in_step = is_same && !is_repeat && turn->name == session->sender.name &&
+                          (search->position == 0 || search->position == turn->position + 1);
+}
+
+struct gv_session gv_sessions_identify(struct gv_sessions *sessions,
+                                       const struct gv_session_query *query)
+{
+    struct search search = {
+        .sessions = sessions,
+        .query = query,
+        .leg = query->legs[0],
+        .position = gv_turn_position(&query->legs[0]->outline, query->sender.tenant)};
+    struct gv_session session = {.id = gv_turn_first_id(own_end(&search), query->sender.name),
+                                 .sender = query->sender};
+    if (sessions == NULL || !find_earlier_turn(&search)) {
+        return session;
+    }
+    if (search.link != GV_LINK_REPEATS || search.earlier.number > 0) {
+        continue_session(&search, &session);
+    } else {
+        /* A first prompt whose session has gone on begins another one. */
+        uint32_t id = search.earlier.id;
+        session.id = search.latest.number > 0 ? gv_turn_first_id(id, session.id) : id;
+    }
+    return session;
+}
+
+bool gv_session_was_at(const struct gv_session *session, const struct gv_plan_leg *leg)
+{
+    return session->turns > 0 && session->key == gv_turn_hash_key(leg->key);
+}

@@ -1,0 +1,91 @@
+/* turn_table.c - see turn_table.h. */
+#include "routing/sessions/turn_table.h"
+
+#include "grapevine/base/mem.h"
+#include <stdatomic.h>
+
+#define WAYS 4u
+
+/* The tags lie apart from the entries, so that a miss reads little memory. */
+struct gv_turn_set {
+    _Atomic uint32_t tags[WAYS]; /* written under the lock; 0: the way is free */
+    uint32_t stamps[WAYS];
+};
+
+struct gv_sessions *gv_sessions_new(size_t bytes, uint32_t block_bytes)
+{
+    const size_t set_bytes = sizeof(struct gv_turn_set) + WAYS * sizeof(union gv_turn_entry);
+    size_t count = bytes > set_bytes ? bytes / set_bytes : 1;
+    struct gv_sessions *sessions = gv_mem_new(GV_MEM_GENERAL, sizeof *sessions + count * set_bytes);
+    if (sessions != NULL) {
+        sessions->sets = (void *)(sessions + 1);
+        sessions->entries = (void *)(sessions->sets + count);
+        sessions->set_count = (uint32_t)count;
+        sessions->block_bytes = block_bytes;
+        gv_mutex_init(&sessions->lock);
+    }
+    return sessions;
+}
+
+void gv_sessions_free(struct gv_sessions *sessions)
+{
+    if (sessions != NULL) {
+        gv_mutex_deinit(&sessions->lock);
+        gv_mem_free(GV_MEM_GENERAL, sessions);
+    }
+}
+
+/* The high half of a key chooses the set, and the low half is the tag. */
+static size_t set_of(const struct gv_sessions *sessions, uint64_t key)
+{
+    return (key >> 32) * sessions->set_count >> 32;
+}
+
+static uint32_t tag_of(uint64_t key)
+{
+    return (uint32_t)key | 1;
+}
+
+static bool has_key(const struct gv_turn_set *set, size_t way, uint64_t key)
+{
+    return atomic_load_explicit(&set->tags[way], memory_order_relaxed) == tag_of(key);
+}
+
+/* First ways lie together, so a table with few entries touches only a part of its pages. */
+static union gv_turn_entry *entry_at(const struct gv_sessions *sessions, size_t set, size_t way)
+{
+    return &sessions->entries[way * sessions->set_count + set];
+}
+
+bool gv_turn_table_read(struct gv_sessions *sessions, uint64_t key, union gv_turn_entry *entry)
+{
+    size_t at = set_of(sessions, key);
+    const struct gv_turn_set *set = &sessions->sets[at];
+    for (size_t way = 0; way < WAYS; way++) {
+        if (has_key(set, way, key)) {
+            gv_mutex_lock(&sessions->lock);
+            bool is_found = has_key(set, way, key);
+            *entry = *entry_at(sessions, at, way);
+            gv_mutex_unlock(&sessions->lock);
+            return is_found;
+        }
+    }
+    return false;
+}
+
+union gv_turn_entry *gv_turn_table_add(struct gv_sessions *sessions, uint64_t key, uint32_t stamp)
+{
+    size_t at = set_of(sessions, key);
+    struct gv_turn_set *set = &sessions->sets[at];
+    size_t oldest = 0;
+    for (size_t way = 0; way < WAYS; way++) {
+        if (has_key(set, way, key)) {
+            set->stamps[way] = stamp > set->stamps[way] ? stamp : set->stamps[way];
+            return entry_at(sessions, at, way);
+        }
+        oldest = set->stamps[way] < set->stamps[oldest] ? way : oldest;
+    }
+    atomic_store_explicit(&set->tags[oldest], tag_of(key), memory_order_relaxed);
+    set->stamps[oldest] = stamp;
+    return memset(entry_at(sessions, at, oldest), 0, sizeof(union gv_turn_entry));
+}
