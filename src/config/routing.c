@@ -49,8 +49,8 @@ struct gv_tries_limits gv_config_tries_limits(const struct gv_config *config)
                                     .max_ahead_s = MAX_AHEAD_S,
                                     .sweep_blocks = SWEEP_BLOCKS,
                                     .sightings_bytes = config->prefill_history_bytes,
-.sessions_bytes = config->session_memory_bytes,
-.block_bytes = config->block_bytes};
+                                    .sessions_bytes = config->session_memory_bytes,
+                                    .block_bytes = config->block_bytes};
 }
 
 struct gv_breaker_limits gv_config_breaker_limits(const struct gv_config *config)

@@ -118,7 +118,8 @@ static struct gv_tries_limits tries_limits(const struct gv_config *config)
     /* One large prompt makes most of this table resident, and the allocator cannot refuse that. */
     limits.sightings_bytes =
         fit_default(config, "prefill-history-bytes", limits.sightings_bytes, HISTORY_MEMORY_PARTS);
-    limits.sessions_bytes = fit_default(config, "session-memory-bytes", limits.sessions_bytes, HISTORY_MEMORY_PARTS);
+    limits.sessions_bytes =
+        fit_default(config, "session-memory-bytes", limits.sessions_bytes, HISTORY_MEMORY_PARTS);
     return limits;
 }
 

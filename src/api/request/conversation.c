@@ -81,7 +81,8 @@ size_t gv_conversation_kept_bytes(const struct gv_prompt *prompt, size_t bytes)
     if (!begins_with(prompt, GV_TAG_TOKENS)) {
         return bytes;
     }
-    return bytes == prompt->canonical.len || prompt->canonical.data[bytes - 1] == ',' ? bytes - 1 : 0;
+    return bytes == prompt->canonical.len || prompt->canonical.data[bytes - 1] == ',' ? bytes - 1
+                                                                                      : 0;
 }
 
 size_t gv_conversation_history_bytes(const struct gv_prompt *prompt)

@@ -20,7 +20,7 @@ struct gv_messages {
     size_t answer_from, answer_to; /* last assistant message in `text`; equal: there is none */
     size_t opening_bytes;     /* length of the messages before the first answer; 0: no answer */
     size_t instruction_bytes; /* length of the leading messages of system and developer */
-    uint32_t answer_count; /* behind the first question */
+    uint32_t answer_count;    /* behind the first question */
     size_t history_bytes;     /* length of the messages before the last answer; 0: no answer */
     bool is_in_answer;        /* the last message or item was made by the model */
     bool has_question;        /* a user message has been written */

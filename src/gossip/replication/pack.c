@@ -66,7 +66,8 @@ static struct gv_marks marks_in(const Mesh__TreeOp *op)
         marks.list[marks.count++] = op->marks[i];
     }
     if (op->note.len > 0) {
-        marks.note_bytes = (uint8_t)(op->note.len < sizeof marks.note ? op->note.len : sizeof marks.note);
+        marks.note_bytes =
+            (uint8_t)(op->note.len < sizeof marks.note ? op->note.len : sizeof marks.note);
         memcpy(marks.note, op->note.data, marks.note_bytes);
     }
     return marks;
@@ -83,7 +84,8 @@ bool gv_pack_add(struct gv_pack *pack, const struct gv_gossip_operation *operati
         return false;
     }
     mesh__tree_op__init(op);
-    if ((operation->marks.count > 0 && !pack_marks(pack, &operation->marks, op)) || (operation->marks.note_bytes > 0 && !pack_note(pack, &operation->marks, op))) {
+    if ((operation->marks.count > 0 && !pack_marks(pack, &operation->marks, op)) ||
+        (operation->marks.note_bytes > 0 && !pack_note(pack, &operation->marks, op))) {
         return false;
     }
     if (operation->kind == KIND_WITHDRAW) {

@@ -7,9 +7,9 @@
 #include "grapevine/net/loop.h"
 #include "grapevine/proxy/plan_builder.h"
 #include "grapevine/proxy/sender.h"
-#include "proxy/read/outlining.h"
 #include "proxy/pd/skipping.h"
 #include "proxy/place/queue/exemption.h"
+#include "proxy/read/outlining.h"
 #include "proxy/read/stored_response.h"
 #include <stdio.h>
 
@@ -238,7 +238,8 @@ static enum gv_err explain_plan(struct gv_explain *explain, const struct gv_prox
                                          .api = api,
                                          .body = body,
                                          .session = gv_model_plans_session(headers.routing_key)};
-    input.sender = gv_outlining_sender(shared, headers.tenant, gv_slice_of(NULL, 0), headers.routing_key);
+    input.sender =
+        gv_outlining_sender(shared, headers.tenant, gv_slice_of(NULL, 0), headers.routing_key);
     struct gv_model_plans *model_plans = NULL;
     enum gv_err err = make_plan(explain, input, reader, &plan, &model_plans);
     if (err != GV_OK) {

@@ -42,7 +42,7 @@ struct reading {
     struct gv_model_plans **model_plans; /* may be set even if the reading fails */
     uint64_t session;                    /* see session_of() */
     struct gv_session_sender sender;
-    char *detail;                        /* GV_PROMPT_DETAIL_BYTES, for the client; "" without */
+    char *detail; /* GV_PROMPT_DETAIL_BYTES, for the client; "" without */
 };
 
 static enum gv_problem problem_of(enum gv_err err, enum gv_problem problem)
@@ -107,7 +107,7 @@ static enum gv_problem read_body(const struct reading *reading)
                                          .prompt = reading->prompt,
                                          .body = body,
                                          .session = reading->session,
-.sender = reading->sender};
+                                         .sender = reading->sender};
     err = gv_model_plans_make(&input, reading->plan, reading->model_plans, &problem);
     if (err != GV_OK) {
         return problem_of(err, problem);
@@ -131,7 +131,8 @@ static uint64_t session_of(const struct gv_request *request, const struct gv_reg
 static struct gv_session_sender sender_of(const struct gv_request *request)
 {
     return gv_outlining_sender(request->proxy->shared, gv_tenant_limits_tenant(request),
-                               gv_caller_session(&request->client->head), gv_legs_routing_key(request));
+                               gv_caller_session(&request->client->head),
+                               gv_legs_routing_key(request));
 }
 
 /* The tenant whose cache salt the request gets; 0: none. The salt is added before the prompt is
@@ -219,7 +220,7 @@ static void read_once(struct gv_planning *planning)
                               .plan = &planning->plan,
                               .model_plans = &planning->model_plans,
                               .session = planning->session,
-.sender = planning->sender,
+                              .sender = planning->sender,
                               .detail = planning->detail};
     planning->problem = read_body(&reading);
     planning->body_fingerprint = gv_body_fingerprint(shared->secret, gv_buf_slice(&planning->body));
@@ -397,7 +398,7 @@ static void read_here(struct gv_request *request)
         .plan = &request->plan,
         .model_plans = &request->model_plans,
         .session = session_of(request, view),
-.sender = sender_of(request),
+        .sender = sender_of(request),
         .detail = detail};
     enum gv_problem problem = read_body(&reading);
     if (proxy->prompt_text.room > GV_PROXY_TEXT_KEEP_BYTES) {

@@ -141,8 +141,9 @@ static void find_longest_prefix(struct tracing *tracing)
 
 static bool find_mark(const struct tracing *tracing, uint32_t hash, struct gv_sighting *found)
 {
-    return hash != 0 && gv_sightings_find_mark(tracing->sightings, hash ^ tracing->plan->session.sender.tenant,
-                                            tracing->leg->key, found);
+    return hash != 0 &&
+           gv_sightings_find_mark(tracing->sightings, hash ^ tracing->plan->session.sender.tenant,
+                                  tracing->leg->key, found);
 }
 
 static void add_mark(const struct tracing *tracing, uint32_t hash)
@@ -208,7 +209,8 @@ static uint32_t resent_bytes_of(const struct tracing *tracing)
     if (history_bytes == 0 && session->link == GV_LINK_REPLACES && session->sender.is_header) {
         return (uint32_t)tracing->plan->text_bytes;
     }
-    bool has_moved = session->link == GV_LINK_MOVES &&
+    bool has_moved =
+        session->link == GV_LINK_MOVES &&
         before_bytes >= history_bytes + GV_OUTLINE_LONG_BLOCKS * tracing->placement->block_bytes;
     return has_moved ? before_bytes : history_bytes;
 }

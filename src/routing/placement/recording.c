@@ -22,7 +22,8 @@ static bool add_turn(const struct gv_placement *placement, const struct gv_plan 
 {
     uint32_t stamp = reservation->recorded.stamp;
     return reservation->leg == 0 &&
-           gv_sessions_add_turn(gv_tries_sessions(placement->tries), plan, reservation->decision.worker,
+           gv_sessions_add_turn(
+               gv_tries_sessions(placement->tries), plan, reservation->decision.worker,
                stamp > 0 ? stamp : gv_tries_now(placement->tries, reservation->wall_ms), marks);
 }
 
@@ -59,7 +60,8 @@ void gv_recording_begin(const struct gv_placement *placement, const struct gv_pl
         .withdrawals = gv_tries_withdrawals(placement->tries),
         .emptied_at = gv_tries_emptied_at(placement->tries, reservation->decision.worker),
         .is_in_trie = true};
-    bool has_operation = gv_tries_record(placement->tries, leg->key, leg->chain, leg->count,
+    bool has_operation =
+        gv_tries_record(placement->tries, leg->key, leg->chain, leg->count,
                         reservation->decision.worker, reservation->wall_ms, &operation);
     recorded->stamp = has_operation ? operation.stamp : 0;
     /* Another session may have just sent the same prompt. The note needs an operation anyway. */

@@ -20,7 +20,8 @@ static void find_latest(struct search *search)
 {
     union gv_turn_entry entry;
     uint64_t key = gv_turn_key(GV_BY_ID, search->earlier.id, 0);
-    search->latest = gv_turn_table_read(search->sessions, key, &entry) ? entry.turn : search->earlier;
+    search->latest =
+        gv_turn_table_read(search->sessions, key, &entry) ? entry.turn : search->earlier;
 }
 
 static bool find(struct search *search, enum gv_turn_index index, uint32_t first, uint32_t second)
@@ -39,7 +40,8 @@ static bool find_end(struct search *search, uint32_t end, uint32_t bytes)
 {
     const struct gv_session_sender *sender = &search->query->sender;
     return end != 0 &&
-           ((sender->name != 0 && find(search, GV_BY_OWN_END, end ^ sender->tenant, sender->name)) ||
+           ((sender->name != 0 &&
+             find(search, GV_BY_OWN_END, end ^ sender->tenant, sender->name)) ||
             find(search, GV_BY_END, end ^ sender->tenant, gv_turn_blocks(search->sessions, bytes)));
 }
 
@@ -273,8 +275,8 @@ static void continue_session(const struct search *search, struct gv_session *ses
     session->key = turn->key;
     session->link = search->link;
     session->has_overflowed = (turn->flags & GV_TURN_OVERFLOW) != 0;
-    session->is_compacted = (search->earlier.flags & GV_TURN_COMPACTED) != 0 ||
-                            search->link == GV_LINK_REPLACES;
+    session->is_compacted =
+        (search->earlier.flags & GV_TURN_COMPACTED) != 0 || search->link == GV_LINK_REPLACES;
     session->is_in_step = is_same && !is_repeat && turn->name == session->sender.name &&
                           (search->position == 0 || search->position == turn->position + 1);
 }
@@ -282,11 +284,11 @@ static void continue_session(const struct search *search, struct gv_session *ses
 struct gv_session gv_sessions_identify(struct gv_sessions *sessions,
                                        const struct gv_session_query *query)
 {
-    struct search search = {
-        .sessions = sessions,
-        .query = query,
-        .leg = query->legs[0],
-        .position = gv_turn_position(&query->legs[0]->outline, query->sender.tenant)};
+    struct search search = {.sessions = sessions,
+                            .query = query,
+                            .leg = query->legs[0],
+                            .position =
+                                gv_turn_position(&query->legs[0]->outline, query->sender.tenant)};
     struct gv_session session = {.id = gv_turn_first_id(own_end(&search), query->sender.name),
                                  .sender = query->sender};
     if (sessions == NULL || !find_earlier_turn(&search)) {

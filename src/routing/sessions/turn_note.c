@@ -59,7 +59,8 @@ static bool read_varint(const struct gv_marks *marks, uint32_t *at, uint32_t *va
 
 bool gv_turn_note_decode(const struct gv_marks *marks, uint32_t fields[GV_NOTE_FIELD_COUNT])
 {
-    bool is_good = marks->note_bytes > 0 && marks->note[0] >> GV_NOTE_FIELD_COUNT == GV_NOTE_VERSION;
+    bool is_good =
+        marks->note_bytes > 0 && marks->note[0] >> GV_NOTE_FIELD_COUNT == GV_NOTE_VERSION;
     uint32_t at = 1;
     for (uint32_t i = 0; is_good && i < GV_NOTE_FIELD_COUNT; i++) {
         fields[i] = 0;

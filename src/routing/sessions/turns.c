@@ -222,7 +222,8 @@ void gv_sessions_apply(struct gv_sessions *sessions, const struct gv_operation *
     }
     turn->end = fields[GV_NOTE_END] != 0 ? fields[GV_NOTE_END] : turn->end;
     turn->name = fields[GV_NOTE_NAME];
-    turn->id = fields[GV_NOTE_ID] != 0 ? fields[GV_NOTE_ID] : gv_turn_first_id(turn->end, turn->name);
+    turn->id =
+        fields[GV_NOTE_ID] != 0 ? fields[GV_NOTE_ID] : gv_turn_first_id(turn->end, turn->name);
     turn->position = fields[GV_NOTE_POSITION];
     turn->flags = fields[GV_NOTE_STATE] % FLAG_VALUES;
     turn->branch = fields[GV_NOTE_STATE] / FLAG_VALUES % GV_TURN_BRANCHES;

@@ -219,6 +219,7 @@ static void add_result(void *state, struct lab_result *result)
         }
     }
     result->emptied = grapevine->emptied_count;
+    result->right_sessions = routers_judge_sessions(grapevine);
     result->mesh_bytes = world->session_bytes + world->packet_bytes - grapevine->bytes_before;
     result->visible_p99_us = gv_hist_quantile(&world->visible_us, 0.99);
     (void)snprintf(result->violation, sizeof result->violation, "%s", world->wrong);
@@ -242,6 +243,7 @@ static void free_state(void *state)
         gv_mem_free(GV_MEM_GENERAL, grapevine->requests[i]->chains);
         gv_mem_free(GV_MEM_GENERAL, grapevine->requests[i]);
     }
+    gv_mem_free(GV_MEM_GENERAL, grapevine->turns);
     gv_mem_free(GV_MEM_GENERAL, grapevine->requests);
     gv_mem_free(GV_MEM_GENERAL, grapevine);
 }

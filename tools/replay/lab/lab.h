@@ -273,6 +273,8 @@ struct lab_result {
     double busy;                          /* mean share of time in which an engine computes */
     uint64_t node_bytes;                  /* what the fullest router remembers of prompts */
     uint64_t node_blocks;
+    /* The share of turns whose id is that of their turn before, and of no other session. */
+    double right_sessions;
     uint64_t mesh_bytes;     /* sent over the mesh, all routers */
     uint64_t visible_p99_us; /* from an operation to the last router that applied it */
     double span_s;           /* virtual */

@@ -148,6 +148,7 @@ static json_t *result_json(const struct lab_possible *possible, const struct lab
     json_object_set_new(json, "moves_back", json_integer((json_int_t)result->moves.back_count));
     json_object_set_new(json, "node_bytes", json_integer((json_int_t)result->node_bytes));
     json_object_set_new(json, "node_blocks", json_integer((json_int_t)result->node_blocks));
+    json_object_set_new(json, "right_sessions", json_real(result->right_sessions));
     json_object_set_new(json, "mesh_bytes", json_integer((json_int_t)result->mesh_bytes));
     json_object_set_new(json, "visible_p99_us", json_integer((json_int_t)result->visible_p99_us));
     json_object_set_new(json, "trouble", json_string(result->violation));

@@ -165,6 +165,7 @@ static void print_json(const struct lab_options *options, const struct lab_resul
     if (options->judges_causes) {
         json_object_set_new(json, "causes", causes_json(&result->causes));
     }
+    json_object_set_new(json, "right_sessions", json_real(result->right_sessions));
     add_lists(options, result, json);
     const struct figures figures = figures_of(result);
     json_object_update_new(json, figures_json(&figures));

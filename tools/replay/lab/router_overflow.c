@@ -85,8 +85,7 @@ static void hash_messages(struct routed *routed)
     const struct gv_plan *plan = &routed->plan;
     const struct gv_plan_leg *leg = &plan->legs[0];
     if (leg->count > 0) {
-        struct gv_outline outline =
-            leg->outline;
+        struct gv_outline outline = leg->outline;
         routed->session.messages_hash = outline.last;
         routed->session.history_hash =
             plan->answered_bytes < plan->opening_bytes ? outline.previous : 0;

@@ -73,6 +73,7 @@ uint32_t routers_place(struct routed *routed, struct gv_queue_status queue_statu
                                                  .excluded = query.excluded,
                                                  .excluded_count = query.excluded_count,
                                                  .first_hold = routed->first_hold};
+        routers_note_session(routed);
         gv_provenance_trace(placement, &plan, &past, reservation);
         gv_placement_record(placement, &plan, pick.worker, query.routing_key, reservation);
         mark_load_changed(router, engine);

@@ -7,6 +7,7 @@
  */
 #include "grapevine/routing/sessions/sessions.h"
 #include "routers.h"
+#include <stdlib.h>
 
 /* What a request has of an earlier prompt. */
 struct overlap {
@@ -78,8 +79,10 @@ static struct gv_outline outline_of(const struct routed *routed)
     }
     struct overlap kept = overlap_of(routed, previous);
     bool is_shorter = prompt->tokens < previous->tokens;
-    bool departs_earlier = previous->previous == NULL || kept.blocks < previous->previous->full_count;
-    outline.history_bytes = (uint32_t)lab_earlier(previous->tokens, prompt->tokens) * BYTES_PER_TOKEN;
+    bool departs_earlier =
+        previous->previous == NULL || kept.blocks < previous->previous->full_count;
+    outline.history_bytes =
+        (uint32_t)lab_earlier(previous->tokens, prompt->tokens) * BYTES_PER_TOKEN;
     outline.history_fingerprint = kept.end;
     outline.history_end = (uint32_t)kept.end;
     if (kept.end != 0 || (!is_shorter && departs_earlier)) {
@@ -103,4 +106,68 @@ void routers_identify(struct routed *routed)
                                            .owner = routed};
     plan->legs[0].outline = outline_of(routed);
     plan->session = gv_sessions_identify(gv_tries_sessions(router->placement.tries), &query);
+}
+
+/* ---- the truth ---- */
+
+struct judged_turn {
+    uint64_t session; /* the true one */
+    uint32_t id;      /* as its router has found it */
+    uint32_t order;   /* in which the turns were sent */
+    bool is_taken;    /* another session had the id first */
+};
+
+void routers_note_session(const struct routed *routed)
+{
+    struct grapevine *grapevine = routed->grapevine;
+    if (routed->plan.session.id == 0) {
+        return;
+    }
+    void *items = grapevine->turns;
+    uint32_t order = grapevine->turn_count++;
+    GV_ASSERT(
+        grow_array(&items, &grapevine->turn_capacity, (size_t)order + 1, sizeof *grapevine->turns));
+    grapevine->turns = items;
+    grapevine->turns[order] = (struct judged_turn){
+        .session = routed->query.prompt->session, .id = routed->plan.session.id, .order = order};
+}
+
+static int compare(uint64_t a, uint64_t b)
+{
+    return (a > b) - (a < b);
+}
+
+static int by_id(const void *left, const void *right)
+{
+    const struct judged_turn *a = left;
+    const struct judged_turn *b = right;
+    return a->id != b->id ? compare(a->id, b->id) : compare(a->order, b->order);
+}
+
+static int by_session(const void *left, const void *right)
+{
+    const struct judged_turn *a = left;
+    const struct judged_turn *b = right;
+    return a->session != b->session ? compare(a->session, b->session) : compare(a->order, b->order);
+}
+
+double routers_judge_sessions(const struct grapevine *grapevine)
+{
+    struct judged_turn *turns = grapevine->turns;
+    uint32_t count = grapevine->turn_count;
+    uint32_t right = 0;
+    if (count == 0) {
+        return 0;
+    }
+    qsort(turns, count, sizeof *turns, by_id);
+    for (uint32_t i = 0, first = 0; i < count; i++) {
+        first = turns[i].id == turns[first].id ? first : i;
+        turns[i].is_taken = turns[i].session != turns[first].session;
+    }
+    qsort(turns, count, sizeof *turns, by_session);
+    for (uint32_t i = 0; i < count; i++) {
+        bool is_first = i == 0 || turns[i].session != turns[i - 1].session;
+        right += !turns[i].is_taken && (is_first || turns[i].id == turns[i - 1].id);
+    }
+    return (double)right / count;
 }

@@ -93,7 +93,10 @@ struct grapevine {
     uint64_t bytes_before;                          /* sent before the trace began */
     uint64_t wall_ms;                               /* the time of the routers */
     struct lab_listener listeners[LAB_ENGINES_MAX]; /* of LAB_EVENTS */
-    struct routed **requests;                       /* owned, one by one; by lab_query.number */
+    struct judged_turn *turns;                      /* owned */
+    size_t turn_capacity;
+    uint32_t turn_count;
+    struct routed **requests; /* owned, one by one; by lab_query.number */
     size_t request_count, request_capacity;
     struct queue timers; /* when requests that wait look again; number: the time, node: which */
     struct lab_truth truth;
@@ -133,6 +136,10 @@ void routers_set_engine(void *state, uint32_t engine, bool up);
 void routers_make_plan(struct routed *routed);
 /** Set the outline and the session of a plan that has its fingerprints. */
 void routers_identify(struct routed *routed);
+/** Keep the session of a request that is sent, for the next function. */
+void routers_note_session(const struct routed *routed);
+/** See lab_result.right_sessions. */
+double routers_judge_sessions(const struct grapevine *grapevine);
 
 /* router_requests.c */
 uint32_t routers_choose(void *state, const struct lab_query *query, uint64_t *bytes);

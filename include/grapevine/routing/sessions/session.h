@@ -24,13 +24,13 @@ enum gv_session_link {
     GV_LINK_EXTENDS,
     GV_LINK_REPEATS, /* the client tries a turn again */
     GV_LINK_EDITS,   /* it has another start, or other earlier messages */
-    GV_LINK_MOVES, /* that turn's last message differs, as if a document has moved out of it */
+    GV_LINK_MOVES,   /* that turn's last message differs, as if a document has moved out of it */
     GV_LINK_REPLACES /* only the name is the same, as after a compaction */
 };
 
 /* All zero if the request belongs to no session, as one for embeddings. */
 struct gv_session {
-    uint32_t id;    /* the same on all nodes */
+    uint32_t id; /* the same on all nodes */
     struct gv_session_sender sender;
     uint32_t turns; /* the earlier turns that the cluster knows of; 0: the rest is zero too */
     /* The latest of these turns. Of a pair, the prefill leg counts. */

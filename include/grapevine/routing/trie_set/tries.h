@@ -30,8 +30,8 @@ struct gv_tries_limits {
     uint32_t sweep_blocks;  /* a sweep ends once it has freed as many, unless memory is short; 0: no
                                limit */
     size_t sightings_bytes; /* for sightings.h, beside `max_bytes`; 0: none are kept */
-    size_t sessions_bytes; /* the same for sessions.h */
-    uint32_t block_bytes; /* needed only with `sessions_bytes` */
+    size_t sessions_bytes;  /* the same for sessions.h */
+    uint32_t block_bytes;   /* needed only with `sessions_bytes` */
 };
 
 GV_MUST_USE enum gv_err gv_tries_new(struct gv_tries_limits limits, struct gv_tries **tries);
