@@ -65,9 +65,24 @@ static void write_digest(uint8_t *where, size_t bytes, uint64_t digest)
     }
 }
 
+static const uint64_t secret[2] = {0x6d65646961, 0x70726f6d7074}; /* equal on all nodes */
+
+enum gv_err gv_canonical_append_named_media(struct gv_buf *text, struct gv_slice uuid)
+{
+    size_t from = text->len;
+    enum gv_err err = gv_canonical_append(text, GV_TAG_MEDIA, uuid);
+    if (err != GV_OK || text->len == from) {
+        return err;
+    }
+    uint8_t digits[GV_CANONICAL_MEDIA_BYTES];
+    struct gv_slice normal = gv_slice_of(gv_buf_slice(text).data + from, text->len - from);
+    write_digest(digits, sizeof digits, gv_siphash(secret, normal));
+    text->len = from;
+    return gv_canonical_append(text, GV_TAG_MEDIA, gv_slice_of(digits, sizeof digits));
+}
+
 enum gv_err gv_canonical_append_media(struct gv_buf *text, enum gv_tag tag, struct gv_slice piece)
 {
-    static const uint64_t secret[2] = {0x6d65646961, 0x70726f6d7074}; /* equal on all nodes */
     size_t from = text->len + 1;
     enum gv_err err = gv_canonical_append(text, tag, piece);
     if (err == GV_OK && text->len > from + GV_CANONICAL_MEDIA_BYTES) {

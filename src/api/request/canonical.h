@@ -60,6 +60,9 @@ GV_MUST_USE enum gv_err gv_canonical_append(struct gv_buf *text, enum gv_tag tag
 GV_MUST_USE enum gv_err gv_canonical_append_media(struct gv_buf *text, enum gv_tag tag,
                                                   struct gv_slice piece);
 
+/** The same for media that the client has given a `uuid`, which alone stands for it. */
+GV_MUST_USE enum gv_err gv_canonical_append_named_media(struct gv_buf *text, struct gv_slice uuid);
+
 /** The length of `piece` with its tag. */
 size_t gv_canonical_bytes(enum gv_tag tag, struct gv_slice piece);
 

@@ -24,6 +24,13 @@ struct message {
     struct gv_slice calls;
 };
 
+/* A part of a message's content. */
+struct part {
+    struct gv_messages *messages;
+    struct gv_slice uuid; /* borrowed from the body; empty if absent */
+    bool has_text;
+};
+
 enum gv_err gv_message_value(struct gv_json_value *value, struct gv_slice *raw)
 {
     enum gv_json_kind kind = gv_json_kind(value);
@@ -104,7 +111,8 @@ static enum gv_err on_part(void *owner, struct gv_json_value *value);
 /* A member of a content part such as {"type": "text", "text": "..."}. The key tells its type. */
 static enum gv_err on_part_member(void *owner, struct gv_slice name, struct gv_json_value *value)
 {
-    struct gv_messages *messages = owner;
+    struct part *part = owner;
+    struct gv_messages *messages = part->messages;
     struct gv_buf *text = messages->text;
     if (is_left_out(name) || gv_json_kind(value) == GV_JSON_NULL) {
         return GV_OK;
@@ -113,6 +121,7 @@ static enum gv_err on_part_member(void *owner, struct gv_slice name, struct gv_j
         return gv_json_members(value, on_image_member, messages);
     }
     if (gv_slice_is(name, "text")) {
+        part->has_text = true;
         return append_value(text, GV_TAG_TEXT, value);
     }
     if (gv_slice_is(name, "image_url")) {
@@ -122,6 +131,11 @@ static enum gv_err on_part_member(void *owner, struct gv_slice name, struct gv_j
         return append_media(messages, GV_TAG_AUDIO, value);
     }
     enum gv_err err = gv_canonical_append(text, GV_TAG_PART, name);
+    if (err == GV_OK && gv_slice_is(name, "uuid")) {
+        err = gv_message_value(value, &part->uuid);
+        return err == GV_OK ? gv_canonical_append(text, GV_TAG_VALUE, part->uuid) : err;
+    }
+    part->has_text |= !is_media(name) && !gv_slice_is(name, "detail");
     if (err == GV_OK && is_media(name)) {
         return append_media(messages, GV_TAG_VALUE, value);
     }
@@ -131,11 +145,24 @@ static enum gv_err on_part_member(void *owner, struct gv_slice name, struct gv_j
     return err == GV_OK ? append_value(text, GV_TAG_VALUE, value) : err;
 }
 
+/* vLLM caches media under their "uuid", and lets later turns send only that. Both forms get the
+ * same text, so that those turns go to the engine that has the content. */
 static enum gv_err on_part(void *owner, struct gv_json_value *value)
 {
     struct gv_messages *messages = owner;
-    return gv_json_kind(value) == GV_JSON_OBJECT ? gv_json_members(value, on_part_member, messages)
-                                                 : append_value(messages->text, GV_TAG_TEXT, value);
+    if (gv_json_kind(value) != GV_JSON_OBJECT) {
+        return append_value(messages->text, GV_TAG_TEXT, value);
+    }
+    struct part part = {.messages = messages};
+    size_t from = messages->text->len;
+    uint64_t unwritten_bytes = messages->unwritten.text_bytes;
+    enum gv_err err = gv_json_members(value, on_part_member, &part);
+    if (err != GV_OK || part.uuid.len == 0 || part.has_text) {
+        return err;
+    }
+    messages->text->len = from;
+    messages->unwritten.text_bytes = unwritten_bytes;
+    return gv_canonical_append_named_media(messages->text, part.uuid);
 }
 
 /* Insert the role at the start of the message, wherever it is in the body. */
