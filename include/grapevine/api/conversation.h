@@ -7,8 +7,12 @@
 
 #include "grapevine/api/prompt.h"
 
+/** The "prompt_cache_key" of a body with its quotes, or empty. */
+struct gv_slice gv_conversation_cache_key(struct gv_slice body);
+
 /**
- * The first of these that the request has, borrowed from `body` or the canonical prompt:
+ * What a split hashes to assign a conversation; nodes of all versions must agree on it. It is the
+ * first of these that the request has, borrowed from `body` or the canonical prompt:
  *  - its "prompt_cache_key";
  *  - its messages before the first answer, with the system prompt. Tools and options are left out,
  *    because agents change them between turns;

@@ -27,15 +27,24 @@ static struct gv_slice before_answer(struct gv_slice text)
     return text;
 }
 
-struct gv_slice gv_conversation_find(const struct gv_prompt *prompt, struct gv_slice body)
+struct gv_slice gv_conversation_cache_key(struct gv_slice body)
 {
     struct gv_slice key;
-    if (prompt->canonical.len == 0) {
-        return body;
-    }
     /* Searching for the name first is much faster than parsing the members of every body. */
     if (gv_slice_find(body, gv_slice_text("\"prompt_cache_key\"")) != NULL &&
         gv_splice_find(body, "prompt_cache_key", &key) && key.data[0] == '"' && key.len > 2) {
+        return key;
+    }
+    return gv_slice_of(NULL, 0);
+}
+
+struct gv_slice gv_conversation_find(const struct gv_prompt *prompt, struct gv_slice body)
+{
+    if (prompt->canonical.len == 0) {
+        return body;
+    }
+    struct gv_slice key = gv_conversation_cache_key(body);
+    if (key.len > 0) {
         return key;
     }
     struct gv_slice opening = gv_slice_of(prompt->canonical.data, prompt->opening_bytes);

@@ -7,6 +7,7 @@
 #include "grapevine/http/splice.h"
 #include "grapevine/net/loop.h"
 #include "grapevine/routing/admission/queues.h"
+#include "grapevine/routing/sessions/sessions.h"
 #include "proxy/place/queue/exemption.h"
 #include "proxy/read/outlining.h"
 #include <stdio.h>
@@ -21,7 +22,7 @@ uint64_t gv_model_plans_session(struct gv_slice routing_key)
 }
 
 static void resolve(const struct gv_model_plans_input *input, const struct gv_name_rule *rule,
-                    struct gv_name_choices *choices)
+                    const char *kept, struct gv_name_choices *choices)
 {
     const struct gv_names *names = input->view->names;
     struct gv_ruled_name ruled = {&input->allowlist, input->view, rule, input->prompt->model};
@@ -34,6 +35,7 @@ static void resolve(const struct gv_model_plans_input *input, const struct gv_na
         return;
     }
     query.conversation = input->session;
+    query.kept = kept;
     gv_names_select(names, rule, query, choices);
     /* Without a routing key, a conversation is identified by its opening. */
     if (choices->count > 1 && input->session == 0) {
@@ -135,35 +137,6 @@ static enum gv_err add_options(struct gv_model_plans *plans,
     return GV_OK;
 }
 
-/* The fingerprint with which `leg` would end if its prompt had only `bytes`; 0: it has none. */
-static uint64_t hash_end(const struct gv_model_plans_input *input, const struct gv_plan_leg *leg,
-                         size_t bytes)
-{
-    uint32_t block_bytes = input->shared->config->block_bytes;
-    if (bytes == 0 || bytes > input->prompt->canonical.len ||
-        (bytes - 1) / block_bytes >= leg->count) {
-        return 0;
-    }
-    return gv_fingerprint_prefix(input->shared->secret, leg->root, leg->chain,
-                                 gv_slice_of(input->prompt->canonical.data, bytes), block_bytes);
-}
-
-/* Hash the messages between the system prompt and `end`; 0: there are none. The routing key and the
- * cache salt tell sessions with equal messages apart. */
-static uint64_t hash_messages(const struct gv_model_plans_input *input, size_t end)
-{
-    const struct gv_fingerprint_secret *secret = input->shared->secret;
-    const struct gv_prompt_ends *ends = &input->prompt->ends;
-    struct gv_slice text = input->prompt->canonical;
-    if (end <= ends->system || end > text.len) {
-        return 0;
-    }
-    uint64_t seed =
-        gv_fingerprint_extend(secret, "", input->session, gv_slice_of(text.data, ends->salt));
-    return gv_fingerprint_extend(secret, "", seed,
-                                 gv_slice_of(text.data + ends->system, end - ends->system));
-}
-
 /* Give a prompt that overflows to a provider other fingerprints than one that asks for the
  * provider's model by name. Otherwise a client that changes from that model to ours would be kept
  * there. */
@@ -177,67 +150,32 @@ static void mark_as_overflow(struct gv_planned_model *option)
         leg->asked[i] = -leg->asked[i];
     }
     leg->is_overflow = true;
-    option->opening_end = -option->opening_end;
-    option->history_end = -option->history_end;
-}
-
-/* Keep what gv_fallback_locate() needs of the prompt, if an option can keep a session. */
-static void describe_session(struct gv_model_plans *plans, const struct gv_model_plans_input *input)
-{
-    bool has_provider = false;
-    bool has_overflow = false;
-    for (uint32_t i = 0; i < plans->count; i++) {
-        has_provider = has_provider || plans->options[i].plan.provider != NULL;
-        has_overflow = has_overflow || plans->options[i].choice.wait_ms > 0;
-    }
-    if (plans->count == 1 || plans->is_form || !(has_provider || has_overflow)) {
-        return;
-    }
-    const struct gv_prompt *prompt = input->prompt;
-    struct gv_fallback_session *session = &plans->session;
-    session->history_bytes = gv_conversation_history_bytes(prompt);
-    /* Of a plain prompt, only the last answer is known. */
-    session->opening_bytes = prompt->opening_bytes < prompt->canonical.len ? prompt->opening_bytes
-                                                                           : session->history_bytes;
-    if (has_provider) {
-        session->is_signed = gv_signed_reasoning_is_in(input->body);
-        session->messages_hash = hash_messages(input, prompt->canonical.len);
-        session->history_hash = hash_messages(input, session->history_bytes);
-    }
-    for (uint32_t i = 0; i < plans->count; i++) {
-        struct gv_planned_model *option = &plans->options[i];
-        option->opening_end = hash_end(input, &option->plan.legs[0], session->opening_bytes);
-        option->history_end = hash_end(input, &option->plan.legs[0], session->history_bytes);
-        if (option->plan.provider != NULL && option->choice.is_fallback) {
-            mark_as_overflow(option);
-        }
-    }
 }
 
 static void identify(struct gv_model_plans *plans, const struct gv_model_plans_input *input)
 {
     struct gv_plan *all[GV_NAMES_CHOICES_MAX];
+    bool has_provider = false;
     for (uint32_t i = 0; i < plans->count; i++) {
         all[i] = &plans->options[i].plan;
+        has_provider = has_provider || all[i]->provider != NULL;
+        if (all[i]->provider != NULL && plans->options[i].choice.is_fallback) {
+            mark_as_overflow(&plans->options[i]);
+        }
     }
+    plans->session.is_signed = has_provider && plans->count > 1 && !plans->is_form &&
+                               gv_signed_reasoning_is_in(input->body);
     gv_outlining_identify(all, plans->count, input->shared, input->prompt, input->sender);
 }
 
-enum gv_err gv_model_plans_make(const struct gv_model_plans_input *input, struct gv_plan *plan,
+/* `kept` is as in struct gv_names_query. All options of `*plans` have their plans. */
+static enum gv_err make_options(const struct gv_model_plans_input *input,
+                                const struct gv_name_rule *rule, const char *kept,
                                 struct gv_model_plans **plans, enum gv_problem *problem)
 {
     struct gv_slice name = input->prompt->model;
-    const struct gv_name_rule *rule = gv_plan_find_rule(input->shared, input->view, name);
-    *plans = NULL;
-    if (rule == NULL) {
-        enum gv_err err = make_plan(plan, input, input->prompt, problem);
-        if (err == GV_OK) {
-            gv_outlining_identify(&plan, 1, input->shared, input->prompt, input->sender);
-        }
-        return err;
-    }
     struct gv_name_choices choices;
-    resolve(input, rule, &choices);
+    resolve(input, rule, kept, &choices);
     if (choices.count == 0) {
         *problem = GV_PROBLEM_NO_MODEL;
         return GV_EINVAL;
@@ -263,12 +201,53 @@ enum gv_err gv_model_plans_make(const struct gv_model_plans_input *input, struct
         gv_model_plans_free(made);
         return err;
     }
-    describe_session(made, input);
     identify(made, input);
-    *plan = made->options[0].plan;
-    made->options[0].plan = (struct gv_plan){.leg_count = 0};
     *plans = made;
     return GV_OK;
+}
+
+/* A split assigns a conversation by its opening, which a compaction replaces. Returns the model
+ * that such a session would lose; NULL: none. */
+static const char *find_kept_model(const struct gv_model_plans *plans,
+                                   const struct gv_model_plans_input *input)
+{
+    for (uint32_t i = 1; i < plans->count && input->session == 0; i++) {
+        const struct gv_planned_model *option = &plans->options[i];
+        if (option->plan.session.is_compacted && gv_session_was_at_model(&option->plan) &&
+            gv_conversation_cache_key(input->body).len == 0) {
+            return strcmp(option->model, plans->name) == 0 ? plans->rule : option->model;
+        }
+    }
+    return NULL;
+}
+
+enum gv_err gv_model_plans_make(const struct gv_model_plans_input *input, struct gv_plan *plan,
+                                struct gv_model_plans **plans, enum gv_problem *problem)
+{
+    const struct gv_name_rule *rule =
+        gv_plan_find_rule(input->shared, input->view, input->prompt->model);
+    *plans = NULL;
+    if (rule == NULL) {
+        enum gv_err err = make_plan(plan, input, input->prompt, problem);
+        if (err == GV_OK) {
+            gv_outlining_identify(&plan, 1, input->shared, input->prompt, input->sender);
+        }
+        return err;
+    }
+    struct gv_model_plans *made = NULL;
+    enum gv_err err = make_options(input, rule, NULL, &made, problem);
+    const char *kept = err == GV_OK ? find_kept_model(made, input) : NULL;
+    if (kept != NULL && gv_names_lead_to(input->view->names, rule->name, kept)) {
+        struct gv_model_plans *drawn = made;
+        err = make_options(input, rule, kept, &made, problem);
+        gv_model_plans_free(drawn);
+    }
+    if (err == GV_OK) {
+        *plan = made->options[0].plan;
+        made->options[0].plan = (struct gv_plan){.leg_count = 0};
+        *plans = made;
+    }
+    return err;
 }
 
 static void end_diversion(struct gv_model_plans *plans)
@@ -331,20 +310,6 @@ struct gv_fallback_choice gv_model_plans_pick(struct gv_model_plans *plans,
     return request.current.option != plans->current ? request.current : gv_fallback_pick(&request);
 }
 
-void gv_model_plans_record(const struct gv_model_plans *plans, const struct gv_placement *placement,
-                           const struct gv_plan *plan, const struct gv_reservation *reservation)
-{
-    if (plans != NULL) {
-        const struct gv_fallback_request request = {.placement = placement,
-                                                    .query = {.plan = plan},
-                                                    .options = plans->options,
-                                                    .count = plans->count,
-                                                    .current = {plans->current, plans->reason},
-                                                    .session = plans->session};
-        gv_fallback_record(&request, reservation);
-    }
-}
-
 /* A model of our own that only stands in for missing workers takes the demand with it, so that the
  * preferred model can stay scaled to zero. */
 void gv_model_plans_count_diverted(struct gv_model_plans *plans, const struct gv_plan *plan,
@@ -365,6 +330,7 @@ void gv_model_plans_count_diverted(struct gv_model_plans *plans, const struct gv
 void gv_model_plans_use(struct gv_model_plans *plans, uint32_t option, struct gv_plan *plan)
 {
     plans->options[plans->current].plan = *plan;
+    plans->options[option].plan.session = plan->session;
     *plan = plans->options[option].plan;
     plans->options[option].plan = (struct gv_plan){.leg_count = 0};
     plans->current = option;

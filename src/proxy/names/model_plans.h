@@ -83,10 +83,6 @@ bool gv_model_plans_has_other(const struct gv_model_plans *plans,
 struct gv_fallback_choice gv_model_plans_pick(struct gv_model_plans *plans,
                                               const struct gv_model_conditions *conditions);
 
-/** Call gv_fallback_record() for the current option, whose plan is `plan`. `plans` may be NULL. */
-void gv_model_plans_record(const struct gv_model_plans *plans, const struct gv_placement *placement,
-                           const struct gv_plan *plan, const struct gv_reservation *reservation);
-
 /** Let all nodes count the request as demand for the preferred model while overflow has it
  * elsewhere. Call this whenever the current option, whose plan is `plan`, may have changed.
  * `queues` may be NULL. */

@@ -3,6 +3,7 @@
 
 #include "grapevine/base/log.h"
 #include "grapevine/engines/engine.h"
+#include "grapevine/routing/sessions/sessions.h"
 #include "proxy/attribution/prefill_causes.h"
 #include "proxy/continuation/stall.h"
 #include "proxy/names/model_guard.h"
@@ -421,8 +422,6 @@ static void record_leg(struct gv_request *request, uint32_t i, const struct gv_w
     }
     gv_placement_record(&request->proxy->placement, plan, worker, gv_legs_routing_key(request),
                         &request->legs[i].reservation);
-    gv_model_plans_record(request->model_plans, &request->proxy->placement, plan,
-                          &request->legs[i].reservation);
 }
 
 void gv_legs_record_decode(struct gv_request *request)
@@ -443,6 +442,9 @@ enum gv_problem gv_legs_choose(struct gv_request *request,
     struct choice choice = {.queue_status = queue_status, .hold = hold};
     *hold = (struct gv_hold){.reason = GV_HOLD_NONE};
     (void)gv_proxy_view(proxy); /* brings proxy->view up to date */
+    if (request->placing.first_hold.is_held) {
+        gv_sessions_catch_up(gv_tries_sessions(proxy->placement.tries), &request->plan);
+    }
     enum gv_problem problem = pick_legs(request, &choice);
     enum gv_err err = problem == GV_PROBLEM_NONE ? gv_sending_write(request) : GV_OK;
     if (err != GV_OK) {

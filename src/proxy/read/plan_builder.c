@@ -307,7 +307,7 @@ static enum gv_err plan_legs(struct gv_plan *plan, const struct gv_proxy_shared 
             return GV_EINVAL;
         }
         leg->key = gv_mem_copy_text(GV_MEM_REQUEST, key);
-        /* With any policy, the tries tell which sessions are at a provider. */
+        /* With any policy, the operations tell which sessions are at a provider. */
         bool is_hashed =
             plan->provider != NULL || gv_policy_uses_prefix(shared->policies[leg->pool]);
         enum gv_err err = leg->key == NULL ? GV_ENOMEM

@@ -2,8 +2,8 @@
 #include "grapevine/routing/names/fallback.h"
 
 #include "grapevine/base/assert.h"
+#include "grapevine/routing/sessions/sessions.h"
 #include "grapevine/routing/workers/providers.h"
-#include "routing/names/session_trace.h"
 
 const char *gv_fallback_reason_name(enum gv_fallback_reason reason)
 {
@@ -25,10 +25,15 @@ const char *gv_fallback_reason_meaning(enum gv_fallback_reason reason)
 
 /* ---- can a model take the request? ---- */
 
+static const struct gv_plan *plan_of(const struct gv_fallback_request *request, uint32_t option)
+{
+    return option == request->current.option ? request->query.plan : &request->options[option].plan;
+}
+
 static const struct gv_provider_model *provider_of(const struct gv_fallback_request *request,
                                                    uint32_t option)
 {
-    return gv_fallback_plan(request, option)->provider;
+    return plan_of(request, option)->provider;
 }
 
 static bool is_open(const struct gv_fallback_request *request, uint32_t option)
@@ -40,7 +45,7 @@ static bool is_open(const struct gv_fallback_request *request, uint32_t option)
 static bool has_worker(const struct gv_fallback_request *request, uint32_t option)
 {
     struct gv_placement_query query = request->query;
-    query.plan = gv_fallback_plan(request, option);
+    query.plan = plan_of(request, option);
     query.has_panicked = false;
     for (query.leg = 0; query.leg < query.plan->leg_count; query.leg++) {
         if (!gv_placement_has_another(request->placement, request->view, &query)) {
@@ -54,7 +59,7 @@ static bool has_worker(const struct gv_fallback_request *request, uint32_t optio
 static const struct gv_worker *find_longest_context(const struct gv_fallback_request *request,
                                                     uint32_t option)
 {
-    const struct gv_plan *plan = gv_fallback_plan(request, option);
+    const struct gv_plan *plan = plan_of(request, option);
     if (plan->provider != NULL) {
         return plan->provider->worker.context_tokens > 0 ? &plan->provider->worker : NULL;
     }
@@ -76,12 +81,12 @@ static bool fits_context(const struct gv_fallback_request *request, uint32_t opt
                          bool needs_answer)
 {
     const struct gv_worker *worker = find_longest_context(request, option);
-    const struct gv_plan *plan = gv_fallback_plan(request, option);
+    const struct gv_plan *plan = plan_of(request, option);
     if (worker == NULL) {
         return plan->min_context_tokens == 0;
     }
     for (uint32_t i = 0; i < request->count; i++) {
-        if (worker->context_tokens < gv_fallback_plan(request, i)->min_context_tokens) {
+        if (worker->context_tokens < plan_of(request, i)->min_context_tokens) {
             return false; /* a worker with at least this context found the prompt too long */
         }
     }
@@ -137,59 +142,53 @@ static bool was_overloaded(const struct gv_fallback_request *request)
 {
     struct gv_queue_view view;
     return request->queues != NULL &&
-           gv_queues_view(request->queues, gv_fallback_plan(request, 0)->legs[0].key,
-                          request->query.wall_ms, &view);
+           gv_queues_view(request->queues, plan_of(request, 0)->legs[0].key, request->query.wall_ms,
+                          &view);
 }
 
-/* Is the prefix most of a history whose end the client has edited? Then the last answer is new. */
-static bool is_edited_history(const struct gv_fallback_request *request, uint32_t depth)
+/* Was the provider of `plan` given the session's opening, or most of its last prompt? */
+static bool has_cache(const struct gv_fallback_request *request, const struct gv_plan *plan)
 {
-    uint64_t bytes = (uint64_t)depth * request->placement->block_bytes;
-    uint64_t history_bytes = request->session.history_bytes;
-    return bytes <= history_bytes && (double)bytes >= GV_HIT_SHARE * (double)history_bytes;
+    const struct gv_plan_leg *leg = &plan->legs[0];
+    struct gv_tries_recall recall = {.upto = 0};
+    return plan->session.link == GV_LINK_EXTENDS ||
+           (gv_tries_recall(request->placement->tries, leg->key, leg->chain, leg->count,
+                            plan->provider->worker.index, &recall) &&
+            (recall.upto >= plan->opening_bytes / request->placement->block_bytes ||
+             recall.upto >= GV_HIT_SHARE * plan->session.blocks));
 }
 
-/*
- * Does a session with a warm cache at its fallback stay there? At a provider it does. But it stays
- * only while the overload lasts in three cases. A fallback of our own is usually the weaker model,
- * and its cache costs no money. A changed start has lost the cache anyway. And a mere prefix may be
- * a dialog of examples, which would keep all requests of an application away for ever.
- */
-static bool stays(const struct gv_fallback_request *request, struct gv_session_trace away,
-                  struct gv_session_trace home)
+/* Does a session with a warm cache at its fallback stay there? At a provider it does. But it stays
+ * only while the overload lasts in two cases. A fallback of our own is usually the weaker model,
+ * and its cache costs no money. And a changed start has lost the cache anyway. */
+static bool stays(const struct gv_fallback_request *request)
 {
-    bool is_prefix = away.evidence == GV_EVIDENCE_PREFIX;
-    if (is_prefix && away.depth == home.depth) {
-        return false;
+    const struct gv_plan *plan = plan_of(request, request->session.option);
+    return (plan->provider != NULL && has_cache(request, plan)) || was_overloaded(request);
+}
+
+/* The option that had the last turn, if it can keep a session; else 0. A client that has named a
+ * provider's model itself, and now names ours, is not kept there. */
+static uint32_t find_last_option(const struct gv_fallback_request *request, uint64_t stay_ms)
+{
+    for (uint32_t i = 0; i < request->count; i++) {
+        const struct gv_plan *plan = plan_of(request, i);
+        if ((i == 0 || request->session.is_signed || (stay_ms > 0 && keeps_sessions(request, i))) &&
+            (!plan->legs[0].is_overflow || plan->session.has_overflowed) &&
+            gv_session_was_at_model(plan)) {
+            return i;
+        }
     }
-    bool has_cache =
-        is_prefix ? is_edited_history(request, away.depth) : away.evidence != GV_EVIDENCE_MESSAGES;
-    return (has_cache && provider_of(request, request->session.option) != NULL) ||
-           was_overloaded(request);
+    return 0;
 }
 
 struct gv_fallback_choice gv_fallback_locate(struct gv_fallback_request *request, uint64_t stay_ms)
 {
-    struct gv_fallback_session *session = &request->session;
-    struct gv_session_trace away = {.evidence = GV_EVIDENCE_NONE};
-    uint32_t option = 0;
-    for (uint32_t i = 1; i < request->count; i++) {
-        if (session->is_signed || (stay_ms > 0 && keeps_sessions(request, i))) {
-            struct gv_session_trace trace = gv_session_trace_find(request, i);
-            if (gv_session_trace_is_later(trace, away)) {
-                away = trace;
-                option = i;
-            }
-        }
-    }
+    uint32_t option = find_last_option(request, stay_ms);
     if (option == 0 || request->options[option].is_closed) {
         return request->current;
     }
-    struct gv_session_trace home = gv_session_trace_find(request, 0);
-    if (!gv_session_trace_is_later(away, home)) {
-        return request->current;
-    }
-    session->option = option;
+    request->session.option = option;
     if (!accepts_reasoning(request, 0)) {
         return (struct gv_fallback_choice){option, GV_FALLBACK_SIGNED};
     }
@@ -197,7 +196,7 @@ struct gv_fallback_choice gv_fallback_locate(struct gv_fallback_request *request
         return request->current;
     }
     uint64_t now = gv_tries_now(request->placement->tries, request->query.wall_ms);
-    if (now > away.stamp + stay_ms / 1000 || !stays(request, away, home)) {
+    if (now > request->query.plan->session.stamp + stay_ms / 1000 || !stays(request)) {
         return (struct gv_fallback_choice){0, GV_FALLBACK_RETURNED};
     }
     enum gv_fallback_reason obstacle = find_obstacle(request, option, true);
@@ -211,7 +210,7 @@ struct gv_fallback_choice gv_fallback_locate(struct gv_fallback_request *request
  * prompt as too long, which sets min_context_tokens: no fallback is used to hide that error. */
 static bool may_change_model(const struct gv_fallback_request *request)
 {
-    return request->count > 1 && gv_fallback_plan(request, 0)->min_context_tokens == 0;
+    return request->count > 1 && plan_of(request, 0)->min_context_tokens == 0;
 }
 
 /* Does the request return to the preferred model even if that has no worker? It then waits or fails
@@ -264,7 +263,7 @@ static uint64_t longer(uint64_t a_ms, uint64_t b_ms)
 /* The age of a model's queue, or the wait that a provider has announced. */
 static uint64_t wait_at(const struct gv_fallback_request *request, uint32_t option)
 {
-    const struct gv_plan *plan = gv_fallback_plan(request, option);
+    const struct gv_plan *plan = plan_of(request, option);
     struct gv_queue_view view;
     if (plan->provider != NULL) {
         return gv_provider_wait_ms(plan->provider, request->query.wall_ms);
@@ -278,7 +277,7 @@ static uint64_t wait_here(const struct gv_fallback_request *request, uint32_t op
 {
     uint64_t wait_ms = request->waited_ms;
     /* A session that waits only for a slot still has its cache, so it does not leave on a guess. */
-    if (request->held->reason != GV_HOLD_SLOTS || request->session.opening_bytes == 0) {
+    if (request->held->reason != GV_HOLD_SLOTS || request->query.plan->session.turns == 0) {
         wait_ms =
             longer(wait_ms, gv_queues_forecast(request->queues, request->query.plan->legs[0].key,
                                                request->held, request->query.wall_ms));

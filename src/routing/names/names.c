@@ -358,6 +358,42 @@ static uint32_t order_targets(const struct gv_name_rule *rule, uint64_t conversa
     return count;
 }
 
+bool gv_names_lead_to(const struct gv_names *names, const char *name, const char *model)
+{
+    const char *open[VISITS_MAX] = {name};
+    uint32_t count = 1;
+    for (uint32_t at = 0; at < count; at++) {
+        if (strcmp(open[at], model) == 0) {
+            return true;
+        }
+        const struct gv_name_rule *rule = gv_names_find(names, gv_slice_text(open[at]));
+        for (uint32_t i = 0; rule != NULL && i < rule->target_count && count < VISITS_MAX; i++) {
+            if (rule->targets[i].weight > 0 && strcmp(rule->targets[i].name, rule->name) != 0) {
+                open[count++] = rule->targets[i].name;
+            }
+        }
+    }
+    return false;
+}
+
+/* Move the first target of `rule` that leads to the kept model to the front. A target with the
+ * rule's own name is a model. */
+static void prefer_kept(const struct resolution *resolution, const struct gv_name_rule *rule,
+                        const char **order, uint32_t count)
+{
+    const char *kept = resolution->query.kept;
+    for (uint32_t i = 0; kept != NULL && i < count; i++) {
+        const char *target = order[i];
+        if (strcmp(target, rule->name) == 0
+                ? strcmp(target, kept) == 0
+                : gv_names_lead_to(resolution->path.names, target, kept)) {
+            memmove(order + 1, order, i * sizeof *order);
+            order[0] = target;
+            return;
+        }
+    }
+}
+
 static void add_choice(struct gv_name_choices *choices, struct gv_name_choice choice)
 {
     for (uint32_t i = 0; i < choices->count; i++) {
@@ -396,6 +432,7 @@ static bool expand(struct resolution *resolution, struct gv_name_choice choice, 
     const char *order[GV_NAMES_TARGETS_MAX] = {rule->name};
     uint32_t count = rule->target_count > 0 ? order_targets(rule, query->conversation, order) : 1;
     bool has_target = false;
+    prefer_kept(resolution, rule, order, count);
     path->rules[path->depth++] = rule;
     for (uint32_t i = 0; i < count; i++) {
         choice.model = order[i];

@@ -201,7 +201,6 @@ static bool extends_bare_history(struct search *search)
     }
     search->link = GV_LINK_EXTENDS;
     search->earlier.id = gv_turn_first_id(outline->history_end ^ sender->tenant, sender->name);
-    search->earlier.flags = search->leg->is_overflow ? GV_TURN_OVERFLOW : 0;
     find_latest(search);
     return !is_shared_prefix(search);
 }
@@ -245,14 +244,30 @@ static bool find_earlier_turn(struct search *search)
 
 /* ---- the result ---- */
 
+/* Is the latest turn neither an ancestor nor a descendant of the request? Overlapping turns are
+ * sent in any order, so this is certain only if its length lies between those of the other two. */
+static bool is_fork(const struct search *search)
+{
+    const struct gv_turn *latest = &search->latest;
+    return latest->end != search->earlier.end && latest->blocks >= search->earlier.blocks &&
+           latest->blocks < gv_turn_blocks(search->sessions, search->query->text_bytes);
+}
+
+static bool replaces_opening(const struct search *search)
+{
+    uint32_t before = search->earlier.position;
+    return search->link == GV_LINK_REPLACES || (search->link != GV_LINK_EXTENDS && before != 0 &&
+                                                search->position - before >= GV_OUTLINE_POSITIONS);
+}
+
 /* A turn that does not simply extend the latest one opens a branch. Usually the old branch has
  * ended, as after an edit. If it goes on, it keeps the id, and the younger branch gets another one
  * at its next turn. Returns false in that case. */
 static bool choose_branch(const struct search *search, uint8_t *branch)
 {
     uint32_t lead = ((uint32_t)search->earlier.branch - search->latest.branch) % GV_TURN_BRANCHES;
-    bool is_straight = search->link == GV_LINK_EXTENDS && search->earlier.end == search->latest.end;
-    bool opens = lead == 0 && !is_straight && search->link != GV_LINK_REPEATS;
+    bool opens = lead == 0 && search->link != GV_LINK_REPEATS &&
+                 (search->link != GV_LINK_EXTENDS || is_fork(search));
     *branch = (uint8_t)((search->earlier.branch + (opens ? 1U : 0U)) % GV_TURN_BRANCHES);
     /* After more turns than that, the numbers may have wrapped. */
     bool is_comparable = search->latest.number < search->earlier.number + GV_TURN_BRANCHES / 2;
@@ -276,7 +291,7 @@ static void continue_session(const struct search *search, struct gv_session *ses
     session->link = search->link;
     session->has_overflowed = (turn->flags & GV_TURN_OVERFLOW) != 0;
     session->is_compacted =
-        (search->earlier.flags & GV_TURN_COMPACTED) != 0 || search->link == GV_LINK_REPLACES;
+        (search->earlier.flags & GV_TURN_COMPACTED) != 0 || replaces_opening(search);
     session->is_in_step = is_same && !is_repeat && turn->name == session->sender.name &&
                           (search->position == 0 || search->position == turn->position + 1);
 }
@@ -302,6 +317,20 @@ struct gv_session gv_sessions_identify(struct gv_sessions *sessions,
         session.id = search.latest.number > 0 ? gv_turn_first_id(id, session.id) : id;
     }
     return session;
+}
+
+void gv_sessions_catch_up(struct gv_sessions *sessions, struct gv_plan *plan)
+{
+    const struct gv_plan_leg *leg = &plan->legs[0];
+    const struct gv_session_query query = {.text_bytes = (uint32_t)plan->text_bytes,
+                                           .sender = plan->session.sender};
+    struct search search = {.sessions = sessions,
+                            .query = &query,
+                            .leg = leg,
+                            .position = gv_turn_position(&leg->outline, query.sender.tenant)};
+    if (sessions != NULL && plan->session.turns == 0 && extends_history(&search)) {
+        continue_session(&search, &plan->session);
+    }
 }
 
 bool gv_session_was_at(const struct gv_session *session, const struct gv_plan_leg *leg)

@@ -194,6 +194,7 @@ static void enter_bare(struct gv_sessions *sessions, const struct gv_operation *
     }
     turn->id = gv_turn_first_id(turn->end, sent->last);
     turn->turns_here = 1;
+    turn->flags = GV_TURN_OVERFLOW; /* it may have been one */
     gv_mutex_lock(&sessions->lock);
     put(sessions, turn, GV_BY_BARE_END, turn->end, turn->blocks);
     put(sessions, turn, GV_BY_LAST, sent->last, 0);

@@ -2,7 +2,6 @@
  * router_overflow.c - a router chooses between the engines and the provider, with
  * grapevine/routing/names/fallback.h as the proxy does. See routers.h.
  */
-#include "causes.h"
 #include "routers.h"
 
 #define PROVIDED "cloud"
@@ -63,61 +62,13 @@ static struct gv_fallback_request describe(const struct routed *routed)
         .waited_ms = is_held ? wall_ms_of(routed) - routed->queued.since_ms : 0};
 }
 
-/* A corpus has the fingerprints of whole prompts only. So this is the last one of an `earlier`
- * turn, or 0 if the request does not begin with that turn. */
-static uint64_t end_of(const struct routed *routed, const struct corpus_prompt *earlier)
-{
-    uint64_t *chain = gv_mem_resize(GV_MEM_GENERAL, NULL, earlier->block_count * sizeof *chain);
-    GV_ASSERT(chain != NULL);
-    corpus_chain(routed->grapevine->context.corpus, earlier, chain);
-    const struct gv_plan_leg *leg = &routed->plan.legs[0];
-    uint32_t last = earlier->block_count - 1;
-    bool is_kept = last < leg->count && (last == 0 || leg->chain[last - 1] == chain[last - 1]);
-    uint64_t end = is_kept ? chain[last] : 0;
-    gv_mem_free(GV_MEM_GENERAL, chain);
-    return end;
-}
-
-/* A trace does not say where the messages begin. So a prompt that departs within the session's
- * first one is assumed to have a changed start, unless it has become shorter. */
-static void hash_messages(struct routed *routed)
-{
-    const struct gv_plan *plan = &routed->plan;
-    const struct gv_plan_leg *leg = &plan->legs[0];
-    if (leg->count > 0) {
-        struct gv_outline outline = leg->outline;
-        routed->session.messages_hash = outline.last;
-        routed->session.history_hash =
-            plan->answered_bytes < plan->opening_bytes ? outline.previous : 0;
-    }
-}
-
-static void describe_session(struct routed *routed)
-{
-    const struct corpus_prompt *prompt = routed->query.prompt;
-    const struct corpus_prompt *first = prompt;
-    while (first->previous != NULL) {
-        first = first->previous;
-    }
-    routed->session = (struct gv_fallback_session){.option = 0};
-    hash_messages(routed);
-    if (prompt->previous != NULL &&
-        (routed->plan.answered_bytes > 0 || routed->session.history_hash != 0)) {
-        routed->session.opening_bytes = routed->plan.opening_bytes;
-        routed->session.history_bytes =
-            lab_earlier(prompt->previous->tokens, prompt->tokens) * BYTES_PER_TOKEN;
-        routed->options[0].opening_end = end_of(routed, first);
-        routed->options[0].history_end = end_of(routed, prompt->previous);
-    }
-}
-
 void routers_locate_session(struct routed *routed)
 {
     static char key[] = POOL PROVIDED;
     const struct lab_overflow *overflow = &routed->grapevine->context.options->overflow;
     struct gv_planned_model *away = &routed->options[1];
     routed->options[0] = (struct gv_planned_model){.plan = routed->plan};
-    describe_session(routed);
+    routed->session = (struct gv_fallback_session){.option = 0};
     *away = routed->options[0];
     away->choice = (struct gv_name_choice){.wait_ms = overflow->after_ms, .is_fallback = true};
     away->plan.model = gv_slice_text(PROVIDED);
@@ -139,6 +90,7 @@ bool routers_overflow(struct routed *routed)
     }
     struct gv_fallback_request request = describe(routed);
     routed->choice = gv_fallback_pick(&request);
+    routed->options[routed->choice.option].plan.session = routed->plan.session;
     routed->plan = routed->options[routed->choice.option].plan;
     gv_registry_release(request.placement->registry, request.view);
     if (routed->choice.option == 0) {
@@ -147,8 +99,6 @@ bool routers_overflow(struct routed *routed)
     routers_leave(routed);
     GV_ASSERT(routers_place(routed, (struct gv_queue_status){.position = GV_POSITION_EXEMPT}) ==
               routed->plan.provider->worker.index);
-    request.current = routed->choice;
-    gv_fallback_record(&request, &routed->reservation);
     gv_queues_release(router->queues, &routed->queued, &routed->reservation.decision.hold,
                       wall_ms_of(routed));
     gv_queues_count_diverted(router->queues, key_of(routed), &routed->diverted, wall_ms_of(routed));

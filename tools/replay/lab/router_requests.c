@@ -1,6 +1,7 @@
 /*
  * router_requests.c - a router places a request and learns from its answer. See routers.h.
  */
+#include "grapevine/routing/sessions/sessions.h"
 #include "routers.h"
 
 static void mark_load_changed(struct router_node *router, uint32_t engine)
@@ -41,6 +42,9 @@ uint32_t routers_place(struct routed *routed, struct gv_queue_status queue_statu
     struct router_node *router = &grapevine->routers[request->router];
     const struct gv_placement *placement = &router->placement;
     const struct corpus_prompt *prompt = request->prompt;
+    if (routed->first_hold.is_held) {
+        gv_sessions_catch_up(gv_tries_sessions(placement->tries), &routed->plan);
+    }
     struct gv_plan plan = routed->plan;
     struct gv_placement_query query = {.plan = &plan,
                                        .routing_key = routing_key_of(grapevine, prompt),

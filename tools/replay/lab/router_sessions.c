@@ -15,6 +15,13 @@ struct overlap {
     uint64_t end;    /* that prompt's last fingerprint; 0: the request does not extend it */
 };
 
+/* In a closed loop, a prompt also follows the last one of the client's session before. */
+static const struct corpus_prompt *turn_before(const struct corpus_prompt *prompt)
+{
+    const struct corpus_prompt *before = prompt->previous;
+    return before != NULL && before->session == prompt->session ? before : NULL;
+}
+
 static struct overlap overlap_of(const struct routed *routed, const struct corpus_prompt *earlier)
 {
     const struct gv_plan_leg *leg = &routed->plan.legs[0];
@@ -43,9 +50,9 @@ static uint32_t end_at(const void *owner, const struct gv_plan_leg *leg, uint32_
     if (bytes % LAB_BLOCK_BYTES == 0 && bytes / LAB_BLOCK_BYTES <= leg->count) {
         return (uint32_t)leg->chain[bytes / LAB_BLOCK_BYTES - 1];
     }
-    const struct corpus_prompt *earlier = routed->query.prompt->previous;
+    const struct corpus_prompt *earlier = turn_before(routed->query.prompt);
     while (earlier != NULL && earlier->tokens * BYTES_PER_TOKEN != bytes) {
-        earlier = earlier->previous;
+        earlier = turn_before(earlier);
     }
     return earlier != NULL ? (uint32_t)overlap_of(routed, earlier).end : 0;
 }
@@ -62,10 +69,10 @@ static uint32_t hash_of(const struct corpus_prompt *prompt, uint64_t turn)
 static struct gv_outline outline_of(const struct routed *routed)
 {
     const struct corpus_prompt *prompt = routed->query.prompt;
-    const struct corpus_prompt *previous = prompt->previous;
+    const struct corpus_prompt *previous = turn_before(prompt);
     const struct corpus_prompt *first = prompt;
     uint32_t turn = 0;
-    for (; first->previous != NULL; first = first->previous) {
+    for (; turn_before(first) != NULL; first = turn_before(first)) {
         turn += 1;
     }
     struct gv_outline outline = {.last = hash_of(prompt, turn),
@@ -79,8 +86,7 @@ static struct gv_outline outline_of(const struct routed *routed)
     }
     struct overlap kept = overlap_of(routed, previous);
     bool is_shorter = prompt->tokens < previous->tokens;
-    bool departs_earlier =
-        previous->previous == NULL || kept.blocks < previous->previous->full_count;
+    bool departs_earlier = turn == 1 || kept.blocks < previous->previous->full_count;
     outline.history_bytes =
         (uint32_t)lab_earlier(previous->tokens, prompt->tokens) * BYTES_PER_TOKEN;
     outline.history_fingerprint = kept.end;

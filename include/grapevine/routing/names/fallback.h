@@ -11,8 +11,8 @@
  *                       or the fallback cannot take it
  *
  * Only a request that admission holds (admission.h) leaves a model that has workers. So new and
- * suspended sessions leave, and running ones stay. The tries of all nodes tell which model a
- * session was last sent to, so sessions need no ids, and nodes exchange nothing more.
+ * suspended sessions leave, and running ones stay. The request's session (sessions.h) tells every
+ * node which model had its last turn.
  *
  * The caller calls gv_fallback_locate() once, and gv_fallback_pick() before each try to place the
  * request and when it has just joined a queue. The proxy, `vinectl explain` and the laboratory all
@@ -52,9 +52,6 @@ const char *gv_fallback_reason_meaning(enum gv_fallback_reason reason);
 /* One of the models that can serve a request: an "option". */
 struct gv_planned_model {
     struct gv_plan plan; /* owned; empty for the current option, whose plan the caller has */
-    /* The fingerprints of the blocks in which the session's first and previous prompts ended; 0:
-     * not known. */
-    uint64_t opening_end, history_end;
     struct gv_name_choice choice;    /* choice.model points to `model` */
     char model[GV_WORKER_MODEL_MAX]; /* without the adapter */
     bool is_closed;                  /* the request must not be sent to this model now */
@@ -67,15 +64,10 @@ struct gv_fallback_choice {
     enum gv_fallback_reason reason;
 };
 
-/* What is known of the request's session. */
+/* What overflow needs beside gv_plan.session. */
 struct gv_fallback_session {
-    uint64_t opening_bytes; /* of the prompt, before its first answer; 0: it has no answer */
-    uint64_t history_bytes; /* before its last answer; 0: not known */
-    bool is_signed;         /* the prompt has reasoning that a provider would verify */
-    uint32_t option;        /* where its last turn went; 0 if that is not known */
-    /* Hashes of all messages, and of those before the last answer; 0: not known. Unlike
-     * fingerprints, they do not depend on the tools and the system prompt. */
-    uint64_t messages_hash, history_hash;
+    bool is_signed;  /* the prompt has reasoning that a provider would verify */
+    uint32_t option; /* where its last turn went; 0 if that is not known */
 };
 
 /* A request whose model is to be picked. All pointers are borrowed. */
@@ -103,10 +95,5 @@ struct gv_fallback_choice gv_fallback_pick(const struct gv_fallback_request *req
 
 /** The current model has no worker left for the request. Can the request change to another one? */
 bool gv_fallback_has_other(const struct gv_fallback_request *request);
-
-/** Call this after gv_placement_record(), so that the session's next turn is recognised even with
- * other tools or another system prompt. Uses neither the view nor the queues of `request`. */
-void gv_fallback_record(const struct gv_fallback_request *request,
-                        const struct gv_reservation *reservation);
 
 #endif

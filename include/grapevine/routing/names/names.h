@@ -90,6 +90,9 @@ const struct gv_name_rule *gv_names_find_pattern(const struct gv_names *names,
 /** Is `model` the name of a rule, or a target or fallback in one? */
 bool gv_names_mention(const struct gv_names *names, struct gv_slice model);
 
+/** Does `name` mean `model`, through targets with a weight above 0? */
+bool gv_names_lead_to(const struct gv_names *names, const char *name, const char *model);
+
 struct gv_name_choice {
     /* Borrowed from the table. If it is the name of a pattern, it means the model that the client
      * asked for. */
@@ -123,7 +126,8 @@ void gv_names_reach(const struct gv_names *names, const struct gv_name_rule *rul
 
 struct gv_names_query {
     uint64_t conversation;
-    bool has_idle; /* targets of weight 0 are followed, too */
+    const char *kept; /* a target that leads to this model goes first; NULL: none does */
+    bool has_idle;    /* targets of weight 0 are followed, too */
     /* May the request use the model of a choice? NULL: it may use all. */
     bool (*allows)(const void *owner, const char *model);
     const void *owner;

@@ -53,6 +53,10 @@ struct gv_session_query {
 struct gv_session gv_sessions_identify(struct gv_sessions *sessions,
                                        const struct gv_session_query *query);
 
+/** Call this before a request that has waited is placed. If turns overlap, the one before it may
+ * have waited too, and is only known now. */
+void gv_sessions_catch_up(struct gv_sessions *sessions, struct gv_plan *plan);
+
 /** The first leg of `plan` is sent to `worker` at `stamp`: count the turn, and add to `marks` what
  * other nodes need to do the same. Another attempt with the same plan only changes the worker.
  * Returns false if the table had this turn at this worker already. */
@@ -64,5 +68,12 @@ void gv_sessions_apply(struct gv_sessions *sessions, const struct gv_operation *
 
 /** Did the latest turn of `session` go to the pool and model of `leg`? */
 bool gv_session_was_at(const struct gv_session *session, const struct gv_plan_leg *leg);
+
+/** Did it go to the model of `plan`? A turn for a pair may have gone to either of its pools. */
+static inline bool gv_session_was_at_model(const struct gv_plan *plan)
+{
+    return gv_session_was_at(&plan->session, &plan->legs[0]) ||
+           (plan->leg_count > 1 && gv_session_was_at(&plan->session, &plan->legs[1]));
+}
 
 #endif
