@@ -203,7 +203,8 @@ static void trim(struct sched *sched, uint64_t own)
 static void plan(struct sched *sched, uint64_t at_us)
 {
     const struct sched_limits *limits = &sched->limits;
-    struct iteration iteration = {.budget = limits->max_batched_tokens};
+    struct iteration iteration = {.budget = limits->max_batched_tokens,
+                                  .private_tokens = sched->reserved_tokens};
     for (uint32_t i = 0; i < sched->running_count; i++) {
         sched->running[i]->chunk_tokens = 0;
         iteration.private_tokens += private_tokens(sched->running[i]);
@@ -241,7 +242,7 @@ static void add_event(struct sched *sched, struct sched_request *request)
 /* Evict what `count` iterations of the running requests will need. */
 static void free_cache(struct sched *sched, uint64_t count)
 {
-    uint64_t own = 0;
+    uint64_t own = sched->reserved_tokens;
     for (uint32_t i = 0; i < sched->running_count; i++) {
         own += private_tokens(sched->running[i]) + count * sched->running[i]->chunk_tokens;
     }
@@ -332,7 +333,8 @@ void sched_init(struct sched *sched, struct sched_limits limits, const struct sc
 
 void sched_deinit(struct sched *sched)
 {
-    GV_ASSERT(sched->running_count == 0 && gv_list_is_empty(&sched->queue));
+    GV_ASSERT(sched->running_count == 0 && sched->reserved_count == 0 &&
+              gv_list_is_empty(&sched->queue));
     gv_mem_free(GV_MEM_GENERAL, sched->running);
     sched->running = NULL;
 }
@@ -353,6 +355,47 @@ void sched_submit(struct sched *sched, struct sched_request *request, uint64_t n
     } else if (sched->running_count < sched->limits.max_running) {
         sched->plan_count = passed_count(sched, now_us) + 1; /* it may be in the next iteration */
     }
+}
+
+/* Memory has changed, so only the iteration under way stays as it was planned. */
+static void cut_plan(struct sched *sched, uint64_t now_us)
+{
+    if (sched->plan_count > 0) {
+        sched->plan_count = passed_count(sched, now_us) + 1;
+    }
+}
+
+bool sched_reserve(struct sched *sched, struct sched_request *request, uint64_t now_us)
+{
+    GV_ASSERT(request->state == SCHED_NEW);
+    sched_advance(sched, now_us);
+    uint32_t count = sched->running_count + sched->waiting_count + sched->reserved_count;
+    uint64_t held = sched->ops->hold(sched->cache, request);
+    uint64_t needed = sched_load(sched, now_us).used_tokens + request->prompt_tokens - held;
+    for (struct gv_list *at = sched->queue.next; at != &sched->queue; at = at->next) {
+        const struct sched_request *ahead = GV_CONTAINER(at, struct sched_request, link);
+        needed += ahead->prompt_tokens + ahead->made_tokens;
+    }
+    if (count > 0 && (count >= sched->limits.max_running || needed > sched->limits.memory_tokens)) {
+        sched->ops->release(sched->cache, request);
+        return false;
+    }
+    request->held_tokens = held;
+    sched->reserved_count += 1;
+    sched->reserved_tokens += request->prompt_tokens - held;
+    cut_plan(sched, now_us);
+    return true;
+}
+
+void sched_unreserve(struct sched *sched, struct sched_request *request, uint64_t now_us)
+{
+    GV_ASSERT(request->state == SCHED_NEW && sched->reserved_count > 0);
+    sched_advance(sched, now_us);
+    sched->reserved_count -= 1;
+    sched->reserved_tokens -= request->prompt_tokens - request->held_tokens;
+    sched->ops->release(sched->cache, request);
+    request->held_tokens = 0;
+    cut_plan(sched, now_us);
 }
 
 static void take_running(struct sched *sched, struct sched_request *request, uint64_t now_us)
@@ -467,7 +510,8 @@ struct sched_load sched_load(const struct sched *sched, uint64_t now_us)
 {
     struct sched_load load = {.running = sched->running_count,
                               .waiting = sched->waiting_count,
-                              .used_tokens = sched->ops->held(sched->cache)};
+                              .used_tokens =
+                                  sched->ops->held(sched->cache) + sched->reserved_tokens};
     for (uint32_t i = 0; i < sched->running_count; i++) {
         load.used_tokens += private_tokens(sched->running[i]) +
                             passed_count(sched, now_us) * sched->running[i]->chunk_tokens;

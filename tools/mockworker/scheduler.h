@@ -99,6 +99,8 @@ struct sched {
     struct gv_list events;             /* requests, borrowed */
     struct sched_request **running;    /* owned array of borrowed ones, in order of admission */
     uint32_t running_count, running_capacity, waiting_count;
+    uint32_t reserved_count;  /* requests, between sched_reserve() and sched_unreserve() */
+    uint64_t reserved_tokens; /* of their prompts, beyond what they hold in the cache */
     uint64_t stalled_until_us;
     /* `plan_count` equal iterations from `plan_at_us` on; 0: idle */
     uint64_t plan_at_us, plan_step_us, plan_count;
@@ -127,6 +129,13 @@ void sched_deinit(struct sched *sched);
 /** Queue `request` (its first four fields set, the rest zero); it stays where it is until its END
  * is taken or sched_remove(). */
 void sched_submit(struct sched *sched, struct sched_request *request, uint64_t now_us);
+
+/** Set a slot and memory aside for a request that is not submitted, so that another engine can send
+ * its KV cache. `held_tokens` of it are here already. False: there is no room now. */
+bool sched_reserve(struct sched *sched, struct sched_request *request, uint64_t now_us);
+
+/** Give that room back, also in order to submit the request. */
+void sched_unreserve(struct sched *sched, struct sched_request *request, uint64_t now_us);
 
 /** Remove a request in any state, e.g. because its client has disconnected. The iteration under way
  * continues for the others; what was computed stays cached. */

@@ -7,7 +7,7 @@
 #include "grapevine/net/loop.h"
 #include "grapevine/proxy/plan_builder.h"
 #include "grapevine/proxy/sender.h"
-#include "proxy/pd/skipping.h"
+#include "proxy/pd/skip_limits.h"
 #include "proxy/place/queue/exemption.h"
 #include "proxy/read/outlining.h"
 #include "proxy/read/stored_response.h"
@@ -105,8 +105,8 @@ static void skip_prefill(struct gv_explain *explain, const struct gv_proxy_share
                          struct gv_plan *plan)
 {
     const struct gv_explain_leg *decode = &explain->legs[1];
-    if (gv_skipping_is_possible(plan, shared->config) && decode->worker[0] != '\0' &&
-        gv_skipping_apply(plan, shared, &decode->decision)) {
+    if (gv_skipping_is_possible(plan, gv_skipping_of(shared)) && decode->worker[0] != '\0' &&
+        gv_skipping_apply(plan, gv_skipping_of(shared), &decode->decision)) {
         gv_mem_free(GV_MEM_GENERAL, explain->legs[0].decision.candidates);
         explain->legs[0] = *decode;
         explain->leg_count = 1;

@@ -9,7 +9,7 @@
 #include "proxy/names/model_guard.h"
 #include "proxy/names/model_plans.h"
 #include "proxy/pd/handover.h"
-#include "proxy/pd/skipping.h"
+#include "proxy/pd/skip_limits.h"
 #include "proxy/place/provider_leg.h"
 #include "proxy/relay/abort_check.h"
 #include "proxy/relay/leg_answer.h"
@@ -389,7 +389,7 @@ static enum gv_problem pick_legs(struct gv_request *request, struct choice *choi
     const struct gv_plan *plan = &request->plan;
     const struct gv_proxy_shared *shared = request->proxy->shared;
     gv_skipping_undo(&request->plan);
-    if (request->retry.attempt > 0 || !gv_skipping_is_possible(plan, shared->config)) {
+    if (request->retry.attempt > 0 || !gv_skipping_is_possible(plan, gv_skipping_of(shared))) {
         enum gv_problem problem = pick_for(request, 0, choice);
         bool has_more = problem == GV_PROBLEM_NONE && plan->leg_count == 2;
         return has_more ? pick_for(request, GV_LEG_DECODE, choice) : problem;
@@ -399,7 +399,7 @@ static enum gv_problem pick_legs(struct gv_request *request, struct choice *choi
         return problem;
     }
     struct gv_leg decode = request->legs[GV_LEG_DECODE];
-    if (!gv_skipping_apply(&request->plan, shared, &decode.reservation.decision)) {
+    if (!gv_skipping_apply(&request->plan, gv_skipping_of(shared), &decode.reservation.decision)) {
         return pick_for(request, GV_LEG_PREFILL, choice);
     }
     decode.reservation.leg = 0;

@@ -96,6 +96,7 @@ double lab_agents_that_fit(const struct lab_options *options)
     double memory = fmax((double)options->engine.memory_tokens, (double)options->host_tokens);
     double shared = (double)source->shape.shared_tokens * source->shape.shared_count *
                     lab_model_count(&options->agents);
-    return options->engines * (memory - fmin(shared, memory / 2)) /
+    uint32_t prefill = options->pairs.prefill_engines;
+    return (prefill > 0 ? prefill : options->engines) * (memory - fmin(shared, memory / 2)) /
            sessions_measure(source).own_tokens;
 }

@@ -23,6 +23,7 @@ struct client {
     size_t count, next;
     uint32_t open_count; /* requests */
     uint64_t sent_at_us; /* of the latest */
+    bool has_failed;     /* its session, of which overlapping turns may still be open */
     bool is_queued;      /* its next turn has a time */
     struct gv_prng prng;
     struct gv_prng traits; /* of its session; apart, so that they change none of its sizes */
@@ -151,6 +152,7 @@ static void begin_session(struct agents *agents, struct client *client, bool is_
     }
     client->count = session.count;
     client->next = first;
+    client->has_failed = false;
 }
 
 static void queue_turn(struct agents *agents, uint32_t client, uint64_t at_us)
@@ -259,18 +261,12 @@ static struct lab_turn take(struct lab_clients *clients, uint64_t now_us)
     return turn;
 }
 
-static void on_answer(struct lab_clients *clients, const struct lab_turn *turn, uint64_t now_us)
+/* The client has no request open, and none queued. */
+static void go_on(struct agents *agents, const struct lab_turn *turn, uint64_t now_us)
 {
-    struct agents *agents = (struct agents *)clients;
     struct client *client = &agents->list[turn->client];
-    client->open_count -= 1;
-    agents->open_count -= 1;
-    client->count = turn->is_given_up ? client->next + client->is_queued : client->count;
-    if (client->open_count > 0 || client->is_queued) {
-        return;
-    }
     if (client->next == client->count && client->kind != CLIENT_USER) {
-        clients->session_count -= client->kind != CLIENT_CHAT;
+        agents->clients.session_count -= client->kind != CLIENT_CHAT;
         client->next_free = agents->free_client;
         agents->free_client = turn->client;
         return;
@@ -284,6 +280,23 @@ static void on_answer(struct lab_clients *clients, const struct lab_turn *turn, 
     }
     /* Without a pause, requests that fail at once would keep the time from passing. */
     queue_turn(agents, turn->client, now_us + pause_us + LAB_PAUSE_MIN_US);
+}
+
+static bool on_answer(struct lab_clients *clients, const struct lab_turn *turn, uint64_t now_us)
+{
+    struct agents *agents = (struct agents *)clients;
+    struct client *client = &agents->list[turn->client];
+    bool fails = turn->is_given_up && !client->has_failed;
+    client->open_count -= 1;
+    agents->open_count -= 1;
+    if (fails) {
+        client->has_failed = true;
+        client->count = client->next + client->is_queued;
+    }
+    if (client->open_count == 0 && !client->is_queued) {
+        go_on(agents, turn, now_us);
+    }
+    return fails;
 }
 
 static void free_clients(struct lab_clients *clients)

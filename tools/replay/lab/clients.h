@@ -25,8 +25,8 @@ struct lab_clients {
     uint64_t (*due)(const struct lab_clients *clients);
     /** Take that request. */
     struct lab_turn (*take)(struct lab_clients *clients, uint64_t now_us);
-    /** A request has ended, also by a failure. */
-    void (*on_answer)(struct lab_clients *clients, const struct lab_turn *turn, uint64_t now_us);
+    /** A request has ended, also by a failure. True: that has made its session fail. */
+    bool (*on_answer)(struct lab_clients *clients, const struct lab_turn *turn, uint64_t now_us);
     void (*free_clients)(struct lab_clients *clients);
     uint32_t session_count; /* of agents, that are under way */
 };

@@ -39,6 +39,7 @@ void lab_options_init(struct lab_options *options)
                    .memory_tokens = 524288,
                    .cache_tokens = 524288},
         .told = 1,
+        .pairs = {.transfer_per_s = 100000, .skip_tokens = config.pd_skip_prefill_tokens},
         .fleet = {.start_s = 120},
         .overflow = {.stay_ms = config.fallback_stay_ms},
         .demand = gv_config_demand_options(&config),

@@ -17,6 +17,7 @@ static void describe_hardships(const struct lab_options *options, const char *in
                  {"--questions", agents->questions, 0},
                  {"--resize-to", options->fleet.resize_to, 0},
                  {"--resize-at-s", options->fleet.resize_at_s, 0},
+                 {"--prefill-engines", options->pairs.prefill_engines, 0},
                  {"--told", options->told, 1},
                  {"--unstreamed", agents->unstreamed, 0},
                  {"--patience-s", agents->patience_s, 0},
@@ -24,8 +25,9 @@ static void describe_hardships(const struct lab_options *options, const char *in
                  {"--stray-misses", agents->stray_misses, 0},
                  {"--adapters", lab_model_count(agents), 1}};
     char line[DESCRIPTION_BYTES / 2];
-    (void)snprintf(line, sizeof line, "%s%s%s", options->has_raw_prompts ? " --raw" : "",
-                   pacings[agents->pacing],
+    (void)snprintf(line, sizeof line, "%s%s%s%s",
+                   options->pairs.dispatch == LAB_CONCURRENT ? " --dispatch concurrent" : "",
+                   options->has_raw_prompts ? " --raw" : "", pacings[agents->pacing],
                    options->knowledge == LAB_COUNTERS ? " --knowledge counters" : "");
     for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++) {
         size_t len = strlen(line);
@@ -136,6 +138,10 @@ uint64_t description_key(const struct lab_options *options, const struct lab_con
                                      gv_slice_of(of_routers, sizeof of_routers),
                                      gv_slice_of(agents->tenants, sizeof agents->tenants)};
     uint64_t key[2] = {trace->seed, 0};
+    if (options->pairs.prefill_engines > 0) {
+        const double of_pairs[] = {options->pairs.transfer_per_s, options->pairs.skip_tokens};
+        key[1] = gv_siphash(key, gv_slice_of(of_pairs, sizeof of_pairs));
+    }
     for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
         key[1] = gv_siphash(key, parts[i]);
     }

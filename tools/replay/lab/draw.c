@@ -1,6 +1,6 @@
 /*
  * draw.c - draws a load of agents and its cluster from a seed, so that a policy is judged on a
- * space of loads. tools/replay/README.md lists the ranges.
+ * space of loads. tools/replay/drawn_loads.md lists the ranges.
  *
  * The numbers of engines and routers, and how full the KV memory is, are drawn first. Sessions and
  * engines are then drawn until they go with those: the users must not be too many to simulate, and
@@ -28,6 +28,8 @@
 #define VARIED_SECONDS_MAX 900
 #define VARIED_TURNS_MIN   600
 #define VARIED_TURNS_MAX   4000
+
+#define PAIRS_EVERY 8 /* one of so many varied loads has prefill and decode pools */
 
 struct range {
     double low, high;
@@ -428,6 +430,16 @@ static bool finish_varied(const struct variety *variety, struct lab_options *opt
            rate * options->end_s >= VARIED_TURNS_MIN && rate * options->end_s <= VARIED_TURNS_MAX;
 }
 
+/* The engines that were drawn decode. From half as many to as many are put before them. */
+static void add_prefill_pool(struct gv_prng *prng, struct lab_options *options)
+{
+    uint32_t count = options->engines - (uint32_t)gv_prng_below(prng, options->engines / 2 + 1);
+    options->pairs.prefill_engines = count;
+    options->pairs.dispatch = chance(prng, 0.5) ? LAB_SEQUENTIAL : LAB_CONCURRENT;
+    options->engines += count;
+    options->fleet.resize_to += options->fleet.resize_to > 0 ? count : 0;
+}
+
 static void draw_varied(struct gv_prng *prng, struct lab_options *options)
 {
     const struct variety variety = draw_variety(prng);
@@ -445,6 +457,9 @@ static void draw_varied(struct gv_prng *prng, struct lab_options *options)
         options->fleet.resize_to = variety.grows ? more : fewer;
         options->fleet.resize_at_s = options->agents.warm_up_s;
     }
+    if (options->trace.seed % PAIRS_EVERY == PAIRS_EVERY - 1) {
+        add_prefill_pool(prng, options);
+    }
 }
 
 void lab_agents_draw(uint64_t seed, struct lab_options *options)
@@ -458,6 +473,8 @@ void lab_agents_draw(uint64_t seed, struct lab_options *options)
     options->knowledge = LAB_ANSWERS;
     options->look_ms = 0;
     options->has_raw_prompts = false;
+    options->pairs.prefill_engines = 0;
+    options->pairs.dispatch = LAB_SEQUENTIAL;
     options->fleet.resize_to = 0;
     options->fleet.resize_at_s = 0;
     if (seed >= LAB_VARIED_SEED) {

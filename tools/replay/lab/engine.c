@@ -228,7 +228,7 @@ static uint64_t store(void *cache, struct sched_request *work, uint64_t tokens)
 {
     struct lab_job *job = GV_CONTAINER(work, struct lab_job, work);
     struct lab_engine *engine = GV_CONTAINER(cache, struct lab_engine, cache);
-    uint32_t blocks = known_blocks(job->prompt, tokens);
+    uint32_t blocks = engine->is_cacheless ? 0 : known_blocks(job->prompt, tokens);
     if (engine->host_tokens > 0) {
         add_blocks(&engine->host, job->prompt, blocks, engine->host_tokens / LAB_BLOCK_TOKENS);
     }
@@ -275,6 +275,7 @@ void lab_engine_init(struct lab_engine *engine, const struct corpus *corpus,
     lab_cache_init(&engine->cache, corpus);
     lab_cache_init(&engine->host, corpus);
     engine->host_tokens = 0;
+    engine->is_cacheless = false;
     engine->lookups = (struct lab_lookups){.queried_tokens = 0};
     sched_init(&engine->sched, limits, &cache_ops, &engine->cache);
 }
@@ -286,12 +287,17 @@ void lab_engine_deinit(struct lab_engine *engine)
     lab_cache_deinit(&engine->cache);
 }
 
-void lab_engine_submit(struct lab_engine *engine, struct lab_job *job, uint64_t now_us)
+void lab_job_begin(struct lab_job *job)
 {
     job->held_segments = 0;
     job->is_counted = false;
     job->work = (struct sched_request){.prompt_tokens = job->prompt->tokens,
                                        .output_tokens = job->prompt->output_tokens};
+}
+
+void lab_engine_submit(struct lab_engine *engine, struct lab_job *job, uint64_t now_us)
+{
+    lab_job_begin(job);
     sched_submit(&engine->sched, &job->work, now_us);
 }
 

@@ -67,6 +67,7 @@ struct lab_engine {
     struct lab_cache cache;
     struct lab_cache host; /* has copies of what the device has computed */
     uint64_t host_tokens;  /* its size, which the owner may set; 0: there is none */
+    bool is_cacheless;     /* it shares and keeps no prefix; the owner may set this */
     struct sched sched;
     struct lab_lookups lookups; /* read them with lab_engine_lookups() */
 };
@@ -82,6 +83,9 @@ void lab_cache_add(struct lab_cache *cache, const struct corpus_prompt *prompt,
 void lab_engine_init(struct lab_engine *engine, const struct corpus *corpus,
                      struct sched_limits limits);
 void lab_engine_deinit(struct lab_engine *engine);
+
+/** Make `job` (prompt set) a new request for the scheduler. lab_engine_submit() does that too. */
+void lab_job_begin(struct lab_job *job);
 
 /** Queue `job` (prompt and number set); it stays where it is until END or lab_engine_remove(). */
 void lab_engine_submit(struct lab_engine *engine, struct lab_job *job, uint64_t now_us);

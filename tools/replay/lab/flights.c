@@ -33,7 +33,9 @@ static struct flight *new_flight(struct lab *lab)
 static void end_flight(struct lab *lab, struct flight *flight)
 {
     tally_leave(lab, flight);
-    lab->clients->on_answer(lab->clients, &flight->turn, lab->now_us);
+    if (lab->clients->on_answer(lab->clients, &flight->turn, lab->now_us)) {
+        tally_failed_session(lab);
+    }
     flight->in_use = false;
     flight->client_at_us = LAB_NEVER;
     flight->next_free = lab->free_flight;
@@ -110,12 +112,22 @@ static void submit(struct lab *lab, struct flight *flight)
     tally_running(lab, flight->engine, 1);
     struct lab_engine *engine = &lab->engines[flight->engine];
     causes_on_submit(lab, flight);
+    flight->pair.engine = lab->options->pairs.prefill_engines > 0
+                              ? lab->ops->prefill_engine(lab->state, flight->job.number)
+                              : LAB_NONE;
     if (!flight->turn.is_chat) {
-        moves_on_turn(lab, flight->job.prompt, flight->engine);
+        moves_on_turn(lab, flight);
     }
     if (flight->turn.is_stray) {
         lab_engine_lose(engine, flight->job.prompt);
+        if (flight->pair.engine != LAB_NONE) {
+            lab_engine_lose(&lab->engines[flight->pair.engine], flight->job.prompt);
+        }
         flight->turn.is_stray = false;
+    }
+    if (flight->pair.engine != LAB_NONE) {
+        pairs_submit(lab, flight);
+        return;
     }
     lab_engine_submit(engine, &flight->job, lab->now_us);
     lab->due_us[flight->engine] = lab_engine_due(engine);
@@ -219,7 +231,9 @@ static void withdraw(struct lab *lab, struct flight *flight, bool is_given_up)
     struct lab_progress answer = progress_of(lab, flight);
     answer.is_broken = !is_given_up;
     answer.is_given_up = is_given_up;
+    pairs_withdraw(lab, flight);
     lab_engine_remove(engine, &flight->job, lab->now_us);
+    pairs_offer_room(lab, flight->engine);
     lab->due_us[flight->engine] = lab_engine_due(engine);
     tally_running(lab, flight->engine, -1);
     if (lab->router_up[flight->router]) {
@@ -282,7 +296,7 @@ static void give_up(struct lab *lab, struct flight *flight)
     withdraw(lab, flight, true);
     flight->timeouts += 1;
     flight->turn.is_given_up = flight->timeouts == tries;
-    tally_timeout(lab, flight);
+    tally_timeout(lab);
     if (flight->turn.is_given_up) {
         end_flight(lab, flight);
     } else {
@@ -302,6 +316,10 @@ void flights_run_client(struct lab *lab)
     uint64_t at_us;
     GV_ASSERT(queue_pop(&lab->client_timers, LAB_NEVER, &at_us, &timer));
     struct flight *flight = lab->flights[timer.node];
+    if (flight->pair.stage == PAIR_TRANSFERRING && flight->pair.transferred_at_us == timer.number) {
+        pairs_on_transferred(lab, flight);
+        return;
+    }
     if (flight->client_at_us != timer.number) {
         return;
     }
@@ -345,11 +363,18 @@ void flights_run_engine(struct lab *lab, uint32_t number)
     uint64_t at_us;
     enum sched_event event = lab_engine_step(engine, lab->now_us, &job, &at_us);
     lab->due_us[number] = lab_engine_due(engine);
+    if (number < lab->options->pairs.prefill_engines) {
+        if (event == SCHED_END) {
+            pairs_on_prefilled(lab, lab->flights[job->number]);
+        }
+        return;
+    }
     if (event == SCHED_FIRST) {
         handle_first_token(lab, GV_CONTAINER(job, struct flight, job), at_us);
     } else if (event == SCHED_END) {
         handle_end(lab, GV_CONTAINER(job, struct flight, job), at_us);
     }
+    pairs_offer_room(lab, number);
 }
 
 void flights_stop(struct lab *lab)
@@ -363,6 +388,7 @@ void flights_stop(struct lab *lab)
         lab->result->turns.unfinished += 1;
         if (flight->engine < lab->engine_count) {
             tally_running(lab, flight->engine, -1);
+            pairs_withdraw(lab, flight);
             lab_engine_remove(&lab->engines[flight->engine], &flight->job, lab->now_us);
         }
     }

@@ -23,6 +23,9 @@ static bool put_engine(struct router_node *router, uint32_t engine)
     struct gv_worker worker;
     gv_worker_blank(&worker);
     worker.state = GV_WORKER_READY;
+    if (options->pairs.prefill_engines > 0) {
+        worker.pool = engine < options->pairs.prefill_engines ? GV_POOL_PREFILL : GV_POOL_DECODE;
+    }
     worker.model_count = lab_model_count(&options->agents);
     worker.models = router->grapevine->models;
     worker.capacity_tokens = router->grapevine->told_tokens[engine];
@@ -49,7 +52,7 @@ static bool open_router(struct grapevine *grapevine, uint32_t number)
     router->number = number;
     grapevine->idle_until_us = 0;
     *placement = (struct gv_placement){.tries = grapevine->world->nodes[number].tries,
-                                       .policies = &router->policy, /* of the only pool */
+                                       .policies = router->policies,
                                        .keyed = keyed,
                                        .secret = &grapevine->secret,
                                        .block_bytes = LAB_BLOCK_BYTES,
@@ -64,9 +67,12 @@ static bool open_router(struct grapevine *grapevine, uint32_t number)
         gv_queues_new(&router->queues) != GV_OK ||
         gv_breakers_new(options->breakers, &placement->breakers) != GV_OK ||
         gv_policy_new(context->contender->policy, policy, placement->tries, placement->load,
-                      &router->policy) != GV_OK) {
+                      &router->policy) != GV_OK ||
+        gv_policy_new(context->contender->policy, policy, placement->tries, placement->load,
+                      &router->policies[GV_POOL_DECODE]) != GV_OK) {
         return false;
     }
+    router->policies[GV_POOL_REGULAR] = router->policies[GV_POOL_PREFILL] = router->policy;
     grapevine->world->nodes[number].queues = router->queues;
     for (uint32_t i = 0; i < context->engine_count; i++) {
         uint32_t index;
@@ -105,6 +111,7 @@ static void close_router(struct router_node *router)
     gv_queues_free(router->queues);
     gv_estimator_deinit(&router->estimator);
     gv_policy_free(router->policy);
+    gv_policy_free(router->policies[GV_POOL_DECODE]);
     gv_breakers_free(router->placement.breakers);
     gv_load_free(router->placement.load);
     if (router->placement.registry != NULL) {
@@ -269,10 +276,12 @@ static struct world_options world_options(struct grapevine *grapevine)
 
 static void name_models(struct grapevine *grapevine)
 {
+    const char *pool = grapevine->context.options->pairs.prefill_engines > 0 ? "prefill::" : POOL;
     for (uint32_t i = 0; i < LAB_ADAPTERS_MAX; i++) {
         /* With this precision, 0 has no digit. */
-        (void)snprintf(grapevine->keys[i], LAB_NAME_BYTES, POOL MODEL "%.0u", i);
-        grapevine->models[i] = grapevine->keys[i] + strlen(POOL);
+        (void)snprintf(grapevine->keys[i], LAB_NAME_BYTES, "%s" MODEL "%.0u", pool, i);
+        (void)snprintf(grapevine->decode_keys[i], LAB_NAME_BYTES, "decode::" MODEL "%.0u", i);
+        grapevine->models[i] = grapevine->keys[i] + strlen(pool);
     }
 }
 
@@ -323,6 +332,8 @@ void *lab_grapevine_new(const struct lab_context *context)
 const struct lab_router_ops lab_grapevine_ops = {.choose = routers_choose,
                                                  .take_released = routers_take_released,
                                                  .drop_held = routers_drop_held,
+                                                 .prefill_engine = routers_prefill_engine,
+                                                 .on_prefilled = routers_on_prefilled,
                                                  .on_first_token = routers_on_first_token,
                                                  .handle_end = routers_handle_end,
                                                  .on_engine_load = routers_on_engine_load,

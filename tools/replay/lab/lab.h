@@ -10,6 +10,8 @@
  *     lab_main         options -> corpus -> a run per contender -> report
  *     lab_load         what clients send: loads.c, synthetic.c, or a trace file
  *     lab_agents       or agents, which play sessions (sessions.h); draw.c draws such loads
+ *     workload_apply   the public workloads (workloads.h)
+ *     ranking_run      many seeds, by regret.h or judge.h; capacity.h searches over intensities
  *     lab_run          one run: arrivals, engines and situations in the order of time (run.h)
  *     lab_router_ops   what a run asks of the routers: grapevine.c, or a test that records it
  */
@@ -173,11 +175,25 @@ struct lab_overflow_result {
     uint32_t restless_sessions; /* with more than LAB_MOVES_USUAL */
 };
 
+enum lab_dispatch {
+    LAB_SEQUENTIAL = 0, /* vLLM: decode gets the request when prefill has responded */
+    LAB_CONCURRENT      /* SGLang: both get it at once */
+};
+
+/* Prefill and decode pools; see pairs.h. */
+struct lab_pairs {
+    uint32_t prefill_engines; /* the first ones, while the others decode; 0: all do both */
+    enum lab_dispatch dispatch;
+    double transfer_per_s; /* tokens of KV cache that a decode engine receives */
+    uint32_t skip_tokens;  /* --pd-skip-prefill-tokens */
+};
+
 struct lab_options {
     struct options trace; /* file, format, rate, speed, seed ... */
     struct lab_agents agents;
     struct lab_fleet fleet;
     struct lab_overflow overflow;
+    struct lab_pairs pairs;
     uint32_t routers;
     uint32_t engines;
     struct sched_limits engine;
@@ -263,6 +279,7 @@ struct lab_result {
     uint64_t predicted_tokens;     /* cached, as the routers thought when they chose */
     uint64_t overpredicted_tokens; /* thought to be cached, and were not */
     uint64_t preemptions;
+    uint64_t transfers, transferred_tokens; /* of KV caches, from prefill to decode engines */
     uint64_t emptied;        /* times that a router took a cache for emptied, also in the warm-up */
     struct gv_hist first_us; /* from its arrival to the first token, */
     struct gv_hist last_us;  /* and to the last one */
@@ -355,6 +372,11 @@ struct lab_router_ops {
     bool (*take_released)(void *state, uint64_t now_us, struct lab_release *release);
     /** The client of a request that is held has gone. Needed only for impatient agents. */
     void (*drop_held)(void *state, uint32_t number);
+    /** With pools, choose() returns the decode engine. This is the prefill engine of that request;
+     * LAB_NONE: prefill is skipped. */
+    uint32_t (*prefill_engine)(void *state, uint32_t number);
+    /** That engine has responded. */
+    void (*on_prefilled)(void *state, uint32_t number, uint64_t now_us);
     /** The first token exists. Called once, unless the request breaks before. */
     void (*on_first_token)(void *state, const struct lab_progress *answer);
     /** The request has ended. Called once, unless its router stopped. */
@@ -448,7 +470,8 @@ bool lab_engine_named(const char *name, struct lab_options *options);
 /** draw.c. Set the sessions, users, engines, routers and times of the load of `seed`. */
 void lab_agents_draw(uint64_t seed, struct lab_options *options);
 
-/** The number of users whose sessions, on average, fill the KV memory of all engines. */
+/** The number of users whose sessions, on average, fill the KV memory of all engines, or of the
+ * prefill pool. */
 double lab_agents_that_fit(const struct lab_options *options);
 
 /** sums.c. */

@@ -35,6 +35,7 @@ static void sample_share(struct lab *lab, uint32_t engine)
     struct moves *moves = &lab->moves;
     uint32_t before = lab->options->engines;
     uint32_t after = lab->options->fleet.resize_to;
+    uint32_t pool = after - lab->options->pairs.prefill_engines;
     uint64_t round = moves->turns++ / moves->round_turns;
     if (round < MOVES_ROUND - MOVES_ROUNDS_AROUND || round >= MOVES_ROUND + MOVES_ROUNDS_AROUND) {
         return;
@@ -43,16 +44,19 @@ static void sample_share(struct lab *lab, uint32_t engine)
     moves->added_turns += engine >= before;
     if (round >= MOVES_ROUND) {
         lab->result->moves.added_share =
-            (double)moves->added_turns / (double)moves->sampled_turns * after / (after - before);
+            (double)moves->added_turns / (double)moves->sampled_turns * pool / (after - before);
     }
 }
 
-void moves_on_turn(struct lab *lab, const struct corpus_prompt *prompt, uint32_t engine)
+void moves_on_turn(struct lab *lab, const struct flight *flight)
 {
+    const struct corpus_prompt *prompt = flight->job.prompt;
+    uint32_t engine =
+        lab->engines[flight->engine].is_cacheless ? flight->pair.engine : flight->engine;
     struct gv_slice key = gv_slice_of(&prompt->session, sizeof prompt->session);
     struct visited *visited = gv_map_find(&lab->moves.sessions, key);
     if (lab->moves.round_turns > 0) {
-        sample_share(lab, engine);
+        sample_share(lab, flight->engine);
     }
     if (visited == NULL) {
         visited = gv_mem_new(GV_MEM_GENERAL, sizeof *visited);

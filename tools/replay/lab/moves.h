@@ -2,7 +2,8 @@
  * moves.h - counts how sessions move between engines, and which share added engines get.
  *
  * A move is a turn at another engine than the turn before it. A move back returns to the engine
- * that the session left last. Neither counts during the warm-up.
+ * that the session left last. Neither counts during the warm-up. Of a pair, the decode engine
+ * counts if it has a cache, and otherwise the prefill engine.
  *
  * After the fleet has grown, turns are counted in rounds, each with one turn for each session that
  * was under way then. The share is that of the rounds around MOVES_ROUND. A run that ends before
@@ -25,11 +26,12 @@ struct moves {
 };
 
 struct lab;
+struct flight;
 
 void moves_init(struct lab *lab);
 void moves_deinit(struct lab *lab);
 void moves_on_resize(struct lab *lab);
-/** A turn is sent to `engine`. */
-void moves_on_turn(struct lab *lab, const struct corpus_prompt *prompt, uint32_t engine);
+/** A turn is sent to its engines. */
+void moves_on_turn(struct lab *lab, const struct flight *flight);
 
 #endif

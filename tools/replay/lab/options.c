@@ -9,6 +9,7 @@
 #include "workloads.h"
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 /* The default of --contenders. */
 static const char usual_contenders[] =
@@ -188,6 +189,14 @@ static const struct flag flags[] = {
     {.name = "", .help = "The cluster:"},
     {"--routers N", "1 to 16 (8)", .u32 = &given.routers, .min = 1, .max = LAB_ROUTERS_MAX},
     {"--engines N", "1 to 240 (16)", .u32 = &given.engines, .min = 1, .max = 240},
+    {"--prefill-engines N", "so many of them only prefill, and the others decode (0: all do both)",
+     .u32 = &given.pairs.prefill_engines, .max = 239},
+    {"--dispatch D",
+     "to such a pair: \"sequential\" as for vLLM, or \"concurrent\" as for SGLang (sequential)",
+     .u32 = &given.pairs.dispatch, FLAG_NAMES("sequential", "concurrent")},
+    {"--transfer R", "tokens of KV cache that a decode engine receives in a second (100000)",
+     .real = &given.pairs.transfer_per_s, .min = 1, .max = 1e12},
+    {"--pd-skip-prefill-tokens N", "as the product", .u32 = &given.pairs.skip_tokens},
     {.name = "", .help = "An engine; the loads published and shared bring their own:"},
     {"--engine NAME",
      "h100, or h100-host with a host tier: a 30B model on two H100. The next flags change it",
@@ -258,6 +267,28 @@ static const struct flag flags[] = {
 
 static const char summary[] = "ways to route compared over one load, in virtual time";
 
+/* Generated traces ignore --speed, and that of a closed loop ignores --rate too. */
+static bool has_intensity(void)
+{
+    const char *name = given.trace.trace_file;
+    return given.clients == 0 &&
+           (given.trace.rate > 0 || strpbrk(name, "./") != NULL || access(name, F_OK) == 0);
+}
+
+static void check_pools(void)
+{
+    uint32_t count = given.pairs.prefill_engines;
+    if (count >= given.engines || (given.fleet.resize_to > 0 && count >= given.fleet.resize_to)) {
+        flags_refuse("--prefill-engines must leave an engine that decodes");
+    }
+    if (count > 0 && (given.fleet.most > 0 || given.overflow.after_ms > 0 || given.judges_causes ||
+                      given.situation == LAB_WORKER_CHURN || given.knowledge == LAB_EVENTS ||
+                      given.knowledge == LAB_TRUTH)) {
+        flags_refuse("--prefill-engines takes no --fleet, --overflow-ms, --causes, worker-churn, "
+                     "or --knowledge events or truth");
+    }
+}
+
 /* Set `given` to the load that the flags name, as the other flags change it. */
 static void read_load(void)
 {
@@ -282,6 +313,11 @@ static void read_load(void)
     flags_read("replay lab", summary, flags, arguments);
     if (agent_flags.name != NULL) {
         agent_flags_apply(&agent_flags, &given);
+    }
+    check_pools();
+    if ((saturation_times > 0 || ttft_limit_s > 0) && agent_flags.name == NULL &&
+        !has_intensity()) {
+        flags_refuse("a search over a generated trace needs --rate, and an open loop");
     }
     if (given.host_tokens > 0 && (given.knowledge == LAB_EVENTS || given.knowledge == LAB_TRUTH)) {
         flags_refuse("a host tier needs --knowledge answers, counters or told");

@@ -143,6 +143,7 @@ static void print_json(const struct work *work)
         json_object_update_new(json, work->method->row_json(options, row));
         json_object_set_new(json, "intensity_flag", json_string(capacity_flag(options)));
         json_object_set_new(json, "intensity", json_real(capacity_intensity(options)));
+        json_object_set_new(json, "prefill_engines", json_integer(options->pairs.prefill_engines));
         if (agents->name != NULL) {
             json_object_update_new(
                 json, json_pack("{s:s,s:b,s:i,s:f,s:i}", "sessions", agents->name, "open_loop",

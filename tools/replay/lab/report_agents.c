@@ -17,8 +17,9 @@ static double quantile_s(const struct gv_hist *us, double at)
 static double engine_share(const struct lab_options *options, const struct lab_result *result,
                            uint32_t engine)
 {
-    return (double)result->turns.by_engine[engine] * lab_most_engines(options) /
-           fmax(1, (double)result->first_us.count);
+    uint32_t prefill = options->pairs.prefill_engines;
+    uint32_t pool = engine < prefill ? prefill : lab_most_engines(options) - prefill;
+    return (double)result->turns.by_engine[engine] * pool / fmax(1, (double)result->first_us.count);
 }
 
 static double held_share(const struct lab_result *result, uint32_t reason)
@@ -48,6 +49,11 @@ static void print_head(const struct lab_options *options)
                  engine->per_running_us / 1000, engine->context_us_per_token);
     if (options->host_tokens > 0) {
         (void)printf("host tier   %llu tokens\n", (unsigned long long)options->host_tokens);
+    }
+    if (options->pairs.prefill_engines > 0) {
+        (void)printf("pools       the first %u prefill; %s dispatch\n",
+                     options->pairs.prefill_engines,
+                     options->pairs.dispatch == LAB_SEQUENTIAL ? "sequential" : "concurrent");
     }
     (void)printf("situation   %s\n\n", lab_situation_name(options->situation));
     (void)printf("%31s %8s %6s %7s  %-22s %-14s\n", "", "turns a", "cached", "a turn,",
@@ -162,6 +168,11 @@ static void print_json(const struct lab_options *options, const struct lab_resul
                                            "timeouts", (json_int_t)turns->timeouts,
                                            "failed_sessions", (json_int_t)turns->failed_sessions,
                                            "emptied", (json_int_t)result->emptied));
+    if (options->pairs.prefill_engines > 0) {
+        json_object_update_new(json, json_pack("{s:I,s:I}", "transfers",
+                                               (json_int_t)result->transfers, "transferred_tokens",
+                                               (json_int_t)result->transferred_tokens));
+    }
     if (options->judges_causes) {
         json_object_set_new(json, "causes", causes_json(&result->causes));
     }

@@ -36,7 +36,7 @@ static uint32_t look(struct routed *request)
 {
     struct gv_queues *queues = queues_of(request);
     struct gv_queued *queued = &request->queued;
-    const struct gv_hold *hold = &request->reservation.decision.hold;
+    const struct gv_hold *hold = &request->hold;
     uint64_t wall_ms = wall_ms_of(request->grapevine, request->query.router);
     struct gv_queue_status queue_status =
         gv_queues_status(queues, key_of(request), queued, wall_ms);
@@ -57,7 +57,7 @@ static uint32_t look(struct routed *request)
         gv_queues_leave(queues, queued, wall_ms);
     } else {
         gv_queues_charge(queues, key_of(request), &queued->sender,
-                         request->reservation.uncached_bytes / BYTES_PER_TOKEN);
+                         missing_bytes_of(request) / BYTES_PER_TOKEN);
         gv_queues_release(queues, queued, hold, wall_ms);
     }
     return engine;
@@ -119,7 +119,7 @@ bool routers_take_released(void *state, uint64_t now_us, struct lab_release *rel
         if (engine != LAB_HELD) {
             *release = (struct lab_release){.number = timer.node,
                                             .engine = engine,
-                                            .bytes = request->reservation.uncached_bytes,
+                                            .bytes = missing_bytes_of(request),
                                             .reason = request->first_reason};
             return true;
         }

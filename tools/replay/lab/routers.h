@@ -49,7 +49,10 @@ struct routed {
     struct gv_plan plan; /* borrows the next */
     uint64_t *chains; /* owned: the fingerprints of the prompt, then those of the one before it */
     size_t chains_capacity;
-    struct gv_reservation reservation;
+    struct gv_reservation reservation; /* of the first leg */
+    struct gv_reservation decode;      /* of the second */
+    struct gv_hold hold;   /* of the leg that must wait, or else of that with the highest cost */
+    uint64_t prefilled_us; /* from sending the first of two legs to its response */
     struct lab_pending pending;
     /* With a provider: */
     struct gv_planned_model options[2]; /* their plans borrow `chains`; `plan` is a copy of one */
@@ -62,8 +65,10 @@ struct routed {
 struct router_node {
     struct grapevine *grapevine; /* borrowed */
     uint32_t number;
-    struct gv_placement placement;  /* owns its registry, load table and breakers */
-    struct gv_policy *policy;       /* owned */
+    struct gv_placement placement; /* owns its registry, load table and breakers */
+    struct gv_policy *policy;      /* owned */
+    struct gv_policy
+        *policies[GV_POOL_COUNT];   /* that of decode is owned, the others are `policy` */
     struct gv_queues *queues;       /* owned */
     struct gv_providers *providers; /* owned; NULL: there is none */
     struct gv_estimator estimator;
@@ -86,7 +91,8 @@ struct grapevine {
     uint64_t step_at_us, publish_at_us, estimate_at_us;
     uint64_t idle_until_us; /* earlier steps would find nothing to do; 0 after any change */
     char keys[LAB_ADAPTERS_MAX][LAB_NAME_BYTES]; /* by adapter */
-    const char *models[LAB_ADAPTERS_MAX];        /* the ends of the keys */
+    char decode_keys[LAB_ADAPTERS_MAX][LAB_NAME_BYTES];
+    const char *models[LAB_ADAPTERS_MAX]; /* the ends of the keys */
     uint64_t emptied_count;
     struct gv_fingerprint_secret secret; /* of routing keys */
     const struct gv_worker *eligible[LAB_ENGINES_MAX];
@@ -119,6 +125,14 @@ static inline char *key_of(const struct routed *request)
     return request->grapevine->keys[request->query.adapter];
 }
 
+/* Of the prompt of a request that has just been placed, what its first worker has to compute. */
+static inline uint64_t missing_bytes_of(const struct routed *request)
+{
+    return request->plan.skip == GV_SKIP_HELD
+               ? request->plan.text_bytes - request->reservation.decision.held_bytes
+               : request->reservation.uncached_bytes;
+}
+
 /* The monotonic clock of the routers, on which 0 means never. */
 static inline uint64_t ms_of(uint64_t now_us)
 {
@@ -145,6 +159,8 @@ double routers_judge_sessions(const struct grapevine *grapevine);
 uint32_t routers_choose(void *state, const struct lab_query *query, uint64_t *bytes);
 /** Pick and reserve an engine. Returns as routers_choose(). */
 uint32_t routers_place(struct routed *routed, struct gv_queue_status queue_status);
+uint32_t routers_prefill_engine(void *state, uint32_t number);
+void routers_on_prefilled(void *state, uint32_t number, uint64_t now_us);
 void routers_drop_held(void *state, uint32_t number);
 void routers_on_first_token(void *state, const struct lab_progress *answer);
 void routers_handle_end(void *state, const struct lab_progress *end);

@@ -25,7 +25,8 @@ static void poll_one(struct lab *lab)
     struct sched_load load = sched_load(sched, lab->now_us);
     const struct lab_engine_load report = {.engine = number,
                                            .running = load.running,
-                                           .waiting = load.waiting,
+                                           .waiting = load.waiting + sched->reserved_count +
+                                                      lab->receivers[number].waiting_count,
                                            .max_running = sched->limits.max_running,
                                            .used_tokens = load.used_tokens,
                                            .memory_tokens = sched->limits.memory_tokens,
@@ -193,6 +194,10 @@ static bool open_lab(struct lab *lab)
         limits.load_us_per_token = limits.prefill_us_per_token / HOST_SPEEDUP;
         lab_engine_init(&lab->engines[i], lab->corpus, limits);
         lab->engines[i].host_tokens = options->host_tokens;
+        lab->engines[i].is_cacheless = options->pairs.prefill_engines > 0 &&
+                                       i >= options->pairs.prefill_engines &&
+                                       options->pairs.dispatch == LAB_CONCURRENT;
+        gv_list_init(&lab->receivers[i].waiting);
         lab->due_us[i] = LAB_NEVER;
         lab->sums[i].up = i < options->engines;
         lab->sums[i].is_steady = i < options->engines;

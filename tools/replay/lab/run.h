@@ -3,6 +3,7 @@
  *
  *     run.c      the order of events, faults, the beginning and the end
  *     flights.c  the way of a request: client, router, engine
+ *     pairs.c    the part of that way from a prefill to a decode engine
  *     fleet.c    engines that an autoscaler starts and stops
  *     moves.c    sessions that change their engine
  *     tally.c    what is measured of a request
@@ -14,6 +15,7 @@
 #include "faults.h"
 #include "fleet.h"
 #include "moves.h"
+#include "pairs.h"
 #include "provider.h"
 #include "vinesim/world/queue.h"
 
@@ -22,6 +24,7 @@
 /* A request in flight. */
 struct flight {
     struct lab_job job;
+    struct pair pair;
     struct lab_turn turn;
     struct lab_whereabouts whereabouts;
     uint64_t arrived_us, sent_us; /* its first try at a router, and its last one to an engine */
@@ -55,6 +58,7 @@ struct lab {
     struct lab_engine *engines;  /* owned */
     uint64_t due_us[LAB_ENGINES_MAX];
     struct engine_totals sums[LAB_ENGINES_MAX];
+    struct pair_receiver receivers[LAB_ENGINES_MAX];
     uint32_t engine_count;
     struct fleet fleet;
     struct moves moves;
@@ -70,8 +74,8 @@ struct lab {
     struct flight **flights; /* owned, one by one, because engines keep pointers to them */
     uint32_t flight_count, flight_capacity, free_flight;
     uint32_t held_count; /* flights that wait in routers */
-    struct queue
-        client_timers; /* number: a client_at_us, which may be outdated; node: the flight */
+    /* number: a client_at_us or transferred_at_us, which may be outdated; node: the flight */
+    struct queue client_timers;
     struct gv_prng prng;
     uint64_t now_us;
     uint64_t span_us;        /* of the arrivals */
@@ -96,7 +100,7 @@ void flights_run_engine(struct lab *lab, uint32_t number);
 void flights_fail_over(struct lab *lab, uint32_t engine, uint32_t router);
 /** All routers have stopped. The clients send their requests again after a moment. */
 void flights_cut_all(struct lab *lab);
-/** When a client may give up a try or begin the next; LAB_NEVER. */
+/** When a client may give up a try or begin the next, or a transfer ends; LAB_NEVER. */
 uint64_t flights_client_due(const struct lab *lab);
 void flights_run_client(struct lab *lab);
 /** The run is over: count the requests that are unfinished, and take them from their engines. */
@@ -111,8 +115,10 @@ void tally_last_token(struct lab *lab, const struct flight *flight, uint64_t at_
 /** With a provider: the request is sent there (`answer`), or to an engine (NULL). */
 void tally_overflow(struct lab *lab, const struct flight *flight,
                     const struct lab_provider_answer *answer);
+void tally_transfer(struct lab *lab, const struct flight *flight, uint64_t tokens);
 void tally_demand(struct lab *lab);
-void tally_timeout(struct lab *lab, const struct flight *flight);
+void tally_timeout(struct lab *lab);
+void tally_failed_session(struct lab *lab);
 /** A request leaves the run: answered, failed or unfinished. */
 void tally_leave(struct lab *lab, const struct flight *flight);
 /** Compute the result. */

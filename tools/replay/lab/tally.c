@@ -129,6 +129,15 @@ void tally_overflow(struct lab *lab, const struct flight *flight,
     }
 }
 
+void tally_transfer(struct lab *lab, const struct flight *flight, uint64_t tokens)
+{
+    if (counts(lab)) {
+        lab->result->transfers += 1;
+        lab->result->transferred_tokens += tokens;
+        lab->sums[flight->pair.engine].requests += !flight->turn.is_chat;
+    }
+}
+
 void tally_demand(struct lab *lab)
 {
     if (lab->options->overflow.after_ms > 0 &&
@@ -140,12 +149,14 @@ void tally_demand(struct lab *lab)
     }
 }
 
-void tally_timeout(struct lab *lab, const struct flight *flight)
+void tally_timeout(struct lab *lab)
 {
-    if (counts(lab)) {
-        lab->result->turns.timeouts += 1;
-        lab->result->turns.failed_sessions += flight->turn.is_given_up;
-    }
+    lab->result->turns.timeouts += counts(lab);
+}
+
+void tally_failed_session(struct lab *lab)
+{
+    lab->result->turns.failed_sessions += counts(lab);
 }
 
 void tally_leave(struct lab *lab, const struct flight *flight)
@@ -175,7 +186,7 @@ static void set_extremes(struct lab_result *result, const double *requests, uint
     result->least_requests = sum > 0 ? least * count / sum : 0;
 }
 
-/* Spreads are those of the engines that have run all the time. */
+/* Spreads are those of the engines that have run all the time. Of pools, decode counts. */
 void tally_summarize(struct lab *lab)
 {
     static double requests[LAB_ENGINES_MAX], tokens[LAB_ENGINES_MAX], area[LAB_ENGINES_MAX];
@@ -184,7 +195,7 @@ void tally_summarize(struct lab *lab)
     double busy_us = 0;
     for (uint32_t i = 0; i < lab->engine_count; i++) {
         result->turns.by_engine[i] = (uint32_t)lab->sums[i].requests;
-        if (lab->sums[i].is_steady) {
+        if (lab->sums[i].is_steady && i >= lab->options->pairs.prefill_engines) {
             requests[count] = (double)lab->sums[i].requests;
             tokens[count] = (double)lab->sums[i].tokens;
             area[count] = lab->sums[i].area;

@@ -51,7 +51,7 @@ static struct lab_turn take(struct lab_clients *clients, uint64_t now_us)
     return (struct lab_turn){.prompt = &own->corpus->prompts[turn.node], .client = turn.node};
 }
 
-static void on_answer(struct lab_clients *clients, const struct lab_turn *turn, uint64_t now_us)
+static bool on_answer(struct lab_clients *clients, const struct lab_turn *turn, uint64_t now_us)
 {
     struct trace_clients *own = (struct trace_clients *)clients;
     uint32_t next = turn->client + 1;
@@ -59,6 +59,7 @@ static void on_answer(struct lab_clients *clients, const struct lab_turn *turn, 
         uint64_t at_us = now_us + own->corpus->prompts[next].at_us;
         *queue_push(&own->turns, at_us) = (struct world_event){.number = at_us, .node = next};
     }
+    return false;
 }
 
 static void free_clients(struct lab_clients *clients)

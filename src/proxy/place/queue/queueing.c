@@ -2,8 +2,8 @@
 #include "proxy/place/queue/queueing.h"
 
 #include "grapevine/proxy/unserved.h"
+#include "grapevine/routing/placement/skipping.h"
 #include "proxy/names/model_plans.h"
-#include "proxy/pd/skipping.h"
 #include "proxy/place/legs.h"
 #include "proxy/place/queue/exemption.h"
 #include "proxy/place/queue/shedding.h"

@@ -1,13 +1,12 @@
 /* skipping.c - see skipping.h. */
-#include "proxy/pd/skipping.h"
+#include "grapevine/routing/placement/skipping.h"
 
-#include "grapevine/api/pair.h"
 #include "grapevine/base/assert.h"
 
-bool gv_skipping_is_possible(const struct gv_plan *plan, const struct gv_config *config)
+bool gv_skipping_is_possible(const struct gv_plan *plan, struct gv_skipping skipping)
 {
-    return plan->leg_count == 2 && config->pd_skip_prefill_tokens > 0 && plan->batch_size <= 1 &&
-           plan->legs[1].count > 0 && gv_pair_is_sequential(config->pd_protocol);
+    return plan->leg_count == 2 && skipping.most_tokens > 0 && plan->batch_size <= 1 &&
+           plan->legs[1].count > 0;
 }
 
 static void exchange_legs(struct gv_plan *plan)
@@ -17,16 +16,16 @@ static void exchange_legs(struct gv_plan *plan)
     plan->legs[1] = first;
 }
 
-bool gv_skipping_apply(struct gv_plan *plan, const struct gv_proxy_shared *shared,
+bool gv_skipping_apply(struct gv_plan *plan, struct gv_skipping skipping,
                        const struct gv_decision *decode)
 {
     GV_ASSERT(plan->leg_count == 2 && decode->held_bytes <= plan->text_bytes);
     uint64_t missing_bytes = plan->text_bytes - decode->held_bytes;
     /* Engines cache whole blocks. */
-    if (decode->held_bytes < shared->config->block_bytes ||
+    if (decode->held_bytes < skipping.block_bytes ||
         missing_bytes * GV_SKIPPING_PART > plan->text_bytes ||
-        (double)missing_bytes > shared->config->pd_skip_prefill_tokens *
-                                    gv_load_belief(shared->load, decode->worker).bytes_per_token) {
+        (double)missing_bytes >
+            skipping.most_tokens * gv_load_belief(skipping.load, decode->worker).bytes_per_token) {
         return false;
     }
     exchange_legs(plan);
