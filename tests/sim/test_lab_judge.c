@@ -1,0 +1,247 @@
+/*
+ * test_lab_judge.c - the judge's rule, the searches for saturation and for a TTFT limit, the named
+ * workloads, and their command lines. No case depends on how well the default policy does.
+ */
+#include "replay/lab/capacity.h"
+#include "replay/lab/judge.h"
+#include "sim/lab_fixture.h"
+#include <stdlib.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#define SMALL "--agents coding --routers 1 --users 4 --seconds 20 "
+
+static const struct figures other = {
+    .steady = {100, 4, 8}, .fresh = {100, 4, 8}, .longest_wait_s = 10};
+
+static void each_part_of_the_rule_breaks_just_beyond_its_limit(void)
+{
+    struct figures own;
+    const struct {
+        double *figure;
+        double within, beyond;
+    } parts[JUDGE_PART_COUNT] = {{&own.steady.turns_per_minute, 97.1, 96.9},
+                                 {&own.steady.ttft_p50_s, 6, 6.1},
+                                 {&own.steady.ttft_p99_s, 11, 11.1},
+                                 {&own.fresh.turns_per_minute, 97.1, 96.9},
+                                 {&own.fresh.ttft_p50_s, 6, 6.1},
+                                 {&own.fresh.ttft_p99_s, 11, 11.1},
+                                 {&own.longest_wait_s, 35, 35.1}};
+    for (uint32_t i = 0; i < JUDGE_PART_COUNT; i++) {
+        own = other;
+        *parts[i].figure = parts[i].within;
+        CU_ASSERT(judge_compare(&own, &other, JUDGE_OFF).excess <= 1);
+        *parts[i].figure = parts[i].beyond;
+        CU_ASSERT(judge_compare(&own, &other, JUDGE_OFF).parts[i] > 1);
+        CU_ASSERT_EQUAL(judge_compare(&own, &other, JUDGE_BEST).excess > 1, i != JUDGE_LONGEST);
+        own.steady.turns_per_minute = 111;
+        CU_ASSERT(judge_compare(&own, &other, JUDGE_OFF).excess <= 1);
+    }
+}
+
+/* Each engine runs four requests at once, which take 1 s each. */
+static void use_slots(uint32_t engines, uint32_t users)
+{
+    struct session_shape *shape = &options.agents.source.shape;
+    init_coding(users, 1, 20, 60);
+    options.engines = engines;
+    options.sweep_ms = LAB_SWEEP_QUICK_MS;
+    options.engine.step_us = 25000;
+    options.engine.per_running_us = options.engine.prefill_us_per_token = 0;
+    options.engine.max_running = 4;
+    shape->shared_tokens = 0;
+    shape->first_tokens = shape->turns = (struct spread){1, 1, 0};
+    shape->pause_s = (struct spread){0, 0, 0};
+}
+
+static void saturation_is_where_the_slots_fill_wherever_the_search_begins(void)
+{
+    double found = 0;
+    for (uint32_t engines = 1; engines <= 2; engines++) {
+        use_slots(engines, engines == 1 ? 40 : 1);
+        CU_ASSERT(capacity_find_saturation(&options, NULL, &found));
+        CU_ASSERT_DOUBLE_EQUAL(found / engines, 4, 0.4);
+    }
+    use_slots(1, 1);
+    options.agents.visitors_per_s = 10;
+    CU_ASSERT(capacity_find_saturation(&options, NULL, &found));
+    CU_ASSERT_DOUBLE_EQUAL(found, 4, 0.8);
+}
+
+static void the_load_within_a_ttft_limit_is_the_last_that_keeps_it(void)
+{
+    struct lab_contender contender;
+    struct capacity capacity;
+    CU_ASSERT_TRUE_FATAL(lab_contender_parse("round_robin@1", &contender));
+    for (uint32_t users = 1; users <= 25; users *= 5) {
+        use_slots(1, users);
+        options.agents.ramp_s = 0;
+        CU_ASSERT(capacity_find(&options, &contender, 2.2, &capacity));
+        CU_ASSERT(capacity.intensity == 12 && !capacity.is_lower_bound);
+    }
+    use_slots(1, 1);
+    CU_ASSERT(capacity_find(&options, &contender, 0.01, &capacity) && capacity.intensity == 0);
+    CU_ASSERT(capacity_find(&options, &contender, 1000, &capacity));
+    CU_ASSERT(capacity.intensity == CAPACITY_RANGE && capacity.is_lower_bound);
+}
+
+/* ---- the command line ---- */
+
+static char printed[16384];
+
+/* Run `replay lab` in another process, since it exits on bad flags. Returns the exit code. */
+static int lab(const char *flags, const char *last)
+{
+    char line[1024];
+    char *argv[64];
+    char *rest = NULL;
+    int status = 0;
+    FILE *output = tmpfile();
+    GV_ASSERT(output != NULL);
+    (void)snprintf(line, sizeof line, "lab %s %s", flags, last);
+    argv[0] = strtok_r(line, " ", &rest);
+    for (size_t i = 1; argv[i - 1] != NULL; i++) {
+        argv[i] = strtok_r(NULL, " ", &rest);
+    }
+    (void)fflush(NULL);
+    pid_t child = fork();
+    if (child == 0) {
+        (void)dup2(fileno(output), STDOUT_FILENO);
+        (void)dup2(fileno(output), STDERR_FILENO);
+        int code = lab_main(argv);
+        (void)fflush(NULL);
+        _exit(code);
+    }
+    GV_ASSERT(child > 0 && waitpid(child, &status, 0) == child);
+    rewind(output);
+    printed[fread(printed, 1, sizeof printed - 1, output)] = '\0';
+    (void)fclose(output);
+    return WIFEXITED(status) ? WEXITSTATUS(status) : -1;
+}
+
+/* Of the first line of JSON. */
+static double printed_number(const char *name)
+{
+    json_t *json = json_loads(printed, JSON_DISABLE_EOF_CHECK, NULL);
+    double number = json_number_value(json_object_get(json, name));
+    json_decref(json);
+    return number;
+}
+
+static uint32_t count_lines(const char *name)
+{
+    uint32_t count = 0;
+    FILE *file = fopen(name, "r");
+    GV_ASSERT(file != NULL);
+    for (int byte = fgetc(file); byte != EOF; byte = fgetc(file)) {
+        count += byte == '\n';
+    }
+    (void)fclose(file);
+    return count;
+}
+
+static void the_judge_keeps_only_the_simple_policies_and_only_for_the_same_load(void)
+{
+    static char first[sizeof printed];
+    char name[] = "/tmp/grapevine-kept-XXXXXX";
+    (void)close(mkstemp(name));
+    CU_ASSERT_EQUAL(lab(SMALL "--judge 1-2 --json --keep", name), 0);
+    memcpy(first, printed, sizeof first);
+    CU_ASSERT_EQUAL(lab(SMALL "--judge 1-2 --json --jobs 2 --keep", name), 0);
+    CU_ASSERT_STRING_EQUAL(printed, first);
+    CU_ASSERT_EQUAL(count_lines(name), 2 * 3);
+    CU_ASSERT_EQUAL(lab(SMALL "--judge 1-1 --raw --keep", name), 0);
+    CU_ASSERT_EQUAL(count_lines(name), 3 * 3);
+    (void)unlink(name);
+}
+
+static void the_judge_names_the_rival_with_the_shortest_turns(void)
+{
+    CU_ASSERT_EQUAL(
+        lab(SMALL "--judge 1-1 --json --contenders", "random,random,random,manual:min_load"), 0);
+    CU_ASSERT(printed_number("gain") == 1 && printed_number("excess") > 1);
+    CU_ASSERT_PTR_NOT_NULL(strstr(printed, "\"best\": \"manual:min_load\""));
+    CU_ASSERT_EQUAL(lab(SMALL "--judge 1-1 --contenders", "random,random"), 0);
+    CU_ASSERT_PTR_NOT_NULL(strstr(printed, "1 loads: 0 break the rule"));
+}
+
+static void a_multiple_of_the_saturation_sets_the_intensity_for_any_seed(void)
+{
+    const char *load = "--workload prefix-repetition --engines 1 --slots 2 --visitors 2 --seconds "
+                       "60 --contenders random@1,random@1 --json";
+    CU_ASSERT_EQUAL(lab(load, "--saturation 0.5 --judge 1-1"), 0);
+    double half = printed_number("intensity");
+    CU_ASSERT_EQUAL(lab(load, "--saturation 1.2 --judge 9-9"), 0);
+    CU_ASSERT_DOUBLE_EQUAL(printed_number("intensity") / half, 2.4, 1e-4);
+    CU_ASSERT_EQUAL(lab(load, "--ttft-limit-s 3"), 0);
+    CU_ASSERT(printed_number("intensity") > 0 && printed_number("ttft_s_p99") <= 3);
+}
+
+static void each_workload_runs_by_its_name(void)
+{
+    static const char *const generated[] = {"shared-prefix", "generated-shared-prefix",
+                                            "prefix-repetition", "multi-round-qa --users 8",
+                                            "rl-rollouts --users 8"};
+    char name[] = "/tmp/grapevine-trace-XXXXXX";
+    for (size_t i = 0; i < sizeof generated / sizeof generated[0]; i++) {
+        CU_ASSERT_EQUAL(lab("--seconds 10 --answer-tokens 10 --contenders random --json --workload",
+                            generated[i]),
+                        0);
+        CU_ASSERT(printed_number("turns_per_minute") > 0);
+    }
+    FILE *file = fdopen(mkstemp(name), "w");
+    GV_ASSERT(file != NULL);
+    for (int i = 1; i <= 4; i++) {
+        (void)fprintf(
+            file,
+            "{\"trace\":\"a\",\"t\":%d,\"in\":%d,\"out\":9,\"think_time\":1,\"h\":[[1,%d]]}\n", i,
+            640 * i, 10 * i);
+    }
+    (void)fclose(file);
+    CU_ASSERT_EQUAL(
+        lab("--workload agentx --users 2 --seconds 20 --judge 1-2 --json --agents", name), 0);
+    CU_ASSERT_EQUAL(printed_number("engines"), 4);
+    CU_ASSERT_EQUAL(lab("--workload toolagent --judge 1-2 --json --trace", name), 0);
+    CU_ASSERT_EQUAL(printed_number("intensity"), 0.8);
+    (void)unlink(name);
+}
+
+static void flags_that_make_no_sense_are_refused_with_the_reason(void)
+{
+    static const char *const rows[][2] = {
+        {"--workload nothing", "no such workload"},
+        {"--workload toolagent", "takes --trace FILE"},
+        {"--workload agentx --agents coding", "takes --agents FILE"},
+        {"--workload rl-rollouts --trace chats", "takes neither"},
+        {"--judge 1-2 --saturation 1", "needs one load"},
+        {"--judge 1-2 --ttft-limit-s 1", "only one of"},
+        {"--trace chats --resize-to 2", "needs --agents"},
+        {"--trace shared --ttft-limit-s 1", "needs --rate"},
+        {"--trace published --saturation 1", "needs --rate"},
+        {SMALL "--judge 1-2 --users 1,2", "one number"},
+        {SMALL "--resize-to 2 --resize-at-s 20", "must be below"},
+        {SMALL "--resize-to 2 --situation router-churn", "takes no"},
+        {SMALL "--prefill-engines 4", "must leave"},
+        {SMALL "--prefill-engines 2 --resize-to 2", "must leave"},
+        {SMALL "--prefill-engines 2 --knowledge truth", "takes no"},
+        {SMALL "--questions 65", "--questions"},
+        {SMALL "--shared-count 4097", "--shared-count"},
+        {SMALL "--prefill 1 --users 1 --saturation 1", "found no saturation"},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        CU_ASSERT_EQUAL(lab(rows[i][0], ""), 2);
+        CU_ASSERT_PTR_NOT_NULL(strstr(printed, rows[i][1]));
+    }
+    CU_ASSERT_EQUAL(
+        lab(SMALL "--questions 64 --shared-count 4096 --prefill-engines 3", "--contenders random"),
+        0);
+}
+
+GV_SUITE("sim/lab_judge", GV_CASE(each_part_of_the_rule_breaks_just_beyond_its_limit),
+         GV_CASE(saturation_is_where_the_slots_fill_wherever_the_search_begins),
+         GV_CASE(the_load_within_a_ttft_limit_is_the_last_that_keeps_it),
+         GV_CASE(the_judge_keeps_only_the_simple_policies_and_only_for_the_same_load),
+         GV_CASE(the_judge_names_the_rival_with_the_shortest_turns),
+         GV_CASE(a_multiple_of_the_saturation_sets_the_intensity_for_any_seed),
+         GV_CASE(each_workload_runs_by_its_name),
+         GV_CASE(flags_that_make_no_sense_are_refused_with_the_reason))
