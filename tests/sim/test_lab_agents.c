@@ -339,7 +339,7 @@ static void regret_is_listed_worst_first_whatever_the_jobs_and_what_was_kept(voi
         struct lab_result best = run_contender("manual:min_load@1");
         CU_ASSERT_DOUBLE_EQUAL(regrets[0], lab_turn_s(&own) / lab_turn_s(&best), 1e-4);
     }
-    char line[128];
+    char line[1024];
     uint32_t lines = 0;
     FILE *kept = fopen(name, "r");
     CU_ASSERT_PTR_NOT_NULL_FATAL(kept);

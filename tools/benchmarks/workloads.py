@@ -20,7 +20,9 @@ UNITS = {"--users": "users", "--visitors": "requests/s", "--speed": "times the s
 
 
 def simulate(name: str, *flags: object) -> list[dict[str, Any]]:
-    output = output_of(BIN / "replay", "lab", "--workload", name, "--contenders", ",".join(CONTENDERS), "--json", *flags)
+    output = output_of(
+        BIN / "replay", "lab", "--workload", name, "--contenders", ",".join(CONTENDERS), "--json", *flags
+    )
     return [json.loads(line) for line in output.splitlines()]
 
 
@@ -39,7 +41,10 @@ def cell_of(figures: dict[str, float]) -> str:
 
 def broken_parts(row: dict[str, Any]) -> str:
     return ", ".join(
-        f"{part} ({other})" for other in ("off", "best") for part, excess in row[f"against_{other}"].items() if excess > 1
+        f"{part} ({other})"
+        for other in ("off", "best")
+        for part, excess in row[f"against_{other}"].items()
+        if excess > 1
     )
 
 

@@ -206,6 +206,7 @@ static bool open_lab(struct lab *lab)
         lab->router_up[i] = true;
     }
     lab->free_flight = LAB_NONE;
+    GV_ASSERT(lab->engine_count > 0);
     lab->poll_us = options->poll_ms * 1000;
     lab->poll_at_us = lab->poll_us > 0 ? lab->poll_us / lab->engine_count : LAB_NEVER;
     gv_prng_init(&lab->prng, options->trace.seed);
