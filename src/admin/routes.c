@@ -13,6 +13,7 @@
 #include "admin/dashboard/dashboard.h"
 #include "admin/doctor/doctor.h"
 #include "admin/fan_out.h"
+#include "admin/sessions/sessions_api.h"
 #include "grapevine/admin/server.h"
 #include "grapevine/api/path.h"
 #include "grapevine/mesh/view.h"
@@ -67,6 +68,8 @@ static const struct route routes[] = {
     LOCAL(GET, "/grapevine/v1/queues", READ, gv_queue_state_get),
     LOCAL(GET, "/grapevine/v1/tenants", READ, gv_tenants_api_get),
     LOCAL(GET, "/grapevine/v1/providers", READ, gv_providers_api_get),
+    LOCAL(GET, "/grapevine/v1/sessions", READ, gv_sessions_api_list),
+    LOCAL(GET, "/grapevine/v1/sessions/{id}", READ, gv_sessions_api_get),
     LOCAL(GET, "/grapevine/v1/digest", READ, gv_cluster_api_digest),
     LOCAL(GET, "/grapevine/v1/doctor", READ, gv_doctor_check_node),
     FAN_OUT(POST, "/grapevine/v1/doctor", READ, gv_doctor_try_engines),

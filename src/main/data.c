@@ -67,6 +67,7 @@ static void fill_shared(struct gv_node *node, uint32_t loop_count)
         .breakers = node->breakers,
         .activity = node->activity,
         .recent = node->recent,
+        .turn_log = node->turn_log,
         .panic = node->panic,
         .queues = node->queues,
         .waiters = node->waiters,

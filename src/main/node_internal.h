@@ -55,6 +55,7 @@ struct gv_node {
     struct gv_breakers *breakers;
     struct gv_activity *activity;
     struct gv_recent *recent;
+    struct gv_turn_log *turn_log;
     struct gv_panic *panic;
     struct gv_queues *queues;
     struct gv_waiters *waiters;

@@ -6,6 +6,7 @@
 #include "grapevine/base/log.h"
 #include "grapevine/config/reload.h"
 #include "grapevine/proxy/recent.h"
+#include "grapevine/proxy/telemetry/turn_log.h"
 #include "grapevine/proxy/waiters.h"
 #include "grapevine/routing/admission/queues.h"
 #include "grapevine/routing/tenants/daily_tokens.h"
@@ -123,6 +124,16 @@ static struct gv_tries_limits tries_limits(const struct gv_config *config)
     return limits;
 }
 
+static enum gv_err open_turn_log(struct gv_node *node)
+{
+    uint64_t bytes = (uint64_t)node->config->listed_sessions * GV_TURN_LOG_SESSION_BYTES;
+    bytes = fit_default(node->config, "listed-sessions", bytes, HISTORY_MEMORY_PARTS);
+    uint32_t room = (uint32_t)(bytes / GV_TURN_LOG_SESSION_BYTES);
+    uint64_t seed;
+    gv_random_bytes(&seed, sizeof seed);
+    return room > 0 ? gv_turn_log_new(room, seed, &node->turn_log) : GV_OK;
+}
+
 enum gv_err gv_node_open_routing(struct gv_node *node)
 {
     const struct gv_config *config = node->config;
@@ -141,6 +152,9 @@ enum gv_err gv_node_open_routing(struct gv_node *node)
     }
     if (err == GV_OK) {
         err = gv_recent_new(node->config->dashboard_decisions, &node->recent);
+    }
+    if (err == GV_OK) {
+        err = open_turn_log(node);
     }
     if (err == GV_OK) {
         err = gv_panic_new(config->panic_per_second, &node->panic);
@@ -184,6 +198,7 @@ void gv_node_close_routing(struct gv_node *node)
     gv_breakers_free(node->breakers);
     gv_activity_free(node->activity);
     gv_recent_free(node->recent);
+    gv_turn_log_free(node->turn_log);
     gv_panic_free(node->panic);
     gv_queues_free(node->queues);
     gv_waiters_free(node->waiters);

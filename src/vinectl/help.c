@@ -178,6 +178,25 @@ static const struct command commands[] = {
      "  UNEXPLAINED  the engine should have had them\n"
      "  CAUSE  the main cause other than NEW, if it has a tenth of the computed tokens\n",
      true, cache_command},
+    {"sessions", "[ID]",
+     "the sessions of the cluster; the latest turns of one, and why each was slow",
+     "Lists the sessions that had a turn in the last 10 minutes, those that were queued longest "
+     "first. It shows 50, or all with -o wide or --limit 0.\n"
+     "  ID  the same on all nodes; the access log and spans have it too\n"
+     "  WORKER  that of the latest turn; of a pair, the decode worker\n"
+     "  STATE  running, queued, provider (the latest turn went to one) or idle\n"
+     "  CONTEXT  the tokens of the latest prompt and its response\n"
+     "  CACHED  the share of prompt tokens that were cached; ~ marks a prediction\n"
+     "  QUEUED  the time that its turns have waited in nodes\n"
+     "  IDLE  the time since its last turn ended\n"
+     "With ID, it lists the turns in flight and the last 8 at each node, newest first; --filter, "
+     "--sort and --limit then choose among these.\n"
+     "  LOAD  the other requests at the worker when it got the prompt\n"
+     "  WHY  what has delayed the turn: waits, retries, a move, a fallback, and prefill with its "
+     "causes\n"
+     "Exit: 1 when no node knows the ID; 4 when a node is not reached, is of 0.4.0 or earlier, or "
+     "has --listed-sessions 0.\n",
+     true, sessions_command},
     {"tenants", "[NAME]", "the requests and tokens of each tenant, summed over all nodes",
      "Lists the heaviest tenant first. Each node counts from its own start, so make bills from the "
      "access log. With NAME, it shows one tenant by model and by key; --filter, --sort and --limit "
@@ -327,10 +346,10 @@ static const struct entry notes[] = {
     {"Certificates",
      "Nodes advertise addresses. If their certificates are for the cluster's DNS name only, start "
      "the nodes with --cluster-tls-name NAME, which vinectl learns from the endpoint."},
-    {"Lists",
-     "--filter, --sort and --limit apply to events, cache, workers, nodes, explain, models and "
-     "tenants, and change no exit code. A row must pass every filter, of up to 16. Letter "
-     "case does not matter, and node-2 is sorted before node-10."},
+    {"Lists", "--filter, --sort and --limit apply to events, cache, sessions, workers, nodes, "
+              "explain, models and "
+              "tenants, and change no exit code. A row must pass every filter, of up to 16. Letter "
+              "case does not matter, and node-2 is sorted before node-10."},
     {"Output", "On a terminal, tables fit the window: minor columns are left out, and long texts "
                "wrap. In a pipe, a row is one line with every column. Scripts should read -o json, "
                "whose fields are stable; with --watch it prints one document a line."},

@@ -6,6 +6,7 @@
 
 #include <ctype.h>
 #include <inttypes.h>
+#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -35,6 +36,27 @@ struct figure_text figure(const json_t *json, const char *name, enum unit unit)
                  unit == UNIT_MS ? "ms" : "");
     }
     return out;
+}
+
+void overview_add_figure(struct table *table, const json_t *json, const char *name, enum unit unit)
+{
+    const json_t *member = json_object_get(json, name);
+    table_figure(table, figure(json, name, unit).text,
+                 json_is_number(member) ? json_number_value(member) : NAN);
+}
+
+uint64_t overview_describe_sessions(const json_t *counts, char text[SESSION_COUNTS_BYTES])
+{
+    uint64_t running = number_of(counts, "running");
+    uint64_t queued = number_of(counts, "queued");
+    uint64_t provider = number_of(counts, "provider");
+    uint64_t idle = number_of(counts, "idle");
+    uint64_t total = running + queued + provider + idle;
+    snprintf(text, SESSION_COUNTS_BYTES,
+             "%" PRIu64 " session%s: %" PRIu64 " running, %" PRIu64 " queued, %" PRIu64
+             " at a provider, %" PRIu64 " idle",
+             total, total == 1 ? "" : "s", running, queued, provider, idle);
+    return total;
 }
 
 const char *address_of(const char *url)

@@ -25,6 +25,14 @@ struct figure_text {
 /** A member of `json` for display; "-" if it is not known. */
 struct figure_text figure(const json_t *json, const char *name, enum unit unit);
 
+/** Add that to a table, to be sorted by its value. */
+void overview_add_figure(struct table *table, const json_t *json, const char *name, enum unit unit);
+
+#define SESSION_COUNTS_BYTES 192
+
+/** Write the counts of sessions by state as a line. Returns their sum. */
+uint64_t overview_describe_sessions(const json_t *counts, char text[SESSION_COUNTS_BYTES]);
+
 /** `url` without "http://". */
 const char *address_of(const char *url);
 

@@ -65,6 +65,12 @@ void table_number(struct table *table, uint64_t number)
     table_text(table, text);
 }
 
+void table_figure(struct table *table, const char *text, double value)
+{
+    table_text(table, text);
+    table->values[table->cell_count - 1] = value;
+}
+
 void table_bytes(struct table *table, uint64_t bytes)
 {
     static const char *const units[] = {"B", "KiB", "MiB", "GiB", "TiB"};
@@ -76,8 +82,7 @@ void table_bytes(struct table *table, uint64_t bytes)
     }
     char text[32];
     snprintf(text, sizeof text, unit == 0 ? "%.0f %s" : "%.1f %s", value, units[unit]);
-    table_text(table, text);
-    table->values[table->cell_count - 1] = (double)bytes;
+    table_figure(table, text, (double)bytes);
 }
 
 void age_text(uint64_t seconds, char text[AGE_TEXT_BYTES])
@@ -99,8 +104,7 @@ void table_age(struct table *table, uint64_t seconds)
 {
     char text[AGE_TEXT_BYTES];
     age_text(seconds, text);
-    table_text(table, text);
-    table->values[table->cell_count - 1] = (double)seconds;
+    table_figure(table, text, (double)seconds);
 }
 
 void table_keep_rows(struct table *table, const size_t *rows, size_t count)

@@ -38,6 +38,9 @@ void table_deinit(struct table *table);
 void table_text(struct table *table, const char *text);
 void table_number(struct table *table, uint64_t number);
 
+/** Add a cell that shows `text`, and is sorted by `value`. */
+void table_figure(struct table *table, const char *text, double value);
+
 /** Add a number of bytes as "12.3 MiB". */
 void table_bytes(struct table *table, uint64_t bytes);
 

@@ -59,6 +59,27 @@ bool flag_of(const json_t *json, const char *name)
     return json_is_true(json_object_get(json, name));
 }
 
+void sort_items(json_t *items, int (*compare)(const void *a, const void *b))
+{
+    size_t count = json_array_size(items);
+    json_t **sorted = new_array(count, sizeof *sorted);
+    for (size_t i = 0; i < count; i++) {
+        sorted[i] = json_incref(json_array_get(items, i));
+    }
+    qsort(sorted, count, sizeof *sorted, compare);
+    for (size_t i = 0; i < count; i++) {
+        json_array_set_new(items, i, sorted[i]);
+    }
+    free(sorted);
+}
+
+int compare_members(const void *a, const void *b, const char *name)
+{
+    uint64_t first = number_of(*(json_t *const *)a, name);
+    uint64_t second = number_of(*(json_t *const *)b, name);
+    return (first > second) - (first < second);
+}
+
 char *join_texts(const json_t *texts, size_t shown_max)
 {
     size_t count = json_array_size(texts);

@@ -88,6 +88,7 @@ enum outcome settings_command(const struct context *context);
 enum outcome config_command(const struct context *context);
 enum outcome tenants_command(const struct context *context);
 enum outcome cache_command(const struct context *context);
+enum outcome sessions_command(const struct context *context);
 enum outcome demo_command(const struct context *context);
 enum outcome reload_command(const struct context *context);
 
@@ -109,6 +110,12 @@ const json_t *item_with(const json_t *json, const char *list, const char *member
 uint64_t number_of(const json_t *json, const char *name);
 
 bool flag_of(const json_t *json, const char *name);
+
+/** Sort an array in place. `compare` gets the addresses of two json_t pointers, as from qsort(). */
+void sort_items(json_t *items, int (*compare)(const void *a, const void *b));
+
+/** For such a `compare`: the ascending order of two items by the number of their member `name`. */
+int compare_members(const void *a, const void *b, const char *name);
 
 /** The texts of an array as "a, b and 3 more", at most `shown_max` of them. Owned by the caller. */
 char *join_texts(const json_t *texts, size_t shown_max);

@@ -250,6 +250,7 @@ static void no_secret_leaves_by_any_route_with_any_key(void)
                                         "/grapevine/v1/config",
                                         "/grapevine/v1/tenants",
                                         "/grapevine/v1/providers",
+                                        "/grapevine/v1/sessions",
                                         "/grapevine/v1/keys",
                                         "/grapevine/v1/overview",
                                         "/grapevine/v1/report"};

@@ -106,6 +106,7 @@ export const optionsOf = (models, clientCount) => ({
   drain_timeout_secs: 1,
   drain_settle_secs: 0.2,
   max_tree_size: '256KiB',
+  listed_sessions: 32,
 });
 
 // What a reload may change.

@@ -8,7 +8,7 @@ import json
 import re
 from dataclasses import dataclass
 
-from .admin import cluster, doctor, monitoring, requests, workers
+from .admin import cluster, doctor, monitoring, requests, sessions, workers
 from .admin.notation import JSON, Json, Operation, Refusal, anything, record, ref, text
 from .admin.page import render
 from .page import SourceError, Tree
@@ -25,6 +25,7 @@ GROUPS = {
     "Engines": workers.ENGINES,
     "Diagnosis": doctor.DOCTOR,
     "Probes": monitoring.PROBES,
+    "Sessions": sessions.SESSIONS,
     "Monitoring": monitoring.MONITORING,
 }
 
@@ -34,6 +35,7 @@ SCHEMAS = {
     **cluster.SCHEMAS,
     **doctor.SCHEMAS,
     **monitoring.SCHEMAS,
+    **sessions.SCHEMAS,
     "Error": record(
         "An error in the form of OpenAI's API. The header `X-SMG-Error-Code` repeats the code.",
         error=record(message=text(), type=text(), code=text(), param=anything(type="null")),

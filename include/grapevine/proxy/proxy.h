@@ -35,6 +35,7 @@ struct gv_queues;
 struct gv_rate_limiter;
 struct gv_recent;
 struct gv_tenants;
+struct gv_turn_log;
 struct gv_waiters;
 
 /* Callbacks to the owner of the proxies. Called on the thread of any loop; must not block. */
@@ -82,6 +83,7 @@ struct gv_proxy_shared {
     struct gv_token_limiter *token_limiter;     /* may be NULL if no limit_rules are configured */
     struct gv_daily_tokens *daily_tokens;       /* NULL: the tokens of providers are not counted */
     struct gv_recent *recent;                   /* NULL: no requests are kept for the dashboard */
+    struct gv_turn_log *turn_log;               /* NULL: no turns are kept for operators */
     struct gv_tls *client_tls;                  /* for the port; NULL: plain HTTP */
     struct gv_tls *worker_tls;                  /* for https:// workers; NULL: there are none */
     struct gv_tls *provider_tls;                /* the same for providers */

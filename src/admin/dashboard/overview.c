@@ -11,6 +11,7 @@
 #include "admin/dashboard/spending.h"
 #include "admin/dashboard/waiting_tenants.h"
 #include "admin/prefill/prefill_report.h"
+#include "admin/sessions/session_counts.h"
 #include "admin/verdict/findings.h"
 #include "grapevine/mesh/model_rules.h"
 #include "grapevine/mesh/view.h"
@@ -39,6 +40,7 @@ enum gv_err gv_overview_init(struct gv_overview *overview, const struct gv_admin
     overview->overflow = json_object();
     overview->spending = json_object();
     overview->prefills = json_array();
+    overview->sessions = json_array();
     overview->model_times = json_array();
     overview->decisions = json_array();
     overview->failures = json_array();
@@ -51,6 +53,7 @@ void gv_overview_deinit(struct gv_overview *overview)
     json_decref(overview->tenants);
     json_decref(overview->failures);
     json_decref(overview->decisions);
+    json_decref(overview->sessions);
     json_decref(overview->prefills);
     json_decref(overview->overflow);
     json_decref(overview->spending);
@@ -145,6 +148,7 @@ static void add_report(struct gv_overview *overview, json_t *node, const char *n
     merge_requests(overview->failures, json_object_get(report, "failures"), name, room);
     json_array_append(overview->histories, json_object_get(report, "history"));
     json_array_append(overview->prefills, json_object_get(report, "prefill"));
+    json_array_append(overview->sessions, json_object_get(report, "sessions"));
     gv_overflow_add(overview->overflow, json_object_get(report, "overflow"));
     gv_spending_add(overview->spending, json_object_get(report, "tenants"));
     overview->report_count += 1;
@@ -338,6 +342,7 @@ json_t *gv_overview_json(struct gv_overview *overview)
         json_object_set_new(json, "prefill",
                             gv_prefill_describe(overview->prefills, overview->prefill_window_s));
         json_object_set_new(json, "overflow", gv_overflow_describe(overview->overflow));
+        json_object_set_new(json, "sessions", gv_session_counts_describe(overview->sessions));
         json_object_update_new(json, gv_providers_state(shared));
         gv_spending_describe(overview->spending, shared, json);
         gv_alarms_summarize(json, &overview->per_second, &overview->symptoms);

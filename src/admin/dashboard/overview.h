@@ -28,6 +28,7 @@ struct gv_overview {
     const struct gv_registry_view *view;
     struct gv_figures per_second;
     json_t *overflow; /* owned; see overflow.h */
+    json_t *sessions; /* owned; that member of each report; see session_counts.h */
     json_t *prefills; /* owned; that member of each report; see prefill_report.h */
     uint32_t prefill_window_s;
     json_t *model_times; /* owned; of each report: [its "model_token_times", 1 / its seconds] */

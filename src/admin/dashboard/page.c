@@ -33,6 +33,9 @@ static const unsigned char overflow_js[] = {
 static const unsigned char prefill_js[] = {
 #include "prefill.js.inc"
 };
+static const unsigned char sessions_js[] = {
+#include "sessions.js.inc"
+};
 static const unsigned char tenants_js[] = {
 #include "tenants.js.inc"
 };
@@ -60,6 +63,7 @@ static const struct file {
     {"format.js", SCRIPT, format_js, sizeof format_js},
     {"overflow.js", SCRIPT, overflow_js, sizeof overflow_js},
     {"prefill.js", SCRIPT, prefill_js, sizeof prefill_js},
+    {"sessions.js", SCRIPT, sessions_js, sizeof sessions_js},
     {"tenants.js", SCRIPT, tenants_js, sizeof tenants_js},
     {"verdict.js", SCRIPT, verdict_js, sizeof verdict_js},
     {"workers.js", SCRIPT, workers_js, sizeof workers_js},

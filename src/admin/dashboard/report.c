@@ -10,6 +10,7 @@
 #include "admin/dashboard/recorder.h"
 #include "admin/dashboard/spending.h"
 #include "admin/dashboard/window.h"
+#include "admin/sessions/session_counts.h"
 #include "admin/verdict/findings.h"
 
 #include "admin/prefill/prefill_report.h"
@@ -161,6 +162,8 @@ json_t *gv_dashboard_report_json(const struct gv_admin_parts *parts, bool with_h
     json_object_set_new(json, "avoided", avoided_json(shared, view));
     json_object_set_new(json, "tenants", gv_spending_report(now_ms));
     json_object_set_new(json, "overflow", gv_overflow_report());
+    json_object_set_new(json, "sessions",
+                        gv_session_counts_report(shared->turn_log, gv_session_clock_now()));
     if (with_history) {
         json_object_set_new(json, "history", gv_history_encode(&parts->recorder->history, now_ms));
     }

@@ -54,24 +54,24 @@ static void describe(const struct gv_attribution *attribution, char text[GV_RECO
     }
 }
 
-const char *gv_prefill_causes_count(const struct gv_request *request,
-                                    const struct gv_access_record *record,
-                                    char text[GV_RECOMPUTED_TEXT_BYTES])
+bool gv_prefill_causes_count(const struct gv_request *request,
+                             const struct gv_access_record *record,
+                             struct gv_attribution *attribution,
+                             char text[GV_RECOMPUTED_TEXT_BYTES])
 {
     const struct gv_config *config = request->proxy->shared->config;
     const struct gv_plan *plan = &request->plan;
     const struct gv_leg *leg = &request->legs[0];
-    struct gv_attribution attribution;
     text[0] = '\0';
     if (config->prefill_history_bytes == 0 || leg->endpoint == NULL || plan->leg_count == 0 ||
         plan->provider != NULL || record->spent.prompt_tokens == 0 ||
         record->spent.prompt_tokens > UINT32_MAX ||
         !(request->legs[plan->leg_count - 1].reader.has_output ||
           request->continuation.count > 0)) {
-        return text;
+        return false;
     }
     const struct gv_placement_answer answer = answer_of(request, &record->spent);
-    gv_attribute(&request->proxy->placement, plan, &leg->reservation, &answer, &attribution);
+    gv_attribute(&request->proxy->placement, plan, &leg->reservation, &answer, attribution);
     struct gv_prefill_sender sender = {
         {[GV_PREFILL_MODEL] = gv_slice_text(strchr(plan->legs[0].key, ':') + 2),
          [GV_PREFILL_TENANT] = gv_slice_text(record->tenant),
@@ -84,9 +84,9 @@ const char *gv_prefill_causes_count(const struct gv_request *request,
     const struct gv_worker *worker = gv_registry_find_index(request->proxy->view, leg->worker);
     const struct gv_prefill_labels labels = {.model = gv_worker_first_model(worker),
                                              .pairs_max = config->tenant_metrics_max};
-    gv_prefill_totals_add(&sender, &attribution, labels, gv_loop_now_ms(request->proxy->loop));
-    if (attribution.cause != GV_PREFILL_NEW) {
-        describe(&attribution, text);
+    gv_prefill_totals_add(&sender, attribution, labels, gv_loop_now_ms(request->proxy->loop));
+    if (attribution->cause != GV_PREFILL_NEW) {
+        describe(attribution, text);
     }
-    return text;
+    return true;
 }

@@ -17,9 +17,11 @@ void gv_prefill_causes_trace(const struct gv_request *request,
 #define GV_RECOMPUTED_TEXT_BYTES 256 /* four causes, each with two numbers */
 
 /** The request has ended as `record` says. If one of our engines has computed its prompt, count the
- * causes. Returns `text`, with the field `recomputed` of the access line. */
-const char *gv_prefill_causes_count(const struct gv_request *request,
-                                    const struct gv_access_record *record,
-                                    char text[GV_RECOMPUTED_TEXT_BYTES]);
+ * causes. Returns whether it has, and so has set `attribution`. `text` gets the field `recomputed`
+ * of the access line. */
+bool gv_prefill_causes_count(const struct gv_request *request,
+                             const struct gv_access_record *record,
+                             struct gv_attribution *attribution,
+                             char text[GV_RECOMPUTED_TEXT_BYTES]);
 
 #endif

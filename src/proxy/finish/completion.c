@@ -140,6 +140,21 @@ static void add_names(struct gv_access_record *record, const struct gv_model_pla
     }
 }
 
+static void log_and_count(struct gv_request *request, const struct gv_leg *leg,
+                          struct gv_access_record *record)
+{
+    char recomputed[GV_RECOMPUTED_TEXT_BYTES];
+    struct gv_attribution attribution;
+    bool has_causes = gv_prefill_causes_count(request, record, &attribution, recomputed);
+    record->recomputed = recomputed;
+    gv_access_write(record);
+    record->recomputed = NULL;
+    gv_turn_logging_end(request, record, has_causes ? &attribution : NULL);
+    gv_fallback_metrics_count(request->model_plans, &record->spent);
+    gv_leg_metrics_count_times(request, leg, record);
+    add_to_usage_totals(request, record);
+}
+
 void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
 {
     struct gv_client *client = request->client;
@@ -194,12 +209,7 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
     if (gv_background_follow(request, leg, &record)) {
         record.spent = (struct gv_spent){.prompt_tokens = 0};
     }
-    char recomputed[GV_RECOMPUTED_TEXT_BYTES];
-    record.recomputed = gv_prefill_causes_count(request, &record, recomputed);
-    gv_access_write(&record);
-    gv_fallback_metrics_count(request->model_plans, &record.spent);
-    gv_leg_metrics_count_times(request, leg, &record);
-    add_to_usage_totals(request, &record);
+    log_and_count(request, leg, &record);
     gv_tenant_limits_settle(request, record.spent.prompt_tokens, record.spent.output_tokens);
     if (!gv_gate_is_open(request)) {
         return;

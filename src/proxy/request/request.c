@@ -240,6 +240,7 @@ void gv_request_tick(struct gv_request *request, uint64_t now_ms)
         return;
     }
     gv_wait_census_tick(request, now_ms);
+    gv_turn_logging_tick(request);
     gv_keep_alive_tick(request, now_ms);
     if (gv_queueing_is_waiting(&request->queueing)) {
         if (now_ms >= request->queueing.tick_at_ms) {

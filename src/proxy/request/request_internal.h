@@ -22,6 +22,7 @@
 #include "proxy/relay/filters/filter_chain.h"
 #include "proxy/relay/relay.h"
 #include "proxy/retry/buffered_response.h"
+#include "proxy/telemetry/sessions/turn_logging.h"
 
 #define GV_REQUEST_EXCLUDED_MAX   200           /* two legs of every attempt */
 #define GV_REQUEST_HEAD_BYTES_MAX (256u * 1024) /* of an upstream request */
@@ -227,6 +228,7 @@ struct gv_request {
     /* Owner: telemetry/ */
     struct gv_trace *trace; /* owned; NULL: the request is not traced */
     uint64_t census_second; /* in which wait_census.h has last counted it */
+    struct gv_turn_logging turn_logging;
 };
 
 static inline uint64_t gv_request_now_ms(const struct gv_request *request)

@@ -4,9 +4,9 @@
 #include "grapevine/base/access_output.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/log.h"
+#include "grapevine/base/session_id.h"
 #include "grapevine/net/loop.h"
 #include "grapevine/proxy/telemetry/failure_tally.h"
-#include "grapevine/proxy/telemetry/session_id.h"
 #include <stdio.h>
 
 #define ENDPOINT_COUNT (GV_ACCESS_LOCAL + 1)

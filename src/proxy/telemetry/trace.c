@@ -4,9 +4,9 @@
  */
 #include "proxy/telemetry/trace.h"
 
+#include "grapevine/base/session_id.h"
 #include "grapevine/http/traceparent.h"
 #include "grapevine/http/writer.h"
-#include "grapevine/proxy/telemetry/session_id.h"
 #include "proxy/telemetry/exporter.h"
 #include "proxy/telemetry/leg_metrics.h"
 #include <stdio.h>

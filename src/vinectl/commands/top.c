@@ -257,6 +257,10 @@ enum outcome top_command(const struct context *context)
     const json_t *admission = json_object_get(overview, "admission");
     const json_t *queues = json_object_get(admission, "queues");
     print_summary(overview);
+    char sessions[SESSION_COUNTS_BYTES];
+    if (overview_describe_sessions(json_object_get(overview, "sessions"), sessions) > 0) {
+        print_line(stdout, "%s", sessions);
+    }
     overview_print_alarms(context, overview, false);
     if (text_of(admission, "note")[0] != '\0') {
         print_line(stdout, "%s", text_of(admission, "note"));

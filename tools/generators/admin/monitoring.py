@@ -1,5 +1,6 @@
 """Probes, metrics, the dashboard and its data."""
 
+from . import sessions
 from .notation import (
     Answer,
     Json,
@@ -186,6 +187,7 @@ SCHEMAS: dict[str, Json] = {
             record(age_ms=integer(), level=word("warning, notice, over"), text=text(), count=integer()), "Newest first."
         ),
         prefill=ref("Prefill"),
+        sessions=sessions.COUNTS,
         history=Maybe(
             record(
                 "Only with `?history=1`.",
@@ -219,6 +221,7 @@ SCHEMAS: dict[str, Json] = {
         waits=foreign("Counts of requests without a first token, by model and place, with their senders."),
         avoided=array(text(), "Workers whose health checks fail here, or whose circuit breaker is not closed."),
         prefill=Maybe(foreign("The sums of this node's models and senders, by the cause of prefill.")),
+        sessions=Maybe(text("For each session, its id, rank and state in 8, 13 and 1 hexadecimal digits.")),
         overflow=foreign("This node's `gv_fallback_requests_total` and `gv_fallback_tokens_total`."),
         tenants=mapping(mapping(integer()), "The usage of the 200 heaviest tenants."),
         decisions=array(ref("RecentRequest")),

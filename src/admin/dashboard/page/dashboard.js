@@ -5,6 +5,7 @@ import { byId, setText } from './elements.js';
 import { clock } from './format.js';
 import { showOverflow } from './overflow.js';
 import { showPrefill } from './prefill.js';
+import { showSessions } from './sessions.js';
 import { showNames, showTenants } from './tenants.js';
 import { showState, showVerdict } from './verdict.js';
 import { showModels, showWorkers } from './workers.js';
@@ -12,7 +13,7 @@ import { showModels, showWorkers } from './workers.js';
 const INTERVAL_MS = 2000;
 const LATE_MS = 6000; // until the figures are marked as old
 const TIMEOUT_MS = 60000;
-const PARTS = [showState, showCharts, showModels, showPrefill, showQueues, showOverflow, showEvents,
+const PARTS = [showState, showCharts, showModels, showPrefill, showSessions, showQueues, showOverflow, showEvents,
   showTenants, showNames, showWorkers, showNodes, showDecisions];
 
 let overview; // the last one

@@ -1,6 +1,6 @@
 /* session_id.h - the id of a session as operators see it in logs, spans and the admin API. Pure. */
-#ifndef GV_PROXY_SESSION_ID_H
-#define GV_PROXY_SESSION_ID_H
+#ifndef GV_BASE_SESSION_ID_H
+#define GV_BASE_SESSION_ID_H
 
 #include "grapevine/base/text.h"
 
