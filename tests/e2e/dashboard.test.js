@@ -72,6 +72,7 @@ test('the page follows a cluster from health to an outage', async (t) => {
   await chat(b);
   await chat(b);
   await shows(page, '#traffic', /First token\s+[\d.]+ m?s[^]*Cache hits\s+(4\d|50)%/);
+  await shows(page, '#sessions', /Running\s+Queued\s+At a provider\s+Idle\s+1 session\s+0\s+0\s+0\s+1/);
   await shows(page, '#decisions', /had (9\d|100)% of the prompt[^]*vine-b[^]*had 0% of the prompt/);
   await shows(page, '#rules', /one worker was eligible/);
   assert.equal(await page.evaluate(() => getSelection().toString()), 'vine-a');

@@ -13,6 +13,7 @@
 #include "admin/api/queue_state.h"
 #include "admin/api/scaling.h"
 #include "admin/dashboard/pressures.h"
+#include "admin/sessions/session_gauge.h"
 #include "grapevine/base/access_output.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/map.h"
@@ -317,6 +318,7 @@ void gv_metrics_api_get(const struct gv_admin_parts *parts, const struct gv_admi
     copy_tries(parts);
     gv_queue_state_copy_metrics(parts->shared);
     gv_scaling_copy_metrics(parts->demand);
+    gv_session_gauge_update(parts->shared);
     copy_proxies(parts);
     response->content_type = "text/plain; version=0.0.4; charset=utf-8";
     if (gv_metric_render(&response->body) != GV_OK) {

@@ -105,7 +105,9 @@ static void add_turn(void *owner, const struct gv_turn_view *view)
         set_number(json, "ttft_ms", turn->ttft_ms);
     }
     set_number(json, "total_ms", turn->total_ms > turn->ttft_ms ? turn->total_ms : turn->ttft_ms);
-    set_number(json, "load", turn->load);
+    if (turn->sent_order > 0) {
+        set_number(json, "load", turn->load);
+    }
     set_number(json, "retries", turn->retry_count);
     set_number(json, "continuations", turn->continuation_count);
     set_text(json, "retry_cause", turn->retry_cause);

@@ -333,6 +333,18 @@ void gv_sessions_catch_up(struct gv_sessions *sessions, struct gv_plan *plan)
     }
 }
 
+struct gv_session gv_sessions_latest(struct gv_sessions *sessions, uint32_t id)
+{
+    union gv_turn_entry entry;
+    if (sessions == NULL || !gv_turn_table_read(sessions, gv_turn_key(GV_BY_ID, id, 0), &entry)) {
+        return (struct gv_session){.id = 0};
+    }
+    return (struct gv_session){.id = id,
+                               .turns = entry.turn.number + 1U,
+                               .worker = entry.turn.worker,
+                               .stamp = entry.turn.stamp};
+}
+
 bool gv_session_was_at(const struct gv_session *session, const struct gv_plan_leg *leg)
 {
     return session->turns > 0 && session->key == gv_turn_hash_key(leg->key);

@@ -140,17 +140,17 @@ void session_turns_list(struct table *table, const json_t *turns, bool is_wide)
         table_number(table, number_of(turn, "turn"));
         table_age(table, number_of(turn, "age_ms") / 1000);
         table_text(table, text_of(turn, "node"));
-        table_text(table, address_of(text_of(turn, "worker")));
+        table_text(table, text_of(turn, "worker"));
         table_text(table, text_of(turn, "outcome"));
         table_number(table, number_of(turn, "prompt_tokens"));
         session_turns_add_cached(table, turn);
         overview_add_figure(table, turn, "output_tokens", UNIT_AMOUNT);
-        table_number(table, number_of(turn, "load"));
+        overview_add_figure(table, turn, "load", UNIT_AMOUNT);
         overview_add_figure(table, turn, "ttft_ms", UNIT_MS);
         overview_add_figure(table, turn, "total_ms", UNIT_MS);
         if (is_wide) {
             table_text(table, text_of(turn, "model"));
-            table_text(table, address_of(text_of(turn, "prefill")));
+            table_text(table, text_of(turn, "prefill"));
             table_text(table, text_of(turn, "request_id"));
         }
         table_text(table, text_of(turn, "why"));

@@ -138,7 +138,7 @@ static void list_sessions(struct table *table, const json_t *sessions, bool is_w
         table_text(table, text_of(session, "tenant"));
         table_text(table, text_of(session, "client"));
         table_text(table, text_of(session, "model"));
-        table_text(table, address_of(text_of(session, "worker")));
+        table_text(table, text_of(session, "worker"));
         table_text(table, text_of(session, "state"));
         table_number(table, number_of(session, "turns"));
         table_number(table, number_of(session, "context_tokens"));
@@ -146,7 +146,7 @@ static void list_sessions(struct table *table, const json_t *sessions, bool is_w
         overview_add_figure(table, session, "queued_ms", UNIT_MS);
         table_age(table, number_of(session, "idle_ms") / 1000);
         if (is_wide) {
-            table_text(table, address_of(text_of(session, "prefill")));
+            table_text(table, text_of(session, "prefill"));
             table_text(table, text_of(session, "node"));
         }
     }

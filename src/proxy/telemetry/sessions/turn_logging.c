@@ -81,8 +81,9 @@ static void note(struct gv_request *request, uint64_t now_us, struct gv_turn_fac
 {
     const struct gv_client *client = request->client;
     struct gv_slice texts[GV_TURN_TEXT_COUNT] = {
-        [GV_TURN_TENANT] = request->queueing.key != NULL ? request->queueing.tenant
-                                                         : gv_tenant_limits_tenant(request),
+        [GV_TURN_TENANT] = request->queueing.key != NULL
+                               ? gv_slice_text(request->queueing.tenant_name)
+                               : gv_tenant_limits_tenant(request),
         [GV_TURN_CLIENT] = gv_caller_kind(&client->head),
         [GV_TURN_MODEL] = gv_tenant_limits_model(request),
         [GV_TURN_REQUEST_ID] = gv_slice_text(client->request_id)};
@@ -109,9 +110,11 @@ static void note(struct gv_request *request, uint64_t now_us, struct gv_turn_fac
     gv_turn_log_put(request->proxy->shared->turn_log, turn, texts, &request->turn_logging.open);
 }
 
+/* A plan that was dropped, to be made anew, has no legs. */
 static bool has_session(const struct gv_request *request)
 {
-    return request->plan.session.id != 0 && request->reading.problem == GV_PROBLEM_NONE;
+    return request->plan.session.id != 0 && request->plan.leg_count > 0 &&
+           request->reading.problem == GV_PROBLEM_NONE;
 }
 
 void gv_turn_logging_tick(struct gv_request *request)
@@ -123,8 +126,9 @@ void gv_turn_logging_tick(struct gv_request *request)
     enum gv_session_state state = state_in_flight(request);
     uint32_t progress =
         request->retry.attempt << 3 | (uint32_t)(request->relay.first_byte_us > 0) << 2 | state;
-    if (logging->open == NULL || logging->progress != progress ||
+    if (logging->session != request->plan.session.id || logging->progress != progress ||
         logging->queue_reason != request->queueing.reason) {
+        logging->session = request->plan.session.id;
         logging->progress = progress;
         logging->queue_reason = request->queueing.reason;
         note(request, gv_clock_us(), &(struct gv_turn_facts){.state = state});
@@ -153,7 +157,7 @@ void gv_turn_logging_end(struct gv_request *request, const struct gv_access_reco
     struct gv_logged_turn **open = &request->turn_logging.open;
     uint64_t now_us = request->client->started_us + record->total_us;
     if (log == NULL || !has_session(request)) {
-        if (*open != NULL) { /* a reload has replaced the plan */
+        if (*open != NULL) { /* its plan was outdated, and was dropped */
             gv_turn_log_put(log, NULL, NULL, open);
         }
         return;

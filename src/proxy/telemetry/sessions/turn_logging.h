@@ -16,8 +16,9 @@ struct gv_request;
 
 struct gv_turn_logging {
     struct gv_logged_turn *open; /* borrowed from the log; NULL: the turn is not there */
-    const char *queue_reason;    /* as last recorded, as the next; only compared */
-    uint32_t progress;
+    const char *queue_reason;    /* as last recorded, as the next two; only compared */
+    uint32_t progress;           /* its attempt, whether it has output, and its state */
+    uint32_t session;            /* a request that waits may be identified late */
 };
 
 void gv_turn_logging_tick(struct gv_request *request);
