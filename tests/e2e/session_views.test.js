@@ -233,9 +233,12 @@ test('the metric does not count a session at several nodes once routing has forg
   await expectStates(nodes, { provider: 1 });
   let count = 0;
   await readUntil(async () => {
-    for (let i = 0; i < 25; i++, count++) for (const turn of [0, 1]) await sendTurn(nodes[0], { tenant: `other-${count}` }, turn);
+    await Promise.all(Array.from({ length: 100 }, async () => {
+      const other = { tenant: `other-${count++}`, unit: 400, headers: { 'x-session-id': 'more-entries' } };
+      for (const turn of [0, 1]) await sendTurn(nodes[0], other, turn);
+    }));
     return gaugesOf(nodes);
-  }, (gauges) => gauges.provider === 0);
+  }, (gauges) => gauges.provider === 0, 300);
 });
 
 test('names that clients choose stay text, and no prompt or session header is shown', async (t) => {
