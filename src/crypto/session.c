@@ -36,7 +36,7 @@ static const struct gv_sm_state states[] = {
     [ENDED] = {"ENDED", 0},
 };
 
-struct gv_session {
+struct gv_sealed_session {
     struct gv_buf in;                   /* owned; received bytes that are not processed yet */
     struct gv_buf plain;                /* owned; the content of the last event */
     struct gv_buf own_opening;          /* owned; for the transcript; until accepted */
@@ -64,7 +64,7 @@ static enum gv_session_role other(enum gv_session_role role)
     return role == GV_SESSION_INITIATOR ? GV_SESSION_ACCEPTOR : GV_SESSION_INITIATOR;
 }
 
-static enum gv_err end(struct gv_session *session, enum gv_err err)
+static enum gv_err end(struct gv_sealed_session *session, enum gv_err err)
 {
     gv_sm_move(&session->sm, ENDED);
     return err;
@@ -92,7 +92,7 @@ static enum gv_err append_frame(struct gv_buf *out, enum frame_type type, struct
 }
 
 /* The opening lists all keys, the active one first, so that nodes can connect during a rotation. */
-static enum gv_err make_opening(struct gv_session *session, struct gv_slice hello)
+static enum gv_err make_opening(struct gv_sealed_session *session, struct gv_slice hello)
 {
     struct gv_opening opening = {
         .version = GV_SESSION_VERSION, .role = session->role, .hello = hello};
@@ -112,7 +112,8 @@ static enum gv_err make_opening(struct gv_session *session, struct gv_slice hell
     return gv_opening_encode(&opening, &session->own_opening);
 }
 
-static enum gv_err begin(struct gv_session *session, struct gv_slice hello, struct gv_buf *out)
+static enum gv_err begin(struct gv_sealed_session *session, struct gv_slice hello,
+                         struct gv_buf *out)
 {
     randombytes_buf(session->own_secret, sizeof session->own_secret);
     GV_ASSERT(crypto_scalarmult_base(session->own_ephemeral, session->own_secret) == 0);
@@ -124,7 +125,7 @@ static enum gv_err begin(struct gv_session *session, struct gv_slice hello, stru
 }
 
 enum gv_err gv_session_new(struct gv_session_options options, struct gv_buf *out,
-                           struct gv_session **session)
+                           struct gv_sealed_session **session)
 {
     GV_ASSERT(options.identity != NULL);
     GV_ASSERT(options.max_message_bytes >= 1 && options.max_message_bytes <= UINT32_MAX / 2);
@@ -132,7 +133,7 @@ enum gv_err gv_session_new(struct gv_session_options options, struct gv_buf *out
     if (options.hello.len > GV_SESSION_HELLO_MAX) {
         return GV_ETOOBIG;
     }
-    struct gv_session *made = gv_mem_new(GV_MEM_GOSSIP, sizeof *made);
+    struct gv_sealed_session *made = gv_mem_new(GV_MEM_GOSSIP, sizeof *made);
     if (made == NULL) {
         return GV_ENOMEM;
     }
@@ -165,7 +166,7 @@ static void wipe_buf(struct gv_buf *buf)
     gv_buf_deinit(buf);
 }
 
-void gv_session_free(struct gv_session *session)
+void gv_session_free(struct gv_sealed_session *session)
 {
     if (session == NULL) {
         return;
@@ -178,14 +179,14 @@ void gv_session_free(struct gv_session *session)
 }
 
 /* Release the data of the last event. */
-static void release_event(struct gv_session *session)
+static void release_event(struct gv_sealed_session *session)
 {
     gv_buf_consume(&session->in, session->used);
     session->used = 0;
     gv_buf_clear(&session->plain);
 }
 
-enum gv_err gv_session_feed(struct gv_session *session, struct gv_slice bytes)
+enum gv_err gv_session_feed(struct gv_sealed_session *session, struct gv_slice bytes)
 {
     if (session->sm.state == ENDED) {
         return GV_ECLOSED;
@@ -198,7 +199,7 @@ enum gv_err gv_session_feed(struct gv_session *session, struct gv_slice bytes)
 }
 
 /* The limit for a frame, with its type, in the current state. */
-static size_t frame_limit(const struct gv_session *session)
+static size_t frame_limit(const struct gv_sealed_session *session)
 {
     if (session->sm.state != ESTABLISHED) {
         return HANDSHAKE_MAX;
@@ -217,7 +218,7 @@ static bool peer_has(const struct gv_opening *opening, struct gv_key_id id)
 }
 
 /* Choose the common key by the rule in session.h, which gives the same result on both sides. */
-static bool pick_key(const struct gv_session *session, const struct gv_opening *peer_opening,
+static bool pick_key(const struct gv_sealed_session *session, const struct gv_opening *peer_opening,
                      struct gv_key_id *key)
 {
     bool is_initiator = session->role == GV_SESSION_INITIATOR;
@@ -243,7 +244,8 @@ static bool pick_key(const struct gv_session *session, const struct gv_opening *
     return found;
 }
 
-static enum gv_err check_opening(struct gv_session *session, const struct gv_opening *peer_opening)
+static enum gv_err check_opening(struct gv_sealed_session *session,
+                                 const struct gv_opening *peer_opening)
 {
     if (peer_opening->version != GV_SESSION_VERSION ||
         (peer_opening->key_count > 0) != session->is_keyed) {
@@ -255,7 +257,7 @@ static enum gv_err check_opening(struct gv_session *session, const struct gv_ope
     return GV_OK;
 }
 
-static enum gv_err on_opening(struct gv_session *session, struct gv_slice body,
+static enum gv_err on_opening(struct gv_sealed_session *session, struct gv_slice body,
                               struct gv_session_event *event)
 {
     struct gv_opening peer_opening;
@@ -287,7 +289,7 @@ static enum gv_err on_opening(struct gv_session *session, struct gv_slice body,
     return GV_OK;
 }
 
-static enum gv_err on_confirm(struct gv_session *session, struct gv_slice body,
+static enum gv_err on_confirm(struct gv_sealed_session *session, struct gv_slice body,
                               struct gv_session_event *event)
 {
     uint8_t header[crypto_secretstream_xchacha20poly1305_HEADERBYTES];
@@ -308,7 +310,7 @@ static enum gv_err on_confirm(struct gv_session *session, struct gv_slice body,
 }
 
 /* The text is logged, so that all characters but printable ASCII are replaced. */
-static enum gv_err on_refused(struct gv_session *session, struct gv_slice body,
+static enum gv_err on_refused(struct gv_sealed_session *session, struct gv_slice body,
                               struct gv_session_event *event)
 {
     if (body.len < 4) {
@@ -335,7 +337,7 @@ static enum gv_err on_refused(struct gv_session *session, struct gv_slice body,
     return end(session, GV_OK);
 }
 
-static enum gv_err on_message(struct gv_session *session, const uint8_t *frame_head,
+static enum gv_err on_message(struct gv_sealed_session *session, const uint8_t *frame_head,
                               struct gv_slice body, struct gv_session_event *event)
 {
     if (!session->is_keyed) {
@@ -364,8 +366,8 @@ static enum gv_err on_message(struct gv_session *session, const uint8_t *frame_h
 }
 
 /* Process a complete frame. The state determines which types are allowed. */
-static enum gv_err on_frame(struct gv_session *session, const uint8_t *frame, size_t body_len,
-                            struct gv_session_event *event)
+static enum gv_err on_frame(struct gv_sealed_session *session, const uint8_t *frame,
+                            size_t body_len, struct gv_session_event *event)
 {
     struct gv_slice body = gv_slice_of(frame + FRAME_HEAD, body_len);
     unsigned type = frame[4];
@@ -388,7 +390,7 @@ static enum gv_err on_frame(struct gv_session *session, const uint8_t *frame, si
     return GV_EPROTO;
 }
 
-enum gv_err gv_session_next(struct gv_session *session, struct gv_session_event *event)
+enum gv_err gv_session_next(struct gv_sealed_session *session, struct gv_session_event *event)
 {
     *event = (struct gv_session_event){.type = GV_SESSION_NONE};
     if (session->sm.state == ENDED) {
@@ -413,7 +415,7 @@ enum gv_err gv_session_next(struct gv_session *session, struct gv_session_event 
     return on_frame(session, in.data, len - 1, event);
 }
 
-enum gv_err gv_session_accept(struct gv_session *session, struct gv_buf *out)
+enum gv_err gv_session_accept(struct gv_sealed_session *session, struct gv_buf *out)
 {
     GV_ASSERT(session->sm.state == DECIDING);
     if (session->verdict != GV_OK) {
@@ -449,7 +451,7 @@ enum gv_err gv_session_accept(struct gv_session *session, struct gv_buf *out)
     return GV_OK;
 }
 
-enum gv_err gv_session_refuse(struct gv_session *session, uint32_t code, const char *text,
+enum gv_err gv_session_refuse(struct gv_sealed_session *session, uint32_t code, const char *text,
                               struct gv_buf *out)
 {
     GV_ASSERT(session->sm.state == DECIDING);
@@ -460,7 +462,8 @@ enum gv_err gv_session_refuse(struct gv_session *session, uint32_t code, const c
     return end(session, append_frame(out, FRAME_REFUSED, gv_slice_of(body, len)));
 }
 
-enum gv_err gv_session_send(struct gv_session *session, struct gv_slice message, struct gv_buf *out)
+enum gv_err gv_session_send(struct gv_sealed_session *session, struct gv_slice message,
+                            struct gv_buf *out)
 {
     if (session->sm.state != ESTABLISHED) {
         return session->sm.state == ENDED ? GV_ECLOSED : GV_EAGAIN;
@@ -485,23 +488,23 @@ enum gv_err gv_session_send(struct gv_session *session, struct gv_slice message,
     return GV_OK;
 }
 
-const struct gv_session_peer *gv_session_peer(const struct gv_session *session)
+const struct gv_session_peer *gv_session_peer(const struct gv_sealed_session *session)
 {
     return &session->peer;
 }
 
-struct gv_key_id gv_session_own_key(const struct gv_session *session)
+struct gv_key_id gv_session_own_key(const struct gv_sealed_session *session)
 {
     return session->own_key;
 }
 
-struct gv_key_id gv_session_key(const struct gv_session *session)
+struct gv_key_id gv_session_key(const struct gv_sealed_session *session)
 {
     bool is_agreed = session->sm.state == ESTABLISHED;
     return is_agreed ? session->key : (struct gv_key_id){{0}};
 }
 
-bool gv_session_is_established(const struct gv_session *session)
+bool gv_session_is_established(const struct gv_sealed_session *session)
 {
     return session->sm.state == ESTABLISHED;
 }

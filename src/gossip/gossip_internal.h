@@ -92,7 +92,7 @@ struct gv_peer {
     struct gv_notices_peer notices;
 };
 
-/* A session with a peer. (crypto has another struct gv_session: the cryptographic one.) */
+/* A session with a peer. Its keys are in a struct gv_sealed_session. */
 struct gv_peer_session {
     uint64_t id;          /* the shell's number for it */
     struct gv_peer *peer; /* borrowed; outlives the session */

@@ -214,7 +214,7 @@ static void throw_datagrams(struct attacker *attacker, uint64_t count)
 /* ---- handshakes ---- */
 
 struct side {
-    struct gv_session *session;
+    struct gv_sealed_session *session;
     struct gv_buf out;
     bool established, ended;
 };

@@ -12,7 +12,7 @@
 #define PIECES_MAX        24 /* into which an input is split */
 #define KEYRING           "key 9ea90a6f9b50c44e AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8= active\n"
 
-static void on_opened(struct gv_session *session, const struct gv_session_event *event,
+static void on_opened(struct gv_sealed_session *session, const struct gv_session_event *event,
                       struct gv_buf *out)
 {
     GV_ASSERT(event->bytes.len <= GV_SESSION_HELLO_MAX);
@@ -24,7 +24,7 @@ static void on_opened(struct gv_session *session, const struct gv_session_event 
 }
 
 /* Process all events. false: the session has ended. */
-static bool drain(struct gv_session *session, struct gv_buf *out, struct gv_buf *trace)
+static bool drain(struct gv_sealed_session *session, struct gv_buf *out, struct gv_buf *trace)
 {
     struct gv_session_event event;
     do {
@@ -49,7 +49,7 @@ static bool drain(struct gv_session *session, struct gv_buf *out, struct gv_buf 
 static void listen_to(struct gv_slice bytes, size_t step, const struct gv_keyring *ring,
                       const struct gv_identity *identity, struct gv_buf *trace)
 {
-    struct gv_session *session = NULL;
+    struct gv_sealed_session *session = NULL;
     struct gv_buf out;
     gv_buf_init(&out, GV_MEM_GENERAL, 1 << 16);
     gv_buf_init(trace, GV_MEM_GENERAL, 1 << 20);

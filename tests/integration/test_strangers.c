@@ -204,7 +204,7 @@ static void an_unwritable_state_directory_is_counted_and_the_node_runs(void)
 struct member {
     struct gv_identity *key;
     struct gv_gossip *engine;
-    struct gv_session *session;
+    struct gv_sealed_session *session;
     struct gv_buf out;
     int fd;
 };

@@ -83,24 +83,24 @@ struct gv_session_options {
     size_t max_message_bytes;           /* limit for messages in both directions */
 };
 
-struct gv_session;
+struct gv_sealed_session;
 
 /**
  * Make a session and append its opening to `out`.
  * Errors: GV_ETOOBIG the hello is too long; GV_ENOMEM; those of gv_buf_append().
  */
 GV_MUST_USE enum gv_err gv_session_new(struct gv_session_options options, struct gv_buf *out,
-                                       struct gv_session **session);
+                                       struct gv_sealed_session **session);
 
 /** Wipe and free the session. NULL is fine. */
-void gv_session_free(struct gv_session *session);
+void gv_session_free(struct gv_sealed_session *session);
 
 /**
  * Pass in received bytes, at most GV_SESSION_FEED_MAX. Then call gv_session_next() until NONE.
  * Errors: GV_ETOOBIG too many bytes, in this call or not yet processed; GV_ENOMEM; GV_ECLOSED the
  *         session has ended.
  */
-GV_MUST_USE enum gv_err gv_session_feed(struct gv_session *session, struct gv_slice bytes);
+GV_MUST_USE enum gv_err gv_session_feed(struct gv_sealed_session *session, struct gv_slice bytes);
 
 /**
  * The next event. After an error the session has ended: close the stream.
@@ -112,21 +112,22 @@ GV_MUST_USE enum gv_err gv_session_feed(struct gv_session *session, struct gv_sl
  *         GV_ECLOSED   the session had ended before;
  *         GV_ENOMEM.
  */
-GV_MUST_USE enum gv_err gv_session_next(struct gv_session *session, struct gv_session_event *event);
+GV_MUST_USE enum gv_err gv_session_next(struct gv_sealed_session *session,
+                                        struct gv_session_event *event);
 
 /**
  * After OPENED: accept the peer, and append the confirm to `out`.
  * Errors: GV_EMISMATCH as in the event's `verdict`: refuse instead; GV_EAUTH the ephemeral key of
  *         the peer is a degenerate point; those of gv_buf_append(). The state is unchanged then.
  */
-GV_MUST_USE enum gv_err gv_session_accept(struct gv_session *session, struct gv_buf *out);
+GV_MUST_USE enum gv_err gv_session_accept(struct gv_sealed_session *session, struct gv_buf *out);
 
 /**
  * After OPENED: refuse the peer. Appends a refusal to `out` with a `code` that the caller defines
  * and a `text` for the log of the peer, cut at 255 bytes. The session has ended: send `out`, then
  * close the stream. Errors: those of gv_buf_append().
  */
-GV_MUST_USE enum gv_err gv_session_refuse(struct gv_session *session, uint32_t code,
+GV_MUST_USE enum gv_err gv_session_refuse(struct gv_sealed_session *session, uint32_t code,
                                           const char *text, struct gv_buf *out);
 
 /**
@@ -135,19 +136,19 @@ GV_MUST_USE enum gv_err gv_session_refuse(struct gv_session *session, uint32_t c
  *         max_message_bytes; GV_ECLOSED the session has ended; those of gv_buf_append(). The
  *         session can still be used after an error.
  */
-GV_MUST_USE enum gv_err gv_session_send(struct gv_session *session, struct gv_slice message,
+GV_MUST_USE enum gv_err gv_session_send(struct gv_sealed_session *session, struct gv_slice message,
                                         struct gv_buf *out);
 
 /** The content of the peer's opening message; zeros before OPENED. Borrowed while the session
  * exists. */
-const struct gv_session_peer *gv_session_peer(const struct gv_session *session);
+const struct gv_session_peer *gv_session_peer(const struct gv_sealed_session *session);
 
 /** The key that was active here when the session began; zeros without keys. */
-struct gv_key_id gv_session_own_key(const struct gv_session *session);
+struct gv_key_id gv_session_own_key(const struct gv_sealed_session *session);
 
 /** The cluster key that the session uses; zeros before ESTABLISHED and without keys. */
-struct gv_key_id gv_session_key(const struct gv_session *session);
+struct gv_key_id gv_session_key(const struct gv_sealed_session *session);
 
-bool gv_session_is_established(const struct gv_session *session);
+bool gv_session_is_established(const struct gv_sealed_session *session);
 
 #endif

@@ -55,6 +55,7 @@ struct gv_explain {
     uint32_t leg_count; /* 1; 2 with prefill and decode, in this order; 0 with some problems */
     enum gv_skip skip;  /* why prefill is skipped, so that a pair has only its decode leg */
     struct gv_explain_leg legs[2];
+    struct gv_session session;
     struct gv_explain_wait wait;
     const struct gv_registry_view *view; /* a reference: the candidates point to its workers */
     struct gv_registry *registry;        /* borrowed */

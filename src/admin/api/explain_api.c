@@ -10,6 +10,7 @@
 #include "grapevine/api/billing_line.h"
 #include "grapevine/api/isolation.h"
 #include "grapevine/proxy/explain.h"
+#include "grapevine/proxy/telemetry/session_id.h"
 
 #include <stdio.h>
 
@@ -103,11 +104,18 @@ static json_t *explain_json(const struct gv_admin_parts *parts, const struct gv_
                         explain->preferred_model, "fallback", explain->is_fallback, "reason",
                         gv_fallback_reason_name(explain->fallback_reason), "why",
                         gv_fallback_reason_meaning(explain->fallback_reason));
-    return json_pack("{s:s, s:s, s:s, s:s, s:s, s:s, s:o, s:o, s:o*}", "node",
+    char id[GV_SESSION_ID_BYTES];
+    json_t *session =
+        explain->session.id == 0
+            ? NULL
+            : json_pack("{s:s, s:I}", "id", gv_session_id_format(explain->session.id, id), "turns",
+                        (json_int_t)explain->session.turns);
+    return json_pack("{s:s, s:s, s:s, s:s, s:s, s:s, s:o, s:o, s:o*, s:o*}", "node",
                      parts->shared->node_name, "model", explain->model, "worker", worker, "problem",
                      good ? "" : gv_problem_code(explain->problem), "detail",
                      good ? "" : explain->detail, "prefill_skipped", gv_skip_name(explain->skip),
-                     "legs", legs, "queue", wait_json(&explain->wait), "resolution", resolution);
+                     "legs", legs, "queue", wait_json(&explain->wait), "resolution", resolution,
+                     "session", session);
 }
 
 void gv_explain_api_run(const struct gv_admin_parts *parts, const struct gv_admin_request *request,

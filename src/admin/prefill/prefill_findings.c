@@ -25,7 +25,8 @@ static const struct {
                                    "prompt and into the newest message"},
     [GV_PREFILL_CHANGED_MESSAGE] = {"earlier messages are compacted, dropped or edited",
                                     "only append to a history; if it must be shortened, do that "
-                                    "seldom and by much"},
+                                    "seldom and by much; leave a document in the message where it "
+                                    "first stood, or in the system prompt"},
     [GV_PREFILL_EVICTED] = {"prompts are evicted before they are used again",
                             "add engines, KV memory or a cache in host memory, as far as the hits "
                             "predicted for more memory justify"},

@@ -18,11 +18,14 @@ struct gv_slice gv_caller_kind(const struct gv_head *head)
 
 struct gv_slice gv_caller_session(const struct gv_head *head)
 {
-    /* A subagent of Claude Code has a conversation of its own under the session of its parent, so
-     * its id goes first. */
-    static const struct gv_slice names[] = {
-        GV_SLICE("x-claude-code-agent-id"), GV_SLICE("x-claude-code-session-id"),
-        GV_SLICE("x-session-id"), GV_SLICE("session-id"), GV_SLICE("session_id")};
+    /* A subagent of Claude Code or Codex has a conversation of its own under the session of its
+     * parent, so its id goes first. */
+    static const struct gv_slice names[] = {GV_SLICE("x-claude-code-agent-id"),
+                                            GV_SLICE("thread-id"),
+                                            GV_SLICE("x-claude-code-session-id"),
+                                            GV_SLICE("x-session-id"),
+                                            GV_SLICE("session-id"),
+                                            GV_SLICE("session_id")};
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         /* Most requests have none of these, so the call is saved where possible. */
         if (head->name_lengths != 0 &&

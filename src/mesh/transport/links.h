@@ -26,11 +26,11 @@ enum gv_link_state {
 
 struct gv_link {
     struct gv_list in_all;
-    struct gv_links *links;     /* borrowed */
-    struct gv_stream *stream;   /* owned until its on_closed */
-    struct gv_session *session; /* owned; NULL while connecting */
-    struct gv_buf out;          /* owned; sealed and not yet handed to the stream */
-    struct gv_addr addr;        /* the peer's end; what was dialed, when outgoing */
+    struct gv_links *links;            /* borrowed */
+    struct gv_stream *stream;          /* owned until its on_closed */
+    struct gv_sealed_session *session; /* owned; NULL while connecting */
+    struct gv_buf out;                 /* owned; sealed and not yet handed to the stream */
+    struct gv_addr addr;               /* the peer's end; what was dialed, when outgoing */
     struct gv_gossip_hello hello;
     enum gv_link_state state;
     bool outgoing;

@@ -245,6 +245,7 @@ static enum gv_err explain_plan(struct gv_explain *explain, const struct gv_prox
     if (err != GV_OK) {
         return err == GV_EINVAL ? GV_OK : err;
     }
+    explain->session = plan.session;
     const struct gv_worker **eligible =
         gv_mem_resize(GV_MEM_REQUEST, NULL, GV_WORKERS_MAX * sizeof *eligible);
     struct gv_placement placement = gv_proxy_placement(shared, eligible);

@@ -200,7 +200,8 @@ static void compare(struct tracing *tracing, struct gv_sighting earlier, uint32_
 }
 
 /* How much of the prompt stands for text that the session has sent before. A summary does as a
- * whole. So does a long text that has left the history while the newest message is long too. */
+ * whole. So does a long text that has left the end of the history, if the newest message is long
+ * too. */
 static uint32_t resent_bytes_of(const struct tracing *tracing)
 {
     const struct gv_session *session = &tracing->plan->session;
@@ -209,9 +210,9 @@ static uint32_t resent_bytes_of(const struct tracing *tracing)
     if (history_bytes == 0 && session->link == GV_LINK_REPLACES && session->sender.is_header) {
         return (uint32_t)tracing->plan->text_bytes;
     }
-    bool has_moved =
-        session->link == GV_LINK_MOVES &&
-        before_bytes >= history_bytes + GV_OUTLINE_LONG_BLOCKS * tracing->placement->block_bytes;
+    uint32_t long_bytes = GV_OUTLINE_LONG_BLOCKS * tracing->placement->block_bytes;
+    bool has_moved = session->link == GV_LINK_EDITS && before_bytes >= history_bytes + long_bytes &&
+                     history_bytes < tracing->known_bytes + long_bytes;
     return has_moved ? before_bytes : history_bytes;
 }
 

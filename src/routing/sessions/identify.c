@@ -2,7 +2,7 @@
 #include "routing/sessions/turn_table.h"
 
 struct search {
-    struct gv_sessions *sessions; /* all pointers are borrowed */
+    struct gv_turn_table *sessions; /* all pointers are borrowed */
     const struct gv_session_query *query;
     const struct gv_plan_leg *leg; /* the one whose fingerprints are tried */
     uint32_t position;             /* of the request */
@@ -102,8 +102,9 @@ static bool keeps_last_message(struct search *search)
         return false;
     }
     const struct gv_turn *earlier = &search->earlier;
-    bool is_alike = earlier->digests == outline->digests || earlier->position == 0 ||
-                    earlier->position == search->position;
+    bool is_bare = earlier->position == 0 && (earlier->flags & GV_TURN_OVERFLOW) != 0;
+    bool is_alike = earlier->position == search->position || is_bare ||
+                    (earlier->number > 0 && earlier->digests == outline->digests);
     return is_awaited(search) && (earlier->position + 1 == search->position ||
                                   (is_alike && outline->previous != outline->last));
 }
@@ -113,7 +114,7 @@ static bool keeps_last_message(struct search *search)
 static bool keeps_opening(struct search *search)
 {
     uint32_t history_bytes = search->leg->outline.history_bytes;
-    search->link = GV_LINK_MOVES;
+    search->link = GV_LINK_EDITS;
     if (history_bytes == 0 || search->position == 0 ||
         !find(search, GV_BY_POSITION, search->position - 1, 0)) {
         return false;
@@ -186,7 +187,7 @@ static bool keeps_name(struct search *search)
     bool is_next = search->query->sender.is_header && search->leg->outline.history_bytes > 0 &&
                    (search->position - latest->position) % GV_OUTLINE_POSITIONS == 1;
     search->earlier = *latest;
-    search->link = is_next ? GV_LINK_MOVES : GV_LINK_REPLACES;
+    search->link = is_next ? GV_LINK_EDITS : GV_LINK_REPLACES;
     return is_next || (latest->number > 0 && (latest->flags & GV_TURN_REPLACES) == 0);
 }
 
@@ -296,7 +297,7 @@ static void continue_session(const struct search *search, struct gv_session *ses
                           (search->position == 0 || search->position == turn->position + 1);
 }
 
-struct gv_session gv_sessions_identify(struct gv_sessions *sessions,
+struct gv_session gv_sessions_identify(struct gv_turn_table *sessions,
                                        const struct gv_session_query *query)
 {
     struct search search = {.sessions = sessions,
@@ -319,7 +320,7 @@ struct gv_session gv_sessions_identify(struct gv_sessions *sessions,
     return session;
 }
 
-void gv_sessions_catch_up(struct gv_sessions *sessions, struct gv_plan *plan)
+void gv_sessions_catch_up(struct gv_turn_table *sessions, struct gv_plan *plan)
 {
     const struct gv_plan_leg *leg = &plan->legs[0];
     const struct gv_session_query query = {.text_bytes = (uint32_t)plan->text_bytes,

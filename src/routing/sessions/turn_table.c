@@ -12,11 +12,12 @@ struct gv_turn_set {
     uint32_t stamps[WAYS];
 };
 
-struct gv_sessions *gv_sessions_new(size_t bytes, uint32_t block_bytes)
+struct gv_turn_table *gv_sessions_new(size_t bytes, uint32_t block_bytes)
 {
     const size_t set_bytes = sizeof(struct gv_turn_set) + WAYS * sizeof(union gv_turn_entry);
     size_t count = bytes > set_bytes ? bytes / set_bytes : 1;
-    struct gv_sessions *sessions = gv_mem_new(GV_MEM_GENERAL, sizeof *sessions + count * set_bytes);
+    struct gv_turn_table *sessions =
+        gv_mem_new(GV_MEM_GENERAL, sizeof *sessions + count * set_bytes);
     if (sessions != NULL) {
         sessions->sets = (void *)(sessions + 1);
         sessions->entries = (void *)(sessions->sets + count);
@@ -27,7 +28,7 @@ struct gv_sessions *gv_sessions_new(size_t bytes, uint32_t block_bytes)
     return sessions;
 }
 
-void gv_sessions_free(struct gv_sessions *sessions)
+void gv_sessions_free(struct gv_turn_table *sessions)
 {
     if (sessions != NULL) {
         gv_mutex_deinit(&sessions->lock);
@@ -36,7 +37,7 @@ void gv_sessions_free(struct gv_sessions *sessions)
 }
 
 /* The high half of a key chooses the set, and the low half is the tag. */
-static size_t set_of(const struct gv_sessions *sessions, uint64_t key)
+static size_t set_of(const struct gv_turn_table *sessions, uint64_t key)
 {
     return (key >> 32) * sessions->set_count >> 32;
 }
@@ -52,12 +53,12 @@ static bool has_key(const struct gv_turn_set *set, size_t way, uint64_t key)
 }
 
 /* First ways lie together, so a table with few entries touches only a part of its pages. */
-static union gv_turn_entry *entry_at(const struct gv_sessions *sessions, size_t set, size_t way)
+static union gv_turn_entry *entry_at(const struct gv_turn_table *sessions, size_t set, size_t way)
 {
     return &sessions->entries[way * sessions->set_count + set];
 }
 
-bool gv_turn_table_read(struct gv_sessions *sessions, uint64_t key, union gv_turn_entry *entry)
+bool gv_turn_table_read(struct gv_turn_table *sessions, uint64_t key, union gv_turn_entry *entry)
 {
     size_t at = set_of(sessions, key);
     const struct gv_turn_set *set = &sessions->sets[at];
@@ -73,7 +74,7 @@ bool gv_turn_table_read(struct gv_sessions *sessions, uint64_t key, union gv_tur
     return false;
 }
 
-union gv_turn_entry *gv_turn_table_add(struct gv_sessions *sessions, uint64_t key, uint32_t stamp)
+union gv_turn_entry *gv_turn_table_add(struct gv_turn_table *sessions, uint64_t key, uint32_t stamp)
 {
     size_t at = set_of(sessions, key);
     struct gv_turn_set *set = &sessions->sets[at];

@@ -51,7 +51,7 @@ enum gv_turn_index {
     GV_BY_BLOCK   /* within one block; used once the list of the anchor is full */
 };
 
-struct gv_sessions {
+struct gv_turn_table {
     struct gv_turn_set *sets;     /* behind this struct, as the next */
     union gv_turn_entry *entries; /* guarded by `lock` */
     uint32_t set_count;
@@ -84,7 +84,7 @@ static inline uint16_t gv_turn_saturate(uint64_t count)
     return count < UINT16_MAX ? (uint16_t)count : UINT16_MAX;
 }
 
-static inline uint16_t gv_turn_blocks(const struct gv_sessions *sessions, uint64_t bytes)
+static inline uint16_t gv_turn_blocks(const struct gv_turn_table *sessions, uint64_t bytes)
 {
     return gv_turn_saturate((bytes + sessions->block_bytes - 1) / sessions->block_bytes);
 }
@@ -96,10 +96,11 @@ static inline uint32_t gv_turn_position(const struct gv_outline *outline, uint32
 }
 
 /** Copy the entry of `key`, if there is one. The caller does not hold the lock. */
-bool gv_turn_table_read(struct gv_sessions *sessions, uint64_t key, union gv_turn_entry *entry);
+bool gv_turn_table_read(struct gv_turn_table *sessions, uint64_t key, union gv_turn_entry *entry);
 
 /** The entry of `key`, which is all zero if it is new, and counts as used at `stamp`. The caller
  * holds the lock, and may use the entry until the next call. */
-union gv_turn_entry *gv_turn_table_add(struct gv_sessions *sessions, uint64_t key, uint32_t stamp);
+union gv_turn_entry *gv_turn_table_add(struct gv_turn_table *sessions, uint64_t key,
+                                       uint32_t stamp);
 
 #endif

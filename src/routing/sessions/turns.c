@@ -27,14 +27,14 @@ static void replace(struct gv_turn *known, const struct gv_turn *turn)
     }
 }
 
-static struct gv_turn *entry_of(struct gv_sessions *sessions, const struct gv_turn *turn,
+static struct gv_turn *entry_of(struct gv_turn_table *sessions, const struct gv_turn *turn,
                                 enum gv_turn_index index, uint32_t first, uint32_t second)
 {
     return &gv_turn_table_add(sessions, gv_turn_key(index, first, second), turn->stamp)->turn;
 }
 
-static void put(struct gv_sessions *sessions, const struct gv_turn *turn, enum gv_turn_index index,
-                uint32_t first, uint32_t second)
+static void put(struct gv_turn_table *sessions, const struct gv_turn *turn,
+                enum gv_turn_index index, uint32_t first, uint32_t second)
 {
     if (first != 0) {
         replace(entry_of(sessions, turn, index, first, second), turn);
@@ -42,7 +42,7 @@ static void put(struct gv_sessions *sessions, const struct gv_turn *turn, enum g
 }
 
 /* Complete `turn` from the latest one of its session, and make it the latest. */
-static void follow_latest(struct gv_sessions *sessions, struct gv_turn *turn)
+static void follow_latest(struct gv_turn_table *sessions, struct gv_turn *turn)
 {
     struct gv_turn *latest = entry_of(sessions, turn, GV_BY_ID, turn->id, 0);
     turn->turns_here = 1;
@@ -62,7 +62,7 @@ static void follow_latest(struct gv_sessions *sessions, struct gv_turn *turn)
 }
 
 /* Returns whether the list has the length now. */
-static bool add_length(struct gv_sessions *sessions, const struct sent *sent, uint64_t key,
+static bool add_length(struct gv_turn_table *sessions, const struct sent *sent, uint64_t key,
                        bool may_drop)
 {
     uint32_t *lengths = gv_turn_table_add(sessions, key, sent->turn.stamp)->lengths;
@@ -81,7 +81,7 @@ static bool add_length(struct gv_sessions *sessions, const struct sent *sent, ui
 }
 
 /* Returns whether the turn, or its worker, is new to the table. */
-static bool enter(struct gv_sessions *sessions, struct sent *sent)
+static bool enter(struct gv_turn_table *sessions, struct sent *sent)
 {
     struct gv_turn *turn = &sent->turn;
     gv_mutex_lock(&sessions->lock);
@@ -119,7 +119,7 @@ static void locate_end(struct sent *sent, uint64_t parent, const uint64_t *chain
 
 /* ---- a turn of this node ---- */
 
-static void write_note(const struct gv_sessions *sessions, const struct gv_plan *plan,
+static void write_note(const struct gv_turn_table *sessions, const struct gv_plan *plan,
                        const struct sent *sent, struct gv_marks *marks)
 {
     const struct gv_turn *turn = &sent->turn;
@@ -149,8 +149,8 @@ static uint8_t flags_of(const struct gv_plan *plan)
                      (plan->session.link == GV_LINK_REPLACES ? GV_TURN_REPLACES : 0));
 }
 
-bool gv_sessions_add_turn(struct gv_sessions *sessions, const struct gv_plan *plan, uint32_t worker,
-                          uint32_t stamp, struct gv_marks *marks)
+bool gv_sessions_add_turn(struct gv_turn_table *sessions, const struct gv_plan *plan,
+                          uint32_t worker, uint32_t stamp, struct gv_marks *marks)
 {
     const struct gv_session *session = &plan->session;
     const struct gv_plan_leg *leg = &plan->legs[0];
@@ -185,7 +185,7 @@ bool gv_sessions_add_turn(struct gv_sessions *sessions, const struct gv_plan *pl
 
 /* Snapshots and nodes up to 0.4.0 send no notes, but still show where a prompt has ended. Decode
  * legs have none either, and are no turns. */
-static void enter_bare(struct gv_sessions *sessions, const struct gv_operation *operation,
+static void enter_bare(struct gv_turn_table *sessions, const struct gv_operation *operation,
                        struct sent *sent)
 {
     struct gv_turn *turn = &sent->turn;
@@ -201,7 +201,7 @@ static void enter_bare(struct gv_sessions *sessions, const struct gv_operation *
     gv_mutex_unlock(&sessions->lock);
 }
 
-void gv_sessions_apply(struct gv_sessions *sessions, const struct gv_operation *operation)
+void gv_sessions_apply(struct gv_turn_table *sessions, const struct gv_operation *operation)
 {
     if (sessions == NULL) {
         return;

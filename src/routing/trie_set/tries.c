@@ -254,7 +254,7 @@ struct gv_sightings *gv_tries_sightings(const struct gv_tries *tries)
     return tries->sightings;
 }
 
-struct gv_sessions *gv_tries_sessions(const struct gv_tries *tries)
+struct gv_turn_table *gv_tries_sessions(const struct gv_tries *tries)
 {
     return tries->sessions;
 }

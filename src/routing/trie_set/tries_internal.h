@@ -58,7 +58,7 @@ struct gv_tries {
     /* Constant. */
     uint64_t number; /* from 1 up; never used for another set of tries in this process */
     struct gv_tries_limits limits;
-    struct gv_sessions *sessions;   /* owned; may be NULL */
+    struct gv_turn_table *sessions; /* owned; may be NULL */
     struct gv_sightings *sightings; /* owned; may be NULL */
     struct gv_keyed_trie *_Atomic
         *slots;          /* owned; a hash table by key, with open addressing and linear probing */

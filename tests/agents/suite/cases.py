@@ -18,6 +18,7 @@ from suite.history import calls_in, history_of
 from suite.nginx import running_nginx
 from suite.page import KEY
 from suite.run import Run, run_task
+from suite.sessions import check_sessions
 
 REASON = "(reason: off)"  # in the router's error event
 ALIAS = "my-alias"
@@ -198,6 +199,10 @@ def long_call(subject: Subject) -> str:
     return "ends well"
 
 
+def sessions(subject: Subject) -> str:
+    return check_sessions(subject.launcher, subject.cluster.programs)
+
+
 @dataclass(frozen=True)
 class Case:
     name: str
@@ -226,6 +231,8 @@ PECULIARITIES = [
     Case("zstd", zstd_bodies, "Codex"),
     Case("thread", thread_is_refused, "Anthropic's tool runner"),
     Case("behind an alias", reasoning_behind_alias, "Claude Code"),
+    Case("sessions", sessions, "Claude Code"),
+    Case("sessions", sessions, "Codex"),
     Case("a refusal", refusal_is_shown, "Vercel's AI SDK, Messages"),
     Case("a call of 135 s", long_call, "LangChain, chat", is_slow=True),
 ]

@@ -13,7 +13,7 @@
 #define MESSAGE_MAX 1000
 
 struct side {
-    struct gv_session *session;
+    struct gv_sealed_session *session;
     struct gv_buf out; /* bytes for the other side */
     struct gv_identity *identity;
 };

@@ -31,7 +31,7 @@ static void the_limit_on_the_hello_is_exact(void)
                                          .identity = identity,
                                          .max_message_bytes = MESSAGE_MAX,
                                          .hello = gv_slice_of(hello, GV_SESSION_HELLO_MAX)};
-    struct gv_session *session = NULL;
+    struct gv_sealed_session *session = NULL;
     struct gv_session_event event;
     struct side b;
     struct gv_buf out;
@@ -80,7 +80,7 @@ static void a_session_that_runs_out_of_memory_leaks_nothing(void)
     size_t before = gv_mem_used(GV_MEM_GOSSIP);
     uint64_t nth = 1;
     for (;; nth++) {
-        struct gv_session *session = NULL;
+        struct gv_sealed_session *session = NULL;
         struct gv_buf out;
         gv_buf_init(&out, GV_MEM_NET, 8192);
         gv_mem_fail_nth(nth);

@@ -131,6 +131,13 @@ SCHEMAS: dict[str, Json] = {
                 "rate, `longest_wait_ms`. 0 if it would not wait, or if nothing is known yet."
             ),
         ),
+        session=Maybe(
+            record(
+                "If the request belongs to a session. A dry run knows no session headers.",
+                id=text("As `session` in the access log."),
+                turns=count("The earlier turns that the cluster knows of."),
+            )
+        ),
         resolution=Maybe(
             record(
                 "If the model's name has a rule.",

@@ -39,7 +39,7 @@ struct sealing {
     struct gv_keyring *ring, *other_ring; /* owned */
     struct gv_prng prng;                  /* the attacker's; the world's stays undisturbed */
     struct node_keys *nodes;              /* owned; one per node */
-    struct gv_session **sessions;         /* owned; by 2 * connection + end; NULL: ended */
+    struct gv_sealed_session **sessions;  /* owned; by 2 * connection + end; NULL: ended */
     size_t session_capacity;
     uint64_t reading;   /* the session that sealing_next() reads from, plus one; 0: none */
     bool ended_in_read; /* it ended meanwhile, and is freed after the last message */
@@ -210,10 +210,10 @@ bool sealing_open(struct sealing *sealing, uint32_t i, const struct world_messag
 /* ---- sessions ----------------------------------------------------------------------------------
  */
 
-static struct gv_session *make_session(struct sealing *sealing, uint32_t node, uint32_t end,
-                                       struct gv_buf *out)
+static struct gv_sealed_session *make_session(struct sealing *sealing, uint32_t node, uint32_t end,
+                                              struct gv_buf *out)
 {
-    struct gv_session *made;
+    struct gv_sealed_session *made;
     struct gv_session_options options = {.role =
                                              end == 0 ? GV_SESSION_INITIATOR : GV_SESSION_ACCEPTOR,
                                          .ring = sealing->ring,
@@ -225,8 +225,8 @@ static struct gv_session *make_session(struct sealing *sealing, uint32_t node, u
 }
 
 /* Move handshake bytes from one side to the other, which may answer. False: it refused them. */
-static bool pass_handshake(struct sealing *sealing, struct gv_session *to, struct gv_buf *from,
-                           struct gv_buf *answer)
+static bool pass_handshake(struct sealing *sealing, struct gv_sealed_session *to,
+                           struct gv_buf *from, struct gv_buf *answer)
 {
     struct gv_session_event event = {.type = GV_SESSION_NONE};
     if (gv_prng_unit(&sealing->world->prng) < sealing->world->options.corrupt) {
@@ -245,14 +245,15 @@ static bool pass_handshake(struct sealing *sealing, struct gv_session *to, struc
 
 bool sealing_connect(struct sealing *sealing, uint64_t connection)
 {
-    struct gv_session **ends;
+    struct gv_sealed_session **ends;
     struct gv_buf out[2];
     if (connection * 2 + 2 > sealing->session_capacity) {
         size_t capacity = sealing->session_capacity == 0 ? 512 : sealing->session_capacity * 2;
-        sealing->sessions = realloc(sealing->sessions, capacity * sizeof(struct gv_session *));
+        sealing->sessions =
+            realloc(sealing->sessions, capacity * sizeof(struct gv_sealed_session *));
         abort_unless(sealing->sessions != NULL);
         memset(sealing->sessions + sealing->session_capacity, 0,
-               (capacity - sealing->session_capacity) * sizeof(struct gv_session *));
+               (capacity - sealing->session_capacity) * sizeof(struct gv_sealed_session *));
         sealing->session_capacity = capacity;
     }
     ends = sealing->sessions + connection * 2;

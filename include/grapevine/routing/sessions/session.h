@@ -24,7 +24,6 @@ enum gv_session_link {
     GV_LINK_EXTENDS,
     GV_LINK_REPEATS, /* the client tries a turn again */
     GV_LINK_EDITS,   /* it has another start, or other earlier messages */
-    GV_LINK_MOVES,   /* that turn's last message differs, as if a document has moved out of it */
     GV_LINK_REPLACES /* only the name is the same, as after a compaction */
 };
 

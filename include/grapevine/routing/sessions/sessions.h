@@ -29,11 +29,11 @@
  * later. */
 #define GV_SESSION_ENDS_MAX 8u
 
-struct gv_sessions;
+struct gv_turn_table;
 
 /** Make a table of about `bytes`. NULL: out of memory. */
-struct gv_sessions *gv_sessions_new(size_t bytes, uint32_t block_bytes);
-void gv_sessions_free(struct gv_sessions *sessions);
+struct gv_turn_table *gv_sessions_new(size_t bytes, uint32_t block_bytes);
+void gv_sessions_free(struct gv_turn_table *sessions);
 
 /* All pointers are borrowed. */
 struct gv_session_query {
@@ -50,12 +50,12 @@ struct gv_session_query {
 };
 
 /** The session of a request. This changes nothing: a turn counts only once it is sent. */
-struct gv_session gv_sessions_identify(struct gv_sessions *sessions,
+struct gv_session gv_sessions_identify(struct gv_turn_table *sessions,
                                        const struct gv_session_query *query);
 
 /** Call this before a request that has waited is placed. If turns overlap, the one before it may
  * have waited too, and is only known now. */
-void gv_sessions_catch_up(struct gv_sessions *sessions, struct gv_plan *plan);
+void gv_sessions_catch_up(struct gv_turn_table *sessions, struct gv_plan *plan);
 
 /** Of the session `id`: its `turns` so far, and the `worker` and `stamp` of the latest one. All
  * zero if the table does not have it. */
@@ -64,11 +64,11 @@ struct gv_session gv_sessions_latest(struct gv_sessions *sessions, uint32_t id);
 /** The first leg of `plan` is sent to `worker` at `stamp`: count the turn, and add to `marks` what
  * other nodes need to do the same. Another attempt with the same plan only changes the worker.
  * Returns false if the table had this turn at this worker already. */
-bool gv_sessions_add_turn(struct gv_sessions *sessions, const struct gv_plan *plan, uint32_t worker,
-                          uint32_t stamp, struct gv_marks *marks);
+bool gv_sessions_add_turn(struct gv_turn_table *sessions, const struct gv_plan *plan,
+                          uint32_t worker, uint32_t stamp, struct gv_marks *marks);
 
 /** Count the turn that an insert or a touch of another node tells of. */
-void gv_sessions_apply(struct gv_sessions *sessions, const struct gv_operation *operation);
+void gv_sessions_apply(struct gv_turn_table *sessions, const struct gv_operation *operation);
 
 /** Did the latest turn of `session` go to the pool and model of `leg`? */
 bool gv_session_was_at(const struct gv_session *session, const struct gv_plan_leg *leg);

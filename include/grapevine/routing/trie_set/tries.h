@@ -83,8 +83,8 @@ uint32_t gv_tries_watermark(struct gv_tries *tries, const char *key, uint32_t wo
 /** What the operations have left in the longer memory of sightings.h. Borrowed; may be NULL. */
 struct gv_sightings *gv_tries_sightings(const struct gv_tries *tries);
 
-/** The turns that the operations have told of (sessions.h). Borrowed; may be NULL. */
-struct gv_sessions *gv_tries_sessions(const struct gv_tries *tries);
+/** The turns that the operations have published (sessions.h). Borrowed; may be NULL. */
+struct gv_turn_table *gv_tries_sessions(const struct gv_tries *tries);
 
 /* The part of a prompt that a worker was given longest ago, and still may have. */
 struct gv_tries_recall {
