@@ -334,7 +334,7 @@ void gv_sessions_catch_up(struct gv_turn_table *sessions, struct gv_plan *plan)
     }
 }
 
-struct gv_session gv_sessions_latest(struct gv_sessions *sessions, uint32_t id)
+struct gv_session gv_sessions_latest(struct gv_turn_table *sessions, uint32_t id)
 {
     union gv_turn_entry entry;
     if (sessions == NULL || !gv_turn_table_read(sessions, gv_turn_key(GV_BY_ID, id, 0), &entry)) {

@@ -135,7 +135,7 @@ SCHEMAS: dict[str, Json] = {
             record(
                 "If the request belongs to a session. A dry run knows no session headers.",
                 id=text("As `session` in the access log."),
-                turns=count("The earlier turns that the cluster knows of."),
+                turns=integer("The earlier turns that the cluster knows of."),
             )
         ),
         resolution=Maybe(

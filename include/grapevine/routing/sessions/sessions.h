@@ -59,7 +59,7 @@ void gv_sessions_catch_up(struct gv_turn_table *sessions, struct gv_plan *plan);
 
 /** Of the session `id`: its `turns` so far, and the `worker` and `stamp` of the latest one. All
  * zero if the table does not have it. */
-struct gv_session gv_sessions_latest(struct gv_sessions *sessions, uint32_t id);
+struct gv_session gv_sessions_latest(struct gv_turn_table *sessions, uint32_t id);
 
 /** The first leg of `plan` is sent to `worker` at `stamp`: count the turn, and add to `marks` what
  * other nodes need to do the same. Another attempt with the same plan only changes the worker.
