@@ -9,8 +9,8 @@
 #include "admin/admin_internal.h"
 #include "grapevine/api/billing_line.h"
 #include "grapevine/api/isolation.h"
+#include "grapevine/base/session_id.h"
 #include "grapevine/proxy/explain.h"
-#include "grapevine/proxy/telemetry/session_id.h"
 
 #include <stdio.h>
 
