@@ -92,7 +92,7 @@ static void finish(struct gv_fan_out *fan_out, struct gv_response *response)
         if (is_self(fan_out->parts, &peer->member)) {
             json_t *own = gv_dashboard_report_json(fan_out->parts, list->with_history);
             gv_overview_add(&overview, &peer->member,
-                            gv_dashboard_with_prefill(fan_out->parts, own, list->prefill_window_s),
+                            gv_dashboard_with_details(fan_out->parts, own, list->prefill_window_s),
                             "");
         } else if (peer->why_not_asked != NULL) {
             gv_overview_add(&overview, &peer->member, NULL, peer->why_not_asked);

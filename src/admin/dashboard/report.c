@@ -162,8 +162,6 @@ json_t *gv_dashboard_report_json(const struct gv_admin_parts *parts, bool with_h
     json_object_set_new(json, "avoided", avoided_json(shared, view));
     json_object_set_new(json, "tenants", gv_spending_report(now_ms));
     json_object_set_new(json, "overflow", gv_overflow_report());
-    json_object_set_new(json, "sessions",
-                        gv_session_counts_report(shared->turn_log, gv_session_clock_now()));
     if (with_history) {
         json_object_set_new(json, "history", gv_history_encode(&parts->recorder->history, now_ms));
     }
@@ -178,12 +176,14 @@ bool gv_dashboard_wants_history(const struct gv_admin_request *request)
     return gv_request_parameter(request, "history", value, sizeof value) && value[0] == '1';
 }
 
-json_t *gv_dashboard_with_prefill(const struct gv_admin_parts *parts, json_t *report,
+json_t *gv_dashboard_with_details(const struct gv_admin_parts *parts, json_t *report,
                                   uint32_t window_s)
 {
     if (parts->shared->config->prefill_history_bytes > 0) {
         json_object_set_new(report, "prefill", gv_prefill_report(window_s, gv_clock_us() / 1000));
     }
+    json_object_set_new(report, "sessions",
+                        gv_session_counts_report(parts->shared->turn_log, gv_session_clock_now()));
     return report;
 }
 
@@ -206,6 +206,6 @@ void gv_dashboard_report(const struct gv_admin_parts *parts, const struct gv_adm
     uint32_t window_s;
     if (gv_dashboard_prefill_window(request, &window_s, response)) {
         json_t *report = gv_dashboard_report_json(parts, gv_dashboard_wants_history(request));
-        gv_response_json(response, 200, gv_dashboard_with_prefill(parts, report, window_s));
+        gv_response_json(response, 200, gv_dashboard_with_details(parts, report, window_s));
     }
 }

@@ -218,11 +218,9 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
     if (request->trace != NULL) {
         gv_trace_end(request, &record);
     }
-    if (leg->endpoint == NULL || prompt_leg->endpoint == NULL) {
-        return;
-    }
     /* The counts of an answer that moved are not those of its last worker. */
-    if (record.status == 200 && leg->reader.has_output && request->continuation.count == 0) {
+    if (leg->endpoint != NULL && prompt_leg->endpoint != NULL && record.status == 200 &&
+        leg->reader.has_output && request->continuation.count == 0) {
         gv_leg_metrics_count_tokens(request, record.predicted_tokens);
         for (uint32_t i = 0; i < request->plan.leg_count; i++) {
             learn(request, &request->legs[i], &record);
