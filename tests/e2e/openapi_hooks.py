@@ -49,6 +49,8 @@ def before_call(context: Any, case: Any, kwargs: Any) -> None:
     given = str((case.path_parameters or {}).get("id", ""))
     if UUID.fullmatch(given):
         case.path_parameters["id"] = str(uuid.UUID(int=0)) if given.endswith("1") else worker["worker_id"]
+    if name == "getSession" and re.fullmatch("[0-9a-f]{8}", given):
+        case.path_parameters["id"] = KNOWN["session"]
     if name == "useKey" and isinstance(case.body, dict) and re.fullmatch("0[0-9a-f]{15}", str(case.body.get("id"))):
         case.body = case.body | {"id": KNOWN["key"]}
     # Each prefix makes another worker at the same mock.

@@ -98,6 +98,7 @@ class AdminApi(unittest.TestCase):
             "removed": self.admin("/workers", {"url": self.mocks[2]}),
             "spare": self.mocks[3],
             "key": self.admin("/grapevine/v1/keys")["active"],
+            "session": self.admin("/grapevine/v1/sessions")["sessions"][0]["id"],
         }
         wait_for("three ready workers", lambda: self.admin("/readiness")["healthy_workers"] == 3)
         flags = f"run api.json --no-color --seed {SEED} --max-examples {EXAMPLES}".split()
