@@ -59,8 +59,19 @@ static inline uint64_t gv_head_length_bit(size_t len)
     return UINT64_C(1) << (len < 63 ? len : 63);
 }
 
-/** The value of the first header `name`, whose case is ignored; data is NULL when there is none. */
-struct gv_slice gv_head_find(const struct gv_head *head, const char *name);
+/** gv_head_find() without its shortcut. */
+struct gv_slice gv_head_search(const struct gv_head *head, struct gv_slice wanted);
+
+/** The value of the first header `name`, whose case is ignored; data is NULL when there is none.
+ * It is inline so that the compiler knows the length of a literal name. */
+static inline struct gv_slice gv_head_find(const struct gv_head *head, const char *name)
+{
+    struct gv_slice wanted = gv_slice_text(name);
+    if (head->name_lengths != 0 && (head->name_lengths & gv_head_length_bit(wanted.len)) == 0) {
+        return gv_slice_of(NULL, 0);
+    }
+    return gv_head_search(head, wanted);
+}
 
 /**
  * The key in `authorization`, the value of that header: "Bearer KEY", where the name of the scheme

@@ -32,7 +32,7 @@ struct gv_slice gv_caller_session(const struct gv_head *head)
             (head->name_lengths & gv_head_length_bit(names[i].len)) == 0) {
             continue;
         }
-        struct gv_slice id = gv_head_find(head, (const char *)names[i].data);
+        struct gv_slice id = gv_head_search(head, names[i]);
         if (id.len > 0) {
             return id;
         }

@@ -116,6 +116,9 @@ static bool is_abnormal(const uint8_t *at)
 static bool may_be_abnormal(const uint8_t *at)
 {
     uint8_t found = 0;
+#if !defined(__clang__)
+#pragma GCC unroll 16
+#endif
     for (size_t i = 0; i < TEXT_BYTES; i++) {
         found |= (uint8_t)((at[i] == '\\') & ((at[i + 1] == 'u') | (at[i + 1] == '/')));
     }
