@@ -48,8 +48,7 @@ static void suspensions_are_named_and_no_decision_changes(void)
     struct lab_result without = run_contender("prefix_cost@3");
     CU_ASSERT(with.requests == without.requests && with.cached_tokens == without.cached_tokens &&
               with.turns.longest_wait_us == without.turns.longest_wait_us);
-    CU_ASSERT(with.mesh_bytes > without.mesh_bytes &&
-              with.mesh_bytes < without.mesh_bytes * 11 / 10);
+    CU_ASSERT_EQUAL(with.mesh_bytes, without.mesh_bytes); /* sessions need the same marks */
 }
 
 GV_SUITE("sim/lab_causes", GV_CASE(thrashing_is_eviction_that_twice_the_memory_ends),

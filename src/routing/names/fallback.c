@@ -275,9 +275,11 @@ static uint64_t wait_at(const struct gv_fallback_request *request, uint32_t opti
 /* The wait that is compared with the limit of the fallback `option`. */
 static uint64_t wait_here(const struct gv_fallback_request *request, uint32_t option)
 {
+    const struct gv_plan *plan = request->query.plan;
+    bool is_first_turn = plan->session.turns == 0 && plan->legs[0].outline.history_bytes == 0;
     uint64_t wait_ms = request->waited_ms;
     /* A session that waits only for a slot still has its cache, so it does not leave on a guess. */
-    if (request->held->reason != GV_HOLD_SLOTS || request->query.plan->session.turns == 0) {
+    if (request->held->reason != GV_HOLD_SLOTS || is_first_turn) {
         wait_ms =
             longer(wait_ms, gv_queues_forecast(request->queues, request->query.plan->legs[0].key,
                                                request->held, request->query.wall_ms));

@@ -164,11 +164,14 @@ static bool find_end_behind(struct search *search, uint32_t anchored)
 }
 
 /* The last block of an earlier prompt is a partial one, whose fingerprint is not in this chain. So
- * the table says at which lengths to compute one. */
+ * the table says at which lengths to compute one. No turn ends within the system prompt. */
 static bool extends_prompt(struct search *search)
 {
     search->link = GV_LINK_EXTENDS;
-    for (uint32_t i = (search->leg->count + GV_ANCHOR_BLOCKS - 1) / GV_ANCHOR_BLOCKS; i-- > 0;) {
+    uint32_t first = search->leg->outline.ends[GV_SECTION_SYSTEM] / search->sessions->block_bytes /
+                     GV_ANCHOR_BLOCKS;
+    for (uint32_t i = (search->leg->count + GV_ANCHOR_BLOCKS - 1) / GV_ANCHOR_BLOCKS;
+         i-- > first;) {
         if (find_end_behind(search, i * GV_ANCHOR_BLOCKS)) {
             return !is_shared_prefix(search);
         }

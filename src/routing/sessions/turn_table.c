@@ -62,6 +62,7 @@ bool gv_turn_table_read(struct gv_turn_table *sessions, uint64_t key, union gv_t
 {
     size_t at = set_of(sessions, key);
     const struct gv_turn_set *set = &sessions->sets[at];
+#pragma GCC unroll 4
     for (size_t way = 0; way < WAYS; way++) {
         if (has_key(set, way, key)) {
             gv_mutex_lock(&sessions->lock);

@@ -1,6 +1,6 @@
 /*
  * sightings.h - where and when the cluster has last seen a prefix, long after the tries have
- * forgotten it; and the marks by which a session is recognised when its prefix has changed.
+ * forgotten it; and the marks by which requests without a session are compared.
  *
  * This is a set-associative table of fixed size, in which the oldest entry of a set is replaced. It
  * is filled from the operations on the tries, so all nodes have nearly the same one. Of a prompt it

@@ -1,0 +1,45 @@
+/* test_lab_identity.c - routers find the true sessions, and that takes little gossip. */
+#include "sim/lab_fixture.h"
+
+static void use_coding(uint32_t users, uint64_t seed)
+{
+    init_coding(users, 5, 20, 90);
+    options.engines = 2;
+    options.trace.seed = seed;
+    options.sweep_ms = LAB_SWEEP_QUICK_MS;
+}
+
+static void turns_get_their_session_with_and_without_overload(void)
+{
+    for (uint32_t seed = 0; seed < 4; seed++) {
+        use_coding(seed < 2 ? 8 : 30, 700 + seed);
+        options.has_raw_prompts = seed % 2 != 0;
+        CU_ASSERT(run_contender("prefix_cost@3").right_sessions >= 0.98);
+    }
+}
+
+static void turns_that_overlap_get_their_session(void)
+{
+    for (uint32_t seed = 0; seed < 2; seed++) {
+        use_coding(6, 710 + seed);
+        options.agents.pacing = LAB_PACING_OVERLAP;
+        options.has_raw_prompts = seed != 0;
+        CU_ASSERT(run_contender("prefix_cost@3").right_sessions >= 0.98);
+    }
+}
+
+/* This policy decides the same without sessions. */
+static void sessions_add_less_than_a_tenth_to_the_gossip(void)
+{
+    use_coding(12, 720);
+    struct lab_result with = run_contender("cache_aware@3");
+    options.tries.sessions_bytes = 0;
+    struct lab_result without = run_contender("cache_aware@3");
+    CU_ASSERT(without.right_sessions < 0.5);
+    CU_ASSERT(with.mesh_bytes > without.mesh_bytes &&
+              with.mesh_bytes < without.mesh_bytes * 11 / 10);
+}
+
+GV_SUITE("sim/lab_identity", GV_CASE(turns_get_their_session_with_and_without_overload),
+         GV_CASE(turns_that_overlap_get_their_session),
+         GV_CASE(sessions_add_less_than_a_tenth_to_the_gossip))

@@ -1,0 +1,207 @@
+/* test_identity.c - the sessions of raw prompts at two nodes, and the note between them. */
+#include "grapevine/base/prng.h"
+#include "grapevine/routing/sessions/sessions.h"
+#include "routing/sessions/turn_note.h"
+#include "support/suite.h"
+
+#define BLOCK_BYTES 64u
+#define TEXT_BYTES  4096u
+#define KEY         "regular::m"
+#define MIB         ((size_t)1 << 20)
+
+static struct {
+    struct gv_turn_table *nodes[2];
+    struct gv_fingerprint_secret secret;
+    uint8_t text[TEXT_BYTES];
+    uint32_t stamp, worker, name;
+} world;
+
+static void open_world(size_t bytes)
+{
+    memset(&world, 0, sizeof world);
+    gv_fingerprint_secret_init(&world.secret, world.text);
+    world.nodes[0] = gv_sessions_new(bytes, BLOCK_BYTES);
+    world.nodes[1] = gv_sessions_new(bytes, BLOCK_BYTES);
+}
+
+static void close_world(void)
+{
+    gv_sessions_free(world.nodes[0]);
+    gv_sessions_free(world.nodes[1]);
+}
+
+static uint32_t end_at(const void *owner, const struct gv_plan_leg *leg, uint32_t bytes)
+{
+    return (uint32_t)gv_fingerprint_prefix(&world.secret, leg->root, leg->chain,
+                                           gv_slice_of(owner, bytes), BLOCK_BYTES);
+}
+
+/* Send a prompt of `bytes`, which has the text of `seed` behind `shared` bytes, to the next node.
+ */
+static struct gv_session send(uint32_t shared, uint32_t seed, uint32_t bytes)
+{
+    char key[] = KEY;
+    uint64_t chain[TEXT_BYTES / BLOCK_BYTES];
+    struct gv_plan plan = {.text_bytes = bytes, .legs = {{.key = key, .chain = chain}}};
+    const struct gv_plan_leg *leg = &plan.legs[0];
+    memset(world.text, 0, sizeof world.text);
+    memcpy(world.text + shared, &seed, sizeof seed);
+    plan.legs[0].root = gv_fingerprint_root(&world.secret, key);
+    plan.legs[0].count = gv_fingerprint_chain(&world.secret, key, gv_slice_of(world.text, bytes),
+                                              BLOCK_BYTES, chain, TEXT_BYTES / BLOCK_BYTES);
+    plan.legs[0].outline.end = end_at(world.text, leg, bytes);
+    const struct gv_session_query query = {&leg,   1,         bytes, {.name = world.name},
+                                           end_at, world.text};
+    struct gv_turn_table *here = world.nodes[world.stamp % 2];
+    struct gv_turn_table *there = world.nodes[++world.stamp % 2];
+    struct gv_operation operation = {.key = KEY,
+                                     .worker = world.worker,
+                                     .stamp = world.stamp,
+                                     .count = leg->count,
+                                     .fingerprints = chain};
+    plan.session = gv_sessions_identify(here, &query);
+    CU_ASSERT_EQUAL(gv_sessions_identify(there, &query).id, plan.session.id);
+    (void)gv_sessions_add_turn(here, &plan, world.worker, world.stamp, &operation.marks);
+    gv_sessions_apply(there, &operation);
+    return plan.session;
+}
+
+static void next_turn_adds_the_least_growth_to_a_prompt_of_any_length(void)
+{
+    open_world(MIB);
+    for (uint32_t bytes = 4; bytes < 9 * BLOCK_BYTES; bytes++) {
+        uint32_t id = send(0, bytes, bytes).id;
+        CU_ASSERT_EQUAL(send(0, bytes, bytes + GV_SESSION_GROWTH_BYTES_MIN - 1).turns, 0);
+        CU_ASSERT_EQUAL(send(0, bytes, bytes + GV_SESSION_GROWTH_BYTES_MIN).id, id);
+    }
+    close_world();
+}
+
+static void session_knows_its_worker_and_the_turns_there(void)
+{
+    open_world(MIB);
+    (void)send(0, 1, 100);
+    for (uint32_t turn = 1; turn < 100; turn++) {
+        world.worker = turn / 7;
+        struct gv_session session = send(0, 1, 100 + 30 * turn);
+        CU_ASSERT(session.turns == turn && session.stamp == turn);
+        CU_ASSERT(session.worker == (turn - 1) / 7 && session.turns_here == (turn - 1) % 7 + 1);
+    }
+    close_world();
+}
+
+static void prefix_that_was_sent_alone_is_continued_once(void)
+{
+    open_world(MIB);
+    (void)send(500, 0, 500);
+    for (uint32_t seed = 1; seed < 20; seed++) {
+        CU_ASSERT_EQUAL(send(500, seed, 600 + seed).turns, seed == 1);
+    }
+    close_world();
+}
+
+static void rollouts_of_one_prompt_are_told_apart_by_their_keys(void)
+{
+    uint32_t ids[8];
+    open_world(MIB);
+    for (uint32_t turn = 0; turn < 3; turn++) {
+        for (world.name = 1; world.name < 8; world.name++) {
+            struct gv_session session = send(500, world.name, 500 + 100 * turn);
+            CU_ASSERT(session.turns == turn && (turn == 0 || session.id == ids[world.name]));
+            ids[world.name] = session.id;
+        }
+    }
+    close_world();
+}
+
+/* The second line forks from the first one, or has only its name. */
+static void two_lines_that_both_go_on_become_two_sessions(void)
+{
+    for (uint32_t name = 0; name < 2; name++) {
+        open_world(MIB);
+        world.name = name;
+        uint32_t shared = name == 0 ? 600 : 0;
+        uint32_t id = send(shared, 1, 500).id;
+        (void)send(shared, 1, 600);
+        for (uint32_t turn = 0; turn < 10; turn++) {
+            CU_ASSERT_EQUAL(send(shared, 1, 700 + 200 * turn).id, id);
+            struct gv_session second = send(shared, 2, 800 + 200 * turn);
+            CU_ASSERT(second.turns > 0 && (second.id == id) == (turn == 0));
+        }
+        close_world();
+    }
+}
+
+static void block_remembers_the_newest_ends(void)
+{
+    for (uint32_t count = GV_SESSION_ENDS_MAX; count <= GV_SESSION_ENDS_MAX + 1; count++) {
+        open_world(MIB);
+        for (uint32_t i = 0; i < GV_SESSION_ENDS_MAX + count;
+             i++) { /* the anchor takes the first */
+            (void)send(512, i, 520 + i);
+        }
+        CU_ASSERT_EQUAL(send(512, GV_SESSION_ENDS_MAX, 900).turns, count == GV_SESSION_ENDS_MAX);
+        close_world();
+    }
+}
+
+static void mebibyte_outlasts_two_thousand_requests_and_then_forgets(void)
+{
+    for (uint32_t count = 2000; count <= 40000; count *= 20) {
+        uint32_t found = 0;
+        open_world(MIB);
+        for (uint32_t seed = 0; seed < count; seed++) {
+            (void)send(0, seed, 300);
+        }
+        for (uint32_t seed = 0; seed < 100; seed++) {
+            found += send(0, seed, 400).turns;
+        }
+        CU_ASSERT(count == 2000 ? found >= 90 : found == 0);
+        close_world();
+    }
+}
+
+static void note_of_version_1_has_fixed_bytes_and_is_read_only_whole(void)
+{
+    const uint32_t fields[GV_NOTE_FIELD_COUNT] = {0x04030201, 0, 0, 9, 300, 5};
+    const uint8_t bytes[] = {0x79, 1, 2, 3, 4, 9, 0, 0, 0, 0xac, 2, 5};
+    uint32_t read[GV_NOTE_FIELD_COUNT];
+    struct gv_marks marks = {.count = 0};
+    gv_turn_note_encode(fields, &marks);
+    CU_ASSERT(marks.note_bytes == sizeof bytes && memcmp(marks.note, bytes, sizeof bytes) == 0);
+    for (uint8_t len = 0; len <= GV_MARKS_NOTE_BYTES; len++) {
+        marks.note_bytes = len;
+        CU_ASSERT_EQUAL(gv_turn_note_decode(&marks, read), len >= sizeof bytes);
+    }
+    CU_ASSERT(memcmp(read, fields, sizeof read) == 0);
+    marks.note[0] += 0x40;
+    CU_ASSERT_FALSE(gv_turn_note_decode(&marks, read));
+}
+
+static void random_notes_are_harmless(void)
+{
+    struct gv_prng prng;
+    gv_prng_init(&prng, 1);
+    open_world(MIB);
+    for (uint64_t print = 1; print < 5000; print++) {
+        struct gv_operation operation = {.key = KEY, .count = 1, .fingerprints = &print};
+        operation.marks.note_bytes = (uint8_t)(print % (GV_MARKS_NOTE_BYTES + 1));
+        for (uint32_t i = 0; i < GV_MARKS_NOTE_BYTES; i++) {
+            operation.marks.note[i] = (uint8_t)gv_prng_next(&prng);
+        }
+        gv_sessions_apply(world.nodes[print % 2], &operation);
+    }
+    CU_ASSERT_EQUAL(send(0, 1, 30).turns, 0);
+    CU_ASSERT_EQUAL(send(0, 1, 90).turns, 1);
+    close_world();
+}
+
+GV_SUITE("routing/identity", GV_CASE(next_turn_adds_the_least_growth_to_a_prompt_of_any_length),
+         GV_CASE(session_knows_its_worker_and_the_turns_there),
+         GV_CASE(prefix_that_was_sent_alone_is_continued_once),
+         GV_CASE(rollouts_of_one_prompt_are_told_apart_by_their_keys),
+         GV_CASE(two_lines_that_both_go_on_become_two_sessions),
+         GV_CASE(block_remembers_the_newest_ends),
+         GV_CASE(mebibyte_outlasts_two_thousand_requests_and_then_forgets),
+         GV_CASE(note_of_version_1_has_fixed_bytes_and_is_read_only_whole),
+         GV_CASE(random_notes_are_harmless))
