@@ -127,7 +127,8 @@ static struct prefix find_prefix(const struct fleet *fleet, const struct gv_poli
         }
     }
     struct gv_tries_recall recall;
-    prefix.is_shared = prefix.holder_sum > 1 && prefix.bytes > 0 &&
+    bool is_repeated_turn = request->answered_bytes > 0 && plains[holder].depth == request->count;
+    prefix.is_shared = !is_repeated_turn && prefix.holder_sum > 1 && prefix.bytes > 0 &&
                        prefix.bytes <= plains[holder].depth * BLOCK_BYTES &&
                        gv_tries_recall(fleet->tries, KEY, request->chain, plains[holder].depth,
                                        fleet->eligible[holder]->index, &recall) &&
@@ -156,7 +157,7 @@ static void set_score(const struct gv_policy_request *request, struct plain *pla
     double delayed = 1 + running + prefix->mean_load;
     double compute_ms = prefill_ms * delayed + (surplus > 0 ? 0 : 24 * copy_ms);
     plain->recompute_ms = prefill_ms * (delayed + 24);
-    plain->score = wait_ms + decode_ms + compute_ms + plain->queued_bytes * (2 * byte_ms);
+    plain->score = wait_ms + decode_ms + compute_ms + plain->queued_bytes * (6 * byte_ms);
     double kv_bytes = (double)plain->kv_bytes;
     double excess = kv_bytes + (double)request->prompt_bytes - plain->held_bytes + 4 * tokens -
                     (double)plain->memory_bytes;

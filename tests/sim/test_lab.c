@@ -140,18 +140,6 @@ static void eight_routers_do_as_well_as_one(void)
     }
 }
 
-static double first_p99_s(const struct lab_result *result)
-{
-    return (double)gv_hist_quantile(&result->first_us, 0.99) / 1e6;
-}
-
-/* These traces are open loops, in which admission gains little. It may then make requests wait, but
- * only so long. */
-static void assert_waits_are_bounded(const struct lab_result *with, const struct lab_result *off)
-{
-    CU_ASSERT(first_p99_s(with) <= 3 * first_p99_s(off) + 5);
-}
-
 /* Under overload queueing is everywhere and must not outweigh the prefix: then more would be
  * computed twice, and the queues would grow. cache_aware ignores queueing. */
 static void prefixes_are_followed_under_overload(void)
@@ -160,8 +148,7 @@ static void prefixes_are_followed_under_overload(void)
     for (size_t i = 0; i < sizeof traces / sizeof traces[0]; i++) {
         static struct bench bench;
         bench_open(&bench, traces[i], 3000, 30, 131072);
-        struct lab_result cost = run(&bench, "prefix_cost/off");
-        struct lab_result admitted = run(&bench, "prefix_cost");
+        struct lab_result cost = run(&bench, "prefix_cost");
         struct lab_result aware = run(&bench, "cache_aware@1");
         printf("%s: hit rate %.3f, first token %.1f s; cache_aware %.3f, %.1f s; possible %.3f\n",
                traces[i], lab_hit_rate(&cost), lab_first_ms(&cost) / 1000, lab_hit_rate(&aware),
@@ -169,8 +156,6 @@ static void prefixes_are_followed_under_overload(void)
         CU_ASSERT(lab_hit_rate(&cost) >= 1.02 * lab_hit_rate(&aware));
         CU_ASSERT(lab_first_ms(&cost) <= 0.95 * lab_first_ms(&aware));
         CU_ASSERT(lab_hit_rate(&cost) >= 0.88 * bench.possible.pooled);
-        CU_ASSERT(lab_hit_rate(&admitted) >= 0.9 * lab_hit_rate(&cost));
-        assert_waits_are_bounded(&admitted, &cost);
         bench_close(&bench);
     }
 }
@@ -254,13 +239,8 @@ static void every_situation_keeps_most_of_the_hit_rate(void)
                lab_first_ms(&result), lab_first_ms(&calm), (unsigned long long)result.retries,
                (unsigned long long)result.failed);
         CU_ASSERT(lab_hit_rate(&result) >= limits[i].hits * lab_hit_rate(&calm));
-        CU_ASSERT_EQUAL(result.first_us.count + result.failed >= result.requests, true);
-        if (limits[i].situation == LAB_SLOW) { /* their working sets are full */
-            struct lab_result off = run(&bench, "prefix_cost/off");
-            assert_waits_are_bounded(&result, &off);
-            result = off;
-        }
         CU_ASSERT(lab_first_ms(&result) <= limits[i].first * lab_first_ms(&calm));
+        CU_ASSERT_EQUAL(result.first_us.count + result.failed >= result.requests, true);
     }
     bench_close(&bench);
 }

@@ -4,9 +4,9 @@
  */
 #include "replay/lab/capacity.h"
 #include "replay/lab/judge.h"
+#include "sim/lab_command.h"
 #include "sim/lab_fixture.h"
 #include <stdlib.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #define SMALL "--agents coding --routers 1 --users 4 --seconds 20 "
@@ -86,47 +86,6 @@ static void the_load_within_a_ttft_limit_is_the_last_that_keeps_it(void)
 }
 
 /* ---- the command line ---- */
-
-static char printed[16384];
-
-/* Run `replay lab` in another process, since it exits on bad flags. Returns the exit code. */
-static int lab(const char *flags, const char *last)
-{
-    char line[1024];
-    char *argv[64];
-    char *rest = NULL;
-    int status = 0;
-    FILE *output = tmpfile();
-    GV_ASSERT(output != NULL);
-    (void)snprintf(line, sizeof line, "lab %s %s", flags, last);
-    argv[0] = strtok_r(line, " ", &rest);
-    for (size_t i = 1; argv[i - 1] != NULL; i++) {
-        argv[i] = strtok_r(NULL, " ", &rest);
-    }
-    (void)fflush(NULL);
-    pid_t child = fork();
-    if (child == 0) {
-        (void)dup2(fileno(output), STDOUT_FILENO);
-        (void)dup2(fileno(output), STDERR_FILENO);
-        int code = lab_main(argv);
-        (void)fflush(NULL);
-        _exit(code);
-    }
-    GV_ASSERT(child > 0 && waitpid(child, &status, 0) == child);
-    rewind(output);
-    printed[fread(printed, 1, sizeof printed - 1, output)] = '\0';
-    (void)fclose(output);
-    return WIFEXITED(status) ? WEXITSTATUS(status) : -1;
-}
-
-/* Of the first line of JSON. */
-static double printed_number(const char *name)
-{
-    json_t *json = json_loads(printed, JSON_DISABLE_EOF_CHECK, NULL);
-    double number = json_number_value(json_object_get(json, name));
-    json_decref(json);
-    return number;
-}
 
 static uint32_t count_lines(const char *name)
 {

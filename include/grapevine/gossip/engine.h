@@ -114,7 +114,7 @@ struct gv_gossip_report {
 
 #define GV_GOSSIP_SERVICE_COUNT 6
 #define GV_GOSSIP_TIERS_COUNT   9
-#define GV_GOSSIP_TRAFFIC_COUNT 3
+#define GV_GOSSIP_TRAFFIC_COUNT 4
 
 /* What that node measured of the engine's speed and cache; see routing/estimation/load.h. */
 struct gv_gossip_learned {

@@ -247,8 +247,8 @@ bool gv_node_state_decode_load(const Mesh__Load *load, uint64_t now_ms,
 {
     struct gv_gossip_admission admission = {.window = load->window,
                                             .correction = load->correction_blocks};
-    if (load->n_traffic >= GV_GOSSIP_TRAFFIC_COUNT) {
-        memcpy(admission.traffic, load->traffic, sizeof admission.traffic);
+    for (size_t i = 0; i < load->n_traffic && i < GV_GOSSIP_TRAFFIC_COUNT; i++) {
+        admission.traffic[i] = load->traffic[i];
     }
     bool is_same = row->has_load && memcmp(&row->admission, &admission, sizeof admission) == 0 &&
                    row->count == load->count && row->bytes == load->bytes &&

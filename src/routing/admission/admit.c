@@ -5,13 +5,6 @@
 #include "grapevine/routing/admission/queues.h"
 #include <math.h>
 
-/* New sessions are admitted until the working set reaches this share of its limit. The rest is room
- * for growth. Without it, each session that grows would get another one suspended. */
-#define FILLED_SHARE 0.9
-/* A session that has paused for longer than the horizon still counts as cached while its LRU stack
- * distance is at most this many times the limit. Part of its history may be left, and a wait would
- * lose that for certain. */
-#define REACH 1.25
 /* A short request never waits for memory or for other prefills. It is short if what it adds to the
  * cache takes at most SHORT_MS to prefill, and is at most SHORT_SHARE of the limit. */
 #define SHORT_MS    500.0
@@ -20,8 +13,8 @@
  * first, rising linearly to all of it when the longest wait reaches this time. Clients begin to
  * give up soon after. */
 #define FULL_SHARE_MS 200000.0
-/* While the queue is empty, a request is held for other prefills only if every worker has more than
- * this much prefill time queued. */
+/* A request is held for other prefills only if every worker has more than this much prefill time
+ * queued, unless sessions contend for the caches and a queue has formed. */
 #define BACKLOG_MS 2000.0
 /* An engine gets this many requests more than it runs at a time. So it never idles between two
  * requests, and its reports keep showing its batch limit. */
@@ -36,21 +29,15 @@ struct applicant {
     uint32_t home; /* the place of the worker that was given most of the prompt */
     struct gv_working_set home_set;
     struct gv_session_history history;
+    bool is_contended;
     bool is_member; /* the session is in the working set at `home`, and may stay there */
 };
 
 /* ---- the session ---- */
 
-/* The key under which to count a worker's blocks; NULL for all keys. LoRA adapters have keys of
- * their own, but share the cache of their engine. */
-static const char *key_at(const struct applicant *applicant, uint32_t place)
-{
-    return applicant->request->eligible[place]->model_count == 1 ? applicant->request->key : NULL;
-}
-
 static struct gv_working_set working_set_at(const struct applicant *applicant, uint32_t place)
 {
-    return gv_working_set_of(&applicant->swapper, key_at(applicant, place),
+    return gv_working_set_of(&applicant->swapper, gv_policy_cache_key(applicant->request, place),
                              applicant->facts->index[place], applicant->request->wall_ms);
 }
 
@@ -69,22 +56,6 @@ static uint32_t find_home(const struct applicant *applicant, uint32_t chosen)
     return facts->ghost.depth > facts->depth[home] ? facts->ghost.place : home;
 }
 
-/*
- * Is the known part of the prompt the history of this session, or a system prompt that all share?
- * It is a history if it reaches the first answer, however much the client has changed behind that.
- * If the prompt contains no answer, the known part must not belong to the worker's latest prompt,
- * and must be at least as long as the new part.
- */
-static bool is_history(const struct applicant *applicant, const struct gv_tries_recall *recall)
-{
-    const struct gv_policy_request *request = applicant->request;
-    if (request->answered_bytes > 0) {
-        return (recall->upto + UINT64_C(1)) * applicant->swapper.block_bytes >
-               request->opening_bytes;
-    }
-    return recall->newer > 0 && recall->upto - recall->from >= request->count - recall->upto;
-}
-
 static void find_history(struct applicant *applicant)
 {
     const struct gv_policy_request *request = applicant->request;
@@ -94,7 +65,7 @@ static void find_history(struct applicant *applicant)
                                            .pressure_blocks = set->blocks};
     if (!gv_tries_recall(applicant->swapper.tries, request->key, request->chain, request->count,
                          history->worker, &history->recall) ||
-        !is_history(applicant, &history->recall)) {
+        !gv_policy_is_history(applicant->policy, request, history->recall.upto)) {
         return;
     }
     history->blocks = history->recall.upto - history->recall.from;
@@ -102,7 +73,8 @@ static void find_history(struct applicant *applicant)
     uint64_t distance =
         history->is_counted
             ? 0
-            : gv_tries_blocks_since(applicant->swapper.tries, key_at(applicant, applicant->home),
+            : gv_tries_blocks_since(applicant->swapper.tries,
+                                    gv_policy_cache_key(applicant->request, applicant->home),
                                     history->worker, history->recall.stamp);
     history->pressure_blocks = distance > set->blocks ? distance : set->blocks;
     /* A session may send several requests at a time. If its history was used after this one began
@@ -110,8 +82,7 @@ static void find_history(struct applicant *applicant)
     const struct gv_queue_status *queue_status = &request->queue_status;
     bool is_back = queue_status->since_ms > 0 &&
                    history->recall.stamp > gv_stamp_from_wall_ms(queue_status->since_ms);
-    history->is_expected =
-        (double)distance <= (double)set->limit * REACH && (!queue_status->is_suspended || is_back);
+    history->is_expected = distance <= set->limit && (!queue_status->is_suspended || is_back);
 }
 
 /* Correct the facts for a suspended session whose history lies beyond the window's limit. The tries
@@ -132,35 +103,76 @@ static void discount_history(const struct applicant *applicant, struct gv_policy
     }
 }
 
-/* Was the request's routing key used at this worker within the horizon? That identifies a running
- * session even if the client has rewritten its whole prompt. */
-static bool has_active_routing_key(const struct applicant *applicant, uint32_t place)
+/* Has the session just run at this worker, with a history that its client has since replaced, as by
+ * a summary? Then it takes over the room of that history. */
+static bool replaces_history(const struct applicant *applicant, uint32_t place)
 {
     const struct gv_policy_request *request = applicant->request;
-    uint64_t name = gv_swap_session_fingerprint(request->routing_key);
-    struct gv_tries_recall recall;
-    return request->routing_key != 0 && request->answered_bytes > 0 &&
-           !request->queue_status.is_suspended &&
-           gv_tries_recall(applicant->swapper.tries, request->key, &name, 1,
-                           applicant->facts->index[place], &recall) &&
-           recall.stamp >=
-               gv_window_of(&applicant->swapper, applicant->facts->index[place], request->wall_ms)
-                   .oldest_stamp;
+    const struct gv_session *session = &request->session;
+    if (session->turns == 0 || applicant->history.blocks > 0 ||
+        session->worker != applicant->facts->index[place] || request->queue_status.is_suspended) {
+        return false;
+    }
+    struct gv_working_set set = working_set_at(applicant, place);
+    return set.blocks <= set.limit &&
+           (session->stamp >= set.oldest_stamp ||
+            gv_tries_blocks_since(applicant->swapper.tries, gv_policy_cache_key(request, place),
+                                  session->worker, session->stamp) <= set.limit);
 }
 
-/* Should requests wait to protect the histories at this worker? Not if few sessions return, or if
- * the engine caches nothing. */
+/* Would the workers thrash without admission? They count together: while only one does, its
+ * sessions should move rather than wait. Misses take long to show behind a whole cache of queued
+ * prefills, but a session that returns there is certain to have one. */
+static bool is_contended(const struct applicant *applicant)
+{
+    uint32_t count = applicant->request->eligible_count;
+    uint32_t step = count > GV_SAMPLE_WORKERS ? count / GV_SAMPLE_WORKERS : 1;
+    double excess = 0;
+    for (uint32_t i = 0; i < count; i += step) {
+        excess += gv_contention_of(applicant->swapper.load, applicant->facts->index[i]) - 1;
+    }
+    return excess > 0 || (applicant->history.is_counted &&
+                          applicant->facts->queued_bytes[applicant->home] >
+                              applicant->home_set.limit * applicant->swapper.block_bytes);
+}
+
+/* Should requests wait to protect the histories at this worker? */
 static bool is_worth_keeping(const struct applicant *applicant, uint32_t place)
 {
-    uint32_t worker = applicant->facts->index[place];
-    return applicant->policy->row->uses_trie &&
-           gv_swap_has_reuse(applicant->swapper.load, worker) &&
-           !gv_load_is_uncached(applicant->swapper.load, worker);
+    return applicant->is_contended &&
+           !gv_load_is_uncached(applicant->swapper.load, applicant->facts->index[place]);
 }
 
 static bool is_within_limit(struct gv_working_set set)
 {
     return set.blocks <= set.limit;
+}
+
+/* Does the history owe its place in the cache to requests that wait? A wait for prefill counts only
+ * when it is longer than the horizon, because short ones come and go at any load. */
+static bool is_contested(const struct applicant *applicant)
+{
+    const struct gv_queue_status *queue_status = &applicant->request->queue_status;
+    return applicant->history.is_counted && queue_status->position == GV_POSITION_BEHIND &&
+           (applicant->is_contended || queue_status->first_reason == GV_HOLD_MEMORY ||
+            (queue_status->longest_wait_ms > applicant->home_set.horizon_s * UINT64_C(1000) &&
+             !is_within_limit(applicant->home_set)));
+}
+
+/* Find the session's home and history, and whether it may go there whoever waits. */
+static void find_session(struct applicant *applicant, struct gv_policy_facts *facts, uint32_t place)
+{
+    applicant->home = find_home(applicant, place);
+    applicant->home_set = working_set_at(applicant, applicant->home);
+    if (applicant->policy->row->uses_trie) {
+        find_history(applicant);
+        discount_history(applicant, facts);
+        applicant->is_contended = is_contended(applicant);
+        applicant->history.is_contested = is_contested(applicant);
+    }
+    applicant->is_member =
+        applicant->history.is_expected &&
+        (is_within_limit(applicant->home_set) || !is_worth_keeping(applicant, applicant->home));
 }
 
 /* ---- room ---- */
@@ -176,18 +188,19 @@ static double needed_blocks(const struct applicant *applicant, uint32_t place)
     return fmax((double)applicant->request->prompt_bytes - shared_bytes, 0) / block_bytes;
 }
 
-/* Is the worker too busy with prefills for another long prompt? Once there is a queue, an engine
- * gets one long prompt at a time. So the router's order holds, and the next turn of a running
- * session finds at most one prefill ahead of it. Only streams at regular workers count, because no
- * other request shows when its prefill ends. */
+/* Is the worker too busy with prefills for another long prompt? While sessions take turns, an
+ * engine gets one long prompt at a time, so that the next turn of a running session finds at most
+ * one prefill ahead of it. Only streams and the prefill legs of pairs count, because no other
+ * request shows when its prefill ends. */
 static bool is_prefilling(const struct applicant *applicant, uint32_t place, double short_blocks)
 {
     uint32_t worker = applicant->facts->index[place];
     struct gv_load load = gv_load_get(applicant->swapper.load, worker);
     double backlog = (double)(load.own_watched_bytes + load.remote_watched_bytes);
-    bool is_alone = applicant->request->queue_status.position == GV_POSITION_ALONE;
+    bool takes_turns =
+        applicant->is_contended && applicant->request->queue_status.position != GV_POSITION_ALONE;
     return backlog > short_blocks * applicant->swapper.block_bytes &&
-           (!is_alone ||
+           (takes_turns ||
             backlog > BACKLOG_MS * gv_load_prefill_speed(applicant->swapper.load, worker)) &&
            gv_engine_cache_told(gv_load_cache(applicant->swapper.load, worker)).rank_count <= 1;
 }
@@ -208,8 +221,7 @@ static enum gv_hold_reason reason_at(const struct applicant *applicant, uint32_t
     if (needed <= short_blocks) {
         return GV_HOLD_NONE;
     }
-    if (applicant->history.blocks == 0 && has_active_routing_key(applicant, place) &&
-        is_within_limit(working_set_at(applicant, place))) {
+    if (replaces_history(applicant, place)) {
         return GV_HOLD_NONE;
     }
     if (applicant->request->queue_status.position == GV_POSITION_BEHIND) {
@@ -218,7 +230,7 @@ static enum gv_hold_reason reason_at(const struct applicant *applicant, uint32_t
     if (is_worth_keeping(applicant, place)) {
         uint64_t blocks = place == applicant->home ? applicant->home_set.blocks
                                                    : working_set_at(applicant, place).blocks;
-        if (blocks > 0 && (double)blocks + needed > FILLED_SHARE * (double)limit) {
+        if (blocks > 0 && (double)blocks + needed > GV_FILLED_SHARE * (double)limit) {
             return GV_HOLD_MEMORY;
         }
     }
@@ -246,20 +258,26 @@ static bool keep_open_workers(const struct applicant *applicant, struct gv_polic
     return any;
 }
 
-/* May a suspended session go to the full worker at `place`? It may if its history is still cached
- * there and any other worker has room. That saves a prefill now, and the session that is suspended
- * in its stead can take the free room. */
-static bool may_return(const struct applicant *applicant, uint32_t place)
+/* May the request go to the busy worker at `place`, because another worker is open? Without
+ * contention it may, since the policy has weighed that wait against what is cached. So may a
+ * suspended session whose history is still there. That saves a prefill now, and the session that is
+ * suspended in its stead can take the free room. */
+static bool keeps_choice(const struct applicant *applicant, uint32_t place)
 {
     const struct gv_session_history *history = &applicant->history;
-    bool is_cached = place == applicant->home && history->blocks > 0 &&
-                     applicant->facts->held_bytes[place] >
-                         (uint64_t)history->recall.from * applicant->swapper.block_bytes;
-    bool may = false;
-    for (uint32_t i = 0; is_cached && !may && i < applicant->request->eligible_count; i++) {
-        may = reason_at(applicant, i) == GV_HOLD_NONE;
+    bool returns = applicant->request->queue_status.is_suspended && place == applicant->home &&
+                   history->blocks > 0 &&
+                   applicant->facts->held_bytes[place] >
+                       (uint64_t)history->recall.from * applicant->swapper.block_bytes;
+    if (applicant->is_contended && !returns) {
+        return false;
     }
-    return may;
+    for (uint32_t i = 0; i < applicant->request->eligible_count; i++) {
+        if (reason_at(applicant, i) == GV_HOLD_NONE) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* Must the request wait for a slot in an engine's batch? Usually it must if every engine has
@@ -309,7 +327,8 @@ static uint32_t cost_ms(const struct applicant *applicant, uint32_t place)
     share *= (1 + fmin((double)request->queue_status.longest_wait_ms / FULL_SHARE_MS, 1)) / 2;
     /* The adapters of an engine have a queue each. They divide its swap share in proportion to the
      * lengths of their queues. */
-    if (key_at(applicant, place) == NULL && request->queue_status.queues != NULL) {
+    if (gv_policy_cache_key(applicant->request, place) == NULL &&
+        request->queue_status.queues != NULL) {
         share *=
             gv_queues_share(request->queue_status.queues, request->key, request->eligible[place]);
     }
@@ -320,25 +339,19 @@ bool gv_admission_decide(const struct gv_policy *policy, const struct gv_policy_
                          struct gv_policy_facts *facts, uint32_t place, struct gv_hold *hold)
 {
     const struct gv_queue_status *queue_status = &request->queue_status;
-    /* A decode worker receives the KV cache and computes no prefill, so it cannot thrash. There,
-     * every request counts as a member of the working set. */
     struct applicant applicant = {
         .policy = policy,
         .request = request,
         .facts = facts,
-        .swapper = {policy->tries, policy->load, policy->options.block_bytes},
-        .home = place,
-        .is_member = true};
-    if (request->pool != GV_POOL_DECODE) {
-        applicant.home = find_home(&applicant, place);
-        applicant.home_set = working_set_at(&applicant, applicant.home);
-        if (policy->row->uses_trie) {
-            find_history(&applicant);
-            discount_history(&applicant, facts);
-        }
-        applicant.is_member =
-            applicant.history.is_expected &&
-            (is_within_limit(applicant.home_set) || !is_worth_keeping(&applicant, applicant.home));
+        .swapper = {policy->tries, policy->load, policy->options.block_bytes}};
+    if (!facts->is_cacheless) {
+        find_session(&applicant, facts, place);
+    }
+    /* A decode worker receives the KV cache. It can thrash only by the turns that skip prefill, and
+     * until it does, every request counts as a member of its working set. */
+    if (request->pool == GV_POOL_DECODE && !applicant.is_contended) {
+        applicant.home = place;
+        applicant.is_member = true;
     }
     *hold = (struct gv_hold){.history = applicant.history};
     if (queue_status->position == GV_POSITION_EXEMPT) {
@@ -348,10 +361,10 @@ bool gv_admission_decide(const struct gv_policy *policy, const struct gv_policy_
                        ? GV_HOLD_SLOTS
                        : reason_at(&applicant, place);
     bool lacks_room = hold->reason != GV_HOLD_NONE && hold->reason != GV_HOLD_SLOTS;
-    bool returns = lacks_room && queue_status->is_suspended && may_return(&applicant, place);
+    bool stays = lacks_room && keeps_choice(&applicant, place);
     bool must_move =
-        lacks_room && !returns && policy->row->seeks_cache && keep_open_workers(&applicant, facts);
-    hold->reason = returns || must_move ? GV_HOLD_NONE : hold->reason;
+        lacks_room && !stays && policy->row->seeks_cache && keep_open_workers(&applicant, facts);
+    hold->reason = stays || must_move ? GV_HOLD_NONE : hold->reason;
     if (queue_status->position == GV_POSITION_FIRST &&
         (queue_status->yields_slots || !applicant.is_member)) {
         hold->cost_ms = cost_ms(&applicant, place);

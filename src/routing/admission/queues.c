@@ -163,7 +163,8 @@ struct gv_queue_status gv_queues_status(struct gv_queues *queues, const char *ke
         status.queues = queues;
         status.since_ms = request->since_ms;
         status.is_suspended = is_waiting && request->reason != GV_HOLD_SLOTS;
-        status.longest_wait_ms = is_first ? gv_fair_queue_longest_wait(queue, wall_ms) : 0;
+        status.longest_wait_ms =
+            is_first || !is_waiting ? gv_fair_queue_longest_wait(queue, wall_ms) : 0;
         status.credit_ms = is_first ? gv_fair_queue_credit(queue, wall_ms) : 0;
         /* A request that waits only for a slot may pass those that wait for something else. */
         bool may_pass = request->reason == GV_HOLD_SLOTS && status.first_reason != GV_HOLD_SLOTS;

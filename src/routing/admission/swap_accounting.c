@@ -1,12 +1,7 @@
 /* swap_accounting.c - see swap_accounting.h. */
 #include "routing/admission/swap_accounting.h"
 
-static void add_traffic(struct gv_swap_state *state, enum gv_traffic kind, uint64_t blocks)
-{
-    if (blocks > 0) {
-        atomic_fetch_add_explicit(&state->own_traffic[kind], blocks, memory_order_relaxed);
-    }
-}
+#include "routing/admission/window.h"
 
 void gv_swap_note_decision(const struct gv_placement *placement,
                            const struct gv_queue_status *queue_status,
@@ -21,10 +16,13 @@ void gv_swap_note_decision(const struct gv_placement *placement,
         int64_t blocks = history->blocks;
         gv_working_set_exclude(&swapper, history->worker, history->recall.stamp,
                                is_out ? blocks : -blocks);
-        /* A session that is suspended did return in time, so it counts as reuse. Otherwise many
-         * suspensions would make gv_swap_has_reuse() false, just when admission is needed. */
-        add_traffic(gv_load_swap_state(placement->load, history->worker), GV_TRAFFIC_REUSED,
-                    hold->reason != GV_HOLD_NONE ? history->blocks : 0);
+        /* A session that is suspended did return in time, so it counts like a hit. Otherwise many
+         * suspensions would end admission just when it is needed. */
+        if (hold->reason != GV_HOLD_NONE) {
+            struct gv_swap_state *state = gv_load_swap_state(placement->load, history->worker);
+            gv_swap_add_traffic(state, GV_TRAFFIC_REUSED, history->blocks);
+            gv_swap_add_traffic(state, GV_TRAFFIC_CONTESTED, history->blocks);
+        }
     }
 }
 
@@ -58,9 +56,10 @@ void gv_swap_note_sent(const struct gv_placement *placement, const struct gv_pla
     struct gv_swap_state *state = gv_load_swap_state(placement->load, decision->worker);
     uint64_t blocks = plan->text_bytes / placement->block_bytes;
     uint64_t cached = surely_cached_blocks(plan, decision, placement->block_bytes);
-    add_traffic(state, GV_TRAFFIC_SENT, blocks);
-    add_traffic(state, GV_TRAFFIC_COMPUTED, blocks > cached ? blocks - cached : 0);
-    add_traffic(state, GV_TRAFFIC_REUSED, expects_history(decision) ? history->blocks : 0);
+    gv_swap_add_traffic(state, GV_TRAFFIC_SENT, blocks);
+    gv_swap_add_traffic(state, GV_TRAFFIC_COMPUTED, blocks > cached ? blocks - cached : 0);
+    gv_swap_add_traffic(state, GV_TRAFFIC_REUSED, expects_history(decision) ? history->blocks : 0);
+    gv_swap_add_traffic(state, GV_TRAFFIC_CONTESTED, history->is_contested ? history->blocks : 0);
     reservation->sent_stamp = gv_tries_now(placement->tries, reservation->wall_ms);
     gv_working_set_exclude(&swapper, decision->worker, reservation->sent_stamp,
                            (int64_t)(reservation->kv_bytes / placement->block_bytes));
@@ -93,6 +92,35 @@ static bool could_hit(const struct gv_placement *placement, const struct gv_plan
                engine.block_tokens + tokens_per_block;
 }
 
+/* The blocks of a history that were computed again, although the session returned within the
+ * horizon, because its worker was overfull. If the response does not report cached tokens, the
+ * history's stack distance decides. */
+static uint64_t evicted_blocks(const struct gv_swapper *swapper, const struct gv_plan *plan,
+                               const struct gv_reservation *reservation,
+                               const struct gv_placement_answer *reported)
+{
+    const struct gv_session_history *history = &reservation->decision.hold.history;
+    if (!history->is_counted) {
+        return 0;
+    }
+    struct gv_working_set window = gv_window_of(swapper, history->worker, 0);
+    uint64_t limit = window.limit;
+    double lost = 0;
+    if (history->pressure_blocks > limit && reported != NULL) {
+        double share = (double)reported->cached_tokens / (double)reported->prompt_tokens;
+        lost = history->recall.upto - share * plan->legs[0].count;
+    } else if (history->pressure_blocks > limit) {
+        lost = (double)gv_tries_blocks_since(swapper->tries, NULL, history->worker,
+                                             history->recall.stamp) -
+               (double)limit;
+    }
+    /* The shorter the pause, the more does it pay to keep a history, and at the horizon nothing.
+     * The weights average 1 between these ends. */
+    double pause_s = fmax((double)reservation->sent_stamp - history->recall.stamp, 0);
+    double worth = fmax(1 - pause_s / (window.horizon_s + 1), 0);
+    return (uint64_t)(3 * worth * worth * fmin(fmax(lost, 0), history->blocks));
+}
+
 void gv_swap_note_answer(const struct gv_placement *placement, const struct gv_plan *plan,
                          const struct gv_reservation *reservation,
                          const struct gv_placement_answer *answer)
@@ -113,8 +141,11 @@ void gv_swap_note_answer(const struct gv_placement *placement, const struct gv_p
                         &operation)) {
         placement->publish(placement->owner, &operation);
     }
-    if (!expects_history(&reservation->decision) || answer->prompt_tokens == 0 ||
-        !gv_load_reports(placement->load, worker, plan->kind, answer->has_cached)) {
+    bool is_reported = answer->prompt_tokens > 0 &&
+                       gv_load_reports(placement->load, worker, plan->kind, answer->has_cached);
+    gv_swap_add_traffic(gv_load_swap_state(placement->load, history->worker), GV_TRAFFIC_CONTESTED,
+                        evicted_blocks(&swapper, plan, reservation, is_reported ? answer : NULL));
+    if (!expects_history(&reservation->decision) || !is_reported) {
         return;
     }
     double tokens_per_block =
@@ -127,7 +158,6 @@ void gv_swap_note_answer(const struct gv_placement *placement, const struct gv_p
     /* A history beyond the limit was likely to be evicted, so its miss says nothing about the
      * limit. */
     bool was_beyond_limit =
-        !history->is_counted &&
         history->pressure_blocks > gv_window_of(&swapper, worker, wall_ms).limit;
     if (sample.is_hit ||
         (!was_beyond_limit && could_hit(placement, plan, reservation, tokens_per_block))) {

@@ -1,5 +1,5 @@
 /*
- * window.h - what the files of admission need of the window beyond admission.h.
+ * window.h - what the files of admission share beyond admission.h.
  *
  * Private to routing.
  */
@@ -8,6 +8,14 @@
 
 #include "grapevine/routing/admission/admission.h"
 #include "grapevine/routing/estimation/load.h"
+
+static inline void gv_swap_add_traffic(struct gv_swap_state *state, enum gv_traffic kind,
+                                       uint64_t blocks)
+{
+    if (blocks > 0) {
+        atomic_fetch_add_explicit(&state->own_traffic[kind], blocks, memory_order_relaxed);
+    }
+}
 
 /** Merge a value of gv_swap_state.window, from this node or another. The later fall wins, and
  * for the same fall the higher limit. */
@@ -18,5 +26,9 @@ void gv_window_merge(const struct gv_swapper *swapper, uint32_t worker, uint64_t
  * window. `traffic` is the sum over all nodes. Called by gv_swap_review(); in miss_counters.c. */
 void gv_window_read_counters(const struct gv_swapper *swapper, uint32_t worker,
                              const uint64_t traffic[GV_TRAFFIC_COUNT], uint64_t wall_ms);
+
+/** Add the contested blocks since the last call. Called by gv_swap_review(); in contention.c. */
+void gv_contention_update(const struct gv_swapper *swapper, uint32_t worker, uint64_t added_blocks,
+                          uint64_t wall_ms);
 
 #endif

@@ -11,6 +11,8 @@
 #include "routing/admission/window.h"
 
 #include "grapevine/base/decay.h"
+#include "grapevine/routing/admission/queues.h"
+#include "grapevine/routing/estimation/sampling.h"
 #include <string.h>
 
 /* gv_swap_has_reuse() looks at a worker's latest traffic, as many blocks as RECENT_LIMITS times its
@@ -38,16 +40,35 @@ static int64_t own_correction(const struct gv_swapper *swapper, uint32_t worker,
     return blocks;
 }
 
+/* An upper bound for the blocks of a worker's requests, from the engine's own gauge. Nodes count
+ * each request's history, so they count it several times if the turns of a session overlap. */
+static double most_running_blocks(const struct gv_swapper *swapper, uint32_t worker, double count)
+{
+    struct gv_load_report report;
+    if (count <= 1 || !gv_load_heard(swapper->load, worker, &report) || report.running <= 1 ||
+        report.usage_permille == GV_LOAD_USAGE_UNKNOWN) {
+        return INFINITY;
+    }
+    double used = (double)gv_load_belief(swapper->load, worker).memory_bytes *
+                  report.usage_permille / 1000 / swapper->block_bytes;
+    /* One of the reported requests may have only begun its prefill, and those that wait in the
+     * engine may be larger. */
+    return used > 0 ? GV_NOISE_FACTOR * used / (report.running - 1) * count : (double)INFINITY;
+}
+
 struct gv_working_set gv_working_set_of(const struct gv_swapper *swapper, const char *key,
                                         uint32_t worker, uint64_t wall_ms)
 {
     const struct gv_swap_state *state = gv_load_swap_state(swapper->load, worker);
     struct gv_working_set set = gv_window_of(swapper, worker, wall_ms);
     struct gv_load load = gv_load_get(swapper->load, worker);
-    int64_t running = (int64_t)((load.own_kv_bytes + load.remote_kv_bytes) / swapper->block_bytes);
+    double most = most_running_blocks(swapper, worker, (double)load.own_count + load.remote_count);
+    int64_t running = (int64_t)fmin(
+        (double)(load.own_kv_bytes + load.remote_kv_bytes) / swapper->block_bytes, most);
+    int64_t correction = own_correction(swapper, worker, set.oldest_stamp) +
+                         atomic_load_explicit(&state->remote_correction, memory_order_relaxed);
     int64_t blocks = (int64_t)gv_tries_blocks_since(swapper->tries, key, worker, set.oldest_stamp) +
-                     own_correction(swapper, worker, set.oldest_stamp) +
-                     atomic_load_explicit(&state->remote_correction, memory_order_relaxed);
+                     (int64_t)fmin((double)correction, most);
     /* The running requests are a lower bound. It matters with nodes of version 0.3.0, which send no
      * correction. */
     set.blocks = (uint64_t)(blocks > running ? blocks : running);
@@ -103,6 +124,16 @@ static void review_reuse(struct gv_swap_state *state, const uint64_t traffic[GV_
                           memory_order_relaxed);
 }
 
+static void review_load(const struct gv_swapper *swapper, uint32_t worker, uint64_t wall_ms)
+{
+    struct gv_swap_state *state = gv_load_swap_state(swapper->load, worker);
+    struct gv_load load = gv_load_get(swapper->load, worker);
+    double factor = gv_decay_by_time(state->averaged_at_ms, wall_ms, GV_QUEUE_PERIOD_MS);
+    double mean = gv_decay(atomic_load_explicit(&state->mean_load, memory_order_relaxed), factor,
+                           (1 - factor) * ((double)load.own_count + load.remote_count));
+    atomic_store_explicit(&state->mean_load, mean, memory_order_relaxed);
+}
+
 bool gv_swap_review(const struct gv_swapper *swapper, uint32_t worker, uint64_t wall_ms,
                     struct gv_swap_record *record)
 {
@@ -120,6 +151,11 @@ bool gv_swap_review(const struct gv_swapper *swapper, uint32_t worker, uint64_t 
     }
     gv_window_read_counters(swapper, worker, traffic, wall_ms);
     struct gv_working_set set = gv_window_of(swapper, worker, wall_ms);
+    gv_contention_update(
+        swapper, worker,
+        traffic[GV_TRAFFIC_CONTESTED] - state->reviewed_traffic[GV_TRAFFIC_CONTESTED], wall_ms);
+    review_load(swapper, worker, wall_ms);
+    state->averaged_at_ms = wall_ms;
     review_reuse(state, traffic, set.limit);
     record->window = atomic_load_explicit(&state->window, memory_order_relaxed);
     record->correction = own_correction(swapper, worker, set.oldest_stamp);

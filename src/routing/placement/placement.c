@@ -2,6 +2,7 @@
 #include "grapevine/routing/placement/placement.h"
 
 #include "grapevine/base/assert.h"
+#include "grapevine/routing/sessions/sessions.h"
 #include "routing/admission/admit.h"
 #include "routing/admission/swap_accounting.h"
 #include "routing/placement/eligibility.h"
@@ -70,6 +71,7 @@ static enum gv_pick_result decide(const struct gv_eligibility *search, struct gv
         .answered_bytes = query->plan->answered_bytes,
         .opening_bytes = query->plan->opening_bytes,
         .prompt_bytes = query->plan->text_bytes,
+        .session = query->plan->session,
         .held = query->find_held != NULL
                     ? query->find_held(query->owner, placement->eligible, count)
                     : NULL,
@@ -136,7 +138,8 @@ static bool reserve(const struct gv_placement *placement, const struct gv_placem
     reservation->has_load = true;
     gv_swap_note_decision(placement, &query->queue_status, &reservation->decision);
     gv_load_take(placement->load, worker, reservation->uncached_bytes);
-    if (query->plan->stream && query->plan->leg_count == 1 && reservation->uncached_bytes > 0) {
+    bool shows_prefill = query->plan->stream || query->plan->leg_count > 1;
+    if (shows_prefill && reservation->uncached_bytes > 0) {
         reservation->watched_bytes = reservation->uncached_bytes;
         gv_load_watch_bytes(placement->load, worker, (int64_t)reservation->watched_bytes);
     }
@@ -159,7 +162,6 @@ struct gv_pick gv_placement_pick(const struct gv_placement *placement,
                                                  .candidates = decision->candidates,
                                                  .candidate_room = decision->candidate_room},
                                     .wall_ms = query->wall_ms,
-                                    .has_queue = query->queue_status.position > GV_POSITION_ALONE,
                                     .leg = query->leg};
         pick.result = decide(&healthy, decision);
         if (pick.result == GV_PICK_NO_WORKER && may_panic(&unhealthy, &pick.begins_panic)) {
@@ -180,6 +182,18 @@ struct gv_pick gv_placement_pick(const struct gv_placement *placement,
     }
     pick.result = GV_PICK_NO_WORKER;
     return pick;
+}
+
+bool gv_placement_keeps_waiting(const struct gv_placement *placement, struct gv_plan *plan,
+                                const struct gv_queue_status *queue_status)
+{
+    if (!queue_status->keeps_waiting) {
+        return false;
+    }
+    struct gv_turn_table *sessions = gv_tries_sessions(placement->tries);
+    gv_sessions_catch_up(sessions, plan);
+    return gv_sessions_latest(sessions, plan->session.id).stamp <=
+           gv_stamp_from_wall_ms(queue_status->since_ms);
 }
 
 uint64_t gv_placement_uncached_bytes(const struct gv_plan *plan, uint32_t leg,
@@ -204,23 +218,22 @@ static void record(const struct gv_placement *placement, const struct gv_plan *p
         (plan->provider != NULL || gv_policy_uses_trie(placement->policies[leg->pool])) &&
         !gv_load_is_cache_off(placement->load, reservation->decision.worker)) {
         gv_recording_begin(placement, plan, reservation);
-        if (routing_key.len > 0 && reservation->has_queue) {
-            entry = gv_swap_session_fingerprint(hash_of(placement, routing_key));
-            (void)gv_recording_add(placement, reservation, leg->key, &entry, 1);
-        }
     } else {
         gv_recording_add_turn(placement, plan, reservation);
     }
 }
 
 /* The KV memory that the request will hold: its prompt and the answer to come, less the prefix that
- * it shares with requests that run already. */
+ * it shares with requests that run already. All that is cached and not its own history counts as
+ * such a prefix. */
 static uint64_t kv_bytes_of(const struct gv_placement *placement, const struct gv_plan *plan,
                             const struct gv_reservation *reservation)
 {
     const struct gv_decision *decision = &reservation->decision;
-    uint64_t shared_bytes =
-        gv_policy_shared_bytes(&reservation->recall, decision->held_bytes, placement->block_bytes);
+    const struct gv_session_history *history = &decision->hold.history;
+    uint64_t shared_bytes = history->blocks > 0 && history->worker == decision->worker
+                                ? (uint64_t)history->recall.from * placement->block_bytes
+                                : decision->held_bytes;
     return plan->text_bytes + decision->answer_bytes - (decision->load > 0 ? shared_bytes : 0);
 }
 

@@ -114,14 +114,6 @@ static void add_held(const struct gv_policy *policy, const struct gv_policy_requ
     }
 }
 
-uint64_t gv_policy_shared_bytes(const struct gv_tries_recall *recall, uint64_t held_bytes,
-                                uint32_t block_bytes)
-{
-    bool is_latest = recall->newer == 0 && held_bytes <= (uint64_t)recall->upto * block_bytes;
-    uint64_t newer_bytes = (uint64_t)recall->from * block_bytes;
-    return is_latest || held_bytes < newer_bytes ? held_bytes : newer_bytes;
-}
-
 void gv_facts_tier_bytes(const struct gv_facts_memory *memory, uint32_t place, uint32_t block_bytes,
                          uint64_t bytes[GV_TIER_COUNT])
 {

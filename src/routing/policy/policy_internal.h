@@ -34,6 +34,10 @@
 #define GV_POLICY_NONE          UINT32_MAX /* instead of a place: no worker */
 #define GV_POLICY_SCRATCH_COUNT 3          /* arrays that a policy may use while it chooses */
 
+/* Where a look at every worker of a large fleet would cost too much, or send the requests of all
+ * nodes to the same one, a decision looks at about this many. */
+#define GV_SAMPLE_WORKERS 8u
+
 /*
  * What is known of the eligible workers when a request comes: arrays with an element for each. A
  * worker's *place* is its position in them, which is also that in request->eligible. Loads are
@@ -114,6 +118,34 @@ static inline double gv_policy_answer_tokens(const struct gv_policy_request *req
     double usual = request->pool == GV_POOL_PREFILL ? 1 : service->answer_tokens;
     return request->max_tokens > 0 && request->max_tokens < usual ? request->max_tokens : usual;
 }
+
+/* The key under which to count a worker's blocks; NULL for all keys. LoRA adapters have keys of
+ * their own, but share the cache of their engine. */
+static inline const char *gv_policy_cache_key(const struct gv_policy_request *request,
+                                              uint32_t place)
+{
+    return request->eligible[place]->model_count == 1 ? request->key : NULL;
+}
+
+/* ---- sessions ---- */
+
+/* Are the first `blocks` of the prompt its session's history, and more than a shared prefix? They
+ * are if they cover the last turn, or reach the first response of a history that was edited or is
+ * sent once more. */
+static inline bool gv_policy_is_history(const struct gv_policy *policy,
+                                        const struct gv_policy_request *request, uint64_t blocks)
+{
+    bool has_response = request->answered_bytes > 0 &&
+                        (blocks + 1) * policy->options.block_bytes > request->opening_bytes;
+    return request->session.turns > 0 ? has_response || blocks + 1 >= request->session.blocks
+                                      : has_response && blocks >= request->count;
+}
+
+/* The place to which the request's session should move from `home`, which is best for this request
+ * alone; `home` if it should stay. See rebalance.c. */
+uint32_t gv_policy_rebalance(const struct gv_policy *policy,
+                             const struct gv_policy_request *request,
+                             const struct gv_policy_facts *facts, uint32_t home);
 
 /* ---- hashing ---- */
 

@@ -130,17 +130,17 @@ static void a_window_or_a_correction_is_sent_at_once_and_traffic_goes_with_it(vo
     end();
 }
 
-static void too_few_sums_of_traffic_are_ignored_and_so_are_further_ones(void)
+static void missing_sums_of_traffic_are_zero_and_further_ones_are_ignored(void)
 {
-    uint64_t sums[GV_GOSSIP_TRAFFIC_COUNT + 1] = {1, 2, 3, 4};
+    uint64_t sums[GV_GOSSIP_TRAFFIC_COUNT + 1] = {1, 2, 3, 4, 5};
     Mesh__Load load = MESH__LOAD__INIT;
     load.traffic = sums;
     for (load.n_traffic = 0; load.n_traffic <= GV_GOSSIP_TRAFFIC_COUNT + 1; load.n_traffic++) {
         struct gv_node_state_row row = {.has_load = false};
-        bool is_whole = load.n_traffic >= GV_GOSSIP_TRAFFIC_COUNT;
         CU_ASSERT(gv_node_state_decode_load(&load, 1, &row));
-        CU_ASSERT_EQUAL(row.admission.traffic[0], is_whole ? 1 : 0);
-        CU_ASSERT_EQUAL(row.admission.traffic[2], is_whole ? 3 : 0);
+        for (size_t i = 0; i < GV_GOSSIP_TRAFFIC_COUNT; i++) {
+            CU_ASSERT_EQUAL(row.admission.traffic[i], i < load.n_traffic ? sums[i] : 0);
+        }
     }
 }
 
@@ -477,5 +477,5 @@ GV_SUITE("gossip/records", GV_CASE(the_loads_of_a_forgotten_worker_leave_no_memo
          GV_CASE(a_record_dated_over_a_day_ahead_is_refused_and_counted),
          GV_CASE(watched_bytes_and_kv_bytes_are_sent_when_they_change_alone),
          GV_CASE(a_window_or_a_correction_is_sent_at_once_and_traffic_goes_with_it),
-         GV_CASE(too_few_sums_of_traffic_are_ignored_and_so_are_further_ones),
+         GV_CASE(missing_sums_of_traffic_are_zero_and_further_ones_are_ignored),
          GV_CASE(measurements_are_sent_with_the_next_load_or_when_they_fade))

@@ -46,13 +46,19 @@ static inline void set_speed(uint32_t worker, double block_ms)
                                             .is_sized = true});
 }
 
-/* The workers list `model`; with NULL they serve any. */
+static inline void set_contention(uint32_t worker, double contention)
+{
+    gv_load_swap_state(node.placement.load, worker)->contention = contention;
+}
+
+/* The workers list `model`; with NULL they serve any. They have thrashed a moment ago. */
 static inline void begin_with(const char *policy, uint32_t count, const char *model)
 {
     open_node_with(&node, policy, count, model, 100);
     swapper = gv_placement_swapper(&node.placement);
     for (uint32_t i = 0; i < count; i++) {
         set_speed(i, BLOCK_MS);
+        set_contention(i, 2);
         gv_tries_set_capacity(node.placement.tries, i, CAPACITY);
     }
 }
@@ -78,6 +84,10 @@ static inline struct turn *prepare(struct turn *turn, uint32_t session, uint32_t
                                             .count = blocks,
                                             .asked = turn->chain,
                                             .asked_count = answered}}};
+    if (answered > 0) {
+        turn->plan.session =
+            (struct gv_session){.turns = 1, .worker = GV_WORKERS_MAX, .blocks = (uint16_t)answered};
+    }
     return turn;
 }
 

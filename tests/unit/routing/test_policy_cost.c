@@ -65,9 +65,9 @@ static void queued_prefill_is_weighed_against_uncached_blocks(void)
     CU_ASSERT_EQUAL(decision.rule, GV_RULE_COST);
     CU_ASSERT_EQUAL(decision.depth, 20);
     CU_ASSERT_EQUAL(decision.held_bytes, 20 * BLOCK);
-    wait_at(&fixture, 1, 20 * 25 / 2 - 1);
+    wait_at(&fixture, 1, 20 * 25 / 6 - 1);
     CU_ASSERT_EQUAL(decide(&fixture, "regular::m", path, 20).worker, 1);
-    wait_at(&fixture, 1, 20 * 25 / 2 + 1);
+    wait_at(&fixture, 1, 20 * 25 / 6 + 1);
     CU_ASSERT_EQUAL(decide(&fixture, "regular::m", path, 20).worker, 0);
     fixture_free(&fixture);
 }

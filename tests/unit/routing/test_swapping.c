@@ -173,7 +173,7 @@ static void a_request_counts_once_while_it_runs_and_for_a_horizon_after_its_end(
 static void a_history_behind_the_horizon_goes_while_the_cache_may_have_it(void)
 {
     for (uint32_t excess = 0; excess <= 1; excess++) {
-        begin_filled(1, LIMIT * 5 / 4 + excess);
+        begin_filled(1, LIMIT + excess);
         node.now_ms += HORIZON_S * UINT64_C(1000);
         CU_ASSERT_EQUAL(reason_of(1, SESSION + 1, SESSION, behind),
                         excess ? GV_HOLD_TURN : GV_HOLD_NONE);
@@ -196,17 +196,21 @@ static void a_session_that_has_edited_its_history_is_no_newcomer(void)
     }
 }
 
-static void a_session_that_has_changed_all_of_its_prompt_is_known_by_its_routing_key(void)
+static void a_session_that_has_replaced_its_history_keeps_its_room(void)
 {
     begin_filled(2, FILLED);
-    prepare(&turns[0], 1, SESSION + 1, SESSION)->routing_key = gv_slice_text("mine");
-    CU_ASSERT_EQUAL(arrive(&turns[0], behind), GV_HOLD_NONE);
-    answer(&turns[0], 0, false);
-    prepare(&turns[0], NEW_SESSION, SESSION + 2, SESSION + 1)->routing_key = gv_slice_text("mine");
-    prepare(&turns[1], NEW_SESSION, SESSION + 2, SESSION + 1)->routing_key = gv_slice_text("other");
-    CU_ASSERT_EQUAL(pick_as(&turns[0], behind, true), GV_HOLD_NONE);
-    CU_ASSERT_EQUAL(pick_as(&turns[1], behind, true), GV_HOLD_TURN);
+    for (uint32_t worker = 0; worker < 2; worker++) {
+        prepare(&turns[0], NEW_SESSION, SESSION / 2, 0)->plan.session =
+            (struct gv_session){.turns = 9,
+                                .worker = worker,
+                                .stamp = gv_stamp_from_wall_ms(wall_ms()) - 1,
+                                .blocks = SESSION};
+        CU_ASSERT_EQUAL(pick_as(&turns[0], behind, true), GV_HOLD_NONE);
+        CU_ASSERT_EQUAL(turns[0].reservation.decision.worker, worker);
+    }
+    CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION / 2, 0, behind), GV_HOLD_TURN);
     node.now_ms += (HORIZON_S + 1) * UINT64_C(1000);
+    give(1, 21, SESSION);
     CU_ASSERT_EQUAL(pick_as(&turns[0], behind, true), GV_HOLD_TURN);
     close_node(&node);
 }
@@ -223,7 +227,7 @@ static void adapters_share_the_working_set_of_their_engine(void)
     close_node(&node);
 }
 
-static void only_the_prefill_leg_of_a_pair_waits_for_memory(void)
+static void either_leg_of_a_pair_waits_for_memory_where_its_pool_thrashes(void)
 {
     begin_filled(1, CAPACITY);
     const struct gv_worker *worker = &node.view->workers[0];
@@ -233,15 +237,18 @@ static void only_the_prefill_leg_of_a_pair_waits_for_memory(void)
                                         .count = SESSION + 1,
                                         .prompt_bytes = (uint64_t)(SESSION + 1) * BLOCK_BYTES,
                                         .answered_bytes = (uint64_t)SESSION * BLOCK_BYTES,
+                                        .session = {.turns = 1},
                                         .eligible = &worker,
                                         .eligible_count = 1,
                                         .wall_ms = wall_ms(),
                                         .queue_status = alone};
     for (request.pool = GV_POOL_PREFILL; request.pool <= GV_POOL_DECODE; request.pool++) {
         struct gv_decision decision = {.candidates = NULL};
-        gv_policy_decide(node.policies[GV_POOL_REGULAR], &request, &decision);
-        CU_ASSERT_EQUAL(decision.hold.reason,
-                        request.pool == GV_POOL_DECODE ? GV_HOLD_NONE : GV_HOLD_MEMORY);
+        for (uint32_t contention = 0; contention <= 2; contention += 2) {
+            set_contention(0, contention);
+            gv_policy_decide(node.policies[GV_POOL_REGULAR], &request, &decision);
+            CU_ASSERT_EQUAL(decision.hold.reason, contention > 0 ? GV_HOLD_MEMORY : GV_HOLD_NONE);
+        }
     }
     close_node(&node);
 }
@@ -250,14 +257,14 @@ static void nothing_waits_for_memory_where_prompts_do_not_return_or_are_not_cach
 {
     struct gv_swap_record record = {.window = 0};
     begin_with("prefix_cost", 1, "m");
+    set_contention(0, 0);
     for (uint32_t i = 1; i <= 30; i++) {
         CU_ASSERT_EQUAL(arrive(prepare(&turns[0], i, SESSION, 0), exempt), GV_HOLD_NONE);
         answer(&turns[0], 0, false);
         (void)gv_swap_review(&swapper, 0, wall_ms(), &record);
-        bool waits =
-            i >= 8 && i <= 25; /* from a full set up to two thirds of four times the limit */
-        CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, alone),
-                        waits ? GV_HOLD_MEMORY : GV_HOLD_NONE);
+        CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, alone), GV_HOLD_NONE);
+        /* This holds up to two thirds of four times the limit. */
+        CU_ASSERT_EQUAL(gv_swap_has_reuse(swapper.load, 0), i <= 25);
     }
     close_node(&node);
     begin_filled(1, CAPACITY);
@@ -268,14 +275,16 @@ static void nothing_waits_for_memory_where_prompts_do_not_return_or_are_not_cach
     close_node(&node);
 }
 
-static void engines_get_one_long_prompt_at_a_time_once_there_is_a_queue(void)
+static void engines_get_one_long_prompt_at_a_time_while_sessions_take_turns(void)
 {
-    begin_with("least_load", 1, "m");
+    begin_with("prefix_cost", 1, "m");
     gv_load_watch_bytes(node.placement.load, 0, (int64_t)SHORT * BLOCK_BYTES);
     CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, first), GV_HOLD_NONE);
     gv_load_watch_bytes(node.placement.load, 0, (int64_t)(SESSION - SHORT) * BLOCK_BYTES);
     CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, first), GV_HOLD_PREFILL);
     CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, alone), GV_HOLD_NONE); /* 2 s are ahead */
+    set_contention(0, 0);
+    CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, first), GV_HOLD_NONE);
     gv_load_watch_bytes(node.placement.load, 0, BLOCK_BYTES);
     CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, alone), GV_HOLD_PREFILL);
     close_node(&node);
@@ -325,9 +334,9 @@ GV_SUITE("routing/swapping", GV_CASE(a_new_session_needs_room_for_all_of_itself)
          GV_CASE(a_request_counts_once_while_it_runs_and_for_a_horizon_after_its_end),
          GV_CASE(a_history_behind_the_horizon_goes_while_the_cache_may_have_it),
          GV_CASE(a_session_that_has_edited_its_history_is_no_newcomer),
-         GV_CASE(a_session_that_has_changed_all_of_its_prompt_is_known_by_its_routing_key),
+         GV_CASE(a_session_that_has_replaced_its_history_keeps_its_room),
          GV_CASE(adapters_share_the_working_set_of_their_engine),
-         GV_CASE(only_the_prefill_leg_of_a_pair_waits_for_memory),
+         GV_CASE(either_leg_of_a_pair_waits_for_memory_where_its_pool_thrashes),
          GV_CASE(nothing_waits_for_memory_where_prompts_do_not_return_or_are_not_cached),
-         GV_CASE(engines_get_one_long_prompt_at_a_time_once_there_is_a_queue),
+         GV_CASE(engines_get_one_long_prompt_at_a_time_while_sessions_take_turns),
          GV_CASE(tenants_wait_for_slots_and_leave_one_to_urgent_requests))

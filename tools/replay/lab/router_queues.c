@@ -40,12 +40,15 @@ static uint32_t look(struct routed *request)
     uint64_t wall_ms = wall_ms_of(request->grapevine, request->query.router);
     struct gv_queue_status queue_status =
         gv_queues_status(queues, key_of(request), queued, wall_ms);
-    uint32_t engine = queue_status.keeps_waiting ? LAB_HELD : routers_place(request, queue_status);
+    bool keeps_waiting =
+        gv_placement_keeps_waiting(&request->grapevine->routers[request->query.router].placement,
+                                   &request->plan, &queue_status);
+    uint32_t engine = keeps_waiting ? LAB_HELD : routers_place(request, queue_status);
     uint32_t again_ms;
     request->look_at_us = LAB_NEVER;
     request->grapevine->idle_until_us = 0;
     if (engine == LAB_HELD) {
-        enum gv_hold_reason reason = queue_status.keeps_waiting ? GV_HOLD_NONE : hold->reason;
+        enum gv_hold_reason reason = keeps_waiting ? GV_HOLD_NONE : hold->reason;
         request->first_reason = gv_queued_is_waiting(queued) ? request->first_reason : reason;
         if (gv_queues_hold(queues, key_of(request), queued, reason, wall_ms, &again_ms) == GV_OK) {
             look_after(request, routers_look_interval_ms(request->grapevine, again_ms));

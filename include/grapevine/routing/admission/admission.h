@@ -1,10 +1,10 @@
 /*
  * admission.h - when does a request go to an engine? The whole design, and the state that it needs.
  *
- * A session is one conversation of a client, and its history is the part of its prompt that its
- * earlier turns have sent. An agent's history lies in an engine's KV cache while the agent runs a
- * tool. When the histories outgrow the cache, each is evicted just before its next turn, and the
- * engine does little but compute them again. Operating systems cure such thrashing with a
+ * A session (session.h) is one conversation of a client, and its history is the part of its prompt
+ * that its earlier turns have sent. An agent's history lies in an engine's KV cache while the agent
+ * runs a tool. When the histories outgrow the cache, each is evicted just before its next turn, and
+ * the engine does little but compute them again. Operating systems cure such thrashing with a
  * medium-term scheduler that swaps whole processes out (Denning, 1968). The cluster does the same
  * with sessions:
  *
@@ -17,8 +17,15 @@
  * Working set (working_set.c). The working set of a worker consists of the prompt blocks of the
  * requests that run there, and of those that have ended there within the horizon. It has a limit,
  * in blocks. The horizon is half of the time in which the engine prefills as many blocks as the
- * limit: a session that pauses for longer is cheaper to compute again than to keep. Sessions need
- * no ids, because the tries say which blocks a worker was given and when, under all of its models.
+ * limit: a session that pauses for longer is cheaper to compute again than to keep. The tries
+ * say which blocks a worker was given and when, under all of its models.
+ *
+ * Contention (contention.c). Swapping makes requests wait, so it needs evidence that it pays.
+ * A history is contested if its session returns within the horizon, and it was evicted, or was kept
+ * only because others wait. Sessions are swapped while contested histories exceed a small share of
+ * what the engines can prefill, by a whole cache in sum. Shared prefixes and prompts that never
+ * return are never contested. Without contention, a request waits only while every engine has a
+ * backlog of prefills, where it would have waited too.
  *
  * Swapping (admit.c). A request whose history is in the working set goes at once, unless the set
  * exceeds its limit. Then it is suspended: its history no longer counts, and it joins the queue. So
@@ -61,6 +68,7 @@ enum gv_traffic {
     GV_TRAFFIC_SENT = 0,
     GV_TRAFFIC_COMPUTED, /* the blocks that the engine was expected to prefill */
     GV_TRAFFIC_REUSED,   /* the blocks of histories whose session returned while they were cached */
+    GV_TRAFFIC_CONTESTED, /* those of histories that were evicted early, or kept by a wait */
     GV_TRAFFIC_COUNT
 };
 
@@ -85,9 +93,12 @@ struct gv_swap_state {
     _Atomic uint64_t own_traffic[GV_TRAFFIC_COUNT];
     _Atomic uint64_t queried_tokens, cached_tokens; /* of this node's last poll */
     _Atomic bool lacks_reuse;                       /* see gv_swap_has_reuse() */
+    _Atomic double mean_load;  /* requests of all nodes, averaged over about a minute */
+    _Atomic double contention; /* gv_contention_of() */
     /* Only the thread of gv_swap_review() uses the rest. */
     uint64_t remote_traffic[GV_TRAFFIC_COUNT], reviewed_traffic[GV_TRAFFIC_COUNT];
     double recent_computed, recent_reused; /* decaying sums of the traffic, in blocks */
+    uint64_t averaged_at_ms;               /* when `mean_load` and `contention` were last updated */
     struct gv_swap_poll poll; /* the poll that began the current interval of miss_counters.c */
     uint64_t seen_tokens;     /* `queried_tokens` at the last review */
 };
@@ -101,6 +112,10 @@ struct gv_swapper {
 };
 
 /* ---- the working set ---- */
+
+/* New sessions are admitted until the working set reaches this share of its limit. The rest is room
+ * for growth. Without it, each session that grows would get another one suspended. */
+#define GV_FILLED_SHARE 0.9
 
 struct gv_working_set {
     uint64_t blocks;
@@ -120,16 +135,13 @@ struct gv_working_set gv_working_set_of(const struct gv_swapper *swapper, const 
 void gv_working_set_exclude(const struct gv_swapper *swapper, uint32_t worker, uint32_t stamp,
                             int64_t blocks);
 
-/** The fingerprint under which the tries note that a worker runs the session with this routing key,
- * as if it were a prompt of one block. That is done only while requests wait. */
-static inline uint64_t gv_swap_session_fingerprint(uint64_t routing_key)
-{
-    return ~routing_key | 1;
-}
-
-/** Do enough sessions return to the worker while their history is cached? If not, holding requests
- * back would save no prefill. */
+/** Do enough sessions return to the worker while their history is cached? If not, only its running
+ * requests need memory. */
 bool gv_swap_has_reuse(struct gv_load_table *load, uint32_t worker);
+
+/** How much sessions compete for the worker's cache: its recent contested blocks as a multiple of
+ * the limit. */
+double gv_contention_of(struct gv_load_table *load, uint32_t worker);
 
 /* ---- the window ---- */
 

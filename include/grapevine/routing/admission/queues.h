@@ -21,7 +21,7 @@
  * For the first attempt of a request, with the key of its first leg:
  *
  *     query.queue_status = gv_queues_status()
- *     unless keeps_waiting: gv_placement_pick(), for each leg
+ *     unless gv_placement_keeps_waiting(): gv_placement_pick(), for each leg
  *         not placed yet: gv_queues_hold(); repeat after `again_ms`, and when on_first is called
  *         placed:          gv_queues_charge() with its uncached tokens; gv_queues_release()
  *         anything else:   gv_queues_leave()

@@ -22,8 +22,9 @@ struct gv_load {
     uint64_t own_bytes;    /* their uncached prompt bytes, until the first byte of the response */
     uint32_t remote_count; /* the same for all other nodes together */
     uint64_t remote_bytes;
-    /* Watched bytes are the uncached bytes of streams that have sent no event yet. Unlike other
-     * requests, these show when their prefill ends, so they measure the prefill backlog. */
+    /* Watched bytes are the uncached bytes of streams and prefill legs that have sent nothing yet.
+     * Unlike other requests, these show when their prefill ends, so they measure the prefill
+     * backlog. */
     uint64_t own_watched_bytes;
     uint64_t remote_watched_bytes;
     /* KV memory that the requests hold until they end, in bytes of prompt. */

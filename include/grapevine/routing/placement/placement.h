@@ -120,7 +120,6 @@ struct gv_reservation {
     uint32_t epoch;     /* of the breaker */
     bool is_admitted;   /* the breaker waits for a report */
     bool has_load;      /* it is counted in the load table */
-    bool has_queue;     /* requests waited for its key at the pick */
     bool panics;        /* panic mode has chosen an unhealthy worker */
     bool is_unrecorded; /* the prompt is recorded only by gv_placement_accepted() */
     bool is_checkable;  /* no prefill was queued at the worker, so the predicted number of cached
@@ -143,6 +142,11 @@ struct gv_pick {
 };
 
 /* ---- the life of a reservation ---- */
+
+/** Can a queued request skip placement, because its turn has not come? It cannot if another request
+ * of its session was sent meanwhile: it should follow that one while their history is cached. */
+bool gv_placement_keeps_waiting(const struct gv_placement *placement, struct gv_plan *plan,
+                                const struct gv_queue_status *queue_status);
 
 /**
  * Choose a worker for one leg, and reserve it. An excluded worker is chosen only when the request

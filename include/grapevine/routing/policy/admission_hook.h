@@ -44,7 +44,7 @@ struct gv_queue_status {
     struct gv_queues *queues; /* borrowed; may be NULL unless the position is FIRST */
     enum gv_position position;
     enum gv_hold_reason first_reason; /* why the head of the queue waits; NONE: it is empty */
-    uint64_t longest_wait_ms;         /* if FIRST: the wait of the oldest request of the key */
+    uint64_t longest_wait_ms;         /* of the key's oldest request, if this one is FIRST or new */
     uint64_t since_ms;                /* wall clock when the request began to wait; 0: it has not */
     uint64_t credit_ms;    /* if FIRST: the credit that the queue has earned; see gv_hold.cost_ms */
     bool is_suspended;     /* it waits, and not only for a slot, so it is in no working set */
@@ -61,8 +61,9 @@ struct gv_session_history {
     /* The pressure: how many blocks the cache must hold to still have this history. It is the size
      * of the working set, or the history's LRU stack distance if that is larger. */
     uint64_t pressure_blocks;
-    bool is_counted;  /* it was used within the horizon, so the working set includes it */
-    bool is_expected; /* it should be cached, so a miss shows that the limit is too high */
+    bool is_contested; /* it stays cached because other requests wait */
+    bool is_counted;   /* it was used within the horizon, so the working set includes it */
+    bool is_expected;  /* it should be cached, so a miss shows that the limit is too high */
 };
 
 /* What admission has decided about a request. */

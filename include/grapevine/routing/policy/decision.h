@@ -28,7 +28,8 @@
     X(HASH, "hash", "the hash of the request names it, within the load bound")                     \
     X(LENGTH, "length", "the prompt's length is in its share, within the load bound")              \
     X(FIRST, "first", "the first in order; no choice is made")                                     \
-    X(COST, "cost", "with it, all requests together are expected to end soonest")
+    X(COST, "cost", "with it, all requests together are expected to end soonest")                  \
+    X(MOVE, "move", "the session moves to it, because its later turns gain more than that costs")
 
 enum gv_rule {
 #define GV_RULE_ENUM(name, text, meaning) GV_RULE_##name,

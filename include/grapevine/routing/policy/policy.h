@@ -13,6 +13,7 @@
 
 #include "grapevine/routing/estimation/load.h"
 #include "grapevine/routing/policy/decision.h"
+#include "grapevine/routing/sessions/session.h"
 #include "grapevine/routing/trie_set/tries.h"
 #include "grapevine/routing/workers/registry.h"
 
@@ -57,6 +58,7 @@ struct gv_policy_request {
     uint64_t answered_bytes; /* prompt bytes up to the end of that message */
     uint64_t opening_bytes;  /* prompt bytes before the first assistant message */
     uint64_t prompt_bytes;
+    struct gv_session session;
     const uint32_t *held; /* leading blocks that each eligible worker holds, for a simulation that
                              knows them; NULL: as the tries say */
     uint32_t max_tokens;  /* limit for the answer; 0: not given */
@@ -114,14 +116,6 @@ void gv_policy_decide(struct gv_policy *policy, const struct gv_policy_request *
  */
 bool gv_policy_key_entry(const struct gv_policy *policy, uint64_t routing_key, uint64_t wall_ms,
                          uint64_t *fingerprint);
-
-/** Estimate how many of the `held_bytes` that a worker has cached of a prompt are shared with other
- * requests, as a system prompt is. A prefix counts as shared if it was used more recently than the
- * rest, or belongs to the worker's latest prompt. The latter does not apply if the worker holds
- * more than it was sent: the excess is its own answer, so that prompt was this session's previous
- * turn. */
-uint64_t gv_policy_shared_bytes(const struct gv_tries_recall *recall, uint64_t held_bytes,
-                                uint32_t block_bytes);
 
 /** The names of all policies, NULL-terminated, for --help and checks. */
 const char *const *gv_policy_names(void);

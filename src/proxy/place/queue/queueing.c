@@ -416,7 +416,7 @@ enum gv_problem gv_queueing_choose(struct gv_request *request)
                  : exempt;
     end = may_wait && queue_status.position == GV_POSITION_EXEMPT ? GV_QUEUE_EXIT_OFF : end;
     enum gv_problem problem = GV_PROBLEM_NONE;
-    if (queue_status.keeps_waiting &&
+    if (gv_placement_keeps_waiting(&request->proxy->placement, &request->plan, &queue_status) &&
         hold_in_queue(request, &queue_status, GV_HOLD_NONE, &problem)) {
         return problem;
     }

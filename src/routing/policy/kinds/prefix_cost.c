@@ -22,6 +22,8 @@
  * and serves all later requests, so its cost is divided by the number of requests by which its
  * present holders are overloaded.
  *
+ * The score prices this request alone. rebalance.c then asks whether its session should move.
+ *
  * The speeds of each engine are measured on the responses that pass through the router
  * (service_time.h). Workers with nearly equal scores are chosen among by hashing, not at random:
  * nodes with the same tries and loads send the same prompt to the same worker.
@@ -43,7 +45,7 @@
 
 /* The factor on the queue term. A client sees nothing while its prompt is queued, so that time
  * counts more than a slower stream. */
-#define QUEUE_WEIGHT 2.0
+#define QUEUE_WEIGHT 6.0
 
 /* Blocks beyond a worker's assumed capacity count with this share. They may still be cached, and
  * only a request that goes there can show that the capacity is larger. */
@@ -52,9 +54,6 @@
 /* Decode workers count as equal while their scores differ by at most the cost of this many requests
  * in the batch; see near_ms(). */
 #define NEAR_REQUESTS_DECODE 5.0
-
-/* In a large fleet, a prompt chooses among about this many workers; see keep_sample(). */
-#define SAMPLE_WORKERS 8u
 
 #define TERMS_KEPT 16u /* entries of the cache choice.known; it changes no decision */
 
@@ -80,6 +79,7 @@ struct choice {
     uint64_t seed;
     double mean_load;
     uint64_t known_bytes; /* the longest prefix of the prompt that any worker holds */
+    uint32_t home; /* the place of the session's last worker if that has its history; else NONE */
     /* The requests that a new copy of that prefix would relieve its holders of; 0 unless it is
      * shared. A copy at an idle worker counts all their requests, and one at a busy worker only
      * those above the load bound. */
@@ -116,19 +116,27 @@ struct holders {
     uint32_t least_busy; /* the place of the holder with the lowest load */
 };
 
-static bool is_shared(const struct choice *choice, const struct holders *holders)
+static bool is_home(const struct choice *choice, uint32_t place)
 {
     const struct gv_policy_request *request = choice->request;
-    const struct gv_policy_facts *facts = choice->facts;
-    uint32_t block_bytes = choice->policy->options.block_bytes;
-    uint32_t depth = facts->depth[holders->least_busy];
+    return request->session.turns > 0 && request->pool != GV_POOL_DECODE &&
+           gv_policy_is_history(choice->policy, request, choice->facts->depth[place]);
+}
+
+/* Does the worker at `place` hold a shared prefix that its latest prompt has used too? That samples
+ * its traffic, so a rare prefix is seldom copied. */
+static bool is_popular(const struct choice *choice, uint32_t place)
+{
+    const struct gv_policy_request *request = choice->request;
+    uint32_t depth = choice->facts->depth[place];
     struct gv_tries_recall recall;
-    /* A worker that holds more than it was sent holds a session's own history, which is not shared.
-     * That is the usual case, and the first test saves it the lookup in the trie. */
-    return holders->bytes <= (uint64_t)depth * block_bytes &&
+    /* What a worker holds beyond the prompts that it was sent is its response to this client. */
+    return choice->facts->held_bytes[place] <=
+               (uint64_t)depth * choice->policy->options.block_bytes &&
+           !gv_policy_is_history(choice->policy, request, depth) &&
            gv_tries_recall(choice->policy->tries, request->key, request->chain, depth,
-                           facts->index[holders->least_busy], &recall) &&
-           gv_policy_shared_bytes(&recall, holders->bytes, block_bytes) == holders->bytes;
+                           choice->facts->index[place], &recall) &&
+           recall.newer == 0;
 }
 
 /*
@@ -148,6 +156,9 @@ static void survey_holders(struct choice *choice)
     uint32_t lowest_load = UINT32_MAX;
     uint64_t load_sum = 0;
     for (uint32_t i = 0; i < count; i++) {
+        if (facts->index[i] == choice->request->session.worker && is_home(choice, i)) {
+            choice->home = i;
+        }
         load_sum += facts->load[i];
         lowest_load = facts->load[i] < lowest_load ? facts->load[i] : lowest_load;
         if (facts->held_bytes[i] > holders.bytes) {
@@ -169,7 +180,7 @@ static void survey_holders(struct choice *choice)
     double over_idle = lowest_load == 0 && holder_load > 0 ? (double)holders.load_sum : 0;
     double over_bound =
         holder_load - fmax(choice->policy->options.load_bound, 1) * choice->mean_load;
-    if ((over_idle > 0 || over_bound > 0) && is_shared(choice, &holders)) {
+    if ((over_idle > 0 || over_bound > 0) && is_popular(choice, holders.least_busy)) {
         choice->surplus_over_idle = over_idle;
         choice->surplus_over_bound = over_bound > 0 ? holders.count * over_bound : 0;
     }
@@ -260,6 +271,11 @@ static double score_all(struct choice *choice)
         const struct terms *terms = terms_of(choice, i);
         double score = terms->sum_ms + (double)facts->queued_bytes[i] * terms->queue_ms_per_byte +
                        overflow_ms(terms, facts->kv_bytes[i], facts->memory_bytes[i]);
+        /* The copy that a session has left behind must not draw it back. */
+        if (choice->home != GV_POLICY_NONE && i != choice->home) {
+            score += RECOMPUTE_WEIGHT * (double)terms->saved_bytes /
+                     terms->service->prefill_bytes_per_ms;
+        }
         facts->score[i] = score;
         if (!facts->is_full[i]) {
             choice->places[count++] = i;
@@ -309,7 +325,7 @@ static uint32_t find_lowest(const struct choice *choice, uint32_t first, uint32_
 static void keep_sample(struct choice *choice, double mean_score)
 {
     const struct gv_policy_facts *facts = choice->facts;
-    uint32_t step = choice->count / SAMPLE_WORKERS;
+    uint32_t step = choice->count / GV_SAMPLE_WORKERS;
     if (step < 2) {
         return;
     }
@@ -438,19 +454,24 @@ static uint32_t choose(struct gv_policy *policy, const struct gv_policy_request 
     struct choice choice = {.policy = policy,
                             .request = request,
                             .facts = facts,
+                            .home = GV_POLICY_NONE,
                             .seed = gv_policy_seed(request, facts),
                             .places = facts->scratch[0]};
     survey_holders(&choice);
     double mean_score = score_all(&choice);
-    if (request->pool != GV_POOL_DECODE) {
-        keep_sample(&choice, mean_score);
-        keep_contenders(&choice);
-        if (choice.count == 1) {
-            return choice.places[0];
-        }
-        add_eviction_cost(&choice);
+    if (request->pool == GV_POOL_DECODE) {
+        return choose_among_near(&choice);
     }
-    return choose_among_near(&choice);
+    keep_sample(&choice, mean_score);
+    keep_contenders(&choice);
+    uint32_t best = choice.places[0];
+    if (choice.count > 1) {
+        add_eviction_cost(&choice);
+        best = choose_among_near(&choice);
+    }
+    uint32_t target = gv_policy_rebalance(policy, request, facts, best);
+    *rule = target != best ? GV_RULE_MOVE : *rule;
+    return target;
 }
 
 const struct gv_policy_row gv_policy_prefix_cost = {

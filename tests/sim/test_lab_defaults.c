@@ -1,0 +1,150 @@
+/*
+ * test_lab_defaults.c - the defaults lose on no kind of load. A request waits only where that buys
+ * throughput, and no engine idles while sessions suffer at another.
+ */
+#include "sim/lab_command.h"
+#include "support/suite.h"
+
+#define SEEDS 3
+
+/* An engine like Qwen3-32B on two H100. */
+#define QWEN                                                                                       \
+    "--cache-tokens 307328 --prefill 15000 --batch-tokens 8192 --decode-ms 11 --per-running-ms "   \
+    "0.25 "
+#define QUESTIONS "--agents coding " QWEN "--engines 3 --turns 1 --answer-tokens 1000 --pause-s 0 "
+#define GROUPS                                                                                     \
+    QUESTIONS "--shared-count 56 --shared-tokens 6000 --first-tokens 1200 --seconds 400 "          \
+              "--warm-up-s 120 "
+#define ENDLESS                                                                                    \
+    "--agents coding --turns 2000 --cache-tokens 1000000 --pause-s 0 --growth-tokens 20 "
+#define REAL_SIZE                                                                                  \
+    "--agents coding --engine h100 --look-ms 100 --first-tokens 100000~0.3 --answer-tokens "       \
+    "400~0.7 "
+
+/* The seed is also the number of routers. */
+static void run(const char *flags, const char *contender, int seed)
+{
+    char last[128];
+    (void)snprintf(last, sizeof last, "--contenders %s --seed %d --routers %d --json", contender,
+                   seed, seed);
+    CU_ASSERT_EQUAL_FATAL(lab(flags, last), 0);
+    printf("\n    %.*s ", (int)strcspn(printed, "\n"), printed);
+}
+
+static double rate_of(const char *flags, const char *contender, int seed)
+{
+    run(flags, contender, seed);
+    return printed_number("turns_per_minute");
+}
+
+/* The judge's rule (judge.h) holds against --admission off. */
+static void expect_no_harm(const char *flags)
+{
+    for (int seed = 1; seed <= SEEDS; seed++) {
+        char last[128];
+        (void)snprintf(last, sizeof last,
+                       "--judge %d-%d --routers %d --contenders prefix_cost,prefix_cost/off --json",
+                       seed, seed, seed);
+        CU_ASSERT_EQUAL_FATAL(lab(flags, last), 0);
+        double excess = printed_number("excess");
+        printf("\n    %s %s: %.2f ", flags, last, excess);
+        CU_ASSERT(excess > 0 && excess <= 1);
+    }
+}
+
+/* ---- admission ---- */
+
+static void prefix_groups_do_not_wait(void)
+{
+    expect_no_harm(GROUPS "--users 1 --visitors 5.5");
+    expect_no_harm(GROUPS "--users 256");
+    expect_no_harm(GROUPS "--users 1 --visitors 5.5 --questions 5 --raw");
+}
+
+static void a_fresh_node_protects_no_prompt_that_never_returns(void)
+{
+    expect_no_harm(QUESTIONS "--shared-tokens 0 --first-tokens 5000 --users 128 --warm-up-s 0");
+}
+
+static void chats_near_saturation_keep_their_median(void)
+{
+    expect_no_harm("--trace tools/replay/sample/conversation.jsonl --speed 2.4 --engines 8 "
+                   "--sweep-ms 1000 " QWEN);
+}
+
+static void overlapping_turns_are_not_held_back(void)
+{
+    expect_no_harm("--trace agents --engines 4 --rate 14 --requests 4000 --sweep-ms 1000");
+}
+
+static void agents_with_long_pauses_do_not_wait_just_below_thrashing(void)
+{
+    expect_no_harm(REAL_SIZE "--growth-tokens 1500~1 --turns 20-60 --pause-s 60~1.8 --pause-max-s "
+                             "600 --users 110 --ramp-s 600 --warm-up-s 900 --seconds 2400");
+}
+
+static void sessions_of_any_shape_are_protected_in_any_pool(void)
+{
+    static const char *const kinds[] = {"--raw", "--prefill-engines 2 --dispatch sequential",
+                                        "--prefill-engines 2 --dispatch concurrent"};
+    for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
+        char flags[128];
+        (void)snprintf(flags, sizeof flags, "--agents coding --users 45 --look-ms 50 %s", kinds[i]);
+        double without = rate_of(flags, "prefix_cost/off", 2);
+        CU_ASSERT(rate_of(flags, "prefix_cost", 2) >= 2.5 * without);
+    }
+}
+
+/* ---- moves ---- */
+
+static void added_engines_get_their_share_and_no_session_moves_back(void)
+{
+    static const char *const loads[] = {
+        ENDLESS "--engines 2 --resize-to 4 --users 40 --slots 12 --prefill 40000 --ramp-s 5 "
+                "--warm-up-s 30 --seconds 60",
+        REAL_SIZE "--turns 2000 --pause-s 5~1 --users 40 --ramp-s 100 --warm-up-s 400 --seconds "
+                  "800 --resize-to 6"};
+    for (int i = 0; i < 2 * SEEDS; i++) {
+        run(loads[i % 2], "prefix_cost", 1 + i / 2);
+        CU_ASSERT(printed_number("added_share") >= 0.8);
+        CU_ASSERT(printed_number("moves") <= 24);
+        CU_ASSERT_EQUAL(printed_number("moves_back"), 0);
+    }
+}
+
+/* To compute half of these histories takes as long as 20 turns, so the rate afterwards counts. */
+static void a_second_engine_brings_the_rate_of_two(void)
+{
+    double even = rate_of(ENDLESS "--users 16 --engines 2 --warm-up-s 120 --seconds 150",
+                          "manual:min_load", 1);
+    for (int seed = 1; seed <= SEEDS; seed++) {
+        CU_ASSERT(rate_of(ENDLESS "--users 16 --engines 1 --resize-to 2 --resize-at-s 60 "
+                                  "--warm-up-s 120 --seconds 150",
+                          "prefix_cost", seed) >= 0.97 * even);
+    }
+}
+
+/* Round robin happens to keep each of these sessions at one engine. */
+static void light_traffic_uses_the_caches_of_all_engines(void)
+{
+    const char *load =
+        "--agents coding --users 24 --concurrency 1 --ramp-s 0 --pause-s 0 --shared-tokens 7500 "
+        "--first-tokens 1000 --growth-tokens 1000 --turns 12 --warm-up-s 0";
+    run(load, "round_robin", 1);
+    double possible = printed_number("hit_rate");
+    CU_ASSERT(possible > 0.9);
+    for (int seed = 1; seed <= SEEDS; seed++) {
+        run(load, "prefix_cost", seed);
+        CU_ASSERT(printed_number("hit_rate") >= 0.97 * possible);
+    }
+}
+
+GV_SUITE("sim/lab_defaults", GV_STATISTICAL_CASE(prefix_groups_do_not_wait),
+         GV_CASE(a_fresh_node_protects_no_prompt_that_never_returns),
+         GV_STATISTICAL_CASE(chats_near_saturation_keep_their_median),
+         GV_STATISTICAL_CASE(overlapping_turns_are_not_held_back),
+         GV_STATISTICAL_CASE(agents_with_long_pauses_do_not_wait_just_below_thrashing),
+         GV_CASE(sessions_of_any_shape_are_protected_in_any_pool),
+         GV_STATISTICAL_CASE(added_engines_get_their_share_and_no_session_moves_back),
+         GV_STATISTICAL_CASE(a_second_engine_brings_the_rate_of_two),
+         GV_CASE(light_traffic_uses_the_caches_of_all_engines))

@@ -1,0 +1,137 @@
+/* test_contention.c - requests wait for memory only on evidence, and a block counts once. */
+#include "swapping_fixture.h"
+
+static struct turn turns[64];
+
+static void review_after(uint64_t ms)
+{
+    struct gv_swap_record record = {.window = 0};
+    node.now_ms += ms;
+    (void)gv_swap_review(&swapper, 0, wall_ms(), &record);
+}
+
+static void begin_calm(uint32_t count)
+{
+    begin_with("prefix_cost", count, "m");
+    for (uint32_t i = 0; i < count; i++) {
+        set_contention(i, 0);
+    }
+    review_after(0);
+}
+
+/* The contention after five sessions have returned to a worker with a working set of `blocks`. */
+static double contention_after(uint32_t blocks, uint32_t pause_s, uint32_t cached_blocks)
+{
+    begin_calm(1);
+    for (uint32_t i = 1; i <= 5; i++) {
+        give(0, i, SESSION);
+    }
+    review_after(pause_s * UINT64_C(1000));
+    give(0, 11, blocks - 5 * SESSION);
+    for (uint32_t i = 1; i <= 5; i++) {
+        CU_ASSERT_EQUAL(arrive(prepare(&turns[0], i, SESSION + 1, SESSION), alone), GV_HOLD_NONE);
+        answer(&turns[0], cached_blocks, true);
+    }
+    review_after(0);
+    double contention = gv_contention_of(swapper.load, 0);
+    CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, alone),
+                    contention > 1 ? GV_HOLD_MEMORY : GV_HOLD_NONE);
+    review_after(UINT64_C(30000) * HORIZON_S);
+    CU_ASSERT_EQUAL(gv_contention_of(swapper.load, 0), 0);
+    close_node(&node);
+    return contention;
+}
+
+static void only_the_misses_of_quick_returns_to_an_overfull_worker_start_swapping(void)
+{
+    CU_ASSERT(contention_after(2 * LIMIT, 1, 0) > 1);
+    CU_ASSERT(contention_after(2 * LIMIT, HORIZON_S / 2, 0) < 1);
+    CU_ASSERT_EQUAL(contention_after(2 * LIMIT, HORIZON_S + 1, 0), 0);
+    CU_ASSERT_EQUAL(contention_after(2 * LIMIT, 1, SESSION), 0);
+}
+
+static void the_contested_blocks_of_other_nodes_count(void)
+{
+    struct gv_swap_record known = {.traffic = {[GV_TRAFFIC_SENT] = 1}};
+    struct gv_swap_record record = {
+        .traffic = {[GV_TRAFFIC_SENT] = 2, [GV_TRAFFIC_CONTESTED] = LIMIT}};
+    begin_calm(1);
+    gv_swap_apply_record(&swapper, 0, &record, &known, wall_ms());
+    review_after(1000);
+    CU_ASSERT_DOUBLE_EQUAL(gv_contention_of(swapper.load, 0), 1, 0.001);
+    close_node(&node);
+}
+
+static void one_thrashing_worker_of_three_makes_nobody_wait(void)
+{
+    begin_calm(3);
+    for (uint32_t i = 0; i < 3; i++) {
+        give(i, i + 1, CAPACITY);
+    }
+    set_contention(0, 2);
+    CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, alone), GV_HOLD_NONE);
+    set_contention(1, 2);
+    CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, alone), GV_HOLD_MEMORY);
+    close_node(&node);
+}
+
+static void a_session_that_returns_behind_a_whole_cache_of_prefills_is_suspended_at_once(void)
+{
+    for (uint32_t excess = 0; excess <= 1; excess++) {
+        begin_calm(1);
+        give(0, 1, SESSION);
+        CU_ASSERT_EQUAL(arrive(prepare(&turns[0], 2, LIMIT + excess, 0), alone), GV_HOLD_NONE);
+        CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, alone), GV_HOLD_NONE);
+        CU_ASSERT_EQUAL(reason_of(1, SESSION + 1, SESSION, alone),
+                        excess ? GV_HOLD_MEMORY : GV_HOLD_NONE);
+        answer(&turns[0], 0, false);
+        close_node(&node);
+    }
+}
+
+static void shared_prefixes_count_once_in_any_order(void)
+{
+    for (uint32_t in_a_row = 1; in_a_row <= 8; in_a_row *= 2) {
+        begin_with("prefix_cost", 1, "m");
+        for (uint32_t i = 0; i < 64; i++) {
+            prepare(&turns[i], 1 + i / in_a_row % 8, 21, 0)->chain[20] += i;
+            CU_ASSERT_EQUAL(arrive(&turns[i], alone), GV_HOLD_NONE);
+            node.now_ms += 1000;
+        }
+        node.now_ms += UINT64_C(2000) * HORIZON_S;
+        CU_ASSERT_DOUBLE_EQUAL(set_of(0).blocks, 8 * 20 + 64, 1);
+        for (uint32_t i = 0; i < 64; i++) {
+            answer(&turns[i], 0, false);
+        }
+        close_node(&node);
+    }
+}
+
+static void the_gauge_of_the_engine_bounds_what_overlapping_turns_count(void)
+{
+    begin_calm(1);
+    struct gv_load_belief belief = gv_load_belief(swapper.load, 0);
+    belief.memory_bytes = (uint64_t)CAPACITY * BLOCK_BYTES;
+    gv_load_believe(swapper.load, 0, belief);
+    for (uint32_t i = 0; i < 20; i++) {
+        (void)arrive(prepare(&turns[i], 1, SESSION + i + 1, SESSION + i), exempt);
+    }
+    gv_load_hear(swapper.load, 0,
+                 &(struct gv_load_report){.at_ms = 1, .running = 20, .usage_permille = 120});
+    for (int i = 0; i < 2; i++) {
+        CU_ASSERT(set_of(0).blocks >= 120 && set_of(0).blocks <= 200);
+        node.now_ms += UINT64_C(2000) * HORIZON_S;
+    }
+    for (uint32_t i = 0; i < 20; i++) {
+        answer(&turns[i], 0, false);
+    }
+    close_node(&node);
+}
+
+GV_SUITE("routing/contention",
+         GV_CASE(only_the_misses_of_quick_returns_to_an_overfull_worker_start_swapping),
+         GV_CASE(the_contested_blocks_of_other_nodes_count),
+         GV_CASE(one_thrashing_worker_of_three_makes_nobody_wait),
+         GV_CASE(a_session_that_returns_behind_a_whole_cache_of_prefills_is_suspended_at_once),
+         GV_CASE(shared_prefixes_count_once_in_any_order),
+         GV_CASE(the_gauge_of_the_engine_bounds_what_overlapping_turns_count))
