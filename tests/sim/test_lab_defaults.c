@@ -101,7 +101,7 @@ static void added_engines_get_their_share_and_no_session_moves_back(void)
 {
     static const char *const loads[] = {
         ENDLESS "--engines 2 --resize-to 4 --users 40 --slots 12 --prefill 40000 --ramp-s 5 "
-                "--warm-up-s 30 --seconds 60",
+                "--warm-up-s 60 --seconds 80",
         REAL_SIZE "--turns 2000 --pause-s 5~1 --users 40 --ramp-s 100 --warm-up-s 400 --seconds "
                   "800 --resize-to 6"};
     for (int i = 0; i < 2 * SEEDS; i++) {
@@ -115,11 +115,11 @@ static void added_engines_get_their_share_and_no_session_moves_back(void)
 /* To compute half of these histories takes as long as 20 turns, so the rate afterwards counts. */
 static void a_second_engine_brings_the_rate_of_two(void)
 {
-    double even = rate_of(ENDLESS "--users 16 --engines 2 --warm-up-s 120 --seconds 150",
+    double even = rate_of(ENDLESS "--users 16 --engines 2 --warm-up-s 120 --seconds 220",
                           "manual:min_load", 1);
     for (int seed = 1; seed <= SEEDS; seed++) {
         CU_ASSERT(rate_of(ENDLESS "--users 16 --engines 1 --resize-to 2 --resize-at-s 60 "
-                                  "--warm-up-s 120 --seconds 150",
+                                  "--warm-up-s 120 --seconds 220",
                           "prefix_cost", seed) >= 0.97 * even);
     }
 }

@@ -193,7 +193,7 @@ def runs_for_best(load: Load) -> list[tuple[Load, bool]]:
 def misses_against_off(on: Result, off: Result) -> Iterator[str]:
     """The rule on the longest wait is that of `replay lab --judge`."""
     gains_little = on.turns_per_minute < LITTLE_GAIN * off.turns_per_minute
-    if on.turns_per_minute < 0.95 * off.turns_per_minute:
+    if on.turns_per_minute < 0.97 * off.turns_per_minute:
         yield "turns"
     if on.longest_wait_s > (3 * off.longest_wait_s + 5 if gains_little else 5 * off.longest_wait_s):
         yield "wait"

@@ -11,7 +11,7 @@
 #define SHORT_SHARE (1.0 / 64)
 /* While waits are short, throughput matters more than fairness. So half of --swap-share applies at
  * first, rising linearly to all of it when the longest wait reaches this time. Clients begin to
- * give up soon after. */
+ * give up soon after. A mere wait for prefill saves no work, so there all of it applies at once. */
 #define FULL_SHARE_MS 200000.0
 /* A request is held for other prefills only if every worker has more than this much prefill time
  * queued, unless sessions contend for the caches and a queue has formed. */
@@ -324,7 +324,9 @@ static uint32_t cost_ms(const struct applicant *applicant, uint32_t place)
     double ms = fmax(request->queue_status.yields_slots ? slot_ms : 0,
                      applicant->is_member ? 0 : prefill_ms);
     double share = applicant->policy->options.swap_share * request->eligible_count;
-    share *= (1 + fmin((double)request->queue_status.longest_wait_ms / FULL_SHARE_MS, 1)) / 2;
+    if (applicant->is_contended || request->queue_status.yields_slots) {
+        share *= (1 + fmin((double)request->queue_status.longest_wait_ms / FULL_SHARE_MS, 1)) / 2;
+    }
     /* The adapters of an engine have a queue each. They divide its swap share in proportion to the
      * lengths of their queues. */
     if (gv_policy_cache_key(applicant->request, place) == NULL &&

@@ -73,6 +73,16 @@ void gv_swap_note_ended(const struct gv_placement *placement,
                            -(int64_t)(reservation->kv_bytes / placement->block_bytes));
 }
 
+/* Was the worker given this prompt a short while ago, but for its last block? That continues no
+ * session, but shows as well what the cache holds. The latest prompt may not be computed yet. */
+static bool is_repeated(const struct gv_plan *plan, const struct gv_decision *decision)
+{
+    const struct gv_session_history *history = &decision->hold.history;
+    return history->blocks == 0 && history->worker == decision->worker &&
+           history->recall.upto + 1 >= plan->legs[0].count && history->recall.newer > 0 &&
+           history->recall.newer < history->pressure_blocks;
+}
+
 /* Is eviction the only explanation for a miss? It is not if the request bypasses the cache, if the
  * chat template may render the history differently now, or if another rank may have got the
  * request. Also, only an engine with full attention can resume in the middle of an earlier prompt,
@@ -88,7 +98,7 @@ static bool could_hit(const struct gv_placement *placement, const struct gv_plan
         history->recall.upto + 1 >= (leg->asked_count > 0 ? leg->asked_count : leg->count);
     return !plan->skips_cache && !plan->ends_round && engine.rank_count <= 1 &&
            (is_whole || engine.has_full_attention) &&
-           (1 - GV_HIT_SHARE) * history->blocks * tokens_per_block >
+           (1 - GV_HIT_SHARE) * (history->recall.upto - history->recall.from) * tokens_per_block >
                engine.block_tokens + tokens_per_block;
 }
 
@@ -145,12 +155,15 @@ void gv_swap_note_answer(const struct gv_placement *placement, const struct gv_p
                        gv_load_reports(placement->load, worker, plan->kind, answer->has_cached);
     gv_swap_add_traffic(gv_load_swap_state(placement->load, history->worker), GV_TRAFFIC_CONTESTED,
                         evicted_blocks(&swapper, plan, reservation, is_reported ? answer : NULL));
-    if (!expects_history(&reservation->decision) || !is_reported) {
+    if (!is_reported ||
+        !(expects_history(&reservation->decision) || is_repeated(plan, &reservation->decision))) {
         return;
     }
     double tokens_per_block =
         (double)answer->prompt_tokens * placement->block_bytes / (double)plan->text_bytes;
-    double least = (history->recall.from + GV_HIT_SHARE * history->blocks) * tokens_per_block;
+    double least =
+        (history->recall.from + GV_HIT_SHARE * (history->recall.upto - history->recall.from)) *
+        tokens_per_block;
     struct gv_window_sample sample = {.worker = worker,
                                       .pressure_blocks = history->pressure_blocks,
                                       .since_stamp = history->recall.stamp,

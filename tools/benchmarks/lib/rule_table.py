@@ -41,7 +41,7 @@ SPEEDS = Model("overload", "test_model", "prefill_speed", "", "5101-5164")
 HONEST = Model("honest size", "test_model", "learning", "believed", "5101-5148")
 WRONG = Model("wrong size", "test_model", "learning", "half", "5101-5148")
 TEMPLATES = Model("long system prompt", "test_model", "learning", "", "6")
-POLICY = Model("pairs", "test_unit.routing", "policy_cost", "", "")  # the laboratory has none
+POLICY = Model("pairs", "test_unit.routing", "policy_cost", "", "")
 PARTIAL = Model("partial hits", "test_unit.routing", "placement", "", "")
 FLUSH = Model("flush", "test_model", "learning", "emptied", "5101-5148")
 
@@ -122,16 +122,31 @@ FLUSHES = [
 ]
 
 PREFIX_COST = "src/routing/policy/kinds/prefix_cost.c"
+REBALANCE = "src/routing/policy/rebalance.c"
+UNEVEN_PROMPTS = Lab("uneven prompts", f"{UNEVEN} --users 1 --visitors 2.5 --turns 1", ("ttft_s_p99",), THREE)
+ADDED = Lab("added engines", f"{UNEVEN} --users 40 --turns 2000 --growth-tokens 20 --pause-s 0 --slots 12 "
+            "--cache-tokens 1000000 --engines 2 --resize-to 4 --routers 1", ("turns_per_minute", "moves_back"), THREE)
+LIGHT = Lab("light traffic", f"--agents coding {PLAIN} --users 24 --concurrency 1 --pause-s 0 --shared-tokens 7500 "
+            "--first-tokens 1000 --growth-tokens 1000 --turns 12", ("hit_rate",), THREE)
+STEADY = Lab("steady fleet", f"--agents DIR/agentic/trace.jsonl --half test --engine h100 --users 45 {PLAIN}@1",
+             ("turns_per_minute", "moves"), THREE)
 PLACEMENT = [
+    change("move/time", REBALANCE, "= saves_time(&move)", "= saves_time(&move) && false", ADDED,
+           "a session moves to where its turns are quicker"),
+    change("move/memory", REBALANCE, "= is_crowded(&move)", "= is_crowded(&move) && false", LIGHT,
+           "a session leaves a full cache for a much emptier one"),
+    change("move/any", REBALANCE, "pays ?", "pays && false ?", STEADY, "what both do to a steady fleet"),
+    change("move/stay", PREFIX_COST, "&& i != choice->home", "&& false", ADDED,
+           "the copy that a session leaves behind does not draw it back"),
     constant("placement/recompute", PREFIX_COST, "RECOMPUTE_WEIGHT", "0.0", CHAT_TRACE,
              "a history stays at its worker"),
     constant("placement/eviction", PREFIX_COST, "EVICTION_WEIGHT", "0.0", AGENTS,
              "a new prompt goes where it evicts the oldest entries"),
-    constant("placement/queue", PREFIX_COST, "QUEUE_WEIGHT", "1.0", LATE,
+    constant("placement/queue", PREFIX_COST, "QUEUE_WEIGHT", "1.0", UNEVEN_PROMPTS,
              "a wait for the first token counts more than a slower stream"),
     constant("placement/ghost", PREFIX_COST, "GHOST_WEIGHT", "0.0", MODEST,
              "a prompt beyond the estimated size still attracts its session"),
-    constant("placement/sample", PREFIX_COST, "SAMPLE_WORKERS", "100000u", LATE,
+    constant("placement/sample", "src/routing/policy/policy_internal.h", "GV_SAMPLE_WORKERS", "100000u", LATE,
              "nodes with late loads do not all choose the same worker"),
     constant("placement/decode", PREFIX_COST, "NEAR_REQUESTS_DECODE", "1.0", POLICY,
              "a conversation keeps its decode worker"),
@@ -163,9 +178,10 @@ URGENT = Lab("urgent documents", f"{SMALL} --users 40 --turns 1 --cache-tokens 2
              ("chat_first_token_s_p50",), THREE)
 UNEVEN_PAUSES = Lab("uneven pauses", f"{SMALL} --users 45 --pause-s 8~1.2 --seconds 600", TRADE, THREE)
 NEARLY_FITTING = Lab("small engines", f"{SMALL} --users 40", TRADE, THREE)
-UNSTREAMED = Lab("unstreamed", f"{SMALL} --users 120 --unstreamed 1", TRADE, range(5101, 5110))
+ONSET = Lab("first minutes", f"{SMALL} --users 36 --seconds 150 --warm-up-s 50", TRADE, range(5101, 5110))
+SLOW_START = Lab("engine on a CPU", f"{SMALL} --engines 1 --users 15 --shared-tokens 30 --first-tokens 950 "
+                 "--growth-tokens 15 --answer-tokens 8 --cache-tokens 5632 --prefill 200 --decode-ms 100", TRADE, THREE)
 TOO_SMALL = Lab("reports half, counters", f"{SMALL} --told 0.5 --knowledge counters", TRADE, THREE)
-CROWD = Lab("long pauses, 4 times", f"{TRACE} --pause-max-s 600 --users 71", TRADE, THREE)
 REPLAYED = Lab("replayed agents", "--trace agents --requests 3000 --rate 30 --engines 8 --cache-tokens 131072 "
                "--contenders prefix_cost@1", ("hit_rate",), TWO)
 
@@ -174,37 +190,40 @@ SLOTS = Lab("full slots", f"{QUESTIONS} --users 100 --tenants 1x1,3x1 --seconds 
             "--contenders prefix_cost", TRADE, TWO)
 
 SWAPPING = [
-    change("swap/suspend", ADMIT, "set.blocks <= set.limit", "true", OVERLOAD,
+    change("swap/suspend", ADMIT, "set.blocks <= set.limit;", "true;", OVERLOAD,
            "a session that returns to a set above its limit is suspended"),
-    constant("swap/filled", ADMIT, "FILLED_SHARE", "1.0", OVERLOAD, "new sessions leave room for growth"),
+    constant("swap/filled", HEADERS + "admission/admission.h", "GV_FILLED_SHARE", "1.0", OVERLOAD,
+             "new sessions leave room for growth"),
     change("swap/running", ADMISSION + "working_set.c", "own_correction(swapper, worker, set.oldest_stamp) +", "",
            OVERLOAD, "long requests count, and suspended sessions do not"),
     change("swap/answer-end", ADMISSION + "swap_accounting.c", "plan->leg_count == 1", "false", OVERLOAD,
            "a pause counts from the end of the answer"),
     constant("swap/horizon", WINDOW, "HORIZON_SHARE", "2.0", PAUSING, "a session that pauses for long is not kept"),
-    constant("swap/reach", ADMIT, "REACH", "1.0", UNEVEN_PAUSES,
-             "a history from before the horizon may still be cached"),
-    change("swap/discount", ADMIT, "discount_history(&applicant, facts);", "", COUNTERS,
+    change("swap/discount", ADMIT, "discount_history(applicant, facts);", "", COUNTERS,
            "a suspended history beyond the limit counts as prefill"),
     change("swap/back", ADMIT, "|| is_back", "|| (is_back && false)", REPLAYED,
            "one request of a session brings back its others"),
-    change("swap/return", ADMIT, "may_return(&applicant, place);", "may_return(&applicant, place) && false;", REPLAYED,
+    change("swap/return", ADMIT, "&& !returns", "&& (!returns || true)", REPLAYED,
            "room anywhere lets a session return to its cached history"),
     constant("swap/short", ADMIT, "SHORT_MS", "0.0", WITH_CHATS, "short requests do not wait"),
     change("swap/short-time", ADMIT, "SHORT_MS * speed", "1e9 * speed", MANY, "no session is short in a large cache"),
     constant("swap/short-size", ADMIT, "SHORT_SHARE", "1.0", QUICK, "nor is it at a quick engine"),
-    change("swap/pace", ADMIT, "? GV_HOLD_PREFILL : GV_HOLD_NONE", "? GV_HOLD_NONE : GV_HOLD_NONE", DOCUMENTS,
+    change("swap/pace", ADMIT, "? GV_HOLD_PREFILL : GV_HOLD_NONE", "? GV_HOLD_NONE : GV_HOLD_NONE", REPLAYED,
            "an engine gets one long prompt at a time"),
     constant("swap/backlog", ADMIT, "BACKLOG_MS", "1e9", URGENT, "long prompts queue where they can be overtaken"),
-    constant("swap/no-reuse", ADMISSION + "working_set.c", "COMPUTED_SHARE_MAX", "2.0", DOCUMENTS,
-             "nothing waits for memory where prompts do not return"),
-    constant("swap/recent", ADMISSION + "working_set.c", "RECENT_LIMITS", "1.0", UNSTREAMED,
-             "the traffic by which that is judged"),
+    change("contention/evidence", ADMIT, "excess > 0 ||", "excess > -1e9 ||", DOCUMENTS,
+           "nothing waits for memory where sessions do not thrash"),
+    constant("contention/tolerated", ADMISSION + "contention.c", "TOLERATED_SHARE", "0.0", UNEVEN_PAUSES,
+             "a few misses are cheaper than swapping"),
+    constant("contention/hold", ADMISSION + "contention.c", "CONTENTION_MAX", "1.01", NEARLY_FITTING,
+             "swapping outlasts a gap in the queue"),
+    change("contention/pause", ADMISSION + "swap_accounting.c", "3 * worth * worth", "(1 + 0 * worth)", ONSET,
+           "a miss after a short pause counts more"),
+    change("contention/flood", ADMIT, "|| (applicant->history.is_counted", "|| (false", SLOW_START,
+           "a return behind a whole cache of prefills needs no further evidence"),
     change("rotation/share", ADMIT, "queue_status->credit_ms >= hold->cost_ms", "false", OVERLOAD,
            "the first request goes without room on its credit"),
     constant("rotation/ramp", ADMIT, "FULL_SHARE_MS", "1.0", NEARLY_FITTING, "half the share while waits are short"),
-    constant("rotation/debt", ADMISSION + "fair_queue.c", "DEBT_SHARE", "0.0", CROWD,
-             "a burst of room delays the next swap"),
     change("rotation/adapters", ADMIT, "request->queue_status.queues != NULL", "false", ADAPTERS,
            "adapters divide the share of their engine"),
     change("window/fall", WINDOW, "pressure >= PLAUSIBLE_SHARE * size", "size < 0", TOO_LARGE,
