@@ -3,6 +3,7 @@
 
 #include "grapevine/routing/admission/admission.h"
 #include "grapevine/routing/admission/queues.h"
+#include "routing/admission/window.h"
 #include <math.h>
 
 /* A short request never waits for memory or for other prefills. It is short if what it adds to the
@@ -143,6 +144,26 @@ static bool is_worth_keeping(const struct applicant *applicant, uint32_t place)
            !gv_load_is_uncached(applicant->swapper.load, applicant->facts->index[place]);
 }
 
+static bool has_long_queue(const struct applicant *applicant)
+{
+    return applicant->request->queue_status.longest_wait_ms >
+           applicant->home_set.horizon_s * UINT64_C(1000);
+}
+
+/* The part of a working set for which others must wait. A session that has paused for long is the
+ * least likely to return in time, so it gives way as long as that keeps the queue short. */
+static struct gv_working_set protected_at(const struct applicant *applicant, uint32_t place)
+{
+    struct gv_working_set set =
+        place == applicant->home ? applicant->home_set : working_set_at(applicant, place);
+    if (!has_long_queue(applicant)) {
+        set.blocks = gv_working_set_active(&applicant->swapper,
+                                           gv_policy_cache_key(applicant->request, place),
+                                           applicant->facts->index[place], set);
+    }
+    return set;
+}
+
 static bool is_within_limit(struct gv_working_set set)
 {
     return set.blocks <= set.limit;
@@ -155,8 +176,7 @@ static bool is_contested(const struct applicant *applicant)
     const struct gv_queue_status *queue_status = &applicant->request->queue_status;
     return applicant->history.is_counted && queue_status->position == GV_POSITION_BEHIND &&
            (applicant->is_contended || queue_status->first_reason == GV_HOLD_MEMORY ||
-            (queue_status->longest_wait_ms > applicant->home_set.horizon_s * UINT64_C(1000) &&
-             !is_within_limit(applicant->home_set)));
+            (has_long_queue(applicant) && !is_within_limit(applicant->home_set)));
 }
 
 /* Find the session's home and history, and whether it may go there whoever waits. */
@@ -170,9 +190,9 @@ static void find_session(struct applicant *applicant, struct gv_policy_facts *fa
         applicant->is_contended = is_contended(applicant);
         applicant->history.is_contested = is_contested(applicant);
     }
-    applicant->is_member =
-        applicant->history.is_expected &&
-        (is_within_limit(applicant->home_set) || !is_worth_keeping(applicant, applicant->home));
+    applicant->is_member = applicant->history.is_expected &&
+                           (!is_worth_keeping(applicant, applicant->home) ||
+                            is_within_limit(protected_at(applicant, applicant->home)));
 }
 
 /* ---- room ---- */
@@ -228,8 +248,7 @@ static enum gv_hold_reason reason_at(const struct applicant *applicant, uint32_t
         return GV_HOLD_TURN;
     }
     if (is_worth_keeping(applicant, place)) {
-        uint64_t blocks = place == applicant->home ? applicant->home_set.blocks
-                                                   : working_set_at(applicant, place).blocks;
+        uint64_t blocks = protected_at(applicant, place).blocks;
         if (blocks > 0 && (double)blocks + needed > GV_FILLED_SHARE * (double)limit) {
             return GV_HOLD_MEMORY;
         }

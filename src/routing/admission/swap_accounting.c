@@ -3,6 +3,13 @@
 
 #include "routing/admission/window.h"
 
+void gv_swap_add_traffic(struct gv_swap_state *state, enum gv_traffic kind, uint64_t blocks)
+{
+    if (blocks > 0) {
+        atomic_fetch_add_explicit(&state->own_traffic[kind], blocks, memory_order_relaxed);
+    }
+}
+
 void gv_swap_note_decision(const struct gv_placement *placement,
                            const struct gv_queue_status *queue_status,
                            const struct gv_decision *decision)
@@ -146,7 +153,8 @@ void gv_swap_note_answer(const struct gv_placement *placement, const struct gv_p
     }
     struct gv_operation operation;
     if (plan->leg_count == 1 &&
-        gv_tries_is_stale(placement->tries, reservation->sent_stamp, wall_ms) &&
+        gv_tries_now(placement->tries, wall_ms) >
+            reservation->sent_stamp + gv_tries_touch_interval_s(placement->tries) &&
         gv_tries_record(placement->tries, leg->key, leg->chain, leg->count, worker, wall_ms,
                         &operation)) {
         placement->publish(placement->owner, &operation);

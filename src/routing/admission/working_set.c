@@ -75,6 +75,25 @@ struct gv_working_set gv_working_set_of(const struct gv_swapper *swapper, const 
     return set;
 }
 
+uint64_t gv_working_set_active(const struct gv_swapper *swapper, const char *key, uint32_t worker,
+                               struct gv_working_set set)
+{
+    /* The end of a short response renews no stamp, so a pause may be that much shorter. */
+    uint32_t since =
+        set.oldest_stamp + set.horizon_s / 2 - gv_tries_touch_interval_s(swapper->tries);
+    if (since <= set.oldest_stamp) {
+        return set.blocks;
+    }
+    /* Other nodes correct only for the whole horizon, and their suspended sessions may be older. */
+    const struct gv_swap_state *state = gv_load_swap_state(swapper->load, worker);
+    int64_t remote = atomic_load_explicit(&state->remote_correction, memory_order_relaxed);
+    int64_t blocks = (int64_t)gv_tries_blocks_since(swapper->tries, key, worker, since) +
+                     own_correction(swapper, worker, since) + (remote > 0 ? remote : 0);
+    struct gv_load load = gv_load_get(swapper->load, worker);
+    double running = (double)(load.own_kv_bytes + load.remote_kv_bytes) / swapper->block_bytes;
+    return (uint64_t)fmin(fmax((double)blocks, running), (double)set.blocks);
+}
+
 /* A slot spans a power of two of seconds, so that the ring covers the horizon. If that width
  * changes between an exclusion and its undoing, the blocks are not found again, and stay excluded
  * for one horizon at most. */
@@ -124,12 +143,17 @@ static void review_reuse(struct gv_swap_state *state, const uint64_t traffic[GV_
                           memory_order_relaxed);
 }
 
+double gv_mean_load_of(struct gv_load_table *load, uint32_t worker)
+{
+    return atomic_load_explicit(&gv_load_swap_state(load, worker)->mean_load, memory_order_relaxed);
+}
+
 static void review_load(const struct gv_swapper *swapper, uint32_t worker, uint64_t wall_ms)
 {
     struct gv_swap_state *state = gv_load_swap_state(swapper->load, worker);
     struct gv_load load = gv_load_get(swapper->load, worker);
     double factor = gv_decay_by_time(state->averaged_at_ms, wall_ms, GV_QUEUE_PERIOD_MS);
-    double mean = gv_decay(atomic_load_explicit(&state->mean_load, memory_order_relaxed), factor,
+    double mean = gv_decay(gv_mean_load_of(swapper->load, worker), factor,
                            (1 - factor) * ((double)load.own_count + load.remote_count));
     atomic_store_explicit(&state->mean_load, mean, memory_order_relaxed);
 }

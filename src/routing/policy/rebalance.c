@@ -116,9 +116,7 @@ static double unevenness(const struct gv_policy *policy)
 
 static double mean_load_at(const struct move *move, uint32_t place)
 {
-    const struct gv_swap_state *state =
-        gv_load_swap_state(move->policy->load, move->facts->index[place]);
-    return atomic_load_explicit(&state->mean_load, memory_order_relaxed);
+    return gv_mean_load_of(move->policy->load, move->facts->index[place]);
 }
 
 /* A session is expected to stay for as many turns as it has stayed at its worker so far. Of the

@@ -170,9 +170,9 @@ uint32_t gv_tries_now(struct gv_tries *tries, uint64_t wall_ms)
     return hybrid_now(tries, wall_ms);
 }
 
-bool gv_tries_is_stale(struct gv_tries *tries, uint32_t stamp, uint64_t wall_ms)
+uint32_t gv_tries_touch_interval_s(const struct gv_tries *tries)
 {
-    return hybrid_now(tries, wall_ms) > stamp + tries->limits.touch_interval_s;
+    return tries->limits.touch_interval_s;
 }
 
 static uint64_t blocks_since(struct gv_keyed_trie *keyed, uint32_t worker, uint32_t stamp)

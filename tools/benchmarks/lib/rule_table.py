@@ -178,6 +178,8 @@ URGENT = Lab("urgent documents", f"{SMALL} --users 40 --turns 1 --cache-tokens 2
              ("chat_first_token_s_p50",), THREE)
 UNEVEN_PAUSES = Lab("uneven pauses", f"{SMALL} --users 45 --pause-s 8~1.2 --seconds 600", TRADE, THREE)
 NEARLY_FITTING = Lab("small engines", f"{SMALL} --users 40", TRADE, THREE)
+BRINK = Lab("just below thrashing", f"{TRACE} --engines 4 --pause-max-s 600 --users 95",
+            ("turns_per_minute", "ttft_s_p99"), THREE)
 ONSET = Lab("first minutes", f"{SMALL} --users 36 --seconds 150 --warm-up-s 50", TRADE, range(5101, 5110))
 SLOW_START = Lab("engine on a CPU", f"{SMALL} --engines 1 --users 15 --shared-tokens 30 --first-tokens 950 "
                  "--growth-tokens 15 --answer-tokens 8 --cache-tokens 5632 --prefill 200 --decode-ms 100", TRADE, THREE)
@@ -219,6 +221,8 @@ SWAPPING = [
              "swapping outlasts a gap in the queue"),
     change("contention/pause", ADMISSION + "swap_accounting.c", "3 * worth * worth", "(1 + 0 * worth)", ONSET,
            "a miss after a short pause counts more"),
+    change("contention/active", ADMIT, "!has_long_queue(applicant)", "false", BRINK,
+           "while the queue is short, sessions that pause for long give way"),
     change("contention/flood", ADMIT, "|| (applicant->history.is_counted", "|| (false", SLOW_START,
            "a return behind a whole cache of prefills needs no further evidence"),
     change("rotation/share", ADMIT, "queue_status->credit_ms >= hold->cost_ms", "false", OVERLOAD,

@@ -93,8 +93,8 @@ struct gv_swap_state {
     _Atomic uint64_t own_traffic[GV_TRAFFIC_COUNT];
     _Atomic uint64_t queried_tokens, cached_tokens; /* of this node's last poll */
     _Atomic bool lacks_reuse;                       /* see gv_swap_has_reuse() */
-    _Atomic double mean_load;  /* requests of all nodes, averaged over about a minute */
-    _Atomic double contention; /* gv_contention_of() */
+    _Atomic double mean_load;                       /* gv_mean_load_of() */
+    _Atomic double contention;                      /* gv_contention_of() */
     /* Only the thread of gv_swap_review() uses the rest. */
     uint64_t remote_traffic[GV_TRAFFIC_COUNT], reviewed_traffic[GV_TRAFFIC_COUNT];
     double recent_computed, recent_reused; /* decaying sums of the traffic, in blocks */
@@ -138,6 +138,9 @@ void gv_working_set_exclude(const struct gv_swapper *swapper, uint32_t worker, u
 /** Do enough sessions return to the worker while their history is cached? If not, only its running
  * requests need memory. */
 bool gv_swap_has_reuse(struct gv_load_table *load, uint32_t worker);
+
+/** The requests of all nodes at the worker, averaged over about a minute. */
+double gv_mean_load_of(struct gv_load_table *load, uint32_t worker);
 
 /** How much sessions compete for the worker's cache: its recent contested blocks as a multiple of
  * the limit. */

@@ -255,8 +255,8 @@ uint64_t gv_tries_blocks_within(struct gv_tries *tries, const char *key, uint32_
  * is NULL, all keys count. */
 uint64_t gv_tries_blocks_since(struct gv_tries *tries, const char *key, uint32_t worker,
                                uint32_t stamp);
-/** Is `stamp` older than touch_interval_s, so that gv_tries_record() would refresh it? */
-bool gv_tries_is_stale(struct gv_tries *tries, uint32_t stamp, uint64_t wall_ms);
+/** The age up to which gv_tries_record() does not refresh a stamp. */
+uint32_t gv_tries_touch_interval_s(const struct gv_tries *tries);
 /** The stamp that a prompt would get now: the time of the hybrid logical clock, which follows the
  * node whose clock is furthest ahead. */
 uint32_t gv_tries_now(struct gv_tries *tries, uint64_t wall_ms);
