@@ -237,15 +237,20 @@ describe('the limits of a container', { skip: noNamespace }, () => {
     assert.ok(peak < 64 * MiB, `the peak is ${peak / MiB} MiB`);
   });
 
-  it('give the history of prompts at most 1/64 of the memory, unless its size is set', async (t) => {
-    const { urls } = await startSink(t);
-    const tablesOf = async (mib, ...flags) => sumOf(
-      await startInContainer(t, memoryFiles(2, mib * MiB), ['--worker-urls', ...urls, ...flags]), 'gv_memory_bytes{kind="general"}');
-    const others = await tablesOf(64, '--prefill-history-bytes=0');
-    for (const [expected, ...container] of [[1, 64], [7, 448], [8, 512], [8, 1024], [8, 64, '--prefill-history-bytes=8MiB']]) {
-      assert.equal(Math.round((await tablesOf(...container) - others) / MiB), expected, `${container}`);
-    }
-  });
+  const tables = [['history of prompts', '--prefill-history-bytes', 0, '--session-memory-bytes'],
+    ['table of sessions', '--session-memory-bytes', '64KiB', '--prefill-history-bytes']];
+  for (const [table, flag, least, other] of tables) {
+    it(`give the ${table} at most 1/64 of the memory, unless its size is set`, async (t) => {
+      const { urls } = await startSink(t);
+      const fixed = ['--worker-urls', ...urls, `${other}=1MiB`, '--listed-sessions=100'];
+      const tablesOf = async (mib, ...flags) => sumOf(
+        await startInContainer(t, memoryFiles(2, mib * MiB), [...fixed, ...flags]), 'gv_memory_bytes{kind="general"}');
+      const others = await tablesOf(64, `${flag}=${least}`);
+      for (const [expected, ...container] of [[1, 64], [7, 448], [8, 512], [8, 1024], [8, 64, `${flag}=8MiB`]]) {
+        assert.equal(Math.round((await tablesOf(...container) - others) / MiB), expected, `${container}`);
+      }
+    });
+  }
 
   const quotas = [[{ 'cpu.max': '50000 100000' }, [], 1], [{ 'cpu.max': '50000 100000' }, ['--threads', '3'], 3],
     [{ 'cpu/cpu.cfs_quota_us': 100000, 'cpu/cpu.cfs_period_us': 100000 }, [], 1],
