@@ -21,6 +21,17 @@ struct gv_slice gv_conversation_cache_key(struct gv_slice body);
  */
 struct gv_slice gv_conversation_find(const struct gv_prompt *prompt, struct gv_slice body);
 
+/**
+ * Call this on the result of gv_conversation_find(). The canonical prompt has a "uuid" in place of
+ * its media, but nodes up to 0.4.0 assign a conversation by both. If `*opening` has such a part,
+ * `body` is read again into `text`, and `*opening` then points there. `*lacks_media` is set if the
+ * client has left the content out, so that the opening differs from that of the first turn.
+ * Errors: GV_ENOMEM.
+ */
+GV_MUST_USE enum gv_err gv_conversation_restore_media(enum gv_api api, struct gv_slice body,
+                                                      struct gv_buf *text, struct gv_slice *opening,
+                                                      bool *lacks_media);
+
 /** The part of the canonical prompt that the turn before should have sent; 0: this is a first turn.
  * A plain prompt has turns if it ends with a known chat template's marker for an answer. */
 size_t gv_conversation_history_bytes(const struct gv_prompt *prompt);

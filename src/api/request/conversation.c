@@ -2,6 +2,7 @@
 #include "grapevine/api/conversation.h"
 
 #include "api/request/canonical.h"
+#include "api/request/message.h"
 #include "grapevine/http/splice.h"
 
 #define MESSAGE_END_BYTES 128u /* XXH3 takes a slower path for more */
@@ -51,6 +52,30 @@ struct gv_slice gv_conversation_find(const struct gv_prompt *prompt, struct gv_s
     const uint8_t *first = memchr(opening.data, GV_TAG_ROLE, opening.len);
     return first != NULL ? gv_slice_of(first, opening.len - (size_t)(first - opening.data))
                          : before_answer(opening);
+}
+
+enum gv_err gv_conversation_restore_media(enum gv_api api, struct gv_slice body,
+                                          struct gv_buf *text, struct gv_slice *opening,
+                                          bool *lacks_media)
+{
+    if (opening->len == 0 || opening->data[0] != GV_TAG_ROLE ||
+        memchr(opening->data, GV_TAG_MEDIA, opening->len) == NULL) {
+        return GV_OK;
+    }
+    struct gv_prompt_reader *reader;
+    enum gv_err err = gv_prompt_reader_new(&reader);
+    if (err != GV_OK) {
+        return err;
+    }
+    struct gv_prompt prompt;
+    enum gv_problem ignored;
+    gv_prompt_reader_keep_media(reader, lacks_media);
+    err = gv_prompt_read(reader, api, body, text, &prompt, &ignored);
+    if (err == GV_OK) {
+        *opening = gv_conversation_find(&prompt, body);
+    }
+    gv_prompt_reader_free(reader);
+    return err == GV_ENOMEM ? err : GV_OK;
 }
 
 static struct gv_slice behind(struct gv_slice text, const uint8_t *at)

@@ -55,6 +55,8 @@ static enum gv_err append_media(struct gv_messages *messages, enum gv_tag tag,
 {
     struct gv_slice raw;
     enum gv_err err = gv_message_value(value, &raw);
+    /* Clients also leave the content out by sending an object without a URL. */
+    messages->has_content |= err == GV_OK && raw.len > strlen("{\"url\": null}");
     if (err == GV_OK && raw.len > 0 && raw.len < GV_CANONICAL_MEDIA_BYTES) {
         messages->unwritten.text_bytes += GV_CANONICAL_MEDIA_BYTES - raw.len;
     }
@@ -156,9 +158,14 @@ static enum gv_err on_part(void *owner, struct gv_json_value *value)
     struct part part = {.messages = messages};
     size_t from = messages->text->len;
     uint64_t unwritten_bytes = messages->unwritten.text_bytes;
+    messages->has_content = false;
     enum gv_err err = gv_json_members(value, on_part_member, &part);
     if (err != GV_OK || part.uuid.len == 0 || part.has_text) {
         return err;
+    }
+    if (messages->lacks_media != NULL) {
+        *messages->lacks_media |= !messages->has_content && messages->opening_bytes == 0;
+        return GV_OK;
     }
     messages->text->len = from;
     messages->unwritten.text_bytes = unwritten_bytes;

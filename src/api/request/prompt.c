@@ -22,6 +22,7 @@
 struct gv_prompt_reader {
     struct gv_json *json;                     /* owned */
     const uint8_t *padded;                    /* the body that has padding behind it; NULL: none */
+    bool *lacks_media;                        /* see gv_prompt_reader_keep_media() */
     bool skips_steering;                      /* see gv_prompt_reader_skip_steering() */
     uint8_t model[GV_PROMPT_MODEL_BYTES_MAX]; /* a model name whose escapes were decoded */
     char detail[GV_PROMPT_DETAIL_BYTES];
@@ -557,6 +558,11 @@ void gv_prompt_reader_skip_steering(struct gv_prompt_reader *reader)
     reader->skips_steering = true;
 }
 
+void gv_prompt_reader_keep_media(struct gv_prompt_reader *reader, bool *lacks_media)
+{
+    reader->lacks_media = lacks_media;
+}
+
 enum gv_err gv_prompt_read(struct gv_prompt_reader *reader, enum gv_api api, struct gv_slice body,
                            struct gv_buf *text, struct gv_prompt *prompt, enum gv_problem *problem)
 {
@@ -565,7 +571,7 @@ enum gv_err gv_prompt_read(struct gv_prompt_reader *reader, enum gv_api api, str
                               .reader = reader,
                               .may_steer = reader->skips_steering,
                               .problem = GV_PROBLEM_BAD_JSON,
-                              .messages = {.text = text}};
+                              .messages = {.text = text, .lacks_media = reader->lacks_media}};
     gv_buf_clear(text);
     reader->detail[0] = '\0';
     size_t spare = body.data != NULL && body.data == reader->padded ? GV_PROMPT_SPARE_BYTES : 0;

@@ -21,8 +21,29 @@ uint64_t gv_model_plans_session(struct gv_slice routing_key)
     return routing_key.len > 0 ? gv_fingerprint_rendezvous(0, routing_key) : 0;
 }
 
-static void resolve(const struct gv_model_plans_input *input, const struct gv_name_rule *rule,
-                    const char *kept, struct gv_name_choices *choices)
+/* How a conversation gets its target of a split. */
+struct assignment {
+    const char *kept; /* as in struct gv_names_query */
+    uint64_t opening; /* its hash; 0: not computed */
+    bool lacks_media; /* see gv_conversation_restore_media() */
+};
+
+static enum gv_err hash_opening(const struct gv_model_plans_input *input,
+                                struct assignment *assignment)
+{
+    struct gv_buf text;
+    gv_buf_init(&text, GV_MEM_REQUEST, input->shared->config->max_payload_bytes * 2);
+    struct gv_slice opening = gv_conversation_find(input->prompt, input->body);
+    enum gv_err err = gv_conversation_restore_media(input->api, input->body, &text, &opening,
+                                                    &assignment->lacks_media);
+    assignment->opening = gv_model_plans_session(opening);
+    gv_buf_deinit(&text);
+    return err;
+}
+
+static enum gv_err resolve(const struct gv_model_plans_input *input,
+                           const struct gv_name_rule *rule, struct assignment *assignment,
+                           struct gv_name_choices *choices)
 {
     const struct gv_names *names = input->view->names;
     struct gv_ruled_name ruled = {&input->allowlist, input->view, rule, input->prompt->model};
@@ -32,17 +53,19 @@ static void resolve(const struct gv_model_plans_input *input, const struct gv_na
     if (input->prompt->previous.len > 0) {
         query.has_idle = true;
         gv_names_select(names, rule, query, choices);
-        return;
+        return GV_OK;
     }
     query.conversation = input->session;
-    query.kept = kept;
+    query.kept = assignment->kept;
     gv_names_select(names, rule, query, choices);
     /* Without a routing key, a conversation is identified by its opening. */
+    enum gv_err err = GV_OK;
     if (choices->count > 1 && input->session == 0) {
-        struct gv_slice opening = gv_conversation_find(input->prompt, input->body);
-        query.conversation = gv_model_plans_session(opening);
+        err = assignment->opening == 0 ? hash_opening(input, assignment) : GV_OK;
+        query.conversation = assignment->opening;
         gv_names_select(names, rule, query, choices);
     }
+    return err;
 }
 
 /* Make the plan of an allowed model. It keeps the whole name, by which the model is checked again
@@ -168,14 +191,16 @@ static void identify(struct gv_model_plans *plans, const struct gv_model_plans_i
     gv_outlining_identify(all, plans->count, input->shared, input->prompt, input->sender);
 }
 
-/* `kept` is as in struct gv_names_query. All options of `*plans` have their plans. */
+/* All options of `*plans` have their plans. */
 static enum gv_err make_options(const struct gv_model_plans_input *input,
-                                const struct gv_name_rule *rule, const char *kept,
+                                const struct gv_name_rule *rule, struct assignment *assignment,
                                 struct gv_model_plans **plans, enum gv_problem *problem)
 {
     struct gv_slice name = input->prompt->model;
     struct gv_name_choices choices;
-    resolve(input, rule, kept, &choices);
+    if (resolve(input, rule, assignment, &choices) != GV_OK) {
+        return GV_ENOMEM;
+    }
     if (choices.count == 0) {
         *problem = GV_PROBLEM_NO_MODEL;
         return GV_EINVAL;
@@ -206,14 +231,15 @@ static enum gv_err make_options(const struct gv_model_plans_input *input,
     return GV_OK;
 }
 
-/* A split assigns a conversation by its opening, which a compaction replaces. Returns the model
- * that such a session would lose; NULL: none. */
+/* A split assigns a conversation by its opening, which changes with a compaction, or when the
+ * client leaves media out. Returns the model that such a session would lose; NULL: none. */
 static const char *find_kept_model(const struct gv_model_plans *plans,
-                                   const struct gv_model_plans_input *input)
+                                   const struct gv_model_plans_input *input, bool lacks_media)
 {
     for (uint32_t i = 1; i < plans->count && input->session == 0; i++) {
         const struct gv_planned_model *option = &plans->options[i];
-        if (option->plan.session.is_compacted && gv_session_was_at_model(&option->plan) &&
+        if ((option->plan.session.is_compacted || lacks_media) &&
+            gv_session_was_at_model(&option->plan) &&
             gv_conversation_cache_key(input->body).len == 0) {
             return strcmp(option->model, plans->name) == 0 ? plans->rule : option->model;
         }
@@ -235,11 +261,13 @@ enum gv_err gv_model_plans_make(const struct gv_model_plans_input *input, struct
         return err;
     }
     struct gv_model_plans *made = NULL;
-    enum gv_err err = make_options(input, rule, NULL, &made, problem);
-    const char *kept = err == GV_OK ? find_kept_model(made, input) : NULL;
+    struct assignment assignment = {.kept = NULL};
+    enum gv_err err = make_options(input, rule, &assignment, &made, problem);
+    const char *kept = err == GV_OK ? find_kept_model(made, input, assignment.lacks_media) : NULL;
     if (kept != NULL && gv_names_lead_to(input->view->names, rule->name, kept)) {
         struct gv_model_plans *drawn = made;
-        err = make_options(input, rule, kept, &made, problem);
+        assignment.kept = kept;
+        err = make_options(input, rule, &assignment, &made, problem);
         gv_model_plans_free(drawn);
     }
     if (err == GV_OK) {
