@@ -300,6 +300,25 @@ static void continue_session(const struct search *search, struct gv_session *ses
                           (search->position == 0 || search->position == turn->position + 1);
 }
 
+/* A first prompt whose session has gone on begins another one. Otherwise it adds no turn. But if it
+ * has responses, it is a history whose earlier turns are not known, and its model has it cached. */
+static void repeat_first_turn(const struct search *search, struct gv_session *session)
+{
+    const struct gv_turn *turn = &search->earlier;
+    if (search->latest.number > 0) {
+        session->id = gv_turn_first_id(turn->id, session->id);
+        return;
+    }
+    session->id = turn->id;
+    if (search->leg->outline.history_bytes > 0) {
+        session->link = GV_LINK_REPEATS;
+        session->stamp = turn->stamp;
+        session->blocks = turn->blocks;
+        session->key = turn->key;
+        session->has_overflowed = (turn->flags & GV_TURN_OVERFLOW) != 0;
+    }
+}
+
 struct gv_session gv_sessions_identify(struct gv_turn_table *sessions,
                                        const struct gv_session_query *query)
 {
@@ -316,9 +335,7 @@ struct gv_session gv_sessions_identify(struct gv_turn_table *sessions,
     if (search.link != GV_LINK_REPEATS || search.earlier.number > 0) {
         continue_session(&search, &session);
     } else {
-        /* A first prompt whose session has gone on begins another one. */
-        uint32_t id = search.earlier.id;
-        session.id = search.latest.number > 0 ? gv_turn_first_id(id, session.id) : id;
+        repeat_first_turn(&search, &session);
     }
     return session;
 }
@@ -351,5 +368,6 @@ struct gv_session gv_sessions_latest(struct gv_turn_table *sessions, uint32_t id
 
 bool gv_session_was_at(const struct gv_session *session, const struct gv_plan_leg *leg)
 {
-    return session->turns > 0 && session->key == gv_turn_hash_key(leg->key);
+    return (session->turns > 0 || session->link == GV_LINK_REPEATS) &&
+           session->key == gv_turn_hash_key(leg->key);
 }

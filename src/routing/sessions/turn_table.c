@@ -10,6 +10,7 @@
 struct gv_turn_set {
     _Atomic uint32_t tags[WAYS]; /* written under the lock; 0: the way is free */
     uint32_t stamps[WAYS];
+    uint8_t numbers[WAYS]; /* the highest gv_turn.number that has used the entry; it saturates */
 };
 
 struct gv_turn_table *gv_sessions_new(size_t bytes, uint32_t block_bytes)
@@ -75,19 +76,49 @@ bool gv_turn_table_read(struct gv_turn_table *sessions, uint64_t key, union gv_t
     return false;
 }
 
-union gv_turn_entry *gv_turn_table_add(struct gv_turn_table *sessions, uint64_t key, uint32_t stamp)
+/* The way of a full set that a first turn takes. Most first turns are never continued, and a flood
+ * of them must not push out sessions that pause. So an entry's age is divided by its turns. The
+ * newest entry of a first turn is spared, so that long sessions cannot keep new ones out. */
+static size_t way_for_first_turn(const struct gv_turn_set *set, uint32_t now)
+{
+    size_t spared = WAYS;
+    for (size_t way = 0; way < WAYS; way++) {
+        if (set->numbers[way] == 0 && (spared == WAYS || set->stamps[way] >= set->stamps[spared])) {
+            spared = way;
+        }
+    }
+    size_t chosen = 0;
+    double most = 0;
+    for (size_t way = 0; way < WAYS; way++) {
+        uint32_t age = now > set->stamps[way] ? now - set->stamps[way] : 0;
+        double age_per_turn = (age + 1.0) / (set->numbers[way] + 1);
+        if (way != spared && age_per_turn > most) {
+            most = age_per_turn;
+            chosen = way;
+        }
+    }
+    return chosen;
+}
+
+union gv_turn_entry *gv_turn_table_add(struct gv_turn_table *sessions, uint64_t key,
+                                       const struct gv_turn *turn)
 {
     size_t at = set_of(sessions, key);
     struct gv_turn_set *set = &sessions->sets[at];
+    uint32_t stamp = turn->stamp;
+    uint8_t number = turn->number < UINT8_MAX ? (uint8_t)turn->number : UINT8_MAX;
     size_t oldest = 0;
     for (size_t way = 0; way < WAYS; way++) {
         if (has_key(set, way, key)) {
             set->stamps[way] = stamp > set->stamps[way] ? stamp : set->stamps[way];
+            set->numbers[way] = number > set->numbers[way] ? number : set->numbers[way];
             return entry_at(sessions, at, way);
         }
         oldest = set->stamps[way] < set->stamps[oldest] ? way : oldest;
     }
-    atomic_store_explicit(&set->tags[oldest], tag_of(key), memory_order_relaxed);
-    set->stamps[oldest] = stamp;
-    return memset(entry_at(sessions, at, oldest), 0, sizeof(union gv_turn_entry));
+    size_t way = number == 0 && set->numbers[oldest] > 0 ? way_for_first_turn(set, stamp) : oldest;
+    atomic_store_explicit(&set->tags[way], tag_of(key), memory_order_relaxed);
+    set->stamps[way] = stamp;
+    set->numbers[way] = number;
+    return memset(entry_at(sessions, at, way), 0, sizeof(union gv_turn_entry));
 }

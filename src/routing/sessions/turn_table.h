@@ -1,7 +1,7 @@
 /*
  * turn_table.h - the memory of sessions.h: recent turns, each under several keys.
  *
- * The table is set-associative, and the oldest entry of a set is replaced. Most lookups miss, and
+ * The table is set-associative, and old entries of a set are replaced. Most lookups miss, and
  * those take no lock. Private to sessions/. Any thread.
  */
 #ifndef GV_ROUTING_TURN_TABLE_H
@@ -98,9 +98,9 @@ static inline uint32_t gv_turn_position(const struct gv_outline *outline, uint32
 /** Copy the entry of `key`, if there is one. The caller does not hold the lock. */
 bool gv_turn_table_read(struct gv_turn_table *sessions, uint64_t key, union gv_turn_entry *entry);
 
-/** The entry of `key`, which is all zero if it is new, and counts as used at `stamp`. The caller
+/** The entry of `key`, which is all zero if it is new, and counts as used by `turn`. The caller
  * holds the lock, and may use the entry until the next call. */
 union gv_turn_entry *gv_turn_table_add(struct gv_turn_table *sessions, uint64_t key,
-                                       uint32_t stamp);
+                                       const struct gv_turn *turn);
 
 #endif

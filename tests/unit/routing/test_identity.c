@@ -13,7 +13,7 @@ static struct {
     struct gv_turn_table *nodes[2];
     struct gv_fingerprint_secret secret;
     uint8_t text[TEXT_BYTES];
-    uint32_t stamp, worker, name;
+    uint32_t stamp, worker, name, history_bytes;
 } world;
 
 static void open_world(size_t bytes)
@@ -50,6 +50,7 @@ static struct gv_session send(uint32_t shared, uint32_t seed, uint32_t bytes)
     plan.legs[0].count = gv_fingerprint_chain(&world.secret, key, gv_slice_of(world.text, bytes),
                                               BLOCK_BYTES, chain, TEXT_BYTES / BLOCK_BYTES);
     plan.legs[0].outline.end = end_at(world.text, leg, bytes);
+    plan.legs[0].outline.history_bytes = world.history_bytes;
     const struct gv_session_query query = {&leg,   1,         bytes, {.name = world.name},
                                            end_at, world.text};
     struct gv_turn_table *here = world.nodes[world.stamp % 2];
@@ -161,6 +162,56 @@ static void mebibyte_outlasts_two_thousand_requests_and_then_forgets(void)
     }
 }
 
+/* Send the turns `from` to `to` of `count` sessions. Returns how many had the last one counted. */
+static uint32_t play(uint32_t first_seed, uint32_t count, uint32_t from, uint32_t to)
+{
+    uint32_t found = 0;
+    for (uint32_t turn = from; turn <= to; turn++) {
+        found = 0;
+        for (uint32_t seed = first_seed; seed < first_seed + count; seed++) {
+            found += send(0, seed, 300 + 20 * turn).turns == turn;
+        }
+    }
+    return found;
+}
+
+/* The smaller flood leaves nothing of a first turn, as the case above shows. */
+static void long_sessions_outlast_a_flood_of_single_requests_but_not_for_ever(void)
+{
+    for (uint32_t count = 40000 / 8; count <= 100000; count *= 20) {
+        open_world(MIB / 8);
+        (void)play(0, 20, 0, 30);
+        (void)play(100, count, 0, 0);
+        uint32_t found = play(0, 20, 31, 31);
+        CU_ASSERT(count < 100000 ? found >= 16 : found == 0);
+        close_world();
+    }
+}
+
+static void new_sessions_begin_in_a_table_full_of_long_ones(void)
+{
+    open_world(MIB / 8);
+    (void)play(0, 100, 0, 60);
+    CU_ASSERT(play(100, 100, 0, 1) >= 90);
+    close_world();
+}
+
+static void repeated_prompt_adds_no_turn_and_knows_its_model_if_it_has_responses(void)
+{
+    char key[] = KEY;
+    const struct gv_plan_leg leg = {.key = key};
+    open_world(MIB);
+    for (; world.history_bytes <= 400; world.history_bytes += 200) {
+        for (uint32_t i = 0; i < 4; i++) {
+            struct gv_session session = send(0, world.history_bytes, 500);
+            bool is_known = i > 0 && world.history_bytes > 0;
+            CU_ASSERT(session.turns == 0 && gv_session_was_at(&session, &leg) == is_known);
+            CU_ASSERT_EQUAL(session.stamp, is_known ? world.stamp - 1 : 0);
+        }
+    }
+    close_world();
+}
+
 static void note_of_version_1_has_fixed_bytes_and_is_read_only_whole(void)
 {
     const uint32_t fields[GV_NOTE_FIELD_COUNT] = {0x04030201, 0, 0, 9, 300, 5};
@@ -203,5 +254,8 @@ GV_SUITE("routing/identity", GV_CASE(next_turn_adds_the_least_growth_to_a_prompt
          GV_CASE(two_lines_that_both_go_on_become_two_sessions),
          GV_CASE(block_remembers_the_newest_ends),
          GV_CASE(mebibyte_outlasts_two_thousand_requests_and_then_forgets),
+         GV_CASE(long_sessions_outlast_a_flood_of_single_requests_but_not_for_ever),
+         GV_CASE(new_sessions_begin_in_a_table_full_of_long_ones),
+         GV_CASE(repeated_prompt_adds_no_turn_and_knows_its_model_if_it_has_responses),
          GV_CASE(note_of_version_1_has_fixed_bytes_and_is_read_only_whole),
          GV_CASE(random_notes_are_harmless))
