@@ -89,6 +89,23 @@ static void a_session_that_returns_behind_a_whole_cache_of_prefills_is_suspended
     }
 }
 
+static void a_long_pause_gives_way_only_while_the_queue_is_short(void)
+{
+    struct gv_queue_status queue_status = first;
+    begin_with("prefix_cost", 1, "m");
+    set_speed(0, 5 * BLOCK_MS);
+    uint64_t horizon_ms = set_of(0).horizon_s * UINT64_C(1000);
+    give(0, 1, LIMIT);
+    node.now_ms += horizon_ms / 2;
+    CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, queue_status), GV_HOLD_MEMORY);
+    node.now_ms += horizon_ms / 4;
+    queue_status.longest_wait_ms = horizon_ms;
+    CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, queue_status), GV_HOLD_NONE);
+    queue_status.longest_wait_ms += 1;
+    CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, queue_status), GV_HOLD_MEMORY);
+    close_node(&node);
+}
+
 static void shared_prefixes_count_once_in_any_order(void)
 {
     for (uint32_t in_a_row = 1; in_a_row <= 8; in_a_row *= 2) {
@@ -133,5 +150,6 @@ GV_SUITE("routing/contention",
          GV_CASE(the_contested_blocks_of_other_nodes_count),
          GV_CASE(one_thrashing_worker_of_three_makes_nobody_wait),
          GV_CASE(a_session_that_returns_behind_a_whole_cache_of_prefills_is_suspended_at_once),
+         GV_CASE(a_long_pause_gives_way_only_while_the_queue_is_short),
          GV_CASE(shared_prefixes_count_once_in_any_order),
          GV_CASE(the_gauge_of_the_engine_bounds_what_overlapping_turns_count))
