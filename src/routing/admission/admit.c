@@ -3,6 +3,7 @@
 
 #include "grapevine/routing/admission/admission.h"
 #include "grapevine/routing/admission/queues.h"
+#include "grapevine/routing/sessions/outline.h"
 #include "routing/admission/window.h"
 #include <math.h>
 
@@ -57,6 +58,26 @@ static uint32_t find_home(const struct applicant *applicant, uint32_t chosen)
     return facts->ghost.depth > facts->depth[home] ? facts->ghost.place : home;
 }
 
+/* A client that asks single questions about a long document has no session, but thrashes like one.
+ * So under contention, a prefix that is most of a prompt stands in for a history, although others
+ * may share it. */
+static bool is_document(const struct gv_policy_request *request,
+                        const struct gv_tries_recall *recall)
+{
+    return recall->upto - recall->from >= request->count - recall->upto;
+}
+
+/* A prefix of the worker's latest prompt is probably one that all share, unless most of it lies
+ * behind the system prompt and only a question follows. */
+static bool is_system_prompt(const struct applicant *applicant)
+{
+    const struct gv_policy_request *request = applicant->request;
+    const struct gv_tries_recall *recall = &applicant->history.recall;
+    return recall->newer == 0 &&
+           (2 * request->system_bytes >= (uint64_t)recall->upto * applicant->swapper.block_bytes ||
+            request->count - recall->upto >= GV_OUTLINE_LONG_BLOCKS);
+}
+
 static void find_history(struct applicant *applicant)
 {
     const struct gv_policy_request *request = applicant->request;
@@ -65,8 +86,15 @@ static void find_history(struct applicant *applicant)
     *history = (struct gv_session_history){.worker = applicant->facts->index[applicant->home],
                                            .pressure_blocks = set->blocks};
     if (!gv_tries_recall(applicant->swapper.tries, request->key, request->chain, request->count,
-                         history->worker, &history->recall) ||
-        !gv_policy_is_history(applicant->policy, request, history->recall.upto)) {
+                         history->worker, &history->recall)) {
+        return;
+    }
+    bool is_own = gv_policy_is_history(applicant->policy, request, history->recall.upto);
+    history->is_document = !is_own && is_document(request, &history->recall);
+    history->pause_s =
+        (uint32_t)fmax((double)set->oldest_stamp + set->horizon_s - history->recall.stamp, 0);
+    if (!is_own &&
+        (!history->is_document || !applicant->is_contended || is_system_prompt(applicant))) {
         return;
     }
     history->blocks = history->recall.upto - history->recall.from;
@@ -122,8 +150,7 @@ static bool replaces_history(const struct applicant *applicant, uint32_t place)
 }
 
 /* Would the workers thrash without admission? They count together: while only one does, its
- * sessions should move rather than wait. Misses take long to show behind a whole cache of queued
- * prefills, but a session that returns there is certain to have one. */
+ * sessions should move rather than wait. */
 static bool is_contended(const struct applicant *applicant)
 {
     uint32_t count = applicant->request->eligible_count;
@@ -132,9 +159,16 @@ static bool is_contended(const struct applicant *applicant)
     for (uint32_t i = 0; i < count; i += step) {
         excess += gv_contention_of(applicant->swapper.load, applicant->facts->index[i]) - 1;
     }
-    return excess > 0 || (applicant->history.is_counted &&
-                          applicant->facts->queued_bytes[applicant->home] >
-                              applicant->home_set.limit * applicant->swapper.block_bytes);
+    return excess > 0;
+}
+
+/* Misses take long to show behind a whole cache of queued prefills, but a session that returns
+ * there is certain to have one. */
+static bool is_flooded(const struct applicant *applicant)
+{
+    return applicant->history.is_counted &&
+           applicant->facts->queued_bytes[applicant->home] >
+               applicant->home_set.limit * applicant->swapper.block_bytes;
 }
 
 /* Should requests wait to protect the histories at this worker? */
@@ -144,10 +178,12 @@ static bool is_worth_keeping(const struct applicant *applicant, uint32_t place)
            !gv_load_is_uncached(applicant->swapper.load, applicant->facts->index[place]);
 }
 
+/* A fallback keeps the queue short whatever the overload is, so its use counts as a long queue. */
 static bool has_long_queue(const struct applicant *applicant)
 {
-    return applicant->request->queue_status.longest_wait_ms >
-           applicant->home_set.horizon_s * UINT64_C(1000);
+    return applicant->request->queue_status.is_overflowing ||
+           applicant->request->queue_status.longest_wait_ms >
+               applicant->home_set.horizon_s * UINT64_C(1000);
 }
 
 /* The part of a working set for which others must wait. A session that has paused for long is the
@@ -174,7 +210,8 @@ static bool is_within_limit(struct gv_working_set set)
 static bool is_contested(const struct applicant *applicant)
 {
     const struct gv_queue_status *queue_status = &applicant->request->queue_status;
-    return applicant->history.is_counted && queue_status->position == GV_POSITION_BEHIND &&
+    return applicant->history.is_counted &&
+           (queue_status->position == GV_POSITION_BEHIND || queue_status->is_overflowing) &&
            (applicant->is_contended || queue_status->first_reason == GV_HOLD_MEMORY ||
             (has_long_queue(applicant) && !is_within_limit(applicant->home_set)));
 }
@@ -185,9 +222,10 @@ static void find_session(struct applicant *applicant, struct gv_policy_facts *fa
     applicant->home = find_home(applicant, place);
     applicant->home_set = working_set_at(applicant, applicant->home);
     if (applicant->policy->row->uses_trie) {
+        applicant->is_contended = is_contended(applicant);
         find_history(applicant);
         discount_history(applicant, facts);
-        applicant->is_contended = is_contended(applicant);
+        applicant->is_contended = applicant->is_contended || is_flooded(applicant);
         applicant->history.is_contested = is_contested(applicant);
     }
     applicant->is_member = applicant->history.is_expected &&

@@ -49,10 +49,6 @@ static bool evaluate_interval(const struct gv_swapper *swapper, uint32_t worker,
     /* An engine that has never had a hit may cache nothing, and no limit would change that. */
     if (reused > 0 && to->cached_tokens > 0) {
         gv_window_note(swapper, &sample, to->wall_ms);
-        if (!sample.is_hit && set.blocks > set.limit) {
-            gv_swap_add_traffic(gv_load_swap_state(swapper->load, worker), GV_TRAFFIC_CONTESTED,
-                                (uint64_t)fmin(excess, reused));
-        }
     }
     return true;
 }

@@ -142,6 +142,13 @@ static bool yields_slots(const struct gv_sender *sender)
            (sender->priority == GV_PRIORITY_DEFAULT && sender->tenant != 0);
 }
 
+static bool has_diverted(struct gv_queues *queues, const char *key)
+{
+    char diverted[GV_KEY_MAX];
+    gv_queues_diverted_key(key, diverted);
+    return find_queue(queues, diverted) != NULL;
+}
+
 struct gv_queue_status gv_queues_status(struct gv_queues *queues, const char *key,
                                         const struct gv_queued *request, uint64_t wall_ms)
 {
@@ -175,6 +182,7 @@ struct gv_queue_status gv_queues_status(struct gv_queues *queues, const char *ke
             request->sender.priority == GV_PRIORITY_DEFAULT &&
             (status.first_reason == GV_HOLD_SLOTS || request->reason == GV_HOLD_SLOTS);
     }
+    status.is_overflowing = queue != NULL && !status.keeps_waiting && has_diverted(queues, key);
     status.leaves_last_slot = status.yields_slots && queue != NULL && queue->flows.has_urgent;
     gv_mutex_unlock(&queues->lock);
     return status;

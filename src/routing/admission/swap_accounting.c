@@ -1,13 +1,32 @@
 /* swap_accounting.c - see swap_accounting.h. */
 #include "routing/admission/swap_accounting.h"
 
-#include "routing/admission/window.h"
-
-void gv_swap_add_traffic(struct gv_swap_state *state, enum gv_traffic kind, uint64_t blocks)
+static void add_traffic(struct gv_swap_state *state, enum gv_traffic kind, uint64_t blocks)
 {
     if (blocks > 0) {
         atomic_fetch_add_explicit(&state->own_traffic[kind], blocks, memory_order_relaxed);
     }
+}
+
+/* The shorter the pause, the more it pays to keep a history, and at the horizon nothing. The
+ * weights average 1 between these ends. */
+static void add_contested(const struct gv_swapper *swapper,
+                          const struct gv_session_history *history, uint64_t blocks)
+{
+    if (blocks > 0) {
+        double horizon_s = gv_window_of(swapper, history->worker, 0).horizon_s;
+        double worth = fmax(1 - history->pause_s / (horizon_s + 1), 0);
+        double weight = 3 * worth * worth;
+        add_traffic(gv_load_swap_state(swapper->load, history->worker), GV_TRAFFIC_CONTESTED,
+                    (uint64_t)(weight * (double)blocks));
+    }
+}
+
+/* The blocks that a wait keeps cached. A document counts for less, so that hits on shared prefixes
+ * do not keep a queue alive. */
+static uint64_t kept_blocks(const struct gv_session_history *history)
+{
+    return history->is_document ? history->blocks / 3 : history->blocks;
 }
 
 void gv_swap_note_decision(const struct gv_placement *placement,
@@ -27,8 +46,8 @@ void gv_swap_note_decision(const struct gv_placement *placement,
          * suspensions would end admission just when it is needed. */
         if (hold->reason != GV_HOLD_NONE) {
             struct gv_swap_state *state = gv_load_swap_state(placement->load, history->worker);
-            gv_swap_add_traffic(state, GV_TRAFFIC_REUSED, history->blocks);
-            gv_swap_add_traffic(state, GV_TRAFFIC_CONTESTED, history->blocks);
+            add_traffic(state, GV_TRAFFIC_REUSED, history->blocks);
+            add_contested(&swapper, history, kept_blocks(history));
         }
     }
 }
@@ -63,10 +82,10 @@ void gv_swap_note_sent(const struct gv_placement *placement, const struct gv_pla
     struct gv_swap_state *state = gv_load_swap_state(placement->load, decision->worker);
     uint64_t blocks = plan->text_bytes / placement->block_bytes;
     uint64_t cached = surely_cached_blocks(plan, decision, placement->block_bytes);
-    gv_swap_add_traffic(state, GV_TRAFFIC_SENT, blocks);
-    gv_swap_add_traffic(state, GV_TRAFFIC_COMPUTED, blocks > cached ? blocks - cached : 0);
-    gv_swap_add_traffic(state, GV_TRAFFIC_REUSED, expects_history(decision) ? history->blocks : 0);
-    gv_swap_add_traffic(state, GV_TRAFFIC_CONTESTED, history->is_contested ? history->blocks : 0);
+    add_traffic(state, GV_TRAFFIC_SENT, blocks);
+    add_traffic(state, GV_TRAFFIC_COMPUTED, blocks > cached ? blocks - cached : 0);
+    add_traffic(state, GV_TRAFFIC_REUSED, expects_history(decision) ? history->blocks : 0);
+    add_contested(&swapper, history, history->is_contested ? kept_blocks(history) : 0);
     reservation->sent_stamp = gv_tries_now(placement->tries, reservation->wall_ms);
     gv_working_set_exclude(&swapper, decision->worker, reservation->sent_stamp,
                            (int64_t)(reservation->kv_bytes / placement->block_bytes));
@@ -109,33 +128,48 @@ static bool could_hit(const struct gv_placement *placement, const struct gv_plan
                engine.block_tokens + tokens_per_block;
 }
 
-/* The blocks of a history that were computed again, although the session returned within the
- * horizon, because its worker was overfull. If the response does not report cached tokens, the
- * history's stack distance decides. */
+/* Has another request used the recalled prefix since this one was sent? */
+static bool was_shared(const struct gv_swapper *swapper, const struct gv_plan_leg *leg,
+                       const struct gv_reservation *reservation)
+{
+    const struct gv_session_history *history = &reservation->decision.hold.history;
+    struct gv_tries_recall now;
+    return gv_tries_recall(swapper->tries, leg->key, leg->chain, history->recall.upto,
+                           history->worker, &now) &&
+           now.upto == history->recall.upto && now.stamp > reservation->sent_stamp;
+}
+
+/* The blocks of a history that were computed again because its worker was overfull. If the response
+ * does not report cached tokens, the history's stack distance decides. For a document it replaces
+ * the pressure, which lacks the documents of running requests. Such a prefix must also have had no
+ * other reader. */
 static uint64_t evicted_blocks(const struct gv_swapper *swapper, const struct gv_plan *plan,
                                const struct gv_reservation *reservation,
                                const struct gv_placement_answer *reported)
 {
     const struct gv_session_history *history = &reservation->decision.hold.history;
-    if (!history->is_counted) {
+    const struct gv_tries_recall *recall = &history->recall;
+    if (history->is_document ? history->worker != reservation->decision.worker
+                             : !history->is_counted) {
         return 0;
     }
-    struct gv_working_set window = gv_window_of(swapper, history->worker, 0);
-    uint64_t limit = window.limit;
-    double lost = 0;
-    if (history->pressure_blocks > limit && reported != NULL) {
+    double lost = recall->upto - recall->from;
+    if (reported != NULL) {
         double share = (double)reported->cached_tokens / (double)reported->prompt_tokens;
-        lost = history->recall.upto - share * plan->legs[0].count;
-    } else if (history->pressure_blocks > limit) {
-        lost = (double)gv_tries_blocks_since(swapper->tries, NULL, history->worker,
-                                             history->recall.stamp) -
-               (double)limit;
+        lost = fmin(lost, recall->upto - share * plan->legs[0].count);
     }
-    /* The shorter the pause, the more does it pay to keep a history, and at the horizon nothing.
-     * The weights average 1 between these ends. */
-    double pause_s = fmax((double)reservation->sent_stamp - history->recall.stamp, 0);
-    double worth = fmax(1 - pause_s / (window.horizon_s + 1), 0);
-    return (uint64_t)(3 * worth * worth * fmin(fmax(lost, 0), history->blocks));
+    uint64_t limit = gv_window_of(swapper, history->worker, 0).limit;
+    if (lost < 1 || (!history->is_document && history->pressure_blocks <= limit)) {
+        return 0;
+    }
+    if (reported == NULL || history->is_document) {
+        uint64_t distance =
+            gv_tries_blocks_since(swapper->tries, NULL, history->worker, recall->stamp);
+        lost = fmin(lost, (double)distance - (double)limit);
+    }
+    return lost < 1 || (history->is_document && was_shared(swapper, &plan->legs[0], reservation))
+               ? 0
+               : (uint64_t)lost;
 }
 
 void gv_swap_note_answer(const struct gv_placement *placement, const struct gv_plan *plan,
@@ -151,6 +185,10 @@ void gv_swap_note_answer(const struct gv_placement *placement, const struct gv_p
     if (!reservation->recorded.is_in_trie || reservation->recorded.emptied_at != emptied_at) {
         return;
     }
+    bool is_reported = answer->prompt_tokens > 0 &&
+                       gv_load_reports(placement->load, worker, plan->kind, answer->has_cached);
+    add_contested(&swapper, history,
+                  evicted_blocks(&swapper, plan, reservation, is_reported ? answer : NULL));
     struct gv_operation operation;
     if (plan->leg_count == 1 &&
         gv_tries_now(placement->tries, wall_ms) >
@@ -159,10 +197,6 @@ void gv_swap_note_answer(const struct gv_placement *placement, const struct gv_p
                         &operation)) {
         placement->publish(placement->owner, &operation);
     }
-    bool is_reported = answer->prompt_tokens > 0 &&
-                       gv_load_reports(placement->load, worker, plan->kind, answer->has_cached);
-    gv_swap_add_traffic(gv_load_swap_state(placement->load, history->worker), GV_TRAFFIC_CONTESTED,
-                        evicted_blocks(&swapper, plan, reservation, is_reported ? answer : NULL));
     if (!is_reported ||
         !(expects_history(&reservation->decision) || is_repeated(plan, &reservation->decision))) {
         return;

@@ -9,9 +9,6 @@
 #include "grapevine/routing/admission/admission.h"
 #include "grapevine/routing/estimation/load.h"
 
-/** Count blocks of this node; in swap_accounting.c. */
-void gv_swap_add_traffic(struct gv_swap_state *state, enum gv_traffic kind, uint64_t blocks);
-
 /** The blocks of `set` without the sessions that have paused for over half of the horizon. In
  * working_set.c. */
 uint64_t gv_working_set_active(const struct gv_swapper *swapper, const char *key, uint32_t worker,

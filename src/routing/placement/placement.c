@@ -71,6 +71,7 @@ static enum gv_pick_result decide(const struct gv_eligibility *search, struct gv
         .answered_bytes = query->plan->answered_bytes,
         .opening_bytes = query->plan->opening_bytes,
         .prompt_bytes = query->plan->text_bytes,
+        .system_bytes = leg->outline.ends[GV_SECTION_SYSTEM],
         .session = query->plan->session,
         .held = query->find_held != NULL
                     ? query->find_held(query->owner, placement->eligible, count)

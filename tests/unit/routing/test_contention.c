@@ -50,6 +50,36 @@ static void only_the_misses_of_quick_returns_to_an_overfull_worker_start_swappin
     CU_ASSERT_EQUAL(contention_after(2 * LIMIT, 1, SESSION), 0);
 }
 
+/* While each question waits at the engine, other prompts evict its document. */
+static void documents_are_protected_unless_others_read_them_too(void)
+{
+    for (int kind = 0; kind < 4; kind++) {
+        bool is_shared = kind % 2;
+        begin_calm(1);
+        for (uint32_t i = 1; i <= 6; i++) {
+            give(0, i, SESSION);
+            (void)arrive(prepare(&turns[0], i, SESSION + 5, 0), exempt);
+            review_after(6000);
+            give(0, 100 + i, CAPACITY);
+            give(0, is_shared ? i : 200 + i, SESSION);
+            answer(&turns[0], 0, kind / 2);
+        }
+        CU_ASSERT_EQUAL(gv_contention_of(swapper.load, 0) > 1, !is_shared);
+        close_node(&node);
+    }
+}
+
+static void a_document_is_suspended_like_a_history_but_a_system_prompt_is_not(void)
+{
+    begin_with("prefix_cost", 1, "m");
+    give(0, 11, LIMIT);
+    give(0, 1, SESSION);
+    CU_ASSERT_EQUAL(pick_as(prepare(&turns[0], 1, SESSION + 2, 0), alone, true), GV_HOLD_MEMORY);
+    turns[0].plan.legs[0].outline.ends[GV_SECTION_SYSTEM] = SESSION * BLOCK_BYTES;
+    CU_ASSERT_EQUAL(pick_as(&turns[0], alone, true), GV_HOLD_NONE);
+    close_node(&node);
+}
+
 static void the_contested_blocks_of_other_nodes_count(void)
 {
     struct gv_swap_record known = {.traffic = {[GV_TRAFFIC_SENT] = 1}};
@@ -101,6 +131,9 @@ static void a_long_pause_gives_way_only_while_the_queue_is_short(void)
     node.now_ms += horizon_ms / 4;
     queue_status.longest_wait_ms = horizon_ms;
     CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, queue_status), GV_HOLD_NONE);
+    queue_status.is_overflowing = true;
+    CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, queue_status), GV_HOLD_MEMORY);
+    queue_status.is_overflowing = false;
     queue_status.longest_wait_ms += 1;
     CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, queue_status), GV_HOLD_MEMORY);
     close_node(&node);
@@ -109,7 +142,7 @@ static void a_long_pause_gives_way_only_while_the_queue_is_short(void)
 static void shared_prefixes_count_once_in_any_order(void)
 {
     for (uint32_t in_a_row = 1; in_a_row <= 8; in_a_row *= 2) {
-        begin_with("prefix_cost", 1, "m");
+        begin_calm(1);
         for (uint32_t i = 0; i < 64; i++) {
             prepare(&turns[i], 1 + i / in_a_row % 8, 21, 0)->chain[20] += i;
             CU_ASSERT_EQUAL(arrive(&turns[i], alone), GV_HOLD_NONE);
@@ -147,6 +180,8 @@ static void the_gauge_of_the_engine_bounds_what_overlapping_turns_count(void)
 
 GV_SUITE("routing/contention",
          GV_CASE(only_the_misses_of_quick_returns_to_an_overfull_worker_start_swapping),
+         GV_CASE(documents_are_protected_unless_others_read_them_too),
+         GV_CASE(a_document_is_suspended_like_a_history_but_a_system_prompt_is_not),
          GV_CASE(the_contested_blocks_of_other_nodes_count),
          GV_CASE(one_thrashing_worker_of_three_makes_nobody_wait),
          GV_CASE(a_session_that_returns_behind_a_whole_cache_of_prefills_is_suspended_at_once),

@@ -23,9 +23,9 @@
  * Contention (contention.c). Swapping makes requests wait, so it needs evidence that it pays.
  * A history is contested if its session returns within the horizon, and it was evicted, or was kept
  * only because others wait. Sessions are swapped while contested histories exceed a small share of
- * what the engines can prefill, by a whole cache in sum. Shared prefixes and prompts that never
- * return are never contested. Without contention, a request waits only while every engine has a
- * backlog of prefills, where it would have waited too.
+ * what the engines can prefill, by a whole cache in sum. Prompts that never return are never
+ * contested, and shared prefixes count for little. Without contention, a request waits only while
+ * every engine has a backlog of prefills, where it would have waited too.
  *
  * Swapping (admit.c). A request whose history is in the working set goes at once, unless the set
  * exceeds its limit. Then it is suspended: its history no longer counts, and it joins the queue. So

@@ -31,8 +31,9 @@ enum gv_session_link {
 struct gv_session {
     uint32_t id; /* the same on all nodes */
     struct gv_session_sender sender;
-    uint32_t turns; /* the earlier turns that the cluster knows of; 0: the rest is zero too */
-    /* The latest of these turns. Of a pair, the prefill leg counts. */
+    uint32_t turns; /* the earlier turns that the cluster knows of */
+    /* The latest of these turns. Of a pair, the prefill leg counts. Without one these are zero,
+     * unless a prompt with responses is repeated. */
     uint32_t worker;
     uint32_t stamp;      /* when it was sent */
     uint32_t turns_here; /* how many turns in a row have gone to that worker */
