@@ -6,7 +6,9 @@
 #include <string.h>
 
 #define HOUR_MS 3600000.0
-/* A queue is in debt while its `due_ms` is in the future. */
+/* A queue is in debt while its `due_ms` is in the future. Requests that found room add debt only up
+ * to this share of the longest wait. */
+#define DEBT_SHARE       0.25
 #define DUE_AHEAD_MAX_MS 600000u /* the largest debt; more can only come from a wrong clock */
 
 /* The latest notice of another node, and when it arrived. */
@@ -279,18 +281,29 @@ struct gv_wait_estimate gv_fair_queue_estimate_wait(const struct gv_fair_queue *
     return (struct gv_wait_estimate){wait_ms, earlier(wait_ms, observed_ms)};
 }
 
-/* A request above the default class has unlimited credit unless the queue is in debt. */
+static uint64_t debt_limit_ms(const struct gv_fair_queue *queue, uint64_t wall_ms)
+{
+    return earlier((uint64_t)(DEBT_SHARE * (double)gv_fair_queue_longest_wait(queue, wall_ms)),
+                   DUE_AHEAD_MAX_MS);
+}
+
+/* A request above the default class has unlimited credit until the queue reaches its limit of
+ * debt. */
 uint64_t gv_fair_queue_credit(const struct gv_fair_queue *queue, uint64_t wall_ms)
 {
-    bool may_borrow = is_urgent(queue->first) && queue->due_ms <= wall_ms;
+    bool may_borrow =
+        is_urgent(queue->first) && queue->due_ms <= wall_ms + debt_limit_ms(queue, wall_ms);
     return may_borrow ? UINT64_MAX : since(queue->due_ms, wall_ms);
 }
 
 /* Take the cost of a released request from the queue's credit. A request that found room pays too,
- * so that no session is swapped in by force while the queue moves fast enough by itself. */
+ * so that no session is swapped in by force while the queue moves fast enough by itself. Debt
+ * carries that over the gaps when room comes in bursts, as memory does and prefill time does not.
+ */
 static void spend_credit(struct gv_fair_queue *queue, const struct gv_hold *hold, uint64_t wall_ms)
 {
-    uint64_t latest_ms = wall_ms + (hold->is_forced ? DUE_AHEAD_MAX_MS : 0);
+    uint64_t debt_ms = queue->reason != GV_HOLD_PREFILL ? debt_limit_ms(queue, wall_ms) : 0;
+    uint64_t latest_ms = wall_ms + (hold->is_forced ? DUE_AHEAD_MAX_MS : debt_ms);
     queue->due_ms = later(queue->due_ms, earlier(queue->due_ms + hold->cost_ms, latest_ms));
     queue->own_due_ms = queue->due_ms;
 }

@@ -201,9 +201,10 @@ static void credit_is_earned_by_waiting_and_spent_by_a_release(void)
     end(waiters, 2);
 }
 
-static void releases_with_room_use_up_credit_but_run_up_no_debt(void)
+static void releases_with_room_run_up_debt_to_a_quarter_of_the_longest_wait(void)
 {
     static const uint32_t costs_ms[] = {9000, 10000, 1000000};
+    static const uint32_t debts_ms[] = {1000, 2000, 2000};
     for (size_t i = 0; i < 3; i++) {
         struct waiter waiters[] = {waiter_of(0, GV_PRIORITY_DEFAULT),
                                    waiter_of(0, GV_PRIORITY_DEFAULT)};
@@ -213,6 +214,7 @@ static void releases_with_room_use_up_credit_but_run_up_no_debt(void)
         (void)advance(8000);
         gv_queues_release(queues, &waiters[0].queued, &(struct gv_hold){.cost_ms = costs_ms[i]},
                           wall_ms);
+        (void)advance(debts_ms[i]);
         CU_ASSERT_EQUAL(status_of(&waiters[1]).credit_ms, 0);
         (void)advance(1);
         CU_ASSERT_EQUAL(status_of(&waiters[1]).credit_ms, 1);
@@ -229,7 +231,7 @@ static void urgent_requests_go_at_once_and_pay_afterwards(void)
     CU_ASSERT_EQUAL(status_of(&waiter).credit_ms, UINT64_MAX);
     gv_queues_release(queues, &waiter.queued, &forced, wall_ms);
     hold(&waiter);
-    (void)advance(forced.cost_ms - 1);
+    (void)advance(2400 - 1); /* then the debt is a quarter of its wait */
     CU_ASSERT(status_of(&waiter).credit_ms < forced.cost_ms);
     (void)advance(1);
     CU_ASSERT_EQUAL(status_of(&waiter).credit_ms, UINT64_MAX);
@@ -402,7 +404,7 @@ GV_SUITE("routing/queues", GV_CASE(the_expected_wait_is_what_is_ahead_over_the_r
          GV_CASE(while_the_queues_are_suspended_every_request_is_exempt),
          GV_CASE(clients_without_a_tenant_wait_for_slots_once_a_tenant_does),
          GV_CASE(credit_is_earned_by_waiting_and_spent_by_a_release),
-         GV_CASE(releases_with_room_use_up_credit_but_run_up_no_debt),
+         GV_CASE(releases_with_room_run_up_debt_to_a_quarter_of_the_longest_wait),
          GV_CASE(urgent_requests_go_at_once_and_pay_afterwards),
          GV_CASE(the_models_of_a_worker_share_it_by_the_lengths_of_their_queues),
          GV_CASE(a_queue_is_freed_when_it_has_been_empty_for_its_time),

@@ -178,12 +178,13 @@ URGENT = Lab("urgent documents", f"{SMALL} --users 40 --turns 1 --cache-tokens 2
              ("chat_first_token_s_p50",), THREE)
 UNEVEN_PAUSES = Lab("uneven pauses", f"{SMALL} --users 45 --pause-s 8~1.2 --seconds 600", TRADE, THREE)
 NEARLY_FITTING = Lab("small engines", f"{SMALL} --users 40", TRADE, THREE)
-BRINK = Lab("just below thrashing", f"{TRACE} --engines 4 --pause-max-s 600 --users 95",
+BRINK = Lab("just below thrashing", f"{TRACE} --engines 4 --pause-max-s 600 --users 110",
             ("turns_per_minute", "ttft_s_p99"), THREE)
 ONSET = Lab("first minutes", f"{SMALL} --users 36 --seconds 150 --warm-up-s 50", TRADE, range(5101, 5110))
 SLOW_START = Lab("engine on a CPU", f"{SMALL} --engines 1 --users 15 --shared-tokens 30 --first-tokens 950 "
                  "--growth-tokens 15 --answer-tokens 8 --cache-tokens 5632 --prefill 200 --decode-ms 100", TRADE, THREE)
 TOO_SMALL = Lab("reports half, counters", f"{SMALL} --told 0.5 --knowledge counters", TRADE, THREE)
+CROWD = Lab("long pauses, 4 times", f"{TRACE} --pause-max-s 600 --users 71", TRADE, THREE)
 REPLAYED = Lab("replayed agents", "--trace agents --requests 3000 --rate 30 --engines 8 --cache-tokens 131072 "
                "--contenders prefix_cost@1", ("hit_rate",), TWO)
 
@@ -210,7 +211,7 @@ SWAPPING = [
     constant("swap/short", ADMIT, "SHORT_MS", "0.0", WITH_CHATS, "short requests do not wait"),
     change("swap/short-time", ADMIT, "SHORT_MS * speed", "1e9 * speed", MANY, "no session is short in a large cache"),
     constant("swap/short-size", ADMIT, "SHORT_SHARE", "1.0", QUICK, "nor is it at a quick engine"),
-    change("swap/pace", ADMIT, "? GV_HOLD_PREFILL : GV_HOLD_NONE", "? GV_HOLD_NONE : GV_HOLD_NONE", REPLAYED,
+    change("swap/pace", ADMIT, "? GV_HOLD_PREFILL : GV_HOLD_NONE", "? GV_HOLD_NONE : GV_HOLD_NONE", URGENT,
            "an engine gets one long prompt at a time"),
     constant("swap/backlog", ADMIT, "BACKLOG_MS", "1e9", URGENT, "long prompts queue where they can be overtaken"),
     change("contention/evidence", ADMIT, "excess > 0", "excess > -1e9", DOCUMENTS,
@@ -228,6 +229,8 @@ SWAPPING = [
     change("rotation/share", ADMIT, "queue_status->credit_ms >= hold->cost_ms", "false", OVERLOAD,
            "the first request goes without room on its credit"),
     constant("rotation/ramp", ADMIT, "FULL_SHARE_MS", "1.0", NEARLY_FITTING, "half the share while waits are short"),
+    constant("rotation/debt", ADMISSION + "fair_queue.c", "DEBT_SHARE", "0.0", CROWD,
+             "a burst of room delays the next swap"),
     change("rotation/adapters", ADMIT, "request->queue_status.queues != NULL", "false", ADAPTERS,
            "adapters divide the share of their engine"),
     change("window/fall", WINDOW, "pressure >= PLAUSIBLE_SHARE * size", "size < 0", TOO_LARGE,
