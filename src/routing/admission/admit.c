@@ -78,6 +78,17 @@ static bool is_system_prompt(const struct applicant *applicant)
             request->count - recall->upto >= GV_OUTLINE_LONG_BLOCKS);
 }
 
+/* The least time for which the recalled blocks were idle. The end of a short response renews no
+ * stamp, so a stamp from the start of the last turn may be older than the pause. */
+static uint32_t pause_of(const struct applicant *applicant)
+{
+    const struct gv_session *session = &applicant->request->session;
+    uint32_t now = applicant->home_set.oldest_stamp + applicant->home_set.horizon_s;
+    uint32_t ended = applicant->history.recall.stamp;
+    ended += ended == session->stamp ? gv_tries_touch_interval_s(applicant->swapper.tries) : 0;
+    return now > ended ? now - ended : 0;
+}
+
 static void find_history(struct applicant *applicant)
 {
     const struct gv_policy_request *request = applicant->request;
@@ -91,8 +102,7 @@ static void find_history(struct applicant *applicant)
     }
     bool is_own = gv_policy_is_history(applicant->policy, request, history->recall.upto);
     history->is_document = !is_own && is_document(request, &history->recall);
-    history->pause_s =
-        (uint32_t)fmax((double)set->oldest_stamp + set->horizon_s - history->recall.stamp, 0);
+    history->pause_s = pause_of(applicant);
     if (!is_own &&
         (!history->is_document || !applicant->is_contended || is_system_prompt(applicant))) {
         return;
