@@ -20,6 +20,7 @@ static double run_at(double overload, uint64_t seed)
                          lab_contender_parse("prefix_cost@3", &options.contenders[0]));
     options.trace.seed = seed;
     options.engines = 2;
+    options.end_s = 720; /* in shorter runs, chance moves either rate by up to a tenth */
     options.sweep_ms = LAB_SWEEP_QUICK_MS;
     options.look_ms = LAB_LOOK_QUICK_MS;
     options.agents.users = (uint32_t)(0.8 * lab_agents_that_fit(&options));

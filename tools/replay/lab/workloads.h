@@ -16,10 +16,10 @@ enum workload_source {
 struct workload {
     const char *name;
     enum workload_source source;
+    bool has_raw_prompts;
     const struct sched_limits *engine; /* NULL: h100 */
     uint64_t host_tokens;
     uint32_t engines, routers;
-    bool has_raw_prompts;
     double seconds;
     struct lab_agents agents; /* but for a trace */
     double speed;             /* of a trace, as the next */
