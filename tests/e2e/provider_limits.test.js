@@ -102,11 +102,12 @@ for (const [name, limit] of Object.entries({ provider_token_limit: 'paid=1500', 
   });
 }
 
+// The tenant's requests wait for a slot once two polls have found the engine's batch full.
 test('an overload fills the daily limit, and the engine serves the rest from its queue', async (t) => {
   const provider = await startRecorder(t);
-  const engine = await startEngine(t, '--capacity-tokens', '4096', '--max-running', '1', '--prefill-tps', '0', '--decode-ms', '5');
+  const engine = await startEngine(t, '--capacity-tokens', '4096', '--max-running', '1', '--prefill-tps', '0', '--decode-ms', '20');
   const node = await startNodeWith(t, [engine], optionsOf(provider, { provider_daily_token_limit: ['paid=2600'],
-    model_fallback: ['mock-model=cloud'], model_fallback_wait_secs: 0.01 }));
+    model_fallback: ['mock-model=cloud'], model_fallback_wait_secs: 0.01, load_monitor_interval: 1 }));
   await until('the limit keeps a request from the provider', async () => {
     const answers = await Promise.all(Array.from({ length: 16 }, () => node.chat('a', 'mock-model')));
     assert.deepEqual(answers.filter(({ status }) => status !== 200), []);
