@@ -24,10 +24,10 @@ const RAW = [
   [CHAT, chatOf],
 ];
 
-async function start(t, { count = 3, models = ['mock-model'], flags = [] } = {}) {
+async function start(t, { count = 3, engineCount = 3, models = ['mock-model'], flags = [] } = {}) {
   const log = `${makeFolder()}/log`;
   const engines = await Promise.all(models.map((model) =>
-    startEngine(t, '--speed', '0', '--count', '3', '--capacity-tokens', '40000000', '--model', model)));
+    startEngine(t, '--speed', '0', '--count', `${engineCount}`, '--capacity-tokens', '40000000', '--model', model)));
   const urls = engines.flatMap((engine) => engine.urls);
   const all = ['--worker-urls', ...urls, '--trust-tenant-header', '--tenant-header-name', 'x-tenant', '--decision-headers', '--access-log', log, ...flags];
   const nodes = await startCluster(t, count, all);
@@ -169,7 +169,8 @@ test('a session keeps its id and its side of a split across turns at a node of 0
 });
 
 test('a document that moves into the newest question is named as the cause of its prefill', async (t) => {
-  const { nodes, play } = await start(t);
+  // Little of these prompts is cached, so with several engines, load would be a second cause now and then.
+  const { nodes, play } = await start(t, { engineCount: 1 });
   const senders = ['before', 'behind', 'before-named', 'behind-named'];
   const results = await play(senders.map((tenant) => (turn) => {
     const texts = Array.from({ length: 2 * turn + 1 }, (_, i) => prose(tenant + i, drawn(i + tenant, 20, 400)));
