@@ -203,6 +203,16 @@ test('a turn that names its image only by uuid goes to the engine that has it', 
   }
 });
 
+test('the engine that has an image overrules the policy', async (t) => {
+  const { ask } = await start(t, { count: 1, flags: ['--policy', 'round_robin'] });
+  const results = [];
+  for (const [turn, content] of [{ url: 'http://images.example/vine' }, null, {}, { url: null }].entries()) {
+    const rest = Array.from({ length: 2 * turn }, (_, i) => prose(i, 300));
+    results.push(await ask(0, CHAT, chatOf([{ type: 'image_url', image_url: content, uuid: 'vine' }], ...rest)));
+  }
+  assert.equal(distinct(results, 'worker'), 1);
+});
+
 // A session about an image with a uuid. Its later turns have `later` as their image_url, if that is given.
 const aboutImage = (seed, later) => inSplit((turn) => {
   const url = seed % 2 ? `data:image/png;base64,${prose(seed, drawn(seed, 100, 50000))}` : `http://images.example/${seed}`;

@@ -76,6 +76,7 @@ struct gv_prompt {
     /* A user message follows the last assistant message, and ends a round of several assistant
      * messages, such as a tool loop. Some chat templates then drop the reasoning of that round. */
     bool ends_round;
+    bool omits_media; /* a part has only the "uuid" of media that was sent before */
 };
 
 struct gv_prompt_reader; /* the reusable memory of the JSON parser; one per loop */

@@ -167,6 +167,7 @@ static enum gv_err on_part(void *owner, struct gv_json_value *value)
         *messages->lacks_media |= !messages->has_content && messages->opening_bytes == 0;
         return GV_OK;
     }
+    messages->omits_media |= !messages->has_content;
     messages->text->len = from;
     messages->unwritten.text_bytes = unwritten_bytes;
     return gv_canonical_append_named_media(messages->text, part.uuid);

@@ -26,6 +26,7 @@ struct gv_messages {
     bool has_question;        /* a user message has been written */
     uint32_t round_answers;   /* assistant messages since the last user message with text */
     bool ends_round;          /* as in struct gv_prompt */
+    bool omits_media;         /* likewise */
     uint32_t batch_size;      /* conversations, of which only the first is written; 0: the
                                  value is one conversation */
     struct gv_input_size unwritten; /* input not in `text`: other conversations, linked media */

@@ -550,6 +550,7 @@ static void set_prompt(const struct reading *reading, struct gv_slice body,
         .answer_count = reading->messages.answer_count,
         .ends = ends_of(reading),
         .ends_round = is_answered && reading->messages.ends_round,
+        .omits_media = reading->messages.omits_media,
     };
 }
 

@@ -372,6 +372,7 @@ enum gv_err gv_plan_make(struct gv_plan *plan, const struct gv_proxy_shared *sha
     plan->opening_bytes = prompt->opening_bytes;
     plan->skips_cache = prompt->extras.prompt_logprobs || (prompt->extras.echo && prompt->logprobs);
     plan->ends_round = prompt->ends_round;
+    plan->omits_media = prompt->omits_media;
     plan->max_tokens = prompt->max_tokens;
     plan->leg_count = 1;
     plan->provider = gv_registry_find_provider_model(view, prompt->model);

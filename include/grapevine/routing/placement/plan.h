@@ -57,6 +57,7 @@ struct gv_plan {
     bool skips_cache; /* it wants log-probabilities of the prompt, for which engines compute all of
                          it */
     bool ends_round;  /* the chat template may now render earlier answers differently */
+    bool omits_media; /* it names media that only the engines of earlier turns have */
     bool records;     /* the engine will keep the KV cache of this prompt */
     uint32_t batch_size;     /* 0: a single prompt */
     uint64_t text_bytes;     /* of the canonical prompt */
