@@ -95,6 +95,40 @@ static void sessions_of_any_shape_are_protected_in_any_pool(void)
     }
 }
 
+static void urgent_chats_find_one_document_ahead_at_most(void)
+{
+    for (int seed = 1; seed <= SEEDS; seed++) {
+        run("--agents coding --users 40 --turns 1 --cache-tokens 2000000 --chats 1 --interactive",
+            "prefix_cost", seed);
+        CU_ASSERT(printed_number("chat_first_token_s_p50") < 1);
+    }
+}
+
+/* Only a request that waits in a node can overflow, or be overtaken. */
+static void an_overload_of_unstreamed_questions_waits_in_the_nodes(void)
+{
+    const char *load = "--agents coding --users 100 --turns 1 --unstreamed 1";
+    for (int seed = 1; seed <= SEEDS; seed++) {
+        double without = rate_of(load, "prefix_cost/off", seed);
+        CU_ASSERT(rate_of(load, "prefix_cost", seed) >= 0.97 * without);
+        CU_ASSERT(printed_number("held") > 0.5);
+    }
+}
+
+static void sessions_that_take_turns_stay_with_their_system_prompts(void)
+{
+    const char *load = "--agents coding --users 90 --cache-tokens 50000 --shared-count 8 "
+                       "--shared-tokens 14000 --first-tokens 400~0.9 --growth-tokens 140~1 "
+                       "--pause-s 8~1.6 --turns 14~0.7 --prefill 5000 --seconds 600 --look-ms 50";
+    double with = 0;
+    double without = 0;
+    for (int seed = 1; seed <= SEEDS; seed++) {
+        with += rate_of(load, "prefix_cost", seed);
+        without += rate_of(load, "prefix_cost/off", seed);
+    }
+    CU_ASSERT(with >= 0.97 * without);
+}
+
 /* ---- moves ---- */
 
 static void added_engines_get_their_share_and_no_session_moves_back(void)
@@ -145,6 +179,9 @@ GV_SUITE("sim/lab_defaults", GV_STATISTICAL_CASE(prefix_groups_do_not_wait),
          GV_STATISTICAL_CASE(overlapping_turns_are_not_held_back),
          GV_STATISTICAL_CASE(agents_with_long_pauses_do_not_wait_just_below_thrashing),
          GV_CASE(sessions_of_any_shape_are_protected_in_any_pool),
+         GV_STATISTICAL_CASE(urgent_chats_find_one_document_ahead_at_most),
+         GV_STATISTICAL_CASE(an_overload_of_unstreamed_questions_waits_in_the_nodes),
+         GV_STATISTICAL_CASE(sessions_that_take_turns_stay_with_their_system_prompts),
          GV_STATISTICAL_CASE(added_engines_get_their_share_and_no_session_moves_back),
          GV_STATISTICAL_CASE(a_second_engine_brings_the_rate_of_two),
          GV_CASE(light_traffic_uses_the_caches_of_all_engines))

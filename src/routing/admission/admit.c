@@ -3,6 +3,7 @@
 
 #include "grapevine/routing/admission/admission.h"
 #include "grapevine/routing/admission/queues.h"
+#include "grapevine/routing/estimation/sampling.h"
 #include "grapevine/routing/sessions/outline.h"
 #include "routing/admission/window.h"
 #include <math.h>
@@ -16,7 +17,7 @@
  * give up soon after. A mere wait for prefill saves no work, so there all of it applies at once. */
 #define FULL_SHARE_MS 200000.0
 /* A request is held for other prefills only if every worker has more than this much prefill time
- * queued, unless sessions contend for the caches and a queue has formed. */
+ * queued, unless is_prefilling() finds a reason to be stricter. */
 #define BACKLOG_MS 2000.0
 /* An engine gets this many requests more than it runs at a time. So it never idles between two
  * requests, and its reports keep showing its batch limit. */
@@ -94,8 +95,10 @@ static void find_history(struct applicant *applicant)
     const struct gv_policy_request *request = applicant->request;
     const struct gv_working_set *set = &applicant->home_set;
     struct gv_session_history *history = &applicant->history;
-    *history = (struct gv_session_history){.worker = applicant->facts->index[applicant->home],
-                                           .pressure_blocks = set->blocks};
+    *history = (struct gv_session_history){
+        .worker = applicant->facts->index[applicant->home],
+        .pressure_blocks = set->blocks,
+        .shares_cache = gv_policy_cache_key(request, applicant->home) == NULL};
     if (!gv_tries_recall(applicant->swapper.tries, request->key, request->chain, request->count,
                          history->worker, &history->recall)) {
         return;
@@ -217,7 +220,7 @@ static bool is_within_limit(struct gv_working_set set)
 
 /* Does the history owe its place in the cache to requests that wait? A wait for prefill counts only
  * when it is longer than the horizon, because short ones come and go at any load. */
-static bool is_contested(const struct applicant *applicant)
+static bool is_protected(const struct applicant *applicant)
 {
     const struct gv_queue_status *queue_status = &applicant->request->queue_status;
     return applicant->history.is_counted &&
@@ -236,7 +239,7 @@ static void find_session(struct applicant *applicant, struct gv_policy_facts *fa
         find_history(applicant);
         discount_history(applicant, facts);
         applicant->is_contended = applicant->is_contended || is_flooded(applicant);
-        applicant->history.is_contested = is_contested(applicant);
+        applicant->history.is_protected = is_protected(applicant);
     }
     applicant->is_member = applicant->history.is_expected &&
                            (!is_worth_keeping(applicant, applicant->home) ||
@@ -256,17 +259,32 @@ static double needed_blocks(const struct applicant *applicant, uint32_t place)
     return fmax((double)applicant->request->prompt_bytes - shared_bytes, 0) / block_bytes;
 }
 
-/* Is the worker too busy with prefills for another long prompt? While sessions take turns, an
- * engine gets one long prompt at a time, so that the next turn of a running session finds at most
- * one prefill ahead of it. Only streams and the prefill legs of pairs count, because no other
- * request shows when its prefill ends. */
+/* The prompt bytes that a worker has yet to compute. Only streams and the prefill legs of pairs
+ * show when their prefill ends. Of other prompts, those count that do not fit into the memory of an
+ * engine that reports a queue. */
+static double backlog_at(const struct applicant *applicant, uint32_t place)
+{
+    const struct gv_policy_facts *facts = applicant->facts;
+    struct gv_load load = gv_load_get(applicant->swapper.load, facts->index[place]);
+    double watched = (double)(load.own_watched_bytes + load.remote_watched_bytes);
+    double excess = (double)facts->queued_bytes[place] - (double)facts->memory_bytes[place];
+    struct gv_load_report report;
+    bool is_full = excess > watched && facts->memory_bytes[place] > 0 &&
+                   gv_load_heard(applicant->swapper.load, facts->index[place], &report) &&
+                   report.waiting > 0;
+    return is_full ? excess : watched;
+}
+
+/* Is the worker too busy with prefills for another long prompt? Once a queue has formed beside
+ * running sessions or urgent requests, an engine gets one long prompt at a time, so that these find
+ * at most one prefill ahead of them. */
 static bool is_prefilling(const struct applicant *applicant, uint32_t place, double short_blocks)
 {
+    const struct gv_queue_status *queue_status = &applicant->request->queue_status;
     uint32_t worker = applicant->facts->index[place];
-    struct gv_load load = gv_load_get(applicant->swapper.load, worker);
-    double backlog = (double)(load.own_watched_bytes + load.remote_watched_bytes);
-    bool takes_turns =
-        applicant->is_contended && applicant->request->queue_status.position != GV_POSITION_ALONE;
+    double backlog = backlog_at(applicant, place);
+    bool takes_turns = (applicant->is_contended || queue_status->has_urgent) &&
+                       queue_status->position != GV_POSITION_ALONE;
     return backlog > short_blocks * applicant->swapper.block_bytes &&
            (takes_turns ||
             backlog > BACKLOG_MS * gv_load_prefill_speed(applicant->swapper.load, worker)) &&
@@ -305,17 +323,21 @@ static enum gv_hold_reason reason_at(const struct applicant *applicant, uint32_t
 }
 
 /* Mark the workers at which the request would wait as full, so that the policy chooses another. For
- * a session in a working set, only its home stays open. Returns false, and marks nothing, if no
- * worker is open. */
-static bool keep_open_workers(const struct applicant *applicant, struct gv_policy_facts *facts)
+ * a session in a working set, only its home stays open. A worker is also closed if it would need
+ * much more memory than the `chosen` one: copies of large system prompts would crowd the sessions
+ * out. Returns false, and marks nothing, if no worker is open. */
+static bool keep_open_workers(const struct applicant *applicant, struct gv_policy_facts *facts,
+                              uint32_t chosen)
 {
+    double most_blocks = GV_NOISE_FACTOR * needed_blocks(applicant, chosen);
     uint32_t count = applicant->request->eligible_count;
     uint32_t *is_open = facts->scratch[0];
     bool any = false;
     for (uint32_t i = 0; i < count; i++) {
         is_open[i] = applicant->is_member
                          ? i == applicant->home
-                         : !facts->is_full[i] && reason_at(applicant, i) == GV_HOLD_NONE;
+                         : !facts->is_full[i] && needed_blocks(applicant, i) <= most_blocks &&
+                               reason_at(applicant, i) == GV_HOLD_NONE;
         any = any || is_open[i];
     }
     for (uint32_t i = 0; any && i < count; i++) {
@@ -348,7 +370,7 @@ static bool keeps_choice(const struct applicant *applicant, uint32_t place)
 }
 
 /* Must the request wait for a slot in an engine's batch? Usually it must if every engine has
- * SPARE_SLOTS requests beyond its batch limit. With `leaves_last_slot`, it must also leave one slot
+ * SPARE_SLOTS requests beyond its batch limit. Beside urgent requests, it must also leave one slot
  * free: engines serve their own queues in the order of arrival, so an urgent request cannot
  * overtake there. */
 static bool lacks_slot(const struct applicant *applicant)
@@ -364,7 +386,7 @@ static bool lacks_slot(const struct applicant *applicant)
         uint64_t limit = applicant->facts->slots[i];
         uint64_t load = applicant->facts->load[i];
         if (limit == GV_LOAD_SLOTS_UNKNOWN ||
-            (!queue_status->leaves_last_slot && load < limit + SPARE_SLOTS)) {
+            (!queue_status->has_urgent && load < limit + SPARE_SLOTS)) {
             return false;
         }
         slots += limit;
@@ -431,8 +453,8 @@ bool gv_admission_decide(const struct gv_policy *policy, const struct gv_policy_
                        : reason_at(&applicant, place);
     bool lacks_room = hold->reason != GV_HOLD_NONE && hold->reason != GV_HOLD_SLOTS;
     bool stays = lacks_room && keeps_choice(&applicant, place);
-    bool must_move =
-        lacks_room && !stays && policy->row->seeks_cache && keep_open_workers(&applicant, facts);
+    bool must_move = lacks_room && !stays && policy->row->seeks_cache &&
+                     keep_open_workers(&applicant, facts, place);
     hold->reason = stays || must_move ? GV_HOLD_NONE : hold->reason;
     if (queue_status->position == GV_POSITION_FIRST &&
         (queue_status->yields_slots || !applicant.is_member)) {

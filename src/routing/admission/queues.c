@@ -183,7 +183,7 @@ struct gv_queue_status gv_queues_status(struct gv_queues *queues, const char *ke
             (status.first_reason == GV_HOLD_SLOTS || request->reason == GV_HOLD_SLOTS);
     }
     status.is_overflowing = queue != NULL && !status.keeps_waiting && has_diverted(queues, key);
-    status.leaves_last_slot = status.yields_slots && queue != NULL && queue->flows.has_urgent;
+    status.has_urgent = queue != NULL && queue->flows.has_urgent;
     gv_mutex_unlock(&queues->lock);
     return status;
 }

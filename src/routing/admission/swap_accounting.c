@@ -85,7 +85,7 @@ void gv_swap_note_sent(const struct gv_placement *placement, const struct gv_pla
     add_traffic(state, GV_TRAFFIC_SENT, blocks);
     add_traffic(state, GV_TRAFFIC_COMPUTED, blocks > cached ? blocks - cached : 0);
     add_traffic(state, GV_TRAFFIC_REUSED, expects_history(decision) ? history->blocks : 0);
-    add_contested(&swapper, history, history->is_contested ? kept_blocks(history) : 0);
+    add_contested(&swapper, history, history->is_protected ? kept_blocks(history) : 0);
     reservation->sent_stamp = gv_tries_now(placement->tries, reservation->wall_ms);
     gv_working_set_exclude(&swapper, decision->worker, reservation->sent_stamp,
                            (int64_t)(reservation->kv_bytes / placement->block_bytes));
@@ -163,8 +163,9 @@ static uint64_t evicted_blocks(const struct gv_swapper *swapper, const struct gv
         return 0;
     }
     if (reported == NULL || history->is_document) {
+        const char *key = history->shares_cache ? NULL : plan->legs[reservation->leg].key;
         uint64_t distance =
-            gv_tries_blocks_since(swapper->tries, NULL, history->worker, recall->stamp);
+            gv_tries_blocks_since(swapper->tries, key, history->worker, recall->stamp);
         lost = fmin(lost, (double)distance - (double)limit);
     }
     return lost < 1 || (history->is_document && was_shared(swapper, &plan->legs[0], reservation))

@@ -169,12 +169,12 @@ static void clients_without_a_tenant_wait_for_slots_once_a_tenant_does(void)
     CU_ASSERT_EQUAL(
         gv_queues_hold(queues, KEY, &waiters[0].queued, GV_HOLD_SLOTS, wall_ms, &again_ms), GV_OK);
     CU_ASSERT(status_of(&waiters[1]).yields_slots && !status_of(&waiters[2]).yields_slots);
-    CU_ASSERT_FALSE(status_of(&waiters[0]).leaves_last_slot);
+    CU_ASSERT_FALSE(status_of(&waiters[0]).has_urgent);
     gv_queues_charge(queues, KEY, &waiters[2].queued.sender, 100);
     (void)advance(GV_NOTICE_RENEW_MS);
-    CU_ASSERT(status_of(&waiters[0]).leaves_last_slot && status_of(&waiters[1]).leaves_last_slot);
+    CU_ASSERT(status_of(&waiters[0]).has_urgent && status_of(&waiters[1]).has_urgent);
     (void)advance(5 * GV_QUEUE_PERIOD_MS);
-    CU_ASSERT_FALSE(status_of(&waiters[0]).leaves_last_slot);
+    CU_ASSERT_FALSE(status_of(&waiters[0]).has_urgent);
     end(waiters, 3);
 }
 

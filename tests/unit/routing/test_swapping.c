@@ -295,7 +295,7 @@ static void tenants_wait_for_slots_and_leave_one_to_urgent_requests(void)
     const uint32_t slots = 4;
     struct gv_queue_status tenant = {.position = GV_POSITION_ALONE, .yields_slots = true};
     struct gv_queue_status polite = tenant;
-    polite.leaves_last_slot = true;
+    polite.has_urgent = true;
     begin_filled(2, 2 * SESSION);
     for (uint32_t i = 0; i < 4; i++) { /* the second report makes the limit certain */
         gv_load_hear(node.placement.load, i % 2,

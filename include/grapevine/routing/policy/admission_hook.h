@@ -46,12 +46,12 @@ struct gv_queue_status {
     enum gv_hold_reason first_reason; /* why the head of the queue waits; NONE: it is empty */
     uint64_t longest_wait_ms;         /* of the key's oldest request, if this one is FIRST or new */
     uint64_t since_ms;                /* wall clock when the request began to wait; 0: it has not */
-    uint64_t credit_ms;    /* if FIRST: the credit that the queue has earned; see gv_hold.cost_ms */
-    bool is_suspended;     /* it waits, and not only for a slot, so it is in no working set */
-    bool is_overflowing;   /* requests have waited lately, and a fallback serves some */
-    bool yields_slots;     /* it waits here while all batches are full, so others can overtake it */
-    bool leaves_last_slot; /* it also leaves the last free slot to urgent requests */
-    bool keeps_waiting;    /* it waits and its turn has not come, so placement can be skipped */
+    uint64_t credit_ms;  /* if FIRST: the credit that the queue has earned; see gv_hold.cost_ms */
+    bool is_suspended;   /* it waits, and not only for a slot, so it is in no working set */
+    bool is_overflowing; /* requests have waited lately, and a fallback serves some */
+    bool yields_slots;   /* it waits here while all batches are full, so others can overtake it */
+    bool has_urgent;     /* requests above the default class have been served lately */
+    bool keeps_waiting;  /* it waits and its turn has not come, so placement can be skipped */
 };
 
 /* The history of a request's session, at the worker that was given most of the prompt. */
@@ -63,8 +63,9 @@ struct gv_session_history {
     /* The pressure: how many blocks the cache must hold to still have this history. It is the size
      * of the working set, or the history's LRU stack distance if that is larger. */
     uint64_t pressure_blocks;
+    bool shares_cache; /* the worker serves other models from the same cache */
     bool is_document;  /* it belongs to no session, and stands in for a history; see admit.c */
-    bool is_contested; /* it stays cached because other requests wait */
+    bool is_protected; /* it stays cached because other requests wait */
     bool is_counted;   /* it was used within the horizon, so the working set includes it */
     bool is_expected;  /* it should be cached, so a miss shows that the limit is too high */
 };
