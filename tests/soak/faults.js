@@ -23,7 +23,7 @@ const pause = (engine, random) => {
   return engine.run.pause(random.between(200, 3500));
 };
 
-const whileDrained = async (cluster, engine, random, action) => {
+export const whileDrained = async (cluster, engine, random, action) => {
   // A node that has just started may not know the worker yet.
   const path = await eventually(async () => {
     const { workers } = await cluster.admin(random, 'GET', '/workers');

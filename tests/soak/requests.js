@@ -98,7 +98,7 @@ const markedPrivate = (value, name) => {
   return ['content', 'prompt', 'text', 'input'].includes(name) ? `${PRIVATE_WORD} ${value}` : value;
 };
 
-// The request with this number. `fixed` replaces what would be drawn.
+// The request with this number. `fixed` replaces what would be drawn, and `fixed.members` those of the body.
 export const requestOf = (seed, number, fixed = {}) => {
   const random = randomOf(seed, 'request', number);
   const request = {
@@ -116,7 +116,7 @@ export const requestOf = (seed, number, fixed = {}) => {
   const { path, names, bodyOf } = APIS[request.api];
   request.name ??= names ? random.oneOf(names) : random.nameIn(NAMES);
   request.path = path;
-  request.body = { ...bodyOf(random, seed), model: request.name };
+  request.body = { ...bodyOf(random, seed), ...request.members, model: request.name };
   if (!CALLERS[request.caller].mayLeave) request.body = markedPrivate(request.body);
   request.text = (random.chance(0.005) ? ' '.repeat(LARGE_BODY_BYTES) : '') + JSON.stringify(request.body);
   request.headers = {

@@ -8,6 +8,7 @@ import { judgeAnswer } from './checks/answers.js';
 import { addToBills, checkBill, checkTallies } from './checks/bills.js';
 import { featuresOf, unseenOf } from './checks/coverage.js';
 import { addToDailyCount, checkArrivals, checkDailyCount, checkNodeLog } from './checks/egress.js';
+import { Moves, crowdOneEngine, isMove } from './checks/moves.js';
 import { checkAgreement, checkGauges, checkMemory, checkSanitizers, checkWorkers, memoryOf } from './checks/rest.js';
 import { checkViews } from './checks/views.js';
 import { Connections, send } from './clients.js';
@@ -30,6 +31,7 @@ export class Soak {
   requestCount = 0;
   roundCount = 0;
   connections = new Connections();
+  moves = new Moves();
   exchanges = new Map(); // of this round, by the id of the request
 
   constructor(seed, options) {
@@ -139,9 +141,12 @@ export class Soak {
       assert.ok(exchanges.every((exchange) => exchange.lines.length > 0 || !needsLine(exchange)));
     }, this.options.patienceMs).catch(() => {}); // checkLine() names the requests
     await this.check('egress', () => checkArrivals(this));
+    exchanges.forEach((exchange) => this.moves.add(exchange));
     for (const exchange of exchanges) {
       await this.check('access', () => checkLine(exchange), exchange);
       await this.check('bills', () => checkBill(this, exchange), exchange);
+      await this.check('moves', () => this.moves.check(exchange), exchange);
+      if (isMove(exchange.lines[0])) this.count('moves', exchange.lines[0].model);
       addToDailyCount(exchange);
       featuresOf(exchange).forEach((name) => this.count('features', name));
       if (exchange.isFaulty) this.keep(exchange);
@@ -179,6 +184,7 @@ export class Soak {
     const endAt = Date.now() + seconds * 1000;
     await this.cluster.start();
     for (const node of this.cluster.nodes) await eventually(() => checkWorkers(node));
+    await crowdOneEngine(this);
     const playWhile = async (wantsMore) => {
       while ((this.findings.length === 0 || this.options.keepsGoing) && wantsMore()) {
         this.roundCount += 1;

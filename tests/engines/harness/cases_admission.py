@@ -8,7 +8,9 @@ from __future__ import annotations
 import asyncio
 from dataclasses import replace
 
+from harness import cases_vllm
 from harness.case import SHORT, Case, Group, expect
+from harness.client import metric
 from harness.engines import MODEL, Setup, sglang, vllm
 from harness.fleet import Fleet, as_workers, mesh
 from lib.overload.client import Client
@@ -18,6 +20,7 @@ from lib.overload.report import first_token, longest
 
 CACHE_TOKENS = 16384
 VLLM_BLOCK_TOKENS = 32
+SMALL_VLLM = ("--num-gpu-blocks-override", str(CACHE_TOKENS // VLLM_BLOCK_TOKENS), "--max-model-len", "4096")
 SECONDS = 60
 SHAPE = Agents(
     users=0,
@@ -60,9 +63,24 @@ def admission_keeps_histories_cached(fleet: Fleet) -> str:
     return said
 
 
+def requests_for_a_pair_wait_at_the_node(fleet: Fleet) -> str:
+    (router,) = fleet.routers
+    figures = asyncio.run(measure({"turns": (AGENTS, Client([router.port], model=MODEL))}, SECONDS))["turns"]
+    expect(not figures.failures, f"{len(figures.failures)} requests failed: {figures.failures[:1]}")
+    at_node_s = metric(router.admin_port, "gv_queue_wait_seconds_sum")
+    in_engines_s = sum(metric(engine.port, "vllm:request_queue_time_seconds_sum") for engine in fleet.engines)
+    said = f"requests waited {at_node_s:.0f} s at the node and {in_engines_s:.0f} s in engines; {describe(figures)}"
+    expect(figures.per_s > 0 and at_node_s > in_engines_s, said)
+    return said
+
+
+def small_vllm_pair(setup: Setup) -> Fleet:
+    """ExampleConnector stores only the first chunk of a prompt, and the engine that loads it crashes."""
+    return cases_vllm.pair(setup, *SMALL_VLLM, "--no-enable-chunked-prefill", name="small-pair", nodes=1)
+
+
 def small_vllm(setup: Setup) -> Fleet:
-    small = ("--num-gpu-blocks-override", str(CACHE_TOKENS // VLLM_BLOCK_TOKENS), "--max-model-len", "4096")
-    return Fleet(setup, "small-vllm", [vllm(setup, "vllm-for-agents", *small)], nodes=0)
+    return Fleet(setup, "small-vllm", [vllm(setup, "vllm-for-agents", *SMALL_VLLM)], nodes=0)
 
 
 def small_sglang(setup: Setup) -> Fleet:
@@ -73,4 +91,5 @@ def small_sglang(setup: Setup) -> Fleet:
 GROUPS = [
     Group([Case("vllm_admission_keeps_histories_cached", admission_keeps_histories_cached)], small_vllm),
     Group([Case("sglang_admission_keeps_histories_cached", admission_keeps_histories_cached)], small_sglang),
+    Group([Case("vllm_pair_overload_waits_at_the_node", requests_for_a_pair_wait_at_the_node)], small_vllm_pair),
 ]

@@ -90,22 +90,22 @@ def decode_takes_over_what_prefill_computed(fleet: Fleet) -> str:
     return f"{taken:.0f} tokens taken over"
 
 
-def pair(setup: Setup) -> Fleet:
-    """One prefill and one decode engine that share a folder."""
+def pair(setup: Setup, *flags: str, name: str = "pair", nodes: int = 3) -> Fleet:
+    """One prefill and one decode engine that share a folder. Both get `flags`."""
     store = {
         "kv_connector": "ExampleConnector",
         "kv_role": "kv_both",
-        "kv_connector_extra_config": {"shared_storage_path": str(setup.logs / "kv")},
+        "kv_connector_extra_config": {"shared_storage_path": str(setup.logs / f"{name}-kv")},
     }
 
-    def engine(name: str) -> Engine:
-        return vllm(setup, name, "--kv-transfer-config", json.dumps(store))
+    def engine(role: str) -> Engine:
+        return vllm(setup, f"vllm-{name}-{role}", "--kv-transfer-config", json.dumps(store), *flags)
 
     def options(engines: list[Engine]) -> list[str]:
         urls = ["--prefill", engines[0].url, "none", "--decode", engines[1].url]
         return ["--pd-disaggregation", "--pd-protocol", "vllm", *urls]
 
-    return Fleet(setup, "pair", [engine("vllm-prefill"), engine("vllm-decode")], options)
+    return Fleet(setup, name, [engine("prefill"), engine("decode")], options, nodes)
 
 
 RANKS = [Case("vllm_ranks_are_workers_and_keep_their_conversations", ranks_are_workers)]
