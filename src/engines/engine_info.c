@@ -76,6 +76,7 @@ static void check_restart(struct gv_health_check *check, const struct gv_worker 
     uint64_t at_ms;
     bool is_sleeping = check->info.sleep != GV_ENGINE_AWAKE;
     if (has_restarted(check, wall_ms, &at_ms)) {
+        check->outlier_check.pace = (struct gv_pace){.count = 0};
         forget_cache(check, worker, at_ms, wall_ms);
     } else if (is_sleeping && !check->was_sleeping) {
         forget_cache(check, worker, 0, wall_ms);

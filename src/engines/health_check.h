@@ -23,9 +23,11 @@
  *     slow_question.c asks what a busy engine answers late, without making the round wait
  *     sleep_watch.c   notices between two rounds that an engine has fallen asleep
  *     load_poll.c     asks ready engines for their load
- *     model_refresh.c asks for the models when a request names an unknown one
+ *     model_refresh.c asks for the models when they may have changed
  *     model_entries.c keeps what engines say about their models
  *     silence.c       finds engines that have stopped while requests wait there
+ *     outliers.c      finds engines that answer probes, but are frozen or slow
+ *     canary.c        asks an engine that shows no progress for one token
  *     ranks.c         lets one rank of an engine ask for all of them
  *
  * Thread: everything runs on the service loop.
@@ -37,6 +39,9 @@
 #include "grapevine/base/list.h"
 #include "grapevine/engines/engine.h"
 #include "grapevine/engines/probe.h"
+#include "grapevine/routing/health/freeze.h"
+#include "grapevine/routing/health/outlier.h"
+#include "grapevine/routing/health/pace.h"
 #include "grapevine/routing/health/silence.h"
 #include "grapevine/upstream/http_call.h"
 
@@ -78,9 +83,12 @@ struct gv_sleep_watch {
 struct gv_load_poll {
     struct gv_http_call *call; /* NULL: none in progress */
     uint64_t due_at_ms;
-    const struct gv_engine *engine;          /* whose questions are asked */
-    uint32_t question;                       /* the one in use, or the last one understood */
-    uint32_t attempt_count;                  /* questions asked without success in this round */
+    uint64_t asked_at_ms;
+    uint64_t delay_ms;              /* random; this node waits so long before a poll out of turn */
+    bool is_hurried;                /* the next tick polls out of turn */
+    const struct gv_engine *engine; /* whose questions are asked */
+    uint32_t question;              /* the one in use, or the last one understood */
+    uint32_t attempt_count;         /* questions asked without success in this round */
     uint32_t in_flight[GV_ENGINE_RANKS_MAX]; /* requests of the cluster when it was asked; by rank,
                                                 or [0] for an engine without ranks */
 };
@@ -90,6 +98,16 @@ struct gv_silence_check {
     struct gv_http_call *call; /* NULL: none in progress */
     uint64_t asked_at_ms;
     struct gv_silence silence;
+};
+
+/* Whether the worker is frozen or slow. */
+struct gv_outlier_check {
+    struct gv_http_call *canary; /* NULL: none in progress */
+    uint64_t canary_due_at_ms;
+    bool has_canary_passed; /* since the last tick */
+    struct gv_freeze freeze;
+    struct gv_pace pace;
+    uint64_t judged_at_ms; /* when `pace` was last compared */
 };
 
 struct gv_health_check {
@@ -137,6 +155,7 @@ struct gv_health_check {
     struct gv_sleep_watch sleep_watch;
     struct gv_load_poll load_poll;
     struct gv_silence_check silence_check;
+    struct gv_outlier_check outlier_check;
 };
 
 /* An engine, and when the last byte came from it. */
@@ -150,14 +169,14 @@ struct gv_probe {
     const struct gv_probe_shared *shared;
     const struct gv_probe_events *events;
     void *owner;
-    struct gv_timer *tick;               /* owned */
-    struct gv_endpoints *endpoints;      /* owned */
-    struct gv_list checks;               /* owned */
-    struct gv_health_check **by_index;   /* owned: the same checks, in GV_WORKERS_MAX places */
-    struct gv_http_calls calls;          /* owned: of health checks and load polls */
-    struct gv_http_calls silence_calls;  /* owned */
-    struct gv_http_calls slow_calls;     /* owned: slow questions, at most one per engine */
-    struct gv_model_entries models;      /* owned */
+    struct gv_timer *tick;              /* owned */
+    struct gv_endpoints *endpoints;     /* owned */
+    struct gv_list checks;              /* owned */
+    struct gv_health_check **by_index;  /* owned: the same checks, in GV_WORKERS_MAX places */
+    struct gv_http_calls calls;         /* owned: of health checks and load polls */
+    struct gv_http_calls silence_calls; /* owned */
+    struct gv_http_calls slow_calls;    /* owned: at most a slow question and a canary per worker */
+    struct gv_model_entries models;     /* owned */
     const struct gv_registry_view *view; /* a reference */
     uint64_t sweep;                      /* grows by one with each tick */
     uint64_t listed_count;               /* how often a worker's first models became known */
@@ -257,8 +276,9 @@ void gv_health_check_withhold(struct gv_health_check *check, const char *reason)
 /** Not ready at once, with all ranks of the engine; the next probes decide when it is again. */
 void gv_health_check_take_out(struct gv_health_check *check, const char *reason);
 
-/** Mark the check's `worker` as not ready at once if service discovery reports it as unready. */
-void gv_health_check_follow_source(struct gv_health_check *check, const struct gv_worker *worker);
+/** Mark the check's `worker` as not ready at once if service discovery reports it as unready, or
+ * outlier detection has ejected it. */
+void gv_health_check_follow_veto(struct gv_health_check *check, const struct gv_worker *worker);
 
 /** End this round and send the next probe soon. */
 void gv_health_check_retry(struct gv_health_check *check);
@@ -289,6 +309,11 @@ void gv_engine_info_apply_models(struct gv_health_check *check,
 /** Time has passed: ask for the load when that is due and no other node has asked. */
 void gv_load_poll_tick(struct gv_health_check *check, const struct gv_worker *worker);
 
+/** Poll out of turn, because a report has been needed since `at_ms`. Call this on each tick until
+ * one arrives, which may come from another node. */
+void gv_load_poll_hurry(struct gv_health_check *check, const struct gv_worker *worker,
+                        uint64_t at_ms);
+
 /* ---- model_refresh.c ---- */
 
 /** Before the checks are looked at: note whether another node has served an unknown model. */
@@ -308,6 +333,14 @@ void gv_silence_checks_begin(struct gv_probe *probe, const struct gv_registry_vi
 /** Time has passed: take the engine out if it is silent while requests wait there. */
 void gv_silence_check_tick(struct gv_health_check *check, const struct gv_worker *worker,
                            const struct gv_registry_view *view);
+
+/* ---- outliers.c, canary.c ---- */
+
+/** Call on each tick. Updates the worker's struct gv_outlier, and ejects it if it is frozen. */
+void gv_outlier_check_tick(struct gv_health_check *check);
+
+/** Send a canary, unless one is in flight or has just failed. The worker's kind must have one. */
+void gv_canary_send(struct gv_health_check *check, const struct gv_worker *worker);
 
 /* ---- ranks.c ---- */
 

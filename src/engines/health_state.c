@@ -4,8 +4,8 @@
  * A worker changes between READY and NOT_READY after a number of equal results in a row. What it
  * was registered with (struct gv_worker_health) goes before the options of this node.
  *
- * A worker that service discovery reports as unready is never READY. It is still probed, so that a
- * restart of its engine is noticed, and so that it returns as soon as discovery reports it ready.
+ * Service discovery and outlier detection can veto READY. The worker is still probed, so that a
+ * restart of its engine is noticed, and so that it returns as soon as the veto ends.
  */
 #include "engines/health_check.h"
 
@@ -16,16 +16,26 @@
 #define RETRY_MS  1000u /* between probes of a worker that is not ready */
 #define RISING_MS 50u   /* between successful probes of a worker that is about to be ready */
 
-static const char unready_reason[] = "its pod is not ready: see kubectl describe pod";
+/* Why the worker must not be ready whatever its probes say (static), or NULL. */
+static const char *find_veto(const struct gv_health_check *check, const struct gv_worker *worker)
+{
+    if (gv_worker_is_unready(worker)) {
+        return "its pod is not ready: see kubectl describe pod";
+    }
+    return gv_outlier_get(check->probe->shared->load, worker->index).is_ejected
+               ? "frozen: its engine answers probes, but computes nothing; restart it"
+               : NULL;
+}
 
 void gv_health_check_set_state(struct gv_health_check *check, enum gv_worker_state state,
                                const char *reason)
 {
     struct gv_probe *probe = check->probe;
     const struct gv_worker *worker = gv_health_check_worker(check);
-    if (worker != NULL && state == GV_WORKER_READY && gv_worker_is_unready(worker)) {
+    const char *veto = worker != NULL && state == GV_WORKER_READY ? find_veto(check, worker) : NULL;
+    if (veto != NULL) {
         state = GV_WORKER_NOT_READY;
-        reason = unready_reason;
+        reason = veto;
     }
     if (worker == NULL || worker->state == GV_WORKER_DRAINING ||
         (worker->state == state && strcmp(worker->reason, reason) == 0)) {
@@ -108,9 +118,9 @@ void gv_health_check_pass(struct gv_health_check *check)
         return;
     }
     bool was_ready = worker->state == GV_WORKER_READY;
-    bool is_unready = gv_worker_is_unready(worker);
+    bool is_vetoed = find_veto(check, worker) != NULL;
     gv_health_check_set_state(check, GV_WORKER_READY, reason);
-    if (is_unready) {
+    if (is_vetoed) {
         gv_health_check_retry(check);
         return;
     }
@@ -180,11 +190,12 @@ void gv_health_check_take_out(struct gv_health_check *check, const char *reason)
     gv_ranks_apply(check, take_out, reason);
 }
 
-void gv_health_check_follow_source(struct gv_health_check *check, const struct gv_worker *worker)
+void gv_health_check_follow_veto(struct gv_health_check *check, const struct gv_worker *worker)
 {
-    if ((worker->state == GV_WORKER_READY || worker->state == GV_WORKER_PENDING) &&
-        gv_worker_is_unready(worker)) {
-        take_out(check, check, unready_reason);
+    bool may_serve = worker->state == GV_WORKER_READY || worker->state == GV_WORKER_PENDING;
+    const char *veto = may_serve ? find_veto(check, worker) : NULL;
+    if (veto != NULL) {
+        take_out(check, check, veto);
     }
 }
 

@@ -15,6 +15,7 @@
  */
 #include "engines/health_check.h"
 
+#include "grapevine/base/map.h"
 #include "grapevine/base/metric.h"
 #include <string.h>
 
@@ -41,6 +42,17 @@ static uint32_t in_flight(const struct gv_health_check *check, uint32_t index)
 
 /* ---- reports ---- */
 
+/* During a chunked prefill only the KV cache's usage moves. Waiting requests are left out, because
+ * their arrival is no progress. All nodes must compute the same hash. */
+static uint32_t hash_progress(const struct gv_engine_load *load)
+{
+    const uint64_t key[2] = {0, 0};
+    const uint64_t figures[] = {load->generated_tokens, load->queried_tokens - load->cached_tokens,
+                                load->used_tokens, (uint64_t)(load->usage * UINT32_MAX),
+                                load->running};
+    return (uint32_t)gv_siphash(key, gv_slice_of(figures, sizeof figures)) | 1;
+}
+
 static void report(struct gv_health_check *check, uint32_t index, uint32_t in_flight_before,
                    const struct gv_engine_load *load)
 {
@@ -55,6 +67,7 @@ static void report(struct gv_health_check *check, uint32_t index, uint32_t in_fl
         .usage_permille =
             load->has_usage ? (uint32_t)(load->usage * 1000 + 0.5) : GV_LOAD_USAGE_UNKNOWN,
         .used_tokens = load->used_tokens,
+        .progress = hash_progress(load),
         .is_own = true,
         .queried_tokens = load->queried_tokens,
         .cached_tokens = load->cached_tokens,
@@ -72,6 +85,7 @@ static void report_sum(struct gv_health_check *check, const struct gv_engine_loa
         sum.running += loads[i].running;
         sum.waiting += loads[i].waiting;
         sum.used_tokens += loads[i].used_tokens;
+        sum.generated_tokens += loads[i].generated_tokens;
         /* This worker's requests name no rank, so counters that omit such requests are useless. */
         if (!loads[i].counts_only_named) {
             sum.queried_tokens += loads[i].queried_tokens;
@@ -140,6 +154,9 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
     struct gv_health_check *check = owner;
     if (response->cause != GV_CAUSE_NONE) {
         count(gv_cause_name(response->cause));
+        if (response->cause == GV_CAUSE_CONNECT) { /* another engine may come up on this port */
+            gv_load_suspect(check->probe->shared->load, check->index);
+        }
         return;
     }
     struct gv_engine_load loads[GV_ENGINE_RANKS_MAX];
@@ -200,26 +217,51 @@ static uint64_t interval_ms(const struct gv_health_check *check)
 }
 
 /* A random delay, so that the nodes are not all due at the same moment. */
-static uint64_t spread_ms(const struct gv_health_check *check)
+static uint64_t spread_ms(uint64_t period_ms)
 {
     uint64_t random;
     gv_random_bytes(&random, sizeof random);
-    return random % (interval_ms(check) / SPREAD_DIVISOR + 1);
+    return random % (period_ms / SPREAD_DIVISOR + 1);
 }
 
-/* Is a ready rank in front of this one? Then that one polls for both. */
-static bool has_ready_sibling_before(const struct gv_health_check *check,
-                                     const struct gv_worker *worker)
+/* An ejected worker is polled too, because its counters show when it computes again. */
+static bool is_polled(const struct gv_health_check *check, const struct gv_worker *worker)
+{
+    return worker->state == GV_WORKER_READY ||
+           gv_outlier_get(check->probe->shared->load, worker->index).is_ejected;
+}
+
+/* The first polled rank of an engine polls for all of them. */
+static const struct gv_worker *get_poller(const struct gv_health_check *check,
+                                          const struct gv_worker *worker)
 {
     const struct gv_worker *first = check->probe->view->workers;
+    const struct gv_worker *poller = worker;
     for (const struct gv_worker *at = worker;
          at > first && gv_ranks_are_siblings(at - 1, worker);) {
         at -= 1;
-        if (at->state == GV_WORKER_READY) {
-            return true;
-        }
+        poller = is_polled(check, at) ? at : poller;
     }
-    return false;
+    return poller;
+}
+
+void gv_load_poll_hurry(struct gv_health_check *check, const struct gv_worker *worker,
+                        uint64_t at_ms)
+{
+    struct gv_health_check *poller = check->probe->by_index[get_poller(check, worker)->index];
+    if (poller == NULL) {
+        return;
+    }
+    struct gv_load_poll *poll = &poller->load_poll;
+    uint64_t period_ms = check->probe->shared->config->worker_freeze_ms / GV_FREEZE_POLLS;
+    if (poll->delay_ms == 0) {
+        poll->delay_ms = 1 + spread_ms(period_ms);
+    }
+    /* A poll that has brought no report is not repeated at once. */
+    uint64_t due_at_ms = poll->asked_at_ms >= at_ms ? poll->asked_at_ms + period_ms : at_ms;
+    if (poll->call == NULL && gv_health_check_now_ms(check) >= due_at_ms + poll->delay_ms) {
+        poll->is_hurried = true;
+    }
 }
 
 /* Also postpones the poll when another node has polled in time. */
@@ -232,7 +274,7 @@ static bool is_due(struct gv_health_check *check, uint64_t now_ms)
     }
     if (gv_load_heard(check->probe->shared->load, check->index, &last) && !last.is_own &&
         now_ms < last.at_ms + interval_ms(check)) {
-        poll->due_at_ms = last.at_ms + interval_ms(check) + spread_ms(check);
+        poll->due_at_ms = last.at_ms + interval_ms(check) + spread_ms(interval_ms(check));
         return false;
     }
     return true;
@@ -253,14 +295,16 @@ void gv_load_poll_tick(struct gv_health_check *check, const struct gv_worker *wo
 {
     struct gv_load_poll *poll = &check->load_poll;
     uint64_t now_ms = gv_health_check_now_ms(check);
-    if (interval_ms(check) == 0 || poll->call != NULL || worker->state != GV_WORKER_READY ||
+    if (interval_ms(check) == 0 || poll->call != NULL || !is_polled(check, worker) ||
         check->endpoint == NULL || check->probe->calls.count >= GV_HEALTH_CHECK_ACTIVE_MAX ||
-        !is_due(check, now_ms) || has_ready_sibling_before(check, worker) ||
+        !(poll->is_hurried || is_due(check, now_ms)) || get_poller(check, worker) != worker ||
         is_left_to_sleep(check, now_ms)) {
         return;
     }
     gv_sleep_watch_ask(check, worker);
-    poll->due_at_ms = now_ms + interval_ms(check) + spread_ms(check);
+    poll->is_hurried = false;
+    poll->asked_at_ms = now_ms;
+    poll->due_at_ms = now_ms + interval_ms(check) + spread_ms(interval_ms(check));
     poll->attempt_count = 0;
     poll->engine = gv_engine_find(worker->runtime);
     if (get_question(poll) == NULL) {

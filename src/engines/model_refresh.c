@@ -7,11 +7,29 @@
  * So does an engine's 404 for a model that it had listed, and a trie for an unknown model, which
  * shows that another node has served it. An engine whose list has failed is asked until it gives
  * one. Clients may send any number of such requests, so an engine is asked once a second at most.
+ *
+ * Some kinds of engine answer for any model name, so no 404 shows that one with another model has
+ * taken over the port. They are also asked after each poll of their load.
  */
 #include "engines/health_check.h"
 
+#include <string.h>
+
 #define MODELS_INTERVAL_MS 1000u /* at least this long between two questions to an engine */
 #define TIMEOUT_MS         2000u /* the answer costs the engine nothing */
+
+/* Does the engine list models, but no longer the worker's base model? */
+static bool is_replaced(struct gv_health_check *check)
+{
+    const struct gv_worker *worker = gv_health_check_worker(check);
+    bool is_missing = worker != NULL && worker->model_count > 0 &&
+                      check->listing == GV_LISTING_NAMED &&
+                      gv_engine_find(worker->runtime)->ignores_model_name;
+    for (uint32_t i = 0; i < check->info.model_count && is_missing; i++) {
+        is_missing = strcmp(check->info.models[i], worker->models[0]) != 0;
+    }
+    return is_missing;
+}
 
 static void on_answer(void *owner, const struct gv_http_call_response *response)
 {
@@ -21,6 +39,10 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
     }
     enum gv_model_listing before = check->listing;
     gv_readiness_read_listing(check, response);
+    if (is_replaced(check)) {
+        /* The other nodes check the worker when they hear of this change of state. */
+        gv_health_check_take_out(check, "its engine has another model now");
+    }
     gv_ranks_apply(check, gv_engine_info_apply_models, NULL);
     if (check->listing != before && check->listing != GV_LISTING_FAILED) {
         /* The worker's kind, state or reason may have to change, which a health check decides. */
@@ -65,6 +87,11 @@ static bool has_cause(const struct gv_health_check *check, const struct gv_worke
     uint64_t refused_at_ms = gv_activity_model_refused_at(activity, worker->engine);
     if (worker->model_count == 0) {
         gv_activity_miss_model(activity, refused_at_ms);
+    }
+    const struct gv_load_poll *poll = &check->load_poll;
+    if (poll->asked_at_ms > check->models_asked_at_ms + MODELS_INTERVAL_MS &&
+        poll->engine->ignores_model_name) {
+        return true;
     }
     return check->listing == GV_LISTING_FAILED || refused_at_ms > check->models_asked_at_ms ||
            gv_activity_model_missed_at(activity) > check->models_asked_at_ms;

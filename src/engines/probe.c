@@ -24,6 +24,7 @@ static void free_check(struct gv_health_check *check)
     gv_http_call_cancel(check->sleep_watch.call);
     gv_http_call_cancel(check->load_poll.call);
     gv_http_call_cancel(check->silence_check.call);
+    gv_http_call_cancel(check->outlier_check.canary);
     gv_engine_info_clear_models(&check->info);
     gv_mem_free(GV_MEM_REGISTRY, check);
 }
@@ -61,7 +62,7 @@ static void tick_check(struct gv_health_check *check, const struct gv_worker *wo
 {
     check->sweep = check->probe->sweep;
     gv_health_check_follow_registration(check, worker);
-    gv_health_check_follow_source(check, worker);
+    gv_health_check_follow_veto(check, worker);
     gv_health_check_tick(check);
     worker = gv_health_check_worker(check);
     if (worker != NULL) {
@@ -69,6 +70,7 @@ static void tick_check(struct gv_health_check *check, const struct gv_worker *wo
         gv_sleep_watch_tick(check, worker);
         gv_load_poll_tick(check, worker);
         gv_silence_check_tick(check, worker, view);
+        gv_outlier_check_tick(check);
     }
 }
 
@@ -91,6 +93,8 @@ static bool tick_all(struct gv_probe *probe, const struct gv_registry_view *view
         struct gv_health_check *check = probe->by_index[worker->index];
         if (worker->state == GV_WORKER_DRAINING ||
             (check != NULL && strcmp(check->url, worker->url) != 0)) {
+            gv_outlier_set(probe->shared->load, worker->index,
+                           (struct gv_outlier){.slow_ratio = 0});
             continue; /* its check is freed, so that it starts anew when it is needed again */
         }
         if (check == NULL) {

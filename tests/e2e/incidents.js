@@ -158,10 +158,9 @@ export const INCIDENTS = {
   too_many_sessions: {
     stage: async (scene) => {
       const nodes = await scene.nodes(await scene.engines('--count 2 --kv-tokens 60000 --capacity-tokens 60000 --prefill-tps 10000'));
-      // With more than one token, the engine that happens to get more prefills between them would also be called slow.
-      scene.agents(nodes, { count: 6, bytes: 40000, tokens: 1, pauseMs: 1000 });
+      scene.agents(nodes, { count: 6, bytes: 40000, pauseMs: 1000 });
       await overviewWhen(nodes[0], ({ traffic }) => traffic.hit_rate > 0.8);
-      scene.agents(nodes, { count: 36, bytes: 40000, tokens: 1, pauseMs: 2000, change: ({ headers }) => { headers['x-tenant'] = 'dune'; } });
+      scene.agents(nodes, { count: 36, bytes: 40000, pauseMs: 2000, change: ({ headers }) => { headers['x-tenant'] = 'dune'; } });
       return { node: nodes[0], culprit: 'tenant dune' };
     },
     verdict: 'saturated', title: /mock-model is saturated: more sessions than the caches hold/, evidence: /longest wait/,

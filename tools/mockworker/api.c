@@ -56,27 +56,6 @@ static void reply_model_info(struct conn *conn)
                               "model_type", "mock", "architectures", "MockForCausalLM"));
 }
 
-/* The load of one rank. All ranks share one simulated engine, so tokens that requests have in
- * common are counted once only if there is a single rank. */
-static struct sched_load measure(const struct mock_worker *worker, uint32_t rank)
-{
-    struct sched_load load = {.running = 0};
-    GV_LIST_EACH(&worker->jobs, at, following)
-    {
-        const struct job *job = GV_CONTAINER(at, struct job, link);
-        const struct sched_request *request = &job->work.request;
-        if (job->rank == rank) {
-            load.running += request->state == SCHED_RUNNING ? 1 : 0;
-            load.waiting += request->state == SCHED_WAITING ? 1 : 0;
-            load.used_tokens += request->computed_tokens;
-        }
-    }
-    if (worker->mock->options.dp_size == 1) {
-        load.used_tokens = sched_load(&worker->engine.sched, gv_clock_us()).used_tokens;
-    }
-    return load;
-}
-
 static double share(uint64_t part, uint64_t whole)
 {
     return whole == 0 ? 0 : (double)part / (double)whole;
@@ -149,7 +128,7 @@ static void reply_server_info(struct conn *conn)
 static json_t *load_of(const struct mock_worker *worker, uint32_t rank)
 {
     const struct mock_options *options = &worker->mock->options;
-    struct sched_load load = measure(worker, rank);
+    struct sched_load load = lookups_load(worker, rank);
     struct mock_lookups lookups = lookups_of(worker, rank);
     json_t *json = json_pack(
         "{s:i,s:I,s:I,s:I,s:I,s:I,s:f,s:f,s:f,s:f,s:I,s:s}", "dp_rank", (int)rank,
@@ -192,7 +171,7 @@ static enum gv_err write_gauges(const struct mock_worker *worker, uint32_t rank,
     const char *names[3] = {vllm ? "num_requests_running" : "num_running_reqs",
                             vllm ? "num_requests_waiting" : "num_queue_reqs",
                             vllm ? "kv_cache_usage_perc" : "token_usage"};
-    struct sched_load load = measure(worker, rank);
+    struct sched_load load = lookups_load(worker, rank);
     double values[3] = {load.running, load.waiting, share(load.used_tokens, options->kv_tokens)};
     enum gv_err err = GV_OK;
     for (int i = 0; i < 3 && err == GV_OK; i++) {
@@ -213,9 +192,10 @@ static enum gv_err write_lookups(const struct mock_worker *worker, uint32_t rank
                                  struct gv_buf *out)
 {
     static const char *const names[] = {"prefix_cache_queries", "prefix_cache_hits",
-                                        "external_prefix_cache_hits"};
+                                        "external_prefix_cache_hits", "generation_tokens"};
     struct mock_lookups lookups = lookups_of(worker, rank);
-    uint64_t values[] = {lookups.queried_tokens, lookups.device_tokens, lookups.external_tokens};
+    uint64_t values[] = {lookups.queried_tokens, lookups.device_tokens, lookups.external_tokens,
+                         lookups.generated_tokens};
     enum gv_err err = GV_OK;
     for (size_t i = 0; i < sizeof names / sizeof names[0] && err == GV_OK; i++) {
         err = gv_buf_append_format(out, "vllm:%s_total{engine=\"%u\",model_name=\"%s\"} %llu.0\n",
@@ -461,13 +441,38 @@ static void record_request(struct conn *conn)
     }
 }
 
+static bool is_canary(const struct conn *conn)
+{
+    return conn->request_id != NULL && strcmp(conn->request_id, "grapevine-canary") == 0;
+}
+
+/* A router's canary waits for the prompts ahead of it. It is no job, so that it takes no fault and
+ * changes no statistics. */
+static void reply_canary(struct conn *conn)
+{
+    const struct sched *sched = &conn->worker->engine.sched;
+    bool must_wait = conn->worker->is_frozen || conn->worker->is_paused || sched->waiting_count > 0;
+    for (uint32_t i = 0; i < sched->running_count; i++) {
+        must_wait = must_wait || sched->running[i]->made_tokens == 0;
+    }
+    if (must_wait) {
+        conn->state = CONN_DELAYED;
+        conn->resume_at_us = gv_clock_us() + UINT64_C(500000);
+        worker_wake(conn->worker);
+    } else {
+        services_reply_empty(conn);
+    }
+}
+
 static void start(struct conn *conn)
 {
     struct gv_slice query;
     struct gv_slice path = path_of(conn->target, &query);
     enum gv_api endpoint;
     bool is_known;
-    if (!is_job(conn, path, &endpoint)) {
+    if (is_canary(conn)) {
+        reply_canary(conn);
+    } else if (!is_job(conn, path, &endpoint)) {
         find_route(conn, path, &is_known)->reply(conn);
     } else if (endpoint != GV_API_RESPONSES || !store_takes(conn)) {
         job_start(conn, endpoint);
@@ -537,8 +542,10 @@ void api_handle(struct conn *conn)
     bool computes = is_job(conn, path, &endpoint);
     /* That is how a router asks vLLM whether it shuts down; it is a probe like /health. */
     bool is_probe = gv_slice_is(gv_buf_slice(&conn->body), "{\"tokens\":[]}");
-    if ((computes && conn->method == GV_METHOD_POST) ||
-        (route != NULL && route->serves && !is_probe)) {
+    if (is_canary(conn)) {
+        reply_canary(conn);
+    } else if ((computes && conn->method == GV_METHOD_POST) ||
+               (route != NULL && route->serves && !is_probe)) {
         record_request(conn);
         conn->fault = control_take_fault(conn->worker, false);
         apply_fault(conn);

@@ -5,6 +5,7 @@
  *    GET  /_mock/stats                                           counters, the last request
  *    POST /_mock/reset                                           no faults, counters at zero
  *    POST /_mock/restart                                         behave like a restarted engine
+ *    POST /_mock/speed {"percent":20}                            slow down; 0 freezes the engine
  *    POST /_mock/kill                                            the process dies of SIGKILL
  *    POST /_mock/lose-events {"count":3,"replay":true}           the next three batches of KV cache
  *                                                                events are lost; can they be had
@@ -205,6 +206,15 @@ static void lose_events(struct conn *conn, struct mock_worker *worker)
     json_decref(json);
 }
 
+static void set_speed(struct conn *conn, struct mock_worker *worker)
+{
+    struct gv_slice body = gv_buf_slice(&conn->body);
+    json_t *json = json_loadb((const char *)body.data, body.len, 0, NULL);
+    worker_set_speed(worker, field(json, "percent", 100));
+    json_decref(json);
+    reply_done(conn);
+}
+
 void control_handle(struct conn *conn, struct gv_slice path, struct gv_slice query)
 {
     struct mock_worker *worker = find_engine(conn, query);
@@ -229,6 +239,8 @@ void control_handle(struct conn *conn, struct gv_slice path, struct gv_slice que
         reply_done(conn);
     } else if (gv_slice_is(path, "/_mock/lose-events")) {
         lose_events(conn, worker);
+    } else if (gv_slice_is(path, "/_mock/speed")) {
+        set_speed(conn, worker);
     } else if (gv_slice_is(path, "/_mock/kill")) {
         (void)raise(SIGKILL);
     } else if (gv_slice_is(path, "/_mock/restart")) {

@@ -94,5 +94,7 @@ void lookups_keep(const struct job *job);
 
 /** The counters of one rank, with the jobs under way. */
 struct mock_lookups lookups_of(const struct mock_worker *worker, uint32_t rank);
+/** The requests and the KV memory of one rank. */
+struct sched_load lookups_load(const struct mock_worker *worker, uint32_t rank);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * lookups.c - the counters of prompt tokens by which vLLM and SGLang tell their cache hits.
+ * lookups.c - the load and the counters of tokens that vLLM and SGLang report.
  *
  * A worker keeps the sums of the jobs that it has released, and adds those under way when it is
  * asked. So the scheduler needs to know nothing of ranks or counters.
@@ -23,6 +23,7 @@ static void add(struct mock_lookups *sums, const struct job *job)
     uint64_t cached = request->cached_tokens;
     uint64_t loaded = request->loaded_tokens < cached ? request->loaded_tokens : cached;
     sums->queried_tokens += request->prompt_tokens;
+    sums->generated_tokens += engine_tokens(&job->worker->engine, &job->work, gv_clock_us());
     if (job->is_prefilled) {
         sums->external_tokens += request->prompt_tokens;
         return;
@@ -41,6 +42,9 @@ void lookups_keep(const struct job *job)
 
 struct mock_lookups lookups_of(const struct mock_worker *worker, uint32_t rank)
 {
+    if (worker->is_frozen) {
+        return worker->frozen_lookups[rank];
+    }
     struct mock_lookups sums = worker->lookups[rank];
     GV_LIST_EACH(&worker->jobs, at, following)
     {
@@ -50,4 +54,28 @@ struct mock_lookups lookups_of(const struct mock_worker *worker, uint32_t rank)
         }
     }
     return sums;
+}
+
+/* All ranks share one simulated engine, so tokens that requests have in
+ * common are counted once only if there is a single rank. */
+struct sched_load lookups_load(const struct mock_worker *worker, uint32_t rank)
+{
+    if (worker->is_frozen) {
+        return worker->frozen_loads[rank];
+    }
+    struct sched_load load = {.running = 0};
+    GV_LIST_EACH(&worker->jobs, at, following)
+    {
+        const struct job *job = GV_CONTAINER(at, struct job, link);
+        const struct sched_request *request = &job->work.request;
+        if (job->rank == rank) {
+            load.running += request->state == SCHED_RUNNING ? 1 : 0;
+            load.waiting += request->state == SCHED_WAITING ? 1 : 0;
+            load.used_tokens += request->computed_tokens;
+        }
+    }
+    if (worker->mock->options.dp_size == 1) {
+        load.used_tokens = sched_load(&worker->engine.sched, gv_clock_us()).used_tokens;
+    }
+    return load;
 }

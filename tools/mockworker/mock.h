@@ -191,6 +191,7 @@ struct mock_lookups {
     uint64_t device_tokens;
     uint64_t external_tokens; /* from the host, or from a prefill engine */
     uint64_t computed_tokens;
+    uint64_t generated_tokens;
 };
 
 struct mock_worker {
@@ -215,6 +216,9 @@ struct mock_worker {
     uint64_t used_at_us;      /* when the model was last needed */
     struct mock_stats stats;
     struct mock_lookups lookups[MOCK_RANKS_MAX]; /* of the jobs that were released */
+    bool is_frozen; /* it computes nothing, and reports the following figures of each rank */
+    struct sched_load frozen_loads[MOCK_RANKS_MAX];
+    struct mock_lookups frozen_lookups[MOCK_RANKS_MAX];
     uint64_t started_wall_ms;
     uint64_t generation;     /* grows with each restart */
     char *last_head;         /* owned: JSON text of the last serving request; NULL: none */
@@ -396,6 +400,8 @@ void worker_refuse(struct mock_worker *worker, uint64_t ms);
 GV_MUST_USE enum gv_err worker_listen(struct mock_worker *worker);
 /** Behave like a restarted engine: an empty cache, no connections, a new start time. */
 void worker_restart(struct mock_worker *worker);
+/** Compute at `percent` of the configured speed. 0 freezes the engine behind its HTTP server. */
+void worker_set_speed(struct mock_worker *worker, uint64_t percent);
 
 /** The role's name in SGLang's metadata: "null" (regular), "prefill" or "decode". */
 const char *mock_role_name(enum mock_role role);

@@ -497,6 +497,15 @@ void sched_stall(struct sched *sched, uint64_t now_us, uint64_t until_us)
     }
 }
 
+void sched_resume(struct sched *sched, struct sched_limits limits, uint64_t now_us)
+{
+    sched_advance(sched, now_us);
+    complete_passed(sched, now_us);
+    sched->limits = limits;
+    sched->stalled_until_us = 0;
+    plan(sched, now_us);
+}
+
 void sched_flush(struct sched *sched)
 {
     for (uint32_t i = 0; i < sched->running_count; i++) {

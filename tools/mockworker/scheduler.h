@@ -164,6 +164,9 @@ uint64_t sched_next_token_at_us(const struct sched *sched, const struct sched_re
 /** Nothing is computed from `now_us` to `until_us`. */
 void sched_stall(struct sched *sched, uint64_t now_us, uint64_t until_us);
 
+/** End a stall, and begin the current iteration again with other `limits`. */
+void sched_resume(struct sched *sched, struct sched_limits limits, uint64_t now_us);
+
 /** Empty the prefix cache. Running requests keep their own tokens, unshared. */
 void sched_flush(struct sched *sched);
 

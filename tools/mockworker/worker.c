@@ -4,7 +4,7 @@
  * run_due() handles all that has become due: tokens, rooms, delayed requests, the end of a refusal.
  * Only the timer calls it, so it never runs inside another function of this program.
  */
-#include "mock.h"
+#include "job.h"
 #include "room.h"
 #include <stdio.h>
 
@@ -142,10 +142,33 @@ void worker_refuse(struct mock_worker *worker, uint64_t ms)
     worker_wake(worker);
 }
 
+void worker_set_speed(struct mock_worker *worker, uint64_t percent)
+{
+    const uint64_t year_us = UINT64_C(365) * 86400 * 1000000;
+    uint64_t now_us = gv_clock_us();
+    if (percent == 0) {
+        sched_stall(&worker->engine.sched, now_us, now_us + year_us);
+        for (uint32_t i = 0; i < worker->mock->options.dp_size; i++) {
+            worker->frozen_loads[i] = lookups_load(worker, i);
+            worker->frozen_lookups[i] = lookups_of(worker, i);
+        }
+    } else {
+        struct sched_limits limits = worker->engine.limits.batch;
+        double times = 100 / (double)percent;
+        limits.step_us *= times;
+        limits.per_running_us *= times;
+        limits.prefill_us_per_token *= times;
+        sched_resume(&worker->engine.sched, limits, now_us);
+    }
+    worker->is_frozen = percent == 0;
+    worker_wake(worker);
+}
+
 void worker_restart(struct mock_worker *worker)
 {
     conn_reset_all(worker);
     job_stop_all(worker);
+    worker_set_speed(worker, 100);
     engine_flush(&worker->engine);
     memset(worker->lookups, 0, sizeof worker->lookups);
     store_clear(worker);

@@ -88,9 +88,13 @@ struct gv_engine {
     struct gv_engine_load_question loads[GV_ENGINE_LOADS_MAX]; /* the first understood is kept */
     const char *slow_paths[GV_ENGINE_SLOW_MAX]; /* paths that wait for the engine's scheduler */
     const char *sleep_path; /* the path that reports whether the engine sleeps, or NULL */
+    /* A path that answers only while the engine computes (routing/health/freeze.h), or NULL. */
+    const char *canary_path;
     /* A suffix that requests may omit from a model name, such as ":latest". Letter case is then
      * ignored too. NULL if names must match exactly. */
     const char *default_tag;
+    bool is_canary_completion; /* `canary_path` takes a POST of a completion, and not a GET */
+    bool ignores_model_name;   /* it answers a request for a model that it does not have */
     bool lists_all_models;  /* an empty list in /v1/models means that the engine serves nothing */
     const char *abort_path; /* of POST {"rid": ...}; NULL: closing the connection aborts */
     /* A GET of this path succeeds if an abort may have come from an operator, and fails during a

@@ -82,7 +82,8 @@ struct gv_engine_load {
     /* Prompt tokens looked up in the cache, and found there, since the engine started. Both are 0
      * if it does not count them. */
     uint64_t queried_tokens, cached_tokens;
-    bool counts_only_named; /* the two counters omit requests that did not name a rank */
+    uint64_t generated_tokens; /* since the engine started; 0: unknown */
+    bool counts_only_named;    /* the two counters omit requests that did not name a rank */
 };
 
 /** Add a model, unless it is there already. NULL, an empty or a too long name, and one beyond

@@ -10,6 +10,7 @@
 #include "admin/dashboard/pressures.h"
 #include "admin/json_input.h"
 #include "grapevine/mesh/view.h"
+#include "grapevine/routing/health/outlier.h"
 #include "grapevine/routing/health/panic.h"
 #include "grapevine/routing/workers/labels.h"
 
@@ -323,6 +324,9 @@ void gv_cluster_api_workers(const struct gv_admin_parts *parts,
             json_object_set_new(json, "kv_bytes", number(load.own_kv_bytes + load.remote_kv_bytes));
             json_object_set_new(json, "slowness",
                                 json_real(gv_load_belief(shared->load, worker->index).slowness));
+            struct gv_outlier outlier = gv_outlier_get(shared->load, worker->index);
+            json_object_set_new(json, "frozen", json_boolean(outlier.is_frozen));
+            json_object_set_new(json, "slow_ratio", json_real(outlier.slow_ratio));
             json_object_set_new(json, "breaker",
                                 json_string(gv_breaker_state_name(
                                     gv_breakers_state(shared->breakers, worker->index))));

@@ -11,6 +11,7 @@
 
 #include "grapevine/base/decay.h"
 #include "grapevine/routing/admission/admission.h"
+#include "grapevine/routing/health/outlier.h"
 #include <math.h>
 #include <stdio.h>
 #include <string.h>
@@ -163,10 +164,10 @@ static void add_worker(struct model *model, const struct gv_proxy_shared *shared
     if (waiting + sum->queued > 0) {
         sum->missing_count += is_cache_short(shared, worker, &belief);
     }
-    sum->slowness_sum += belief.slowness;
-    if (belief.slowness > sum->slowness ||
-        (belief.slowness == sum->slowness && waiting > sum->slowest_waiting)) {
-        sum->slowness = belief.slowness;
+    double slowness = fmax(gv_outlier_get(shared->load, worker->index).slow_ratio, 1);
+    sum->slowness_sum += slowness;
+    if (slowness > sum->slowness || (slowness == sum->slowness && waiting > sum->slowest_waiting)) {
+        sum->slowness = slowness;
         sum->slowest_running = held - waiting;
         sum->slowest_waiting = waiting;
         (void)snprintf(sum->slowest, sizeof sum->slowest, "%.255s", worker->url);

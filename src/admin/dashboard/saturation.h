@@ -46,7 +46,7 @@ struct gv_pressure {
     uint32_t kv_count; /* workers that report their KV use */
     double kv_sum;
     uint32_t missing_count; /* workers that cannot keep the prefixes that return */
-    double slowness_sum;    /* see struct gv_load_belief */
+    double slowness_sum;    /* of gv_outlier.slow_ratio, or 1 for a worker that is not slow */
     double
         slowness; /* of the slowest worker, as the next three; of equals, that with most waiting */
     uint64_t slowest_running;

@@ -8,6 +8,7 @@
 #include "admin/dashboard/figures.h"
 #include "grapevine/base/metric.h"
 #include "grapevine/engines/engine.h"
+#include "grapevine/routing/health/outlier.h"
 
 #include <math.h>
 #include <string.h>
@@ -16,7 +17,6 @@
 #define ERROR_SHARE    0.1     /* of its attempts, as in the alert GrapevineWorkerErrors */
 #define REJECTED_SHARE 0.5     /* of its attempts, while another worker has a tenth of that */
 #define REUSE_SHARE    0.25    /* of the node's prompt blocks; with so many, hits must show */
-#define SLOWNESS       1.5     /* as for saturation */
 #define SLOW_FIRST_MS  500.0   /* below such first tokens, the prefill speed hardly matters */
 #define IDS_MEMORY_MS  3600000 /* streams break rarely, so the evidence is kept for long */
 
@@ -149,14 +149,6 @@ static bool has_slow_first_tokens(const struct gv_figures *counts)
     return is_slow;
 }
 
-/* Much prefill delays the tokens of all other answers, so such a worker only seems slow. */
-static bool misses_more_than_others(const struct survey *survey, const json_t *own)
-{
-    const json_t *all = json_object_get(survey->window, "counts");
-    return 2 * gv_tally_get(own, "cached_tokens") * gv_tally_get(all, "cacheable_tokens") <
-           gv_tally_get(all, "cached_tokens") * gv_tally_get(own, "cacheable_tokens");
-}
-
 /* The estimator takes a minute to conclude this, since it first tries smaller sizes. */
 static bool misses_everything(const struct gv_figures *counts)
 {
@@ -175,8 +167,7 @@ static void examine(const struct survey *survey, const struct gv_worker *worker,
     bool computes_prompts = worker->pool != GV_POOL_DECODE;
     bool is_off = gv_load_is_cache_off(load, worker->index);
     /* The policy sends such workers few requests, so these need no recent ones. */
-    lacks[LACK_SPEED] = belief.slowness >= SLOWNESS && !belief.is_uncached && !is_off &&
-                        !misses_more_than_others(survey, encoded);
+    lacks[LACK_SPEED] = gv_outlier_get(load, worker->index).slow_ratio > 0;
     lacks[LACK_PROMPT_IDS] = has_ignored_ids(survey, worker);
     lacks[LACK_PREFIX_CACHE] = computes_prompts && belief.is_uncached && !is_off;
     if (gv_tally_get(encoded, "requests") < ANSWERS_MIN) {
@@ -221,28 +212,15 @@ static json_t *remedy_of(enum lack lack, const char *runtime)
                         runtime, flag->must_be_absent ? "without" : "with", flag->name);
 }
 
-/* A worker's slowness is relative to the mean of its model, which a very slow one raises itself. */
-static double times_the_fastest(const struct survey *survey, const struct gv_worker *worker)
-{
-    double least = 1;
-    for (uint32_t i = 0; i < survey->view->count; i++) {
-        const struct gv_worker *other = &survey->view->workers[i];
-        if (is_peer(worker, other)) {
-            least = fmin(least, gv_load_belief(survey->shared->load, other->index).slowness);
-        }
-    }
-    return gv_load_belief(survey->shared->load, worker->index).slowness / least;
-}
-
 static void note_lack(json_t *found, enum lack lack, const struct survey *survey,
                       const struct gv_worker *worker)
 {
     json_t *urls = gv_tally_part(gv_tally_part(found, wordings[lack].title), worker->runtime);
     if (lack == LACK_SPEED && json_object_size(urls) < GV_TALLY_MEMBERS_MAX) {
         char text[GV_WORKER_URL_MAX + 64];
-        double times = times_the_fastest(survey, worker);
-        (void)snprintf(text, sizeof text, "%s (about %.0f times as long as the fastest)",
-                       worker->url, times);
+        double times = gv_outlier_get(survey->shared->load, worker->index).slow_ratio;
+        (void)snprintf(text, sizeof text, "%s (about %.0f times as long as its peers)", worker->url,
+                       times);
         gv_tally_count(urls, text, (json_int_t)times);
     } else {
         gv_tally_count(urls, worker->url, 1);

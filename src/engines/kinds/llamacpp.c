@@ -82,6 +82,7 @@ const struct gv_engine gv_engine_llamacpp = {
     .questions = questions,
     .loads = {{"/metrics", read_load_metrics}, {"/slots", read_slots}},
     .lists_without_key = true,
+    .ignores_model_name = true,
     .takes_any_model = true,
     .continues_chat = true,
     .continues_reasoning = true,

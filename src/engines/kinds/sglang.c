@@ -315,6 +315,8 @@ const struct gv_engine gv_engine_sglang = {
               {"/get_load", read_loads},
               {"/metrics", read_load_metrics}},
     .slow_paths = {"/server_info", "/get_server_info"},
+    .canary_path = "/health_generate",
+    .ignores_model_name = true,
     .abort_path = "/abort_request",
     .continues_chat = true,
     .takes_raw_answer = true,

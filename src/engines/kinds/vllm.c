@@ -247,6 +247,7 @@ static uint32_t read_loads(struct gv_slice body, struct gv_engine_load *loads)
         {"vllm:num_requests_waiting", GV_SCRAPE_WAITING},
         {"vllm:kv_cache_usage_perc", GV_SCRAPE_USAGE},
         {"vllm:gpu_cache_usage_perc", GV_SCRAPE_USAGE}, /* in older versions */
+        {"vllm:generation_tokens_total", GV_SCRAPE_GENERATED},
         {"vllm:prefix_cache_queries_total", GV_SCRAPE_QUERIED},
         {"vllm:prefix_cache_hits_total", GV_SCRAPE_CACHED},
         {"vllm:external_prefix_cache_hits_total", GV_SCRAPE_CACHED},
@@ -290,6 +291,8 @@ const struct gv_engine gv_engine_vllm = {
     .read_metrics = read_metrics,
     .questions = questions,
     .loads = {{"/metrics", read_loads}},
+    .canary_path = "/v1/completions",
+    .is_canary_completion = true,
     .sleep_path = "/is_sleeping",
     .flags = {.prefix_cache = {.name = "--enable-prefix-caching"},
               .cached_tokens = {.name = "--enable-prompt-tokens-details"},

@@ -134,6 +134,7 @@ static Mesh__EngineReport *encode_report(struct gv_arena *arena,
     report->foreign = from->foreign;
     report->usage = from->usage_permille <= 1000 ? from->usage_permille + 1 : 0;
     report->used_tokens = from->used_tokens;
+    report->progress = from->progress;
     return report;
 }
 
@@ -150,6 +151,7 @@ static struct gv_gossip_report decode_report(const Mesh__EngineReport *from, uin
     report.usage_permille =
         from->usage >= 1 && from->usage <= 1001 ? from->usage - 1 : GV_GOSSIP_USAGE_UNKNOWN;
     report.used_tokens = from->used_tokens;
+    report.progress = from->progress;
     return report;
 }
 

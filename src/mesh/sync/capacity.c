@@ -10,14 +10,6 @@ static void on_estimate(void *owner, const struct gv_estimate *estimate)
 {
     (void)owner;
     const struct gv_worker *worker = estimate->worker;
-    bool is_slow = estimate->after.slowness > 1;
-    if (is_slow != (estimate->before.slowness > 1)) {
-        /* Event: A worker has become slower than the others of its model and gets fewer requests,
-         * or (`on` is false) has recovered. `percent` is its time per token in relation to
-         * theirs. */
-        gv_log(GV_LOG_INFO, "worker.slow", GV_STR("worker", worker->url), GV_FLAG("on", is_slow),
-               GV_UINT("percent", (uint64_t)(estimate->after.slowness * 100)));
-    }
     bool was_off = estimate->before.is_uncached;
     if (estimate->after.is_uncached != was_off) {
         /* Event: An engine reports no cached tokens for prompts that it has had before, or (`on` is

@@ -24,6 +24,7 @@ static struct gv_gossip_report own_report(const struct gv_mesh *mesh, uint32_t i
                                      .waiting = report.waiting,
                                      .foreign = report.foreign,
                                      .usage_permille = report.usage_permille,
+                                     .progress = report.progress,
                                      .used_tokens = report.used_tokens};
 }
 

@@ -118,6 +118,7 @@ static void forward_report(struct gv_mesh *mesh, uint32_t index,
                                     .waiting = from->waiting,
                                     .foreign = from->foreign,
                                     .usage_permille = from->usage_permille,
+                                    .progress = from->progress,
                                     .used_tokens = from->used_tokens};
     if (report.at_ms > 0) {
         gv_load_hear(mesh->options.load, index, &report);

@@ -2,6 +2,7 @@
 #include "proxy/continuation/stall.h"
 
 #include "grapevine/engines/engine.h"
+#include "grapevine/routing/health/outlier.h"
 
 bool gv_stall_is_quiet(const struct gv_leg *leg, uint64_t now_ms)
 {
@@ -15,6 +16,9 @@ bool gv_stall_is_quiet(const struct gv_leg *leg, uint64_t now_ms)
 bool gv_stall_is_gone(const struct gv_request *request, const struct gv_leg *leg, uint64_t now_ms)
 {
     const struct gv_proxy_shared *shared = request->proxy->shared;
+    if (leg->reservation.has_load && gv_outlier_get(shared->load, leg->worker).is_ejected) {
+        return true;
+    }
     uint64_t limit_ms = shared->config->worker_silence_ms;
     uint64_t closed_ms = gv_activity_closed_since(shared->activity, leg->endpoint->engine);
     /* If the leg was sent after `closed_ms`, the port has been open again since then. */

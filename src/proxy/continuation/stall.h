@@ -1,9 +1,10 @@
 /*
  * stall.h - decides what happens when a worker stops sending in the middle of an answer.
  *
- * - The engine is gone: it answers nothing at all (routing/health/silence.h), or it has closed its
- *   port and is of a kind that then leaves requests hanging. The answer moves at once if it can,
- *   and otherwise fails after --stream-idle-timeout-secs.
+ * - The engine is gone: it answers nothing at all (routing/health/silence.h), it was ejected as
+ *   frozen (freeze.h), or it has closed its port and is of a kind that then leaves requests
+ *   hanging. The answer moves at once if it can, and otherwise fails after
+ *   --stream-idle-timeout-secs.
  * - The engine still answers probes or other requests. After --stream-idle-timeout-secs the answer
  *   moves to an engine that is not stalled, and stays if there is none.
  *
@@ -19,7 +20,7 @@
  * that the router has paused is not quiet. */
 bool gv_stall_is_quiet(const struct gv_leg *leg, uint64_t now_ms);
 
-/** Is the engine of `leg` silent, or has it stopped without ending its requests? */
+/** Is the engine of `leg` silent or ejected, or has it stopped without ending its requests? */
 bool gv_stall_is_gone(const struct gv_request *request, const struct gv_leg *leg, uint64_t now_ms);
 
 /**

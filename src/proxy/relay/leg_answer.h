@@ -14,6 +14,9 @@ void gv_leg_begin_answer(struct gv_request *request, uint32_t i, const struct gv
  * the prompt is computed, so the prompt then stops counting as load of the worker. */
 void gv_leg_on_output(struct gv_request *request, struct gv_leg *leg);
 
+/** Tell outlier detection that the reader of `leg` has read `event_count` more events. */
+void gv_leg_on_events(struct gv_request *request, struct gv_leg *leg, uint32_t event_count);
+
 /** Forget the response of a leg that was released, and free what is held of it. */
 void gv_leg_forget_answer(struct gv_leg *leg);
 

@@ -278,8 +278,11 @@ static void on_body(void *owner, uint32_t i, struct gv_slice bytes)
     if (request->legs[i].reservation.watched_bytes > 0) {
         gv_placement_first_event(&request->proxy->placement, &request->legs[i].reservation);
     }
-    enum gv_err err = gv_answer_reader_feed(&request->legs[i].reader, &bytes);
+    struct gv_leg *leg = &request->legs[i];
+    uint32_t earlier_count = leg->reader.event_count;
+    enum gv_err err = gv_answer_reader_feed(&leg->reader, &bytes);
     if (err == GV_OK) {
+        gv_leg_on_events(request, leg, leg->reader.event_count - earlier_count);
         follow_reader(request, i, bytes);
     } else if (err == GV_ENOMEM) {
         fail_for_memory(request);

@@ -2,6 +2,7 @@
 #include "grapevine/routing/estimation/estimator.h"
 
 #include "grapevine/base/mem.h"
+#include "grapevine/routing/health/outlier.h"
 #include <string.h>
 
 /* Estimates are clamped, because engines may report wrong counts. MOST_SHARE is the factor by which
@@ -185,6 +186,16 @@ static void set_service(struct gv_estimator *estimator, const struct gv_load_pro
     after->slowness = after->service.token_ms / kind.token_ms;
     if (after->slowness != 1 && own_prefill > 0) {
         after->service.prefill_bytes_per_ms = own_prefill;
+    }
+    /* The sums take hundreds of responses to show that a worker has slowed down. */
+    double lag = gv_outlier_get(estimator->options.load, estimate->worker->index).slow_ratio /
+                 after->slowness;
+    if (lag > 1) {
+        after->slowness *= lag;
+        after->service.token_ms *= lag;
+        after->service.crowd_ms *= lag;
+        after->service.prefill_bytes_per_ms =
+            fmin(after->service.prefill_bytes_per_ms, kind.prefill_bytes_per_ms / after->slowness);
     }
     forget_slowness(estimator, estimate->worker, &kind);
     for (enum gv_tier tier = GV_TIER_HOST; tier < GV_TIER_COUNT; tier++) {

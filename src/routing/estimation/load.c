@@ -152,6 +152,7 @@ void gv_load_hear(struct gv_load_table *table, uint32_t worker, const struct gv_
                                                     memory_order_relaxed, memory_order_relaxed));
     atomic_store_explicit(&table->extras[worker].heard_counts,
                           (uint64_t)report->running << 32 | report->waiting, memory_order_relaxed);
+    atomic_store_explicit(&cell->heard_progress, report->progress, memory_order_relaxed);
     atomic_store_explicit(&cell->heard_tokens, report->used_tokens, memory_order_relaxed);
     atomic_store_explicit(&line->heard_foreign, report->foreign, memory_order_relaxed);
     update_slots(line, cell, report);
@@ -195,6 +196,7 @@ bool gv_load_heard(const struct gv_load_table *table, uint32_t worker,
         .waiting = (uint32_t)(counts & UINT32_MAX),
         .foreign = atomic_load_explicit(&line->heard_foreign, memory_order_relaxed),
         .usage_permille = usage == USAGE_NONE ? GV_LOAD_USAGE_UNKNOWN : usage,
+        .progress = atomic_load_explicit(&cell->heard_progress, memory_order_relaxed),
         .used_tokens = atomic_load_explicit(&cell->heard_tokens, memory_order_relaxed),
     };
     return true;

@@ -1,7 +1,7 @@
 /*
  * load_table.h - the layout of the load table. Each worker has relaxed atomic counters in three
  * structs. Every decision reads `line` and `line_extra` of all workers, so these are small and
- * dense; `cell` has the rest. Private to load.c and load_sums.c.
+ * dense; `cell` has the rest. Private to the files load*.c.
  */
 #ifndef GV_ROUTING_LOAD_TABLE_H
 #define GV_ROUTING_LOAD_TABLE_H
@@ -53,6 +53,7 @@ enum sum {
 
 struct cell {
     _Atomic uint64_t heard_tokens;
+    _Atomic uint32_t heard_progress;
     _Atomic double slowness;        /* 0: not estimated yet, which reads as 1 */
     _Atomic double bytes_per_token; /* 0: GV_LOAD_BYTES_PER_TOKEN */
     _Atomic uint32_t trust_gap;     /* GV_TRUST_FULL - trust_permille */
@@ -63,6 +64,10 @@ struct cell {
     _Atomic bool is_suspect;
     _Atomic uint32_t reporting; /* one bit per kind of request */
     _Atomic double tier_costs[GV_TIER_COUNT];
+    /* Outlier detection. */
+    _Atomic uint64_t pace_sample; /* 0: none */
+    _Atomic double slow_ratio;
+    _Atomic bool has_tokens, is_frozen, is_ejected;
     /* Sums over completed requests. */
     _Atomic uint64_t sums[SUM_COUNT];
     _Atomic uint64_t answer_count;  /* answers since `sums` were last halved */

@@ -1,6 +1,7 @@
 /* eligibility.c - see eligibility.h. */
 #include "routing/placement/eligibility.h"
 
+#include "grapevine/routing/health/outlier.h"
 #include "grapevine/routing/workers/departed_models.h"
 #include "grapevine/routing/workers/labels.h"
 #include <stdio.h>
@@ -75,7 +76,8 @@ static inline bool is_available(const struct gv_eligibility *search, const struc
         return false;
     }
     if (search->panics) {
-        return may_try(placement->activity, worker, query->now_ms);
+        return may_try(placement->activity, worker, query->now_ms) &&
+               !gv_outlier_get(placement->load, worker->index).is_ejected;
     }
     return worker->state == GV_WORKER_READY
                ? gv_breakers_can_admit(placement->breakers, worker->index, query->now_ms)

@@ -118,9 +118,9 @@ static void add_reason_column(struct table *table, const json_t *worker, bool is
                               const char *breaker)
 {
     char text[80];
-    double slowness = json_number_value(json_object_get(worker, "slowness"));
-    snprintf(text, sizeof text,
-             "slow: %.3g times its model's mean per token, so it gets fewer requests", slowness);
+    double slowness = json_number_value(json_object_get(worker, "slow_ratio"));
+    snprintf(text, sizeof text, "slow: %.3g times as long as its peers, so it gets fewer requests",
+             slowness);
     table_text(table, breaker != NULL            ? breaker
                       : is_ready && slowness > 1 ? text
                                                  : text_of(worker, "reason"));

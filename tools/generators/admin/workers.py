@@ -104,6 +104,8 @@ ROUTING: Members = {
     "queued_bytes": integer("Uncached bytes of the prompts that wait there for their first token."),
     "kv_bytes": integer("What the running requests of all nodes hold; a prefix that they share counts once."),
     "slowness": number("Its time per token over that of its model's workers; 1 is no clear difference."),
+    "slow_ratio": number("Its recent time for the same work over that of its peers; 0 unless it is slow."),
+    "frozen": flag("Its engine answers probes, but computes nothing."),
     "breaker": text("The state of this node's circuit breaker for the worker."),
     "blocks": integer("The prompt blocks that it is believed to hold."),
     "capacity_tokens": integer("The size of the KV cache that the engine reports for its device."),

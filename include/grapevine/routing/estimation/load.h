@@ -43,6 +43,7 @@ struct gv_load_report {
     uint32_t foreign;        /* requests at the engine that did not come from this cluster */
     uint32_t usage_permille; /* share of its KV cache in use; GV_LOAD_USAGE_UNKNOWN */
     uint64_t used_tokens;    /* tokens in its KV cache; 0: unknown */
+    uint32_t progress;       /* a hash of the figures that move while it computes; 0: unknown */
     bool is_own;             /* this node did the poll */
     /* The engine's counters since its start: tokens of prompts that it has looked up, and those
      * that it has found in any tier of its cache. Both 0: it has no such counters. They are not
@@ -100,7 +101,7 @@ struct gv_load_served {
  * same on all nodes. */
 struct gv_load_belief {
     struct gv_service_time service;
-    double slowness;        /* its time per token / that of its model's workers; 1: no slower */
+    double slowness;        /* its time per token, with congestion, / that of its model's workers */
     double bytes_per_token; /* average of the prompts of its model */
     uint64_t memory_bytes;  /* its KV memory for running requests, in bytes of prompt; 0: unknown */
     uint32_t trust_permille; /* 1000 x the estimated size of its cache / the reported one */

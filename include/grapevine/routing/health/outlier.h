@@ -1,0 +1,42 @@
+/*
+ * outlier.h - outlier detection: what this node has concluded from a worker's recent progress.
+ *
+ * A worker that passes its health checks may still be frozen (freeze.h) or slow (pace.h). The data
+ * loops leave their observations here, and the health check (engines/outliers.c) takes them and
+ * stores its conclusion. Every view that calls an engine frozen or slow reads that conclusion.
+ *
+ * Relaxed atomics in the load table, by worker index. Any thread.
+ */
+#ifndef GV_ROUTING_OUTLIER_H
+#define GV_ROUTING_OUTLIER_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct gv_load_table;
+struct gv_pace_sample;
+
+struct gv_outlier {
+    bool is_frozen;
+    bool is_ejected;   /* it is frozen, and another engine takes its requests */
+    double slow_ratio; /* it takes this many times as long as its peers; 0: it is not slow */
+};
+
+struct gv_outlier gv_outlier_get(const struct gv_load_table *table, uint32_t worker);
+void gv_outlier_set(struct gv_load_table *table, uint32_t worker, struct gv_outlier outlier);
+
+/** Record that a stream has received tokens from the worker. */
+void gv_outlier_note_tokens(struct gv_load_table *table, uint32_t worker);
+/** Has that happened since the last call? */
+bool gv_outlier_take_tokens(struct gv_load_table *table, uint32_t worker);
+
+/** Is there room for a sample? A worker holds one, so few requests pay for a measurement. */
+bool gv_outlier_wants_sample(const struct gv_load_table *table, uint32_t worker);
+/** Leave a sample, or drop it if there is no room. Its numbers are rounded to within 1 %. */
+void gv_outlier_give_sample(struct gv_load_table *table, uint32_t worker,
+                            const struct gv_pace_sample *sample);
+/** Take the sample. Returns false if there is none. */
+bool gv_outlier_take_sample(struct gv_load_table *table, uint32_t worker,
+                            struct gv_pace_sample *sample);
+
+#endif

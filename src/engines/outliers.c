@@ -1,0 +1,188 @@
+/*
+ * outliers.c - compares each worker's recent progress with its own counters and its peers, and
+ * ejects it while it is frozen. See health_check.h, and routing/health/outlier.h for the rules.
+ *
+ * A peer is a ready worker of another engine, with the same pool and model. A frozen worker is
+ * ejected only for a peer that is not suspect itself, and is readmitted when it has no peer left.
+ */
+#include "engines/health_check.h"
+
+#include "grapevine/base/log.h"
+#include "grapevine/routing/estimation/sampling.h"
+
+#define JUDGE_INTERVAL_MS (GV_PACE_WINDOW_MS / 4) /* a quarter of the samples may be new by then   \
+                                                   */
+
+/* The check of the worker `distance` places behind `worker` in the view; NULL: that is no peer. */
+static const struct gv_outlier_check *find_peer(const struct gv_health_check *check,
+                                                const struct gv_worker *worker, uint32_t distance)
+{
+    const struct gv_registry_view *view = check->probe->view;
+    const struct gv_worker *other = &view->workers[(check->place + distance) % view->count];
+    const struct gv_health_check *peer = check->probe->by_index[other->index];
+    bool is_peer = peer != NULL && other->state == GV_WORKER_READY && other->pool == worker->pool &&
+                   other->engine != worker->engine &&
+                   (other->model_count > 0) == (worker->model_count > 0) &&
+                   gv_worker_serves(other, gv_slice_text(gv_worker_first_model(worker)));
+    return is_peer ? &peer->outlier_check : NULL;
+}
+
+/* ---- frozen workers ---- */
+
+/* How long the queued prompts may keep the engine in one step, which holds at most one context. */
+static uint64_t prefill_ms(const struct gv_probe_shared *shared, const struct gv_worker *worker,
+                           uint64_t queued_bytes)
+{
+    if (queued_bytes == 0) {
+        return 0;
+    }
+    struct gv_load_belief belief = gv_load_belief(shared->load, worker->index);
+    double bytes = (double)queued_bytes;
+    if (worker->context_tokens > 0) {
+        bytes = fmin(bytes, worker->context_tokens * belief.bytes_per_token);
+    }
+    return (uint64_t)fmin(GV_NOISE_FACTOR * bytes / belief.service.prefill_bytes_per_ms,
+                          (double)shared->config->worker_busy_ms);
+}
+
+/* A worker that is out of service for another reason, such as a pause, owes no progress. Nor is the
+ * time counted in which this process itself was stopped. */
+static bool is_watched(const struct gv_health_check *check, const struct gv_worker *worker)
+{
+    const struct gv_probe_shared *shared = check->probe->shared;
+    const struct gv_freeze *freeze = &check->outlier_check.freeze;
+    if (shared->config->worker_freeze_ms == 0 || worker->health.is_off ||
+        gv_engine_find(worker->runtime)->canary_path == NULL) {
+        return false;
+    }
+    if (freeze->is_frozen) {
+        return !gv_activity_is_withheld(shared->activity, worker->engine);
+    }
+    return worker->state == GV_WORKER_READY &&
+           (freeze->since_ms == 0 || freeze->since_ms >= check->probe->running_since_ms);
+}
+
+static void watch_progress(struct gv_health_check *check, const struct gv_worker *worker,
+                           const struct gv_load_report *report, uint64_t now_ms)
+{
+    const struct gv_probe_shared *shared = check->probe->shared;
+    struct gv_outlier_check *own = &check->outlier_check;
+    uint64_t limit_ms = shared->config->worker_freeze_ms;
+    struct gv_load load = gv_load_get(shared->load, worker->index);
+    struct gv_freeze_facts facts = {
+        .has_requests = load.own_count > 0 || load.remote_count > 0,
+        .has_output = gv_outlier_take_tokens(shared->load, worker->index) || own->has_canary_passed,
+        .counters = report->progress,
+        .polled_at_ms = report->at_ms,
+        .prefill_ms = prefill_ms(shared, worker, load.own_bytes + load.remote_bytes)};
+    own->has_canary_passed = false;
+    if (!facts.has_requests && own->freeze.since_ms == 0) {
+        return;
+    }
+    if (is_watched(check, worker)) {
+        gv_freeze_step(&own->freeze, &facts, limit_ms, now_ms);
+    } else {
+        own->freeze = (struct gv_freeze){.since_ms = 0};
+    }
+    if (own->freeze.is_suspect) {
+        gv_canary_send(check, worker);
+    } else {
+        gv_http_call_cancel(own->canary);
+    }
+    /* A response saves the extra poll. It is no proof of progress, since the HTTP server of a
+     * frozen engine still sends errors and keep-alives. */
+    bool seems_busy = !own->freeze.is_suspect &&
+                      now_ms < gv_activity_served_at(shared->activity, worker->engine) +
+                                   limit_ms / GV_FREEZE_POLLS;
+    uint64_t poll_at_ms = gv_freeze_poll_at_ms(&own->freeze, limit_ms);
+    if (now_ms >= poll_at_ms && report->at_ms > 0 && !seems_busy) {
+        gv_load_poll_hurry(check, worker, poll_at_ms);
+    }
+}
+
+static bool has_substitute(const struct gv_health_check *check, const struct gv_worker *worker,
+                           bool is_ejected)
+{
+    for (uint32_t i = 1; i < check->probe->view->count; i++) {
+        const struct gv_outlier_check *peer = find_peer(check, worker, i);
+        if (peer != NULL && (is_ejected || !peer->freeze.is_suspect)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ---- slow workers ---- */
+
+static void watch_pace(struct gv_health_check *check, const struct gv_worker *worker,
+                       const struct gv_load_report *report, uint64_t now_ms)
+{
+    struct gv_outlier_check *own = &check->outlier_check;
+    struct gv_pace_sample sample;
+    if (gv_pace_is_due(&own->pace, now_ms) &&
+        gv_outlier_take_sample(check->probe->shared->load, worker->index, &sample)) {
+        gv_pace_add(&own->pace, &sample, now_ms);
+    }
+    if (worker->state != GV_WORKER_READY) {
+        own->pace = (struct gv_pace){.count = 0}; /* it may return repaired */
+    }
+    if (now_ms < own->judged_at_ms + JUDGE_INTERVAL_MS) {
+        return;
+    }
+    own->judged_at_ms = now_ms;
+    const struct gv_pace *peers[GV_PACE_PEERS_MAX] = {NULL};
+    uint32_t count = 0;
+    uint32_t end = gv_pace_is_known(&own->pace, now_ms) ? check->probe->view->count : 0;
+    for (uint32_t i = 1; i < end && count < GV_PACE_PEERS_MAX; i++) {
+        const struct gv_outlier_check *peer = find_peer(check, worker, i);
+        if (peer != NULL && peer->pace.slow_ratio <= 0 && gv_pace_is_known(&peer->pace, now_ms)) {
+            peers[count++] = &peer->pace;
+        }
+    }
+    gv_pace_judge(&own->pace, peers, count, report->foreign > 0, now_ms);
+}
+
+/* ---- the conclusion ---- */
+
+static void log_change(const char *url, struct gv_outlier before, struct gv_outlier after)
+{
+    if (after.is_frozen != before.is_frozen) {
+        /* Event: An engine answers probes but computes nothing, or (`on` is false) that has ended.
+         * It is not `ejected` if no other engine can take its requests. */
+        gv_log(after.is_frozen ? GV_LOG_WARN : GV_LOG_INFO, "worker.frozen", GV_STR("worker", url),
+               GV_FLAG("on", after.is_frozen), GV_FLAG("ejected", after.is_ejected));
+    }
+    if ((after.slow_ratio > 0) != (before.slow_ratio > 0)) {
+        /* Event: A worker has become slower than the others of its model and gets fewer requests,
+         * or (`on` is false) has recovered. `percent` is its time per token in relation to
+         * theirs. */
+        gv_log(GV_LOG_INFO, "worker.slow", GV_STR("worker", url),
+               GV_FLAG("on", after.slow_ratio > 0),
+               GV_UINT("percent", (uint64_t)(fmax(after.slow_ratio, 1) * 100)));
+    }
+}
+
+void gv_outlier_check_tick(struct gv_health_check *check)
+{
+    const struct gv_worker *worker = gv_health_check_worker(check);
+    if (worker == NULL || check->endpoint == NULL) {
+        return;
+    }
+    struct gv_load_table *load = check->probe->shared->load;
+    const struct gv_outlier_check *own = &check->outlier_check;
+    uint64_t now_ms = gv_health_check_now_ms(check);
+    struct gv_load_report report = {.at_ms = 0};
+    (void)gv_load_heard(load, worker->index, &report);
+    watch_progress(check, worker, &report, now_ms);
+    watch_pace(check, worker, &report, now_ms);
+    struct gv_outlier before = gv_outlier_get(load, worker->index);
+    struct gv_outlier after = {.is_frozen = own->freeze.is_frozen,
+                               .is_ejected = own->freeze.is_frozen &&
+                                             has_substitute(check, worker, before.is_ejected),
+                               .slow_ratio = own->pace.slow_ratio};
+    gv_outlier_set(load, worker->index, after);
+    log_change(check->url, before, after);
+    if (after.is_ejected) {
+        gv_health_check_follow_veto(check, worker);
+    }
+}

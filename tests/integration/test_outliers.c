@@ -1,0 +1,322 @@
+/*
+ * test_outliers.c - engines that answer probes, but are frozen, slow or replaced, and healthy ones
+ * that only look so. All timeouts have their defaults.
+ */
+#include "support/harness.h"
+
+#define WORKERS     "/grapevine/v1/workers"
+#define CLIENTS_MAX 12
+#define FLAGS(...)  ((const char *const[]){__VA_ARGS__, NULL})
+#define IN_TURN     FLAGS("--policy", "round_robin")
+#define TIMED(kind) "--kind", kind, "--speed", "1", "--decode-ms", "100", "--per-running-ms", "10"
+
+struct shape {
+    size_t bytes; /* of a new prompt */
+    int tokens;
+    bool is_stream;
+};
+
+static uint64_t now_ms(void)
+{
+    return gv_clock_us() / 1000;
+}
+
+static void set_speed(const struct gv_world_worker *worker, int percent)
+{
+    char json[32];
+    (void)snprintf(json, sizeof json, "{\"percent\":%d}", percent);
+    gv_world_control(worker, "/_mock/speed", json);
+}
+
+static int post(uint16_t port, struct shape shape)
+{
+    static char prompt[400000];
+    static char body[sizeof prompt + 200];
+    static int seed;
+    gv_world_prompt(prompt, shape.bytes, ++seed);
+    (void)snprintf(body, sizeof body,
+                   "{\"model\":\"mock-model\",\"max_tokens\":%d,\"stream\":%s,"
+                   "\"messages\":[{\"role\":\"user\",\"content\":\"%s\"}]}",
+                   shape.tokens, shape.is_stream ? "true" : "false", prompt);
+    return gv_talk_post_with(port, "/v1/chat/completions", "Connection: close\r\n", body);
+}
+
+static void expect_whole(int fd)
+{
+    struct gv_reply reply = gv_talk_finish(fd);
+    CU_ASSERT(reply.status == 200 && reply.whole);
+}
+
+static bool has_logged(struct gv_world_node *node, const char *event,
+                       const struct gv_world_worker *worker, bool is_on)
+{
+    char line[160];
+    (void)snprintf(line, sizeof line, "%s worker=%s on=%s", event, worker->url,
+                   is_on ? "true" : "false");
+    return gv_process_has_said(&node->process, line);
+}
+
+/* End the world, in which no engine but `sick` (or NULL) may have been blamed. */
+static void end_with_blame_for(const struct gv_world_worker *sick)
+{
+    for (size_t i = 0; i < world.node_count * world.worker_count; i++) {
+        struct gv_world_node *node = &world.nodes[i / world.worker_count];
+        const struct gv_world_worker *worker = &world.workers[i % world.worker_count];
+        CU_ASSERT(worker == sick || !(has_logged(node, "worker.frozen", worker, true) ||
+                                      has_logged(node, "worker.slow", worker, true)));
+    }
+    gv_world_end(&world);
+}
+
+/* Workers 0 and 1 prefill, and 2 and 3 decode. */
+static struct gv_world_node *start_pairs(const char *const *worker_flags)
+{
+    gv_world_init(&world, 0, worker_flags);
+    for (int i = 0; i < 4; i++) {
+        gv_world_add_worker(&world, i < 2 ? "prefill" : "decode");
+    }
+    return gv_world_add_ready_node(
+        &world, FLAGS("--prefill-policy", "round_robin", "--decode-policy", "round_robin"));
+}
+
+/* ---- frozen ---- */
+
+/* The second node sends nothing, and the only client of the first one gives up. */
+static void all_nodes_eject_a_frozen_engine_within_30_s_and_it_returns(void)
+{
+    for (int i = 0; i < 2; i++) {
+        gv_world_init(&world, 2, FLAGS(TIMED(i == 0 ? "vllm" : "sglang")));
+        gv_world_add_cluster(&world, 2, IN_TURN);
+        struct gv_world_worker *sick = &world.workers[i];
+        struct shape shape = {900, 2, i == 0};
+        set_speed(sick, 0);
+        int fds[] = {post(world.nodes[0].port, shape), post(world.nodes[0].port, shape)};
+        CU_ASSERT(gv_world_await_load(&world.nodes[1], sick->url, 1));
+        gv_test_outlast_ms(6000);
+        close(fds[0]);
+        close(fds[1]);
+        gv_test_outlast_ms(24000);
+        for (int turn = 0; turn < 8; turn++) {
+            CU_ASSERT(gv_talk_says_both(world.nodes[turn % 2].port, WORKERS, "\"frozen\":true",
+                                        "\"reason\":\"frozen: "));
+            expect_whole(post(world.nodes[turn % 2].port, shape));
+            gv_test_outlast_ms(2000);
+        }
+        CU_ASSERT_EQUAL(gv_world_stat(sick, "requests"), 1);
+        set_speed(sick, 100);
+        CU_ASSERT(gv_world_await_ready(&world));
+        GV_AWAIT(has_logged(&world.nodes[1], "worker.frozen", sick, false));
+        end_with_blame_for(sick);
+    }
+}
+
+static void running_and_waiting_requests_fail_over_despite_keep_alives(void)
+{
+    struct gv_world_node *node = gv_world_start_with(
+        &world, 2, FLAGS(TIMED("vllm"), "--keep-alive-ms", "1000", "--count-on"), IN_TURN);
+    int fds[6];
+    for (int i = 0; i < 6; i++) {
+        if (i == 2) {
+            GV_AWAIT(gv_talk_count_arrived(fds[0], "data:") > 2 &&
+                     gv_talk_count_arrived(fds[1], "data:") > 2);
+            set_speed(&world.workers[0], 0);
+        }
+        fds[i] = post(node->port, (struct shape){900, 100, i < 4});
+    }
+    for (int i = 0; i < 6; i++) {
+        expect_whole(fds[i]);
+    }
+    end_with_blame_for(&world.workers[0]);
+}
+
+static void only_the_frozen_half_of_a_pair_is_ejected(void)
+{
+    for (size_t i = 0; i < 4; i++) {
+        struct gv_world_node *node =
+            start_pairs(FLAGS(TIMED(i % 2 == 0 ? "vllm" : "sglang"), "--pd-timeout-ms", "300000"));
+        struct shape shape = {20000, 2, true};
+        set_speed(&world.workers[i], 0);
+        int fds[] = {post(node->port, shape), post(node->port, shape)};
+        expect_whole(fds[0]);
+        expect_whole(fds[1]);
+        GV_AWAIT(has_logged(node, "worker.frozen", &world.workers[i], true));
+        end_with_blame_for(&world.workers[i]);
+    }
+}
+
+static void the_last_engine_is_named_but_not_ejected(void)
+{
+    struct gv_world_node *node = gv_world_start_with(&world, 2, FLAGS(TIMED("vllm")), IN_TURN);
+    struct shape shape = {900, 2, false};
+    set_speed(&world.workers[0], 0);
+    set_speed(&world.workers[1], 0);
+    int fds[] = {post(node->port, shape), post(node->port, shape)};
+    GV_AWAIT(has_logged(node, "worker.frozen", &world.workers[0], true) &&
+             has_logged(node, "worker.frozen", &world.workers[1], true));
+    CU_ASSERT_EQUAL(gv_world_healthy(node), 2);
+    set_speed(&world.workers[1], 100);
+    expect_whole(fds[0]);
+    expect_whole(fds[1]);
+    GV_AWAIT(gv_talk_says(node->port, WORKERS, "not_ready"));
+    CU_ASSERT_EQUAL(gv_world_remove_worker(node, world.workers[1].url) / 100, 2);
+    GV_AWAIT(!gv_talk_says(node->port, WORKERS, "not_ready"));
+    CU_ASSERT(gv_talk_says(node->port, WORKERS, "\"frozen\":true"));
+    gv_world_end(&world);
+}
+
+/* The prefill takes 40 s, in chunks or in one step. Only the latter needs a measured speed. */
+static void a_prefill_of_100000_tokens_is_no_freeze(void)
+{
+    for (int i = 0; i < 3; i++) {
+        struct gv_world_node *node = gv_world_start_with(
+            &world, 2,
+            FLAGS(TIMED(i == 0 ? "sglang" : "vllm"), "--prefill-tps", "2500", "--context-tokens",
+                  "131072", "--batch-tokens", i < 2 ? "8192" : "131072"),
+            NULL);
+        if (i == 2) {
+            expect_whole(post(node->port, (struct shape){20000, 2, true}));
+            gv_test_outlast_ms(3000);
+        }
+        expect_whole(post(node->port, (struct shape){400000, 2, true}));
+        end_with_blame_for(NULL);
+    }
+}
+
+static void a_full_engine_without_streams_is_not_frozen(void)
+{
+    struct gv_world_node *node =
+        gv_world_start_with(&world, 1, FLAGS(TIMED("vllm"), "--max-running", "1"), IN_TURN);
+    struct shape shape = {900, 300, false};
+    int fds[] = {post(node->port, shape), post(node->port, shape)};
+    gv_test_outlast_ms(30000);
+    close(fds[0]);
+    close(fds[1]);
+    end_with_blame_for(NULL);
+}
+
+static void a_pause_is_no_freeze(void)
+{
+    struct gv_world_node *node =
+        gv_world_start_with(&world, 1, FLAGS(TIMED("vllm"), "--dev-mode"), NULL);
+    set_speed(&world.workers[0], 0);
+    int fd = post(node->port, (struct shape){900, 2, true});
+    CU_ASSERT(gv_world_await_stat(&world.workers[0], "in_flight", 1));
+    gv_world_control(&world.workers[0], "/pause?mode=keep", "{}");
+    gv_test_outlast_ms(35000);
+    set_speed(&world.workers[0], 100);
+    gv_world_control(&world.workers[0], "/resume", "{}");
+    expect_whole(fd);
+    end_with_blame_for(NULL);
+}
+
+/* ---- slow ---- */
+
+/* Let `count` clients send one request after the other for `ms`. */
+static void keep_busy(uint16_t port, struct shape shape, int count, uint64_t ms)
+{
+    static char ignored[65536];
+    int fds[CLIENTS_MAX];
+    for (int i = 0; i < count; i++) {
+        fds[i] = post(port, shape);
+    }
+    for (uint64_t end_ms = now_ms() + ms; now_ms() < end_ms; gv_test_outlast_ms(200)) {
+        for (int i = 0; i < count; i++) {
+            if (gv_talk_recv(fds[i], ignored, sizeof ignored, MSG_DONTWAIT) == 0) {
+                close(fds[i]);
+                fds[i] = post(port, shape);
+            }
+        }
+    }
+    for (int i = 0; i < count; i++) {
+        close(fds[i]);
+    }
+}
+
+static void expect_named_within_a_minute(struct gv_world_worker *sick, struct shape shape,
+                                         int count)
+{
+    struct gv_world_node *node = &world.nodes[0];
+    keep_busy(node->port, shape, count, 20000);
+    CU_ASSERT_FALSE(has_logged(node, "worker.slow", sick, true));
+    set_speed(sick, 20);
+    keep_busy(node->port, shape, count, 60000);
+    CU_ASSERT(has_logged(node, "worker.slow", sick, true));
+}
+
+static void an_engine_that_slows_down_is_named_until_it_recovers(void)
+{
+    for (int i = 0; i < 2; i++) {
+        struct shape shape = {200, i == 0 ? 200 : 16, i == 0};
+        struct gv_world_node *node = gv_world_start_with(
+            &world, 2, FLAGS(TIMED("vllm"), "--decode-ms", "40", "--per-running-ms", "2"), IN_TURN);
+        expect_named_within_a_minute(&world.workers[i], shape, 6);
+        GV_AWAIT(gv_talk_says(node->port, "/grapevine/v1/overview", "slow_worker"));
+        set_speed(&world.workers[i], 100);
+        keep_busy(node->port, shape, 6, 20000);
+        CU_ASSERT(has_logged(node, "worker.slow", &world.workers[i], false));
+        end_with_blame_for(&world.workers[i]);
+    }
+}
+
+static void only_the_slow_half_of_a_pair_is_named(void)
+{
+    for (size_t i = 0; i < 2; i++) {
+        start_pairs(FLAGS(TIMED("sglang"), "--decode-ms", "40", "--per-running-ms", "2",
+                          "--prefill-tps", "40000"));
+        expect_named_within_a_minute(&world.workers[2 * i],
+                                     (struct shape){8000, i == 0 ? 1 : 200, true}, i == 0 ? 1 : 4);
+        end_with_blame_for(&world.workers[2 * i]);
+    }
+}
+
+/* One engine's steps are three times as long, for prefills from this node, or from the other side
+ * of a partition. */
+static void an_engine_with_more_prefills_is_not_slow(void)
+{
+    for (int i = 0; i < 2; i++) {
+        struct gv_world_node *node =
+            gv_world_start_with(&world, 2,
+                                FLAGS(TIMED("vllm"), "--batch-tokens", "512", "--prefill-tps",
+                                      "2000", "--context-tokens", "131072"),
+                                IN_TURN);
+        struct shape shape = {900, 4000, true};
+        int fds[] = {post(node->port, shape), post(node->port, shape), -1};
+        CU_ASSERT(gv_world_await_sum(&world, "in_flight", 2));
+        fds[2] = post(i == 0 ? node->port : world.workers[0].port, (struct shape){400000, 1, true});
+        gv_test_outlast_ms(60000);
+        for (int k = 0; k < 3; k++) {
+            close(fds[k]);
+        }
+        end_with_blame_for(NULL);
+    }
+}
+
+/* ---- replaced ---- */
+
+static void all_nodes_notice_another_model_on_the_port_in_22_quiet_seconds(void)
+{
+    gv_world_start_three(&world, 2, NULL);
+    struct gv_world_worker *replaced = &world.workers[0];
+    gv_process_kill(&replaced->process);
+    gv_world_launch_worker(replaced, FLAGS("--model", "other"));
+    gv_test_outlast_ms(22000);
+    for (int i = 0; i < 30; i++) {
+        expect_whole(post(world.nodes[i % 3].port, (struct shape){900, 1, false}));
+    }
+    CU_ASSERT_EQUAL(gv_world_stat(replaced, "requests"), 0);
+    CU_ASSERT(gv_world_await_ready(&world));
+    gv_world_end(&world);
+}
+
+GV_VIRTUAL_SUITE("integration/outliers",
+                 GV_CASE(all_nodes_eject_a_frozen_engine_within_30_s_and_it_returns),
+                 GV_CASE(running_and_waiting_requests_fail_over_despite_keep_alives),
+                 GV_CASE(only_the_frozen_half_of_a_pair_is_ejected),
+                 GV_CASE(the_last_engine_is_named_but_not_ejected),
+                 GV_CASE(a_prefill_of_100000_tokens_is_no_freeze),
+                 GV_CASE(a_full_engine_without_streams_is_not_frozen),
+                 GV_CASE(a_pause_is_no_freeze),
+                 GV_CASE(an_engine_that_slows_down_is_named_until_it_recovers),
+                 GV_CASE(only_the_slow_half_of_a_pair_is_named),
+                 GV_CASE(an_engine_with_more_prefills_is_not_slow),
+                 GV_CASE(all_nodes_notice_another_model_on_the_port_in_22_quiet_seconds))
