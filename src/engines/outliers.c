@@ -10,8 +10,9 @@
 #include "grapevine/base/log.h"
 #include "grapevine/routing/estimation/sampling.h"
 
-#define JUDGE_INTERVAL_MS (GV_PACE_WINDOW_MS / 4) /* a quarter of the samples may be new by then   \
-                                                   */
+#define JUDGE_INTERVAL_MS                                                                          \
+    (GV_PACE_WINDOW_MS / 4) /* a quarter of the samples may be new by then                         \
+                             */
 
 /* The check of the worker `distance` places behind `worker` in the view; NULL: that is no peer. */
 static const struct gv_outlier_check *find_peer(const struct gv_health_check *check,

@@ -16,11 +16,6 @@ struct shape {
     bool is_stream;
 };
 
-static uint64_t now_ms(void)
-{
-    return gv_clock_us() / 1000;
-}
-
 static void set_speed(const struct gv_world_worker *worker, int percent)
 {
     char json[32];
@@ -219,7 +214,8 @@ static void keep_busy(uint16_t port, struct shape shape, int count, uint64_t ms)
     for (int i = 0; i < count; i++) {
         fds[i] = post(port, shape);
     }
-    for (uint64_t end_ms = now_ms() + ms; now_ms() < end_ms; gv_test_outlast_ms(200)) {
+    for (uint64_t end_ms = gv_test_now_ms() + ms; gv_test_now_ms() < end_ms;
+         gv_test_outlast_ms(200)) {
         for (int i = 0; i < count; i++) {
             if (gv_talk_recv(fds[i], ignored, sizeof ignored, MSG_DONTWAIT) == 0) {
                 close(fds[i]);

@@ -49,6 +49,13 @@ const ofEngine = {
   'engine killed': (engine, random) => restart(engine, 'SIGKILL', random),
   'engine terminated': (engine, random) => restart(engine, 'SIGTERM', random),
   'engine stopped': pause,
+  async 'engine frozen'(engine, random) {
+    noteInterruption(engine);
+    engine.wasFrozen = true;
+    await engine.control('speed', { percent: 0 });
+    await sleep(random.between(2500, 4500));
+    await engine.control('speed', { percent: 100 });
+  },
   'engine drained and restarted': (engine, random, cluster) => whileDrained(cluster, engine, random, async () => {
     await sleep(random.between(0, 1500));
     await restart(engine, 'SIGTERM', random);

@@ -97,6 +97,7 @@ export const optionsOf = (models, clientCount) => ({
   queue_timeout_secs: 3,
   sse_keepalive_secs: 1,
   worker_silence_timeout_secs: 2,
+  worker_freeze_timeout_secs: 2,
   health_check_interval_secs: 1,
   cb_timeout_duration_secs: 1,
   client_idle_timeout_secs: 3600, // a client that sends just as its idle connection is closed would get a reset

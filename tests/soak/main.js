@@ -5,7 +5,7 @@ import { parseArgs } from 'node:util';
 import { Soak } from './soak.js';
 
 const CHECKS = ['answers', 'access', 'bills', 'egress', 'recovery', 'views', 'gauges', 'digests', 'memory', 'coverage',
-  'moves', 'programs', 'sanitizers'];
+  'moves', 'blame', 'programs', 'sanitizers'];
 const SHOWN_FINDINGS = 5; // of each check
 const SHOWN_LINES = 30; // of each finding
 

@@ -6,6 +6,7 @@ import { killAll } from '../e2e/programs.js';
 import { checkLine, needsLine } from './checks/access.js';
 import { judgeAnswer } from './checks/answers.js';
 import { addToBills, checkBill, checkTallies } from './checks/bills.js';
+import { checkBlame } from './checks/blame.js';
 import { featuresOf, unseenOf } from './checks/coverage.js';
 import { addToDailyCount, checkArrivals, checkDailyCount, checkNodeLog } from './checks/egress.js';
 import { Moves, crowdOneEngine, isMove } from './checks/moves.js';
@@ -154,6 +155,7 @@ export class Soak {
     for (const node of this.cluster.nodes) {
       await this.checkSoon('bills', () => { this.readLogs(); return checkTallies(node); });
       await this.check('egress', () => checkNodeLog(node));
+      await this.check('blame', () => checkBlame(node, this.cluster.engines));
     }
     await this.checkSoon('bills', () => checkDailyCount(this.cluster));
     this.exchanges.clear();

@@ -16,6 +16,14 @@ void gv_freeze_step(struct gv_freeze *freeze, const struct gv_freeze_facts *fact
         *freeze = (struct gv_freeze){.counters = freeze->counters};
     }
     if (facts->counters != 0) {
+        /* An engine whose whole process was suspended may answer this poll just before the canary.
+         */
+        if (freeze->is_suspect && !freeze->is_confirmed &&
+            facts->polled_at_ms > freeze->polled_at_ms) {
+            freeze->is_confirmed = true;
+            freeze->due_at_ms =
+                later_of(freeze->due_at_ms, now_ms + limit_ms / GV_FREEZE_POLLS / 2);
+        }
         freeze->counters = facts->counters;
         freeze->polled_at_ms = facts->polled_at_ms;
     }
@@ -30,11 +38,9 @@ void gv_freeze_step(struct gv_freeze *freeze, const struct gv_freeze_facts *fact
     freeze->had_requests = facts->has_requests;
     if (freeze->since_ms != 0 && !freeze->is_suspect &&
         freeze->polled_at_ms >= freeze->since_ms + limit_ms / 2) {
-        /* The canary gets its time even if the poll was late. */
         freeze->is_suspect = true;
-        freeze->due_at_ms = later_of(freeze->due_at_ms, now_ms + limit_ms / GV_FREEZE_POLLS);
     }
-    freeze->is_frozen = freeze->is_suspect && freeze->polled_at_ms >= freeze->due_at_ms;
+    freeze->is_frozen = freeze->is_confirmed && freeze->polled_at_ms >= freeze->due_at_ms;
 }
 
 uint64_t gv_freeze_poll_at_ms(const struct gv_freeze *freeze, uint64_t limit_ms)
@@ -43,5 +49,6 @@ uint64_t gv_freeze_poll_at_ms(const struct gv_freeze *freeze, uint64_t limit_ms)
         return UINT64_MAX;
     }
     uint64_t at_ms = later_of(freeze->since_ms, freeze->polled_at_ms) + limit_ms / GV_FREEZE_POLLS;
-    return !freeze->is_frozen && freeze->due_at_ms < at_ms ? freeze->due_at_ms : at_ms;
+    return freeze->polled_at_ms < freeze->due_at_ms && freeze->due_at_ms < at_ms ? freeze->due_at_ms
+                                                                                 : at_ms;
 }

@@ -39,8 +39,9 @@ struct gv_freeze {
     uint64_t polled_at_ms; /* the time of `counters` */
     uint32_t counters;
     bool had_requests;
-    bool is_suspect; /* the caller must keep a canary in flight */
-    bool is_frozen;  /* it is also suspect */
+    bool is_suspect;   /* the caller must keep a canary in flight */
+    bool is_confirmed; /* it has answered a poll since it became suspect, but no canary */
+    bool is_frozen;    /* it is also suspect */
 };
 
 /** Advance to `now_ms`. `limit_ms` is above 0. */
