@@ -119,7 +119,8 @@ gv_layer(mesh    gv_gossip gv_crypto gv_routing gv_net gv_config gv_base PkgConf
 gv_layer(upstream gv_config gv_http gv_routing gv_net gv_base)
 gv_layer(engines gv_upstream gv_config gv_api gv_http gv_routing gv_net gv_base PkgConfig::JANSSON)
 gv_layer(proxy   gv_engines gv_upstream gv_api gv_routing gv_http gv_net gv_crypto gv_config gv_base PkgConfig::JANSSON)
-gv_layer(admin   gv_proxy gv_mesh gv_config gv_api gv_http gv_routing gv_net gv_crypto gv_base PkgConfig::JANSSON)
+gv_layer(verdict gv_config PkgConfig::JANSSON)
+gv_layer(admin   gv_verdict gv_proxy gv_mesh gv_config gv_api gv_http gv_routing gv_net gv_crypto gv_base PkgConfig::JANSSON)
 
 gv_protobuf(gossip proto/mesh.proto)
 gv_embed(gv_admin src/admin/dashboard/page/*)
@@ -129,7 +130,7 @@ include(cmake/components.cmake)
 # The default target is what users run. `tests` has the test programs and their tools.
 add_custom_target(tests)
 gv_program(grapevine src/main gv_admin gv_kvevents)
-gv_program(vinectl src/vinectl gv_upstream PkgConfig::JANSSON m)
+gv_program(vinectl src/vinectl gv_verdict gv_upstream PkgConfig::JANSSON m)
 add_library(gv_tool_common STATIC EXCLUDE_FROM_ALL tools/common/flags.c tools/common/poller.c)
 target_include_directories(gv_tool_common PUBLIC tools)
 target_link_libraries(gv_tool_common PUBLIC gv_net)

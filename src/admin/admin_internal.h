@@ -152,6 +152,8 @@ void gv_engine_api_forget_cache(const struct gv_proxy_shared *shared,
 struct gv_fan_out *gv_all_workers_api_ask(const struct gv_admin_parts *,
                                           const struct gv_admin_request *, struct gv_response *);
 /* cluster_api.c */
+/** "mesh" and "members" of the status. A new reference, or NULL. */
+json_t *gv_cluster_api_membership(const struct gv_admin_parts *parts);
 void gv_cluster_api_status(const struct gv_admin_parts *, const struct gv_admin_request *,
                            struct gv_response *);
 void gv_cluster_api_nodes(const struct gv_admin_parts *, const struct gv_admin_request *,
@@ -165,6 +167,7 @@ void gv_cluster_api_trees(const struct gv_admin_parts *, const struct gv_admin_r
 void gv_cluster_api_digest(const struct gv_admin_parts *, const struct gv_admin_request *,
                            struct gv_response *);
 /* config_api.c */
+json_t *gv_config_api_json(const struct gv_admin_parts *parts, bool is_brief);
 void gv_config_api_get(const struct gv_admin_parts *, const struct gv_admin_request *,
                        struct gv_response *);
 void gv_config_api_reload(const struct gv_admin_parts *, const struct gv_admin_request *,
@@ -176,6 +179,7 @@ void gv_explain_api_run(const struct gv_admin_parts *, const struct gv_admin_req
 void gv_tenants_api_get(const struct gv_admin_parts *, const struct gv_admin_request *,
                         struct gv_response *);
 /* keys_api.c */
+json_t *gv_keys_api_json(const struct gv_admin_parts *parts);
 void gv_keys_api_list(const struct gv_admin_parts *, const struct gv_admin_request *,
                       struct gv_response *);
 void gv_keys_api_install(const struct gv_admin_parts *, const struct gv_admin_request *,

@@ -9,8 +9,7 @@
 #define GV_ADMIN_JSON_INPUT_H
 
 #include "grapevine/base/slice.h"
-
-#include <jansson.h>
+#include "grapevine/verdict/json.h"
 
 #define GV_JSON_INPUT_WHY_BYTES 200 /* of an error message, with its NUL */
 
@@ -28,12 +27,5 @@ json_t *gv_json_input_find(const json_t *object, const char *name);
 
 /** The text of `value` without blanks around it; borrowed. Empty also if it is no text. */
 struct gv_slice gv_json_input_text(const json_t *value);
-
-/** The text of the member with exactly this name; "" when it is absent or no string. Borrowed. */
-static inline const char *gv_json_input_member_text(const json_t *json, const char *name)
-{
-    const char *text = json_string_value(json_object_get(json, name));
-    return text != NULL ? text : "";
-}
 
 #endif

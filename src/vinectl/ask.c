@@ -335,9 +335,8 @@ void print_verdict_line(const struct answers *answers, const char *format, ...)
     (void)vsnprintf(verdict, sizeof verdict, format, args);
     va_end(args);
     json_t *names = unreached_names(answers);
-    char *text = join_texts(names, NAMES_SHOWN_MAX);
-    print_line(stdout, "%s%s%s", verdict, text[0] != '\0' ? "; not reached: " : "", text);
-    free(text);
+    struct gv_json_list list = gv_json_join(names, NAMES_SHOWN_MAX);
+    print_line(stdout, "%s%s%s", verdict, list.text[0] != '\0' ? "; not reached: " : "", list.text);
     json_decref(names);
 }
 

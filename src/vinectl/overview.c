@@ -168,24 +168,6 @@ void overview_print_tenants(const struct context *context, const json_t *overvie
 
 /* ---- faults ---- */
 
-/* `names` is an array of strings: "a, b, c and 247 more". A new reference. */
-static json_t *examples_of(const json_t *names)
-{
-    size_t count = json_array_size(names);
-    json_t *text = json_string("");
-    for (size_t i = 0; i < count && i <= EXAMPLES; i++) {
-        const char *before = json_string_value(text);
-        json_t *longer = i == EXAMPLES ? json_sprintf("%s and %zu more", before, count - i)
-                                       : json_sprintf("%s%s%s", before, i > 0 ? ", " : "",
-                                                      json_string_value(json_array_get(names, i)));
-        if (longer != NULL) {
-            json_decref(text);
-            text = longer;
-        }
-    }
-    return text;
-}
-
 /* Is the word of `len` bytes an address with a port, or the host of `url`? */
 static bool is_address(const char *word, size_t len, const char *url)
 {
@@ -247,7 +229,6 @@ static void print_fault(const json_t *items, const char *noun, const char *name_
         oldest_ms = age_ms > oldest_ms ? age_ms : oldest_ms;
         json_array_append_new(names, json_string(address_of(text_of(item, name_member))));
     }
-    json_t *examples = examples_of(names);
     char age[AGE_TEXT_BYTES] = "";
     if (oldest_ms > 0) {
         age_text(oldest_ms / 1000, age);
@@ -257,8 +238,7 @@ static void print_fault(const json_t *items, const char *noun, const char *name_
                oldest_ms == 0 ? ""
                : count == 1   ? " for "
                               : " for up to ",
-               age, json_string_value(examples), reason[0] != '\0' ? ": " : "", reason);
-    json_decref(examples);
+               age, gv_json_join(names, EXAMPLES).text, reason[0] != '\0' ? ": " : "", reason);
     json_decref(names);
 }
 
@@ -324,8 +304,7 @@ static const char *title_of(const json_t *alarm)
     return text_of(alarm, json_object_get(alarm, "title") != NULL ? "title" : "text");
 }
 
-/* Wrapped so that the labels stand out. Nothing for an empty text. */
-static void print_part(const char *label, const char *text)
+void overview_print_part(const char *label, const char *text)
 {
     const size_t indent = 8;
     size_t width = terminal_width() > indent ? terminal_width() - indent : terminal_width();
@@ -354,7 +333,7 @@ static void print_alarm(const json_t *alarm)
     }
     print_line(stdout, "%s: %s%s", text_of(alarm, "level"), title_of(alarm), more);
     for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
-        print_part(parts[i][0], text_of(alarm, parts[i][1]));
+        overview_print_part(parts[i][0], text_of(alarm, parts[i][1]));
     }
 }
 
@@ -362,15 +341,15 @@ static bool is_about_state(const json_t *alarm)
 {
     const char *kind = text_of(alarm, "kind");
     return kind[0] == '\0' || strcmp(kind, "worker") == 0 || strncmp(kind, "node", 4) == 0 ||
-           strcmp(kind, "version") == 0;
+           strcmp(kind, "version") == 0 || strcmp(kind, "incomplete") == 0;
 }
 
-void overview_print_alarms(const struct context *context, const json_t *overview, bool is_brief)
+void overview_print_alarms(const struct context *context, const json_t *alarms, bool is_brief)
 {
     size_t count = 0;
     size_t at;
     json_t *alarm;
-    json_array_foreach(json_object_get(overview, "alarms"), at, alarm)
+    json_array_foreach(alarms, at, alarm)
     {
         if (is_brief && is_about_state(alarm)) {
             continue;

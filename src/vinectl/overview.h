@@ -51,9 +51,12 @@ void overview_print_faults(const struct context *context, const json_t *overview
 /** Begin `table` with the newest `count_max` of the array `events`. */
 void overview_list_events(struct table *table, const json_t *events, size_t count_max);
 
+/** Print a part of a finding, wrapped beside its label. Nothing is printed for "". */
+void overview_print_part(const char *label, const char *text);
+
 /** Print each alarm with its evidence, culprit and remedy. `is_brief` leaves out those about the
  * states of nodes and workers, for a caller that prints these itself. */
-void overview_print_alarms(const struct context *context, const json_t *overview, bool is_brief);
+void overview_print_alarms(const struct context *context, const json_t *alarms, bool is_brief);
 
 struct headline {
     const char *word; /* "SATURATED" or "WARNING"; "healthy" if there are only notices */

@@ -61,10 +61,9 @@ static bool find_column(const struct table *table, const char *flag, struct gv_s
     for (size_t i = 0; i < table->columns; i++) {
         json_array_append_new(titles, json_string(table->titles[i]));
     }
-    char *known = join_texts(titles, TABLE_COLUMNS_MAX);
     print_error("%s: there is no column '%.*s'; there are %s, and maybe more with -o wide", flag,
-                (int)name.len, (const char *)name.data, known);
-    free(known);
+                (int)name.len, (const char *)name.data,
+                gv_json_join(titles, TABLE_COLUMNS_MAX).text);
     json_decref(titles);
     return false;
 }

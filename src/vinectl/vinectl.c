@@ -29,21 +29,12 @@ void print_json(json_t *json)
 
 const char *text_of(const json_t *json, const char *name)
 {
-    const char *text = json_string_value(json_object_get(json, name));
-    return text == NULL ? "" : text;
+    return gv_json_text(json, name);
 }
 
 const json_t *item_with(const json_t *json, const char *list, const char *member, const char *text)
 {
-    size_t at;
-    const json_t *item;
-    json_array_foreach(json_object_get(json, list), at, item)
-    {
-        if (strcmp(text_of(item, member), text) == 0) {
-            return item;
-        }
-    }
-    return NULL;
+    return gv_json_find(json_object_get(json, list), member, text);
 }
 
 uint64_t number_of(const json_t *json, const char *name)
@@ -78,27 +69,6 @@ int compare_members(const void *a, const void *b, const char *name)
     uint64_t first = number_of(*(json_t *const *)a, name);
     uint64_t second = number_of(*(json_t *const *)b, name);
     return (first > second) - (first < second);
-}
-
-char *join_texts(const json_t *texts, size_t shown_max)
-{
-    size_t count = json_array_size(texts);
-    size_t shown = count < shown_max ? count : shown_max;
-    size_t size = 40; /* for the number of the others */
-    for (size_t i = 0; i < shown; i++) {
-        size += json_string_length(json_array_get(texts, i)) + 2;
-    }
-    char *joined = new_array(size, 1);
-    size_t len = 0;
-    for (size_t i = 0; i < shown; i++) {
-        const char *text = json_string_value(json_array_get(texts, i));
-        len += (size_t)snprintf(joined + len, size - len, "%s%s", i > 0 ? ", " : "",
-                                text != NULL ? text : "");
-    }
-    if (shown < count) {
-        snprintf(joined + len, size - len, " and %zu more", count - shown);
-    }
-    return joined;
 }
 
 void *new_array(size_t count, size_t size)

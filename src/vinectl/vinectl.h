@@ -3,8 +3,8 @@
  */
 #ifndef GV_VINECTL_H
 #define GV_VINECTL_H
+#include "grapevine/verdict/json.h"
 
-#include <jansson.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -116,9 +116,6 @@ void sort_items(json_t *items, int (*compare)(const void *a, const void *b));
 
 /** For such a `compare`: the ascending order of two items by the number of their member `name`. */
 int compare_members(const void *a, const void *b, const char *name);
-
-/** The texts of an array as "a, b and 3 more", at most `shown_max` of them. Owned by the caller. */
-char *join_texts(const json_t *texts, size_t shown_max);
 
 /** Zeroed memory, to be freed with free(). Never NULL: without memory the program ends. */
 void *new_array(size_t count, size_t size);

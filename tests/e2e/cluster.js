@@ -25,7 +25,7 @@ export const MESH = ['--enable-mesh', '--mesh-host', '127.0.0.1', '--mesh-port',
 const LOOPBACK = ['--host', '127.0.0.1', '--port', '0', '--prometheus-host', '127.0.0.1', '--prometheus-port', '0'];
 const LIGHTWEIGHT = ['--threads', '1', '--drain-settle-secs', '0'];
 // However slowly a test runs, the overview forgets none of its requests and waits for the reports of all nodes.
-const PATIENT_OVERVIEW = ['--dashboard-window-secs', '3600', '--dashboard-timeout-secs', '30'];
+export const PATIENT_OVERVIEW = ['--dashboard-window-secs', '3600', '--dashboard-timeout-secs', '30'];
 
 // The flags of a node that joins the cluster of the node `seed`, or founds one if there is no seed.
 export const inMesh = (name, seed) => ['--node-name', name, ...MESH, ...(seed ? ['--seeds', seed.mesh] : [])];

@@ -61,8 +61,9 @@ const SATURATION = { cause: 'queue', summary: 'requests queue up', since_ms: 300
 
 test('the page follows a cluster from health to an outage', async (t) => {
   const engines = [await startEngine(t, '--speed', '0'), await startEngine(t, '--speed', '0', '--model', 'org/other')];
-  const a = await startMember(t, 'vine-a', null, '--worker-urls', ...engines.map(({ url }) => url), '--health-check-interval-secs', '0.2');
-  const b = await startMember(t, 'vine-b', a, '--disable-retries');
+  const flags = ['--health-check-interval-secs', '0.2', '--disable-retries'];
+  const a = await startMember(t, 'vine-a', null, '--worker-urls', ...engines.map(({ url }) => url), ...flags);
+  const b = await startMember(t, 'vine-b', a, ...flags);
   await overviewWhen(b, ({ state }) => state === 'healthy');
   const page = await open(t, a);
   await shows(page, '#verdict', /Healthy\s+2 of 2 nodes and 2 of 2 workers ready/);
@@ -93,6 +94,7 @@ test('the page follows a cluster from health to an outage', async (t) => {
 
   await stop(b, 'SIGKILL');
   await shows(page, '#nodes', /vine-b\s+dead/);
+  await shows(page, '#summary', /incomplete: no figures from 1 of 2 nodes/);
   await shows(page, '#events', /Node vine-b is dead[^]*Worker \S+ is not ready/);
   await stop(engines[0], 'SIGKILL');
   await shows(page, '#state', /Down/);
@@ -112,6 +114,13 @@ test('the page says who waits, and for what', async (t) => {
   waiter.destroy();
   await shows(page, '#traffic', /0 wait at nodes/);
   assert.ok(await page.locator('#waiting').isHidden());
+});
+
+test('the first figure is the wait of most clients, not the median of the few that are served', async (t) => {
+  const a = await startMember(t, 'a', null);
+  const overview = { ...await overviewOf(a), traffic: { first_token_p50_ms: 85 }, most_wait: { queued: 35, open: 56, p50_ms: 20000 } };
+  const page = await open(t, a, (opened) => answerWith(opened, () => overview));
+  await shows(page, '#traffic', /First token\s+> 20(\.0)? s\s+35 of 56 are queued; median of all 85 ms/);
 });
 
 test('a key is asked for, and everything works by keyboard', async (t) => {

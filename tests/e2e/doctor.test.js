@@ -205,8 +205,8 @@ describe('engines', { concurrency: 4 }, () => {
     const odd = await mock(t, '--hide-cached-tokens');
     const run = await doctor(await nodeFor(t, [...urls, odd.url], '--stream-continuation', 'off'), '-o', 'table');
     expectRun(run, 1, /mock-model +260 +yes +yes +yes/, /and 256 more/, /1 node and 261 engines/,
-      /were cached[^]*no KV cache events[^]*DEGRADED: 2 findings/,
-      new RegExp(`cached.\n  at: +${odd.url}\n  lost: .*\n  do: +Start the engine with --enable-cache-report`));
+      /report cached tokens[^]*no KV cache events[^]*DEGRADED: 2 findings/,
+      new RegExp(`cached tokens.\n  at: +${odd.url}\n  lost: .*\n  do: +Start the engine with --enable-cache-report`));
     assert.ok(run.out.split('\n').length < 25, run.out);
   });
 

@@ -25,8 +25,8 @@ const startImpostor = async (t, seed, answer) => {
 };
 
 test('any node shows the traffic of the others, as the engines reported it', async (t) => {
-  const a = await startMember(t, 'a', null, ...workers, '--dashboard-decisions', '3');
-  const b = await startMember(t, 'b', a, '--disable-retries');
+  const a = await startMember(t, 'a', null, ...workers, '--dashboard-decisions', '3', '--disable-retries');
+  const b = await startMember(t, 'b', a, '--dashboard-decisions', '3', '--disable-retries');
   await overviewWhen(a, allReady(2));
   const ask = (node, id) => chat(node, { headers: { 'x-request-id': id } });
   await ask(b, '1');

@@ -55,6 +55,9 @@ static void check_wrong_clock(long offset_ms, const char *words)
     /* The wrong clock is named, and vinectl does not report agreement. */
     CU_ASSERT_EQUAL(gv_hosts_vinectl(&hosts, 0, "status", NULL), 1);
     CU_ASSERT_TRUE(gv_hosts_vinectl_said(words));
+    GV_AWAIT(gv_hosts_vinectl(&hosts, 0, "top", NULL) == 1 &&
+             gv_hosts_vinectl_said("who:  Node node-c by"));
+    CU_ASSERT_FALSE(gv_hosts_vinectl_said("Node node-a: the clock"));
     CU_ASSERT_EQUAL(gv_hosts_vinectl(&hosts, 0, "doctor", NULL), 1);
     CU_ASSERT_TRUE(gv_hosts_vinectl_said("clock differs"));
     CU_ASSERT_EQUAL(gv_hosts_vinectl(&hosts, 0, "nodes", "--output=wide"), 1);
@@ -70,12 +73,12 @@ static void check_wrong_clock(long offset_ms, const char *words)
 
 static void a_clock_set_back_an_hour_is_reported_and_tries_agree_after_correction(void)
 {
-    check_wrong_clock(-3600000, "the clock is wrong: node-c by -36");
+    check_wrong_clock(-3600000, "differs from the others'. Node node-c by -36");
 }
 
 static void a_clock_set_a_day_ahead_is_reported_and_tries_agree_after_correction(void)
 {
-    check_wrong_clock(86400000, "the clock is wrong: node-c by +86");
+    check_wrong_clock(86400000, "differs from the others'. Node node-c by +86");
 }
 
 /* ---- a pause -----------------------------------------------------------------------------------

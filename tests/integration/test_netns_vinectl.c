@@ -60,6 +60,9 @@ static void check_node_that_only_the_operator_reaches(struct gv_hosts *hosts)
     expect(lan, ARGS("reload", "--all-nodes"), 0, "0 of 3 nodes asked had changes");
     CU_ASSERT_TRUE(
         gv_process_await(&hosts->nodes[2].process, "path=/grapevine/v1/reload", NULL, 0));
+    expect(lan, ARGS("status"), 1, "node-a, node-b (cut off from node-c)");
+    expect(lan, ARGS("doctor"), 1, "FINDING: The cluster is partitioned");
+    expect(lan, ARGS("top"), 4, "or a network partition hides it");
     expect(lan, ARGS("nodes", "forget", "node-c"), 2, "it is alive, says node-c");
     expect(lan, ARGS("settings", "set", "cache-threshold", "0.9"), 4, "node node-c is dead");
     expect(lan, ARGS("workers", "drain", WORKER, "--no-wait"), 4, "node node-c is dead");

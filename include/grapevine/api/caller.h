@@ -7,7 +7,8 @@
 #define GV_CALLER_KIND_BYTES 32u
 
 /** The kind of client: the first product of `User-Agent` without its version, such as "claude-cli"
- * or "OpenAI/Python". It is printable ASCII of at most GV_CALLER_KIND_BYTES, and may be empty. */
+ * or "OpenAI/Python". It has at most GV_CALLER_KIND_BYTES, and may be empty. Bytes beyond ASCII
+ * are kept as they came, so it must be escaped for display. */
 struct gv_slice gv_caller_kind(const struct gv_head *head);
 
 /** The id that an agent gives its conversation, or empty. Routing keys do not count, because one

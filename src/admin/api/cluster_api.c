@@ -8,6 +8,7 @@
 #include "admin/api/cache_state.h"
 #include "admin/api/queue_state.h"
 #include "admin/dashboard/pressures.h"
+#include "admin/dashboard/recorder.h"
 #include "admin/json_input.h"
 #include "grapevine/mesh/view.h"
 #include "grapevine/routing/health/outlier.h"
@@ -105,7 +106,7 @@ static json_t *alarms_json(const struct gv_mesh_view *view)
     return alarms;
 }
 
-static json_t *mesh_json(const struct gv_mesh_view *view)
+static json_t *mesh_json(const struct gv_admin_parts *parts, const struct gv_mesh_view *view)
 {
     json_t *mesh = json_pack("{s:b, s:b, s:b}", "enabled", (int)view->enabled, "encrypted",
                              (int)view->encrypted, "synced", (int)view->synced);
@@ -116,7 +117,22 @@ static json_t *mesh_json(const struct gv_mesh_view *view)
         json_object_set_new(mesh, "clock_is_right", json_boolean(view->clock_is_right));
         json_object_set_new(mesh, "alarms", alarms_json(view));
     }
+    if (gv_recorder_is_settled(parts->recorder, view->digest, gv_clock_us() / 1000)) {
+        json_object_set_new(mesh, "settled_digest", hex(view->digest));
+    }
     return mesh;
+}
+
+json_t *gv_cluster_api_membership(const struct gv_admin_parts *parts)
+{
+    struct gv_mesh_view view;
+    if (gv_mesh_view_get(parts->mesh, &view) != GV_OK) {
+        return NULL;
+    }
+    json_t *json =
+        json_pack("{s:o, s:o}", "mesh", mesh_json(parts, &view), "members", members_json(&view));
+    gv_mesh_view_deinit(&view);
+    return json;
 }
 
 static json_t *counters_json(const struct gv_mesh_view *view)
@@ -201,7 +217,7 @@ void gv_cluster_api_status(const struct gv_admin_parts *parts,
                             number((gv_clock_us() / 1000 - parts->started_at_ms) / 1000));
         json_object_set_new(json, "wall_ms", number(now_ms));
         json_object_set_new(json, "block_bytes", number(shared->config->block_bytes));
-        json_object_set_new(json, "mesh", mesh_json(&view));
+        json_object_set_new(json, "mesh", mesh_json(parts, &view));
         json_object_set_new(json, "members", members_json(&view));
         json_object_set_new(json, "sessions", sessions_json(&view));
         json_object_set_new(json, "workers", workers_summary(registry));

@@ -109,12 +109,8 @@ static json_t *option_json(const struct gv_admin_parts *parts, const struct gv_o
     return json;
 }
 
-void gv_config_api_get(const struct gv_admin_parts *parts, const struct gv_admin_request *request,
-                       struct gv_response *response)
+json_t *gv_config_api_json(const struct gv_admin_parts *parts, bool is_brief)
 {
-    char brief[8] = "";
-    (void)gv_request_parameter(request, "brief", brief, sizeof brief);
-    bool is_brief = strcmp(brief, "1") == 0;
     size_t count;
     const struct gv_option *table = gv_option_table(&count);
     const char *file = parts->shared->config->config_file;
@@ -131,11 +127,17 @@ void gv_config_api_get(const struct gv_admin_parts *parts, const struct gv_admin
                 options, option_json(parts, &table[i], has_secret ? secret : NULL, is_brief));
         }
     }
-    gv_response_json(response, 200,
-                     json_pack("{s:s, s:s, s:o, s:o}", "node", parts->shared->node_name,
-                               "digest_id", digest_id, "file",
-                               visible_json(gv_slice_text(file != NULL ? file : "")), "options",
-                               options));
+    return json_pack("{s:s, s:s, s:o, s:o}", "node", parts->shared->node_name, "digest_id",
+                     digest_id, "file", visible_json(gv_slice_text(file != NULL ? file : "")),
+                     "options", options);
+}
+
+void gv_config_api_get(const struct gv_admin_parts *parts, const struct gv_admin_request *request,
+                       struct gv_response *response)
+{
+    char brief[8] = "";
+    (void)gv_request_parameter(request, "brief", brief, sizeof brief);
+    gv_response_json(response, 200, gv_config_api_json(parts, strcmp(brief, "1") == 0));
 }
 
 static json_t *lines_json(const struct gv_buf *lines)

@@ -15,21 +15,24 @@ static json_t *id_json(struct gv_key_id id)
     return json_string(gv_key_id_format(id, text));
 }
 
-void gv_keys_api_list(const struct gv_admin_parts *parts, const struct gv_admin_request *request,
-                      struct gv_response *response)
+json_t *gv_keys_api_json(const struct gv_admin_parts *parts)
 {
-    (void)request;
     struct gv_mesh_keys keys;
     gv_mesh_keys_list(parts->mesh, &keys);
     json_t *ids = json_array();
     for (uint32_t i = 0; i < keys.count; i++) {
         json_array_append_new(ids, id_json(keys.ids[i]));
     }
-    gv_response_json(response, 200,
-                     json_pack("{s:s, s:b, s:b, s:o, s:o, s:o}", "node", parts->shared->node_name,
-                               "encrypted", keys.count > 0, "applied", (int)keys.applied, "keys",
-                               ids, "active", id_json(keys.active), "fingerprint",
-                               id_json(keys.fingerprint)));
+    return json_pack("{s:s, s:b, s:b, s:o, s:o, s:o}", "node", parts->shared->node_name,
+                     "encrypted", keys.count > 0, "applied", (int)keys.applied, "keys", ids,
+                     "active", id_json(keys.active), "fingerprint", id_json(keys.fingerprint));
+}
+
+void gv_keys_api_list(const struct gv_admin_parts *parts, const struct gv_admin_request *request,
+                      struct gv_response *response)
+{
+    (void)request;
+    gv_response_json(response, 200, gv_keys_api_json(parts));
 }
 
 /* Copy the text `name` of the body; false when the response is a problem. */

@@ -1,11 +1,4 @@
-/*
- * alarms.h - what an overview means: its alarms, and the verdict on the cluster.
- *
- * The "state" is for probes. "down": no node takes requests. "degraded": a node or a worker is
- * faulty, or requests fail by the fault of the service. Otherwise it is "healthy", so that no probe
- * fails because the cluster is busy or a client misbehaves. The "verdict" is for people: it is the
- * state, but "saturated" or "warning" in place of "healthy" while there is any warning. Pure.
- */
+/* alarms.h - gathers the findings of an overview, and has the judge conclude from them. Pure. */
 #ifndef GV_ADMIN_DASHBOARD_ALARMS_H
 #define GV_ADMIN_DASHBOARD_ALARMS_H
 

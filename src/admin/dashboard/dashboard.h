@@ -25,8 +25,8 @@ void gv_dashboard_report(const struct gv_admin_parts *, const struct gv_admin_re
                          struct gv_response *);
 /** The report of this node. A new reference, or NULL. */
 json_t *gv_dashboard_report_json(const struct gv_admin_parts *parts, bool with_history);
-/** Add the sessions and the causes of prefill, which only viewers need, to a report, and return it.
- * See prefill_report.h for `window_s`. */
+/** Add the sessions, causes of prefill and options, which only viewers need, to a report, and
+ * return it. See prefill_report.h for `window_s`. */
 json_t *gv_dashboard_with_details(const struct gv_admin_parts *parts, json_t *report,
                                   uint32_t window_s);
 /** Read the parameter prefill_secs; 0: it is absent. false: `response` has the refusal. */

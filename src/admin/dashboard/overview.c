@@ -21,6 +21,9 @@
 
 #define WINDOW_MS_MIN 1000.0 /* the first request of a new node is no rate of hundreds */
 
+/* These members of a report are for the judge, and too long for viewers. */
+static const char *const compared[] = {"status", "config", "keys"};
+
 struct gv_overview_worker {
     struct gv_figures per_second;
     uint32_t avoiding_count; /* nodes */
@@ -138,6 +141,9 @@ static void add_report(struct gv_overview *overview, json_t *node, const char *n
         json_pack("[O?, f]", json_object_get(report, "model_token_times"), per_window));
     for (size_t i = 0; i < sizeof copied / sizeof copied[0]; i++) {
         json_object_set(node, copied[i], json_object_get(report, copied[i]));
+    }
+    for (size_t i = 0; i < sizeof compared / sizeof compared[0]; i++) {
+        json_object_set(node, compared[i], json_object_get(report, compared[i]));
     }
     const json_t *admission = json_object_get(report, "admission");
     json_object_set(node, "queued", json_object_get(admission, "waiting_here"));
@@ -346,6 +352,12 @@ json_t *gv_overview_json(struct gv_overview *overview)
         json_object_update_new(json, gv_providers_state(shared));
         gv_spending_describe(overview->spending, shared, json);
         gv_alarms_summarize(json, &overview->per_second, &overview->symptoms);
+        gv_token_times_describe_majority(&overview->token_times, json);
+    }
+    for (size_t at = 0; at < json_array_size(overview->nodes); at++) {
+        for (size_t i = 0; i < sizeof compared / sizeof compared[0]; i++) {
+            json_object_del(json_array_get(overview->nodes, at), compared[i]);
+        }
     }
     return json;
 }

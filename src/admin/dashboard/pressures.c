@@ -306,10 +306,9 @@ static json_t *saturation_json(const struct model *model, struct gv_engine_count
         json_object_set_new(
             json, "text",
             json_sprintf("%s has been saturated for %" JSON_INTEGER_FORMAT " s. %s %s",
-                         gv_json_input_member_text(json, "key"),
+                         gv_json_text(json, "key"),
                          json_integer_value(json_object_get(json, "since_ms")) / 1000,
-                         gv_json_input_member_text(json, "evidence"),
-                         gv_json_input_member_text(json, "remedy")));
+                         gv_json_text(json, "evidence"), gv_json_text(json, "remedy")));
     }
     return json;
 }

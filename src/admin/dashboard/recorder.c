@@ -87,13 +87,11 @@ static void add_models(json_t *conditions, const struct gv_pressures *pressures)
     json_t *saturated = gv_pressures_saturated(pressures);
     for (size_t i = 0; i < json_array_size(saturated); i++) {
         const json_t *model = json_array_get(saturated, i);
-        const char *key = gv_json_input_member_text(model, "key");
+        const char *key = gv_json_text(model, "key");
         const char *name = strncmp(key, "regular::", 9) == 0 ? key + 9 : key;
-        json_t *condition =
-            lingering(key,
-                      json_sprintf("Model %s is saturated: %s", name,
-                                   gv_json_input_member_text(model, "evidence")),
-                      json_sprintf("Model %s is no longer listed as saturated", name));
+        json_t *condition = lingering(
+            key, json_sprintf("Model %s is saturated: %s", name, gv_json_text(model, "evidence")),
+            json_sprintf("Model %s is no longer listed as saturated", name));
         json_object_set(condition, "cause", json_object_get(model, "summary"));
         json_object_set_new(conditions, key, condition);
     }
@@ -120,12 +118,12 @@ static void add_findings(json_t *conditions, const struct gv_admin_parts *parts,
     json_object_foreach(findings, subject, finding)
     {
         /* The refusals and evictions of an overload belong to its event. */
-        const char *kind = gv_json_input_member_text(finding, "kind");
+        const char *kind = gv_json_text(finding, "kind");
         bool is_overload = json_array_size(saturated) > 0 &&
                            (strcmp(kind, "unserved") == 0 || strcmp(kind, "misses") == 0);
         if (gv_severity_of(finding) != GV_SEVERITY_NOTICE && !is_overload) {
-            json_t *text = json_sprintf("%s. %s", gv_json_input_member_text(finding, "title"),
-                                        gv_json_input_member_text(finding, "culprit"));
+            json_t *text = json_sprintf("%s. %s", gv_json_text(finding, "title"),
+                                        gv_json_text(finding, "culprit"));
             json_object_set_new(conditions, subject,
                                 lingering(subject, text, json_sprintf("No longer: %s", subject)));
         }
@@ -165,6 +163,13 @@ static void add_point(struct gv_history *history, const struct gv_admin_parts *p
     gv_history_add(history, &point);
 }
 
+bool gv_recorder_is_settled(const struct gv_recorder *recorder, const uint8_t digest[16],
+                            uint64_t now_ms)
+{
+    return memcmp(recorder->digest, digest, sizeof recorder->digest) == 0 &&
+           now_ms >= recorder->digest_changed_at_ms + JUDGE_MS;
+}
+
 void gv_recorder_tick(struct gv_recorder *recorder, const struct gv_admin_parts *parts)
 {
     const struct gv_proxy_shared *shared = parts->shared;
@@ -175,6 +180,10 @@ void gv_recorder_tick(struct gv_recorder *recorder, const struct gv_admin_parts 
         return;
     }
     const struct gv_registry_view *view = gv_registry_acquire(shared->registry);
+    if (!mesh.synced || memcmp(recorder->digest, mesh.digest, sizeof mesh.digest) != 0) {
+        memcpy(recorder->digest, mesh.digest, sizeof mesh.digest);
+        recorder->digest_changed_at_ms = now_ms;
+    }
     json_t *conditions = json_object();
     add_nodes(conditions, &mesh);
     add_workers(conditions, view);
@@ -197,10 +206,10 @@ static void set_ages(const struct gv_events *events, const json_t *items, const 
 {
     for (size_t i = 0; i < json_array_size(items); i++) {
         json_t *item = json_array_get(items, i);
-        if (strcmp(gv_json_input_member_text(item, "state"), "ready") == 0) {
+        if (strcmp(gv_json_text(item, "state"), "ready") == 0) {
             continue;
         }
-        json_t *subject = json_sprintf("%s %s", noun, gv_json_input_member_text(item, member));
+        json_t *subject = json_sprintf("%s %s", noun, gv_json_text(item, member));
         int64_t age_ms = gv_events_age_ms(events, json_string_value(subject), gv_clock_us() / 1000);
         if (age_ms >= 0) {
             json_object_set_new(item, "since_ms", json_integer(age_ms));

@@ -107,7 +107,7 @@ static json_t *alarms_json(const struct gv_admin_parts *parts, json_t *findings,
         return alarms;
     }
     for (enum gv_alarm alarm = 0; alarm < GV_ALARM_COUNT; alarm++) {
-        /* As for `vinectl status`, only wrong clocks degrade. */
+        /* Nodes up to version 0.4.0 learn of wrong clocks only from this warning. */
         if (view.alarms[alarm] && alarm != GV_ALARM_ALONE) {
             add_alarm(alarms, alarm == GV_ALARM_CLOCKS_DIFFER ? "warning" : "notice",
                       gv_alarm_text(alarm));
@@ -184,6 +184,12 @@ json_t *gv_dashboard_with_details(const struct gv_admin_parts *parts, json_t *re
     }
     json_object_set_new(report, "sessions",
                         gv_session_counts_report(parts->shared->turn_log, gv_session_clock_now()));
+    json_t *status = gv_cluster_api_membership(parts);
+    if (json_array_size(json_object_get(status, "members")) > 1) {
+        json_object_set_new(report, "config", gv_config_api_json(parts, true));
+        json_object_set_new(report, "keys", gv_keys_api_json(parts));
+    }
+    json_object_set_new(report, "status", status);
     return report;
 }
 

@@ -2,6 +2,8 @@
 #include "admin/dashboard/token_times.h"
 
 #include "admin/dashboard/figures.h"
+#include "admin/verdict/tally.h"
+#include "grapevine/verdict/json.h"
 
 #include <math.h>
 #include <string.h>
@@ -99,4 +101,33 @@ void gv_token_times_describe(const struct gv_token_times *times, bool with_first
     }
     set_known(traffic, "between_tokens_p50_ms", quantile_ms(between, 0.5));
     set_known(traffic, "between_tokens_p95_ms", quantile_ms(between, 0.95));
+}
+
+static double sum_of(const json_t *json, const char *list, const char *name)
+{
+    double sum = 0;
+    for (size_t i = 0; i < json_array_size(json_object_get(json, list)); i++) {
+        sum += gv_tally_get(json_array_get(json_object_get(json, list), i), name);
+    }
+    return sum;
+}
+
+void gv_token_times_describe_majority(const struct gv_token_times *times, json_t *overview)
+{
+    double open = sum_of(overview, "nodes", "waiting") + sum_of(overview, "nodes", "queued");
+    double queued = open + sum_of(overview, "groups", "engine_waiting");
+    size_t at;
+    json_t *group;
+    json_array_foreach(json_object_get(overview, "groups"), at, group)
+    {
+        /* A request at a prefill worker is at a decode worker, too. */
+        open += gv_json_is(group, "pool", "prefill") ? 0 : sum_of(group, "workers", "in_flight");
+    }
+    double wait_ms = quantile_ms(times->of[GV_TOKEN_TIME_WAITING], 0.5);
+    queued = fmin(queued, open);
+    if (2 * queued > open && wait_ms > first_token_ms(times, 0.5)) {
+        json_object_set_new(
+            overview, "most_wait",
+            json_pack("{s:f, s:f, s:f}", "queued", queued, "open", open, "p50_ms", wait_ms));
+    }
 }

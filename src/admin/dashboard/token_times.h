@@ -42,4 +42,8 @@ void gv_token_times_add_encoded(struct gv_token_times *times, const json_t *json
 /** Set the known percentiles in `traffic`; those of the first token only if `with_first`. */
 void gv_token_times_describe(const struct gv_token_times *times, bool with_first, json_t *traffic);
 
+/** Set "most_wait" of an overview if most open requests are queued. Percentiles hide that, because
+ * the few clients that are served send nearly all requests. */
+void gv_token_times_describe_majority(const struct gv_token_times *times, json_t *overview);
+
 #endif

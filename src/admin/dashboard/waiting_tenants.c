@@ -25,7 +25,7 @@ static enum gv_priority class_of(const json_t *tenant)
 {
     enum gv_priority priority = 0;
     while (priority < GV_PRIORITY_COUNT &&
-           strcmp(gv_priority_name(priority), gv_json_input_member_text(tenant, "class")) != 0) {
+           strcmp(gv_priority_name(priority), gv_json_text(tenant, "class")) != 0) {
         priority++;
     }
     return priority;
@@ -33,20 +33,19 @@ static enum gv_priority class_of(const json_t *tenant)
 
 static void add_tenant(json_t *list, const json_t *tenant)
 {
-    const char *name = gv_json_input_member_text(tenant, "tenant");
+    const char *name = gv_json_text(tenant, "tenant");
     size_t at;
     json_t *sum;
     json_array_foreach(list, at, sum)
     {
-        if (strcmp(gv_json_input_member_text(sum, "tenant"), name) == 0 &&
-            class_of(sum) == class_of(tenant)) {
+        if (strcmp(gv_json_text(sum, "tenant"), name) == 0 && class_of(sum) == class_of(tenant)) {
             break;
         }
     }
     if (at == json_array_size(list)) {
         json_array_append_new(list,
                               json_pack("{s:s, s:s, s:f}", "tenant", name, "class",
-                                        gv_json_input_member_text(tenant, "class"), "weight",
+                                        gv_json_text(tenant, "class"), "weight",
                                         json_number_value(json_object_get(tenant, "weight"))));
     }
     sum = json_array_get(list, at);
@@ -60,7 +59,7 @@ void gv_waiting_tenants_add(json_t *sums, const json_t *admission)
 {
     const json_t *queues = json_object_get(admission, "queues");
     for (size_t q = 0; q < json_array_size(queues) && q < GV_QUEUES_MAX; q++) {
-        const char *key = gv_json_input_member_text(json_array_get(queues, q), "key");
+        const char *key = gv_json_text(json_array_get(queues, q), "key");
         const json_t *tenants = json_object_get(json_array_get(queues, q), "tenants");
         if (json_object_get(sums, key) == NULL) {
             json_object_set_new(sums, key, json_array());
@@ -83,7 +82,7 @@ void gv_waiting_tenants_set(json_t *admission, const json_t *sums)
     json_t *queue;
     json_array_foreach(json_object_get(admission, "queues"), at, queue)
     {
-        const json_t *list = json_object_get(sums, gv_json_input_member_text(queue, "key"));
+        const json_t *list = json_object_get(sums, gv_json_text(queue, "key"));
         json_t *sorted = json_array();
         for (size_t i = 0; i < json_array_size(list); i++) {
             size_t place = json_array_size(sorted);

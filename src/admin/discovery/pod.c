@@ -22,13 +22,13 @@ struct ports {
 
 const char *gv_kube_metadata(const json_t *object, const char *field)
 {
-    return gv_json_input_member_text(json_object_get(object, "metadata"), field);
+    return gv_json_text(json_object_get(object, "metadata"), field);
 }
 
 /* `map` is "labels" or "annotations". */
 static const char *value_of(const json_t *pod, const char *map, const char *key)
 {
-    return gv_json_input_member_text(json_object_get(json_object_get(pod, "metadata"), map), key);
+    return gv_json_text(json_object_get(json_object_get(pod, "metadata"), map), key);
 }
 
 void gv_pod_name(const json_t *pod, char name[GV_POD_NAME_BYTES])
@@ -82,8 +82,8 @@ bool gv_pod_is_ready(const json_t *pod)
     const json_t *condition;
     json_array_foreach(json_object_get(status, "conditions"), at, condition)
     {
-        if (strcmp(gv_json_input_member_text(condition, "type"), "Ready") == 0) {
-            return strcmp(gv_json_input_member_text(condition, "status"), "True") == 0;
+        if (strcmp(gv_json_text(condition, "type"), "Ready") == 0) {
+            return strcmp(gv_json_text(condition, "status"), "True") == 0;
         }
     }
     return false;
@@ -128,9 +128,8 @@ json_t *gv_pod_read(const json_t *pod, enum gv_pod_role role, const struct gv_co
     const json_t *status = json_object_get(pod, "status");
     struct gv_addr addr;
     if (gv_kube_metadata(pod, "deletionTimestamp")[0] != '\0' ||
-        strcmp(gv_json_input_member_text(status, "phase"), "Running") != 0 ||
-        gv_addr_parse(gv_slice_text(gv_json_input_member_text(status, "podIP")), 1, &addr) !=
-            GV_OK) {
+        strcmp(gv_json_text(status, "phase"), "Running") != 0 ||
+        gv_addr_parse(gv_slice_text(gv_json_text(status, "podIP")), 1, &addr) != GV_OK) {
         return NULL;
     }
     if (role == GV_POD_ROUTER) { /* it is not ready before it has joined the mesh */

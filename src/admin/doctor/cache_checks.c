@@ -46,7 +46,7 @@ static void report_no_cache(struct gv_exam *exam, const char *detail)
 {
     exam->info.is_cache_off = true;
     gv_exam_record(exam, "prefix_cache", false);
-    gv_exam_report(exam, GV_DOCTOR_NO_CACHE, &exam->engine->flags.prefix_cache, detail);
+    gv_exam_report(exam, GV_FINDING_NO_CACHE, &exam->engine->flags.prefix_cache, detail);
 }
 
 /* No repetition had a cached token. Engines report their blocks together with whether they cache.
@@ -61,16 +61,16 @@ static void judge_misses(struct gv_exam *exam)
         if (says_it_caches) {
             gv_exam_record(exam, "prefix_cache", true);
         }
-        gv_exam_report(exam, GV_DOCTOR_NO_CACHED_TOKENS, &exam->engine->flags.cached_tokens, "");
+        gv_exam_report(exam, GV_FINDING_NO_CACHED_TOKENS, &exam->engine->flags.cached_tokens, "");
     } else if (exam->is_full) {
-        gv_exam_report(exam, GV_DOCTOR_UNTRIED, NULL,
+        gv_exam_report(exam, GV_FINDING_UNTRIED, NULL,
                        "a repeated prompt had no hit, but other requests may have evicted it");
     } else if (says_it_caches) {
-        gv_exam_report(exam, GV_DOCTOR_UNCERTAIN, NULL,
+        gv_exam_report(exam, GV_FINDING_UNCERTAIN, NULL,
                        "it says that prefix caching is on, but a repeated prompt had no hit; its "
                        "memory may be full, or several engines may share this URL");
     } else if (exam->info.capacity_tokens == 0) {
-        gv_exam_report(exam, GV_DOCTOR_UNCERTAIN, NULL,
+        gv_exam_report(exam, GV_FINDING_UNCERTAIN, NULL,
                        "a repeated prompt had no hit; prefix caching is off, or its blocks are "
                        "longer than that prompt");
     } else {
@@ -139,7 +139,7 @@ static void report_silence(struct gv_exam *exam)
     /* Nodes learn the ports of a restarted engine only with their next health check. */
     if (gv_load_belief(exam->shared->node->load, exam->own.worker->index).events ==
         GV_EVENTS_NONE) {
-        gv_exam_report(exam, GV_DOCTOR_UNCERTAIN, NULL,
+        gv_exam_report(exam, GV_FINDING_UNCERTAIN, NULL,
                        "no node listens to its KV cache events yet");
         return;
     }
@@ -147,7 +147,7 @@ static void report_silence(struct gv_exam *exam)
     (void)snprintf(detail, sizeof detail, "new prompts caused no event on port %u",
                    (unsigned)(ports.replay != 0 ? ports.replay : ports.events));
     gv_exam_record(exam, "events", false);
-    gv_exam_report(exam, GV_DOCTOR_SILENT_EVENTS, NULL, detail);
+    gv_exam_report(exam, GV_FINDING_SILENT_EVENTS, NULL, detail);
 }
 
 static void begin_round(struct gv_exam *exam);
@@ -184,7 +184,7 @@ void gv_exam_check_events(struct gv_exam *exam)
         begin_round(exam);
     } else {
         gv_exam_record(exam, "events", false);
-        gv_exam_report(exam, GV_DOCTOR_NO_EVENTS, flag, "");
+        gv_exam_report(exam, GV_FINDING_NO_EVENTS, flag, "");
         gv_exam_next(exam);
     }
 }

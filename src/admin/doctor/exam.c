@@ -93,14 +93,15 @@ void gv_exam_record(struct gv_exam *exam, const char *check, bool works)
     json_object_set_new(json_object_get(exam->result, "checks"), check, json_boolean(works));
 }
 
-void gv_exam_report(struct gv_exam *exam, enum gv_doctor_problem problem,
+void gv_exam_report(struct gv_exam *exam, enum gv_finding_id problem,
                     const struct gv_engine_flag *flag, const char *detail)
 {
-    const char *url = gv_json_input_member_text(exam->result, "url");
-    json_array_append_new(exam->shared->findings, gv_doctor_describe(problem, flag, url, detail));
+    const char *url = gv_json_text(exam->result, "url");
+    json_array_append_new(exam->shared->findings,
+                          gv_findings_observe_engine(problem, flag, url, detail));
 }
 
-void gv_exam_end(struct gv_exam *exam, enum gv_doctor_problem problem, const char *detail)
+void gv_exam_end(struct gv_exam *exam, enum gv_finding_id problem, const char *detail)
 {
     if (!exam->is_done) {
         gv_exam_report(exam, problem, NULL, detail);
@@ -114,7 +115,7 @@ bool gv_exam_can_proceed(struct gv_exam *exam, enum gv_err err)
         char detail[GV_EXAM_DETAIL_BYTES];
         (void)snprintf(detail, sizeof detail, "the node could not send a request: %s",
                        gv_err_text(err));
-        gv_exam_end(exam, GV_DOCTOR_UNTRIED, detail);
+        gv_exam_end(exam, GV_FINDING_UNTRIED, detail);
     }
     return err == GV_OK;
 }
@@ -190,7 +191,7 @@ static void on_done(void *owner, const struct gv_http_call_response *response)
             gv_exam_record(exam, "key", false);
         }
         gv_exam_describe(leg, response, detail);
-        gv_exam_end(exam, is_key_refused ? GV_DOCTOR_KEY : GV_DOCTOR_UNTRIED, detail);
+        gv_exam_end(exam, is_key_refused ? GV_FINDING_KEY : GV_FINDING_UNTRIED, detail);
     } else {
         leg->on_answer(exam, response);
     }

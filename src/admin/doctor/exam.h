@@ -8,9 +8,10 @@
 #ifndef GV_ADMIN_DOCTOR_EXAM_H
 #define GV_ADMIN_DOCTOR_EXAM_H
 
-#include "admin/doctor/problems.h"
+#include "admin/verdict/findings.h"
 #include "grapevine/api/inquiry.h"
 #include "grapevine/api/usage.h"
+#include "grapevine/engines/engine.h"
 #include "grapevine/proxy/proxy.h"
 #include "grapevine/upstream/http_call.h"
 
@@ -139,12 +140,12 @@ void gv_exam_describe(const struct gv_exam_leg *leg, const struct gv_http_call_r
 /** Record whether the engine has the feature `check`. */
 void gv_exam_record(struct gv_exam *exam, const char *check, bool works);
 
-/** Add a problem of this engine to the findings; see gv_doctor_describe(). */
-void gv_exam_report(struct gv_exam *exam, enum gv_doctor_problem problem,
+/** Add a problem of this engine to the findings; see gv_findings_observe_engine(). */
+void gv_exam_report(struct gv_exam *exam, enum gv_finding_id problem,
                     const struct gv_engine_flag *flag, const char *detail);
 
 /** Report a problem after which nothing more can be tried, and end the exam. */
-void gv_exam_end(struct gv_exam *exam, enum gv_doctor_problem problem, const char *detail);
+void gv_exam_end(struct gv_exam *exam, enum gv_finding_id problem, const char *detail);
 
 /** Return whether `err` is GV_OK. Otherwise the node has failed, and the exam ends as untried. */
 bool gv_exam_can_proceed(struct gv_exam *exam, enum gv_err err);

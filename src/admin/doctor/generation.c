@@ -106,7 +106,7 @@ static const struct gv_worker *find_partner(const struct gv_exam *exam)
 }
 
 /* Begin again with another partner, or else end with `problem`. `leg` has shown the failure. */
-static void fail_pair(struct gv_exam_leg *leg, enum gv_doctor_problem problem, const char *failure)
+static void fail_pair(struct gv_exam_leg *leg, enum gv_finding_id problem, const char *failure)
 {
     struct gv_exam *exam = leg->exam;
     char detail[GV_EXAM_DETAIL_BYTES];
@@ -118,7 +118,7 @@ static void fail_pair(struct gv_exam_leg *leg, enum gv_doctor_problem problem, c
     (void)snprintf(detail, sizeof detail, "paired with %s; %s: %.400s", exam->partner.worker->url,
                    leg == &exam->service ? "bootstrap service" : gv_pool_name(leg->worker->pool),
                    failure);
-    if (problem != GV_DOCTOR_UNTRIED) {
+    if (problem != GV_FINDING_UNTRIED) {
         gv_exam_record(exam, "handover", false);
     }
     gv_exam_end(exam, problem, detail);
@@ -140,13 +140,13 @@ static bool take_answer(struct gv_exam_leg *leg, const struct gv_http_call_respo
     gv_exam_describe(leg, response, failure);
     if (exam->partner.worker == NULL) {
         if (!try_next_api(exam, failure)) { /* an engine for embeddings rejects them all */
-            gv_exam_end(exam, status == 500 ? GV_DOCTOR_FAILS : GV_DOCTOR_LEFT_OUT,
+            gv_exam_end(exam, status == 500 ? GV_FINDING_FAILS : GV_FINDING_LEFT_OUT,
                         exam->generation.failure);
         }
     } else if (gv_exam_is_unavailable(response) || status == 401 || status == 403) {
-        fail_pair(leg, GV_DOCTOR_UNTRIED, failure); /* the partner's own exam says what it lacks */
+        fail_pair(leg, GV_FINDING_UNTRIED, failure); /* the partner's own exam says what it lacks */
     } else if (status != 400 || !try_next_api(exam, failure)) {
-        fail_pair(leg, GV_DOCTOR_HANDOVER_FAILS, failure);
+        fail_pair(leg, GV_FINDING_HANDOVER_FAILS, failure);
     }
     return false;
 }
@@ -229,10 +229,10 @@ static void on_decoded(struct gv_exam *exam, const struct gv_http_call_response 
         finish_if_answered(exam);
     } else if (usage.found[GV_USAGE_CACHED]) {
         exam->nonce += 1; /* decode has now cached this prompt itself */
-        fail_pair(decode, GV_DOCTOR_NO_HANDOVER, "it did not find the prompt in the store");
+        fail_pair(decode, GV_FINDING_NO_HANDOVER, "it did not find the prompt in the store");
     } else {
         if (decode == &exam->own) {
-            gv_exam_report(exam, GV_DOCTOR_UNCERTAIN, NULL,
+            gv_exam_report(exam, GV_FINDING_UNCERTAIN, NULL,
                            "without cached tokens in its answers, a handover through the store "
                            "cannot be seen");
         }
@@ -259,8 +259,8 @@ static void on_engine_ids(struct gv_exam *exam, const struct gv_http_call_respon
         char failure[GV_EXAM_DETAIL_BYTES];
         gv_exam_describe(&exam->service, response, failure);
         fail_pair(&exam->service,
-                  response->cause == GV_CAUSE_TIMEOUT ? GV_DOCTOR_UNTRIED
-                                                      : GV_DOCTOR_HANDOVER_FAILS,
+                  response->cause == GV_CAUSE_TIMEOUT ? GV_FINDING_UNTRIED
+                                                      : GV_FINDING_HANDOVER_FAILS,
                   failure);
     }
     gv_buf_deinit(&answer);
@@ -274,7 +274,7 @@ static void on_prefilled(struct gv_exam *exam, const struct gv_http_call_respons
     }
     bool hands_over = gv_pair_hands_over(response->body);
     if (!hands_over && !gv_pair_is_unfinished(response->body)) {
-        gv_exam_report(exam, GV_DOCTOR_UNCERTAIN, NULL,
+        gv_exam_report(exam, GV_FINDING_UNCERTAIN, NULL,
                        "the answer ended with its first token, so there was nothing to hand over");
         exam->generation.on_done(exam);
     } else if (has_protocol(exam, "vllm-mooncake")) {
@@ -285,7 +285,7 @@ static void on_prefilled(struct gv_exam *exam, const struct gv_http_call_respons
         gv_exam_set_worker(&exam->service, service);
         gv_exam_send(&exam->service, GV_MOONCAKE_QUERY_PATH, gv_slice_of(NULL, 0), on_engine_ids);
     } else if (!hands_over && has_protocol(exam, "vllm")) {
-        fail_pair(prefill, GV_DOCTOR_NO_HANDOVER, "its answer has no kv_transfer_params");
+        fail_pair(prefill, GV_FINDING_NO_HANDOVER, "its answer has no kv_transfer_params");
     } else {
         send_decode(exam, response->body);
     }
@@ -326,7 +326,7 @@ static void begin(struct gv_exam *exam)
     gv_exam_set_worker(&exam->partner, find_partner(exam));
     if (exam->partner.worker == NULL) {
         gv_exam_record(exam, "handover", false);
-        gv_exam_end(exam, GV_DOCTOR_NO_PARTNER, "");
+        gv_exam_end(exam, GV_FINDING_NO_PARTNER, "");
     } else if (gv_pair_is_sequential(exam->shared->node->config->pd_protocol)) {
         send_prefill(exam, id);
     } else {

@@ -19,7 +19,7 @@ static bool has_failed(struct gv_exam *exam, const struct gv_http_call_response 
     if (response->status == 500) {
         char detail[GV_EXAM_DETAIL_BYTES];
         gv_exam_describe(&exam->own, response, detail);
-        gv_exam_end(exam, GV_DOCTOR_UNTRIED, detail);
+        gv_exam_end(exam, GV_FINDING_UNTRIED, detail);
     }
     return exam->is_done;
 }
@@ -44,10 +44,10 @@ static void judge_metadata(struct gv_exam *exam)
     if (exam->info.dp_size > 1 && exam->own.uri.dp_rank < 0) {
         char detail[32];
         (void)snprintf(detail, sizeof detail, "%u ranks", (unsigned)exam->info.dp_size);
-        gv_exam_report(exam, GV_DOCTOR_RANKS, NULL, detail);
+        gv_exam_report(exam, GV_FINDING_RANKS, NULL, detail);
     }
     if (exam->engine->loads_on_demand || exam->info.sleep != GV_ENGINE_AWAKE) {
-        gv_exam_end(exam, GV_DOCTOR_LEFT_OUT, "a request could make it load a model");
+        gv_exam_end(exam, GV_FINDING_LEFT_OUT, "a request could make it load a model");
     } else {
         gv_exam_next(exam);
     }
@@ -85,12 +85,12 @@ static void judge_reports(struct gv_exam *exam, bool has_load)
                     (flag->name == NULL && exam->own.worker->capacity_tokens > 0);
     gv_exam_record(exam, "size", has_size);
     if (!has_size) {
-        gv_exam_report(exam, GV_DOCTOR_NO_SIZE, flag, "");
+        gv_exam_report(exam, GV_FINDING_NO_SIZE, flag, "");
     }
     if (exam->shared->node->config->load_monitor_interval_ms > 0) {
         gv_exam_record(exam, "load", has_load);
         if (!has_load) {
-            gv_exam_report(exam, GV_DOCTOR_NO_LOAD, &exam->engine->flags.load, "");
+            gv_exam_report(exam, GV_FINDING_NO_LOAD, &exam->engine->flags.load, "");
         }
     }
     gv_exam_next(exam);
@@ -117,7 +117,7 @@ static void on_load(struct gv_exam *exam, const struct gv_http_call_response *re
         gv_exam_describe(&exam->own, response, detail);
         gv_exam_record(exam, "size", false);
         gv_exam_record(exam, "load", false);
-        gv_exam_report(exam, GV_DOCTOR_NO_METRICS, NULL, detail);
+        gv_exam_report(exam, GV_FINDING_NO_METRICS, NULL, detail);
         gv_exam_next(exam);
     } else if (!has_failed(exam, response)) {
         exam->count += 1;

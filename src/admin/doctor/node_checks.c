@@ -3,21 +3,23 @@
  * because nodes can differ in their keys and networks.
  */
 #include "admin/doctor/doctor.h"
-#include "admin/doctor/problems.h"
+#include "admin/verdict/findings.h"
 #include "grapevine/config/limit_rules.h"
 #include "grapevine/config/tenant.h"
+#include "grapevine/routing/health/outlier.h"
 #include "grapevine/routing/workers/providers.h"
 
 #include <stdio.h>
 
-static void add(json_t *findings, enum gv_doctor_problem problem, const char *subject,
+static void add(json_t *findings, enum gv_finding_id problem, const char *subject,
                 const char *detail)
 {
-    json_array_append_new(findings, gv_doctor_describe(problem, NULL, subject, detail));
+    json_array_append_new(findings, gv_observation_new(problem, subject, detail));
 }
 
 /* A worker that wants a key stays ready if clients may bring that key. Only its reason shows it. */
-static void check_workers(const struct gv_registry_view *view, json_t *findings)
+static void check_workers(struct gv_load_table *load, const struct gv_registry_view *view,
+                          json_t *findings)
 {
     for (uint32_t i = 0; i < view->count; i++) {
         const struct gv_worker *worker = &view->workers[i];
@@ -25,11 +27,13 @@ static void check_workers(const struct gv_registry_view *view, json_t *findings)
             continue;
         }
         if (strstr(worker->reason, "API key") != NULL) {
-            add(findings, GV_DOCTOR_KEY, worker->url,
+            add(findings, GV_FINDING_KEY, worker->url,
                 gv_worker_key(worker)[0] != '\0' ? "it refuses the node's key"
                                                  : "the node has no key for it");
+        } else if (gv_outlier_get(load, worker->index).is_frozen) {
+            add(findings, GV_FINDING_FROZEN, worker->url, "");
         } else if (worker->state != GV_WORKER_READY) {
-            add(findings, GV_DOCTOR_NOT_READY, worker->url,
+            add(findings, GV_FINDING_NOT_READY, worker->url,
                 worker->reason[0] != '\0' ? worker->reason : gv_worker_state_name(worker->state));
         }
     }
@@ -42,7 +46,7 @@ static void check_providers(const struct gv_providers *providers, json_t *findin
         const struct gv_provider_model *model = providers->models[i];
         enum gv_provider_pause pause = gv_provider_condition(model, gv_clock_wall_ms()).pause;
         if (pause == GV_PAUSE_NO_CREDIT || pause == GV_PAUSE_REFUSED) {
-            add(findings, GV_DOCTOR_PROVIDER, model->name,
+            add(findings, GV_FINDING_PROVIDER, model->name,
                 pause == GV_PAUSE_NO_CREDIT ? "the credit is used up"
                                             : "it refuses the key or the model");
         }
@@ -110,12 +114,12 @@ static void check_limits(const struct gv_config *config, const struct gv_registr
     char last[GV_TENANT_NAME_MAX + GV_LIMIT_MODEL_MAX + 32] = "";
     for (size_t i = 0; i < config->limit_rule_count; i++) {
         const struct gv_limit_rule *rule = &config->limit_rules[i];
-        enum gv_doctor_problem problem = GV_DOCTOR_LIMIT_WITHOUT_TENANT;
+        enum gv_finding_id problem = GV_FINDING_LIMIT_WITHOUT_TENANT;
         char subject[sizeof last];
         if (!gv_tenant_can_be_named(config) && json_object_get(tenants, rule->tenant) == NULL) {
             (void)snprintf(subject, sizeof subject, "tenant %s", rule->tenant);
         } else if (!has_model(rule, models)) {
-            problem = GV_DOCTOR_LIMIT_WITHOUT_MODEL;
+            problem = GV_FINDING_LIMIT_WITHOUT_MODEL;
             (void)snprintf(subject, sizeof subject, "tenant %s, model %s%s", rule->tenant,
                            rule->model, rule->is_prefix ? "*" : "");
         } else {
@@ -138,9 +142,9 @@ void gv_doctor_check_node(const struct gv_admin_parts *parts,
     const struct gv_registry_view *view = gv_registry_acquire(shared->registry);
     json_t *findings = json_array();
     if (view->count == 0 && gv_providers_model_count(view->providers) == 0) {
-        add(findings, GV_DOCTOR_NO_WORKERS, shared->node_name, "");
+        add(findings, GV_FINDING_NO_WORKERS, shared->node_name, "");
     }
-    check_workers(view, findings);
+    check_workers(shared->load, view, findings);
     check_providers(view->providers, findings);
     check_limits(shared->config, view, findings);
     gv_registry_release(shared->registry, view);

@@ -119,7 +119,7 @@ static void on_tick(void *owner)
     {
         struct gv_exam *exam = GV_CONTAINER(at, struct gv_exam, link);
         if (is_over) {
-            gv_exam_end(exam, GV_DOCTOR_UNTRIED, "the time was over before its last check");
+            gv_exam_end(exam, GV_FINDING_UNTRIED, "the time was over before its last check");
         } else {
             gv_exam_tick(exam);
         }
@@ -139,10 +139,10 @@ static void respond(struct gv_fan_out *fan_out, struct gv_response *response)
 {
     const struct run *run = fan_out->plan.state;
     for (uint32_t i = run->begun_count; i < run->worker_count; i++) {
-        const char *url = gv_json_input_member_text(json_array_get(run->results, i), "url");
-        json_array_append_new(
-            run->shared.findings,
-            gv_doctor_describe(GV_DOCTOR_UNTRIED, NULL, url, "the time was over before its turn"));
+        const char *url = gv_json_text(json_array_get(run->results, i), "url");
+        json_array_append_new(run->shared.findings,
+                              gv_findings_observe_engine(GV_FINDING_UNTRIED, NULL, url,
+                                                         "the time was over before its turn"));
     }
     gv_response_json(response, 200,
                      json_pack("{s:s, s:i, s:O, s:O}", "node", run->shared.node->node_name,

@@ -38,7 +38,7 @@ static void fail(struct gv_exam *exam, const char *step,
     gv_exam_describe(&exam->own, response, answer);
     (void)snprintf(detail, sizeof detail, "%s, at the step '%s': %.400s",
                    gv_api_get(exam->stream.api)->name, step, answer);
-    gv_exam_report(exam, lacks_path ? GV_DOCTOR_NO_TOKENIZER : GV_DOCTOR_NOT_CONTINUED, NULL,
+    gv_exam_report(exam, lacks_path ? GV_FINDING_NO_TOKENIZER : GV_FINDING_NOT_CONTINUED, NULL,
                    lacks_path ? answer : detail);
     conclude(exam, false);
 }
@@ -52,7 +52,7 @@ static bool has_error_event(struct gv_exam *exam, const struct gv_http_call_resp
     while (response->status == 200 && !exam->is_done && gv_sse_next(&rest, &bytes)) {
         if (gv_stream_event_read(gv_api_get(exam->stream.api)->stream, bytes, &event) &&
             (event.kind == GV_EVENT_ERROR || event.is_aborted)) {
-            gv_exam_end(exam, GV_DOCTOR_UNTRIED, "it refused or aborted a stream");
+            gv_exam_end(exam, GV_FINDING_UNTRIED, "it refused or aborted a stream");
         }
     }
     return exam->is_done;
@@ -107,7 +107,7 @@ static void on_inquiry_answer(struct gv_exam *exam, const struct gv_http_call_re
     if (stream->inquiry.has_ignored_ids) {
         /* The inquiry's fallback to a last message may pass here, and fail for real answers. */
         if (!stream->has_ignored_ids) {
-            gv_exam_report(exam, GV_DOCTOR_IGNORES_IDS, &exam->engine->flags.prompt_ids, "");
+            gv_exam_report(exam, GV_FINDING_IGNORES_IDS, &exam->engine->flags.prompt_ids, "");
         }
         stream->has_ignored_ids = true;
         conclude(exam, false);
@@ -168,7 +168,7 @@ static void on_stream(struct gv_exam *exam, const struct gv_http_call_response *
         char detail[80];
         (void)snprintf(detail, sizeof detail, "%s: the stream had no text to continue",
                        exam->own.path);
-        gv_exam_report(exam, GV_DOCTOR_UNCERTAIN, NULL, detail);
+        gv_exam_report(exam, GV_FINDING_UNCERTAIN, NULL, detail);
         next_api(exam);
     }
 }

@@ -1,5 +1,5 @@
 /*
- * engines.c - findings about engines that are ready, but lack something; see findings.h.
+ * engines.c - findings about engines that respond, but lack something; see findings.h.
  *
  * They rest on the traffic that passes anyway. `vinectl doctor` finds more, by asking the engines.
  */
@@ -10,74 +10,12 @@
 #include "grapevine/engines/engine.h"
 #include "grapevine/routing/health/outlier.h"
 
-#include <math.h>
-#include <string.h>
-
 #define ANSWERS_MIN    10      /* of a worker in the window, before anything is concluded */
 #define ERROR_SHARE    0.1     /* of its attempts, as in the alert GrapevineWorkerErrors */
 #define REJECTED_SHARE 0.5     /* of its attempts, while another worker has a tenth of that */
 #define REUSE_SHARE    0.25    /* of the node's prompt blocks; with so many, hits must show */
 #define SLOW_FIRST_MS  500.0   /* below such first tokens, the prefill speed hardly matters */
 #define IDS_MEMORY_MS  3600000 /* streams break rarely, so the evidence is kept for long */
-
-enum lack {
-    LACK_ANSWERS = 0,
-    LACK_ACCEPTANCE,
-    LACK_SPEED,
-    LACK_PROMPT_IDS,
-    LACK_PREFIX_CACHE,
-    LACK_CACHED_TOKENS,
-    LACK_EVENTS,
-    LACK_LOAD,
-    LACK_MEASUREMENT,
-    LACK_COUNT
-};
-
-static const struct wording {
-    enum gv_severity severity;
-    const char *kind;
-    const char *title;
-    const char *evidence;
-    const char *remedy; /* NULL: a flag of the engine */
-} wordings[LACK_COUNT] = {
-    [LACK_ANSWERS] = {GV_SEVERITY_WARNING, "worker_errors", "Attempts at an engine fail",
-                      "A tenth or more of them end with an error, which retries hide from clients.",
-                      "Read the engine's log, and the log event exchange.leg_failed."},
-    [LACK_ACCEPTANCE] = {GV_SEVERITY_WARNING, "worker_errors",
-                         "An engine rejects requests that the others take",
-                         "Half or more of its requests get a 4xx status, and hardly any at another "
-                         "worker of its model.",
-                         "Drain it with `vinectl workers drain URL`, and compare its model, "
-                         "context length and flags with the others'."},
-    [LACK_SPEED] = {GV_SEVERITY_WARNING, "slow_worker",
-                    "An engine is slower than the others of its model",
-                    "It takes much longer for each token of an answer.",
-                    "Unless its hardware is weaker, drain it and look at its GPU and flags."},
-    [LACK_PROMPT_IDS] =
-        {GV_SEVERITY_WARNING, "engine_flag", "An engine cannot continue broken streams",
-         "A stream broke at another engine, and this one would not take the answer so far as token "
-         "ids. Clients then get a cut stream. (If that prompt had images, no flag helps.)",
-         NULL},
-    [LACK_PREFIX_CACHE] = {GV_SEVERITY_WARNING, "engine_flag", "An engine caches no prompts",
-                           "Prompts that return are computed again from their start.", NULL},
-    [LACK_CACHED_TOKENS] = {GV_SEVERITY_NOTICE, "engine_flag",
-                            "An engine does not report cached tokens",
-                            "Its answers teach nothing about its cache, so hits are predicted, and "
-                            "tenants' usage lacks them.",
-                            NULL},
-    [LACK_EVENTS] = {GV_SEVERITY_NOTICE, "engine_flag", "An engine's KV cache events do not arrive",
-                     "It sends none, or nodes cannot reach their port, so evictions are estimated.",
-                     NULL},
-    [LACK_LOAD] = {GV_SEVERITY_NOTICE, "engine_flag", "An engine does not report its load",
-                   "Its queue and its KV memory are invisible, so saturation may go unnoticed.",
-                   NULL},
-    [LACK_MEASUREMENT] =
-        {GV_SEVERITY_NOTICE, "assumed", "An engine's prefill speed is assumed, not measured",
-         "Its first tokens are slow, but no prompt was long enough to time it. "
-         "Expected waits and engines needed may be far too low.",
-         "Send it one new prompt of 2 KiB or more as a stream; `vinectl workers -o "
-         "wide` then shows the measured speed."},
-};
 
 /* What is known of all workers. The JSON is borrowed. */
 struct survey {
@@ -158,7 +96,7 @@ static bool misses_everything(const struct gv_figures *counts)
 }
 
 static void examine(const struct survey *survey, const struct gv_worker *worker,
-                    bool lacks[LACK_COUNT])
+                    bool lacks[GV_FINDING_COUNT])
 {
     struct gv_load_table *load = survey->shared->load;
     struct gv_load_belief belief = gv_load_belief(load, worker->index);
@@ -167,85 +105,74 @@ static void examine(const struct survey *survey, const struct gv_worker *worker,
     bool computes_prompts = worker->pool != GV_POOL_DECODE;
     bool is_off = gv_load_is_cache_off(load, worker->index);
     /* The policy sends such workers few requests, so these need no recent ones. */
-    lacks[LACK_SPEED] = gv_outlier_get(load, worker->index).slow_ratio > 0;
-    lacks[LACK_PROMPT_IDS] = has_ignored_ids(survey, worker);
-    lacks[LACK_PREFIX_CACHE] = computes_prompts && belief.is_uncached && !is_off;
+    lacks[GV_FINDING_SLOW] = gv_outlier_get(load, worker->index).slow_ratio > 0;
+    lacks[GV_FINDING_IGNORES_IDS] = has_ignored_ids(survey, worker);
+    lacks[GV_FINDING_NO_CACHE] = computes_prompts && belief.is_uncached && !is_off;
     if (gv_tally_get(encoded, "requests") < ANSWERS_MIN) {
         return;
     }
     struct gv_figures counts = gv_figures_decode(encoded);
     double hidden = counts.of[GV_FIGURE_FAILED] -
                     gv_findings_count_failures(survey->causes, GV_FAULT_SERVICE, worker->url);
-    lacks[LACK_ANSWERS] =
+    lacks[GV_FINDING_HIDDEN_ERRORS] =
         hidden >= GV_FINDINGS_REQUESTS_MIN && hidden >= ERROR_SHARE * counts.of[GV_FIGURE_REQUESTS];
-    lacks[LACK_ACCEPTANCE] = rejects_alone(survey, worker);
-    lacks[LACK_LOAD] = hides_load(survey->shared, worker);
+    lacks[GV_FINDING_REJECTS] = rejects_alone(survey, worker);
+    lacks[GV_FINDING_NO_LOAD] = hides_load(survey->shared, worker);
     /* Engines for embeddings generate nothing, and often have no prefix cache. */
     if (!computes_prompts ||
         (worker->pool == GV_POOL_REGULAR && counts.of[GV_FIGURE_OUTPUT_TOKENS] <= 0)) {
         return;
     }
-    lacks[LACK_PREFIX_CACHE] = belief.is_uncached || is_off || misses_everything(&counts);
-    lacks[LACK_CACHED_TOKENS] = survey->has_reuse && !lacks[LACK_PREFIX_CACHE] &&
-                                gv_tally_get(encoded, "unreported_tokens") > 0;
-    lacks[LACK_EVENTS] = belief.events == GV_EVENTS_SILENT && !lacks[LACK_PREFIX_CACHE];
-    lacks[LACK_MEASUREMENT] = !belief.has_prefill_speed && has_slow_first_tokens(&counts);
+    lacks[GV_FINDING_NO_CACHE] = belief.is_uncached || is_off || misses_everything(&counts);
+    lacks[GV_FINDING_NO_CACHED_TOKENS] = survey->has_reuse && !lacks[GV_FINDING_NO_CACHE] &&
+                                         gv_tally_get(encoded, "unreported_tokens") > 0;
+    lacks[GV_FINDING_SILENT_EVENTS] =
+        belief.events == GV_EVENTS_SILENT && !lacks[GV_FINDING_NO_CACHE];
+    lacks[GV_FINDING_ASSUMED_SPEED] = !belief.has_prefill_speed && has_slow_first_tokens(&counts);
 }
 
-static json_t *remedy_of(enum lack lack, const char *runtime)
+json_t *gv_findings_observe_engine(enum gv_finding_id id, const struct gv_engine_flag *flag,
+                                   const char *subject, const char *detail)
 {
-    const struct gv_engine_flags *flags = &gv_engine_find(runtime)->flags;
-    const struct gv_engine_flag *const by_lack[LACK_COUNT] = {
-        [LACK_PROMPT_IDS] = &flags->prompt_ids,
-        [LACK_PREFIX_CACHE] = &flags->prefix_cache,
-        [LACK_CACHED_TOKENS] = &flags->cached_tokens,
-        [LACK_EVENTS] = &flags->events,
-        [LACK_LOAD] = &flags->load};
-    const struct gv_engine_flag *flag = by_lack[lack];
-    if (flag == NULL) {
-        return json_string(wordings[lack].remedy);
+    json_t *json = gv_observation_new(id, subject, detail);
+    const char *more = gv_catalogue[id].remedy;
+    if (flag != NULL && flag->name == NULL) {
+        json_object_update_new(json,
+                               json_pack("{s:s, s:n, s:s}", "level", "note", "flag", "remedy",
+                                         "No flag is known for this at this kind of engine."));
+    } else if (flag != NULL) {
+        json_t *remedy = json_sprintf(
+            "Start the engine %s %s%s%s.%s%s", flag->must_be_absent ? "without" : "with",
+            flag->name, flag->value != NULL ? " " : "", flag->value != NULL ? flag->value : "",
+            more[0] != '\0' ? " " : "", more);
+        json_object_update_new(json, json_pack("{s:s, s:o}", "flag", flag->name, "remedy", remedy));
     }
-    if (flag->name == NULL) {
-        return json_string("`vinectl doctor` tries what the engine can do.");
-    }
-    return json_sprintf("Start %s %s %s. `vinectl doctor` checks this and the other flags.",
-                        runtime, flag->must_be_absent ? "without" : "with", flag->name);
-}
-
-static void note_lack(json_t *found, enum lack lack, const struct survey *survey,
-                      const struct gv_worker *worker)
-{
-    json_t *urls = gv_tally_part(gv_tally_part(found, wordings[lack].title), worker->runtime);
-    if (lack == LACK_SPEED && json_object_size(urls) < GV_TALLY_MEMBERS_MAX) {
-        char text[GV_WORKER_URL_MAX + 64];
-        double times = gv_outlier_get(survey->shared->load, worker->index).slow_ratio;
-        (void)snprintf(text, sizeof text, "%s (about %.0f times as long as its peers)", worker->url,
-                       times);
-        gv_tally_count(urls, text, (json_int_t)times);
-    } else {
-        gv_tally_count(urls, worker->url, 1);
-    }
+    return json;
 }
 
 /* Each kind of engine has its own flags, and so a finding of its own. */
-static void add_lack(json_t *findings, enum lack lack, json_t *by_runtime)
+static void observe(json_t *found, enum gv_finding_id id, const struct survey *survey,
+                    const struct gv_worker *worker)
 {
-    const struct wording *wording = &wordings[lack];
-    const char *runtime;
-    json_t *urls;
-    json_object_foreach(by_runtime, runtime, urls)
-    {
-        gv_findings_add(findings, (struct gv_finding){
-                                      .severity = wording->severity,
-                                      .kind = wording->kind,
-                                      .subject = json_sprintf("%s (%s)", wording->title, runtime),
-                                      .title = json_string(wording->title),
-                                      .evidence = json_string(wording->evidence),
-                                      .culprit = json_sprintf("Worker%s %s.",
-                                                              json_object_size(urls) > 1 ? "s" : "",
-                                                              gv_tally_leaders(urls, 0).text),
-                                      .remedy = remedy_of(lack, runtime)});
+    const struct gv_engine_flags *flags = &gv_engine_find(worker->runtime)->flags;
+    const struct gv_engine_flag *const mends[GV_FINDING_COUNT] = {
+        [GV_FINDING_IGNORES_IDS] = &flags->prompt_ids,
+        [GV_FINDING_NO_CACHE] = &flags->prefix_cache,
+        [GV_FINDING_NO_CACHED_TOKENS] = &flags->cached_tokens,
+        [GV_FINDING_SILENT_EVENTS] = &flags->events,
+        [GV_FINDING_NO_LOAD] = &flags->load};
+    char detail[64] = "";
+    if (id == GV_FINDING_SLOW) {
+        (void)snprintf(detail, sizeof detail, "(about %.0f times as long as its peers)",
+                       gv_outlier_get(survey->shared->load, worker->index).slow_ratio);
     }
+    json_t *seen = gv_findings_observe_engine(id, mends[id], worker->url, detail);
+    json_t *by_flag = gv_json_child(found, gv_catalogue[id].title);
+    const char *flag = gv_json_text(seen, "flag");
+    if (json_object_get(by_flag, flag) == NULL) {
+        json_object_set_new(by_flag, flag, json_array());
+    }
+    json_array_append_new(json_object_get(by_flag, flag), seen);
 }
 
 void gv_findings_of_engines(json_t *findings, const struct gv_admin_parts *parts,
@@ -259,23 +186,30 @@ void gv_findings_of_engines(json_t *findings, const struct gv_admin_parts *parts
                             .ignored_at_s = json_object(),
                             .has_reuse = gv_tally_get(counts, "matched_blocks") >
                                          REUSE_SHARE * gv_tally_get(counts, "blocks")};
-    json_t *found = json_object(); /* {TITLE: {RUNTIME: {URL: 1}}} */
+    json_t *found = json_object(); /* {TITLE: {FLAG: [OBSERVATION]}} */
     gv_metric_each("gv_stream_token_ids_ignored_timestamp_seconds", read_ignored,
                    survey.ignored_at_s);
     for (uint32_t i = 0; i < view->count; i++) {
         const struct gv_worker *worker = &view->workers[i];
-        bool lacks[LACK_COUNT] = {false};
+        bool lacks[GV_FINDING_COUNT] = {false};
+        lacks[GV_FINDING_FROZEN] = worker->state != GV_WORKER_DRAINING &&
+                                   gv_outlier_get(parts->shared->load, worker->index).is_frozen;
         if (worker->state == GV_WORKER_READY) {
             examine(&survey, worker, lacks);
         }
-        for (enum lack lack = 0; lack < LACK_COUNT; lack++) {
-            if (lacks[lack]) {
-                note_lack(found, lack, &survey, worker);
+        for (enum gv_finding_id id = 0; id < GV_FINDING_COUNT; id++) {
+            if (lacks[id]) {
+                observe(found, id, &survey, worker);
             }
         }
     }
-    for (enum lack lack = 0; lack < LACK_COUNT; lack++) {
-        add_lack(findings, lack, json_object_get(found, wordings[lack].title));
+    for (enum gv_finding_id id = 0; id < GV_FINDING_COUNT; id++) {
+        const char *flag;
+        json_t *seen;
+        json_object_foreach(json_object_get(found, gv_catalogue[id].title), flag, seen)
+        {
+            gv_findings_add_observed(findings, id, "Worker", seen);
+        }
     }
     json_decref(found);
     json_decref(survey.ignored_at_s);

@@ -96,7 +96,7 @@ void gv_findings_take_failures(json_t *causes)
 void gv_findings_add_failures(json_t *sum, const json_t *report)
 {
     json_t *causes = json_incref(json_object_get(report, "causes"));
-    const char *node = gv_json_input_member_text(report, "node");
+    const char *node = gv_json_text(report, "node");
     json_int_t failed =
         json_integer_value(json_object_get(json_object_get(report, "counts"), "failed"));
     if (causes == NULL && failed > 0) { /* a node up to version 0.3.0 */
@@ -208,7 +208,8 @@ static enum gv_severity severity_of(const struct failures *of, const char *cause
 
 static void add_causes(json_t *findings, const struct failures *of)
 {
-    static const char *const kinds[] = {"", "failures", "unserved", "rejections"};
+    static const enum gv_finding_id ids[] = {
+        [GV_FAULT_SERVICE] = GV_FINDING_FAILURES, GV_FINDING_UNSERVED, GV_FINDING_REJECTIONS};
     static const char *const verbs[] = {"", "fail", "go unserved", "are rejected"};
     const char *cause;
     json_t *tally;
@@ -227,7 +228,7 @@ static void add_causes(json_t *findings, const struct failures *of)
             findings,
             (struct gv_finding){
                 .severity = severity_of(of, cause, count),
-                .kind = kinds[of->fault],
+                .id = ids[of->fault],
                 .subject = json_sprintf("Requests %s: %s", verbs[of->fault], wording.phrase),
                 .title = json_sprintf("%.0f%% of requests %s: %s", 100 * share, verbs[of->fault],
                                       wording.phrase),

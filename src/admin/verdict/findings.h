@@ -1,10 +1,8 @@
 /*
- * findings.h - what is wrong, who causes it, and what to do next.
+ * findings.h - the findings that follow from a node's own state and from the traffic.
  *
- * A finding is worded once, by a node. The dashboard, `vinectl status`, `vinectl top` and the
- * events only print it, so they cannot disagree. Each file of this folder looks at one subject, and
- * dashboard/alarms.c draws the verdict from all. `findings` is always a JSON object with a finding
- * for each subject. Service thread.
+ * Each file of this folder looks at one subject. grapevine/verdict/ has the catalogue and the
+ * judge. Service thread.
  */
 #ifndef GV_ADMIN_VERDICT_FINDINGS_H
 #define GV_ADMIN_VERDICT_FINDINGS_H
@@ -13,44 +11,20 @@
 #include "admin/json_input.h"
 #include "admin/verdict/tally.h"
 #include "grapevine/proxy/telemetry/failure_tally.h"
+#include "grapevine/verdict/judge.h"
 
 #define GV_FINDINGS_FAILED_SHARE 0.01 /* of requests; fewer failures are no finding */
 #define GV_FINDINGS_LARGE_SHARE  0.05 /* as in the alert GrapevineHighErrorRate */
 #define GV_FINDINGS_REQUESTS_MIN 5    /* fewer requests are no large share, however idle the rest */
 
+struct gv_engine_flag;
 struct gv_mesh_view;
 struct gv_wait_row;
 
-enum gv_severity {
-    GV_SEVERITY_CRITICAL = 0,
-    GV_SEVERITY_WARNING,
-    GV_SEVERITY_NOTICE, /* it changes no verdict, and is no event */
-    GV_SEVERITY_COUNT
-};
-
-/* The texts are JSON strings, which are moved. Without a subject or a title, nothing is added. */
-struct gv_finding {
-    enum gv_severity severity;
-    const char *kind;
-    json_t *subject;  /* names the trouble without figures, so it stays the same while that lasts */
-    json_t *title;    /* what clients get, or what is wrong; without a full stop */
-    json_t *evidence; /* whole sentences, or NULL; as the next two */
-    json_t *culprit;
-    json_t *remedy;
-};
-
 /* ---- findings.c ---- */
-
-const char *gv_severity_name(enum gv_severity severity);
-
-/** That of the member "level"; NOTICE if it is unknown. */
-enum gv_severity gv_severity_of(const json_t *finding);
 
 /** A sentence made of `clause`, followed by the sentences `more`. A new reference. */
 json_t *gv_findings_sentence(const char *clause, const char *more);
-
-/** Add a finding. One whose subject is there already raises the "count" of that. */
-void gv_findings_add(json_t *findings, struct gv_finding finding);
 
 /** Add those of a node's `reported` findings whose subjects are new. They may have any shape. */
 void gv_findings_merge(json_t *findings, json_t *reported);
@@ -93,6 +67,11 @@ void gv_findings_of_prefill(json_t *findings, const json_t *prefill);
 void gv_findings_extrapolate_prefill(json_t *prefill, uint32_t node_count);
 
 /* ---- engines.c ---- */
+
+/** As gv_observation_new(). `flag` is the engine's flag that mends the problem, or NULL. One
+ * without a name makes it a note, since an operator can do nothing about it. */
+json_t *gv_findings_observe_engine(enum gv_finding_id id, const struct gv_engine_flag *flag,
+                                   const char *subject, const char *detail);
 
 /** What this node has seen its engines lack. `window` is gv_window_json(). */
 void gv_findings_of_engines(json_t *findings, const struct gv_admin_parts *parts,

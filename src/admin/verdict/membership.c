@@ -31,7 +31,7 @@ void gv_findings_of_mesh(json_t *findings, const struct gv_config *config,
         findings,
         (struct gv_finding){
             .severity = GV_SEVERITY_WARNING,
-            .kind = "alone",
+            .id = GV_FINDING_ALONE,
             .subject = json_incref(title),
             .title = title,
             .evidence = json_sprintf(

@@ -7,8 +7,8 @@
 
 static void judge_model(json_t *findings, const json_t *provider, const json_t *model)
 {
-    const char *name = gv_json_input_member_text(model, "name");
-    const char *state = gv_json_input_member_text(model, "state");
+    const char *name = gv_json_text(model, "name");
+    const char *state = gv_json_text(model, "state");
     if (strcmp(state, "ready") == 0) {
         return;
     }
@@ -18,12 +18,12 @@ static void judge_model(json_t *findings, const json_t *provider, const json_t *
         (struct gv_finding){
             /* Rate limits come and go without an operator. */
             .severity = strcmp(state, "throttled") == 0 ? GV_SEVERITY_NOTICE : GV_SEVERITY_WARNING,
-            .kind = "provider",
+            .id = GV_FINDING_PROVIDER,
             .subject = json_incref(title),
             .title = title,
             .evidence = json_sprintf("Its state is `%s`, so nothing overflows to it.", state),
-            .culprit = json_sprintf("Provider %s.", gv_json_input_member_text(provider, "name")),
-            .remedy = gv_findings_sentence(gv_json_input_member_text(model, "advice"), "")});
+            .culprit = json_sprintf("Provider %s.", gv_json_text(provider, "name")),
+            .remedy = gv_findings_sentence(gv_json_text(model, "advice"), "")});
 }
 
 void gv_findings_of_providers(json_t *findings, const struct gv_proxy_shared *shared)

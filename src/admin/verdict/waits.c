@@ -75,8 +75,8 @@ static const char *find_waster(const json_t *overview, const char *model)
     for (size_t i = 0; i < json_array_size(senders); i++) {
         const json_t *sender = json_array_get(senders, i);
         if (json_is_true(json_object_get(sender, "is_wasteful")) &&
-            strcmp(gv_json_input_member_text(sender, "model"), model) == 0) {
-            return gv_json_input_member_text(sender, "name");
+            strcmp(gv_json_text(sender, "model"), model) == 0) {
+            return gv_json_text(sender, "name");
         }
     }
     return NULL;
@@ -101,8 +101,8 @@ static const char *find_crowding_tenant(const json_t *overview, json_t *waiting)
 
 static json_t *remedy_of(const json_t *overview, const json_t *group, json_t *waiting)
 {
-    const char *remedy = gv_json_input_member_text(json_object_get(group, "saturation"), "remedy");
-    const char *waster = find_waster(overview, gv_json_input_member_text(group, "model"));
+    const char *remedy = gv_json_text(json_object_get(group, "saturation"), "remedy");
+    const char *waster = find_waster(overview, gv_json_text(group, "model"));
     const char *tenant = find_crowding_tenant(overview, waiting);
     if (waster != NULL) {
         return json_sprintf("First stop the prefill that %s wastes. If that is not enough: %s",
@@ -118,9 +118,9 @@ static void add_saturation(json_t *findings, const json_t *overview, const json_
                            json_t *waits)
 {
     const json_t *saturation = json_object_get(group, "saturation");
-    const char *model = gv_json_input_member_text(group, "model");
-    const char *key = gv_json_input_member_text(saturation, "key");
-    const char *worker = gv_json_input_member_text(saturation, "worker");
+    const char *model = gv_json_text(group, "model");
+    const char *key = gv_json_text(saturation, "key");
+    const char *worker = gv_json_text(saturation, "worker");
     json_t *sum = sum_of(waits, model);
     char longest[64] = "";
     if (gv_tally_get(sum, "longest_ms") > 0) {
@@ -131,14 +131,13 @@ static void add_saturation(json_t *findings, const json_t *overview, const json_
         findings,
         (struct gv_finding){
             .severity = GV_SEVERITY_WARNING,
-            .kind = "saturation",
+            .id = GV_FINDING_SATURATION,
             .subject = json_string(key),
             .title =
                 json_sprintf("%s is saturated: %s",
                              strncmp(key, "regular::", 9) == 0 && model[0] != '\0' ? model : key,
-                             gv_json_input_member_text(saturation, "summary")),
-            .evidence =
-                json_sprintf("%s%s", gv_json_input_member_text(saturation, "evidence"), longest),
+                             gv_json_text(saturation, "summary")),
+            .evidence = json_sprintf("%s%s", gv_json_text(saturation, "evidence"), longest),
             .culprit = worker[0] != '\0' ? json_sprintf("Worker %s.", worker) : who_waits(sum),
             .remedy = remedy_of(overview, group, sum)});
     json_object_set(json_object_get(findings, key), "since_ms",
@@ -158,7 +157,7 @@ static void add_long_waits(json_t *findings, const char *model, json_t *by_place
         gv_findings_add(findings,
                         (struct gv_finding){
                             .severity = GV_SEVERITY_WARNING,
-                            .kind = "waits",
+                            .id = GV_FINDING_WAITS,
                             .subject = json_incref(title),
                             .title = title,
                             .evidence = json_sprintf("The oldest of %.0f has waited for %.0f s.",
@@ -177,7 +176,7 @@ void gv_findings_of_waits(json_t *findings, const json_t *overview, json_t *wait
         const json_t *group = json_array_get(groups, i);
         if (json_object_get(group, "saturation") != NULL) {
             add_saturation(findings, overview, group, waits);
-            json_object_del(unexplained, gv_json_input_member_text(group, "model"));
+            json_object_del(unexplained, gv_json_text(group, "model"));
         }
     }
     const char *model;

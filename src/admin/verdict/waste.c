@@ -18,7 +18,7 @@ static json_t *evidence_of(const json_t *row)
     double prompt = gv_tally_get(row, "prompt_tokens");
     (void)snprintf(cached, sizeof cached, "%.0f%% of its prompt tokens are cached.",
                    prompt > 0 ? 100 * gv_tally_get(row, "cached_tokens") / prompt : 0);
-    return gv_findings_sentence(gv_json_input_member_text(row, "finding"), cached);
+    return gv_findings_sentence(gv_json_text(row, "finding"), cached);
 }
 
 /* "Sent by tenant a, client b, address c." */
@@ -27,7 +27,7 @@ static json_t *culprit_of(const json_t *sender)
     static const char *const traits[] = {"tenant", "key", "client", "address"};
     json_t *text = NULL;
     for (size_t i = 0; i < sizeof traits / sizeof traits[0]; i++) {
-        const char *value = gv_json_input_member_text(sender, traits[i]);
+        const char *value = gv_json_text(sender, traits[i]);
         if (value[0] != '\0') {
             json_t *longer = text == NULL
                                  ? json_sprintf("Sent by %s %s.", traits[i], value)
@@ -42,22 +42,22 @@ static json_t *culprit_of(const json_t *sender)
 
 static void judge_sender(json_t *findings, const json_t *sender)
 {
-    const char *name = gv_json_input_member_text(sender, "name");
-    const char *model = gv_json_input_member_text(sender, "model");
+    const char *name = gv_json_text(sender, "name");
+    const char *model = gv_json_text(sender, "model");
     if (!json_is_true(json_object_get(sender, "is_wasteful"))) {
         return;
     }
-    gv_findings_add(findings,
-                    (struct gv_finding){
-                        .severity = GV_SEVERITY_WARNING,
-                        .kind = "waste",
-                        .subject = json_sprintf("%s wastes prefill of %s", name, model),
-                        .title = json_sprintf("%s wastes %.0f%% of the prefill of %s", name,
-                                              100 * gv_tally_get(sender, "waste_share"), model),
-                        .evidence = evidence_of(sender),
-                        .culprit = culprit_of(sender),
-                        .remedy = gv_findings_sentence(gv_json_input_member_text(sender, "advice"),
-                                                       "`vinectl cache` lists all senders.")});
+    gv_findings_add(
+        findings,
+        (struct gv_finding){.severity = GV_SEVERITY_WARNING,
+                            .id = GV_FINDING_WASTE,
+                            .subject = json_sprintf("%s wastes prefill of %s", name, model),
+                            .title = json_sprintf("%s wastes %.0f%% of the prefill of %s", name,
+                                                  100 * gv_tally_get(sender, "waste_share"), model),
+                            .evidence = evidence_of(sender),
+                            .culprit = culprit_of(sender),
+                            .remedy = gv_findings_sentence(gv_json_text(sender, "advice"),
+                                                           "`vinectl cache` lists all senders.")});
 }
 
 static double changed_tokens(const json_t *row)
@@ -95,10 +95,8 @@ static struct crowd gather_crowd(const json_t *model, const json_t *senders)
         crowd.unlisted_tokens -= tokens;
         if (!json_is_true(json_object_get(sender, "is_wasteful")) &&
             tokens > CROWD_SHARE * gv_tally_get(sender, "prompt_tokens")) {
-            gv_tally_count(crowd.names, gv_json_input_member_text(sender, "name"),
-                           (json_int_t)tokens);
-            gv_tally_count(crowd.clients, gv_json_input_member_text(sender, "client"),
-                           (json_int_t)tokens);
+            gv_tally_count(crowd.names, gv_json_text(sender, "name"), (json_int_t)tokens);
+            gv_tally_count(crowd.clients, gv_json_text(sender, "client"), (json_int_t)tokens);
             crowd.worst = crowd.worst != NULL ? crowd.worst : sender;
             crowd.tokens += tokens;
             crowd.request_count += gv_tally_get(sender, "requests");
@@ -110,7 +108,7 @@ static struct crowd gather_crowd(const json_t *model, const json_t *senders)
 /* One faulty program that many people use. */
 static void judge_crowd(json_t *findings, const json_t *row, const json_t *senders)
 {
-    const char *model = gv_json_input_member_text(row, "model");
+    const char *model = gv_json_text(row, "model");
     struct crowd crowd = gather_crowd(row, senders);
     double share =
         (crowd.tokens + crowd.unlisted_tokens) / fmax(gv_tally_get(row, "computed_tokens"), 1);
@@ -120,16 +118,15 @@ static void judge_crowd(json_t *findings, const json_t *row, const json_t *sende
             findings,
             (struct gv_finding){
                 .severity = GV_SEVERITY_WARNING,
-                .kind = "waste",
+                .id = GV_FINDING_WASTE,
                 .subject = json_sprintf("Several senders waste prefill of %s", model),
                 .title = json_sprintf("Several senders together waste %.0f%% of the prefill of %s",
                                       100 * share, model),
-                .evidence =
-                    gv_findings_sentence(gv_json_input_member_text(crowd.worst, "finding"), ""),
+                .evidence = gv_findings_sentence(gv_json_text(crowd.worst, "finding"), ""),
                 .culprit = json_sprintf(
                     "Sent by %s%s%s.", gv_tally_leaders(crowd.names, crowd.tokens).text,
                     clients.text[0] != '\0' ? ", with client " : "", clients.text),
-                .remedy = gv_findings_sentence(gv_json_input_member_text(crowd.worst, "advice"),
+                .remedy = gv_findings_sentence(gv_json_text(crowd.worst, "advice"),
                                                "`vinectl cache` lists all senders.")});
     }
     json_decref(crowd.clients);
@@ -138,8 +135,8 @@ static void judge_crowd(json_t *findings, const json_t *row, const json_t *sende
 
 static void judge_model(json_t *findings, const json_t *row)
 {
-    const char *cause = gv_json_input_member_text(row, "cause");
-    const char *model = gv_json_input_member_text(row, "model");
+    const char *cause = gv_json_text(row, "cause");
+    const char *model = gv_json_text(row, "model");
     double computed = gv_tally_get(row, "computed_tokens");
     double tokens = gv_tally_get(json_object_get(row, "causes"), cause);
     if (tokens <= MISSED_SHARE * computed ||
@@ -152,12 +149,12 @@ static void judge_model(json_t *findings, const json_t *row)
                         .severity = tokens > MISSED_SHARE * gv_tally_get(row, "prompt_tokens")
                                         ? GV_SEVERITY_WARNING
                                         : GV_SEVERITY_NOTICE,
-                        .kind = "misses",
+                        .id = GV_FINDING_MISSES,
                         .subject = json_sprintf("%s misses its caches", model),
                         .title = json_sprintf("%.0f%% of the prefill of %s repeats earlier work",
                                               100 * tokens / computed, model),
                         .evidence = evidence_of(row),
-                        .remedy = gv_findings_sentence(gv_json_input_member_text(row, "advice"),
+                        .remedy = gv_findings_sentence(gv_json_text(row, "advice"),
                                                        "`vinectl cache` has the figures.")});
 }
 

@@ -6,12 +6,16 @@ struct gv_slice gv_caller_kind(const struct gv_head *head)
     struct gv_slice agent = gv_head_find(head, "user-agent");
     size_t len = 0;
     while (len < agent.len && len < GV_CALLER_KIND_BYTES && agent.data[len] > ' ' &&
-           agent.data[len] <= '~') {
+           agent.data[len] != 0x7f) {
         if (agent.data[len] == '/' && len + 1 < agent.len && agent.data[len + 1] >= '0' &&
             agent.data[len + 1] <= '9') {
             break;
         }
         len += 1;
+    }
+    /* The limit does not split a character of UTF-8, which has up to three continuation bytes. */
+    while (len < agent.len && len + 3 > GV_CALLER_KIND_BYTES && (agent.data[len] & 0xc0) == 0x80) {
+        len -= 1;
     }
     return gv_slice_of(agent.data, len);
 }

@@ -138,14 +138,11 @@ static enum outcome show_one(const struct context *context, json_t *wanted)
 static void add_group(const struct context *context, struct table *table, const json_t *option,
                       const json_t *nodes, bool is_all)
 {
-    char *names = join_texts(nodes, SIZE_MAX);
-    char *digests = join_texts(json_object_get(option, "digests"), SIZE_MAX);
+    struct gv_json_list digests = gv_json_join(json_object_get(option, "digests"), SIZE_MAX);
     table_text(table, text_of(option, "name"));
-    table_text(table, is_all ? "(all)" : names);
+    table_text(table, is_all ? "(all)" : gv_json_join(nodes, SIZE_MAX).text);
     add_source(table, option);
-    add_value(context, table, digests[0] != '\0' ? digests : text_of(option, "value"));
-    free(digests);
-    free(names);
+    add_value(context, table, digests.text[0] != '\0' ? digests.text : text_of(option, "value"));
 }
 
 /* One row for each group of nodes that have the same value from the same source. */

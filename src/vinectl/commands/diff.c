@@ -100,12 +100,14 @@ static void print_verdict(const struct answers *answers, size_t groups, size_t f
 enum outcome diff_command(const struct context *context)
 {
     struct answers answers;
-    struct differences differences;
+    struct gv_differences differences;
     enum outcome outcome = OUTCOME_OK;
     if (!ask_names(context, &answers, &outcome)) {
         return outcome;
     }
-    differences_init(&differences, context, &answers, false);
+    json_t *nodes = differences_survey(context, &answers, false);
+    gv_differences_init(&differences, nodes);
+    json_decref(nodes);
     differences_add_listings(&differences, context, &answers);
     size_t groups = diff_ask(context, &answers);
     json_t *digests = digests_json(&answers);
@@ -125,7 +127,7 @@ enum outcome diff_command(const struct context *context)
     }
     outcome = answers_outcome(&answers, agree);
     json_decref(digests);
-    differences_deinit(&differences);
+    gv_differences_deinit(&differences);
     answers_deinit(&answers);
     return outcome;
 }

@@ -2,14 +2,12 @@
 #include "vinectl/commands/doctor_report.h"
 
 #include "vinectl/overview.h"
-#include "vinectl/terminal.h"
 #include "vinectl/visible.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#define SHOWN_MAX     5 /* subjects of a finding without -o wide, and nodes of a subject */
-#define LABEL_COLUMNS 8u
+#define SHOWN_MAX 5 /* subjects of a finding without -o wide, and nodes of a subject */
 
 void doctor_report_init(struct doctor_report *report)
 {
@@ -75,11 +73,10 @@ static void add_row(struct table *table, const json_t *engines)
             json_array_append_new(apis, json_string(api));
         }
     }
-    char *text = join_texts(apis, json_array_size(apis));
-    json_t *cell = json_sprintf("continued in %s", text);
-    table_text(table, text[0] != '\0' ? json_string_value(cell) : "");
+    struct gv_json_list list = gv_json_join(apis, json_array_size(apis));
+    json_t *cell = json_sprintf("continued in %s", list.text);
+    table_text(table, list.text[0] != '\0' ? json_string_value(cell) : "");
     json_decref(cell);
-    free(text);
     json_decref(apis);
 }
 
@@ -142,29 +139,15 @@ static void print_engines(const struct context *context, const json_t *engines)
 
 /* ---- findings ---- */
 
-/* On a terminal, `text` wraps beside its label. Nothing is printed for "". */
-static void print_labelled(const char *label, const char *text)
-{
-    size_t width = terminal_width() > LABEL_COLUMNS ? terminal_width() - LABEL_COLUMNS : 0;
-    char *shown = visible_text(text, GV_ENCODING_LINE);
-    for (const char *rest = shown; *rest != '\0'; rest += strspn(rest, " ")) {
-        size_t len = terminal_line_bytes(rest, width);
-        printf("%-*s%.*s\n", (int)LABEL_COLUMNS, rest == shown ? label : "", (int)len, rest);
-        rest += len;
-    }
-    free(shown);
-}
-
 static void print_place(const json_t *place)
 {
     const char *detail = text_of(place, "detail");
-    char *nodes = join_texts(json_object_get(place, "nodes"), SHOWN_MAX);
+    struct gv_json_list nodes = gv_json_join(json_object_get(place, "nodes"), SHOWN_MAX);
     json_t *line = json_sprintf("%s%s%s%s%s", text_of(place, "subject"),
-                                nodes[0] != '\0' ? ", seen from " : "", nodes,
+                                nodes.text[0] != '\0' ? ", seen from " : "", nodes.text,
                                 detail[0] != '\0' ? ": " : "", detail);
-    print_labelled("  at:", line != NULL ? json_string_value(line) : "");
+    overview_print_part("at:", line != NULL ? json_string_value(line) : "");
     json_decref(line);
-    free(nodes);
 }
 
 static void print_findings(const struct context *context, const json_t *findings, const char *title)
@@ -181,8 +164,8 @@ static void print_findings(const struct context *context, const json_t *findings
         if (shown_count < count) {
             print_line(stdout, "        and %zu more, which -o wide lists", count - shown_count);
         }
-        print_labelled("  lost:", text_of(finding, "lost"));
-        print_labelled("  do:", text_of(finding, "remedy"));
+        overview_print_part("lost:", text_of(finding, "lost"));
+        overview_print_part("do:", text_of(finding, "remedy"));
         putchar('\n');
     }
 }

@@ -42,9 +42,7 @@ static json_t *old_nodes(const struct answers *answers)
 static void complain_of(const json_t *nodes, const char *what)
 {
     if (json_array_size(nodes) > 0) {
-        char *names = join_texts(nodes, NAMES_SHOWN);
-        print_error("%s: %s", names, what);
-        free(names);
+        print_error("%s: %s", gv_json_join(nodes, NAMES_SHOWN).text, what);
     }
 }
 
@@ -94,19 +92,19 @@ static void add_targets(struct table *table, const json_t *targets)
 static void add_rule(struct table *table, const json_t *rule)
 {
     char text[CELL_BYTES];
-    char *fallbacks = join_texts(json_object_get(rule, "fallbacks"), GV_NAMES_FALLBACKS_MAX);
+    struct gv_json_list fallbacks =
+        gv_json_join(json_object_get(rule, "fallbacks"), GV_NAMES_FALLBACKS_MAX);
     double wait_s = (double)number_of(rule, "fallback_wait_ms") / 1000;
     table_text(table, text_of(rule, "name"));
     add_targets(table, json_object_get(rule, "targets"));
-    snprintf(text, sizeof text, "%s after %g s", fallbacks, wait_s);
-    table_text(table, wait_s > 0 ? text : fallbacks);
+    snprintf(text, sizeof text, "%s after %g s", fallbacks.text, wait_s);
+    table_text(table, wait_s > 0 ? text : fallbacks.text);
     table_text(table, text_of(rule, "source"));
     table_text(table, text_of(rule, "origin"));
     snprintf(text, sizeof text, "no worker serves %s", text_of(rule, "unknown_target"));
     bool is_unserved = text_of(rule, "unknown_target")[0] != '\0';
     table_text(table,
                is_unserved && text_of(rule, "fault")[0] == '\0' ? text : text_of(rule, "fault"));
-    free(fallbacks);
 }
 
 static bool have_same_effect(const json_t *rules, const json_t *others)

@@ -80,9 +80,7 @@ static json_t *explain(const json_t *turn)
     explain_waits(turn, reasons);
     explain_placement(turn, reasons);
     explain_prefill(turn, reasons);
-    char *text = join_texts(reasons, SIZE_MAX);
-    json_t *why = json_string(text);
-    free(text);
+    json_t *why = json_string(gv_json_join(reasons, SIZE_MAX).text);
     json_decref(reasons);
     return why;
 }

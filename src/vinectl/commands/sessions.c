@@ -169,10 +169,10 @@ static void print_last_line(const struct answers *answers, const json_t *result)
                            ? "the latest turns at each node; the access log has all"
                            : "no node has a turn of this session; search the access log for it");
     }
-    char *names = join_texts(json_object_get(result, "unrecorded"), NAMES_SHOWN);
+    struct gv_json_list names = gv_json_join(json_object_get(result, "unrecorded"), NAMES_SHOWN);
     print_verdict_line(answers, "%s%s%s%s", is_partial(answers, result) ? "PARTIAL: " : "", summary,
-                       names[0] != '\0' ? "; too old, or with --listed-sessions 0: " : "", names);
-    free(names);
+                       names.text[0] != '\0' ? "; too old, or with --listed-sessions 0: " : "",
+                       names.text);
 }
 
 static void print_tables(const struct context *context, const json_t *result,

@@ -1,7 +1,6 @@
 /*
  * status.c - vinectl status: the whole cluster on one screen, and a verdict.
  */
-#include "vinectl/clocks.h"
 #include "vinectl/commands/diff.h"
 #include "vinectl/commands/differences.h"
 #include "vinectl/overview.h"
@@ -11,19 +10,16 @@
 #include <stdio.h>
 #include <string.h>
 
+#define ALARMS_SHOWN 5
+
 struct summary {
     json_t *overview; /* owned; NULL: the endpoint gave none */
     size_t nodes;     /* members that have not left */
-    size_t ready;     /* of them: accept requests */
-    size_t not_alive; /* dead or suspect */
-    size_t silent;    /* did not answer */
-    size_t groups;    /* different states */
-    size_t differing; /* options and key sets that should be the same */
+    json_t *findings; /* owned array */
+    bool agree;       /* in state, options and keys */
     uint64_t workers;
     uint64_t workers_ready;
     uint64_t in_flight;
-    char clocks[120]; /* "node-b by +86400 s, ...": clocks that most other nodes see as wrong */
-    char alarms[120]; /* "node-a: queue_overflowed, ..." */
 };
 
 /* The connections of clients: "12, 3 by HTTP/2"; "" from a node that does not say it. */
@@ -42,10 +38,7 @@ static void add_node(struct table *table, const struct answer *answer, struct su
     const json_t *json = answer->json;
     const json_t *tries = json_object_get(json, "forest");
     bool ready = flag_of(json, "ready");
-    bool left = strcmp(answer->status, "left") == 0;
-    summary->nodes += left ? 0 : 1;
-    summary->not_alive += !left && strcmp(answer->status, "alive") != 0;
-    summary->ready += ready;
+    summary->nodes += !member_has_status(answer, "left");
     summary->in_flight += number_of(json, "in_flight");
     table_text(table, answer->node);
     table_text(table, answer->status);
@@ -89,72 +82,51 @@ static void add_pools(const json_t *workers, struct table *table, struct summary
     }
 }
 
-static void append(char *text, size_t size, const char *more)
+/* Ask the nodes, and judge them. Returns whether they hold one state. The answers are then their
+ * statuses. */
+static bool judge_nodes(struct gv_judge *judge, const struct context *context,
+                        struct answers *answers)
 {
-    size_t len = strlen(text);
-    snprintf(text + len, size - len, "%s%s", len == 0 ? "" : ", ", more);
-}
-
-/* List the nodes whose clock is wrong for most of the others, and by how much. */
-static void find_wrong_clocks(const struct answers *answers, struct summary *summary)
-{
+    size_t state_count = diff_ask(context, answers);
+    json_t *digests = answers_json(answers);
+    json_t *nodes = differences_survey(context, answers, true);
     for (size_t i = 0; i < answers->count; i++) {
-        json_int_t offset_ms;
-        if (clock_is_wrong(answers, answers->items[i].node, &offset_ms)) {
-            char text[100];
-            snprintf(text, sizeof text, "%s by %+.0f s", answers->items[i].node,
-                     (double)offset_ms / 1000);
-            append(summary->clocks, sizeof summary->clocks, text);
+        const struct answer *answer = &answers->items[i];
+        json_t *node = gv_json_find(nodes, "name", answer->node);
+        /* Digests that were asked for repeatedly need not have rested. */
+        json_object_set(node, "digest",
+                        json_object_get(gv_json_find(digests, "node", answer->node), "digest"));
+        if (member_has_status(answer, "alive") && answer->json == NULL) {
+            json_object_set_new(node, "no_report", json_string("it did not answer"));
+        } else if (member_has_status(answer, "alive") && !flag_of(answer->json, "ready")) {
+            json_object_set_new(node, "state", json_string("not_ready"));
+            json_object_set(node, "reason", json_object_get(answer->json, "reason"));
         }
     }
+    gv_judge_init(judge, json_object(), nodes);
+    json_decref(nodes);
+    json_decref(digests);
+    return state_count == 1;
 }
 
-static void list_alarms(const struct answers *answers, struct summary *summary)
+/* They are about events that the mesh repairs, so they do not change the verdict. */
+static void print_mesh_alarms(const struct answers *answers)
 {
+    json_t *texts = json_array();
     for (size_t i = 0; i < answers->count; i++) {
         const json_t *mesh = json_object_get(answers->items[i].json, "mesh");
         size_t at;
         json_t *alarm;
         json_array_foreach(json_object_get(mesh, "alarms"), at, alarm)
         {
-            char text[100];
-            snprintf(text, sizeof text, "%s: %s", answers->items[i].node, text_of(alarm, "alarm"));
-            append(summary->alarms, sizeof summary->alarms, text);
+            json_array_append_new(
+                texts, json_sprintf("%s: %s", answers->items[i].node, text_of(alarm, "alarm")));
         }
     }
-}
-
-/* The first problem, in the order in which an operator would fix them; "": none. */
-static const char *find_problem(const struct summary *summary, char text[200])
-{
-    text[0] = '\0';
-    if (summary->not_alive > 0) {
-        snprintf(text, 200, "%zu of %zu nodes are not alive; look at `vinectl nodes`",
-                 summary->not_alive, summary->nodes);
-    } else if (summary->silent > 0) {
-        snprintf(text, 200, "%zu of %zu nodes did not answer", summary->silent, summary->nodes);
-    } else if (summary->clocks[0] != '\0') {
-        snprintf(text, 200, "the clock is wrong: %s; set it right, see `vinectl nodes -o wide`",
-                 summary->clocks);
-    } else if (summary->groups != 1) {
-        snprintf(text, 200, "nodes hold %zu different states; look at `vinectl diff`",
-                 summary->groups);
-    } else if (summary->differing > 0) {
-        snprintf(text, 200,
-                 "nodes differ in %zu of their options and key sets; look at `vinectl diff`",
-                 summary->differing);
-    } else if (summary->workers_ready < summary->workers || summary->workers == 0) {
-        snprintf(text, 200,
-                 "%" PRIu64 " of %" PRIu64 " workers are ready; look at `vinectl workers`",
-                 summary->workers_ready, summary->workers);
-    } else if (summary->ready < summary->nodes) {
-        snprintf(text, 200, "%zu of %zu nodes are ready", summary->ready, summary->nodes);
-    } else if (flag_of(summary->overview, "failing")) { /* any of the above may be the cause */
-        snprintf(text, 200, "%s",
-                 text_of(json_array_get(json_object_get(summary->overview, "alarms"), 0), "title"));
+    if (json_array_size(texts) > 0) {
+        print_line(stdout, "alarms: %s", gv_json_join(texts, ALARMS_SHOWN).text);
     }
-    /* Other alarms are about events that the mesh repairs: they are printed, but not degraded. */
-    return text;
+    json_decref(texts);
 }
 
 static void print_tables(const struct context *context, const struct answers *answers,
@@ -185,7 +157,7 @@ static void print_tables(const struct context *context, const struct answers *an
 }
 
 static void print_status_json(const struct answers *answers, const struct summary *summary,
-                              const struct differences *differences, const char *problem)
+                              const struct gv_differences *differences, const char *problem)
 {
     json_t *nodes = json_array();
     for (size_t i = 0; i < answers->count; i++) {
@@ -194,13 +166,12 @@ static void print_status_json(const struct answers *answers, const struct summar
         json_object_set(item, "answer", answers->items[i].json);
         json_array_append_new(nodes, item);
     }
-    json_t *json =
-        json_pack("{s:b, s:s, s:b, s:o}", "healthy", problem[0] == '\0', "complaint", problem,
-                  "agree", summary->groups == 1 && summary->differing == 0, "nodes", nodes);
+    json_t *json = json_pack("{s:b, s:s, s:b, s:o}", "healthy", problem[0] == '\0', "complaint",
+                             problem, "agree", summary->agree, "nodes", nodes);
     json_object_set(json, "saturation", json_object_get(answers_own(answers), "saturation"));
     json_object_set_new(json, "traffic_checked",
                         json_boolean(json_object_get(summary->overview, "failing") != NULL));
-    json_object_set(json, "findings", json_object_get(summary->overview, "alarms"));
+    json_object_set(json, "findings", summary->findings);
     differences_to_json(differences, json);
     print_verdict_json(answers, json);
 }
@@ -223,7 +194,7 @@ static json_t *ask_overview(const struct context *context, const struct answers 
 }
 
 static void print_overview(const struct context *context, const struct answers *answers,
-                           const json_t *overview)
+                           const json_t *overview, const json_t *findings)
 {
     if (overview == NULL) {
         const json_t *saturation = json_object_get(answers_own(answers), "saturation");
@@ -231,11 +202,10 @@ static void print_overview(const struct context *context, const struct answers *
             print_line(stdout, "warning: %s", text_of(json_array_get(saturation, i), "text"));
         }
         print_line(stdout, "notice: Failed requests were not checked; try `vinectl top`");
-        return;
     }
     overview_print_models(context, overview);
     overview_print_tenants(context, overview);
-    overview_print_alarms(context, overview, true);
+    overview_print_alarms(context, findings, true);
     overview_print_faults(context, overview);
 }
 
@@ -260,9 +230,7 @@ static void print_admission(const json_t *admission)
 static void print_verdict(const struct answers *answers, const struct summary *summary,
                           const char *problem)
 {
-    if (summary->alarms[0] != '\0') {
-        print_line(stdout, "alarms: %s", summary->alarms);
-    }
+    print_mesh_alarms(answers);
     if (problem[0] != '\0') {
         print_verdict_line(answers, "DEGRADED: %s", problem);
         return;
@@ -280,33 +248,32 @@ static void print_verdict(const struct answers *answers, const struct summary *s
 enum outcome status_command(const struct context *context)
 {
     struct answers answers;
-    struct differences differences;
+    struct gv_judge judge;
     enum outcome outcome = OUTCOME_OK;
     if (!ask_names(context, &answers, &outcome)) {
         return outcome;
     }
-    differences_init(&differences, context, &answers, true);
-    struct summary summary = {.groups = diff_ask(context, &answers),
-                              .differing = differences.fault_count};
-    ask_each(context, (struct question){.path = "/grapevine/v1/status"}, &answers);
-    summary.silent = answers.silent;
-    find_wrong_clocks(&answers, &summary);
-    list_alarms(&answers, &summary);
+    bool has_one_state = judge_nodes(&judge, context, &answers);
+    struct summary summary = {.agree = has_one_state && judge.differences.fault_count == 0};
     print_tables(context, &answers, json_object_get(answers_own(&answers), "workers"), &summary);
     summary.overview = ask_overview(context, &answers);
-    char text[200];
-    const char *problem = find_problem(&summary, text);
+    summary.findings = gv_judge_list(&judge, summary.overview);
+    json_t *complaint =
+        gv_judge_complaint(&judge, summary.overview, summary.workers_ready, summary.workers);
+    const char *problem = complaint != NULL ? json_string_value(complaint) : "";
     if (context->json) {
-        print_status_json(&answers, &summary, &differences, problem);
+        print_status_json(&answers, &summary, &judge.differences, problem);
     } else {
-        print_overview(context, &answers, summary.overview);
-        differences_print_lines(&differences);
+        print_overview(context, &answers, summary.overview, summary.findings);
+        differences_print_lines(&judge.differences);
         print_admission(json_object_get(answers_own(&answers), "admission"));
         print_verdict(&answers, &summary, problem);
     }
     outcome = answers_outcome(&answers, problem[0] == '\0');
     json_decref(summary.overview);
-    differences_deinit(&differences);
+    json_decref(summary.findings);
+    json_decref(complaint);
+    gv_judge_deinit(&judge);
     answers_deinit(&answers);
     return outcome;
 }

@@ -228,12 +228,11 @@ static json_t *older_nodes(const struct answers *answers)
 
 static void print_verdict(const struct answers *answers, const json_t *older)
 {
-    char *names = join_texts(older, SIZE_MAX);
+    struct gv_json_list names = gv_json_join(older, SIZE_MAX);
     print_verdict_line(answers, "%susage at %zu nodes, since each was started%s%s",
                        answers->silent + json_array_size(older) > 0 ? "PARTIAL: " : "",
                        answers->answered - json_array_size(older),
-                       names[0] != '\0' ? "; too old to count it: " : "", names);
-    free(names);
+                       names.text[0] != '\0' ? "; too old to count it: " : "", names.text);
 }
 
 /* The selection is of the last table: the tenants, or the keys of one. */

@@ -41,6 +41,12 @@ static void print_summary(const json_t *overview)
                figure(traffic, "requests_per_s", UNIT_AMOUNT).text,
                figure(traffic, "failed_share", UNIT_SHARE).text,
                figure(traffic, "output_tokens_per_s", UNIT_AMOUNT).text);
+    const json_t *most = json_object_get(overview, "most_wait");
+    if (most != NULL) {
+        print_line(stdout, "Most clients are queued: %s of %s, for a median of %s so far",
+                   figure(most, "queued", UNIT_AMOUNT).text, figure(most, "open", UNIT_AMOUNT).text,
+                   figure(most, "p50_ms", UNIT_MS).text);
+    }
     print_line(stdout, "First token (TTFT) %s, p95 %s; cache hits %s%s",
                figure(traffic, "first_token_p50_ms", UNIT_MS).text,
                figure(traffic, "first_token_p95_ms", UNIT_MS).text,
@@ -261,7 +267,7 @@ enum outcome top_command(const struct context *context)
     if (overview_describe_sessions(json_object_get(overview, "sessions"), sessions) > 0) {
         print_line(stdout, "%s", sessions);
     }
-    overview_print_alarms(context, overview, false);
+    overview_print_alarms(context, json_object_get(overview, "alarms"), false);
     if (text_of(admission, "note")[0] != '\0') {
         print_line(stdout, "%s", text_of(admission, "note"));
     }

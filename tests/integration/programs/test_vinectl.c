@@ -74,7 +74,7 @@ static void any_node_shows_the_whole_cluster_with_a_verdict(void)
     gv_process_kill(&world.nodes[2].process);
     CU_ASSERT_TRUE(gv_world_await_members(&world, 2));
     CU_ASSERT_EQUAL(run(port, ARGS("status")), 4);
-    CU_ASSERT_TRUE(said("DEGRADED: 1 of 3 nodes are not alive"));
+    CU_ASSERT_TRUE(said("DEGRADED: Node node-c is "));
     CU_ASSERT_TRUE(said("not reached: node-c"));
     gv_world_end(&world);
 }

@@ -47,10 +47,10 @@ static const char *judge(struct gv_access_record record, unsigned count, unsigne
     CU_ASSERT_EQUAL(is_failing, gv_severity_of(found) == GV_SEVERITY_CRITICAL);
     text[0] = '\0';
     if (found != NULL) {
-        (void)snprintf(text, sizeof text, "%s %s", gv_json_input_member_text(found, "level"),
-                       gv_json_input_member_text(found, "kind"));
-        CU_ASSERT_PTR_NOT_NULL(strstr(gv_json_input_member_text(found, "culprit"), "tenant t\\"));
-        CU_ASSERT_PTR_NULL(strstr(gv_json_input_member_text(found, "remedy"), "newest version"));
+        (void)snprintf(text, sizeof text, "%s %s", gv_json_text(found, "level"),
+                       gv_json_text(found, "kind"));
+        CU_ASSERT_PTR_NOT_NULL(strstr(gv_json_text(found, "culprit"), "tenant t\\"));
+        CU_ASSERT_PTR_NULL(strstr(gv_json_text(found, "remedy"), "newest version"));
     }
     json_decref(findings);
     json_decref(causes);
@@ -259,7 +259,7 @@ static void reports_of_any_shape_give_well_formed_findings(void)
         const json_t *alarms = json_object_get(overview, "alarms");
         CU_ASSERT(json_array_size(alarms) >= 1);
         for (size_t i = 0; i < json_array_size(alarms); i++) {
-            const char *text = gv_json_input_member_text(json_array_get(alarms, i), "text");
+            const char *text = gv_json_text(json_array_get(alarms, i), "text");
             CU_ASSERT(text[0] != '\0' && strstr(text, "nan%") == NULL &&
                       strstr(text, "inf%") == NULL);
         }

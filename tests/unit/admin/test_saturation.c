@@ -141,7 +141,7 @@ static void the_remedy_is_what_the_gauge_lacks(void)
     for (uint32_t i = 0; i < 4; i++) {
         json_t *json = gv_saturation_json(
             &run.state, (struct gv_engine_counts){.needed = i + 1, .ready = 2}, run.now_ms);
-        CU_ASSERT_STRING_EQUAL(gv_json_input_member_text(json, "remedy"), remedies[i]);
+        CU_ASSERT_STRING_EQUAL(gv_json_text(json, "remedy"), remedies[i]);
         CU_ASSERT_EQUAL(json_integer_value(json_object_get(json, "since_ms")), 10000);
         json_decref(json);
     }

@@ -60,4 +60,28 @@ static void percentiles_are_within_ten_percent_however_narrow_the_times(void)
     }
 }
 
-GV_SUITE("admin/token_times", GV_CASE(percentiles_are_within_ten_percent_however_narrow_the_times))
+/* 56 clients, of which those that are served have had a thousand quick responses. */
+static void the_wait_of_the_queued_is_shown_once_they_are_the_majority(void)
+{
+    struct gv_token_times times = {{{0}}};
+    times.of[GV_TOKEN_TIME_FIRST][50] = 1000;
+    for (int queued = 0; queued <= 56; queued++) {
+        for (int at_engines = 0; at_engines <= queued; at_engines += 7) {
+            int in_flight = 56 - queued + at_engines;
+            json_t *overview = json_pack(
+                "{s:[{s:i}], s:[{s:s, s:i, s:[{s:i}]}, {s:[{s:i}]}]}", "nodes", "queued",
+                queued - at_engines, "groups", "pool", "prefill", "engine_waiting", at_engines,
+                "workers", "in_flight", at_engines, "workers", "in_flight", in_flight);
+            times.of[GV_TOKEN_TIME_WAITING][150] = queued;
+            gv_token_times_describe_majority(&times, overview);
+            const json_t *shown = json_object_get(json_object_get(overview, "most_wait"), "p50_ms");
+            CU_ASSERT_DOUBLE_EQUAL(json_number_value(shown),
+                                   queued > 28 ? 1000 * gv_fine_bounds[150] : 0,
+                                   100 * gv_fine_bounds[150]);
+            json_decref(overview);
+        }
+    }
+}
+
+GV_SUITE("admin/token_times", GV_CASE(percentiles_are_within_ten_percent_however_narrow_the_times),
+         GV_CASE(the_wait_of_the_queued_is_shown_once_they_are_the_majority))

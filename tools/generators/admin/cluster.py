@@ -75,6 +75,7 @@ SCHEMAS: dict[str, Json] = {
             bound=text("The address on which it listens."),
             advertised=text("The address that it tells other nodes."),
             digest=DIGEST,
+            settled_digest=Maybe(text("The digest, if it has not changed for five seconds.")),
             clock_is_right=flag(),
             alarms=array(record(alarm=text(), meaning=text())),
         ),

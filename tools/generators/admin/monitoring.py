@@ -46,8 +46,9 @@ FINDING = record(
     "Something that is wrong, who causes it, and what to do.",
     level=LEVEL,
     kind=word(
-        "alone, assumed, engine_flag, failures, misses, model, node, node_alarm, provider, rejections, report, "
-        "saturation, slow_worker, unserved, version, waits, waste, worker, worker_errors"
+        "alone, assumed, clock, engine_flag, failures, frozen_worker, incomplete, misses, model, node, node_alarm, "
+        "options, partition, provider, rejections, report, saturation, slow_worker, state, unserved, version, waits, "
+        "waste, worker, worker_errors"
     ),
     title=text(),
     evidence=Maybe(text()),
@@ -145,6 +146,14 @@ SCHEMAS: dict[str, Json] = {
         summary=text("The counts of nodes and workers in words."),
         saturated=flag("Whether a model is saturated. That leaves `state` as it is."),
         alarms=array(FINDING, "The most severe first."),
+        most_wait=Maybe(
+            record(
+                "Present while most open requests are queued, and have waited longer than the median TTFT.",
+                queued=number("At nodes and engines."),
+                open=number("Queued or running."),
+                p50_ms=number("The median wait so far of the requests without a first token."),
+            )
+        ),
         traffic=ref("Traffic"),
         nodes=array(
             record(
@@ -216,6 +225,9 @@ SCHEMAS: dict[str, Json] = {
         model_token_times=foreign("The same by model."),
         admission=ref("Admission"),
         alarms=ALARMS,
+        status=Maybe(foreign("`mesh` and `members` of the node's status.")),
+        config=Maybe(foreign("Its options in brief, if it knows other nodes.")),
+        keys=Maybe(foreign("The ids of its mesh keys, likewise.")),
         findings=mapping(FINDING, "What the node has seen of itself and of engines, by subject."),
         causes=foreign("Counts of failed requests by fault and cause, with their workers, senders and models."),
         waits=foreign("Counts of requests without a first token, by model and place, with their senders."),

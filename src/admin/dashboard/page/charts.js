@@ -12,10 +12,14 @@ const shortTime = (ms) => (ms < 1000 ? `${amount(ms)} ms` : `${amount(ms / 1000)
 
 const longest = ({ all_waiting, longest_wait_ms }) => (all_waiting && longest_wait_ms ? `; up to ${age(longest_wait_ms / 1000)}` : '');
 
+const median = ({ most_wait: most, first_token_p50_ms }) =>
+  (most ? `${most.queued} of ${most.open} are queued; median of all ${time(first_token_p50_ms)}` : 'median');
+
 // `lines` are fields of a point: the second is dotted. The scale reaches `least` at least.
 const CHARTS = [
   { title: 'First token', lines: ['first_token_p50_ms', 'first_token_p95_ms'], format: time, tick: shortTime, least: 10,
-    detail: (point) => `median; ┄ p95 ${time(point.first_token_p95_ms)}` },
+    headline: ({ most_wait }) => most_wait && `> ${time(most_wait.p50_ms)}`,
+    detail: (point) => `${median(point)}; ┄ p95 ${time(point.first_token_p95_ms)}` },
   { title: 'Between tokens', lines: ['between_tokens_p50_ms', 'between_tokens_p95_ms'], format: time, tick: shortTime, least: 10,
     detail: (point) => `median; ┄ p95 ${time(point.between_tokens_p95_ms)}` },
   { title: 'In flight', lines: ['in_flight'], format: amount, least: 2, detail: () => 'at engines' },
@@ -52,11 +56,12 @@ function addHistory({ step_ms, points: past }, nowMs) {
   points = [...points, ...added].sort((a, b) => a.atMs - b.atMs);
 }
 
-function pointOf({ traffic = {}, nodes, groups, admission, atMs }) {
+function pointOf({ traffic = {}, nodes, groups, admission, most_wait, atMs }) {
   // A request at a prefill worker is at a decode worker, too.
   const answering = groups.filter(({ pool }) => pool !== 'prefill').flatMap(({ workers }) => workers);
   return completed({
     ...traffic,
+    most_wait,
     atMs,
     reachMs: REACH_MS,
     in_flight: sum(answering, (worker) => worker.in_flight),
@@ -92,11 +97,11 @@ function pointAtCursor() {
   return Math.abs(point.atMs - cursorAtMs) <= point.reachMs / 2 ? point : { atMs: cursorAtMs };
 }
 
-function tile({ title, lines, format, tick = format, least, detail, isBad }, point) {
+function tile({ title, lines, format, tick = format, least, headline, detail, isBad }, point) {
   const top = roundUp(Math.max(least, ...lines.flatMap((field) => points.map((each) => each[field]).filter(Number.isFinite))));
   const labels = (kind, texts) => element('div', { class: kind }, texts.map((text) => element('span', {}, text)));
   const endMs = points.at(-1).atMs;
-  const value = format(point[lines[0]]);
+  const value = headline?.(point) ?? format(point[lines[0]]);
   return element('div', {}, element('dt', {}, title), element('dd', {},
     element('strong', { class: isBad?.(point) ? 'bad' : '' }, value), ' ', note(detail(point)),
     element('div', {

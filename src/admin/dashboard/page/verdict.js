@@ -31,5 +31,7 @@ export function showVerdict(tone, state, summary, { alarms = [], atMs } = {}) {
 
 export function showState(overview) {
   const verdict = overview.verdict ?? (overview.saturated && overview.state === 'healthy' ? 'saturated' : overview.state);
-  showVerdict(overview.failing ? 'bad' : toneOf(verdict), sentence(verdict), overview.summary, overview);
+  const silent = overview.nodes.filter(({ traffic }) => !traffic).length;
+  const gap = silent > 0 ? `; incomplete: no figures from ${silent} of ${overview.nodes.length} nodes` : '';
+  showVerdict(overview.failing ? 'bad' : toneOf(verdict), sentence(verdict), overview.summary + gap, overview);
 }

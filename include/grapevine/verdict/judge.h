@@ -1,0 +1,51 @@
+/*
+ * judge.h - decides what is wrong with a cluster, for the dashboard, `top`, `status` and `doctor`.
+ *
+ * A node and vinectl each ask all nodes, since they reach different ones in a partition. Both pass
+ * the responses here as `nodes`, an array with these members for each node that has not left:
+ *
+ *     name, state              "dead", "suspect", "unknown", "not_ready"; other states are good
+ *     status, config, keys     as from the routes of these names; absent if it did not tell
+ *     digest                   optional; it replaces the "settled_digest" in the status
+ *     reason, version, alarms, no_report    as in the overview; optional
+ *
+ * Any member may have any type. Pure.
+ */
+#ifndef GV_VERDICT_JUDGE_H
+#define GV_VERDICT_JUDGE_H
+
+#include "grapevine/verdict/catalogue.h"
+#include "grapevine/verdict/differences.h"
+
+struct gv_judge {
+    json_t *findings;     /* owned, as the next one; callers add those about the traffic */
+    json_t *observations; /* an array of the same problems of nodes, for the doctor */
+    struct gv_differences differences;
+};
+
+/** Judge the nodes. Their findings are added to `findings`, which is moved. */
+void gv_judge_init(struct gv_judge *judge, json_t *findings, const json_t *nodes);
+void gv_judge_deinit(struct gv_judge *judge);
+
+/** Add the findings about the states of the workers in the "groups" of an overview. */
+void gv_judge_workers(json_t *findings, const json_t *groups);
+
+/**
+ * Set "alarms", "state", "verdict", "saturated" and "summary" of an overview.
+ *
+ * The "state" is for probes. It is "down" if no node takes requests, "degraded" with a fault of the
+ * catalogue or if `has_failures`, and otherwise "healthy", however busy the cluster is. The
+ * "verdict" is for people, and says "saturated" or "warning" in place of "healthy".
+ */
+void gv_judge_conclude(const struct gv_judge *judge, bool has_failures, json_t *overview);
+
+/** A new array of the findings, the most severe first. It includes the "alarms" of a node's
+ * `overview`, which may be NULL, except where this judge knows better. */
+json_t *gv_judge_list(const struct gv_judge *judge, const json_t *overview);
+
+/** Why `vinectl status` fails, as a new string; NULL if it does not. It is used in probes, so of
+ * the `overview` only what is critical counts. `worker_count` leaves out drained workers. */
+json_t *gv_judge_complaint(const struct gv_judge *judge, const json_t *overview, size_t ready_count,
+                           size_t worker_count);
+
+#endif

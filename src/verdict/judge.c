@@ -1,0 +1,441 @@
+/* judge.c - see judge.h. */
+#include "grapevine/verdict/judge.h"
+
+#define SHOWN_MAX 5 /* nodes or values in one observation */
+
+/* Nodes raise this alarm about each other, so it names the nodes whose clocks are right. */
+#define CLOCK_ALARM "the clock of a member"
+
+static bool has_finding(const struct gv_judge *judge, enum gv_finding_id id)
+{
+    return json_object_get(judge->findings, gv_catalogue[id].title) != NULL;
+}
+
+/* Findings with the same `key` are one with a count, so that an outage stays readable. `title` is
+ * moved. */
+static void add_counted(json_t *findings, enum gv_finding_id id, enum gv_severity severity,
+                        const char *key, json_t *title)
+{
+    const struct gv_wording *row = &gv_catalogue[id];
+    struct gv_finding finding = {
+        .severity = severity,
+        .id = id,
+        .subject = json_sprintf("%d %s %s", (int)severity, row->kind, key),
+        .title = title,
+        .evidence = id == GV_FINDING_NOT_ALIVE ? json_string(row->consequence) : NULL,
+        .remedy = row->remedy[0] != '\0' ? json_string(row->remedy) : NULL};
+    gv_findings_add(findings, finding);
+}
+
+/* "Worker URL is not ready: REASON" */
+static json_t *describe_state(const char *noun, const char *name, const json_t *json)
+{
+    const char *reason = gv_json_text(json, "reason");
+    const char *state = gv_json_is(json, "state", "not_ready") ? "not ready"
+                        : gv_json_is(json, "state", "failed")  ? "not used"
+                                                               : gv_json_text(json, "state");
+    return json_sprintf("%s %s is %s%s%s", noun, name, state, reason[0] != '\0' ? ": " : "",
+                        reason);
+}
+
+/* ---- nodes compared ---- */
+
+/* `detail` is moved. */
+static void observe(json_t *seen, enum gv_finding_id id, const char *subject, json_t *detail)
+{
+    json_array_append_new(seen, gv_observation_new(id, subject, json_string_value(detail)));
+    json_decref(detail);
+}
+
+/* `seen` is moved. */
+static void add_seen(struct gv_judge *judge, enum gv_finding_id id, const char *noun, json_t *seen)
+{
+    gv_findings_add_observed(judge->findings, id, noun, seen);
+    json_array_extend(judge->observations, seen);
+    json_decref(seen);
+}
+
+static json_t *status_of(const json_t *node, const char *name)
+{
+    return json_object_get(json_object_get(node, "status"), name);
+}
+
+/* `by_node` has a text for some nodes, and is moved. Nodes with the same text are one subject, and
+ * fewer than `group_count_min` subjects are no finding. */
+static void add_groups(struct gv_judge *judge, enum gv_finding_id id, json_t *by_node,
+                       size_t group_count_min)
+{
+    json_t *groups = gv_differences_group(by_node);
+    json_t *seen = json_array();
+    size_t count = json_array_size(groups);
+    for (size_t i = 0; count >= group_count_min && i < count; i++) {
+        const json_t *group = json_array_get(groups, i);
+        observe(seen, id, gv_json_join(json_object_get(group, "nodes"), SHOWN_MAX).text,
+                json_incref(json_object_get(group, "value")));
+    }
+    add_seen(judge, id, "Node", seen);
+    json_decref(groups);
+    json_decref(by_node);
+}
+
+/* Whom `node` takes for dead, although that very process has responded. A new string, or NULL. */
+static json_t *describe_cut(const json_t *node, const json_t *nodes)
+{
+    json_t *names = json_array();
+    size_t at;
+    json_t *member;
+    json_array_foreach(status_of(node, "members"), at, member)
+    {
+        const char *name = gv_json_text(member, "name");
+        const json_t *other =
+            gv_json_is(member, "status", "dead") ? gv_json_find(nodes, "name", name) : NULL;
+        const json_t *itself = gv_json_find(status_of(other, "members"), "name", name);
+        if (json_equal(json_object_get(itself, "boot_id"), json_object_get(member, "boot_id"))) {
+            json_array_append_new(names, json_string(name));
+        }
+    }
+    json_t *text = json_array_size(names) > 0
+                       ? json_sprintf("(cut off from %s)", gv_json_join(names, SHOWN_MAX).text)
+                       : NULL;
+    json_decref(names);
+    return text;
+}
+
+struct votes {
+    size_t count;
+    size_t off_count;
+    double offset_s;
+};
+
+static void add_vote(struct votes *votes, const json_t *member, double sign)
+{
+    const json_t *offset_ms = json_object_get(member, "clock_offset_ms");
+    if (offset_ms == NULL || gv_json_is(member, "status", "dead") ||
+        gv_json_is(member, "status", "left")) {
+        return;
+    }
+    votes->count += 1;
+    if (json_is_true(json_object_get(member, "clock_off"))) {
+        votes->off_count += 1;
+        votes->offset_s = sign * json_number_value(offset_ms) / 1000;
+    }
+}
+
+/* What a node's measurements of other clocks say about its own. */
+static struct votes own_votes(const json_t *node)
+{
+    struct votes votes = {0};
+    for (size_t i = 0; i < json_array_size(status_of(node, "members")); i++) {
+        add_vote(&votes, json_array_get(status_of(node, "members"), i), -1);
+    }
+    return votes;
+}
+
+/* A clock is wrong if it differs from most others. A node that has told too few measurements is
+ * judged by the nodes whose clocks are not known to be wrong. A new string, or NULL. */
+static json_t *describe_clock(const json_t *node, const json_t *nodes)
+{
+    struct votes votes = own_votes(node);
+    if (votes.count < 2) {
+        votes = (struct votes){0};
+        for (size_t i = 0; i < json_array_size(nodes); i++) {
+            const json_t *other = json_array_get(nodes, i);
+            struct votes its = own_votes(other);
+            if (its.count < 2 || 2 * its.off_count <= its.count) {
+                add_vote(
+                    &votes,
+                    gv_json_find(status_of(other, "members"), "name", gv_json_text(node, "name")),
+                    1);
+            }
+        }
+    }
+    return 2 * votes.off_count > votes.count ? json_sprintf("by %+.0f s", votes.offset_s) : NULL;
+}
+
+static void compare_nodes(struct gv_judge *judge, const json_t *nodes)
+{
+    json_t *cuts = json_object();
+    json_t *clocks = json_array();
+    json_t *digests = json_object();
+    for (size_t i = 0; i < json_array_size(nodes); i++) {
+        const json_t *node = json_array_get(nodes, i);
+        const char *name = gv_json_text(node, "name");
+        const char *digest = json_object_get(node, "digest") != NULL
+                                 ? gv_json_text(node, "digest")
+                                 : gv_json_text(status_of(node, "mesh"), "settled_digest");
+        json_t *clock = describe_clock(node, nodes);
+        json_object_set_new(cuts, name, describe_cut(node, nodes));
+        if (clock != NULL) {
+            observe(clocks, GV_FINDING_WRONG_CLOCK, name, clock);
+        }
+        if (digest[0] != '\0') {
+            json_object_set_new(digests, name, json_sprintf("(digest %s)", digest));
+        }
+    }
+    add_groups(judge, GV_FINDING_PARTITION, cuts, 1);
+    add_seen(judge, GV_FINDING_WRONG_CLOCK, "Node", clocks);
+    add_groups(judge, GV_FINDING_OTHER_STATE, digests, 2);
+}
+
+static void compare_options(struct gv_judge *judge, const json_t *nodes)
+{
+    json_t *seen = json_array();
+    json_t *gaps = json_array();
+    size_t at;
+    json_t *item;
+    gv_differences_init(&judge->differences, nodes);
+    json_array_foreach(judge->differences.list, at, item)
+    {
+        const json_t *groups = json_object_get(item, "groups");
+        for (size_t i = 0; !gv_json_is(item, "kind", "workers") && i < json_array_size(groups);
+             i++) {
+            const json_t *values = json_object_get(json_array_get(groups, i), "values");
+            const json_t *names = json_object_get(json_array_get(groups, i), "nodes");
+            struct gv_json_list shown = gv_json_join(values, SHOWN_MAX);
+            observe(seen, GV_FINDING_OTHER_OPTIONS, gv_json_text(item, "name"),
+                    json_sprintf("%s on %s", shown.text[0] != '\0' ? shown.text : "not that",
+                                 gv_json_join(names, SHOWN_MAX).text));
+        }
+    }
+    json_array_foreach(judge->differences.notes, at, item)
+    {
+        observe(gaps, GV_FINDING_NOT_COMPARED, "the cluster", json_incref(item));
+    }
+    json_array_foreach(nodes, at, item)
+    {
+        if (json_object_get(item, "traffic") != NULL && json_object_get(item, "status") == NULL) {
+            observe(gaps, GV_FINDING_NOT_COMPARED, gv_json_text(item, "name"),
+                    json_string("(its version tells options and state only to `vinectl status`)"));
+        }
+    }
+    add_seen(judge, GV_FINDING_OTHER_OPTIONS, "Option", seen);
+    add_seen(judge, GV_FINDING_NOT_COMPARED, "Gap", gaps);
+}
+
+/* ---- single nodes and workers ---- */
+
+static void judge_state(struct gv_judge *judge, const json_t *node)
+{
+    const char *name = gv_json_text(node, "name");
+    const char *state = gv_json_text(node, "state");
+    bool is_cut_off =
+        has_finding(judge, GV_FINDING_PARTITION) && status_of(node, "members") != NULL;
+    bool is_unheard = strcmp(state, "dead") == 0 || strcmp(state, "suspect") == 0;
+    if (strcmp(state, "unknown") == 0 || (is_unheard && !is_cut_off)) {
+        enum gv_finding_id id = is_unheard ? GV_FINDING_NOT_ALIVE : GV_FINDING_UNKNOWN_NODE;
+        observe(judge->observations, id, name, json_string(state));
+        add_counted(judge->findings, id, GV_SEVERITY_WARNING, state,
+                    describe_state("Node", name, node));
+    } else if (strcmp(state, "not_ready") == 0) {
+        add_counted(judge->findings, GV_FINDING_NODE_NOT_READY, GV_SEVERITY_WARNING, state,
+                    describe_state("Node", name, node));
+    }
+}
+
+static void judge_report(struct gv_judge *judge, const json_t *node, const json_t *first)
+{
+    const char *name = gv_json_text(node, "name");
+    size_t at;
+    json_t *alarm;
+    if (!gv_json_is(node, "no_report", "")) {
+        add_counted(judge->findings, GV_FINDING_NO_REPORT, GV_SEVERITY_NOTICE, "",
+                    json_sprintf("The figures lack the traffic of %s: %s", name,
+                                 gv_json_text(node, "no_report")));
+    }
+    if (!gv_json_is(node, "version", gv_json_text(first, "version"))) {
+        add_counted(judge->findings, GV_FINDING_OTHER_VERSION, GV_SEVERITY_NOTICE, "",
+                    json_sprintf("Node %s has version %s, but %s has %s", name,
+                                 gv_json_text(node, "version"), gv_json_text(first, "name"),
+                                 gv_json_text(first, "version")));
+    }
+    json_array_foreach(json_object_get(node, "alarms"), at, alarm)
+    {
+        const char *text = gv_json_text(alarm, "text");
+        if (strstr(text, CLOCK_ALARM) == NULL) {
+            add_counted(judge->findings, GV_FINDING_NODE_ALARM, gv_severity_of(alarm), text,
+                        json_sprintf("Node %s: %s", name, text));
+        }
+    }
+}
+
+void gv_judge_init(struct gv_judge *judge, json_t *findings, const json_t *nodes)
+{
+    *judge = (struct gv_judge){.findings = findings, .observations = json_array()};
+    compare_nodes(judge, nodes);
+    for (size_t i = 0; i < json_array_size(nodes); i++) {
+        judge_state(judge, json_array_get(nodes, i));
+        judge_report(judge, json_array_get(nodes, i), json_array_get(nodes, 0));
+    }
+    compare_options(judge, nodes);
+}
+
+void gv_judge_deinit(struct gv_judge *judge)
+{
+    gv_differences_deinit(&judge->differences);
+    json_decref(judge->observations);
+    json_decref(judge->findings);
+}
+
+static size_t count_in_state(const json_t *items, const char *state)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < json_array_size(items); i++) {
+        count += gv_json_is(json_array_get(items, i), "state", state);
+    }
+    return count;
+}
+
+static void judge_group(json_t *findings, const json_t *group)
+{
+    const json_t *workers = json_object_get(group, "workers");
+    enum gv_severity severity = GV_SEVERITY_NOTICE; /* an operator wants workers to drain */
+    for (size_t i = 0; i < json_array_size(workers); i++) {
+        const json_t *worker = json_array_get(workers, i);
+        bool is_failing = gv_json_is(worker, "state", "failing");
+        if (!gv_json_is(worker, "state", "ready") && !gv_json_is(worker, "state", "draining")) {
+            severity = GV_SEVERITY_CRITICAL;
+            add_counted(findings, is_failing ? GV_FINDING_WORKER_FAILING : GV_FINDING_NOT_READY,
+                        GV_SEVERITY_WARNING, "",
+                        describe_state("Worker", gv_json_text(worker, "url"), worker));
+        }
+    }
+    if (count_in_state(workers, "ready") + count_in_state(workers, "failing") == 0 &&
+        !gv_json_is(group, "model", "")) {
+        add_counted(findings, GV_FINDING_MODEL_DOWN, severity, "",
+                    json_sprintf("No %s worker of the model %s is ready",
+                                 gv_json_text(group, "pool"), gv_json_text(group, "model")));
+    }
+}
+
+void gv_judge_workers(json_t *findings, const json_t *groups)
+{
+    for (size_t i = 0; i < json_array_size(groups); i++) {
+        judge_group(findings, json_array_get(groups, i));
+    }
+    if (json_array_size(groups) == 0) {
+        add_counted(findings, GV_FINDING_NO_WORKERS, GV_SEVERITY_CRITICAL, "",
+                    json_string(gv_catalogue[GV_FINDING_NO_WORKERS].title));
+    }
+}
+
+/* ---- the verdict ---- */
+
+static bool is_of(const json_t *finding, enum gv_finding_id id)
+{
+    return gv_json_is(finding, "kind", gv_catalogue[id].kind);
+}
+
+static const json_t *find_fault(const json_t *list)
+{
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        const json_t *finding = json_array_get(list, i);
+        for (enum gv_finding_id id = 0; id < GV_FINDING_COUNT; id++) {
+            if (gv_catalogue[id].impact <= GV_IMPACT_FAULT && is_of(finding, id) &&
+                gv_severity_of(finding) != GV_SEVERITY_NOTICE) {
+                return finding;
+            }
+        }
+    }
+    return NULL;
+}
+
+/* This judge has compared the nodes itself, and may have reached some that `alarm` calls dead. */
+static bool knows_better(const struct gv_judge *judge, const json_t *own, const json_t *alarm)
+{
+    return gv_json_find(own, "kind", gv_json_text(alarm, "kind")) != NULL ||
+           is_of(alarm, GV_FINDING_NOT_COMPARED) ||
+           (is_of(alarm, GV_FINDING_NOT_ALIVE) && has_finding(judge, GV_FINDING_PARTITION)) ||
+           (strstr(gv_json_text(alarm, "text"), CLOCK_ALARM) != NULL &&
+            has_finding(judge, GV_FINDING_WRONG_CLOCK));
+}
+
+static void insert_by_severity(json_t *list, json_t *finding)
+{
+    size_t at = json_array_size(list);
+    while (at > 0 && gv_severity_of(json_array_get(list, at - 1)) > gv_severity_of(finding)) {
+        at -= 1;
+    }
+    json_array_insert(list, at, finding);
+}
+
+json_t *gv_judge_list(const struct gv_judge *judge, const json_t *overview)
+{
+    json_t *own = json_array();
+    const char *subject;
+    size_t at;
+    json_t *finding;
+    json_object_foreach(judge->findings, subject, finding)
+    {
+        insert_by_severity(own, finding);
+    }
+    json_t *list = json_copy(own);
+    json_array_foreach(json_object_get(overview, "alarms"), at, finding)
+    {
+        if (!knows_better(judge, own, finding)) {
+            insert_by_severity(list, finding);
+        }
+    }
+    json_decref(own);
+    return list;
+}
+
+void gv_judge_conclude(const struct gv_judge *judge, bool has_failures, json_t *overview)
+{
+    const json_t *nodes = json_object_get(overview, "nodes");
+    const json_t *groups = json_object_get(overview, "groups");
+    json_t *workers = json_array();
+    for (size_t i = 0; i < json_array_size(groups); i++) {
+        json_array_extend(workers, json_object_get(json_array_get(groups, i), "workers"));
+    }
+    char draining[48] = "";
+    if (count_in_state(workers, "draining") > 0) {
+        (void)snprintf(draining, sizeof draining, ", %zu draining",
+                       count_in_state(workers, "draining"));
+    }
+    json_t *summary =
+        json_sprintf("%zu of %zu nodes and %zu of %zu workers ready%s",
+                     count_in_state(nodes, "ready"), json_array_size(nodes),
+                     count_in_state(workers, "ready"), json_array_size(workers), draining);
+    json_decref(workers);
+    json_t *alarms = gv_judge_list(judge, NULL);
+    bool is_saturated =
+        gv_json_find(alarms, "kind", gv_catalogue[GV_FINDING_SATURATION].kind) != NULL;
+    bool has_warning = gv_severity_of(json_array_get(alarms, 0)) != GV_SEVERITY_NOTICE;
+    const char *fault = count_in_state(nodes, "ready") == 0          ? "down"
+                        : has_failures || find_fault(alarms) != NULL ? "degraded"
+                                                                     : NULL;
+    const char *mood = is_saturated ? "saturated" : has_warning ? "warning" : "healthy";
+    json_object_update_new(overview, json_pack("{s:s, s:s, s:b, s:o, s:o}", "state",
+                                               fault != NULL ? fault : "healthy", "verdict",
+                                               fault != NULL ? fault : mood, "saturated",
+                                               is_saturated, "summary", summary, "alarms", alarms));
+}
+
+json_t *gv_judge_complaint(const struct gv_judge *judge, const json_t *overview, size_t ready_count,
+                           size_t worker_count)
+{
+    const json_t *alarms = json_object_get(overview, "alarms");
+    json_t *own = gv_judge_list(judge, NULL);
+    const json_t *causes[] = {find_fault(own),
+                              gv_json_find(own, "kind", gv_catalogue[GV_FINDING_NO_REPORT].kind),
+                              gv_json_find(alarms, "kind", gv_catalogue[GV_FINDING_FROZEN].kind)};
+    json_t *text = NULL;
+    for (size_t i = 0; text == NULL && i < sizeof causes / sizeof causes[0]; i++) {
+        const char *title = gv_json_text(causes[i], "title");
+        const char *who = gv_json_text(causes[i], "culprit");
+        if (causes[i] != NULL) { /* without the culprit's full stop, since the line may go on */
+            text = who[0] != '\0' ? json_sprintf("%s. %.*s", title, (int)strlen(who) - 1, who)
+                                  : json_string(title);
+        }
+    }
+    json_decref(own);
+    if (text == NULL && (ready_count < worker_count || worker_count == 0)) {
+        text = json_sprintf("%zu of %zu workers are ready; look at `vinectl workers`", ready_count,
+                            worker_count);
+    }
+    /* Failed requests come last, because any of the above may be their cause. */
+    bool is_failing = json_is_true(json_object_get(overview, "failing"));
+    return text == NULL && is_failing
+               ? json_string(gv_json_text(json_array_get(alarms, 0), "title"))
+               : text;
+}

@@ -1,0 +1,170 @@
+/* test_judge.c - the overview, `status` and `doctor` get the same findings from the judge. */
+#include "grapevine/verdict/judge.h"
+#include "support/suite.h"
+
+#define NODES_MAX 7
+
+static const char *const names[NODES_MAX] = {"a", "b", "c", "d", "e", "f", "g"};
+
+/* Sets of nodes have a bit for each. */
+struct scene {
+    unsigned count;
+    unsigned ahead; /* by an hour */
+    unsigned cut_off;
+    unsigned restarted; /* since the others have heard of them */
+    unsigned other_state;
+    unsigned other_option;
+    unsigned other_key;
+    unsigned old; /* their reports have only traffic */
+};
+
+static int has(unsigned set, unsigned node)
+{
+    return (int)(set >> node & 1U);
+}
+
+static json_t *members_of(struct scene scene, unsigned at)
+{
+    json_t *members = json_array();
+    for (unsigned i = 0; i < scene.count; i++) {
+        json_int_t hours = has(scene.ahead, i) - has(scene.ahead, at);
+        json_array_append_new(
+            members,
+            json_pack("{s:s, s:s, s:i, s:o*, s:b}", "name", names[i], "status",
+                      has(scene.cut_off, i) == has(scene.cut_off, at) ? "alive" : "dead", "boot_id",
+                      i == at && has(scene.restarted, i), "clock_offset_ms",
+                      i != at ? json_integer(hours * 3600000) : NULL, "clock_off", hours != 0));
+    }
+    return members;
+}
+
+static json_t *overview_of(struct scene scene)
+{
+    json_t *nodes = json_array();
+    for (unsigned i = 0; i < scene.count; i++) {
+        json_t *node =
+            json_pack("{s:s, s:s, s:{}}", "name", names[i], "state",
+                      has(scene.cut_off, i) == has(scene.cut_off, 0) ? "ready" : "dead", "traffic");
+        if (!has(scene.old, i)) {
+            json_object_update_new(
+                node, json_pack("{s:{s:o, s:{s:s}}, s:{s:[{s:s, s:s}]}, s:{s:[s]}}", "status",
+                                "members", members_of(scene, i), "mesh", "settled_digest",
+                                has(scene.other_state, i) ? "2" : "1", "config", "options", "name",
+                                "policy", "value", has(scene.other_option, i) ? "odd" : "usual",
+                                "keys", "keys", has(scene.other_key, i) ? "odd" : "usual"));
+        }
+        json_array_append_new(nodes, node);
+    }
+    return json_pack("{s:o}", "nodes", nodes);
+}
+
+/* All views begin with the finding `id`, whose culprit contains `before`, `name` and `after`. */
+static void expect(struct scene scene, enum gv_finding_id id, const char *before, const char *name,
+                   const char *after)
+{
+    char culprit[100];
+    (void)snprintf(culprit, sizeof culprit, "%s%s%s", before, name, after);
+    bool is_fault = gv_catalogue[id].impact == GV_IMPACT_FAULT;
+    json_t *overview = overview_of(scene);
+    struct gv_judge judge;
+    gv_judge_init(&judge, json_object(), json_object_get(overview, "nodes"));
+    gv_judge_conclude(&judge, false, overview);
+    json_t *list = gv_judge_list(&judge, overview);
+    json_t *complaint = gv_judge_complaint(&judge, overview, 1, 1);
+    CU_ASSERT(json_equal(list, json_object_get(overview, "alarms")));
+    CU_ASSERT_EQUAL(json_array_size(list), is_fault && scene.old != 0 ? 2 : 1);
+    CU_ASSERT(gv_json_is(json_array_get(list, 0), "kind", gv_catalogue[id].kind));
+    CU_ASSERT_PTR_NOT_NULL(strstr(gv_json_text(json_array_get(list, 0), "culprit"), culprit));
+    CU_ASSERT(gv_json_is(json_array_get(judge.observations, 0), "check", gv_catalogue[id].check));
+    CU_ASSERT(gv_json_is(overview, "state", is_fault ? "degraded" : "healthy"));
+    CU_ASSERT_EQUAL(complaint != NULL, is_fault);
+    json_decref(complaint);
+    json_decref(list);
+    gv_judge_deinit(&judge);
+    json_decref(overview);
+}
+
+static void the_odd_node_is_named_in_clusters_of_any_size(void)
+{
+    for (unsigned count = 3; count <= NODES_MAX; count++) {
+        for (unsigned i = 0; i < count; i++) {
+            unsigned odd = 1U << i;
+            const char *name = names[i];
+            expect((struct scene){count, .ahead = odd}, GV_FINDING_WRONG_CLOCK, "Node ", name,
+                   " by +3600 s.");
+            expect((struct scene){count, .ahead = ~odd, .old = odd}, GV_FINDING_WRONG_CLOCK,
+                   "Node ", name, " by -3600 s.");
+            expect((struct scene){count, .ahead = odd, .old = ~odd}, GV_FINDING_WRONG_CLOCK,
+                   "Node ", name, " by +3600 s.");
+            expect((struct scene){count, .other_state = odd}, GV_FINDING_OTHER_STATE, "), ", name,
+                   " (digest 2).");
+            expect((struct scene){count, .other_option = odd}, GV_FINDING_OTHER_OPTIONS,
+                   "policy odd on ", name, ".");
+            expect((struct scene){count, .other_key = odd}, GV_FINDING_OTHER_OPTIONS,
+                   "mesh-keyring odd on ", name, ".");
+            expect((struct scene){count, .cut_off = odd}, GV_FINDING_PARTITION, "(cut off from ",
+                   name, ")");
+            expect((struct scene){count, .old = odd}, GV_FINDING_NOT_COMPARED, " ", name,
+                   " (its version");
+        }
+    }
+}
+
+static void a_partition_has_two_sides_and_a_restart_is_none(void)
+{
+    expect((struct scene){5, .cut_off = 3}, GV_FINDING_PARTITION, "c, d, e (cut off from a, b), ",
+           "a, b", " (cut off from c, d, e)");
+    expect((struct scene){5, .cut_off = 3, .restarted = ~0U}, GV_FINDING_NOT_ALIVE, "", "", "");
+}
+
+/* A node finds `id`, and `status` has found nothing by itself. */
+static void check_row(enum gv_finding_id id)
+{
+    json_t *overview = overview_of((struct scene){.count = 3});
+    json_t *seen = json_pack("[o]", gv_observation_new(id, "w", ""));
+    const json_t *doctor = json_array_get(seen, 0);
+    struct gv_judge node;
+    struct gv_judge status;
+    gv_judge_init(&node, json_object(), json_object_get(overview, "nodes"));
+    gv_judge_init(&status, json_object(), json_object_get(overview, "nodes"));
+    gv_findings_add_observed(node.findings, id, "Worker", seen);
+    gv_judge_conclude(&node, false, overview);
+    json_t *list = gv_judge_list(&status, overview);
+    const json_t *shown = json_array_get(json_object_get(overview, "alarms"), 0);
+    /* What a node could not compare, `status` has compared. */
+    CU_ASSERT_EQUAL(json_equal(json_array_get(list, 0), shown), id != GV_FINDING_NOT_COMPARED);
+    CU_ASSERT_EQUAL(gv_json_is(overview, "state", "degraded"),
+                    gv_catalogue[id].impact <= GV_IMPACT_FAULT);
+    CU_ASSERT_PTR_NOT_NULL(strstr(gv_json_text(doctor, "problem"), gv_json_text(shown, "title")));
+    CU_ASSERT_PTR_NOT_NULL(strstr(gv_json_text(shown, "remedy"), gv_json_text(doctor, "remedy")));
+    CU_ASSERT(gv_json_is(shown, "evidence", gv_json_text(doctor, "lost")));
+    CU_ASSERT(gv_json_is(shown, "culprit", "Worker w."));
+    json_decref(list);
+    gv_judge_deinit(&status);
+    gv_judge_deinit(&node);
+    json_decref(seen);
+    json_decref(overview);
+}
+
+static void the_views_agree_on_every_finding_of_the_catalogue(void)
+{
+    for (enum gv_finding_id id = 0; id < GV_FINDING_COUNT; id++) {
+        CU_ASSERT(gv_catalogue[id].kind[0] != '\0' || gv_catalogue[id].check[0] != '\0');
+        check_row(id);
+    }
+}
+
+static void a_list_counts_the_texts_that_it_has_no_room_for(void)
+{
+    for (int len = 1990; len < 2060; len++) {
+        json_t *texts = json_pack("[s, o, s]", "a", json_sprintf("%0*d", len, 0), "c");
+        CU_ASSERT_PTR_NOT_NULL(
+            strstr(gv_json_join(texts, 2).text, len <= 2007 ? "0 and 1 more" : "a and 2 more"));
+        json_decref(texts);
+    }
+}
+
+GV_SUITE("admin/judge", GV_CASE(the_odd_node_is_named_in_clusters_of_any_size),
+         GV_CASE(a_partition_has_two_sides_and_a_restart_is_none),
+         GV_CASE(the_views_agree_on_every_finding_of_the_catalogue),
+         GV_CASE(a_list_counts_the_texts_that_it_has_no_room_for))
