@@ -83,11 +83,11 @@ def measure_points(points: Sequence[Point], plan: Plan) -> Results:
                 print(f"{point.contender} at {point.load}: {cpu}", file=sys.stderr)
                 figures[point.load, point.contender] = players
                 if plan.logs:
-                    _keep_logs(group, plan.logs / f"{point.load}-{point.contender}")
+                    keep_logs(group, plan.logs / f"{point.load}-{point.contender}")
     return Results(figures, quantile(lateness_s, 0.99))
 
 
-def _keep_logs(group: Processes, folder: Path) -> None:
+def keep_logs(group: Processes, folder: Path) -> None:
     folder.mkdir(parents=True, exist_ok=True)
     for log in group.folder.glob("*.log"):
         shutil.copy(log, folder)
