@@ -529,6 +529,18 @@ bool gv_gossip_next_effect(struct gv_gossip *gossip, struct gv_effect *effect)
 /* ---- state -------------------------------------------------------------------------------------
  */
 
+bool gv_gossip_has_lost_member(const struct gv_gossip *gossip)
+{
+    for (uint32_t i = 0; i < gv_members_count(gossip); i++) {
+        const struct gv_member *member = &gv_members_at(gossip, i)->member;
+        if (!member->is_forgotten &&
+            (member->status == GV_MEMBER_SUSPECT || member->status == GV_MEMBER_DEAD)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 uint32_t gv_gossip_members(const struct gv_gossip *gossip, struct gv_member *members, uint32_t room)
 {
     uint32_t count = 0;

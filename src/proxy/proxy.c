@@ -148,6 +148,12 @@ static void begin_drain(struct gv_proxy *proxy, const struct command *command)
     if (proxy->closing) {
         return;
     }
+    /* The queue has half of the grace period, and the last responses have the rest. */
+    uint64_t queue_ms = command->settle_ms + proxy->shared->config->shutdown_grace_ms / 2;
+    proxy->queue_ends_at_us = gv_clock_us() + queue_ms * 1000;
+    if (proxy->shared->queues != NULL) {
+        gv_queues_drain(proxy->shared->queues, gv_clock_wall_ms(), queue_ms);
+    }
     proxy->draining = true;
     proxy->on_drained = command->on_done;
     proxy->drain_owner = command->owner;

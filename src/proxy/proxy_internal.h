@@ -146,6 +146,7 @@ struct gv_proxy {
     bool has_release; /* a worker has room again: waiting requests try at the end of the turn */
     bool started;     /* the node is ready for its first requests */
     bool awaits_port; /* the listener takes connections only once the node has started */
+    uint64_t queue_ends_at_us; /* while draining: from then on no request waits for room */
     bool draining;
     bool is_port_shut; /* the port accepts no new connections */
     bool drained;      /* on_drained was called */

@@ -276,15 +276,14 @@ static void drained(void *owner)
     (void)owner;
 }
 
-static void waiters_go_when_admission_is_off_or_suspended_or_the_node_drains(void)
+static void waiters_go_when_admission_is_off_or_suspended(void)
 {
-    for (int way = 0; way < 3; way++) {
-        const char *result = way < 2 ? "off" : "draining";
+    for (int way = 0; way < 2; way++) {
         int fds[6];
         init(1);
         start();
         close_queue();
-        long before = exits(result);
+        long before = exits("off");
         for (int i = 0; i < 6; i++) {
             fds[i] = ENQUEUE(.user = i + 1);
         }
@@ -292,14 +291,39 @@ static void waiters_go_when_admission_is_off_or_suspended_or_the_node_drains(voi
         reloaded_config.admission_off = way == 0;
         reload();
         gv_queues_suspend(rig.shared.queues, way == 1);
-        for (int i = 0; way == 2 && i < LOOPS; i++) {
-            gv_proxy_drain(loops[i].proxy, 60000, drained, NULL);
-        }
         for (int i = 0; i < 6; i++) {
             CU_ASSERT(is_answered(fds[i]));
         }
         CU_ASSERT(is_answered(POST(.user = 7)));
-        CU_ASSERT_EQUAL(exits(result), before + 6);
+        CU_ASSERT_EQUAL(exits("off"), before + 6);
+        stop();
+    }
+}
+
+/* Their turn never comes, because another node's request stays ahead. */
+static void a_draining_node_releases_its_waiters_in_order_over_half_of_the_grace_period(void)
+{
+    for (int count = 1; count <= 9; count += 4) {
+        int fds[9];
+        init(1);
+        rig.config.shutdown_grace_ms = 8000;
+        start();
+        close_queue();
+        long before = exits("draining");
+        for (int i = 0; i < count; i++) {
+            fds[i] = ENQUEUE(.user = i + 1, .api = (enum gv_answers_api)(i % GV_ANSWERS_APIS));
+        }
+        uint64_t began_us = gv_clock_us();
+        for (int i = 0; i < LOOPS; i++) {
+            gv_proxy_drain(loops[i].proxy, 0, drained, NULL);
+        }
+        for (int i = 0; i < count; i++) {
+            CU_ASSERT(is_answered(fds[i]));
+            CU_ASSERT_EQUAL(arrivals[i], i + 1);
+            CU_ASSERT_DOUBLE_EQUAL((double)(gv_clock_us() - began_us) / 1000,
+                                   4000.0 * (i + 1) / (count + 1), 300);
+        }
+        CU_ASSERT_EQUAL(exits("draining"), before + count);
         stop();
     }
 }
@@ -511,8 +535,9 @@ GV_VIRTUAL_SUITE(
     GV_CASE(waiters_hold_no_permit_and_need_one_to_go_on),
     GV_CASE(shortest_time_limit_gives_429_and_only_to_requests_that_wait),
     GV_CASE(request_timeout_begins_at_the_release),
-    GV_CASE(waiters_go_when_admission_is_off_or_suspended_or_the_node_drains),
+    GV_CASE(waiters_go_when_admission_is_off_or_suspended),
 
+    GV_CASE(a_draining_node_releases_its_waiters_in_order_over_half_of_the_grace_period),
     GV_CASE(waiters_outlast_a_time_without_workers_in_which_new_requests_get_503),
     GV_CASE(waiters_get_503_when_no_worker_comes),
     GV_CASE(retry_waits_after_the_loss_of_its_worker_and_not_after_an_error),

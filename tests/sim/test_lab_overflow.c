@@ -45,7 +45,8 @@ static void at_twice_the_capacity_waits_are_bounded_and_sessions_keep_their_cach
         CU_ASSERT(lab_turns_per_minute(&results[0]) >= 0.9 * capacity);
         CU_ASSERT(by_session->most_moves <= LAB_MOVES_USUAL);
         CU_ASSERT(by_session->uncached_tokens < by_request->uncached_tokens);
-        CU_ASSERT(by_session->engine_s / results[0].turns.counted_s >= 2 * options.engines);
+        CU_ASSERT(results[0].gauges[GV_POOL_REGULAR].engine_s / results[0].turns.counted_s >=
+                  2 * options.engines);
     }
 }
 

@@ -115,7 +115,7 @@ struct gv_gossip_report {
 
 #define GV_GOSSIP_SERVICE_COUNT 6
 #define GV_GOSSIP_TIERS_COUNT   9
-#define GV_GOSSIP_TRAFFIC_COUNT 4
+#define GV_GOSSIP_TRAFFIC_COUNT 5
 
 /* What that node measured of the engine's speed and cache; see routing/estimation/load.h. */
 struct gv_gossip_learned {
@@ -550,6 +550,9 @@ bool gv_gossip_next_effect(struct gv_gossip *gossip, struct gv_effect *effect);
  */
 uint32_t gv_gossip_members(const struct gv_gossip *gossip, struct gv_member *members,
                            uint32_t room);
+
+/** Is a member suspect or dead, and not yet forgotten? */
+bool gv_gossip_has_lost_member(const struct gv_gossip *gossip);
 
 /** How many members are alive or suspect, this node included. */
 uint32_t gv_gossip_active(const struct gv_gossip *gossip);

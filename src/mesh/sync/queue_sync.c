@@ -76,8 +76,11 @@ bool gv_queue_sync_tick(struct gv_queues *queues, struct gv_gossip *gossip, stru
 {
     /* The queues keep their news until they may be sent, so only the latest ones travel. */
     struct sending sending = {gossip, now};
-    return gv_queues_tick(queues, now.wall_ms,
-                          gv_gossip_may_send_notices(gossip, now) ? send_notice : NULL, &sending);
+    bool has_queue =
+        gv_queues_tick(queues, now.wall_ms,
+                       gv_gossip_may_send_notices(gossip, now) ? send_notice : NULL, &sending);
+    gv_queues_set_lost_node(queues, has_queue && gv_gossip_has_lost_member(gossip));
+    return has_queue;
 }
 
 void gv_queue_sync_receive(struct gv_queues *queues, const char *node,

@@ -5,6 +5,7 @@
 #include "grapevine/routing/admission/queues.h"
 #include "grapevine/routing/estimation/sampling.h"
 #include "grapevine/routing/sessions/outline.h"
+#include "routing/admission/partition.h"
 #include "routing/admission/window.h"
 #include <math.h>
 
@@ -33,6 +34,7 @@ struct applicant {
     struct gv_working_set home_set;
     struct gv_session_history history;
     bool is_contended;
+    bool is_partitioned;
     bool is_member; /* the session is in the working set at `home`, and may stay there */
 };
 
@@ -88,6 +90,14 @@ static uint32_t pause_of(const struct applicant *applicant)
     uint32_t ended = applicant->history.recall.stamp;
     ended += ended == session->stamp ? gv_tries_touch_interval_s(applicant->swapper.tries) : 0;
     return now > ended ? now - ended : 0;
+}
+
+static uint32_t cycle_of(const struct gv_policy_request *request)
+{
+    uint64_t since_ms = request->queue_status.since_ms;
+    uint32_t arrived = gv_stamp_from_wall_ms(since_ms > 0 ? since_ms : request->wall_ms);
+    uint32_t cycle_s = arrived - request->session.stamp;
+    return request->session.turns > 0 && cycle_s <= GV_CYCLE_MAX_S ? cycle_s : 0;
 }
 
 static void find_history(struct applicant *applicant)
@@ -205,7 +215,7 @@ static struct gv_working_set protected_at(const struct applicant *applicant, uin
 {
     struct gv_working_set set =
         place == applicant->home ? applicant->home_set : working_set_at(applicant, place);
-    if (!has_long_queue(applicant)) {
+    if (!has_long_queue(applicant) && !applicant->is_partitioned) {
         set.blocks = gv_working_set_active(&applicant->swapper,
                                            gv_policy_cache_key(applicant->request, place),
                                            applicant->facts->index[place], set);
@@ -235,7 +245,7 @@ static void find_session(struct applicant *applicant, struct gv_policy_facts *fa
     applicant->home = find_home(applicant, place);
     applicant->home_set = working_set_at(applicant, applicant->home);
     if (applicant->policy->row->uses_trie) {
-        applicant->is_contended = is_contended(applicant);
+        applicant->is_contended = applicant->is_partitioned || is_contended(applicant);
         find_history(applicant);
         discount_history(applicant, facts);
         applicant->is_contended = applicant->is_contended || is_flooded(applicant);
@@ -244,6 +254,26 @@ static void find_session(struct applicant *applicant, struct gv_policy_facts *fa
     applicant->is_member = applicant->history.is_expected &&
                            (!is_worth_keeping(applicant, applicant->home) ||
                             is_within_limit(protected_at(applicant, applicant->home)));
+}
+
+/* Leave only the worker open that the other side of a partition would choose too, and make it the
+ * session's home. */
+static void pin_session(struct applicant *applicant, struct gv_policy_facts *facts)
+{
+    const struct gv_policy_request *request = applicant->request;
+    if (!applicant->history.is_expected) {
+        bool ran_elsewhere = !request->queue_status.is_suspended &&
+                             request->asked_count > facts->depth[applicant->home] + 1;
+        uint32_t place = gv_partition_place(request);
+        applicant->history.blocks = place == applicant->home ? applicant->history.blocks : 0;
+        applicant->home = place;
+        applicant->home_set = working_set_at(applicant, place);
+        applicant->is_member = ran_elsewhere && is_within_limit(applicant->home_set);
+    }
+    for (uint32_t i = 0; i < request->eligible_count; i++) {
+        facts->is_full[i] = i != applicant->home;
+    }
+    facts->any_full = true;
 }
 
 /* ---- room ---- */
@@ -310,10 +340,12 @@ static enum gv_hold_reason reason_at(const struct applicant *applicant, uint32_t
     if (replaces_history(applicant, place)) {
         return GV_HOLD_NONE;
     }
-    if (applicant->request->queue_status.position == GV_POSITION_BEHIND) {
+    if (applicant->request->queue_status.position == GV_POSITION_BEHIND &&
+        !applicant->is_partitioned) {
         return GV_HOLD_TURN;
     }
     if (is_worth_keeping(applicant, place)) {
+        limit /= applicant->is_partitioned ? GV_PARTITION_SIDES : 1;
         uint64_t blocks = protected_at(applicant, place).blocks;
         if (blocks > 0 && (double)blocks + needed > GV_FILLED_SHARE * (double)limit) {
             return GV_HOLD_MEMORY;
@@ -413,6 +445,7 @@ static uint32_t cost_ms(const struct applicant *applicant, uint32_t place)
     double ms = fmax(request->queue_status.yields_slots ? slot_ms : 0,
                      applicant->is_member ? 0 : prefill_ms);
     double share = applicant->policy->options.swap_share * request->eligible_count;
+    share /= applicant->is_partitioned ? GV_PARTITION_SIDES : 1;
     if (applicant->is_contended || request->queue_status.yields_slots) {
         share *= (1 + fmin((double)request->queue_status.longest_wait_ms / FULL_SHARE_MS, 1)) / 2;
     }
@@ -434,6 +467,7 @@ bool gv_admission_decide(const struct gv_policy *policy, const struct gv_policy_
         .policy = policy,
         .request = request,
         .facts = facts,
+        .is_partitioned = gv_partition_applies(policy, request, facts),
         .swapper = {policy->tries, policy->load, policy->options.block_bytes}};
     if (!facts->is_cacheless) {
         find_session(&applicant, facts, place);
@@ -444,14 +478,21 @@ bool gv_admission_decide(const struct gv_policy *policy, const struct gv_policy_
         applicant.home = place;
         applicant.is_member = true;
     }
-    *hold = (struct gv_hold){.history = applicant.history};
+    *hold = (struct gv_hold){.history = applicant.history,
+                             .is_partitioned = applicant.is_partitioned,
+                             .cycle_s = cycle_of(request)};
     if (queue_status->position == GV_POSITION_EXEMPT) {
         return false;
+    }
+    if (applicant.is_partitioned) {
+        pin_session(&applicant, facts);
+        place = applicant.home;
     }
     hold->reason = queue_status->yields_slots && lacks_slot(&applicant)
                        ? GV_HOLD_SLOTS
                        : reason_at(&applicant, place);
-    bool lacks_room = hold->reason != GV_HOLD_NONE && hold->reason != GV_HOLD_SLOTS;
+    bool lacks_room =
+        !applicant.is_partitioned && hold->reason != GV_HOLD_NONE && hold->reason != GV_HOLD_SLOTS;
     bool stays = lacks_room && keeps_choice(&applicant, place);
     bool must_move = lacks_room && !stays && policy->row->seeks_cache &&
                      keep_open_workers(&applicant, facts, place);
@@ -462,5 +503,5 @@ bool gv_admission_decide(const struct gv_policy *policy, const struct gv_policy_
         hold->is_forced = hold->reason != GV_HOLD_NONE && queue_status->credit_ms >= hold->cost_ms;
         hold->reason = hold->is_forced ? GV_HOLD_NONE : hold->reason;
     }
-    return must_move;
+    return must_move || applicant.is_partitioned;
 }

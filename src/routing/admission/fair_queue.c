@@ -322,6 +322,8 @@ void gv_fair_queue_remove(struct gv_queued *request, const struct gv_hold *hold,
     }
     if (hold != NULL) {
         flow->released_ms = wall_ms;
+        queue->released_ms = wall_ms;
+        queue->is_partitioned = hold->is_partitioned;
         queue->release_count += 1;
         queue->has_released = true;
         spend_credit(queue, hold, wall_ms);

@@ -33,7 +33,8 @@ struct gv_fair_queue {
     /* `due_ms` as this node last set it. Only this value is published: one that nodes passed back
      * and forth would grow by the delay of each trip. */
     uint64_t own_due_ms;
-    uint64_t busy_ms; /* when a request last waited at any node */
+    uint64_t released_ms; /* when this node last released a request */
+    uint64_t busy_ms;     /* when a request last waited at any node */
     /* Two decaying sums whose ratio is the rate of releases: the requests that this node has
      * released, and the time in which requests waited at any node. */
     double release_count, release_span_ms;
@@ -41,6 +42,7 @@ struct gv_fair_queue {
     uint64_t published_at_ms; /* when the last notice was made */
     bool must_publish;        /* publish a notice at the next tick */
     bool has_released;        /* a request was released since `decayed_at_ms` */
+    bool is_partitioned;      /* gv_hold.is_partitioned of the last release */
     bool has_service;         /* a flow was charged since the last notice */
 };
 

@@ -22,6 +22,8 @@ struct gv_queues {
     struct gv_kept_places places;
     _Atomic uint32_t count; /* queues plus kept places; read without the lock, to skip it at 0 */
     _Atomic bool is_suspended;
+    _Atomic bool has_lost_node;
+    uint64_t drain_from_ms, drain_until_ms; /* 0: the node does not drain */
 };
 
 /* ---- names ---- */
@@ -131,7 +133,33 @@ bool gv_queues_are_suspended(const struct gv_queues *queues)
     return atomic_load_explicit(&queues->is_suspended, memory_order_relaxed);
 }
 
+void gv_queues_set_lost_node(struct gv_queues *queues, bool has_lost_node)
+{
+    atomic_store_explicit(&queues->has_lost_node, has_lost_node, memory_order_relaxed);
+}
+
+void gv_queues_drain(struct gv_queues *queues, uint64_t wall_ms, uint64_t span_ms)
+{
+    gv_mutex_lock(&queues->lock);
+    queues->drain_from_ms = wall_ms;
+    queues->drain_until_ms = wall_ms + span_ms;
+    gv_mutex_unlock(&queues->lock);
+}
+
 /* ---- a request ---- */
+
+/* Must the first request of a draining node go now, so that the last one goes in time? */
+static bool is_overdue(const struct gv_queues *queues, const struct gv_fair_queue *queue,
+                       uint64_t wall_ms)
+{
+    uint64_t count = 0;
+    for (int i = 0; i < GV_PRIORITY_COUNT; i++) {
+        count += queue->waiting[i];
+    }
+    uint64_t from_ms = later(queues->drain_from_ms, queue->released_ms);
+    return queues->drain_until_ms > 0 &&
+           since(from_ms, wall_ms) * (count + 1) >= since(from_ms, queues->drain_until_ms);
+}
 
 /* Must this sender's requests wait in the router while all batches are full? An engine serves its
  * own queue in the order of arrival. So those wait here that may have to be overtaken: bulk
@@ -163,8 +191,10 @@ struct gv_queue_status gv_queues_status(struct gv_queues *queues, const char *ke
     gv_mutex_lock(&queues->lock);
     bool is_waiting = gv_queued_is_waiting(request);
     const struct gv_fair_queue *queue = is_waiting ? request->flow->queue : find_queue(queues, key);
+    status.has_lost_node = atomic_load_explicit(&queues->has_lost_node, memory_order_relaxed);
     if (queue != NULL && gv_fair_queue_is_busy(queue)) {
-        bool is_first = queue->first == request && queue->ahead == NULL;
+        bool must_go = queue->first == request && is_overdue(queues, queue, wall_ms);
+        bool is_first = must_go || (queue->first == request && queue->ahead == NULL);
         status.position = is_first ? GV_POSITION_FIRST : GV_POSITION_BEHIND;
         status.first_reason = gv_fair_queue_reason(queue);
         status.queues = queues;
@@ -172,9 +202,13 @@ struct gv_queue_status gv_queues_status(struct gv_queues *queues, const char *ke
         status.is_suspended = is_waiting && request->reason != GV_HOLD_SLOTS;
         status.longest_wait_ms =
             is_first || !is_waiting ? gv_fair_queue_longest_wait(queue, wall_ms) : 0;
-        status.credit_ms = is_first ? gv_fair_queue_credit(queue, wall_ms) : 0;
+        status.credit_ms = must_go    ? UINT64_MAX
+                           : is_first ? gv_fair_queue_credit(queue, wall_ms)
+                                      : 0;
         /* A request that waits only for a slot may pass those that wait for something else. */
         bool may_pass = request->reason == GV_HOLD_SLOTS && status.first_reason != GV_HOLD_SLOTS;
+        /* So may one that waits for a certain worker; see partition.h. */
+        may_pass = may_pass || (status.has_lost_node && queue->is_partitioned);
         status.keeps_waiting = is_waiting && !is_first && !may_pass;
         /* While requests wait for slots, clients without a tenant wait too. Otherwise they would
          * take every slot that becomes free. */

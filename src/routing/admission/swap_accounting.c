@@ -1,6 +1,8 @@
 /* swap_accounting.c - see swap_accounting.h. */
 #include "routing/admission/swap_accounting.h"
 
+#include "routing/admission/window.h"
+
 static void add_traffic(struct gv_swap_state *state, enum gv_traffic kind, uint64_t blocks)
 {
     if (blocks > 0) {
@@ -31,11 +33,16 @@ static uint64_t kept_blocks(const struct gv_session_history *history)
 
 void gv_swap_note_decision(const struct gv_placement *placement,
                            const struct gv_queue_status *queue_status,
-                           const struct gv_decision *decision)
+                           const struct gv_decision *decision, uint64_t wall_ms)
 {
     const struct gv_swapper swapper = gv_placement_swapper(placement);
     const struct gv_hold *hold = &decision->hold;
     const struct gv_session_history *history = &hold->history;
+    if (hold->is_partitioned) {
+        gv_window_split(&swapper, decision->worker);
+    } else if (queue_status->position != GV_POSITION_EXEMPT && !queue_status->has_lost_node) {
+        gv_window_heal(&swapper, decision->worker, wall_ms);
+    }
     bool is_out = hold->reason == GV_HOLD_NONE ? decision->worker != history->worker
                                                : hold->reason != GV_HOLD_SLOTS;
     if (history->is_counted && is_out != queue_status->is_suspended) {
@@ -83,6 +90,7 @@ void gv_swap_note_sent(const struct gv_placement *placement, const struct gv_pla
     uint64_t blocks = plan->text_bytes / placement->block_bytes;
     uint64_t cached = surely_cached_blocks(plan, decision, placement->block_bytes);
     add_traffic(state, GV_TRAFFIC_SENT, blocks);
+    add_traffic(state, GV_TRAFFIC_CYCLES, reservation->leg == 0 ? decision->hold.cycle_s : 0);
     add_traffic(state, GV_TRAFFIC_COMPUTED, blocks > cached ? blocks - cached : 0);
     add_traffic(state, GV_TRAFFIC_REUSED, expects_history(decision) ? history->blocks : 0);
     add_contested(&swapper, history, history->is_protected ? kept_blocks(history) : 0);

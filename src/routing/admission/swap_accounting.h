@@ -13,7 +13,7 @@
  * than for a slot, or goes to another worker. It returns when a suspended session goes back. */
 void gv_swap_note_decision(const struct gv_placement *placement,
                            const struct gv_queue_status *queue_status,
-                           const struct gv_decision *decision);
+                           const struct gv_decision *decision, uint64_t wall_ms);
 
 /** The request is sent: count its traffic. Its blocks now count as load (reservation->kv_bytes), so
  * they are excluded from what the tries add to the working set. */

@@ -85,6 +85,26 @@ void gv_window_merge(const struct gv_swapper *swapper, uint32_t worker, uint64_t
     }
 }
 
+void gv_window_split(const struct gv_swapper *swapper, uint32_t worker)
+{
+    uint64_t none = 0;
+    (void)atomic_compare_exchange_strong(&gv_load_swap_state(swapper->load, worker)->whole_limit,
+                                         &none, current_window(swapper, worker) & UINT32_MAX);
+}
+
+void gv_window_heal(const struct gv_swapper *swapper, uint32_t worker, uint64_t wall_ms)
+{
+    struct gv_swap_state *state = gv_load_swap_state(swapper->load, worker);
+    uint64_t limit = atomic_load_explicit(&state->whole_limit, memory_order_relaxed);
+    if (limit > 0) {
+        atomic_store_explicit(&state->whole_limit, 0, memory_order_relaxed);
+        atomic_store_explicit(&state->overrun_blocks, 0, memory_order_relaxed);
+        gv_window_merge(swapper, worker,
+                        window_of(gv_tries_now(swapper->tries, wall_ms) + 1, (double)limit),
+                        wall_ms);
+    }
+}
+
 /* The limit in blocks below which misses do not push the window. Without it, an engine that often
  * misses for other reasons would be left with one session. There is a floor only if answers report
  * cached tokens, because only then does the estimator verify the size. That takes time, so
@@ -92,7 +112,10 @@ void gv_window_merge(const struct gv_swapper *swapper, uint32_t worker, uint64_t
 static double floor_of(const struct gv_swapper *swapper, uint32_t worker)
 {
     uint64_t capacity = gv_tries_worker_capacity(swapper->tries, worker);
-    return gv_load_has_reported(swapper->load, worker) ? PLAUSIBLE_SHARE * (double)capacity : 0;
+    bool is_verified = gv_load_has_reported(swapper->load, worker) &&
+                       atomic_load_explicit(&gv_load_swap_state(swapper->load, worker)->whole_limit,
+                                            memory_order_relaxed) == 0;
+    return is_verified ? PLAUSIBLE_SHARE * (double)capacity : 0;
 }
 
 /* Before the first fall, and below the floor, the window rises by whole steps, as in TCP's slow

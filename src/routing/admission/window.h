@@ -24,6 +24,11 @@ void gv_window_merge(const struct gv_swapper *swapper, uint32_t worker, uint64_t
 void gv_window_read_counters(const struct gv_swapper *swapper, uint32_t worker,
                              const uint64_t traffic[GV_TRAFFIC_COUNT], uint64_t wall_ms);
 
+/** Remember the worker's limit when a partition begins. */
+void gv_window_split(const struct gv_swapper *swapper, uint32_t worker);
+/** Restore that limit, if there is one. By hits alone it would take many minutes to rise again. */
+void gv_window_heal(const struct gv_swapper *swapper, uint32_t worker, uint64_t wall_ms);
+
 /** Add the contested blocks since the last call. Called by gv_swap_review(); in contention.c. */
 void gv_contention_update(const struct gv_swapper *swapper, uint32_t worker, uint64_t added_blocks,
                           uint64_t wall_ms);

@@ -148,7 +148,15 @@ double gv_mean_load_of(struct gv_load_table *load, uint32_t worker)
     return atomic_load_explicit(&gv_load_swap_state(load, worker)->mean_load, memory_order_relaxed);
 }
 
-static void review_load(const struct gv_swapper *swapper, uint32_t worker, uint64_t wall_ms)
+double gv_mean_sessions_of(struct gv_load_table *load, uint32_t worker)
+{
+    return atomic_load_explicit(&gv_load_swap_state(load, worker)->mean_sessions,
+                                memory_order_relaxed);
+}
+
+/* By Little's law, the seconds of the cycles that end in each second are the number of sessions. */
+static void review_load(const struct gv_swapper *swapper, uint32_t worker, uint64_t cycles_s,
+                        uint64_t wall_ms)
 {
     struct gv_swap_state *state = gv_load_swap_state(swapper->load, worker);
     struct gv_load load = gv_load_get(swapper->load, worker);
@@ -156,6 +164,9 @@ static void review_load(const struct gv_swapper *swapper, uint32_t worker, uint6
     double mean = gv_decay(gv_mean_load_of(swapper->load, worker), factor,
                            (1 - factor) * ((double)load.own_count + load.remote_count));
     atomic_store_explicit(&state->mean_load, mean, memory_order_relaxed);
+    double sessions = gv_decay(gv_mean_sessions_of(swapper->load, worker), factor,
+                               (double)cycles_s * 1000 / GV_QUEUE_PERIOD_MS);
+    atomic_store_explicit(&state->mean_sessions, sessions, memory_order_relaxed);
 }
 
 bool gv_swap_review(const struct gv_swapper *swapper, uint32_t worker, uint64_t wall_ms,
@@ -178,7 +189,8 @@ bool gv_swap_review(const struct gv_swapper *swapper, uint32_t worker, uint64_t 
     gv_contention_update(
         swapper, worker,
         traffic[GV_TRAFFIC_CONTESTED] - state->reviewed_traffic[GV_TRAFFIC_CONTESTED], wall_ms);
-    review_load(swapper, worker, wall_ms);
+    review_load(swapper, worker,
+                traffic[GV_TRAFFIC_CYCLES] - state->reviewed_traffic[GV_TRAFFIC_CYCLES], wall_ms);
     state->averaged_at_ms = wall_ms;
     review_reuse(state, traffic, set.limit);
     record->window = atomic_load_explicit(&state->window, memory_order_relaxed);

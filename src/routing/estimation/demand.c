@@ -4,13 +4,11 @@
 #include "grapevine/base/map.h"
 #include "grapevine/routing/admission/admission.h"
 #include "grapevine/routing/workers/departed_models.h"
+#include "routing/estimation/demand_parts.h"
 #include "routing/estimation/fallback_load.h"
 #include <math.h>
 
 #define BUCKETS 10u /* time buckets into which the averaging window is divided */
-/* The fleet should be large enough to clear its prefill backlog in this time, while new prompts
- * keep arriving. */
-#define BACKLOG_MS 30000.0
 /* The time to a first token includes about this many iterations of the engine that are not
  * prefill. */
 #define FIRST_TOKEN_ITERATIONS 2.0
@@ -20,39 +18,12 @@
 /* A model counts as active if the tries got a prompt for it within this time. That catches requests
  * that begin and end between two samples. */
 #define RECENT_MS 2000u
-/* The smallest need of an active model, in engines. It keeps a model with little traffic from being
- * scaled to zero. */
-#define LEAST_ENGINES 0.001
 /* A sample is weighted by the time since the previous one, but by no more than this. */
 #define GAP_MAX_MS 10000u
 
-/* The sum of one kind of capacity over the `count` workers for which it is known. The other workers
- * are assumed to have the mean. */
-struct limit {
-    double sum;
-    uint32_t count;
-};
-
-/* One sample of one model: sums over its workers. */
-struct sample {
-    uint32_t workers, engines, ready_engines;
-    uint32_t last_engine, last_ready_engine; /* to count each engine once; its ranks are adjacent */
-    struct limit slots, memory_bytes, cache_bytes, prefill_speed;
-    double requests, engine_waiting;
-    double unlimited_running; /* most running requests at a worker with an unknown batch limit */
-    double kv_bytes, working_bytes, backlog_bytes;
-    double usage;            /* sum of the shares of KV memory that engines report as used */
-    double prefilling;       /* sum of the shares of time that workers spend on prefill */
-    double crowding;         /* sum of the shares of time in which requests delay each other */
-    double crowded_requests; /* the part of `requests` that would have ended without that delay */
-    double diverted_prefilling; /* workers that the prompts at fallbacks would keep busy */
-    uint32_t horizon_ms;        /* the longest of its workers; 0: few sessions return */
-    bool is_active;
-};
-
 struct bucket {
     uint64_t number; /* the wall clock, divided by the length of a bucket */
-    double ms;
+    double ms, session_ms;
     double engine_ms[GV_DEMAND_PART_COUNT];
 };
 
@@ -61,6 +32,7 @@ struct row {
     char key[GV_KEY_MAX];
     bool is_known; /* the current sample has seen the model; otherwise the row is freed */
     struct sample sample;
+    struct habits habits;
     /* Decaying sums of requests in flight: the model's at its fallbacks, and all at these. */
     double diverted_ms, fallback_ms;
     struct bucket buckets[BUCKETS];
@@ -76,8 +48,10 @@ struct reading {
     uint32_t load, slots, usage_permille, ranks, running, waiting;
     uint64_t queued_bytes, kv_bytes, memory_bytes;
     struct gv_service_time service;
-    double cache_bytes; /* 0: unknown */
+    double cache_bytes;  /* 0: unknown */
+    double cache_tokens; /* 0: unknown, or it has a cache in host memory */
     double backlog_bytes;
+    double mean_sessions, contention;
     uint32_t horizon_ms;
 };
 
@@ -182,23 +156,36 @@ static struct reading read_worker(const struct gv_demand_sources *sources,
     }
     uint32_t ranks = gv_engine_cache_told(gv_load_cache(sources->load, worker->index)).rank_count;
     reading.ranks = ranks > 1 ? ranks : 1;
-    /* A decode worker receives KV caches, so neither prefill nor the prefix cache limits it. */
-    if (worker->pool == GV_POOL_DECODE) {
-        return reading;
-    }
+    /* At a prefill worker, prompts always wait for other prompts. */
+    reading.slots = worker->pool != GV_POOL_PREFILL
+                        ? gv_load_firm_limit(sources->load, worker->index)
+                        : GV_LOAD_SLOTS_UNKNOWN;
+    reading.mean_sessions = gv_mean_sessions_of(sources->load, worker->index);
+    reading.contention = gv_contention_of(sources->load, worker->index);
     /* At a regular worker, only streams show when their prefill ends. */
     struct gv_load load = gv_load_get(sources->load, worker->index);
     reading.backlog_bytes = (double)(worker->pool == GV_POOL_PREFILL
                                          ? reading.queued_bytes
                                          : load.own_watched_bytes + load.remote_watched_bytes);
-    if (gv_load_is_sized(sources->load, worker->index)) {
+    /* A decode worker receives KV caches, and needs its prefix cache only if most turns skip
+     * prefill. */
+    bool receives = worker->pool == GV_POOL_DECODE;
+    reading.backlog_bytes = receives ? 0 : reading.backlog_bytes;
+    if (gv_load_is_sized(sources->load, worker->index) &&
+        (!receives || reading.mean_sessions > gv_mean_load_of(sources->load, worker->index) / 2)) {
         reading.cache_bytes =
             (double)gv_tries_worker_capacity(sources->tries, worker->index) * options->block_bytes;
         const struct gv_swapper swapper = {sources->tries, sources->load, options->block_bytes};
-        bool has_reuse = gv_swap_has_reuse(sources->load, worker->index);
+        bool has_reuse = reading.contention > 1 || gv_swap_has_reuse(sources->load, worker->index);
         reading.horizon_ms =
             has_reuse ? 1000 * gv_window_of(&swapper, worker->index, sources->wall_ms).horizon_s
                       : 0;
+        bool has_tier =
+            gv_engine_cache_told(gv_load_cache(sources->load, worker->index)).farthest !=
+            GV_TIER_DEVICE;
+        reading.cache_tokens =
+            has_tier ? 0
+                     : reading.cache_bytes / gv_load_bytes_per_token(sources->load, worker->index);
     }
     return reading;
 }
@@ -227,6 +214,8 @@ static void add_limits(struct sample *sample, const struct gv_worker *worker,
     }
     sample->horizon_ms = (uint32_t)fmax(sample->horizon_ms, reading->horizon_ms);
     add_limit(&sample->memory_bytes, (double)reading->memory_bytes);
+    sample->contention += reading->contention;
+    add_limit(&sample->cache_tokens, reading->cache_tokens);
     add_limit(&sample->cache_bytes, reading->cache_bytes);
     add_limit(&sample->prefill_speed, reading->service.prefill_bytes_per_ms * reading->ranks);
 }
@@ -236,6 +225,7 @@ static void add_load(struct sample *sample, enum gv_pool pool, const struct read
                      double share)
 {
     sample->requests += share * reading->load;
+    sample->mean_sessions += share * reading->mean_sessions;
     sample->engine_waiting += share * reading->waiting;
     sample->kv_bytes += share * (double)reading->kv_bytes;
     sample->backlog_bytes += share * reading->backlog_bytes;
@@ -329,15 +319,10 @@ static double count_waiting(const struct gv_demand_sources *sources, const struc
         gv_queues_parked_key(key, parked);
         count += count_queue(sources, parked, &reason);
         double queued = count_queue(sources, key, &reason);
-        count += reason == GV_HOLD_SLOTS ? queued : 0;
+        count +=
+            reason == GV_HOLD_SLOTS || row->sample.contention > row->sample.workers ? queued : 0;
     }
     return count;
-}
-
-/* The number of average workers that `amount` would fill; 0 if the capacity of none is known. */
-static double workers_for(double amount, struct limit limit)
-{
-    return limit.count > 0 ? amount * limit.count / limit.sum : 0;
 }
 
 /* The requests that fallbacks serve in the model's place. As in count_waiting(), a pair has the key
@@ -388,71 +373,6 @@ static void add_diverted(struct row *row, const struct gv_demand_sources *source
     }
 }
 
-/* The batch slots of all workers. A worker with an unknown limit counts with the mean of the known
- * ones, but at least with the largest batch that such a worker runs. That is because a burst of
- * prefills can make a known limit far too low. */
-static struct limit all_slots(const struct sample *sample)
-{
-    struct limit slots = sample->slots;
-    double each = fmax(slots.sum / slots.count, sample->unlimited_running);
-    return (struct limit){slots.sum + each * (sample->workers - slots.count), sample->workers};
-}
-
-/*
- * Requests slow each other down, so fewer engines would have more of them in flight than there are
- * now. A fleet that shrank to what the present number fills would be overloaded, grow again, and
- * oscillate. Let W be sample->crowding, converted to engines. Then N engines have 1 / (1 - W / N)
- * times as many in flight as if each ran alone. Solving for N gives W plus the engines that the
- * requests would fill if each ran alone.
- */
-static double with_crowding(const struct sample *sample, double engines, double per_engine)
-{
-    if (engines == 0 || sample->requests == 0) {
-        return engines;
-    }
-    double alone = engines * (1 - sample->crowded_requests / sample->requests);
-    return fmax(engines, sample->crowding / per_engine + alone);
-}
-
-/* Compute the engines that each limit needs by one sample. The `waiting` requests in routers are
- * assumed to be as large as those in flight. */
-static void find_parts(const struct sample *sample, double waiting,
-                       const struct gv_demand_options *options, double parts[GV_DEMAND_PART_COUNT])
-{
-    double per_engine = sample->engines > 0 ? (double)sample->workers / sample->engines : 1;
-    double requests = sample->requests + waiting;
-    double waiting_bytes = sample->requests > 0 ? waiting * sample->kv_bytes / sample->requests : 0;
-    double by_slots = sample->slots.count > 0        ? workers_for(requests, all_slots(sample))
-                      : options->engine_requests > 0 ? 0
-                                                     : requests / GV_DEMAND_USUAL_SLOTS;
-    parts[GV_DEMAND_REQUESTS] =
-        options->engine_requests > 0
-            ? fmax(by_slots, requests * per_engine / options->engine_requests)
-            : by_slots;
-    parts[GV_DEMAND_MEMORY] =
-        sample->memory_bytes.count > 0
-            ? workers_for(sample->kv_bytes + waiting_bytes, sample->memory_bytes)
-            : sample->usage;
-    parts[GV_DEMAND_WORKING_SET] =
-        sample->working_bytes > 0
-            ? workers_for(sample->working_bytes + waiting_bytes, sample->cache_bytes)
-            : 0;
-    parts[GV_DEMAND_PREFILL] =
-        sample->backlog_bytes > 0
-            ? sample->prefilling + workers_for((sample->backlog_bytes + waiting_bytes) / BACKLOG_MS,
-                                               sample->prefill_speed)
-            : 0;
-    parts[GV_DEMAND_PREFILL] += sample->diverted_prefilling;
-    for (int i = 0; i < GV_DEMAND_PART_COUNT; i++) {
-        parts[i] /= per_engine * options->utilization;
-    }
-    parts[GV_DEMAND_REQUESTS] = with_crowding(sample, parts[GV_DEMAND_REQUESTS], per_engine);
-    parts[GV_DEMAND_MEMORY] = with_crowding(sample, parts[GV_DEMAND_MEMORY], per_engine);
-    if (sample->is_active || requests > 0) {
-        parts[GV_DEMAND_REQUESTS] = fmax(parts[GV_DEMAND_REQUESTS], LEAST_ENGINES);
-    }
-}
-
 /* Each part is averaged before the largest is taken: the mean of maxima would grow with noise. */
 static void average(struct row *row, uint64_t number)
 {
@@ -461,11 +381,13 @@ static void average(struct row *row, uint64_t number)
     for (const struct bucket *at = row->buckets; at < row->buckets + BUCKETS; at++) {
         if (at->number <= number && number - at->number < BUCKETS) {
             sum.ms += at->ms;
+            sum.session_ms += at->session_ms;
             for (int i = 0; i < GV_DEMAND_PART_COUNT; i++) {
                 sum.engine_ms[i] += at->engine_ms[i];
             }
         }
     }
+    need->sessions = sum.session_ms / sum.ms;
     need->deciding = GV_DEMAND_REQUESTS;
     for (enum gv_demand_part part = 0; part < GV_DEMAND_PART_COUNT; part++) {
         /* Round up to thousandths, with a tolerance so that a floating-point error does not ask for
@@ -476,20 +398,46 @@ static void average(struct row *row, uint64_t number)
     need->engines = (uint32_t)fmin(ceil(need->parts[need->deciding]), UINT32_MAX);
 }
 
+/* Find what the ready engines carry. A cache in host memory keeps the sessions that pause, so it
+ * helps only if the requests that run at a time fit into the engines. */
+static void rate_fleet(struct row *row, const struct gv_demand_options *options)
+{
+    struct gv_need *need = &row->need;
+    const struct sample *sample = &row->sample;
+    double full = need->ready_engines / options->utilization;
+    double cached = need->parts[GV_DEMAND_WORKING_SET];
+    bool has_sessions =
+        cached > 0 && full > 0 && sample->mean_sessions > row->habits.recent_requests / 2;
+    need->sessions = has_sessions ? need->sessions : 0;
+    need->carried_sessions =
+        has_sessions ? GV_FILLED_SHARE * need->sessions * full / need->parts[need->deciding] : 0;
+    bool lacks_only_cache =
+        has_sessions && cached > full && need->parts[GV_DEMAND_MEMORY] <= full &&
+        need->parts[GV_DEMAND_REQUESTS] <= full && sample->cache_tokens.count == sample->workers;
+    need->host_cache_tokens =
+        lacks_only_cache
+            ? (uint64_t)(cached / need->ready_engines * sample->cache_tokens.sum / sample->engines)
+            : 0;
+}
+
 /* Add the current sample, which stands for `span_ms`, to the window, and update row->need. */
 static void update_need(struct row *row, const struct gv_demand_sources *sources,
                         const struct gv_demand_options *options, double span_ms)
 {
     double parts[GV_DEMAND_PART_COUNT];
     double waiting = count_waiting(sources, row);
+    row->sample.waiting = waiting;
+    gv_demand_learn_habits(&row->habits, &row->sample, span_ms);
     add_diverted(row, sources, options, span_ms);
-    find_parts(&row->sample, waiting, options, parts);
+    gv_demand_find_parts(&row->sample, &row->habits, options, parts);
     uint64_t number = sources->wall_ms / (options->window_ms / BUCKETS + 1);
     struct bucket *bucket = &row->buckets[number % BUCKETS];
     if (bucket->number != number) {
         *bucket = (struct bucket){.number = number};
     }
     bucket->ms += span_ms;
+    bucket->session_ms +=
+        (fmax(row->sample.mean_sessions, row->sample.requests) + waiting) * span_ms;
     for (int i = 0; i < GV_DEMAND_PART_COUNT; i++) {
         bucket->engine_ms[i] += parts[i] * span_ms;
     }
@@ -497,6 +445,7 @@ static void update_need(struct row *row, const struct gv_demand_sources *sources
     row->need.engine_seconds += row->need.parts[row->need.deciding] * span_ms / 1000;
     row->need.ready_engines = row->sample.ready_engines;
     row->need.waiting = (uint32_t)fmin(waiting + row->sample.engine_waiting, UINT32_MAX);
+    rate_fleet(row, options);
 }
 
 void gv_demand_sample(struct gv_demand *demand, const struct gv_demand_sources *sources,

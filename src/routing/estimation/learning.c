@@ -225,7 +225,9 @@ static uint32_t learn_cache(const struct gv_placement *placement, const struct g
             gv_placement_predicted(placement, plan, reservation, answer->prompt_tokens),
             answer->cached_tokens);
     }
-    if (!reservation->recorded.is_in_trie || !is_plausible(answer)) {
+    /* In a partition, the tries lack prompts, so the cache would seem smaller than it is. */
+    if (!reservation->recorded.is_in_trie || !is_plausible(answer) ||
+        reservation->decision.hold.is_partitioned) {
         return 0;
     }
     struct observation seen = observe(placement, plan, reservation, answer);

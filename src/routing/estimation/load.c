@@ -134,6 +134,39 @@ static void update_slots(struct line *line, struct cell *cell, const struct gv_l
     }
 }
 
+/* Would the reported requests wait even if the batch had no limit? They would if two more like the
+ * running ones do not fit into memory, or if one prefill takes longer than a slot takes to free up.
+ */
+static bool waits_for_prompts(const struct gv_load_table *table, uint32_t worker,
+                              const struct gv_load_report *report)
+{
+    struct gv_load load = gv_load_get(table, worker);
+    struct gv_service_time service = gv_load_belief(table, worker).service;
+    double running = report->running;
+    double prefill_ms = (double)(load.own_bytes + load.remote_bytes) / (report->waiting + 1.0) /
+                        service.prefill_bytes_per_ms;
+    double response_ms = service.answer_tokens * (service.token_ms + service.crowd_ms * running);
+    return prefill_ms * running > response_ms ||
+           (report->usage_permille <= 1000 &&
+            report->usage_permille * (running + 2) > 1000 * running);
+}
+
+/* Call this while `heard_counts` still has the report before. */
+static void update_firm_limit(struct gv_load_table *table, uint32_t worker,
+                              const struct gv_load_report *report)
+{
+    _Atomic uint32_t *limit = &cell_at(table, worker)->firm_limit;
+    uint32_t known = atomic_load_explicit(limit, memory_order_relaxed);
+    uint64_t before = load_of(&table->extras[worker].heard_counts);
+    bool stays_full =
+        report->waiting > 0 && (before & UINT32_MAX) > 0 && before >> 32 == report->running;
+    if (stays_full && !waits_for_prompts(table, worker, report)) {
+        atomic_store_explicit(limit, report->running, memory_order_relaxed);
+    } else if (report->running > known) {
+        atomic_store_explicit(limit, 0, memory_order_relaxed);
+    }
+}
+
 /* The mesh thread and the health check may both store a report. If two have the same time, their
  * fields may be mixed, which does no harm. */
 void gv_load_hear(struct gv_load_table *table, uint32_t worker, const struct gv_load_report *report)
@@ -150,6 +183,7 @@ void gv_load_hear(struct gv_load_table *table, uint32_t worker, const struct gv_
         }
     } while (!atomic_compare_exchange_weak_explicit(&line->heard_at, &before, now,
                                                     memory_order_relaxed, memory_order_relaxed));
+    update_firm_limit(table, worker, report);
     atomic_store_explicit(&table->extras[worker].heard_counts,
                           (uint64_t)report->running << 32 | report->waiting, memory_order_relaxed);
     atomic_store_explicit(&cell->heard_progress, report->progress, memory_order_relaxed);
@@ -173,6 +207,13 @@ uint32_t gv_load_batch_limit(const struct gv_load_table *table, uint32_t worker)
 {
     GV_ASSERT(worker < GV_WORKERS_MAX);
     uint32_t limit = atomic_load_explicit(&table->lines[worker].batch_limit, memory_order_relaxed);
+    return limit > 0 ? limit : GV_LOAD_SLOTS_UNKNOWN;
+}
+
+uint32_t gv_load_firm_limit(const struct gv_load_table *table, uint32_t worker)
+{
+    GV_ASSERT(worker < GV_WORKERS_MAX);
+    uint32_t limit = atomic_load_explicit(&table->cells[worker].firm_limit, memory_order_relaxed);
     return limit > 0 ? limit : GV_LOAD_SLOTS_UNKNOWN;
 }
 

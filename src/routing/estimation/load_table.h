@@ -58,7 +58,8 @@ struct cell {
     _Atomic double bytes_per_token; /* 0: GV_LOAD_BYTES_PER_TOKEN */
     _Atomic uint32_t trust_gap;     /* GV_TRUST_FULL - trust_permille */
     _Atomic uint64_t own_watched_bytes, remote_watched_bytes;
-    _Atomic uint32_t slots; /* 0: unknown */
+    _Atomic uint32_t firm_limit; /* gv_load_firm_limit(); 0: not known */
+    _Atomic uint32_t slots;      /* 0: unknown */
     _Atomic bool is_uncached, is_unsized, is_sized, has_prefill_speed;
     _Atomic uint8_t events; /* enum gv_events_state */
     _Atomic bool is_suspect;

@@ -96,6 +96,7 @@ static enum gv_pick_result decide(const struct gv_eligibility *search, struct gv
         .answered_bytes = query->plan->answered_bytes,
         .opening_bytes = query->plan->opening_bytes,
         .prompt_bytes = query->plan->text_bytes,
+        .opening = leg->outline.position / GV_OUTLINE_POSITIONS,
         .system_bytes = leg->outline.ends[GV_SECTION_SYSTEM],
         .session = query->plan->session,
         .held = query->find_held != NULL
@@ -162,7 +163,7 @@ static bool reserve(const struct gv_placement *placement, const struct gv_placem
     reservation->uncached_bytes =
         gv_placement_uncached_bytes(query->plan, query->leg, &reservation->decision);
     reservation->has_load = true;
-    gv_swap_note_decision(placement, &query->queue_status, &reservation->decision);
+    gv_swap_note_decision(placement, &query->queue_status, &reservation->decision, query->wall_ms);
     gv_load_take(placement->load, worker, reservation->uncached_bytes);
     bool shows_prefill = query->plan->stream || query->plan->leg_count > 1;
     if (shows_prefill && reservation->uncached_bytes > 0) {
@@ -195,7 +196,7 @@ struct gv_pick gv_placement_pick(const struct gv_placement *placement,
             pick.result = decide(&unhealthy, decision);
         }
         if (!query->dry && pick.result == GV_PICK_HELD) {
-            gv_swap_note_decision(placement, &query->queue_status, decision);
+            gv_swap_note_decision(placement, &query->queue_status, decision, query->wall_ms);
         }
         if (pick.result != GV_PICK_PLACED) {
             return pick;

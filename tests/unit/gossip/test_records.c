@@ -132,7 +132,7 @@ static void a_window_or_a_correction_is_sent_at_once_and_traffic_goes_with_it(vo
 
 static void missing_sums_of_traffic_are_zero_and_further_ones_are_ignored(void)
 {
-    uint64_t sums[GV_GOSSIP_TRAFFIC_COUNT + 1] = {1, 2, 3, 4, 5};
+    uint64_t sums[GV_GOSSIP_TRAFFIC_COUNT + 1] = {1, 2, 3, 4, 5, 6};
     Mesh__Load load = MESH__LOAD__INIT;
     load.traffic = sums;
     for (load.n_traffic = 0; load.n_traffic <= GV_GOSSIP_TRAFFIC_COUNT + 1; load.n_traffic++) {

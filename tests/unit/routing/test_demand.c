@@ -1,4 +1,5 @@
 /* test_demand.c - the engines that a demand needs. */
+#include "grapevine/routing/admission/admission.h"
 #include "grapevine/routing/estimation/demand.h"
 #include "grapevine/routing/workers/departed_models.h"
 #include "support/suite.h"
@@ -179,6 +180,59 @@ static void the_working_set_counts_until_its_horizon_has_passed(void)
     end();
 }
 
+static void requests_that_wait_for_a_prefill_or_for_memory_show_no_batch_limit(void)
+{
+    static const struct {
+        uint64_t queued_bytes;
+        uint32_t usage_permille, waiting_between, limit;
+    } rows[] = {{0, 100, 4, 2},
+                {2000000, 100, 4, GV_LOAD_SLOTS_UNKNOWN},
+                {0, 800, 4, GV_LOAD_SLOTS_UNKNOWN},
+                {0, 100, 0, GV_LOAD_SLOTS_UNKNOWN}};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        begin();
+        uint32_t worker = add(GV_POOL_REGULAR, 0, -1, 1);
+        gv_load_set_remote(sources.load, worker, 6, rows[i].queued_bytes);
+        for (uint64_t at_ms = 1; at_ms <= 3; at_ms++) {
+            const struct gv_load_report report = {.at_ms = at_ms,
+                                                  .running = 2,
+                                                  .waiting =
+                                                      at_ms == 2 ? rows[i].waiting_between : 4,
+                                                  .usage_permille = rows[i].usage_permille};
+            gv_load_hear(sources.load, worker, &report);
+        }
+        pass(1000);
+        CU_ASSERT_EQUAL(gv_load_firm_limit(sources.load, worker), rows[i].limit);
+        CU_ASSERT_EQUAL(need_of(GV_POOL_REGULAR, "m").parts[GV_DEMAND_REQUESTS] > 1, i == 0);
+        end();
+    }
+}
+
+/* Fifteen sessions need one and a half caches. */
+static void a_cache_in_host_memory_is_advised_only_if_the_running_requests_fit(void)
+{
+    for (uint64_t running_blocks = 100; running_blocks <= 1200; running_blocks += 1100) {
+        begin();
+        uint32_t worker = add(GV_POOL_REGULAR, 0, -1, 1);
+        gv_tries_set_capacity(sources.tries, worker, 1000);
+        gv_load_believe(sources.load, worker,
+                        (struct gv_load_belief){.service = {.prefill_bytes_per_ms = 2},
+                                                .is_sized = true,
+                                                .memory_bytes = UINT64_C(1000) * BLOCK_BYTES});
+        gv_load_set_remote(sources.load, worker, 1, 0);
+        gv_load_set_remote_parts(sources.load, worker, 0, running_blocks * BLOCK_BYTES);
+        gv_load_swap_state(sources.load, worker)->mean_sessions = 15;
+        give("regular::m", worker, 1, 750);
+        give("regular::m", worker, 2, 750);
+        pass(1000);
+        struct gv_need need = need_of(GV_POOL_REGULAR, "m");
+        CU_ASSERT_DOUBLE_EQUAL(need.sessions, 15, 0.1);
+        CU_ASSERT_DOUBLE_EQUAL(need.carried_sessions, 9, 0.1);
+        CU_ASSERT_EQUAL(need.host_cache_tokens, running_blocks == 100 ? 3000 * BLOCK_BYTES / 4 : 0);
+        end();
+    }
+}
+
 static void models_of_one_worker_divide_its_load(void)
 {
     begin();
@@ -239,6 +293,8 @@ GV_SUITE("routing/demand", GV_CASE(the_need_counts_engines_and_ignores_how_many_
          GV_CASE(unequal_engines_count_as_their_mean),
          GV_CASE(a_backlog_of_prompts_decides_in_a_prefill_pool),
          GV_CASE(the_working_set_counts_until_its_horizon_has_passed),
+         GV_CASE(requests_that_wait_for_a_prefill_or_for_memory_show_no_batch_limit),
+         GV_CASE(a_cache_in_host_memory_is_advised_only_if_the_running_requests_fit),
          GV_CASE(models_of_one_worker_divide_its_load),
          GV_CASE(a_burst_stays_in_the_counter_after_the_gauge_is_zero),
          GV_CASE(declared_models_are_measured_up_to_the_limit_until_they_are_withdrawn))

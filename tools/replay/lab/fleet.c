@@ -124,7 +124,7 @@ void fleet_tick(struct lab *lab)
     if (kind <= LAB_FLEET_FIXED) {
         return;
     }
-    const struct gv_need *need = lab->ops->sample_demand(lab->state, lab->now_us);
+    const struct gv_need *need = lab->ops->sample_demand(lab->state, GV_POOL_REGULAR, lab->now_us);
     if (fleet->tick_count % SYNC_TICKS == SYNC_TICKS / 2) { /* the mean age of a scrape */
         fleet->scraped = kind == LAB_FLEET_GAUGE
                              ? need->engines

@@ -160,7 +160,7 @@ static void drain_engine(void *state, uint32_t engine)
     }
 }
 
-static const struct gv_need *sample_demand(void *state, uint64_t now_us)
+static const struct gv_need *sample_demand(void *state, enum gv_pool pool, uint64_t now_us)
 {
     struct grapevine *grapevine = state;
     const struct router_node *router = &grapevine->routers[0];
@@ -171,8 +171,7 @@ static const struct gv_need *sample_demand(void *state, uint64_t now_us)
                                               .now_ms = ms_of(now_us),
                                               .wall_ms = world_now(grapevine->world, 0).wall_ms};
     gv_demand_sample(grapevine->demand, &sources, &grapevine->context.options->demand);
-    const struct gv_need *need =
-        gv_demand_find(grapevine->demand, GV_POOL_REGULAR, gv_slice_text(MODEL));
+    const struct gv_need *need = gv_demand_find(grapevine->demand, pool, gv_slice_text(MODEL));
     GV_ASSERT(need != NULL); /* a fleet keeps one engine */
     return need;
 }

@@ -160,6 +160,14 @@ struct lab_fleet_result {
     uint32_t deciding[GV_DEMAND_PART_COUNT]; /* scrapes */
 };
 
+/* Integrals over the measured time of gv_model_engines_needed before it is rounded up, and of its
+ * parts. */
+struct lab_gauge {
+    double engine_s;
+    double part_s[GV_DEMAND_PART_COUNT];
+    double session_s, carried_session_s;
+};
+
 /* A provider as the fallback of the engines' model; see provider.h. */
 struct lab_overflow {
     uint32_t after_ms; /* --model-fallback-wait-secs; 0: there is no provider */
@@ -169,7 +177,6 @@ struct lab_overflow {
 struct lab_overflow_result {
     uint64_t turns, prompt_tokens, uncached_tokens; /* at the provider */
     uint64_t longest_queue_us;                      /* the longest wait in a router */
-    double engine_s; /* the integral of gv_model_engines_needed, before it is rounded up */
     /* These include the warm-up. A move is a turn on the other side than the turn before it. */
     uint32_t sessions, moves, most_moves;
     uint32_t restless_sessions; /* with more than LAB_MOVES_USUAL */
@@ -222,6 +229,7 @@ struct lab_options {
     struct gv_demand_options demand;
     struct lab_contender contenders[LAB_CONTENDERS_MAX];
     uint32_t contender_count;
+    bool reads_gauge;   /* report the mean of the autoscaling gauge */
     bool judges_causes; /* routers give causes to computed tokens; see causes.h */
     bool json;
     const char *svg_file; /* NULL: none */
@@ -302,6 +310,7 @@ struct lab_result {
     struct lab_window
         fresh; /* the first LAB_FRESH_S, with the TTFT of all turns that arrived then */
     struct lab_moves moves;
+    struct lab_gauge gauges[GV_POOL_COUNT];
     struct lab_fleet_result fleet;
     struct lab_overflow_result overflow; /* other members count the tokens and turns of engines */
     struct lab_bucket buckets[LAB_BUCKETS];
@@ -389,7 +398,7 @@ struct lab_router_ops {
     /** For fleets: give an engine no new request; sample the demand, borrowed until the next call.
      */
     void (*drain_engine)(void *state, uint32_t engine);
-    const struct gv_need *(*sample_demand)(void *state, uint64_t now_us);
+    const struct gv_need *(*sample_demand)(void *state, enum gv_pool pool, uint64_t now_us);
     void (*set_router)(void *state, uint32_t router, bool up);
     void (*set_partition)(void *state, bool is_partitioned); /* into two halves */
     void (*add_result)(void *state, struct lab_result *result);

@@ -262,6 +262,8 @@ static const struct flag flags[] = {
     {"--json", "for programs", .on = &given.json},
     {"--causes", "with --agents and --json: judge the causes that routers give to computed tokens",
      .on = &given.judges_causes},
+    {"--gauge", "with --agents and --json: the mean of the autoscaling gauge, and of its parts",
+     .on = &given.reads_gauge},
     {"--svg FILE", "and draw it", .text = &given.svg_file},
     {.name = NULL}};
 
@@ -463,6 +465,10 @@ static void check_combination(void)
     }
     if (given.judges_causes && (agent_flags.name == NULL || !given.json)) {
         flags_refuse("--causes needs --agents and --json");
+    }
+    if (given.reads_gauge &&
+        (agent_flags.name == NULL || !given.json || given.situation != LAB_CALM)) {
+        flags_refuse("--gauge needs --agents and --json, and takes no --situation");
     }
     if (memory_times > 1 && agent_flags.fill != NULL) {
         flags_refuse("--memory-times would change the users of --fill; give --users");

@@ -147,6 +147,27 @@ static void add_lists(const struct lab_options *options, const struct lab_result
     json_object_set_new(json, "tenants", tenants);
 }
 
+static json_t *gauges_json(const struct lab_result *result)
+{
+    json_t *pools = json_object();
+    double span_s = result->turns.counted_s;
+    for (enum gv_pool pool = 0; pool < GV_POOL_COUNT; pool++) {
+        const struct lab_gauge *gauge = &result->gauges[pool];
+        if (gauge->engine_s == 0) {
+            continue;
+        }
+        json_t *json = json_pack("{s:f,s:f,s:f}", "engines_needed", gauge->engine_s / span_s,
+                                 "active_sessions", gauge->session_s / span_s, "carried_sessions",
+                                 gauge->carried_session_s / span_s);
+        for (enum gv_demand_part part = 0; part < GV_DEMAND_PART_COUNT; part++) {
+            json_object_set_new(json, gv_demand_part_name(part),
+                                json_real(gauge->part_s[part] / span_s));
+        }
+        json_object_set_new(pools, gv_pool_name(pool), json);
+    }
+    return pools;
+}
+
 static void print_json(const struct lab_options *options, const struct lab_result *result)
 {
     const struct lab_turns *turns = &result->turns;
@@ -172,6 +193,9 @@ static void print_json(const struct lab_options *options, const struct lab_resul
         json_object_update_new(json, json_pack("{s:I,s:I}", "transfers",
                                                (json_int_t)result->transfers, "transferred_tokens",
                                                (json_int_t)result->transferred_tokens));
+    }
+    if (options->reads_gauge) {
+        json_object_set_new(json, "gauge", gauges_json(result));
     }
     if (options->judges_causes) {
         json_object_set_new(json, "causes", causes_json(&result->causes));

@@ -38,7 +38,7 @@ static void print_result(const char *name, const struct lab_result *result, bool
         result->turns.sum_us / 1e6 /
             fmax(lab_turns_per_minute(result) * minutes + (double)overflow->turns, 1),
         overflow->sessions, overflow->moves, overflow->most_moves, overflow->restless_sessions,
-        overflow->engine_s / result->turns.counted_s);
+        result->gauges[GV_POOL_REGULAR].engine_s / result->turns.counted_s);
 }
 
 void lab_print_overflows(const struct lab_options *options,

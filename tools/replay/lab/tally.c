@@ -138,15 +138,32 @@ void tally_transfer(struct lab *lab, const struct flight *flight, uint64_t token
     }
 }
 
+static void tally_gauge(struct lab *lab, enum gv_pool pool)
+{
+    const struct gv_need *need = lab->ops->sample_demand(lab->state, pool, lab->now_us);
+    struct lab_gauge *gauge = &lab->result->gauges[pool];
+    double span_s = (double)counted_us(lab, lab->demand_at_us) / 1e6;
+    gauge->engine_s += need->parts[need->deciding] * span_s;
+    gauge->session_s += need->sessions * span_s;
+    gauge->carried_session_s += need->carried_sessions * span_s;
+    for (int i = 0; i < GV_DEMAND_PART_COUNT; i++) {
+        gauge->part_s[i] += need->parts[i] * span_s;
+    }
+}
+
 void tally_demand(struct lab *lab)
 {
-    if (lab->options->overflow.after_ms > 0 &&
-        lab->now_us >= lab->demand_at_us + GV_DEMAND_SAMPLE_MS * UINT64_C(1000)) {
-        const struct gv_need *need = lab->ops->sample_demand(lab->state, lab->now_us);
-        lab->result->overflow.engine_s +=
-            need->parts[need->deciding] * (double)counted_us(lab, lab->demand_at_us) / 1e6;
-        lab->demand_at_us = lab->now_us;
+    if ((lab->options->overflow.after_ms == 0 && !lab->options->reads_gauge) ||
+        lab->now_us < lab->demand_at_us + GV_DEMAND_SAMPLE_MS * UINT64_C(1000)) {
+        return;
     }
+    if (lab->options->pairs.prefill_engines > 0) {
+        tally_gauge(lab, GV_POOL_PREFILL);
+        tally_gauge(lab, GV_POOL_DECODE);
+    } else {
+        tally_gauge(lab, GV_POOL_REGULAR);
+    }
+    lab->demand_at_us = lab->now_us;
 }
 
 void tally_timeout(struct lab *lab)

@@ -46,6 +46,7 @@
  * answers report, or else in the engine's counters (miss_counters.c).
  *
  * Order (queues.h). All nodes serve one queue for each key, by class, tenant and arrival.
+ * partition.h says what they do when they cannot reach each other.
  *
  * tools/replay/rules.md lists the tuned constants, each with what it gains in simulation.
  *
@@ -62,6 +63,10 @@ struct gv_load_table;
 
 #define GV_SWAP_SLOTS 16u /* time slots that cover a horizon; see gv_swap_state.excluded */
 
+/* Limit of models: Seconds between two turns in which a session counts as active for scaling.
+ * Beyond: It counts as having left and come back. */
+#define GV_CYCLE_MAX_S 900u
+
 /* Counters of the prompt blocks that were sent to a worker. The wire format depends on this
  * order. */
 enum gv_traffic {
@@ -69,6 +74,7 @@ enum gv_traffic {
     GV_TRAFFIC_COMPUTED, /* the blocks that the engine was expected to prefill */
     GV_TRAFFIC_REUSED,   /* the blocks of histories whose session returned while they were cached */
     GV_TRAFFIC_CONTESTED, /* those of histories that were evicted early, or kept by a wait */
+    GV_TRAFFIC_CYCLES,    /* no blocks, but the sum of gv_hold.cycle_s */
     GV_TRAFFIC_COUNT
 };
 
@@ -87,6 +93,7 @@ struct gv_swap_state {
     _Atomic uint32_t miss_count;     /* consecutive misses that this node has seen */
     _Atomic uint64_t overrun_blocks; /* pressure at which the engine last thrashed; 0: never */
     _Atomic uint64_t proven_blocks;  /* highest pressure at which the engine still had a hit */
+    _Atomic uint64_t whole_limit;    /* the limit before the present partition; 0: there is none */
     _Atomic uint32_t reviewed_at;    /* stamp of the last gv_swap_review(); 0: another is due */
     _Atomic uint64_t excluded[GV_SWAP_SLOTS]; /* a ring of stamp << 32 | blocks; working_set.c */
     _Atomic int64_t remote_correction;        /* sum of other nodes' gv_swap_record.correction */
@@ -94,6 +101,7 @@ struct gv_swap_state {
     _Atomic uint64_t queried_tokens, cached_tokens; /* of this node's last poll */
     _Atomic bool lacks_reuse;                       /* see gv_swap_has_reuse() */
     _Atomic double mean_load;                       /* gv_mean_load_of() */
+    _Atomic double mean_sessions;                   /* gv_mean_sessions_of() */
     _Atomic double contention;                      /* gv_contention_of() */
     /* Only the thread of gv_swap_review() uses the rest. */
     uint64_t remote_traffic[GV_TRAFFIC_COUNT], reviewed_traffic[GV_TRAFFIC_COUNT];
@@ -141,6 +149,10 @@ bool gv_swap_has_reuse(struct gv_load_table *load, uint32_t worker);
 
 /** The requests of all nodes at the worker, averaged over about a minute. */
 double gv_mean_load_of(struct gv_load_table *load, uint32_t worker);
+
+/** Likewise, the sessions that are between two turns at the worker, without those that wait in a
+ * node. */
+double gv_mean_sessions_of(struct gv_load_table *load, uint32_t worker);
 
 /** How much sessions compete for the worker's cache: its recent contested blocks as a multiple of
  * the limit. */

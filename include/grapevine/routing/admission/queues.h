@@ -126,6 +126,14 @@ void gv_queues_free(struct gv_queues *queues);
 void gv_queues_suspend(struct gv_queues *queues, bool is_suspended);
 bool gv_queues_are_suspended(const struct gv_queues *queues);
 
+/** Say whether a node has stopped responding without having left. It may be beyond a partition. */
+void gv_queues_set_lost_node(struct gv_queues *queues, bool has_lost_node);
+
+/** The node stops, so its requests must all go within `span_ms`. They keep their order, and those
+ * whose turn does not come in time are swapped in at even intervals. They spend the queue's credit,
+ * so other nodes swap less meanwhile. */
+void gv_queues_drain(struct gv_queues *queues, uint64_t wall_ms, uint64_t span_ms);
+
 /* ---- a request ---- */
 
 /** Get the position of a request, whether it waits already or has just arrived. Changes nothing. */

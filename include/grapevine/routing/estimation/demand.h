@@ -71,6 +71,13 @@ struct gv_need {
     uint32_t waiting;       /* requests in routers and engines at the last sample */
     double parts[GV_DEMAND_PART_COUNT]; /* the engines that each limit alone would need */
     enum gv_demand_part deciding;
+    /* The sessions that run, wait or are between two turns, and how many like them the ready
+     * engines carry without a queue. Both are 0 if few prompts return, or the caches' sizes are
+     * unknown. */
+    double sessions, carried_sessions;
+    /* If only the prefix caches are too small: the tokens that a cache in host memory must hold at
+     * each engine, so that the ready ones suffice. Otherwise 0. */
+    uint64_t host_cache_tokens;
     double engine_seconds; /* the integral of the deciding part since the model became known */
 };
 

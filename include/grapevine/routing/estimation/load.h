@@ -176,6 +176,11 @@ uint32_t gv_load_slots(const struct gv_load_table *table, uint32_t worker);
  * prefills. */
 uint32_t gv_load_batch_limit(const struct gv_load_table *table, uint32_t worker);
 
+/** The engine's configured batch limit, which would also hold under another load. It is
+ * GV_LOAD_SLOTS_UNKNOWN until two reports in a row have shown a queue that nothing else explains.
+ */
+uint32_t gv_load_firm_limit(const struct gv_load_table *table, uint32_t worker);
+
 /** Record that a prompt of `bytes` has `tokens`, as counted by the engine. */
 void gv_load_note_prompt(struct gv_load_table *table, uint32_t worker, uint64_t bytes,
                          uint64_t tokens);

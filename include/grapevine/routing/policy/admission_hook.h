@@ -51,6 +51,7 @@ struct gv_queue_status {
     bool is_overflowing; /* requests have waited lately, and a fallback serves some */
     bool yields_slots;   /* it waits here while all batches are full, so others can overtake it */
     bool has_urgent;     /* requests above the default class have been served lately */
+    bool has_lost_node;  /* see gv_queues_set_lost_node() */
     bool keeps_waiting;  /* it waits and its turn has not come, so placement can be skipped */
 };
 
@@ -73,8 +74,10 @@ struct gv_session_history {
 /* What admission has decided about a request. */
 struct gv_hold {
     enum gv_hold_reason reason; /* why it must wait; NONE: it may be sent now */
-    uint32_t cost_ms; /* the credit that the head of a queue spends when it goes; otherwise 0 */
-    bool is_forced;   /* no worker has room, but the credit covers `cost_ms`, so it goes */
+    uint32_t cost_ms;    /* the credit that the head of a queue spends when it goes; otherwise 0 */
+    bool is_forced;      /* no worker has room, but the credit covers `cost_ms`, so it goes */
+    bool is_partitioned; /* the rules of partition.h have applied */
+    uint32_t cycle_s;    /* from the session's last turn until this one arrived */
     struct gv_session_history history;
 };
 

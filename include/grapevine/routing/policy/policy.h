@@ -57,6 +57,7 @@ struct gv_policy_request {
     uint32_t asked_count;
     uint64_t answered_bytes; /* prompt bytes up to the end of that message */
     uint64_t opening_bytes;  /* prompt bytes before the first assistant message */
+    uint32_t opening;        /* a hash that all turns of a conversation share; 0: not known */
     uint64_t system_bytes;   /* prompt bytes up to the end of the system prompt; 0: not known */
     uint64_t prompt_bytes;
     struct gv_session session;

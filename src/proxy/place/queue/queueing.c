@@ -270,7 +270,8 @@ static enum gv_queue_exit find_exemption(const struct gv_request *request)
         (request->retry.attempt > 0 && !may_retry_wait(request))) {
         return GV_QUEUE_EXIT_OFF;
     }
-    return proxy->draining ? GV_QUEUE_EXIT_DRAINING : GV_QUEUE_EXIT_ROOM;
+    return proxy->draining && gv_clock_us() >= proxy->queue_ends_at_us ? GV_QUEUE_EXIT_DRAINING
+                                                                       : GV_QUEUE_EXIT_ROOM;
 }
 
 /* Let a waiting retry use the workers that failed it again, once health checks have had time to
@@ -379,7 +380,9 @@ static enum gv_problem conclude_placement(struct gv_request *request, enum gv_pr
         charge_prompt(request);
     }
     if (gv_queueing_is_waiting(&request->queueing)) {
-        end = hold->is_forced ? GV_QUEUE_EXIT_FORCED : end;
+        if (hold->is_forced) {
+            end = request->proxy->draining ? GV_QUEUE_EXIT_DRAINING : GV_QUEUE_EXIT_FORCED;
+        }
         end_wait(request, is_placed ? end : GV_QUEUE_EXIT_FAILED, is_placed ? hold : NULL);
     } else if (is_placed && request->proxy->shared->queues != NULL) {
         /* If this is a client's retry of a request that waited, use up the place kept for it. */
@@ -405,7 +408,7 @@ enum gv_problem gv_queueing_choose(struct gv_request *request)
         init_queueing(request);
     }
     enum gv_queue_exit end = find_exemption(request);
-    bool may_park = end == GV_QUEUE_EXIT_ROOM;
+    bool may_park = end == GV_QUEUE_EXIT_ROOM && !request->proxy->draining;
     /* Admission needs the size of a prompt. A request without one can be parked, but not queued. */
     bool has_prompt = request->plan.text_bytes > 0 && !request->upload.is_open;
     end = !has_prompt || gv_exemption_covers_all(request->proxy->shared) ? GV_QUEUE_EXIT_OFF : end;

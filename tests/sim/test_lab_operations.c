@@ -1,0 +1,91 @@
+/*
+ * test_lab_operations.c - the autoscaling gauge is true if it is followed, and a partition of the
+ * mesh does not make the engines thrash.
+ */
+#include "sim/lab_command.h"
+#include "support/suite.h"
+#include <math.h>
+
+#define SMALL "--agents coding --look-ms 100 --contenders prefix_cost --json "
+#define REAL_SIZE                                                                                  \
+    SMALL "--engine h100 --first-tokens 100000~0.3 --answer-tokens 400~0.7 --growth-tokens "       \
+          "1500~1 --turns 20-60 --pause-s 4~1 --ramp-s 200 --warm-up-s 700 --seconds 1200 "
+
+/* ---- the gauge ---- */
+
+static double gauge_figure(const char *pool, const char *name)
+{
+    json_t *json = json_loads(printed, JSON_DISABLE_EOF_CHECK, NULL);
+    double number = json_number_value(
+        json_object_get(json_object_get(json_object_get(json, "gauge"), pool), name));
+    json_decref(json);
+    return number;
+}
+
+static double gauge_at(const char *load, int users, double engines)
+{
+    char last[96];
+    (void)snprintf(last, sizeof last, "--gauge --routers 2 --seed %d --users %d --engines %.0f",
+                   users, users, ceil(engines));
+    CU_ASSERT_EQUAL_FATAL(lab(load, last), 0);
+    CU_ASSERT_DOUBLE_EQUAL(gauge_figure("regular", "active_sessions"), users, 0.25 * users);
+    return gauge_figure("regular", "engines_needed");
+}
+
+/* `fitting` users fill two engines. */
+static void expect_true_gauge(const char *load, int fitting)
+{
+    for (int users = fitting / 2; users <= 4 * fitting; users *= 2) {
+        double first = gauge_at(load, users, 2);
+        CU_ASSERT_DOUBLE_EQUAL(gauge_figure("regular", "carried_sessions"), fitting,
+                               0.35 * fitting);
+        double settled = gauge_at(load, users, first);
+        printf("\n    %d users: %.1f, then %.1f ", users, first, settled);
+        CU_ASSERT_DOUBLE_EQUAL(first, settled, fmax(settled / 4, 1));
+    }
+}
+
+static void the_gauge_stays_where_it_was_once_it_is_followed(void)
+{
+    expect_true_gauge(SMALL "--warm-up-s 150 --seconds 300", 12);
+    expect_true_gauge(REAL_SIZE, 28);
+}
+
+static void a_queue_of_prompts_is_no_lack_of_slots_in_a_prefill_pool(void)
+{
+    CU_ASSERT_EQUAL_FATAL(
+        lab(SMALL,
+            "--gauge --users 45 --prefill-engines 2 --routers 1 --warm-up-s 120 --seconds 200"),
+        0);
+    CU_ASSERT_DOUBLE_EQUAL(gauge_figure("prefill", "engines_needed"), 3.5, 1.5);
+    CU_ASSERT_DOUBLE_EQUAL(gauge_figure("decode", "engines_needed"), 10, 2.5);
+}
+
+/* ---- partitions ---- */
+
+static double rate_of(const char *load, const char *last)
+{
+    CU_ASSERT_EQUAL_FATAL(lab(load, last), 0);
+    return printed_number("turns_per_minute");
+}
+
+/* The partition lasts for the middle third of the run. Without the rules for it, a quarter of the
+ * turns remain. In the second load, each client stays with one side. */
+static void a_partition_keeps_most_turns_and_its_end_restores_the_rest(void)
+{
+    static const char *const loads[] = {SMALL "--users 56 --seconds 600 --routers 5", SMALL
+                                        "--users 56 --seconds 600 --routers 2 --tenants 1@0,1@1"};
+    for (size_t i = 0; i < sizeof loads / sizeof loads[0]; i++) {
+        double calm = rate_of(loads[i], "--warm-up-s 200");
+        double after = rate_of(loads[i], "--warm-up-s 400 --situation partition");
+        double during = 2 * rate_of(loads[i], "--warm-up-s 200 --situation partition") - after;
+        printf("\n    %.2f, then %.2f ", during / calm, after / calm);
+        CU_ASSERT(during >= 0.55 * calm);
+        CU_ASSERT(after >= 0.85 * calm);
+    }
+}
+
+GV_SUITE("sim/lab_operations",
+         GV_STATISTICAL_CASE(the_gauge_stays_where_it_was_once_it_is_followed),
+         GV_CASE(a_queue_of_prompts_is_no_lack_of_slots_in_a_prefill_pool),
+         GV_STATISTICAL_CASE(a_partition_keeps_most_turns_and_its_end_restores_the_rest))
