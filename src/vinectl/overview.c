@@ -133,6 +133,23 @@ void overview_print_models(const struct context *context, const json_t *overview
     overview_print_table(context, &table);
 }
 
+void overview_print_capacity(const struct context *context, const json_t *overview)
+{
+    const json_t *groups = json_object_get(overview, "groups");
+    size_t room = context->wide ? SIZE_MAX : MODEL_ROWS;
+    for (size_t i = 0; i < json_array_size(groups) && room > 0; i++) {
+        const json_t *group = json_array_get(groups, i);
+        if (number_of(group, "active_sessions") > 0) {
+            print_line(stdout,
+                       "sessions: %s::%s has about %" PRIu64 ", and its engines carry %" PRIu64
+                       " like them",
+                       text_of(group, "pool"), text_of(group, "model"),
+                       number_of(group, "active_sessions"), number_of(group, "carried_sessions"));
+            room -= 1;
+        }
+    }
+}
+
 static bool wastes_prefill(const json_t *overview, const char *tenant)
 {
     size_t at;

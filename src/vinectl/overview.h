@@ -42,6 +42,9 @@ void overview_print_table(const struct context *context, struct table *table);
 /** A row for each model, the saturated ones first. */
 void overview_print_models(const struct context *context, const json_t *overview);
 
+/** A line for each model with sessions: how many it has, and how many its engines carry. */
+void overview_print_capacity(const struct context *context, const json_t *overview);
+
 /** The tenants that use the most tokens. */
 void overview_print_tenants(const struct context *context, const json_t *overview);
 

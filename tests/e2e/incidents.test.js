@@ -5,6 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { startMember } from './cluster.js';
 import { INCIDENTS, Scene } from './incidents.js';
 import { chat } from './requests.js';
+import { until } from './until.js';
 import { overviewWhen, sumOf } from './views.js';
 import { vinectlAt } from './vinectl.js';
 
@@ -50,6 +51,10 @@ const FIGURES = {
     for (const times of [traffic, groups[0].traffic]) assert.ok(times.first_token_p95_ms > 5000, JSON.stringify(times));
     assert.equal(groups[0].saturation.more_engines, groups[0].engines_needed - 2);
     assert.equal(events.length, 1, JSON.stringify(events));
+    await until('status counts the sessions', async () => {
+      const [, active, carried] = /^sessions: \S+ has about (\d+), and its engines carry (\d+)/m.exec((await vinectlAt(node, 'status')).out) ?? [];
+      return Number(active) > Number(carried);
+    });
   },
   async unmeasured_speed({ node, seen }) {
     assert.ok(seen.groups[0].engines_needed_assumed);

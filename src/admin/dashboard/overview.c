@@ -301,6 +301,9 @@ static json_t *group_json(const struct gv_overview *overview,
     gv_pressures_describe(overview->parts->pressures, workers[0], engines, json);
     json_object_set_new(json, "engines_needed", json_integer(engines.needed));
     json_object_set_new(json, "engines_needed_assumed", json_boolean(engines.is_assumed));
+    json_object_set_new(json, "active_sessions", json_integer((json_int_t)engines.sessions));
+    json_object_set_new(json, "carried_sessions",
+                        json_integer((json_int_t)engines.carried_sessions));
     return json;
 }
 

@@ -225,12 +225,18 @@ struct gv_engine_counts gv_pressures_engines(const struct gv_admin_parts *parts,
     double needed = 0;
     uint32_t ready = 0;
     bool is_by_size = false;
+    double sessions = 0;
+    double used = 0; /* the share of the fleet that these take */
+    uint64_t host_cache_tokens = 0;
     for (uint32_t i = 0; i == 0 || i < worker->model_count; i++) {
         const char *model = worker->model_count > 0 ? worker->models[i] : GV_MODEL_UNKNOWN;
         const struct gv_need *need =
             gv_demand_find(parts->demand, worker->pool, gv_slice_text(model));
         if (need != NULL) {
             needed += need->parts[need->deciding];
+            sessions += need->sessions;
+            used += need->carried_sessions > 0 ? need->sessions / need->carried_sessions : 0;
+            host_cache_tokens += need->host_cache_tokens;
             is_by_size = is_by_size || need->deciding == GV_DEMAND_WORKING_SET;
             ready = i == 0 ? need->ready_engines : ready;
         }
@@ -239,8 +245,12 @@ struct gv_engine_counts gv_pressures_engines(const struct gv_admin_parts *parts,
     struct gv_load_belief belief = gv_load_belief(parts->shared->load, worker->index);
     bool is_assumed = (!belief.has_prefill_speed && worker->pool != GV_POOL_DECODE) ||
                       (is_by_size && !belief.is_sized);
-    return (struct gv_engine_counts){(uint32_t)fmin(ceil(needed), UINT32_MAX), ready,
-                                     is_assumed && needed > 0};
+    return (struct gv_engine_counts){.needed = (uint32_t)fmin(ceil(needed), UINT32_MAX),
+                                     .ready = ready,
+                                     .is_assumed = is_assumed && needed > 0,
+                                     .sessions = (uint64_t)round(sessions),
+                                     .carried_sessions = used > 0 ? (uint64_t)(sessions / used) : 0,
+                                     .host_cache_tokens = host_cache_tokens};
 }
 
 static void measure(struct gv_pressures *pressures, const struct gv_admin_parts *parts,

@@ -195,6 +195,15 @@ static void describe_remedy(const struct gv_saturation *state, struct gv_engine_
     } else if (state->cause == GV_SATURATION_CACHE_MISSES) {
         (void)snprintf(text, size, "Check that prefix caching is on and has room, or add %s.",
                        added);
+    } else if (state->cause == GV_SATURATION_KV_MEMORY && engines.host_cache_tokens > 0 &&
+               engines.ready > 0) {
+        uint32_t ratio = (engines.needed + engines.ready - 1) / engines.ready;
+        (void)snprintf(
+            text, size,
+            "Give each engine a cache in host memory of %" PRIu64
+            "k tokens, about %u times its KV memory (SGLang: --enable-hierarchical-cache "
+            "--hicache-ratio %u; vLLM: --kv-offloading-size, in GiB), or add %s.",
+            engines.host_cache_tokens / 1000 + 1, ratio, ratio, added);
     } else {
         (void)snprintf(text, size, "Add %s%s.", added,
                        state->cause == GV_SATURATION_KV_MEMORY ? ", or give them more KV memory"
@@ -210,7 +219,7 @@ json_t *gv_saturation_json(const struct gv_saturation *state, struct gv_engine_c
         return NULL;
     }
     char why[160];
-    char remedy[sizeof seen->slowest + 100];
+    char remedy[sizeof seen->slowest + 320];
     describe_cause(state, why, sizeof why);
     describe_remedy(state, engines, remedy, sizeof remedy);
     json_t *json = json_pack(

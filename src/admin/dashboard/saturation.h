@@ -69,6 +69,7 @@ struct gv_engine_counts {
     uint32_t needed;
     uint32_t ready;
     bool is_assumed; /* `needed` rests on a default for the prefill speed or the cache's size */
+    uint64_t sessions, carried_sessions, host_cache_tokens; /* see struct gv_need */
 };
 
 /** "" for none. */

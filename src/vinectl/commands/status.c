@@ -205,6 +205,7 @@ static void print_overview(const struct context *context, const struct answers *
     }
     overview_print_models(context, overview);
     overview_print_tenants(context, overview);
+    overview_print_capacity(context, overview);
     overview_print_alarms(context, findings, true);
     overview_print_faults(context, overview);
 }

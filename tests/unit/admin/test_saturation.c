@@ -147,10 +147,23 @@ static void the_remedy_is_what_the_gauge_lacks(void)
     }
 }
 
+static void a_cache_in_host_memory_comes_with_its_size_and_flags(void)
+{
+    const struct gv_saturation state = {.cause = GV_SATURATION_KV_MEMORY};
+    const struct gv_engine_counts engines = {.needed = 5, .ready = 2, .host_cache_tokens = 249500};
+    json_t *json = gv_saturation_json(&state, engines, 0);
+    CU_ASSERT_STRING_EQUAL(gv_json_text(json, "remedy"),
+                           "Give each engine a cache in host memory of 250k tokens, about 3 times "
+                           "its KV memory (SGLang: --enable-hierarchical-cache --hicache-ratio 3; "
+                           "vLLM: --kv-offloading-size, in GiB), or add 3 engines to the 2.");
+    json_decref(json);
+}
+
 GV_SUITE("admin/saturation", GV_CASE(each_cause_is_named_only_while_requests_wait),
          GV_CASE(bursts_and_lulls_change_nothing),
          GV_CASE(a_queue_that_is_served_quickly_is_no_saturation),
          GV_CASE(a_cause_whose_signs_come_and_go_is_named_steadily),
          GV_CASE(memory_is_full_when_one_more_request_would_not_fit),
          GV_CASE(a_worker_at_which_alone_requests_pile_up_counts_as_slow),
+         GV_CASE(a_cache_in_host_memory_comes_with_its_size_and_flags),
          GV_CASE(the_remedy_is_what_the_gauge_lacks))
