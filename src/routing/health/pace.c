@@ -7,8 +7,10 @@
 /* A step reads the weights once, whatever its batch. That is assumed to take as long as the work
  * for this many requests. On a GPU it is far more, which favours the worker with the larger batch.
  * If it is only half as many, the error is still below GV_PACE_SLOW_RATIO. */
-#define FIXED_WORK 4.0
-#define JITTER_US  1000.0 /* the resolution of event loops' timers */
+#define FIXED_WORK  4.0
+#define JITTER_US   1000.0 /* the resolution of event loops' timers */
+#define INTERVAL_MS (GV_PACE_WINDOW_MS / GV_PACE_SAMPLES)
+#define WEIGHT_MAX  (GV_PACE_SAMPLES / 4 - 1) /* no single sample decides a quartile */
 
 static bool has_expired(const struct gv_pace *pace, uint64_t now_ms)
 {
@@ -17,16 +19,21 @@ static bool has_expired(const struct gv_pace *pace, uint64_t now_ms)
 
 bool gv_pace_is_due(const struct gv_pace *pace, uint64_t now_ms)
 {
-    return pace->count < GV_PACE_SAMPLES ||
-           now_ms >= pace->added_at_ms + GV_PACE_WINDOW_MS / GV_PACE_SAMPLES;
+    return pace->count < GV_PACE_SAMPLES || now_ms >= pace->added_at_ms + INTERVAL_MS;
 }
 
 void gv_pace_add(struct gv_pace *pace, const struct gv_pace_sample *sample, uint64_t now_ms)
 {
     if (has_expired(pace, now_ms)) {
-        pace->count = 0;
+*pace = (struct gv_pace){.count = 0};
     }
-    pace->samples[pace->count++ % GV_PACE_SAMPLES] = *sample;
+    /* A slow worker completes few responses, so a sample also stands for the intervals without one.
+     */
+    uint64_t weight =
+        pace->count < GV_PACE_SAMPLES ? 1 : (now_ms - pace->added_at_ms) / INTERVAL_MS;
+    for (uint64_t i = 0; i == 0 || (i < weight && i < WEIGHT_MAX); i++) {
+        pace->samples[pace->count++ % GV_PACE_SAMPLES] = *sample;
+    }
     pace->added_at_ms = now_ms;
 }
 
@@ -55,7 +62,7 @@ static double expected_us(const struct gv_pace *peer, const struct gv_pace_sampl
         double scale = fmax((FIXED_WORK + work) / (FIXED_WORK + seen->batch), 1);
         insert(sorted, i, (seen->us + JITTER_US) * scale);
     }
-    return sorted[GV_PACE_SAMPLES / 4];
+    return sorted[GV_PACE_SAMPLES / 2];
 }
 
 static double ratio_to(const struct gv_pace *pace, const struct gv_pace *peer)
@@ -85,7 +92,8 @@ void gv_pace_judge(struct gv_pace *pace, const struct gv_pace *const *peers, uin
         *pace = (struct gv_pace){.count = 0};
     } else if (pace->behind_since_ms == 0) {
         pace->behind_since_ms = now_ms;
-    } else if (now_ms >= pace->behind_since_ms + GV_PACE_WINDOW_MS) {
+pace->behind_count = pace->count;
+    } else if (now_ms >= pace->behind_since_ms + GV_PACE_WINDOW_MS && pace->count >= pace->behind_count + GV_PACE_CONFIRMATIONS) {
         pace->slow_ratio = gv_round_to_level(ratio);
     }
 }

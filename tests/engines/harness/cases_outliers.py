@@ -9,7 +9,6 @@ import signal
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 from harness import client
 from harness.case import Case, Group, chat, expect, words
@@ -22,17 +21,10 @@ from launcher.process import wait_for
 
 @contextlib.contextmanager
 def core_stopped(engine: Engine) -> Iterator[None]:
-    """Stop the process that schedules, which is found by its title in the engine's own session."""
-    pids = []
-    for folder in Path("/proc").glob("[0-9]*"):
-        with contextlib.suppress(OSError):
-            pid = int(folder.name)
-            if os.getsid(pid) == engine.pid and (folder / "comm").read_text().startswith(("VLLM::Eng", "sglang::sch")):
-                pids.append(pid)
-    expect(bool(pids), "the engine has no core process")
+    """Stop all processes of the engine but the first, which is its HTTP server."""
+    engine.send(signal.SIGSTOP)
     try:
-        for pid in pids:
-            os.kill(pid, signal.SIGSTOP)
+        os.kill(engine.pid, signal.SIGCONT)
         yield
     finally:
         engine.send(signal.SIGCONT)

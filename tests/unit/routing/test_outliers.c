@@ -49,7 +49,7 @@ static void a_worker_with_progress_or_without_requests_or_counters_is_not_frozen
 static void fill(struct gv_pace *pace, struct gv_pace_sample sample, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
-        gv_pace_add(pace, &sample, START_MS);
+        gv_pace_add(pace, &sample, pace->count > 0 ? pace->added_at_ms : START_MS);
     }
 }
 
@@ -64,6 +64,9 @@ static bool is_slow_after(struct gv_pace *pace, struct gv_pace_sample of_peer, u
     const struct gv_pace *peers[] = {&peer};
     fill(&peer, of_peer, GV_PACE_SAMPLES);
     gv_pace_judge(pace, peers, 1, false, START_MS);
+if (pace->behind_since_ms != 0) {
+fill(pace, pace->samples[(pace->count - 1) % GV_PACE_SAMPLES], GV_PACE_CONFIRMATIONS);
+}
     gv_pace_judge(pace, peers, 1, false, START_MS + ms);
     return pace->slow_ratio > 0;
 }
@@ -94,6 +97,30 @@ static void a_long_good_record_hides_nothing(void)
     CU_ASSERT(is_slow_after(&pace, step_of(10000), GV_PACE_WINDOW_MS));
 }
 
+static void four_rare_samples_are_enough_and_three_are_not(void)
+{
+    struct gv_pace pace = {.count = 0};
+    struct gv_pace_sample slow = step_of(50000);
+    fill(&pace, step_of(10000), GV_PACE_SAMPLES);
+    for (uint64_t count = 1; count <= 4; count++) {
+        gv_pace_add(&pace, &slow, START_MS + count * 10000);
+        CU_ASSERT_EQUAL(is_slow_after(&pace, step_of(10000), 60000), count == 4);
+    }
+}
+
+static void old_samples_alone_make_no_worker_slow(void)
+{
+    struct gv_pace paces[2] = {{.count = 0}};
+    const struct gv_pace *peers[] = {&paces[1]};
+    fill(&paces[0], step_of(50000), GV_PACE_SAMPLES);
+    fill(&paces[1], step_of(10000), GV_PACE_SAMPLES);
+    for (uint64_t count = 0; count <= GV_PACE_CONFIRMATIONS; count++) {
+        gv_pace_judge(&paces[0], peers, 1, false, START_MS + count * GV_PACE_WINDOW_MS);
+        CU_ASSERT_EQUAL(paces[0].slow_ratio > 0, count == GV_PACE_CONFIRMATIONS);
+        fill(&paces[0], step_of(50000), 1);
+    }
+}
+
 /* Batches of 1 to 256 and contexts of 1 to 256 KiB, at one engine. */
 static struct gv_pace_sample step_number(uint32_t number)
 {
@@ -119,6 +146,7 @@ static void one_faster_peer_makes_no_worker_slow(void)
         fill(&paces[i], step_of(i == 1 ? 5000 : 30000), GV_PACE_SAMPLES);
     }
     gv_pace_judge(&paces[0], peers, 2, false, START_MS);
+fill(&paces[0], step_of(30000), GV_PACE_SAMPLES);
     gv_pace_judge(&paces[0], peers, 2, false, START_MS + GV_PACE_WINDOW_MS);
     CU_ASSERT_FALSE(paces[0].slow_ratio > 0);
 }
@@ -127,5 +155,6 @@ GV_SUITE("routing/outliers",
          GV_CASE(a_worker_is_frozen_at_the_limit_or_when_its_prefill_is_overdue),
          GV_CASE(a_worker_with_progress_or_without_requests_or_counters_is_not_frozen),
          GV_CASE(slowness_begins_and_ends_at_its_limits), GV_CASE(a_long_good_record_hides_nothing),
-         GV_CASE(equal_engines_are_not_slow_at_any_batch_size_or_context),
+         GV_CASE(four_rare_samples_are_enough_and_three_are_not),
+         GV_CASE(old_samples_alone_make_no_worker_slow), GV_CASE(equal_engines_are_not_slow_at_any_batch_size_or_context),
          GV_CASE(one_faster_peer_makes_no_worker_slow))

@@ -4,10 +4,12 @@
  * The mean time per token cannot do that, because it includes the prefills of other requests. So a
  * sample is the time of a decode step while no prompt is queued, or, at a prefill worker, of one
  * prefill. Each is compared with the longest time that a peer could need for the same batch and
- * context. Interference only makes samples slower, so the lower quartile counts on both sides.
+ * context. Interference only makes samples slower, so the worker's lower quartile counts,
+ * against the peer's median.
  *
  * A worker is slow when it has taken GV_PACE_SLOW_RATIO times as long as most of its peers for
- * GV_PACE_WINDOW_MS, and until that ratio is below GV_NOISE_FACTOR.
+ * GV_PACE_WINDOW_MS, and newer samples have confirmed that. It is slow until the ratio is below
+ * GV_NOISE_FACTOR.
  *
  * Pure: the caller passes the time in.
  */
@@ -21,6 +23,8 @@
 #define GV_PACE_WINDOW_MS  16000u /* a busy worker's samples are replaced within this time */
 #define GV_PACE_PEERS_MAX  3u     /* the fewest among which one odd peer is outvoted */
 #define GV_PACE_SLOW_RATIO 2.0
+/* So many newer samples would have moved the lower quartile if they were quick. */
+#define GV_PACE_CONFIRMATIONS (GV_PACE_SAMPLES / 4 + 1)
 /* A slow worker may get no request that would show its recovery, so its samples expire. */
 #define GV_PACE_MEMORY_MS 300000u
 
@@ -38,6 +42,7 @@ struct gv_pace {
     uint64_t count;                                 /* all samples that were added */
     uint64_t added_at_ms;
     uint64_t behind_since_ms; /* 0: it keeps up with its peers */
+uint64_t behind_count; /* `count` at that time */
     double slow_ratio;        /* 0: it is not slow */
 };
 
