@@ -37,12 +37,12 @@ static uint64_t prefill_ms(const struct gv_probe_shared *shared, const struct gv
     if (queued_bytes == 0) {
         return 0;
     }
-    struct gv_load_belief belief = gv_load_belief(shared->load, worker->index);
+    struct gv_load_belief estimate = gv_load_belief(shared->load, worker->index);
     double bytes = (double)queued_bytes;
     if (worker->context_tokens > 0) {
-        bytes = fmin(bytes, worker->context_tokens * belief.bytes_per_token);
+        bytes = fmin(bytes, worker->context_tokens * estimate.bytes_per_token);
     }
-    return (uint64_t)fmin(GV_NOISE_FACTOR * bytes / belief.service.prefill_bytes_per_ms,
+    return (uint64_t)fmin(GV_NOISE_FACTOR * bytes / estimate.service.prefill_bytes_per_ms,
                           (double)shared->config->worker_busy_ms);
 }
 

@@ -155,6 +155,7 @@ static void add_worker(struct model *model, const struct gv_proxy_shared *shared
             sum->kv_sum += report.usage_permille / 1000.0;
         }
     }
+    sum->follows_caches = gv_policy_uses_trie(shared->policies[worker->pool]);
     sum->worker_count += 1;
     sum->running += held - waiting;
     sum->engine_waiting += waiting;

@@ -56,8 +56,8 @@ static double slowness_of(const struct gv_pressure *pressure)
     return others > 0 ? pressure->slowness * (pressure->worker_count - 1) / others : 1;
 }
 
-/* Under a policy that ignores load, a slow worker has the largest batches, and its measured speed
- * is put down to those. It then shows by the requests that pile up there alone. */
+/* Under a policy that ignores load, prompts are always queued at a slow worker, so outlier
+ * detection gets no samples. It then shows by the requests that pile up there alone. */
 static bool has_laggard(const struct gv_pressure *pressure)
 {
     uint64_t held = pressure->slowest_running + pressure->slowest_waiting;
@@ -66,7 +66,8 @@ static bool has_laggard(const struct gv_pressure *pressure)
     if (slowness_of(pressure) >= GV_SATURATION_SLOWNESS) {
         return has_most || pressure->worker_count <= SLOW_FLEET_MAX;
     }
-    return has_most && held * (pressure->worker_count - 1) >= GV_SATURATION_BACKLOG * others;
+    return !pressure->follows_caches && has_most &&
+           held * (pressure->worker_count - 1) >= GV_SATURATION_BACKLOG * others;
 }
 
 static enum gv_saturation_cause find_cause(const struct gv_pressure *pressure)

@@ -43,7 +43,8 @@ struct gv_pressure {
     uint64_t queued; /* at the nodes */
     double wait_ms;  /* about how long a request waits, at nodes and engines together */
     bool is_held_for_memory;
-    uint32_t kv_count; /* workers that report their KV use */
+    bool follows_caches; /* the policy lets requests wait at the worker that has their prefix */
+    uint32_t kv_count;   /* workers that report their KV use */
     double kv_sum;
     uint32_t missing_count; /* workers that cannot keep the prefixes that return */
     double slowness_sum;    /* of gv_outlier.slow_ratio, or 1 for a worker that is not slow */

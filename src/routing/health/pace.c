@@ -25,7 +25,7 @@ bool gv_pace_is_due(const struct gv_pace *pace, uint64_t now_ms)
 void gv_pace_add(struct gv_pace *pace, const struct gv_pace_sample *sample, uint64_t now_ms)
 {
     if (has_expired(pace, now_ms)) {
-*pace = (struct gv_pace){.count = 0};
+        *pace = (struct gv_pace){.count = 0};
     }
     /* A slow worker completes few responses, so a sample also stands for the intervals without one.
      */
@@ -92,8 +92,9 @@ void gv_pace_judge(struct gv_pace *pace, const struct gv_pace *const *peers, uin
         *pace = (struct gv_pace){.count = 0};
     } else if (pace->behind_since_ms == 0) {
         pace->behind_since_ms = now_ms;
-pace->behind_count = pace->count;
-    } else if (now_ms >= pace->behind_since_ms + GV_PACE_WINDOW_MS && pace->count >= pace->behind_count + GV_PACE_CONFIRMATIONS) {
+        pace->behind_count = pace->count;
+    } else if (now_ms >= pace->behind_since_ms + GV_PACE_WINDOW_MS &&
+               pace->count >= pace->behind_count + GV_PACE_CONFIRMATIONS) {
         pace->slow_ratio = gv_round_to_level(ratio);
     }
 }

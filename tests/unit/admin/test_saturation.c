@@ -58,6 +58,18 @@ static void each_cause_is_named_only_while_requests_wait(void)
     }
 }
 
+static void a_queue_for_cached_prefixes_blames_no_worker(void)
+{
+    for (int i = 0; i < 2; i++) {
+        struct run run = {.now_ms = 0};
+        struct gv_pressure pressure = queue_of(900);
+        pressure.slowest_waiting = 900;
+        pressure.follows_caches = i == 1;
+        CU_ASSERT_EQUAL(hold(&run, pressure, GV_SATURATION_BEGIN_MS),
+                        i == 1 ? GV_SATURATION_QUEUE : GV_SATURATION_SLOW_WORKER);
+    }
+}
+
 static void bursts_and_lulls_change_nothing(void)
 {
     struct run run = {.now_ms = 0};
@@ -160,6 +172,7 @@ static void a_cache_in_host_memory_comes_with_its_size_and_flags(void)
 }
 
 GV_SUITE("admin/saturation", GV_CASE(each_cause_is_named_only_while_requests_wait),
+         GV_CASE(a_queue_for_cached_prefixes_blames_no_worker),
          GV_CASE(bursts_and_lulls_change_nothing),
          GV_CASE(a_queue_that_is_served_quickly_is_no_saturation),
          GV_CASE(a_cause_whose_signs_come_and_go_is_named_steadily),

@@ -64,9 +64,9 @@ static bool is_slow_after(struct gv_pace *pace, struct gv_pace_sample of_peer, u
     const struct gv_pace *peers[] = {&peer};
     fill(&peer, of_peer, GV_PACE_SAMPLES);
     gv_pace_judge(pace, peers, 1, false, START_MS);
-if (pace->behind_since_ms != 0) {
-fill(pace, pace->samples[(pace->count - 1) % GV_PACE_SAMPLES], GV_PACE_CONFIRMATIONS);
-}
+    if (pace->behind_since_ms != 0) {
+        fill(pace, pace->samples[(pace->count - 1) % GV_PACE_SAMPLES], GV_PACE_CONFIRMATIONS);
+    }
     gv_pace_judge(pace, peers, 1, false, START_MS + ms);
     return pace->slow_ratio > 0;
 }
@@ -146,7 +146,7 @@ static void one_faster_peer_makes_no_worker_slow(void)
         fill(&paces[i], step_of(i == 1 ? 5000 : 30000), GV_PACE_SAMPLES);
     }
     gv_pace_judge(&paces[0], peers, 2, false, START_MS);
-fill(&paces[0], step_of(30000), GV_PACE_SAMPLES);
+    fill(&paces[0], step_of(30000), GV_PACE_SAMPLES);
     gv_pace_judge(&paces[0], peers, 2, false, START_MS + GV_PACE_WINDOW_MS);
     CU_ASSERT_FALSE(paces[0].slow_ratio > 0);
 }
@@ -156,5 +156,6 @@ GV_SUITE("routing/outliers",
          GV_CASE(a_worker_with_progress_or_without_requests_or_counters_is_not_frozen),
          GV_CASE(slowness_begins_and_ends_at_its_limits), GV_CASE(a_long_good_record_hides_nothing),
          GV_CASE(four_rare_samples_are_enough_and_three_are_not),
-         GV_CASE(old_samples_alone_make_no_worker_slow), GV_CASE(equal_engines_are_not_slow_at_any_batch_size_or_context),
+         GV_CASE(old_samples_alone_make_no_worker_slow),
+         GV_CASE(equal_engines_are_not_slow_at_any_batch_size_or_context),
          GV_CASE(one_faster_peer_makes_no_worker_slow))

@@ -42,7 +42,7 @@ struct gv_pace {
     uint64_t count;                                 /* all samples that were added */
     uint64_t added_at_ms;
     uint64_t behind_since_ms; /* 0: it keeps up with its peers */
-uint64_t behind_count; /* `count` at that time */
+    uint64_t behind_count;    /* `count` at that time */
     double slow_ratio;        /* 0: it is not slow */
 };
 
