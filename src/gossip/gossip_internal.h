@@ -11,6 +11,7 @@
  *     membership/suspicion.h        from an unanswered probe to a death
  *     membership/dissemination.h    how changed member records spread
  *     membership/clock_check.h      whose clock is wrong, and what was refused because of it
+ *     membership/clock_vote.h       the cluster's time, for a node whose clock is wrong
  *
  *     overlay/sessions.h            the open sessions
  *     overlay/peer_manager.h        whom to connect to, and when
@@ -45,6 +46,7 @@
 #include "gossip/events.h"
 #include "gossip/limits.h"
 #include "gossip/membership/clock_check.h"
+#include "gossip/membership/clock_vote.h"
 #include "gossip/membership/detector.h"
 #include "gossip/membership/dissemination.h"
 #include "gossip/membership/member_auth.h"
@@ -110,6 +112,7 @@ struct gv_peer_session {
     struct gv_relay_session relay;
     struct gv_replication_session replication;
     struct gv_snapshot_session snapshot;
+    struct gv_clock_reading clock;
     struct gv_anti_entropy_session anti_entropy;
     struct gv_state_digest_session state_digest;
 };
@@ -143,6 +146,7 @@ struct gv_gossip {
     struct gv_suspicion suspicion;
     struct gv_dissemination dissemination;
     struct gv_clock_check clock_check;
+    struct gv_clock_vote clock_vote;
     struct gv_sessions sessions;
     struct gv_peer_manager peer_manager;
     struct gv_neighbours neighbours;

@@ -135,6 +135,9 @@ void gv_mesh_settle(struct gv_mesh *mesh)
     if (mesh->closing || mesh->draining_effects) {
         return;
     }
+    if (!mesh->synced) { /* a node that is behind would refuse the snapshot that it asks for */
+        gv_clock_follow_cluster(mesh);
+    }
     mesh->draining_effects = true;
     carry_all(mesh);
     for (int i = 0; mesh->links != NULL && i < SETTLE_ROUNDS_MAX; i++) {

@@ -39,6 +39,7 @@ static void on_refresh_time(void *owner)
     if (mesh->datagrams != NULL) {
         gv_datagrams_expire(mesh->datagrams);
     }
+    gv_clock_follow_cluster(mesh);
     gv_keys_follow(mesh);
     gv_announcement_apply(mesh);
     gv_worker_records_settle(mesh, gv_mesh_now().now_ms);

@@ -138,6 +138,8 @@ void gv_mesh_metrics_refresh(struct gv_mesh *mesh);
 /** Log members whose clock differs; stamp operations anew when the clock of this node was
  * corrected. Does so once a second; may be called more often. */
 void gv_clock_check(struct gv_mesh *mesh);
+/** Let the process use the cluster's time (gossip/cluster_time.h). */
+void gv_clock_follow_cluster(struct gv_mesh *mesh);
 
 /* ---- keys.c ------------------------------------------------------------------------------------
  */
@@ -605,6 +607,7 @@ struct gv_mesh {
     uint64_t viewed_at_ms;        /* when an event refreshed the view last */
     uint64_t viewed_operations;   /* published and applied by then */
     uint64_t clock_checked_at_ms; /* by clock_check.c */
+    int64_t clock_correction_ms;  /* the same */
     uint64_t wake_at_ms;          /* for which the timer is armed; 0: not armed */
     bool enabled;
     bool synced;

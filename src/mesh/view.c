@@ -130,7 +130,8 @@ static void fill(const struct gv_mesh *mesh, struct gv_view_picture *picture)
     view->mesh = mesh->counters;
     memcpy(view->alarms, mesh->alarms.on, sizeof view->alarms);
     view->clock_is_right =
-        view->status_count[GV_MEMBER_ALIVE] <= 1 || gv_gossip_clock_is_right(mesh->gossip);
+        mesh->clock_correction_ms == 0 &&
+        (view->status_count[GV_MEMBER_ALIVE] <= 1 || gv_gossip_clock_is_right(mesh->gossip));
     view->bound = mesh->bound;
     view->advertised = mesh->advertised;
     view->synced = mesh->synced;

@@ -22,14 +22,6 @@ uint64_t gv_clock_us(void)
     return (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
 }
 
-uint64_t gv_clock_wall_ms(void)
-{
-    struct timespec now;
-    int failed = clock_gettime(CLOCK_REALTIME, &now);
-    GV_ASSERT(failed == 0);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
-
 void gv_random_bytes(void *into, size_t len)
 {
     uint8_t *at = into;

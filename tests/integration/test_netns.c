@@ -333,7 +333,7 @@ static bool two_are_equal(struct gv_hosts *hosts)
 /* Start two routers with the right time and one with another, and send requests. */
 static void start_apart(struct gv_hosts *hosts, int64_t error_ms)
 {
-    gv_hosts_open_with_clock_error(hosts, error_ms);
+    gv_hosts_open_with_clock_error(hosts, error_ms, ARGS("--max-clock-correction-secs", "0"));
     gv_hosts_chat_some(hosts, 0, 0, 10);
     gv_hosts_chat_some(hosts, 2, 100, 10);
 }

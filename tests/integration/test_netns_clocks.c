@@ -43,7 +43,7 @@ static bool is_seen(struct gv_hosts *hosts, long least_ms, long most_ms)
 static void check_wrong_clock(long offset_ms, const char *words)
 {
     struct gv_hosts hosts;
-    gv_hosts_open_with_clock_error(&hosts, 0);
+    gv_hosts_open_with_clock_error(&hosts, 0, ARGS("--max-clock-correction-secs", "0"));
     gv_hosts_chat_some(&hosts, 0, 0, 10);
     CU_ASSERT_TRUE_FATAL(gv_hosts_await_agreement(&hosts));
     gv_test_set_clock_error_ms(offset_ms);
@@ -87,7 +87,7 @@ static void a_clock_set_a_day_ahead_is_reported_and_tries_agree_after_correction
 static void a_node_paused_for_30_s_synchronises_again(void)
 {
     struct gv_hosts hosts;
-    gv_hosts_open_with_clock_error(&hosts, 0);
+    gv_hosts_open_with_clock_error(&hosts, 0, NULL);
     gv_hosts_chat_some(&hosts, 1, 0, 10);
     uint64_t until_ms = gv_test_now_ms() + PAUSE_MS;
     gv_process_signal(&hosts.nodes[2].process, SIGSTOP);
@@ -102,6 +102,7 @@ static void a_node_paused_for_30_s_synchronises_again(void)
     }
     gv_hosts_chat_some(&hosts, 2, 200, 10);
     CU_ASSERT_TRUE(gv_hosts_await_agreement(&hosts));
+    CU_ASSERT_FALSE(gv_process_has_said(&hosts.nodes[2].process, "mesh.clock_compensated"));
     /* After the pause it has declared nobody dead. */
     CU_ASSERT_EQUAL(gv_hosts_number(&hosts, 2, "/grapevine/v1/status", "", "deaths"), 0);
     CU_ASSERT_EQUAL(gv_hosts_number(&hosts, 0, "/grapevine/v1/status", "", "deaths"), deaths);

@@ -47,7 +47,8 @@ bool gv_hosts_start(struct gv_hosts *hosts, size_t host, const char *seeds,
     return ok;
 }
 
-void gv_hosts_open_with_clock_error(struct gv_hosts *hosts, int64_t error_ms)
+void gv_hosts_open_with_clock_error(struct gv_hosts *hosts, int64_t error_ms,
+                                    const char *const *flags)
 {
     gv_test_set_clock_error_ms(error_ms);
     gv_hosts_open(hosts, 3);
@@ -55,7 +56,7 @@ void gv_hosts_open_with_clock_error(struct gv_hosts *hosts, int64_t error_ms)
         if (i == 2) {
             setenv(GV_TEST_WRONG_CLOCK, "1", 1);
         }
-        CU_ASSERT_TRUE_FATAL(gv_hosts_start(hosts, i, "10.77.0.1", NULL));
+        CU_ASSERT_TRUE_FATAL(gv_hosts_start(hosts, i, "10.77.0.1", flags));
         CU_ASSERT_TRUE_FATAL(gv_hosts_await_ready(hosts, i));
     }
     unsetenv(GV_TEST_WRONG_CLOCK);

@@ -32,7 +32,8 @@ bool gv_hosts_start(struct gv_hosts *hosts, size_t host, const char *seeds,
 
 /** Open three hosts with a ready cluster, in a suite in virtual time. The wall clock of the third
  * router is wrong by `error_ms`, which gv_test_set_clock_error_ms() changes. */
-void gv_hosts_open_with_clock_error(struct gv_hosts *hosts, int64_t error_ms);
+void gv_hosts_open_with_clock_error(struct gv_hosts *hosts, int64_t error_ms,
+                                    const char *const *flags);
 
 /** Wait until the router of `host`: sees `count` members alive; is ready, with both engines; sees
  * the router of `about` as `status`; no longer has the worker at `url`. */

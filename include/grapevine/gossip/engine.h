@@ -194,7 +194,7 @@ struct gv_member {
     uint64_t last_contact_ms; /* engine time; 0 never */
     uint64_t applied;         /* operations of its log that are applied here */
     uint64_t refused;         /* of these, refused for their stamp and not repaired yet */
-    int64_t clock_offset_ms;  /* its wall clock minus ours, when knows_clock */
+    int64_t clock_offset_ms;  /* its system clock minus ours, when knows_clock */
     bool knows_clock;
 };
 

@@ -81,7 +81,7 @@ uint64_t gv_loop_now_ms(const struct gv_loop *loop);
 /** The monotonic clock in microseconds, read now. Any thread. */
 uint64_t gv_clock_us(void);
 
-/** The wall clock: milliseconds since 1970-01-01 UTC. Any thread. */
+/** The wall clock: milliseconds since 1970-01-01 UTC, as corrected by wall_clock.h. Any thread. */
 uint64_t gv_clock_wall_ms(void);
 
 /** Fill `into` with `len` random bytes from the kernel, fit for keys. Any thread. */

@@ -11,6 +11,7 @@
 #include "admin/dashboard/recorder.h"
 #include "admin/json_input.h"
 #include "grapevine/mesh/view.h"
+#include "grapevine/net/wall_clock.h"
 #include "grapevine/routing/health/outlier.h"
 #include "grapevine/routing/health/panic.h"
 #include "grapevine/routing/workers/labels.h"
@@ -206,7 +207,7 @@ void gv_cluster_api_status(const struct gv_admin_parts *parts,
     const struct gv_registry_view *registry = gv_registry_acquire(shared->registry);
     char reason[GV_PROXY_REASON_BYTES] = "";
     bool ready = shared->events->is_ready(shared->owner, reason);
-    uint64_t now_ms = gv_clock_wall_ms();
+    uint64_t now_ms = gv_clock_system_ms();
     json_t *json =
         json_pack("{s:s, s:s, s:s, s:s, s:b, s:s, s:b, s:s}", "node", view.node, "version",
                   GV_VERSION, "cluster_id", view.cluster_id, "http_url", parts->http_url, "ready",

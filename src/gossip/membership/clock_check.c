@@ -21,16 +21,17 @@
 #define COMPARE_MS       5000 /* between comparisons that may clear a mark */
 #define COMPARE_FIRST_MS 900  /* the first ones: one repairs, the next one confirms */
 #define FIRST_MAX        4
-#define AGREE_MS         30000 /* clocks this close agree; stamps are refused from 60 s */
 
 void gv_clock_check_note_clock(struct gv_gossip *gossip, struct gv_peer_session *session,
-                               uint64_t wall_ms)
+                               const Mesh__Digest *digest)
 {
-    if (wall_ms == 0) {
+    if (!gv_clock_vote_hear(gossip, session, digest->wall_ms, digest->clock)) {
         return;
     }
     struct gv_peer *peer = session->peer;
-    int64_t offset_ms = (int64_t)(wall_ms - gossip->now.wall_ms);
+    peer->clock_check.correction_ms = session->clock.correction_ms;
+    int64_t offset_ms = (int64_t)(digest->wall_ms - gossip->now.wall_ms) -
+                        session->clock.correction_ms + gossip->clock_vote.own.correction_ms;
     int64_t before_ms = peer->member.knows_clock ? peer->clock_check.sample_ms : offset_ms;
     peer->clock_check.sample_ms = offset_ms;
     peer->member.knows_clock = true;
@@ -38,9 +39,12 @@ void gv_clock_check_note_clock(struct gv_gossip *gossip, struct gv_peer_session 
     peer->member.clock_offset_ms = offset_ms > before_ms ? offset_ms : before_ms;
 }
 
-static bool has_right_clock(const struct gv_member *member)
+/* Do the times agree that the two nodes use, whatever their system clocks say? */
+static bool has_right_clock(const struct gv_gossip *gossip, const struct gv_peer *peer)
 {
-    return member->clock_offset_ms > -AGREE_MS && member->clock_offset_ms < AGREE_MS;
+    int64_t offset_ms = peer->member.clock_offset_ms + peer->clock_check.correction_ms -
+                        gossip->clock_vote.own.correction_ms;
+    return offset_ms > -GV_CLOCKS_AGREE_MS && offset_ms < GV_CLOCKS_AGREE_MS;
 }
 
 bool gv_gossip_clock_is_right(const struct gv_gossip *gossip)
@@ -51,7 +55,7 @@ bool gv_gossip_clock_is_right(const struct gv_gossip *gossip)
         const struct gv_peer *peer = gv_members_at(gossip, i);
         if (peer != gossip->self && peer->member.knows_clock && peer->session != NULL) {
             known += 1;
-            right += has_right_clock(&peer->member);
+            right += has_right_clock(gossip, peer);
         }
     }
     return known > 0 && 2 * right >= known;
@@ -144,7 +148,7 @@ bool gv_clock_check_is_comparison_due(struct gv_gossip *gossip)
             origin->refused == 0 ? NULL : gv_members_find(gossip, origin->name);
         bool is_back = peer != NULL && peer->session != NULL &&
                        peer->session->boot_id == origin->boot_id && peer->member.knows_clock &&
-                       has_right_clock(&peer->member);
+                       has_right_clock(gossip, peer);
         bool is_gone = origin->refused > 0 && origin->gone_at_ms != 0;
         if (is_back || (is_gone && gv_gossip_clock_is_right(gossip))) {
             note_comparison(gossip);
@@ -159,8 +163,8 @@ bool gv_clock_check_can_clear_marks(struct gv_gossip *gossip, const struct gv_pe
 {
     const struct gv_member *member = &session->peer->member;
     bool has_all = digest->marks == 0 && digest->synced;
-    if (!has_all || !member->knows_clock || !has_right_clock(member) || !can_compare(gossip) ||
-        gv_clock_check_marks(gossip) == 0) {
+    if (!has_all || !member->knows_clock || !has_right_clock(gossip, session->peer) ||
+        !can_compare(gossip) || gv_clock_check_marks(gossip) == 0) {
         return false;
     }
     note_comparison(gossip);

@@ -10,6 +10,8 @@
 
 #include "gossip/codec.h"
 
+#define GV_CLOCKS_AGREE_MS 30000 /* clocks this close agree; stamps are refused from 60 s */
+
 struct gv_origin;
 struct gv_peer_session;
 
@@ -20,12 +22,13 @@ struct gv_clock_check {
 };
 
 struct gv_clock_check_peer {
-    int64_t sample_ms; /* the last measured offset; the member record has the better of two */
+    int64_t sample_ms;     /* the last measured offset of its system clock */
+    int64_t correction_ms; /* that the peer adds to its system clock */
 };
 
-/** The peer's digest has this wall clock; 0: it has none. */
+/** Measure the peer's clock by its digest, if that has a time. */
 void gv_clock_check_note_clock(struct gv_gossip *gossip, struct gv_peer_session *session,
-                               uint64_t wall_ms);
+                               const Mesh__Digest *digest);
 
 /** Is a stamp too far ahead of this node's clock to be accepted? */
 bool gv_clock_check_is_ahead(const struct gv_gossip *gossip, uint32_t stamp);

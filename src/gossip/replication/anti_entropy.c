@@ -157,6 +157,7 @@ void gv_anti_entropy_send_state(struct gv_gossip *gossip, struct gv_peer_session
         return;
     }
     state.synced = gossip->synced;
+    state.clock = gv_clock_vote_tell(gossip);
     state.published = gv_replication_announce(gossip, session);
     gv_wire_send(gossip, session, &GV_MESSAGE(STATE, state, &state));
     if (sends_sums) {
@@ -174,6 +175,9 @@ void gv_anti_entropy_on_state(struct gv_gossip *gossip, struct gv_peer_session *
     uint64_t id = session->id;
     session->has_state = true;
     session->peer_synced = state->synced;
+    if (state->clock != NULL) {
+        (void)gv_clock_vote_hear(gossip, session, state->clock->wall_ms, state->clock);
+    }
     gv_snapshot_expect(session, gossip->synced ? 0 : state->published);
     gv_replication_on_state(gossip, session, state);
     gv_spanning_tree_invalidate(gossip);
@@ -222,6 +226,7 @@ static void make_digest(struct gv_gossip *gossip, uint8_t *live, bool is_fresh,
     digest->synced = gossip->synced;
     digest->members = gv_neighbours_is_relaying(gossip) ? gv_dissemination_digest(gossip) : 0;
     digest->wall_ms = gossip->now.wall_ms;
+    digest->clock = gv_clock_vote_tell(gossip);
     digest->marks = gv_clock_check_marks(gossip);
     if (live != NULL) {
         memcpy(live, gv_state_digest_get(gossip, positions, is_fresh), 16);
@@ -347,7 +352,7 @@ void gv_anti_entropy_on_digest(struct gv_gossip *gossip, struct gv_peer_session 
                               digest->positions_hi == read_half(positions, 1);
     bool has_same_records = digest->workers == gv_records_digest(gossip);
     bool has_same_rules = digest->rules == 0 || digest->rules == gv_gossip_rules_digest(gossip);
-    gv_clock_check_note_clock(gossip, session, digest->wall_ms);
+    gv_clock_check_note_clock(gossip, session, digest);
     compare_live_sets(gossip, session, digest, positions, has_same_positions);
     compare_members(gossip, session, digest->members);
     /* While logs move, announcements tell what is missing. */

@@ -12,6 +12,7 @@
 #include "grapevine/base/mem.h"
 #include "grapevine/base/metric.h"
 #include "grapevine/net/loop.h"
+#include "grapevine/net/wall_clock.h"
 #include "net/tls/tls_limit.h"
 #include "net/tls/tls_session.h"
 #include "net/tls/trust_store.h"
@@ -361,7 +362,7 @@ static void report(struct gv_tls *tls, const SSL_CTX *context)
         tls->expires = GV_CELL(expires_family, tls->options.name);
     }
     gv_metric_set(tls->expires, (double)until_s);
-    if (until_s <= (int64_t)(gv_clock_wall_ms() / 1000)) {
+    if (until_s <= (int64_t)(gv_clock_system_ms() / 1000)) {
         /* Event: The certificate in use has expired. Renew it. */
         gv_log(GV_LOG_WARN, "tls.expired", GV_STR("of", tls->options.name),
                GV_STR("path", tls->options.cert_path));
