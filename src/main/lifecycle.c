@@ -193,6 +193,7 @@ static void update_readiness(void *owner)
 {
     struct gv_node *node = owner;
     gv_reload_reclaim(node);
+    gv_start_update(node);
     if (gv_start_knows_workers(node)) {
         gv_start_release(node);
     }

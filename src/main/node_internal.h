@@ -106,6 +106,7 @@ struct gv_node {
     struct gv_settings settings; /* values of the cluster's settings that are set */
     uint64_t set_settings;       /* a bit for each of gv_setting_names() */
     bool is_draining;
+    bool awaits_names;  /* gv_discovery_is_starting() */
     bool knows_workers; /* see start.c */
     bool has_started;   /* see gv_start_is_over() */
     uint32_t held_count;
@@ -205,6 +206,9 @@ GV_MUST_USE enum gv_err gv_files_open_keyring(struct gv_node *node);
 
 /** All parts are open: the time limits of the start begin. */
 void gv_start_begin(struct gv_node *node);
+
+/** Note how far discovery has come, for the next two functions. Service thread. */
+void gv_start_update(struct gv_node *node);
 
 /** Has each worker had its first health check, and can they serve requests? Also true when the time
  * for that is over. Once true, it stays true. Any thread. */

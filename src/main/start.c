@@ -29,8 +29,16 @@
  * workers that are ready at other nodes. Beyond: It serves requests without those workers. */
 #define CATCH_UP_MS 30000
 
+void gv_start_update(struct gv_node *node)
+{
+    gv_mutex_lock(&node->lock);
+    node->awaits_names = !node->knows_workers && gv_discovery_is_starting(node->discovery);
+    gv_mutex_unlock(&node->lock);
+}
+
 void gv_start_begin(struct gv_node *node)
 {
+    gv_start_update(node);
     gv_mutex_lock(&node->lock);
     node->began_at_ms = gv_clock_us() / 1000;
     gv_mutex_unlock(&node->lock);
@@ -74,6 +82,7 @@ bool gv_start_knows_workers(struct gv_node *node)
 {
     gv_mutex_lock(&node->lock);
     bool knows = node->knows_workers;
+    bool awaits_names = node->awaits_names;
     uint64_t began_at_ms = node->began_at_ms;
     gv_mutex_unlock(&node->lock);
     if (knows || began_at_ms == 0) {
@@ -83,7 +92,7 @@ bool gv_start_knows_workers(struct gv_node *node)
     const struct gv_registry_view *view = gv_registry_acquire(node->registry);
     knows = judge(node->config, view, age_ms);
     gv_registry_release(node->registry, view);
-    knows = knows && !is_catching_up(node, age_ms);
+    knows = knows && (!awaits_names || age_ms >= CHECK_MS) && !is_catching_up(node, age_ms);
     gv_mutex_lock(&node->lock);
     node->knows_workers = node->knows_workers || knows;
     gv_mutex_unlock(&node->lock);

@@ -245,6 +245,26 @@ describe('DNS', { concurrency: true }, () => {
   });
 });
 
+// This test does not run beside the others either: a node waits only a second for DNS or its peers.
+for (const [pool, flags] of [['regular', ENGINES], ['decode', ['--pd-disaggregation', '--decode', named('engines.test').url]]]) {
+  it(`a node that joins does not make a ${pool} worker of an expanded name, even while DNS fails`, async (t) => {
+    const net = pool === 'regular' ? 56 : 57;
+    const engines = await Promise.all([1, 2].map((n) => startEngine(t, '--host', `127.0.${net}.${n}`, '--port', port, '--role', pool)));
+    const zone = { 'engines.test': engines.map(A) };
+    const dns = await startDns(t, zone);
+    const one = await dns.startNode(...flags, ...MESH);
+    await expectWorkers(one, engines);
+    for (const answer of [zone['engines.test'], SERVFAIL]) {
+      zone['engines.test'] = answer;
+      const other = await dns.startNode(...flags, ...MESH, '--seeds', one.mesh);
+      await expectWorkers(other, engines);
+      await dns.answered('engines.test');
+      await expectWorkers(one, engines);
+      assert.doesNotMatch(other.log, / worker\.\w+ .*worker=\S*engines\.test/);
+    }
+  });
+}
+
 // The log has only the first reason, and a late reply counts as silence. So this test does not run beside the others,
 // whose starts of programs block the event loop of the name server.
 it('the reason of a worker tells a misspelt name, a failing or silent DNS and a closed port apart', async (t) => {

@@ -47,6 +47,10 @@ bool gv_discovery_foresee(struct gv_discovery *discovery, const struct gv_config
 GV_MUST_USE enum gv_err gv_discovery_reconfigure(struct gv_discovery *discovery,
                                                  const struct gv_config *config);
 
+/** Does the registry still lack workers that the host names of the first configuration stand for?
+ * Once false, it stays false. It stays true if an operator has removed a listed worker. */
+bool gv_discovery_is_starting(struct gv_discovery *discovery);
+
 /** The workers stay in the cluster. NULL is fine. */
 void gv_discovery_close(struct gv_discovery *discovery);
 

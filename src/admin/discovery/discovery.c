@@ -39,6 +39,8 @@ struct gv_discovery {
     uint32_t silent_sources; /* a bit for each */
     bool is_unpublished;     /* the mesh has changes to the list that do not count yet */
     bool has_change;         /* and the timer is set for it */
+    bool is_undecided;       /* the result of gv_dns_names_withhold() */
+    bool is_starting;        /* see gv_discovery_is_starting() */
 };
 
 GV_METRIC(workers_family, GAUGE, "gv_discovery_workers",
@@ -99,11 +101,13 @@ static bool add_source(json_t *wanted, const json_t *listed, json_t *workers,
 }
 
 /* A new object with the workers of all sources. NULL: out of memory. */
-static json_t *merge(struct gv_discovery *discovery, const struct gv_listing *listings)
+static json_t *merge(struct gv_discovery *discovery, const struct gv_listing *listings,
+                     const struct gv_registry_view *view, bool is_synced)
 {
     json_t *wanted = json_object();
     gv_dns_names_supersede(&discovery->dns, discovery->flags);
     bool is_whole = add_source(wanted, discovery->listed, discovery->flags, FLAGS);
+    discovery->is_undecided = gv_dns_names_withhold(&discovery->dns, wanted, view, is_synced);
     for (enum gv_discovery_source source = 0; is_whole && source < GV_DISCOVERY_COUNT; source++) {
         is_whole = add_source(wanted, discovery->listed, listings[source].workers, source);
     }
@@ -202,7 +206,7 @@ static void step(void *owner)
             discovery->kubernetes != NULL ? gv_kubernetes_list(discovery->kubernetes, view) : none,
         [GV_DISCOVERY_DNS] = gv_dns_names_list(&discovery->dns, view)};
     uint32_t silent_sources = is_synced ? find_silent(listings, now_ms) : GV_DISCOVERY_ALL;
-    json_t *wanted = merge(discovery, listings);
+    json_t *wanted = merge(discovery, listings, view, is_synced);
     if (wanted != NULL &&
         gv_replacement_keep(&discovery->replacement, discovery->listed, wanted, view,
                             (silent_sources & (1U << GV_DISCOVERY_DNS)) != 0)) {
@@ -211,9 +215,26 @@ static void step(void *owner)
     json_decref(wanted);
     gv_registry_release(options->registry, view);
     set_metrics(discovery, listings, now_ms);
-    if (!is_synced) {
+    if (!is_synced || discovery->is_undecided) {
         gv_timer_start(discovery->timer, UNSYNCED_STEP_MS, STEP_MS);
     }
+}
+
+bool gv_discovery_is_starting(struct gv_discovery *discovery)
+{
+    if (!discovery->is_starting || discovery->is_undecided) {
+        return discovery->is_starting;
+    }
+    const struct gv_registry_view *view = gv_registry_acquire(discovery->options.registry);
+    const char *url;
+    json_t *unused;
+    discovery->is_starting = false;
+    json_object_foreach(discovery->listed, url, unused)
+    {
+        discovery->is_starting = discovery->is_starting || gv_listing_find(view, url) == NULL;
+    }
+    gv_registry_release(discovery->options.registry, view);
+    return discovery->is_starting;
 }
 
 /* ---- another configuration ---- */
@@ -325,6 +346,8 @@ static enum gv_err open_sources(struct gv_discovery *discovery)
                                            .owner = discovery};
     gv_timer_start(discovery->timer, 0, STEP_MS);
     enum gv_err err = gv_dns_names_follow(&discovery->dns, options->config);
+    discovery->is_undecided = !gv_list_is_empty(&discovery->dns.names);
+    discovery->is_starting = discovery->is_undecided;
     if (err != GV_OK || options->config->service_discovery == 0) {
         return err;
     }

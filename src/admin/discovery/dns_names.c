@@ -12,6 +12,10 @@
 #include <stdio.h>
 
 #define LOOKUPS_MAX 32 /* at a time */
+/* Limit of workers, in ms: The time for which a starting node waits for DNS and the other nodes to
+ * tell whether a host name stands for several engines. Beyond: The name is one worker until they
+ * do. */
+#define WITHHOLD_MS 1000
 
 struct name {
     struct gv_list link;
@@ -29,6 +33,7 @@ struct name {
     bool is_failing;
     bool is_expanded;
     bool is_superseded; /* its own URL is no worker */
+    bool is_withheld;   /* it has not been one since the node started */
 };
 
 static void drop(struct name *name)
@@ -273,6 +278,10 @@ struct gv_listing gv_dns_names_list(struct gv_dns_names *dns, const struct gv_re
     struct gv_listing listing = {.workers = dns->workers, .confirmed_at_ms = UINT64_MAX};
     start_lookups(dns);
     json_t *counts = count_names(dns);
+    dns->has_all_answers = counts != NULL;
+    if (dns->started_at_ms == 0) {
+        dns->started_at_ms = gv_loop_now_ms(dns->loop);
+    }
     (void)json_object_clear(dns->workers);
     GV_LIST_EACH(&dns->names, at, following)
     {
@@ -295,6 +304,41 @@ void gv_dns_names_supersede(const struct gv_dns_names *dns, json_t *flags)
             (void)json_object_del(flags, name->url);
         }
     }
+}
+
+/* Does the cluster have an address of this name as a worker, which is not known to be down? */
+static bool has_address_worker(const struct name *name, const struct gv_registry_view *view)
+{
+    for (uint32_t i = 0; i < view->count; i++) {
+        if (view->workers[i].state != GV_WORKER_NOT_READY &&
+            gv_slice_is(gv_worker_label(&view->workers[i], GV_LABEL_HOST), name->uri.host)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool gv_dns_names_withhold(struct gv_dns_names *dns, json_t *workers,
+                           const struct gv_registry_view *view, bool is_synced)
+{
+    bool is_early = gv_loop_now_ms(dns->loop) < dns->started_at_ms + WITHHOLD_MS;
+    bool is_informed = is_synced && dns->has_all_answers;
+    bool is_undecided = false;
+    GV_LIST_EACH(&dns->names, at, following)
+    {
+        struct name *name = GV_CONTAINER(at, struct name, link);
+        if (!name->is_withheld || name->is_superseded) {
+            continue;
+        }
+        bool is_open = !dns->has_all_answers || json_object_size(name->found) == 0;
+        name->is_withheld = (is_early && (name->is_expanded || !is_informed)) ||
+                            ((name->is_expanded || is_open) && has_address_worker(name, view));
+        if (name->is_withheld) {
+            (void)json_object_del(workers, name->url);
+            is_undecided |= is_early && !name->is_expanded;
+        }
+    }
+    return is_undecided;
 }
 
 bool gv_dns_names_expand(const struct gv_dns_names *dns, json_t *flags)
@@ -360,6 +404,7 @@ static bool follow(struct gv_dns_names *dns, struct gv_list *former, const char 
         *name = fresh;
         name->is_expanded = gv_uri_names_service(&name->uri);
         name->is_superseded = name->is_expanded;
+        name->is_withheld = dns->started_at_ms == 0;
         gv_list_init(&name->link);
     }
     name->pool = pool;

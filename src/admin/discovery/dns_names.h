@@ -6,6 +6,9 @@
  * and the named worker is superseded. It stays expanded when addresses go, so that the last engine
  * keeps its identity and what is known about its cache.
  *
+ * A node that starts withholds the named worker until it knows whether the name is expanded.
+ * Otherwise all nodes would get one more worker, which may lead to an engine that is drained.
+ *
  * Names that share their addresses are virtual hosts of a proxy. They are not expanded, because an
  * address can be only one worker.
  *
@@ -31,6 +34,8 @@ struct gv_dns_names {
     struct gv_list names;           /* owned */
     json_t *workers;                /* owned: the last listing */
     uint32_t lookup_count;          /* under way */
+    uint64_t started_at_ms;         /* of the first listing; 0: there was none */
+    bool has_all_answers; /* the first lookup of each name had ended at the last listing */
 };
 
 /** Follow the names of `config` from now on, and no others. Errors: GV_ENOMEM. */
@@ -47,6 +52,11 @@ void gv_dns_names_supersede(const struct gv_dns_names *dns, json_t *flags);
 /** The same for the flags of another configuration, to which the workers behind its names are
  * added, as far as they are known. false: out of memory. */
 bool gv_dns_names_expand(const struct gv_dns_names *dns, json_t *flags);
+
+/** Take the named workers that are withheld from `workers`, after a listing. Returns whether one
+ * still waits for DNS or the mesh. */
+bool gv_dns_names_withhold(struct gv_dns_names *dns, json_t *workers,
+                           const struct gv_registry_view *view, bool is_synced);
 
 void gv_dns_names_deinit(struct gv_dns_names *dns);
 
