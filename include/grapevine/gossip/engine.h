@@ -154,6 +154,7 @@ struct gv_gossip_load {
     uint64_t prompt_tokens; /* ... these tokens */
     struct gv_gossip_learned learned;
     struct gv_gossip_admission admission;
+    bool is_withdrawn; /* the zeros were not reported: the node is gone, or the row was dropped */
 };
 
 /* One node's opinion of the health of one worker. It vanishes with the node. */

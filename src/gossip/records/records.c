@@ -389,19 +389,11 @@ static void notify_health(struct gv_gossip *gossip, const struct gv_peer *peer,
 }
 
 static void withdraw_load(struct gv_gossip *gossip, const struct gv_peer *peer,
-                          struct gv_node_state_row *row)
+                          const struct gv_node_state_row *row)
 {
-    row->count = 0;
-    row->bytes = 0;
-    row->watched_bytes = 0;
-    row->kv_bytes = 0;
-    row->report = (struct gv_gossip_report){.at_ms = 0};
-    row->prompt_bytes = 0;
-    row->prompt_tokens = 0;
-    row->learned = (struct gv_gossip_learned){.trust = 0};
-    row->admission = (struct gv_gossip_admission){.window = 0};
-    if (row->has_load) {
-        notify_load(gossip, peer, row);
+    if (row->has_load && gossip->store.load_changed != NULL) {
+        struct gv_gossip_load none = {.worker = gv_slice_text(row->url), .is_withdrawn = true};
+        gossip->store.load_changed(gossip->store.owner, peer->member.name, &none);
     }
 }
 

@@ -10,6 +10,10 @@
  * hexadecimal. The bytes are what was spent, the count is the claim, and the bytes of KV memory are
  * the risk, which 0.3.0 ignores. Nodes up to 0.2.0 take it for the demand of a tenant without a
  * limit, since no name has a '#'.
+ *
+ * The bytes of prompts are the report's origin, and their tokens its expiries. The last report of a
+ * node that is gone has the subject "tenant:%1:ID:ORIGIN", which nodes up
+ * to 0.4.0 ignore in the same way.
  */
 #include "grapevine/base/metric.h"
 #include "grapevine/routing/tenants/rate_limit.h"
@@ -23,6 +27,7 @@
 #include <string.h>
 
 #define SUBJECT      "tenant:"
+#define DEPARTED     "%1:"
 #define SUBJECT_LEN  (sizeof SUBJECT - 1)
 #define SUBJECT_ROOM (SUBJECT_LEN + GV_TENANT_NAME_MAX)
 #define KEY_ROOM     (GV_NODE_NAME_MAX + GV_TENANT_NAME_MAX)
@@ -55,15 +60,30 @@ static void count_demand(struct gv_mesh *mesh, struct demand *demand)
     }
 }
 
-static void hear_report(struct gv_mesh *mesh, const char *node, const char *id,
+static void hear_report(struct gv_mesh *mesh, const char *node, const char *name,
                         const struct gv_gossip_load *load)
 {
-    struct gv_token_limiter *token_limiter = mesh->options.token_limiter;
-    struct gv_token_limiter_report report = {strtoull(id, NULL, 16), load->bytes, load->count,
-                                             load->kv_bytes};
-    uint64_t number = gv_siphash(mesh->tenant_limit_sync.demands.secret, gv_slice_text(node));
-    if (token_limiter != NULL && gv_token_limiter_apply_report(token_limiter, number, &report,
-                                                               gv_clock_us() / 1000) != GV_OK) {
+    static const uint64_t secret[2] = {0, 0}; /* it is the origin of an old node, on all nodes */
+    struct gv_token_limiter *limiter = mesh->options.token_limiter;
+    if (limiter == NULL) {
+        return;
+    }
+    bool is_departed = name[0] != '#';
+    struct gv_token_limiter_report report = {
+        .id = strtoull(name + (is_departed ? strlen(DEPARTED) : 1), NULL, 16),
+        .spent = load->bytes,
+        .claim = load->count,
+        .risk = load->kv_bytes,
+        .origin = load->prompt_bytes,
+        .expiries = load->prompt_tokens};
+    uint64_t number = gv_siphash(secret, gv_slice_text(node));
+    struct gv_now now = gv_mesh_now();
+    gv_token_limiter_set_time(limiter, now.now_ms, now.wall_ms);
+    if (is_departed) {
+        gv_token_limiter_inherit(limiter, &report, now.now_ms);
+    } else if (load->is_withdrawn) {
+        gv_token_limiter_depart(limiter, number, report.id, now.now_ms);
+    } else if (gv_token_limiter_apply_report(limiter, number, &report, now.now_ms) != GV_OK) {
         mesh->counters.loads_dropped += 1;
     }
 }
@@ -72,11 +92,18 @@ static void tell_report(void *owner, const struct gv_token_limiter_report *repor
 {
     struct gv_mesh *mesh = owner;
     char subject[SUBJECT_ROOM];
-    (void)snprintf(subject, sizeof subject, SUBJECT "#%" PRIx64, report->id);
+    if (report->is_departed) {
+        (void)snprintf(subject, sizeof subject, SUBJECT "%s%" PRIx64 ":%" PRIx64, DEPARTED,
+                       report->id, report->origin);
+    } else {
+        (void)snprintf(subject, sizeof subject, SUBJECT "#%" PRIx64, report->id);
+    }
     struct gv_gossip_load record = {.worker = gv_slice_text(subject),
                                     .bytes = report->spent,
                                     .count = report->claim,
-                                    .kv_bytes = report->risk};
+                                    .kv_bytes = report->risk,
+                                    .prompt_bytes = report->spent > 0 ? report->origin : 0,
+                                    .prompt_tokens = report->spent > 0 ? report->expiries : 0};
     gv_gossip_set_load(mesh->gossip, &record, gv_mesh_now());
 }
 
@@ -95,8 +122,8 @@ bool gv_tenant_limit_sync_receive(struct gv_mesh *mesh, const char *node,
     if (!gv_slice_copy_text(given, name, sizeof name)) {
         return true; /* no tenant has such a name */
     }
-    if (name[0] == '#') {
-        hear_report(mesh, node, name + 1, load);
+    if (name[0] == '#' || gv_slice_starts_with(given, DEPARTED)) {
+        hear_report(mesh, node, name, load);
         return true;
     }
     char text[KEY_ROOM];
@@ -161,6 +188,7 @@ void gv_tenant_limit_sync_exchange(struct gv_mesh *mesh)
     nodes = nodes > 0 ? nodes : 1; /* the last node does not count itself once it leaves */
     gv_daily_token_sync_exchange(mesh);
     if (mesh->options.token_limiter != NULL) {
+        gv_token_limiter_set_time(mesh->options.token_limiter, now.now_ms, now.wall_ms);
         gv_token_limiter_exchange(mesh->options.token_limiter, nodes, now_us / 1000, tell_report,
                                   mesh);
     }

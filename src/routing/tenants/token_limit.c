@@ -5,12 +5,10 @@
 #include "grapevine/routing/tenants/token_limit.h"
 
 #include "grapevine/base/decay.h"
-#include "grapevine/base/lock.h"
-#include "grapevine/base/map.h"
 #include "grapevine/base/mem.h"
+#include "routing/tenants/token_account.h"
 #include <math.h>
 
-#define SLOTS           31    /* time slots: the current one, and 30 that make up the window */
 #define SWEEP_MS        500   /* between two passes over all accounts */
 #define USUAL_WINDOW_MS 60000 /* assumed for an account that only other nodes have used */
 #define CLAIM_GRACE_MS  2000  /* a claim is kept this long after the retry was due */
@@ -18,64 +16,12 @@
 #define OUTPUT_GUESS    1024  /* tokens expected of an account's first answer without max_tokens */
 #define RISK_SHARE      0.4   /* risks may exceed the limit by this share of it */
 #define OUTPUT_MEMORY   8     /* the latest answer has 1/8 of the weight in the mean length */
-#define AMOUNT_MAX      1e13  /* cap on a count that an engine or another node reports */
-
-/* The latest report of another node for one account. */
-struct remote {
-    struct remote *next;
-    uint64_t node;
-    double spent;
-    double claim;
-    double risk;
-};
-
-struct gv_account {
-    struct gv_token_limit limit; /* as given with the account's latest request */
-    struct remote *remotes;      /* owned */
-    struct gv_account *next_changed;
-    bool is_changed;
-    uint32_t open_count;       /* charges that are not settled */
-    uint64_t slot;             /* the current time slot: now_ms / slot_ms() */
-    double slots[SLOTS];       /* spent here, by slot number modulo SLOTS */
-    float remote_slots[SLOTS]; /* growth of `remote_spent` by slot, to predict when it expires */
-    double spent;              /* sum of `slots` */
-    double held;               /* tokens reserved for the answers under way */
-    double risk;               /* tokens that those answers could take beyond `held` */
-    double remote_spent;       /* sum of `spent` over `remotes` */
-    double remote_risk;        /* sum of `risk` over `remotes` */
-    double remote_claim;       /* the largest `claim` of `remotes` */
-    double claim;              /* tokens of the largest request that was refused here lately */
-    uint64_t claim_until_ms;
-    uint64_t debt_from; /* first slot that carries debt over; set when the limit is lowered */
-    double output;      /* moving average of the tokens of an answer */
-    double largest;     /* most tokens of one request, the bound for a stored conversation */
-    uint64_t interval;  /* now_ms / GV_TOKEN_LIMITER_REPORT_DELAY_MS */
-    /* What this node has admitted in the previous and in the current interval, which other nodes
-     * may not know yet. */
-    double unreported[2];
-    double unreported_risk[2]; /* the risks of those requests */
-    struct gv_token_limiter_report published;
-};
-
-struct gv_token_limiter {
-    struct gv_mutex lock; /* guards everything */
-    struct gv_map accounts;
-    struct gv_account *changed;
-    uint64_t sweep_at_ms;
-    uint32_t nodes;
-    uint32_t report_count;
-};
 
 /* ---- one account ---- */
 
 static double used(const struct gv_account *account)
 {
     return account->spent + account->held + account->remote_spent;
-}
-
-static uint64_t slot_ms(const struct gv_account *account)
-{
-    return (account->limit.window_ms + SLOTS - 2) / (SLOTS - 1);
 }
 
 /* Add to a slot, unless it has left the window. `amount` may be negative. */
@@ -255,13 +201,17 @@ static void free_account(struct gv_account *account)
         account->remotes = remote->next;
         gv_mem_free(GV_MEM_GENERAL, remote);
     }
+    while (account->departed != NULL) {
+        struct departed *departed = account->departed;
+        account->departed = departed->next;
+        gv_mem_free(GV_MEM_GENERAL, departed);
+    }
     gv_mem_free(GV_MEM_GENERAL, account);
 }
 
 /* ---- the table, with the lock held ---- */
 
-static struct gv_account *open_account(struct gv_token_limiter *limiter, uint64_t id,
-                                       uint64_t now_ms)
+struct gv_account *gv_account_open(struct gv_token_limiter *limiter, uint64_t id, uint64_t now_ms)
 {
     struct gv_slice key = gv_slice_of((const char *)&id, sizeof id);
     struct gv_account *account = gv_map_find(&limiter->accounts, key);
@@ -291,7 +241,7 @@ static void note_change(struct gv_token_limiter *limiter, struct gv_account *acc
 static uint64_t check_limit(struct gv_token_limiter *limiter, const struct gv_charge *charge,
                             struct gv_token_limiter_part *part, uint64_t now_ms)
 {
-    struct gv_account *account = open_account(limiter, part->limit.id, now_ms);
+    struct gv_account *account = gv_account_open(limiter, part->limit.id, now_ms);
     part->account = account;
     if (account == NULL) {
         return SWEEP_MS;
@@ -321,7 +271,7 @@ static bool is_empty(const struct gv_token_limiter_report *report)
 
 /* Publish the account if its report has changed. Amounts are rounded down, so that tenants far
  * below their limits cause no gossip. */
-static void report(struct gv_token_limiter *limiter, struct gv_account *account,
+static void report(struct gv_token_limiter *limiter, struct gv_account *account, uint64_t now_ms,
                    gv_token_limiter_publish_fn publish, void *owner)
 {
     double step = fmax(1, floor(account->limit.most / REPORT_STEPS / limiter->nodes));
@@ -331,11 +281,15 @@ static void report(struct gv_token_limiter *limiter, struct gv_account *account,
         .claim = (uint32_t)fmin(account->claim, UINT32_MAX),
         .risk = (uint64_t)(floor(account->risk / step) * step),
     };
+    if (latest.spent > 0) {
+        latest.origin = limiter->origin;
+        latest.expiries = gv_account_expiries(limiter, account, now_ms);
+    }
     const struct gv_token_limiter_report *published = &account->published;
     bool had_row = !is_empty(published);
     bool has_row = !is_empty(&latest);
     if ((latest.spent == published->spent && latest.claim == published->claim &&
-         latest.risk == published->risk) ||
+         latest.risk == published->risk && latest.expiries == published->expiries) ||
         (!had_row && limiter->report_count == GV_TOKEN_LIMITER_REPORTS_MAX)) {
         return;
     }
@@ -352,13 +306,29 @@ static void sweep(struct gv_token_limiter *limiter, uint64_t now_ms,
     for (size_t at = 0; gv_map_next(&limiter->accounts, &at, &key, &value);) {
         struct gv_account *account = value;
         advance(account, now_ms);
-        report(limiter, account, publish, owner);
+        report(limiter, account, now_ms, publish, owner);
+        gv_account_sweep_departed(limiter, account, now_ms, publish, owner);
         if (account->spent == 0 && account->claim == 0 && account->open_count == 0 &&
-            account->remotes == NULL) {
+            account->remotes == NULL && account->departed == NULL) {
             free_account(gv_map_take(&limiter->accounts, key));
         }
     }
     gv_map_shrink(&limiter->accounts);
+}
+
+void gv_account_sum_remotes(struct gv_account *account)
+{
+    account->remote_spent = 0;
+    account->remote_risk = 0;
+    account->remote_claim = 0;
+    for (const struct remote *remote = account->remotes; remote != NULL; remote = remote->next) {
+        account->remote_spent += remote->spent;
+        account->remote_risk += remote->risk;
+        account->remote_claim = fmax(account->remote_claim, remote->claim);
+    }
+    for (const struct departed *at = account->departed; at != NULL; at = at->next) {
+        account->remote_spent += at->left;
+    }
 }
 
 static enum gv_err set_remote(struct gv_account *account, uint64_t node,
@@ -377,20 +347,19 @@ static enum gv_err set_remote(struct gv_account *account, uint64_t node,
     }
     double spent = fmin((double)latest->spent, AMOUNT_MAX);
     account->remote_slots[account->slot % SLOTS] += (float)fmax(0, spent - remote->spent);
-    *remote = (struct remote){remote->next, node, spent, latest->claim,
-                              fmin((double)latest->risk, AMOUNT_MAX)};
+    *remote = (struct remote){remote->next,
+                              node,
+                              spent,
+                              latest->claim,
+                              fmin((double)latest->risk, AMOUNT_MAX),
+                              latest->origin != 0 ? latest->origin : node,
+                              latest->expiries};
     if (is_empty(latest)) {
         *link = remote->next;
         gv_mem_free(GV_MEM_GENERAL, remote);
     }
-    account->remote_spent = 0;
-    account->remote_risk = 0;
-    account->remote_claim = 0;
-    for (remote = account->remotes; remote != NULL; remote = remote->next) {
-        account->remote_spent += remote->spent;
-        account->remote_risk += remote->risk;
-        account->remote_claim = fmax(account->remote_claim, remote->claim);
-    }
+    gv_account_revive(account, latest->origin != 0 ? latest->origin : node);
+    gv_account_sum_remotes(account);
     return GV_OK;
 }
 
@@ -405,6 +374,7 @@ enum gv_err gv_token_limiter_new(const uint64_t secret[2], struct gv_token_limit
     gv_mutex_init(&made->lock);
     gv_map_init(&made->accounts, GV_MEM_GENERAL, GV_TOKEN_LIMITER_ACCOUNTS_MAX, secret);
     made->nodes = 1;
+    made->origin = gv_siphash(made->accounts.secret, gv_slice_text("origin"));
     *limiter = made;
     return GV_OK;
 }
@@ -525,7 +495,7 @@ enum gv_err gv_token_limiter_apply_report(struct gv_token_limiter *limiter, uint
 {
     enum gv_err err = GV_ENOMEM;
     gv_mutex_lock(&limiter->lock);
-    struct gv_account *account = open_account(limiter, report->id, now_ms);
+    struct gv_account *account = gv_account_open(limiter, report->id, now_ms);
     if (account != NULL) {
         advance(account, now_ms);
         err = set_remote(account, node, report);
@@ -543,7 +513,7 @@ void gv_token_limiter_exchange(struct gv_token_limiter *limiter, uint32_t nodes,
         struct gv_account *account = limiter->changed;
         limiter->changed = account->next_changed;
         account->is_changed = false;
-        report(limiter, account, publish, owner);
+        report(limiter, account, now_ms, publish, owner);
     }
     if (now_ms >= limiter->sweep_at_ms) {
         limiter->sweep_at_ms = now_ms + SWEEP_MS;

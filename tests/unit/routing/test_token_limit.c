@@ -404,6 +404,90 @@ static void a_request_without_tokens_passes_a_tenant_in_debt(void)
     gv_token_limiter_free(node);
 }
 
+/* ---- nodes that are gone ---- */
+
+static struct gv_token_limiter *open_run(uint64_t number, uint64_t start_wall_ms)
+{
+    struct gv_token_limiter *node = NULL;
+    CU_ASSERT_EQUAL_FATAL(gv_token_limiter_new((const uint64_t[]){number, 1}, &node), GV_OK);
+    gv_token_limiter_set_time(node, 0, start_wall_ms);
+    return node;
+}
+
+static double used_at(struct gv_token_limiter *node, uint64_t now_ms,
+                      struct gv_token_limiter_report *told)
+{
+    gv_token_limiter_exchange(node, 1, now_ms, keep_report, told);
+    return LIMIT - gv_token_limiter_left(node, &(struct gv_token_limit){1, LIMIT, 60000, true});
+}
+
+/* The first node runs on as the reference. Its heir is replaced every two seconds. */
+static void spending_outlives_its_node_and_expires_on_time_however_often_it_is_passed_on(void)
+{
+    for (uint64_t seed = 1; seed <= 50; seed++) {
+        struct gv_prng prng;
+        gv_prng_init(&prng, seed);
+        uint64_t wall_ms = UINT64_C(1800000000000) + gv_prng_below(&prng, 256000);
+        struct gv_token_limiter *first = open_run(0, wall_ms);
+        struct gv_token_limiter *heir = open_run(1, wall_ms);
+        struct gv_token_limiter_report told;
+        struct gv_token_limiter_report unheard;
+        for (uint64_t at_ms = 0; at_ms < 60000; at_ms += 2000 + gv_prng_below(&prng, seed * 500)) {
+            CU_ASSERT_EQUAL(spend(first, 1, LIMIT / 50, at_ms), 0);
+        }
+        double all = used_at(first, 60000, &told);
+        CU_ASSERT_EQUAL(gv_token_limiter_apply_report(heir, 7, &told, 60000), GV_OK);
+        gv_token_limiter_depart(heir, 7, 1, 60000);
+        for (uint64_t now_ms = 61000; now_ms < 130000; now_ms += 2000) {
+            double truth = used_at(first, now_ms, &unheard);
+            double counted = used_at(heir, now_ms, &told);
+            CU_ASSERT(counted >= truth && counted < truth + all / 8);
+            gv_token_limiter_free(heir);
+            heir = open_run(now_ms, wall_ms);
+            gv_token_limiter_inherit(heir, &told, now_ms);
+            gv_token_limiter_inherit(heir, &told, now_ms);
+        }
+        gv_token_limiter_free(heir);
+        gv_token_limiter_free(first);
+    }
+}
+
+static void an_old_node_counts_once_if_it_returns_and_expires_evenly_if_not(void)
+{
+    struct gv_token_limiter *node = open_run(0, 1000000);
+    const struct gv_token_limiter_report old = {.id = 1, .spent = 800};
+    struct gv_token_limiter_report told = {.id = 1};
+    for (uint64_t now_ms = 0; now_ms <= 1000; now_ms += 1000) {
+        CU_ASSERT_EQUAL(gv_token_limiter_apply_report(node, 7, &old, now_ms), GV_OK);
+        gv_token_limiter_inherit(node, &told, now_ms);
+        CU_ASSERT_DOUBLE_EQUAL(used_at(node, now_ms, &told), 800, 0);
+        gv_token_limiter_depart(node, 7, 1, now_ms);
+        CU_ASSERT_DOUBLE_EQUAL(used_at(node, now_ms, &told), 800, 0);
+    }
+    CU_ASSERT_DOUBLE_EQUAL(used_at(node, 32000, &told), 400, 0);
+    CU_ASSERT_DOUBLE_EQUAL(used_at(node, 62000, &told), 0, 0);
+    CU_ASSERT(told.is_departed && told.spent == 0);
+    gv_token_limiter_free(node);
+}
+
+static void departed_spending_is_bounded_in_nodes_and_in_time(void)
+{
+    struct gv_token_limiter *first = open_run(0, 1000000);
+    struct gv_token_limiter *heir = open_run(1, 1000000);
+    struct gv_charge hourly = {.parts = {{.limit = {1, 1, 3600000, false}}}, .count = 1};
+    struct gv_token_limiter_report told;
+    CU_ASSERT(gv_token_limiter_ask(first, &hourly, 0));
+    gv_token_limiter_export(first, 0, keep_report, &told);
+    for (told.origin = 0; told.origin <= GV_TOKEN_LIMITER_DEPARTED_MAX; told.origin++) {
+        gv_token_limiter_inherit(heir, &told, 0);
+    }
+    uint64_t last_ms = GV_TOKEN_LIMITER_DEPARTED_MAX_S * 1000;
+    CU_ASSERT_DOUBLE_EQUAL(used_at(heir, last_ms, &told), GV_TOKEN_LIMITER_DEPARTED_MAX, 0);
+    CU_ASSERT_DOUBLE_EQUAL(used_at(heir, last_ms + 1000, &told), 0, 0);
+    gv_token_limiter_free(heir);
+    gv_token_limiter_free(first);
+}
+
 GV_SUITE("routing/allowance", GV_CASE(the_limit_is_exact_and_the_wait_is_enough),
          GV_CASE(usage_corrects_the_estimate_and_nothing_is_a_refund),
          GV_CASE(a_withdrawn_request_leaves_nothing_behind),
@@ -416,5 +500,8 @@ GV_SUITE("routing/allowance", GV_CASE(the_limit_is_exact_and_the_wait_is_enough)
          GV_CASE(few_long_answers_at_one_node_get_less_than_twice_a_small_limit),
          GV_CASE(risk_does_not_slow_a_client_that_waits_for_its_answers),
          GV_CASE(a_request_without_tokens_passes_a_tenant_in_debt),
+         GV_CASE(spending_outlives_its_node_and_expires_on_time_however_often_it_is_passed_on),
+         GV_CASE(an_old_node_counts_once_if_it_returns_and_expires_evenly_if_not),
+         GV_CASE(departed_spending_is_bounded_in_nodes_and_in_time),
          GV_CASE(three_nodes_keep_the_limit_in_every_minute),
          GV_CASE(each_side_of_a_partition_admits_the_limit_until_it_heals))

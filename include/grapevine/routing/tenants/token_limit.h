@@ -16,6 +16,7 @@
  *   - What was spent above the limit is a debt: it enters the window again instead of expiring.
  *   - A refused request leaves a claim of its size. Requests below half of that size must leave
  *     room for its retry, so that they cannot starve it. Refusals cost nothing else.
+ *   - What was spent through a node counts until it leaves the window, even if the node is gone.
  *
  * An account exists only while it has something in it. It does not depend on the configuration, so
  * a reload keeps it. All `now_ms` are of one monotonic clock. Any thread.
@@ -39,6 +40,14 @@
 /* Limit of tenants, in ms: The `Retry-After` for a tenant at its limit of tokens. Beyond: It says
  * this time, because SDKs ignore a minute or more. */
 #define GV_TOKEN_LIMITER_WAIT_MAX_MS 59000
+
+/* Limit of tenants, in seconds: The time for which spending through a node counts after the node
+ * has stopped. Beyond: It is forgotten, which matters only for rates below one request in this
+ * time. */
+#define GV_TOKEN_LIMITER_DEPARTED_MAX_S 120
+/* Limit of tenants: Stopped nodes whose spending counts for one account at a time. Beyond: That of
+ * further ones is forgotten. */
+#define GV_TOKEN_LIMITER_DEPARTED_MAX 256
 
 /* Limit of tenants: The tokens that one answer is taken to generate in a minute at most, which is
  * 136 a second. Beyond: Faster answers can take a tenant further above its limit. */
@@ -85,6 +94,12 @@ struct gv_token_limiter_report {
     uint64_t spent; /* in the window, including reservations */
     uint32_t claim; /* tokens of a refused request that waits for room; 0: none */
     uint64_t risk;  /* of the answers under way; nodes up to 0.3.0 send none */
+    /* Nodes up to 0.4.0 send none of the rest. */
+    uint64_t origin; /* identifies the run of the node that has spent it */
+    /* A byte for each eighth of `spent`: the Unix second, modulo 256, in which it leaves the
+     * window. */
+    uint64_t expiries;
+    bool is_departed; /* the origin is gone, and another node passes its last report on */
 };
 
 typedef void (*gv_token_limiter_publish_fn)(void *owner,
@@ -124,5 +139,24 @@ GV_MUST_USE enum gv_err gv_token_limiter_apply_report(struct gv_token_limiter *l
  * accounts. `nodes` includes this one. Call it in every round of gossip. */
 void gv_token_limiter_exchange(struct gv_token_limiter *limiter, uint32_t nodes, uint64_t now_ms,
                                gv_token_limiter_publish_fn publish, void *owner);
+
+/* ---- nodes that are gone ---- */
+
+/** Tell the wall clock, to which `expiries` refer. Call it before the functions below, and in every
+ * round of gossip. */
+void gv_token_limiter_set_time(struct gv_token_limiter *limiter, uint64_t now_ms, uint64_t wall_ms);
+
+/** `node` is dead or has left: keep what it has reported as spent for the account `id`. */
+void gv_token_limiter_depart(struct gv_token_limiter *limiter, uint64_t node, uint64_t id,
+                             uint64_t now_ms);
+
+/** Count the last report of a node that is gone, unless it counts already or there is no room. */
+void gv_token_limiter_inherit(struct gv_token_limiter *limiter,
+                              const struct gv_token_limiter_report *report, uint64_t now_ms);
+
+/** Pass the spending of all nodes to `save`, which must not call back, for the next run to inherit.
+ */
+void gv_token_limiter_export(struct gv_token_limiter *limiter, uint64_t now_ms,
+                             gv_token_limiter_publish_fn save, void *owner);
 
 #endif
