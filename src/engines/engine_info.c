@@ -17,11 +17,9 @@
 /* ---- restarts ---- */
 
 /* Has the engine restarted since the check before? `*at_wall_ms` is when; 0: not known. */
-static bool has_restarted(const struct gv_health_check *check, uint64_t wall_ms,
-                          uint64_t *at_wall_ms)
+static bool has_restarted(const struct gv_engine_run *last, const struct gv_engine_run *now,
+                          bool was_refused, uint64_t wall_ms, uint64_t *at_wall_ms)
 {
-    const struct gv_engine_run *now = &check->info.run;
-    const struct gv_engine_run *last = &check->last_run;
     *at_wall_ms = 0;
     if (now->id[0] != '\0' && last->id[0] != '\0') {
         *at_wall_ms = now->started_wall_ms;
@@ -38,7 +36,13 @@ static bool has_restarted(const struct gv_health_check *check, uint64_t wall_ms,
         now->prompt_tokens < last->prompt_tokens) {
         return true;
     }
-    return check->was_refused;
+    return was_refused;
+}
+
+bool gv_probe_is_new_run(const struct gv_engine_run *last, const struct gv_engine_run *now)
+{
+    uint64_t at_ms;
+    return has_restarted(last, now, false, 0, &at_ms);
 }
 
 /* A busy engine may leave the question unanswered that tells its run. */
@@ -75,7 +79,7 @@ static void check_restart(struct gv_health_check *check, const struct gv_worker 
     uint64_t wall_ms = gv_clock_wall_ms();
     uint64_t at_ms;
     bool is_sleeping = check->info.sleep != GV_ENGINE_AWAKE;
-    if (has_restarted(check, wall_ms, &at_ms)) {
+    if (has_restarted(&check->last_run, &check->info.run, check->was_refused, wall_ms, &at_ms)) {
         check->outlier_check.pace = (struct gv_pace){.count = 0};
         forget_cache(check, worker, at_ms, wall_ms);
     } else if (is_sleeping && !check->was_sleeping) {
@@ -85,6 +89,9 @@ static void check_restart(struct gv_health_check *check, const struct gv_worker 
     check->was_refused = false;
     if (is_known(&check->info.run)) {
         check->last_run = check->info.run;
+        if (check->probe->events->on_run != NULL) {
+            check->probe->events->on_run(check->probe->owner, worker, &check->last_run);
+        }
     }
 }
 

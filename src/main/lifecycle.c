@@ -139,8 +139,17 @@ static void on_ranks(void *owner, const struct gv_worker *worker, uint32_t count
     }
 }
 
+static void on_run(void *owner, const struct gv_worker *worker, const struct gv_engine_run *run)
+{
+    struct gv_node *node = owner;
+    struct gv_operation eviction;
+    if (gv_warm_restart_note_run(node->warm_restart, worker, run, &eviction)) {
+        publish(node, &eviction);
+    }
+}
+
 const struct gv_probe_events gv_node_probe_events = {
-    .on_opinion = on_opinion, .on_ranks = on_ranks, .publish = publish};
+    .on_opinion = on_opinion, .on_ranks = on_ranks, .on_run = on_run, .publish = publish};
 
 void gv_lifecycle_on_synced(void *owner)
 {
@@ -272,6 +281,7 @@ static void enter_draining(struct gv_node *node)
 {
     const struct gv_config *config = node->shared.config;
     uint64_t settle_ms = config->drain_settle_ms;
+    gv_warm_restart_drain(node->warm_restart);
     enter(node, GV_NODE_DRAINING, settle_ms + config->shutdown_grace_ms + 1);
     /* Event: The node begins to stop. It serves new requests for `settle_ms`, then gives running
      * ones `grace_ms` to end. */
@@ -328,6 +338,9 @@ static void on_event(void *owner, void *message)
     enum event event = (enum event)((char *)message - event_tokens);
     switch (event) {
     case EVENT_SYNCED:
+        if (gv_warm_restart_is_restored(node->warm_restart)) {
+            gv_mesh_compare(node->mesh); /* the file may have had entries that the others lack */
+        }
         update_readiness(node);
         break;
     case EVENT_CONFLICT:

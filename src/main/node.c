@@ -125,6 +125,21 @@ static enum gv_err open_service(struct gv_node *node)
     return err;
 }
 
+static enum gv_err open_warm_restart(struct gv_node *node)
+{
+    if (!gv_node_is_given(node->config->state_dir)) {
+        return GV_OK;
+    }
+    struct gv_routing_state state = {
+        .registry = node->registry,
+        .swapper = {node->tries, node->load, node->config->block_bytes},
+        .token_limiter = node->token_limiter};
+    struct gv_key_id id = gv_keyring_fingerprint_id(node->keyring);
+    memcpy(&state.key_id, id.bytes, sizeof state.key_id);
+    return gv_warm_restart_open(node->service, node->config->state_dir, &state,
+                                &node->warm_restart);
+}
+
 static enum gv_err open_discovery(struct gv_node *node)
 {
     struct gv_discovery_options options = {.config = node->config,
@@ -154,6 +169,9 @@ static enum gv_err open_parts(struct gv_node *node)
     if (err == GV_OK) {
         gv_node_find_url(node);
         err = gv_node_open_mesh(node);
+    }
+    if (err == GV_OK) {
+        err = open_warm_restart(node);
     }
     if (err == GV_OK) {
         err = open_service(node);
@@ -212,6 +230,7 @@ static void close_parts(struct gv_node *node)
     gv_mesh_close(node->mesh);
     gv_loop_free(node->mesh_loop);
     gv_loop_free(node->service);
+    gv_warm_restart_free(node->warm_restart);
     gv_discovery_free(node->discovery);
     gv_watchdog_free(node->watchdog);
     gv_certs_close(node);

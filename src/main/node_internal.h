@@ -8,6 +8,7 @@
 
 #include "grapevine/admin/discovery.h"
 #include "grapevine/admin/server.h"
+#include "grapevine/admin/warm_restart.h"
 #include "grapevine/base/lock.h"
 #include "grapevine/config/setting.h"
 #include "grapevine/crypto/keyring.h"
@@ -85,6 +86,7 @@ struct gv_node {
     struct gv_mesh *mesh;
     struct gv_kv_listener *kv_listener; /* owned; NULL: with --kv-events off */
     struct gv_discovery *discovery;
+    struct gv_warm_restart *warm_restart; /* NULL: without --state-dir */
     struct gv_probe_shared probe_shared;
     struct gv_probe *probe;
     struct gv_admin *admin;
@@ -106,9 +108,10 @@ struct gv_node {
     struct gv_settings settings; /* values of the cluster's settings that are set */
     uint64_t set_settings;       /* a bit for each of gv_setting_names() */
     bool is_draining;
-    bool awaits_names;  /* gv_discovery_is_starting() */
-    bool knows_workers; /* see start.c */
-    bool has_started;   /* see gv_start_is_over() */
+    bool awaits_names;      /* gv_discovery_is_starting() */
+    bool knows_workers;     /* see start.c */
+    bool has_started;       /* see gv_start_is_over() */
+    uint64_t start_version; /* of the registry when the workers were known; 0: not yet */
     uint32_t held_count;
     struct gv_local_call *held[GV_START_HELD_MAX]; /* owned */
 };

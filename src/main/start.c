@@ -99,6 +99,21 @@ bool gv_start_knows_workers(struct gv_node *node)
     return knows;
 }
 
+/* The requests that have waited for a restart come all at once. Admission lets them all pass while
+ * the size of a cache is not estimated, which follows a health check by one round of the mesh. */
+static bool awaits_estimates(struct gv_node *node)
+{
+    if (!gv_warm_restart_is_restored(node->warm_restart)) {
+        return false;
+    }
+    uint64_t version = gv_registry_version(node->registry);
+    gv_mutex_lock(&node->lock);
+    version = node->start_version != 0 ? node->start_version : version;
+    node->start_version = version;
+    gv_mutex_unlock(&node->lock);
+    return gv_mesh_estimated_version(node->mesh) < version;
+}
+
 bool gv_start_is_over(struct gv_node *node)
 {
     if (!gv_start_knows_workers(node) || !gv_mesh_is_synced(node->mesh)) {
@@ -109,7 +124,7 @@ bool gv_start_is_over(struct gv_node *node)
     uint64_t age_ms = gv_clock_us() / 1000 - node->began_at_ms;
     gv_mutex_unlock(&node->lock);
     /* The mesh may have brought further workers since the node's own were known. */
-    if (!has_started && is_catching_up(node, age_ms)) {
+    if (!has_started && (is_catching_up(node, age_ms) || awaits_estimates(node))) {
         return false;
     }
     gv_mutex_lock(&node->lock);

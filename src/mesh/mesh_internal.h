@@ -51,6 +51,8 @@
 #include "grapevine/base/map.h"
 #include "grapevine/gossip/worker_lists.h"
 #include "grapevine/mesh/mesh.h"
+#include "grapevine/mesh/operations.h"
+#include "grapevine/mesh/state_dir.h"
 #include "grapevine/mesh/view.h"
 #include "grapevine/net/datagram.h"
 #include "grapevine/net/inbox.h"
@@ -105,12 +107,15 @@ struct gv_view {
     struct gv_mutex lock;            /* guards `current` and references; held for a few steps */
     struct gv_view_picture *current; /* owned; what readers get */
     struct gv_view_picture *spare;   /* owned; filled next; may be NULL */
+    uint64_t estimated_version;      /* guarded by `lock`; see gv_mesh_estimated_version() */
 };
 
 GV_MUST_USE enum gv_err gv_view_open(struct gv_mesh *mesh);
 void gv_view_free(struct gv_mesh *mesh);
 /** Show the present state to readers. Without memory they keep the last one. */
 void gv_view_refresh(struct gv_mesh *mesh);
+/** The estimator has been updated. */
+void gv_view_note_estimates(struct gv_mesh *mesh);
 /** What readers see now; for the mesh thread, borrowed until the next refresh. */
 const struct gv_mesh_view *gv_view_last(const struct gv_mesh *mesh);
 
@@ -230,12 +235,6 @@ void gv_own_loads_publish(struct gv_mesh *mesh);
 
 /* ---- sync/apply.c ------------------------------------------------------------------------------
  */
-
-struct gv_apply {           /* memory of the engine's last snapshot_next() */
-    uint64_t scratch[1024]; /* fingerprints */
-    char url[GV_WORKER_URL_MAX];
-    struct gv_operation operation;
-};
 
 /** The store that the engine is given. */
 struct gv_gossip_store gv_apply_store(struct gv_mesh *mesh);
@@ -374,8 +373,6 @@ void gv_overrides_readmit(struct gv_mesh *mesh, const char *url);
 void gv_overrides_renew(struct gv_mesh *mesh, struct gv_now now, bool may_expire);
 
 /* ---- sync/saved_workers.c ---- */
-
-#define GV_STATE_PATH_BYTES 1024
 
 struct gv_saved_workers {
     bool is_dirty;       /* the file lacks a change */
@@ -586,7 +583,7 @@ struct gv_mesh {
     struct gv_rounds rounds;
     struct gv_publish publish;
     struct gv_own_loads own_loads;
-    struct gv_apply apply;
+    struct gv_operation_reader apply;
     struct gv_listed_workers listed_workers;
     struct gv_listers listers;
     struct gv_worker_records worker_records;

@@ -287,6 +287,21 @@ bool gv_mesh_is_synced(struct gv_mesh *mesh)
     return synced;
 }
 
+void gv_view_note_estimates(struct gv_mesh *mesh)
+{
+    gv_mutex_lock(&mesh->view.lock);
+    mesh->view.estimated_version = mesh->estimator.registry_version;
+    gv_mutex_unlock(&mesh->view.lock);
+}
+
+uint64_t gv_mesh_estimated_version(struct gv_mesh *mesh)
+{
+    gv_mutex_lock(&mesh->view.lock);
+    uint64_t version = mesh->view.estimated_version;
+    gv_mutex_unlock(&mesh->view.lock);
+    return version;
+}
+
 uint32_t gv_mesh_settings(struct gv_mesh *mesh, struct gv_gossip_setting settings[GV_SETTINGS_MAX])
 {
     struct gv_view_picture *picture = acquire(&mesh->view);

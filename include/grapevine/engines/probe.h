@@ -31,6 +31,7 @@
 #include "grapevine/routing/trie_set/tries.h"
 #include "grapevine/routing/workers/registry.h"
 
+struct gv_engine_run;
 struct gv_probe;
 
 /* What the health checks share with the rest of the node. All of it is borrowed. */
@@ -52,6 +53,9 @@ struct gv_probe_events {
      * be replaced by one for each. Comes again until that is done. `worker` is borrowed for the
      * call. NULL: workers are not replaced. */
     void (*on_ranks)(void *owner, const struct gv_worker *worker, uint32_t count);
+    /** The engine of `worker` has told its run, before the worker becomes ready and at later
+     * checks. Both are borrowed for the call. May be NULL. */
+    void (*on_run)(void *owner, const struct gv_worker *worker, const struct gv_engine_run *run);
     /** An engine has lost its cache: send `operation`, borrowed for the call, to the other nodes.
      */
     void (*publish)(void *owner, const struct gv_operation *operation);
@@ -69,6 +73,9 @@ void gv_probe_wake(struct gv_probe *probe);
 /** What an engine says about `model` in /v1/models: a JSON object. NULL: none has said anything.
  * Borrowed until the loop's next turn. */
 const char *gv_probe_model_entry(const struct gv_probe *probe, const char *model);
+
+/** Do two reports of an engine show that it has restarted between them? Pure. */
+bool gv_probe_is_new_run(const struct gv_engine_run *last, const struct gv_engine_run *now);
 
 /** Stop. No callback comes any more. The loop frees the memory later. NULL is fine. */
 void gv_probe_close(struct gv_probe *probe);

@@ -122,6 +122,9 @@ bool gv_mesh_has_old_member(struct gv_mesh *mesh);
 /** Is the first synchronisation over? Cheap; any thread. */
 bool gv_mesh_is_synced(struct gv_mesh *mesh);
 
+/** A gv_registry_version() whose workers have their estimates of cache and speed. Any thread. */
+uint64_t gv_mesh_estimated_version(struct gv_mesh *mesh);
+
 /**
  * Is this node the one that does for `what` (a worker's URL) what only one node needs to do? All
  * nodes that know the same members agree, and when the chosen one dies another takes its place. Any

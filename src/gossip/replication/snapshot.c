@@ -13,7 +13,6 @@
 #define DONOR_TIMEOUT_MS   5000
 #define REQUEST_SPACING_MS 2000
 #define STAMP_MARGIN_S     120 /* the stamps of a log may be so far out of order */
-#define CHUNK_OPERATIONS   2048
 
 uint32_t gv_snapshot_since_stamp(const struct gv_origin *origin)
 {
@@ -70,65 +69,12 @@ void gv_snapshot_repair(struct gv_gossip *gossip, struct gv_peer_session *sessio
     gv_snapshot_feed(gossip, session);
 }
 
-/* The store lends an operation only until its next call, so its fingerprints are copied. */
-static bool add_operation(struct gv_gossip *gossip, struct gv_pack *pack,
-                          struct gv_gossip_operation *operation)
-{
-    size_t bytes = (size_t)operation->count * 8;
-    if (bytes > 0) {
-        uint64_t *prints = gv_arena_take_raw(&gossip->scratch, bytes);
-        if (prints == NULL) {
-            return false;
-        }
-        memcpy(prints, operation->fingerprints, bytes);
-        operation->fingerprints = prints;
-    }
-    struct gv_interned *key = gv_intern_take(&gossip->snapshot.keys, operation->key);
-    struct gv_interned *worker = gv_intern_take(&gossip->snapshot.workers, operation->worker);
-    return key != NULL && worker != NULL && gv_pack_add(pack, operation, key, worker);
-}
-
-/* Fill a chunk from the store; false: out of memory, the snapshot ends. */
-static bool fill_chunk(struct gv_gossip *gossip, struct gv_snapshot_out *out,
-                       Mesh__SnapshotChunk *chunk)
-{
-    struct gv_pack pack;
-    struct gv_gossip_part selected = {.key = gv_slice_text(out->key)};
-    memcpy(selected.buckets, out->buckets, sizeof selected.buckets);
-    const struct gv_gossip_part *part = out->in_part ? &selected : NULL;
-    if (!gv_pack_init(&pack, &gossip->scratch, &gossip->snapshot.keys, &gossip->snapshot.workers,
-                      CHUNK_OPERATIONS)) {
-        return false;
-    }
-    while (pack.bytes < GV_SNAPSHOT_CHUNK_BYTES && pack.count < CHUNK_OPERATIONS) {
-        struct gv_gossip_operation operation;
-        if (!gossip->store.snapshot_next(gossip->store.owner, out->cursor, part, out->since_stamp,
-                                         &operation)) {
-            chunk->last = true;
-            break;
-        }
-        if (!gv_operation_is_valid(&operation)) {
-            GV_ASSERT(false && "the store gave an operation that cannot travel");
-        }
-        if (!add_operation(gossip, &pack, &operation)) {
-            return false;
-        }
-    }
-    chunk->operations = pack.operations;
-    chunk->n_operations = pack.count;
-    chunk->keys = pack.keys;
-    chunk->n_keys = pack.key_count;
-    chunk->workers = pack.workers;
-    chunk->n_workers = pack.worker_count;
-    return true;
-}
-
 /* The dictionary of the last chunk is not needed any more. Rounds must go on, see intern.h. */
 static void reset_dictionary(struct gv_intern *table)
 {
     uint64_t round = table->round;
     gv_intern_deinit(table);
-    gv_intern_init(table, CHUNK_OPERATIONS + 1);
+    gv_intern_init(table, GV_CHUNK_OPERATIONS + 1);
     table->round = round;
 }
 
@@ -145,7 +91,9 @@ static void send_chunk(struct gv_gossip *gossip, struct gv_peer_session *session
         chunk.positions = gv_anti_entropy_positions(gossip, &chunk.n_positions);
         is_filled = chunk.positions != NULL;
     } else {
-        is_filled = fill_chunk(gossip, out, &chunk);
+        struct gv_chunk_source source = {&gossip->store, &gossip->scratch, &gossip->snapshot.keys,
+                                         &gossip->snapshot.workers};
+        is_filled = gv_chunk_fill(&source, out, &chunk);
     }
     if (is_filled) {
         gv_wire_send(gossip, session, &GV_MESSAGE(SNAPSHOT_CHUNK, snapshot_chunk, &chunk));

@@ -13,7 +13,8 @@
 #include "gossip/limits.h"
 #include "gossip/replication/intern.h"
 
-#define GV_DONORS_MAX 3
+#define GV_DONORS_MAX       3
+#define GV_CHUNK_OPERATIONS 2048
 
 struct gv_origin;
 struct gv_peer_session;
@@ -61,6 +62,17 @@ struct gv_snapshot_session {
     uint64_t expected; /* joining: the peer's own log up to here comes by snapshot */
     bool is_donor;     /* it sent entries, some of them newer than its positions */
 };
+
+/* What a chunk is made from and in. All of it is borrowed. */
+struct gv_chunk_source {
+    const struct gv_gossip_store *store;
+    struct gv_arena *arena;
+    struct gv_intern *keys, *workers;
+};
+
+/** Fill the next chunk of `out` from the store. false: out of memory, and the snapshot ends. */
+bool gv_chunk_fill(const struct gv_chunk_source *source, struct gv_snapshot_out *out,
+                   Mesh__SnapshotChunk *chunk);
 
 void gv_snapshot_init(struct gv_gossip *gossip);
 void gv_snapshot_deinit(struct gv_gossip *gossip);

@@ -2,8 +2,6 @@
  * apply.c - the store of the engine: applies operations, settings and members that arrive, and
  * reads the tries for anti-entropy and for snapshots. The other records of the store are in
  * worker_records.c and remote_state.c.
- *
- * The engine knows a worker by its URL, the tries by the index that the registry gave it.
  */
 #include "grapevine/routing/fingerprint.h"
 #include "mesh/mesh_internal.h"
@@ -14,82 +12,21 @@
 /* ---- operations --------------------------------------------------------------------------------
  */
 
-/* With the worker's index instead of its URL; false: a limit of this node refuses it. */
-static bool translate(struct gv_mesh *mesh, const struct gv_gossip_operation *from,
-                      struct gv_operation *to)
-{
-    if (from->kind > GV_OPERATION_WITHDRAW || from->reason >= GV_WATERMARK_REASON_COUNT ||
-        from->count > GV_FINGERPRINTS_MAX || from->key.len >= GV_KEY_MAX) {
-        return false;
-    }
-    to->kind = (enum gv_operation_kind)from->kind;
-    to->reason = (enum gv_watermark_reason)from->reason;
-    to->stamp = from->stamp;
-    to->depth = from->depth;
-    to->parent = from->parent;
-    to->count = from->count;
-    to->withdrawn = from->withdrawn;
-    to->former_stamp = from->former_stamp;
-    to->marks = from->marks;
-    to->fingerprints = from->fingerprints;
-    gv_slice_copy_text(from->key, to->key, sizeof to->key);
-    return gv_registry_index(mesh->options.registry, from->worker, &to->worker) == GV_OK;
-}
-
 static void apply(void *owner, const struct gv_gossip_operation *operation)
 {
     struct gv_mesh *mesh = owner;
     struct gv_operation local;
-    if (!translate(mesh, operation, &local) ||
+    if (!gv_operations_translate(mesh->options.registry, operation, &local) ||
         gv_tries_apply(mesh->options.tries, &local, gv_clock_wall_ms()) != GV_OK) {
         mesh->counters.apply_refused += 1;
     }
-}
-
-/* The next operation of the tries, of `part` or (NULL) of all. */
-static bool next_of(struct gv_mesh *mesh, struct gv_tries_cursor *at,
-                    const struct gv_gossip_part *part, uint32_t since_stamp)
-{
-    struct gv_apply *apply = &mesh->apply;
-    uint32_t room = sizeof apply->scratch / sizeof apply->scratch[0];
-    if (part == NULL) {
-        return gv_tries_next(mesh->options.tries, at, since_stamp, apply->scratch, room,
-                             &apply->operation);
-    }
-    struct gv_tries_part share;
-    if (!gv_slice_copy_text(part->key, share.key, sizeof share.key)) {
-        return false; /* longer than any key here */
-    }
-    memcpy(share.buckets, part->buckets, sizeof share.buckets);
-    return gv_tries_next_part(mesh->options.tries, at, &share, since_stamp, apply->scratch, room,
-                              &apply->operation);
 }
 
 static bool snapshot_next(void *owner, uint8_t cursor[32], const struct gv_gossip_part *part,
                           uint32_t since_stamp, struct gv_gossip_operation *operation)
 {
     struct gv_mesh *mesh = owner;
-    struct gv_apply *apply = &mesh->apply;
-    struct gv_tries_cursor at;
-    _Static_assert(sizeof at <= 32, "a cursor of the tries fits into one of the engine");
-    memcpy(&at, cursor, sizeof at);
-    do {
-        if (!next_of(mesh, &at, part, since_stamp)) {
-            memcpy(cursor, &at, sizeof at);
-            return false;
-        }
-    } while (!gv_registry_url(mesh->options.registry, apply->operation.worker, apply->url));
-    memcpy(cursor, &at, sizeof at);
-    *operation = (struct gv_gossip_operation){.kind = (uint8_t)apply->operation.kind,
-                                              .key = gv_slice_text(apply->operation.key),
-                                              .worker = gv_slice_text(apply->url),
-                                              .stamp = apply->operation.stamp,
-                                              .reason = (uint32_t)apply->operation.reason,
-                                              .depth = apply->operation.depth,
-                                              .parent = apply->operation.parent,
-                                              .fingerprints = apply->operation.fingerprints,
-                                              .count = apply->operation.count};
-    return true;
+    return gv_operations_next(&mesh->apply, cursor, part, since_stamp, operation);
 }
 
 /* A hash of each worker's URL, by index. The caller frees the array; NULL: no memory. */
@@ -212,6 +149,8 @@ static void member_changed(void *owner, const struct gv_member *member)
 
 struct gv_gossip_store gv_apply_store(struct gv_mesh *mesh)
 {
+    mesh->apply.registry = mesh->options.registry;
+    mesh->apply.tries = mesh->options.tries;
     return (struct gv_gossip_store){.owner = mesh,
                                     .apply = apply,
                                     .worker_changed = gv_worker_records_change,

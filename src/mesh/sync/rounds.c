@@ -25,6 +25,7 @@ static void on_round_time(void *owner)
     bool has_queue = mesh->options.queues != NULL &&
                      gv_queue_sync_tick(mesh->options.queues, mesh->gossip, gv_mesh_now());
     gv_estimator_update(&mesh->estimator, gv_mesh_now().now_ms);
+    gv_view_note_estimates(mesh);
     gv_mesh_settle(mesh);
     uint64_t wait_ms = mesh->own_loads.is_busy || has_queue ? GV_MESH_BUSY_MS : IDLE_ROUND_MS;
     if (gv_commands_poll(mesh)) {

@@ -124,7 +124,7 @@ enum gv_err gv_saved_state_open(struct gv_mesh *mesh)
     return read_file(state);
 }
 
-static bool write_all(int fd, struct gv_slice text)
+bool gv_state_dir_write(int fd, struct gv_slice text)
 {
     while (text.len > 0) {
         ssize_t written = write(fd, text.data, text.len);
@@ -139,7 +139,7 @@ static bool write_all(int fd, struct gv_slice text)
     return true;
 }
 
-bool gv_saved_state_replace_file(const char *path, struct gv_slice text)
+bool gv_state_dir_replace(const char *path, bool (*fill)(void *owner, int fd), void *owner)
 {
     char fresh[GV_STATE_PATH_BYTES + 8];
     (void)snprintf(fresh, sizeof fresh, "%s.new", path);
@@ -147,7 +147,7 @@ bool gv_saved_state_replace_file(const char *path, struct gv_slice text)
     if (fd < 0) {
         return false;
     }
-    bool is_written = write_all(fd, text) && fsync(fd) == 0;
+    bool is_written = fill(owner, fd) && fsync(fd) == 0;
     int why = errno;
     is_written = close(fd) == 0 && is_written;
     if (!is_written || rename(fresh, path) != 0) {
@@ -157,6 +157,16 @@ bool gv_saved_state_replace_file(const char *path, struct gv_slice text)
         return false;
     }
     return true;
+}
+
+static bool write_slice(void *text, int fd)
+{
+    return gv_state_dir_write(fd, *(const struct gv_slice *)text);
+}
+
+bool gv_saved_state_replace_file(const char *path, struct gv_slice text)
+{
+    return gv_state_dir_replace(path, write_slice, &text);
 }
 
 static enum gv_err write_text(const struct gv_mesh *mesh, struct gv_buf *text)

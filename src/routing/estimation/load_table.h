@@ -1,7 +1,7 @@
 /*
  * load_table.h - the layout of the load table. Each worker has relaxed atomic counters in three
  * structs. Every decision reads `line` and `line_extra` of all workers, so these are small and
- * dense; `cell` has the rest. Private to the files load*.c.
+ * dense; `cell` has the rest. Private to the files load*.c and measurements.c.
  */
 #ifndef GV_ROUTING_LOAD_TABLE_H
 #define GV_ROUTING_LOAD_TABLE_H

@@ -2,9 +2,11 @@
 #include "routing/sessions/turn_table.h"
 
 #include "grapevine/base/mem.h"
+#include "grapevine/routing/sessions/saved_turns.h"
 #include <stdatomic.h>
 
-#define WAYS 4u
+#define WAYS    4u
+#define IS_TURN 1u /* the bit of a stored tag that tells a turn from a list of lengths */
 
 /* The tags lie apart from the entries, so that a miss reads little memory. */
 struct gv_turn_set {
@@ -45,12 +47,12 @@ static size_t set_of(const struct gv_turn_table *sessions, uint64_t key)
 
 static uint32_t tag_of(uint64_t key)
 {
-    return (uint32_t)key | 1;
+    return (uint32_t)key | IS_TURN;
 }
 
 static bool has_key(const struct gv_turn_set *set, size_t way, uint64_t key)
 {
-    return atomic_load_explicit(&set->tags[way], memory_order_relaxed) == tag_of(key);
+    return (atomic_load_explicit(&set->tags[way], memory_order_relaxed) | IS_TURN) == tag_of(key);
 }
 
 /* First ways lie together, so a table with few entries touches only a part of its pages. */
@@ -101,7 +103,7 @@ static size_t way_for_first_turn(const struct gv_turn_set *set, uint32_t now)
 }
 
 union gv_turn_entry *gv_turn_table_add(struct gv_turn_table *sessions, uint64_t key,
-                                       const struct gv_turn *turn)
+                                       const struct gv_turn *turn, bool is_list)
 {
     size_t at = set_of(sessions, key);
     struct gv_turn_set *set = &sessions->sets[at];
@@ -117,8 +119,81 @@ union gv_turn_entry *gv_turn_table_add(struct gv_turn_table *sessions, uint64_t 
         oldest = set->stamps[way] < set->stamps[oldest] ? way : oldest;
     }
     size_t way = number == 0 && set->numbers[oldest] > 0 ? way_for_first_turn(set, stamp) : oldest;
-    atomic_store_explicit(&set->tags[way], tag_of(key), memory_order_relaxed);
+    atomic_store_explicit(&set->tags[way], tag_of(key) - (is_list ? IS_TURN : 0),
+                          memory_order_relaxed);
     set->stamps[way] = stamp;
     set->numbers[way] = number;
     return memset(entry_at(sessions, at, way), 0, sizeof(union gv_turn_entry));
+}
+
+/* ---- saved_turns.h ---- */
+
+_Static_assert(sizeof(union gv_turn_entry) == sizeof((struct gv_saved_turn){0}.entry),
+               "an entry is saved as it is");
+
+uint32_t gv_saved_turns_slot_count(const struct gv_turn_table *sessions)
+{
+    return sessions != NULL ? sessions->set_count * WAYS : 0;
+}
+
+bool gv_saved_turns_get(struct gv_turn_table *sessions, uint32_t slot, struct gv_saved_turn *saved)
+{
+    const struct gv_turn_set *set = &sessions->sets[slot / WAYS];
+    size_t way = slot % WAYS;
+    if (atomic_load_explicit(&set->tags[way], memory_order_relaxed) == 0) {
+        return false;
+    }
+    gv_mutex_lock(&sessions->lock);
+    *saved =
+        (struct gv_saved_turn){.slot = slot,
+                               .tag = atomic_load_explicit(&set->tags[way], memory_order_relaxed),
+                               .stamp = set->stamps[way],
+                               .number = set->numbers[way]};
+    memcpy(saved->entry, entry_at(sessions, slot / WAYS, way), sizeof saved->entry);
+    gv_mutex_unlock(&sessions->lock);
+    return true;
+}
+
+static void set_slot(struct gv_turn_table *sessions, const struct gv_saved_turn *saved)
+{
+    struct gv_turn_set *set = &sessions->sets[saved->slot / WAYS];
+    size_t way = saved->slot % WAYS;
+    gv_mutex_lock(&sessions->lock);
+    atomic_store_explicit(&set->tags[way], saved->tag, memory_order_relaxed);
+    set->stamps[way] = saved->stamp;
+    set->numbers[way] = (uint8_t)saved->number;
+    memcpy(entry_at(sessions, saved->slot / WAYS, way), saved->entry, sizeof saved->entry);
+    gv_mutex_unlock(&sessions->lock);
+}
+
+/* Free slots are not written, so that their pages do not become resident. */
+void gv_saved_turns_clear(struct gv_turn_table *sessions)
+{
+    struct gv_saved_turn saved;
+    for (uint32_t slot = 0; slot < gv_saved_turns_slot_count(sessions); slot++) {
+        if (gv_saved_turns_get(sessions, slot, &saved)) {
+            set_slot(sessions, &(struct gv_saved_turn){.slot = slot});
+        }
+    }
+}
+
+void gv_saved_turns_put(struct gv_turn_table *sessions, const struct gv_saved_turn *saved,
+                        const uint32_t *workers, uint32_t back_s)
+{
+    struct gv_saved_turn moved = *saved;
+    if (saved->slot >= gv_saved_turns_slot_count(sessions) || saved->stamp <= back_s) {
+        return;
+    }
+    if ((saved->tag & IS_TURN) != 0) {
+        struct gv_turn turn;
+        memcpy(&turn, saved->entry, sizeof turn);
+        if (turn.worker >= GV_WORKERS_MAX || workers[turn.worker] == 0 || turn.stamp <= back_s) {
+            return;
+        }
+        turn.worker = (uint16_t)(workers[turn.worker] - 1);
+        turn.stamp -= back_s;
+        memcpy(moved.entry, &turn, sizeof turn);
+    }
+    moved.stamp -= back_s;
+    set_slot(sessions, &moved);
 }

@@ -19,7 +19,8 @@ enum gv_turn_flag {
     GV_TURN_REPLACES = 4   /* this turn has */
 };
 
-/* Hashes include the tenant, and are 0 if they are not known. */
+/* Hashes include the tenant, and are 0 if they are not known. Files have this layout; see
+ * saved_turns.h. */
 struct gv_turn {
     uint32_t id, stamp;
     uint32_t end, position, digests; /* as in struct gv_outline */
@@ -99,8 +100,8 @@ static inline uint32_t gv_turn_position(const struct gv_outline *outline, uint32
 bool gv_turn_table_read(struct gv_turn_table *sessions, uint64_t key, union gv_turn_entry *entry);
 
 /** The entry of `key`, which is all zero if it is new, and counts as used by `turn`. The caller
- * holds the lock, and may use the entry until the next call. */
+ * holds the lock, and may use the entry until the next call. With `is_list` it has `lengths`. */
 union gv_turn_entry *gv_turn_table_add(struct gv_turn_table *sessions, uint64_t key,
-                                       const struct gv_turn *turn);
+                                       const struct gv_turn *turn, bool is_list);
 
 #endif

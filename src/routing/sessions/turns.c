@@ -30,7 +30,7 @@ static void replace(struct gv_turn *known, const struct gv_turn *turn)
 static struct gv_turn *entry_of(struct gv_turn_table *sessions, const struct gv_turn *turn,
                                 enum gv_turn_index index, uint32_t first, uint32_t second)
 {
-    return &gv_turn_table_add(sessions, gv_turn_key(index, first, second), turn)->turn;
+    return &gv_turn_table_add(sessions, gv_turn_key(index, first, second), turn, false)->turn;
 }
 
 static void put(struct gv_turn_table *sessions, const struct gv_turn *turn,
@@ -65,7 +65,7 @@ static void follow_latest(struct gv_turn_table *sessions, struct gv_turn *turn)
 static bool add_length(struct gv_turn_table *sessions, const struct sent *sent, uint64_t key,
                        bool may_drop)
 {
-    uint32_t *lengths = gv_turn_table_add(sessions, key, &sent->turn)->lengths;
+    uint32_t *lengths = gv_turn_table_add(sessions, key, &sent->turn, true)->lengths;
     uint32_t count = 0;
     for (; count < GV_SESSION_ENDS_MAX && lengths[count] != 0; count++) {
         if (lengths[count] == sent->bytes) {

@@ -1,0 +1,126 @@
+/* measurements.c - see measurements.h. The bytes are the window, and then a struct number for each
+ * number that is not 0. */
+#include "grapevine/routing/estimation/measurements.h"
+
+#include "routing/admission/window.h"
+#include "routing/estimation/load_table.h"
+#include <stddef.h>
+
+#define SUM_MAX   0x1p48 /* as for the sums of other nodes */
+#define COUNT_MAX 0x1p24
+
+enum type {
+    U32 = 0,
+    U64,
+    REAL
+};
+
+struct field {
+    size_t offset; /* in struct gv_load_table, for worker 0 */
+    size_t stride; /* from one worker to the next */
+    enum type type;
+    uint32_t count;
+    double max;
+};
+
+struct number {
+    uint32_t field, element;
+    double value;
+};
+
+#define CELL(member)                                                                               \
+    offsetof(struct gv_load_table, cells) + offsetof(struct cell, member), sizeof(struct cell)
+#define LINE(member)                                                                               \
+    offsetof(struct gv_load_table, lines) + offsetof(struct line, member), sizeof(struct line)
+
+/* Files name a field by its position here, so new ones go at the end. */
+static const struct field fields[] = {
+    {CELL(sums), U64, SUM_COUNT, SUM_MAX},
+    {CELL(answer_count), U64, 1, SUM_MAX},
+    {CELL(peak_prefill), REAL, 1, GV_PREFILL_MOST},
+    {CELL(prefill_count), U64, 1, SUM_MAX},
+    {CELL(reporting), U32, 1, UINT32_MAX},
+    {CELL(slots), U32, 1, COUNT_MAX},
+    {LINE(batch_limit), U32, 1, COUNT_MAX},
+    {CELL(cache.hits), U32, GV_CACHE_CLASSES, COUNT_MAX},
+    {CELL(cache.misses), U32, GV_CACHE_CLASSES, COUNT_MAX},
+    {CELL(cache.uncached_count), U32, 1, COUNT_MAX},
+    {CELL(cache.emptied_at), U32, 1, UINT32_MAX},
+    {CELL(cache.deepest_hit), U64, 1, SUM_MAX},
+    {CELL(swap.overrun_blocks), U64, 1, SUM_MAX},
+    {CELL(swap.proven_blocks), U64, 1, SUM_MAX},
+    {CELL(swap.mean_load), REAL, 1, COUNT_MAX},
+    {CELL(swap.contention), REAL, 1, COUNT_MAX},
+};
+#define FIELD_COUNT (sizeof fields / sizeof fields[0])
+
+static void *address_of(struct gv_load_table *load, uint32_t worker, struct number number)
+{
+    const struct field *field = &fields[number.field];
+    size_t bytes = field->type == U32 ? sizeof(uint32_t) : sizeof(uint64_t);
+    return (char *)load + field->offset + worker * field->stride + number.element * bytes;
+}
+
+static double get(void *address, enum type type)
+{
+    if (type == REAL) {
+        return atomic_load_explicit((_Atomic double *)address, memory_order_relaxed);
+    }
+    if (type == U32) {
+        return atomic_load_explicit((_Atomic uint32_t *)address, memory_order_relaxed);
+    }
+    return (double)load_of(address);
+}
+
+static void set(void *address, enum type type, double value)
+{
+    switch (type) {
+    case U32:
+        atomic_store((_Atomic uint32_t *)address, (uint32_t)value);
+        break;
+    case U64:
+        atomic_store((_Atomic uint64_t *)address, (uint64_t)value);
+        break;
+    case REAL:
+        atomic_store((_Atomic double *)address, value);
+        break;
+    }
+}
+
+enum gv_err gv_measurements_encode(struct gv_load_table *load, uint32_t worker,
+                                   struct gv_buf *bytes)
+{
+    uint64_t window = load_of(&cell_at(load, worker)->swap.window);
+    enum gv_err err = gv_buf_append(bytes, gv_slice_of(&window, sizeof window));
+    for (uint32_t i = 0; i < FIELD_COUNT; i++) {
+        for (struct number at = {.field = i}; err == GV_OK && at.element < fields[i].count;
+             at.element++) {
+            at.value = get(address_of(load, worker, at), fields[i].type);
+            err = at.value > 0 ? gv_buf_append(bytes, gv_slice_of(&at, sizeof at)) : GV_OK;
+        }
+    }
+    return err;
+}
+
+void gv_measurements_decode(const struct gv_swapper *swapper, uint32_t worker,
+                            struct gv_slice bytes, uint32_t back_s, uint64_t wall_ms)
+{
+    uint64_t window = 0;
+    struct number number;
+    if (bytes.len < sizeof window) {
+        return;
+    }
+    memcpy(&window, bytes.data, sizeof window);
+    uint64_t back = (uint64_t)back_s << 32;
+    gv_window_merge(swapper, worker, window > back ? window - back : window & UINT32_MAX, wall_ms);
+    for (size_t at = sizeof window; at + sizeof number <= bytes.len; at += sizeof number) {
+        memcpy(&number, bytes.data + at, sizeof number);
+        if (number.field < FIELD_COUNT && number.element < fields[number.field].count &&
+            number.value > 0 && number.value <= fields[number.field].max) {
+            set(address_of(swapper->load, worker, number), fields[number.field].type, number.value);
+        }
+    }
+    /* The sessions that competed have waited for this node, so contention has not drained
+     * meanwhile. */
+    cell_at(swapper->load, worker)->swap.averaged_at_ms = wall_ms;
+}
