@@ -1,6 +1,7 @@
 /* One of three nodes, or of forty, has a wrong clock: which operations are refused, and when they
  * are repaired. */
 #include "cluster.h"
+#include "grapevine/gossip/cluster_time.h"
 
 #define HOUR_MS            3600000
 #define DAY_MS             86400000

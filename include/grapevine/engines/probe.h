@@ -53,7 +53,7 @@ struct gv_probe_events {
      * be replaced by one for each. Comes again until that is done. `worker` is borrowed for the
      * call. NULL: workers are not replaced. */
     void (*on_ranks)(void *owner, const struct gv_worker *worker, uint32_t count);
-    /** The engine of `worker` has told its run, before the worker becomes ready and at later
+    /** The engine of `worker` has reported its run, before the worker becomes ready and at later
      * checks. Both are borrowed for the call. May be NULL. */
     void (*on_run)(void *owner, const struct gv_worker *worker, const struct gv_engine_run *run);
     /** An engine has lost its cache: send `operation`, borrowed for the call, to the other nodes.

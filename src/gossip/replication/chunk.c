@@ -42,7 +42,7 @@ bool gv_chunk_fill(const struct gv_chunk_source *source, struct gv_snapshot_out 
         if (!gv_operation_is_valid(&operation)) {
             GV_ASSERT(false && "the store gave an operation that cannot travel");
         }
-        if (!add_operation(gossip, &pack, &operation)) {
+        if (!add_operation(source, &pack, &operation)) {
             return false;
         }
     }
