@@ -2,6 +2,7 @@
  * are repaired. */
 #include "cluster.h"
 #include "grapevine/gossip/cluster_time.h"
+#include <stdlib.h>
 
 #define HOUR_MS            3600000
 #define DAY_MS             86400000
@@ -153,9 +154,45 @@ static void a_joining_node_inherits_the_mark_of_refused_operations(void)
     end(world);
 }
 
+/* Let the nodes vote for three seconds. Returns how many then use the time `expected_ms`. */
+static uint32_t vote(struct world *world, const int32_t errors_ms[3], uint64_t max_ms,
+                     int32_t expected_ms)
+{
+    uint32_t count = 0;
+    for (int round = 0; round < 30; round++) {
+        count = 0;
+        for (uint32_t i = 0; i < 3; i++) {
+            world->nodes[i].skew_ms = errors_ms[i];
+            world->nodes[i].skew_ms += (int32_t)gv_gossip_vote_on_time(world->nodes[i].engine,
+                                                                       world_now(world, i), max_ms);
+            count += abs(world->nodes[i].skew_ms - expected_ms) < 1000;
+        }
+        world_run(world, 100);
+    }
+    return count;
+}
+
+static void a_node_follows_the_majority_or_else_the_steadiest_clock_within_its_limit(void)
+{
+    struct world *world = started(3);
+    CU_ASSERT_EQUAL(vote(world, (int32_t[]){0, 0, 0}, DAY_MS, 0), 3);
+    CU_ASSERT_EQUAL(vote(world, (int32_t[]){29000, 0, 0}, DAY_MS, 0), 2);
+    CU_ASSERT_EQUAL(vote(world, (int32_t[]){31000, 0, 0}, DAY_MS, 0), 3);
+    CU_ASSERT_EQUAL(vote(world, (int32_t[]){-HOUR_MS, 0, 0}, HOUR_MS - 1000, 0), 2);
+    CU_ASSERT_EQUAL(vote(world, (int32_t[]){-HOUR_MS, 0, 0}, HOUR_MS + 1000, 0), 3);
+    CU_ASSERT_EQUAL(vote(world, (int32_t[]){-HOUR_MS, HOUR_MS, 0}, DAY_MS, 0), 3);
+    uint64_t print = world_publish(world, 1, 0, 1);
+    world_run(world, 1000);
+    CU_ASSERT_EQUAL(depth_at(world, 0, 0, print), 1);
+    CU_ASSERT(llabs(member_at(world, 0, 2).clock_offset_ms - HOUR_MS) < 1000);
+    CU_ASSERT_EQUAL(vote(world, (int32_t[]){HOUR_MS, HOUR_MS, 0}, DAY_MS, HOUR_MS), 3);
+    world_free(world);
+}
+
 GV_SUITE("scenario/clocks", GV_CASE(operations_of_a_fast_clock_are_refused_until_it_is_right),
          GV_CASE(a_slow_clock_gets_what_it_refused_when_it_is_right),
          GV_CASE(refused_operations_of_a_dead_node_do_not_keep_digests_different),
+         GV_CASE(a_node_follows_the_majority_or_else_the_steadiest_clock_within_its_limit),
          GV_CASE(forty_nodes_repair_refused_operations_soon_after_the_clock_is_right),
          GV_CASE(a_clock_set_a_day_ahead_and_back_forgets_no_logs),
          GV_CASE(a_joining_node_inherits_the_mark_of_refused_operations))

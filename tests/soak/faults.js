@@ -1,5 +1,6 @@
 // What goes wrong, and what operators do meanwhile. Each fault undoes itself before it returns.
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { VIEWS, view } from './checks/views.js';
 import { CHANGES, NAMES } from './features.js';
@@ -104,6 +105,8 @@ const restartNode = (signal, dueEnd) => async (cluster, random) => {
   assert.equal(await node.run.end(signal), dueEnd, `how ${node.name} ended after ${signal}; see ${node.path}.log`);
   await sleep(random.between(0, 1000));
   await node.start();
+  // Not even a kill leaves a file that cannot be used.
+  assert.doesNotMatch(readFileSync(`${node.path}.log`, 'utf8'), /routing\.un(restored|saved)/, `the warm restart of ${node.name}`);
 };
 
 export const reload = async (cluster, change) => {

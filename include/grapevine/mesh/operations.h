@@ -5,7 +5,7 @@
 #ifndef GV_MESH_OPERATIONS_H
 #define GV_MESH_OPERATIONS_H
 
-#include "grapevine/gossip/engine.h"
+#include "grapevine/gossip/chunk.h"
 #include "grapevine/routing/trie_set/tries.h"
 #include "grapevine/routing/workers/registry.h"
 
@@ -26,5 +26,19 @@ bool gv_operations_next(void *owner, uint8_t cursor[32], const struct gv_gossip_
  * it may call this. false: a limit of this node refuses the operation. */
 bool gv_operations_translate(struct gv_registry *registry, const struct gv_gossip_operation *from,
                              struct gv_operation *to);
+
+/** Append the next chunk of a snapshot of the tries to `bytes`. Errors: as gv_chunk_encode(). */
+GV_MUST_USE enum gv_err gv_operations_encode(struct gv_operation_reader *reader,
+                                             struct gv_chunk_cursor *cursor, struct gv_buf *bytes);
+
+struct gv_operation_sink {
+    struct gv_registry *registry;                              /* borrowed, as `owner` */
+    void (*take)(void *owner, struct gv_operation *operation); /* it may change the operation */
+    void *owner;
+};
+
+/** Translate the operations of such a chunk, and pass them to `sink`. Errors: as gv_chunk_apply().
+ */
+GV_MUST_USE enum gv_err gv_operations_decode(struct gv_operation_sink sink, struct gv_slice bytes);
 
 #endif

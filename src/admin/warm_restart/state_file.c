@@ -2,7 +2,6 @@
 #include "admin/warm_restart/state_file.h"
 
 #include "grapevine/base/map.h"
-#include "grapevine/gossip/chunk.h"
 #include "grapevine/mesh/operations.h"
 #include "grapevine/mesh/state_dir.h"
 #include "grapevine/routing/estimation/measurements.h"
@@ -165,10 +164,9 @@ static void put_tries(struct writer *writer, const struct gv_routing_state *stat
 {
     struct gv_operation_reader reader = {.registry = state->registry,
                                          .tries = state->swapper.tries};
-    const struct gv_gossip_store store = {.owner = &reader, .snapshot_next = gv_operations_next};
     struct gv_chunk_cursor cursor = {.is_done = false};
     while (is_open(writer) && !cursor.is_done) {
-        note_result(writer, gv_chunk_encode(&store, &cursor, &writer->content));
+        note_result(writer, gv_operations_encode(&reader, &cursor, &writer->content));
         put_content(writer, GV_STATE_CHUNK);
     }
 }

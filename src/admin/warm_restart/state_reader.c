@@ -1,7 +1,6 @@
 /* state_reader.c - checks routing.state and merges it into a node; see state_file.h. */
 #include "admin/warm_restart/state_file.h"
 
-#include "grapevine/gossip/chunk.h"
 #include "grapevine/mesh/operations.h"
 #include "grapevine/routing/estimation/measurements.h"
 #include "grapevine/routing/sessions/saved_turns.h"
@@ -74,19 +73,17 @@ static void restore_spending(const struct reader *reader)
 }
 
 /* The tries count what they refuse, as they do for a peer. */
-static void restore_operation(void *owner, const struct gv_gossip_operation *saved)
+static void restore_operation(void *owner, struct gv_operation *operation)
 {
     const struct reader *reader = owner;
     struct gv_state_file *file = reader->file;
-    struct gv_operation operation;
-    if (saved->stamp <= reader->back_s ||
-        !gv_operations_translate(file->state.registry, saved, &operation)) {
+    if (operation->stamp <= reader->back_s) {
         return;
     }
-    operation.stamp -= reader->back_s;
-    if (gv_tries_apply(file->state.swapper.tries, &operation, file->wall_ms) == GV_OK &&
-        operation.stamp > file->newest_stamp) {
-        file->newest_stamp = operation.stamp;
+    operation->stamp -= reader->back_s;
+    if (gv_tries_apply(file->state.swapper.tries, operation, file->wall_ms) == GV_OK &&
+        operation->stamp > file->newest_stamp) {
+        file->newest_stamp = operation->stamp;
     }
 }
 
@@ -110,7 +107,7 @@ static void restore_turns(struct reader *reader)
 
 static bool restore_record(struct reader *reader)
 {
-    const struct gv_gossip_store store = {.owner = reader, .apply = restore_operation};
+    const struct gv_operation_sink sink = {reader->file->state.registry, restore_operation, reader};
     switch (reader->frame.kind) {
     case GV_STATE_WORKER:
         restore_worker(reader);
@@ -119,7 +116,8 @@ static bool restore_record(struct reader *reader)
         restore_spending(reader);
         break;
     case GV_STATE_CHUNK:
-        return gv_chunk_apply(&store, gv_slice_of(reader->content, reader->frame.bytes)) == GV_OK;
+        return gv_operations_decode(sink, gv_slice_of(reader->content, reader->frame.bytes)) ==
+               GV_OK;
     case GV_STATE_TURNS:
         restore_turns(reader);
         break;

@@ -67,3 +67,24 @@ bool gv_operations_next(void *owner, uint8_t cursor[32], const struct gv_gossip_
                                               .count = reader->operation.count};
     return true;
 }
+
+enum gv_err gv_operations_encode(struct gv_operation_reader *reader, struct gv_chunk_cursor *cursor,
+                                 struct gv_buf *bytes)
+{
+    const struct gv_gossip_store store = {.owner = reader, .snapshot_next = gv_operations_next};
+    return gv_chunk_encode(&store, cursor, bytes);
+}
+
+static void pass_on(void *owner, const struct gv_gossip_operation *from)
+{
+    const struct gv_operation_sink *sink = owner;
+    struct gv_operation operation;
+    if (gv_operations_translate(sink->registry, from, &operation)) {
+        sink->take(sink->owner, &operation);
+    }
+}
+
+enum gv_err gv_operations_decode(struct gv_operation_sink sink, struct gv_slice bytes)
+{
+    return gv_chunk_apply(&(struct gv_gossip_store){.owner = &sink, .apply = pass_on}, bytes);
+}

@@ -98,6 +98,10 @@ static void tell_report(void *owner, const struct gv_token_limiter_report *repor
     } else {
         (void)snprintf(subject, sizeof subject, SUBJECT "#%" PRIx64, report->id);
     }
+    if (report->is_final) { /* each restart makes new subjects, so their rows must not stay */
+        gv_gossip_forget_worker(mesh->gossip, gv_slice_text(subject), gv_mesh_now());
+        return;
+    }
     struct gv_gossip_load record = {.worker = gv_slice_text(subject),
                                     .bytes = report->spent,
                                     .count = report->claim,
