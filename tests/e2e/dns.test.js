@@ -245,8 +245,8 @@ describe('DNS', { concurrency: true }, () => {
   });
 });
 
-// This test does not run beside the others either: a node waits only a second for DNS or its peers.
-for (const [pool, flags] of [['regular', ENGINES], ['decode', ['--pd-disaggregation', '--decode', named('engines.test').url]]]) {
+const PAIRS = ['--pd-disaggregation', '--prefill', 'http://_http._tcp.none.test', '--decode', named('engines.test').url];
+for (const [pool, flags] of [['regular', ENGINES], ['decode', PAIRS]]) {
   it(`a node that joins does not make a ${pool} worker of an expanded name, even while DNS fails`, async (t) => {
     const net = pool === 'regular' ? 56 : 57;
     const engines = await Promise.all([1, 2].map((n) => startEngine(t, '--host', `127.0.${net}.${n}`, '--port', port, '--role', pool)));
@@ -256,7 +256,7 @@ for (const [pool, flags] of [['regular', ENGINES], ['decode', ['--pd-disaggregat
     await expectWorkers(one, engines);
     for (const answer of [zone['engines.test'], SERVFAIL]) {
       zone['engines.test'] = answer;
-      const other = await dns.startNode(...flags, ...MESH, '--seeds', one.mesh);
+      const other = await dns.startNode(...flags, ...MESH, '--seeds', one.mesh, '--mesh-sync-timeout-secs', '600');
       await expectWorkers(other, engines);
       await dns.answered('engines.test');
       await expectWorkers(one, engines);

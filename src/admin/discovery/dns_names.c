@@ -331,8 +331,9 @@ bool gv_dns_names_withhold(struct gv_dns_names *dns, json_t *workers,
             continue;
         }
         bool is_open = !dns->has_all_answers || json_object_size(name->found) == 0;
-        name->is_withheld = (is_early && (name->is_expanded || !is_informed)) ||
-                            ((name->is_expanded || is_open) && has_address_worker(name, view));
+        name->is_withheld =
+            (is_early && (name->is_expanded || !is_informed)) ||
+            ((name->is_expanded || is_open) && (!is_synced || has_address_worker(name, view)));
         if (name->is_withheld) {
             (void)json_object_del(workers, name->url);
             is_undecided |= is_early && !name->is_expanded;

@@ -66,12 +66,18 @@ static long entries(size_t node)
 static int take_turns(size_t node)
 {
     static char prompt[4 * PROMPT_BYTES];
+    static char body[5 * PROMPT_BYTES];
     int returned = 0;
     for (int i = 0; i < SESSIONS; i++) {
         char worker[GV_WORLD_URL_BYTES] = "";
         gv_world_prompt(prompt, sizeof prompt, i);
         prompt[PROMPT_BYTES + (size_t)i * 331 + sessions[i].turns++ * 300] = '\0';
-        struct gv_reply reply = gv_world_ask(&world.nodes[node], CHAT, JSON, prompt);
+        /* One token is no sample of an engine's speed, so timing cannot move a session. */
+        (void)snprintf(body, sizeof body,
+                       "{\"max_tokens\":1,\"model\":\"mock-model\","
+                       "\"messages\":[{\"role\":\"user\",\"content\":\"%s\"}]}",
+                       prompt);
+        struct gv_reply reply = gv_talk_ask(world.nodes[node].port, "POST", CHAT, JSON, body);
         CU_ASSERT_EQUAL(reply.status, 200);
         if (!gv_reply_header(&reply, "x-grapevine-prefill", worker, sizeof worker)) {
             CU_ASSERT(gv_reply_header(&reply, "x-grapevine-worker", worker, sizeof worker));
