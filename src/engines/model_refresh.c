@@ -40,7 +40,7 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
     enum gv_model_listing before = check->listing;
     gv_readiness_read_listing(check, response);
     if (is_replaced(check)) {
-        /* The other nodes check the worker when they hear of this change of state. */
+        /* The other nodes check the worker when they receive this change of state. */
         gv_health_check_take_out(check, "its engine has another model now");
     }
     gv_ranks_apply(check, gv_engine_info_apply_models, NULL);

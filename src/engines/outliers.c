@@ -10,9 +10,13 @@
 #include "grapevine/base/log.h"
 #include "grapevine/routing/estimation/sampling.h"
 
-#define JUDGE_INTERVAL_MS                                                                          \
-    (GV_PACE_WINDOW_MS / 4) /* a quarter of the samples may be new by then                         \
-                             */
+/* A quarter of the samples may be new after this time. */
+#define JUDGE_INTERVAL_MS (GV_PACE_WINDOW_MS / 4)
+
+static bool has_canary(const struct gv_engine *kind)
+{
+    return kind->is_canary_completion || kind->canary_path != NULL;
+}
 
 /* The check of the worker `distance` places behind `worker` in the view; NULL: that is no peer. */
 static const struct gv_outlier_check *find_peer(const struct gv_health_check *check,
@@ -53,7 +57,7 @@ static bool is_watched(const struct gv_health_check *check, const struct gv_work
     const struct gv_probe_shared *shared = check->probe->shared;
     const struct gv_freeze *freeze = &check->outlier_check.freeze;
     if (shared->config->worker_freeze_ms == 0 || worker->health.is_off ||
-        gv_engine_find(worker->runtime)->canary_path == NULL) {
+        !has_canary(gv_engine_find(worker->runtime))) {
         return false;
     }
     if (freeze->is_frozen) {

@@ -14,6 +14,9 @@ struct gv_sample {
 /** Is there a sample of `api`? Every API whose streams can be continued has one. */
 bool gv_sample_exists(enum gv_api api);
 
+/** Return the API whose sample needs no chat template, so that base models take it too. */
+enum gv_api gv_sample_plain_api(void);
+
 /** Return the path to which the sample of `api` is sent. */
 const char *gv_sample_path(enum gv_api api);
 

@@ -93,7 +93,7 @@ struct gv_engine {
     /* A suffix that requests may omit from a model name, such as ":latest". Letter case is then
      * ignored too. NULL if names must match exactly. */
     const char *default_tag;
-    bool is_canary_completion; /* `canary_path` takes a POST of a completion, and not a GET */
+    bool is_canary_completion; /* a completion of one token serves instead of `canary_path` */
     bool ignores_model_name;   /* it answers a request for a model that it does not have */
     bool lists_all_models;  /* an empty list in /v1/models means that the engine serves nothing */
     const char *abort_path; /* of POST {"rid": ...}; NULL: closing the connection aborts */

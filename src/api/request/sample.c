@@ -22,6 +22,11 @@ bool gv_sample_exists(enum gv_api api)
     return forms[api].end != NULL;
 }
 
+enum gv_api gv_sample_plain_api(void)
+{
+    return GV_API_COMPLETIONS;
+}
+
 const char *gv_sample_path(enum gv_api api)
 {
     return gv_api_get(api)->paths[0].path;

@@ -291,7 +291,6 @@ const struct gv_engine gv_engine_vllm = {
     .read_metrics = read_metrics,
     .questions = questions,
     .loads = {{"/metrics", read_loads}},
-    .canary_path = "/v1/completions",
     .is_canary_completion = true,
     .sleep_path = "/is_sleeping",
     .flags = {.prefix_cache = {.name = "--enable-prefix-caching"},
