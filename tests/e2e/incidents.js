@@ -11,6 +11,8 @@ import { freePort } from './ports.js';
 import { chat } from './requests.js';
 import { bearer, overviewWhen } from './views.js';
 
+export const NODE_FLAGS = ['--load-monitor-interval', '1', '--dashboard-window-secs', '60', '--trust-tenant-header', '--tenant-header-name', 'x-tenant'];
+
 const TENANTS = ['amber', 'birch', 'cedar', 'dune'];
 const words = (bytes) => randomBytes(bytes / 2).toString('hex').replace(/(.{7})./g, '$1 ');
 const order = (url, path, body) => fetch(`${url}/_mock/${path}`, { method: 'POST', body: JSON.stringify(body) });
@@ -33,8 +35,7 @@ export class Scene {
   async nodes(urls, flags = [], count = 2) {
     const nodes = [];
     while (nodes.length < count) {
-      nodes.push(await startMember(this.#t, `vine-${nodes.length + 1}`, nodes[0], '--worker-urls', ...urls, '--load-monitor-interval', '1',
-        '--dashboard-window-secs', '60', '--trust-tenant-header', '--tenant-header-name', 'x-tenant', ...flags));
+      nodes.push(await startMember(this.#t, `vine-${nodes.length + 1}`, nodes[0], '--worker-urls', ...urls, ...NODE_FLAGS, ...flags));
     }
     const ready = `${count} of ${count} nodes and ${urls.length} of ${urls.length} workers`;
     for (const node of nodes) await overviewWhen(node, ({ summary }) => summary.startsWith(ready));

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { startMember } from './cluster.js';
-import { INCIDENTS, Scene } from './incidents.js';
+import { INCIDENTS, NODE_FLAGS, Scene } from './incidents.js';
 import { chat } from './requests.js';
 import { until } from './until.js';
 import { overviewWhen, sumOf } from './views.js';
@@ -43,7 +43,7 @@ const FIGURES = {
   async closed_seed({ node, culprit }, t) {
     assert.ok((await fetch(`${node.url}/readiness`)).ok);
     assert.equal(await sumOf(node, 'gv_mesh_alarm{alarm="alone"}'), 1);
-    await startMember(t, 'vine-2', null, '--mesh-port', culprit.split(':')[1]);
+    await startMember(t, 'vine-2', null, ...NODE_FLAGS, '--mesh-port', culprit.split(':')[1]);
     await overviewWhen(node, ({ verdict, nodes }) => verdict === 'healthy' && nodes.length === 2);
   },
   async too_many_sessions({ node }) {

@@ -11,7 +11,7 @@
 #include "grapevine/base/assert.h"
 #include "grapevine/gossip/engine.h"
 #include "mesh/sync/queue_sync.h"
-#include "routing/admission/kept_places.h"
+#include "routing/admission/queue/kept_places.h"
 
 static void apply(void *owner, const struct gv_gossip_operation *operation)
 {

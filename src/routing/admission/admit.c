@@ -92,12 +92,21 @@ static uint32_t pause_of(const struct applicant *applicant)
     return now > ended ? now - ended : 0;
 }
 
-static uint32_t cycle_of(const struct gv_policy_request *request)
+/* The seconds from the session's last turn to this one's arrival. Another node may have stamped
+ * that turn, so they are read on the hybrid clock. */
+static uint32_t cycle_of(const struct applicant *applicant)
 {
+    const struct gv_policy_request *request = applicant->request;
+    if (request->session.turns == 0 || applicant->policy->tries == NULL) {
+        return 0;
+    }
     uint64_t since_ms = request->queue_status.since_ms;
-    uint32_t arrived = gv_stamp_from_wall_ms(since_ms > 0 ? since_ms : request->wall_ms);
-    uint32_t cycle_s = arrived - request->session.stamp;
-    return request->session.turns > 0 && cycle_s <= GV_CYCLE_MAX_S ? cycle_s : 0;
+    uint32_t waited_s =
+        since_ms > 0 ? gv_stamp_from_wall_ms(request->wall_ms) - gv_stamp_from_wall_ms(since_ms)
+                     : 0;
+    uint32_t cycle_s = gv_tries_now(applicant->policy->tries, request->wall_ms) - waited_s -
+                       request->session.stamp;
+    return cycle_s <= GV_CYCLE_MAX_S ? cycle_s : 0;
 }
 
 static void find_history(struct applicant *applicant)
@@ -480,7 +489,7 @@ bool gv_admission_decide(const struct gv_policy *policy, const struct gv_policy_
     }
     *hold = (struct gv_hold){.history = applicant.history,
                              .is_partitioned = applicant.is_partitioned,
-                             .cycle_s = cycle_of(request)};
+                             .cycle_s = cycle_of(&applicant)};
     if (queue_status->position == GV_POSITION_EXEMPT) {
         return false;
     }

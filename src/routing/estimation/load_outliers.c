@@ -52,12 +52,12 @@ bool gv_outlier_wants_sample(const struct gv_load_table *table, uint32_t worker)
 
 static uint64_t encode(float value)
 {
-    return (uint64_t)fminf(roundf(STEPS_PER_DOUBLING * log2f(fmaxf(value, 1))), UINT16_MAX);
+    return (uint64_t)fmin(round(STEPS_PER_DOUBLING * log2(fmax((double)value, 1))), UINT16_MAX);
 }
 
 static float decode(uint64_t word)
 {
-    return exp2f((float)(word & UINT16_MAX) / STEPS_PER_DOUBLING);
+    return (float)exp2((double)(word & UINT16_MAX) / STEPS_PER_DOUBLING);
 }
 
 void gv_outlier_give_sample(struct gv_load_table *table, uint32_t worker,

@@ -154,6 +154,7 @@ PLACEMENT = [
 
 ADMISSION = "src/routing/admission/"
 ADMIT, WINDOW = ADMISSION + "admit.c", ADMISSION + "window.c"
+QUEUES = ADMISSION + "queue/"
 MISS_COUNTERS = ADMISSION + "miss_counters.c"
 TRADE = ("turns_per_minute", "longest_wait_s")
 ON = "--routers 1 --contenders prefix_cost"
@@ -180,6 +181,7 @@ UNEVEN_PAUSES = Lab("uneven pauses", f"{SMALL} --users 45 --pause-s 8~1.2 --seco
 NEARLY_FITTING = Lab("small engines", f"{SMALL} --users 40", TRADE, THREE)
 BRINK = Lab("just below thrashing", f"{TRACE} --engines 4 --pause-max-s 600 --users 110",
             ("turns_per_minute", "ttft_s_p99"), THREE)
+SPLIT = Lab("partition", f"{SMALL} --routers 3 --situation partition --seconds 600 --warm-up-s 200", TRADE, THREE)
 ONSET = Lab("first minutes", f"{SMALL} --users 36 --seconds 150 --warm-up-s 50", TRADE, range(5101, 5110))
 SLOW_START = Lab("engine on a CPU", f"{SMALL} --engines 1 --users 15 --shared-tokens 30 --first-tokens 950 "
                  "--growth-tokens 15 --answer-tokens 8 --cache-tokens 5632 --prefill 200 --decode-ms 100", TRADE, THREE)
@@ -226,10 +228,12 @@ SWAPPING = [
            "while the queue is short, sessions that pause for long give way"),
     change("contention/flood", ADMIT, "is_flooded(applicant);", "(is_flooded(applicant) && false);", SLOW_START,
            "a return behind a whole cache of prefills needs no further evidence"),
+    constant("partition/foreign", ADMISSION + "partition.c", "FOREIGN_SHARE", "2.0", SPLIT,
+             "the sides of a partition share the engines"),
     change("rotation/share", ADMIT, "queue_status->credit_ms >= hold->cost_ms", "false", OVERLOAD,
            "the first request goes without room on its credit"),
     constant("rotation/ramp", ADMIT, "FULL_SHARE_MS", "1.0", NEARLY_FITTING, "half the share while waits are short"),
-    constant("rotation/debt", ADMISSION + "fair_queue.c", "DEBT_SHARE", "0.0", CROWD,
+    constant("rotation/debt", QUEUES + "fair_queue.c", "DEBT_SHARE", "0.0", CROWD,
              "a burst of room delays the next swap"),
     change("rotation/adapters", ADMIT, "request->queue_status.queues != NULL", "false", ADAPTERS,
            "adapters divide the share of their engine"),
@@ -254,8 +258,8 @@ SWAPPING = [
 ]
 
 QUEUE = [
-    constant("queue/again", ADMISSION + "queues.c", "AGAIN_MS", "50u", SLOTS, "the first request looks again so soon"),
-    constant("queue/grain", ADMISSION + "fair_queue.h", "GRAIN_MS", "0u", SLOTS,
+    constant("queue/again", QUEUES + "queues.c", "AGAIN_MS", "50u", SLOTS, "the first request looks again so soon"),
+    constant("queue/grain", QUEUES + "fair_queue.h", "GRAIN_MS", "0u", SLOTS,
              "the order between nodes is exact only up to this time"),
     constant("queue/spare", ADMIT, "SPARE_SLOTS", "0u", SLOTS, "an engine never lacks work"),
 ]

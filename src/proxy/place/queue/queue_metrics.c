@@ -19,7 +19,7 @@ GV_METRIC(exits_family, COUNTER, "gv_queue_exits_total",
           "Waits for a worker that have ended, by how.", .labels = {"class", "result"},
           .remark = "`result` is `room` (a worker had room), `forced` (it went without room so as "
                     "not to starve; many mean too few engines), `off` (nothing may wait at this "
-                    "node), `draining` (the node stops, and could not wait for room), `node_limit` "
+                    "node), `draining` (the node was stopping), `node_limit` "
                     "(503, for want of memory or connections), "
                     "`refused` (its time limit), `failed` (it found no worker) or `client_gone`.");
 static const double wait_bounds[] = {0.01, 0.05, 0.1, 0.25, 0.5, 1,   2.5, 5,

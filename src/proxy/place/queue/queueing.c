@@ -380,8 +380,10 @@ static enum gv_problem conclude_placement(struct gv_request *request, enum gv_pr
         charge_prompt(request);
     }
     if (gv_queueing_is_waiting(&request->queueing)) {
-        if (hold->is_forced) {
-            end = request->proxy->draining ? GV_QUEUE_EXIT_DRAINING : GV_QUEUE_EXIT_FORCED;
+        if (end == GV_QUEUE_EXIT_ROOM && request->proxy->draining) {
+            end = GV_QUEUE_EXIT_DRAINING;
+        } else if (hold->is_forced) {
+            end = GV_QUEUE_EXIT_FORCED;
         }
         end_wait(request, is_placed ? end : GV_QUEUE_EXIT_FAILED, is_placed ? hold : NULL);
     } else if (is_placed && request->proxy->shared->queues != NULL) {

@@ -7,7 +7,7 @@
 #ifndef GV_ROUTING_FAIR_QUEUE_H
 #define GV_ROUTING_FAIR_QUEUE_H
 
-#include "routing/admission/flows.h"
+#include "routing/admission/queue/flows.h"
 
 /* The resolution of the order between nodes. An exact order would cost a trip over the mesh for
  * each release. So requests that arrive at different nodes within this time count as simultaneous.

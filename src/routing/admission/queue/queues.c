@@ -2,8 +2,8 @@
 #include "grapevine/routing/admission/queues.h"
 
 #include "grapevine/base/lock.h"
-#include "routing/admission/fair_queue.h"
-#include "routing/admission/kept_places.h"
+#include "routing/admission/queue/fair_queue.h"
+#include "routing/admission/queue/kept_places.h"
 #include <math.h>
 #include <stdatomic.h>
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /* kept_places.c - see kept_places.h. */
-#include "routing/admission/kept_places.h"
+#include "routing/admission/queue/kept_places.h"
 
 /* Places are sent in separate notices under this key. No queue has the key and these notices list
  * no waiting request, so nodes of version 0.3.0 ignore them. */

@@ -1,5 +1,5 @@
 /* fair_queue.c - see fair_queue.h. */
-#include "routing/admission/fair_queue.h"
+#include "routing/admission/queue/fair_queue.h"
 
 #include "grapevine/base/decay.h"
 #include <math.h>

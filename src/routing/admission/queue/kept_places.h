@@ -7,7 +7,7 @@
 #ifndef GV_ROUTING_KEPT_PLACES_H
 #define GV_ROUTING_KEPT_PLACES_H
 
-#include "routing/admission/flows.h"
+#include "routing/admission/queue/flows.h"
 
 struct gv_kept_places {
     struct gv_map by_id;        /* owns the places */

@@ -1,5 +1,5 @@
 /* flows.c - see flows.h. */
-#include "routing/admission/flows.h"
+#include "routing/admission/queue/flows.h"
 
 #include "grapevine/base/decay.h"
 #include <math.h>
