@@ -1,6 +1,6 @@
 """tools/bench operations [EVENT...] [--loads X...] [--pd] [--nodes N] [--seconds S]
     what restarts, a partition, wrong clocks and sick engines cost agents, each against an undisturbed twin, with real
-    nodes and mock engines; it takes eight minutes, and needs ip, iptables, and root or user namespaces
+    nodes and mock engines; it takes 16 minutes on two cores, and needs ip, iptables, and root or user namespaces
 
 README.md explains the method and the columns.
 """
@@ -14,6 +14,7 @@ from pathlib import Path
 
 from lib.operations.events import EVENTS, twin_of
 from lib.operations.trial import Plan, Record, measure
+from lib.overload.contenders import CORES
 from lib.overload.figures import quantile
 from lib.overload.report import table
 from lib.run import BenchmarkError, build, machine, run
@@ -76,7 +77,7 @@ def parse() -> argparse.Namespace:
     parser.add_argument("--nodes", type=int, default=3, help="(3)")
     parser.add_argument("--warm-up", type=float, default=60, help="seconds before the event (60)")
     parser.add_argument("--seconds", type=float, default=180, help="from the event on; a fault lasts half (180)")
-    parser.add_argument("--at-once", type=int, default=len(EVENTS), help="runs side by side (%(default)s)")
+    parser.add_argument("--at-once", type=int, default=3 * len(CORES), help="runs side by side (three a core)")
     parser.add_argument("--seed", type=int, default=1, help="of the sessions (1)")
     parser.add_argument("--flags", type=shlex.split, default=[], help="further flags of the nodes, as one word")
     parser.add_argument("--logs", type=Path, help="keep the logs in this folder")

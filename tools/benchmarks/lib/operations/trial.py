@@ -11,12 +11,12 @@ from pathlib import Path
 from ..overload.client import Client
 from ..overload.contenders import ENGINE_COUNT
 from ..overload.loads import Agents
+from ..overload.on_mocks import ENGINE_TOKENS
 from ..overload.points import keep_logs
 from ..run import ask, processes
 from .events import EVENTS
 from .fleet import Fleet
 
-ENGINE_TOKENS = 100000  # as in ENGINES
 LOOK_S = 3.0
 TICK_S = 0.1
 BLAMING_KINDS = {"frozen_worker", "slow_worker", "worker", "worker_errors", "saturation"}

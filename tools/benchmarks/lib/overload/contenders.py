@@ -33,8 +33,8 @@ TITLES = {
 }
 
 
-def start_mocks(group: Processes, flags: str) -> list[int]:
-    own = ("--count", ENGINE_COUNT, "--kind", "vllm", "--enable-prompt-tokens-details")
+def start_mocks(group: Processes, flags: str, count: int = ENGINE_COUNT) -> list[int]:
+    own = ("--count", count, "--kind", "vllm", "--enable-prompt-tokens-details")
     return start_engines(group, *own, *flags.split())
 
 

@@ -12,7 +12,8 @@ from .points import Results
 from .report import Report, Row, cached_percent, first_token, longest, median, summary_of, table
 
 PREFILL_TOKENS_PER_S = 8000
-ENGINES = f"--capacity-tokens 100000 --prefill-tps {PREFILL_TOKENS_PER_S} --decode-ms 5 --per-running-ms 0.5"
+ENGINE_TOKENS = 100000
+ENGINES = f"--capacity-tokens {ENGINE_TOKENS} --prefill-tps {PREFILL_TOKENS_PER_S} --decode-ms 5 --per-running-ms 0.5"
 CHART = "overload.svg"
 LABELS = Labels(
     title="Throughput when agents outgrow the KV caches",
