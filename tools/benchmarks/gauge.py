@@ -1,6 +1,8 @@
 """tools/bench gauge [--loads X...] [--seconds S]
     is gv_model_engines_needed true if it is followed? Agents run through two real nodes on two mock engines, and then
     on as many as the gauge has asked for; it takes five minutes
+
+Each fleet starts with fresh nodes and empty caches.
 """
 
 import argparse

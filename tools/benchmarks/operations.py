@@ -98,6 +98,9 @@ def main() -> None:
     print(f"{len(points)} runs of {plan.warm_up_s + plan.seconds:g} s; {machine()}", file=sys.stderr)
     with multiprocessing.get_context("fork").Pool(options.at_once, maxtasksperchild=1) as pool:
         records = dict(zip(points, pool.starmap(measure, [(*point, plan) for point in points], 1), strict=True))
+        # Leaving the block sends SIGTERM, which a worker that is just being forked can miss.
+        pool.close()
+        pool.join()
     rows = []
     for (name, load), record in records.items():
         rows.append([f"{load:g}", *cells_of(name, record, records[twin_of(name), load], plan.seconds)])

@@ -4,8 +4,11 @@
 #include "routing/estimation/load_table.h"
 
 #include "grapevine/base/assert.h"
+#include "grapevine/base/decay.h"
 #include "grapevine/base/mem.h"
 #include <string.h>
+
+#define BATCH_HALF_LIFE 30u /* in reports, which are five minutes by default */
 
 #define USAGE_MASK   UINT64_C(1023)
 #define USAGE_NONE   1023u /* the code for an unknown usage; 1000 means full */
@@ -151,7 +154,8 @@ static bool waits_for_prompts(const struct gv_load_table *table, uint32_t worker
             report->usage_permille * (running + 2) > 1000 * running);
 }
 
-/* Call this while `heard_counts` still has the report before. */
+/* Call this while `heard_counts` still has the report before. A batch is not full if a larger one
+ * has run lately. That record fades, since an engine may restart with a lower limit. */
 static void update_firm_limit(struct gv_load_table *table, uint32_t worker,
                               const struct gv_load_report *report)
 {
@@ -160,11 +164,28 @@ static void update_firm_limit(struct gv_load_table *table, uint32_t worker,
     uint64_t before = load_of(&table->extras[worker].heard_counts);
     bool stays_full =
         report->waiting > 0 && (before & UINT32_MAX) > 0 && before >> 32 == report->running;
-    if (stays_full && !waits_for_prompts(table, worker, report)) {
+    _Atomic float *record = &cell_at(table, worker)->largest_batch;
+    double largest =
+        fmax(report->running, gv_decay_by_count(BATCH_HALF_LIFE) *
+                                  (double)atomic_load_explicit(record, memory_order_relaxed));
+    atomic_store_explicit(record, (float)largest, memory_order_relaxed);
+    if (stays_full && report->running + 0.5 > largest &&
+        !waits_for_prompts(table, worker, report)) {
         atomic_store_explicit(limit, report->running, memory_order_relaxed);
     } else if (report->running > known) {
         atomic_store_explicit(limit, 0, memory_order_relaxed);
     }
+}
+
+/* Each load record of the polling node has its last report again. The time travels as an age, so
+ * a copy may seem newer, and would confirm itself. */
+static bool is_copy(const struct gv_load_table *table, uint32_t worker,
+                    const struct gv_load_report *report)
+{
+    return !report->is_own && report->progress != 0 &&
+           report->progress ==
+               atomic_load_explicit(&table->cells[worker].heard_progress, memory_order_relaxed) &&
+           report->waiting == (load_of(&table->extras[worker].heard_counts) & UINT32_MAX);
 }
 
 /* The mesh thread and the health check may both store a report. If two have the same time, their
@@ -183,13 +204,15 @@ void gv_load_hear(struct gv_load_table *table, uint32_t worker, const struct gv_
         }
     } while (!atomic_compare_exchange_weak_explicit(&line->heard_at, &before, now,
                                                     memory_order_relaxed, memory_order_relaxed));
-    update_firm_limit(table, worker, report);
+    if (!is_copy(table, worker, report)) {
+        update_firm_limit(table, worker, report);
+        update_slots(line, cell, report);
+    }
     atomic_store_explicit(&table->extras[worker].heard_counts,
                           (uint64_t)report->running << 32 | report->waiting, memory_order_relaxed);
     atomic_store_explicit(&cell->heard_progress, report->progress, memory_order_relaxed);
     atomic_store_explicit(&cell->heard_tokens, report->used_tokens, memory_order_relaxed);
     atomic_store_explicit(&line->heard_foreign, report->foreign, memory_order_relaxed);
-    update_slots(line, cell, report);
     atomic_store_explicit(&cell->swap.cached_tokens, report->cached_tokens, memory_order_relaxed);
     /* New queries beside the hits of the last report would look like misses. */
     atomic_store_explicit(&cell->swap.queried_tokens, report->queried_tokens, memory_order_release);

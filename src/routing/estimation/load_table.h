@@ -58,6 +58,7 @@ struct cell {
     _Atomic double bytes_per_token; /* 0: GV_LOAD_BYTES_PER_TOKEN */
     _Atomic uint32_t trust_gap;     /* GV_TRUST_FULL - trust_permille */
     _Atomic uint64_t own_watched_bytes, remote_watched_bytes;
+    _Atomic float largest_batch; /* of the recent reports */
     _Atomic uint32_t firm_limit; /* gv_load_firm_limit(); 0: not known */
     _Atomic uint32_t slots;      /* 0: unknown */
     _Atomic bool is_uncached, is_unsized, is_sized, has_prefill_speed;

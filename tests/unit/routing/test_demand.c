@@ -208,6 +208,27 @@ static void requests_that_wait_for_a_prefill_or_for_memory_show_no_batch_limit(v
     }
 }
 
+static void neither_a_copied_report_nor_a_batch_below_a_recent_one_shows_a_limit(void)
+{
+    for (uint32_t running = 1; running <= 256; running *= 4) {
+        begin();
+        uint32_t worker = add(GV_POOL_REGULAR, 0, -1, 1);
+        struct gv_load_report report = {.running = 2 * running, .waiting = 4, .progress = 1};
+        for (report.at_ms = 1; report.at_ms <= 3; report.at_ms++) {
+            gv_load_hear(sources.load, worker, &report);
+        }
+        CU_ASSERT_EQUAL(gv_load_batch_limit(sources.load, worker), GV_LOAD_SLOTS_UNKNOWN);
+        report.running = running;
+        for (int i = 0; i < 32; i++, report.at_ms++) {
+            CU_ASSERT(i > 10 || gv_load_firm_limit(sources.load, worker) == GV_LOAD_SLOTS_UNKNOWN);
+            report.progress += 2;
+            gv_load_hear(sources.load, worker, &report);
+        }
+        CU_ASSERT_EQUAL(gv_load_firm_limit(sources.load, worker), running);
+        end();
+    }
+}
+
 /* Fifteen sessions need one and a half caches. */
 static void a_cache_in_host_memory_is_advised_only_if_the_running_requests_fit(void)
 {
@@ -294,6 +315,7 @@ GV_SUITE("routing/demand", GV_CASE(the_need_counts_engines_and_ignores_how_many_
          GV_CASE(a_backlog_of_prompts_decides_in_a_prefill_pool),
          GV_CASE(the_working_set_counts_until_its_horizon_has_passed),
          GV_CASE(requests_that_wait_for_a_prefill_or_for_memory_show_no_batch_limit),
+         GV_CASE(neither_a_copied_report_nor_a_batch_below_a_recent_one_shows_a_limit),
          GV_CASE(a_cache_in_host_memory_is_advised_only_if_the_running_requests_fit),
          GV_CASE(models_of_one_worker_divide_its_load),
          GV_CASE(a_burst_stays_in_the_counter_after_the_gauge_is_zero),
