@@ -304,10 +304,11 @@ static void sample_pace(const struct gv_placement *placement, const struct gv_pl
         sample.us = (float)(us / (double)served->tokens);
         sample.batch = (float)(others + 1);
         struct gv_load_report report;
-        bool may_have_queued = others >= (gv_load_heard(placement->load, worker, &report)
-                                              ? gv_load_slots(placement->load, worker)
-                                              : 1);
-        sample.is_upper_bound = us > GV_NOISE_FACTOR * (us - prefill_us) || may_have_queued;
+        uint32_t slots = gv_load_heard(placement->load, worker, &report)
+                             ? gv_load_batch_limit(placement->load, worker)
+                             : 1;
+        sample.is_upper_bound =
+            us > GV_NOISE_FACTOR * (us - prefill_us) || gv_pace_is_distorted(others + 1, slots);
     }
     gv_outlier_give_sample(placement->load, worker, &sample);
 }

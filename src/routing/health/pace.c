@@ -17,6 +17,12 @@ static bool has_expired(const struct gv_pace *pace, uint64_t now_ms)
     return now_ms >= pace->added_at_ms + GV_PACE_MEMORY_MS;
 }
 
+/* Queued requests count as part of the batch, which allows for most of their wait. */
+bool gv_pace_is_distorted(double requests, uint32_t slots)
+{
+    return requests / slots > GV_NOISE_FACTOR * (FIXED_WORK + requests) / (FIXED_WORK + slots);
+}
+
 bool gv_pace_is_due(const struct gv_pace *pace, uint64_t now_ms)
 {
     return pace->count < GV_PACE_SAMPLES || now_ms >= pace->added_at_ms + INTERVAL_MS;

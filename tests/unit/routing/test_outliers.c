@@ -138,6 +138,27 @@ static void equal_engines_are_not_slow_at_any_batch_size_or_context(void)
     }
 }
 
+/* A request that arrives during a step is reported as waiting, even at an engine with free slots.
+ */
+static void a_queue_neither_makes_an_engine_slow_nor_hides_that_if_it_is_short(void)
+{
+    for (uint32_t slots = 1; slots <= 64; slots++) {
+        struct gv_pace_sample full = {50000, (float)slots, 1, false};
+        for (uint32_t requests = slots; requests <= 1024; requests += 1 + requests / 4) {
+            struct gv_pace_sample queued = {full.us * (float)requests / full.batch, (float)requests,
+                                            1, gv_pace_is_distorted(requests, slots)};
+            struct gv_pace pace = {.count = 0};
+            fill(&pace, queued, GV_PACE_SAMPLES);
+            CU_ASSERT_FALSE(is_slow_after(&pace, full, GV_PACE_WINDOW_MS));
+            if (slots > 2 && requests <= 2 * slots) {
+                queued.us *= 5;
+                fill(&pace, queued, GV_PACE_SAMPLES);
+                CU_ASSERT(is_slow_after(&pace, full, GV_PACE_WINDOW_MS));
+            }
+        }
+    }
+}
+
 static void one_faster_peer_makes_no_worker_slow(void)
 {
     struct gv_pace paces[3] = {{.count = 0}};
@@ -158,4 +179,5 @@ GV_SUITE("routing/outliers",
          GV_CASE(four_rare_samples_are_enough_and_three_are_not),
          GV_CASE(old_samples_alone_make_no_worker_slow),
          GV_CASE(equal_engines_are_not_slow_at_any_batch_size_or_context),
+         GV_CASE(a_queue_neither_makes_an_engine_slow_nor_hides_that_if_it_is_short),
          GV_CASE(one_faster_peer_makes_no_worker_slow))

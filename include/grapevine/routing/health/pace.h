@@ -59,4 +59,7 @@ bool gv_pace_is_known(const struct gv_pace *pace, uint64_t now_ms);
 void gv_pace_judge(struct gv_pace *pace, const struct gv_pace *const *peers, uint32_t peer_count,
                    bool has_foreign_load, uint64_t now_ms);
 
+/** Can the wait for one of `slots` make a response seem slow, at an engine with `requests`? */
+bool gv_pace_is_distorted(double requests, uint32_t slots);
+
 #endif
