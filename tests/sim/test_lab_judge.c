@@ -114,6 +114,27 @@ static void the_judge_keeps_only_the_simple_policies_and_only_for_the_same_load(
     (void)unlink(name);
 }
 
+static double turn_of_runs(const char *last)
+{
+    CU_ASSERT_EQUAL(lab(SMALL "--json --contenders random,random", last), 0);
+    json_t *json = json_loads(printed, JSON_DISABLE_EOF_CHECK, NULL);
+    double turn_s =
+        json_number_value(json_object_get(json_object_get(json, "with"), "turn_s_mean"));
+    json_decref(json);
+    return turn_s;
+}
+
+/* The seeds of further runs are 2^32 apart. */
+static void several_runs_count_by_their_median(void)
+{
+    double a = turn_of_runs("--judge 1-1");
+    double b = turn_of_runs("--judge 4294967297-4294967297");
+    double c = turn_of_runs("--judge 8589934593-8589934593");
+    CU_ASSERT(a != b && b != c && a != c);
+    CU_ASSERT_DOUBLE_EQUAL(turn_of_runs("--judge 1-1 --runs 2"), (a + b) / 2, a * 1e-5);
+    CU_ASSERT(turn_of_runs("--judge 1-1 --runs 3") == fmax(fmin(a, b), fmin(fmax(a, b), c)));
+}
+
 static void the_judge_names_the_rival_with_the_shortest_turns(void)
 {
     CU_ASSERT_EQUAL(
@@ -174,6 +195,7 @@ static void flags_that_make_no_sense_are_refused_with_the_reason(void)
         {"--workload rl-rollouts --trace chats", "takes neither"},
         {"--judge 1-2 --saturation 1", "needs one load"},
         {"--judge 1-2 --ttft-limit-s 1", "only one of"},
+        {"--judge 1-2 --runs 100", "--runs"},
         {"--trace chats --resize-to 2", "needs --agents"},
         {"--trace shared --ttft-limit-s 1", "needs --rate"},
         {"--trace published --saturation 1", "needs --rate"},
@@ -200,6 +222,7 @@ GV_SUITE("sim/lab_judge", GV_CASE(each_part_of_the_rule_breaks_just_beyond_its_l
          GV_CASE(saturation_is_where_the_slots_fill_wherever_the_search_begins),
          GV_CASE(the_load_within_a_ttft_limit_is_the_last_that_keeps_it),
          GV_CASE(the_judge_keeps_only_the_simple_policies_and_only_for_the_same_load),
+         GV_CASE(several_runs_count_by_their_median),
          GV_CASE(the_judge_names_the_rival_with_the_shortest_turns),
          GV_CASE(a_multiple_of_the_saturation_sets_the_intensity_for_any_seed),
          GV_CASE(each_workload_runs_by_its_name),

@@ -121,6 +121,39 @@ bool figures_measure(const struct lab_options *options, const struct lab_contend
     return kept_file == NULL || keep(kept_file, key, figures);
 }
 
+static int by_value(const void *a, const void *b)
+{
+    double x = *(const double *)a;
+    double y = *(const double *)b;
+    return (x > y) - (x < y);
+}
+
+bool figures_measure_median(const struct lab_options *options,
+                            const struct lab_contender *contender, const char *kept_file,
+                            uint32_t run_count, struct figures *figures)
+{
+    GV_ASSERT(run_count > 0 && run_count <= FIGURES_RUNS_MAX);
+    double by_figure[FIGURE_COUNT][FIGURES_RUNS_MAX];
+    double values[FIGURE_COUNT];
+    struct lab_options varied = *options;
+    for (uint32_t number = 0; number < run_count; number++) {
+        varied.trace.seed = options->trace.seed + ((uint64_t)number << 32);
+        if (!figures_measure(&varied, contender, kept_file, figures)) {
+            return false;
+        }
+        memcpy(values, figures, sizeof values);
+        for (size_t i = 0; i < FIGURE_COUNT; i++) {
+            by_figure[i][number] = values[i];
+        }
+    }
+    for (size_t i = 0; i < FIGURE_COUNT; i++) {
+        qsort(by_figure[i], run_count, sizeof(double), by_value);
+        values[i] = (by_figure[i][(run_count - 1) / 2] + by_figure[i][run_count / 2]) / 2;
+    }
+    memcpy(figures, values, sizeof values);
+    return true;
+}
+
 static json_t *window_json(const struct window_figures *window)
 {
     return json_pack("{s:f,s:f,s:f}", "turns_per_minute", window->turns_per_minute, "ttft_s_p50",

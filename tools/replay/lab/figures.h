@@ -29,6 +29,14 @@ struct figures figures_of(const struct lab_result *result);
 bool figures_measure(const struct lab_options *options, const struct lab_contender *contender,
                      const char *kept_file, struct figures *figures);
 
+#define FIGURES_RUNS_MAX 99
+
+/** Like figures_measure(), but each figure is the median of `run_count` runs. These differ in the
+ * seed of their requests, and the first has that of `options`. */
+bool figures_measure_median(const struct lab_options *options,
+                            const struct lab_contender *contender, const char *kept_file,
+                            uint32_t run_count, struct figures *figures);
+
 /** A new object. */
 json_t *figures_json(const struct figures *figures);
 

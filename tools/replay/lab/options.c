@@ -19,7 +19,7 @@ static const char agents_contenders[] =
     "prefix_cost,prefix_cost/off,least_load,cache_aware,manual:min_load";
 
 static const char *regret_seeds, *judged_seeds;
-static struct ranking_plan ranking = {.jobs = 1, .listed_count = 20};
+static struct ranking_plan ranking = {.jobs = 1, .run_count = 1, .listed_count = 20};
 static double memory_times = 1;
 static double saturation_times, ttft_limit_s;
 static double saturation; /* 0 until it is found */
@@ -182,6 +182,8 @@ static const struct flag flags[] = {
      "turns, TTFT and the longest wait. Seeds from 2000 on draw harder loads, and from 10000 on "
      "more varied ones",
      .text = &judged_seeds},
+    {"--runs N", "of each load, with other requests; the median of each figure counts (1)",
+     .u32 = &ranking.run_count, .min = 1, .max = FIGURES_RUNS_MAX},
     {"--worst N", "loads that the table lists (20)", .u32 = &ranking.listed_count},
     {"--jobs N", "processes (1)", .u32 = &ranking.jobs, .min = 1, .max = RANKING_JOBS_MAX},
     {"--keep FILE", "of the other policies' results, which later runs use instead of theirs",

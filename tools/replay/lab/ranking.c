@@ -36,7 +36,8 @@ static GV_NORETURN void run_job(const struct work *work, uint32_t job, int into)
         for (uint32_t i = 0; i < work->contender_count; i++) {
             struct message message = {.load = load, .contender = i};
             const char *kept_file = i >= work->method->first_rival ? plan->kept_file : NULL;
-            if (!figures_measure(options, &options->contenders[i], kept_file, &message.figures) ||
+            if (!figures_measure_median(options, &options->contenders[i], kept_file,
+                                        plan->run_count, &message.figures) ||
                 write(into, &message, sizeof message) != (ssize_t)sizeof message) {
                 _exit(2);
             }

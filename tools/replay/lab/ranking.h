@@ -14,6 +14,7 @@ struct ranking_plan {
     uint64_t first_seed;
     uint32_t load_count;
     uint32_t jobs;         /* processes */
+    uint32_t run_count;    /* of each contender on each load */
     uint32_t listed_count; /* loads that the table shows */
     const char *kept_file; /* of the rivals' results; NULL: none */
     bool is_drawn;         /* the seeds draw whole loads, and not only their requests */
