@@ -80,6 +80,37 @@ static uint64_t surely_cached_blocks(const struct gv_plan *plan, const struct gv
                                                        : history->recall.from;
 }
 
+static _Atomic uint32_t *running_slot(struct gv_swap_state *state, uint32_t session)
+{
+    return &state->running_sessions[session % GV_RUNNING_SESSION_SLOTS];
+}
+
+/* Let the request count its session's history. Returns false if an overlapping turn does so. */
+static bool take_history(struct gv_swap_state *state, uint32_t session,
+                         struct gv_reservation *reservation)
+{
+    uint32_t running = 0;
+    if (session != 0 &&
+        atomic_compare_exchange_strong_explicit(running_slot(state, session), &running, session,
+                                                memory_order_relaxed, memory_order_relaxed)) {
+        reservation->counted_session = session;
+    }
+    return session == 0 || running != session;
+}
+
+/* The KV memory that the request will hold: its prompt and the answer to come, less the prefix that
+ * it shares with requests that run already. All that is cached counts as such a prefix, except a
+ * history that the request has taken. */
+static uint64_t kv_bytes_of(const struct gv_plan *plan, const struct gv_decision *decision,
+                            bool has_taken, uint32_t block_bytes)
+{
+    const struct gv_session_history *history = &decision->hold.history;
+    uint64_t shared_bytes = has_taken && history->blocks > 0 && history->worker == decision->worker
+                                ? (uint64_t)history->recall.from * block_bytes
+                                : decision->held_bytes;
+    return plan->text_bytes + decision->answer_bytes - (decision->load > 0 ? shared_bytes : 0);
+}
+
 void gv_swap_note_sent(const struct gv_placement *placement, const struct gv_plan *plan,
                        struct gv_reservation *reservation)
 {
@@ -89,6 +120,9 @@ void gv_swap_note_sent(const struct gv_placement *placement, const struct gv_pla
     struct gv_swap_state *state = gv_load_swap_state(placement->load, decision->worker);
     uint64_t blocks = plan->text_bytes / placement->block_bytes;
     uint64_t cached = surely_cached_blocks(plan, decision, placement->block_bytes);
+    bool has_taken = take_history(state, plan->session.id, reservation);
+    reservation->kv_bytes = kv_bytes_of(plan, decision, has_taken, placement->block_bytes);
+    gv_load_add_kv_bytes(placement->load, decision->worker, (int64_t)reservation->kv_bytes);
     add_traffic(state, GV_TRAFFIC_SENT, blocks);
     add_traffic(state, GV_TRAFFIC_CYCLES, reservation->leg == 0 ? decision->hold.cycle_s : 0);
     add_traffic(state, GV_TRAFFIC_COMPUTED, blocks > cached ? blocks - cached : 0);
@@ -103,8 +137,15 @@ void gv_swap_note_ended(const struct gv_placement *placement,
                         const struct gv_reservation *reservation)
 {
     const struct gv_swapper swapper = gv_placement_swapper(placement);
-    gv_working_set_exclude(&swapper, reservation->decision.worker, reservation->sent_stamp,
+    uint32_t worker = reservation->decision.worker;
+    gv_load_add_kv_bytes(placement->load, worker, -(int64_t)reservation->kv_bytes);
+    gv_working_set_exclude(&swapper, worker, reservation->sent_stamp,
                            -(int64_t)(reservation->kv_bytes / placement->block_bytes));
+    if (reservation->counted_session != 0) {
+        atomic_store_explicit(
+            running_slot(gv_load_swap_state(placement->load, worker), reservation->counted_session),
+            0, memory_order_relaxed);
+    }
 }
 
 /* Was the worker given this prompt a short while ago, but for its last block? That continues no

@@ -15,12 +15,12 @@ void gv_swap_note_decision(const struct gv_placement *placement,
                            const struct gv_queue_status *queue_status,
                            const struct gv_decision *decision, uint64_t wall_ms);
 
-/** The request is sent: count its traffic. Its blocks now count as load (reservation->kv_bytes), so
- * they are excluded from what the tries add to the working set. */
+/** The request is sent: count its traffic, and its KV memory as load (reservation->kv_bytes). These
+ * blocks are excluded from what the tries add to the working set. */
 void gv_swap_note_sent(const struct gv_placement *placement, const struct gv_plan *plan,
                        struct gv_reservation *reservation);
 
-/** The request has ended and is no longer load: undo the exclusion of gv_swap_note_sent(). */
+/** The request has ended: undo the load and the exclusion of gv_swap_note_sent(). */
 void gv_swap_note_ended(const struct gv_placement *placement,
                         const struct gv_reservation *reservation);
 

@@ -40,8 +40,9 @@ static int64_t own_correction(const struct gv_swapper *swapper, uint32_t worker,
     return blocks;
 }
 
-/* An upper bound for the blocks of a worker's requests, from the engine's own gauge. Nodes count
- * each request's history, so they count it several times if the turns of a session overlap. */
+/* An upper bound for the blocks of a worker's requests, from the engine's own gauge. Each node
+ * counts a history, so it counts several times if overlapping turns of its session come through
+ * several nodes. */
 static double most_running_blocks(const struct gv_swapper *swapper, uint32_t worker, double count)
 {
     struct gv_load_report report;

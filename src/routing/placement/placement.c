@@ -250,20 +250,6 @@ static void record(const struct gv_placement *placement, const struct gv_plan *p
     }
 }
 
-/* The KV memory that the request will hold: its prompt and the answer to come, less the prefix that
- * it shares with requests that run already. All that is cached and not its own history counts as
- * such a prefix. */
-static uint64_t kv_bytes_of(const struct gv_placement *placement, const struct gv_plan *plan,
-                            const struct gv_reservation *reservation)
-{
-    const struct gv_decision *decision = &reservation->decision;
-    const struct gv_session_history *history = &decision->hold.history;
-    uint64_t shared_bytes = history->blocks > 0 && history->worker == decision->worker
-                                ? (uint64_t)history->recall.from * placement->block_bytes
-                                : decision->held_bytes;
-    return plan->text_bytes + decision->answer_bytes - (decision->load > 0 ? shared_bytes : 0);
-}
-
 void gv_placement_record(const struct gv_placement *placement, const struct gv_plan *plan,
                          const struct gv_worker *worker, struct gv_slice routing_key,
                          struct gv_reservation *reservation)
@@ -278,8 +264,6 @@ void gv_placement_record(const struct gv_placement *placement, const struct gv_p
                               &reservation->recall);
     }
     if (reservation->kv_bytes == 0) { /* the decode leg of a pair may be recorded twice */
-        reservation->kv_bytes = kv_bytes_of(placement, plan, reservation);
-        gv_load_add_kv_bytes(placement->load, worker->index, (int64_t)reservation->kv_bytes);
         gv_swap_note_sent(placement, plan, reservation);
     }
     reservation->is_unrecorded =
@@ -345,8 +329,6 @@ struct gv_breaker_turn gv_placement_finish(const struct gv_placement *placement,
     if (reservation->has_load) {
         gv_placement_first_event(placement, reservation);
         reservation->has_load = false;
-        gv_load_add_kv_bytes(placement->load, reservation->decision.worker,
-                             -(int64_t)reservation->kv_bytes);
         gv_swap_note_ended(placement, reservation);
         gv_load_give(placement->load, reservation->decision.worker, reservation->uncached_bytes);
     }

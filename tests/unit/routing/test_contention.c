@@ -157,6 +157,42 @@ static void shared_prefixes_count_once_in_any_order(void)
     }
 }
 
+static uint64_t running_blocks(void)
+{
+    return gv_load_get(swapper.load, 0).own_kv_bytes / BLOCK_BYTES;
+}
+
+static void send_turn(uint32_t number, uint32_t id)
+{
+    prepare(&turns[number], 1, SESSION + number + 1, SESSION + number)->plan.session.id = id;
+    CU_ASSERT_EQUAL(arrive(&turns[number], exempt), GV_HOLD_NONE);
+}
+
+/* Each turn adds one block, and the answers of all together less than one. */
+static void overlapping_turns_count_their_history_once(void)
+{
+    begin_calm(1);
+    for (uint32_t i = 0; i < 20; i++) {
+        send_turn(i, 7);
+    }
+    CU_ASSERT_EQUAL(running_blocks(), SESSION + 20);
+    CU_ASSERT_EQUAL(set_of(0).blocks, SESSION + 20);
+    answer(&turns[0], 0, false);
+    CU_ASSERT_EQUAL(set_of(0).blocks, SESSION + 20);
+    send_turn(20, 7); /* it takes the history over */
+    CU_ASSERT_EQUAL(running_blocks(), 19 + SESSION + 21);
+    send_turn(21, 7 + GV_RUNNING_SESSION_SLOTS); /* another session with the same slot */
+    CU_ASSERT_EQUAL(running_blocks(), 19 + SESSION + 21 + SESSION + 22);
+    answer(&turns[21], 0, false);
+    send_turn(22, 7);
+    CU_ASSERT_EQUAL(running_blocks(), 19 + SESSION + 21 + 1);
+    for (uint32_t i = 1; i <= 22; i += i == 20 ? 2 : 1) {
+        answer(&turns[i], 0, false);
+    }
+    CU_ASSERT_EQUAL(gv_load_get(swapper.load, 0).own_kv_bytes, 0);
+    close_node(&node);
+}
+
 static void the_gauge_of_the_engine_bounds_what_overlapping_turns_count(void)
 {
     begin_calm(1);
@@ -187,4 +223,5 @@ GV_SUITE("routing/contention",
          GV_CASE(a_session_that_returns_behind_a_whole_cache_of_prefills_is_suspended_at_once),
          GV_CASE(a_long_pause_gives_way_only_while_the_queue_is_short),
          GV_CASE(shared_prefixes_count_once_in_any_order),
+         GV_CASE(overlapping_turns_count_their_history_once),
          GV_CASE(the_gauge_of_the_engine_bounds_what_overlapping_turns_count))

@@ -62,6 +62,9 @@
 struct gv_load_table;
 
 #define GV_SWAP_SLOTS 16u /* time slots that cover a horizon; see gv_swap_state.excluded */
+/* Places for the sessions that run at one worker. If two sessions fall on one place, the
+ * overlapping turns of the second each count its history. */
+#define GV_RUNNING_SESSION_SLOTS 64u
 
 /* Limit of models: Seconds between two turns in which a session counts as active for scaling.
  * Beyond: It counts as having left and come back. */
@@ -97,6 +100,9 @@ struct gv_swap_state {
     _Atomic uint32_t reviewed_at;    /* stamp of the last gv_swap_review(); 0: another is due */
     _Atomic uint64_t excluded[GV_SWAP_SLOTS]; /* a ring of stamp << 32 | blocks; working_set.c */
     _Atomic int64_t remote_correction;        /* sum of other nodes' gv_swap_record.correction */
+    /* The ids of the sessions whose history a running request of this node counts; 0: free. */
+    _Atomic uint32_t running_sessions[GV_RUNNING_SESSION_SLOTS];
+    _Atomic uint32_t split_until; /* the stamp up to which a missed turn shows a partition */
     _Atomic uint64_t own_traffic[GV_TRAFFIC_COUNT];
     _Atomic uint64_t queried_tokens, cached_tokens; /* of this node's last poll */
     _Atomic bool lacks_reuse;                       /* see gv_swap_has_reuse() */
