@@ -17,6 +17,9 @@
               "--warm-up-s 120 "
 #define ENDLESS                                                                                    \
     "--agents coding --turns 2000 --cache-tokens 1000000 --pause-s 0 --growth-tokens 20 "
+#define PAIRS                                                                                      \
+    "--engines 4 --prefill-engines 2 --resize-to 6 --users 40 --slots 12 --prefill 40000 "         \
+    "--ramp-s 5 --warm-up-s 60 --seconds 140 "
 #define REAL_SIZE                                                                                  \
     "--agents coding --engine h100 --look-ms 100 --first-tokens 100000~0.3 --answer-tokens "       \
     "400~0.7 "
@@ -129,6 +132,18 @@ static void sessions_that_take_turns_stay_with_their_system_prompts(void)
     CU_ASSERT(with >= 0.97 * without);
 }
 
+/* Copies of the prefixes would fill the memory of the decode engines. */
+static void prefix_groups_stay_at_their_decode_engines(void)
+{
+    const char *load = "--agents coding --turns 1 --pause-s 0 --engines 6 --prefill-engines 2 "
+                       "--users 120 --shared-count 40 --shared-tokens 4000 --first-tokens 100 "
+                       "--answer-tokens 600~0.7 --cache-tokens 70000 --seconds 200";
+    for (int seed = 1; seed <= SEEDS; seed++) {
+        double simple = rate_of(load, "cache_aware", seed);
+        CU_ASSERT(rate_of(load, "prefix_cost", seed) >= 0.97 * simple);
+    }
+}
+
 /* ---- moves ---- */
 
 static void added_engines_get_their_share_and_no_session_moves_back(void)
@@ -146,6 +161,20 @@ static void added_engines_get_their_share_and_no_session_moves_back(void)
     }
 }
 
+/* Turns that skip prefill leave the history only at the decode engine. */
+static void sessions_change_their_decode_engine_only_to_an_added_one(void)
+{
+    static const char *const loads[] = {ENDLESS PAIRS, ENDLESS PAIRS "--pd-skip-prefill-tokens 0",
+                                        ENDLESS PAIRS "--growth-tokens 1500~1 --turns 20-60 "
+                                                      "--cache-tokens 3000000"};
+    for (int i = 0; i < 3 * SEEDS; i++) {
+        run(loads[i % 3], "prefix_cost", 1 + i / 3);
+        CU_ASSERT(printed_number("added_share") >= 0.8);
+        CU_ASSERT(printed_number("moves") <= 24);
+        CU_ASSERT_EQUAL(printed_number("moves_back"), 0);
+    }
+}
+
 /* To compute half of these histories takes as long as 20 turns, so the rate afterwards counts. */
 static void a_second_engine_brings_the_rate_of_two(void)
 {
@@ -155,6 +184,17 @@ static void a_second_engine_brings_the_rate_of_two(void)
         CU_ASSERT(rate_of(ENDLESS "--users 16 --engines 1 --resize-to 2 --resize-at-s 60 "
                                   "--warm-up-s 120 --seconds 220",
                           "prefix_cost", seed) >= 0.97 * even);
+    }
+}
+
+static void added_engines_bring_the_rate_of_a_fleet_that_always_had_them(void)
+{
+    const char *load =
+        ENDLESS "--users 40 --slots 12 --prefill 40000 --ramp-s 5 --warm-up-s 80 --seconds 110";
+    char flags[256];
+    for (int seed = 1; seed <= SEEDS; seed++) {
+        (void)snprintf(flags, sizeof flags, "%s --engines 2 --resize-to 4 --resize-at-s 60", load);
+        CU_ASSERT(rate_of(flags, "prefix_cost", seed) >= 0.97 * rate_of(load, "prefix_cost", seed));
     }
 }
 
@@ -182,6 +222,9 @@ GV_SUITE("sim/lab_defaults", GV_STATISTICAL_CASE(prefix_groups_do_not_wait),
          GV_STATISTICAL_CASE(urgent_chats_find_one_document_ahead_at_most),
          GV_STATISTICAL_CASE(an_overload_of_unstreamed_questions_waits_in_the_nodes),
          GV_STATISTICAL_CASE(sessions_that_take_turns_stay_with_their_system_prompts),
+         GV_STATISTICAL_CASE(prefix_groups_stay_at_their_decode_engines),
          GV_STATISTICAL_CASE(added_engines_get_their_share_and_no_session_moves_back),
+         GV_STATISTICAL_CASE(sessions_change_their_decode_engine_only_to_an_added_one),
          GV_STATISTICAL_CASE(a_second_engine_brings_the_rate_of_two),
+         GV_STATISTICAL_CASE(added_engines_bring_the_rate_of_a_fleet_that_always_had_them),
          GV_CASE(light_traffic_uses_the_caches_of_all_engines))

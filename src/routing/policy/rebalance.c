@@ -22,6 +22,7 @@ struct move {
     const struct gv_policy_facts *facts;
     struct gv_swapper swapper;
     uint32_t home, target; /* places */
+    uint32_t turns_here;   /* of the session at `home` */
 };
 
 /* The time that a turn with a cached history adds to all requests at `place`, itself included. */
@@ -87,7 +88,7 @@ static struct gv_working_set working_set_at(const struct move *move, uint32_t pl
 static bool is_crowded(const struct move *move)
 {
     const struct gv_policy_request *request = move->request;
-    uint32_t worker = request->session.worker;
+    uint32_t worker = move->facts->index[move->home];
     struct gv_working_set window = gv_window_of(&move->swapper, worker, request->wall_ms);
     uint32_t since = (uint32_t)fmin(window.oldest_stamp, request->session.stamp);
     double most = GV_FILLED_SHARE * (double)window.limit;
@@ -131,18 +132,34 @@ static bool saves_time(const struct move *move)
                      turn_ms(move, move->target, to * unevenness(move->policy));
     double copy_ms =
         copied_bytes(move, move->target) / facts->service[move->target]->prefill_bytes_per_ms;
-    return gain_ms * move->request->session.turns_here > copy_ms * (1 + facts->load[move->target]);
+    return gain_ms * move->turns_here > copy_ms * (1 + facts->load[move->target]);
+}
+
+/* The turns in a row that the session has had at the worker at `place`. Sessions follow the prefill
+ * leg of a pair, so at a decode worker with the history all turns count. */
+static uint32_t turns_at(const struct gv_policy *policy, const struct gv_policy_request *request,
+                         const struct gv_policy_facts *facts, uint32_t place)
+{
+    const struct gv_session *session = &request->session;
+    if (request->pool == GV_POOL_DECODE) {
+        return gv_policy_is_history(policy, request, facts->depth[place]) ? session->turns : 0;
+    }
+    return session->turns > 0 && session->worker == facts->index[place] ? session->turns_here : 0;
 }
 
 uint32_t gv_policy_rebalance(const struct gv_policy *policy,
                              const struct gv_policy_request *request,
                              const struct gv_policy_facts *facts, uint32_t home)
 {
-    struct move move = {policy,       request,
-                        facts,        {policy->tries, policy->load, policy->options.block_bytes},
-                        .home = home, .target = home};
-    if (request->session.turns == 0 || request->session.worker != facts->index[home] ||
-        request->queue_status.position == GV_POSITION_BEHIND || !find_target(&move)) {
+    struct move move = {.policy = policy,
+                        .request = request,
+                        .facts = facts,
+                        .swapper = {policy->tries, policy->load, policy->options.block_bytes},
+                        .home = home,
+                        .target = home,
+                        .turns_here = turns_at(policy, request, facts, home)};
+    if (move.turns_here == 0 || request->queue_status.position == GV_POSITION_BEHIND ||
+        !find_target(&move)) {
         return home;
     }
     bool lacks_room = is_crowded(&move);

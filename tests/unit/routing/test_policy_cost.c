@@ -382,7 +382,7 @@ static const struct gv_policy_request decode_request = {.key = "decode::m",
 static void for_decode_the_number_of_requests_decides(void)
 {
     struct fixture fixture = fixture_of("prefix_cost", 4);
-    record(&fixture, "decode::m", path, 20, 1);
+    record(&fixture, "decode::m", path, 10, 1);
     take(&fixture, 0, 5);
     take(&fixture, 1, 7);
     take(&fixture, 2, 1);
@@ -405,15 +405,22 @@ static void a_decode_worker_is_kept_until_it_has_four_requests_more(void)
 }
 
 /* Test both workers, because rendezvous hashing alone would also choose one of them. */
-static void a_decode_worker_that_holds_the_prompt_is_kept_while_loads_are_near(void)
+static void a_decode_worker_that_holds_the_prompt_is_chosen_like_a_regular_one(void)
 {
     for (uint32_t holder = 0; holder < 2; holder++) {
         struct fixture fixture = fixture_of("prefix_cost", 2);
         record(&fixture, "decode::m", path, 20, holder);
-        take(&fixture, holder, 3);
-        CU_ASSERT_EQUAL(decide_on(&fixture, decode_request).worker, holder);
-        take(&fixture, holder, 3);
-        CU_ASSERT_EQUAL(decide_on(&fixture, decode_request).worker, 1 - holder);
+        record(&fixture, "regular::m", path, 20, holder);
+        take(&fixture, 1 - holder, 8);
+        take(&fixture, holder, 8);
+        uint32_t kept = 0;
+        for (uint32_t i = 0; i < 64; i++) {
+            uint32_t worker = decide_on(&fixture, decode_request).worker;
+            CU_ASSERT_EQUAL(worker, decide(&fixture, "regular::m", path, 20).worker);
+            kept += worker == holder;
+            take(&fixture, holder, 1);
+        }
+        CU_ASSERT(kept > 4 && kept < 64);
         fixture_free(&fixture);
     }
 }
@@ -497,7 +504,7 @@ GV_SUITE("routing/policy cost", GV_CASE(queued_prefill_is_weighed_against_uncach
          GV_CASE(a_new_prompt_goes_where_it_evicts_the_oldest_entries),
          GV_CASE(for_decode_the_number_of_requests_decides),
          GV_CASE(a_decode_worker_is_kept_until_it_has_four_requests_more),
-         GV_CASE(a_decode_worker_that_holds_the_prompt_is_kept_while_loads_are_near),
+         GV_CASE(a_decode_worker_that_holds_the_prompt_is_chosen_like_a_regular_one),
          GV_CASE(a_system_prompt_does_not_draw_new_conversations_to_one_decode_worker),
          GV_CASE(a_short_history_keeps_its_decode_worker),
          GV_CASE(prefix_cost_is_equal_on_all_nodes))

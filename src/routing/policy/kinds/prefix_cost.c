@@ -77,6 +77,7 @@ struct choice {
     const struct gv_policy_request *request;
     const struct gv_policy_facts *facts;
     uint64_t seed;
+    bool only_decodes; /* see only_decodes() */
     double mean_load;
     uint64_t known_bytes; /* the longest prefix of the prompt that any worker holds */
     uint32_t home; /* the place of the session's last worker if that has its history; else NONE */
@@ -116,10 +117,33 @@ struct holders {
     uint32_t least_busy; /* the place of the holder with the lowest load */
 };
 
+/*
+ * A decode worker computes no prefill, so its load alone decides. If a system prompt counted, the
+ * first worker that got it would get every new conversation, and the others would be idle until a
+ * burst.
+ *
+ * But if one has the session's history, or most of the prompt, any other must receive and store all
+ * of that, and the prefill pool lacks it if requests have skipped prefill. Then decode workers are
+ * priced like regular ones.
+ */
+static bool only_decodes(const struct gv_policy *policy, const struct gv_policy_request *request,
+                         const struct gv_policy_facts *facts)
+{
+    bool result = request->pool == GV_POOL_DECODE;
+    for (uint32_t i = 0; result && i < request->eligible_count; i++) {
+        uint64_t held_bytes = facts->held_bytes[i];
+        bool holds_history =
+            (request->answered_bytes > 0 && held_bytes >= request->answered_bytes) ||
+            (held_bytes > 0 && gv_policy_is_history(policy, request, facts->depth[i]));
+        result = !holds_history && held_bytes <= request->prompt_bytes / 2;
+    }
+    return result;
+}
+
 static bool is_home(const struct choice *choice, uint32_t place)
 {
     const struct gv_policy_request *request = choice->request;
-    return request->session.turns > 0 && request->pool != GV_POOL_DECODE &&
+    return request->session.turns > 0 &&
            gv_policy_is_history(choice->policy, request, choice->facts->depth[place]);
 }
 
@@ -199,7 +223,7 @@ static double weigh_prompt(const struct choice *choice, struct terms *terms, dou
         (double)(choice->known_bytes - terms->saved_bytes) * ms_per_byte / (1 + surplus);
     double delayed = 1 + running + choice->mean_load;
     terms->queue_ms_per_byte = QUEUE_WEIGHT * ms_per_byte;
-    if (request->pool == GV_POOL_DECODE) { /* a decode worker computes no prefill */
+    if (choice->only_decodes) {
         terms->recompute_ms = 0;
         return 0;
     }
@@ -293,14 +317,14 @@ static double score_all(struct choice *choice)
  * The difference up to which scores count as equal: what one more request in the batch adds to the
  * time of an answer.
  *
- * Decode workers need a wider range: only their loads differ, and loads from other nodes arrive
- * late. With a narrow range a conversation would change its worker whenever the end of some request
- * is reported a moment later than usual.
+ * Workers that only decode need a wider range: only their loads differ, and loads from other nodes
+ * arrive late. With a narrow range, nodes would disagree whenever the end of some request is
+ * reported a moment later than usual.
  */
 static double near_ms(const struct choice *choice, uint32_t place)
 {
     const struct gv_service_time *service = choice->facts->service[place];
-    double requests = choice->request->pool == GV_POOL_DECODE ? NEAR_REQUESTS_DECODE : 1;
+    double requests = choice->only_decodes ? NEAR_REQUESTS_DECODE : 1;
     return requests * service->crowd_ms * service->answer_tokens;
 }
 
@@ -399,28 +423,9 @@ static void add_eviction_cost(struct choice *choice)
 /* ---- the choice ---- */
 
 /*
- * The bytes of the prompt for which a worker is preferred to others with nearly the same score.
- *
- * The score of a decode worker has no term for a missing prefix, so nothing weighs a short one
- * against the wide range of near scores. If a system prompt counted, the first worker that got it
- * would get every new conversation, and the others would be idle until a burst. So there only the
- * history of this conversation counts, or most of the prompt.
- */
-static uint64_t affinity_bytes(const struct choice *choice, uint32_t place)
-{
-    const struct gv_policy_request *request = choice->request;
-    uint64_t held_bytes = choice->facts->held_bytes[place];
-    bool holds_history = request->answered_bytes > 0 && held_bytes >= request->answered_bytes;
-    bool counts =
-        request->pool != GV_POOL_DECODE || holds_history || held_bytes > request->prompt_bytes / 2;
-    return counts ? held_bytes : 0;
-}
-
-/*
  * Choose among the best worker and those with nearly the same score, by rendezvous hashing. Loads
  * are estimates but cached prefixes are known exactly, so a worker that holds less of the prompt is
- * never an equal. A decode worker does not compute the prompt, so its score does not say what it
- * holds: there the worker that holds most is chosen, even if it has a few more requests.
+ * never an equal, unless it only decodes.
  */
 static uint32_t choose_among_near(const struct choice *choice)
 {
@@ -428,21 +433,18 @@ static uint32_t choose_among_near(const struct choice *choice)
     const struct gv_policy_facts *facts = choice->facts;
     uint32_t best = find_lowest(choice, 0, 1);
     double limit = facts->score[best] + near_ms(choice, best);
-    uint64_t best_bytes = affinity_bytes(choice, best);
+    uint64_t best_bytes = choice->only_decodes ? 0 : facts->held_bytes[best];
     uint64_t best_weight = 0;
     for (uint32_t i = 0; i < choice->count; i++) {
         uint32_t place = choice->places[i];
-        uint64_t bytes = affinity_bytes(choice, place);
-        if (facts->score[place] > limit || bytes < best_bytes) {
+        if (facts->score[place] > limit || facts->held_bytes[place] < best_bytes) {
             continue;
         }
-        bool holds_more = bytes > best_bytes && request->pool == GV_POOL_DECODE;
         uint64_t weight = gv_policy_weight(request, place, choice->seed);
-        if (best_weight == 0 || weight > best_weight || holds_more) {
+        if (best_weight == 0 || weight > best_weight) {
             best = place;
             best_weight = weight;
         }
-        best_bytes = holds_more ? bytes : best_bytes;
     }
     return best;
 }
@@ -454,12 +456,13 @@ static uint32_t choose(struct gv_policy *policy, const struct gv_policy_request 
     struct choice choice = {.policy = policy,
                             .request = request,
                             .facts = facts,
+                            .only_decodes = only_decodes(policy, request, facts),
                             .home = GV_POLICY_NONE,
                             .seed = gv_policy_seed(request, facts),
                             .places = facts->scratch[0]};
     survey_holders(&choice);
     double mean_score = score_all(&choice);
-    if (request->pool == GV_POOL_DECODE) {
+    if (choice.only_decodes) {
         return choose_among_near(&choice);
     }
     keep_sample(&choice, mean_score);
