@@ -79,7 +79,7 @@ bool gv_queue_sync_tick(struct gv_queues *queues, struct gv_gossip *gossip, stru
     bool has_queue =
         gv_queues_tick(queues, now.wall_ms,
                        gv_gossip_may_send_notices(gossip, now) ? send_notice : NULL, &sending);
-    gv_queues_set_lost_node(queues, has_queue && gv_gossip_has_lost_member(gossip));
+    gv_queues_set_lost_node(queues, gv_gossip_has_lost_member(gossip));
     return has_queue;
 }
 

@@ -254,7 +254,10 @@ static void find_session(struct applicant *applicant, struct gv_policy_facts *fa
     applicant->home = find_home(applicant, place);
     applicant->home_set = working_set_at(applicant, applicant->home);
     if (applicant->policy->row->uses_trie) {
-        applicant->is_contended = applicant->is_partitioned || is_contended(applicant);
+        applicant->is_contended =
+            applicant->is_partitioned
+                ? gv_partition_is_contended(applicant->policy, applicant->request, facts)
+                : is_contended(applicant);
         find_history(applicant);
         discount_history(applicant, facts);
         applicant->is_contended = applicant->is_contended || is_flooded(applicant);
@@ -388,20 +391,8 @@ static bool keep_open_workers(const struct applicant *applicant, struct gv_polic
     return any;
 }
 
-/* May the request go to the busy worker at `place`, because another worker is open? Without
- * contention it may, since the policy has weighed that wait against what is cached. So may a
- * suspended session whose history is still there. That saves a prefill now, and the session that is
- * suspended in its stead can take the free room. */
-static bool keeps_choice(const struct applicant *applicant, uint32_t place)
+static bool has_open_worker(const struct applicant *applicant)
 {
-    const struct gv_session_history *history = &applicant->history;
-    bool returns = applicant->request->queue_status.is_suspended && place == applicant->home &&
-                   history->blocks > 0 &&
-                   applicant->facts->held_bytes[place] >
-                       (uint64_t)history->recall.from * applicant->swapper.block_bytes;
-    if (applicant->is_contended && !returns) {
-        return false;
-    }
     for (uint32_t i = 0; i < applicant->request->eligible_count; i++) {
         if (reason_at(applicant, i) == GV_HOLD_NONE) {
             return true;
@@ -502,7 +493,9 @@ bool gv_admission_decide(const struct gv_policy *policy, const struct gv_policy_
                        : reason_at(&applicant, place);
     bool lacks_room =
         !applicant.is_partitioned && hold->reason != GV_HOLD_NONE && hold->reason != GV_HOLD_SLOTS;
-    bool stays = lacks_room && keeps_choice(&applicant, place);
+    /* Without contention the request may go to a busy worker if another is open, since the policy
+     * has weighed that wait against what is cached. */
+    bool stays = lacks_room && !applicant.is_contended && has_open_worker(&applicant);
     bool must_move = lacks_room && !stays && policy->row->seeks_cache &&
                      keep_open_workers(&applicant, facts, place);
     hold->reason = stays || must_move ? GV_HOLD_NONE : hold->reason;

@@ -130,6 +130,9 @@ LIGHT = Lab("light traffic", f"--agents coding {PLAIN} --users 24 --concurrency 
             "--first-tokens 1000 --growth-tokens 1000 --turns 12", ("hit_rate",), THREE)
 STEADY = Lab("steady fleet", f"--agents DIR/agentic/trace.jsonl --half test --engine h100 --users 45 {PLAIN}@1",
              ("turns_per_minute", "moves"), THREE)
+DECODING = Lab("decode engines", f"--agents coding {PLAIN} --engines 4 --prefill-engines 2 --users 43 --routers 1 "
+               "--shared-tokens 0 --first-tokens 500 --growth-tokens 1900-2900 --answer-tokens 140 --turns 39~0.8 "
+               "--cache-tokens 2000000 --prefill 30000", ("turns_per_minute", "ttft_s_p99"), THREE)
 PLACEMENT = [
     change("move/time", REBALANCE, "= saves_time(&move)", "= saves_time(&move) && false", ADDED,
            "a session moves to where its turns are quicker"),
@@ -138,6 +141,8 @@ PLACEMENT = [
     change("move/any", REBALANCE, "pays ?", "pays && false ?", STEADY, "what both do to a steady fleet"),
     change("move/stay", PREFIX_COST, "&& i != choice->home", "&& false", ADDED,
            "the copy that a session leaves behind does not draw it back"),
+    change("move/decode", PREFIX_COST, "result && i <", "false && i <", DECODING,
+           "a session leaves its decode worker only when that pays"),
     constant("placement/recompute", PREFIX_COST, "RECOMPUTE_WEIGHT", "0.0", CHAT_TRACE,
              "a history stays at its worker"),
     constant("placement/eviction", PREFIX_COST, "EVICTION_WEIGHT", "0.0", AGENTS,
@@ -149,7 +154,7 @@ PLACEMENT = [
     constant("placement/sample", "src/routing/policy/policy_internal.h", "GV_SAMPLE_WORKERS", "100000u", LATE,
              "nodes with late loads do not all choose the same worker"),
     constant("placement/decode", PREFIX_COST, "NEAR_REQUESTS_DECODE", "1.0", POLICY,
-             "a conversation keeps its decode worker"),
+             "nodes with late loads agree on a decode worker"),
 ]
 
 ADMISSION = "src/routing/admission/"
@@ -182,6 +187,8 @@ NEARLY_FITTING = Lab("small engines", f"{SMALL} --users 40", TRADE, THREE)
 BRINK = Lab("just below thrashing", f"{TRACE} --engines 4 --pause-max-s 600 --users 110",
             ("turns_per_minute", "ttft_s_p99"), THREE)
 SPLIT = Lab("partition", f"{SMALL} --routers 3 --situation partition --seconds 600 --warm-up-s 200", TRADE, THREE)
+CALM_SPLIT = Lab("partition with room", f"{SPLIT.flags} --users 24", TRADE, THREE)
+STICKY_SPLIT = Lab("clients keep their side", f"{SPLIT.flags} --routers 2 --tenants 1@0,1@1", TRADE, THREE)
 ONSET = Lab("first minutes", f"{SMALL} --users 36 --seconds 150 --warm-up-s 50", TRADE, range(5101, 5110))
 SLOW_START = Lab("engine on a CPU", f"{SMALL} --engines 1 --users 15 --shared-tokens 30 --first-tokens 950 "
                  "--growth-tokens 15 --answer-tokens 8 --cache-tokens 5632 --prefill 200 --decode-ms 100", TRADE, THREE)
@@ -208,8 +215,6 @@ SWAPPING = [
            "a suspended history beyond the limit counts as prefill"),
     change("swap/back", ADMIT, "|| is_back", "|| (is_back && false)", REPLAYED,
            "one request of a session brings back its others"),
-    change("swap/return", ADMIT, "&& !returns", "&& (!returns || true)", REPLAYED,
-           "room anywhere lets a session return to its cached history"),
     constant("swap/short", ADMIT, "SHORT_MS", "0.0", WITH_CHATS, "short requests do not wait"),
     change("swap/short-time", ADMIT, "SHORT_MS * speed", "1e9 * speed", MANY, "no session is short in a large cache"),
     constant("swap/short-size", ADMIT, "SHORT_SHARE", "1.0", QUICK, "nor is it at a quick engine"),
@@ -228,7 +233,9 @@ SWAPPING = [
            "while the queue is short, sessions that pause for long give way"),
     change("contention/flood", ADMIT, "is_flooded(applicant);", "(is_flooded(applicant) && false);", SLOW_START,
            "a return behind a whole cache of prefills needs no further evidence"),
-    constant("partition/foreign", ADMISSION + "partition.c", "FOREIGN_SHARE", "2.0", SPLIT,
+    change("partition/missed", ADMISSION + "partition.c", "!request->dry &&", "false &&", CALM_SPLIT,
+           "the sides of a partition agree on a worker before it thrashes"),
+    constant("partition/foreign", ADMISSION + "partition.c", "FOREIGN_SHARE", "2.0", STICKY_SPLIT,
              "the sides of a partition share the engines"),
     change("rotation/share", ADMIT, "queue_status->credit_ms >= hold->cost_ms", "false", OVERLOAD,
            "the first request goes without room on its credit"),

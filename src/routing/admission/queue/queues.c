@@ -185,13 +185,13 @@ struct gv_queue_status gv_queues_status(struct gv_queues *queues, const char *ke
     }
     struct gv_queue_status status = {.position = GV_POSITION_ALONE,
                                      .yields_slots = yields_slots(&request->sender)};
+    status.has_lost_node = atomic_load_explicit(&queues->has_lost_node, memory_order_relaxed);
     if (!has_any(queues)) {
         return status;
     }
     gv_mutex_lock(&queues->lock);
     bool is_waiting = gv_queued_is_waiting(request);
     const struct gv_fair_queue *queue = is_waiting ? request->flow->queue : find_queue(queues, key);
-    status.has_lost_node = atomic_load_explicit(&queues->has_lost_node, memory_order_relaxed);
     if (queue != NULL && gv_fair_queue_is_busy(queue)) {
         bool must_go = queue->first == request && is_overdue(queues, queue, wall_ms);
         bool is_first = must_go || (queue->first == request && queue->ahead == NULL);
