@@ -112,7 +112,8 @@ static bool is_abnormal(const uint8_t *at)
 }
 
 /* Is there such an escape, or what looks like one, in the TEXT_BYTES from `at` on? One byte more
- * is read. The compiler makes vector instructions of a loop of constant length. */
+ * is read. Of the characters that may follow a backslash, only 'u' and '/' have odd codes. The
+ * compiler makes vector instructions of a loop of constant length. */
 static bool may_be_abnormal(const uint8_t *at)
 {
     uint8_t found = 0;
@@ -120,9 +121,9 @@ static bool may_be_abnormal(const uint8_t *at)
 #pragma GCC unroll 16
 #endif
     for (size_t i = 0; i < TEXT_BYTES; i++) {
-        found |= (uint8_t)((at[i] == '\\') & ((at[i + 1] == 'u') | (at[i + 1] == '/')));
+        found |= at[i + 1] & (at[i] == '\\' ? UINT8_MAX : 0);
     }
-    return found != 0;
+    return found % 2 != 0;
 }
 
 /* Is the backslash at `at` escaped itself? `from` is where an escape may begin. */

@@ -75,6 +75,25 @@ static bool skip_escape(struct scanner *scanner)
     return true;
 }
 
+/* The first quote, backslash or control character from `at` on, or else `end`. */
+static const uint8_t *find_special(const uint8_t *at, const uint8_t *end)
+{
+    for (uint64_t word; (size_t)(end - at) >= sizeof word; at += sizeof word) {
+        memcpy(&word, at, sizeof word);
+        uint64_t marks = mark_special(word);
+        if (marks != 0 && __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__) {
+            return at + (unsigned)__builtin_ctzll(marks) / 8;
+        }
+        if (marks != 0) {
+            break;
+        }
+    }
+    while (at < end && *at != '"' && *at != '\\' && *at >= 0x20) {
+        at += 1;
+    }
+    return at;
+}
+
 /* Skip a string; `*inside` is the text between its quotes. */
 static bool skip_string(struct scanner *scanner, struct gv_slice *inside)
 {
@@ -82,32 +101,13 @@ static bool skip_string(struct scanner *scanner, struct gv_slice *inside)
         return false;
     }
     const uint8_t *from = scanner->at;
-    while (scanner->at < scanner->end) {
-        uint64_t word;
-        while ((size_t)(scanner->end - scanner->at) >= sizeof word) {
-            memcpy(&word, scanner->at, sizeof word);
-            uint64_t marks = mark_special(word);
-            if (marks != 0) {
-                bool is_lowest_first = __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__;
-                scanner->at += is_lowest_first ? __builtin_ctzll(marks) / 8 : 0;
-                break;
-            }
-            scanner->at += sizeof word;
-        }
-        const uint8_t *at = scanner->at; /* at most one word is left to search */
-        while (at < scanner->end && *at != '"' && *at != '\\' && *at >= 0x20) {
-            at += 1;
-        }
-        scanner->at = at;
-        if (at == scanner->end) {
-            return false;
-        }
+    while ((scanner->at = find_special(scanner->at, scanner->end)) < scanner->end) {
         uint8_t c = *scanner->at++;
         if (c == '"') {
             *inside = gv_slice_of(from, (size_t)(scanner->at - from) - 1);
             return true;
         }
-        if (c < 0x20 || (c == '\\' && !skip_escape(scanner))) {
+        if (c != '\\' || !skip_escape(scanner)) {
             return false;
         }
     }

@@ -49,6 +49,10 @@ static void an_escape_is_found_at_every_offset_of_a_long_string(void)
         snprintf(wanted, sizeof wanted, "E%*s\\\\u/%*s", offset, "", 500 - offset, "");
         read_text(&f, GV_API_COMPLETIONS, body);
         expect(&f, wanted);
+        snprintf(body, sizeof body, "{\"prompt\":\"%*s\\u0041%*s\"}", offset, "", 500 - offset, "");
+        snprintf(wanted, sizeof wanted, "E%*sA%*s", offset, "", 500 - offset, "");
+        read_text(&f, GV_API_COMPLETIONS, body);
+        expect(&f, wanted);
     }
     fixture_free(&f);
 }
