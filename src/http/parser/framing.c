@@ -19,7 +19,8 @@ struct seen {
     bool keep_alive;
 };
 
-static bool is(struct gv_header header, const char *name)
+/* It is inline so that the compiler knows the length of each name. */
+static inline bool is(struct gv_header header, const char *name)
 {
     return gv_slice_equal_nocase(header.name, gv_slice_text(name));
 }

@@ -1,6 +1,6 @@
 /*
- * guard.c - the state machine of guard.h. It processes heads line by line, body data in whole
- * spans, and chunk size lines and trailers byte by byte.
+ * guard.c - the state machine of guard.h. It processes heads line by line, body data and chunk
+ * sizes in whole spans, and chunk extensions and trailers byte by byte.
  */
 #include "http/parser/guard.h"
 #include "grapevine/base/assert.h"
@@ -250,21 +250,36 @@ static enum gv_err count_extension(struct gv_guard *guard)
     return GV_OK;
 }
 
-/* Process a byte of a chunk size, or the ';' or CR behind it. */
-static enum gv_err step_size(struct gv_guard *guard, uint8_t c, enum gv_guard_kind *kind)
+/* Returns how many digits of a chunk size it has consumed. */
+static size_t take_digits(struct gv_guard *guard, struct gv_slice bytes)
 {
-    int digit = gv_encoding_hex_digit(c);
-    if (digit >= 0 && guard->size_digits < CHUNK_SIZE_DIGITS_MAX) {
+    size_t count = 0;
+    for (; count < bytes.len && guard->size_digits < CHUNK_SIZE_DIGITS_MAX; count++) {
+        int digit = gv_encoding_hex_digit(bytes.data[count]);
+        if (digit < 0) {
+            break;
+        }
         guard->size_digits += 1;
         guard->left_bytes = (guard->left_bytes << 4) | (uint64_t)digit;
-        return GV_OK;
     }
-    if (guard->size_digits == 0 || (c != '\r' && c != ';')) {
-        return gv_guard_refuse(guard, GV_PARSE_CHUNK_SIZE);
-    }
-    if (c == '\r') {
+    return count;
+}
+
+/* Process the digits of a chunk size with the CR behind them, or the ';' of an extension. */
+static enum gv_err step_size(struct gv_guard *guard, struct gv_slice bytes, size_t *taken,
+                             enum gv_guard_kind *kind)
+{
+    size_t count = take_digits(guard, bytes);
+    if (count < bytes.len && bytes.data[count] == '\r' && guard->size_digits > 0) {
         guard->state = GV_GUARD_CHUNK_LF;
+        count += 1;
+    }
+    if (count > 0) {
+        *taken = count;
         return GV_OK;
+    }
+    if (guard->size_digits == 0 || bytes.data[0] != ';') {
+        return gv_guard_refuse(guard, GV_PARSE_CHUNK_SIZE);
     }
     guard->state = GV_GUARD_CHUNK_EXTENSION;
     *kind = GV_GUARD_HIDE;
@@ -302,6 +317,14 @@ static enum gv_err step_fixed(struct gv_guard *guard, uint8_t c, uint8_t wanted,
     }
     guard->state = next;
     return GV_OK;
+}
+
+/* The CRLF behind a chunk nearly always arrives whole, and then takes one step. */
+static enum gv_err step_chunk_end(struct gv_guard *guard, struct gv_slice bytes, size_t *taken)
+{
+    bool has_lf = bytes.len > 1 && bytes.data[1] == '\n';
+    *taken = has_lf ? 2 : 1;
+    return step_fixed(guard, bytes.data[0], '\r', has_lf ? GV_GUARD_CHUNK_SIZE : GV_GUARD_DATA_LF);
 }
 
 /* Process a byte of the trailer section. Trailers are validated like headers and then dropped. */
@@ -358,13 +381,13 @@ enum gv_err gv_guard_step(struct gv_guard *guard, struct gv_slice bytes, size_t 
         *taken = bytes.len;
         return step_until_close(guard, bytes.len);
     case GV_GUARD_CHUNK_SIZE:
-        return step_size(guard, c, kind);
+        return step_size(guard, bytes, taken, kind);
     case GV_GUARD_CHUNK_EXTENSION:
         return step_extension(guard, c, kind);
     case GV_GUARD_CHUNK_LF:
         return c == '\n' ? begin_chunk(guard) : gv_guard_refuse(guard, GV_PARSE_CHUNK_SIZE);
     case GV_GUARD_DATA_CR:
-        return step_fixed(guard, c, '\r', GV_GUARD_DATA_LF);
+        return step_chunk_end(guard, bytes, taken);
     case GV_GUARD_DATA_LF:
         return step_fixed(guard, c, '\n', GV_GUARD_CHUNK_SIZE);
     case GV_GUARD_TRAILER_START:
