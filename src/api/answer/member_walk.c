@@ -191,27 +191,33 @@ static bool read_byte(struct gv_member_walk *walk, const struct gv_walk_place *p
     case '}':
     case ']':
         return close_level(walk, find);
+    case '{':
+    case '[':
+        return begin_value(walk, places, c, find);
     default:
-        return c != ':' && c > ' ' && begin_value(walk, places, c, find);
+        return walk->path_bytes < GV_WALK_PLACE_BYTES && c != ':' && c > ' ' &&
+               begin_value(walk, places, c, find);
     }
 }
 
 bool gv_member_walk_next(struct gv_member_walk *walk, const struct gv_walk_place *places,
                          struct gv_slice *bytes, struct gv_walk_find *find)
 {
+    struct gv_slice rest = *bytes; /* A copy can stay in registers while the walk is written. */
     bool is_found = false;
-    while (bytes->len > 0 && !is_found) {
+    while (rest.len > 0 && !is_found) {
         if (walk->state == IN_NAME || walk->state == IN_STRING) {
-            read_string(walk, bytes);
+            read_string(walk, &rest);
         } else if (walk->state == IN_NUMBER) {
-            is_found = read_number(walk, bytes, find);
+            is_found = read_number(walk, &rest, find);
         } else if (walk->skipped_count > 0) {
-            pass_skipped(walk, bytes);
+            pass_skipped(walk, &rest);
         } else {
-            uint8_t c = bytes->data[0];
-            gv_slice_skip(bytes, 1);
+            uint8_t c = rest.data[0];
+            gv_slice_skip(&rest, 1);
             is_found = read_byte(walk, places, c, find);
         }
     }
+    *bytes = rest;
     return is_found;
 }

@@ -1,10 +1,12 @@
 /* sse.c - see sse.h. */
 #include "grapevine/api/sse.h"
 
-/* Remove the first line from `*bytes`, and return it with its line break, if any. */
+/* Remove the first line from `*bytes`, which is not empty, and return it with its line break, if
+ * any. Every other line of a stream is blank, and needs no search. */
 static struct gv_slice next_line(struct gv_slice *bytes)
 {
-    const uint8_t *end = memchr(bytes->data, '\n', bytes->len);
+    const uint8_t *end =
+        bytes->data[0] == '\n' ? bytes->data : memchr(bytes->data, '\n', bytes->len);
     struct gv_slice line =
         gv_slice_of(bytes->data, end == NULL ? bytes->len : (size_t)(end - bytes->data) + 1);
     *bytes = gv_slice_of(line.data + line.len, bytes->len - line.len);

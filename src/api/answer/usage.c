@@ -1,5 +1,6 @@
 /* usage.c - see usage.h. */
 #include "grapevine/api/usage.h"
+#include "api/slices.h"
 
 /* ---- counts ---- */
 
@@ -85,26 +86,13 @@ static uint64_t count_events(struct gv_slice bytes, bool is_lines, bool *is_line
     return count;
 }
 
-/* The first byte of a mark is rare in events, so this is quicker than memmem(). */
-static bool has_mark(struct gv_slice bytes, struct gv_slice mark)
-{
-    const uint8_t *end = bytes.data + bytes.len;
-    for (const uint8_t *at = bytes.data;
-         (at = memchr(at, mark.data[0], (size_t)(end - at))) != NULL; at++) {
-        if ((size_t)(end - at) >= mark.len && at[mark.len - 1] == mark.data[mark.len - 1] &&
-            memcmp(at, mark.data, mark.len) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* Nearly every read of a stream is whole events without a count, which need not be walked. */
 static bool is_without_counts(const struct gv_usage *usage, const struct gv_usage_format *format,
                               struct gv_slice bytes)
 {
     return format->mark.len > 0 && gv_member_walk_is_outside(&usage->walk) && bytes.len >= 2 &&
-           memcmp(bytes.data + bytes.len - 2, "\n\n", 2) == 0 && !has_mark(bytes, format->mark);
+           memcmp(bytes.data + bytes.len - 2, "\n\n", 2) == 0 &&
+           !gv_slice_has_mark(bytes, format->mark);
 }
 
 void gv_usage_scan(struct gv_usage *usage, const struct gv_usage_format *format,

@@ -1,5 +1,6 @@
 /* openai_answer.c - detects errors and aborts in chats, completions and /generate; see openai.h. */
 #include "api/formats/openai.h"
+#include "api/slices.h"
 
 bool gv_openai_has_no_output(struct gv_slice json)
 {
@@ -63,9 +64,16 @@ static bool has_failure(struct gv_slice answer, struct gv_verdict *failure)
     return gv_splice_find_set(answer, "finish_reason", &finish) && is_failure(finish, failure);
 }
 
+/* Each whole answer is searched, and the letter b is much rarer than a quote. */
+static bool mentions_abort(struct gv_slice json)
+{
+    return json.len > 0 && gv_slice_has_mark(json, gv_slice_text("bort\"")) &&
+           gv_slice_find(json, gv_slice_text("\"abort\"")) != NULL;
+}
+
 static bool judge_body(struct gv_slice json, struct gv_verdict *failure)
 {
-    if (gv_slice_find(json, gv_slice_text("\"abort\"")) == NULL) {
+    if (!mentions_abort(json)) {
         return gv_verdict_begins_with_error(json, failure);
     }
     struct gv_slice answers = json; /* /generate has an array for a batch */
