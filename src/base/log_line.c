@@ -176,7 +176,7 @@ static char *put_field(char *at, const struct gv_log_field *field, enum gv_log_l
 {
     bool is_json = form == GV_LOG_LINE_JSON;
     at = is_json ? put_text(at, ",\"") : put_text(at, " ");
-    at = put_name(at, field->key);
+    at = put(at, field->key, field->key_bytes);
     at = is_json ? put_text(at, "\":") : put_text(at, "=");
     return put_value(at, field, form);
 }
@@ -228,7 +228,8 @@ void gv_log_line_make(struct gv_log_line *line, uint64_t wall_ms, enum gv_log_le
 {
     char *at = put_head(line->bytes, wall_ms, level, event, form);
     if (node != NULL) {
-        at = put_field(at, &GV_STR("node", node), form);
+        at = put_text(at, form == GV_LOG_LINE_JSON ? ",\"node\":" : " node=");
+        at = put_bytes(at, gv_slice_text(node), form);
     }
     for (size_t i = 0; fields[i].key != NULL; i++) {
         char *end = put_field(at, &fields[i], form);

@@ -33,7 +33,8 @@ enum gv_log_type {
 };
 
 struct gv_log_field {
-    const char *key; /* static, or outlives the call */
+    const char *key;   /* static, or outlives the call */
+    uint8_t key_bytes; /* The compiler counts those of a literal, so writing a line need not. */
     enum gv_log_type type;
     union {
         const char *text; /* borrowed for the call; NULL is written as - */
@@ -45,12 +46,15 @@ struct gv_log_field {
     } as;
 };
 
-#define GV_STR(k, v)   ((struct gv_log_field){.key = (k), .type = GV_LOG_TEXT, .as.text = (v)})
-#define GV_BYTES(k, v) ((struct gv_log_field){.key = (k), .type = GV_LOG_SLICE, .as.slice = (v)})
-#define GV_INT(k, v)   ((struct gv_log_field){.key = (k), .type = GV_LOG_SIGNED, .as.i = (v)})
-#define GV_UINT(k, v)  ((struct gv_log_field){.key = (k), .type = GV_LOG_UNSIGNED, .as.u = (v)})
-#define GV_REAL(k, v)  ((struct gv_log_field){.key = (k), .type = GV_LOG_DOUBLE, .as.d = (v)})
-#define GV_FLAG(k, v)  ((struct gv_log_field){.key = (k), .type = GV_LOG_BOOL, .as.b = (v)})
+#define GV_LOG_FIELD(k, t, ...)                                                                    \
+    ((struct gv_log_field){.key = (k), .key_bytes = (uint8_t)strlen(k), .type = (t), __VA_ARGS__})
+
+#define GV_STR(k, v)   GV_LOG_FIELD(k, GV_LOG_TEXT, .as.text = (v))
+#define GV_BYTES(k, v) GV_LOG_FIELD(k, GV_LOG_SLICE, .as.slice = (v))
+#define GV_INT(k, v)   GV_LOG_FIELD(k, GV_LOG_SIGNED, .as.i = (v))
+#define GV_UINT(k, v)  GV_LOG_FIELD(k, GV_LOG_UNSIGNED, .as.u = (v))
+#define GV_REAL(k, v)  GV_LOG_FIELD(k, GV_LOG_DOUBLE, .as.d = (v))
+#define GV_FLAG(k, v)  GV_LOG_FIELD(k, GV_LOG_BOOL, .as.b = (v))
 
 /* Two fields: the code for programs, and its meaning for people. */
 #define GV_ERR(v) GV_STR("err", gv_err_name(v)), GV_STR("meaning", gv_err_text(v))
