@@ -93,8 +93,13 @@ static bool has_new_measurements(const struct gv_node_state_row *row)
            row->learned.service[0] != row->sent_answers;
 }
 
-/* Has the load changed by more than 5 % since it was sent, or anything else at all? New
- * measurements of a busy worker can wait, because its row is sent every REFRESH_MS anyway. */
+/* Estimates change slowly, so new measurements can wait for the next refresh. */
+static bool needs_refresh(const struct gv_node_state_row *row)
+{
+    return is_busy(row) || has_new_measurements(row);
+}
+
+/* Has the load changed by more than 5 % since it was sent, or anything else that cannot wait? */
 static bool differs_enough(const struct gv_node_state_row *row)
 {
     if (row->count != row->sent_count || row->report.at_ms != row->sent_report_ms ||
@@ -102,8 +107,7 @@ static bool differs_enough(const struct gv_node_state_row *row)
         row->admission.correction != row->sent_correction ||
         row->learned.trust != row->sent_trust ||
         row->learned.cache_digest != row->sent_cache_digest ||
-        row->learned.service[0] < row->sent_answers ||
-        (!is_busy(row) && has_new_measurements(row))) {
+        row->learned.service[0] < row->sent_answers) {
         return true;
     }
     return bytes_differ(row->bytes, row->sent_bytes) ||
@@ -130,7 +134,7 @@ static void note_load_sent(struct gv_node_state_row *row)
 
 /*
  * Add rows from *next on until the message is full: all rows for a new session; else those that are
- * pending and, for a refresh, those with a load. false: no row was added, or out of memory.
+ * pending and, for a refresh, those that need one. false: no row was added, or out of memory.
  */
 static bool add_own_rows(struct gv_gossip *gossip, uint32_t *next, bool is_new_session,
                          bool is_refresh, Mesh__NodeState *message)
@@ -140,7 +144,7 @@ static bool add_own_rows(struct gv_gossip *gossip, uint32_t *next, bool is_new_s
     for (; *next < own->count && gv_node_state_has_room(message, bytes); (*next)++) {
         struct gv_node_state_row *row = own->rows[*next];
         if (row->has_load &&
-            (row->is_load_pending || is_new_session || (is_refresh && is_busy(row)))) {
+            (row->is_load_pending || is_new_session || (is_refresh && needs_refresh(row)))) {
             if (!gv_node_state_add_load(&gossip->scratch, message, row, gossip->now.now_ms,
                                         &bytes)) {
                 return false;
@@ -185,8 +189,7 @@ void gv_records_broadcast(struct gv_gossip *gossip, Mesh__NodeState *state)
     send_own_message(gossip, NULL, state);
 }
 
-/* `session` NULL: what is pending goes to all, and with `is_refresh` every load that is not zero.
- */
+/* `session` NULL: what is pending goes to all, and with `is_refresh` every row that needs it. */
 static void send_own(struct gv_gossip *gossip, struct gv_peer_session *session, bool is_refresh)
 {
     uint32_t next = 0;
@@ -251,15 +254,15 @@ uint64_t gv_records_interval_ms(const struct gv_gossip *gossip)
     return interval_ms < most_ms ? interval_ms : most_ms;
 }
 
-/* Is any row pending? `has_busy`: is there a load that needs a refresh? */
-static bool has_pending(const struct gv_gossip *gossip, bool *has_busy)
+/* Is any row pending? `wants_refresh`: does any need a refresh? */
+static bool has_pending(const struct gv_gossip *gossip, bool *wants_refresh)
 {
     bool has_pending_row = false;
-    *has_busy = false;
+    *wants_refresh = false;
     for (uint32_t i = 0; i < gossip->records.own.count; i++) {
         const struct gv_node_state_row *row = gossip->records.own.rows[i];
         has_pending_row = has_pending_row || row->is_load_pending || row->is_health_pending;
-        *has_busy = *has_busy || is_busy(row);
+        *wants_refresh = *wants_refresh || needs_refresh(row);
     }
     return has_pending_row;
 }
@@ -268,9 +271,9 @@ void gv_records_tick(struct gv_gossip *gossip)
 {
     struct gv_records *records = &gossip->records;
     uint64_t now_ms = gossip->now.now_ms;
-    bool has_busy;
-    bool is_pending = has_pending(gossip, &has_busy);
-    bool is_refresh = has_busy && now_ms >= records->refresh_at_ms;
+    bool wants_refresh;
+    bool is_pending = has_pending(gossip, &wants_refresh);
+    bool is_refresh = wants_refresh && now_ms >= records->refresh_at_ms;
     bool is_due = now_ms >= records->sent_at_ms + gv_records_interval_ms(gossip);
     if (is_refresh || (is_pending && is_due)) {
         if (is_refresh) {
@@ -284,8 +287,8 @@ void gv_records_tick(struct gv_gossip *gossip)
 
 void gv_records_flush(struct gv_gossip *gossip)
 {
-    bool has_busy;
-    if (has_pending(gossip, &has_busy)) {
+    bool wants_refresh;
+    if (has_pending(gossip, &wants_refresh)) {
         gossip->records.sent_at_ms = gossip->now.now_ms;
         send_own(gossip, NULL, false);
     }
@@ -294,12 +297,12 @@ void gv_records_flush(struct gv_gossip *gossip)
 uint64_t gv_records_wake_at(const struct gv_gossip *gossip)
 {
     const struct gv_records *records = &gossip->records;
-    bool has_busy;
+    bool wants_refresh;
     uint64_t at_ms = GV_NEVER_MS;
-    if (has_pending(gossip, &has_busy)) {
+    if (has_pending(gossip, &wants_refresh)) {
         at_ms = records->sent_at_ms + gv_records_interval_ms(gossip);
     }
-    if (has_busy && records->refresh_at_ms < at_ms) {
+    if (wants_refresh && records->refresh_at_ms < at_ms) {
         at_ms = records->refresh_at_ms;
     }
     return at_ms;

@@ -74,7 +74,9 @@ static void watched_bytes_and_kv_bytes_are_sent_when_they_change_alone(void)
     end();
 }
 
-static void measurements_are_sent_with_the_next_load_or_when_they_fade(void)
+/* Short requests may leave a worker idle at each look. They must neither cost a message each, nor
+ * stay unknown to other nodes. */
+static void measurements_are_sent_with_the_next_refresh_or_when_they_fade(void)
 {
     for (uint32_t count = 0; count <= 1; count++) {
         struct gv_gossip_load load = {
@@ -86,7 +88,11 @@ static void measurements_are_sent_with_the_next_load_or_when_they_fade(void)
         load.learned.service[0] = 65;
         gv_gossip_set_load(here, &load, now);
         advance(50);
-        CU_ASSERT_EQUAL(sent_bytes(), count > 0 ? UINT64_MAX : 0); /* idle: no load may follow */
+        CU_ASSERT_EQUAL(sent_bytes(), UINT64_MAX);
+        advance(1000);
+        CU_ASSERT_EQUAL(sent_bytes(), 0);
+        advance(1000);
+        CU_ASSERT_EQUAL(sent_bytes(), count > 0 ? 0 : UINT64_MAX);
         load.learned.service[0] = 33;
         gv_gossip_set_load(here, &load, now);
         advance(50);
@@ -478,4 +484,4 @@ GV_SUITE("gossip/records", GV_CASE(the_loads_of_a_forgotten_worker_leave_no_memo
          GV_CASE(watched_bytes_and_kv_bytes_are_sent_when_they_change_alone),
          GV_CASE(a_window_or_a_correction_is_sent_at_once_and_traffic_goes_with_it),
          GV_CASE(missing_sums_of_traffic_are_zero_and_further_ones_are_ignored),
-         GV_CASE(measurements_are_sent_with_the_next_load_or_when_they_fade))
+         GV_CASE(measurements_are_sent_with_the_next_refresh_or_when_they_fade))
