@@ -115,6 +115,45 @@ test('tenants with the same prompts and headers have sessions of their own', asy
     withHeaders(make, { 'x-tenant': tenant, 'x-session-id': `${i}` }))), 4));
 });
 
+test('a tenant that sends the next turn of another, or a compaction under its header, begins a session', async (t) => {
+  const { ask } = await start(t, { count: 1 });
+  const as = (tenant, [path, body]) => ask(0, path, body, { 'x-tenant': tenant, 'x-session-id': 'one' });
+  const make = agent(CHAT, 'none');
+  const compacted = [CHAT, { messages: [make(0)[1].messages[0], { role: 'user', content: 'A summary.' }], tools: make(0)[1].tools }];
+  const own = [await as('a', make(0)), await as('a', make(1))];
+  const others = [await as('b', make(2)), await as('c', compacted), await as('d', make(1))];
+  own.push(await as('a', make(2)), await as('a', compacted));
+  assert.deepEqual(others.map(({ turns }) => turns), [0, 0, 0]);
+  expectOwnIds([own, ...others.map((one) => [one])]);
+});
+
+// One session has each of the keys in turn.
+for (const policy of ['consistent_hashing', 'manual']) {
+  test(`under ${policy} a turn follows its routing key and not its session, as in 0.4.0`, NEEDS_RELEASES, async (t) => {
+    const { urls } = await startEngine(t, '--speed', '0', '--count', '3', '--capacity-tokens', '40000000');
+    const keys = Array.from({ length: 24 }, (_, i) => `key-${i}`);
+    const make = agent(CHAT, 'none');
+    const [now, before] = await Promise.all([{}, { programs: releaseOf('0.4.0') }].map(async (version) => {
+      const node = await startNode(t, version, '--worker-urls', ...urls, '--policy', policy, '--prefix-hash-load-factor', '10', '--decision-headers');
+      await awaitWorkers(node, urls.length);
+      const workersFor = async (requestOf) => {
+        const workers = [];
+        for (const [i, key] of keys.entries()) {
+          const response = await send(node, ...requestOf(i), { headers: { 'x-smg-routing-key': key, 'x-session-id': 'one' } });
+          assert.equal(response.status, 200, await response.text());
+          workers.push(response.headers.get('x-grapevine-worker'));
+        }
+        return workers;
+      };
+      const assigned = await workersFor((i) => [CHAT, chatOf(prose(i, 500))]);
+      assert.ok(new Set(assigned).size > 1);
+      assert.deepEqual(await workersFor(make), assigned);
+      return assigned;
+    }));
+    if (policy === 'consistent_hashing') assert.deepEqual(now, before);
+  });
+}
+
 test('subagents that share a header are sessions of their own', async (t) => {
   const { play } = await start(t);
   expectSessions(await play([0, 1, 2].map((i) => withHeaders(agent(CHAT, 'none', i), { 'x-session-id': 'one' })), 4));
