@@ -31,9 +31,9 @@ BODY_BYTES = 8192
 IDLE_S = 10
 
 
-def start_vllms(group: Processes, count: int, capacity_tokens: int) -> list[int]:
-    """They take no time, and tell the size of their caches. Without that, admission has nothing to judge."""
-    flags = f"--count {count} --kind vllm --model bench-model --speed 0 --kv-tokens 0"
+def start_vllms(group: Processes, count: int, capacity_tokens: int, speed: float = 0) -> list[int]:
+    """They tell the size of their caches, without which admission has nothing to judge. Speed 0 takes no time."""
+    flags = f"--count {count} --kind vllm --model bench-model --speed {speed} --kv-tokens 0"
     flags += " --enable-prompt-tokens-details"
     sizes = ("--capacity-tokens", capacity_tokens, "--told-tokens", capacity_tokens)
     return start_engines(group, *flags.split(), *sizes, cores={OTHER_CORE})
