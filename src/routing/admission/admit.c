@@ -391,8 +391,19 @@ static bool keep_open_workers(const struct applicant *applicant, struct gv_polic
     return any;
 }
 
-static bool has_open_worker(const struct applicant *applicant)
+/* May the request go to the busy worker at `place`, because another worker is open? Without
+ * contention it may, since the policy has weighed that wait against what is cached. So may a
+ * session whose history is still there. That saves a prefill, and the session that the engine
+ * evicts in its stead can take the free room. */
+static bool keeps_choice(const struct applicant *applicant, uint32_t place)
 {
+    const struct gv_session_history *history = &applicant->history;
+    bool is_cached = place == applicant->home && history->blocks > 0 &&
+                     applicant->facts->held_bytes[place] >
+                         (uint64_t)history->recall.from * applicant->swapper.block_bytes;
+    if (applicant->is_contended && !is_cached) {
+        return false;
+    }
     for (uint32_t i = 0; i < applicant->request->eligible_count; i++) {
         if (reason_at(applicant, i) == GV_HOLD_NONE) {
             return true;
@@ -493,9 +504,7 @@ bool gv_admission_decide(const struct gv_policy *policy, const struct gv_policy_
                        : reason_at(&applicant, place);
     bool lacks_room =
         !applicant.is_partitioned && hold->reason != GV_HOLD_NONE && hold->reason != GV_HOLD_SLOTS;
-    /* Without contention the request may go to a busy worker if another is open, since the policy
-     * has weighed that wait against what is cached. */
-    bool stays = lacks_room && !applicant.is_contended && has_open_worker(&applicant);
+    bool stays = lacks_room && keeps_choice(&applicant, place);
     bool must_move = lacks_room && !stays && policy->row->seeks_cache &&
                      keep_open_workers(&applicant, facts, place);
     hold->reason = stays || must_move ? GV_HOLD_NONE : hold->reason;

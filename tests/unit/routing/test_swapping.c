@@ -121,7 +121,9 @@ static void a_session_that_moves_leaves_the_set_of_its_old_worker(void)
     begin_with("prefix_cost", 2, "m");
     give(0, 1, SESSION);
     give(0, 11, LIMIT + 1 - SESSION);
-    CU_ASSERT_EQUAL(arrive(prepare(&turns[0], 1, SESSION + 1, SESSION), alone), GV_HOLD_NONE);
+    prepare(&turns[0], 1, SESSION + 1, SESSION)->plan.session = (struct gv_session){
+        .turns = 1, .stamp = gv_stamp_from_wall_ms(wall_ms()), .turns_here = 1, .blocks = SESSION};
+    CU_ASSERT_EQUAL(arrive(&turns[0], alone), GV_HOLD_NONE);
     CU_ASSERT_EQUAL(turns[0].reservation.decision.worker, 1);
     answer(&turns[0], 0, false);
     CU_ASSERT(set_of(0).blocks == LIMIT + 1 - SESSION && set_of(1).blocks == SESSION + 1);
@@ -150,6 +152,20 @@ static void room_anywhere_lets_a_suspended_session_return_to_its_cached_history(
     CU_ASSERT_EQUAL(turns[0].reservation.decision.worker, 0);
     give(1, 12, LIMIT);
     CU_ASSERT_EQUAL(reason_of(1, SESSION + 1, SESSION, first), GV_HOLD_MEMORY);
+    close_node(&node);
+}
+
+static void room_anywhere_lets_a_session_stay_at_its_overfull_worker(void)
+{
+    begin_with("prefix_cost", 2, "m");
+    give(0, 1, SESSION);
+    give(0, 11, LIMIT + 1 - SESSION);
+    give(1, 12, FILLED - SESSION - 1);
+    CU_ASSERT_EQUAL(pick_as(prepare(&turns[0], 1, SESSION + 1, SESSION), alone, true),
+                    GV_HOLD_NONE);
+    CU_ASSERT_EQUAL(turns[0].reservation.decision.worker, 0);
+    give(1, 13, 1);
+    CU_ASSERT_EQUAL(reason_of(1, SESSION + 1, SESSION, alone), GV_HOLD_MEMORY);
     close_node(&node);
 }
 
@@ -330,6 +346,7 @@ GV_SUITE("routing/swapping", GV_CASE(a_new_session_needs_room_for_all_of_itself)
          GV_CASE(a_suspended_session_counts_no_more_until_it_comes_back),
          GV_CASE(a_session_that_moves_leaves_the_set_of_its_old_worker),
          GV_CASE(a_waiting_request_is_a_member_once_another_has_brought_its_session_back),
+         GV_CASE(room_anywhere_lets_a_session_stay_at_its_overfull_worker),
          GV_CASE(room_anywhere_lets_a_suspended_session_return_to_its_cached_history),
          GV_CASE(a_request_counts_once_while_it_runs_and_for_a_horizon_after_its_end),
          GV_CASE(a_history_behind_the_horizon_goes_while_the_cache_may_have_it),

@@ -182,13 +182,14 @@ MANY = Lab("many sessions", f"{SMALL} --engines 1 --cache-tokens 1500000 --users
 WITH_CHATS = Lab("chats", f"{SMALL} --chats 1", ("chat_first_token_s_p50",), THREE)
 URGENT = Lab("urgent documents", f"{SMALL} --users 40 --turns 1 --cache-tokens 2000000 --chats 0.2 --interactive",
              ("chat_first_token_s_p50",), THREE)
-UNEVEN_PAUSES = Lab("uneven pauses", f"{SMALL} --users 45 --pause-s 8~1.2 --seconds 600", TRADE, THREE)
 NEARLY_FITTING = Lab("small engines", f"{SMALL} --users 40", TRADE, THREE)
 BRINK = Lab("just below thrashing", f"{TRACE} --engines 4 --pause-max-s 600 --users 110",
             ("turns_per_minute", "ttft_s_p99"), THREE)
 SPLIT = Lab("partition", f"{SMALL} --routers 3 --situation partition --seconds 600 --warm-up-s 200", TRADE, THREE)
 CALM_SPLIT = Lab("partition with room", f"{SPLIT.flags} --users 24", TRADE, THREE)
 STICKY_SPLIT = Lab("clients keep their side", f"{SPLIT.flags} --routers 2 --tenants 1@0,1@1", TRADE, THREE)
+DRAWN = Lab("drawn loads", "--agents drawn --contenders prefix_cost", ("turn_s_mean", "ttft_s_p99"),
+            range(11400, 11500))
 ONSET = Lab("first minutes", f"{SMALL} --users 36 --seconds 150 --warm-up-s 50", TRADE, range(5101, 5110))
 SLOW_START = Lab("engine on a CPU", f"{SMALL} --engines 1 --users 15 --shared-tokens 30 --first-tokens 950 "
                  "--growth-tokens 15 --answer-tokens 8 --cache-tokens 5632 --prefill 200 --decode-ms 100", TRADE, THREE)
@@ -215,6 +216,8 @@ SWAPPING = [
            "a suspended history beyond the limit counts as prefill"),
     change("swap/back", ADMIT, "|| is_back", "|| (is_back && false)", REPLAYED,
            "one request of a session brings back its others"),
+    change("swap/return", ADMIT, "&& !is_cached", "&& (!is_cached || true)", DRAWN,
+           "room anywhere lets a session use its cached history"),
     constant("swap/short", ADMIT, "SHORT_MS", "0.0", WITH_CHATS, "short requests do not wait"),
     change("swap/short-time", ADMIT, "SHORT_MS * speed", "1e9 * speed", MANY, "no session is short in a large cache"),
     constant("swap/short-size", ADMIT, "SHORT_SHARE", "1.0", QUICK, "nor is it at a quick engine"),
@@ -223,7 +226,7 @@ SWAPPING = [
     constant("swap/backlog", ADMIT, "BACKLOG_MS", "1e9", URGENT, "long prompts queue where they can be overtaken"),
     change("contention/evidence", ADMIT, "excess > 0", "excess > -1e9", DOCUMENTS,
            "nothing waits for memory where sessions do not thrash"),
-    constant("contention/tolerated", ADMISSION + "contention.c", "TOLERATED_SHARE", "0.0", UNEVEN_PAUSES,
+    constant("contention/tolerated", ADMISSION + "contention.c", "TOLERATED_SHARE", "0.0", DRAWN,
              "a few misses are cheaper than swapping"),
     constant("contention/hold", ADMISSION + "contention.c", "CONTENTION_MAX", "1.01", NEARLY_FITTING,
              "swapping outlasts a gap in the queue"),
