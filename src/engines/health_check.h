@@ -42,6 +42,7 @@
 #include "grapevine/routing/health/freeze.h"
 #include "grapevine/routing/health/outlier.h"
 #include "grapevine/routing/health/pace.h"
+#include "grapevine/routing/health/prompt_wait.h"
 #include "grapevine/routing/health/silence.h"
 #include "grapevine/upstream/http_call.h"
 
@@ -106,6 +107,7 @@ struct gv_outlier_check {
     uint64_t canary_due_at_ms;
     bool has_canary_passed; /* since the last tick */
     struct gv_freeze freeze;
+    struct gv_prompt_wait prompt_wait;
     struct gv_pace pace;
     uint64_t judged_at_ms; /* when `pace` was last compared */
 };
@@ -310,9 +312,10 @@ void gv_engine_info_apply_models(struct gv_health_check *check,
 void gv_load_poll_tick(struct gv_health_check *check, const struct gv_worker *worker);
 
 /** Poll out of turn, because a report has been needed since `at_ms`. Call this on each tick until
- * one arrives, which may come from another node. */
+ * one arrives, which may come from another node. A poll that fails is repeated after `period_ms`.
+ */
 void gv_load_poll_hurry(struct gv_health_check *check, const struct gv_worker *worker,
-                        uint64_t at_ms);
+                        uint64_t at_ms, uint64_t period_ms);
 
 /* ---- model_refresh.c ---- */
 

@@ -69,6 +69,8 @@ static void report(struct gv_health_check *check, uint32_t index, uint32_t in_fl
         .used_tokens = load->used_tokens,
         .progress = hash_progress(load),
         .is_own = true,
+        .prefilled_tokens = (uint32_t)(load->queried_tokens - load->cached_tokens),
+        .generated_tokens = (uint32_t)load->generated_tokens,
         .queried_tokens = load->queried_tokens,
         .cached_tokens = load->cached_tokens,
     };
@@ -246,14 +248,13 @@ static const struct gv_worker *get_poller(const struct gv_health_check *check,
 }
 
 void gv_load_poll_hurry(struct gv_health_check *check, const struct gv_worker *worker,
-                        uint64_t at_ms)
+                        uint64_t at_ms, uint64_t period_ms)
 {
     struct gv_health_check *poller = check->probe->by_index[get_poller(check, worker)->index];
     if (poller == NULL) {
         return;
     }
     struct gv_load_poll *poll = &poller->load_poll;
-    uint64_t period_ms = check->probe->shared->config->worker_freeze_ms / GV_FREEZE_POLLS;
     if (poll->delay_ms == 0) {
         poll->delay_ms = 1 + spread_ms(period_ms);
     }

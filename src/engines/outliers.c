@@ -101,7 +101,7 @@ static void watch_progress(struct gv_health_check *check, const struct gv_worker
                                    limit_ms / GV_FREEZE_POLLS;
     uint64_t poll_at_ms = gv_freeze_poll_at_ms(&own->freeze, limit_ms);
     if (now_ms >= poll_at_ms && report->at_ms > 0 && !seems_busy) {
-        gv_load_poll_hurry(check, worker, poll_at_ms);
+        gv_load_poll_hurry(check, worker, poll_at_ms, limit_ms / GV_FREEZE_POLLS);
     }
 }
 
@@ -118,6 +118,43 @@ static bool has_substitute(const struct gv_health_check *check, const struct gv_
 }
 
 /* ---- slow workers ---- */
+
+/* The counters must explain all the time for which prompts wait. They do not if caches are loaded
+ * from a prefill worker or a farther tier, or if only some ranks of the worker are busy. */
+static void watch_prompt_wait(struct gv_health_check *check, const struct gv_worker *worker,
+                              const struct gv_load_report *report, uint64_t now_ms)
+{
+    struct gv_load_table *table = check->probe->shared->load;
+    struct gv_outlier_check *own = &check->outlier_check;
+    struct gv_cache_told cache = gv_engine_cache_told(gv_load_cache(table, worker->index));
+    if (worker->state != GV_WORKER_READY || worker->pool == GV_POOL_DECODE ||
+        cache.farthest != GV_TIER_DEVICE || cache.rank_count > 1) {
+        own->prompt_wait = (struct gv_prompt_wait){.stepped_at_ms = now_ms};
+        return;
+    }
+    struct gv_load load = gv_load_get(table, worker->index);
+    struct gv_load_belief estimate = gv_load_belief(table, worker->index);
+    /* The estimator lowers the speed of a worker that is marked, which must not excuse it. */
+    double bytes_per_ms = estimate.service.prefill_bytes_per_ms * fmax(own->pace.slow_ratio, 1);
+    struct gv_prompt_wait_facts facts = {
+        .has_prompts = load.own_watched_bytes + load.remote_watched_bytes > 0,
+        .context_bytes = (double)(load.own_kv_bytes + load.remote_kv_bytes) /
+                         fmax((double)load.own_count + load.remote_count, 1),
+        .tokens_per_ms = bytes_per_ms / estimate.bytes_per_token,
+        .generates = worker->pool != GV_POOL_PREFILL,
+        .polled_at_ms = report->at_ms,
+        .running = report->running,
+        .prefilled_tokens = report->prefilled_tokens,
+        .generated_tokens = report->generated_tokens};
+    struct gv_pace_span span;
+    if (gv_prompt_wait_step(&own->prompt_wait, &facts, now_ms, &span)) {
+        gv_pace_add_span(&own->pace, &span, now_ms);
+    }
+    if (gv_prompt_wait_wants_poll(&own->prompt_wait, now_ms)) {
+        gv_load_poll_hurry(check, worker, report->at_ms + GV_PROMPT_WAIT_POLL_MS,
+                           GV_PROMPT_WAIT_POLL_MS);
+    }
+}
 
 static void watch_pace(struct gv_health_check *check, const struct gv_worker *worker,
                        const struct gv_load_report *report, uint64_t now_ms)
@@ -140,7 +177,7 @@ static void watch_pace(struct gv_health_check *check, const struct gv_worker *wo
     uint32_t end = gv_pace_is_known(&own->pace, now_ms) ? check->probe->view->count : 0;
     for (uint32_t i = 1; i < end && count < GV_PACE_PEERS_MAX; i++) {
         const struct gv_outlier_check *peer = find_peer(check, worker, i);
-        if (peer != NULL && peer->pace.slow_ratio <= 0 && gv_pace_is_known(&peer->pace, now_ms)) {
+        if (peer != NULL && gv_pace_is_peer(&peer->pace, now_ms)) {
             peers[count++] = &peer->pace;
         }
     }
@@ -179,6 +216,7 @@ void gv_outlier_check_tick(struct gv_health_check *check)
     struct gv_load_report report = {.at_ms = 0};
     (void)gv_load_heard(load, worker->index, &report);
     watch_progress(check, worker, &report, now_ms);
+    watch_prompt_wait(check, worker, &report, now_ms);
     watch_pace(check, worker, &report, now_ms);
     struct gv_outlier before = gv_outlier_get(load, worker->index);
     struct gv_outlier after = {.is_frozen = own->freeze.is_frozen,

@@ -262,6 +262,39 @@ static void only_the_slow_half_of_a_pair_is_named(void)
     }
 }
 
+/* At a fifth of its speed the engine always has prompts queued, so no step can be timed, and no
+ * prefill is alone. The second node sends nothing. */
+static void an_engine_with_an_unbroken_queue_of_prompts_is_named_by_all_nodes(void)
+{
+    for (int i = 0; i < 3; i++) {
+        gv_world_init(&world, i < 2 ? 2 : 0,
+                      FLAGS(TIMED(i == 1 ? "sglang" : "vllm"), "--decode-ms", "40", "--prefill-tps",
+                            "4000", "--batch-tokens", "2048", "--pd-timeout-ms", "300000"));
+        for (int k = 0; i == 2 && k < 3; k++) {
+            gv_world_add_worker(&world, k < 2 ? "prefill" : "decode");
+        }
+        gv_world_add_cluster(&world, 2, i < 2 ? IN_TURN : FLAGS("--prefill-policy", "round_robin"));
+        struct shape shape = {8000, 4, true};
+        expect_named_within_a_minute(&world.workers[0], shape, 6);
+        CU_ASSERT(has_logged(&world.nodes[1], "worker.slow", &world.workers[0], true));
+        set_speed(&world.workers[0], 100);
+        keep_busy(world.nodes[0].port, shape, 6, 20000);
+        CU_ASSERT(has_logged(&world.nodes[0], "worker.slow", &world.workers[0], false));
+        end_with_blame_for(&world.workers[0]);
+    }
+}
+
+/* Prompts always wait at the first engine, because its batch is full. */
+static void an_engine_with_fewer_slots_is_not_slow(void)
+{
+    gv_world_init(&world, 1, FLAGS(TIMED("vllm"), "--max-running", "2"));
+    world.worker_flags = FLAGS(TIMED("vllm"));
+    gv_world_add_worker(&world, "regular");
+    struct gv_world_node *node = gv_world_add_ready_node(&world, IN_TURN);
+    keep_busy(node->port, (struct shape){8000, 30, true}, CLIENTS_MAX, 70000);
+    end_with_blame_for(NULL);
+}
+
 /* One engine's steps are three times as long, for prefills from this node, or from the other side
  * of a partition. */
 static void an_engine_with_more_prefills_is_not_slow(void)
@@ -311,5 +344,7 @@ GV_VIRTUAL_SUITE("integration/outliers",
                  GV_CASE(a_pause_is_no_freeze),
                  GV_CASE(an_engine_that_slows_down_is_named_until_it_recovers),
                  GV_CASE(only_the_slow_half_of_a_pair_is_named),
+                 GV_CASE(an_engine_with_an_unbroken_queue_of_prompts_is_named_by_all_nodes),
+                 GV_CASE(an_engine_with_fewer_slots_is_not_slow),
                  GV_CASE(an_engine_with_more_prefills_is_not_slow),
                  GV_CASE(all_nodes_notice_another_model_on_the_port_in_22_quiet_seconds))

@@ -144,6 +144,11 @@ static json_t *load_of(const struct mock_worker *worker, uint32_t rank)
                         (json_int_t)load.used_tokens + (json_int_t)lookups.waiting_tokens,
                         "total_received_tokens", (json_int_t)lookups.received_tokens,
                         "total_prefill_uncached_tokens", (json_int_t)lookups.computed_tokens));
+    if (lookups.generated_tokens > 0) { /* of these sums over steps, only the tokens are modelled */
+        json_object_set_new(
+            json, "decode_moments",
+            json_pack("[f,f,f,f,f,f]", 0.0, 0.0, 0.0, 0.0, 0.0, (double)lookups.generated_tokens));
+    }
     return json;
 }
 

@@ -110,7 +110,8 @@ struct gv_gossip_report {
     uint32_t running, waiting, foreign;
     uint32_t usage_permille; /* of its token memory, or GV_GOSSIP_USAGE_UNKNOWN */
     uint64_t used_tokens;
-    uint32_t progress; /* a hash of its counters; 0: unknown */
+    uint32_t progress;                           /* a hash of its counters; 0: unknown */
+    uint32_t prefilled_tokens, generated_tokens; /* counters that wrap around; 0: unknown */
 };
 
 #define GV_GOSSIP_SERVICE_COUNT 6

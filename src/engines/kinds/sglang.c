@@ -228,6 +228,14 @@ static void read_lookups(const json_t *json, struct gv_engine_load *load)
     load->queried_tokens = load->cached_tokens + computed;
 }
 
+/* SGLang has six sums over its decode steps, of which the last is their tokens. 0: unknown. */
+static uint64_t read_generated(const json_t *json)
+{
+    const json_t *sums = json_object_get(json, "decode_moments");
+    double tokens = json_array_size(sums) == 6 ? json_number_value(json_array_get(sums, 5)) : 0;
+    return tokens > 0 && tokens < (double)INT64_MAX ? (uint64_t)tokens : 0;
+}
+
 /* An element of /v1/loads, or of /get_load, which has other names for some fields. */
 static void read_rank(const json_t *json, uint32_t position, struct gv_engine_load *load)
 {
@@ -241,6 +249,7 @@ static void read_rank(const json_t *json, uint32_t position, struct gv_engine_lo
     if (load->used_tokens == 0) {
         load->used_tokens = gv_json_uint(json, "num_tokens");
     }
+    load->generated_tokens = read_generated(json);
     load->waiting = read_count(json, "num_waiting_reqs");
     load->running = read_count(json, "num_running_reqs");
     uint32_t total = read_count(json, "num_reqs"); /* of /get_load: running and waiting */

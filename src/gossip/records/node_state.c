@@ -135,6 +135,8 @@ static Mesh__EngineReport *encode_report(struct gv_arena *arena,
     report->usage = from->usage_permille <= 1000 ? from->usage_permille + 1 : 0;
     report->used_tokens = from->used_tokens;
     report->progress = from->progress;
+    report->prefilled_tokens = from->prefilled_tokens;
+    report->generated_tokens = from->generated_tokens;
     return report;
 }
 
@@ -152,6 +154,8 @@ static struct gv_gossip_report decode_report(const Mesh__EngineReport *from, uin
         from->usage >= 1 && from->usage <= 1001 ? from->usage - 1 : GV_GOSSIP_USAGE_UNKNOWN;
     report.used_tokens = from->used_tokens;
     report.progress = from->progress;
+    report.prefilled_tokens = from->prefilled_tokens;
+    report.generated_tokens = from->generated_tokens;
     return report;
 }
 

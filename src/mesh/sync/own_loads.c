@@ -25,6 +25,8 @@ static struct gv_gossip_report own_report(const struct gv_mesh *mesh, uint32_t i
                                      .foreign = report.foreign,
                                      .usage_permille = report.usage_permille,
                                      .progress = report.progress,
+                                     .prefilled_tokens = report.prefilled_tokens,
+                                     .generated_tokens = report.generated_tokens,
                                      .used_tokens = report.used_tokens};
 }
 

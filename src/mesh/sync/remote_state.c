@@ -119,6 +119,8 @@ static void forward_report(struct gv_mesh *mesh, uint32_t index,
                                     .foreign = from->foreign,
                                     .usage_permille = from->usage_permille,
                                     .progress = from->progress,
+                                    .prefilled_tokens = from->prefilled_tokens,
+                                    .generated_tokens = from->generated_tokens,
                                     .used_tokens = from->used_tokens};
     if (report.at_ms > 0) {
         gv_load_hear(mesh->options.load, index, &report);

@@ -211,6 +211,9 @@ void gv_load_hear(struct gv_load_table *table, uint32_t worker, const struct gv_
     atomic_store_explicit(&table->extras[worker].heard_counts,
                           (uint64_t)report->running << 32 | report->waiting, memory_order_relaxed);
     atomic_store_explicit(&cell->heard_progress, report->progress, memory_order_relaxed);
+    atomic_store_explicit(&cell->heard_work,
+                          (uint64_t)report->prefilled_tokens << 32 | report->generated_tokens,
+                          memory_order_relaxed);
     atomic_store_explicit(&cell->heard_tokens, report->used_tokens, memory_order_relaxed);
     atomic_store_explicit(&line->heard_foreign, report->foreign, memory_order_relaxed);
     atomic_store_explicit(&cell->swap.cached_tokens, report->cached_tokens, memory_order_relaxed);
@@ -252,6 +255,7 @@ bool gv_load_heard(const struct gv_load_table *table, uint32_t worker,
     }
     uint64_t counts =
         atomic_load_explicit(&table->extras[worker].heard_counts, memory_order_relaxed);
+    uint64_t work = load_of(&cell->heard_work);
     uint32_t usage = (uint32_t)(at & USAGE_MASK);
     *report = (struct gv_load_report){
         .at_ms = at >> MOMENT_SHIFT,
@@ -261,6 +265,8 @@ bool gv_load_heard(const struct gv_load_table *table, uint32_t worker,
         .foreign = atomic_load_explicit(&line->heard_foreign, memory_order_relaxed),
         .usage_permille = usage == USAGE_NONE ? GV_LOAD_USAGE_UNKNOWN : usage,
         .progress = atomic_load_explicit(&cell->heard_progress, memory_order_relaxed),
+        .prefilled_tokens = (uint32_t)(work >> 32),
+        .generated_tokens = (uint32_t)(work & UINT32_MAX),
         .used_tokens = atomic_load_explicit(&cell->heard_tokens, memory_order_relaxed),
     };
     return true;

@@ -53,6 +53,7 @@ enum sum {
 
 struct cell {
     _Atomic uint64_t heard_tokens;
+    _Atomic uint64_t heard_work; /* prefilled tokens << 32 | generated tokens */
     _Atomic uint32_t heard_progress;
     _Atomic double slowness;        /* 0: not estimated yet, which reads as 1 */
     _Atomic double bytes_per_token; /* 0: GV_LOAD_BYTES_PER_TOKEN */

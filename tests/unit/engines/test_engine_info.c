@@ -260,6 +260,19 @@ static void sglang_has_found_what_neither_waits_nor_was_computed(void)
     CU_ASSERT(loads[0].counts_only_named && loads[1].counts_only_named);
 }
 
+static void sglang_has_generated_the_last_of_six_sums(void)
+{
+    static const char *const sums[] = {"[1,2,3,4,5,70.0]", "[1,2,3,4,5,70,8]", "[1,2,3,4,5,-1]",
+                                       "[1,2,3,4,5,1e30]", "null"};
+    for (size_t i = 0; i < sizeof sums / sizeof sums[0]; i++) {
+        char answer[80];
+        struct gv_engine_load loads[GV_ENGINE_RANKS_MAX];
+        (void)snprintf(answer, sizeof answer, "[{\"decode_moments\":%s}]", sums[i]);
+        CU_ASSERT_EQUAL_FATAL(read_loads_as("sglang", 0, answer, loads), 1);
+        CU_ASSERT_EQUAL(loads[0].generated_tokens, i == 0 ? 70 : 0);
+    }
+}
+
 static void sglang_metrics_give_the_load_of_each_rank(void)
 {
     struct gv_engine_load loads[GV_ENGINE_RANKS_MAX];
@@ -567,6 +580,7 @@ GV_SUITE("engines/engine_info", GV_CASE(sglang_server_info_gives_capacity_role_a
          GV_CASE(sglang_gives_the_load_of_each_rank_at_the_new_and_the_old_path),
          GV_CASE(vllm_counts_the_hits_of_all_tiers_and_each_query_once),
          GV_CASE(sglang_has_found_what_neither_waits_nor_was_computed),
+         GV_CASE(sglang_has_generated_the_last_of_six_sums),
          GV_CASE(sglang_metrics_give_the_load_of_each_rank),
          GV_CASE(llamacpp_props_give_slots_and_a_nonce_of_the_run),
          GV_CASE(llamacpp_gives_its_load_in_metrics_and_in_slots),

@@ -126,7 +126,7 @@ static struct gv_pace_sample step_number(uint32_t number)
 {
     float batch = (float)(1U << number % 9);
     float bytes = (float)(1024U << number / 9);
-    return (struct gv_pace_sample){6500 + batch * (750 + bytes / 128), batch, bytes, false};
+    return (struct gv_pace_sample){6500 + batch * (750 + bytes / 128), batch, bytes, false, 0};
 }
 
 static void equal_engines_are_not_slow_at_any_batch_size_or_context(void)
@@ -143,10 +143,10 @@ static void equal_engines_are_not_slow_at_any_batch_size_or_context(void)
 static void a_queue_neither_makes_an_engine_slow_nor_hides_that_if_it_is_short(void)
 {
     for (uint32_t slots = 1; slots <= 64; slots++) {
-        struct gv_pace_sample full = {50000, (float)slots, 1, false};
+        struct gv_pace_sample full = {50000, (float)slots, 1, false, 0};
         for (uint32_t requests = slots; requests <= 1024; requests += 1 + requests / 4) {
             struct gv_pace_sample queued = {full.us * (float)requests / full.batch, (float)requests,
-                                            1, gv_pace_is_distorted(requests, slots)};
+                                            1, gv_pace_is_distorted(requests, slots), 0};
             struct gv_pace pace = {.count = 0};
             fill(&pace, queued, GV_PACE_SAMPLES);
             CU_ASSERT_FALSE(is_slow_after(&pace, full, GV_PACE_WINDOW_MS));

@@ -45,6 +45,9 @@ struct gv_load_report {
     uint64_t used_tokens;    /* tokens in its KV cache; 0: unknown */
     uint32_t progress;       /* a hash of the figures that move while it computes; 0: unknown */
     bool is_own;             /* this node did the poll */
+    /* The tokens that have missed its cache, and those that it has generated. The counters wrap
+     * around; 0: unknown. */
+    uint32_t prefilled_tokens, generated_tokens;
     /* The engine's counters since its start: tokens of prompts that it has looked up, and those
      * that it has found in any tier of its cache. Both 0: it has no such counters. They are not
      * sent to other nodes. Their difference, the misses, shrinks only with a restart. Each alone
