@@ -7,6 +7,11 @@
 #include <math.h>
 
 #define SMALL "--agents coding --look-ms 100 --contenders prefix_cost --json "
+/* The agents of `tools/bench gauge`, but with shorter sessions. */
+#define SHORT_LIVED                                                                                \
+    SMALL "--shared-tokens 1000 --first-tokens 8000-12000 --growth-tokens 300 --answer-tokens 40 " \
+          "--turns 4-8 --pause-s 0.5-1.5 --cache-tokens 100000 --prefill 8000 --decode-ms 5 "      \
+          "--per-running-ms 0.5 --ramp-s 15 --warm-up-s 120 --seconds 200 "
 #define REAL_SIZE                                                                                  \
     SMALL "--engine h100 --first-tokens 100000~0.3 --answer-tokens 400~0.7 --growth-tokens "       \
           "1500~1 --turns 20-60 --pause-s 4~1 --ramp-s 200 --warm-up-s 700 --seconds 1200 "
@@ -51,6 +56,21 @@ static void the_gauge_stays_where_it_was_once_it_is_followed(void)
     expect_true_gauge(REAL_SIZE, 28);
 }
 
+/* Much of the working set is of sessions that have ended, and waiting ones will leave as much. */
+static void waiting_sessions_count_with_what_they_leave_in_the_caches(void)
+{
+    double needed[2] = {2, 0};
+    for (int i = 0; i < 2; i++) {
+        char last[64];
+        (void)snprintf(last, sizeof last, "--gauge --routers 2 --users 48 --engines %.0f",
+                       ceil(needed[0]));
+        CU_ASSERT_EQUAL_FATAL(lab(SHORT_LIVED, last), 0);
+        needed[i] = gauge_figure("regular", "engines_needed");
+    }
+    printf("\n    %.1f, then %.1f ", needed[0], needed[1]);
+    CU_ASSERT_DOUBLE_EQUAL(needed[0], needed[1], needed[1] / 5);
+}
+
 static void a_queue_of_prompts_is_no_lack_of_slots_in_a_prefill_pool(void)
 {
     CU_ASSERT_EQUAL_FATAL(
@@ -87,5 +107,6 @@ static void a_partition_keeps_most_turns_and_its_end_restores_the_rest(void)
 
 GV_SUITE("sim/lab_operations",
          GV_STATISTICAL_CASE(the_gauge_stays_where_it_was_once_it_is_followed),
+         GV_STATISTICAL_CASE(waiting_sessions_count_with_what_they_leave_in_the_caches),
          GV_CASE(a_queue_of_prompts_is_no_lack_of_slots_in_a_prefill_pool),
          GV_STATISTICAL_CASE(a_partition_keeps_most_turns_and_its_end_restores_the_rest))

@@ -12,6 +12,9 @@
 #define LEAST_ENGINES 0.001
 /* Habits are averaged over this time, which covers most pauses. */
 #define HABIT_MS 300000.0
+/* A waiting session counts as at most this many histories. The mean is too high while sessions take
+ * turns, because those that were just suspended are both in the working set and in the queue. */
+#define SESSION_HISTORIES_MAX 1.5
 
 void gv_demand_learn_habits(struct habits *habits, const struct sample *sample, double span_ms)
 {
@@ -40,6 +43,19 @@ static double duty_of(const struct habits *habits)
     double running = habits->requests - habits->engine_waiting;
     double pausing = habits->requests * (sessions_per_request(habits) - 1);
     return running > 0 ? running / (running + pausing) : 1;
+}
+
+/* The share of the working set that falls to one session. That is less than its history if prompts
+ * share a prefix, and more if sessions end, since nothing tells an ended session from a pausing one
+ * before the horizon. */
+static double session_bytes(const struct habits *habits)
+{
+    if (habits->requests <= 0) {
+        return 0;
+    }
+    return fmin(habits->working_bytes / sessions_per_request(habits),
+                SESSION_HISTORIES_MAX * habits->kv_bytes) /
+           habits->requests;
 }
 
 /* The batch slots of all workers. A worker with an unknown limit counts with the mean of the known
@@ -79,10 +95,6 @@ void gv_demand_find_parts(const struct sample *sample, const struct habits *habi
     double requests = sample->requests - sample->engine_waiting +
                       (sample->engine_waiting + sample->waiting) * duty;
     double request_bytes = habits->requests > 0 ? habits->kv_bytes / habits->requests : 0;
-    double session_bytes = habits->requests > 0
-                               ? fmin(request_bytes, habits->working_bytes / habits->requests /
-                                                         sessions_per_request(habits))
-                               : 0;
     /* Sessions that take turns would need no prefill if they had room. */
     double waiting_bytes =
         sample->contention > sample->workers ? 0 : sample->waiting * request_bytes;
@@ -100,7 +112,7 @@ void gv_demand_find_parts(const struct sample *sample, const struct habits *habi
             : sample->usage;
     parts[GV_DEMAND_WORKING_SET] =
         sample->working_bytes > 0
-            ? workers_for(sample->working_bytes + sample->waiting * session_bytes,
+            ? workers_for(sample->working_bytes + sample->waiting * session_bytes(habits),
                           sample->cache_bytes)
             : 0;
     parts[GV_DEMAND_PREFILL] =
