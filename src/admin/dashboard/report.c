@@ -114,6 +114,7 @@ static json_t *alarms_json(const struct gv_admin_parts *parts, json_t *findings,
         }
     }
     gv_findings_of_mesh(findings, parts->shared->config, &view);
+    gv_findings_of_partition(findings, parts->shared, &view, now_ms);
     gv_mesh_view_deinit(&view);
     return alarms;
 }

@@ -87,4 +87,9 @@ void gv_findings_of_providers(json_t *findings, const struct gv_proxy_shared *sh
 void gv_findings_of_mesh(json_t *findings, const struct gv_config *config,
                          const struct gv_mesh_view *view);
 
+/** That nodes which this one takes for dead seem to be serving. The overview does not ask them,
+ * because their addresses may be another host's by now, which must not get the viewer's key. */
+void gv_findings_of_partition(json_t *findings, const struct gv_proxy_shared *shared,
+                              const struct gv_mesh_view *view, uint64_t now_ms);
+
 #endif

@@ -1,7 +1,12 @@
-/* membership.c - the finding about a node without its cluster; see findings.h. */
+/* membership.c - the findings about a node that lacks its cluster, or a part; see findings.h. */
 #include "admin/verdict/findings.h"
 
 #include "grapevine/mesh/view.h"
+
+/* Probes and cancelled requests are foreign too, so it takes more than these to show another side.
+ */
+#define FOREIGN_SHARE 0.125
+#define FOREIGN_COUNT 1
 
 /* What differs, if a peer was reached but could not be joined; else NULL. */
 static const char *find_difference(const struct gv_mesh_view *view)
@@ -49,4 +54,39 @@ void gv_findings_of_mesh(json_t *findings, const struct gv_config *config,
                                         "open for TCP and UDP. If this is the first node, start "
                                         "the others.")});
     json_decref(seeds);
+}
+
+static bool has_foreign_load(const struct gv_proxy_shared *shared, uint64_t now_ms)
+{
+    const struct gv_registry_view *view = gv_registry_acquire(shared->registry);
+    uint64_t stale_ms = shared->config->load_monitor_interval_ms * GV_LOAD_STALE_INTERVALS;
+    double foreign = 0;
+    double all = 0;
+    for (uint32_t i = 0; i < view->count; i++) {
+        struct gv_load_report report;
+        if (gv_load_heard(shared->load, view->workers[i].index, &report) &&
+            now_ms < report.at_ms + stale_ms) {
+            foreign += report.foreign;
+            all += (double)report.running + report.waiting;
+        }
+    }
+    gv_registry_release(shared->registry, view);
+    return foreign > FOREIGN_COUNT && foreign > FOREIGN_SHARE * all;
+}
+
+void gv_findings_of_partition(json_t *findings, const struct gv_proxy_shared *shared,
+                              const struct gv_mesh_view *view, uint64_t now_ms)
+{
+    json_t *seen = json_array();
+    for (uint32_t i = 0; i < view->member_count; i++) {
+        const struct gv_member *member = &view->members[i];
+        if (member->status == GV_MEMBER_DEAD && !member->is_forgotten) {
+            json_array_append_new(
+                seen, gv_observation_new(GV_FINDING_LIKELY_PARTITION, member->name, ""));
+        }
+    }
+    if (json_array_size(seen) > 0 && has_foreign_load(shared, now_ms)) {
+        gv_findings_add_observed(findings, GV_FINDING_LIKELY_PARTITION, "Node", seen);
+    }
+    json_decref(seen);
 }
