@@ -64,7 +64,7 @@ def cells_of(name: str, record: Record, twin: Record, seconds: float) -> list[ob
         *(f"{share_of_turns(record, twin, 0, end):.2f}" for end in (seconds, record.over_at or seconds)),
         f"{record.recomputed_tokens:,}",
         recovery(record, twin, seconds),
-        named if EVENTS[name].harms_engine else "-",
+        named if EVENTS[name].harms_engine or EVENTS[name].splits_mesh else "-",
         len(record.wrongly_blamed),
     ]
 

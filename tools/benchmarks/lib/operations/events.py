@@ -22,6 +22,7 @@ class Event:
     play: Play
     has_one_node: bool = False
     harms_engine: bool = False  # the first one
+    splits_mesh: bool = False
 
 
 async def _stop(fleet: Fleet, node: Node) -> None:
@@ -73,7 +74,7 @@ EVENTS = {
     "stop": Event("stop one node", lambda fleet, _: _stop(fleet, fleet.nodes[-1])),
     "roll": Event("roll all nodes", _roll),
     "restart-all": Event("restart all nodes", _restart),
-    "partition": Event("partition", _fault(Fleet.partition, Fleet.heal)),
+    "partition": Event("partition", _fault(Fleet.partition, Fleet.heal), splits_mesh=True),
     "clock-ahead": Event("clock 1 h ahead", _clock(HOUR_S)),
     "clock-behind": Event("clock 1 h behind", _clock(-HOUR_S)),
     "frozen": Event("frozen engine", _speed(0), harms_engine=True),

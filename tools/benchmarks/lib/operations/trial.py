@@ -41,7 +41,7 @@ class Record:
     failures: list[str] = field(default_factory=list)
     recomputed_tokens: int = 0
     over_at: float | None = None  # None: the event outlasted the run
-    named_at: float | None = None  # of the harmed engine
+    named_at: float | None = None  # of the harmed engine, or of the partition
     wrongly_blamed: dict[int, str] = field(default_factory=dict)  # the first finding, by the engine's port
     lateness_s: list[float] = field(default_factory=list)
 
@@ -69,12 +69,16 @@ class _Trial(Client):
             self._record.recomputed_tokens += max(0, sent - exchange.cached_tokens)
         return text
 
+    def _note_named(self) -> None:
+        if self._record.named_at is None:
+            self._record.named_at = self._now()
+
     def _note_blame(self, text: str) -> None:
         for port in set(map(int, re.findall(r"127\.0\.0\.1:(\d+)", text))) & set(self._fleet.engines):
             if not (self._event.harms_engine and port == self._fleet.engines[0] and self._now() >= 0):
                 self._record.wrongly_blamed.setdefault(port, f"at {self._now():.0f} s: {text}")
-            elif self._record.named_at is None:
-                self._record.named_at = self._now()
+            else:
+                self._note_named()
 
     async def _watch(self) -> None:
         while True:
@@ -87,6 +91,8 @@ class _Trial(Client):
                     # A node that has just started has not checked all workers yet.
                     if finding["kind"] in BLAMING_KINDS and "is pending" not in finding["title"]:
                         self._note_blame(finding["text"])
+                    elif finding["kind"] == "partition" and self._event.splits_mesh:
+                        self._note_named()
 
     async def _disturb(self) -> None:
         await asyncio.sleep(-self._now())
