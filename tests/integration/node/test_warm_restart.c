@@ -94,6 +94,27 @@ static int take_turns(size_t node)
 
 /* ---- restarts ---- */
 
+static void expect_no_prompt_text(size_t node)
+{
+    static char saved[1 << 20];
+    char prompt[PROMPT_BYTES];
+    FILE *file = fopen(path_of(node, "/routing.state"), "rb");
+    GV_ASSERT(file != NULL);
+    size_t len = fread(saved, 1, sizeof saved, file);
+    (void)fclose(file);
+    GV_ASSERT(len < sizeof saved);
+    for (size_t at = 0; at < len; at++) {
+        saved[at] = saved[at] != '\0' ? saved[at] : '\n';
+    }
+    saved[len] = '\0';
+    CU_ASSERT_PTR_NOT_NULL(strstr(saved, "mock-model"));
+    gv_world_prompt(prompt, sizeof prompt, 0);
+    for (size_t end = strlen(prompt); end >= 16; end -= 16) {
+        prompt[end] = '\0';
+        CU_ASSERT_PTR_NULL(strstr(saved, prompt + end - 16));
+    }
+}
+
 static void sessions_return_to_their_engines_after_a_restart_of_all_nodes(void)
 {
     for (int has_pairs = 0; has_pairs <= 1; has_pairs++) {
@@ -103,6 +124,7 @@ static void sessions_return_to_their_engines_after_a_restart_of_all_nodes(void)
         long before = entries(0);
         stop(0);
         stop(1);
+        expect_no_prompt_text(0);
         start_all(2);
         CU_ASSERT_EQUAL(entries(1), before);
         CU_ASSERT_EQUAL(take_turns(1), SESSIONS);
