@@ -109,7 +109,8 @@ struct gv_outlier_check {
     struct gv_freeze freeze;
     struct gv_prompt_wait prompt_wait;
     struct gv_pace pace;
-    uint64_t judged_at_ms; /* when `pace` was last compared */
+    uint64_t judged_at_ms;     /* when `pace` was last compared */
+    uint64_t foreign_since_ms; /* all reports since this one had foreign requests, or 0 */
 };
 
 struct gv_health_check {

@@ -12,6 +12,8 @@
 
 /* A quarter of the samples may be new after this time. */
 #define JUDGE_INTERVAL_MS (GV_PACE_WINDOW_MS / 4)
+/* Other nodes have published their requests long before this time has passed. */
+#define SECOND_REPORT_MS 1000u
 
 static bool has_canary(const struct gv_engine *kind)
 {
@@ -156,6 +158,28 @@ static void watch_prompt_wait(struct gv_health_check *check, const struct gv_wor
     }
 }
 
+/* Foreign requests void all samples of a worker that is behind. A request that another node has
+ * just sent also seems foreign, so the verdict waits for a second report. */
+static bool awaits_second_report(struct gv_health_check *check, const struct gv_worker *worker,
+                                 const struct gv_load_report *report, uint64_t now_ms)
+{
+    struct gv_outlier_check *own = &check->outlier_check;
+    if (report->foreign == 0) {
+        own->foreign_since_ms = 0;
+        return false;
+    }
+    if (own->foreign_since_ms == 0) {
+        own->foreign_since_ms = report->at_ms;
+    }
+    uint64_t due_at_ms = own->foreign_since_ms + SECOND_REPORT_MS;
+    if (report->at_ms >= due_at_ms || own->pace.slow_ratio > 0 ||
+        !gv_pace_is_known(&own->pace, now_ms)) {
+        return false;
+    }
+    gv_load_poll_hurry(check, worker, due_at_ms, JUDGE_INTERVAL_MS);
+    return true;
+}
+
 static void watch_pace(struct gv_health_check *check, const struct gv_worker *worker,
                        const struct gv_load_report *report, uint64_t now_ms)
 {
@@ -168,7 +192,8 @@ static void watch_pace(struct gv_health_check *check, const struct gv_worker *wo
     if (worker->state != GV_WORKER_READY) {
         own->pace = (struct gv_pace){.count = 0}; /* it may return repaired */
     }
-    if (now_ms < own->judged_at_ms + JUDGE_INTERVAL_MS) {
+    if (awaits_second_report(check, worker, report, now_ms) ||
+        now_ms < own->judged_at_ms + JUDGE_INTERVAL_MS) {
         return;
     }
     own->judged_at_ms = now_ms;
