@@ -7,15 +7,21 @@
  */
 #define GAP_MAX_MS 500u
 
-static bool is_dense(const struct gv_prompt_wait *meter, uint64_t now_ms)
+/* A span is a sample if prompts waited for this share of it. A worker that generates needs more,
+ * since its tokens from the rest of the time would excuse the wait, and its steps are timed then.
+ */
+#define DENSE_SHARE    0.5
+#define UNBROKEN_SHARE 0.9
+
+static bool has_waited(const struct gv_prompt_wait *meter, double share, uint64_t now_ms)
 {
-    return 2 * meter->waited_ms >= (double)(now_ms - meter->began_at_ms);
+    return meter->waited_ms >= share * (double)(now_ms - meter->began_at_ms);
 }
 
 bool gv_prompt_wait_wants_poll(const struct gv_prompt_wait *meter, uint64_t now_ms)
 {
     return meter->prefilled_tokens != 0 && meter->waited_ms >= GV_PROMPT_WAIT_SPAN_MS &&
-           is_dense(meter, now_ms);
+           has_waited(meter, DENSE_SHARE, now_ms);
 }
 
 static void count_wait(struct gv_prompt_wait *meter, const struct gv_prompt_wait_facts *facts,
@@ -93,7 +99,9 @@ bool gv_prompt_wait_step(struct gv_prompt_wait *meter, const struct gv_prompt_wa
         .steps = fmax(facts->generates ? generated / batch : 0, 1),
         .batch = facts->generates ? batch : 0,
         .context_bytes = fmax(meter->context_byte_ms / meter->waited_ms, 1),
-        .is_sample = is_work_known && is_dense(meter, now_ms) && meter->has_run,
+        .is_sample = is_work_known &&
+                     has_waited(meter, facts->generates ? UNBROKEN_SHARE : DENSE_SHARE, now_ms) &&
+                     meter->has_run,
         .is_upper_bound = meter->has_idled};
     begin_span(meter, facts, prefilled);
     return true;

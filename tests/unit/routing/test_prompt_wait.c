@@ -118,7 +118,8 @@ static void an_engine_at_a_fifth_of_its_speed_is_named_within_a_minute(void)
     for (uint64_t seed = 0; seed < SEEDS; seed++) {
         struct engine own = usual;
         own.slowness = 5;
-        own.pause_ms = seed % 3 == 0 ? 0 : 500;
+        own.pause_ms =
+            seed % 4 == 1 ? 500 : 0; /* only a prefill worker gives spans in spite of pauses */
         own.counts_at_end = seed % 4 >= 2;
         uint64_t ms = named_after_ms(own, usual, seed % 2 == 0, seed);
         CU_ASSERT(ms > GV_PACE_WINDOW_MS && ms <= 60000);
@@ -186,13 +187,13 @@ static bool ends_span(uint64_t ms, uint64_t waited_ms, uint32_t tokens, uint32_t
 static void a_sample_needs_a_long_and_dense_span_and_both_counters(void)
 {
     struct gv_pace_span span;
-    CU_ASSERT_FALSE(ends_span(GV_PROMPT_WAIT_SPAN_MS - TICK_MS, 1000, 1, 1, &span));
-    CU_ASSERT(ends_span(GV_PROMPT_WAIT_SPAN_MS, 1000, 1, 1, &span) && span.is_sample);
-    CU_ASSERT(ends_span(GV_PROMPT_WAIT_SPAN_MS, 900, 1, 1, &span) && !span.is_sample);
-    CU_ASSERT(ends_span(GV_PROMPT_WAIT_SPAN_MS, 1000, 1, 0, &span) && !span.is_sample);
-    CU_ASSERT_FALSE(ends_span(GV_PROMPT_WAIT_SPAN_MS, 1000, 0, 1, &span));
+    CU_ASSERT_FALSE(ends_span(GV_PROMPT_WAIT_SPAN_MS - TICK_MS, 1800, 1, 1, &span));
+    CU_ASSERT(ends_span(GV_PROMPT_WAIT_SPAN_MS, 1800, 1, 1, &span) && span.is_sample);
+    CU_ASSERT(ends_span(GV_PROMPT_WAIT_SPAN_MS, 1600, 1, 1, &span) && !span.is_sample);
+    CU_ASSERT(ends_span(GV_PROMPT_WAIT_SPAN_MS, 1800, 1, 0, &span) && !span.is_sample);
+    CU_ASSERT_FALSE(ends_span(GV_PROMPT_WAIT_SPAN_MS, 1800, 0, 1, &span));
     CU_ASSERT_FALSE(
-        ends_span(GV_PROMPT_WAIT_SPAN_MS, 1000, UINT32_MAX, 1, &span)); /* it has fallen */
+        ends_span(GV_PROMPT_WAIT_SPAN_MS, 1800, UINT32_MAX, 1, &span)); /* it has fallen */
 }
 
 GV_SUITE("routing/prompt_wait", GV_CASE(an_engine_at_a_fifth_of_its_speed_is_named_within_a_minute),
