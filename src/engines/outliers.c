@@ -122,15 +122,15 @@ static bool has_substitute(const struct gv_health_check *check, const struct gv_
 /* ---- slow workers ---- */
 
 /* The counters must explain all the time for which prompts wait. They do not if caches are loaded
- * from a prefill worker or a farther tier, or if only some ranks of the worker are busy. */
+ * from a farther tier, or if only some ranks of the worker are busy. */
 static void watch_prompt_wait(struct gv_health_check *check, const struct gv_worker *worker,
                               const struct gv_load_report *report, uint64_t now_ms)
 {
     struct gv_load_table *table = check->probe->shared->load;
     struct gv_outlier_check *own = &check->outlier_check;
     struct gv_cache_told cache = gv_engine_cache_told(gv_load_cache(table, worker->index));
-    if (worker->state != GV_WORKER_READY || worker->pool == GV_POOL_DECODE ||
-        cache.farthest != GV_TIER_DEVICE || cache.rank_count > 1) {
+    if (worker->state != GV_WORKER_READY || cache.farthest != GV_TIER_DEVICE ||
+        cache.rank_count > 1) {
         own->prompt_wait = (struct gv_prompt_wait){.stepped_at_ms = now_ms};
         return;
     }

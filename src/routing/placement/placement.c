@@ -250,6 +250,17 @@ static void record(const struct gv_placement *placement, const struct gv_plan *p
     }
 }
 
+/* A decode worker without a prefill leg computes whatever it misses. One watched byte shows outlier
+ * detection that its steps may contain a prefill, and is too little to affect admission. */
+static void watch_skipped_prefill(const struct gv_placement *placement, const struct gv_plan *plan,
+                                  struct gv_reservation *reservation)
+{
+    if (plan->skip == GV_SKIP_HELD && plan->stream && reservation->watched_bytes == 0) {
+        reservation->watched_bytes = 1;
+        gv_load_watch_bytes(placement->load, reservation->decision.worker, 1);
+    }
+}
+
 void gv_placement_record(const struct gv_placement *placement, const struct gv_plan *plan,
                          const struct gv_worker *worker, struct gv_slice routing_key,
                          struct gv_reservation *reservation)
@@ -265,6 +276,7 @@ void gv_placement_record(const struct gv_placement *placement, const struct gv_p
     }
     if (reservation->kv_bytes == 0) { /* the decode leg of a pair may be recorded twice */
         gv_swap_note_sent(placement, plan, reservation);
+        watch_skipped_prefill(placement, plan, reservation);
     }
     reservation->is_unrecorded =
         worker->model_count == 0 && !gv_tries_has_key(placement->tries, leg->key);

@@ -60,6 +60,28 @@ static void a_prefix_that_running_requests_share_holds_memory_once(void)
     }
 }
 
+/* The worker is reserved as the decode leg of a pair, and only then is prefill left out. */
+static void a_stream_without_its_prefill_leg_is_watched_until_its_first_event(void)
+{
+    struct node node;
+    struct gv_reservation held;
+    open_node(&node, "cache_aware", 1, "m");
+    node.plan.stream = true;
+    for (int skips = 0; skips <= 1; skips++) {
+        struct gv_pick picked = pick(&node, false, &held);
+        gv_placement_first_output(&node.placement, &held); /* a decode leg has no uncached bytes */
+        node.plan.skip = skips ? GV_SKIP_HELD : GV_SKIP_NONE;
+        gv_placement_record(&node.placement, &node.plan, picked.worker, gv_slice_text(""), &held);
+        uint32_t worker = held.decision.worker;
+        CU_ASSERT_EQUAL(gv_load_get(node.placement.load, worker).own_watched_bytes,
+                        (uint64_t)skips);
+        gv_placement_first_event(&node.placement, &held);
+        CU_ASSERT_EQUAL(gv_load_get(node.placement.load, worker).own_watched_bytes, 0);
+        finish(&node, &held, GV_BREAKER_GOOD);
+    }
+    close_node(&node);
+}
+
 static void prompt_is_load_until_first_output_and_request_until_finish(void)
 {
     struct node node;
@@ -342,6 +364,7 @@ static void after_a_refusal_only_a_context_that_is_known_to_be_longer_is_eligibl
 }
 
 GV_SUITE("routing/placement", GV_CASE(a_prefix_that_running_requests_share_holds_memory_once),
+         GV_CASE(a_stream_without_its_prefill_leg_is_watched_until_its_first_event),
          GV_CASE(prompt_is_load_until_first_output_and_request_until_finish),
          GV_CASE(unlisted_model_is_recorded_only_when_the_worker_accepts_it),
          GV_CASE(worker_on_trial_has_one_reservation_whose_release_wakes),
