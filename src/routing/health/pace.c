@@ -85,7 +85,8 @@ void gv_pace_add_span(struct gv_pace *pace, const struct gv_pace_span *span, uin
             (float)((span->prefilled_tokens + span->unfinished_tokens) / span->steps)};
     /* Timed steps are the better samples, so a span stands only for the time since the last. */
     double gap_ms = fmin(span->waited_ms, (double)(now_ms - pace->added_at_ms));
-    uint64_t weight = (uint64_t)fmin(round(gap_ms / INTERVAL_MS), SPAN_WEIGHT_MAX);
+    uint64_t weight = ((uint64_t)gap_ms + INTERVAL_MS / 2) / INTERVAL_MS;
+    weight = weight < SPAN_WEIGHT_MAX ? weight : SPAN_WEIGHT_MAX;
     put(pace, &sample, span->is_sample ? weight : 0, now_ms);
 }
 

@@ -104,7 +104,9 @@ static void expect_no_prompt_text(size_t node)
     (void)fclose(file);
     GV_ASSERT(len < sizeof saved);
     for (size_t at = 0; at < len; at++) {
-        saved[at] = saved[at] != '\0' ? saved[at] : '\n';
+        if (saved[at] == '\0') {
+            saved[at] = '\n';
+        }
     }
     saved[len] = '\0';
     CU_ASSERT_PTR_NOT_NULL(strstr(saved, "mock-model"));
