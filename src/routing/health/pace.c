@@ -76,18 +76,24 @@ void gv_pace_add_span(struct gv_pace *pace, const struct gv_pace_span *span, uin
     pace->prefilled_tokens = pace->prefilled_tokens * kept + span->prefilled_tokens;
     pace->context_byte_ms = pace->context_byte_ms * kept + ms * span->context_bytes;
     pace->spanned_at_ms = now_ms;
+    bool is_slow = pace->slow_ratio > 0;
     struct gv_pace_sample sample = {
-        .us = (float)(1000 * span->waited_ms / span->steps),
+        .us = (float)(1000 * (span->is_broken ? span->total_ms : span->waited_ms) / span->steps),
         .batch = (float)span->batch,
         .context_bytes = (float)span->context_bytes,
-        .is_upper_bound = span->is_upper_bound,
+        .is_upper_bound = span->is_upper_bound || (span->is_broken && !is_slow),
         .prefilled_tokens =
             (float)((span->prefilled_tokens + span->unfinished_tokens) / span->steps)};
     /* Timed steps are the better samples, so a span stands only for the time since the last. */
     double gap_ms = fmin(span->waited_ms, (double)(now_ms - pace->added_at_ms));
     uint64_t weight = ((uint64_t)gap_ms + INTERVAL_MS / 2) / INTERVAL_MS;
     weight = weight < SPAN_WEIGHT_MAX ? weight : SPAN_WEIGHT_MAX;
-    put(pace, &sample, span->is_sample ? weight : 0, now_ms);
+    /* A broken span would outweigh the steps that were timed in its breaks. Where responses are too
+     * short for that, it still bounds the steps, so that other workers can be judged, and shows a
+     * recovery. */
+    bool is_needed =
+        span->is_sample && (!span->is_broken || is_slow || pace->count < GV_PACE_SAMPLES);
+    put(pace, &sample, is_needed ? weight : 0, now_ms);
 }
 
 bool gv_pace_is_known(const struct gv_pace *pace, uint64_t now_ms)

@@ -7,9 +7,7 @@
  */
 #define GAP_MAX_MS 500u
 
-/* A span is a sample if prompts waited for this share of it. A worker that generates needs more,
- * since its tokens from the rest of the time would excuse the wait, and its steps are timed then.
- */
+/* Shares of a span for which prompts waited; see `is_sample` and `is_broken` of gv_pace_span. */
 #define DENSE_SHARE    0.5
 #define UNBROKEN_SHARE 0.9
 
@@ -93,15 +91,15 @@ bool gv_prompt_wait_step(struct gv_prompt_wait *meter, const struct gv_prompt_wa
     bool is_work_known = !facts->generates || meter->generated_tokens != 0;
     *span = (struct gv_pace_span){
         .waited_ms = meter->waited_ms,
+        .total_ms = (double)(now_ms - meter->began_at_ms),
         .least_ms = prefilled / facts->tokens_per_ms,
         .prefilled_tokens = prefilled,
         .unfinished_tokens = meter->unfinished_tokens,
         .steps = fmax(facts->generates ? generated / batch : 0, 1),
         .batch = facts->generates ? batch : 0,
         .context_bytes = fmax(meter->context_byte_ms / meter->waited_ms, 1),
-        .is_sample = is_work_known &&
-                     has_waited(meter, facts->generates ? UNBROKEN_SHARE : DENSE_SHARE, now_ms) &&
-                     meter->has_run,
+        .is_sample = is_work_known && has_waited(meter, DENSE_SHARE, now_ms) && meter->has_run,
+        .is_broken = facts->generates && !has_waited(meter, UNBROKEN_SHARE, now_ms),
         .is_upper_bound = meter->has_idled};
     begin_span(meter, facts, prefilled);
     return true;

@@ -188,8 +188,10 @@ static void a_sample_needs_a_long_and_dense_span_and_both_counters(void)
 {
     struct gv_pace_span span;
     CU_ASSERT_FALSE(ends_span(GV_PROMPT_WAIT_SPAN_MS - TICK_MS, 1800, 1, 1, &span));
-    CU_ASSERT(ends_span(GV_PROMPT_WAIT_SPAN_MS, 1800, 1, 1, &span) && span.is_sample);
-    CU_ASSERT(ends_span(GV_PROMPT_WAIT_SPAN_MS, 1600, 1, 1, &span) && !span.is_sample);
+    CU_ASSERT(ends_span(GV_PROMPT_WAIT_SPAN_MS, 1800, 1, 1, &span) && !span.is_broken);
+    CU_ASSERT(ends_span(GV_PROMPT_WAIT_SPAN_MS, 1700, 1, 1, &span) && span.is_broken);
+    CU_ASSERT(ends_span(GV_PROMPT_WAIT_SPAN_MS, 1000, 1, 1, &span) && span.is_sample);
+    CU_ASSERT(ends_span(GV_PROMPT_WAIT_SPAN_MS, 900, 1, 1, &span) && !span.is_sample);
     CU_ASSERT(ends_span(GV_PROMPT_WAIT_SPAN_MS, 1800, 1, 0, &span) && !span.is_sample);
     CU_ASSERT_FALSE(ends_span(GV_PROMPT_WAIT_SPAN_MS, 1800, 0, 1, &span));
     CU_ASSERT_FALSE(

@@ -44,6 +44,7 @@ struct gv_pace_sample {
 /* The time for which prompts waited between two of an engine's reports, and what it did. */
 struct gv_pace_span {
     double waited_ms;
+    double total_ms; /* with the breaks */
     double least_ms; /* that its prefills must have taken, even if no node saw them wait */
     double prefilled_tokens;
     double unfinished_tokens; /* counted earlier, but perhaps computed now */
@@ -51,6 +52,7 @@ struct gv_pace_span {
     double batch;             /* 0: a prefill worker, which has no decode steps */
     double context_bytes;
     bool is_sample; /* otherwise it only shows what a prefill costs, for judging other workers */
+    bool is_broken; /* it has generated tokens in the breaks too, which would excuse the wait */
     bool is_upper_bound;
 };
 
