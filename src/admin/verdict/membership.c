@@ -3,11 +3,6 @@
 
 #include "grapevine/mesh/view.h"
 
-/* Probes and cancelled requests are foreign too, so it takes more than these to show another side.
- */
-#define FOREIGN_SHARE 0.125
-#define FOREIGN_COUNT 1
-
 /* What differs, if a peer was reached but could not be joined; else NULL. */
 static const char *find_difference(const struct gv_mesh_view *view)
 {
@@ -71,7 +66,8 @@ static bool has_foreign_load(const struct gv_proxy_shared *shared, uint64_t now_
         }
     }
     gv_registry_release(shared->registry, view);
-    return foreign > FOREIGN_COUNT && foreign > FOREIGN_SHARE * all;
+    /* A single request may be a probe, however idle the engines are. */
+    return foreign > 1 && foreign > GV_LOAD_FOREIGN_SHARE * all;
 }
 
 void gv_findings_of_partition(json_t *findings, const struct gv_proxy_shared *shared,

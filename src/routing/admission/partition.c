@@ -3,10 +3,6 @@
 
 #include "grapevine/routing/admission/admission.h"
 
-/* A lost node has probably just died if the cluster knows all but this share of the requests that
- * the engines report. Probes and cancelled requests are unknown too. */
-#define FOREIGN_SHARE 0.125
-
 /* Has a node that this one cannot reach served the turn before this request? Old nodes publish no
  * turns, so the tries must lack it too. */
 static bool has_missed_turn(const struct gv_policy_request *request,
@@ -67,7 +63,7 @@ static bool has_foreign_load(const struct gv_policy *policy,
             all += (double)report.running + report.waiting;
         }
     }
-    return foreign > FOREIGN_SHARE * all;
+    return foreign > GV_LOAD_FOREIGN_SHARE * all;
 }
 
 bool gv_partition_is_contended(const struct gv_policy *policy,

@@ -34,6 +34,9 @@ struct gv_load {
 
 #define GV_LOAD_USAGE_UNKNOWN   UINT32_MAX
 #define GV_LOAD_STALE_INTERVALS 3 /* a report older than this many polls is stale */
+/* A lost node has probably just died if the cluster knows all but this share of the requests that
+ * the engines report. Probes and cancelled requests are unknown too. */
+#define GV_LOAD_FOREIGN_SHARE 0.125
 
 /* An engine's own figures, from the last poll by any node. */
 struct gv_load_report {
