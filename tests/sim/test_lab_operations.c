@@ -90,11 +90,14 @@ static double rate_of(const char *load, const char *last)
 }
 
 /* The partition lasts for the middle third of the run. Without the rules for it, a quarter of the
- * turns remain. In the second load, each client stays with one side. */
+ * turns remain. In the second load, each client stays with one side. The third would fit into the
+ * caches. */
 static void a_partition_keeps_most_turns_and_its_end_restores_the_rest(void)
 {
-    static const char *const loads[] = {SMALL "--users 56 --seconds 600 --routers 5", SMALL
-                                        "--users 56 --seconds 600 --routers 2 --tenants 1@0,1@1"};
+    static const char *const loads[] = {SMALL "--users 56 --seconds 600 --routers 5",
+                                        SMALL
+                                        "--users 56 --seconds 600 --routers 2 --tenants 1@0,1@1",
+                                        SMALL "--users 24 --seconds 600 --routers 3"};
     for (size_t i = 0; i < sizeof loads / sizeof loads[0]; i++) {
         double calm = rate_of(loads[i], "--warm-up-s 200");
         double after = rate_of(loads[i], "--warm-up-s 400 --situation partition");

@@ -182,14 +182,15 @@ MANY = Lab("many sessions", f"{SMALL} --engines 1 --cache-tokens 1500000 --users
 WITH_CHATS = Lab("chats", f"{SMALL} --chats 1", ("chat_first_token_s_p50",), THREE)
 URGENT = Lab("urgent documents", f"{SMALL} --users 40 --turns 1 --cache-tokens 2000000 --chats 0.2 --interactive",
              ("chat_first_token_s_p50",), THREE)
+UNEVEN_PAUSES = Lab("uneven pauses", f"{SMALL} --users 45 --pause-s 8~1.2 --seconds 600", TRADE, THREE)
 NEARLY_FITTING = Lab("small engines", f"{SMALL} --users 40", TRADE, THREE)
 BRINK = Lab("just below thrashing", f"{TRACE} --engines 4 --pause-max-s 600 --users 110",
             ("turns_per_minute", "ttft_s_p99"), THREE)
 SPLIT = Lab("partition", f"{SMALL} --routers 3 --situation partition --seconds 600 --warm-up-s 200", TRADE, THREE)
 CALM_SPLIT = Lab("partition with room", f"{SPLIT.flags} --users 24", TRADE, THREE)
 STICKY_SPLIT = Lab("clients keep their side", f"{SPLIT.flags} --routers 2 --tenants 1@0,1@1", TRADE, THREE)
-DRAWN = Lab("drawn loads", "--agents drawn --contenders prefix_cost", ("turn_s_mean", "ttft_s_p99"),
-            range(11400, 11500))
+DRAWN = Lab("harder drawn loads", "--agents drawn --contenders prefix_cost", ("turns_per_minute", "ttft_s_p99"),
+            range(3000, 3050))
 ONSET = Lab("first minutes", f"{SMALL} --users 36 --seconds 150 --warm-up-s 50", TRADE, range(5101, 5110))
 SLOW_START = Lab("engine on a CPU", f"{SMALL} --engines 1 --users 15 --shared-tokens 30 --first-tokens 950 "
                  "--growth-tokens 15 --answer-tokens 8 --cache-tokens 5632 --prefill 200 --decode-ms 100", TRADE, THREE)
@@ -226,7 +227,7 @@ SWAPPING = [
     constant("swap/backlog", ADMIT, "BACKLOG_MS", "1e9", URGENT, "long prompts queue where they can be overtaken"),
     change("contention/evidence", ADMIT, "excess > 0", "excess > -1e9", DOCUMENTS,
            "nothing waits for memory where sessions do not thrash"),
-    constant("contention/tolerated", ADMISSION + "contention.c", "TOLERATED_SHARE", "0.0", DRAWN,
+    constant("contention/tolerated", ADMISSION + "contention.c", "TOLERATED_SHARE", "0.0", UNEVEN_PAUSES,
              "a few misses are cheaper than swapping"),
     constant("contention/hold", ADMISSION + "contention.c", "CONTENTION_MAX", "1.01", NEARLY_FITTING,
              "swapping outlasts a gap in the queue"),
@@ -238,7 +239,7 @@ SWAPPING = [
            "a return behind a whole cache of prefills needs no further evidence"),
     change("partition/missed", ADMISSION + "partition.c", "!request->dry &&", "false &&", CALM_SPLIT,
            "the sides of a partition agree on a worker before it thrashes"),
-    constant("partition/foreign", ADMISSION + "partition.c", "FOREIGN_SHARE", "2.0", STICKY_SPLIT,
+    constant("partition/foreign", HEADERS + "estimation/load.h", "GV_LOAD_FOREIGN_SHARE", "2.0", STICKY_SPLIT,
              "the sides of a partition share the engines"),
     change("rotation/share", ADMIT, "queue_status->credit_ms >= hold->cost_ms", "false", OVERLOAD,
            "the first request goes without room on its credit"),
