@@ -326,7 +326,8 @@ static void regret_is_listed_worst_first_whatever_the_jobs_and_what_was_kept(voi
 {
     char name[] = "/tmp/grapevine-kept-XXXXXX";
     (void)close(mkstemp(name));
-    struct ranking_plan plan = {.first_seed = 1, .load_count = 3, .options_of = options_of_seed};
+    struct ranking_plan plan = {
+        .first_seed = 1, .load_count = 3, .run_count = 1, .options_of = options_of_seed};
     for (plan.jobs = 1; plan.jobs <= 3; plan.jobs++) {
         int seeds[3] = {0};
         double regrets[3] = {0};
