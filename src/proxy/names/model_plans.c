@@ -271,6 +271,9 @@ enum gv_err gv_model_plans_make(const struct gv_model_plans_input *input, struct
         gv_model_plans_free(drawn);
     }
     if (err == GV_OK) {
+        for (uint32_t i = 0; i + 1 < made->count; i++) {
+            made->options[i].plan.has_fallback = true;
+        }
         *plan = made->options[0].plan;
         made->options[0].plan = (struct gv_plan){.leg_count = 0};
         *plans = made;

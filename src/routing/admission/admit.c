@@ -181,17 +181,24 @@ static bool replaces_history(const struct applicant *applicant, uint32_t place)
                                   session->worker, session->stamp) <= set.limit);
 }
 
-/* Would the workers thrash without admission? They count together: while only one does, its
- * sessions should move rather than wait. */
-static bool is_contended(const struct applicant *applicant)
+/* Is the mean of `measure` over a sample of the workers above `bound`? */
+static bool is_mean_above(const struct applicant *applicant,
+                          double (*measure)(struct gv_load_table *, uint32_t), double bound)
 {
     uint32_t count = applicant->request->eligible_count;
     uint32_t step = count > GV_SAMPLE_WORKERS ? count / GV_SAMPLE_WORKERS : 1;
     double excess = 0;
     for (uint32_t i = 0; i < count; i += step) {
-        excess += gv_contention_of(applicant->swapper.load, applicant->facts->index[i]) - 1;
+        excess += measure(applicant->swapper.load, applicant->facts->index[i]) - bound;
     }
     return excess > 0;
+}
+
+/* Would the workers thrash without admission? They count together: while only one does, its
+ * sessions should move rather than wait. */
+static bool is_contended(const struct applicant *applicant)
+{
+    return is_mean_above(applicant, gv_contention_of, 1);
 }
 
 /* Misses take long to show behind a whole cache of queued prefills, but a session that returns
@@ -331,6 +338,16 @@ static bool is_prefilling(const struct applicant *applicant, uint32_t place, dou
            (takes_turns ||
             backlog > BACKLOG_MS * gv_load_prefill_speed(applicant->swapper.load, worker)) &&
            gv_engine_cache_told(gv_load_cache(applicant->swapper.load, worker)).rank_count <= 1;
+}
+
+/* Would a wait for prefill only delay the request, because clients send their turns regardless? It
+ * still has a use where a queue lets requests overtake each other, or overflow. */
+static bool waits_in_vain(const struct applicant *applicant)
+{
+    const struct gv_policy_request *request = applicant->request;
+    return !applicant->is_contended && !request->queue_status.has_urgent &&
+           !request->queue_status.yields_slots && !request->has_fallback &&
+           is_mean_above(applicant, gv_overlap_of, 1 / GV_OVERLAP_TURNS);
 }
 
 /* What the request would have to wait for at the worker at `place`. */
@@ -502,6 +519,9 @@ bool gv_admission_decide(const struct gv_policy *policy, const struct gv_policy_
     hold->reason = queue_status->yields_slots && lacks_slot(&applicant)
                        ? GV_HOLD_SLOTS
                        : reason_at(&applicant, place);
+    if (hold->reason != GV_HOLD_NONE && waits_in_vain(&applicant)) {
+        hold->reason = GV_HOLD_NONE;
+    }
     bool lacks_room =
         !applicant.is_partitioned && hold->reason != GV_HOLD_NONE && hold->reason != GV_HOLD_SLOTS;
     bool stays = lacks_room && keeps_choice(&applicant, place);

@@ -155,6 +155,11 @@ double gv_mean_sessions_of(struct gv_load_table *load, uint32_t worker)
                                 memory_order_relaxed);
 }
 
+double gv_overlap_of(struct gv_load_table *load, uint32_t worker)
+{
+    return atomic_load_explicit(&gv_load_swap_state(load, worker)->overlap, memory_order_relaxed);
+}
+
 /* By Little's law, the seconds of the cycles that end in each second are the number of sessions. */
 static void review_load(const struct gv_swapper *swapper, uint32_t worker, uint64_t cycles_s,
                         uint64_t wall_ms)

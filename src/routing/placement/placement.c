@@ -112,6 +112,7 @@ static enum gv_pick_result decide(const struct gv_eligibility *search, struct gv
         .now_ms = query->now_ms,
         .wall_ms = query->wall_ms,
         .admit = gv_admission_decide,
+        .has_fallback = query->plan->has_fallback,
         .dry = query->dry,
     };
     /* A request that only one worker can serve is exempt from admission: at the head of the queue

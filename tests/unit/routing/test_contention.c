@@ -193,6 +193,36 @@ static void overlapping_turns_count_their_history_once(void)
     close_node(&node);
 }
 
+static void overlapping_turns_end_the_wait_for_prefill_unless_a_queue_has_another_use(void)
+{
+    struct gv_queue_status status = {.position = GV_POSITION_BEHIND,
+                                     .first_reason = GV_HOLD_PREFILL};
+    begin_calm(1);
+    send_turn(0, 7);
+    send_turn(1, 7);
+    CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, status), GV_HOLD_TURN);
+    send_turn(2, 7);
+    CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, status), GV_HOLD_NONE);
+    prepare(&turns[3], NEW_SESSION, SESSION, 0)->plan.has_fallback = true;
+    CU_ASSERT_EQUAL(pick_as(&turns[3], status, true), GV_HOLD_TURN);
+    struct gv_queue_status others[] = {status, status};
+    others[0].has_urgent = others[1].yields_slots = true;
+    CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, others[0]), GV_HOLD_TURN);
+    CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, others[1]), GV_HOLD_TURN);
+    set_contention(0, 2);
+    CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, status), GV_HOLD_TURN);
+    set_contention(0, 0);
+    for (uint32_t i = 0; i < 3; i++) {
+        answer(&turns[i], 0, false);
+    }
+    for (uint32_t i = 3; i < 11; i++) {
+        send_turn(i, 7);
+        answer(&turns[i], 0, false);
+    }
+    CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, status), GV_HOLD_TURN);
+    close_node(&node);
+}
+
 static void the_gauge_of_the_engine_bounds_what_overlapping_turns_count(void)
 {
     begin_calm(1);
@@ -224,4 +254,5 @@ GV_SUITE("routing/contention",
          GV_CASE(a_long_pause_gives_way_only_while_the_queue_is_short),
          GV_CASE(shared_prefixes_count_once_in_any_order),
          GV_CASE(overlapping_turns_count_their_history_once),
+         GV_CASE(overlapping_turns_end_the_wait_for_prefill_unless_a_queue_has_another_use),
          GV_CASE(the_gauge_of_the_engine_bounds_what_overlapping_turns_count))

@@ -191,6 +191,8 @@ CALM_SPLIT = Lab("partition with room", f"{SPLIT.flags} --users 24", TRADE, THRE
 STICKY_SPLIT = Lab("clients keep their side", f"{SPLIT.flags} --routers 2 --tenants 1@0,1@1", TRADE, THREE)
 DRAWN = Lab("harder drawn loads", "--agents drawn --contenders prefix_cost", ("turns_per_minute", "ttft_s_p99"),
             range(3000, 3050))
+OVERLAPPING = Lab("overlapping turns", "--trace agents --engines 4 --routers 3 --rate 14 --requests 4000 "
+                  "--sweep-ms 1000 --contenders prefix_cost", ("first_token_ms_p99",), range(5101, 5121))
 ONSET = Lab("first minutes", f"{SMALL} --users 36 --seconds 150 --warm-up-s 50", TRADE, range(5101, 5110))
 SLOW_START = Lab("engine on a CPU", f"{SMALL} --engines 1 --users 15 --shared-tokens 30 --first-tokens 950 "
                  "--growth-tokens 15 --answer-tokens 8 --cache-tokens 5632 --prefill 200 --decode-ms 100", TRADE, THREE)
@@ -225,7 +227,9 @@ SWAPPING = [
     change("swap/pace", ADMIT, "? GV_HOLD_PREFILL : GV_HOLD_NONE", "? GV_HOLD_NONE : GV_HOLD_NONE", URGENT,
            "an engine gets one long prompt at a time"),
     constant("swap/backlog", ADMIT, "BACKLOG_MS", "1e9", URGENT, "long prompts queue where they can be overtaken"),
-    change("contention/evidence", ADMIT, "excess > 0", "excess > -1e9", DOCUMENTS,
+    constant("swap/overlap", HEADERS + "admission/admission.h", "GV_OVERLAP_TURNS", "1.0", OVERLAPPING,
+             "clients that do not await responses do not wait for prefill"),
+    change("contention/evidence", ADMIT, "gv_contention_of, 1)", "gv_contention_of, -1)", DOCUMENTS,
            "nothing waits for memory where sessions do not thrash"),
     constant("contention/tolerated", ADMISSION + "contention.c", "TOLERATED_SHARE", "0.0", UNEVEN_PAUSES,
              "a few misses are cheaper than swapping"),

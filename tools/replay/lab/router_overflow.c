@@ -74,6 +74,7 @@ void routers_locate_session(struct routed *routed)
     away->plan.model = gv_slice_text(PROVIDED);
     away->plan.provider = router_of(routed)->providers->models[0];
     away->plan.legs[0].key = key;
+    routed->options[0].plan.has_fallback = true;
     routed->choice = (struct gv_fallback_choice){.option = 0};
     struct gv_fallback_request request = describe(routed);
     routed->choice = gv_fallback_locate(&request, overflow->stay_ms);

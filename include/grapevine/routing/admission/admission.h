@@ -25,7 +25,9 @@
  * only because others wait. Sessions are swapped while contested histories exceed a small share of
  * what the engines can prefill, by a whole cache in sum. Prompts that never return are never
  * contested, and shared prefixes count for little. Without contention, a request waits only while
- * every engine has a backlog of prefills, where it would have waited too.
+ * every engine has a backlog of prefills, where it would have waited too. That keeps new sessions
+ * from piling up, unless turns overlap: a wait does not slow down clients that do not await
+ * responses, so then it is left out.
  *
  * Swapping (admit.c). A request whose history is in the working set goes at once, unless the set
  * exceeds its limit. Then it is suspended: its history no longer counts, and it joins the queue. So
@@ -66,6 +68,10 @@ struct gv_load_table;
  * overlapping turns of the second each count its history. */
 #define GV_RUNNING_SESSION_SLOTS 64u
 
+/* gv_swap_state.overlap is a mean over about this many turns. Turns count as overlapping if more
+ * than one of them did, since a node sees only the overlaps among its own requests. */
+#define GV_OVERLAP_TURNS 8.0
+
 /* Limit of models: Seconds between two turns in which a session counts as active for scaling.
  * Beyond: It counts as having left and come back. */
 #define GV_CYCLE_MAX_S 900u
@@ -103,6 +109,7 @@ struct gv_swap_state {
     /* The ids of the sessions whose history a running request of this node counts; 0: free. */
     _Atomic uint32_t running_sessions[GV_RUNNING_SESSION_SLOTS];
     _Atomic uint32_t split_until; /* the stamp up to which a missed turn shows a partition */
+    _Atomic double overlap;       /* the share of its recent turns that overlapped an earlier one */
     _Atomic uint64_t own_traffic[GV_TRAFFIC_COUNT];
     _Atomic uint64_t queried_tokens, cached_tokens; /* of this node's last poll */
     _Atomic bool lacks_reuse;                       /* see gv_swap_has_reuse() */
@@ -159,6 +166,10 @@ double gv_mean_load_of(struct gv_load_table *load, uint32_t worker);
 /** Likewise, the sessions that are between two turns at the worker, without those that wait in a
  * node. */
 double gv_mean_sessions_of(struct gv_load_table *load, uint32_t worker);
+
+/** The share of this node's recent turns at the worker that arrived while their session had an
+ * earlier turn running there. */
+double gv_overlap_of(struct gv_load_table *load, uint32_t worker);
 
 /** How much sessions compete for the worker's cache: its recent contested blocks as a multiple of
  * the limit. */

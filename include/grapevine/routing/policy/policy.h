@@ -74,6 +74,7 @@ struct gv_policy_request {
     uint64_t wall_ms;       /* wall clock; 0: ignore the routing keys of other nodes */
     gv_admit_fn admit;      /* NULL: the request is never held */
     struct gv_queue_status queue_status; /* passed on to `admit` */
+    bool has_fallback;                   /* see gv_plan.has_fallback */
     bool dry; /* a dry run: nothing will be sent, and the policy must not change its state */
 };
 
