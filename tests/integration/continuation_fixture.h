@@ -42,6 +42,7 @@ struct failure {
 enum tokenizer {
     TOKENIZER_COUNTS = 0,
     TOKENIZER_MISSING,
+    TOKENIZER_FAILS,
     TOKENIZER_STALLS
 };
 
@@ -209,8 +210,10 @@ static inline bool tokenize_reply(struct gv_fake *fake, int fd)
     char response[256];
     snprintf(response, sizeof response,
              "HTTP/1.1 %s\r\nContent-Length: 64\r\n\r\n{\"tokens\":[%51.*s]}",
-             tokenizer == TOKENIZER_COUNTS ? "200 OK" : "404 Not Found", 2 * count,
-             " 1,1,1,1,1,1,1,1,1,1,1,1");
+             tokenizer == TOKENIZER_COUNTS  ? "200 OK"
+             : tokenizer == TOKENIZER_FAILS ? "500 Internal Server Error"
+                                            : "404 Not Found",
+             2 * count, " 1,1,1,1,1,1,1,1,1,1,1,1");
     gv_fake_say(fd, response);
     return true;
 }

@@ -56,6 +56,24 @@ static void question_that_is_not_answered_in_time_is_a_failure_of_its_worker(voi
     gv_rig_stop(&rig);
 }
 
+static int questions_until_the_cut(enum tokenizer behaviour)
+{
+    begin_as("vllm", behaviour);
+    gv_rig_start(&rig);
+    expect_failures(&(struct failure){.after = 1, .says = REASONING}, 1);
+    CU_ASSERT_TRUE(ask(WORDS, "").is_cut);
+    gv_rig_stop(&rig);
+    return atomic_load(&tokenize_count);
+}
+
+static void question_that_gets_a_500_is_tried_as_often_as_a_request(void)
+{
+    int once = questions_until_the_cut(TOKENIZER_MISSING);
+    int repeated = questions_until_the_cut(TOKENIZER_FAILS);
+    CU_ASSERT(once > 0);
+    CU_ASSERT_EQUAL(repeated, once * (int)rig.config.retry_max);
+}
+
 static void question_ends_when_its_client_leaves(void)
 {
     begin_as("vllm", TOKENIZER_STALLS);
@@ -104,6 +122,7 @@ static void answer_stays_at_a_drained_worker_if_the_trial_fails(void)
 GV_SUITE("continuation/asking",
          GV_CASE(worker_that_has_no_way_is_not_sent_the_request_and_keeps_its_breaker_closed),
          GV_CASE(question_that_is_not_answered_in_time_is_a_failure_of_its_worker),
+         GV_CASE(question_that_gets_a_500_is_tried_as_often_as_a_request),
          GV_CASE(question_ends_when_its_client_leaves),
          GV_CASE(worker_that_refuses_a_way_is_asked_in_the_next),
          GV_CASE(answer_stays_at_a_drained_worker_if_the_trial_fails))

@@ -66,6 +66,7 @@ struct gv_resumption {
     struct gv_http_calls calls; /* at most one */
     gv_inquiry_done_fn on_inquiry_done;
     uint64_t called_at_ms;
+    uint32_t repeat_count; /* of questions in this inquiry */
     uint32_t asked_worker; /* index */
     enum gv_dry_run dry_run;
 };

@@ -164,6 +164,7 @@ enum gv_phase_result gv_inquiry_calls_start(struct gv_request *request,
     resumption->asked_worker = gv_request_answer_leg(request)->worker;
     resumption->on_inquiry_done = on_inquiry_done;
     resumption->is_leaving = false;
+    resumption->repeat_count = 0;
     const struct gv_worker *worker = worker_of(request);
     if (worker == NULL) {
         *failure = gv_leg_events_not_sent(request, request->retry.answer_leg);
@@ -209,12 +210,25 @@ static void take_response(struct gv_request *request, const struct gv_http_call_
                 response->is_truncated ? gv_slice_of(NULL, 0) : response->body);
 }
 
+/* A 500 may also be a passing fault, and the next method may lose the model's reasoning. So the
+ * question is tried as often as a request would be. Returns whether it was sent again. */
+static bool repeat_question(struct gv_request *request, uint16_t status)
+{
+    struct gv_resumption *resumption = request->continuation.resumption;
+    return status == 500 && !resumption->question.is_optional &&
+           ++resumption->repeat_count < request->proxy->shared->config->retry_max &&
+           send_question(request) == GV_OK;
+}
+
 static void on_attempt_answer(struct gv_request *request,
                               const struct gv_http_call_response *response)
 {
     struct gv_resumption *resumption = request->continuation.resumption;
     struct gv_retry_event failure;
     enum gv_phase_result result = GV_PHASE_FAILED;
+    if (response->cause == GV_CAUSE_NONE && repeat_question(request, response->status)) {
+        return;
+    }
     if (resumption->question.is_optional || !has_failed(request, response, &failure)) {
         take_response(request, response);
         result = advance_attempt(request, &failure);
