@@ -182,7 +182,12 @@ static void add_key(struct gv_loading *loading, const char *path)
     if (wrong != NULL) {
         gv_config_error(loading, "--provider-api-key-file: the file of '%s': %s", provider->name,
                         wrong);
+        return;
     }
+    char named[GV_PROVIDER_NAME_MAX + 64];
+    (void)snprintf(named, sizeof named, "--provider-api-key-file: the file of '%s'",
+                   provider->name);
+    gv_config_warn_of_key_form(loading, gv_slice_text(provider->key), named);
 }
 
 static void add_model(struct gv_loading *loading, const char *item)
@@ -197,15 +202,17 @@ static void add_model(struct gv_loading *loading, const char *item)
                         item);
         return;
     }
-    const char *remote = (const char *)option.target.data;
+    const char *remote = (const char *)gv_slice_trim(option.target).data;
     const struct gv_provider *provider = take_provider(loading, "--provider-model", &remote, ':');
+    option.name = gv_slice_trim(option.name);
     if (gv_providers_find_model(providers, option.name) != NULL) {
         gv_config_error(loading,
                         "--provider-model: '%s' repeats a name; give each model its own, and join "
                         "them with --model-fallback or --model-split",
                         item);
-    } else if (provider != NULL && gv_providers_add_model(providers, provider, option.name,
-                                                          gv_slice_text(remote)) == NULL) {
+    } else if (provider != NULL &&
+               gv_providers_add_model(providers, provider, option.name,
+                                      gv_slice_trim(gv_slice_text(remote))) == NULL) {
         gv_config_error(loading, "--provider-model: no room for '%s'; there may be %d models", item,
                         GV_PROVIDER_MODELS_MAX);
     }

@@ -81,6 +81,12 @@ bool gv_config_reject_blank(struct gv_loading *loading, const struct gv_option *
 bool gv_config_accept_secret(struct gv_loading *loading, const struct gv_option *option,
                              const char *value, const char *named);
 
+/**
+ * Warn of a usable key that looks like a slip, such as one with NAME= in front of it. It may be
+ * meant, as a password, so it is taken. A NUL must follow the key.
+ */
+void gv_config_warn_of_key_form(struct gv_loading *loading, struct gv_slice key, const char *named);
+
 /** Add an API key to a list, or report what is wrong with it. `named` as for gv_config_set(). */
 void gv_config_add_key(struct gv_loading *loading, const struct gv_option *option,
                        const char *value, const char *named);

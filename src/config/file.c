@@ -24,6 +24,7 @@ struct reading {
     yaml_parser_t parser;
     yaml_event_t event;
     bool has_event;
+    bool has_odd_blank; /* there was a warning of one */
     bool seen[GV_OPTION_MAX];
 };
 
@@ -40,40 +41,95 @@ static void report_error(struct reading *reading, yaml_mark_t mark, const char *
     gv_config_error(reading->loading, "%s: %s", where, what);
 }
 
-/* libyaml cannot name these, because a reader does not see them either. "": none is in the line. */
-static const char *likely_cause(const struct reading *reading, yaml_mark_t mark)
+/* libyaml cannot name these, because a reader does not see them either. */
+static const struct {
+    const char *text;
+    const char *cause;
+    bool is_blank; /* it looks like a space or like nothing, but YAML takes it for text */
+} causes[] = {
+    {"\t", "the line has a tab, and YAML wants spaces", false},
+    {"\xc2\xa0", "the line has a no-break space, and YAML wants a plain one", true},
+    {"\xe2\x80\xaf", "the line has a narrow no-break space, and YAML wants a plain one", true},
+    {"\xe3\x80\x80", "the line has an ideographic space, and YAML wants a plain one", true},
+    {"\xef\xbc\x9a", "the line has a full-width colon, and YAML wants ': '", false},
+    {"\xe2\x80\x8b", "the line has an invisible character (U+200B); remove it", true},
+    {"\xef\xbb\xbf", "the line has an invisible character (U+FEFF); remove it", true},
+    {"```", "remove the lines with ``` around the configuration", false}};
+
+/* The file from `mark` to the end of that line. libyaml counts columns in characters. */
+static struct gv_slice text_at(const struct reading *reading, yaml_mark_t mark)
 {
-    static const struct {
-        const char *text;
-        const char *cause;
-    } causes[] = {
-        {"\t", "; the line has a tab, and YAML wants spaces"},
-        {"\xc2\xa0", "; the line has a no-break space, and YAML wants a plain one"},
-        {"\xe3\x80\x80", "; the line has an ideographic space, and YAML wants a plain one"},
-        {"\xef\xbc\x9a", "; the line has a full-width colon, and YAML wants ': '"},
-        {"\xe2\x80\x8b", "; the line has an invisible character (U+200B); remove it"},
-        {"\xef\xbb\xbf", "; the line has an invisible character (U+FEFF); remove it"},
-        {"```", "; remove the lines with ``` around the configuration"}};
     struct gv_slice rest = reading->text;
     for (size_t i = 0; i < mark.line && rest.len > 0; i++) {
         (void)gv_text_take_line(&rest);
     }
     struct gv_slice line = gv_text_take_line(&rest);
-    for (size_t i = 0; line.len > 0 && i < sizeof causes / sizeof causes[0]; i++) {
-        const char *found = strstr((const char *)line.data, causes[i].text);
-        if (found != NULL && (size_t)(found - (const char *)line.data) < line.len) {
+    for (size_t i = 0; i < mark.column && line.len > 0; i++) {
+        size_t len = gv_text_character(line.data, line.len);
+        line = gv_slice_of(line.data + len, line.len - len);
+    }
+    return line;
+}
+
+/* Why YAML cannot read what begins at `mark`, or NULL. */
+static const char *likely_cause(const struct reading *reading, yaml_mark_t mark)
+{
+    struct gv_slice line = text_at(reading, (yaml_mark_t){.line = mark.line});
+    for (size_t i = 0; i < sizeof causes / sizeof causes[0]; i++) {
+        if (gv_slice_find(line, gv_slice_text(causes[i].text)) != NULL) {
             return causes[i].cause;
         }
     }
-    return "";
+    struct gv_slice value = text_at(reading, mark);
+    return value.len > 0 && strchr("*&!@%`", value.data[0]) != NULL
+               ? "YAML wants quotes around a value that begins with *, &, !, @, % or `"
+               : NULL;
+}
+
+static void report_cause(struct reading *reading, yaml_mark_t mark, const char *what,
+                         const char *cause)
+{
+    char text[300];
+    (void)snprintf(text, sizeof text, "%.180s%s%s", what, cause != NULL ? "; " : "",
+                   cause != NULL ? cause : "");
+    report_error(reading, mark, text);
 }
 
 /* Report that the file is no YAML, or not of the form that is wanted. */
 static void report_form(struct reading *reading, yaml_mark_t mark, const char *what)
 {
-    char text[300];
-    (void)snprintf(text, sizeof text, "%.180s%s", what, likely_cause(reading, mark));
-    report_error(reading, mark, text);
+    report_cause(reading, mark, what, likely_cause(reading, mark));
+}
+
+/* libyaml often notices a problem only in the next line. Its context is where the cause begins. */
+static void report_problem(struct reading *reading)
+{
+    const yaml_parser_t *parser = &reading->parser;
+    const char *problem = parser->problem != NULL ? parser->problem : "cannot be read";
+    const char *cause =
+        parser->context != NULL ? likely_cause(reading, parser->context_mark) : NULL;
+    if (cause != NULL) {
+        report_cause(reading, parser->context_mark, problem, cause);
+    } else {
+        report_form(reading, parser->problem_mark, problem);
+    }
+}
+
+/* Such a blank becomes part of the key or value, and a message that quotes it looks right. One
+ * warning is enough for a file that was pasted from a web page. */
+static void warn_of_odd_blank(struct reading *reading, struct gv_slice text)
+{
+    for (size_t i = 0; !reading->has_odd_blank && i < sizeof causes / sizeof causes[0]; i++) {
+        size_t len = strlen(causes[i].text);
+        if (causes[i].is_blank && text.len >= len &&
+            (memcmp(text.data, causes[i].text, len) == 0 ||
+             memcmp(text.data + text.len - len, causes[i].text, len) == 0)) {
+            char where[PLACE_BYTES];
+            place(reading, reading->event.start_mark, where);
+            gv_config_notice(reading->loading, "WARNING: %s: %s", where, causes[i].cause);
+            reading->has_odd_blank = true;
+        }
+    }
 }
 
 /* Read the next event. false: the YAML is invalid or uses a feature that is not allowed. */
@@ -84,9 +140,7 @@ static bool next(struct reading *reading)
         reading->has_event = false;
     }
     if (!yaml_parser_parse(&reading->parser, &reading->event)) {
-        const char *problem = reading->parser.problem;
-        report_form(reading, reading->parser.problem_mark,
-                    problem == NULL ? "cannot be read" : problem);
+        report_problem(reading);
         return false;
     }
     reading->has_event = true;
@@ -110,8 +164,12 @@ static bool next(struct reading *reading)
         refused = "a NUL byte";
     }
     if (refused != NULL) {
-        report_error(reading, event->start_mark, refused);
+        report_form(reading, event->start_mark, refused);
         return false;
+    }
+    if (event->type == YAML_SCALAR_EVENT) {
+        warn_of_odd_blank(reading,
+                          gv_slice_of(event->data.scalar.value, event->data.scalar.length));
     }
     return true;
 }
@@ -177,8 +235,12 @@ static bool read_items(struct reading *reading, const struct gv_option *option)
         bool is_scalar = reading->event.type == YAML_SCALAR_EVENT;
         bool is_blank = is_scalar && is_null(reading) && gv_option_needs_value(option);
         if (!is_scalar || (is_null(reading) && !is_blank)) {
-            report_error(reading, reading->event.start_mark,
-                         "a list of plain values is wanted here");
+            bool is_mapping = reading->event.type == YAML_MAPPING_START_EVENT;
+            report_cause(reading, reading->event.start_mark,
+                         "a list of plain values is wanted here",
+                         is_mapping ? "': ' makes a mapping, so write NAME=VALUE, and no space "
+                                      "behind a colon"
+                                    : NULL);
             return false;
         }
         name_value(reading, option, named);

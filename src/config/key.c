@@ -81,17 +81,27 @@ static bool find_key(const struct gv_option *option, const char *value, struct g
     return true;
 }
 
-/* Such a key may be meant, as a password; so it is taken. */
-static void warn_of_form(struct gv_loading *loading, struct gv_slice key, const char *named)
+/* The length of the name in a line of a file of variables, such as API_KEY=..., or 0. A key in
+ * base64 has letters in both cases, and its '=' only at the end. */
+static size_t variable_name_len(struct gv_slice key)
 {
     const char *text = (const char *)key.data;
-    size_t name_len = strspn(text, "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_");
+    size_t upper_len = strspn(text, "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_");
+    size_t lower_len = strspn(text, "abcdefghijklmnopqrstuvwxyz_");
+    size_t len = upper_len > lower_len ? upper_len : lower_len;
+    return len >= 3 && text[len] == '=' && key.len > len + 2 ? len : 0;
+}
+
+void gv_config_warn_of_key_form(struct gv_loading *loading, struct gv_slice key, const char *named)
+{
+    const char *text = (const char *)key.data;
+    size_t name_len = variable_name_len(key);
     if (memchr(text, ',', key.len) != NULL) {
         gv_config_notice(loading,
                          "WARNING: %s: the key has a comma and is taken as one key; write several "
                          "keys into a key file, each on a line of its own",
                          named);
-    } else if (name_len >= 3 && text[name_len] == '=' && key.len > name_len + 2) {
+    } else if (name_len > 0) {
         gv_config_notice(loading,
                          "WARNING: %s: the key is taken with the '%.*s=' in front of it; write the "
                          "key alone",
@@ -117,7 +127,7 @@ bool gv_config_accept_secret(struct gv_loading *loading, const struct gv_option 
         return false;
     }
     if (gv_key_is_usable(key, why)) {
-        warn_of_form(loading, key, named);
+        gv_config_warn_of_key_form(loading, key, named);
         return true;
     }
     if (gv_key_is_quoted(key) || gv_key_is_unfilled(key)) {
@@ -149,7 +159,7 @@ void gv_config_add_key(struct gv_loading *loading, const struct gv_option *optio
     } else if (!gv_key_is_usable(key, why)) {
         gv_config_error(loading, "%s: %s", named, why);
     } else {
-        warn_of_form(loading, key, named);
+        gv_config_warn_of_key_form(loading, key, named);
         gv_config_add_text(loading, (void *)((char *)loading->config + option->offset),
                            gv_slice_text(value), named);
     }

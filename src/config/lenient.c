@@ -1,11 +1,25 @@
 /* lenient.c - see lenient.h. */
 #include "config/lenient.h"
 
+#include "config/words.h"
 #include "grapevine/base/mem.h"
+#include "grapevine/config/variable.h"
+#include "grapevine/routing/workers/providers.h"
 #include <string.h>
 
 #define MESSAGES_BYTES_MAX (64 * 1024)
 #define BLANKS             " \t"
+
+static void narrow_commas(char *text)
+{
+    char *to = text;
+    for (const char *from = text; *from != '\0'; to++) {
+        bool is_wide = gv_words_is_wide_comma(from);
+        *to = *(is_wide ? "," : from);
+        from += is_wide ? GV_WIDE_COMMA_BYTES : 1;
+    }
+    *to = '\0';
+}
 
 static void drop_blanks_beside(char *text, const char *marks)
 {
@@ -38,19 +52,61 @@ static size_t first_item_len(const char *text)
     return len;
 }
 
-static void add_items(struct gv_loading *loading, const char *written, const char *marks,
-                      struct gv_config_list *meant)
+/* A bracket at the end alone belongs to a name, as in "sonnet[1m]". */
+static struct gv_slice without_brackets(struct gv_slice value)
+{
+    bool has_them = value.len >= 2 && value.data[0] == '[' && value.data[value.len - 1] == ']';
+    return has_them ? gv_slice_of(value.data + 1, value.len - 2) : value;
+}
+
+/* Add the NAME=A,B of `len` bytes at `item`. It is rewritten in place, since it only gets
+ * shorter. */
+static void add_values(struct gv_loading *loading, const struct gv_lenient_list *meant, char *item,
+                       size_t len)
+{
+    size_t name_len = strcspn(item, "=") + 1;
+    struct gv_slice rest =
+        without_brackets(gv_variable_unquote(gv_slice_of(item + name_len, len - name_len)));
+    size_t used = name_len;
+    bool is_last = false;
+    while (!is_last) {
+        const uint8_t *comma = memchr(rest.data, ',', rest.len);
+        size_t taken = comma != NULL ? (size_t)(comma - rest.data) + 1 : rest.len;
+        struct gv_slice value =
+            gv_variable_unquote(gv_slice_of(rest.data, taken - (comma != NULL)));
+        rest = gv_slice_of(rest.data + taken, rest.len - taken);
+        is_last = rest.len == 0;
+        memmove(item + used, value.data, value.len);
+        used += value.len;
+        if (is_last || meant->commas == GV_COMMAS_MAKE_ITEMS) {
+            gv_config_add_text(loading, meant->list, gv_slice_of(item, used), "a list of models");
+            used = name_len;
+        } else {
+            item[used++] = ',';
+        }
+    }
+}
+
+static void add_items(struct gv_loading *loading, const char *written,
+                      const struct gv_lenient_list *meant)
 {
     char *copy = gv_mem_copy_text(GV_MEM_GENERAL, written);
     if (copy == NULL) {
         gv_config_error(loading, "out of memory");
         return;
     }
-    drop_blanks_beside(copy, marks);
-    const char *text = copy;
+    if (meant->commas != GV_COMMAS_ARE_TEXT) {
+        narrow_commas(copy);
+    }
+    drop_blanks_beside(copy, meant->marks);
+    char *text = copy;
     do {
         size_t len = first_item_len(text);
-        gv_config_add_text(loading, meant, gv_slice_of(text, len), written);
+        if (meant->commas != GV_COMMAS_ARE_TEXT && memchr(text, '=', len) != NULL) {
+            add_values(loading, meant, text, len);
+        } else {
+            gv_config_add_text(loading, meant->list, gv_slice_of(text, len), written);
+        }
         text += len + strspn(text + len, "," BLANKS);
     } while (*text != '\0');
     gv_mem_free(GV_MEM_GENERAL, copy);
@@ -93,7 +149,7 @@ void gv_lenient_check(struct gv_loading *loading,
         written[count] = *lists[count].list;
         *lists[count].list = (struct gv_config_list){.count = 0};
         for (size_t i = 0; i < written[count].count; i++) {
-            add_items(&trial, written[count].items[i], lists[count].marks, lists[count].list);
+            add_items(&trial, written[count].items[i], &lists[count]);
         }
     }
     check(&trial, owner);
@@ -110,6 +166,62 @@ void gv_lenient_check(struct gv_loading *loading,
         warn_of_first_error(loading, gv_buf_slice(&messages));
     }
     gv_buf_deinit(&messages);
+}
+
+/* The name of a provider's model that equals `model` if letter case is ignored, or NULL. An exact
+ * match comes first. */
+static const char *find_provided(const struct gv_providers *providers, struct gv_slice model)
+{
+    const char *found = NULL;
+    for (uint32_t i = 0; providers != NULL && i < providers->model_count; i++) {
+        const char *name = providers->models[i]->name;
+        if (gv_slice_is(model, name)) {
+            return name;
+        }
+        found = gv_slice_equal_nocase(model, gv_slice_text(name)) ? name : found;
+    }
+    return found;
+}
+
+/* What in the name is more likely a slip than a part of it, or NULL. */
+static const char *find_oddity(struct gv_slice model)
+{
+    static const char *const oddities[][2] = {{" ", "space"},
+                                              {";", "semicolon"},
+                                              {"|", "bar"},
+                                              {"\"", "quote"},
+                                              {"'", "quote"},
+                                              {"“", "quote"},
+                                              {"；", "full-width semicolon"},
+                                              {"\xc2\xa0", "no-break space"},
+                                              {"\xe3\x80\x80", "ideographic space"},
+                                              {"\xe2\x80\x8b", "invisible character (U+200B)"}};
+    for (size_t i = 0; i < sizeof oddities / sizeof oddities[0]; i++) {
+        if (gv_slice_find(model, gv_slice_text(oddities[i][0])) != NULL) {
+            return oddities[i][1];
+        }
+    }
+    return model.len > 0 && strchr("[{(", model.data[0]) != NULL ? "bracket" : NULL;
+}
+
+bool gv_lenient_warn_of_model(struct gv_loading *loading, const char *flag, struct gv_slice model)
+{
+    const char *provided = find_provided(loading->config->providers, model);
+    if (provided != NULL && !gv_slice_is(model, provided)) {
+        gv_config_notice(loading,
+                         "WARNING: %s: '%.*s' is not the provider's model '%s', since letter case "
+                         "matters",
+                         flag, (int)model.len, (const char *)model.data, provided);
+        return true;
+    }
+    const char *oddity = provided == NULL ? find_oddity(model) : NULL;
+    if (oddity != NULL) {
+        gv_config_notice(loading,
+                         "WARNING: %s: '%.*s' is taken as one model, with its %s; if that is not "
+                         "its name, write the names alone, separated by commas",
+                         flag, (int)model.len, (const char *)model.data, oddity);
+    }
+    return oddity != NULL;
 }
 
 void gv_lenient_warn_of_joined_items(struct gv_loading *loading)

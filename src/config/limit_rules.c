@@ -242,7 +242,7 @@ void gv_config_check_limit_rules(struct gv_loading *loading)
 {
     struct gv_config *config = loading->config;
     const struct gv_lenient_list lists[GV_LENIENT_LISTS_MAX] = {
-        {&config->tenant_token_limits, "=:"}};
+        {&config->tenant_token_limits, "=:", GV_COMMAS_ARE_TEXT}};
     struct gv_buf text;
     bool has_file = config->limit_file[0] != '\0' && gv_limit_file_read(loading, &text);
     gv_lenient_check(loading, lists, make_rules, has_file ? &text : NULL);

@@ -53,6 +53,8 @@ enum kind {
     KIND_COUNT
 };
 
+static const char *const flags[KIND_COUNT] = {"--model-alias", "--model-split", "--model-fallback"};
+
 struct draft {
     struct gv_name_rule rules[GV_NAMES_RULES_MAX];
     bool is_alias[GV_NAMES_RULES_MAX];
@@ -107,7 +109,6 @@ static const char *add(struct draft *draft, enum kind kind, const struct gv_mode
 static bool add_list(struct draft *draft, enum kind kind, const struct gv_config_list *list,
                      char why[GV_NAMES_WHY_BYTES])
 {
-    static const char *const flags[] = {"--model-alias", "--model-split", "--model-fallback"};
     const char *form = kind == SPLIT ? "is not NAME=TARGET:WEIGHT with names of 1 to 255 bytes and "
                                        "a whole weight of 0 to 1000000; give one for each side"
                                      : "is not NAME=TARGET with names of 1 to 255 bytes";
@@ -176,11 +177,28 @@ static void check_table(struct gv_loading *loading, void *unused)
     gv_names_free(names);
 }
 
+/* One warning is enough where many rules come from one template. */
+static void review_targets(struct gv_loading *loading, enum kind kind,
+                           const struct gv_config_list *list)
+{
+    for (size_t i = 0; i < list->count; i++) {
+        struct gv_model_option option;
+        if (gv_model_option_parse(gv_slice_text(list->items[i]), kind == SPLIT, &option) &&
+            gv_lenient_warn_of_model(loading, flags[kind], option.target)) {
+            return;
+        }
+    }
+}
+
 void gv_config_check_model_options(struct gv_loading *loading)
 {
     struct gv_config *config = loading->config;
-    const struct gv_lenient_list lists[GV_LENIENT_LISTS_MAX] = {{&config->model_aliases, "="},
-                                                                {&config->model_splits, "=:"},
-                                                                {&config->model_fallbacks, "="}};
+    const struct gv_lenient_list lists[GV_LENIENT_LISTS_MAX] = {
+        {&config->model_aliases, "=", GV_COMMAS_MAKE_ITEMS},
+        {&config->model_splits, "=:", GV_COMMAS_MAKE_ITEMS},
+        {&config->model_fallbacks, "=", GV_COMMAS_MAKE_ITEMS}};
     gv_lenient_check(loading, lists, check_table, NULL);
+    for (unsigned kind = 0; kind < KIND_COUNT; kind++) {
+        review_targets(loading, (enum kind)kind, lists[kind].list);
+    }
 }

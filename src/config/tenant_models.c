@@ -1,7 +1,7 @@
 /* tenant_models.c - see tenant_models.h; and the checks of --tenant-models. */
 #include "grapevine/config/tenant_models.h"
 
-#include "config/config_internal.h"
+#include "config/lenient.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/config/limit_rules.h"
 #include "grapevine/routing/workers/worker.h"
@@ -164,6 +164,18 @@ static bool defines(const struct gv_config_list *list, struct gv_slice name)
 }
 
 /* Returns whether there was something to warn of. */
+static bool review_spelling(struct gv_loading *loading, const struct gv_tenant_allowlist *row)
+{
+    struct gv_slice name;
+    for (struct gv_slice rest = row->list.patterns; next_pattern(&rest, &name);) {
+        if (gv_lenient_warn_of_model(loading, "--tenant-models", name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns whether there was something to warn of. */
 static bool review_row(struct gv_loading *loading, const struct gv_tenant_allowlist *row)
 {
     const struct gv_config *config = loading->config;
@@ -198,8 +210,10 @@ static void review(struct gv_loading *loading)
 {
     const struct gv_config *config = loading->config;
     bool has_warned = false;
+    bool is_misspelt = false;
     bool restricts = false;
     for (size_t i = 0; i < config->allowlist_count; i++) {
+        is_misspelt = is_misspelt || review_spelling(loading, &config->allowlists[i]);
         has_warned = has_warned || review_row(loading, &config->allowlists[i]);
         restricts = restricts || config->allowlists[i].list.restricts_engines;
     }
@@ -212,28 +226,23 @@ static void review(struct gv_loading *loading)
     }
 }
 
-void gv_config_check_tenant_models(struct gv_loading *loading)
+static void make_rows(struct gv_loading *loading, void *unused)
 {
+    (void)unused;
     struct gv_config *config = loading->config;
     const struct gv_config_list *items = &config->tenant_models;
-    if (items->count == 0 && config->provider_models.count > 0 &&
-        !config->providers_without_tenant) {
-        gv_config_notice(loading, "WARNING: nobody may use the providers; add --tenant-models "
-                                  "TENANT=MODEL, or --allow-providers-without-tenant");
-    }
-    if (items->count == 0) {
-        return;
-    }
     size_t bytes = items->count * sizeof *config->allowlists;
     for (size_t i = 0; i < items->count; i++) {
         bytes += strlen(items->items[i]); /* the last comma takes the room of the '=' */
     }
+    gv_mem_free(GV_MEM_GENERAL, config->allowlists);
     struct gv_tenant_allowlist *rows = gv_mem_new(GV_MEM_GENERAL, bytes);
+    config->allowlists = rows;
+    config->allowlist_count = 0;
     if (rows == NULL) {
         gv_config_error(loading, "out of memory");
         return;
     }
-    config->allowlists = rows;
     for (size_t i = 0; i < items->count; i++) {
         if (!read_item(loading, items->items[i], &rows[i])) {
             return;
@@ -241,5 +250,22 @@ void gv_config_check_tenant_models(struct gv_loading *loading)
     }
     qsort(rows, items->count, sizeof *rows, by_tenant);
     config->allowlist_count = join_rows(rows, items->count, (uint8_t *)(rows + items->count));
-    review(loading);
+}
+
+void gv_config_check_tenant_models(struct gv_loading *loading)
+{
+    struct gv_config *config = loading->config;
+    if (config->tenant_models.count == 0) {
+        if (config->provider_models.count > 0 && !config->providers_without_tenant) {
+            gv_config_notice(loading, "WARNING: nobody may use the providers; add --tenant-models "
+                                      "TENANT=MODEL, or --allow-providers-without-tenant");
+        }
+        return;
+    }
+    const struct gv_lenient_list lists[GV_LENIENT_LISTS_MAX] = {
+        {&config->tenant_models, "=", GV_COMMAS_MAKE_LIST}};
+    gv_lenient_check(loading, lists, make_rows, NULL);
+    if (config->allowlist_count > 0) {
+        review(loading);
+    }
 }

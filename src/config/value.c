@@ -2,6 +2,7 @@
  * value.c - converts the value of an option from text to its field in struct gv_config.
  */
 #include "config/config_internal.h"
+#include "config/words.h"
 #include "grapevine/base/addr.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
@@ -279,44 +280,16 @@ void gv_config_add_text(struct gv_loading *loading, struct gv_config_list *list,
     list->items[list->count++] = copy;
 }
 
-/* Templates print a list as ["a", "b"]. Brackets without a quote belong to an IPv6 address. */
-static struct gv_slice without_list_marks(struct gv_slice word)
-{
-    if (gv_slice_is(word, "[") || gv_slice_is(word, "]") || gv_slice_is(word, "[]")) {
-        return gv_slice_of(word.data, 0);
-    }
-    if (gv_slice_starts_with(word, "[\"") || gv_slice_starts_with(word, "['")) {
-        word = gv_slice_of(word.data + 1, word.len - 1);
-    }
-    if (word.len > 2 && word.data[word.len - 1] == ']' && word.data[word.len - 2] == word.data[0] &&
-        (word.data[0] == '"' || word.data[0] == '\'')) {
-        word.len -= 1;
-    }
-    return gv_variable_unquote(word);
-}
-
 /* Add the values of a list that is separated by commas, spaces or line ends. */
 static void add_words(struct gv_loading *loading, const struct gv_option *option, const char *value,
                       const char *named)
 {
     struct gv_config_list *list = field_of(loading->config, option);
-    static const char separators[] = ", \t\r\n";
     while (*value != '\0') {
-        value += strspn(value, separators);
-        size_t len = strcspn(value, separators);
-        while (option->has_inner_commas && value[len] == ',') {
-            size_t next = len + 1 + strspn(value + len + 1, " ");
-            size_t next_len = strcspn(value + next, separators);
-            if (next_len == 0 || memchr(value + next, '=', next_len) != NULL) {
-                break;
-            }
-            len = next + next_len;
-        }
-        struct gv_slice word = without_list_marks(gv_slice_of(value, len));
+        struct gv_slice word = gv_words_take(option, &value);
         if (word.len > 0) {
             gv_config_add_text(loading, list, word, named);
         }
-        value += len;
     }
     if (list->count == 0) {
         (void)gv_config_reject_blank(loading, option, "", named);
@@ -367,7 +340,7 @@ static void add_prefills(struct gv_loading *loading, const char *value, const ch
         char one[1024];
         value += strspn(value, ", \t\r\n");
         size_t len = strcspn(value, ",\n");
-        struct gv_slice item = without_list_marks(gv_variable_trim(gv_slice_of(value, len)));
+        struct gv_slice item = gv_words_unwrap(gv_variable_trim(gv_slice_of(value, len)));
         if (!gv_slice_copy_text(item, one, sizeof one)) {
             gv_config_error(loading, "%s: too long", named);
         } else if (item.len > 0) {

@@ -90,7 +90,7 @@ struct gv_option {
     const char *help;         /* a few whole sentences, for --help and docs/options.md */
     enum gv_reload_part reload;
     enum gv_option_scope scope; /* whether `vinectl diff` lets nodes differ */
-    bool has_inner_commas;      /* in a list, a comma ends a value only if NAME= follows it */
+    bool has_paths;             /* LIST: its items name files, so they may have blanks */
     bool is_ordered;            /* LIST: the order of its items has a meaning */
     bool is_policy;             /* TEXT: the name of a routing policy */
     bool zero_means_most;       /* SECONDS: 0 is replaced by `most` */
@@ -98,6 +98,8 @@ struct gv_option {
     /* LIST: an item with one of these characters was probably meant as several, and gets a warning.
      * NULL for lists that refuse such items, or that hold paths of files. */
     const char *suspect_separators;
+    /* LIST of NAME=VALUE: in a flag or variable, these end a value only if NAME= follows. */
+    const char *inner_separators;
 };
 
 #define GV_OPTION_NAME_BYTES 64
