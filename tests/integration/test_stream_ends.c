@@ -285,6 +285,58 @@ static void no_error_follows_the_last_event_another_error_or_a_part_of_an_event(
     end_all();
 }
 
+/* A whole stream, and behind it what the script's `moment` draws: a word, an end of any kind, or a
+ * keep-alive. The response then ends, or the connection closes. */
+static bool reply_beyond_the_end(struct gv_fake *fake, int fd)
+{
+    char body[2 * GV_ANSWERS_BYTES];
+    int user = gv_engine_user(fake);
+    if (user < 0) {
+        return answer_probe(fake, fd);
+    }
+    const struct script *script = &scripts[user];
+    struct gv_prng prng;
+    gv_prng_init(&prng, (uint64_t)script->moment);
+    struct gv_answers_plan plan = {script->api, true, true, 0, 2, GV_ANSWERS_WHOLE};
+    size_t len = gv_answers_write(&plan, body);
+    plan =
+        (struct gv_answers_plan){script->api,
+                                 true,
+                                 false,
+                                 2,
+                                 2 + (int)gv_prng_below(&prng, 2),
+                                 (enum gv_answers_end)gv_prng_below(&prng, GV_ANSWERS_NOTHING + 1)};
+    if (gv_answers_write(&plan, body + len) == 0) {
+        snprintf(body + len, GV_ANSWERS_BYTES, "%s", gv_answers_keep_alive((int)script->api));
+    }
+    struct gv_script stream = {.events = body, .seed = gv_prng_next(&prng)};
+    stream.end = gv_prng_below(&prng, 2) == 0 ? GV_SCRIPT_CLOSE : stream.end;
+    stream.chunks = gv_prng_below(&prng, 2) == 0 ? GV_SCRIPT_RANDOM_CHUNKS : stream.chunks;
+    return gv_engine_play(fake, fd, stream);
+}
+
+static void nothing_follows_the_end_of_a_stream(void)
+{
+    for (int continues = 0; continues < 2; continues++) {
+        const char *const flags[] = {"--disable-circuit-breaker",
+                                     continues ? NULL : "--disable-retries", NULL};
+        own_reply = reply_beyond_the_end;
+        struct gv_world_node *node = begin_with(2, flags);
+        own_reply = NULL;
+        for (int seed = 0; seed < 4 * CELLS; seed++) {
+            struct call call;
+            char body[TEXT_BYTES];
+            char whole[GV_ANSWERS_BYTES];
+            start_call(node, &(struct script){.moment = seed}, seed % CELLS, &call);
+            (void)gv_answers_write(
+                &(struct gv_answers_plan){call.api, true, true, 0, 2, GV_ANSWERS_WHOLE}, whole);
+            CU_ASSERT(finish_call(&call, body));
+            CU_ASSERT_STRING_EQUAL(body, whole);
+        }
+        end_all();
+    }
+}
+
 /* Take the keep-alives out of `body`. false: one is inside another event. */
 static bool remove_beats(char *body, enum gv_answers_api api)
 {
@@ -355,6 +407,7 @@ GV_SUITE("stream_ends",
          GV_CASE(node_that_stops_tells_the_streams_that_outlast_its_grace_period),
          GV_CASE(stream_that_is_late_is_told_so),
          GV_CASE(no_error_follows_the_last_event_another_error_or_a_part_of_an_event),
+         GV_CASE(nothing_follows_the_end_of_a_stream),
          GV_CASE(with_abort_cut_streams_the_connection_breaks_behind_the_error),
          GV_CASE(silent_stream_is_kept_alive_between_events_and_is_otherwise_the_engines),
          GV_CASE(pause_of_a_continuation_is_kept_alive))

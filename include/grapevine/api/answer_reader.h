@@ -17,6 +17,8 @@
  * `checks_ends`, the reader holds such an end back like an error. The caller then asks the engine
  * (engines/end_check.h) and passes the result to gv_answer_reader_settle().
  *
+ * Nothing behind the last event of a stream is returned, except one [DONE].
+ *
  * Output that arrives as whole events in one read is never copied. Pure; one thread.
  */
 #ifndef GV_API_ANSWER_READER_H
@@ -58,6 +60,7 @@ struct gv_answer_reader {
     bool is_known;       /* the events follow the API, so a missing end is a failure */
     bool is_finished;    /* a finish reason or the terminator has arrived */
     bool has_last_event; /* the final event or an error was returned, or awaits confirmation */
+    bool has_done;       /* behind that event, not even a [DONE] may pass any more */
     bool lacks_error;    /* the answer failed without an error event, so no SDK would raise */
     bool has_end;        /* the response is complete */
 };
@@ -97,7 +100,8 @@ void gv_answer_reader_flush(struct gv_answer_reader *reader);
  * otherwise it has ended normally. The bytes stay held until gv_answer_reader_release(). */
 void gv_answer_reader_settle(struct gv_answer_reader *reader, bool is_cut);
 
-/** Return the held error, abort or end for the client. Later bytes pass without being read. */
+/** Return the held error, abort or end for the client. Bytes behind an error or abort pass
+ * without being read. */
 struct gv_slice gv_answer_reader_release(struct gv_answer_reader *reader);
 
 #endif

@@ -163,6 +163,11 @@ bool gv_answer_is_keep_alive(enum gv_api api, struct gv_slice events)
     return events.len == 0;
 }
 
+static bool is_done(struct gv_slice event)
+{
+    return gv_slice_is(gv_sse_data(event), "[DONE]");
+}
+
 /* Classify one event, and update the verdict and the flags of the reader by it. */
 static enum gv_event_role judge_event(struct gv_answer_reader *reader, struct gv_slice event)
 {
@@ -187,8 +192,8 @@ static enum gv_event_role judge_event(struct gv_answer_reader *reader, struct gv
     return role;
 }
 
-/* Judge and consume the complete events of `*events`, stopping before one that must be held.
- * Returns the length of the last event if that is a keep-alive, and otherwise 0. */
+/* Judge and consume the complete events of `*events`, up to the last of the stream, stopping before
+ * one that must be held. Returns the length of the last one if it is a keep-alive, or else 0. */
 static size_t judge_events(struct gv_answer_reader *reader, struct gv_slice *events)
 {
     struct gv_slice event;
@@ -200,8 +205,31 @@ static size_t judge_events(struct gv_answer_reader *reader, struct gv_slice *eve
         }
         reader->event_count += alive_bytes == 0;
         *events = rest;
+        if (reader->has_last_event) {
+            reader->has_done = is_done(event);
+            break;
+        }
     }
     return alive_bytes;
+}
+
+/* Pass the first `len` bytes of `all`, which reach to the stream's last event. Of what follows,
+ * only a first [DONE] passes, which some engines send in every API. Anything else is dropped: a
+ * client that reads on would take an error there for the failure of a complete response. */
+static enum gv_err read_beyond_end(struct gv_answer_reader *reader, struct gv_slice all, size_t len,
+                                   struct gv_slice *passed)
+{
+    struct gv_slice rest = gv_slice_of(all.data + len, all.len - len);
+    struct gv_slice event;
+    bool has_event = !reader->has_done && rest.len > 0 && gv_sse_next(&rest, &event);
+    len += has_event && is_done(event) ? event.len : 0;
+    reader->judged_bytes = 0;
+    reader->has_done |= has_event || all.len - len > GV_ANSWER_HELD_BYTES_MAX;
+    if (reader->has_done) {
+        reader->held.len = reader->held.len > 0 ? len : 0;
+        all.len = len;
+    }
+    return split(reader, all, len, passed);
 }
 
 /* Judge the end of a stream. `tail` follows the last complete event, and may be an event that lacks
@@ -244,7 +272,10 @@ static enum gv_err read_stream(struct gv_answer_reader *reader, struct gv_slice 
         gv_slice_of(all.data + reader->judged_bytes, all.len - reader->judged_bytes);
     /* A long event is not searched again from its start with each read. */
     bool has_event = new_bytes == rest.len || gv_sse_whole_bytes(rest, rest.len - new_bytes) > 0;
-    size_t alive_bytes = has_event ? judge_events(reader, &rest) : 0;
+    size_t alive_bytes = has_event && !reader->has_last_event ? judge_events(reader, &rest) : 0;
+    if (reader->has_last_event && !reader->is_holding) {
+        return read_beyond_end(reader, all, all.len - rest.len, passed);
+    }
     size_t held_bytes = reader->has_output ? rest.len : all.len;
     if (held_bytes > 0 && !reader->is_holding &&
         (held_bytes > GV_ANSWER_HELD_BYTES_MAX || (rest.len > 0 && !begins_event(rest)))) {
@@ -278,7 +309,8 @@ static void judge_whole(struct gv_answer_reader *reader, struct gv_slice body)
         note_failure(reader, is_later ? verdict : gv_verdict_of_error(verdict.status, body));
     } else if (reader->form == GV_ANSWER_WHOLE_STREAM) {
         (void)judge_events(reader, &body);
-        reader->has_output = !reader->is_holding && judge_end(reader, body);
+        reader->has_output =
+            !reader->is_holding && judge_end(reader, reader->has_last_event ? nothing : body);
     } else if (format != NULL && body.len > 0 && format->judge_body(body, &verdict)) {
         note_failure(reader, verdict);
     } else if (!reader->checks_ends || body.len == 0 || !hold_if_ambiguous(reader, body)) {
@@ -340,6 +372,8 @@ struct gv_slice gv_answer_reader_end(struct gv_answer_reader *reader)
     }
     if (reader->form != GV_ANSWER_STREAM) {
         judge_whole(reader, held);
+    } else if (reader->has_last_event) {
+        reader->held.len = held.len > 0 && is_done(held) ? held.len : 0;
     } else if (held.len > reader->judged_bytes) {
         (void)judge_end(
             reader, gv_slice_of(held.data + reader->judged_bytes, held.len - reader->judged_bytes));
@@ -376,6 +410,18 @@ struct gv_slice gv_answer_reader_release(struct gv_answer_reader *reader)
     GV_ASSERT(reader->is_holding && !reader->is_end_unconfirmed);
     drop_passed(reader);
     reader->is_holding = false;
+    if (reader->form == GV_ANSWER_STREAM && reader->verdict.kind == GV_VERDICT_OUTPUT) {
+        /* The confirmed end is read again as an ordinary one, so that nothing follows it either. */
+        struct gv_slice held = gv_buf_slice(&reader->held);
+        reader->checks_ends = false;
+        reader->has_last_event = false;
+        (void)judge_events(reader, &held);
+        size_t len = reader->held.len - held.len;
+        if (reader->has_last_event &&
+            read_beyond_end(reader, gv_buf_slice(&reader->held), len, &held) == GV_OK) {
+            return held;
+        }
+    }
     reader->has_last_event = reader->form == GV_ANSWER_STREAM && !reader->lacks_error;
     return pass_held(reader);
 }

@@ -46,6 +46,14 @@ const eventsIn = (text, isWhole) => {
   }).filter((event) => event.type !== 'ping');
 };
 
+// Nothing follows the event that ends a stream, not even a keep-alive. Some engines add one [DONE] in every API.
+const checkEnd = (text) => {
+  const [end] = /^(data: \[DONE\]|event: (message_stop|response\.(completed|incomplete|failed))\ndata: .*)\n\n[^]*/m.exec(text) ?? [''];
+  const [last, ...behind] = end.split(/(?<=\n\n)/);
+  const allowed = last.startsWith('event: ') ? 'data: [DONE]\n\n' : '';
+  assert.ok(allowed.startsWith(behind.join('')), `this follows the end of the stream: ${behind.join('')}`);
+};
+
 // The prompt's and the answer's tokens, as the last events that tell them do.
 const usageIn = (events) => {
   const usage = Object.assign({}, ...events.map((event) => (event.message ?? event.response ?? event).usage ?? event.meta_info));
@@ -164,6 +172,7 @@ export const judgeAnswer = async (soak, request, result, run) => {
   if (result.status !== 200 || (failure && !request.body.stream)) {
     return { ending: failure ?? judgeRefusal(request, result), pieceCount: 0 };
   }
+  if (request.body.stream) checkEnd(result.text);
   const all = request.body.stream ? eventsIn(result.text, !failure) : [JSON.parse(result.text)];
   const errorAt = all.findIndex(isError);
   const events = errorAt < 0 ? all : all.slice(0, errorAt);
