@@ -98,7 +98,9 @@ static bool take_history(struct gv_swap_state *state, uint32_t session,
     return session == 0 || running != session;
 }
 
-/* Threads may lose each other's samples, which a mean tolerates. */
+/* First turns and single prompts count too. Where they are most of the load, few held requests are
+ * overtaken by their own later turns, and the wait lets short prompts pass long ones. Threads may
+ * lose each other's samples, which a mean tolerates. */
 static void note_overlap(struct gv_swap_state *state, bool overlaps)
 {
     double share = atomic_load_explicit(&state->overlap, memory_order_relaxed);
@@ -129,9 +131,7 @@ void gv_swap_note_sent(const struct gv_placement *placement, const struct gv_pla
     uint64_t blocks = plan->text_bytes / placement->block_bytes;
     uint64_t cached = surely_cached_blocks(plan, decision, placement->block_bytes);
     bool has_taken = take_history(state, plan->session.id, reservation);
-    if (plan->session.turns > 0) {
-        note_overlap(state, !has_taken);
-    }
+    note_overlap(state, !has_taken);
     reservation->kv_bytes = kv_bytes_of(plan, decision, has_taken, placement->block_bytes);
     gv_load_add_kv_bytes(placement->load, decision->worker, (int64_t)reservation->kv_bytes);
     add_traffic(state, GV_TRAFFIC_SENT, blocks);

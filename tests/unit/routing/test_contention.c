@@ -223,6 +223,26 @@ static void overlapping_turns_end_the_wait_for_prefill_unless_a_queue_has_anothe
     close_node(&node);
 }
 
+static void a_few_overlapping_turns_among_single_prompts_leave_the_wait(void)
+{
+    const struct gv_queue_status status = {.position = GV_POSITION_BEHIND,
+                                           .first_reason = GV_HOLD_PREFILL};
+    begin_calm(1);
+    for (uint32_t i = 0; i < 3; i++) {
+        send_turn(i, 7);
+    }
+    CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, status), GV_HOLD_NONE);
+    for (uint32_t i = 3; i < 11; i++) {
+        prepare(&turns[i], 100 + i, 2, 0);
+        CU_ASSERT_EQUAL(arrive(&turns[i], exempt), GV_HOLD_NONE);
+    }
+    CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, status), GV_HOLD_TURN);
+    for (uint32_t i = 0; i < 11; i++) {
+        answer(&turns[i], 0, false);
+    }
+    close_node(&node);
+}
+
 static void the_gauge_of_the_engine_bounds_what_overlapping_turns_count(void)
 {
     begin_calm(1);
@@ -254,5 +274,6 @@ GV_SUITE("routing/contention",
          GV_CASE(a_long_pause_gives_way_only_while_the_queue_is_short),
          GV_CASE(shared_prefixes_count_once_in_any_order),
          GV_CASE(overlapping_turns_count_their_history_once),
+         GV_CASE(a_few_overlapping_turns_among_single_prompts_leave_the_wait),
          GV_CASE(overlapping_turns_end_the_wait_for_prefill_unless_a_queue_has_another_use),
          GV_CASE(the_gauge_of_the_engine_bounds_what_overlapping_turns_count))

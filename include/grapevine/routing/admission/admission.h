@@ -68,7 +68,7 @@ struct gv_load_table;
  * overlapping turns of the second each count its history. */
 #define GV_RUNNING_SESSION_SLOTS 64u
 
-/* gv_swap_state.overlap is a mean over about this many turns. Turns count as overlapping if more
+/* gv_swap_state.overlap is a mean over about this many requests. Turns count as overlapping if more
  * than one of them did, since a node sees only the overlaps among its own requests. */
 #define GV_OVERLAP_TURNS 8.0
 
@@ -109,7 +109,7 @@ struct gv_swap_state {
     /* The ids of the sessions whose history a running request of this node counts; 0: free. */
     _Atomic uint32_t running_sessions[GV_RUNNING_SESSION_SLOTS];
     _Atomic uint32_t split_until; /* the stamp up to which a missed turn shows a partition */
-    _Atomic double overlap;       /* the share of its recent turns that overlapped an earlier one */
+    _Atomic double overlap;       /* the share of recent requests that overlapped an earlier turn */
     _Atomic uint64_t own_traffic[GV_TRAFFIC_COUNT];
     _Atomic uint64_t queried_tokens, cached_tokens; /* of this node's last poll */
     _Atomic bool lacks_reuse;                       /* see gv_swap_has_reuse() */
