@@ -28,6 +28,14 @@ static void turns_that_overlap_get_their_session(void)
     }
 }
 
+static void raw_turns_that_wait_behind_each_other_get_their_session(void)
+{
+    use_coding(30, 712);
+    options.agents.pacing = LAB_PACING_OVERLAP;
+    options.has_raw_prompts = true;
+    CU_ASSERT(run_contender("prefix_cost@3").right_sessions >= 0.85);
+}
+
 /* This policy decides the same without sessions. */
 static void sessions_add_less_than_a_tenth_to_the_gossip(void)
 {
@@ -42,4 +50,5 @@ static void sessions_add_less_than_a_tenth_to_the_gossip(void)
 
 GV_SUITE("sim/lab_identity", GV_CASE(turns_get_their_session_with_and_without_overload),
          GV_CASE(turns_that_overlap_get_their_session),
+         GV_CASE(raw_turns_that_wait_behind_each_other_get_their_session),
          GV_CASE(sessions_add_less_than_a_tenth_to_the_gossip))

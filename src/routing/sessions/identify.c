@@ -133,6 +133,19 @@ static bool read_lengths(const struct search *search, enum gv_turn_index index, 
     return gv_turn_table_read(search->sessions, gv_turn_key(index, fingerprint, 0), entry);
 }
 
+/* Does the prompt extend an earlier one of `bytes`? Without the text, only whole blocks can be
+ * compared. Another question may differ within the last one, so a whole block must follow it. */
+static bool find_length(struct search *search, uint32_t bytes)
+{
+    const struct gv_session_query *query = search->query;
+    if (query->end_at != NULL) {
+        return find_end(search, query->end_at(query->owner, search->leg, bytes), bytes);
+    }
+    uint32_t blocks = gv_turn_blocks(search->sessions, bytes);
+    return blocks > 1 && blocks + 1 < search->leg->count &&
+           find(search, GV_BY_TAIL, (uint32_t)search->leg->chain[blocks - 2], query->sender.tenant);
+}
+
 /* The longest of `found` and those `lengths` at which an earlier prompt equals this one. */
 static uint32_t try_lengths(struct search *search, const uint32_t *lengths, uint32_t found)
 {
@@ -140,7 +153,7 @@ static uint32_t try_lengths(struct search *search, const uint32_t *lengths, uint
     for (uint32_t i = 0; i < GV_SESSION_ENDS_MAX && lengths[i] != 0; i++) {
         uint32_t bytes = lengths[i];
         if (bytes > found && (uint64_t)bytes + GV_SESSION_GROWTH_BYTES_MIN <= query->text_bytes &&
-            find_end(search, query->end_at(query->owner, search->leg, bytes), bytes)) {
+            find_length(search, bytes)) {
             found = bytes;
         }
     }
@@ -349,7 +362,9 @@ void gv_sessions_catch_up(struct gv_turn_table *sessions, struct gv_plan *plan)
                             .query = &query,
                             .leg = leg,
                             .position = gv_turn_position(&leg->outline, query.sender.tenant)};
-    if (sessions != NULL && plan->session.turns == 0 && extends_history(&search)) {
+    bool is_raw = leg->outline.position == 0 && leg->outline.history_bytes == 0;
+    if (sessions != NULL && plan->session.turns == 0 &&
+        (is_raw ? extends_prompt(&search) : extends_history(&search))) {
         continue_session(&search, &plan->session);
     }
 }

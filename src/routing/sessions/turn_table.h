@@ -49,7 +49,9 @@ enum gv_turn_index {
     GV_BY_NAME,     /* the name and the digests */
     /* These two have a fingerprint, and lead to the lengths of the prompts that end behind it. */
     GV_BY_ANCHOR, /* up to the next anchor */
-    GV_BY_BLOCK   /* within one block; used once the list of the anchor is full */
+    GV_BY_BLOCK,  /* within one block; used once the list of the anchor is full */
+    GV_BY_TAIL /* a prompt without messages: the fingerprint before its last block, and the tenant
+                */
 };
 
 struct gv_turn_table {

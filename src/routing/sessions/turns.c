@@ -9,7 +9,8 @@ _Static_assert(GV_WORKERS_MAX <= UINT16_MAX, "a worker's index fits into a turn"
 /* A turn, and what else its keys are made of. */
 struct sent {
     struct gv_turn turn;
-    uint32_t last;  /* gv_outline.last with the tenant; 0: not known */
+    uint32_t last; /* gv_outline.last with the tenant; 0: not known */
+    uint32_t tenant;
     uint32_t bytes; /* of the prompt; 0: the next two are not known */
     /* The fingerprints of the last anchor and the last block before the prompt's last block; 0 at
      * its start. */
@@ -105,6 +106,9 @@ static bool enter(struct gv_turn_table *sessions, struct sent *sent)
         !add_length(sessions, sent, gv_turn_key(GV_BY_ANCHOR, sent->anchor, 0), false)) {
         (void)add_length(sessions, sent, gv_turn_key(GV_BY_BLOCK, sent->block, 0), true);
     }
+    if (sent->bytes > 0 && sent->last != 0 && turn->position == 0) {
+        put(sessions, turn, GV_BY_TAIL, (uint32_t)sent->block, sent->tenant);
+    }
     gv_mutex_unlock(&sessions->lock);
     return is_new;
 }
@@ -167,7 +171,8 @@ bool gv_sessions_add_turn(struct gv_turn_table *sessions, const struct gv_plan *
                                  .worker = (uint16_t)worker,
                                  .key = gv_turn_hash_key(leg->key),
                                  .branch = session->branch,
-                                 .flags = flags_of(plan)}};
+                                 .flags = flags_of(plan)},
+                        .tenant = tenant};
     if (gv_plan_has_marks(plan)) {
         sent.last = leg->outline.last ^ tenant;
         sent.turn.digests = leg->outline.digests;
@@ -221,6 +226,9 @@ void gv_sessions_apply(struct gv_turn_table *sessions, const struct gv_operation
         enter_bare(sessions, operation, &sent);
         return;
     }
+    /* The end of a text is its last fingerprint with the tenant. That of token ids is not, so the
+     * result is no tenant's then, and GV_BY_TAIL does not find them. */
+    sent.tenant = fields[GV_NOTE_END] != 0 ? fields[GV_NOTE_END] ^ turn->end : 0;
     turn->end = fields[GV_NOTE_END] != 0 ? fields[GV_NOTE_END] : turn->end;
     turn->name = fields[GV_NOTE_NAME];
     turn->id =

@@ -13,7 +13,8 @@ static struct {
     struct gv_turn_table *nodes[2];
     struct gv_fingerprint_secret secret;
     uint8_t text[TEXT_BYTES];
-    uint32_t stamp, worker, name, history_bytes;
+    uint32_t stamp, worker, name, history_bytes, tenant, last;
+    bool has_waited; /* the request has arrived before any earlier turn was known */
 } world;
 
 static void open_world(size_t bytes)
@@ -51,8 +52,9 @@ static struct gv_session send(uint32_t shared, uint32_t seed, uint32_t bytes)
                                               BLOCK_BYTES, chain, TEXT_BYTES / BLOCK_BYTES);
     plan.legs[0].outline.end = end_at(world.text, leg, bytes);
     plan.legs[0].outline.history_bytes = world.history_bytes;
-    const struct gv_session_query query = {&leg,   1,         bytes, {.name = world.name},
-                                           end_at, world.text};
+    plan.legs[0].outline.last = world.last;
+    const struct gv_session_query query = {
+        &leg, 1, bytes, {.tenant = world.tenant, .name = world.name}, end_at, world.text};
     struct gv_turn_table *here = world.nodes[world.stamp % 2];
     struct gv_turn_table *there = world.nodes[++world.stamp % 2];
     struct gv_operation operation = {.key = KEY,
@@ -60,8 +62,14 @@ static struct gv_session send(uint32_t shared, uint32_t seed, uint32_t bytes)
                                      .stamp = world.stamp,
                                      .count = leg->count,
                                      .fingerprints = chain};
-    plan.session = gv_sessions_identify(here, &query);
-    CU_ASSERT_EQUAL(gv_sessions_identify(there, &query).id, plan.session.id);
+    plan.session = gv_sessions_identify(world.has_waited ? NULL : there, &query);
+    struct gv_plan other = plan;
+    plan.session = gv_sessions_identify(world.has_waited ? NULL : here, &query);
+    if (world.has_waited) {
+        gv_sessions_catch_up(here, &plan);
+        gv_sessions_catch_up(there, &other);
+    }
+    CU_ASSERT_EQUAL(other.session.id, plan.session.id);
     (void)gv_sessions_add_turn(here, &plan, world.worker, world.stamp, &operation.marks);
     gv_sessions_apply(there, &operation);
     return plan.session;
@@ -76,6 +84,25 @@ static void next_turn_adds_the_least_growth_to_a_prompt_of_any_length(void)
         CU_ASSERT_EQUAL(send(0, bytes, bytes + GV_SESSION_GROWTH_BYTES_MIN).id, id);
     }
     close_world();
+}
+
+static void waiting_prompt_finds_the_earlier_turn_of_its_own_tenant(void)
+{
+    for (uint32_t seed = 1; seed < 200; seed++) {
+        open_world(MIB);
+        world.has_waited = true;
+        uint32_t bytes = GV_OUTLINE_LONG_BLOCKS * BLOCK_BYTES + 7 * seed;
+        world.last = 1000 + seed;
+        world.tenant = seed % 3;
+        uint32_t id = send(0, seed, bytes).id;
+        CU_ASSERT_EQUAL(send(0, seed, bytes + 2 * BLOCK_BYTES).id, id);
+        world.tenant += 1;
+        CU_ASSERT_EQUAL(send(0, seed, bytes + 4 * BLOCK_BYTES).turns, 0);
+        /* Another question on the same text may differ within the last block. */
+        (void)send(bytes - 4, seed + 1000, bytes);
+        CU_ASSERT_EQUAL(send(bytes - 4, seed + 2000, bytes + BLOCK_BYTES).turns, 0);
+        close_world();
+    }
 }
 
 static void session_knows_its_worker_and_the_turns_there(void)
@@ -248,6 +275,7 @@ static void random_notes_are_harmless(void)
 }
 
 GV_SUITE("routing/identity", GV_CASE(next_turn_adds_the_least_growth_to_a_prompt_of_any_length),
+         GV_CASE(waiting_prompt_finds_the_earlier_turn_of_its_own_tenant),
          GV_CASE(session_knows_its_worker_and_the_turns_there),
          GV_CASE(prefix_that_was_sent_alone_is_continued_once),
          GV_CASE(rollouts_of_one_prompt_are_told_apart_by_their_keys),

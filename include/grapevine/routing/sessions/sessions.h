@@ -44,7 +44,7 @@ struct gv_session_query {
     uint32_t text_bytes;
     struct gv_session_sender sender;
     /** The gv_outline.end that `leg` would have if the prompt had only `bytes`; 0: no prompt can
-     * end there. */
+     * end there. NULL: the text is gone, and only whole blocks can be compared. */
     uint32_t (*end_at)(const void *owner, const struct gv_plan_leg *leg, uint32_t bytes);
     const void *owner;
 };
