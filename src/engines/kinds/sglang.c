@@ -161,6 +161,16 @@ static void read_model(struct gv_engine_info *info, const json_t *json)
     }
 }
 
+/* Ranks are whole copies of the model or groups of data-parallel attention; SGLang refuses to have
+ * both. Its Rust frontend reports the groups as `dp_size` too, so a product would count them twice.
+ */
+static uint64_t rank_count_of(const json_t *json)
+{
+    uint64_t copies = gv_json_uint(json, "dp_size");
+    uint64_t groups = gv_json_uint(json, "attn_dp_size");
+    return copies > groups ? copies : groups;
+}
+
 bool gv_sglang_read_server_info(struct gv_engine_info *info, struct gv_slice body)
 {
     json_t *json = gv_json_parse(body);
@@ -168,7 +178,7 @@ bool gv_sglang_read_server_info(struct gv_engine_info *info, struct gv_slice bod
     if (is_understood) {
         read_model(info, json);
         read_role(info, json);
-        uint64_t dp_size = gv_json_uint(json, "dp_size");
+        uint64_t dp_size = rank_count_of(json);
         info->dp_size = dp_size <= GV_ENGINE_RANKS_MAX ? (uint32_t)dp_size : 0;
         info->has_more_ranks = dp_size > GV_ENGINE_RANKS_MAX;
         /* A small KV cache limits the prompt to less than the context length. */

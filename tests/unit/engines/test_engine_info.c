@@ -146,6 +146,9 @@ static void sglang_capacity_is_that_of_all_ranks(void)
 {
     static const char *const answers[] = {
         "{\"dp_size\":4,\"max_total_num_tokens\":100}",
+        "{\"dp_size\":1,\"attn_dp_size\":4,\"max_total_num_tokens\":100}",
+        "{\"dp_size\":4,\"attn_dp_size\":1,\"max_total_num_tokens\":100}",
+        "{\"dp_size\":4,\"attn_dp_size\":4,\"max_total_num_tokens\":100}",
         "{\"dp_size\":4,\"max_total_num_tokens\":100,"
         "\"internal_states\":[{\"memory_usage\":{\"token_capacity\":100}}]}",
         "{\"dp_size\":4,\"internal_states\":[{\"max_total_num_tokens\":90},"
@@ -156,6 +159,7 @@ static void sglang_capacity_is_that_of_all_ranks(void)
         struct gv_engine_info info = {0};
         CU_ASSERT(read_as("sglang", "/server_info", &info, answers[i]));
         CU_ASSERT_EQUAL(info.capacity_tokens, 400);
+        CU_ASSERT_EQUAL(info.dp_size, 4);
     }
 }
 
