@@ -73,6 +73,11 @@ const struct gv_api_path *gv_route_of(enum gv_method method, struct gv_slice pat
     return row != NULL ? row : &unknown;
 }
 
+bool gv_route_depends_on_model(const struct gv_api_path *route)
+{
+    return (route->tenant_methods & (POST | ANY_MODEL)) == POST;
+}
+
 const char *gv_api_default_path(void)
 {
     return gv_api_specs[0]->paths[0].path;

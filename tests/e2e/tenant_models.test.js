@@ -69,6 +69,19 @@ test('a request without a model goes only to workers of allowed models', async (
   assert.equal((await node.ask(as('a'), '/version?model=secret')).status, 404);
 });
 
+test('on every route, a request without a model is refused if its caller has several', async () => {
+  for (const { path } of routes.filter(({ path }) => !/^\/(ping|infill)$|\/cancel$/.test(path))) {
+    for (const caller of [as(null), as('all')]) {
+      const { status, json } = await node.ask(caller, path, bodyOf());
+      assert.deepEqual([status, json.error?.code, reached()], [400, 'missing_model', []], path);
+    }
+  }
+  assert.equal((await node.ask(as('all'), '/ping', {})).status, 200);
+  assert.equal(reached().length, 1);
+  assert.equal((await node.ask(as('a'), '/tokenize', bodyOf())).status, 200);
+  assert.deepEqual(reached(), ['open']);
+});
+
 test('on every route, a failure leads to a provider only for a tenant that has its model by name', async (t) => {
   const { answer } = open;
   t.after(() => Object.assign(open, { answer }));

@@ -229,7 +229,7 @@ static void conversations_stay_with_their_workers_on_every_path(void)
 }
 
 /* Editors' plugins for /infill name no model. */
-static void any_worker_serves_these_paths_without_a_model(void)
+static void of_several_models_any_serves_infill_but_none_token_ids(void)
 {
     gv_rig_init(&rig);
     for (int i = 0; i < 2; i++) {
@@ -239,14 +239,14 @@ static void any_worker_serves_these_paths_without_a_model(void)
     }
     gv_rig_start(&rig);
     CU_ASSERT_EQUAL(post("/infill", "{\"input_prefix\":\"a\",\"input_suffix\":\"b\"}"), 200);
-    CU_ASSERT_EQUAL(post(TOKENS, "{\"token_ids\":[1]}"), 200);
+    CU_ASSERT_EQUAL(post(TOKENS, "{\"token_ids\":[1]}"), 400);
     gv_rig_stop(&rig);
 }
 
 GV_SUITE("api_parity", GV_CASE(prefill_computes_one_token_of_a_request_with_token_ids),
          GV_CASE(no_worker_gets_the_billing_line_of_a_message),
          GV_CASE(conversations_stay_with_their_workers_on_every_path),
-         GV_CASE(any_worker_serves_these_paths_without_a_model),
+         GV_CASE(of_several_models_any_serves_infill_but_none_token_ids),
          GV_CASE(websocket_handshake_gets_426_on_every_path),
          GV_CASE(thread_is_refused_unless_the_body_has_the_whole_conversation),
          GV_CASE(usage_of_messages_and_responses_is_counted_and_learnt_from),

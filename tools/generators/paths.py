@@ -39,6 +39,7 @@ def known_paths(tree: Tree) -> Iterator[tuple[str, str, str, str]]:
         source = tree.read(f"src/api/formats/{api}.c")
         name = re.findall(r'\.name = "(\w+)"', source.partition(f"gv_api_spec gv_api_{api} =")[2])[0]
         for path, methods, work in re.findall(r'\{"(/[^"]*)", ([A-Z_| ]+), ([A-Z_]+)', initialiser(source, "paths")):
+            methods = methods.replace(" | ANY_MODEL", "")
             shown = methods.replace(" | NO_QUERY", " without a query").replace(" |", ",").replace("NONE", "none")
             yield path, name, shown, work.removesuffix("_WORK").lower()
 

@@ -63,7 +63,7 @@ struct gv_api_spec {
     bool is_opaque;
     bool passes_other_methods; /* methods other than POST are forwarded as opaque requests */
     bool is_cached;            /* an engine keeps the prompt in its KV cache */
-    bool is_model_optional;    /* a request without a model may go to a worker of any model */
+    bool is_model_optional;    /* whether a request needs a model depends on its route */
     enum gv_pair_use pair_use;
     bool takes_rid; /* SGLang accepts "rid" here, the id by which a request can be aborted */
     const char *alternate_engine; /* a kind of engine that needs `alternate_path`, or NULL */

@@ -31,6 +31,9 @@ struct gv_api_path {
 /** The row that describes a request; never NULL. Only a POST makes an engine compute. */
 const struct gv_api_path *gv_route_of(enum gv_method method, struct gv_slice path);
 
+/** Is it known that another model would give another response, as with other token ids? */
+bool gv_route_depends_on_model(const struct gv_api_path *route);
+
 /** Does the request occupy a slot and KV cache at an engine, so that it may have to queue? */
 static inline bool gv_route_needs_slot(const struct gv_api_path *route)
 {

@@ -8,11 +8,12 @@
 #include "grapevine/api/route.h"
 
 /* Values of gv_api_path.tenant_methods. NO_QUERY allows the methods only without a query string. */
-#define NONE     0u
-#define GET      (1u << GV_METHOD_GET | 1u << GV_METHOD_HEAD)
-#define POST     (1u << GV_METHOD_POST)
-#define DELETE   (1u << GV_METHOD_DELETE)
-#define NO_QUERY (1u << GV_METHOD_COUNT)
+#define NONE      0u
+#define GET       (1u << GV_METHOD_GET | 1u << GV_METHOD_HEAD)
+#define POST      (1u << GV_METHOD_POST)
+#define DELETE    (1u << GV_METHOD_DELETE)
+#define NO_QUERY  (1u << GV_METHOD_COUNT)
+#define ANY_MODEL (1u << (GV_METHOD_COUNT + 1)) /* without a model, any worker may respond */
 
 /* The formats of token counts, which usage_formats.c defines. */
 extern const struct gv_usage_format gv_usage_openai, gv_usage_responses, gv_usage_messages,

@@ -5,7 +5,7 @@
  */
 #include "api/formats/format.h"
 
-static const struct gv_api_path paths[] = {{"/infill", POST, TEXT(llamacpp)}, {0}};
+static const struct gv_api_path paths[] = {{"/infill", POST | ANY_MODEL, TEXT(llamacpp)}, {0}};
 
 static const struct gv_api_field fields[] = {
     {GV_SLICE("input_extra"), GV_FIELD_DOCUMENTS},

@@ -63,7 +63,7 @@ static const struct gv_api_path paths[] = {
     {"/v1/meshes", POST, MEDIA},
     /* stored items, whose ids only the client that created them knows */
     {"/v1/responses/{id}", GET | DELETE, NOTHING},
-    {"/v1/responses/{id}/cancel", POST, NOTHING},
+    {"/v1/responses/{id}/cancel", POST | ANY_MODEL, NOTHING},
     {"/v1/images/{id}/content", GET, NOTHING},
     {"/v1/videos/{id}", GET | DELETE, NOTHING},
     {"/v1/videos/{id}/content", GET, NOTHING},
@@ -73,7 +73,7 @@ static const struct gv_api_path paths[] = {
     {"/", GET, NOTHING},
     {"/version", GET, NOTHING},
     {"/api/version", GET, NOTHING},
-    {"/ping", GET | POST, NOTHING},
+    {"/ping", GET | POST | ANY_MODEL, NOTHING},
     {"/ready", GET, NOTHING},
     {"/v1/health", GET, NOTHING},
     {"/models", GET | NO_QUERY, NOTHING}, /* with ?reload=1, llama.cpp changes its models */

@@ -165,6 +165,30 @@ bool gv_model_guard_check(struct gv_request *request)
     return is_allowed;
 }
 
+bool gv_model_guard_is_ambiguous(const struct gv_request *request)
+{
+    const struct gv_plan *plan = &request->plan;
+    /* The model of an upload may follow in the part that has not arrived. */
+    if (plan->model.len > 0 || !gv_api_get(request->client->api)->is_model_optional ||
+        !gv_route_depends_on_model(request->route) || plan->has_holder || request->upload.is_open) {
+        return false;
+    }
+    const struct gv_registry_view *view = gv_proxy_view(request->proxy);
+    const char *model = NULL;
+    for (uint32_t i = 0; i < view->count; i++) {
+        const struct gv_worker *worker = &view->workers[i];
+        if (worker->model_count == 0 || worker->state == GV_WORKER_DRAINING ||
+            !gv_model_guard_allows(request, worker)) {
+            continue;
+        }
+        if (model != NULL && strcmp(model, worker->models[0]) != 0) {
+            return true;
+        }
+        model = worker->models[0];
+    }
+    return false;
+}
+
 void gv_model_guard_word_refusal(struct gv_request *request)
 {
     struct gv_allowlist list = gv_model_guard_list(request);

@@ -28,6 +28,10 @@ bool gv_model_guard_check(struct gv_request *request);
 /** May `worker` get the request? Only a request with guard.workers set has to ask. */
 bool gv_model_guard_allows(const struct gv_request *request, const struct gv_worker *worker);
 
+/** Does the request name no model, although its response depends on it and its caller may use
+ * several? Call this after gv_model_guard_check(). */
+bool gv_model_guard_is_ambiguous(const struct gv_request *request);
+
 /** The request is refused with GV_PROBLEM_NO_MODEL. If any model is hidden from its caller, word
  * the detail so that it does not tell a hidden model from an unknown one. */
 void gv_model_guard_word_refusal(struct gv_request *request);

@@ -50,7 +50,10 @@ enum gv_phase_result gv_placing_try(struct gv_request *request, struct gv_retry_
     /* If tokens are still reserved, they are those of an attempt that has failed. */
     gv_provider_limits_settle(request, (struct gv_spent){.prompt_tokens = 0});
     bool is_allowed = gv_model_guard_check(request);
-    enum gv_problem problem = is_allowed ? choose(request) : GV_PROBLEM_NO_MODEL;
+    enum gv_problem problem = !is_allowed ? GV_PROBLEM_NO_MODEL
+                              : is_first && gv_model_guard_is_ambiguous(request)
+                                  ? GV_PROBLEM_MISSING_MODEL
+                                  : choose(request);
     if (problem == GV_PROBLEM_NO_MODEL) {
         gv_model_guard_word_refusal(request);
     }
