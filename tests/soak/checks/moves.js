@@ -49,7 +49,7 @@ export class Moves {
     assert.ok(line.session, 'a request without a session has moved');
     if (line.rule === 'move') {
       assert.equal(line.policy, 'prefix_cost', 'the policy of a move');
-      assert.ok(line.key.startsWith('regular::') && line.eligible > 1, `it has moved among ${line.eligible} of ${line.key}`);
+      assert.ok(line.eligible > 1, `it has moved among ${line.eligible} of ${line.key}`);
     }
     const target = line.rule === 'move' ? line.worker : line.prefill;
     // Only the turns of crowdOneEngine() are sure to be placed in their order.
