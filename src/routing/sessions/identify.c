@@ -309,6 +309,9 @@ static void continue_session(const struct search *search, struct gv_session *ses
     session->has_overflowed = (turn->flags & GV_TURN_OVERFLOW) != 0;
     session->is_compacted =
         (search->earlier.flags & GV_TURN_COMPACTED) != 0 || replaces_opening(search);
+    /* A compaction may have removed what was rejected. */
+    session->rejections |=
+        (uint8_t)(replaces_opening(search) ? 0 : turn->flags / GV_TURN_REJECTIONS);
     session->is_in_step = is_same && !is_repeat && turn->name == session->sender.name &&
                           (search->position == 0 || search->position == turn->position + 1);
 }
@@ -323,6 +326,7 @@ static void repeat_first_turn(const struct search *search, struct gv_session *se
         return;
     }
     session->id = turn->id;
+    session->rejections = turn->flags / GV_TURN_REJECTIONS;
     if (search->leg->outline.history_bytes > 0) {
         session->link = GV_LINK_REPEATS;
         session->stamp = turn->stamp;

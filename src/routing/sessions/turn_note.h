@@ -3,7 +3,8 @@
  *
  * The first byte has the version in its two high bits, and a bit for each field that follows, in
  * the order below. A field of 0 is left out. Hashes take four bytes, the lowest first, and counts
- * are varints as in Protocol Buffers. Private to sessions/. Pure.
+ * are varints as in Protocol Buffers. One more byte has gv_session.rejections, unless these are 0.
+ * Private to sessions/. Pure.
  */
 #ifndef GV_ROUTING_TURN_NOTE_H
 #define GV_ROUTING_TURN_NOTE_H
@@ -25,10 +26,12 @@ enum gv_note_field {
     GV_NOTE_FIELD_COUNT
 };
 
-void gv_turn_note_encode(const uint32_t fields[GV_NOTE_FIELD_COUNT], struct gv_marks *marks);
+void gv_turn_note_encode(const uint32_t fields[GV_NOTE_FIELD_COUNT], uint8_t rejections,
+                         struct gv_marks *marks);
 
-/** false: there is no note, it has another version, or it is cut short. Bytes behind the last field
+/** false: there is no note, it has another version, or it is cut short. Further bytes
  * are ignored, so a later release can add some. */
-bool gv_turn_note_decode(const struct gv_marks *marks, uint32_t fields[GV_NOTE_FIELD_COUNT]);
+bool gv_turn_note_decode(const struct gv_marks *marks, uint32_t fields[GV_NOTE_FIELD_COUNT],
+                         uint8_t *rejections);
 
 #endif

@@ -16,8 +16,11 @@
 enum gv_turn_flag {
     GV_TURN_OVERFLOW = 1,  /* see gv_plan_leg.is_overflow */
     GV_TURN_COMPACTED = 2, /* this turn or an earlier one has replaced the history */
-    GV_TURN_REPLACES = 4   /* this turn has */
+    GV_TURN_REPLACES = 4,  /* this turn has */
+    GV_TURN_REJECTIONS = 8 /* gv_session.rejections is multiplied by this */
 };
+
+_Static_assert(GV_TURN_REJECTIONS << GV_SESSION_REJECTERS_MAX == UINT8_MAX + 1, "they fill a byte");
 
 /* Hashes include the tenant, and are 0 if they are not known. Files have this layout; see
  * saved_turns.h. */

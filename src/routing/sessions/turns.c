@@ -2,7 +2,7 @@
 #include "routing/sessions/turn_note.h"
 #include "routing/sessions/turn_table.h"
 
-#define FLAG_VALUES 8u /* of enum gv_turn_flag together */
+#define FLAG_VALUES 8u /* of the flags below GV_TURN_REJECTIONS together */
 
 _Static_assert(GV_WORKERS_MAX <= UINT16_MAX, "a worker's index fits into a turn");
 
@@ -136,10 +136,10 @@ static void write_note(const struct gv_turn_table *sessions, const struct gv_pla
         [GV_NOTE_END] = turn->end != (uint32_t)leg->chain[leg->count - 1] ? turn->end : 0,
         [GV_NOTE_POSITION] = is_brief ? 0 : turn->position,
         [GV_NOTE_NAME] = name,
-        [GV_NOTE_STATE] =
-            (turn->number * GV_TURN_BRANCHES + turn->branch) * FLAG_VALUES + turn->flags,
+        [GV_NOTE_STATE] = (turn->number * GV_TURN_BRANCHES + turn->branch) * FLAG_VALUES +
+                          turn->flags % FLAG_VALUES,
         [GV_NOTE_SPARE] = sent->bytes > 0 ? leg->count * sessions->block_bytes - sent->bytes : 0};
-    gv_turn_note_encode(fields, marks);
+    gv_turn_note_encode(fields, plan->session.rejections, marks);
     if (sent->last != 0 && marks->count == 0) {
         marks->digests = turn->digests;
         marks->list[marks->count++] = sent->last;
@@ -150,7 +150,8 @@ static uint8_t flags_of(const struct gv_plan *plan)
 {
     return (uint8_t)((plan->legs[0].is_overflow ? GV_TURN_OVERFLOW : 0) |
                      (plan->session.is_compacted ? GV_TURN_COMPACTED : 0) |
-                     (plan->session.link == GV_LINK_REPLACES ? GV_TURN_REPLACES : 0));
+                     (plan->session.link == GV_LINK_REPLACES ? GV_TURN_REPLACES : 0) |
+                     plan->session.rejections * GV_TURN_REJECTIONS);
 }
 
 bool gv_sessions_add_turn(struct gv_turn_table *sessions, const struct gv_plan *plan,
@@ -222,7 +223,8 @@ void gv_sessions_apply(struct gv_turn_table *sessions, const struct gv_operation
                                  .key = gv_turn_hash_key(operation->key)},
                         .last = marks->count > 0 ? marks->list[0] : 0};
     struct gv_turn *turn = &sent.turn;
-    if (!gv_turn_note_decode(marks, fields)) {
+    uint8_t rejections = 0;
+    if (!gv_turn_note_decode(marks, fields, &rejections)) {
         enter_bare(sessions, operation, &sent);
         return;
     }
@@ -234,7 +236,7 @@ void gv_sessions_apply(struct gv_turn_table *sessions, const struct gv_operation
     turn->id =
         fields[GV_NOTE_ID] != 0 ? fields[GV_NOTE_ID] : gv_turn_first_id(turn->end, turn->name);
     turn->position = fields[GV_NOTE_POSITION];
-    turn->flags = fields[GV_NOTE_STATE] % FLAG_VALUES;
+    turn->flags = (uint8_t)(fields[GV_NOTE_STATE] % FLAG_VALUES + rejections * FLAG_VALUES);
     turn->branch = fields[GV_NOTE_STATE] / FLAG_VALUES % GV_TURN_BRANCHES;
     turn->number = gv_turn_saturate(fields[GV_NOTE_STATE] / FLAG_VALUES / GV_TURN_BRANCHES);
     if (operation->kind == GV_OPERATION_INSERT && fields[GV_NOTE_SPARE] < sessions->block_bytes) {

@@ -30,7 +30,7 @@ static struct gv_operation turn_of(struct gv_state_file *node, uint32_t id, uint
     for (uint32_t i = 0; i < turn.count; i++) {
         chain[i] = i < turn.count / 3 ? i + 1 : gv_prng_below(&prng, UINT64_MAX) + 1;
     }
-    gv_turn_note_encode((const uint32_t[GV_NOTE_FIELD_COUNT]){[GV_NOTE_ID] = id}, &turn.marks);
+    gv_turn_note_encode((const uint32_t[GV_NOTE_FIELD_COUNT]){[GV_NOTE_ID] = id}, 0, &turn.marks);
     return turn;
 }
 

@@ -245,15 +245,19 @@ static void note_of_version_1_has_fixed_bytes_and_is_read_only_whole(void)
     const uint8_t bytes[] = {0x79, 1, 2, 3, 4, 9, 0, 0, 0, 0xac, 2, 5};
     uint32_t read[GV_NOTE_FIELD_COUNT];
     struct gv_marks marks = {.count = 0};
-    gv_turn_note_encode(fields, &marks);
+    uint8_t rejections = 0;
+    gv_turn_note_encode(fields, 3, &marks);
+    CU_ASSERT(marks.note_bytes == sizeof bytes + 1 && marks.note[sizeof bytes] == 3);
+    gv_turn_note_encode(fields, 0, &marks);
     CU_ASSERT(marks.note_bytes == sizeof bytes && memcmp(marks.note, bytes, sizeof bytes) == 0);
     for (uint8_t len = 0; len <= GV_MARKS_NOTE_BYTES; len++) {
         marks.note_bytes = len;
-        CU_ASSERT_EQUAL(gv_turn_note_decode(&marks, read), len >= sizeof bytes);
+        CU_ASSERT_EQUAL(gv_turn_note_decode(&marks, read, &rejections), len >= sizeof bytes);
+        CU_ASSERT_EQUAL(rejections, len > sizeof bytes ? 3 : 0);
     }
     CU_ASSERT(memcmp(read, fields, sizeof read) == 0);
     marks.note[0] += 0x40;
-    CU_ASSERT_FALSE(gv_turn_note_decode(&marks, read));
+    CU_ASSERT_FALSE(gv_turn_note_decode(&marks, read, &rejections));
 }
 
 static void random_notes_are_harmless(void)

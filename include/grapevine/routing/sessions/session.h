@@ -11,6 +11,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+/* Limit of models: Providers' models of one rule whose rejections a session tells apart. Beyond: A
+ * session that one of them has rejected also avoids every fifth after it. */
+#define GV_SESSION_REJECTERS_MAX 5u
+
 /* Keyed hashes of what the head of a request says; 0: it has none. */
 struct gv_session_sender {
     uint32_t tenant;
@@ -44,7 +48,9 @@ struct gv_session {
     /* This turn: */
     bool is_compacted; /* it or an earlier one has replaced the history */
     bool is_in_step;   /* other nodes can derive its name and position from the latest turn */
-    uint8_t branch;    /* tells the branches of a session that forks apart */
+    /* A bit for each provider's model that has rejected this history; see gv_planned_model. */
+    uint8_t rejections;
+    uint8_t branch; /* tells the branches of a session that forks apart */
     enum gv_session_link link;
 };
 
