@@ -10,8 +10,12 @@
  * | the response            | is held                         | and judged by                 |
  * | a stream                | until output, then for an event | every event, and how it ends  |
  * | of known length         | until it is whole               | its body                      |
+ * | a provider's JSON       | until it ends                   | its body                      |
  * | of status 400 or more   | until it is whole               | its status and its text       |
  * | any other, or too large | not at all                      | its status                    |
+ *
+ * Providers send the status 200 before they know the outcome, and then blank lines until they have
+ * an answer or an error. These lines are dropped, and are no output.
  *
  * In the Responses API, vLLM reports an answer that it has aborted as "completed". With
  * `checks_ends`, the reader holds such an end back like an error. The caller then asks the engine
@@ -31,13 +35,17 @@
 /* Limit of answers, in bytes: The events that are held before a stream's first output; later, one
  * incomplete event. Beyond: The stream is passed on unread. */
 #define GV_ANSWER_HELD_BYTES_MAX (1024u * 1024)
+/* Limit of answers, in bytes: An error of a provider. Beyond: It is judged by its status and the
+ * beginning of its text. */
+#define GV_ANSWER_PROVIDER_ERROR_BYTES_MAX (64u * 1024)
 
 enum gv_answer_form {
     GV_ANSWER_UNREAD = 0,
     GV_ANSWER_STREAM,
     GV_ANSWER_WHOLE,        /* a body of known length that is judged when it is complete */
     GV_ANSWER_WHOLE_STREAM, /* events with a Content-Length; they are never continued */
-    GV_ANSWER_ERROR
+    GV_ANSWER_ERROR,
+    GV_ANSWER_PROVIDED /* a provider's JSON of unknown length, held up to `whole_bytes` */
 };
 
 /* A zeroed reader has no response yet. */
@@ -53,6 +61,7 @@ struct gv_answer_reader {
     enum gv_api api;
     enum gv_answer_form form;
     bool has_retry_after;
+    bool is_provided;        /* the body is a provider's JSON with the status 200 */
     bool checks_ends;        /* set by the caller if the engine may report an abort as complete */
     bool is_end_unconfirmed; /* an end is held until gv_answer_reader_settle() */
     bool has_output;         /* output was returned, even if a failure has followed */

@@ -3,6 +3,7 @@
 
 #include "api/answer/answer_format.h"
 #include "grapevine/api/sse.h"
+#include "grapevine/http/splice.h"
 
 static const struct gv_slice nothing = {NULL, 0};
 
@@ -41,6 +42,17 @@ bool gv_answer_is_stream(const struct gv_head *head)
            gv_head_find(head, "content-encoding").data == NULL;
 }
 
+/* Audio and other media must reach the client as they arrive. */
+static bool is_provided_json(const struct gv_head *head)
+{
+    if (!head->is_of_provider || head->status != 200) {
+        return false;
+    }
+    struct gv_slice type = gv_head_find(head, "content-type");
+    return (type.len == 0 || gv_slice_starts_with(type, "application/json")) &&
+           gv_head_find(head, "content-encoding").data == NULL;
+}
+
 void gv_answer_reader_begin(struct gv_answer_reader *reader, enum gv_api api,
                             const struct gv_head *head, size_t whole_bytes_max)
 {
@@ -48,13 +60,19 @@ void gv_answer_reader_begin(struct gv_answer_reader *reader, enum gv_api api,
     *reader = (struct gv_answer_reader){.api = api, .verdict = {GV_VERDICT_NONE, head->status}};
     gv_buf_init(&reader->held, GV_MEM_BUFFER, UINT32_MAX);
     bool is_stream = gv_api_get(api)->answer != NULL && gv_answer_is_stream(head);
+    reader->is_provided = is_provided_json(head);
     if (head->status >= 400) {
-        bool is_short = head->has_content_length && head->content_length < GV_VERDICT_TEXT_BYTES;
+        uint32_t most =
+            head->is_of_provider ? GV_ANSWER_PROVIDER_ERROR_BYTES_MAX : GV_VERDICT_TEXT_BYTES;
+        bool is_short = head->has_content_length && head->content_length < most;
         reader->form = GV_ANSWER_ERROR;
-        reader->whole_bytes = is_short ? (uint32_t)head->content_length : GV_VERDICT_TEXT_BYTES;
+        reader->whole_bytes = is_short ? (uint32_t)head->content_length : most;
         reader->has_retry_after = gv_head_find(head, "retry-after").data != NULL;
     } else if (is_stream && !head->has_content_length) {
         reader->form = GV_ANSWER_STREAM;
+    } else if (reader->is_provided && !head->has_content_length) {
+        reader->form = GV_ANSWER_PROVIDED;
+        reader->whole_bytes = (uint32_t)whole_bytes_max;
     } else if (head->status / 100 == 2 && head->has_content_length &&
                head->content_length <= whole_bytes_max) {
         reader->form = is_stream ? GV_ANSWER_WHOLE_STREAM : GV_ANSWER_WHOLE;
@@ -298,6 +316,21 @@ static enum gv_err read_stream(struct gv_answer_reader *reader, struct gv_slice 
 
 /* ---- bodies ---- */
 
+static struct gv_slice without_blanks(struct gv_slice bytes)
+{
+    while (bytes.len > 0 && bytes.data[0] <= ' ') {
+        bytes = gv_slice_of(bytes.data + 1, bytes.len - 1);
+    }
+    return bytes;
+}
+
+/* An object with an id is an answer, even if it is a stored response that tells of its error. */
+static bool is_bare_error(struct gv_slice body, struct gv_verdict *failure)
+{
+    struct gv_slice id;
+    return gv_verdict_find_error(body, failure) && !gv_splice_find(body, "id", &id);
+}
+
 /* Judge a body that is not read as a stream. A 503 with Retry-After is always a refusal. */
 static void judge_whole(struct gv_answer_reader *reader, struct gv_slice body)
 {
@@ -311,7 +344,11 @@ static void judge_whole(struct gv_answer_reader *reader, struct gv_slice body)
         (void)judge_events(reader, &body);
         reader->has_output =
             !reader->is_holding && judge_end(reader, reader->has_last_event ? nothing : body);
-    } else if (format != NULL && body.len > 0 && format->judge_body(body, &verdict)) {
+    } else if (reader->is_provided && without_blanks(body).len == 0) {
+        note_failure(reader, (struct gv_verdict){GV_VERDICT_STOPPED, 502});
+        reader->lacks_error = true;
+    } else if ((format != NULL && body.len > 0 && format->judge_body(body, &verdict)) ||
+               (reader->is_provided && is_bare_error(body, &verdict))) {
         note_failure(reader, verdict);
     } else if (!reader->checks_ends || body.len == 0 || !hold_if_ambiguous(reader, body)) {
         note_output(reader);
@@ -328,6 +365,16 @@ static enum gv_err read_whole(struct gv_answer_reader *reader, struct gv_slice a
                reader->form != GV_ANSWER_ERROR) {
         note_output(reader); /* there is no memory to hold the body, so it passes unread */
         reader->form = GV_ANSWER_UNREAD;
+    }
+    return split(reader, all, reader->has_output ? all.len : 0, passed);
+}
+
+static enum gv_err read_provided(struct gv_answer_reader *reader, struct gv_slice all,
+                                 struct gv_slice *passed)
+{
+    all = without_blanks(all);
+    if (all.len > reader->whole_bytes) {
+        judge_whole(reader, all);
     }
     return split(reader, all, reader->has_output ? all.len : 0, passed);
 }
@@ -358,8 +405,11 @@ enum gv_err gv_answer_reader_feed(struct gv_answer_reader *reader, struct gv_sli
         all = gv_buf_slice(&reader->held);
     }
     GV_ASSERT(all.data != NULL);
-    return reader->form == GV_ANSWER_STREAM ? read_stream(reader, all, new_bytes, bytes)
-                                            : read_whole(reader, all, bytes);
+    if (reader->form == GV_ANSWER_STREAM) {
+        return read_stream(reader, all, new_bytes, bytes);
+    }
+    return reader->form == GV_ANSWER_PROVIDED ? read_provided(reader, all, bytes)
+                                              : read_whole(reader, all, bytes);
 }
 
 struct gv_slice gv_answer_reader_end(struct gv_answer_reader *reader)

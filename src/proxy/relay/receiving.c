@@ -224,6 +224,8 @@ static void follow_reader(struct gv_request *request, uint32_t i, struct gv_slic
     const struct gv_answer_reader *reader = &leg->reader;
     if (reader->has_output && !leg->has_head) {
         take_head(request, i);
+    } else if (reader->form == GV_ANSWER_PROVIDED && reader->held.len > 0) {
+        gv_upstream_note_output(&leg->upstream); /* from now on, the idle timeout applies */
     }
     if (bytes.len > 0 && is_being_read(request, i)) {
         if (reader->has_output || leg->has_head) {
@@ -265,7 +267,7 @@ static void on_head(void *owner, uint32_t i, const struct gv_head *head)
         return;
     }
     gv_leg_begin_answer(request, i, head);
-    if (leg->reader.form == GV_ANSWER_STREAM) {
+    if (leg->reader.form == GV_ANSWER_STREAM || leg->reader.form == GV_ANSWER_PROVIDED) {
         gv_upstream_await_output(&leg->upstream);
     } else if (leg->reader.has_output) {
         take_head(request, i);

@@ -286,6 +286,63 @@ static void error_for_a_begun_stream_is_an_event_of_its_api_with_the_same_verdic
     }
 }
 
+/* Feed a provider's chunked `body` behind blank lines, in pieces. Returns the bytes that passed. */
+static size_t read_provided(struct gv_answer_reader *reader, const char *path, const char *body,
+                            size_t piece_bytes)
+{
+    static const struct gv_head head = {.status = 200, .is_of_provider = true};
+    enum gv_api api;
+    size_t passed_bytes = 0;
+    CU_ASSERT_FATAL(gv_api_find(gv_slice_text(path), &api));
+    gv_answer_reader_reset(reader);
+    gv_answer_reader_begin(reader, api, &head, WHOLE_BYTES_MAX);
+    for (size_t i = 0; i < WHOLE_BYTES_MAX; i++) {
+        CU_ASSERT(feed(reader, gv_slice_text("\r\n ")).len == 0 && !reader->has_output);
+    }
+    for (size_t left = strlen(body), len; left > 0; left -= len, body += len) {
+        len = left < piece_bytes ? left : piece_bytes;
+        passed_bytes += feed(reader, gv_slice_of(body, len)).len;
+    }
+    return passed_bytes;
+}
+
+static void json_of_a_provider_is_judged_at_its_end_and_blank_lines_are_no_output(void)
+{
+    static const char *const paths[] = {"/v1/chat/completions", "/v1/messages", "/v1/responses",
+                                        "/v1/embeddings"};
+    static const char answer[] = "{\"id\":\"a\", \"error\":null}\n";
+    struct gv_answer_reader reader = {.form = GV_ANSWER_UNREAD};
+    for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
+        for (size_t piece = 1; piece < 40; piece += 6) {
+            CU_ASSERT_EQUAL(read_provided(&reader, paths[i], answer, piece), 0);
+            CU_ASSERT(gv_slice_is(gv_answer_reader_end(&reader), answer));
+            (void)read_provided(&reader, paths[i], "{\"error\": {\"code\": 502}}", piece);
+            CU_ASSERT(gv_answer_reader_end(&reader).len == 0 && reader.verdict.status == 502);
+        }
+        (void)read_provided(&reader, paths[i], "", 1);
+        CU_ASSERT(gv_answer_reader_end(&reader).len == 0 && reader.lacks_error);
+    }
+    for (int more = 0; more < 2; more++) {
+        char body[WHOLE_BYTES_MAX + 2];
+        (void)snprintf(body, sizeof body, "%0*d", (int)WHOLE_BYTES_MAX + more, 0);
+        CU_ASSERT_EQUAL(read_provided(&reader, paths[0], body, 100), more ? strlen(body) : 0);
+    }
+    gv_answer_reader_reset(&reader);
+}
+
+static void error_of_a_provider_is_held_up_to_its_limit(void)
+{
+    static const struct gv_head head = {.status = 400, .is_of_provider = true};
+    struct gv_answer_reader reader = {.form = GV_ANSWER_UNREAD};
+    gv_answer_reader_begin(&reader, GV_API_CHAT, &head, 0);
+    for (size_t i = 0; i < GV_ANSWER_PROVIDER_ERROR_BYTES_MAX; i++) {
+        CU_ASSERT_FALSE_FATAL(reader.is_holding);
+        (void)feed(&reader, gv_slice_text("x"));
+    }
+    CU_ASSERT(reader.is_holding);
+    gv_answer_reader_reset(&reader);
+}
+
 GV_SUITE("api/answer_reader", GV_CASE(every_ending_has_its_verdict_and_only_output_passes),
          GV_CASE(error_means_the_same_as_a_status_and_as_an_event),
          GV_CASE(refusal_that_sglang_wraps_in_status_400_is_one),
@@ -294,5 +351,7 @@ GV_SUITE("api/answer_reader", GV_CASE(every_ending_has_its_verdict_and_only_outp
          GV_CASE(words_of_errors_in_an_answer_are_text),
          GV_CASE(comment_passes_at_once_and_is_no_output), GV_CASE(stream_is_held_up_to_its_limit),
          GV_CASE(body_is_held_up_to_its_limit),
+         GV_CASE(json_of_a_provider_is_judged_at_its_end_and_blank_lines_are_no_output),
+         GV_CASE(error_of_a_provider_is_held_up_to_its_limit),
          GV_CASE(end_that_may_hide_an_abort_is_held_until_it_is_settled),
          GV_CASE(error_for_a_begun_stream_is_an_event_of_its_api_with_the_same_verdict))
