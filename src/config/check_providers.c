@@ -1,8 +1,7 @@
 /* check_providers.c - checks the options of providers, and makes config->providers of them. */
-#include "grapevine/routing/workers/providers.h"
+#include "config/provider_options.h"
 
-#include "config/config_internal.h"
-#include "grapevine/api/public_api.h"
+#include "grapevine/api/provider_dialect.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/config/key_file.h"
 #include "grapevine/config/limit_rules.h"
@@ -89,20 +88,22 @@ static void add_provider(struct gv_loading *loading, const char *item)
                         name);
         return;
     }
-    struct gv_provider *provider = gv_providers_add(providers, name, url);
+    struct gv_provider_dialect *dialect = gv_mem_new(GV_MEM_GENERAL, sizeof *dialect);
+    struct gv_provider *provider = dialect != NULL ? gv_providers_add(providers, name, url) : NULL;
     if (provider == NULL) {
+        gv_mem_free(GV_MEM_GENERAL, dialect);
         gv_config_error(loading, "--provider: no room for '%s'; there may be %d providers", name,
                         GV_PROVIDERS_MAX);
         return;
     }
+    provider->dialect = dialect;
+    dialect->kind = gv_provider_kind_of_host(uri.host);
     (void)gv_slice_copy_text(gv_slice_text(query), provider->query, sizeof provider->query);
     set_proxy(loading, provider, &uri);
 }
 
-/* The provider that `*text` names before `mark`. `*text` is advanced behind the mark. NULL: an
- * error was reported. */
-static struct gv_provider *take_provider(struct gv_loading *loading, const char *flag,
-                                         const char **text, char mark)
+struct gv_provider *gv_config_take_provider(struct gv_loading *loading, const char *flag,
+                                            const char **text, char mark)
 {
     char name[GV_PROVIDER_NAME_MAX];
     *text = gv_tenant_split(*text, mark, name);
@@ -120,24 +121,10 @@ static struct gv_provider *take_provider(struct gv_loading *loading, const char 
     return provider;
 }
 
-static void add_api(struct gv_loading *loading, const char *word)
-{
-    struct gv_provider *provider = take_provider(loading, "--provider-api", &word, '=');
-    if (provider == NULL) {
-        return;
-    }
-    if (gv_public_api_parse(word) == 0) {
-        gv_config_error(
-            loading, "--provider-api: '%s' is none of openai, openai-chat, anthropic and grapevine",
-            word);
-    }
-    provider->apis |= gv_public_api_parse(word);
-    provider->is_peer = (provider->apis & GV_PUBLIC_ENGINES) != 0;
-}
-
 static void add_key_header(struct gv_loading *loading, const char *name)
 {
-    struct gv_provider *provider = take_provider(loading, "--provider-key-header", &name, '=');
+    struct gv_provider *provider =
+        gv_config_take_provider(loading, "--provider-key-header", &name, '=');
     if (provider != NULL &&
         !(is_word(name) && gv_slice_copy_text(gv_slice_text(name), provider->key_header,
                                               sizeof provider->key_header))) {
@@ -168,7 +155,8 @@ static const char *take_key(struct gv_provider *provider, struct gv_key_file *fi
 /* No message repeats the path, because people write the key itself there. */
 static void add_key(struct gv_loading *loading, const char *path)
 {
-    struct gv_provider *provider = take_provider(loading, "--provider-api-key-file", &path, '=');
+    struct gv_provider *provider =
+        gv_config_take_provider(loading, "--provider-api-key-file", &path, '=');
     if (provider == NULL) {
         return;
     }
@@ -203,7 +191,8 @@ static void add_model(struct gv_loading *loading, const char *item)
         return;
     }
     const char *remote = (const char *)gv_slice_trim(option.target).data;
-    const struct gv_provider *provider = take_provider(loading, "--provider-model", &remote, ':');
+    const struct gv_provider *provider =
+        gv_config_take_provider(loading, "--provider-model", &remote, ':');
     option.name = gv_slice_trim(option.name);
     if (gv_providers_find_model(providers, option.name) != NULL) {
         gv_config_error(loading,
@@ -240,7 +229,7 @@ static void add_context(struct gv_loading *loading, const char *item)
 static void add_limit(struct gv_loading *loading, const char *text, bool is_daily)
 {
     const char *flag = is_daily ? "--provider-daily-token-limit" : "--provider-token-limit";
-    struct gv_provider *provider = take_provider(loading, flag, &text, '=');
+    struct gv_provider *provider = gv_config_take_provider(loading, flag, &text, '=');
     double tokens = 0;
     if (provider == NULL) {
         return;
@@ -293,7 +282,10 @@ void gv_config_check_providers(struct gv_loading *loading)
         }
     }
     for_each(loading, &config->provider_urls, add_provider);
-    for_each(loading, &config->provider_apis, add_api);
+    for_each(loading, &config->provider_apis, gv_config_add_provider_api);
+    for_each(loading, &config->provider_kinds, gv_config_add_provider_kind);
+    for_each(loading, &config->provider_dropped_fields, gv_config_add_provider_drop);
+    for_each(loading, &config->provider_renamed_fields, gv_config_add_provider_rename);
     for_each(loading, &config->provider_key_headers, add_key_header);
     for_each(loading, &config->provider_key_files, add_key);
     for_each(loading, &config->provider_models, add_model);
@@ -312,4 +304,5 @@ void gv_config_check_providers(struct gv_loading *loading)
                 strstr(provider->url, "anthropic") != NULL ? "anthropic" : "openai");
         }
     }
+    for_each(loading, &config->provider_headers, gv_config_add_provider_header);
 }

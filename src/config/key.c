@@ -138,6 +138,17 @@ bool gv_config_accept_secret(struct gv_loading *loading, const struct gv_option 
     return true;
 }
 
+/* provider_dialects.c checks its parts, once the providers are known. */
+static void add_provider_header(struct gv_loading *loading, const char *value, const char *named)
+{
+    if (strchr(value + strcspn(value, "="), ':') == NULL || strlen(value) > GV_API_KEY_BYTES_MAX) {
+        gv_config_error(loading, "%s: write NAME=HEADER:VALUE in up to %d bytes", named,
+                        GV_API_KEY_BYTES_MAX);
+        return;
+    }
+    gv_config_add_text(loading, &loading->config->provider_headers, gv_slice_text(value), named);
+}
+
 void gv_config_add_key(struct gv_loading *loading, const struct gv_option *option,
                        const char *value, const char *named)
 {
@@ -149,6 +160,8 @@ void gv_config_add_key(struct gv_loading *loading, const struct gv_option *optio
     }
     if (option->offset == offsetof(struct gv_config, otlp_headers)) {
         gv_config_add_otlp_header(loading, value, named);
+    } else if (option->offset == offsetof(struct gv_config, provider_headers)) {
+        add_provider_header(loading, value, named);
     } else if (key.len == 0 || key.len > GV_API_KEY_BYTES_MAX) {
         gv_config_error(loading, "%s: a key of %zu bytes; allowed is 1..%d", named, key.len,
                         GV_API_KEY_BYTES_MAX);

@@ -12,7 +12,7 @@
 #define EXPOSED                                                                                    \
     "x-request-id, request-id, retry-after, retry-after-ms, x-ratelimit-limit-tokens, "            \
     "x-ratelimit-remaining-tokens, x-ratelimit-reset-tokens, x-ratelimit-limit-requests, "         \
-    "x-ratelimit-remaining-requests, x-ratelimit-reset-requests"
+    "x-ratelimit-remaining-requests, x-ratelimit-reset-requests, x-grapevine-dropped-fields"
 
 static enum gv_err add(struct gv_buf *out, const char *name, struct gv_slice value)
 {

@@ -4,14 +4,15 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { describe, test } from 'node:test';
 import { startCluster } from './cluster.js';
-import { send } from './requests.js';
+import { addWorker, send } from './requests.js';
 import { sendJson, startOwnEngine } from './servers.js';
 import { until, untilAll } from './until.js';
-import { awaitWorkers, overviewWhen, read, sumOf } from './views.js';
+import { awaitWorkers, overviewWhen, read, sumOf, workersOf } from './views.js';
 import { expectRun, vinectl } from './vinectl.js';
 
 const CHAT = '/v1/chat/completions';
 const LONG = 400000; // bytes: 100,000 tokens
+const OF_OPENAI = 'gAAAAAB-encrypted'; // the engine refuses it as vLLM 0.36 does
 const text = (bytes) => randomBytes(bytes / 2).toString('hex');
 
 // `turns` are the user's texts. `reasoning` is a list of blocks or items that begin each answer.
@@ -43,16 +44,18 @@ const CHANGES = [
 ];
 
 // The fallback of the model "own" is "cloud": a provider's, or with `isOwn` an engine's. `cloud.answer` can be replaced.
-async function startOverflowing(t, { flags = [], isOwn = false, limitSecs = 0.1 } = {}) {
-  const engine = await startOwnEngine(t, 'own', ({ body }, response) => {
+async function startOverflowing(t, { flags = [], isOwn = false, limitSecs = 0.1, remote = 'cloud' } = {}) {
+  const startOwn = () => startOwnEngine(t, 'own', ({ body }, response) => {
     if (body.includes('poison')) sendJson(response, 500, {});
+    else if (body.includes(OF_OPENAI)) sendJson(response, 400, { error: { message: 'Encrypted content is not supported.', param: 'input', code: 400 } });
     else if (body.includes('costly')) sendJson(response, 200, { model: 'own', usage: { prompt_tokens: 2, completion_tokens: 2000000 } });
     else if (!body.includes('blocker')) sendJson(response, 200, { model: 'own' });
   });
+  let engine = await startOwn();
   const cloud = { count: 0, answer: (response) => sendJson(response, 200, { model: 'cloud' }) };
   const { url } = await startOwnEngine(t, 'cloud', (_, response) => { cloud.count += 1; cloud.answer(response); });
   const all = ['--worker-urls', engine.url, ...(isOwn ? [url] : ['--provider', `p=${url}`, '--provider-api', 'p=openai', 'p=anthropic',
-    '--provider-model', 'cloud=p:cloud', '--allow-providers-without-tenant']),
+    '--provider-model', `cloud=p:${remote}`, '--allow-providers-without-tenant']),
   '--model-fallback', 'own=cloud', '--model-fallback-wait-secs', String(limitSecs), '--swap-share', '0.01', ...flags];
   const nodes = await startCluster(t, 3, all);
   const everyNode = (what, holds) => untilAll(what, nodes, holds);
@@ -89,7 +92,17 @@ async function startOverflowing(t, { flags = [], isOwn = false, limitSecs = 0.1 
     await awaitLoad(1);
     return () => blocker.abort();
   };
-  return { nodes, cloud, everyNode, awaitLoad, awaitWaiting, expect, turn, sendBlocker, overload };
+
+  // The sessions of the old engine then have to wait like new ones.
+  const replaceEngine = async () => {
+    const [{ id }] = await workersOf(nodes[0]);
+    engine = await startOwn();
+    await addWorker(nodes[0], engine);
+    await Promise.all(nodes.map((node) => awaitWorkers(node, 2)));
+    await fetch(`${nodes[0].url}/workers/${id}`, { method: 'DELETE' });
+    await everyNode('the old engine is gone', async (node) => (await workersOf(node)).length === 1);
+  };
+  return { replaceEngine, nodes, cloud, everyNode, awaitLoad, awaitWaiting, expect, turn, sendBlocker, overload };
 }
 
 describe('overflow', { concurrency: 2 }, () => {
@@ -242,6 +255,79 @@ describe('overflow', { concurrency: 2 }, () => {
       later.abort();
     });
   }
+
+  test('is not offered again, at any node, to a provider that has rejected the session', async (t) => {
+    const { nodes, cloud, expect, turn, overload, awaitWaiting, replaceEngine } = await startOverflowing(t);
+    const sessions = Object.keys(BODIES).map((path, shift) => ({ ...session(path), shift }));
+    const serve = cloud.answer;
+    cloud.answer = (response) => sendJson(response, 400, { error: { code: 'unknown_parameter', param: 'novel' } });
+    let end = await overload();
+    const answers = sessions.map(turn);
+    await until('all were rejected', () => cloud.count === sessions.length);
+    await awaitWaiting(sessions.length);
+    end();
+    assert.deepEqual(await Promise.all(answers), sessions.map(() => 'own'));
+    cloud.answer = serve;
+    for (let round = 0; round < 2; round++) {
+      await replaceEngine();
+      end = await overload();
+      for (const one of sessions) await expect(one, 'own', 'rejected', true);
+      await expect(session(), 'cloud', 'wait');
+      const later = sessions.map(turn);
+      await awaitWaiting(sessions.length);
+      end();
+      assert.deepEqual([await Promise.all(later), cloud.count], [sessions.map(() => 'own'), sessions.length]);
+    }
+    assert.equal(await sumOf(nodes[1], 'gv_provider_errors_total{provider="p",model="cloud",reason="rejected",status="400"}'), 2);
+  });
+
+  test('ends for a session with signed thinking when the provider rejects it', async (t) => {
+    const { cloud, expect, turn, overload, awaitLoad } = await startOverflowing(t);
+    const one = session('/v1/messages', { reasoning: [REASONING['/v1/messages']] });
+    const end = await overload();
+    assert.equal(await turn(one), 'cloud');
+    end();
+    await awaitLoad(0);
+    await expect(one, 'cloud', 'signed_reasoning');
+    cloud.answer = (response) => sendJson(response, 400, { error: { type: 'invalid_request_error' } });
+    assert.equal(await turn(one), 'own');
+    await expect(one, 'own', '');
+  });
+
+  const withCall = (members) => ({ ...session(), change: (body) => ({ ...body, messages: [...body.messages,
+    { role: 'assistant', content: 'a', ...members }, { role: 'user', content: 'b' }] }) });
+  const withReasoning = (path, block) => ({ ...session(path, { reasoning: [block] }), turns: [text(LONG), 'Go on.'] });
+  for (const [remote, rejected, accepted] of [
+    ['gpt-5', withReasoning('/v1/responses', { type: 'reasoning', summary: [], content: [{ type: 'reasoning_text', text: 'a' }] }),
+      withReasoning('/v1/responses', { type: 'reasoning', summary: [], content: [] })],
+    ['claude-opus-5', withReasoning('/v1/messages', { type: 'thinking', thinking: 'a' }), withReasoning('/v1/messages', { type: 'text', text: 'thinking' })],
+    ['gemini-3-pro', withCall({ tool_calls: [{ id: 'c', type: 'function', function: { name: 'run', arguments: '{}' } }] }), withCall({ tool_calls: [] })],
+    ['accounts/fireworks/models/m', withCall({ reasoning: 'a' }), withCall({ reasoning: null })],
+  ]) {
+    test(`leaves a history with the engines that ${remote} is known to reject`, async (t) => {
+      const { cloud, expect, turn, overload, awaitWaiting } = await startOverflowing(t, { remote });
+      const end = await overload();
+      assert.equal(await turn(accepted), 'cloud');
+      const answer = turn(rejected);
+      assert.equal(await Promise.race([answer, awaitWaiting(1).then(() => expect(rejected, 'own', 'rejected', true)).then(end)]), undefined);
+      assert.deepEqual([await answer, cloud.count], ['own', 1]);
+    });
+  }
+
+  test('finds the provider again that has encrypted the reasoning of a session which no node knows', async (t) => {
+    const { cloud, expect, turn } = await startOverflowing(t);
+    const unknown = (encrypted_content) => ({ ...session('/v1/responses', { reasoning: [{ type: 'reasoning', summary: [], encrypted_content }] }),
+      turns: [text(2000), 'one', 'two'] });
+    const one = unknown(OF_OPENAI);
+    for (let i = 0; i < 3; i++) {
+      assert.equal(await turn(one), 'cloud');
+      await expect(one, 'cloud', 'signed_reasoning');
+    }
+    assert.equal(await turn(unknown('sglang-reasoning-v1.eJw')), 'own');
+    cloud.answer = (response) => sendJson(response, 400, { error: { code: 'invalid_encrypted_content' } });
+    assert.match(await turn(unknown(OF_OPENAI)), /invalid_encrypted_content/);
+    assert.equal(cloud.count, 4);
+  });
 
   test('lets requests wait for the engines once the provider has had its tokens for the day', async (t) => {
     const { nodes, cloud, turn, overload, awaitWaiting } = await startOverflowing(t, { flags: ['--provider-daily-token-limit', 'p=1000000'] });

@@ -13,7 +13,17 @@ static void check_body(struct gv_slice input, bool is_peer)
 {
     struct gv_buf out;
     gv_buf_init(&out, GV_MEM_BUFFER, SIZE_MAX / 2);
-    if (gv_provider_body_make(input, "theirs", is_peer, &out) == GV_OK) {
+    const struct gv_provider_dialect dialect = {.kind = "openai",
+                                                .is_peer = is_peer,
+                                                .edit_count = 3,
+                                                .edits = {{"a[].b", "c", GV_PUBLIC_ALL},
+                                                          {"a.b", "", GV_PUBLIC_ALL},
+                                                          {"b", "a", GV_PUBLIC_ALL}}};
+    struct gv_provider_target target = {&dialect, "theirs", GV_PUBLIC_OPENAI_CHAT};
+    char dropped[GV_PROVIDER_DROPPED_MAX];
+    (void)gv_provider_dialect_rejects(&dialect, "theirs", input);
+    if (gv_provider_body_make(input, target, &out, dropped) == GV_OK) {
+        GV_ASSERT(strpbrk(dropped, "\r\n\"") == NULL);
         struct gv_slice body = gv_buf_slice(&out);
         struct gv_slice name;
         struct gv_slice value;
@@ -31,7 +41,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct gv_slice input = gv_slice_of(data, size);
     check_body(input, false);
     check_body(input, true);
-    GV_ASSERT(gv_provider_error_of(400, input) != GV_PROVIDER_ERROR_THROTTLED);
+    GV_ASSERT(gv_provider_error_read(400, false, input).error != GV_PROVIDER_ERROR_THROTTLED);
+    struct gv_provider_failure failure = gv_provider_error_read(500, true, input);
+    GV_ASSERT(failure.status >= 400 && strpbrk(failure.param, "\r\n\"\\") == NULL);
     const struct gv_header field = {GV_SLICE("retry-after"), input};
     GV_ASSERT(gv_provider_error_pause_ms(&(struct gv_head){.headers = &field, .header_count = 1},
                                          0) < INT64_MAX);

@@ -54,7 +54,8 @@ def other_rows(tree: Tree, faults: list[str]) -> list[list[str]]:
     statuses: dict[str, set[str]] = defaultdict(set)
     places: dict[str, str] = {}
     texts: dict[str, list[str]] = {}
-    for file in sources(tree):
+    # That folder names the codes that providers send, which are not ours.
+    for file in (file for file in sources(tree) if not file.place(0).startswith("src/api/provider/")):
         for sent in SENT.finditer(file.code):
             code = sent[2] or sent[3] or sent[4]
             places.setdefault(code, file.place(sent.start()))

@@ -15,8 +15,13 @@ enum gv_public_api {
     GV_PUBLIC_OPENAI_CHAT = 1,
     GV_PUBLIC_OPENAI_OTHER = 2,
     GV_PUBLIC_ANTHROPIC = 4,
-    GV_PUBLIC_ENGINES = 8 /* any other path that is open to tenants */
+    GV_PUBLIC_ENGINES = 8, /* any other path that is open to tenants */
+    GV_PUBLIC_OPENAI_RESPONSES = 16
 };
+
+#define GV_PUBLIC_OPENAI                                                                           \
+    (GV_PUBLIC_OPENAI_CHAT | GV_PUBLIC_OPENAI_OTHER | GV_PUBLIC_OPENAI_RESPONSES)
+#define GV_PUBLIC_ALL (GV_PUBLIC_OPENAI | GV_PUBLIC_ANTHROPIC | GV_PUBLIC_ENGINES)
 
 /** The bits for a word of --provider-api; 0: there is no such word. */
 uint32_t gv_public_api_parse(const char *word);

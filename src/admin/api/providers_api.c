@@ -1,6 +1,7 @@
 /* providers_api.c - see providers_api.h. */
 #include "admin/api/providers_api.h"
 
+#include "grapevine/api/provider_dialect.h"
 #include "grapevine/http/http_proxy.h"
 #include "grapevine/net/loop.h"
 
@@ -37,7 +38,38 @@ static struct state state_of(const struct gv_proxy_shared *shared,
         return (struct state){"failing", "the cluster has no ready engine for this model, or an "
                                          "hour's wait; check the name in --provider-model"};
     }
+    struct gv_provider_rejections rejections = gv_provider_rejections(model, gv_clock_wall_ms());
+    if (pause == GV_PAUSE_NONE && gv_provider_rejects_most(&rejections)) {
+        return (struct state){"rejecting", "the provider rejects most requests; `vinectl status` "
+                                           "names the error"};
+    }
     return (struct state){gv_provider_pause_name(pause), advice[pause]};
+}
+
+json_t *gv_providers_sum_up_rejections(const struct gv_provider_model *model,
+                                       const struct gv_provider_rejections *rejections)
+{
+    const struct gv_provider_rejection *last = &rejections->last;
+    return json_sprintf("provider %s has rejected %u of a node's last %u requests, the latest with "
+                        "status %u%s%s%s%s",
+                        model->provider->name, rejections->rejected_count,
+                        rejections->request_count, last->status,
+                        last->code[0] != '\0' ? ", code " : "", last->code,
+                        last->param[0] != '\0' ? ", param " : "", last->param);
+}
+
+static json_t *describe_rejections(const struct gv_provider_model *model, uint64_t wall_ms)
+{
+    struct gv_provider_rejections rejections = gv_provider_rejections(model, wall_ms);
+    const struct gv_provider_rejection *last = &rejections.last;
+    if (rejections.rejected_count == 0) {
+        return json_null();
+    }
+    return json_pack("{s:i, s:i, s:i, s:s, s:s, s:f, s:o}", "count", (int)rejections.rejected_count,
+                     "requests", (int)rejections.request_count, "status", (int)last->status, "code",
+                     last->code, "param", last->param, "age_secs",
+                     wall_ms > last->at_ms ? (double)(wall_ms - last->at_ms) / 1000 : 0.0,
+                     "summary", gv_providers_sum_up_rejections(model, &rejections));
 }
 
 static json_t *describe_model(const struct gv_proxy_shared *shared,
@@ -52,10 +84,12 @@ static json_t *describe_model(const struct gv_proxy_shared *shared,
     json_t *wait = condition.reported_at_ms > 0
                        ? json_real((double)gv_provider_wait_ms(model, wall_ms) / 1000)
                        : json_null();
-    return json_pack("{s:s, s:s, s:s, s:s, s:f, s:o, s:I}", "name", model->name, "remote_name",
-                     model->remote, "state", state.name, "advice", state.advice, "resumes_in_secs",
-                     (double)pause_ms / 1000, "expected_wait_secs", wait, "in_flight",
-                     (json_int_t)load.own_count + (json_int_t)load.remote_count);
+    return json_pack("{s:s, s:s, s:s, s:s, s:f, s:o, s:I, s:s, s:o}", "name", model->name,
+                     "remote_name", model->remote, "state", state.name, "advice", state.advice,
+                     "resumes_in_secs", (double)pause_ms / 1000, "expected_wait_secs", wait,
+                     "in_flight", (json_int_t)load.own_count + (json_int_t)load.remote_count,
+                     "kind", gv_provider_kind_of_model(model->provider->dialect, model->remote),
+                     "rejections", describe_rejections(model, wall_ms));
 }
 
 static json_t *describe_provider(const struct gv_proxy_shared *shared,

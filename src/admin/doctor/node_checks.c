@@ -2,12 +2,12 @@
  * node_checks.c - the findings that need no request to an engine. vinectl asks every node for them,
  * because nodes can differ in their keys and networks.
  */
+#include "admin/api/providers_api.h"
 #include "admin/doctor/doctor.h"
 #include "admin/verdict/findings.h"
 #include "grapevine/config/limit_rules.h"
 #include "grapevine/config/tenant.h"
 #include "grapevine/routing/health/outlier.h"
-#include "grapevine/routing/workers/providers.h"
 
 #include <stdio.h>
 
@@ -49,6 +49,14 @@ static void check_providers(const struct gv_providers *providers, json_t *findin
             add(findings, GV_FINDING_PROVIDER, model->name,
                 pause == GV_PAUSE_NO_CREDIT ? "the credit is used up"
                                             : "it refuses the key or the model");
+        }
+        struct gv_provider_rejections rejections =
+            gv_provider_rejections(model, gv_clock_wall_ms());
+        if (rejections.rejected_count > 0) {
+            json_t *detail = gv_providers_sum_up_rejections(model, &rejections);
+            add(findings, GV_FINDING_PROVIDER_REJECTS, model->name,
+                detail != NULL ? json_string_value(detail) : "");
+            json_decref(detail);
         }
     }
 }

@@ -12,9 +12,9 @@ static const struct {
     {"/chat/completions", GV_PUBLIC_OPENAI_CHAT},
     {"/messages", GV_PUBLIC_ANTHROPIC},
     {"/messages/count_tokens", GV_PUBLIC_ANTHROPIC},
-    {"/responses", GV_PUBLIC_OPENAI_OTHER},
+    {"/responses", GV_PUBLIC_OPENAI_RESPONSES},
     {"/responses/render", GV_PUBLIC_ENGINES},
-    {"/responses/", GV_PUBLIC_OPENAI_OTHER},
+    {"/responses/", GV_PUBLIC_OPENAI_RESPONSES},
     {"/completions", GV_PUBLIC_OPENAI_OTHER},
     {"/embeddings", GV_PUBLIC_OPENAI_OTHER},
     {"/audio/speech", GV_PUBLIC_OPENAI_OTHER},
@@ -28,11 +28,10 @@ uint32_t gv_public_api_parse(const char *word)
         const char *word;
         uint32_t apis;
     } words[] = {
-        {"openai", GV_PUBLIC_OPENAI_CHAT | GV_PUBLIC_OPENAI_OTHER},
+        {"openai", GV_PUBLIC_OPENAI},
         {"openai-chat", GV_PUBLIC_OPENAI_CHAT},
         {"anthropic", GV_PUBLIC_ANTHROPIC},
-        {"grapevine",
-         GV_PUBLIC_OPENAI_CHAT | GV_PUBLIC_OPENAI_OTHER | GV_PUBLIC_ANTHROPIC | GV_PUBLIC_ENGINES},
+        {"grapevine", GV_PUBLIC_ALL},
     };
     for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
         if (strcmp(word, words[i].word) == 0) {
@@ -72,7 +71,7 @@ enum gv_err gv_public_api_append_path(enum gv_public_api api, const char *prefix
                                       struct gv_slice path, struct gv_buf *out)
 {
     struct gv_slice base = gv_slice_text(prefix);
-    if (api == GV_PUBLIC_OPENAI_CHAT || api == GV_PUBLIC_OPENAI_OTHER) {
+    if ((api & GV_PUBLIC_OPENAI) != 0) {
         base = base.len > 0 ? base : gv_slice_text(VERSION);
         path = without_version(path);
     } else if (base.len >= VERSION_BYTES &&

@@ -2,6 +2,8 @@
 #include "proxy/names/model_choice.h"
 
 #include "grapevine/api/pair.h"
+#include "grapevine/api/provider_error.h"
+#include "grapevine/api/public_api.h"
 #include "grapevine/api/quirk.h"
 #include "grapevine/base/encoding.h"
 #include "grapevine/http/splice.h"
@@ -244,4 +246,30 @@ enum gv_problem gv_model_choice_update(struct gv_request *request)
         err = is_pair ? enter_pair(request) : leave_pair(request);
     }
     return err == GV_OK ? problem : err == GV_EINVAL ? GV_PROBLEM_BAD_JSON : GV_PROBLEM_OVERLOADED;
+}
+
+bool gv_model_choice_take_error(struct gv_request *request, const struct gv_leg *leg)
+{
+    struct gv_model_plans *plans = request->model_plans;
+    if (plans == NULL || plans->is_bound || request->retry.has_begun) {
+        return false;
+    }
+    if (leg->is_rejected) {
+        gv_plan_note_rejection(&request->plan, plans->options[plans->current].session_bit);
+        /* Engines ignore signatures, so these bind no session to a provider that rejects it. But
+         * vLLM refuses encrypted reasoning, and its error would hide that of the provider. */
+        if (gv_public_api_of(&request->client->head) != GV_PUBLIC_OPENAI_RESPONSES &&
+            plans->options[0].session_bit == 0) {
+            plans->session.option = 0;
+        }
+        return true;
+    }
+    /* The nodes have forgotten where the session was, as after a restart of all of them. */
+    bool is_encrypted = plans->session.is_signed &&
+                        leg->reader.verdict.kind == GV_VERDICT_REJECTED &&
+                        gv_provider_error_read(leg->reader.verdict.status, leg->answer.status < 400,
+                                               gv_buf_slice(&leg->reader.held))
+                                .error == GV_PROVIDER_ERROR_ENCRYPTED;
+    plans->session.is_encrypted = plans->session.is_encrypted || is_encrypted;
+    return is_encrypted;
 }

@@ -34,4 +34,9 @@ static inline void gv_model_choice_set_plans(struct gv_request *request,
     request->model_plans = plans;
 }
 
+/** The error of `leg` has been judged. If it shows that the request belongs to another model, note
+ * that for gv_model_choice_update(), and return true: a provider has rejected the request, or an
+ * engine cannot read the reasoning that a provider has encrypted. */
+bool gv_model_choice_take_error(struct gv_request *request, const struct gv_leg *leg);
+
 #endif

@@ -2,6 +2,7 @@
 #include "proxy/names/model_plans.h"
 
 #include "grapevine/api/conversation.h"
+#include "grapevine/api/provider_dialect.h"
 #include "grapevine/api/signed_reasoning.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/http/splice.h"
@@ -178,16 +179,25 @@ static void mark_as_overflow(struct gv_planned_model *option)
 static void identify(struct gv_model_plans *plans, const struct gv_model_plans_input *input)
 {
     struct gv_plan *all[GV_NAMES_CHOICES_MAX];
-    bool has_provider = false;
+    uint32_t provider_count = 0;
     for (uint32_t i = 0; i < plans->count; i++) {
         all[i] = &plans->options[i].plan;
-        has_provider = has_provider || all[i]->provider != NULL;
+        if (all[i]->provider != NULL) {
+            plans->options[i].session_bit =
+                (uint8_t)(1U << provider_count++ % GV_SESSION_REJECTERS_MAX);
+        }
         if (all[i]->provider != NULL && plans->options[i].choice.is_fallback) {
             mark_as_overflow(&plans->options[i]);
         }
     }
-    plans->session.is_signed = has_provider && plans->count > 1 && !plans->is_form &&
-                               gv_signed_reasoning_is_in(input->body);
+    bool may_move = provider_count > 0 && plans->count > 1 && !plans->is_form;
+    plans->session.is_signed = may_move && gv_signed_reasoning_is_in(input->body);
+    for (uint32_t i = 1; may_move && !plans->session.is_signed && i < plans->count; i++) {
+        const struct gv_provider_model *model = all[i]->provider;
+        plans->options[i].rejects_history =
+            model != NULL &&
+            gv_provider_dialect_rejects(model->provider->dialect, model->remote, input->body);
+    }
     gv_outlining_identify(all, plans->count, input->shared, input->prompt, input->sender);
 }
 

@@ -14,7 +14,7 @@ void gv_leg_begin_answer(struct gv_request *request, uint32_t i, const struct gv
     leg->answer = *head;
     leg->answer.is_of_provider = leg->endpoint->provider != NULL;
     leg->head_at_ms = gv_request_now_ms(request);
-    gv_answer_reader_begin(&leg->reader, request->client->api, head,
+    gv_answer_reader_begin(&leg->reader, request->client->api, &leg->answer,
                            request->proxy->shared->config->held_response_bytes);
     gv_abort_check_prepare(request, i);
 }
@@ -82,6 +82,7 @@ void gv_leg_on_events(struct gv_request *request, struct gv_leg *leg, uint32_t e
 void gv_leg_forget_answer(struct gv_leg *leg)
 {
     leg->has_head = false;
+    leg->is_rejected = false;
     leg->head_at_ms = 0;
     leg->first_byte_us = 0;
     leg->paced_since_us = 0;

@@ -87,6 +87,10 @@ static enum gv_err write_own_lines(const struct gv_request *request, const struc
         /* Without this field, an nginx in front of the node would buffer the stream. */
         err = gv_buf_append_text(out, "X-Accel-Buffering: no\r\n");
     }
+    if (err == GV_OK && is_current && answer->is_of_provider && request->legs[0].dropped != NULL) {
+        err = gv_buf_append_format(out, "x-grapevine-dropped-fields: %s\r\n",
+                                   request->legs[0].dropped);
+    }
     if (err == GV_OK && is_current && request->proxy->shared->config->decision_headers) {
         err = gv_decision_headers_append(request, out);
     }

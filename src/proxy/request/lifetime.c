@@ -88,6 +88,10 @@ void gv_request_end(struct gv_request *request)
     gv_sending_free_bodies(request, request->leg_room);
     for (uint32_t i = 0; i < request->leg_room; i++) {
         gv_leg_forget_answer(&request->legs[i]);
+        if (request->legs[i].dropped != NULL) {
+            gv_mem_free(GV_MEM_REQUEST, request->legs[i].dropped);
+            request->legs[i].dropped = NULL;
+        }
     }
     gv_mem_free(GV_MEM_REQUEST, request->trace);
     request->trace = NULL;

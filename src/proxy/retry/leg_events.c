@@ -4,6 +4,7 @@
 #include "grapevine/http/date.h"
 #include "proxy/continuation/broken_answer.h"
 #include "proxy/continuation/stall.h"
+#include "proxy/names/model_choice.h"
 #include "proxy/pd/blame.h"
 #include "proxy/read/upload.h"
 #include "proxy/relay/leg_answer.h"
@@ -111,7 +112,9 @@ static void read_error(struct gv_request *request, const struct gv_leg *leg,
     bool is_for_model = !gv_api_get(request->client->api)->is_opaque;
     const struct gv_worker *worker =
         gv_registry_find_index(gv_proxy_view(request->proxy), leg->worker);
-    if (leg->endpoint->provider != NULL && verdict.kind != GV_VERDICT_TOO_LONG) {
+    bool needs_other_model = gv_model_choice_take_error(request, leg);
+    if ((needs_other_model || leg->endpoint->provider != NULL) &&
+        verdict.kind != GV_VERDICT_TOO_LONG) {
         /* Engines take much that a provider rejects, so no error of a provider is final. */
         event->is_unfit = true;
     } else if (verdict.kind == GV_VERDICT_REFUSED) {

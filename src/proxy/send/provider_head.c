@@ -1,20 +1,21 @@
 /* provider_head.c - see provider_head.h. */
 #include "proxy/send/provider_head.h"
 
-#include "grapevine/api/public_api.h"
+#include "grapevine/api/provider_dialect.h"
 #include "grapevine/http/writer.h"
 #include "grapevine/proxy/sender.h"
 #include "proxy/peer/peer.h"
 
 #define ANTHROPIC_VERSION "2023-06-01" /* Anthropic requires the field, and engines do not */
 
-/* Fields with an empty value are left out. */
-static enum gv_err append_fields(const struct gv_header *fields, size_t count, struct gv_buf *out)
+/* Fields with an empty value are left out, and so are those that the operator has set. */
+static enum gv_err append_fields(const struct gv_provider *provider, const struct gv_header *fields,
+                                 size_t count, struct gv_buf *out)
 {
     enum gv_err err = GV_OK;
     for (size_t i = 0; i < count && err == GV_OK; i++) {
-        err = fields[i].value.len > 0 ? gv_writer_header(out, fields[i].name, fields[i].value)
-                                      : GV_OK;
+        bool is_sent = fields[i].value.len > 0 && !gv_provider_has_header(provider, fields[i].name);
+        err = is_sent ? gv_writer_header(out, fields[i].name, fields[i].value) : GV_OK;
     }
     return err;
 }
@@ -24,8 +25,10 @@ static enum gv_err append_fields(const struct gv_header *fields, size_t count, s
 static enum gv_err append_target(const struct gv_endpoint *endpoint, const struct gv_head *head,
                                  enum gv_public_api api, struct gv_buf *out)
 {
-    const char *own = endpoint->provider->provider->query;
-    enum gv_err err = gv_public_api_append_path(api, endpoint->uri.prefix, head->path, out);
+    const struct gv_provider *provider = endpoint->provider->provider;
+    const char *own = provider->query;
+    enum gv_err err = gv_provider_dialect_append_path(provider->dialect, api, endpoint->uri.prefix,
+                                                      head->path, out);
     if (err == GV_OK && own[0] != '\0') {
         err = gv_buf_append_format(out, "?%s", own);
     }
@@ -63,13 +66,19 @@ static enum gv_err append_start(const struct gv_endpoint *endpoint, const struct
     }
     gv_buf_deinit(&target);
     err = err == GV_OK && provider->key != NULL ? append_key(provider, api, out) : err;
-    return err == GV_OK ? gv_buf_append_text(out, "User-Agent: grapevine/" GV_VERSION "\r\n"
-                                                  "Via: " GV_PEER_VIA "\r\n"
-                                                  "Accept-Encoding: identity\r\n")
-                        : err;
+    for (uint32_t i = 0; i < provider->header_count && err == GV_OK; i++) {
+        err = gv_writer_header(out, gv_provider_header_name(provider, i),
+                               gv_provider_header_value(provider, i));
+    }
+    static const struct gv_header own[] = {
+        {GV_SLICE("User-Agent"), GV_SLICE("grapevine/" GV_VERSION)},
+        {GV_SLICE("Via"), GV_SLICE(GV_PEER_VIA)},
+        {GV_SLICE("Accept-Encoding"), GV_SLICE("identity")}};
+    return err == GV_OK ? append_fields(provider, own, sizeof own / sizeof own[0], out) : err;
 }
 
-static enum gv_err append_of_client(const struct gv_head *head, struct gv_buf *out)
+static enum gv_err append_of_client(const struct gv_provider *provider, const struct gv_head *head,
+                                    struct gv_buf *out)
 {
     static const struct gv_slice passing[] = {GV_SLICE("accept"), GV_SLICE("anthropic-version"),
                                               GV_SLICE("anthropic-beta"), GV_SLICE("openai-beta")};
@@ -77,17 +86,18 @@ static enum gv_err append_of_client(const struct gv_head *head, struct gv_buf *o
     for (size_t i = 0; i < head->header_count; i++) {
         for (size_t j = 0; j < sizeof passing / sizeof passing[0] && err == GV_OK; j++) {
             bool passes = gv_slice_equal_nocase(head->headers[i].name, passing[j]);
-            err = passes ? append_fields(&head->headers[i], 1, out) : GV_OK;
+            err = passes ? append_fields(provider, &head->headers[i], 1, out) : GV_OK;
         }
     }
     bool lacks_version = gv_public_api_of(head) == GV_PUBLIC_ANTHROPIC &&
                          gv_head_find(head, "anthropic-version").len == 0;
-    return err == GV_OK && lacks_version
-               ? gv_buf_append_text(out, "anthropic-version: " ANTHROPIC_VERSION "\r\n")
-               : err;
+    static const struct gv_header version = {GV_SLICE("anthropic-version"),
+                                             GV_SLICE(ANTHROPIC_VERSION)};
+    return err == GV_OK && lacks_version ? append_fields(provider, &version, 1, out) : err;
 }
 
-static enum gv_err append_for_peer(const struct gv_request *request, struct gv_buf *out)
+static enum gv_err append_for_peer(const struct gv_provider *provider,
+                                   const struct gv_request *request, struct gv_buf *out)
 {
     const struct gv_queueing *queueing = &request->queueing;
     const struct gv_header fields[] = {
@@ -98,18 +108,19 @@ static enum gv_err append_for_peer(const struct gv_request *request, struct gv_b
          gv_sender_routing_key(request->proxy->shared->config, &request->client->head)},
         {GV_SLICE("x-request-id"), gv_slice_text(request->client->request_id)},
     };
-    return append_fields(fields, sizeof fields / sizeof fields[0], out);
+    return append_fields(provider, fields, sizeof fields / sizeof fields[0], out);
 }
 
 enum gv_err gv_provider_head_write(const struct gv_request *request, struct gv_leg *leg)
 {
     const struct gv_head *head = &request->client->head;
+    const struct gv_provider *provider = leg->endpoint->provider->provider;
     struct gv_buf *out = &leg->head;
     gv_buf_clear(out);
     enum gv_err err = append_start(leg->endpoint, head, out);
-    err = err == GV_OK ? append_of_client(head, out) : err;
-    if (err == GV_OK && leg->endpoint->provider->provider->is_peer) {
-        err = append_for_peer(request, out);
+    err = err == GV_OK ? append_of_client(provider, head, out) : err;
+    if (err == GV_OK && provider->is_peer) {
+        err = append_for_peer(provider, request, out);
     }
     if (err == GV_OK && leg->body.len > 0) {
         err = gv_buf_append_text(out, "Content-Type: application/json\r\n");
@@ -129,8 +140,8 @@ enum gv_err gv_provider_head_get(struct gv_proxy *proxy, struct gv_endpoint *end
     struct gv_buf out;
     gv_buf_init(&out, GV_MEM_REQUEST, GV_REQUEST_HEAD_BYTES_MAX);
     enum gv_err err = append_start(endpoint, &head, &out);
-    err = err == GV_OK && endpoint->provider->provider->is_peer ? append_fields(&field, 1, &out)
-                                                                : err;
+    const struct gv_provider *provider = endpoint->provider->provider;
+    err = err == GV_OK && provider->is_peer ? append_fields(provider, &field, 1, &out) : err;
     err = err == GV_OK ? gv_writer_end_head(&out, GV_WRITER_NO_BODY, false) : err;
     call.head = gv_buf_slice(&out);
     err = err == GV_OK ? gv_http_call_start(&proxy->worker_calls, endpoint, &call, handle) : err;

@@ -1,8 +1,8 @@
 /*
  * provider_head.h - the head of a request to a provider.
  *
- * It is written anew, with the provider's key. Of the client's head, only the few fields pass that
- * select features of the API. One thread.
+ * It is written anew, with the provider's key and the operator's headers. Of the client's head,
+ * only the few fields pass that select features of the API. One thread.
  */
 #ifndef GV_PROXY_PROVIDER_HEAD_H
 #define GV_PROXY_PROVIDER_HEAD_H

@@ -2,13 +2,13 @@
 #include "proxy/send/request_body.h"
 
 #include "grapevine/api/pair.h"
-#include "grapevine/api/provider_body.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/engines/engine.h"
 #include "grapevine/http/splice.h"
 #include "proxy/pd/handover.h"
 #include "proxy/pd/mooncake.h"
+#include "proxy/send/provider_fields.h"
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -111,10 +111,7 @@ static enum gv_err make_single(struct gv_request *request, const struct gv_worke
     struct additions additions = {.count = 0};
     leg->body = gv_buf_slice(&request->body);
     if (worker->provider != NULL && leg->body.len > 0) {
-        enum gv_err err = gv_provider_body_make(leg->body, worker->provider->remote,
-                                                worker->provider->provider->is_peer, &leg->added);
-        leg->body = gv_buf_slice(&leg->added);
-        return err;
+        return gv_provider_fields_make_body(request, leg, worker->provider);
     }
     if (gv_api_get(request->client->api)->is_opaque) {
         return GV_OK; /* its fields are not known; it need not even be JSON */

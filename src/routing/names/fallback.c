@@ -107,9 +107,19 @@ static bool verifies_signatures(const struct gv_fallback_request *request, uint3
 static bool accepts_reasoning(const struct gv_fallback_request *request, uint32_t option)
 {
     const struct gv_fallback_session *session = &request->session;
+    if (session->is_encrypted) {
+        return verifies_signatures(request, option);
+    }
     return !session->is_signed || option == session->option ||
            (!verifies_signatures(request, option) &&
             !verifies_signatures(request, session->option));
+}
+
+static bool rejects(const struct gv_fallback_request *request, uint32_t option)
+{
+    const struct gv_planned_model *planned = &request->options[option];
+    return planned->rejects_history ||
+           (request->query.plan->session.rejections & planned->session_bit) != 0;
 }
 
 /* Why the request cannot change to `option`; NONE: it can. */
@@ -125,6 +135,17 @@ static enum gv_fallback_reason find_obstacle(const struct gv_fallback_request *r
     return !request->options[option].choice.is_idle && has_worker(request, option)
                ? GV_FALLBACK_NONE
                : GV_FALLBACK_UNAVAILABLE;
+}
+
+/* The same for a request that the preferred model could serve too. */
+static enum gv_fallback_reason find_obstacle_to_overflow(const struct gv_fallback_request *request,
+                                                         uint32_t option)
+{
+    enum gv_fallback_reason obstacle = find_obstacle(request, option, true);
+    return (obstacle == GV_FALLBACK_NONE || obstacle == GV_FALLBACK_UNAVAILABLE) &&
+                   rejects(request, option)
+               ? GV_FALLBACK_REJECTED
+               : obstacle;
 }
 
 /* ---- where is the session? ---- */
@@ -199,7 +220,7 @@ struct gv_fallback_choice gv_fallback_locate(struct gv_fallback_request *request
     if (now > request->query.plan->session.stamp + stay_ms / 1000 || !stays(request)) {
         return (struct gv_fallback_choice){0, GV_FALLBACK_RETURNED};
     }
-    enum gv_fallback_reason obstacle = find_obstacle(request, option, true);
+    enum gv_fallback_reason obstacle = find_obstacle_to_overflow(request, option);
     return obstacle == GV_FALLBACK_NONE ? (struct gv_fallback_choice){option, GV_FALLBACK_SESSION}
                                         : (struct gv_fallback_choice){0, obstacle};
 }
@@ -223,15 +244,21 @@ static bool returns_anyway(const struct gv_fallback_request *request)
            is_open(request, 0) && accepts_reasoning(request, 0) && fits_context(request, 0, false);
 }
 
-/* The first other option that can take the request; the current option if none can. */
+/* The first other option that can take the request; the current option if none can. A provider that
+ * will probably reject it is the last resort. */
 static uint32_t find_other(const struct gv_fallback_request *request)
 {
+    uint32_t resort = request->current.option;
     for (uint32_t i = 0; i < request->count; i++) {
-        if (i != request->current.option && find_obstacle(request, i, false) == GV_FALLBACK_NONE) {
+        if (i == request->current.option || find_obstacle(request, i, false) != GV_FALLBACK_NONE) {
+            continue;
+        }
+        if (!rejects(request, i)) {
             return i;
         }
+        resort = resort == request->current.option ? i : resort;
     }
-    return returns_anyway(request) ? 0 : request->current.option;
+    return resort == request->current.option && returns_anyway(request) ? 0 : resort;
 }
 
 bool gv_fallback_has_other(const struct gv_fallback_request *request)
@@ -245,11 +272,17 @@ static struct gv_fallback_choice replace_model(const struct gv_fallback_request 
     if (other == request->current.option) {
         return request->current;
     }
+    if (request->session.is_encrypted) {
+        return (struct gv_fallback_choice){other, GV_FALLBACK_SIGNED};
+    }
     if (other > 0) {
         return (struct gv_fallback_choice){other, GV_FALLBACK_NO_WORKER};
     }
-    bool is_too_long = request->query.plan->min_context_tokens > 0;
-    return (struct gv_fallback_choice){0, is_too_long ? GV_FALLBACK_TOO_LONG
+    if (request->query.plan->min_context_tokens > 0) {
+        return (struct gv_fallback_choice){0, GV_FALLBACK_TOO_LONG};
+    }
+    bool is_rejected = rejects(request, request->current.option);
+    return (struct gv_fallback_choice){0, is_rejected ? GV_FALLBACK_REJECTED
                                                       : GV_FALLBACK_UNAVAILABLE};
 }
 
@@ -330,7 +363,7 @@ static struct gv_fallback_choice relieve_queue(const struct gv_fallback_request 
         if (delay_ms < choice->wait_ms && !goes_back) {
             continue;
         }
-        enum gv_fallback_reason obstacle = find_obstacle(request, i, true);
+        enum gv_fallback_reason obstacle = find_obstacle_to_overflow(request, i);
         if (obstacle == GV_FALLBACK_NONE && wait_at(request, i) < longer(wait_ms, 1)) {
             return (struct gv_fallback_choice){i,
                                                goes_back ? GV_FALLBACK_NO_ROOM : GV_FALLBACK_WAIT};
@@ -348,7 +381,8 @@ struct gv_fallback_choice gv_fallback_pick(const struct gv_fallback_request *req
     if (!may_change_model(request)) {
         return request->current;
     }
-    if (!has_worker(request, request->current.option)) {
+    if (!has_worker(request, request->current.option) ||
+        (request->session.is_encrypted && !accepts_reasoning(request, request->current.option))) {
         return replace_model(request);
     }
     if (request->held == NULL) {

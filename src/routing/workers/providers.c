@@ -15,7 +15,12 @@ struct entry {
     uint64_t poll_at_ms;
     uint64_t backoff_ms; /* the last one; 0: there has been output since */
     struct gv_provider_condition condition;
+    uint64_t outcomes; /* a bit for each of the latest requests, the last one lowest; 1: rejected */
+    uint32_t outcome_count;
+    struct gv_provider_rejection rejection; /* the last one */
 };
+
+_Static_assert(GV_PROVIDER_OUTCOMES_MAX == 64, "an outcome is one bit of a word");
 
 static struct entry *entry_of(const struct gv_provider_model *model)
 {
@@ -41,6 +46,10 @@ void gv_providers_free(struct gv_providers *providers)
     for (uint32_t i = 0; i < providers->count; i++) {
         gv_mem_free(GV_MEM_GENERAL, providers->list[i]->key);
         gv_mem_free(GV_MEM_GENERAL, providers->list[i]->proxy);
+        gv_mem_free(GV_MEM_GENERAL, providers->list[i]->dialect);
+        for (uint32_t j = 0; j < providers->list[i]->header_count; j++) {
+            gv_mem_free(GV_MEM_GENERAL, providers->list[i]->headers[j]);
+        }
         gv_mem_free(GV_MEM_GENERAL, providers->list[i]);
     }
     gv_mem_free(GV_MEM_GENERAL, providers);
@@ -120,6 +129,28 @@ const struct gv_worker *gv_providers_find_worker(const struct gv_providers *prov
         }
     }
     return NULL;
+}
+
+struct gv_slice gv_provider_header_name(const struct gv_provider *provider, uint32_t i)
+{
+    GV_ASSERT(i < provider->header_count);
+    return gv_slice_of(provider->headers[i], strcspn(provider->headers[i], ":"));
+}
+
+struct gv_slice gv_provider_header_value(const struct gv_provider *provider, uint32_t i)
+{
+    size_t name_bytes = gv_provider_header_name(provider, i).len;
+    return gv_slice_trim(gv_slice_text(provider->headers[i] + name_bytes + 1));
+}
+
+bool gv_provider_has_header(const struct gv_provider *provider, struct gv_slice name)
+{
+    for (uint32_t i = 0; i < provider->header_count; i++) {
+        if (gv_slice_equal_nocase(gv_provider_header_name(provider, i), name)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 static bool has_same_key(const struct gv_provider *one, const struct gv_provider *other)
@@ -215,12 +246,58 @@ uint64_t gv_provider_take_backoff_ms(const struct gv_provider_model *model, uint
     return backoff_ms;
 }
 
+static void add_outcome(struct entry *entry, bool is_rejected)
+{
+    entry->outcomes = entry->outcomes << 1 | is_rejected;
+    entry->outcome_count += entry->outcome_count < GV_PROVIDER_OUTCOMES_MAX;
+}
+
 void gv_provider_note_output(const struct gv_provider_model *model)
 {
     struct entry *entry = entry_of(model);
     gv_mutex_lock(&entry->lock);
     entry->backoff_ms = 0;
+    add_outcome(entry, false);
     gv_mutex_unlock(&entry->lock);
+}
+
+static bool is_shown(const struct gv_provider_rejection *rejection, uint64_t wall_ms)
+{
+    return wall_ms < rejection->at_ms + GV_PROVIDER_REJECTION_SHOWN_MS;
+}
+
+bool gv_provider_note_rejection(const struct gv_provider_model *model,
+                                const struct gv_provider_rejection *rejection)
+{
+    struct entry *entry = entry_of(model);
+    gv_mutex_lock(&entry->lock);
+    bool is_first =
+        entry->outcomes == 0 || rejection->at_ms / 1000 != entry->rejection.at_ms / 1000;
+    if (entry->outcomes != 0 && !is_shown(&entry->rejection, rejection->at_ms)) {
+        entry->outcomes = 0;
+        entry->outcome_count = 0;
+    }
+    add_outcome(entry, true);
+    entry->rejection = *rejection;
+    gv_mutex_unlock(&entry->lock);
+    return is_first;
+}
+
+struct gv_provider_rejections gv_provider_rejections(const struct gv_provider_model *model,
+                                                     uint64_t wall_ms)
+{
+    struct entry *entry = entry_of(model);
+    struct gv_provider_rejections rejections = {.request_count = 0};
+    gv_mutex_lock(&entry->lock);
+    if (entry->outcomes != 0 && is_shown(&entry->rejection, wall_ms)) {
+        rejections.request_count = entry->outcome_count;
+        rejections.last = entry->rejection;
+        for (uint64_t rest = entry->outcomes; rest != 0; rest &= rest - 1) {
+            rejections.rejected_count += 1;
+        }
+    }
+    gv_mutex_unlock(&entry->lock);
+    return rejections;
 }
 
 bool gv_provider_take_poll(const struct gv_provider_model *model, uint64_t now_ms,

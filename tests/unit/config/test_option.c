@@ -68,6 +68,7 @@ static void length(const struct gv_option *option, double bytes, bool wanted)
     const char *names = strcmp(option->name, "tenant-api-keys") == 0          ? "a:"
                         : strcmp(option->name, "control-plane-api-keys") == 0 ? "a:a:user:"
                         : strcmp(option->name, "otlp-headers") == 0           ? "a="
+                        : strcmp(option->name, "provider-header") == 0        ? "a=a:"
                                                                               : "";
     if (bytes > (double)strlen(names)) {
         memcpy(text, names, strlen(names));

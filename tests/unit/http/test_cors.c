@@ -6,7 +6,7 @@
 #define LIMIT_FIELDS                                                                               \
     "retry-after, retry-after-ms, x-ratelimit-limit-tokens, x-ratelimit-remaining-tokens, "        \
     "x-ratelimit-reset-tokens, x-ratelimit-limit-requests, x-ratelimit-remaining-requests, "       \
-    "x-ratelimit-reset-requests"
+    "x-ratelimit-reset-requests, x-grapevine-dropped-fields"
 
 static char first_origin[] = "https://chat.example";
 static char second_origin[] = "https://b.example:8443";

@@ -83,7 +83,40 @@ static void a_reload_keeps_index_and_pause_unless_the_url_changes(void)
     }
 }
 
-GV_SUITE("routing/providers", GV_CASE(the_longest_pause_holds_up_to_the_limit),
+static bool reject(const struct gv_providers *table, uint64_t at_ms)
+{
+    return gv_provider_note_rejection(table->models[0],
+                                      &(struct gv_provider_rejection){.at_ms = at_ms});
+}
+
+static void rejections_are_counted_among_the_latest_requests_and_for_a_while(void)
+{
+    struct gv_providers *table = table_of("http://a");
+    const struct gv_provider_model *model = table->models[0];
+    struct gv_provider_rejections seen;
+    for (uint32_t i = 1; i <= GV_PROVIDER_REJECTIONS_MIN; i++) {
+        CU_ASSERT_EQUAL(reject(table, 1000 + i), i == 1);
+        seen = gv_provider_rejections(model, 2000);
+        CU_ASSERT_EQUAL(gv_provider_rejects_most(&seen), i == GV_PROVIDER_REJECTIONS_MIN);
+    }
+    for (uint32_t i = 1; i <= GV_PROVIDER_OUTCOMES_MAX; i++) {
+        gv_provider_note_output(model);
+        seen = gv_provider_rejections(model, 2000);
+        CU_ASSERT_EQUAL(gv_provider_rejects_most(&seen), i <= GV_PROVIDER_REJECTIONS_MIN);
+        CU_ASSERT_EQUAL(seen.rejected_count > 0, i < GV_PROVIDER_OUTCOMES_MAX);
+    }
+    CU_ASSERT(reject(table, 3000) && reject(table, 4000));
+    uint64_t end_ms = 4000 + GV_PROVIDER_REJECTION_SHOWN_MS;
+    CU_ASSERT_EQUAL(gv_provider_rejections(model, end_ms - 1).rejected_count, 2);
+    CU_ASSERT_EQUAL(gv_provider_rejections(model, end_ms).rejected_count, 0);
+    CU_ASSERT(reject(table, end_ms));
+    CU_ASSERT_EQUAL(gv_provider_rejections(model, end_ms).rejected_count, 1);
+    gv_providers_free(table);
+}
+
+GV_SUITE("routing/providers",
+         GV_CASE(rejections_are_counted_among_the_latest_requests_and_for_a_while),
+         GV_CASE(the_longest_pause_holds_up_to_the_limit),
          GV_CASE(a_reported_wait_runs_down_and_is_asked_for_once_in_an_interval),
          GV_CASE(the_backoff_doubles_with_each_pause_until_there_is_output),
          GV_CASE(a_reload_keeps_index_and_pause_unless_the_url_changes))

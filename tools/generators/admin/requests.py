@@ -235,11 +235,24 @@ PROVIDER = record(
         record(
             name=text(),
             remote_name=text("Its name at the provider."),
-            state=text("`ready`, `throttled`, `no_credit`, `refused`, `failing`, `silent` or `shadowed`."),
+            state=text("`ready`, `rejecting`, `throttled`, `no_credit`, `refused`, `failing`, `silent` or `shadowed`."),
             advice=text("What the state means and what to do; empty while it is ready."),
             resumes_in_secs=number("The rest of a pause, or 0."),
             expected_wait_secs=nullable(number("What another cluster has told.")),
             in_flight=integer("Requests of all nodes."),
+            kind=text("Whose rules for paths and fields apply, as in `--provider-kind`."),
+            rejections=nullable(
+                record(
+                    "What it has lately rejected at this node.",
+                    count=integer(),
+                    requests=integer("The latest requests, among which these are counted."),
+                    status=integer("Of the last rejection, as the next three."),
+                    code=text("The error's code, or else its type; may be empty."),
+                    param=text("The field that it names; may be empty."),
+                    age_secs=number(),
+                    summary=text("The same in words."),
+                )
+            ),
         )
     ),
 )

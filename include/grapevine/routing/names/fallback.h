@@ -37,7 +37,8 @@
     X(UNAVAILABLE, "unavailable", "the fallback throttles, fails, is full, or lacks this API")     \
     X(TOO_LONG, "too_long", "the fallback's context is too short")                                 \
     X(STORED, "stored_response", "the fallback has stored the response that is continued")         \
-    X(SIGNED, "signed_reasoning", "signed reasoning binds the session to its model")
+    X(SIGNED, "signed_reasoning", "signed reasoning binds the session to its model")               \
+    X(REJECTED, "rejected", "the fallback has rejected the session, or rejects such a history")
 
 enum gv_fallback_reason {
 #define GV_FALLBACK_ENUM(name, text, meaning) GV_FALLBACK_##name,
@@ -55,7 +56,9 @@ struct gv_planned_model {
     struct gv_name_choice choice;    /* choice.model points to `model` */
     char model[GV_WORKER_MODEL_MAX]; /* without the adapter */
     bool is_closed;                  /* the request must not be sent to this model now */
-    uint64_t limited_until_ms;       /* a tenant's limit refuses it until then; monotonic clock */
+    bool rejects_history;      /* a provider's model that is known to reject what the prompt has */
+    uint8_t session_bit;       /* of a provider's model in gv_session.rejections; else 0 */
+    uint64_t limited_until_ms; /* a tenant's limit refuses it until then; monotonic clock */
 };
 
 /* An option, and why the request has it. */
@@ -66,8 +69,9 @@ struct gv_fallback_choice {
 
 /* What overflow needs beside gv_plan.session. */
 struct gv_fallback_session {
-    bool is_signed;  /* the prompt has reasoning that a provider would verify */
-    uint32_t option; /* where its last turn went; 0 if that is not known */
+    bool is_signed;    /* the prompt has reasoning that a provider would verify */
+    bool is_encrypted; /* an engine has refused that reasoning, because a provider encrypted it */
+    uint32_t option;   /* where its last turn went; 0 if that is not known */
 };
 
 /* A request whose model is to be picked. All pointers are borrowed. */

@@ -31,11 +31,32 @@
  * this time. */
 #define GV_PROVIDER_BACKOFF_MAX_MS 30000u
 
+/* Limit of models: Headers that an operator sets for one provider. Beyond: The configuration is
+ * refused. */
+#define GV_PROVIDER_HEADERS_MAX 16
+/* Limit of models, in bytes: These headers together. Beyond: The configuration is refused. */
+#define GV_PROVIDER_HEADER_BYTES_MAX 4096
+/* Limit of models: The latest requests to a provider's model among which a node counts rejections.
+ * Beyond: Older ones are forgotten. */
+#define GV_PROVIDER_OUTCOMES_MAX 64
+/* Limit of models, in ms: How long the last rejection by a provider is shown. Beyond: All its
+ * rejections are forgotten. */
+#define GV_PROVIDER_REJECTION_SHOWN_MS 900000u
+/* Limit of models: Rejections that make a model's state `rejecting`, if they are at least half of
+ * its latest requests. Beyond: Fewer are only a notice. */
+#define GV_PROVIDER_REJECTIONS_MIN 5
+
+#define GV_PROVIDER_WORD_MAX 64 /* as GV_PROVIDER_ERROR_WORD_MAX, which this layer cannot see */
+
 struct gv_http_proxy;
+struct gv_provider_dialect;
 
 struct gv_provider {
     char *key;                   /* owned; NULL: it takes none. Never shown, logged or gossiped. */
     struct gv_http_proxy *proxy; /* owned; NULL: it is reached directly */
+    struct gv_provider_dialect *dialect;    /* owned; see api/provider_dialect.h */
+    char *headers[GV_PROVIDER_HEADERS_MAX]; /* owned: "NAME:VALUE", as secret as the key */
+    uint32_t header_count;
     char name[GV_PROVIDER_NAME_MAX];
     char url[GV_PROVIDER_URL_MAX]; /* the base URL in canonical form, without its query */
     char query[64];                /* "api-version=...", or "" */
@@ -61,6 +82,21 @@ struct gv_provider_condition {
     uint64_t resumes_at_ms;  /* the end of the pause */
     uint64_t reported_at_ms; /* when a peer last reported its wait; 0: never */
     uint32_t wait_ms;        /* what a new session had to expect there at that time */
+};
+
+/* An error by which a provider has turned down one request. */
+struct gv_provider_rejection {
+    uint64_t at_ms; /* of the wall clock */
+    uint16_t status;
+    char code[GV_PROVIDER_WORD_MAX]; /* "": it had none, as the next */
+    char param[GV_PROVIDER_WORD_MAX];
+};
+
+/* What this node has seen of a model lately. All zero if it has rejected nothing. */
+struct gv_provider_rejections {
+    uint32_t request_count; /* those answered or rejected; at most GV_PROVIDER_OUTCOMES_MAX */
+    uint32_t rejected_count;
+    struct gv_provider_rejection last;
 };
 
 struct gv_provider_model {
@@ -106,6 +142,13 @@ static inline uint32_t gv_providers_model_count(const struct gv_providers *provi
     return providers != NULL ? providers->model_count : 0;
 }
 
+/** Has the operator set the header `name`? */
+bool gv_provider_has_header(const struct gv_provider *provider, struct gv_slice name);
+
+/** The parts of header `i`, borrowed from the provider. */
+struct gv_slice gv_provider_header_name(const struct gv_provider *provider, uint32_t i);
+struct gv_slice gv_provider_header_value(const struct gv_provider *provider, uint32_t i);
+
 /** Has a provider of both tables another key in the second? Either table may be NULL. */
 bool gv_providers_differ_in_keys(const struct gv_providers *one, const struct gv_providers *other);
 
@@ -125,6 +168,22 @@ bool gv_provider_note(const struct gv_provider_model *model, struct gv_provider_
  * second to GV_PROVIDER_BACKOFF_MAX_MS, until gv_provider_note_output() is called. */
 uint64_t gv_provider_take_backoff_ms(const struct gv_provider_model *model, uint64_t wall_ms);
 void gv_provider_note_output(const struct gv_provider_model *model);
+
+/** Count a rejection, as gv_provider_note_output() counts an answer. Returns whether it is the
+ * first in its second, and so may be logged. */
+bool gv_provider_note_rejection(const struct gv_provider_model *model,
+                                const struct gv_provider_rejection *rejection);
+
+/** The rejections since the last reload that are still shown. */
+struct gv_provider_rejections gv_provider_rejections(const struct gv_provider_model *model,
+                                                     uint64_t wall_ms);
+
+/** Does the model reject so much that its rules or options are probably wrong? */
+static inline bool gv_provider_rejects_most(const struct gv_provider_rejections *rejections)
+{
+    return rejections->rejected_count >= GV_PROVIDER_REJECTIONS_MIN &&
+           2 * rejections->rejected_count >= rejections->request_count;
+}
 
 /** Is it time to ask a peer for its wait? One caller in each `interval_ms` gets true. */
 bool gv_provider_take_poll(const struct gv_provider_model *model, uint64_t now_ms,
