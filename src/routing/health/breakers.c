@@ -30,6 +30,7 @@ struct cell {
 
 struct gv_breakers {
     struct gv_breaker_limits limits;
+    struct gv_pairings *pairings; /* owned */
     struct gv_mutex locks[LOCK_COUNT];
     _Atomic uint64_t failures[FAILURES_KEPT];
     _Atomic uint64_t words[GV_WORKERS_MAX];     /* written with the lock held; every decision reads
@@ -42,6 +43,11 @@ enum gv_err gv_breakers_new(struct gv_breaker_limits limits, struct gv_breakers 
 {
     struct gv_breakers *made = gv_mem_new(GV_MEM_REGISTRY, sizeof *made);
     if (made == NULL) {
+        return GV_ENOMEM;
+    }
+    made->pairings = gv_pairings_new();
+    if (made->pairings == NULL) {
+        gv_mem_free(GV_MEM_REGISTRY, made);
         return GV_ENOMEM;
     }
     made->limits = limits;
@@ -60,6 +66,7 @@ void gv_breakers_free(struct gv_breakers *breakers)
     for (uint32_t i = 0; i < LOCK_COUNT; i++) {
         gv_mutex_deinit(&breakers->locks[i]);
     }
+    gv_pairings_free(breakers->pairings);
     gv_mem_free(GV_MEM_REGISTRY, breakers);
 }
 
@@ -209,6 +216,11 @@ struct gv_handovers gv_breakers_note_handover(struct gv_breakers *breakers, uint
         atomic_store_explicit(at, word, memory_order_relaxed);
     }
     return (struct gv_handovers){.failure_count = (uint32_t)word, .epoch = (uint32_t)(word >> 32)};
+}
+
+struct gv_pairings *gv_breakers_pairings(struct gv_breakers *breakers)
+{
+    return breakers->pairings;
 }
 
 enum gv_breaker_state gv_breakers_state(const struct gv_breakers *breakers, uint32_t worker)

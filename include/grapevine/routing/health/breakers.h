@@ -12,6 +12,7 @@
 #define GV_ROUTING_BREAKERS_H
 
 #include "grapevine/routing/health/breaker.h"
+#include "grapevine/routing/health/pairings.h"
 
 struct gv_breakers;
 
@@ -76,6 +77,9 @@ bool gv_breakers_know_failure(struct gv_breakers *breakers, uint32_t worker, uin
  * its record after that. */
 struct gv_handovers gv_breakers_note_handover(struct gv_breakers *breakers, uint32_t worker,
                                               enum gv_breaker_outcome outcome);
+
+/** What the node knows of pairs of engines, as opposed to single workers. Borrowed. */
+struct gv_pairings *gv_breakers_pairings(struct gv_breakers *breakers);
 
 enum gv_breaker_state gv_breakers_state(const struct gv_breakers *breakers, uint32_t worker);
 
