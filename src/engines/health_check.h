@@ -153,6 +153,7 @@ struct gv_health_check {
     bool has_ever_listed;             /* then other answers do not replace its models */
     uint32_t ignored_model_count;     /* as it was last logged */
     struct gv_http_call *models_call; /* of model_refresh.c; NULL: none in progress */
+    uint64_t models_known_at_ms;      /* when the last question was asked that has ended */
     uint64_t models_asked_at_ms;      /* the last time, for any reason */
     struct gv_slow_question slow;
     struct gv_sleep_watch sleep_watch;
@@ -184,10 +185,11 @@ struct gv_probe {
     uint64_t sweep;                      /* grows by one with each tick */
     uint64_t listed_count;               /* how often a worker's first models became known */
     uint64_t swept_at_ms;
-    uint64_t running_since_ms; /* this process has not stood still since */
-    struct gv_heard heard[2];  /* the two engines heard last */
-    uint32_t first;            /* position in the view where the next sweep starts */
-    uint32_t trie_count;       /* tries whose model has been looked at */
+    uint64_t running_since_ms;   /* this process has not stood still since */
+    struct gv_heard heard[2];    /* the two engines heard last */
+    uint32_t first;              /* position in the view where the next sweep starts */
+    uint32_t trie_count;         /* tries whose model has been looked at */
+    uint64_t models_known_at_ms; /* the lowest of the checks that this sweep has seen */
 };
 
 /* ---- health_check.c ---- */
@@ -326,6 +328,9 @@ void gv_model_refresh_begin(struct gv_probe *probe, const struct gv_registry_vie
 
 /** Time has passed: ask for the models if a request has named an unknown one since. */
 void gv_model_refresh_tick(struct gv_health_check *check, const struct gv_worker *worker);
+
+/** After the checks: publish how old the oldest list of models is. */
+void gv_model_refresh_end(struct gv_probe *probe);
 
 /* ---- silence.c ---- */
 

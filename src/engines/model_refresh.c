@@ -15,8 +15,7 @@
 
 #include <string.h>
 
-#define MODELS_INTERVAL_MS 1000u /* at least this long between two questions to an engine */
-#define TIMEOUT_MS         2000u /* the answer costs the engine nothing */
+#define TIMEOUT_MS 2000u /* the answer costs the engine nothing */
 
 /* Does the engine list models, but no longer the worker's base model? */
 static bool is_replaced(struct gv_health_check *check)
@@ -68,6 +67,7 @@ void gv_model_refresh_begin(struct gv_probe *probe, const struct gv_registry_vie
 {
     struct gv_tries *tries = probe->shared->tries;
     char key[GV_KEY_MAX];
+    probe->models_known_at_ms = now_ms;
     while (probe->trie_count > 0 && !gv_tries_key(tries, probe->trie_count - 1, key)) {
         probe->trie_count -= 1;
     }
@@ -89,7 +89,7 @@ static bool has_cause(const struct gv_health_check *check, const struct gv_worke
         gv_activity_miss_model(activity, refused_at_ms);
     }
     const struct gv_load_poll *poll = &check->load_poll;
-    if (poll->asked_at_ms > check->models_asked_at_ms + MODELS_INTERVAL_MS &&
+    if (poll->asked_at_ms > check->models_asked_at_ms + GV_ACTIVITY_MODELS_AGE_MS &&
         poll->engine->ignores_model_name) {
         return true;
     }
@@ -101,11 +101,18 @@ void gv_model_refresh_tick(struct gv_health_check *check, const struct gv_worker
 {
     struct gv_probe *probe = check->probe;
     uint64_t now_ms = gv_health_check_now_ms(check);
-    if (!has_cause(check, worker) || check->models_call != NULL ||
-        now_ms < check->models_asked_at_ms + MODELS_INTERVAL_MS || !check->learns_models ||
-        !check->is_described || gv_health_check_is_asking(check) || check->endpoint == NULL ||
-        worker->state != GV_WORKER_READY || probe->calls.count >= GV_HEALTH_CHECK_ACTIVE_MAX ||
-        gv_ranks_leader(check) != check) {
+    bool is_due = has_cause(check, worker);
+    if (!check->learns_models || !check->is_described || check->endpoint == NULL ||
+        worker->state != GV_WORKER_READY) {
+        return;
+    }
+    bool is_asking = check->models_call != NULL || gv_health_check_is_asking(check);
+    check->models_known_at_ms = is_asking ? check->models_known_at_ms : check->models_asked_at_ms;
+    if (check->models_known_at_ms < probe->models_known_at_ms && gv_ranks_leader(check) == check) {
+        probe->models_known_at_ms = check->models_known_at_ms;
+    }
+    if (!is_due || is_asking || now_ms < check->models_asked_at_ms + GV_ACTIVITY_MODELS_AGE_MS ||
+        probe->calls.count >= GV_HEALTH_CHECK_ACTIVE_MAX || gv_ranks_leader(check) != check) {
         return;
     }
     struct gv_http_call_request request =
@@ -114,4 +121,10 @@ void gv_model_refresh_tick(struct gv_health_check *check, const struct gv_worker
     enum gv_err ignored =
         gv_http_call_start(&probe->calls, check->endpoint, &request, &check->models_call);
     (void)ignored; /* the next request for an unknown model tries again */
+}
+
+void gv_model_refresh_end(struct gv_probe *probe)
+{
+    gv_activity_list_models(probe->shared->activity,
+                            probe->models_known_at_ms > 0 ? probe->models_known_at_ms : 1);
 }

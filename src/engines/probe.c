@@ -40,6 +40,7 @@ static struct gv_health_check *add_check(struct gv_probe *probe, const struct gv
     check->ready_reason = "";
     check->index = worker->index;
     gv_breakers_reset(probe->shared->breakers, worker->index);
+    gv_pairings_reset(gv_breakers_pairings(probe->shared->breakers), worker->engine);
     if (worker->engine == worker->index) { /* the ranks of an engine share its activity */
         gv_activity_reset(probe->shared->activity, worker->index);
     }
@@ -125,6 +126,7 @@ static void on_tick(void *owner)
     if (tick_all(probe, view)) {
         gv_timer_start(probe->tick, FULL_TICK_MS, TICK_MS);
     }
+    gv_model_refresh_end(probe);
     GV_LIST_EACH(&probe->checks, at, following)
     {
         struct gv_health_check *check = GV_CONTAINER(at, struct gv_health_check, link);

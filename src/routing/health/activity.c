@@ -27,6 +27,7 @@ struct reached {
 
 struct gv_activity {
     _Atomic uint64_t model_missed_at_ms;
+    _Atomic uint64_t models_listed_at_ms;
     _Atomic uint64_t full_until_ms; /* the maximum of all cells' `full_until_ms` */
     struct cell cells[GV_WORKERS_MAX];
     struct gv_mutex lock; /* guards `reached` */
@@ -248,6 +249,17 @@ void gv_activity_miss_model(struct gv_activity *activity, uint64_t now_ms)
 uint64_t gv_activity_model_missed_at(const struct gv_activity *activity)
 {
     return load_ms(&activity->model_missed_at_ms);
+}
+
+/* Whoever reads the time must also see the view of the registry that has these models. */
+void gv_activity_list_models(struct gv_activity *activity, uint64_t at_ms)
+{
+    atomic_store_explicit(&activity->models_listed_at_ms, at_ms, memory_order_release);
+}
+
+uint64_t gv_activity_models_listed_at(const struct gv_activity *activity)
+{
+    return atomic_load_explicit(&activity->models_listed_at_ms, memory_order_acquire);
 }
 
 void gv_activity_refuse_model(struct gv_activity *activity, uint32_t engine, uint64_t now_ms)

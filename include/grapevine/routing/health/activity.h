@@ -89,6 +89,16 @@ void gv_activity_miss_model(struct gv_activity *activity, uint64_t now_ms);
 /** When that was last; 0: never. */
 uint64_t gv_activity_model_missed_at(const struct gv_activity *activity);
 
+/* Limit of models, in ms: The time between two questions to an engine for its models, which is also
+ * how long the response to loading a LoRA adapter is delayed. Beyond: A request for an unknown
+ * model makes the node ask again. */
+#define GV_ACTIVITY_MODELS_AGE_MS 1000u
+
+/** The registry has the models of all ready engines as they were at `at_ms` or later. */
+void gv_activity_list_models(struct gv_activity *activity, uint64_t at_ms);
+/** The last such time; 0: the engines are not asked. */
+uint64_t gv_activity_models_listed_at(const struct gv_activity *activity);
+
 /** The engine has refused a model that it listed. It is asked for its models again soon. */
 void gv_activity_refuse_model(struct gv_activity *activity, uint32_t engine, uint64_t now_ms);
 /** When that was last; 0: never. */
