@@ -118,18 +118,11 @@ static void check_workers(struct gv_loading *loading)
         (void)check_url(loading, "--prefill", config->prefills[i].url, canonical);
     }
     bool has_pairs = config->prefill_count > 0 || config->decode_urls.count > 0;
-    if (config->pd_disaggregation == 0 && has_pairs) {
-        gv_config_error(loading, "--prefill and --decode mean nothing without "
-                                 "--pd-disaggregation; add it, or use --worker-urls");
-    } else if (config->pd_disaggregation != 0 && config->worker_urls.count > 0) {
-        gv_config_error(loading, "--worker-urls means nothing with --pd-disaggregation; say "
-                                 "--prefill URL or --decode URL");
-    } else if (config->pd_disaggregation != 0 && !discovers_workers(config) &&
-               config->worker_wait_ms == 0 && has_pairs &&
-               (config->prefill_count == 0 || config->decode_urls.count == 0)) {
+    if (has_pairs && !discovers_workers(config) && config->worker_wait_ms == 0 &&
+        (config->prefill_count == 0 || config->decode_urls.count == 0)) {
         gv_config_error(loading,
-                        "--pd-disaggregation needs at least one --prefill URL and one "
-                        "--decode URL; %s is missing",
+                        "a pair needs at least one --prefill URL and one --decode URL; %s is "
+                        "missing",
                         config->prefill_count == 0 ? "--prefill" : "--decode");
     } else if (!has_pairs && config->worker_urls.count == 0) {
         note_missing_workers(loading);
@@ -154,13 +147,7 @@ static void check_policies(struct gv_loading *loading)
     const struct gv_config *config = loading->config;
     enum gv_assignment assignment;
     check_policy(loading, "--policy", config->policy);
-    if (strcmp(config->pd_protocol, "sglang") != 0 && strcmp(config->pd_protocol, "vllm") != 0 &&
-        strcmp(config->pd_protocol, "vllm-mooncake") != 0 &&
-        strcmp(config->pd_protocol, "vllm-store") != 0) {
-        gv_config_error(loading,
-                        "--pd-protocol: '%s' is none of sglang, vllm, vllm-mooncake, vllm-store",
-                        config->pd_protocol);
-    }
+    gv_config_check_pd_protocols(loading);
     if (!gv_assignment_parse(config->assignment_mode, &assignment)) {
         gv_config_error(loading,
                         "--assignment-mode: '%s' is none of random, min_load and min_group",
@@ -171,11 +158,6 @@ static void check_policies(struct gv_loading *loading)
     }
     if (is_given(config->decode_policy)) {
         check_policy(loading, "--decode-policy", config->decode_policy);
-    }
-    if ((is_given(config->prefill_policy) || is_given(config->decode_policy)) &&
-        config->pd_disaggregation == 0) {
-        gv_config_notice(loading, "--prefill-policy and --decode-policy have no effect without "
-                                  "--pd-disaggregation");
     }
     if ((config->block_bytes & (config->block_bytes - 1)) != 0) {
         gv_config_error(loading, "--block-bytes: %u is not a power of two", config->block_bytes);

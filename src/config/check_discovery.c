@@ -18,9 +18,9 @@ static bool is_requirement(const char *text)
     return key_len > 0 && rest[0] == '=' && rest[1 + strspn(rest + 1, LABEL_VALUE)] == '\0';
 }
 
-/* `unless` is why the selector has no effect, or NULL. Like SMG, such a selector is no error. */
+/* As in SMG, a selector without --service-discovery is no error. */
 static void check_selector(struct gv_loading *loading, const char *name,
-                           const struct gv_config_list *selector, const char *unless)
+                           const struct gv_config_list *selector)
 {
     for (size_t i = 0; i < selector->count; i++) {
         if (!is_requirement(selector->items[i])) {
@@ -29,9 +29,8 @@ static void check_selector(struct gv_loading *loading, const char *name,
                             selector->items[i]);
         }
     }
-    unless = loading->config->service_discovery == 0 ? "without --service-discovery" : unless;
-    if (selector->count > 0 && unless != NULL) {
-        gv_config_notice(loading, "WARNING: --%s has no effect %s", name, unless);
+    if (selector->count > 0 && loading->config->service_discovery == 0) {
+        gv_config_notice(loading, "WARNING: --%s has no effect without --service-discovery", name);
         gv_config_clear(loading, gv_option_find(gv_slice_text(name)));
     }
 }
@@ -40,12 +39,10 @@ static void check_selectors(struct gv_loading *loading)
 {
     struct gv_config *config = loading->config;
     bool has_pairs = config->pd_disaggregation != 0;
-    const char *unless_pairs = has_pairs ? NULL : "without --pd-disaggregation";
-    check_selector(loading, "selector", &config->selector,
-                   has_pairs ? "with --pd-disaggregation" : NULL);
-    check_selector(loading, "prefill-selector", &config->prefill_selector, unless_pairs);
-    check_selector(loading, "decode-selector", &config->decode_selector, unless_pairs);
-    check_selector(loading, "router-selector", &config->router_selector, NULL);
+    check_selector(loading, "selector", &config->selector);
+    check_selector(loading, "prefill-selector", &config->prefill_selector);
+    check_selector(loading, "decode-selector", &config->decode_selector);
+    check_selector(loading, "router-selector", &config->router_selector);
     if (config->router_selector.count > 0) {
         config->enable_mesh = 1;
     } else if (config->service_discovery != 0 && !gv_config_selects_workers(config)) {

@@ -162,6 +162,9 @@ void gv_config_check_providers(struct gv_loading *loading);
 /** Validate the options of service discovery, and clear the selectors that have no effect. */
 void gv_config_check_discovery(struct gv_loading *loading);
 
+/** Check --pd-protocol and --model-pd-protocol. */
+void gv_config_check_pd_protocols(struct gv_loading *loading);
+
 /** Validate the configuration as a whole. Also derives enable_mesh and mesh_host. */
 void gv_config_check(struct gv_loading *loading);
 

@@ -64,7 +64,7 @@ static bool judge(const struct gv_config *config, const struct gv_registry_view 
         may_become_ready =
             may_become_ready || state == GV_WORKER_PENDING || state == GV_WORKER_NOT_READY;
     }
-    if (!gv_readiness_has_workers(config, view)) {
+    if (!gv_readiness_has_workers(view)) {
         return !may_become_ready || age_ms >= READY_MS;
     }
     return !is_unchecked || age_ms >= CHECK_MS;

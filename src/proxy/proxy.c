@@ -370,7 +370,7 @@ static enum gv_err open_parts(struct gv_proxy *proxy)
     if (err == GV_OK && proxy->shared->config->enable_trace) {
         err = gv_exporter_open(proxy->loop, proxy->shared, &proxy->exporter);
     }
-    if (err == GV_OK && gv_mooncake_is_used(proxy->shared->config)) {
+    if (err == GV_OK && gv_config_has_pd_protocol(proxy->shared->config, "vllm-mooncake")) {
         err = gv_mooncake_open(proxy, &proxy->mooncake);
     }
     if (err == GV_OK) {

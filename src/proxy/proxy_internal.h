@@ -105,7 +105,7 @@ struct gv_proxy {
     struct gv_timer *tick;               /* owned */
     struct gv_timer *drain_timer;        /* owned; NULL unless draining */
     const struct gv_registry_view *view; /* a reference; see gv_proxy_view() */
-    bool view_has_pairs;                 /* a worker of `view` is not in the regular pool */
+    bool view_has_pairs;                 /* gv_proxy_has_pairs() of `view` */
     struct gv_list connections;          /* owned: those of clients */
     struct gv_list resuming;             /* HTTP/1.1 connections whose pipelined bytes are next */
     struct gv_list writing;              /* HTTP/2 connections with frames to send */

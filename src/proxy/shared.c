@@ -68,13 +68,19 @@ void gv_proxy_confirm_reload(struct gv_proxy *proxy)
     }
 }
 
+bool gv_proxy_has_pairs(const struct gv_proxy_shared *shared, const struct gv_registry_view *view)
+{
+    bool has_pairs = shared->config->pd_disaggregation != 0;
+    for (uint32_t i = 0; i < view->count && !has_pairs; i++) {
+        has_pairs = view->workers[i].pool != GV_POOL_REGULAR;
+    }
+    return has_pairs;
+}
+
 void gv_proxy_acquire_view(struct gv_proxy *proxy)
 {
     proxy->view = gv_registry_acquire(proxy->shared->registry);
-    proxy->view_has_pairs = false;
-    for (uint32_t i = 0; i < proxy->view->count && !proxy->view_has_pairs; i++) {
-        proxy->view_has_pairs = proxy->view->workers[i].pool != GV_POOL_REGULAR;
-    }
+    proxy->view_has_pairs = gv_proxy_has_pairs(proxy->shared, proxy->view);
 }
 
 const struct gv_registry_view *gv_proxy_view(struct gv_proxy *proxy)
@@ -90,5 +96,5 @@ const struct gv_registry_view *gv_proxy_view(struct gv_proxy *proxy)
 bool gv_proxy_runs_pairs(struct gv_proxy *proxy)
 {
     (void)gv_proxy_view(proxy);
-    return proxy->view_has_pairs || proxy->shared->config->pd_disaggregation;
+    return proxy->view_has_pairs;
 }

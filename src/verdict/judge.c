@@ -285,7 +285,43 @@ static size_t count_in_state(const json_t *items, const char *state)
     return count;
 }
 
-static void judge_group(json_t *findings, const json_t *group)
+static bool is_up(const json_t *group)
+{
+    const json_t *workers = json_object_get(group, "workers");
+    return count_in_state(workers, "ready") + count_in_state(workers, "failing") > 0;
+}
+
+static bool has_pool_up(const json_t *groups, const char *model, const char *pool)
+{
+    for (size_t i = 0; i < json_array_size(groups); i++) {
+        const json_t *group = json_array_get(groups, i);
+        if (gv_json_is(group, "model", model) && gv_json_is(group, "pool", pool)) {
+            return is_up(group);
+        }
+    }
+    return false;
+}
+
+/* `group` has no worker that is up. Its model may still have regular workers, or pairs. */
+static void judge_outage(json_t *findings, const json_t *groups, const json_t *group,
+                         enum gv_severity severity)
+{
+    const char *model = gv_json_text(group, "model");
+    const char *pool = gv_json_text(group, "pool");
+    bool has_regular = has_pool_up(groups, model, "regular");
+    if (!has_regular &&
+        !(has_pool_up(groups, model, "prefill") && has_pool_up(groups, model, "decode"))) {
+        add_counted(findings, GV_FINDING_MODEL_DOWN, severity, "",
+                    json_sprintf("No %s worker of the model %s is ready", pool, model));
+        return;
+    }
+    add_counted(findings, GV_FINDING_SIDE_DOWN,
+                severity == GV_SEVERITY_CRITICAL ? GV_SEVERITY_WARNING : severity, "side",
+                json_sprintf("No %s worker of the model %s is ready, so only its %s serve it", pool,
+                             model, has_regular ? "regular workers" : "pairs"));
+}
+
+static void judge_group(json_t *findings, const json_t *groups, const json_t *group)
 {
     const json_t *workers = json_object_get(group, "workers");
     enum gv_severity severity = GV_SEVERITY_NOTICE; /* an operator wants workers to drain */
@@ -299,18 +335,15 @@ static void judge_group(json_t *findings, const json_t *group)
                         describe_state("Worker", gv_json_text(worker, "url"), worker));
         }
     }
-    if (count_in_state(workers, "ready") + count_in_state(workers, "failing") == 0 &&
-        !gv_json_is(group, "model", "")) {
-        add_counted(findings, GV_FINDING_MODEL_DOWN, severity, "",
-                    json_sprintf("No %s worker of the model %s is ready",
-                                 gv_json_text(group, "pool"), gv_json_text(group, "model")));
+    if (!is_up(group) && !gv_json_is(group, "model", "")) {
+        judge_outage(findings, groups, group, severity);
     }
 }
 
 void gv_judge_workers(json_t *findings, const json_t *groups)
 {
     for (size_t i = 0; i < json_array_size(groups); i++) {
-        judge_group(findings, json_array_get(groups, i));
+        judge_group(findings, groups, json_array_get(groups, i));
     }
     if (json_array_size(groups) == 0) {
         add_counted(findings, GV_FINDING_NO_WORKERS, GV_SEVERITY_CRITICAL, "",

@@ -245,6 +245,17 @@ describe('DNS', { concurrency: true }, () => {
   });
 });
 
+it('the names of regular, prefill and decode workers are followed side by side', async (t) => {
+  const pools = ['regular', 'prefill', 'decode'];
+  const engines = await Promise.all(pools.map((pool, n) =>
+    startEngine(t, '--host', `127.0.58.${n + 1}`, '--port', port, '--role', pool, '--bootstrap-port', '0')));
+  const dns = await startDns(t, Object.fromEntries(pools.flatMap((pool, n) =>
+    [[`_http._tcp.${pool}.test`, [SRV(10, port, `${pool}-0.test`)]], [`${pool}-0.test`, [A(engines[n])]]])));
+  const node = await dns.startNode(...['--worker-urls', '--prefill', '--decode'].flatMap((flag, n) => [flag, `http://_http._tcp.${pools[n]}.test`]));
+  await expectWorkers(node, pools.map((pool) => named(`${pool}-0.test`)));
+  assert.ok((await workersOf(node)).every((worker) => worker.url === named(`${worker.worker_type}-0.test`).url));
+});
+
 const PAIRS = ['--pd-disaggregation', '--prefill', 'http://_http._tcp.none.test', '--decode', named('engines.test').url];
 for (const [pool, flags] of [['regular', ENGINES], ['decode', PAIRS]]) {
   it(`a node that joins does not make a ${pool} worker of an expanded name, even while DNS fails`, async (t) => {

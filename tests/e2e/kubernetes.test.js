@@ -290,6 +290,21 @@ describe('Kubernetes', { concurrency: 8 }, () => {
       [['decode', undefined], ['prefill', Number(portOf(prefill))]]);
   });
 
+  it('regular pods stand beside pairs, and a pod of a pair is never regular', async (t) => {
+    const prefill = await startEngine(t, '--role', 'prefill', '--bootstrap-port', '0');
+    const decode = await startEngine(t, '--role', 'decode');
+    const api = await startApi(t, { a: podOf(a) });
+    for (const flags of [[], ['--pd-disaggregation']]) {
+      const node = await api.startNode(...SELECTOR, ...flags, '--prefill-selector', 'role==p', '--decode-selector', 'role=d', 'track!=canary');
+      api.set('p', podOf(prefill, { labels: { app: 'engine', role: 'p' } }));
+      api.set('d', podOf(decode, { labels: { app: 'engine', role: 'd' } }));
+      api.set('b', podOf(b, { labels: { app: 'engine', role: 'd', track: 'canary' } }));
+      await expectWorkers(node, [a, b, prefill, decode]);
+      const pools = Object.fromEntries((await workersOf(node)).map((worker) => [worker.url, worker.worker_type]));
+      assert.deepEqual(pools, { [a.url]: 'regular', [b.url]: 'regular', [prefill.url]: 'prefill', [decode.url]: 'decode' });
+    }
+  });
+
   it('a pod serves the model of --model-id-from, and its ranks go with it', async (t) => {
     const engine = await startEngine(t, '--dp-size', '2');
     const api = await startApi(t, { ranks: podOf(engine) });

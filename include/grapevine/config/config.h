@@ -93,6 +93,13 @@ enum gv_config_outcome gv_config_load(int argc, char **argv, char **environment,
 /** Free all strings and lists of `config`. */
 void gv_config_deinit(struct gv_config *config);
 
+/** The protocol of the pairs whose base model is `model`: that of --model-pd-protocol, or else
+ * --pd-protocol. The text is static. */
+const char *gv_config_pd_protocol(const struct gv_config *config, struct gv_slice model);
+
+/** Does any model have this protocol for its pairs? */
+bool gv_config_has_pd_protocol(const struct gv_config *config, const char *protocol);
+
 /** The key for the admin routes of a worker's engine; NULL: the worker's usual key has to do.
  * `is_added`: the worker was added over the API. */
 const char *gv_config_worker_admin_key(const struct gv_config *config, bool is_added);

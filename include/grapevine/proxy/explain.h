@@ -10,6 +10,7 @@
 #include "grapevine/api/prompt.h"
 #include "grapevine/proxy/proxy.h"
 #include "grapevine/routing/names/fallback.h"
+#include "grapevine/routing/placement/sides.h"
 
 /* The decision for one leg. */
 struct gv_explain_leg {
@@ -52,6 +53,7 @@ struct gv_explain {
     bool is_fallback;                          /* `model` is used in place of `preferred_model` */
     char preferred_model[GV_WORKER_MODEL_MAX]; /* the first choice of that rule */
     enum gv_fallback_reason fallback_reason;
+    enum gv_side_reason side_reason; /* NONE unless the model has regular workers and pairs */
     uint32_t leg_count; /* 1; 2 with prefill and decode, in this order; 0 with some problems */
     enum gv_skip skip;  /* why prefill is skipped, so that a pair has only its decode leg */
     struct gv_explain_leg legs[2];

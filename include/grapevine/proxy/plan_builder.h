@@ -1,6 +1,6 @@
 /*
  * plan_builder.h - makes the plan of a request (routing/placement/plan.h): resolves the name of its
- * model, decides between one worker and a pair, and hashes the prompt. Any thread.
+ * model, finds the pools that serve it, and hashes the prompt. Any thread.
  */
 #ifndef GV_PROXY_PLAN_BUILDER_H
 #define GV_PROXY_PLAN_BUILDER_H
@@ -34,9 +34,17 @@ const struct gv_name_rule *gv_plan_find_rule(const struct gv_proxy_shared *share
  * to check, because the engines would not report an error: they would wait forever, or return an
  * incomplete answer. Returns GV_PROBLEM_NONE, or the error for the client, explained in
  * `detail`. */
-enum gv_problem gv_plan_check_pair(const struct gv_plan *plan, const struct gv_config *config,
-                                   const struct gv_prompt *prompt,
+enum gv_problem gv_plan_check_pair(const struct gv_plan *plan, const struct gv_prompt *prompt,
                                    char detail[GV_PROMPT_DETAIL_BYTES]);
+
+/** Give a plan with one side the other one, if workers of that kind serve its model now. Of
+ * `prompt`, no text is read. Returns whether the side was added; without memory it is not. */
+bool gv_plan_add_side(struct gv_plan *plan, const struct gv_proxy_shared *shared,
+                      const struct gv_registry_view *view, const struct gv_prompt *prompt,
+                      struct gv_slice body);
+
+/** Free the side that the plan does not use, if it has one. */
+void gv_plan_drop_other_side(struct gv_plan *plan);
 
 void gv_plan_deinit(struct gv_plan *plan);
 

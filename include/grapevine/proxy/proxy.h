@@ -101,6 +101,9 @@ struct gv_proxy_shared {
 struct gv_placement gv_proxy_placement(const struct gv_proxy_shared *shared,
                                        const struct gv_worker **eligible);
 
+/** Has the node prefill or decode workers, or does --pd-disaggregation announce them? */
+bool gv_proxy_has_pairs(const struct gv_proxy_shared *shared, const struct gv_registry_view *view);
+
 /** The bytes that all bodies and answers of a node may take. It may read the system's files. */
 uint64_t gv_proxy_buffer_budget(const struct gv_config *config);
 

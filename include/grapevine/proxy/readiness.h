@@ -14,7 +14,7 @@
 #define GV_READINESS_BYTES (GV_PROXY_REASON_BYTES + 128)
 
 /** Can the ready workers of `view` serve requests? */
-bool gv_readiness_has_workers(const struct gv_config *config, const struct gv_registry_view *view);
+bool gv_readiness_has_workers(const struct gv_registry_view *view);
 
 /** Can the ready workers serve requests, or may requests wait for a worker (--worker-wait-secs)? In
  * the second case the node must be ready even without workers. Otherwise load balancers would send
@@ -25,8 +25,7 @@ bool gv_readiness_takes_requests(const struct gv_config *config,
 /** Is no worker of `view` able to serve requests, and one about to have its first health check?
  * Then a request can wait for it: a worker that was just added may be called healthy by another
  * node. */
-bool gv_readiness_awaits_worker(const struct gv_config *config,
-                                const struct gv_registry_view *view);
+bool gv_readiness_awaits_worker(const struct gv_registry_view *view);
 
 /**
  * Is this node ready? Writes the JSON body of the response into `text`: the number of workers, or

@@ -9,7 +9,7 @@ replicas: 3
 # The engines: pods with these labels, or URLs, or both.
 workers:
   selector: {} # e.g. {app: vllm}
-  prefillSelector: {} # these two instead of `selector`
+  prefillSelector: {} # these two for prefill and decode pairs, also beside `selector`
   decodeSelector: {}
   port: 8000
   namespace: "" # empty: that of the release

@@ -212,7 +212,7 @@ void gv_cluster_api_status(const struct gv_admin_parts *parts,
         json_pack("{s:s, s:s, s:s, s:s, s:b, s:s, s:b, s:s}", "node", view.node, "version",
                   GV_VERSION, "cluster_id", view.cluster_id, "http_url", parts->http_url, "ready",
                   (int)ready, "reason", ready ? "" : reason, "pd",
-                  (int)shared->config->pd_disaggregation, "policy", shared->config->policy);
+                  (int)gv_proxy_has_pairs(shared, registry), "policy", shared->config->policy);
     if (json != NULL) {
         json_object_set_new(json, "uptime_s",
                             number((gv_clock_us() / 1000 - parts->started_at_ms) / 1000));

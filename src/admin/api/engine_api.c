@@ -108,18 +108,24 @@ static void finish_server_info(struct gv_fan_out *fan_out, struct gv_response *r
     }
 }
 
+/* The worker that describes the model to clients: a regular one, or else a prefill worker. */
+static const struct gv_worker *find_describing(const struct gv_registry_view *view,
+                                               const struct gv_allowlist *list)
+{
+    const struct gv_worker *worker = first_ready(view, GV_POOL_REGULAR, list);
+    return worker != NULL ? worker : first_ready(view, GV_POOL_PREFILL, list);
+}
+
 static struct gv_fan_out *ask_one(const struct gv_admin_parts *parts, struct gv_allowlist list,
                                   const struct gv_fan_out_plan *plan, struct gv_response *response)
 {
     struct gv_registry *registry = parts->shared->registry;
     const struct gv_registry_view *view = gv_registry_acquire(registry);
-    enum gv_pool pool =
-        parts->shared->config->pd_disaggregation ? GV_POOL_PREFILL : GV_POOL_REGULAR;
-    const struct gv_worker *worker = first_ready(view, pool, &list);
+    const struct gv_worker *worker = find_describing(view, &list);
     if (worker != NULL) {
         return gv_fan_out_new(parts, plan, view, &worker, 1, response);
     }
-    if (first_ready(view, pool, &all_models) != NULL) {
+    if (find_describing(view, &all_models) != NULL) {
         gv_response_problem(response, GV_PROBLEM_NO_MODEL, GV_MODEL_ACCESS_DETAIL);
     } else {
         gv_response_problem(response, GV_PROBLEM_NO_WORKERS, "%u are known", view->count);
@@ -196,10 +202,11 @@ struct gv_fan_out *gv_engine_api_health_generate(const struct gv_admin_parts *pa
                                                 .timeout_ms = GENERATE_TIMEOUT_MS,
                                                 .finish = finish_generate};
     (void)request;
-    if (!parts->shared->config->pd_disaggregation) {
+    const struct gv_registry_view *view = gv_registry_acquire(parts->shared->registry);
+    if (view->ready_count[GV_POOL_REGULAR] > 0 || !gv_proxy_has_pairs(parts->shared, view)) {
+        gv_registry_release(parts->shared->registry, view);
         return ask_one(parts, all_models, &plan, response);
     }
-    const struct gv_registry_view *view = gv_registry_acquire(parts->shared->registry);
     const struct gv_worker *pair[2] = {first_ready(view, GV_POOL_PREFILL, &all_models),
                                        first_ready(view, GV_POOL_DECODE, &all_models)};
     if (pair[0] == NULL || pair[1] == NULL) {

@@ -35,6 +35,8 @@ static json_t *why_json(const struct gv_explain_leg *leg, const struct gv_passed
         return json_sprintf("its context has %u tokens, and the request may need %llu",
                             (unsigned)worker->context_tokens,
                             (unsigned long long)leg->context_tokens);
+    case GV_PASS_PARTNER:
+        return json_string("handovers between it and engines like the pair's other worker fail");
     case GV_PASS_HOLDER:
         return json_string("another engine has the stored response");
     }
@@ -83,6 +85,18 @@ static json_t *wait_json(const struct gv_explain_wait *wait)
                      (json_int_t)(waits ? wait->expected_ms : 0));
 }
 
+/* NULL unless the model has both regular workers and pairs. */
+static json_t *side_json(const struct gv_explain *explain)
+{
+    if (explain->side_reason == GV_SIDE_NONE) {
+        return NULL;
+    }
+    return json_pack("{s:s, s:s, s:s}", "name",
+                     explain->legs[0].pool == GV_POOL_REGULAR ? "regular" : "paired", "reason",
+                     gv_side_reason_name(explain->side_reason), "why",
+                     gv_side_reason_meaning(explain->side_reason));
+}
+
 static json_t *explain_json(const struct gv_admin_parts *parts, const struct gv_explain *explain)
 {
     json_t *legs = json_array();
@@ -110,12 +124,12 @@ static json_t *explain_json(const struct gv_admin_parts *parts, const struct gv_
             ? NULL
             : json_pack("{s:s, s:I}", "id", gv_session_id_format(explain->session.id, id), "turns",
                         (json_int_t)explain->session.turns);
-    return json_pack("{s:s, s:s, s:s, s:s, s:s, s:s, s:o, s:o, s:o*, s:o*}", "node",
+    return json_pack("{s:s, s:s, s:s, s:s, s:s, s:s, s:o, s:o, s:o*, s:o*, s:o*}", "node",
                      parts->shared->node_name, "model", explain->model, "worker", worker, "problem",
                      good ? "" : gv_problem_code(explain->problem), "detail",
                      good ? "" : explain->detail, "prefill_skipped", gv_skip_name(explain->skip),
                      "legs", legs, "queue", wait_json(&explain->wait), "resolution", resolution,
-                     "session", session);
+                     "session", session, "side", side_json(explain));
 }
 
 void gv_explain_api_run(const struct gv_admin_parts *parts, const struct gv_admin_request *request,

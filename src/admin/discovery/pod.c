@@ -123,6 +123,26 @@ static json_t *read_workers(const json_t *pod, struct gv_addr addr, enum gv_pool
     return workers;
 }
 
+/* Does the pod meet a requirement KEY=VALUE, KEY==VALUE or KEY!=VALUE? As in Kubernetes, a pod
+ * without the label meets only the last kind. */
+static bool meets(const json_t *pod, const char *requirement)
+{
+    size_t key_len = strcspn(requirement, "!=");
+    const json_t *labels = json_object_get(json_object_get(pod, "metadata"), "labels");
+    const char *value = json_string_value(json_object_getn(labels, requirement, key_len));
+    const char *wanted = requirement + key_len + strspn(requirement + key_len, "!=");
+    return (value != NULL && strcmp(value, wanted) == 0) != (requirement[key_len] == '!');
+}
+
+static bool is_selected(const json_t *pod, const struct gv_config_list *selector)
+{
+    size_t met = 0;
+    while (met < selector->count && meets(pod, selector->items[met])) {
+        met += 1;
+    }
+    return met > 0 && met == selector->count;
+}
+
 json_t *gv_pod_read(const json_t *pod, enum gv_pod_role role, const struct gv_config *config)
 {
     const json_t *status = json_object_get(pod, "status");
@@ -136,6 +156,11 @@ json_t *gv_pod_read(const json_t *pod, enum gv_pod_role role, const struct gv_co
         char text[GV_ADDR_TEXT_BYTES];
         addr.port = read_ports(pod, MESH_PORT, config->mesh_port).items[0];
         return json_string(gv_addr_format(&addr, text));
+    }
+    /* The watches see a new pod at different times, so it must not count as regular meanwhile. */
+    if (role == GV_POD_REGULAR && (is_selected(pod, &config->prefill_selector) ||
+                                   is_selected(pod, &config->decode_selector))) {
+        return NULL;
     }
     return read_workers(pod, addr, (enum gv_pool)role, config);
 }

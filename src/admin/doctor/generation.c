@@ -23,9 +23,16 @@ static struct gv_exam_leg *leg_of(struct gv_exam *exam, enum gv_pool pool)
     return exam->own.worker->pool == pool ? &exam->own : &exam->partner;
 }
 
+static const char *protocol_of(const struct gv_exam *exam)
+{
+    const struct gv_worker *worker = exam->own.worker;
+    return gv_config_pd_protocol(exam->shared->node->config,
+                                 gv_slice_text(worker->model_count > 0 ? worker->models[0] : ""));
+}
+
 static bool has_protocol(const struct gv_exam *exam, const char *protocol)
 {
-    return strcmp(exam->shared->node->config->pd_protocol, protocol) == 0;
+    return strcmp(protocol_of(exam), protocol) == 0;
 }
 
 static struct gv_buf new_body(void)
@@ -327,7 +334,7 @@ static void begin(struct gv_exam *exam)
     if (exam->partner.worker == NULL) {
         gv_exam_record(exam, "handover", false);
         gv_exam_end(exam, GV_FINDING_NO_PARTNER, "");
-    } else if (gv_pair_is_sequential(exam->shared->node->config->pd_protocol)) {
+    } else if (gv_pair_is_sequential(protocol_of(exam))) {
         send_prefill(exam, id);
     } else {
         send_with_room(&exam->own, id, on_own_answer);

@@ -14,7 +14,8 @@ void gv_prefill_causes_trace(const struct gv_request *request, struct gv_reserva
         .excluded = request->failures.excluded,
         .excluded_count = request->failures.excluded_count,
         .first_hold = request->placing.first_hold,
-        .may_change_key = request->model_plans != NULL || plan->legs[0].pool != GV_POOL_REGULAR};
+        .may_change_key = request->model_plans != NULL || plan->other != NULL ||
+                          plan->legs[0].pool != GV_POOL_REGULAR};
     gv_provenance_trace(placement, plan, &query, reservation);
 }
 

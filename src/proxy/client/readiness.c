@@ -5,24 +5,23 @@
 #include "proxy/proxy_internal.h"
 #include <stdio.h>
 
-bool gv_readiness_has_workers(const struct gv_config *config, const struct gv_registry_view *view)
+bool gv_readiness_has_workers(const struct gv_registry_view *view)
 {
     bool pairs = view->ready_count[GV_POOL_PREFILL] > 0 && view->ready_count[GV_POOL_DECODE] > 0;
-    bool alone = view->ready_count[GV_POOL_REGULAR] > 0;
-    return pairs || (alone && !config->pd_disaggregation);
+    return pairs || view->ready_count[GV_POOL_REGULAR] > 0;
 }
 
 bool gv_readiness_takes_requests(const struct gv_config *config,
                                  const struct gv_registry_view *view)
 {
     return config->worker_wait_ms > 0 || gv_providers_model_count(view->providers) > 0 ||
-           gv_readiness_has_workers(config, view);
+           gv_readiness_has_workers(view);
 }
 
-bool gv_readiness_awaits_worker(const struct gv_config *config, const struct gv_registry_view *view)
+bool gv_readiness_awaits_worker(const struct gv_registry_view *view)
 {
     bool awaits = false;
-    if (!gv_readiness_has_workers(config, view)) {
+    if (!gv_readiness_has_workers(view)) {
         for (uint32_t i = 0; i < view->count && !awaits; i++) {
             awaits = view->workers[i].state == GV_WORKER_PENDING;
         }

@@ -251,7 +251,16 @@ bool gv_continuation_is_complete(const struct gv_request *request, struct gv_sli
 struct gv_abilities gv_continuation_abilities(const struct gv_request *request,
                                               const struct gv_worker *worker)
 {
-    return gv_engine_abilities(gv_engine_find(worker->runtime), request->handover == NULL);
+    const struct gv_plan_side *other = request->plan.other;
+    bool has_pair = request->handover != NULL || (other != NULL && other->leg_count == 2);
+    return gv_engine_abilities(gv_engine_find(worker->runtime),
+                               worker->pool == GV_POOL_REGULAR || !has_pair);
+}
+
+bool gv_continuation_remove_steering(struct gv_request *request)
+{
+    struct gv_resumption *resumption = request->continuation.resumption;
+    return resumption == NULL || gv_steering_remove(GV_STEERING_PAIRS, &resumption->original.base);
 }
 
 unsigned gv_continuation_methods(const struct gv_request *request, const struct gv_worker *worker)

@@ -193,4 +193,7 @@ bool gv_continuation_needs_body(const struct gv_request *request);
 /** Bytes of memory that are kept to continue the answer, with the request's body. */
 size_t gv_continuation_room(const struct gv_request *request);
 
+/** As gv_body_remove_steering(), for the client's body once a break has taken it over. */
+bool gv_continuation_remove_steering(struct gv_request *request);
+
 #endif

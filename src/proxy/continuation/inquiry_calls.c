@@ -280,6 +280,23 @@ static bool is_candidate(void *owner, const struct gv_worker *worker)
     return worker->index == *(const uint32_t *)owner;
 }
 
+/* Could the answering leg of the request, on either side of its model, go to `worker` now? */
+static bool is_eligible(const struct gv_request *request, struct gv_placement_query query,
+                        const struct gv_worker *worker)
+{
+    const struct gv_plan *plan = &request->plan;
+    struct gv_plan other;
+    uint32_t index = worker->index;
+    if (plan->other != NULL && worker->pool != plan->legs[query.leg].pool) {
+        other = gv_plan_other_side(plan);
+        query.plan = &other;
+        query.leg = other.leg_count - 1;
+    }
+    query.allows = is_candidate;
+    query.owner = &index;
+    return gv_placement_has_another(&request->proxy->placement, request->proxy->view, &query);
+}
+
 /* The search begins at a random worker. All answers of a worker leave it at the same time, and
  * would otherwise all choose the same successor. */
 void gv_inquiry_calls_start_dry_run(struct gv_request *request)
@@ -296,16 +313,12 @@ void gv_inquiry_calls_start_dry_run(struct gv_request *request)
     /* A replay may differ from the output that the client has, which a dry run cannot test. */
     bool may_differ = gv_transcript_has_output(&request->continuation.transcript);
     unsigned sure_methods = may_differ ? ~GV_RESUME_BIT(GV_RESUME_REPLAY) : GV_RESUME_ALL;
-    uint32_t index;
-    query.allows = is_candidate;
-    query.owner = &index;
     for (uint32_t i = 0; i < view->count; i++) {
         const struct gv_worker *worker = &view->workers[(query.random + i) % view->count];
         unsigned methods = gv_continuation_methods(request, worker) & sure_methods;
-        index = worker->index;
-        if (index != current && methods != 0 &&
+        if (worker->index != current && methods != 0 &&
             !(request->continuation.avoids_stalls && gv_stall_affects_worker(request, worker)) &&
-            gv_placement_has_another(&request->proxy->placement, view, &query)) {
+            is_eligible(request, query, worker)) {
             begin_dry_run(request, worker, methods);
             return;
         }

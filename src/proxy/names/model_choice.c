@@ -1,28 +1,25 @@
 /* model_choice.c - see model_choice.h. */
 #include "proxy/names/model_choice.h"
 
-#include "grapevine/api/pair.h"
 #include "grapevine/api/provider_error.h"
 #include "grapevine/api/public_api.h"
 #include "grapevine/api/quirk.h"
 #include "grapevine/base/encoding.h"
-#include "grapevine/http/splice.h"
 #include "grapevine/http/writer.h"
 #include "grapevine/routing/placement/skipping.h"
 #include "grapevine/routing/tenants/token_limit.h"
-#include "proxy/pd/handover.h"
+#include "proxy/pd/side_choice.h"
 #include "proxy/place/legs.h"
 #include "proxy/read/body.h"
 #include "proxy/read/limits/provider_limits.h"
 #include "proxy/read/limits/tenant_limits.h"
 
-/* Call gv_body_replace(), and adjust the offset of the model name if the change lies before it. */
 static enum gv_err replace(struct gv_request *request, size_t at, size_t bytes,
                            struct gv_slice text)
 {
     enum gv_err err = gv_body_replace(request, at, bytes, text);
-    if (err == GV_OK && request->model_plans->name_at > at) {
-        request->model_plans->name_at = request->model_plans->name_at - bytes + text.len;
+    if (err == GV_OK) {
+        gv_model_plans_follow_body(request->model_plans, at, bytes, text.len);
     }
     return err;
 }
@@ -97,49 +94,6 @@ static enum gv_err write_name(struct gv_request *request, const char *model)
     }
     gv_buf_deinit(&name);
     return err;
-}
-
-/* The request has changed from a prefill/decode pair to a model with a single worker. Put the JSON
- * members that gv_pair_split() took out back into the body. */
-static enum gv_err leave_pair(struct gv_request *request)
-{
-    const struct gv_buf *members = &request->handover->members;
-    struct gv_slice rest;
-    enum gv_err err = GV_OK;
-    if (members->len > strlen("{}")) {
-        err = gv_splice_front(gv_buf_slice(&request->body), &request->handover->members, &rest);
-        err = err == GV_OK
-                  ? replace(request, 0, request->body.len - rest.len, gv_buf_slice(members))
-                  : err;
-    }
-    gv_handover_free(request);
-    return err;
-}
-
-/* The request has changed from a single worker to a model that a prefill/decode pair serves. */
-static enum gv_err enter_pair(struct gv_request *request)
-{
-    struct gv_buf members;
-    gv_buf_init(&members, GV_MEM_BUFFER, SIZE_MAX / 2);
-    enum gv_err err = gv_pair_is_sequential(request->proxy->shared->config->pd_protocol)
-                          ? gv_pair_split(&request->body, &members)
-                          : GV_OK;
-    err = err == GV_OK ? gv_handover_new(request, &members) : err;
-    gv_buf_deinit(&members);
-    gv_handover_reset(request);
-    return err;
-}
-
-/* Legs cannot be added after the first attempt, so allocate as many as any of the models needs. */
-static enum gv_err reserve_legs(struct gv_request *request)
-{
-    const struct gv_model_plans *plans = request->model_plans;
-    uint32_t most = request->plan.leg_count;
-    for (uint32_t i = 0; i < plans->count; i++) {
-        uint32_t count = plans->options[i].plan.leg_count;
-        most = count > most ? count : most;
-    }
-    return most > request->leg_room ? gv_request_reserve_legs(request, most) : GV_OK;
 }
 
 static struct gv_model_conditions conditions_of(struct gv_request *request)
@@ -226,9 +180,6 @@ enum gv_problem gv_model_choice_update(struct gv_request *request)
     }
     plans->restores_name = wants_asked_name(request);
     gv_skipping_undo(&request->plan);
-    if (reserve_legs(request) != GV_OK) {
-        return GV_PROBLEM_OVERLOADED;
-    }
     uint32_t before = plans->current;
     uint64_t wait_ms;
     enum gv_problem problem =
@@ -241,11 +192,11 @@ enum gv_problem gv_model_choice_update(struct gv_request *request)
     }
     const char *model = plans->options[plans->current].model;
     enum gv_err err = plans->written != model ? write_name(request, model) : GV_OK;
-    bool is_pair = request->plan.leg_count == 2;
-    if (err == GV_OK && is_pair != (request->handover != NULL)) {
-        err = is_pair ? enter_pair(request) : leave_pair(request);
+    enum gv_problem unfollowed = gv_side_choice_follow_plan(request);
+    if (err != GV_OK) {
+        return err == GV_EINVAL ? GV_PROBLEM_BAD_JSON : GV_PROBLEM_OVERLOADED;
     }
-    return err == GV_OK ? problem : err == GV_EINVAL ? GV_PROBLEM_BAD_JSON : GV_PROBLEM_OVERLOADED;
+    return unfollowed != GV_PROBLEM_NONE ? unfollowed : problem;
 }
 
 bool gv_model_choice_take_error(struct gv_request *request, const struct gv_leg *leg)

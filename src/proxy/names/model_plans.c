@@ -124,8 +124,7 @@ static enum gv_err add_option(struct gv_model_plans *plans,
         return err;
     }
     /* The plan of the preferred model is checked later, where its error can go to the client. */
-    if (plans->count > 0 && gv_plan_check_pair(&option->plan, input->shared->config, &prompt,
-                                               detail) != GV_PROBLEM_NONE) {
+    if (plans->count > 0 && gv_plan_check_pair(&option->plan, &prompt, detail) != GV_PROBLEM_NONE) {
         gv_plan_deinit(&option->plan);
         return GV_EINVAL;
     }

@@ -101,6 +101,16 @@ uint32_t gv_model_plans_find_served(const struct gv_model_plans *plans,
 void gv_model_plans_bind(struct gv_model_plans *plans, const struct gv_worker *holder,
                          struct gv_plan *plan);
 
+/** `bytes` of the body from `at` on have become `new_bytes`: keep the offset of the model name
+ * right. `plans` may be NULL. */
+static inline void gv_model_plans_follow_body(struct gv_model_plans *plans, size_t at, size_t bytes,
+                                              size_t new_bytes)
+{
+    if (plans != NULL && plans->name_at > at) {
+        plans->name_at = plans->name_at - bytes + new_bytes;
+    }
+}
+
 /** Must the answer show the model name that the client sent (--answer-model)? NULL is fine. */
 static inline bool gv_model_plans_restores_name(const struct gv_model_plans *plans)
 {

@@ -15,7 +15,7 @@ enum gv_err gv_handover_new(struct gv_request *request, struct gv_buf *members)
     handover->members = *members;
     gv_buf_init(members, members->kind, members->max_bytes);
     gv_buf_init(&handover->answer, GV_MEM_BUFFER, GV_MERGE_BYTES_MAX);
-    handover->is_sequential = gv_pair_is_sequential(request->proxy->shared->config->pd_protocol);
+    handover->is_sequential = gv_pair_is_sequential(request->plan.pd_protocol);
     request->handover = handover;
     return GV_OK;
 }
@@ -89,16 +89,15 @@ static void report_lost_prefill(struct gv_request *request)
 bool gv_handover_is_ready(struct gv_request *request)
 {
     struct gv_slice answer = gv_handover_answer(request->handover);
-    const struct gv_config *config = request->proxy->shared->config;
     bool hands_over = gv_pair_hands_over(answer);
     if (request->plan.batch_size > 1 || (!hands_over && !gv_pair_is_unfinished(answer))) {
         return true;
     }
-    if (!hands_over && strcmp(config->pd_protocol, "vllm") == 0) {
+    if (!hands_over && strcmp(request->plan.pd_protocol, "vllm") == 0) {
         report_lost_prefill(request);
     }
     request->handover->has_cache = true;
-    return !gv_mooncake_is_used(config);
+    return !gv_mooncake_is_used(request->plan.pd_protocol);
 }
 
 /* ---- the retry after a failed handover ---- */
@@ -113,12 +112,36 @@ bool gv_handover_may_reuse_worker(const struct gv_request *request, uint32_t ind
     return last->workers[last->reporter].index == index;
 }
 
+/* The engine that the retry has for `leg`: the worker that is reserved, or the one that it keeps.
+ * false: it has none yet. */
+static bool find_engine(const struct gv_request *request, uint32_t leg, uint32_t *engine)
+{
+    const struct gv_leg *picked = &request->legs[leg];
+    const struct gv_worker *worker =
+        picked->reservation.has_load ? gv_registry_find_index(request->proxy->view, picked->worker)
+        : request->handover->blame.history.next[leg] != GV_BLAME_NEW
+            ? gv_registry_find_index(request->proxy->view,
+                                     request->handover->blame.history.next[leg])
+            : NULL;
+    *engine = worker != NULL ? worker->engine : 0;
+    return worker != NULL;
+}
+
+/* Among workers that suit the retry equally, those come first that are known to work with its other
+ * worker. */
 static uint32_t rank(void *owner, const struct gv_worker *worker)
 {
     const struct gv_request *request = owner;
-    return gv_blame_rank(&request->handover->blame.history,
-                         worker->pool == GV_POOL_PREFILL ? GV_LEG_PREFILL : GV_LEG_DECODE,
-                         worker->index, worker->engine);
+    uint32_t leg = worker->pool == GV_POOL_PREFILL ? GV_LEG_PREFILL : GV_LEG_DECODE;
+    uint32_t partner;
+    enum gv_pairing pairing =
+        find_engine(request, 1 - leg, &partner)
+            ? gv_pairings_judge(gv_breakers_pairings(request->proxy->shared->breakers),
+                                worker->engine, partner, gv_request_now_ms(request))
+            : GV_PAIRING_UNKNOWN;
+    return gv_blame_rank(&request->handover->blame.history, leg, worker->index, worker->engine) *
+               (GV_PAIRING_AVOIDED + 1) +
+           pairing;
 }
 
 void gv_handover_steer(const struct gv_request *request, struct gv_placement_query *query)

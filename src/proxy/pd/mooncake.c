@@ -27,9 +27,9 @@ struct gv_mooncake_query {
     char address[GV_MOONCAKE_ADDRESS_BYTES]; /* of the bootstrap service, as a URL */
 };
 
-bool gv_mooncake_is_used(const struct gv_config *config)
+bool gv_mooncake_is_used(const char *protocol)
 {
-    return config->pd_protocol != NULL && strcmp(config->pd_protocol, "vllm-mooncake") == 0;
+    return protocol != NULL && strcmp(protocol, "vllm-mooncake") == 0;
 }
 
 enum gv_err gv_mooncake_open(struct gv_proxy *proxy, struct gv_mooncake **out)

@@ -26,7 +26,7 @@ struct gv_mooncake_query;
 typedef void (*gv_mooncake_fn)(struct gv_request *request, struct gv_slice answer);
 
 /** Is --pd-protocol vllm-mooncake set? */
-bool gv_mooncake_is_used(const struct gv_config *config);
+bool gv_mooncake_is_used(const char *protocol);
 
 /** Errors: as gv_http_client_open(). */
 GV_MUST_USE enum gv_err gv_mooncake_open(struct gv_proxy *proxy, struct gv_mooncake **mooncake);

@@ -34,13 +34,12 @@ static enum gv_err explain_leg(struct gv_explain *explain, const struct gv_place
     result->passed_count =
         gv_placement_passed_over(placement, explain->view, &query, none.panics, result->passed);
     snprintf(result->key, sizeof result->key, "%s", plan->legs[leg].key);
-    explain->leg_count = leg + 1;
     if (pick.result == GV_PICK_PLACED || pick.result == GV_PICK_HELD) {
         const struct gv_worker *worker =
             gv_registry_find_index(explain->view, none.decision.worker);
         snprintf(result->worker, sizeof result->worker, "%s", worker->url);
         result->context_tokens = gv_placement_context_needed(placement, plan, worker);
-    } else if (explain->problem == GV_PROBLEM_NONE) {
+    } else if (explain->problem == GV_PROBLEM_NONE || leg == 0) {
         explain->problem = gv_plan_problem(plan, pick.result);
         gv_placement_describe(placement, explain->view, &query, explain->detail);
     }
@@ -86,7 +85,7 @@ static enum gv_err make_plan(struct gv_explain *explain, struct gv_model_plans_i
         snprintf(explain->detail, sizeof explain->detail, "%s", gv_prompt_reader_detail(reader));
         return err;
     }
-    explain->problem = gv_plan_check_pair(plan, shared->config, &prompt, explain->detail);
+    explain->problem = gv_plan_check_pair(plan, &prompt, explain->detail);
     if (explain->problem != GV_PROBLEM_NONE) {
         gv_model_plans_free(model_plans);
         gv_plan_deinit(plan);
@@ -105,8 +104,8 @@ static void skip_prefill(struct gv_explain *explain, const struct gv_proxy_share
                          struct gv_plan *plan)
 {
     const struct gv_explain_leg *decode = &explain->legs[1];
-    if (gv_skipping_is_possible(plan, gv_skipping_of(shared)) && decode->worker[0] != '\0' &&
-        gv_skipping_apply(plan, gv_skipping_of(shared), &decode->decision)) {
+    if (gv_skipping_is_possible(plan, gv_skipping_of(shared, plan)) && decode->worker[0] != '\0' &&
+        gv_skipping_apply(plan, gv_skipping_of(shared, plan), &decode->decision)) {
         gv_mem_free(GV_MEM_GENERAL, explain->legs[0].decision.candidates);
         explain->legs[0] = *decode;
         explain->leg_count = 1;
@@ -172,17 +171,23 @@ static void find_wait(struct gv_explain *explain, const struct gv_proxy_shared *
     }
 }
 
-/* Explain the legs and the wait for the model of `plan`, which is conditions->query.plan. */
-static enum gv_err explain_model(struct gv_explain *explain,
-                                 const struct gv_model_conditions *conditions,
-                                 struct gv_explain_headers headers, struct gv_plan *plan)
+/* Explain the legs and the wait for the side that `plan` uses, which is conditions->query.plan. */
+static enum gv_err explain_side(struct gv_explain *explain,
+                                const struct gv_model_conditions *conditions,
+                                struct gv_explain_headers headers, struct gv_plan *plan)
 {
     struct gv_placement_query query = conditions->query;
     enum gv_err err = GV_OK;
     (void)gv_slice_copy_text(plan->model, explain->model, sizeof explain->model);
     bool may_wait = describe_queue(explain, conditions->shared, headers, &query);
-    for (; query.leg < plan->leg_count && err == GV_OK; query.leg++) {
+    /* The order is that of legs.c, because the second worker has to suit the first. */
+    bool is_decode_first = gv_skipping_is_possible(plan, gv_skipping_of(conditions->shared, plan));
+    explain->leg_count = plan->leg_count;
+    for (uint32_t i = 0; i < plan->leg_count && err == GV_OK; i++) {
+        query.leg = is_decode_first ? 1 - i : i;
         err = explain_leg(explain, conditions->placement, query);
+        query.partner =
+            gv_registry_find(explain->view, gv_slice_text(explain->legs[query.leg].worker));
     }
     if (err == GV_OK) {
         skip_prefill(explain, conditions->shared, plan);
@@ -201,6 +206,58 @@ static void forget_legs(struct gv_explain *explain)
     explain->leg_count = 0;
 }
 
+/* The queue entry of a request that would be held; its reason is NONE if it would not. */
+static struct gv_queued find_hold(const struct gv_explain *explain)
+{
+    struct gv_queued held = {.sender = {.weight = 1, .priority = explain->wait.priority}};
+    for (uint32_t i = 0; i < explain->leg_count && held.reason == GV_HOLD_NONE; i++) {
+        held.reason = explain->legs[i].decision.hold.reason;
+    }
+    return held;
+}
+
+static void begin_again(struct gv_explain *explain)
+{
+    forget_legs(explain);
+    memset(explain->legs, 0, sizeof explain->legs);
+    explain->wait = (struct gv_explain_wait){.reason = NULL};
+}
+
+/* As in placing.c, a request that would be held reviews its side. */
+static enum gv_err explain_model(struct gv_explain *explain,
+                                 const struct gv_model_conditions *conditions,
+                                 struct gv_explain_headers headers, struct gv_plan *plan)
+{
+    explain->side_reason = GV_SIDE_NONE;
+    if (plan->other == NULL) {
+        return explain_side(explain, conditions, headers, plan);
+    }
+    struct gv_side_request request = {.placement = conditions->placement,
+                                      .view = conditions->view,
+                                      .query = conditions->query,
+                                      .queues = conditions->shared->queues};
+    struct gv_side_choice choice = gv_sides_locate(&request);
+    if (choice.changes) {
+        gv_plan_change_side(plan);
+    }
+    explain->side_reason = choice.reason;
+    enum gv_err err = explain_side(explain, conditions, headers, plan);
+    const struct gv_queued held = find_hold(explain);
+    if (err != GV_OK || held.reason == GV_HOLD_NONE) {
+        return err;
+    }
+    gv_skipping_undo(plan);
+    request.held = &held;
+    choice = gv_sides_review(&request);
+    if (!choice.changes) {
+        return GV_OK;
+    }
+    gv_plan_change_side(plan);
+    begin_again(explain);
+    explain->side_reason = choice.reason;
+    return explain_side(explain, conditions, headers, plan);
+}
+
 /* As in placing.c, a request that would be held chooses its model again. */
 static enum gv_err explain_rule(struct gv_explain *explain, struct gv_model_conditions conditions,
                                 struct gv_explain_headers headers,
@@ -209,10 +266,7 @@ static enum gv_err explain_rule(struct gv_explain *explain, struct gv_model_cond
     (void)pick_model(explain, conditions, model_plans, plan);
     for (;;) {
         enum gv_err err = explain_model(explain, &conditions, headers, plan);
-        struct gv_queued held = {.sender.priority = explain->wait.priority};
-        for (uint32_t i = 0; i < explain->leg_count && held.reason == GV_HOLD_NONE; i++) {
-            held.reason = explain->legs[i].decision.hold.reason;
-        }
+        const struct gv_queued held = find_hold(explain);
         struct gv_model_conditions waiting = conditions;
         waiting.held = &held;
         gv_skipping_undo(plan);
@@ -220,9 +274,7 @@ static enum gv_err explain_rule(struct gv_explain *explain, struct gv_model_cond
             !pick_model(explain, waiting, model_plans, plan)) {
             return err;
         }
-        forget_legs(explain);
-        memset(explain->legs, 0, sizeof explain->legs);
-        explain->wait = (struct gv_explain_wait){.reason = NULL};
+        begin_again(explain);
     }
 }
 

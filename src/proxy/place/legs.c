@@ -3,12 +3,14 @@
 
 #include "grapevine/base/log.h"
 #include "grapevine/engines/engine.h"
+#include "grapevine/routing/placement/sides.h"
 #include "grapevine/routing/sessions/sessions.h"
 #include "proxy/attribution/prefill_causes.h"
 #include "proxy/continuation/stall.h"
 #include "proxy/names/model_guard.h"
 #include "proxy/names/model_plans.h"
 #include "proxy/pd/handover.h"
+#include "proxy/pd/late_side.h"
 #include "proxy/pd/skip_limits.h"
 #include "proxy/place/provider_leg.h"
 #include "proxy/relay/abort_check.h"
@@ -268,6 +270,12 @@ void gv_legs_find_alternatives(struct gv_request *request, uint32_t but,
         event->may_recover = has_another || gv_placement_may_recover(placement, view, &query);
     }
     event->has_another = event->has_another && event->may_recover;
+    if (!event->has_another && may_repeat(request)) {
+        gv_late_side_add(request);
+        enum gv_side_state other = gv_sides_other_state(placement, view, query);
+        event->has_another = other == GV_SIDE_READY;
+        event->may_recover = event->may_recover || other != GV_SIDE_LACKING;
+    }
     /* Another model may have a worker: a fallback, or another target of a split. */
     if (!event->has_another && may_change_model) {
         struct gv_model_conditions conditions = {
@@ -373,6 +381,7 @@ static enum gv_problem pick_for(struct gv_request *request, uint32_t i, struct c
 {
     struct gv_placement_query query = gv_legs_query(request, i);
     query.queue_status = *choice->queue_status;
+    query.partner = choice->workers[1 - i];
     gv_handover_steer(request, &query);
     if (request->retry.has_begun) {
         avoid_replay(request, &query);
@@ -389,7 +398,8 @@ static enum gv_problem pick_legs(struct gv_request *request, struct choice *choi
     const struct gv_plan *plan = &request->plan;
     const struct gv_proxy_shared *shared = request->proxy->shared;
     gv_skipping_undo(&request->plan);
-    if (request->retry.attempt > 0 || !gv_skipping_is_possible(plan, gv_skipping_of(shared))) {
+    if (request->retry.attempt > 0 ||
+        !gv_skipping_is_possible(plan, gv_skipping_of(shared, plan))) {
         enum gv_problem problem = pick_for(request, 0, choice);
         bool has_more = problem == GV_PROBLEM_NONE && plan->leg_count == 2;
         return has_more ? pick_for(request, GV_LEG_DECODE, choice) : problem;
@@ -399,7 +409,8 @@ static enum gv_problem pick_legs(struct gv_request *request, struct choice *choi
         return problem;
     }
     struct gv_leg decode = request->legs[GV_LEG_DECODE];
-    if (!gv_skipping_apply(&request->plan, gv_skipping_of(shared), &decode.reservation.decision)) {
+    if (!gv_skipping_apply(&request->plan, gv_skipping_of(shared, plan),
+                           &decode.reservation.decision)) {
         return pick_for(request, GV_LEG_PREFILL, choice);
     }
     decode.reservation.leg = 0;

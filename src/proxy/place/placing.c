@@ -3,7 +3,31 @@
 
 #include "proxy/names/model_choice.h"
 #include "proxy/names/model_guard.h"
+#include "proxy/pd/late_side.h"
+#include "proxy/pd/side_choice.h"
 #include "proxy/read/limits/provider_limits.h"
+
+/* Choose the side of the model and its workers, or make the request wait. The side is reviewed if
+ * the request has just joined a queue. */
+static enum gv_problem choose_workers(struct gv_request *request)
+{
+    const struct gv_queueing *queueing = &request->queueing;
+    if (gv_queueing_is_waiting(queueing)) {
+        gv_late_side_add(request);
+    }
+    if (request->plan.other == NULL) {
+        return gv_queueing_choose(request);
+    }
+    enum gv_problem problem = gv_side_choice_update(request);
+    bool was_queued = queueing->state == GV_QUEUEING_QUEUED;
+    problem = problem == GV_PROBLEM_NONE ? gv_queueing_choose(request) : problem;
+    if (problem != GV_PROBLEM_NONE || was_queued || queueing->state != GV_QUEUEING_QUEUED) {
+        return problem;
+    }
+    problem = gv_side_choice_update(request);
+    bool has_changed = queueing->state != GV_QUEUEING_QUEUED;
+    return problem == GV_PROBLEM_NONE && has_changed ? gv_queueing_choose(request) : problem;
+}
 
 /* Choose the model and its workers, or make the request wait. Only a request that admission holds
  * may overflow, so one that has just joined a queue chooses its model again. By then its history
@@ -14,7 +38,7 @@ static enum gv_problem choose_by_rule(struct gv_request *request)
     enum gv_problem problem = gv_model_choice_update(request);
     for (bool may_move = true; may_move && problem == GV_PROBLEM_NONE;) {
         bool was_queued = queueing->state == GV_QUEUEING_QUEUED;
-        problem = gv_queueing_choose(request);
+        problem = choose_workers(request);
         if (problem != GV_PROBLEM_NONE || was_queued || queueing->state != GV_QUEUEING_QUEUED) {
             break;
         }
@@ -32,7 +56,7 @@ static enum gv_problem choose(struct gv_request *request)
         problem = choose_by_rule(request);
     } else {
         problem = gv_provider_limits_reserve(request, &wait_ms);
-        problem = problem == GV_PROBLEM_NONE ? gv_queueing_choose(request) : problem;
+        problem = problem == GV_PROBLEM_NONE ? choose_workers(request) : problem;
     }
     if (problem != GV_PROBLEM_NONE || gv_queueing_is_waiting(&request->queueing)) {
         gv_provider_limits_withdraw(request);

@@ -60,6 +60,12 @@ void gv_body_note_model(struct gv_request *request, const char *model, size_t ol
     request->prompt.model = gv_slice_text(model); /* the old slice pointed into the body */
 }
 
+bool gv_body_remove_steering(struct gv_request *request)
+{
+    return request->body.len == 0 ||
+           (!request->upload.is_open && gv_steering_remove(GV_STEERING_PAIRS, &request->body));
+}
+
 void gv_body_swap(struct gv_request *request, struct gv_buf *other)
 {
     struct gv_buf former = request->body;

@@ -40,4 +40,7 @@ void gv_body_free(struct gv_request *request);
  * that differ between the two legs were moved to a separate object (pair.h). */
 struct gv_buf *gv_body_lend_options(struct gv_request *request);
 
+/** Remove the fields that steer prefill and decode workers. false: the body is no JSON object. */
+bool gv_body_remove_steering(struct gv_request *request);
+
 #endif

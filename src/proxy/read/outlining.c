@@ -137,7 +137,7 @@ void gv_outlining_identify(struct gv_plan *const *plans, uint32_t count,
         return;
     }
     const struct outlining outlining = {shared, prompt};
-    const struct gv_plan_leg *legs[GV_NAMES_CHOICES_MAX * GV_PLAN_LEGS_MAX];
+    const struct gv_plan_leg *legs[GV_NAMES_CHOICES_MAX * (GV_PLAN_LEGS_MAX + 1)];
     struct gv_session_query query = {.legs = legs,
                                      .text_bytes = (uint32_t)prompt->canonical.len,
                                      .sender = sender,
@@ -145,15 +145,19 @@ void gv_outlining_identify(struct gv_plan *const *plans, uint32_t count,
                                      .owner = &outlining};
     struct gv_outline outline = {.history_bytes = (uint32_t)gv_conversation_history_bytes(prompt)};
     /* Of a short single question, nothing but the end is ever used. */
-    if (outline.history_bytes > 0 || sender.name != 0 || count > 1 ||
+    if (outline.history_bytes > 0 || sender.name != 0 || count > 1 || plans[0]->other != NULL ||
         plans[0]->legs[0].count >= GV_SIGHTINGS_MIN_BLOCKS) {
         outline_messages(&outlining, &outline);
     }
     for (uint32_t i = 0; i < count; i++) {
-        for (uint32_t leg = 0; leg < plans[i]->leg_count; leg++) {
-            plans[i]->legs[leg].outline = outline;
-            outline_leg(&outlining, &plans[i]->legs[leg]);
-            legs[query.leg_count++] = &plans[i]->legs[leg];
+        struct gv_plan *plan = plans[i];
+        uint32_t other_count = plan->other != NULL ? plan->other->leg_count : 0;
+        for (uint32_t at = 0; at < plan->leg_count + other_count; at++) {
+            struct gv_plan_leg *leg =
+                at < plan->leg_count ? &plan->legs[at] : &plan->other->legs[at - plan->leg_count];
+            leg->outline = outline;
+            outline_leg(&outlining, leg);
+            legs[query.leg_count++] = leg;
         }
     }
     struct gv_session session = gv_sessions_identify(gv_tries_sessions(shared->tries), &query);

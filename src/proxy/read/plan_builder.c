@@ -1,36 +1,13 @@
 /* plan_builder.c - see plan_builder.h. */
 #include "grapevine/proxy/plan_builder.h"
 
-#include "grapevine/api/pair.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/engines/engine.h"
 #include "grapevine/routing/names/names.h"
 #include "grapevine/routing/workers/departed_models.h"
+#include "proxy/pd/pools.h"
 #include <stdio.h>
-
-static bool pool_lists(const struct gv_registry_view *view, enum gv_pool pool,
-                       struct gv_slice model)
-{
-    for (uint32_t i = 0; i < view->count; i++) {
-        const struct gv_worker *worker = &view->workers[i];
-        if (worker->pool == pool && worker->model_count > 0 && gv_worker_serves(worker, model)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-static bool pool_serves(const struct gv_registry_view *view, enum gv_pool pool,
-                        struct gv_slice model)
-{
-    for (uint32_t i = 0; i < view->count; i++) {
-        if (view->workers[i].pool == pool && gv_worker_serves(&view->workers[i], model)) {
-            return true;
-        }
-    }
-    return false;
-}
 
 /*
  * The default model of requests that name none: the one that all workers with a known model serve;
@@ -213,38 +190,7 @@ const struct gv_name_rule *gv_plan_find_rule(const struct gv_proxy_shared *share
     return gv_names_find_pattern(view->names, name);
 }
 
-/* ---- pairs ---- */
-
-static bool serves_pairs(const struct gv_registry_view *view, struct gv_slice model)
-{
-    return pool_serves(view, GV_POOL_PREFILL, model) && pool_serves(view, GV_POOL_DECODE, model);
-}
-
-/* Use prefill/decode when this router is configured for it, or when no regular worker serves the
- * model. */
-static bool wants_pair(const struct gv_proxy_shared *shared, const struct gv_registry_view *view,
-                       struct gv_slice model)
-{
-    /* A regular worker that lists no models counts as serving any model, except a model that a
-     * decode worker lists and a prefill worker serves. */
-    bool alone = pool_lists(view, GV_POOL_REGULAR, model) ||
-                 (pool_serves(view, GV_POOL_REGULAR, model) &&
-                  !(model.len > 0 && pool_lists(view, GV_POOL_DECODE, model) &&
-                    pool_serves(view, GV_POOL_PREFILL, model)));
-    if (shared->config->pd_disaggregation) {
-        return !alone || serves_pairs(view, model);
-    }
-    return !alone && serves_pairs(view, model);
-}
-
-/* Should the request go through a prefill worker? With SGLang, always. A decode worker of vLLM can
- * compute a prompt itself, so prefill is skipped if its KV cache could not be handed over. */
-static bool needs_prefill(const struct gv_config *config, enum gv_api api,
-                          const struct gv_prompt *prompt, struct gv_slice body)
-{
-    return !gv_pair_is_sequential(config->pd_protocol) ||
-           gv_pair_can_hand_over(api, prompt, body, strcmp(config->pd_protocol, "vllm-store") == 0);
-}
+/* ---- the legs ---- */
 
 /* Fingerprints of the prompt up to the last answer in it: a number of whole blocks, which are those
  * of the chain, and usually a part of the next one. */
@@ -289,27 +235,22 @@ static enum gv_err hash_leg(struct gv_plan_leg *leg, const struct gv_proxy_share
     return hash_asked(leg, shared, gv_slice_of(canonical.data, prompt->asked_bytes));
 }
 
-/* `model` is that of the request, or the default model; `single` the pool of a plan with one leg.
- */
-static enum gv_err plan_legs(struct gv_plan *plan, const struct gv_proxy_shared *shared,
-                             enum gv_pool single, struct named_model model,
-                             const struct gv_prompt *prompt, enum gv_problem *problem)
+/* Give `legs`, whose pools are set, their keys and fingerprints. `model` is that of the request, or
+ * the default model. */
+static enum gv_err plan_legs(struct gv_plan_leg *legs, uint32_t count, bool is_provider,
+                             const struct gv_proxy_shared *shared, struct named_model model,
+                             const struct gv_prompt *prompt)
 {
-    static const enum gv_pool pair[] = {GV_POOL_PREFILL, GV_POOL_DECODE};
-    for (uint32_t i = 0; i < plan->leg_count; i++) {
-        struct gv_plan_leg *leg = &plan->legs[i];
-        leg->pool = plan->leg_count == 2 ? pair[i] : single;
+    for (struct gv_plan_leg *leg = legs; leg < legs + count; leg++) {
         char key[GV_KEY_MAX];
         char hash_key[GV_KEY_MAX];
         if (gv_key_compose(leg->pool, model.routed, key) != GV_OK ||
             gv_key_compose(leg->pool, model.hashed, hash_key) != GV_OK) {
-            *problem = GV_PROBLEM_NO_MODEL;
             return GV_EINVAL;
         }
         leg->key = gv_mem_copy_text(GV_MEM_REQUEST, key);
         /* With any policy, the operations tell which sessions are at a provider. */
-        bool is_hashed =
-            plan->provider != NULL || gv_policy_uses_prefix(shared->policies[leg->pool]);
+        bool is_hashed = is_provider || gv_policy_uses_prefix(shared->policies[leg->pool]);
         enum gv_err err = leg->key == NULL ? GV_ENOMEM
                           : is_hashed      ? hash_leg(leg, shared, hash_key, prompt)
                                            : GV_OK;
@@ -318,6 +259,25 @@ static enum gv_err plan_legs(struct gv_plan *plan, const struct gv_proxy_shared 
         }
     }
     return GV_OK;
+}
+
+static void deinit_legs(struct gv_plan_leg legs[GV_PLAN_LEGS_MAX])
+{
+    for (uint32_t i = 0; i < GV_PLAN_LEGS_MAX; i++) {
+        gv_mem_free(GV_MEM_REQUEST, legs[i].chain);
+        gv_mem_free(GV_MEM_REQUEST, legs[i].key);
+        gv_mem_free(GV_MEM_REQUEST, legs[i].asked);
+        legs[i] = (struct gv_plan_leg){.pool = legs[i].pool};
+    }
+}
+
+void gv_plan_drop_other_side(struct gv_plan *plan)
+{
+    if (plan->other != NULL) {
+        deinit_legs(plan->other->legs);
+        gv_mem_free(GV_MEM_REQUEST, plan->other);
+        plan->other = NULL;
+    }
 }
 
 /* Copy a model name that is not in the body, but in the memory of the reader. */
@@ -358,8 +318,6 @@ enum gv_err gv_plan_make(struct gv_plan *plan, const struct gv_proxy_shared *sha
         }
         default_model = ""; /* such as GET /version: any worker can answer */
     }
-    bool is_sequential = gv_pair_is_sequential(shared->config->pd_protocol);
-    enum gv_pool single = GV_POOL_REGULAR;
     memset(plan, 0, sizeof *plan);
     plan->kind = (uint32_t)api;
     plan->model = model.routed;
@@ -375,21 +333,12 @@ enum gv_err gv_plan_make(struct gv_plan *plan, const struct gv_proxy_shared *sha
     plan->omits_media = prompt->omits_media;
     plan->max_tokens = prompt->max_tokens;
     plan->leg_count = 1;
+    plan->view_version = view->version;
     plan->provider = gv_registry_find_provider_model(view, prompt->model);
-    if (plan->provider == NULL && wants_pair(shared, view, model.routed)) {
-        /* If any model will do, the two legs could get different models, so use one leg. */
-        if (spec->pair_use == GV_PAIR_USE_BOTH && !is_any_model &&
-            needs_prefill(shared->config, api, prompt, body)) {
-            plan->leg_count = 2;
-        } else if (spec->pair_use != GV_PAIR_USE_NONE) {
-            single = is_sequential ? GV_POOL_DECODE : GV_POOL_PREFILL;
-            plan->skip = spec->pair_use == GV_PAIR_USE_BOTH ? GV_SKIP_UNFIT : GV_SKIP_NONE;
-        } else if (!model.is_unlisted || !has_departed(shared, model.routed)) {
-            /* Pairs cannot serve this API, and the model is not one whose workers have gone
-             * and may return. */
-            *problem = GV_PROBLEM_NOT_IMPLEMENTED;
-            return GV_EINVAL;
-        }
+    const struct gv_pools_query query = {shared, view, model.routed, prompt, body, is_any_model};
+    enum gv_err err = plan->provider == NULL ? gv_pools_choose(plan, &query, problem) : GV_OK;
+    if (err != GV_OK) {
+        return err;
     }
     char awaited[GV_WORKER_MODEL_MAX];
     if (model.routed.len == 0) {
@@ -398,7 +347,11 @@ enum gv_err gv_plan_make(struct gv_plan *plan, const struct gv_proxy_shared *sha
             gv_slice_text(is_awaited ? find_awaited_model(shared, awaited) : default_model);
         model.hashed = model.routed;
     }
-    enum gv_err err = plan_legs(plan, shared, single, model, prompt, problem);
+    err = plan_legs(plan->legs, plan->leg_count, plan->provider != NULL, shared, model, prompt);
+    if (err == GV_OK && plan->other != NULL) {
+        err = plan_legs(plan->other->legs, plan->other->leg_count, false, shared, model, prompt);
+    }
+    *problem = err == GV_EINVAL ? GV_PROBLEM_NO_MODEL : *problem;
     if (err == GV_OK) {
         err = keep_model(plan, body);
     }
@@ -408,39 +361,36 @@ enum gv_err gv_plan_make(struct gv_plan *plan, const struct gv_proxy_shared *sha
     return err;
 }
 
-/* SGLang makes n samples of a prompt under one room number, where all but one would wait forever
- * for their KV cache. */
-enum gv_problem gv_plan_check_pair(const struct gv_plan *plan, const struct gv_config *config,
-                                   const struct gv_prompt *prompt,
-                                   char detail[GV_PROMPT_DETAIL_BYTES])
+/* The text of the prompt is gone, so the new legs get no fingerprints. Their policies place the
+ * request as they would a prompt that no worker has. */
+bool gv_plan_add_side(struct gv_plan *plan, const struct gv_proxy_shared *shared,
+                      const struct gv_registry_view *view, const struct gv_prompt *prompt,
+                      struct gv_slice body)
 {
-    if (plan->leg_count < 2) {
-        return GV_PROBLEM_NONE;
+    enum gv_pool pool;
+    struct named_model model = {.is_unlisted = false};
+    const char *ignored;
+    bool is_changed = plan->view_version != view->version;
+    plan->view_version = view->version;
+    if (!is_changed || plan->provider != NULL ||
+        gv_key_split(gv_slice_text(plan->legs[0].key), &pool, &model.routed) != GV_OK) {
+        return false;
     }
-    if (!gv_pair_is_sequential(config->pd_protocol) && prompt->several_answers) {
-        snprintf(detail, GV_PROMPT_DETAIL_BYTES,
-                 "'n' must be 1 with separate prefill and decode workers; send one request for "
-                 "each sample");
-        return GV_PROBLEM_BAD_VALUE;
+    model.hashed = model.routed;
+    bool is_any_model = plan->model.len == 0 && !find_default_model(view, &ignored);
+    const struct gv_pools_query query = {shared, view, model.routed, prompt, body, is_any_model};
+    const struct gv_prompt empty = {.asked_bytes = 0};
+    if (gv_pools_add_other(plan, &query) != GV_OK || plan->other == NULL ||
+        plan_legs(plan->other->legs, plan->other->leg_count, false, shared, model, &empty) !=
+            GV_OK) {
+        gv_plan_drop_other_side(plan);
+        return false;
     }
-    const char *refused = gv_pair_is_sequential(config->pd_protocol)
-                              ? NULL
-                              : gv_pair_find_refused((enum gv_api)plan->kind, prompt);
-    if (refused != NULL) {
-        snprintf(detail, GV_PROMPT_DETAIL_BYTES,
-                 "'%s' cannot be served by separate prefill and decode workers, which each have a "
-                 "part of it; leave it out",
-                 refused);
-        return GV_PROBLEM_BAD_VALUE;
+    for (uint32_t i = 0; i < plan->other->leg_count; i++) {
+        plan->other->legs[i].outline = plan->legs[0].outline;
     }
-    if (plan->batch_size > GV_PAIR_BATCH_MAX) {
-        snprintf(detail, GV_PROMPT_DETAIL_BYTES,
-                 "%u prompts in one request; with separate prefill and decode workers there may be "
-                 "%u",
-                 plan->batch_size, GV_PAIR_BATCH_MAX);
-        return GV_PROBLEM_BAD_VALUE;
-    }
-    return GV_PROBLEM_NONE;
+    plan->other->is_located = true;
+    return true;
 }
 
 void gv_plan_deinit(struct gv_plan *plan)
@@ -449,12 +399,8 @@ void gv_plan_deinit(struct gv_plan *plan)
     plan->model_text = NULL;
     gv_mem_free(GV_MEM_REQUEST, plan->whole_name);
     plan->whole_name = NULL;
-    for (uint32_t i = 0; i < GV_PLAN_LEGS_MAX; i++) {
-        gv_mem_free(GV_MEM_REQUEST, plan->legs[i].chain);
-        gv_mem_free(GV_MEM_REQUEST, plan->legs[i].key);
-        gv_mem_free(GV_MEM_REQUEST, plan->legs[i].asked);
-        plan->legs[i] = (struct gv_plan_leg){.pool = plan->legs[i].pool};
-    }
+    deinit_legs(plan->legs);
+    gv_plan_drop_other_side(plan);
 }
 
 enum gv_problem gv_plan_problem(const struct gv_plan *plan, enum gv_pick_result result)

@@ -57,7 +57,7 @@ static enum gv_problem problem_of(enum gv_err err, enum gv_problem problem)
 static enum gv_problem split_for_pair(const struct reading *reading)
 {
     if (reading->pair_members == NULL || reading->plan->leg_count < 2 ||
-        !gv_pair_is_sequential(reading->shared->config->pd_protocol)) {
+        !gv_pair_is_sequential(reading->plan->pd_protocol)) {
         return GV_PROBLEM_NONE;
     }
     enum gv_err err = gv_pair_split(reading->body, reading->pair_members);
@@ -112,8 +112,7 @@ static enum gv_problem read_body(const struct reading *reading)
     if (err != GV_OK) {
         return problem_of(err, problem);
     }
-    problem = gv_plan_check_pair(reading->plan, reading->shared->config, reading->prompt,
-                                 reading->detail);
+    problem = gv_plan_check_pair(reading->plan, reading->prompt, reading->detail);
     if (problem != GV_PROBLEM_NONE) {
         gv_plan_deinit(reading->plan);
         return problem;

@@ -1,6 +1,8 @@
 /* reading.c - see reading.h. */
 #include "proxy/read/reading.h"
 
+#include "proxy/names/model_wait.h"
+#include "proxy/pd/side_choice.h"
 #include "proxy/read/limits/gate.h"
 #include "proxy/read/limits/tenant_limits.h"
 #include "proxy/read/planning.h"
@@ -35,6 +37,19 @@ enum gv_phase_result gv_reading_resume(struct gv_request *request, struct gv_ret
         return GV_PHASE_WAITING;
     }
     if (gv_planning_is_outdated(request)) {
+        gv_planning_start(request);
+        if (gv_planning_is_running(request)) {
+            return GV_PHASE_WAITING;
+        }
+    }
+    if (gv_model_wait_continues(request)) {
+        return GV_PHASE_WAITING;
+    }
+    if (gv_model_wait_end(request)) {
+        if (request->handover != NULL && gv_side_choice_leave_pair(request) != GV_OK) {
+            return refuse(GV_PROBLEM_OVERLOADED, failure);
+        }
+        gv_planning_drop(request);
         gv_planning_start(request);
         if (gv_planning_is_running(request)) {
             return GV_PHASE_WAITING;

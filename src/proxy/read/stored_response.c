@@ -241,6 +241,13 @@ static void bind(struct gv_plan *plan, struct gv_model_plans *model_plans,
     gv_model_plans_bind(model_plans, worker, plan);
     plan->has_holder = true;
     plan->holder = worker->engine;
+    if (plan->other != NULL && worker->pool != GV_POOL_REGULAR) {
+        gv_plan_change_side(plan); /* a new plan is on the regular side */
+    }
+    /* Pairs that could serve the prompt would be a side of the plan. */
+    if (plan->text_bytes > 0 && plan->legs[0].pool == GV_POOL_REGULAR) {
+        return;
+    }
     char key[GV_KEY_MAX];
     /* A request that only fetches, cancels or deletes a response names no model. */
     bool leaves = worker->provider != NULL && plan->model.len == 0 && plan->text_bytes == 0;

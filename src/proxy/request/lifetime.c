@@ -124,6 +124,7 @@ static void keep_or_free(struct gv_proxy *proxy, struct gv_request *request)
 {
     gv_mem_free(GV_MEM_REQUEST, request->failures.excluded);
     gv_mem_free(GV_MEM_REQUEST, request->detail);
+    gv_mem_free(GV_MEM_REQUEST, request->former_legs);
     gv_mem_free(GV_MEM_REQUEST, request->stored.background_id);
     size_t room = 0;
     for (uint32_t i = 0; i < request->leg_room; i++) {

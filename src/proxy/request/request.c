@@ -19,6 +19,7 @@
 #include "proxy/continuation/inquiry_calls.h"
 #include "proxy/finish/completion.h"
 #include "proxy/finish/ending.h"
+#include "proxy/names/model_wait.h"
 #include "proxy/pd/blame.h"
 #include "proxy/pd/handover.h"
 #include "proxy/pd/mooncake.h"
@@ -218,6 +219,8 @@ static void on_wake(struct gv_request *request)
         if (request->client->state == GV_CLIENT_BUSY) { /* otherwise the connection is closing */
             place(request);
         }
+    } else if (gv_model_wait_is_running(request)) {
+        on_body_read(request);
     } else if (gv_gate_is_open(request)) {
         gv_request_report(request, gv_leg_events_tick(request));
     } else {

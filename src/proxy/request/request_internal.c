@@ -19,13 +19,22 @@ void gv_request_set_detail(struct gv_request *request, const char *format, ...)
 
 enum gv_err gv_request_reserve_legs(struct gv_request *request, uint32_t count)
 {
-    GV_ASSERT(count <= GV_PLAN_LEGS_MAX && request->retry.attempt == 0);
+    GV_ASSERT(count <= GV_PLAN_LEGS_MAX);
     if (count <= request->leg_room) {
         return GV_OK;
     }
-    struct gv_leg *legs = gv_mem_resize(GV_MEM_REQUEST, request->legs, count * sizeof *legs);
+    struct gv_leg *legs = gv_mem_resize(GV_MEM_REQUEST, NULL, count * sizeof *legs);
     if (legs == NULL) {
         return GV_ENOMEM;
+    }
+    for (uint32_t i = 0; i < request->leg_room; i++) {
+        legs[i] = request->legs[i];
+    }
+    if (request->retry.attempt > 0) {
+        request->former_legs = request->legs;
+        request->former_legs[0].has_head = false; /* as a new attempt would leave it */
+    } else {
+        gv_mem_free(GV_MEM_REQUEST, request->legs);
     }
     for (uint32_t i = request->leg_room; i < count; i++) {
         legs[i] = (struct gv_leg){.endpoint = NULL};

@@ -94,6 +94,13 @@ struct gv_request_events {
                            struct gv_slice first);
 };
 
+/* See model_wait.h. */
+struct gv_model_wait {
+    uint64_t began_at_ms;
+    bool is_running;
+    bool is_over;
+};
+
 /* The state of turning the request's body into a plan; see planning.h. */
 struct gv_reading {
     struct gv_planning *job; /* borrowed: the job that parses on another thread; NULL: none */
@@ -191,8 +198,11 @@ struct gv_request {
     const struct gv_api_path *route;        /* static: what an engine computes for this path */
     struct gv_list link;                    /* in proxy->waiting, or in proxy->ended at the end */
     struct gv_leg *legs;                    /* owned */
-    uint32_t leg_room;                      /* of `legs`: at least 1, and at least plan.leg_count */
-    char *detail; /* owned: explains an error to the client; NULL: nothing does */
+    /* Owned: the memory from which `legs` has moved between two attempts; NULL: it has not. The
+     * callback that has reported the failure of the first may still read its leg there. */
+    struct gv_leg *former_legs;
+    uint32_t leg_room; /* of `legs`: at least 1, and at least plan.leg_count */
+    char *detail;      /* owned: explains an error to the client; NULL: nothing does */
     /* Owner: read/limits/ */
     struct gv_gate gate;
     struct gv_charge *charge; /* owned: reserved tokens (tenant_limits.h); NULL: no limit applies */
@@ -207,6 +217,7 @@ struct gv_request {
     struct gv_stored_response stored;
     /* Owner: names/ */
     struct gv_model_guard guard;
+    struct gv_model_wait model_wait;
     struct gv_model_plans *model_plans; /* owned; NULL: no rule applies to the name of its model */
     /* Owner: place/ */
     struct gv_placing placing;
@@ -262,7 +273,7 @@ static inline void gv_request_report(struct gv_request *request, struct gv_retry
 /** Replace request->detail. Without memory for it, the client gets the error alone. */
 void gv_request_set_detail(struct gv_request *request, const char *format, ...) GV_PRINTF(2, 3);
 
-/** Make room for `count` legs. They may move, so only before any attempt. Errors: GV_ENOMEM. */
+/** Make room for `count` legs. They may move, so no attempt may be under way. Errors: GV_ENOMEM. */
 GV_MUST_USE enum gv_err gv_request_reserve_legs(struct gv_request *request, uint32_t count);
 
 #endif

@@ -199,7 +199,7 @@ static enum gv_err make_prefill(struct gv_request *request)
     struct gv_leg *leg = &request->legs[GV_LEG_PREFILL];
     struct gv_buf params;
     gv_buf_init(&params, GV_MEM_REQUEST, PARAMS_BYTES);
-    enum gv_err err = gv_mooncake_is_used(request->proxy->shared->config)
+    enum gv_err err = gv_mooncake_is_used(request->plan.pd_protocol)
                           ? gv_mooncake_prefill_params(request, &params)
                           : gv_buf_append_text(&params, GV_PAIR_PREFILL_PARAMS);
     gv_buf_clear(&leg->added);

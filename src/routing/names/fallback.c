@@ -2,6 +2,7 @@
 #include "grapevine/routing/names/fallback.h"
 
 #include "grapevine/base/assert.h"
+#include "grapevine/routing/placement/sides.h"
 #include "grapevine/routing/sessions/sessions.h"
 #include "grapevine/routing/workers/providers.h"
 
@@ -49,7 +50,9 @@ static bool has_worker(const struct gv_fallback_request *request, uint32_t optio
     query.has_panicked = false;
     for (query.leg = 0; query.leg < query.plan->leg_count; query.leg++) {
         if (!gv_placement_has_another(request->placement, request->view, &query)) {
-            return false;
+            return gv_sides_other_state(request->placement, request->view, query) ==
+                       GV_SIDE_READY &&
+                   is_open(request, option);
         }
     }
     return is_open(request, option);

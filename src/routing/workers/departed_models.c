@@ -227,6 +227,25 @@ bool gv_departed_models_has(struct gv_departed_models *models, struct gv_slice m
     return has;
 }
 
+bool gv_departed_models_has_in(struct gv_departed_models *models, enum gv_pool pool,
+                               struct gv_slice model)
+{
+    gv_mutex_lock(&models->lock);
+    bool has =
+        find(&models->by_key, pool, model) != NULL || find(&models->declared, pool, model) != NULL;
+    gv_mutex_unlock(&models->lock);
+    return has;
+}
+
+bool gv_departed_models_is_declared(struct gv_departed_models *models, enum gv_pool pool,
+                                    struct gv_slice model)
+{
+    gv_mutex_lock(&models->lock);
+    bool is_declared = find(&models->declared, pool, model) != NULL;
+    gv_mutex_unlock(&models->lock);
+    return is_declared;
+}
+
 bool gv_departed_models_next(struct gv_departed_models *models, size_t *cursor, enum gv_pool *pool,
                              char model[GV_WORKER_MODEL_MAX])
 {

@@ -218,6 +218,13 @@ static void count_ready(struct gv_registry_snapshot *next, const struct gv_worke
     }
 }
 
+static void add_model_bits(struct gv_registry_snapshot *next, const struct gv_worker *worker)
+{
+    for (uint32_t i = 0; i < worker->model_count; i++) {
+        next->view.model_bits[worker->pool] |= gv_registry_model_bit(worker->model_hashes[i]);
+    }
+}
+
 /* End the change that gv_snapshots_change() or a sister began. The lock is held. */
 static void publish(struct gv_registry *registry, struct gv_registry_snapshot *next)
 {
@@ -328,6 +335,7 @@ static enum gv_err put_at(struct gv_registry *registry, const struct gv_worker *
     }
     gv_worker_identify(at);
     count_ready(next, at, 1);
+    add_model_bits(next, at);
     publish(registry, next);
     return GV_OK;
 }
@@ -427,6 +435,7 @@ static enum gv_err set_models(struct gv_registry *registry, struct gv_slice url,
     note_new_models(registry, worker, models);
     gv_model_list_give(gv_model_list_of(worker));
     gv_model_list_set(worker, models);
+    add_model_bits(next, worker);
     publish(registry, next);
     return GV_OK;
 }

@@ -90,6 +90,7 @@ static struct gv_registry_snapshot *take_spare(struct gv_registry_snapshots *sna
         copy_workers(&spare->workers[place], &current->workers[place], 1);
     }
     memcpy(spare->view.ready_count, current->view.ready_count, sizeof spare->view.ready_count);
+    memcpy(spare->view.model_bits, current->view.model_bits, sizeof spare->view.model_bits);
     spare->view.version = current->view.version;
     spare->references = 1;
     snapshots->spare = NULL;
@@ -108,6 +109,7 @@ static struct gv_registry_snapshot *copy_around(const struct gv_registry_snapsho
         copy_workers(made->workers, current->workers, upto);
         copy_workers(made->workers + to, current->workers + from, current->view.count - from);
         memcpy(made->view.ready_count, current->view.ready_count, sizeof made->view.ready_count);
+        memcpy(made->view.model_bits, current->view.model_bits, sizeof made->view.model_bits);
         made->names = gv_names_take(current->names);
         made->view.names = made->names;
         made->view.providers = current->view.providers;

@@ -223,6 +223,11 @@ static void print_resolution(const json_t *answer)
     if (json_string_length(json_object_get(resolution, "why")) > 0) {
         print_line(stdout, "because %s", text_of(resolution, "why"));
     }
+    const json_t *side = json_object_get(answer, "side");
+    if (side != NULL) {
+        print_line(stdout, "the %s side of the model serves it, because %s", text_of(side, "name"),
+                   text_of(side, "why"));
+    }
 }
 
 static void print_all_json(const struct answers *answers, const char *worker, bool agree)

@@ -79,6 +79,22 @@ static void the_prefill_decode_config_serves(void)
     gv_world_end(&world);
 }
 
+static void the_mixed_pools_config_serves_on_both_sides(void)
+{
+    make_keys();
+    expect_valid("mixed-pools/node.yaml");
+    struct gv_world_worker *regular = gv_world_add_worker(&world, "regular");
+    struct gv_world_worker *prefill = gv_world_add_worker(&world, "prefill");
+    gv_world_add_worker(&world, "decode");
+    start("mixed-pools/node.yaml");
+    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
+    for (int seed = 0; seed < 40; seed++) {
+        CU_ASSERT_EQUAL(gv_world_chat_seed(&world.nodes[0], seed, NULL), 200);
+    }
+    CU_ASSERT(gv_world_stat(regular, "requests") > 0 && gv_world_stat(prefill, "requests") > 0);
+    gv_world_end(&world);
+}
+
 /* ---- guarded: HTTPS, tenants, operators, settings ---- */
 
 static const char *write_file(const char *name, const char *text)
@@ -293,5 +309,6 @@ static void the_dns_config_lets_routers_find_each_other(void)
 
 GV_SUITE("integration/configs", GV_CASE(the_cluster_config_starts_three_nodes_that_serve),
          GV_CASE(the_prefill_decode_config_serves),
+         GV_CASE(the_mixed_pools_config_serves_on_both_sides),
          GV_CASE(the_guarded_config_serves_tenants_and_operators),
          GV_CASE(the_dns_config_lets_routers_find_each_other))

@@ -7,7 +7,10 @@ static void contradicting_options_are_errors(void)
 {
     refuses(FLAGS("--pd-disaggregation", "--prefill", "http://a:1"), "--decode is missing");
     refuses(FLAGS("--pd-disaggregation", "--decode", "http://a:1"), "--prefill is missing");
-    refuses(FLAGS("--prefill", "http://a:1"), "mean nothing without --pd-disaggregation");
+    refuses(FLAGS("--prefill", "http://a:1"), "--decode is missing");
+    refuses(FLAGS("--model-pd-protocol", "m=nixl"), "'m=nixl' is not MODEL=PROTOCOL");
+    refuses(FLAGS("--model-pd-protocol", "=vllm"), "'=vllm' is not MODEL=PROTOCOL");
+    refuses(FLAGS("--model-pd-protocol", "m=vllm", "m=sglang"), "a second protocol");
     refuses(FLAGS("--policy", "best"), "there is no policy 'best'; there are");
     refuses(FLAGS("--decode-policy", "best"), "--decode-policy: there is no policy");
     refuses(FLAGS("--assignment-mode", "max_load"), "is none of random, min_load and min_group");

@@ -12,15 +12,14 @@ static void selectors_are_taken_as_kubectl_and_smg_write_them(void)
          NULL);
     CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
     CU_ASSERT_EQUAL(run.config.selector.count, 4);
-    CU_ASSERT_EQUAL(run.config.decode_selector.count, 0);
-    CU_ASSERT(has_message(&run, "--decode-selector has no effect without --pd-disaggregation"));
+    CU_ASSERT_EQUAL(run.config.decode_selector.count, 1);
     done(&run);
 }
 
 static void mistakes_are_refused_with_what_to_write(void)
 {
     refuses(FLAGS("--service-discovery"), "--selector KEY=VALUE");
-    refuses(FLAGS("--service-discovery", "--pd-disaggregation", "--selector=a=b"),
+    refuses(FLAGS("--service-discovery", "--pd-disaggregation"),
             "--prefill-selector and --decode-selector");
     refuses(FLAGS("--service-discovery", "--selector", "app: vllm"), "'app:' is neither KEY=VALUE");
     refuses(FLAGS("--service-discovery", "--router-selector=a=b"), "--mesh-keyring FILE");

@@ -27,7 +27,7 @@ static void node_is_ready_when_its_ready_workers_can_serve_requests(void)
     static const struct case_row rows[] = {
         {0, 0, 0, false, false}, {1, 0, 0, false, true}, {0, 1, 0, false, false},
         {0, 0, 1, false, false}, {0, 1, 1, false, true}, {0, 0, 0, true, false},
-        {1, 0, 0, true, false},  {1, 1, 0, true, false}, {0, 1, 1, true, true},
+        {1, 0, 0, true, true},   {1, 1, 0, true, true},  {0, 1, 1, true, true},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct gv_config config = {.pd_disaggregation = rows[i].pd ? 1 : 0};
@@ -36,7 +36,7 @@ static void node_is_ready_when_its_ready_workers_can_serve_requests(void)
         struct gv_proxy_shared shared = {.config = &config, .events = &events};
         char text[GV_READINESS_BYTES];
         node_is_ready = true;
-        CU_ASSERT_EQUAL(gv_readiness_has_workers(&config, &view), rows[i].ready);
+        CU_ASSERT_EQUAL(gv_readiness_has_workers(&view), rows[i].ready);
         CU_ASSERT_EQUAL(gv_readiness_judge(&shared, &view, false, text), rows[i].ready);
         CU_ASSERT_EQUAL(strstr(text, "\"status\":\"ready\"") != NULL, rows[i].ready);
     }
@@ -44,16 +44,15 @@ static void node_is_ready_when_its_ready_workers_can_serve_requests(void)
 
 static void a_request_can_wait_for_the_first_health_check_of_the_only_workers(void)
 {
-    struct gv_config config = {.pd_disaggregation = 0};
     struct gv_worker workers[2] = {{.state = GV_WORKER_NOT_READY}, {.state = GV_WORKER_PENDING}};
     struct gv_registry_view view = {.count = 2, .workers = workers};
-    CU_ASSERT_TRUE(gv_readiness_awaits_worker(&config, &view));
+    CU_ASSERT_TRUE(gv_readiness_awaits_worker(&view));
     view.count = 1;
-    CU_ASSERT_FALSE(gv_readiness_awaits_worker(&config, &view));
+    CU_ASSERT_FALSE(gv_readiness_awaits_worker(&view));
     view.count = 2;
     workers[0].state = GV_WORKER_READY;
     view.ready_count[GV_POOL_REGULAR] = 1;
-    CU_ASSERT_FALSE(gv_readiness_awaits_worker(&config, &view));
+    CU_ASSERT_FALSE(gv_readiness_awaits_worker(&view));
 }
 
 static void response_gives_the_reason_when_not_ready(void)

@@ -138,6 +138,14 @@ SCHEMAS: dict[str, Json] = {
                 turns=integer("The earlier turns that the cluster knows of."),
             )
         ),
+        side=Maybe(
+            record(
+                "If both regular workers and pairs of the model can serve such a request.",
+                name=text("`regular` or `paired`."),
+                reason=text("The rule that has chosen the side, such as `session` or `load`."),
+                why=text("The reason as a sentence."),
+            )
+        ),
         resolution=Maybe(
             record(
                 "If the model's name has a rule.",

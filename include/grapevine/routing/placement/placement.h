@@ -79,6 +79,7 @@ struct gv_placement_query {
     bool has_panicked;        /* an earlier attempt went to an unhealthy worker */
     const uint32_t *excluded; /* indexes of workers or engines that failed this request */
     uint32_t excluded_count;
+    const struct gv_worker *partner; /* chosen for the other leg of a pair; NULL: there is none */
     uint32_t public_api; /* the request's bit in gv_provider.apis; 0: it goes to no provider */
     /** Is this worker of a kind that can serve the request? NULL: all are. */
     bool (*allows)(void *owner, const struct gv_worker *worker);
@@ -254,7 +255,8 @@ enum gv_pass_reason {
     GV_PASS_BREAKER,
     GV_PASS_MODEL,   /* it lists no models, and others list this one */
     GV_PASS_CONTEXT, /* its context seems too short, and another worker's is longer */
-    GV_PASS_HOLDER   /* another engine has stored what the request refers to */
+    GV_PASS_HOLDER,  /* another engine has stored what the request refers to */
+    GV_PASS_PARTNER  /* it and the other worker of the pair refuse each other's KV cache */
 };
 
 struct gv_passed_over {

@@ -3,7 +3,8 @@
  * fingerprints.
  *
  * A plan is made once, however many attempts follow. A leg is the part of a request that one worker
- * serves: most requests have one, those for a prefill and a decode worker have two.
+ * serves: most requests have one, those for a prefill and a decode worker have two. If a
+ * model has both regular workers and pairs, the plan has the legs of both sides (sides.h).
  */
 #ifndef GV_ROUTING_PLAN_H
 #define GV_ROUTING_PLAN_H
@@ -44,6 +45,17 @@ struct gv_plan_leg {
     bool is_overflow;
 };
 
+/* The side of a model that a plan does not use now. The first three members are as in the plan. */
+struct gv_plan_side {
+    enum gv_skip skip;
+    uint32_t leg_count;
+    struct gv_plan_leg legs[GV_PLAN_LEGS_MAX];
+    /* These describe the request, and do not change with the side. */
+    bool is_stored;  /* its response is stored, and only a regular worker can continue it */
+    bool is_located; /* gv_sides_locate() has been called */
+    uint32_t arrival_attempt; /* the attempts that it had made when it came to its present side */
+};
+
 struct gv_plan {
     struct gv_slice model; /* as workers list it; empty: any worker will do. Borrowed from the body
                               or `model_text` */
@@ -53,6 +65,7 @@ struct gv_plan {
     uint32_t holder;   /* index of an engine */
     bool has_holder;   /* the request refers to a response that only engine `holder` stores */
     bool is_unlisted;  /* the request names a model that no worker lists */
+    bool lacks_side;   /* neither regular workers nor pairs serve the model, in any state */
     bool has_fallback; /* another model may take the request if it has to wait */
     bool stream;
     bool skips_cache; /* it wants log-probabilities of the prompt, for which engines compute all of
@@ -71,7 +84,43 @@ struct gv_plan {
     enum gv_skip skip;
     uint32_t leg_count; /* 1, or 2 for prefill and decode, in this order */
     struct gv_plan_leg legs[GV_PLAN_LEGS_MAX];
+    struct gv_plan_side *other; /* owned; NULL: only one side of the model can serve the request */
+    uint64_t view_version;      /* of the registry, when the sides were last looked for */
+    const char *pd_protocol;    /* static: that of the model's pairs; NULL: no side has pairs */
 };
+
+/** The plan as it would be on its other side, which it must have. The result borrows all that it
+ * points to, and has only that side. */
+static inline struct gv_plan gv_plan_other_side(const struct gv_plan *plan)
+{
+    struct gv_plan result = *plan;
+    result.skip = plan->other->skip;
+    result.leg_count = plan->other->leg_count;
+    result.legs[0] = plan->other->legs[0];
+    result.legs[1] = plan->other->legs[1];
+    result.other = NULL;
+    return result;
+}
+
+/** Exchange the two sides of `plan`. Its `skip` must not be GV_SKIP_HELD. */
+static inline void gv_plan_change_side(struct gv_plan *plan)
+{
+    struct gv_plan_side *other = plan->other;
+    struct gv_plan changed = gv_plan_other_side(plan);
+    other->skip = plan->skip;
+    other->leg_count = plan->leg_count;
+    other->legs[0] = plan->legs[0];
+    other->legs[1] = plan->legs[1];
+    *plan = changed;
+    plan->other = other;
+}
+
+/** The request of a plan with two sides has come to one of them, after `attempt` attempts. */
+static inline void gv_plan_note_arrival(struct gv_plan *plan, uint32_t attempt)
+{
+    plan->other->is_located = true;
+    plan->other->arrival_attempt = attempt;
+}
 
 /** A fingerprint of the whole prompt; 0 if the policy uses no fingerprints. The length is added to
  * distinguish prompts that differ only beyond GV_FINGERPRINTS_MAX blocks. */

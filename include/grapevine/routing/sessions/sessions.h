@@ -73,11 +73,22 @@ void gv_sessions_apply(struct gv_turn_table *sessions, const struct gv_operation
 /** Did the latest turn of `session` go to the pool and model of `leg`? */
 bool gv_session_was_at(const struct gv_session *session, const struct gv_plan_leg *leg);
 
-/** Did it go to the model of `plan`? A turn for a pair may have gone to either of its pools. */
-static inline bool gv_session_was_at_model(const struct gv_plan *plan)
+/** Did it go to the side that `plan` uses? A turn for a pair may have gone to either of its pools.
+ */
+static inline bool gv_session_was_at_side(const struct gv_plan *plan)
 {
     return gv_session_was_at(&plan->session, &plan->legs[0]) ||
            (plan->leg_count > 1 && gv_session_was_at(&plan->session, &plan->legs[1]));
+}
+
+/** Did it go to the model of `plan`, on either side? */
+static inline bool gv_session_was_at_model(const struct gv_plan *plan)
+{
+    bool was_there = gv_session_was_at_side(plan);
+    for (uint32_t i = 0; !was_there && plan->other != NULL && i < plan->other->leg_count; i++) {
+        was_there = gv_session_was_at(&plan->session, &plan->other->legs[i]);
+    }
+    return was_there;
 }
 
 #endif

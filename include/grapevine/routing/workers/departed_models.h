@@ -61,6 +61,14 @@ uint64_t gv_departed_models_keep_ms(struct gv_departed_models *models);
 /** Is `model` departed or declared in any pool? */
 bool gv_departed_models_has(struct gv_departed_models *models, struct gv_slice model);
 
+/** The same for one pool. */
+bool gv_departed_models_has_in(struct gv_departed_models *models, enum gv_pool pool,
+                               struct gv_slice model);
+
+/** Is `model` declared in `pool`? */
+bool gv_departed_models_is_declared(struct gv_departed_models *models, enum gv_pool pool,
+                                    struct gv_slice model);
+
 /** Copy the model at `*cursor`, which starts at 0, and advance. false: there are no more. A change
  * during the iteration may make it skip or repeat models, and a model that is both departed and
  * declared comes twice. */

@@ -47,7 +47,7 @@ static bool awaits_start(struct gv_request *request)
     if (!proxy->started) {
         return age_ms_of(request) < shared->config->queue_timeout_ms && !proxy->draining;
     }
-    return gv_readiness_awaits_worker(shared->config, gv_proxy_view(proxy)) &&
+    return gv_readiness_awaits_worker(gv_proxy_view(proxy)) &&
            age_ms_of(request) < GV_CLIENT_WORKER_WAIT_MS;
 }
 
