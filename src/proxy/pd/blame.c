@@ -194,6 +194,64 @@ void gv_blame_defer(struct gv_request *request)
     }
 }
 
+/* A search for a partner of the engine `engine`. */
+struct partner_search {
+    struct gv_pairings *pairings;
+    uint32_t engine;
+    uint32_t failed_engine; /* the partner with which it has failed */
+    uint64_t now_ms;
+};
+
+static bool may_be_compatible(void *owner, const struct gv_worker *worker)
+{
+    const struct partner_search *search = owner;
+    enum gv_pairing own =
+        gv_pairings_judge(search->pairings, worker->engine, search->engine, search->now_ms);
+    return own <= GV_PAIRING_UNKNOWN &&
+           gv_pairings_judge(search->pairings, worker->engine, search->failed_engine,
+                             search->now_ms) != GV_PAIRING_PROVEN;
+}
+
+/* May the worker of `leg` be healthy, and only of another version than its partner in `failure`?
+ * It may while the other pool has a worker that is not known to be like that partner, and with
+ * which it has not failed. */
+static bool may_be_incompatible(struct gv_request *request, const struct gv_blame_failure *failure,
+                                uint32_t leg)
+{
+    struct partner_search search = {gv_breakers_pairings(request->proxy->shared->breakers),
+                                    failure->workers[leg].engine, failure->workers[1 - leg].engine,
+                                    gv_request_now_ms(request)};
+    struct gv_placement_query query = {.plan = &request->plan,
+                                       .leg = 1 - leg,
+                                       .now_ms = search.now_ms,
+                                       .allows = may_be_compatible,
+                                       .owner = &search};
+    return gv_blame_may_excuse(failure, leg) &&
+           gv_placement_has_another(&request->proxy->placement, gv_proxy_view(request->proxy),
+                                    &query);
+}
+
+/* The request has succeeded at another pair, so it has not caused `failure`. */
+static void note_pairing(struct gv_request *request, const struct gv_blame_failure *failure)
+{
+    const struct gv_blame_worker *workers = failure->workers;
+    uint32_t avoid_ms = gv_pairings_note_failure(
+        gv_breakers_pairings(request->proxy->shared->breakers), workers[GV_LEG_PREFILL].engine,
+        workers[GV_LEG_DECODE].engine, gv_request_now_ms(request));
+    const struct gv_endpoint *prefill =
+        gv_endpoint_find(request->proxy->endpoints, workers[GV_LEG_PREFILL].index);
+    const struct gv_endpoint *decode =
+        gv_endpoint_find(request->proxy->endpoints, workers[GV_LEG_DECODE].index);
+    if (avoid_ms > 0 && prefill != NULL && decode != NULL) {
+        /* Event: Handovers between these two workers, and between those that work with each of
+         * them, keep failing. The node avoids such pairs for `avoided_s` seconds. */
+        gv_log(GV_LOG_WARN, "pair.incompatible", GV_STR("prefill", prefill->url),
+               GV_STR("decode", decode->url), GV_UINT("avoided_s", avoid_ms / 1000),
+               GV_STR("advice", "this is usual during a rolling upgrade; otherwise compare the "
+                                "versions and KV cache settings of the engines"));
+    }
+}
+
 void gv_blame_on_answer(struct gv_request *request)
 {
     const struct gv_leg *leg = gv_request_answer_leg(request);
@@ -209,12 +267,18 @@ void gv_blame_on_answer(struct gv_request *request)
         (void)gv_breakers_note_handover(breakers, request->legs[i].worker, GV_BREAKER_GOOD);
     }
     for (uint32_t at = 0; at < blame->history.count; at++) {
+        note_pairing(request, &blame->history.failures[at]);
+    }
+    gv_pairings_note_success(gv_breakers_pairings(breakers),
+                             request->legs[GV_LEG_PREFILL].endpoint->engine, leg->endpoint->engine);
+    for (uint32_t at = 0; at < blame->history.count; at++) {
         const struct gv_blame_failure *failure = &blame->history.failures[at];
         const struct gv_handovers now[GV_PLAN_LEGS_MAX] = {
             gv_breakers_note_handover(breakers, failure->workers[0].index, GV_BREAKER_NEUTRAL),
             gv_breakers_note_handover(breakers, failure->workers[1].index, GV_BREAKER_NEUTRAL)};
         uint32_t blamed = gv_blame_after_success(failure, now);
-        if (blamed != GV_BLAME_NEITHER && failure->weight > 0) {
+        if (blamed != GV_BLAME_NEITHER && failure->weight > 0 &&
+            !may_be_incompatible(request, failure, blamed)) {
             count_failures(request, failure, blamed, failure->weight);
         }
     }

@@ -74,10 +74,26 @@ static bool choose_untried(struct gv_blame_history *history)
     return fewest < UINT64_MAX;
 }
 
+/* Has some worker taken part in all failures? */
+static bool has_one_cause(const struct gv_blame_history *history)
+{
+    bool is_common[GV_PLAN_LEGS_MAX] = {true, true};
+    for (uint32_t i = 0; i < history->count; i++) {
+        for (uint32_t leg = 0; leg < GV_PLAN_LEGS_MAX; leg++) {
+            is_common[leg] &=
+                history->failures[i].workers[leg].index == last_of(history)->workers[leg].index;
+        }
+    }
+    return is_common[GV_LEG_PREFILL] || is_common[GV_LEG_DECODE];
+}
+
 /*
  * Replacing both workers is most likely to succeed, but does not show which one was at fault. So
  * both are replaced only after their first failure and in the last retry. If they have failed
  * equally often, the prefill worker is replaced to tell them apart.
+ *
+ * If no single worker explains all failures, the pools probably have engines of two versions. Then
+ * a new pair is a guess, while each replaced partner is one of the wrong version less.
  */
 bool gv_blame_choose_next(struct gv_blame_history *history, const bool has_new[GV_PLAN_LEGS_MAX],
                           bool is_last_retry)
@@ -86,7 +102,8 @@ bool gv_blame_choose_next(struct gv_blame_history *history, const bool has_new[G
     uint32_t suspect = gv_blame_suspect(last);
     bool is_first = suspect == GV_BLAME_NEITHER && last->workers[0].handovers.failure_count <= 1;
     suspect = suspect == GV_BLAME_NEITHER ? GV_LEG_PREFILL : suspect;
-    bool keeps_partner = has_new[suspect] && !is_first && !is_last_retry;
+    bool keeps_partner =
+        has_new[suspect] && !((is_first || is_last_retry) && has_one_cause(history));
     for (uint32_t leg = 0; leg < GV_PLAN_LEGS_MAX; leg++) {
         if (keeps_partner && leg != suspect) {
             history->next[leg] = last->workers[leg].index;
@@ -151,6 +168,12 @@ uint32_t gv_blame_without_retry(const struct gv_blame_history *history,
         return suspect;
     }
     return !has_new[reporter] && has_new[1 - reporter] ? 1 - reporter : reporter;
+}
+
+bool gv_blame_may_excuse(const struct gv_blame_failure *failure, uint32_t leg)
+{
+    return (uint64_t)failure->workers[leg].handovers.failure_count * failure->weight <
+           GV_BLAME_WEIGHT_MAX;
 }
 
 uint32_t gv_blame_weight(uint64_t waited_ms)

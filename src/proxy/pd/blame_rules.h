@@ -9,7 +9,8 @@
  * the higher count is the suspect.
  *
  * The retry replaces the suspect and keeps its partner. If the retry succeeds, neither the request
- * nor the partner was at fault, so the suspect is blamed.
+ * nor the partner was at fault, so the suspect is blamed. The exception is a suspect that may work
+ * with other partners (routing/health/pairings.h).
  *
  * Pure.
  */
@@ -76,6 +77,10 @@ uint32_t gv_blame_after_success(const struct gv_blame_failure *failure,
  * Returns GV_BLAME_NEITHER if the request itself may be the cause. */
 uint32_t gv_blame_without_retry(const struct gv_blame_history *history,
                                 const bool has_new[GV_PLAN_LEGS_MAX]);
+
+/** May `failure` be put down to a pair of different versions, instead of the worker of `leg`? Not
+ * once the weights of that worker's failures in a row have reached GV_BLAME_WEIGHT_MAX. */
+bool gv_blame_may_excuse(const struct gv_blame_failure *failure, uint32_t leg);
 
 /** How many times a circuit breaker counts a failure that came `waited_ms` after the request. */
 uint32_t gv_blame_weight(uint64_t waited_ms);

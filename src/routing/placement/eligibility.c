@@ -234,6 +234,46 @@ static uint32_t keep_ready(const struct gv_worker **eligible, uint32_t count)
     return kept > 0 ? kept : count;
 }
 
+/* A worker that fails with every ready partner is not avoided. It is broken, which is for its
+ * circuit breaker to find. */
+static bool is_avoided(const struct gv_eligibility *search, const struct gv_worker *worker)
+{
+    const struct gv_placement_query *query = search->query;
+    struct gv_pairings *pairings = gv_breakers_pairings(search->placement->breakers);
+    if (query->partner == NULL ||
+        gv_pairings_judge(pairings, worker->engine, query->partner->engine, query->now_ms) !=
+            GV_PAIRING_AVOIDED) {
+        return false;
+    }
+    bool has_partner = gv_pairings_is_proven(pairings, worker->engine);
+    for (uint32_t i = 0; i < search->view->count && !has_partner; i++) {
+        const struct gv_worker *other = &search->view->workers[i];
+        has_partner = other->pool == query->partner->pool && other->state == GV_WORKER_READY &&
+                      gv_worker_serves(other, query->plan->model) &&
+                      gv_pairings_judge(pairings, worker->engine, other->engine, query->now_ms) !=
+                          GV_PAIRING_AVOIDED;
+    }
+    return has_partner;
+}
+
+/* Leave out the workers that refuse the KV cache of the pair's other worker, unless that leaves
+ * none. */
+static uint32_t keep_compatible(const struct gv_eligibility *search, uint32_t count)
+{
+    const struct gv_worker **eligible = search->placement->eligible;
+    if (!gv_pairings_avoids_any(gv_breakers_pairings(search->placement->breakers),
+                                search->query->now_ms)) {
+        return count;
+    }
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        if (!is_avoided(search, eligible[i])) {
+            eligible[kept++] = eligible[i];
+        }
+    }
+    return kept > 0 ? kept : count;
+}
+
 /* Adjacent workers mostly share one list of models, so the list that matched last is not searched
  * again. */
 uint32_t gv_eligibility_gather(const struct gv_eligibility *search)
@@ -270,6 +310,7 @@ uint32_t gv_eligibility_gather(const struct gv_eligibility *search)
         all_bits &= worker->context_tokens;
     }
     count = query->plan->has_holder ? keep_ready(search->placement->eligible, count) : count;
+    count = query->partner != NULL && excludes ? keep_compatible(search, count) : count;
     return count > 1 && any_bits != all_bits && excludes ? keep_long_enough(search, count) : count;
 }
 
@@ -392,7 +433,7 @@ static enum gv_pass_reason why_passed_over(const struct gv_eligibility *search,
     if (!is_available(search, worker)) {
         return worker->state == GV_WORKER_READY ? GV_PASS_BREAKER : GV_PASS_STATE;
     }
-    return GV_PASS_CONTEXT;
+    return is_avoided(search, worker) ? GV_PASS_PARTNER : GV_PASS_CONTEXT;
 }
 
 /* The eligible workers are in the order of the view, so one pass over both finds the others. */

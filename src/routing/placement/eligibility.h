@@ -19,8 +19,9 @@ struct gv_eligibility {
 bool gv_eligibility_is_targeted(const struct gv_eligibility *search);
 
 /** Write the eligible workers to placement->eligible, in the order of the view, which is by URL.
- * Returns their number. Unless the request names its worker, two kinds are left out: those that
- * have failed it, and those whose context seems too short while another's is longer. */
+ * Returns their number. Unless the request names its worker, three kinds are left out: those that
+ * have failed it, those that refuse the KV cache of query->partner while others do not, and those
+ * whose context seems too short while another's is longer. */
 uint32_t gv_eligibility_gather(const struct gv_eligibility *search);
 
 /** Would a pick find a worker that has not failed this request? */
