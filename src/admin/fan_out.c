@@ -3,6 +3,8 @@
  */
 #include "admin/fan_out.h"
 
+#include "grapevine/net/timer.h"
+
 #include <stdio.h>
 #include <string.h>
 
@@ -21,6 +23,7 @@ static void free_state(const struct gv_fan_out_plan *plan)
 static void free_fan_out(struct gv_fan_out *fan_out)
 {
     gv_list_remove(&fan_out->link);
+    gv_timer_close(fan_out->timer);
     for (uint32_t i = 0; i < fan_out->reply_count; i++) {
         gv_buf_deinit(&fan_out->replies[i].body);
     }
@@ -90,6 +93,27 @@ void gv_fan_out_finish(struct gv_fan_out *fan_out)
     respond(fan_out, &response);
 }
 
+static void on_settled(void *owner)
+{
+    gv_fan_out_finish(owner);
+}
+
+/* All workers have replied. Without memory for a timer, the response is not delayed. */
+static void settle(struct gv_fan_out *fan_out)
+{
+    bool is_done = false;
+    for (uint32_t i = 0; i < fan_out->reply_count && !is_done; i++) {
+        is_done = gv_fan_out_reply_is_ok(&fan_out->replies[i]);
+    }
+    if (is_done && fan_out->plan.settle_ms > 0 &&
+        gv_timer_open(fan_out->parts->fan_outs->loop, on_settled, fan_out, &fan_out->timer) ==
+            GV_OK) {
+        gv_timer_start(fan_out->timer, fan_out->plan.settle_ms, 0);
+    } else {
+        gv_fan_out_finish(fan_out);
+    }
+}
+
 static void on_answer(void *owner, const struct gv_http_call_response *response)
 {
     struct gv_fan_out_reply *reply = owner;
@@ -111,7 +135,7 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
     }
     ask_more(fan_out);
     if (fan_out->pending_count == 0 && fan_out->sent_count == fan_out->reply_count) {
-        gv_fan_out_finish(fan_out);
+        settle(fan_out);
     }
 }
 

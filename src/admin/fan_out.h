@@ -31,6 +31,7 @@ struct gv_fan_out_plan {
     const char *path;        /* with query; copied */
     const char *second_path; /* tried after a 404 for `path`; NULL: none */
     uint64_t timeout_ms;
+    uint64_t settle_ms; /* the response is delayed by this much if any worker has done it */
     void (*finish)(struct gv_fan_out *fan_out, struct gv_response *response);
     struct gv_slice body; /* JSON, copied; may be empty */
     bool asks_nodes;      /* the targets are other nodes, numbered by the caller */
@@ -48,6 +49,7 @@ struct gv_fan_out {
     struct gv_buf body;
     const struct gv_registry_view *view; /* a reference, owned */
     struct gv_fan_out_reply *replies;    /* owned */
+    struct gv_timer *timer;              /* owned: runs for plan.settle_ms; may be NULL */
     uint32_t reply_count;
     uint32_t sent_count;
     uint32_t pending_count;

@@ -50,6 +50,15 @@ static bool changes_sleep(const char *path)
            strstr(path, "pause") != NULL || strstr(path, "resume") != NULL;
 }
 
+/* After this time, no node refuses a new adapter by an old list of models (see model_wait.h in the
+ * proxy). The tenth is for event loops whose clocks lag. */
+static uint64_t settle_ms_of(enum gv_method method, const char *normal)
+{
+    bool loads = method != GV_METHOD_DELETE && strstr(normal, "adapter") != NULL &&
+                 strstr(normal, "unload") == NULL;
+    return loads ? GV_ACTIVITY_MODELS_AGE_MS + GV_ACTIVITY_MODELS_AGE_MS / 10 : 0;
+}
+
 /* The engine did it: what the router knows of all its ranks may have changed. */
 static void note_change(const struct gv_fan_out *fan_out, const struct gv_worker *worker)
 {
@@ -227,6 +236,7 @@ struct gv_fan_out *gv_all_workers_api_ask(const struct gv_admin_parts *parts,
         .method = gv_method_name(request->method),
         .path = target,
         .timeout_ms = config->request_timeout_ms,
+        .settle_ms = settle_ms_of(request->method, normal),
         .finish = finish,
         .is_admin = true,
         .body = has_body ? request->body : gv_slice_of(NULL, 0),

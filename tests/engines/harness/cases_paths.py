@@ -58,10 +58,10 @@ def an_adapter_reaches_all_workers(fleet: Fleet) -> str:
         return all(client.ask(port, "/v1/chat/completions", body).status == status for port in ports)
 
     said(fleet.routers[0].port, "/v1/load_lora_adapter", adapter)
-    took = wait_for("all engines and routers serve the adapter", lambda: all_answer(200), 60)
+    expect(all_answer(200), "not all engines and routers serve the adapter at once")
     said(fleet.routers[1].port, "/v1/unload_lora_adapter", {"lora_name": "everywhere"})
     wait_for("all engines and routers refuse the adapter", lambda: all_answer(404), 60)
-    return f"served by all after {took:.1f} s"
+    return "served by all at once"
 
 
 def cases(kind: str) -> list[Case]:
