@@ -111,7 +111,6 @@ export class Cluster {
     }
     writeFileSync(`${folder}/admin.key`, ADMIN_KEY, { mode: 0o600 });
     writeFileSync(`${folder}/provider.key`, PROVIDER_KEY, { mode: 0o600 });
-    // Only a file can list regular workers beside pairs.
     const workers = cluster.engines.map(({ url, role }) => ({ url, worker_type: role }));
     writeFileSync(`${folder}/workers.json`, JSON.stringify({ workers }));
     cluster.options = { ...optionsOf(cluster.models, clients), discovery_file: `${folder}/workers.json`,

@@ -2,10 +2,12 @@
 import { wordsOf } from './random.js';
 
 // For each model, its kind of engine and the flags of each engine. The engines of `small` have so little memory and so
-// few slots that requests wait in the nodes. The nodes know no engine of `cloud`.
+// few slots that requests wait in the nodes. The nodes know no engine of `cloud`. `mixed` has a regular engine and a
+// pair, whose protocol is not that of `paired`.
 export const modelsOf = (random) => {
   const pairKind = random.oneOf(['vllm', 'sglang']);
-  const inPair = (role) => ({ role, flags: ['--role', role, '--pd-protocol', pairKind, '--pd-timeout-ms', '2000'] });
+  const mixedKind = pairKind === 'vllm' ? 'sglang' : 'vllm';
+  const inPair = (kind) => (role) => ({ role, flags: ['--role', role, '--pd-protocol', kind, '--pd-timeout-ms', '2000'] });
   const regular = (...flags) => ({ role: 'regular', flags });
   const small = regular('--capacity-tokens', '4096', '--max-running', '1', '--decode-ms', '8');
   return {
@@ -13,7 +15,8 @@ export const modelsOf = (random) => {
     large: { kind: 'vllm', engines: [regular(), regular(), regular()] },
     small: { kind: 'sglang', engines: [small, small] },
     native: { kind: 'sglang', engines: [regular(), regular()] },
-    paired: { kind: pairKind, engines: ['prefill', 'prefill', 'decode', 'decode'].map(inPair) },
+    paired: { kind: pairKind, engines: ['prefill', 'prefill', 'decode', 'decode'].map(inPair(pairKind)) },
+    mixed: { kind: mixedKind, engines: [regular(), ...['prefill', 'decode'].map(inPair(mixedKind))] },
   };
 };
 
@@ -39,6 +42,7 @@ export const NAMES = {
   small: { weight: 2, models: ['small', 'cloud', 'large'] },
   native: { weight: 2, models: ['native', 'cloud'] },
   paired: { weight: 3, models: ['paired'] },
+  mixed: { weight: 3, models: ['mixed'] },
   alias: { weight: 2, models: ['large'] },
   split: { weight: 2, models: ['large', 'paired'] },
   absent: { weight: 1, models: ['cloud', 'large'] },
@@ -54,7 +58,7 @@ export const CALLERS = {
   acme: { weight: 5, key: 'key-of-acme', tenant: 'acme', mayLeave: true },
   beta: { weight: 3, key: 'key-of-beta', tenant: 'beta' },
   thrifty: { weight: 1, key: 'key-of-thrifty', tenant: 'thrifty', isLimited: true, mayLeave: true },
-  narrow: { weight: 1, key: 'key-of-narrow', tenant: 'narrow', barred: ['native', 'paired'] },
+  narrow: { weight: 1, key: 'key-of-narrow', tenant: 'narrow', barred: ['native', 'paired', 'mixed'] },
   guest: { weight: 2, key: 'key-of-guest', tenant: '' },
 };
 const LISTS = ['acme=*,cloud', 'beta=*,clo*', '*=large,small,absent,cloud'];
@@ -71,6 +75,7 @@ export const optionsOf = (models, clientCount) => ({
   threads: 2,
   worker_api_key: WORKER_KEY,
   pd_protocol: models.paired.kind,
+  model_pd_protocol: [`mixed=${models.mixed.kind}`],
 
   model_alias: ['alias=large', 'moving=large'],
   model_split: ['split=large:60', 'split=paired:40', ...HYBRID],

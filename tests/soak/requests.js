@@ -59,7 +59,7 @@ export const APIS = {
   embeddings: {
     weight: 1,
     path: '/v1/embeddings',
-    names: ['large', 'small', 'alias', 'hybrid'],
+    names: ['large', 'small', 'mixed', 'alias', 'hybrid'],
     bodyOf: (random) => ({ input: Array.from({ length: random.between(1, 3) }, () => promptOf(random)) }),
   },
 };

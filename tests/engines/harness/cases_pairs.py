@@ -5,6 +5,7 @@ from __future__ import annotations
 import collections
 import contextlib
 import random
+import signal
 import time
 from functools import partial
 from typing import Any
@@ -153,6 +154,59 @@ def logprobs_are_those_of_one_engine(fleet: Fleet) -> str:
     return f"{len(variants)} completions and 2 native requests"
 
 
+def both_sides(regular: Engine, prefill: Engine, decode: Engine) -> list[str]:
+    return ["--worker-urls", regular.url, "--prefill", prefill.url, "--decode", decode.url]
+
+
+def regular_engine_serves_beside_a_pair(fleet: Fleet) -> str:
+    """Both sides get conversations and answer alike. Each conversation stays where its history is cached."""
+    assert fleet.reference is not None
+    regular, decode = fleet.reference, fleet.engines[2]
+    sessions: collections.Counter[str] = collections.Counter()
+    with mesh(fleet.setup, both_sides(regular, fleet.engines[0], decode)) as (router,):
+        wait_for_workers(router)
+        while len(sessions) < 2 or sessions.total() < 8:
+            expect(sessions.total() < 40, f"only one side gets conversations: {sessions}")
+            messages = question(300 + sessions.total(), 200)
+            body = chat(messages, 6, temperature=0)
+            first = answer_of(router.port, CHAT, body)
+            sessions[first.worker] += 1
+            messages = [*messages, {"role": "assistant", "content": first.text()}, *question(400, 10)]
+            second = answer_of(router.port, CHAT, chat(messages, 6))
+            expect(second.worker == first.worker, f"a conversation moved from {first.worker} to {second.worker}")
+            cached = second.json()["usage"]["prompt_tokens_details"]["cached_tokens"]
+            expect(cached >= 200, f"{second.worker} had only {cached} tokens of the history")
+            own = answer_of(regular.port, CHAT, body).text()
+            expect(first.text() == own, f"{first.worker} says {first.text()!r}, the regular engine {own!r}")
+        for seed in range(4):
+            samples = answer_of(router.port, CHAT, chat(question(350 + seed), 2, n=2))
+            expect(samples.worker == regular.url, f"two samples were asked of {samples.worker}")
+    return f"{sessions[regular.url]} conversations at the regular engine, {sessions[decode.url]} at the pair"
+
+
+def either_side_survives_the_other(fleet: Fleet) -> str:
+    """An engine is killed while it streams. The other side finishes that answer, and serves later requests."""
+    assert fleet.reference is not None
+    regular, prefill, first_decode, second_decode = fleet.reference, fleet.engines[0], *fleet.engines[2:]
+    for decode, lost, left in ((first_decode, first_decode, regular), (second_decode, regular, second_decode)):
+        with mesh(fleet.setup, both_sides(regular, prefill, decode)) as (router,):
+            wait_for_workers(router)
+            for seed in range(500, 540):
+                with client.Stream(router.port, CHAT, chat(question(seed), 400)) as stream:
+                    if stream.response.getheader("x-grapevine-worker") != lost.url:
+                        continue
+                    stream.read_events(5)
+                    lost.stop(signal.SIGKILL)
+                    rest = b"".join(stream.lines)
+                    expect(b'"finish_reason":"length"' in rest and b"[DONE]" in rest, f"the end: {rest[-300:]!r}")
+                    break
+            continued = [line for line in router.program.text().splitlines() if "stream.continued" in line]
+            expect(len(continued) == 1 and f" worker={left.url} " in continued[0], f"continued: {continued}")
+            workers = {answer_of(router.port, CHAT, chat(question(seed), 4)).worker for seed in range(600, 612)}
+            expect(workers == {left.url}, f"later requests went to {workers}")
+    return "2 of 2 streams were continued on the other side, and 24 of 24 later requests served"
+
+
 # ---- vLLM ----
 
 
@@ -220,6 +274,9 @@ SGLANG = [
     Case("sglang_pair_has_the_logprobs_of_one_engine", logprobs_are_those_of_one_engine),
     Case("sglang_pair_avoids_a_closed_bootstrap_port", partial(closed_bootstrap_port_is_avoided, is_stream=False)),
     Case("sglang_pair_streams_avoid_a_closed_port", partial(closed_bootstrap_port_is_avoided, is_stream=True)),
+    Case("sglang_pair_serves_beside_a_regular_engine", regular_engine_serves_beside_a_pair),
+    # Last, because it kills engines.
+    Case("sglang_pair_beside_a_regular_engine_loses_either_side", either_side_survives_the_other),
 ]
 VLLM = [
     Case("vllm_pair_hands_over_in_every_api", every_api_is_handed_over),

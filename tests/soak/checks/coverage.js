@@ -20,6 +20,8 @@ const FEATURES = {
     [`continued ${api}`, exactAnd((exchange) => exchange.request.api === api && isContinued(exchange))]),
   'retried': exactAnd((exchange, line) => line.retries > 0 && !isContinued(exchange)),
   'pair': exactAnd((exchange, line) => line.prefill),
+  'regular side': exactAnd((exchange, line) => line.key === 'regular::mixed'),
+  'paired side': exactAnd((exchange, line) => line.key === 'decode::mixed'),
   'alias': exactAnd(({ request }) => request.name === 'alias'),
   'split': exactAnd(({ request }, line) => request.name === 'split' && line.model === 'paired'),
   'fallback': exactAnd(({ request }) => request.name === 'absent'),
