@@ -281,6 +281,24 @@ describe('overflow', { concurrency: 2 }, () => {
     assert.equal(await sumOf(nodes[1], 'gv_provider_errors_total{provider="p",model="cloud",reason="rejected",status="400"}'), 2);
   });
 
+  test('is not offered again when the client gives up a rejected request and repeats it', async (t) => {
+    const { cloud, expect, turn, overload, awaitWaiting } = await startOverflowing(t);
+    await overload();
+    const [first, later] = [session(), session()];
+    assert.equal(await turn(later), 'cloud');
+    cloud.answer = (response) => sendJson(response, 400, {});
+    for (const one of [first, later]) {
+      const [client, count] = [new AbortController(), cloud.count];
+      const answer = turn({ ...one, signal: client.signal });
+      await until('it was rejected', () => cloud.count > count);
+      await awaitWaiting(1);
+      client.abort();
+      await assert.rejects(answer);
+      await awaitWaiting(0);
+      await expect(one, 'own', 'rejected', true);
+    }
+  });
+
   test('ends for a session with signed thinking when the provider rejects it', async (t) => {
     const { cloud, expect, turn, overload, awaitLoad } = await startOverflowing(t);
     const one = session('/v1/messages', { reasoning: [REASONING['/v1/messages']] });

@@ -206,7 +206,8 @@ bool gv_model_choice_take_error(struct gv_request *request, const struct gv_leg 
         return false;
     }
     if (leg->is_rejected) {
-        gv_plan_note_rejection(&request->plan, plans->options[plans->current].session_bit);
+        gv_placement_note_rejection(&request->proxy->placement, &request->plan, &leg->reservation,
+                                    plans->options[plans->current].session_bit);
         /* Engines ignore signatures, so these bind no session to a provider that rejects it. But
          * vLLM refuses encrypted reasoning, and its error would hide that of the provider. */
         if (gv_public_api_of(&request->client->head) != GV_PUBLIC_OPENAI_RESPONSES &&

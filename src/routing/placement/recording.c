@@ -77,6 +77,22 @@ void gv_recording_begin(const struct gv_placement *placement, const struct gv_pl
     }
 }
 
+void gv_placement_note_rejection(const struct gv_placement *placement, struct gv_plan *plan,
+                                 const struct gv_reservation *reservation, uint8_t session_bit)
+{
+    const struct gv_recorded_prompt *recorded = &reservation->recorded;
+    struct gv_operation operation;
+    struct gv_marks marks = reservation->provenance.marks;
+    plan->session.rejections |= session_bit;
+    (void)add_turn(placement, plan, reservation, &marks);
+    if (recorded->is_in_trie && !recorded->is_settled && plan->session.id != 0) {
+        restate(&plan->legs[reservation->leg], reservation, &operation);
+        operation.stamp = recorded->stamp > 0 ? recorded->stamp : operation.stamp;
+        operation.marks = marks;
+        placement->publish(placement->owner, &operation);
+    }
+}
+
 static void withdraw(const struct gv_placement *placement, const struct gv_plan_leg *leg,
                      const struct gv_reservation *reservation, struct gv_tries_given given)
 {

@@ -192,6 +192,12 @@ void gv_placement_first_output(const struct gv_placement *placement,
 void gv_placement_settle(const struct gv_placement *placement, const struct gv_plan *plan,
                          struct gv_reservation *reservation, bool is_computed);
 
+/** The provider's model with `session_bit` in gv_session.rejections has rejected the request. Note
+ * that in the plan, and publish it at once, since the client may give up before the next attempt.
+ * Call this before gv_placement_settle(). */
+void gv_placement_note_rejection(const struct gv_placement *placement, struct gv_plan *plan,
+                                 const struct gv_reservation *reservation, uint8_t session_bit);
+
 /** Report the outcome to the worker's breaker before the leg has ended. Only the first report
  * counts. */
 struct gv_breaker_turn gv_placement_report(const struct gv_placement *placement,

@@ -140,13 +140,6 @@ static inline bool gv_plan_has_marks(const struct gv_plan *plan)
                                       leg->count >= GV_OUTLINE_LONG_BLOCKS || leg->is_overflow);
 }
 
-/** The provider's model with this bit in gv_session.rejections has rejected the request. The next
- * attempt publishes that with its turn. */
-static inline void gv_plan_note_rejection(struct gv_plan *plan, uint8_t session_bit)
-{
-    plan->session.rejections |= session_bit;
-}
-
 /** `worker` has refused the request as too long. From now on, only workers are eligible whose
  * context is known to be longer. */
 static inline void gv_plan_need_longer_context(struct gv_plan *plan, const struct gv_worker *worker)
