@@ -15,7 +15,8 @@
  * | any other, or too large | not at all                      | its status                    |
  *
  * Providers send the status 200 before they know the outcome, and then blank lines until they have
- * an answer or an error. These lines are dropped, and are no output.
+ * an answer or an error. These lines are dropped, and are no output. See
+ * https://api-docs.deepseek.com/quick_start/rate_limit and https://openrouter.ai/docs/errors.
  *
  * In the Responses API, vLLM reports an answer that it has aborted as "completed". With
  * `checks_ends`, the reader holds such an end back like an error. The caller then asks the engine
