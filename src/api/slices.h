@@ -21,18 +21,4 @@ static inline struct gv_slice gv_slice_between(const uint8_t *from, const uint8_
     return gv_slice_of(from, (size_t)(to - from));
 }
 
-/** Does `mark` occur in `bytes`? This is quicker than gv_slice_find() if its first byte is rare. */
-static inline bool gv_slice_has_mark(struct gv_slice bytes, struct gv_slice mark)
-{
-    const uint8_t *end = bytes.data + bytes.len;
-    for (const uint8_t *at = bytes.data;
-         (at = memchr(at, mark.data[0], (size_t)(end - at))) != NULL; at++) {
-        if ((size_t)(end - at) >= mark.len && at[mark.len - 1] == mark.data[mark.len - 1] &&
-            memcmp(at, mark.data, mark.len) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
 #endif

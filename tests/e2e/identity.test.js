@@ -253,17 +253,17 @@ test('the engine that has an image overrules the policy', async (t) => {
 });
 
 // A session about an image with a uuid. Its later turns have `later` as their image_url, if that is given.
-const aboutImage = (seed, later) => inSplit((turn) => {
+const aboutImage = (seed, later, hasUuid = true) => inSplit((turn) => {
   const url = seed % 2 ? `data:image/png;base64,${prose(seed, drawn(seed, 100, 50000))}` : `http://images.example/${seed}`;
-  const image = { type: 'image_url', image_url: turn > 0 && later !== undefined ? later : { url }, uuid: `image-${seed}` };
+  const image = { type: 'image_url', image_url: turn > 0 && later !== undefined ? later : { url }, ...(hasUuid && { uuid: `image-${seed}` }) };
   const rest = Array.from({ length: 2 * turn }, (_, i) => prose(`${seed} ${i}`, 300));
   return [CHAT, chatOf([{ type: 'text', text: 'What is this?' }, image], ...rest)];
 });
 
-test('a split assigns a conversation whose image has a uuid as 0.4.0 does', NEEDS_RELEASES, async (t) => {
+test('a split assigns a conversation whose image has a uuid or an address as 0.4.0 does', NEEDS_RELEASES, async (t) => {
   const { nodes, all, join, play } = await start(t, { ...SPLIT, count: 1 });
   await join(await startNode(t, { programs: releaseOf('0.4.0') }, ...inMesh('old', nodes[0]), ...all));
-  const results = await play(Array.from({ length: 16 }, (_, i) => aboutImage(i)), 3);
+  const results = await play(Array.from({ length: 32 }, (_, i) => aboutImage(i, undefined, i < 16)), 3);
   assert.deepEqual(results.map((turns) => distinct(turns, 'model')), results.map(() => 1));
   assert.equal(distinct(results.flat(), 'model'), 2);
 });

@@ -5,6 +5,7 @@
  * prefix of the longer one; an object that jansson accepts is not reported as invalid JSON; and the
  * name of the model is the one that jansson decodes.
  */
+#include "api/request/canonical.h"
 #include "driver.h"
 #include "grapevine/api/prompt.h"
 #include "grapevine/base/assert.h"
@@ -17,9 +18,8 @@
 static void check_prompt(const struct gv_prompt *prompt, struct gv_slice body)
 {
     GV_ASSERT(prompt->model.len <= body.len);
-    /* a piece is a tag and bytes of the body; without escapes it is never longer than in the body
-     */
-    GV_ASSERT(prompt->canonical.len <= 2 * body.len);
+    /* A piece is never longer than in the body, except media, which take 10 bytes there or more. */
+    GV_ASSERT(prompt->canonical.len <= 2 * body.len + body.len / 10 * GV_CANONICAL_MEDIA_BYTES);
 }
 
 static void check_model(const struct gv_prompt *prompt, const json_t *tree)

@@ -3,11 +3,11 @@
 #include "grapevine/api/usage.h"
 #include "grapevine/base/assert.h"
 
-/* Without its mark, the format has every event walked, whether or not the input is JSON. */
+/* Every event is walked, whether or not the input is JSON. */
 static struct gv_usage count(struct gv_usage_format format, struct gv_slice all, size_t step)
 {
     struct gv_usage usage = {.piece_count = 0};
-    format.mark = gv_slice_of(NULL, 0);
+    format.is_under_usage = false;
     for (size_t at = 0; at < all.len; at += step) {
         size_t len = step < all.len - at ? step : all.len - at;
         gv_usage_feed(&usage, &format, gv_slice_of(all.data + at, len));

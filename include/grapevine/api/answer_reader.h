@@ -55,8 +55,6 @@ struct gv_answer_reader {
     uint32_t passed_bytes; /* bytes of `held` that the last call returned; the next drops them */
     uint32_t judged_bytes; /* bytes of `held` that are judged events without output */
     uint32_t whole_bytes;  /* length at which a body that is no stream is judged */
-    uint32_t mark_at;      /* distance of the last token mark from the end of its event, in bytes */
-    uint32_t mark_from;    /* offset of that mark from the start of its event */
     uint32_t event_count;  /* complete events except keep-alives; the caller may reset it */
     struct gv_verdict verdict;
     enum gv_api api;
@@ -68,6 +66,7 @@ struct gv_answer_reader {
     bool has_output;         /* output was returned, even if a failure has followed */
     bool is_holding;     /* an error, abort or unconfirmed end is held, with all bytes after it */
     bool is_known;       /* the events follow the API, so a missing end is a failure */
+    bool may_have_usage; /* false: no event of the stream so far has had token counts in "usage" */
     bool is_finished;    /* a finish reason or the terminator has arrived */
     bool has_last_event; /* the final event or an error was returned, or awaits confirmation */
     bool has_done;       /* behind that event, not even a [DONE] may pass any more */

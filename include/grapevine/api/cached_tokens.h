@@ -15,18 +15,19 @@
 #ifndef GV_API_CACHED_TOKENS_H
 #define GV_API_CACHED_TOKENS_H
 
-#include "grapevine/api/scan.h"
 #include "grapevine/api/usage.h"
+#include "grapevine/base/buf.h"
 
 #define GV_CACHED_TOKENS_DIGITS 20
 
 struct gv_cached_tokens {
     char digits[GV_CACHED_TOKENS_DIGITS + 1]; /* the right number; "": change nothing */
-    struct gv_scan scan;
+    const struct gv_usage_format *format;     /* borrowed: where the numbers stand */
+    struct gv_member_walk walk;
     /* The remaining fields are used only for a prompt that is reported in parts. */
     uint64_t prompt, cached; /* prompt tokens and cached tokens, as prefill has counted them */
-    uint64_t number;         /* decode's current number, held back until its last digit */
-    bool is_divided;         /* decode's last "input_tokens" was less than the whole prompt */
+    bool has_rest;           /* "input_tokens" of the current JSON text was read */
+    bool is_divided;         /* it was less than the whole prompt */
 };
 
 /** Replace the number from now on by the one in `prefill`, the response of prefill. vLLM leaves it
@@ -38,14 +39,9 @@ void gv_cached_tokens_begin(struct gv_cached_tokens *tokens, enum gv_api api,
 struct gv_slice gv_cached_tokens_correct(struct gv_cached_tokens *tokens, struct gv_slice bytes,
                                          struct gv_buf *copy);
 
-/** Correct a stream that reports the prompt in parts: append its next `bytes` to `out`, with the
+/** Correct a response that reports the prompt in parts: append its next `bytes` to `out`, with the
  * parts as prefill has counted them. Errors: as gv_buf_append(). */
 GV_MUST_USE enum gv_err gv_cached_tokens_divide(struct gv_cached_tokens *tokens,
                                                 struct gv_slice bytes, struct gv_buf *out);
-
-/** Like gv_cached_tokens_divide(), for a complete `body` that is not streamed. Only its "usage" is
- * changed, because the arguments of a tool call may have members of the same names. */
-GV_MUST_USE enum gv_err gv_cached_tokens_divide_body(struct gv_cached_tokens *tokens,
-                                                     struct gv_slice body, struct gv_buf *out);
 
 #endif

@@ -14,6 +14,7 @@
 #ifndef GV_API_HOLDBACK_H
 #define GV_API_HOLDBACK_H
 
+#include "grapevine/api/member_walk.h"
 #include "grapevine/api/stream_event.h"
 
 enum gv_holdback_action {
@@ -24,19 +25,12 @@ enum gv_holdback_action {
     GV_HOLDBACK_DROP       /* the answer has failed: discard the held events, and send this one */
 };
 
-/* Tracks the nesting of a tool call's JSON arguments, to detect where they end. */
-struct gv_json_depth {
-    uint32_t depth;
-    bool has_begun;
-    bool is_in_string;
-    bool is_escaped;
-};
-
 /* Zero it before the first event. */
 struct gv_holdback {
-    struct gv_json_depth arguments; /* of the current call, in APIs without blocks */
+    struct gv_member_walk arguments; /* of the current call, in APIs without blocks */
     uint64_t call_key; /* identifies the current call (gv_call_piece_opens()); 0: none */
     uint32_t open_blocks;
+    bool has_arguments;  /* a JSON text has ended in `arguments` */
     bool has_call;       /* the answer has a tool call, whether held or sent */
     bool is_whole;       /* the current call is complete */
     bool is_interleaved; /* calls overlap, so all of them are held until the answer ends */

@@ -1,10 +1,11 @@
 /*
- * member_walk.h - a streaming JSON scanner that finds members by their path in a relayed answer.
+ * member_walk.h - the JSON scanner for streams. It finds members by their path while a response is
+ * relayed. Whole buffers are read by http/splice.h.
  *
  * The caller lists the places that it wants. A place is the path of member names from the top
  * level, such as "usage.prompt_tokens". Arrays add nothing to a path, so a place matches in each of
- * their items. Unlike scan.h, the walk follows the structure, so it never matches a member of the
- * same name elsewhere, such as in a tool's arguments or in an echo of the request.
+ * their items. The walk follows the structure, so it never matches a member of the same name
+ * elsewhere, such as in a tool's arguments or in an echo of the request. Names may have escapes.
  *
  * The input may be one text, or the events or lines of a stream, split into reads anywhere. What
  * stands between texts is skipped. The JSON is not validated. Memory is constant. Pure.
@@ -19,8 +20,8 @@
 
 /* A list of places ends with a row whose path is empty. */
 struct gv_walk_place {
-    struct gv_slice path;
-    uint32_t meaning; /* the caller's tag, returned with each match */
+    struct gv_slice path; /* from GV_SLICE() */
+    uint32_t meaning;     /* the caller's tag, returned with each match */
 };
 
 /* The state of the scanner. Zero it at the start of an answer. */
@@ -31,15 +32,18 @@ struct gv_member_walk {
     uint8_t arrays;                 /* a bit for each level that is an array */
     uint8_t level_count;            /* open objects and arrays that may contain a place */
     uint8_t state;
-    bool expects_name;
-    bool is_escaped;        /* the last read ended with a backslash inside a string */
+    uint8_t escape_bytes;   /* that were read of an unfinished escape */
+    uint16_t unit;          /* the digits so far of such an escape in a name */
     uint32_t skipped_count; /* further open objects and arrays, which contain no place */
-    uint32_t meaning;       /* the tag of the place whose number is being read */
+    uint32_t meaning;       /* the tag of the place whose value is being read */
+    uint32_t value_bytes;   /* that were read of this value */
     uint64_t number;
 };
 
+/* Each read that has bytes of a number or string reports them as a part, which may be empty. */
 enum gv_walk_find_kind {
     GV_WALK_NUMBER = 0, /* a place holds an integer; digits are ignored beyond UINT32_MAX */
+    GV_WALK_STRING,     /* a place holds a string */
     GV_WALK_SET,        /* a place holds an object or `true` */
     GV_WALK_ITEM_END,   /* an object has ended in an array that may contain a place */
     GV_WALK_TEXT_END    /* a whole JSON text has ended */
@@ -47,13 +51,20 @@ enum gv_walk_find_kind {
 
 struct gv_walk_find {
     enum gv_walk_find_kind kind;
-    uint32_t meaning; /* the tag of the place, for GV_WALK_NUMBER and GV_WALK_SET */
-    uint64_t number;
+    uint32_t meaning;     /* the tag of the place */
+    struct gv_slice part; /* digits, or raw bytes from inside the string; borrowed from the read */
+    uint32_t offset;      /* of `part` in the whole value */
+    bool is_last;         /* the value ends with this part */
+    uint64_t number;      /* the value of all digits so far */
 };
 
 /** Advance `*bytes` past the next match and describe it in `*find`. false: there is no more. */
 bool gv_member_walk_next(struct gv_member_walk *walk, const struct gv_walk_place *places,
                          struct gv_slice *bytes, struct gv_walk_find *find);
+
+/** Collect the string that `find` is a part of in `text`, which has `room` bytes. With the last
+ * part, it returns the decoded string, or its beginning if that is longer; before, nothing. */
+struct gv_slice gv_member_walk_collect(const struct gv_walk_find *find, uint8_t *text, size_t room);
 
 /** Is the walk between two JSON texts? Only there may the caller skip complete texts. */
 static inline bool gv_member_walk_is_outside(const struct gv_member_walk *walk)

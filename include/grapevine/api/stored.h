@@ -7,25 +7,23 @@
 #define GV_API_STORED_H
 
 #include "grapevine/api/api.h"
-#include "grapevine/api/scan.h"
+#include "grapevine/api/member_walk.h"
 
 /* Limit of requests, in bytes: The id of a stored response. Beyond: The node does not look for the
  * engine that has it. */
 #define GV_STORED_ID_BYTES_MAX 1024
-#define GV_STORED_SCAN_BYTES   4096u /* only so much of an answer is searched for its id */
 
 /* Collects the id of a new item while its answer arrives. Zero it first. */
 struct gv_new_id {
-    char text[GV_STORED_ID_BYTES_MAX];
-    struct gv_scan scan;
-    uint16_t seen_bytes; /* of the answer */
-    bool is_read;        /* nothing more is looked for */
+    uint8_t text[GV_STORED_ID_BYTES_MAX];
+    struct gv_member_walk walk;
+    bool is_read; /* nothing more is looked for */
 };
 
-/** Does this request create a stored item, whose id a successful answer begins with? */
+/** Does this request create a stored item, whose id a successful answer has? */
 bool gv_stored_is_made(enum gv_api api, const struct gv_head *head);
 
-/** Search the next `bytes` of an answer or stream for the first member "id". Returns true at most
+/** Search the next `bytes` of an answer or stream for the id of its item. Returns true at most
  * once, when the id is complete; `*id` then points into `new_id`. */
 bool gv_stored_read_id(struct gv_new_id *new_id, struct gv_slice bytes, struct gv_slice *id);
 

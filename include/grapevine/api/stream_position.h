@@ -3,7 +3,8 @@
  * of its own: one that keeps the stream alive, or an error that ends it (verdict.h).
  *
  * It sees the bytes that the client gets, whichever worker and filter they come from, and whether
- * or not a transcript is kept. Only the end of each write is read. Pure.
+ * or not a transcript is kept. Numbers and names are read from whole events, which is
+ * how a stream is relayed. Pure.
  */
 #ifndef GV_API_STREAM_POSITION_H
 #define GV_API_STREAM_POSITION_H

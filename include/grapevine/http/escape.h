@@ -17,7 +17,7 @@
 
 /**
  * Write the normal form of `raw` to `out`, at most `room` bytes of it. Returns the length of the
- * whole normal form.
+ * whole normal form. `out` may be `raw.data`.
  */
 size_t gv_escape_normalise(struct gv_slice raw, uint8_t *out, size_t room);
 
@@ -30,12 +30,57 @@ size_t gv_escape_normalise_value(struct gv_slice raw, uint8_t *out, size_t room)
 /** The length of the string that `raw` begins with, with its quotes. */
 size_t gv_escape_string_len(struct gv_slice raw);
 
-/** Are both the same text in JSON? `raw` is the inside of a string; `text` is ASCII. */
-bool gv_escape_equals(struct gv_slice raw, const char *text);
+/** Bring the inside of a string to its normal form in place, and return its new length. The closing
+ * quote behind it moves up, and spaces fill the gap. */
+size_t gv_escape_rewrite(uint8_t *inside, size_t len);
+
+/* In the comparisons below, `text` is ASCII without a backslash. What is searched for is printable,
+ * and not empty. A quote in it stands for the beginning or end of a string: "name" is compared
+ * with the inside of a string, and "\"name\"" with a raw value. */
+
+/** The number of bytes at the start of `raw` that spell `text`. SIZE_MAX: they spell something
+ * else. */
+size_t gv_escape_match(struct gv_slice raw, const char *text);
+
+static inline bool gv_escape_starts_with(struct gv_slice raw, const char *text)
+{
+    return gv_escape_match(raw, text) != SIZE_MAX;
+}
+
+/** Does all of `raw` spell `text`? */
+static inline bool gv_escape_equals(struct gv_slice raw, const char *text)
+{
+    size_t len = strlen(text);
+    if (raw.len <= len) { /* an escape is longer than its character */
+        return gv_slice_equal(raw, gv_slice_of(text, len));
+    }
+    return (raw.data[0] == (uint8_t)text[0] || raw.data[0] == '\\') &&
+           gv_escape_match(raw, text) == raw.len;
+}
+
+/** Does `raw` write any character of `text` as an escape? If not, a search for the bytes of `text`
+ * finds every spelling of it. */
+bool gv_escape_hides(struct gv_slice raw, const char *text);
+
+/** Where `text`, which does not begin with a quote, is first spelt in `raw`; NULL: nowhere. */
+const uint8_t *gv_escape_find(struct gv_slice raw, const char *text);
+
+/* One to three words of at least two letters. The search is for the last letter but one of the
+ * first two, so a third word must share that letter with one of them. */
+struct gv_escape_words {
+    struct gv_slice items[4]; /* from GV_SLICE(); the last one stays empty */
+};
+
+/**
+ * The test that lets a caller leave a scanner out. false: every string of `json` that ends with one
+ * of the `words` is the name of a member that is null. true says nothing, and the caller must scan.
+ */
+bool gv_escape_may_have(struct gv_slice json, const struct gv_escape_words *words);
 
 /**
  * Decode the inside of a string to `out`, which has room for raw.len bytes, and return the number
- * of bytes written. What no name can contain stays escaped: NUL and half a surrogate pair.
+ * of bytes written. What no name can contain stays escaped: NUL and half a surrogate pair. `out`
+ * may be `raw.data`.
  */
 size_t gv_escape_decode(struct gv_slice raw, uint8_t *out);
 

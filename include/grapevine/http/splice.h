@@ -1,15 +1,17 @@
 /*
- * splice.h - reads and replaces top-level members of a JSON object and leaves all other bytes as
- * they are.
+ * splice.h - the JSON scanner for whole buffers. It reads and replaces members and leaves all other
+ * bytes as they are. JSON that arrives in pieces is read by api/member_walk.h.
  *
- * It has a small JSON scanner of its own, because it needs the exact byte ranges of members, which
- * simdjson's on-demand interface does not give. jansson would build a tree of the whole body and
- * format all numbers and strings anew. Pure.
+ * It is a scanner of our own, because edits need the exact byte ranges of members, which simdjson's
+ * on-demand interface does not give. jansson would build a tree of the whole body and format all
+ * numbers and strings anew. Names and strings keep their escapes, so compare them by escape.h.
+ * Pure.
  */
 #ifndef GV_HTTP_SPLICE_H
 #define GV_HTTP_SPLICE_H
 
 #include "grapevine/base/buf.h"
+#include "grapevine/http/escape.h"
 
 struct gv_splice_field {
     const char *name;      /* without quotes; must not need escapes */
@@ -77,9 +79,27 @@ uint64_t gv_splice_number(struct gv_slice object, const char *name, uint64_t mis
 GV_MUST_USE enum gv_err gv_splice_append(const struct gv_slice *pieces, size_t count,
                                          struct gv_buf *out);
 
+/** `text` without the white space of JSON at both ends. */
+struct gv_slice gv_splice_trim(struct gv_slice text);
+
+/** Is the raw `value` a string, array or object with nothing in it? */
+bool gv_splice_is_empty(struct gv_slice value);
+
+/* `name` is the inside of the name's string, and has no address unless `value` is that of a member.
+ * Of an object or array, `value` is only the opening bracket. `depth` counts those around it. */
+typedef void (*gv_splice_visit_fn)(void *owner, struct gv_slice name, struct gv_slice value,
+                                   uint32_t depth);
+
+/** Call `visit` for each value of `text` at any depth, in one pass. Returns as gv_splice_error().
+ */
+size_t gv_splice_visit(struct gv_slice text, gv_splice_visit_fn visit, void *owner);
+
 /** The offset of the first error in `text`, which should be one JSON value. text.len: it ends too
  * early; SIZE_MAX: there is no error. */
-size_t gv_splice_error(struct gv_slice text);
+static inline size_t gv_splice_error(struct gv_slice text)
+{
+    return gv_splice_visit(text, NULL, NULL);
+}
 
 /**
  * Iterate over a raw JSON array: set `element` to its first element and remove this from `*array`.

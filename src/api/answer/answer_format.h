@@ -26,10 +26,10 @@ struct gv_stream_error {
 };
 
 struct gv_answer_format {
-    /* Up to two byte strings that occur only in events of ordinary output, such as
-     * "finish_reason":null. Once output has begun, an event with such a mark is not parsed. A mark
-     * must contain a quote or a line break, so that it cannot occur in generated text. */
-    struct gv_slice token_marks[2];
+    /* Is the complete `event` certainly ordinary output, given that output has begun? Such an event
+     * is not parsed. false only means that judge_event() decides. It sets `*may_have_usage`, unless
+     * it has seen that the event has no member "usage" with a value. */
+    bool (*is_token)(struct gv_slice event, bool *may_have_usage);
     /* Classify the event whose data is `json`. Sets `*failure` if it returns GV_ROLE_FAILURE. */
     enum gv_event_role (*judge_event)(enum gv_api api, struct gv_slice json,
                                       struct gv_verdict *failure);
@@ -40,10 +40,8 @@ struct gv_answer_format {
     bool (*may_hide_abort)(struct gv_slice json);
     /* Append the events that report `error`. Errors: as gv_buf_append(). */
     enum gv_err (*write_error)(const struct gv_stream_error *error, struct gv_buf *out);
-    /* The quoted name and the colon before an event's sequence number; empty if events have
-     * none. */
-    struct gv_slice number_mark;
-    bool ends_with_finish; /* no event follows the one of GV_ROLE_FINISH */
+    struct gv_slice number_name; /* of an event's sequence number; empty if events have none */
+    bool ends_with_finish;       /* no event follows the one of GV_ROLE_FINISH */
     /* An event that clients ignore. If NULL, an SSE comment is used. */
     const char *keep_alive;
 };
@@ -55,10 +53,6 @@ struct gv_verdict gv_verdict_of_error_value(struct gv_slice error);
 
 /** Is the object `json` an error, or does it have a member "error"? Then `*failure` is set. */
 bool gv_verdict_find_error(struct gv_slice json, struct gv_verdict *failure);
-
-/** Like gv_verdict_find_error(), for a large body: it is parsed only if "error" is near its
- * start. */
-bool gv_verdict_begins_with_error(struct gv_slice json, struct gv_verdict *failure);
 
 /** Return Anthropic's error type for `status`. The other APIs define no types, and use these
  * too. */

@@ -127,39 +127,10 @@ static struct gv_slice pass_held(struct gv_answer_reader *reader)
 
 /* ---- events ---- */
 
-/* Does the event have one of the format's token marks? The mark is usually as far from the end or
- * the start as in the previous event, so these two offsets are tried before a search. */
-static bool is_token(struct gv_answer_reader *reader, const struct gv_answer_format *format,
-                     struct gv_slice event)
-{
-    const uint8_t *end = event.data + event.len;
-    for (size_t i = 0; i < 2 && format->token_marks[i].len > 0; i++) {
-        struct gv_slice mark = format->token_marks[i];
-        if (reader->mark_at >= mark.len && reader->mark_at <= event.len &&
-            memcmp(end - reader->mark_at, mark.data, mark.len) == 0) {
-            return true;
-        }
-        if (reader->mark_from + mark.len <= event.len &&
-            memcmp(event.data + reader->mark_from, mark.data, mark.len) == 0) {
-            return true;
-        }
-        const uint8_t *found = gv_slice_find(event, mark);
-        if (found != NULL) {
-            reader->mark_at = (uint32_t)(end - found);
-            reader->mark_from = (uint32_t)(found - event.data);
-            return true;
-        }
-    }
-    return false;
-}
-
 static enum gv_event_role role_of(struct gv_answer_reader *reader, struct gv_slice event,
                                   struct gv_verdict *failure)
 {
     const struct gv_answer_format *format = gv_api_get(reader->api)->answer;
-    if (reader->has_output && is_token(reader, format, event)) {
-        return GV_ROLE_UNKNOWN; /* ordinary output, which changes no state */
-    }
     struct gv_slice json = gv_sse_data(event);
     if (json.len == 0) {
         return GV_ROLE_KEEP_ALIVE; /* clients ignore an event without data */
@@ -216,8 +187,12 @@ static size_t judge_events(struct gv_answer_reader *reader, struct gv_slice *eve
 {
     struct gv_slice event;
     size_t alive_bytes = 0;
+    const struct gv_answer_format *format = gv_api_get(reader->api)->answer;
     for (struct gv_slice rest = *events; rest.len > 0 && gv_sse_next(&rest, &event);) {
-        alive_bytes = judge_event(reader, event) == GV_ROLE_KEEP_ALIVE ? event.len : 0;
+        /* Ordinary output changes no state once these two flags are set. */
+        bool is_token = format->is_token(event, &reader->may_have_usage) && reader->has_output &&
+                        reader->is_known;
+        alive_bytes = !is_token && judge_event(reader, event) == GV_ROLE_KEEP_ALIVE ? event.len : 0;
         if (reader->is_holding) {
             break;
         }

@@ -1,14 +1,14 @@
 /*
  * description.c - see description.h.
  *
- * The names come from the answers of SGLang, vLLM, TensorRT-LLM and llama.cpp. A name with escapes
- * is in no list, so its text is redacted.
+ * The names come from the answers of SGLang, vLLM, TensorRT-LLM and llama.cpp.
  */
 #include "grapevine/api/description.h"
 
 #include "grapevine/http/splice.h"
 
-#define REDACTED "\"<redacted>\"" /* as SGLang writes it */
+#define REDACTED       "\"<redacted>\"" /* as SGLang writes it */
+#define NAME_BYTES_MAX 512              /* a longer name is compared as it is spelt */
 
 /* The members whose strings are kept. Here and in `secrets`, each name stands between spaces, and
  * one that begins with '_' matches as a suffix. */
@@ -34,6 +34,10 @@ static const char secrets[] = " key keys secret password credentials _key _keys 
 
 static bool is_listed(const char *list, struct gv_slice name)
 {
+    uint8_t room[NAME_BYTES_MAX];
+    if (name.len <= sizeof room) {
+        name = gv_slice_of(room, gv_escape_decode(name, room));
+    }
     for (const char *at = list + 1; *at != '\0';) {
         size_t len = strcspn(at, " ");
         bool can_fit = *at == '_' ? name.len > len : name.len == len;
@@ -48,10 +52,10 @@ static bool is_listed(const char *list, struct gv_slice name)
 /* The path of a model may be a URL with a password or a signature. `text` has its quotes. */
 static bool is_url_with_credentials(struct gv_slice text)
 {
-    const uint8_t *colon = memchr(text.data, ':', text.len);
-    bool is_url = colon != NULL && memchr(text.data, ' ', (size_t)(colon - text.data)) == NULL;
-    return is_url &&
-           (memchr(text.data, '@', text.len) != NULL || memchr(text.data, '?', text.len) != NULL);
+    const uint8_t *colon = gv_escape_find(text, ":");
+    bool is_url = colon != NULL &&
+                  gv_escape_find(gv_slice_of(text.data, (size_t)(colon - text.data)), " ") == NULL;
+    return is_url && (gv_escape_find(text, "@") != NULL || gv_escape_find(text, "?") != NULL);
 }
 
 /* Must the value of the member `name` be hidden? `value` is valid JSON without leading space. */
@@ -95,7 +99,7 @@ static enum gv_err append_value(struct gv_slice name, struct gv_slice value, uin
         err = is_object ? gv_buf_append_format(out, "%s\"%.*s\":", comma, (int)member.len,
                                                (const char *)member.data)
                         : gv_buf_append_text(out, comma);
-        struct gv_slice judged_by = gv_slice_is(member, "value") ? name : member;
+        struct gv_slice judged_by = gv_escape_equals(member, "value") ? name : member;
         err = err == GV_OK ? append_value(judged_by, item, depth + 1, out) : err;
         comma = ",";
     }
@@ -107,10 +111,7 @@ enum gv_err gv_description_filter(struct gv_slice json, struct gv_buf *out)
     if (json.len == 0 || gv_splice_error(json) != SIZE_MAX) {
         return GV_EINVAL;
     }
-    while (json.data[0] <= ' ') { /* skip leading white space */
-        json = gv_slice_of(json.data + 1, json.len - 1);
-    }
-    return append_value(gv_slice_text(""), json, 0, out);
+    return append_value(gv_slice_text(""), gv_splice_trim(json), 0, out);
 }
 
 enum gv_err gv_description_answer(uint16_t *status, struct gv_slice body, struct gv_buf *out)

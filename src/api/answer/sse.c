@@ -2,11 +2,10 @@
 #include "grapevine/api/sse.h"
 
 /* Remove the first line from `*bytes`, which is not empty, and return it with its line break, if
- * any. Every other line of a stream is blank, and needs no search. */
+ * any. */
 static struct gv_slice next_line(struct gv_slice *bytes)
 {
-    const uint8_t *end =
-        bytes->data[0] == '\n' ? bytes->data : memchr(bytes->data, '\n', bytes->len);
+    const uint8_t *end = memchr(bytes->data, '\n', bytes->len);
     struct gv_slice line =
         gv_slice_of(bytes->data, end == NULL ? bytes->len : (size_t)(end - bytes->data) + 1);
     *bytes = gv_slice_of(line.data + line.len, bytes->len - line.len);
@@ -23,12 +22,13 @@ static bool ends_event(const uint8_t *bytes, size_t len)
 
 bool gv_sse_next(struct gv_slice *bytes, struct gv_slice *event)
 {
-    size_t len = 0;
-    for (struct gv_slice rest = *bytes; rest.len > 0;) {
-        len += next_line(&rest).len;
-        if (ends_event(bytes->data, len)) {
-            *event = gv_slice_of(bytes->data, len);
-            *bytes = rest;
+    for (size_t at = 0; at < bytes->len;) {
+        const uint8_t *end = memchr(bytes->data + at, '\n', bytes->len - at);
+        at = end != NULL ? (size_t)(end - bytes->data) + 1 : bytes->len;
+        size_t len = at < bytes->len && bytes->data[at] == '\r' ? at + 1 : at;
+        if (len < bytes->len && bytes->data[len] == '\n') { /* the next line is blank */
+            *event = gv_slice_of(bytes->data, len + 1);
+            *bytes = gv_slice_of(bytes->data + event->len, bytes->len - event->len);
             return true;
         }
     }

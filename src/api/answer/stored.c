@@ -13,23 +13,18 @@ bool gv_stored_is_made(enum gv_api api, const struct gv_head *head)
 
 bool gv_stored_read_id(struct gv_new_id *new_id, struct gv_slice bytes, struct gv_slice *id)
 {
-    static const struct gv_scan_names names = {{GV_SLICE("\"id\"")}, GV_SLICE("\"id\""), true};
-    size_t left = new_id->is_read ? 0 : GV_STORED_SCAN_BYTES - new_id->seen_bytes;
-    struct gv_scan_part part;
-    bytes.len = bytes.len < left ? bytes.len : left;
-    new_id->seen_bytes = (uint16_t)(new_id->seen_bytes + bytes.len);
-    new_id->is_read = bytes.len == left;
-    if (!gv_scan_next(&new_id->scan, &names, &bytes, &part)) {
-        return false;
+    static const struct gv_walk_place places[] = {
+        {.path = GV_SLICE("id")}, {.path = GV_SLICE("response.id")}, {.meaning = 0}};
+    struct gv_walk_find find;
+    while (!new_id->is_read && gv_member_walk_next(&new_id->walk, places, &bytes, &find)) {
+        if (find.kind == GV_WALK_STRING) {
+            *id = gv_member_walk_collect(&find, new_id->text, sizeof new_id->text);
+            new_id->is_read = find.is_last;
+            return find.offset + find.part.len <= sizeof new_id->text && find.is_last &&
+                   gv_path_is_id(*id);
+        }
     }
-    *id = gv_slice_of(new_id->text, part.offset + part.bytes.len);
-    if (id->len > sizeof new_id->text) {
-        new_id->is_read = true; /* longer than any engine's */
-        return false;
-    }
-    memcpy(new_id->text + part.offset, part.bytes.data, part.bytes.len);
-    new_id->is_read = new_id->is_read || part.is_last;
-    return part.is_last && gv_path_is_id(*id);
+    return false;
 }
 
 /* The segment of `path` that follows `collection`; empty: there is none. */
@@ -60,5 +55,5 @@ bool gv_stored_is_running(struct gv_slice json)
 {
     struct gv_slice status;
     return gv_splice_find(json, "status", &status) &&
-           (gv_slice_is(status, "\"queued\"") || gv_slice_is(status, "\"in_progress\""));
+           (gv_escape_equals(status, "\"queued\"") || gv_escape_equals(status, "\"in_progress\""));
 }

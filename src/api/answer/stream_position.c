@@ -2,109 +2,88 @@
 #include "grapevine/api/stream_position.h"
 
 #include "api/answer/answer_format.h"
+#include "api/continuation/members.h"
+#include "api/slices.h"
 #include "grapevine/api/sse.h"
 #include "grapevine/base/mem.h"
-#include "grapevine/http/splice.h"
 #include <stdio.h>
 
-#define DIGITS_MAX     9 /* digits of a sequence number */
-#define TIME_MAX       12
-#define NEAR_END_BYTES 64u /* no further event fits into so few bytes */
+#define NUMBER_MAX     999999999u /* of a sequence number */
+#define NEAR_END_BYTES 64u
 
-/* Return the rest of `bytes` from `at` on, without leading spaces. */
-static struct gv_slice behind(struct gv_slice bytes, const uint8_t *at)
-{
-    const uint8_t *end = bytes.data + bytes.len;
-    while (at < end && *at == ' ') {
-        at += 1;
-    }
-    return gv_slice_of(at, (size_t)(end - at));
-}
-
-/* Return the bytes after the first `name`, given with quotes and colon; empty if it is absent. */
-static struct gv_slice find_value(struct gv_slice bytes, const char *name)
-{
-    const uint8_t *at = gv_slice_find(bytes, gv_slice_text(name));
-    return at == NULL ? gv_slice_of(NULL, 0) : behind(bytes, at + strlen(name));
-}
-
-/* Parse the number at the start of `value`. Fails without digits, or with more than
- * `digits_max`. */
-static bool read_number(struct gv_slice value, size_t digits_max, uint64_t *number)
+static struct gv_slice leading_digits(struct gv_slice text)
 {
     size_t len = 0;
-    uint64_t sum = 0;
-    for (; len < value.len && len <= digits_max && (uint8_t)(value.data[len] - '0') < 10; len++) {
-        sum = sum * 10 + (uint64_t)(value.data[len] - '0');
+    while (len < text.len && gv_is_digit(text.data[len])) {
+        len += 1;
     }
-    *number = len <= digits_max ? sum : 0;
-    return len > 0 && len <= digits_max;
+    return gv_slice_of(text.data, len);
 }
 
-/* Return the JSON string at the start of `value` with its quotes, or "" if there is no valid
- * one. */
-static struct gv_slice read_string(struct gv_slice value)
+/* Return `value` if it is a string that is not too long, and otherwise an empty string. */
+static struct gv_slice name_of(struct gv_slice value)
 {
-    size_t len = 1;
-    while (len < value.len && len <= GV_STREAM_NAME_BYTES_MAX && value.data[len] != '"') {
-        len += value.data[len] == '\\' ? 2 : 1;
-    }
-    struct gv_slice string = gv_slice_of(value.data, len + 1);
-    bool is_valid = len < value.len && len <= GV_STREAM_NAME_BYTES_MAX + 1 &&
-                    value.data[0] == '"' && gv_splice_error(string) == SIZE_MAX;
-    return is_valid ? string : gv_slice_text("\"\"");
+    return gv_slice_starts_with(value, "\"") && value.len <= GV_STREAM_NAME_BYTES_MAX + 2
+               ? value
+               : gv_slice_text("\"\"");
 }
 
-/* Keep the answer's id, time and model. The first event repeats the request's tools and
- * instructions and may be large, so it is searched, not parsed. Its first "id" is that of the
- * answer. */
-static void read_names(struct gv_stream_position *position, struct gv_slice bytes)
+/* Keep the id, time and model of `response`. */
+static void read_names(struct gv_stream_position *position, struct gv_slice response)
 {
-    struct gv_slice id = find_value(bytes, "\"id\":");
-    if (id.len == 0) {
-        return;
-    }
+    struct gv_slice id;
+    struct gv_slice created;
+    struct gv_slice model;
     char text[2 * GV_STREAM_NAME_BYTES_MAX + 64];
-    struct gv_slice model = read_string(find_value(bytes, "\"model\":"));
-    uint64_t created_s;
-    id = read_string(id);
-    (void)read_number(find_value(bytes, "\"created_at\":"), TIME_MAX, &created_s);
+    uint64_t created_s = 0;
+    GV_MEMBERS(response, {"id", &id}, {"created_at", &created}, {"model", &model});
+    id = name_of(id);
+    model = name_of(model);
+    (void)gv_slice_to_u64(leading_digits(created), &created_s);
     snprintf(text, sizeof text, "\"id\":%.*s,\"created_at\":%llu,\"model\":%.*s", (int)id.len,
              (const char *)id.data, (unsigned long long)created_s, (int)model.len,
              (const char *)model.data);
     position->names = gv_mem_copy_text(GV_MEM_REQUEST, text);
 }
 
-/* If `mark` ends `from_end` bytes before the end of `bytes`, read the sequence number after it. */
-static bool take_number(struct gv_stream_position *position, struct gv_slice mark,
-                        struct gv_slice bytes, size_t from_end)
+static bool take_number(struct gv_stream_position *position, struct gv_slice digits)
 {
     uint64_t number;
-    const uint8_t *end = bytes.data + bytes.len - from_end;
-    if (end[-1] != ':' || memcmp(end - mark.len, mark.data, mark.len) != 0 ||
-        !read_number(behind(bytes, end), DIGITS_MAX, &number)) {
-        return false;
-    }
-    position->next_number = (uint32_t)number + 1;
-    position->number_at = from_end <= NEAR_END_BYTES ? (uint8_t)from_end : 0;
-    return true;
+    bool is_valid = gv_slice_to_u64(digits, &number) && number <= NUMBER_MAX;
+    position->next_number = is_valid ? (uint32_t)number + 1 : position->next_number;
+    return is_valid;
 }
 
-/* Find the last sequence number in `bytes`. It is near the end, usually at the same distance as in
- * the previous event, so that offset is tried before a backward search. Generated text cannot match
- * `mark`, because its quotes are escaped. */
-static void read_last_number(struct gv_stream_position *position, struct gv_slice mark,
-                             struct gv_slice bytes)
+static void read_event(struct gv_stream_position *position, const char *name, struct gv_slice event)
 {
-    if (mark.len + position->number_at <= bytes.len &&
-        take_number(position, mark, bytes, position->number_at)) {
-        return;
+    struct gv_slice number;
+    struct gv_slice response;
+    GV_MEMBERS(gv_sse_data(event), {name, &number}, {"response", &response});
+    if (position->names == NULL && response.len > 0) {
+        read_names(position, response);
     }
-    for (size_t from_end = 0; mark.len + from_end <= bytes.len; from_end++) {
-        if (take_number(position, mark, bytes, from_end)) {
-            return;
-        }
+    if (take_number(position, number)) {
+        size_t from_end = (size_t)(event.data + event.len - number.data);
+        position->number_at = from_end <= NEAR_END_BYTES ? (uint8_t)from_end : 0;
     }
+}
+
+/* The number is usually as far from the end as in the previous event, which saves a scan. It is a
+ * member of the last event itself if only that event's closing brace follows. */
+static bool take_number_near_end(struct gv_stream_position *position, struct gv_slice name,
+                                 struct gv_slice bytes)
+{
+    size_t quoted_bytes = name.len + strlen(",\"\":");
+    if (position->number_at == 0 || bytes.len < position->number_at + quoted_bytes) {
+        return false;
+    }
+    struct gv_slice tail =
+        gv_slice_of(bytes.data + bytes.len - position->number_at, position->number_at);
+    const uint8_t *comma = tail.data - quoted_bytes;
+    return memcmp(comma, ",\"", 2) == 0 && memcmp(comma + 2, name.data, name.len) == 0 &&
+           memcmp(tail.data - 2, "\":", 2) == 0 &&
+           memchr(tail.data, '}', tail.len) == tail.data + tail.len - strlen("}\n\n") &&
+           take_number(position, leading_digits(tail));
 }
 
 static bool is_comment_line(struct gv_slice bytes)
@@ -120,7 +99,7 @@ void gv_stream_position_advance(struct gv_stream_position *position, enum gv_api
         return; /* after a comment line, the client is still between events */
     }
     uint8_t *tail = position->tail;
-    struct gv_slice mark = gv_api_get(api)->answer->number_mark;
+    struct gv_slice name = gv_api_get(api)->answer->number_name;
     position->has_bytes |= bytes.len > 0;
     if (bytes.len >= sizeof position->tail) {
         memcpy(tail, bytes.data + bytes.len - sizeof position->tail, sizeof position->tail);
@@ -128,13 +107,16 @@ void gv_stream_position_advance(struct gv_stream_position *position, enum gv_api
         memmove(tail, tail + bytes.len, sizeof position->tail - bytes.len);
         memcpy(tail + sizeof position->tail - bytes.len, bytes.data, bytes.len);
     }
-    if (mark.len == 0) {
+    if (name.len == 0 || (position->names != NULL && take_number_near_end(position, name, bytes))) {
         return;
     }
-    if (position->names == NULL) {
-        read_names(position, bytes);
+    for (struct gv_slice event; gv_sse_next(&bytes, &event);) {
+        if (position->names == NULL ||
+            (!take_number_near_end(position, name, event) &&
+             gv_escape_may_have(event, &(struct gv_escape_words){{name}}))) {
+            read_event(position, (const char *)name.data, event);
+        }
     }
-    read_last_number(position, mark, bytes);
 }
 
 bool gv_stream_position_is_between_events(const struct gv_stream_position *position)

@@ -100,17 +100,25 @@ static enum gv_err release(struct gv_unasked_usage *unasked, struct gv_slice cou
     return err;
 }
 
-/* Append the event `bytes` without its member "usage", whose value is the slice `usage`. The member
- * is removed only in Ollama's spelling, without white space. */
-static enum gv_err append_without(struct gv_slice bytes, struct gv_slice usage, struct gv_buf *out)
+/* Append the event `bytes` without its member "usage". The event has "choices" too, so a comma
+ * stands before that member or behind it. */
+static enum gv_err append_without(struct gv_slice bytes, const struct gv_stream_event *event,
+                                  struct gv_buf *out)
 {
-    static const struct gv_slice name = GV_SLICE(",\"usage\":");
-    struct gv_slice pieces[] = {gv_slice_between(bytes.data, usage.data),
-                                gv_slice_between(usage.data + usage.len, bytes.data + bytes.len)};
-    if (pieces[0].len < name.len || memcmp(usage.data - name.len, name.data, name.len) != 0) {
-        return gv_buf_append(out, bytes);
+    struct gv_slice rest = event->json;
+    struct gv_slice name;
+    struct gv_slice value;
+    const uint8_t *from = rest.data;
+    while (gv_splice_next_member(&rest, &name, &value) && value.data != event->usage.data) {
+        from = rest.data;
     }
-    pieces[0].len -= name.len;
+    const uint8_t *to = rest.data;
+    if (from == event->json.data) {
+        from += 1;
+        to = gv_splice_trim(rest).data + 1;
+    }
+    struct gv_slice pieces[] = {gv_slice_between(bytes.data, from),
+                                gv_slice_between(to, bytes.data + bytes.len)};
     return gv_splice_append(pieces, COUNT_OF(pieces), out);
 }
 
@@ -133,7 +141,7 @@ static enum gv_err on_event(void *owner, struct gv_slice bytes)
     bool waits = is_chunk && event.finish.len > 0 && !unasked->is_forced;
     struct gv_buf *to = waits ? &unasked->held : &unasked->out;
     return has_usage && event.prompt_tokens == 0 && event.output_tokens == 0
-               ? append_without(bytes, event.usage, to)
+               ? append_without(bytes, &event, to)
                : gv_buf_append(to, bytes);
 }
 

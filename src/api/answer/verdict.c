@@ -1,11 +1,11 @@
 /* verdict.c - see verdict.h and answer_format.h. */
 #include "api/answer/answer_format.h"
 
+#include "grapevine/api/member_walk.h"
 #include "grapevine/http/splice.h"
 #include <stdio.h>
 
-#define COUNT(array)      (sizeof(array) / sizeof(array)[0])
-#define ERROR_START_BYTES 32u /* an error body has "error" within so many bytes */
+#define COUNT(array) (sizeof(array) / sizeof(array)[0])
 
 /* Phrases in the engines' error messages that reveal a cause which the status does not. A row
  * applies to errors with its status or without any. If no row matches, the status alone decides. */
@@ -46,18 +46,23 @@ static const struct error_type {
 };
 
 /* Return an error's real status. SGLang's /v1/responses sends failures and refusals with status
- * 400, and puts the real one at the start of the message: "message":"503: ...". */
+ * 400, and puts the real one at the start of the message: "message":"503: ...". `text` may
+ * be cut off, so it is walked. */
 static uint16_t unwrap(uint16_t status, struct gv_slice text)
 {
-    static const struct gv_slice mark = GV_SLICE("\"message\":\"5");
-    const uint8_t *found = status == 0 || status == 400 ? gv_slice_find(text, mark) : NULL;
-    if (found == NULL || (size_t)(text.data + text.len - found) < mark.len + sizeof "00:") {
-        return status;
+    static const struct gv_walk_place places[] = {
+        {.path = GV_SLICE("message")}, {.path = GV_SLICE("error.message")}, {.meaning = 0}};
+    struct gv_member_walk walk = {.state = 0};
+    struct gv_walk_find find;
+    while ((status == 0 || status == 400) && gv_member_walk_next(&walk, places, &text, &find)) {
+        for (uint16_t real = 500; find.kind == GV_WALK_STRING && real <= 504; real++) {
+            const char start[] = {'5', '0', (char)('0' + real % 10), ':', ' ', '\0'};
+            if (gv_escape_starts_with(find.part, start)) {
+                return real;
+            }
+        }
     }
-    const uint8_t *rest = found + mark.len;
-    bool is_status =
-        rest[0] == '0' && rest[1] >= '0' && rest[1] <= '4' && memcmp(rest + 2, ": ", 2) == 0;
-    return is_status ? (uint16_t)(500 + rest[1] - '0') : status;
+    return status;
 }
 
 struct gv_verdict gv_verdict_of_error(uint16_t status, struct gv_slice text)
@@ -66,7 +71,7 @@ struct gv_verdict gv_verdict_of_error(uint16_t status, struct gv_slice text)
     status = unwrap(status, text);
     for (size_t i = 0; i < COUNT(phrases); i++) {
         if ((status == 0 || status == phrases[i].verdict.status) &&
-            gv_slice_find(text, gv_slice_text(phrases[i].words)) != NULL) {
+            gv_escape_find(text, phrases[i].words) != NULL) {
             return phrases[i].verdict;
         }
     }
@@ -90,7 +95,7 @@ static uint16_t status_of(struct gv_slice error)
         return 0;
     }
     for (size_t i = 0; i < COUNT(types); i++) {
-        if (gv_slice_is(gv_slice_of(type.data + 1, type.len - 2), types[i].name)) {
+        if (gv_escape_equals(gv_slice_of(type.data + 1, type.len - 2), types[i].name)) {
             return types[i].status;
         }
     }
@@ -111,12 +116,13 @@ static bool find_error(struct gv_slice json, struct gv_slice *error)
     struct gv_slice value;
     bool is_error = false;
     while (gv_splice_next_member(&rest, &name, &value)) {
-        if (gv_slice_is(name, "error") && !gv_slice_is(value, "null")) {
+        if (gv_escape_equals(name, "error") && !gv_slice_is(value, "null")) {
             *error = value;
             return true;
         }
-        is_error = is_error || ((gv_slice_is(name, "object") || gv_slice_is(name, "type")) &&
-                                gv_slice_is(value, "\"error\""));
+        is_error =
+            is_error || ((gv_escape_equals(name, "object") || gv_escape_equals(name, "type")) &&
+                         gv_escape_equals(value, "\"error\""));
     }
     *error = json;
     return is_error;
@@ -130,13 +136,6 @@ bool gv_verdict_find_error(struct gv_slice json, struct gv_verdict *failure)
     }
     *failure = gv_verdict_of_error_value(error);
     return true;
-}
-
-bool gv_verdict_begins_with_error(struct gv_slice json, struct gv_verdict *failure)
-{
-    size_t len = json.len < ERROR_START_BYTES ? json.len : ERROR_START_BYTES;
-    return gv_slice_find(gv_slice_of(json.data, len), gv_slice_text("\"error\"")) != NULL &&
-           gv_verdict_find_error(json, failure);
 }
 
 /* ---- errors as events ---- */

@@ -42,8 +42,15 @@ void gv_event_pattern_learn(struct gv_event_pattern *pattern, struct gv_slice by
 static bool is_inside_of_string(struct gv_slice text)
 {
     size_t at = 0;
-    while (at < text.len && text.data[at] != '"' && text.data[at] >= ' ') {
-        at += text.data[at] == '\\' ? 2 : 1;
+    for (; at < text.len; at++) {
+        uint8_t c = text.data[at];
+        if (c > '\\' || c == ' ') { /* most bytes of a text */
+            continue;
+        }
+        if (c == '"' || c < ' ') {
+            return false;
+        }
+        at += c == '\\' ? 1 : 0;
     }
     return at == text.len;
 }

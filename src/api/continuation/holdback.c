@@ -1,24 +1,24 @@
 /* holdback.c - see holdback.h. */
 #include "grapevine/api/holdback.h"
+#include "api/slices.h"
 
-/* Track the nesting through the next fragment of a call's arguments. `text` is JSON inside a JSON
- * string, so one level of escapes is removed first. */
-static void follow_arguments(struct gv_json_depth *json, struct gv_slice text)
+#include "grapevine/http/escape.h"
+
+/* Walk through the next fragment of a call's arguments. `text` is JSON inside a JSON string, so it
+ * is decoded first, one character or escape at a time. */
+static void follow_arguments(struct gv_holdback *holdback, struct gv_slice text)
 {
-    for (size_t i = 0; i < text.len; i++) {
-        uint8_t byte = text.data[i] == '\\' && i + 1 < text.len ? text.data[++i] : text.data[i];
-        if (json->is_escaped) {
-            json->is_escaped = false;
-        } else if (byte == '"') {
-            json->is_in_string = !json->is_in_string;
-        } else if (json->is_in_string) {
-            json->is_escaped = byte == '\\';
-        } else if (byte == '{' || byte == '[') {
-            json->depth += 1;
-            json->has_begun = true;
-        } else if ((byte == '}' || byte == ']') && json->depth > 0) {
-            json->depth -= 1;
+    static const struct gv_walk_place none = {.meaning = 0};
+    while (text.len > 0) {
+        uint8_t decoded[sizeof "\\u0000"];
+        size_t len = text.data[0] != '\\' ? 1 : text.len > 1 && text.data[1] == 'u' ? 6 : 2;
+        struct gv_slice raw = gv_slice_of(text.data, len < text.len ? len : text.len);
+        struct gv_slice bytes = gv_slice_of(decoded, gv_escape_decode(raw, decoded));
+        struct gv_walk_find find;
+        while (gv_member_walk_next(&holdback->arguments, &none, &bytes, &find)) {
+            holdback->has_arguments |= find.kind == GV_WALK_TEXT_END;
         }
+        gv_slice_skip(&text, raw.len);
     }
 }
 
@@ -32,14 +32,15 @@ static enum gv_holdback_action judge_pieces(struct gv_holdback *holdback,
     do {
         if (gv_call_piece_opens(&event->call, holdback->call_key)) {
             holdback->is_interleaved |= holdback->call_key != 0 && !holdback->is_whole;
-            holdback->arguments = (struct gv_json_depth){.depth = 0};
+            holdback->arguments = (struct gv_member_walk){.state = 0};
+            holdback->has_arguments = false;
         } else if (event->call.key != 0 && event->call.key != holdback->call_key) {
             holdback->is_interleaved = true;
         }
         holdback->call_key = event->call.key != 0 ? event->call.key : UINT64_MAX;
-        follow_arguments(&holdback->arguments, event->call.arguments);
-        holdback->is_whole = !holdback->is_interleaved && holdback->arguments.has_begun &&
-                             holdback->arguments.depth == 0;
+        follow_arguments(holdback, event->call.arguments);
+        holdback->is_whole = !holdback->is_interleaved && holdback->has_arguments &&
+                             gv_member_walk_is_outside(&holdback->arguments);
     } while (gv_stream_event_next_call(format, event));
     holdback->has_call = true;
     return is_next ? GV_HOLDBACK_NEXT_CALL : GV_HOLDBACK_HOLD;

@@ -122,8 +122,8 @@ static void read_store(struct gv_inquiry *inquiry, uint16_t status, struct gv_sl
 {
     struct gv_slice param = gv_member_of(gv_member_of(answer, "error"), "param");
     if (status == 400 && answer.len > 0 &&
-        (gv_slice_is(param, "\"background\"") ||
-         gv_slice_find(answer, gv_slice_text("store is disabled")) != NULL)) {
+        (gv_escape_equals(param, "\"background\"") ||
+         gv_escape_find(answer, "store is disabled") != NULL)) {
         begin_method(inquiry);
     } else {
         begin_stored(inquiry);

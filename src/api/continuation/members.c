@@ -11,7 +11,7 @@ void gv_members_read(struct gv_slice object, const struct gv_wanted_member *memb
     }
     while (object.len > 0 && gv_splice_next_member(&object, &name, &value)) {
         for (size_t i = 0; i < count; i++) {
-            if (gv_slice_is(name, members[i].name)) {
+            if (gv_escape_equals(name, members[i].name)) {
                 *members[i].value = gv_slice_is(value, "null") ? none : value;
             }
         }

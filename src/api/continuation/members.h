@@ -1,7 +1,7 @@
 /*
  * members.h - reads several members of a raw JSON object in one pass, and writes JSON piece by
  * piece. A body may have megabytes, and gv_splice_find() would scan it once per member. Unlike that
- * function, these compare names without decoding escapes, and accept a truncated object. Pure.
+ * function, these accept a truncated object. Pure.
  */
 #ifndef GV_API_MEMBERS_H
 #define GV_API_MEMBERS_H

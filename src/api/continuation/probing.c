@@ -15,8 +15,8 @@ void gv_probing_write_template(const struct gv_continued_body *continued, struct
     gv_pieces_member(pieces, "reasoning_effort", effort);
     gv_pieces_next(pieces, "\"chat_template_kwargs\":{");
     while (arguments.len > 0 && gv_splice_next_member(&arguments, &name, &value)) {
-        has_switch = has_switch || gv_slice_is(name, "enable_thinking");
-        if (effort.len == 0 || !gv_slice_is(name, "reasoning_effort")) {
+        has_switch = has_switch || gv_escape_equals(name, "enable_thinking");
+        if (effort.len == 0 || !gv_escape_equals(name, "reasoning_effort")) {
             gv_pieces_next(pieces, "\"");
             gv_pieces_add(pieces, name);
             gv_pieces_text(pieces, "\":");
@@ -26,7 +26,7 @@ void gv_probing_write_template(const struct gv_continued_body *continued, struct
     gv_pieces_member(pieces, "reasoning_effort", effort);
     if (effort.len > 0 && !has_switch) {
         gv_pieces_member(pieces, "enable_thinking",
-                         gv_slice_text(gv_slice_is(effort, "\"none\"") ? "false" : "true"));
+                         gv_slice_text(gv_escape_equals(effort, "\"none\"") ? "false" : "true"));
     }
     gv_pieces_text(pieces, "}");
 }

@@ -30,7 +30,7 @@ static void write_call(struct gv_slice call, struct gv_pieces *pieces)
     gv_pieces_text(pieces, space.len > 0 ? "__" : "");
     gv_pieces_add(pieces, gv_inside_of(gv_member_of(function, "name")));
     gv_pieces_text(pieces, "\",\"arguments\":");
-    if (gv_slice_is(gv_member_of(call, "type"), "\"custom\"")) {
+    if (gv_escape_equals(gv_member_of(call, "type"), "\"custom\"")) {
         gv_pieces_text(pieces, "\"{\\\"input\\\": ");
         gv_pieces_escape(pieces, arguments);
         gv_pieces_text(pieces, "}\"");
@@ -77,13 +77,11 @@ static struct gv_slice trim_end(struct gv_slice text)
 
 static struct gv_slice trim_start(struct gv_slice text)
 {
-    while (text.len > 0) {
-        bool is_escaped = gv_slice_starts_with(text, "\\n") || gv_slice_starts_with(text, "\\r") ||
-                          gv_slice_starts_with(text, "\\t");
-        if (!is_escaped && text.data[0] != ' ') {
-            break;
-        }
-        text = behind(text, is_escaped ? 2 : 1);
+    static const char *const spaces[] = {" ", "\n", "\r", "\t"};
+    for (size_t i = 0; i < sizeof spaces / sizeof spaces[0];) {
+        size_t len = gv_escape_match(text, spaces[i]);
+        text = len != SIZE_MAX ? behind(text, len) : text;
+        i = len != SIZE_MAX ? 0 : i + 1;
     }
     return text;
 }

@@ -7,7 +7,7 @@
 /* Depending on engine and version, reasoning has either of these names, or both. */
 static bool is_reasoning(struct gv_slice name)
 {
-    return gv_slice_is(name, "reasoning_content") || gv_slice_is(name, "reasoning");
+    return gv_escape_equals(name, "reasoning_content") || gv_escape_equals(name, "reasoning");
 }
 
 static void read_function(struct gv_stream_event *event, struct gv_slice function)
@@ -15,9 +15,9 @@ static void read_function(struct gv_stream_event *event, struct gv_slice functio
     struct gv_slice name;
     struct gv_slice value;
     while (gv_splice_next_member(&function, &name, &value)) {
-        if (gv_slice_is(name, "name") && value.data[0] == '"') {
+        if (gv_escape_equals(name, "name") && value.data[0] == '"') {
             event->call.name = value;
-        } else if (gv_slice_is(name, "arguments") && !gv_slice_is(value, "null")) {
+        } else if (gv_escape_equals(name, "arguments") && !gv_slice_is(value, "null")) {
             gv_openai_read_text(event, value, &event->call.arguments);
         }
     }
@@ -33,11 +33,11 @@ static bool next_call(struct gv_stream_event *event)
     }
     event->call = (struct gv_call_piece){.json = rest, .is_there = true};
     while (gv_splice_next_member(&rest, &name, &value)) {
-        if (gv_slice_is(name, "index") && gv_slice_to_u64(value, &event->call.key)) {
+        if (gv_escape_equals(name, "index") && gv_slice_to_u64(value, &event->call.key)) {
             event->call.key += 1;
-        } else if (gv_slice_is(name, "id") && value.data[0] == '"') {
+        } else if (gv_escape_equals(name, "id") && value.data[0] == '"') {
             event->call.id = value;
-        } else if (gv_slice_is(name, "function")) {
+        } else if (gv_escape_equals(name, "function")) {
             read_function(event, value);
         }
     }
@@ -50,21 +50,21 @@ static void read_delta(struct gv_stream_event *event, struct gv_slice delta)
     struct gv_slice value;
     event->delta = delta;
     while (gv_splice_next_member(&delta, &name, &value)) {
-        if (gv_slice_is(value, "null") || gv_slice_is(value, "\"\"") || gv_slice_is(value, "[]")) {
-            if (gv_slice_is(name, "content") && value.len == 2) {
+        if (gv_slice_is(value, "null") || gv_splice_is_empty(value)) {
+            if (gv_escape_equals(name, "content") && value.data[0] != 'n') {
                 event->text = gv_slice_of(value.data + 1, 0);
             }
-        } else if (gv_slice_is(name, "content")) {
+        } else if (gv_escape_equals(name, "content")) {
             gv_openai_read_text(event, value, &event->text);
-        } else if (gv_slice_is(name, "role")) {
+        } else if (gv_escape_equals(name, "role")) {
             event->has_role = true;
         } else if (is_reasoning(name)) {
             gv_openai_read_text(event, value, &event->reasoning);
-        } else if (gv_slice_is(name, "tool_calls")) {
+        } else if (gv_escape_equals(name, "tool_calls")) {
             event->calls = value;
             event->more_calls = value;
             (void)next_call(event);
-        } else if (gv_slice_is(name, "function_call")) { /* the legacy form of a tool call */
+        } else if (gv_escape_equals(name, "function_call")) { /* the legacy form of a tool call */
             gv_cut_reason_note(&event->limit, GV_CUT_TOOLS);
         }
     }
@@ -72,7 +72,7 @@ static void read_delta(struct gv_stream_event *event, struct gv_slice delta)
 
 static void read_output(struct gv_stream_event *event, struct gv_slice name, struct gv_slice value)
 {
-    if (gv_slice_is(name, "delta")) {
+    if (gv_escape_equals(name, "delta")) {
         read_delta(event, value);
     }
 }
@@ -90,14 +90,8 @@ static void read_event(struct gv_stream_event *event)
 /* Is the chunk free of tool calls? SGLang writes "tool_calls":null in every chunk. */
 static bool is_plain(struct gv_slice event)
 {
-    const uint8_t *end = event.data + event.len;
-    for (const uint8_t *found; (found = gv_slice_find(event, gv_slice_text("_calls\""))) != NULL;) {
-        event = gv_slice_of(found + 1, (size_t)(end - found - 1));
-        if (!gv_slice_starts_with(event, "calls\":null")) {
-            return false;
-        }
-    }
-    return true;
+    static const struct gv_escape_words words = {{GV_SLICE("tool_calls")}};
+    return !gv_escape_may_have(event, &words);
 }
 
 /* ---- the chunks of the next worker ---- */
@@ -164,13 +158,13 @@ static enum gv_err write_delta(struct gv_resumed_stream *resumed, struct gv_stre
     while (err == GV_OK && gv_splice_next_member(&rest, &name, &value)) {
         size_t from = out->len;
         bool is_text = value.data[0] == '"' && value.len > 2;
-        if (is_text && (gv_slice_is(name, "content") || is_reasoning(name))) {
+        if (is_text && (gv_escape_equals(name, "content") || is_reasoning(name))) {
             err =
                 write_member(out, name, "\"", is_reasoning(name) ? fresh->reasoning : fresh->text);
         } else if (value.data == fresh->calls.data && fresh->call.is_there) {
             err = resumed->is_over ? GV_OK : write_calls(resumed, fresh, out);
             *has_new_call = out->len > from;
-        } else if (!gv_slice_is(name, "role") || gv_slice_is(value, "null")) {
+        } else if (!gv_escape_equals(name, "role") || gv_slice_is(value, "null")) {
             err = write_member(out, name, "", value);
         }
     }

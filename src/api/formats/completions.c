@@ -16,7 +16,7 @@ static const struct gv_api_field fields[] = {
 
 static void read_output(struct gv_stream_event *event, struct gv_slice name, struct gv_slice value)
 {
-    if (gv_slice_is(name, "text")) {
+    if (gv_escape_equals(name, "text")) {
         gv_openai_read_text(event, value, &event->text);
     }
 }

@@ -31,12 +31,12 @@ static void read_meta(struct gv_stream_event *event, struct gv_slice meta)
     event->kind = GV_EVENT_PART;
     event->usage = meta;
     while (gv_splice_next_member(&meta, &name, &value)) {
-        if (gv_slice_is(name, "id")) {
+        if (gv_escape_equals(name, "id")) {
             event->id = value;
-        } else if (gv_slice_is(name, "finish_reason") && !gv_slice_is(value, "null")) {
+        } else if (gv_escape_equals(name, "finish_reason") && !gv_slice_is(value, "null")) {
             event->finish = value;
-        } else if (gv_slice_is(name, "output_token_logprobs") ||
-                   gv_slice_is(name, "input_token_logprobs")) {
+        } else if (gv_escape_equals(name, "output_token_logprobs") ||
+                   gv_escape_equals(name, "input_token_logprobs")) {
             gv_cut_reason_note(&event->limit, GV_CUT_LOGPROBS);
         }
     }
@@ -44,14 +44,14 @@ static void read_meta(struct gv_stream_event *event, struct gv_slice meta)
 
 static void read_member(struct gv_stream_event *event, struct gv_slice name, struct gv_slice value)
 {
-    if (gv_slice_is(name, "text")) {
+    if (gv_escape_equals(name, "text")) {
         event->has_choice = true;
         gv_openai_read_text(event, value, &event->text);
-    } else if (gv_slice_is(name, "output_ids")) {
+    } else if (gv_escape_equals(name, "output_ids")) {
         event->ids = value;
-    } else if (gv_slice_is(name, "meta_info")) {
+    } else if (gv_escape_equals(name, "meta_info")) {
         read_meta(event, value);
-    } else if (gv_slice_is(name, "index") && !gv_slice_is(value, "0")) {
+    } else if (gv_escape_equals(name, "index") && !gv_slice_is(value, "0")) {
         gv_cut_reason_note(&event->limit, GV_CUT_SAMPLES);
     }
 }
@@ -65,7 +65,7 @@ static void read_event(struct gv_stream_event *event)
 static struct gv_slice ids_of(const struct gv_stream_event *event)
 {
     bool is_array = event->ids.len >= 2 && event->ids.data[0] == '[';
-    return is_array ? gv_slice_trim(gv_slice_of(event->ids.data + 1, event->ids.len - 2))
+    return is_array ? gv_splice_trim(gv_slice_of(event->ids.data + 1, event->ids.len - 2))
                     : gv_slice_of(NULL, 0);
 }
 
@@ -119,7 +119,8 @@ static bool extend(const struct gv_continued_body *continued,
     insertion->at = value.data + value.len - 1; /* before the closing bracket */
     insertion->parts[0] = gv_slice_text(transcript->ids.len > 0 ? "," : "");
     insertion->parts[1] = gv_buf_slice(&transcript->ids);
-    return value.data[0] == '[' && value.len > 2 && value.data[1] != '[';
+    struct gv_slice first;
+    return value.data[0] == '[' && gv_splice_next(&value, &first) && first.data[0] != '[';
 }
 
 /* Put `text` and `ids` in front of those of the event. */

@@ -35,24 +35,32 @@ static enum gv_event_role judge_event(enum gv_api api, struct gv_slice json,
     struct gv_slice delta;
     (void)api;
     (void)gv_splice_find_set(json, "type", &type);
-    if (gv_slice_starts_with(type, "\"content_block_")) {
+    if (gv_escape_starts_with(type, "\"content_block_")) {
         return GV_ROLE_OUTPUT;
     }
-    if (gv_slice_is(type, "\"message_delta\"") && gv_splice_find_set(json, "delta", &delta)) {
+    if (gv_escape_equals(type, "\"message_delta\"") && gv_splice_find_set(json, "delta", &delta)) {
         return judge_stop(json, delta, failure);
     }
-    return gv_slice_is(type, "\"message_start\"")  ? GV_ROLE_PREAMBLE
-           : gv_slice_is(type, "\"message_stop\"") ? GV_ROLE_END
-           : gv_slice_is(type, "\"ping\"")         ? GV_ROLE_KEEP_ALIVE
-           : gv_verdict_find_error(json, failure)  ? GV_ROLE_FAILURE
-                                                   : GV_ROLE_UNKNOWN;
+    return gv_escape_equals(type, "\"message_start\"")  ? GV_ROLE_PREAMBLE
+           : gv_escape_equals(type, "\"message_stop\"") ? GV_ROLE_END
+           : gv_escape_equals(type, "\"ping\"")         ? GV_ROLE_KEEP_ALIVE
+           : gv_verdict_find_error(json, failure)       ? GV_ROLE_FAILURE
+                                                        : GV_ROLE_UNKNOWN;
+}
+
+/* The line "event:" decides, as it does for clients. */
+static bool is_token(struct gv_slice event, bool *may_have_usage)
+{
+    static const char line[] = "event: content_block_delta\n";
+    *may_have_usage = true;
+    return event.len > sizeof line && memcmp(event.data, line, sizeof line - 1) == 0;
 }
 
 static bool judge_body(struct gv_slice json, struct gv_verdict *failure)
 {
     struct gv_slice type;
-    if (!gv_splice_find(json, "type", &type) || !gv_slice_is(type, "\"message\"")) {
-        return gv_verdict_begins_with_error(json, failure);
+    if (!gv_splice_find(json, "type", &type) || !gv_escape_equals(type, "\"message\"")) {
+        return gv_verdict_find_error(json, failure);
     }
     return judge_stop(json, json, failure) == GV_ROLE_FAILURE;
 }
@@ -67,7 +75,7 @@ static enum gv_err write_error(const struct gv_stream_error *error, struct gv_bu
 }
 
 static const struct gv_answer_format answer = {
-    .token_marks = {GV_SLICE("content_block_delta\n")},
+    .is_token = is_token,
     .judge_event = judge_event,
     .judge_body = judge_body,
     .write_error = write_error,

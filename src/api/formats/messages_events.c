@@ -27,7 +27,7 @@ static void read_start(struct gv_stream_event *event, struct gv_slice message)
 static bool is_empty(struct gv_slice block, const char *name)
 {
     struct gv_slice value;
-    return !gv_splice_find_set(block, name, &value) || value.len <= 2;
+    return !gv_splice_find_set(block, name, &value) || gv_splice_is_empty(value);
 }
 
 /* Read "content_block_start". Engines open blocks empty; one with content cannot be continued. */
@@ -36,11 +36,11 @@ static void read_block(struct gv_stream_event *event, struct gv_slice block)
     struct gv_slice type = {NULL, 0};
     event->step = GV_STEP_OPEN;
     (void)gv_splice_find_set(block, "type", &type);
-    if (gv_slice_is(type, "\"text\"") && is_empty(block, "text")) {
+    if (gv_escape_equals(type, "\"text\"") && is_empty(block, "text")) {
         event->output = GV_OUTPUT_TEXT;
-    } else if (gv_slice_is(type, "\"thinking\"") && is_empty(block, "thinking")) {
+    } else if (gv_escape_equals(type, "\"thinking\"") && is_empty(block, "thinking")) {
         event->output = GV_OUTPUT_REASONING;
-    } else if (gv_slice_is(type, "\"tool_use\"") && is_empty(block, "input")) {
+    } else if (gv_escape_equals(type, "\"tool_use\"") && is_empty(block, "input")) {
         event->output = GV_OUTPUT_CALL;
         (void)gv_splice_find_set(block, "id", &event->call.id);
         (void)gv_splice_find_set(block, "name", &event->call.name);
@@ -60,16 +60,16 @@ static void read_delta(struct gv_stream_event *event)
             continue;
         }
         struct gv_slice inside = gv_slice_of(value.data + 1, value.len - 2);
-        if (gv_slice_is(name, "text")) {
+        if (gv_escape_equals(name, "text")) {
             event->output = GV_OUTPUT_TEXT;
             event->text = inside;
-        } else if (gv_slice_is(name, "thinking")) {
+        } else if (gv_escape_equals(name, "thinking")) {
             event->output = GV_OUTPUT_REASONING;
             event->reasoning = inside;
-        } else if (gv_slice_is(name, "partial_json")) {
+        } else if (gv_escape_equals(name, "partial_json")) {
             event->output = GV_OUTPUT_CALL;
             event->call.arguments = inside;
-        } else if (gv_slice_is(name, "signature")) {
+        } else if (gv_escape_equals(name, "signature")) {
             event->step = GV_STEP_CLOSE_PART;
         }
     }
@@ -83,7 +83,7 @@ static void read_final(struct gv_stream_event *event)
 {
     event->step = GV_STEP_FINAL;
     event->is_aborted = !gv_splice_find_set(event->delta, "stop_reason", &event->finish);
-    event->is_at_limit = gv_slice_is(event->finish, "\"max_tokens\"");
+    event->is_at_limit = gv_escape_equals(event->finish, "\"max_tokens\"");
     event->prompt_tokens = gv_messages_prompt_tokens(event->usage);
     event->output_tokens = gv_splice_number(event->usage, "output_tokens", 0);
 }
@@ -93,20 +93,20 @@ static void read_by_type(struct gv_stream_event *event, struct gv_slice type,
                          struct gv_slice object)
 {
     event->kind = GV_EVENT_PART;
-    if (gv_slice_is(type, "\"content_block_delta\"")) {
+    if (gv_escape_equals(type, "\"content_block_delta\"")) {
         read_delta(event);
-    } else if (gv_slice_is(type, "\"content_block_start\"")) {
+    } else if (gv_escape_equals(type, "\"content_block_start\"")) {
         read_block(event, object);
-    } else if (gv_slice_is(type, "\"content_block_stop\"")) {
+    } else if (gv_escape_equals(type, "\"content_block_stop\"")) {
         event->step = GV_STEP_CLOSE;
-    } else if (gv_slice_is(type, "\"message_start\"")) {
+    } else if (gv_escape_equals(type, "\"message_start\"")) {
         read_start(event, object);
-    } else if (gv_slice_is(type, "\"message_delta\"")) {
+    } else if (gv_escape_equals(type, "\"message_delta\"")) {
         read_final(event);
-    } else if (!gv_slice_is(type, "\"ping\"")) {
-        event->kind = gv_slice_is(type, "\"message_stop\"") ? GV_EVENT_END
-                      : gv_slice_is(type, "\"error\"")      ? GV_EVENT_ERROR
-                                                            : GV_EVENT_UNKNOWN;
+    } else if (!gv_escape_equals(type, "\"ping\"")) {
+        event->kind = gv_escape_equals(type, "\"message_stop\"") ? GV_EVENT_END
+                      : gv_escape_equals(type, "\"error\"")      ? GV_EVENT_ERROR
+                                                                 : GV_EVENT_UNKNOWN;
     }
 }
 
@@ -121,15 +121,15 @@ static void read_event(struct gv_stream_event *event)
         if (gv_slice_is(value, "null")) {
             continue;
         }
-        if (gv_slice_is(name, "type")) {
+        if (gv_escape_equals(name, "type")) {
             type = value;
-        } else if (gv_slice_is(name, "index")) {
+        } else if (gv_escape_equals(name, "index")) {
             event->index = value;
-        } else if (gv_slice_is(name, "delta")) {
+        } else if (gv_escape_equals(name, "delta")) {
             event->delta = value;
-        } else if (gv_slice_is(name, "usage")) {
+        } else if (gv_escape_equals(name, "usage")) {
             event->usage = value;
-        } else if (gv_slice_is(name, "message") || gv_slice_is(name, "content_block")) {
+        } else if (gv_escape_equals(name, "message") || gv_escape_equals(name, "content_block")) {
             object = value;
         }
     }
@@ -143,8 +143,9 @@ static void read_event(struct gv_stream_event *event)
 
 static bool is_plain(struct gv_slice event)
 {
+    static const struct gv_escape_words words = {{GV_SLICE("signature")}};
     return gv_slice_starts_with(event, "event: content_block_delta\n")
-               ? gv_slice_find(event, gv_slice_text("\"signature_delta\"")) == NULL
+               ? !gv_escape_may_have(event, &words)
                : gv_slice_starts_with(event, "event: message_");
 }
 
@@ -200,7 +201,7 @@ static enum gv_err edit(struct gv_resumed_stream *resumed, const struct gv_strea
                         gv_resumed_output_tokens(resumed, event->output_tokens));
     if (resumed->is_over) {
         gv_edits_replace(edits, event->finish, gv_slice_text("\"max_tokens\""));
-    } else if (resumed->calls_in_prompt > 0 && gv_slice_is(event->finish, "\"end_turn\"")) {
+    } else if (resumed->calls_in_prompt > 0 && gv_escape_equals(event->finish, "\"end_turn\"")) {
         gv_edits_replace(edits, event->finish, gv_slice_text("\"tool_use\""));
     }
     return GV_OK;

@@ -23,7 +23,7 @@ static enum gv_err take_options(struct gv_buf *body, struct gv_buf *options)
 
 static bool has_type(struct gv_slice object, const char *type)
 {
-    return gv_slice_is(gv_inside_of(gv_member_of(object, "type")), type);
+    return gv_escape_equals(gv_inside_of(gv_member_of(object, "type")), type);
 }
 
 /* vLLM cannot make a model think only between tool calls, so it turns thinking off for that. */
@@ -70,12 +70,12 @@ static void add_system_text(struct gv_slice content, bool is_inline, struct gv_p
 {
     struct gv_slice block;
     struct gv_slice text = gv_inside_of(content);
-    if (!is_inline || !gv_slice_starts_with(text, BILLING_LINE)) {
+    if (!is_inline || !gv_escape_starts_with(text, BILLING_LINE)) {
         gv_pieces_add(pieces, text);
     }
     while (next_block(&content, &block)) {
         text = gv_inside_of(gv_member_of(block, "text"));
-        if (!gv_slice_starts_with(text, BILLING_LINE)) {
+        if (!gv_escape_starts_with(text, BILLING_LINE)) {
             gv_pieces_add(pieces, text);
         }
     }
@@ -94,7 +94,7 @@ static void add_system(struct gv_slice content, bool is_inline, struct gv_slice 
     add_system_text(content, is_inline, pieces);
     while (next_block(&merged, &message)) {
         GV_MEMBERS(message, {"role", &role}, {"content", &content});
-        if (gv_slice_is(role, "\"system\"")) {
+        if (gv_escape_equals(role, "\"system\"")) {
             add_system_text(content, true, pieces);
         }
     }
@@ -128,7 +128,7 @@ static bool find_block(struct gv_slice *content, const char *type, struct block 
                    {"input", &block->input}, {"tool_use_id", &block->call_id},
                    {"content", &block->content});
         block->type = gv_inside_of(block->type);
-        if (type == NULL || gv_slice_is(block->type, type)) {
+        if (type == NULL || gv_escape_equals(block->type, type)) {
             return true;
         }
     }
@@ -145,10 +145,10 @@ static bool add_result(const struct block *result, struct gv_pieces *pieces)
     gv_pieces_next(pieces, "{\"role\":\"tool\",\"content\":\"");
     gv_pieces_add(pieces, gv_inside_of(content));
     while (find_block(&content, NULL, &block)) {
-        if (gv_slice_is(block.type, "image")) {
+        if (gv_escape_equals(block.type, "image")) {
             return false;
         }
-        if (gv_slice_is(block.type, "text")) {
+        if (gv_escape_equals(block.type, "text")) {
             gv_pieces_text(pieces, is_first ? "" : "\\n");
             gv_pieces_add(pieces, gv_inside_of(block.text));
             is_first = false;
@@ -214,15 +214,16 @@ static bool add_message(struct gv_slice role, struct gv_slice content, struct gv
     size_t text_count = 0;
     struct block block;
     for (struct gv_slice rest = content; find_block(&rest, NULL, &block);) {
-        if (gv_slice_is(block.type, "image") ||
-            (gv_slice_is(block.type, "tool_result") && !add_result(&block, pieces))) {
+        if (gv_escape_equals(block.type, "image") ||
+            (gv_escape_equals(block.type, "tool_result") && !add_result(&block, pieces))) {
             return false;
         }
-        text_count += gv_slice_is(block.type, "text") && gv_inside_of(block.text).len > 0 ? 1 : 0;
-        has_reasoning = has_reasoning || gv_slice_is(block.type, "thinking");
-        has_calls = has_calls || gv_slice_is(block.type, "tool_use");
+        text_count +=
+            gv_escape_equals(block.type, "text") && gv_inside_of(block.text).len > 0 ? 1 : 0;
+        has_reasoning = has_reasoning || gv_escape_equals(block.type, "thinking");
+        has_calls = has_calls || gv_escape_equals(block.type, "tool_use");
     }
-    if (!is_text && text_count == 0 && gv_slice_is(role, "\"user\"")) {
+    if (!is_text && text_count == 0 && gv_escape_equals(role, "\"user\"")) {
         return true;
     }
     gv_pieces_next(pieces, "{");
@@ -292,7 +293,7 @@ static bool translate(const struct gv_continued_body *continued, unsigned varian
         struct gv_slice role;
         struct gv_slice content;
         GV_MEMBERS(item, {"role", &role}, {"content", &content});
-        bool is_system = gv_slice_is(role, "\"system\"");
+        bool is_system = gv_escape_equals(role, "\"system\"");
         has_inline = has_inline || is_system;
         if (is_system && !merges) {
             add_system(content, true, gv_slice_text(""), pieces);

@@ -10,7 +10,7 @@ void gv_openai_read(struct gv_stream_event *event, gv_openai_member_fn on_member
     struct gv_slice value;
     bool has_error = false;
     while (gv_splice_next_member(&rest, &name, &value)) {
-        if (!gv_slice_is(name, "error")) {
+        if (!gv_escape_equals(name, "error")) {
             on_member(event, name, value);
         } else if (!gv_slice_is(value, "null")) {
             has_error = true;
@@ -47,13 +47,14 @@ static void read_choice(struct gv_stream_event *event, struct gv_slice choice,
         if (gv_slice_is(value, "null")) {
             continue;
         }
-        if (gv_slice_is(name, "finish_reason")) {
+        if (gv_escape_equals(name, "finish_reason")) {
             event->finish = value;
-            event->is_aborted = gv_slice_is(value, "\"abort\"") || gv_slice_is(value, "\"error\"");
-            event->is_at_limit = gv_slice_is(value, "\"length\"");
-        } else if (gv_slice_is(name, "logprobs")) {
+            event->is_aborted =
+                gv_escape_equals(value, "\"abort\"") || gv_escape_equals(value, "\"error\"");
+            event->is_at_limit = gv_escape_equals(value, "\"length\"");
+        } else if (gv_escape_equals(name, "logprobs")) {
             gv_cut_reason_note(&event->limit, GV_CUT_LOGPROBS);
-        } else if (gv_slice_is(name, "index") && !gv_slice_is(value, "0")) {
+        } else if (gv_escape_equals(name, "index") && !gv_slice_is(value, "0")) {
             gv_cut_reason_note(&event->limit, GV_CUT_SAMPLES);
         } else {
             on_output(event, name, value);
@@ -68,7 +69,7 @@ void gv_openai_read_chunk(struct gv_stream_event *event, struct gv_slice name,
     if (gv_slice_is(value, "null")) {
         return;
     }
-    if (gv_slice_is(name, "choices")) {
+    if (gv_escape_equals(name, "choices")) {
         event->kind = GV_EVENT_PART;
         if (gv_splice_next(&value, &choice)) {
             read_choice(event, choice, on_output);
@@ -76,13 +77,13 @@ void gv_openai_read_chunk(struct gv_stream_event *event, struct gv_slice name,
         if (gv_splice_next(&value, &choice)) {
             gv_cut_reason_note(&event->limit, GV_CUT_SAMPLES);
         }
-    } else if (gv_slice_is(name, "id")) {
+    } else if (gv_escape_equals(name, "id")) {
         event->id = value;
-    } else if (gv_slice_is(name, "created")) {
+    } else if (gv_escape_equals(name, "created")) {
         event->created = value;
-    } else if (gv_slice_is(name, "model")) {
+    } else if (gv_escape_equals(name, "model")) {
         event->model = value;
-    } else if (gv_slice_is(name, "usage")) {
+    } else if (gv_escape_equals(name, "usage")) {
         event->usage = value;
     }
 }
@@ -142,7 +143,7 @@ enum gv_err gv_openai_edit_chunk(struct gv_resumed_stream *resumed,
                         (had_output || event->has_role || resumed->is_over || is_behind);
     if (resumed->is_over) {
         gv_edits_replace(edits, event->finish, gv_slice_text("\"length\""));
-    } else if (resumed->calls_in_prompt > 0 && gv_slice_is(event->finish, "\"stop\"")) {
+    } else if (resumed->calls_in_prompt > 0 && gv_escape_equals(event->finish, "\"stop\"")) {
         gv_edits_replace(edits, event->finish, gv_slice_text("\"tool_calls\""));
     }
     gv_openai_edit_usage(resumed, event, edits);

@@ -1,6 +1,5 @@
 /* openai_answer.c - detects errors and aborts in chats, completions and /generate; see openai.h. */
 #include "api/formats/openai.h"
-#include "api/slices.h"
 
 bool gv_openai_has_no_output(struct gv_slice json)
 {
@@ -18,10 +17,10 @@ static bool is_failure(struct gv_slice finish, struct gv_verdict *failure)
 {
     struct gv_slice type = finish;
     (void)gv_splice_find(finish, "type", &type);
-    bool is_abort = gv_slice_is(type, "\"abort\"");
+    bool is_abort = gv_escape_equals(type, "\"abort\"");
     if (is_abort && gv_splice_number(finish, "status_code", 0) < 400) {
         *failure = GV_VERDICT_ABORT;
-    } else if (is_abort || gv_slice_is(type, "\"error\"")) {
+    } else if (is_abort || gv_escape_equals(type, "\"error\"")) {
         *failure = gv_verdict_of_error_value(finish);
     } else {
         return false;
@@ -33,10 +32,12 @@ static bool is_failure(struct gv_slice finish, struct gv_verdict *failure)
  * back. llama.cpp's "prompt_progress" chunks are exempt, since they are useless if delayed. */
 static bool is_preamble(const struct gv_stream_event *event)
 {
+    struct gv_slice progress;
     bool is_empty = event->text.len == 0 && event->reasoning.len == 0 && !event->call.is_there &&
                     event->limit == GV_CUT_NONE;
     return is_empty && (event->has_role || !event->has_choice) &&
-           gv_slice_find(event->json, gv_slice_text("\"prompt_progress\"")) == NULL;
+           (gv_escape_find(event->json, "prompt_progress") == NULL ||
+            !gv_splice_find_set(event->json, "prompt_progress", &progress));
 }
 
 static enum gv_event_role judge_event(enum gv_api api, struct gv_slice json,
@@ -64,29 +65,38 @@ static bool has_failure(struct gv_slice answer, struct gv_verdict *failure)
     return gv_splice_find_set(answer, "finish_reason", &finish) && is_failure(finish, failure);
 }
 
-/* Each whole answer is searched, and the letter b is much rarer than a quote. */
-static bool mentions_abort(struct gv_slice json)
+/* Without a finish reason and an error, judge_event() finds nothing but output. Until the first
+ * counts come, the same pass over the event looks for them. */
+static bool is_token(struct gv_slice event, bool *may_have_usage)
 {
-    return json.len > 0 && gv_slice_has_mark(json, gv_slice_text("bort\"")) &&
-           gv_slice_find(json, gv_slice_text("\"abort\"")) != NULL;
+    static const struct gv_escape_words usage = {{GV_SLICE("usage")}};
+    static const struct gv_escape_words ends = {{GV_SLICE("finish_reason"), GV_SLICE("error")}};
+    static const struct gv_escape_words all = {
+        {GV_SLICE("usage"), GV_SLICE("finish_reason"), GV_SLICE("error")}};
+    bool is_object =
+        event.len > strlen("data: {") && memcmp(event.data, "data: {", strlen("data: {")) == 0;
+    if (!*may_have_usage && !gv_escape_may_have(event, &all)) {
+        return is_object;
+    }
+    *may_have_usage = *may_have_usage || gv_escape_may_have(event, &usage);
+    return is_object && !gv_escape_may_have(event, &ends);
 }
 
 static bool judge_body(struct gv_slice json, struct gv_verdict *failure)
 {
-    if (!mentions_abort(json)) {
-        return gv_verdict_begins_with_error(json, failure);
+    static const struct gv_escape_words words = {{GV_SLICE("abort"), GV_SLICE("error")}};
+    if (!gv_escape_may_have(json, &words)) {
+        return false;
     }
     struct gv_slice answers = json; /* /generate has an array for a batch */
     struct gv_slice answer;
-    if (json.data[0] != '[' && !gv_splice_find_set(json, "choices", &answers)) {
-        return has_failure(json, failure) || gv_verdict_find_error(json, failure);
-    }
+    (void)gv_splice_find_set(json, "choices", &answers);
     while (gv_splice_next(&answers, &answer)) {
         if (has_failure(answer, failure)) {
             return true;
         }
     }
-    return false;
+    return has_failure(json, failure) || gv_verdict_find_error(json, failure);
 }
 
 /* After partial output, no [DONE] follows the error. A client that ignores the error would
@@ -102,7 +112,7 @@ static enum gv_err write_error(const struct gv_stream_error *error, struct gv_bu
 }
 
 const struct gv_answer_format gv_openai_answer = {
-    .token_marks = {GV_SLICE("\"finish_reason\":null"), GV_SLICE("\"finish_reason\": null")},
+    .is_token = is_token,
     .judge_event = judge_event,
     .judge_body = judge_body,
     .write_error = write_error,

@@ -81,7 +81,7 @@ bool gv_openai_forces_tool(struct gv_slice options)
 {
     struct gv_slice choice;
     return gv_splice_find_set(options, "tool_choice", &choice) &&
-           !gv_slice_is(choice, "\"auto\"") && !gv_slice_is(choice, "\"none\"");
+           !gv_escape_equals(choice, "\"auto\"") && !gv_escape_equals(choice, "\"none\"");
 }
 
 /* Is the form of the answer prescribed? */
@@ -89,8 +89,9 @@ static bool is_structured(struct gv_slice options)
 {
     struct gv_slice format;
     struct gv_slice type;
-    bool has_format = gv_splice_find_set(options, "response_format", &format) &&
-                      !(gv_splice_find_set(format, "type", &type) && gv_slice_is(type, "\"text\""));
+    bool has_format =
+        gv_splice_find_set(options, "response_format", &format) &&
+        !(gv_splice_find_set(format, "type", &type) && gv_escape_equals(type, "\"text\""));
     return has_format || gv_openai_forces_tool(options);
 }
 

@@ -70,9 +70,9 @@ static enum gv_err append_items(struct gv_slice array, const struct options *opt
             err = append_item(item, options, count == 0, out);
         }
     }
-    struct gv_slice rest = gv_slice_trim(array);
+    struct gv_slice rest = gv_splice_trim(array);
     if (count == 0 && rest.len > 0) { /* an empty array */
-        rest = gv_slice_trim(gv_slice_of(rest.data + 1, rest.len - 1));
+        rest = gv_splice_trim(gv_slice_of(rest.data + 1, rest.len - 1));
     }
     return err == GV_OK && !gv_slice_is(rest, "]") ? GV_EINVAL : err;
 }
@@ -108,10 +108,7 @@ static bool is_plain(const char *id)
 static enum gv_err rewrite(struct gv_slice request, struct gv_slice answer, const char *id,
                            uint64_t created_s, struct gv_buf *out)
 {
-    struct gv_slice text = gv_slice_trim(answer);
-    while (text.len > 0 && (text.data[text.len - 1] == '\n' || text.data[text.len - 1] == '\r')) {
-        text = gv_slice_trim(gv_slice_of(text.data, text.len - 1));
-    }
+    struct gv_slice text = gv_splice_trim(answer);
     if (text.len == 0 || (text.data[0] != '[' && text.data[0] != '{')) {
         return GV_EINVAL;
     }

@@ -18,23 +18,25 @@ static const struct gv_api_field fields[] = {
     {.field = GV_FIELD_NONE},
 };
 
-/* Judge a response object by its status. SGLang reports an abort as "failed", with "Abort" in the
- * error. vLLM reports it as "completed", which is recognisable here only if there is no output.
- * Otherwise the engine has to be asked (engines/end_check.h). */
+/* Judge a response object by its status. SGLang reports an abort as "failed", with a message that
+ * begins with "Abort". vLLM reports it as "completed", which is recognisable here only if there is
+ * no output. Otherwise the engine has to be asked (engines/end_check.h). */
 static enum gv_event_role judge_response(struct gv_slice response, struct gv_verdict *failure)
 {
     struct gv_slice status = {NULL, 0};
     struct gv_slice error = {NULL, 0};
     (void)gv_splice_find_set(response, "status", &status);
-    if (gv_slice_is(status, "\"completed\"") && gv_openai_has_no_output(response)) {
+    if (gv_escape_equals(status, "\"completed\"") && gv_openai_has_no_output(response)) {
         return GV_ROLE_END;
     }
-    bool has_failed = gv_slice_is(status, "\"failed\"");
-    if (!has_failed && !gv_slice_is(status, "\"cancelled\"")) {
+    bool has_failed = gv_escape_equals(status, "\"failed\"");
+    if (!has_failed && !gv_escape_equals(status, "\"cancelled\"")) {
         return GV_ROLE_FINISH;
     }
     (void)gv_splice_find_set(response, "error", &error);
-    bool is_abort = !has_failed || gv_slice_find(error, gv_slice_text("\"Abort")) != NULL;
+    struct gv_slice message = error;
+    (void)gv_splice_find_set(error, "message", &message);
+    bool is_abort = !has_failed || gv_escape_starts_with(message, "\"Abort");
     *failure = is_abort ? GV_VERDICT_ABORT : gv_verdict_of_error_value(error);
     return GV_ROLE_FAILURE;
 }
@@ -46,16 +48,27 @@ static enum gv_event_role judge_event(enum gv_api api, struct gv_slice json,
     struct gv_slice response;
     (void)api;
     (void)gv_splice_find_set(json, "type", &type);
-    if (!gv_slice_starts_with(type, "\"response.")) {
+    if (!gv_escape_starts_with(type, "\"response.")) {
         return gv_verdict_find_error(json, failure) ? GV_ROLE_FAILURE : GV_ROLE_UNKNOWN;
     }
-    if (gv_slice_is(type, "\"response.created\"") || gv_slice_is(type, "\"response.queued\"") ||
-        gv_slice_is(type, "\"response.in_progress\"")) {
+    if (gv_escape_equals(type, "\"response.created\"") ||
+        gv_escape_equals(type, "\"response.queued\"") ||
+        gv_escape_equals(type, "\"response.in_progress\"")) {
         return GV_ROLE_PREAMBLE;
     }
     /* Of the other events, only the last one has the whole response. */
     return gv_splice_find_set(json, "response", &response) ? judge_response(response, failure)
                                                            : GV_ROLE_OUTPUT;
+}
+
+/* The line "event:" decides, as it does for clients. */
+static bool is_token(struct gv_slice event, bool *may_have_usage)
+{
+    *may_have_usage = true;
+    const uint8_t *end = memchr(event.data, '\n', event.len);
+    return end != NULL && (size_t)(end - event.data) > strlen("event: response.") &&
+           memcmp(event.data, "event: response.", strlen("event: response.")) == 0 &&
+           (memcmp(end - 6, ".delta", 6) == 0 || memcmp(end - 5, ".done", 5) == 0);
 }
 
 static bool judge_body(struct gv_slice json, struct gv_verdict *failure)
@@ -64,7 +77,7 @@ static bool judge_body(struct gv_slice json, struct gv_verdict *failure)
     if (role == GV_ROLE_END) {
         *failure = GV_VERDICT_ABORT;
     }
-    return role != GV_ROLE_FINISH || gv_verdict_begins_with_error(json, failure);
+    return role != GV_ROLE_FINISH || gv_verdict_find_error(json, failure);
 }
 
 static bool may_hide_abort(struct gv_slice json)
@@ -73,7 +86,7 @@ static bool may_hide_abort(struct gv_slice json)
     struct gv_slice status;
     bool is_event = gv_splice_find_set(json, "response", &response);
     return gv_splice_find_set(is_event ? response : json, "status", &status) &&
-           gv_slice_is(status, "\"completed\"");
+           gv_escape_equals(status, "\"completed\"");
 }
 
 /* Return the error code of a failed response. Codex retries unless the code blames the request. */
@@ -112,12 +125,12 @@ static enum gv_err write_error(const struct gv_stream_error *error, struct gv_bu
 }
 
 static const struct gv_answer_format answer = {
-    .token_marks = {GV_SLICE(".delta\n"), GV_SLICE(".done\n")},
+    .is_token = is_token,
     .judge_event = judge_event,
     .judge_body = judge_body,
     .may_hide_abort = may_hide_abort,
     .write_error = write_error,
-    .number_mark = GV_SLICE("\"sequence_number\":"),
+    .number_name = GV_SLICE("sequence_number"),
     .ends_with_finish = true,
 };
 

@@ -8,7 +8,8 @@
 #include "api/continuation/resumed_blocks.h"
 #include "api/formats/openai.h"
 
-#define TYPE_PREFIX "response."
+#define TYPE_PREFIX    "response."
+#define TYPE_BYTES_MAX 64 /* more than any type below, with its prefix and quotes */
 
 /* ---- reading ---- */
 
@@ -66,20 +67,20 @@ static void read_response(struct gv_stream_event *event, struct gv_slice respons
     struct gv_slice name;
     struct gv_slice value;
     while (gv_splice_next_member(&response, &name, &value)) {
-        struct gv_slice *member = gv_slice_is(name, "id")                  ? &event->id
-                                  : gv_slice_is(name, "created_at")        ? &event->created
-                                  : gv_slice_is(name, "model")             ? &event->model
-                                  : gv_slice_is(name, "max_output_tokens") ? &event->max_tokens
-                                  : gv_slice_is(name, "output")            ? &event->item
-                                  : gv_slice_is(name, "usage")             ? &event->usage
-                                  : gv_slice_is(name, "status")            ? &event->finish
-                                                                           : NULL;
+        struct gv_slice *member = gv_escape_equals(name, "id")                  ? &event->id
+                                  : gv_escape_equals(name, "created_at")        ? &event->created
+                                  : gv_escape_equals(name, "model")             ? &event->model
+                                  : gv_escape_equals(name, "max_output_tokens") ? &event->max_tokens
+                                  : gv_escape_equals(name, "output")            ? &event->item
+                                  : gv_escape_equals(name, "usage")             ? &event->usage
+                                  : gv_escape_equals(name, "status")            ? &event->finish
+                                                                                : NULL;
         if (member != NULL && !gv_slice_is(value, "null")) {
             *member = value;
         }
     }
-    event->is_aborted =
-        gv_slice_is(event->finish, "\"cancelled\"") || gv_slice_is(event->finish, "\"failed\"");
+    event->is_aborted = gv_escape_equals(event->finish, "\"cancelled\"") ||
+                        gv_escape_equals(event->finish, "\"failed\"");
     event->finish.len = event->step == GV_STEP_FINAL ? event->finish.len : 0;
 }
 
@@ -88,18 +89,18 @@ static void read_item(struct gv_stream_event *event)
     struct gv_slice type = {NULL, 0};
     struct gv_slice value;
     (void)gv_splice_find_set(event->item, "type", &type);
-    bool is_function = gv_slice_is(type, "\"function_call\"");
-    if (gv_slice_is(type, "\"message\"")) {
+    bool is_function = gv_escape_equals(type, "\"function_call\"");
+    if (gv_escape_equals(type, "\"message\"")) {
         event->output = GV_OUTPUT_TEXT;
-    } else if (gv_slice_is(type, "\"reasoning\"")) {
+    } else if (gv_escape_equals(type, "\"reasoning\"")) {
         event->output = GV_OUTPUT_REASONING;
-    } else if (is_function || gv_slice_is(type, "\"custom_tool_call\"")) {
+    } else if (is_function || gv_escape_equals(type, "\"custom_tool_call\"")) {
         event->output = GV_OUTPUT_CALL;
         event->call.is_there = event->step == GV_STEP_OPEN;
         event->call.is_custom = !is_function;
         (void)gv_splice_find_set(event->item, "namespace", &event->call.name_space);
         if (event->call.is_there && gv_splice_find_set(event->item, "arguments", &value) &&
-            value.len > 2) {
+            !gv_splice_is_empty(value)) {
             event->limit = GV_CUT_FORMAT; /* deltas may or may not repeat these arguments */
         }
         (void)gv_splice_find_set(event->item, "call_id", &event->call.id);
@@ -128,9 +129,15 @@ static void read_delta(struct gv_stream_event *event)
 static void read_by_type(struct gv_stream_event *event, struct gv_slice name,
                          struct gv_slice response)
 {
+    uint8_t room[TYPE_BYTES_MAX];
+    if (name.len > 0 && memchr(name.data, '\\', name.len) != NULL) {
+        size_t len = gv_escape_normalise(name, room, sizeof room);
+        name = gv_slice_of(room, len < sizeof room ? len : sizeof room);
+    }
     const struct event_type *type = find_type(name, "\"" TYPE_PREFIX, '"');
     if (type == NULL) {
-        bool is_error = gv_slice_is(name, "\"error\"") || gv_slice_is(name, "\"response.failed\"");
+        bool is_error =
+            gv_escape_equals(name, "\"error\"") || gv_escape_equals(name, "\"response.failed\"");
         event->kind = gv_slice_is(event->json, "[DONE]") ? GV_EVENT_END
                       : is_error                         ? GV_EVENT_ERROR
                                                          : GV_EVENT_UNKNOWN;
@@ -157,19 +164,20 @@ static void read_event(struct gv_stream_event *event)
     struct gv_slice name;
     struct gv_slice value;
     while (gv_splice_next_member(&rest, &name, &value)) {
-        if (gv_slice_is(name, "type")) {
+        if (gv_escape_equals(name, "type")) {
             type = value;
-        } else if (gv_slice_is(name, "delta")) {
+        } else if (gv_escape_equals(name, "delta")) {
             event->delta = value;
-        } else if (gv_slice_is(name, "sequence_number")) {
+        } else if (gv_escape_equals(name, "sequence_number")) {
             event->number = value;
-        } else if (gv_slice_is(name, "output_index")) {
+        } else if (gv_escape_equals(name, "output_index")) {
             event->index = value;
-        } else if (gv_slice_is(name, "item") || gv_slice_is(name, "part")) {
+        } else if (gv_escape_equals(name, "item") || gv_escape_equals(name, "part")) {
             event->item = value;
-        } else if (gv_slice_is(name, "response")) {
+        } else if (gv_escape_equals(name, "response")) {
             response = value;
-        } else if (gv_slice_is(name, "logprobs") && value.data[0] == '[' && value.len > 2) {
+        } else if (gv_escape_equals(name, "logprobs") && value.data[0] == '[' &&
+                   !gv_splice_is_empty(value)) {
             event->limit = GV_CUT_LOGPROBS;
         }
     }

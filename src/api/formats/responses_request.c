@@ -32,7 +32,7 @@ static bool is_structured(struct gv_slice options)
     struct gv_slice grammar;
     GV_MEMBERS(options, {"text", &text}, {"structured_outputs", &grammar});
     struct gv_slice type = gv_member_of(gv_member_of(text, "format"), "type");
-    return grammar.len > 0 || (type.len > 0 && !gv_slice_is(type, "\"text\"")) ||
+    return grammar.len > 0 || (type.len > 0 && !gv_escape_equals(type, "\"text\"")) ||
            gv_openai_forces_tool(options);
 }
 
@@ -53,7 +53,7 @@ static enum gv_cut_reason judge(struct gv_continued_body *continued)
         gv_member_of(gv_buf_slice(&continued->base), "previous_response_id").len > 0) {
         return GV_CUT_STORED;
     }
-    if (include.len > 0 && gv_slice_find(include, gv_slice_text("logprobs\"")) != NULL) {
+    if (gv_escape_find(include, "logprobs\"") != NULL) {
         return GV_CUT_LOGPROBS;
     }
     return is_structured(options) ? GV_CUT_STRUCTURED : GV_CUT_NONE;

@@ -14,19 +14,25 @@
 #define OPENAI_PLACES \
     PLACE("usage.prompt_tokens", PROMPT), \
     PLACE("usage.completion_tokens", OUTPUT), \
+    PLACE("usage.total_tokens", TOTAL), \
     PLACE("usage.prompt_tokens_details.cached_tokens", CACHED), \
     PLACE("usage.cached_tokens", CACHED)
 
 #define RESPONSES_PLACES(inside) \
     PLACE(inside "usage.input_tokens", PROMPT), \
     PLACE(inside "usage.output_tokens", OUTPUT), \
+    PLACE(inside "usage.total_tokens", TOTAL), \
     PLACE(inside "usage.input_tokens_details.cached_tokens", CACHED)
 
 #define MESSAGES_PLACES(inside) \
     PLACE(inside "usage.input_tokens", PROMPT), \
     PLACE(inside "usage.output_tokens", OUTPUT), \
     PLACE(inside "usage.cache_read_input_tokens", CACHED), \
-    PLACE(inside "usage.cache_creation_input_tokens", WRITTEN)
+    PLACE(inside "usage.cache_creation_input_tokens", WRITTEN), \
+    PLACE(inside "usage.iterations.input_tokens", ITERATION + GV_USAGE_PROMPT), \
+    PLACE(inside "usage.iterations.output_tokens", ITERATION + GV_USAGE_OUTPUT), \
+    PLACE(inside "usage.iterations.cache_read_input_tokens", ITERATION + GV_USAGE_CACHED), \
+    PLACE(inside "usage.iterations.cache_creation_input_tokens", ITERATION + GV_USAGE_PROMPT)
 
 #define SGLANG_PLACES(inside) \
     PLACE(inside "meta_info.prompt_tokens", PROMPT), \
@@ -43,18 +49,16 @@
 
 static const struct gv_walk_place openai[] = {OPENAI_PLACES, END};
 const struct gv_usage_format gv_usage_openai = {
-    .places = openai, .mark = GV_SLICE("_tokens\""), .needs_asking = true};
+    .places = openai, .is_under_usage = true, .needs_asking = true};
 
-/* Events of Responses and Messages have many underscores, so their mark starts with a rarer
- * byte. */
 static const struct gv_walk_place responses[] = {RESPONSES_PLACES(""),
                                                  RESPONSES_PLACES("response."), END};
-const struct gv_usage_format gv_usage_responses = {.places = responses, .mark = GV_SLICE("kens\"")};
+const struct gv_usage_format gv_usage_responses = {.places = responses, .is_under_usage = true};
 
 static const struct gv_walk_place messages[] = {MESSAGES_PLACES(""), MESSAGES_PLACES("message."),
                                                 END};
 const struct gv_usage_format gv_usage_messages = {
-    .places = messages, .mark = GV_SLICE("kens\""), .is_in_parts = true};
+    .places = messages, .is_under_usage = true, .is_in_parts = true};
 
 /* OpenAI's places are included because other engines serve SGLang's paths with those. */
 static const struct gv_walk_place sglang[] = {SGLANG_PLACES(""), OPENAI_PLACES, END};
@@ -77,8 +81,7 @@ static const struct gv_walk_place ollama[] = {PLACE("prompt_eval_count", PROMPT)
 const struct gv_usage_format gv_usage_ollama = {.places = ollama};
 
 static const struct gv_walk_place cohere_chat[] = {COHERE_PLACES(""), COHERE_PLACES("delta."), END};
-const struct gv_usage_format gv_usage_cohere_chat = {.places = cohere_chat,
-                                                     .mark = GV_SLICE("_tokens\"")};
+const struct gv_usage_format gv_usage_cohere_chat = {.places = cohere_chat, .is_under_usage = true};
 
 static const struct gv_walk_place cohere_embed[] = {
     PLACE("meta.billed_units.input_tokens", PROMPT),

@@ -1,26 +1,17 @@
 /* cached_tokens.c - see cached_tokens.h. */
 #include "grapevine/api/cached_tokens.h"
+#include "api/slices.h"
 
-#include "grapevine/http/splice.h"
 #include <inttypes.h>
 #include <stdio.h>
-
-/* The members that are corrected. The scan searches for 'k', which is rarer in events than '_'. */
-static const struct gv_scan_names cached_name = {.names = {GV_SLICE("\"cached_tokens\"")},
-                                                 .ending = GV_SLICE("kens\"")};
-static const struct gv_scan_names part_names = {
-    .names = {[GV_USAGE_CACHED] = GV_SLICE("\"cache_read_input_tokens\""),
-              [GV_USAGE_PROMPT] = GV_SLICE("\"input_tokens\""),
-              [GV_USAGE_WRITTEN] = GV_SLICE("\"cache_creation_input_tokens\"")},
-    .ending = GV_SLICE("kens\""),
-};
 
 void gv_cached_tokens_begin(struct gv_cached_tokens *tokens, enum gv_api api,
                             struct gv_slice prefill)
 {
     struct gv_usage usage = {0};
     gv_usage_feed(&usage, gv_usage_format_of(api), prefill);
-    *tokens = (struct gv_cached_tokens){.prompt = usage.tokens[GV_USAGE_PROMPT],
+    *tokens = (struct gv_cached_tokens){.format = gv_usage_format_of(api),
+                                        .prompt = usage.tokens[GV_USAGE_PROMPT],
                                         .cached = usage.tokens[GV_USAGE_CACHED]};
     snprintf(tokens->digits, sizeof tokens->digits, "%" PRIu64, usage.tokens[GV_USAGE_CACHED]);
 }
@@ -28,78 +19,85 @@ void gv_cached_tokens_begin(struct gv_cached_tokens *tokens, enum gv_api api,
 struct gv_slice gv_cached_tokens_correct(struct gv_cached_tokens *tokens, struct gv_slice bytes,
                                          struct gv_buf *copy)
 {
-    if (tokens->digits[0] == '\0') {
+    if (tokens->digits[0] == '\0' || gv_usage_can_skip(&tokens->walk, tokens->format, bytes)) {
         return bytes;
     }
     size_t digit_count = strlen(tokens->digits);
     struct gv_slice rest = bytes;
-    struct gv_scan_part part;
+    struct gv_walk_find find;
     gv_buf_clear(copy);
-    while (gv_scan_next(&tokens->scan, &cached_name, &rest, &part)) {
+    while (gv_member_walk_next(&tokens->walk, tokens->format->places, &rest, &find)) {
+        if (find.kind != GV_WALK_NUMBER || find.meaning != GV_USAGE_CACHED) {
+            continue;
+        }
         /* The new number must fit into the digits of the old. If a read splits the old number, its
          * length is unknown, but it is assumed to suffice: decode counts the whole prompt as
          * cached. */
-        bool is_too_short = part.offset == 0 && part.is_last && part.bytes.len < digit_count;
+        bool is_too_short = find.offset == 0 && find.is_last && find.part.len < digit_count;
         if (is_too_short || (copy->len == 0 && gv_buf_append(copy, bytes) != GV_OK)) {
             continue;
         }
-        uint8_t *changed = copy->data + copy->start + (part.bytes.data - bytes.data);
-        for (size_t i = 0; i < part.bytes.len; i++) {
-            size_t at = part.offset + i;
+        uint8_t *changed = copy->data + copy->start + (find.part.data - bytes.data);
+        for (size_t i = 0; i < find.part.len; i++) {
+            size_t at = find.offset + i;
             changed[i] = (uint8_t)(at < digit_count ? tokens->digits[at] : ' ');
         }
     }
     return copy->len > 0 ? gv_buf_slice(copy) : bytes;
 }
 
-/* Return the value that replaces decode's `number` for the part `name`. vLLM writes "input_tokens"
- * first. If that is the whole prompt, as at the start of a stream, the cached parts may be missing,
- * and nothing is changed. */
-static uint64_t divided(struct gv_cached_tokens *tokens, uint32_t name, uint64_t number)
+/* Look for "input_tokens" in the `rest` of a JSON text, without advancing the walk. Events and
+ * bodies arrive whole. */
+static void look_ahead(struct gv_cached_tokens *tokens, struct gv_slice rest)
 {
-    if (name == GV_USAGE_PROMPT) {
-        tokens->is_divided = number < tokens->prompt;
+    struct gv_member_walk walk = tokens->walk;
+    struct gv_walk_find find;
+    while (!tokens->has_rest && gv_member_walk_next(&walk, tokens->format->places, &rest, &find) &&
+           find.kind != GV_WALK_TEXT_END) {
+        tokens->has_rest = find.kind == GV_WALK_NUMBER && find.meaning == GV_USAGE_PROMPT;
+        tokens->is_divided = tokens->has_rest && find.number < tokens->prompt;
     }
+}
+
+/* Return the value that replaces decode's number in `find`. If "input_tokens" is the whole prompt,
+ * as at the start of a stream, the cached parts may be missing, and nothing is changed. */
+static uint64_t divided(struct gv_cached_tokens *tokens, const struct gv_walk_find *find,
+                        struct gv_slice rest)
+{
+    if (find->meaning == GV_USAGE_PROMPT) {
+        tokens->has_rest = true;
+        tokens->is_divided = find->number < tokens->prompt;
+    }
+    look_ahead(tokens, rest);
     if (!tokens->is_divided) {
-        return number;
+        return find->number;
     }
-    return name == GV_USAGE_PROMPT   ? tokens->prompt - tokens->cached
-           : name == GV_USAGE_CACHED ? tokens->cached
-                                     : 0;
+    return find->meaning == GV_USAGE_PROMPT   ? tokens->prompt - tokens->cached
+           : find->meaning == GV_USAGE_CACHED ? tokens->cached
+                                              : 0;
 }
 
 enum gv_err gv_cached_tokens_divide(struct gv_cached_tokens *tokens, struct gv_slice bytes,
                                     struct gv_buf *out)
 {
     struct gv_slice rest = bytes;
-    struct gv_scan_part part;
+    struct gv_walk_find find;
     enum gv_err err = GV_OK;
-    while (err == GV_OK && gv_scan_next(&tokens->scan, &part_names, &rest, &part)) {
-        err = gv_buf_append(out, gv_slice_of(bytes.data, (size_t)(part.bytes.data - bytes.data)));
-        bytes = rest;
-        for (size_t i = 0; i < part.bytes.len && tokens->number < UINT32_MAX; i++) {
-            tokens->number = tokens->number * 10 + (uint64_t)(part.bytes.data[i] - '0');
-        }
-        if (part.is_last && err == GV_OK) {
-            err = gv_buf_append_u64(out, divided(tokens, part.name, tokens->number));
-            tokens->number = 0;
+    rest.len = gv_usage_can_skip(&tokens->walk, tokens->format, bytes) ? 0 : rest.len;
+    while (err == GV_OK &&
+           gv_member_walk_next(&tokens->walk, tokens->format->places, &rest, &find)) {
+        if (find.kind == GV_WALK_TEXT_END) {
+            tokens->has_rest = false;
+            tokens->is_divided = false;
+        } else if (find.kind == GV_WALK_NUMBER &&
+                   (find.meaning == GV_USAGE_PROMPT || find.meaning == GV_USAGE_CACHED ||
+                    find.meaning == GV_USAGE_WRITTEN)) {
+            err = gv_buf_append(out, gv_slice_between(bytes.data, find.part.data));
+            err = err == GV_OK && find.is_last
+                      ? gv_buf_append_u64(out, divided(tokens, &find, rest))
+                      : err;
+            bytes = rest;
         }
     }
     return err == GV_OK ? gv_buf_append(out, bytes) : err;
-}
-
-enum gv_err gv_cached_tokens_divide_body(struct gv_cached_tokens *tokens, struct gv_slice body,
-                                         struct gv_buf *out)
-{
-    struct gv_slice usage;
-    if (!gv_splice_find_set(body, "usage", &usage)) {
-        return gv_buf_append(out, body);
-    }
-    size_t from = (size_t)(usage.data - body.data);
-    struct gv_slice behind = gv_slice_of(usage.data + usage.len, body.len - from - usage.len);
-    enum gv_err err = gv_buf_append(out, gv_slice_of(body.data, from));
-    if (err == GV_OK) {
-        err = gv_cached_tokens_divide(tokens, usage, out);
-    }
-    return err == GV_OK ? gv_buf_append(out, behind) : err;
 }

@@ -30,7 +30,7 @@ static bool is_list(struct gv_slice value)
 /* Call `on_item` for each answer in `json`: a single one, an array, or an object with "choices". */
 static void visit_items(struct gv_slice json, item_fn on_item, void *owner)
 {
-    struct gv_slice list = gv_slice_trim(json);
+    struct gv_slice list = gv_splice_trim(json);
     struct gv_slice item;
     if (!is_list(list) && !gv_splice_find(json, "choices", &list)) {
         on_item(owner, json, gv_splice_number(json, "index", 0));
@@ -99,7 +99,7 @@ static void store_item(void *owner, struct gv_slice item, uint64_t index)
 
 void gv_merge_prefill_end(struct gv_merge *merge)
 {
-    struct gv_slice text = gv_slice_trim(gv_buf_slice(&merge->prefill));
+    struct gv_slice text = gv_splice_trim(gv_buf_slice(&merge->prefill));
     struct gv_slice event;
     if (text.len > 0 && (text.data[0] == '{' || text.data[0] == '[')) {
         visit_items(text, store_item, merge);
@@ -112,6 +112,8 @@ void gv_merge_prefill_end(struct gv_merge *merge)
 }
 
 /* ---- joining ---- */
+
+#define NAME_BYTES_MAX 256 /* longer names and tokens are compared as they are spelt */
 
 /* The state of copying decode's JSON to `out`, front to back, while parts of it are replaced. */
 struct copy {
@@ -139,7 +141,7 @@ static void replace(struct copy *copy, struct gv_slice part, const struct gv_sli
 /* The elements of a list, without the brackets and the spaces around them; none for null. */
 static struct gv_slice elements_of(struct gv_slice list)
 {
-    return is_list(list) ? gv_slice_trim(gv_slice_of(list.data + 1, list.len - 2))
+    return is_list(list) ? gv_splice_trim(gv_slice_of(list.data + 1, list.len - 2))
                          : gv_slice_of(NULL, 0);
 }
 
@@ -152,11 +154,22 @@ static void put_in_front(struct copy *copy, struct gv_slice first, struct gv_sli
     replace(copy, own, pieces, sizeof pieces / sizeof pieces[0]);
 }
 
+/* Do two names or tokens differ at most in their escapes? */
+static bool is_same(struct gv_slice a, struct gv_slice b)
+{
+    uint8_t first[NAME_BYTES_MAX];
+    uint8_t second[NAME_BYTES_MAX];
+    size_t len = gv_escape_normalise(a, first, sizeof first);
+    return len > sizeof first ? gv_slice_equal(a, b)
+                              : gv_escape_normalise(b, second, sizeof second) == len &&
+                                    memcmp(first, second, len) == 0;
+}
+
 static bool find_member(struct gv_slice object, struct gv_slice wanted, struct gv_slice *value)
 {
     struct gv_slice name;
     while (gv_splice_next_member(&object, &name, value)) {
-        if (gv_slice_equal(name, wanted)) {
+        if (is_same(name, wanted)) {
             return true;
         }
     }
@@ -165,9 +178,9 @@ static bool find_member(struct gv_slice object, struct gv_slice wanted, struct g
 
 static bool is_of_prompt(struct gv_slice name)
 {
-    return gv_slice_starts_with(name, "input_token_logprobs") ||
-           gv_slice_starts_with(name, "input_token_ids_logprobs") ||
-           gv_slice_starts_with(name, "input_top_logprobs");
+    return gv_escape_starts_with(name, "input_token_logprobs") ||
+           gv_escape_starts_with(name, "input_token_ids_logprobs") ||
+           gv_escape_starts_with(name, "input_top_logprobs");
 }
 
 /* Merge prefill's "meta_info" into decode's, which is `own`. Lists named "..._logprobs" are
@@ -183,7 +196,7 @@ static void join_meta(struct copy *copy, struct gv_slice prefill, struct gv_slic
             gv_slice_is(other, "null")) {
             continue;
         }
-        bool has_rows = gv_slice_is(gv_slice_of(name.data + name.len - 9, 9), "_logprobs");
+        bool has_rows = gv_escape_find(gv_slice_of(name.data, name.len + 1), "_logprobs\"") != NULL;
         if (has_rows && is_list(other)) {
             put_in_front(copy, elements_of(other), value);
         } else {
@@ -222,7 +235,7 @@ static bool do_overlap(struct gv_slice prefill, struct gv_slice own)
     }
     (void)split_last(tokens, &last);
     return gv_splice_find(own, "tokens", &tokens) && is_list(tokens) &&
-           gv_splice_next(&tokens, &first) && gv_slice_equal(first, last);
+           gv_splice_next(&tokens, &first) && is_same(first, last);
 }
 
 static void join_echo(struct copy *copy, struct gv_slice prefill, struct gv_slice own)

@@ -154,13 +154,14 @@ bool gv_pair_is_unfinished(struct gv_slice answer)
     struct gv_slice choice;
     struct gv_slice reason;
     if (gv_splice_find(answer, "stop_reason", &reason)) { /* the Messages API */
-        return gv_slice_is(reason, "\"max_tokens\"");
+        return gv_escape_equals(reason, "\"max_tokens\"");
     }
     if (gv_splice_find(answer, "status", &reason)) { /* the Responses API */
-        return gv_slice_is(reason, "\"incomplete\"");
+        return gv_escape_equals(reason, "\"incomplete\"");
     }
     return gv_splice_find(answer, "choices", &choices) && gv_splice_next(&choices, &choice) &&
-           gv_splice_find(choice, "finish_reason", &reason) && gv_slice_is(reason, "\"length\"");
+           gv_splice_find(choice, "finish_reason", &reason) &&
+           gv_escape_equals(reason, "\"length\"");
 }
 
 enum gv_err gv_pair_decode_body(struct gv_slice body, struct gv_slice answer, struct gv_buf *out)

@@ -28,8 +28,8 @@ static bool has_builtin_tool(struct gv_slice body)
         return false;
     }
     while (gv_splice_next(&tools, &tool)) {
-        if (gv_splice_find(tool, "type", &type) && !gv_slice_is(type, "\"function\"") &&
-            !gv_slice_is(type, "\"custom\"") && !gv_slice_is(type, "\"namespace\"")) {
+        if (gv_splice_find(tool, "type", &type) && !gv_escape_equals(type, "\"function\"") &&
+            !gv_escape_equals(type, "\"custom\"") && !gv_escape_equals(type, "\"namespace\"")) {
             return true;
         }
     }

@@ -6,7 +6,7 @@
 
 #define NAME "x-anthropic-billing-header:"
 
-/* ---- parsing the line, which is JSON-escaped text ---- */
+/* ---- parsing the line, which is JSON text in its normal form ---- */
 
 static bool is_line_end(const uint8_t *at, const uint8_t *end)
 {
@@ -58,17 +58,13 @@ static void blank(uint8_t *body, const uint8_t *from, const uint8_t *to)
     memset(body + (from - body), ' ', (size_t)(to - from));
 }
 
-static const uint8_t *find_name(struct gv_slice value)
-{
-    return gv_slice_find(value, gv_slice_text("\"" NAME));
-}
-
 /* Blank the line at the start of the string `text`, and move the opening quote to just after it. */
 static bool clean_text(uint8_t *body, struct gv_slice text)
 {
-    if (!gv_slice_starts_with(text, "\"" NAME)) {
+    if (!gv_escape_starts_with(text, "\"" NAME)) {
         return false;
     }
+    text.len = 2 + gv_escape_rewrite(body + (text.data + 1 - body), text.len - 2);
     const uint8_t *end = text.data + text.len - 1;
     const uint8_t *rest = skip_line(text.data + 1, end);
     while (gv_slice_starts_with(gv_slice_of(rest, (size_t)(end - rest)), NAME)) {
@@ -87,7 +83,7 @@ static bool clean_list(uint8_t *body, struct gv_slice list, clean_fn clean)
     bool has_kept = false;
     struct gv_slice item;
     for (; gv_splice_next(&list, &item); gap = list.data) {
-        if (find_name(item) != NULL && clean(body, item)) {
+        if (gv_escape_find(item, NAME) != NULL && clean(body, item)) {
             blank(body, gap, list.data);
             has_removed = true;
             continue;
@@ -115,7 +111,7 @@ static bool clean_content(uint8_t *body, struct gv_slice content)
 static bool clean_message(uint8_t *body, struct gv_slice message)
 {
     struct gv_slice value;
-    return gv_splice_find(message, "role", &value) && gv_slice_is(value, "\"system\"") &&
+    return gv_splice_find(message, "role", &value) && gv_escape_equals(value, "\"system\"") &&
            gv_splice_find(message, "content", &value) && clean_content(body, value);
 }
 
@@ -124,7 +120,9 @@ void gv_billing_line_remove(struct gv_buf *body)
     struct gv_slice rest = gv_buf_slice(body);
     struct gv_slice name;
     struct gv_slice value;
-    const uint8_t *next = find_name(rest); /* parsing stops after the last occurrence */
+    /* Parsing stops after the last occurrence of the name, unless escapes may hide one. */
+    bool may_be_hidden = gv_escape_hides(rest, NAME);
+    const uint8_t *next = may_be_hidden ? rest.data : gv_slice_find(rest, gv_slice_text(NAME));
     while (next != NULL && gv_splice_next_member(&rest, &name, &value)) {
         if (next >= rest.data) {
             continue;
@@ -134,6 +132,6 @@ void gv_billing_line_remove(struct gv_buf *body)
         } else if (gv_escape_equals(name, "messages") && value.data[0] == '[') {
             (void)clean_list(body->data, value, clean_message);
         }
-        next = find_name(rest);
+        next = may_be_hidden ? rest.data : gv_slice_find(rest, gv_slice_text(NAME));
     }
 }

@@ -2,8 +2,9 @@
 #include "api/request/cache_marker.h"
 #include "api/slices.h"
 
-#include "grapevine/http/escape.h"
 #include "grapevine/http/splice.h"
+
+#define NAME "\"cache_control\""
 
 /* If a marker follows the brace or comma at `before`, return its end, and otherwise NULL. */
 static const uint8_t *skip_marker(const uint8_t *before, const uint8_t *end)
@@ -16,19 +17,22 @@ static const uint8_t *skip_marker(const uint8_t *before, const uint8_t *end)
     if (!gv_splice_next_member(&rest, &name, &value)) {
         return NULL;
     }
-    bool is_marker = gv_slice_is(value, "null") ||
-                     (gv_splice_find(value, "type", &type) && gv_slice_is(type, "\"ephemeral\""));
+    bool is_marker = gv_slice_is(value, "null") || (gv_splice_find(value, "type", &type) &&
+                                                    gv_escape_equals(type, "\"ephemeral\""));
     return is_marker ? rest.data : NULL;
 }
 
 /* Return the first marker at or after `from`, with one adjacent comma. Without one, return an empty
- * slice at the end of `raw`. Text inside a string cannot match, because its quotes are escaped. */
-static struct gv_slice find_marker(struct gv_slice raw, const uint8_t *from)
+ * slice at the end of `raw`. The scanner reads only where `start`, the first bytes of a marker, is
+ * found. Text inside a string cannot match, because its quotes are escaped. */
+static struct gv_slice find_marker(struct gv_slice raw, const uint8_t *from, struct gv_slice start)
 {
-    static const struct gv_slice name = GV_SLICE("\"cache_control\"");
     const uint8_t *end = raw.data + raw.len;
-    for (const uint8_t *at = from; (at = gv_slice_find(gv_slice_between(at, end), name)) != NULL;
+    for (const uint8_t *at = from; (at = gv_slice_find(gv_slice_between(at, end), start)) != NULL;
          at++) {
+        if (!gv_escape_starts_with(gv_slice_between(at, end), NAME)) {
+            continue;
+        }
         const uint8_t *before = at > raw.data ? at - 1 : at;
         while (before > raw.data && *before <= ' ') {
             before -= 1;
@@ -50,9 +54,10 @@ static struct gv_slice find_marker(struct gv_slice raw, const uint8_t *from)
 
 size_t gv_cache_marker_normalise(struct gv_slice raw, uint8_t *out, size_t room)
 {
+    struct gv_slice start = gv_slice_text(gv_escape_hides(raw, NAME) ? "\"" : NAME);
     size_t len = 0;
     for (const uint8_t *from = raw.data; from < raw.data + raw.len;) {
-        struct gv_slice marker = find_marker(raw, from);
+        struct gv_slice marker = find_marker(raw, from, start);
         bool fits = len < room;
         len += gv_escape_normalise_value(gv_slice_between(from, marker.data),
                                          fits ? out + len : NULL, fits ? room - len : 0);

@@ -10,7 +10,8 @@
  * Behind the latter there is a quote, behind a value never. */
 static bool is_value(enum gv_tag tag, struct gv_slice piece)
 {
-    if (tag == GV_TAG_TOKENS || tag == GV_TAG_PROMPT || tag == GV_TAG_PART) {
+    if (tag == GV_TAG_TOKENS || tag == GV_TAG_PROMPT || tag == GV_TAG_PART ||
+        tag == GV_TAG_PADDING) {
         return tag == GV_TAG_TOKENS;
     }
     return piece.len > 0 && (piece.data[0] == '[' || piece.data[0] == '{') &&
@@ -60,8 +61,11 @@ enum gv_err gv_canonical_append(struct gv_buf *text, enum gv_tag tag, struct gv_
 static void write_digest(uint8_t *where, size_t bytes, uint64_t digest)
 {
     static const char digits[] = "0123456789abcdef";
-    for (size_t i = 0; i < bytes; i++) {
-        where[i] = (uint8_t)digits[digest >> (i % 16 * 4) & 0xf];
+    for (size_t i = 0; i < bytes && i < 16; i++) {
+        where[i] = (uint8_t)digits[digest >> (i * 4) & 0xf];
+    }
+    for (size_t done = 16; done < bytes; done *= 2) {
+        memcpy(where + done, where, done < bytes - done ? done : bytes - done);
     }
 }
 
@@ -81,15 +85,26 @@ enum gv_err gv_canonical_append_named_media(struct gv_buf *text, struct gv_slice
     return gv_canonical_append(text, GV_TAG_MEDIA, gv_slice_of(digits, sizeof digits));
 }
 
-enum gv_err gv_canonical_append_media(struct gv_buf *text, enum gv_tag tag, struct gv_slice piece)
+enum gv_err gv_canonical_append_media(struct gv_buf *text, enum gv_tag tag, struct gv_slice piece,
+                                      uint32_t *padded_count)
 {
     size_t from = text->len + 1;
     enum gv_err err = gv_canonical_append(text, tag, piece);
-    if (err == GV_OK && text->len > from + GV_CANONICAL_MEDIA_BYTES) {
-        uint8_t *media = text->data + text->start + from;
-        uint64_t digest = gv_siphash(secret, gv_slice_of(media, text->len - from));
+    if (err != GV_OK || text->len <= from) {
+        return err;
+    }
+    uint8_t *media = text->data + text->start + from;
+    size_t bytes = text->len - from;
+    uint64_t digest = gv_siphash(secret, gv_slice_of(media, bytes));
+    if (bytes > GV_CANONICAL_MEDIA_BYTES) {
         write_digest(media, GV_CANONICAL_MEDIA_BYTES, digest);
         text->len = from + GV_CANONICAL_MEDIA_BYTES;
+    } else if (bytes < GV_CANONICAL_MEDIA_BYTES && *padded_count < GV_CANONICAL_PADDED_MAX) {
+        uint8_t digits[GV_CANONICAL_MEDIA_BYTES];
+        struct gv_slice padding = gv_slice_of(digits, GV_CANONICAL_MEDIA_BYTES - bytes - 1);
+        write_digest(digits, padding.len, digest);
+        *padded_count += 1;
+        err = gv_canonical_append(text, GV_TAG_PADDING, padding);
     }
     return err;
 }

@@ -35,7 +35,8 @@ enum gv_tag {
     GV_TAG_DOCUMENTS,
     GV_TAG_SPECIAL_TOKENS,
     GV_TAG_TRUNCATION,
-    GV_TAG_MEDIA_ARGS
+    GV_TAG_MEDIA_ARGS,
+    GV_TAG_PADDING /* fills a short address of media up to the cost of their content */
 };
 
 /**
@@ -53,12 +54,17 @@ GV_MUST_USE enum gv_err gv_canonical_append(struct gv_buf *text, enum gv_tag tag
  * text, however long its file is. */
 #define GV_CANONICAL_MEDIA_BYTES 4096
 
+/* Limit of requests: Images, audio and video in one prompt that are given by their address, or are
+ * small. Beyond: Placement and admission count the others by their length, not by their cost. */
+#define GV_CANONICAL_PADDED_MAX 256u
+
 /**
- * Append an image, a sound or a video. Where `piece` is the content itself and not its address, it
- * is long, and as many bytes as above that follow from its hash stand for it. Errors: GV_ENOMEM.
+ * Append an image, a sound or a video, in as many bytes as above. Where `piece` is the content
+ * itself, it is long, and bytes that follow from its hash stand for it. An address is filled up
+ * with such bytes, unless `*padded_count` has reached its limit. Errors: GV_ENOMEM.
  */
 GV_MUST_USE enum gv_err gv_canonical_append_media(struct gv_buf *text, enum gv_tag tag,
-                                                  struct gv_slice piece);
+                                                  struct gv_slice piece, uint32_t *padded_count);
 
 /** The same for media that the client has given a `uuid`, which alone stands for it. */
 GV_MUST_USE enum gv_err gv_canonical_append_named_media(struct gv_buf *text, struct gv_slice uuid);

@@ -32,7 +32,7 @@ struct gv_slice gv_conversation_cache_key(struct gv_slice body)
 {
     struct gv_slice key;
     /* Searching for the name first is much faster than parsing the members of every body. */
-    if (gv_slice_find(body, gv_slice_text("\"prompt_cache_key\"")) != NULL &&
+    if (gv_escape_find(body, "prompt_cache_key\"") != NULL &&
         gv_splice_find(body, "prompt_cache_key", &key) && key.data[0] == '"' && key.len > 2) {
         return key;
     }
@@ -58,8 +58,10 @@ enum gv_err gv_conversation_restore_media(enum gv_api api, struct gv_slice body,
                                           struct gv_buf *text, struct gv_slice *opening,
                                           bool *lacks_media)
 {
-    if (opening->len == 0 || opening->data[0] != GV_TAG_ROLE ||
-        memchr(opening->data, GV_TAG_MEDIA, opening->len) == NULL) {
+    bool has_uuid = opening->len > 0 && opening->data[0] == GV_TAG_ROLE &&
+                    memchr(opening->data, GV_TAG_MEDIA, opening->len) != NULL;
+    if (!has_uuid &&
+        (opening->len == 0 || memchr(opening->data, GV_TAG_PADDING, opening->len) == NULL)) {
         return GV_OK;
     }
     struct gv_prompt_reader *reader;

@@ -58,7 +58,7 @@ enum gv_err gv_isolation_add_salt(struct gv_buf *body, uint64_t owner)
     struct gv_slice text = gv_buf_slice(body);
     struct gv_slice own = gv_slice_text("");
     char salt[2 * NUMBER_DIGITS + sizeof "\"\""];
-    if (gv_slice_find(text, gv_slice_text("\"cache_salt\"")) != NULL) {
+    if (gv_escape_find(text, "cache_salt\"") != NULL) {
         (void)gv_splice_find_set(text, "cache_salt", &own);
     }
     (void)snprintf(salt, sizeof salt, "\"%016" PRIx64 "%016" PRIx64 "\"", owner,

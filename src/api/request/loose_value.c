@@ -2,6 +2,21 @@
 #include "api/request/loose_value.h"
 
 #include "api/request/message.h"
+#include "grapevine/http/escape.h"
+
+#define WORD_BYTES_MAX 64 /* of a flag or count with escapes */
+
+/* As gv_message_value(), with the escapes of a short string decoded to `room`. */
+static enum gv_err read_word(struct gv_json_value *value, uint8_t room[WORD_BYTES_MAX],
+                             struct gv_slice *word)
+{
+    bool is_string = gv_json_kind(value) == GV_JSON_STRING;
+    enum gv_err err = gv_message_value(value, word);
+    if (err == GV_OK && is_string && word->len <= WORD_BYTES_MAX) {
+        *word = gv_slice_of(room, gv_escape_decode(*word, room));
+    }
+    return err;
+}
 
 enum gv_err gv_loose_flag(struct gv_json_value *value, bool *flag)
 {
@@ -10,7 +25,8 @@ enum gv_err gv_loose_flag(struct gv_json_value *value, bool *flag)
         return gv_json_bool(value, flag);
     }
     struct gv_slice raw;
-    enum gv_err err = gv_message_value(value, &raw);
+    uint8_t room[WORD_BYTES_MAX];
+    enum gv_err err = read_word(value, room, &raw);
     *flag = false;
     for (size_t i = 0; i < sizeof yes / sizeof yes[0] && err == GV_OK; i++) {
         *flag = *flag || gv_slice_equal_nocase(raw, gv_slice_text(yes[i]));
@@ -22,7 +38,8 @@ enum gv_err gv_loose_count(struct gv_json_value *value, uint32_t *count)
 {
     struct gv_slice raw;
     uint64_t number = 0;
-    enum gv_err err = gv_message_value(value, &raw);
+    uint8_t room[WORD_BYTES_MAX];
+    enum gv_err err = read_word(value, room, &raw);
     *count = 0;
     if (err != GV_OK || raw.len == 0) {
         return err;

@@ -1,36 +1,16 @@
 /* media.c - see media.h. */
 #include "api/request/media.h"
+#include "api/slices.h"
 
-#include "grapevine/http/escape.h"
+#include "grapevine/http/splice.h"
 
 /* ---- lists ---- */
 
-/* The next value of a list from `at` on, which moves behind it; at the end its data is NULL. */
-static struct gv_slice next_item(struct gv_slice list, size_t *at)
+/* Take the next value from `*list`, a string without its quotes. At the end its data is NULL. */
+static struct gv_slice next_item(struct gv_slice *list)
 {
-    while (*at < list.len && memchr(" \t\r\n,", list.data[*at], 5) != NULL) {
-        *at += 1;
-    }
-    size_t from = *at;
-    uint32_t depth = 0;
-    while (*at < list.len) {
-        uint8_t c = list.data[*at];
-        if (c == '"') {
-            *at += gv_escape_string_len(gv_slice_of(list.data + *at, list.len - *at));
-            continue;
-        }
-        if (depth == 0 && (c == ',' || c == ']')) {
-            break;
-        }
-        depth += c == '[' || c == '{' ? 1 : 0;
-        depth -= c == ']' || c == '}' ? 1 : 0;
-        *at += 1;
-    }
-    if (*at == from) {
-        return gv_slice_of(NULL, 0);
-    }
-    struct gv_slice item = gv_slice_of(list.data + from, *at - from);
-    bool is_string = item.len >= 2 && item.data[0] == '"';
+    struct gv_slice item = {NULL, 0};
+    bool is_string = gv_splice_next(list, &item) && item.data[0] == '"';
     return is_string ? gv_slice_of(item.data + 1, item.len - 2) : item;
 }
 
@@ -44,18 +24,17 @@ struct gv_slice gv_media_of_prompt(struct gv_slice media, uint32_t index)
     if (!is_list(media)) {
         return media;
     }
-    size_t at = 1;
-    for (uint32_t i = 0; i < index && at < media.len; i++) {
-        (void)next_item(media, &at);
+    struct gv_slice item = next_item(&media);
+    for (uint32_t i = 0; i < index && item.data != NULL; i++) {
+        item = next_item(&media);
     }
-    struct gv_slice item = next_item(media, &at);
     return gv_slice_is(item, "null") ? gv_slice_of(NULL, 0) : item;
 }
 
 /* The media of one kind that are not written yet. */
 struct queue {
     struct gv_slice media;
-    size_t at;
+    bool is_list;
     uint32_t count;              /* in all */
     struct gv_slice placeholder; /* empty: none was found */
 };
@@ -63,8 +42,8 @@ struct queue {
 /* Take the next one; nothing when all are taken. */
 static struct gv_slice take(struct queue *queue)
 {
-    if (is_list(queue->media)) {
-        return next_item(queue->media, &queue->at);
+    if (queue->is_list) {
+        return next_item(&queue->media);
     }
     struct gv_slice item = queue->media;
     queue->media = gv_slice_of(NULL, 0);
@@ -73,7 +52,7 @@ static struct gv_slice take(struct queue *queue)
 
 static struct queue queue_of(struct gv_slice media)
 {
-    struct queue queue = {.media = media, .at = 1};
+    struct queue queue = {.media = media, .is_list = is_list(media)};
     struct queue counted = queue;
     while (take(&counted).data != NULL) {
         queue.count += 1;
@@ -85,21 +64,16 @@ static struct queue queue_of(struct gv_slice media)
 
 #define NAME_BYTES_MAX 32 /* of a placeholder in a text */
 
-static bool is_digit(uint8_t c)
-{
-    return c >= '0' && c <= '9';
-}
-
 /* The next token id at or behind `at`. Equal ones in a row are one: engines accept a placeholder
  * for each token that an image becomes, too. */
 static struct gv_slice next_token(struct gv_slice prompt, size_t at, struct gv_slice last)
 {
     while (at < prompt.len) {
-        while (at < prompt.len && !is_digit(prompt.data[at])) {
+        while (at < prompt.len && !gv_is_digit(prompt.data[at])) {
             at += 1;
         }
         size_t from = at;
-        while (at < prompt.len && is_digit(prompt.data[at])) {
+        while (at < prompt.len && gv_is_digit(prompt.data[at])) {
             at += 1;
         }
         struct gv_slice token = gv_slice_of(prompt.data + from, at - from);
@@ -215,18 +189,9 @@ static void find_placeholders(enum gv_tag tag, struct gv_slice prompt,
 
 /* ---- the prompt ---- */
 
-enum gv_err gv_media_append_prompt(struct gv_buf *text, enum gv_tag tag, struct gv_slice prompt,
-                                   const struct gv_slice media[GV_MEDIA_COUNT])
+static enum gv_err interleave(struct gv_buf *text, enum gv_tag tag, struct gv_slice prompt,
+                              struct queue queues[GV_MEDIA_COUNT], uint32_t *padded_count)
 {
-    struct queue queues[GV_MEDIA_COUNT];
-    uint32_t count = 0;
-    for (uint32_t kind = 0; kind < GV_MEDIA_COUNT; kind++) {
-        queues[kind] = queue_of(media[kind]);
-        count += queues[kind].count;
-    }
-    if (count == 0) {
-        return gv_canonical_append(text, tag, prompt);
-    }
     find_placeholders(tag, prompt, queues);
     enum gv_err err = GV_OK;
     const uint8_t *from = prompt.data; /* of what is not written yet */
@@ -239,7 +204,8 @@ enum gv_err gv_media_append_prompt(struct gv_buf *text, enum gv_tag tag, struct 
             err = gv_canonical_append(text, tag, gv_slice_of(from, (size_t)(mark.data - from)));
             from = mark.data;
             if (err == GV_OK) {
-                err = gv_canonical_append_media(text, GV_TAG_MEDIA, take(&queues[kind]));
+                err = gv_canonical_append_media(text, GV_TAG_MEDIA, take(&queues[kind]),
+                                                padded_count);
             }
         }
     }
@@ -251,8 +217,33 @@ enum gv_err gv_media_append_prompt(struct gv_buf *text, enum gv_tag tag, struct 
         struct gv_slice item;
         while (err == GV_OK && queues[kind].placeholder.len == 0 &&
                (item = take(&queues[kind])).data != NULL) {
-            err = gv_canonical_append_media(text, GV_TAG_MEDIA, item);
+            err = gv_canonical_append_media(text, GV_TAG_MEDIA, item, padded_count);
         }
     }
+    return err;
+}
+
+enum gv_err gv_media_append_prompt(struct gv_buf *text, enum gv_tag tag, struct gv_slice prompt,
+                                   const struct gv_slice media[GV_MEDIA_COUNT],
+                                   uint32_t *padded_count)
+{
+    struct queue queues[GV_MEDIA_COUNT];
+    uint32_t count = 0;
+    for (uint32_t kind = 0; kind < GV_MEDIA_COUNT; kind++) {
+        queues[kind] = queue_of(media[kind]);
+        count += queues[kind].count;
+    }
+    if (count == 0) {
+        return gv_canonical_append(text, tag, prompt);
+    }
+    /* Placeholders are searched in the normal form, since Go's encoder escapes their brackets. */
+    uint8_t *normal = prompt.len > 0 ? gv_mem_resize(text->kind, NULL, prompt.len) : NULL;
+    if (normal != NULL) {
+        prompt = gv_slice_of(normal, gv_escape_normalise(prompt, normal, prompt.len));
+    } else if (prompt.len > 0) {
+        return GV_ENOMEM;
+    }
+    enum gv_err err = interleave(text, tag, prompt, queues, padded_count);
+    gv_mem_free(text->kind, normal);
     return err;
 }

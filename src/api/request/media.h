@@ -29,10 +29,12 @@ struct gv_slice gv_media_of_prompt(struct gv_slice media, uint32_t index);
 /**
  * Append `prompt` to `text`: a piece with `tag` up to the first placeholder, a piece with
  * GV_TAG_MEDIA, and so on. Media without a placeholder come last. `tag` is GV_TAG_PROMPT or
- * GV_TAG_TOKENS; `media` has one value or a list of each kind, or nothing. Errors: GV_ENOMEM.
+ * GV_TAG_TOKENS; `media` has one value or a list of each kind, or nothing. `padded_count` is
+ * that of gv_canonical_append_media(). Errors: GV_ENOMEM.
  */
 GV_MUST_USE enum gv_err gv_media_append_prompt(struct gv_buf *text, enum gv_tag tag,
                                                struct gv_slice prompt,
-                                               const struct gv_slice media[GV_MEDIA_COUNT]);
+                                               const struct gv_slice media[GV_MEDIA_COUNT],
+                                               uint32_t *padded_count);
 
 #endif

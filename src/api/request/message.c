@@ -49,18 +49,25 @@ static enum gv_err append_value(struct gv_buf *text, enum gv_tag tag, struct gv_
 }
 
 /* Append an image, audio or video. A URL is short, but costs the engine as much as inline data, so
- * the difference is added to the request's size. */
+ * what the canonical prompt lacks of that is added to the request's size. */
 static enum gv_err append_media(struct gv_messages *messages, enum gv_tag tag,
                                 struct gv_json_value *value)
 {
     struct gv_slice raw;
+    size_t from = messages->text->len;
     enum gv_err err = gv_message_value(value, &raw);
-    /* Clients also leave the content out by sending an object without a URL. */
-    messages->has_content |= err == GV_OK && raw.len > strlen("{\"url\": null}");
-    if (err == GV_OK && raw.len > 0 && raw.len < GV_CANONICAL_MEDIA_BYTES) {
-        messages->unwritten.text_bytes += GV_CANONICAL_MEDIA_BYTES - raw.len;
+    if (err != GV_OK) {
+        return err;
     }
-    return err == GV_OK ? gv_canonical_append_media(messages->text, tag, raw) : err;
+    /* Clients also leave the content out by sending an object without a URL. */
+    messages->has_content |= raw.len > GV_CANONICAL_MEDIA_BYTES ||
+                             gv_canonical_bytes(tag, raw) > 1 + strlen("{\"url\": null}");
+    err = gv_canonical_append_media(messages->text, tag, raw, &messages->padded_count);
+    if (err == GV_OK && raw.len > 0) {
+        messages->unwritten.text_bytes +=
+            1 + GV_CANONICAL_MEDIA_BYTES - (messages->text->len - from);
+    }
+    return err;
 }
 
 /* Add a value to the request's size without writing it to the canonical prompt. */
@@ -366,8 +373,7 @@ enum gv_err gv_messages_read_input(struct gv_messages *messages, struct gv_json_
 /* ---- a system prompt beside the messages ---- */
 
 /* Append a block of the system prompt, unless it starts with the billing line, as vLLM drops such a
- * block. billing_line.h has usually removed the line, but not if its name has escapes, or outside
- * /v1/messages. */
+ * block. billing_line.h has usually removed the line, but not outside /v1/messages. */
 static enum gv_err on_system_part(void *owner, struct gv_json_value *value)
 {
     static const char billing[] = "\x0ex-anthropic-billing-header";

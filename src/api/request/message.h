@@ -29,15 +29,16 @@ struct gv_messages {
     bool omits_media;         /* likewise */
     uint32_t batch_size;      /* conversations, of which only the first is written; 0: the
                                  value is one conversation */
-    struct gv_input_size unwritten; /* input not in `text`: other conversations, linked media */
+    struct gv_input_size unwritten; /* input not in `text`: other conversations, further media */
+    uint32_t padded_count;          /* see gv_canonical_append_media() */
     bool has_content;               /* of media, in the current part */
     bool *lacks_media;              /* see gv_prompt_reader_keep_media(); usually NULL */
 };
 
 struct gv_prompt_reader;
 
-/** From now on `reader` lets no "uuid" stand for its media. It sets `*lacks_media` if a part before
- * the first response has a "uuid" but no content. */
+/** From now on `reader` lets no "uuid" stand for its media, and pads no address. It sets
+ * `*lacks_media` if a part before the first response has a "uuid" but no content. */
 void gv_prompt_reader_keep_media(struct gv_prompt_reader *reader, bool *lacks_media);
 
 /**

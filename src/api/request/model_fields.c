@@ -88,10 +88,9 @@ bool gv_model_fields_are_listed_at(struct gv_slice path, bool names_model)
 
 void gv_model_fields_blank_in_error(struct gv_buf *error)
 {
-    static const struct gv_slice opening = GV_SLICE("All loaded adapters");
     struct gv_slice rest = gv_buf_slice(error);
     const uint8_t *found;
-    while (rest.len > 0 && (found = gv_slice_find(rest, opening)) != NULL) {
+    while ((found = gv_escape_find(rest, "All loaded adapters")) != NULL) {
         const uint8_t *end = rest.data + rest.len;
         uint8_t *at = error->data + (found - error->data);
         for (bool is_escaped = false; at < end && (is_escaped || *at != '"'); at++) {

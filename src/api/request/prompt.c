@@ -88,7 +88,7 @@ static enum gv_err on_prompt(void *owner, struct gv_json_value *value)
     }
     uint32_t index = reading->item_count++;
     size_t bytes = gv_canonical_bytes(tag_of(kind), raw);
-    gv_sizing_add_prompt(&reading->sizing, kind, raw, bytes);
+    gv_sizing_add_prompt(&reading->sizing, tag_of(kind), raw, bytes);
     if (reading->prompt.data == NULL || bytes > reading->prompt_bytes) {
         reading->prompt = raw;
         reading->prompt_bytes = bytes;
@@ -108,7 +108,8 @@ static enum gv_err read_prompt(struct reading *reading, struct gv_json_value *va
     }
     /* The body has a second prompt member. The engine may use either, so both count as input. */
     if (reading->item_count == 0 && reading->prompt.len > 0) {
-        reading->sizing.prompts.text_bytes += reading->prompt.len;
+        gv_sizing_add_prompt(&reading->sizing, reading->prompt_tag, reading->prompt, 0);
+        reading->sizing.prompt_count -= 1;
     }
     reading->prompt = gv_slice_of(NULL, 0);
     reading->item_count = 0;
@@ -382,25 +383,24 @@ static enum gv_err write_leading(struct reading *reading)
 static enum gv_err write_prompt(struct reading *reading)
 {
     struct gv_slice media[GV_MEDIA_COUNT];
+    bool has_media = false;
     for (uint32_t kind = 0; kind < GV_MEDIA_COUNT; kind++) {
         struct gv_slice all = reading->raw[GV_FIELD_IMAGES + kind];
         media[kind] =
             reading->item_count > 0 ? gv_media_of_prompt(all, reading->prompt_index) : all;
         gv_sizing_add_media(&reading->sizing, all);
+        has_media = has_media || all.len > 0;
     }
     struct gv_buf *text = reading->messages.text;
     struct gv_slice suffix = reading->raw[GV_FIELD_SUFFIX];
     size_t from = text->len;
-    enum gv_err err = gv_media_append_prompt(text, reading->prompt_tag, reading->prompt, media);
+    enum gv_err err = gv_media_append_prompt(text, reading->prompt_tag, reading->prompt, media,
+                                             &reading->messages.padded_count);
     reading->written_bytes = text->len - from;
     if (reading->item_count == 0 && reading->prompt.len > 0) {
-        /* Use the written length, which saves a second pass over the text, unless it includes
-         * media. */
-        size_t bytes = reading->written_bytes <= reading->prompt.len ? reading->written_bytes
-                                                                     : reading->prompt.len + 1;
-        gv_sizing_add_prompt(&reading->sizing,
-                             reading->prompt_tag == GV_TAG_PROMPT ? GV_JSON_STRING : GV_JSON_ARRAY,
-                             reading->prompt, bytes);
+        /* The written length saves a second pass over the text, unless it includes media. */
+        gv_sizing_add_prompt(&reading->sizing, reading->prompt_tag, reading->prompt,
+                             has_media ? 0 : reading->written_bytes);
     }
     return err == GV_OK && suffix.len > 0 ? gv_canonical_append(text, GV_TAG_TEXT, suffix) : err;
 }
@@ -573,6 +573,7 @@ enum gv_err gv_prompt_read(struct gv_prompt_reader *reader, enum gv_api api, str
                               .may_steer = reader->skips_steering,
                               .problem = GV_PROBLEM_BAD_JSON,
                               .messages = {.text = text, .lacks_media = reader->lacks_media}};
+    reading.messages.padded_count = reader->lacks_media != NULL ? GV_CANONICAL_PADDED_MAX : 0;
     gv_buf_clear(text);
     reader->detail[0] = '\0';
     size_t spare = body.data != NULL && body.data == reader->padded ? GV_PROMPT_SPARE_BYTES : 0;

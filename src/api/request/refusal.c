@@ -38,22 +38,9 @@ void gv_refusal_value(char detail[GV_PROMPT_DETAIL_BYTES], const char *what, enu
              len > 0 && (size_t)len < raw.len ? "..." : "", wanted);
 }
 
-/* A JSON text without the whitespace around it. */
-static struct gv_slice trim(struct gv_slice text)
-{
-    static const char blanks[] = " \t\r\n";
-    while (text.len > 0 && memchr(blanks, text.data[0], sizeof blanks - 1) != NULL) {
-        text = gv_slice_of(text.data + 1, text.len - 1);
-    }
-    while (text.len > 0 && memchr(blanks, text.data[text.len - 1], sizeof blanks - 1) != NULL) {
-        text.len -= 1;
-    }
-    return text;
-}
-
 void gv_refusal_body(char detail[GV_PROMPT_DETAIL_BYTES], struct gv_slice body)
 {
-    struct gv_slice raw = trim(body);
+    struct gv_slice raw = gv_splice_trim(body);
     gv_refusal_value(detail, "it", gv_json_kind_of(raw), raw, "an object");
 }
 

@@ -1,39 +1,37 @@
-/*
- * signed_reasoning.c - see signed_reasoning.h.
- *
- * The body is searched, not parsed: inside a JSON string every quote is escaped, so a word between
- * two bare quotes is a whole name or value, and never a part of a user's text.
- */
+/* signed_reasoning.c - see signed_reasoning.h. */
 #include "grapevine/api/signed_reasoning.h"
 
-#include <string.h>
+#include "grapevine/http/splice.h"
 
-static struct gv_slice skip(struct gv_slice text, size_t bytes)
-{
-    while (bytes < text.len && text.data[bytes] <= ' ') {
-        bytes += 1;
-    }
-    return gv_slice_of(text.data + bytes, text.len - bytes);
-}
+struct signs {
+    bool has_thinking;
+    bool has_signature; /* a tool's argument may have this name too, so it is not enough alone */
+    bool is_certain;
+};
 
-/* Has any object a member of this name whose value is a string? `name` has its quotes. */
-static bool has_string_member(struct gv_slice rest, const char *name)
+/* Thinking is in blocks of /v1/messages, encrypted content in items of /v1/responses, and the
+ * signature of a thought in Gemini's tool calls. */
+static void note_signs(void *owner, struct gv_slice name, struct gv_slice value, uint32_t depth)
 {
-    for (const uint8_t *at; (at = gv_slice_find(rest, gv_slice_text(name))) != NULL;) {
-        rest = skip(rest, (size_t)(at - rest.data) + strlen(name));
-        if (gv_slice_starts_with(rest, ":") && gv_slice_starts_with(skip(rest, 1), "\"")) {
-            return true;
-        }
+    struct signs *signs = owner;
+    (void)depth;
+    if (value.data[0] == '"') {
+        signs->has_thinking |= gv_escape_equals(name, "thinking");
+        signs->has_signature |= gv_escape_equals(name, "signature");
+        signs->is_certain |=
+            gv_escape_equals(name, "encrypted_content") ||
+            gv_escape_equals(name, "thought_signature") ||
+            (gv_escape_equals(name, "type") && gv_escape_equals(value, "\"redacted_thinking\""));
     }
-    return false;
 }
 
 bool gv_signed_reasoning_is_in(struct gv_slice body)
 {
-    /* The first two are blocks of /v1/messages, the third is in items of /v1/responses, and the
-     * last in Gemini's tool calls. A tool's argument may be called "signature" too. */
-    return (has_string_member(body, "\"thinking\"") && has_string_member(body, "\"signature\"")) ||
-           gv_slice_find(body, gv_slice_text("\"redacted_thinking\"")) != NULL ||
-           has_string_member(body, "\"encrypted_content\"") ||
-           has_string_member(body, "\"thought_signature\"");
+    static const struct gv_escape_words words = {
+        {GV_SLICE("signature"), GV_SLICE("encrypted_content"), GV_SLICE("redacted_thinking")}};
+    struct signs signs = {.is_certain = false};
+    if (gv_escape_may_have(body, &words)) {
+        (void)gv_splice_visit(body, note_signs, &signs);
+    }
+    return signs.is_certain || (signs.has_thinking && signs.has_signature);
 }

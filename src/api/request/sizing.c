@@ -1,12 +1,12 @@
 /* sizing.c - see sizing.h. */
 #include "api/request/sizing.h"
 
-void gv_sizing_add_prompt(struct gv_sizing *sizing, enum gv_json_kind kind, struct gv_slice raw,
+void gv_sizing_add_prompt(struct gv_sizing *sizing, enum gv_tag tag, struct gv_slice raw,
                           size_t text_bytes)
 {
     sizing->prompt_count += 1;
-    if (kind == GV_JSON_STRING) {
-        sizing->prompts.text_bytes += text_bytes;
+    if (tag == GV_TAG_PROMPT) {
+        sizing->prompts.text_bytes += text_bytes > 0 ? text_bytes : gv_canonical_bytes(tag, raw);
     } else {
         (void)gv_input_size_add(&sizing->prompts, gv_slice_text("prompt"), raw);
     }

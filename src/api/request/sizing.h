@@ -4,6 +4,7 @@
 #ifndef GV_API_SIZING_H
 #define GV_API_SIZING_H
 
+#include "api/request/canonical.h"
 #include "api/request/message.h"
 
 /* Zero it before the first member. */
@@ -22,8 +23,9 @@ static inline void gv_sizing_note(uint32_t *largest, uint32_t value)
     *largest = value > *largest ? value : *largest;
 }
 
-/** Add a plain prompt, as gv_message_value() has read it. A string counts as `text_bytes`. */
-void gv_sizing_add_prompt(struct gv_sizing *sizing, enum gv_json_kind kind, struct gv_slice raw,
+/** Add a plain prompt, as gv_message_value() has read it. `text_bytes` is the canonical length of a
+ * string, or 0 if the caller does not know it. */
+void gv_sizing_add_prompt(struct gv_sizing *sizing, enum gv_tag tag, struct gv_slice raw,
                           size_t text_bytes);
 
 /** Add the media of plain prompts, such as "image_data", as gv_message_value() has read them. */

@@ -14,6 +14,7 @@
 #include "grapevine/engines/end_check.h"
 
 #include "engines/kinds/scrape.h"
+#include "grapevine/http/escape.h"
 
 #define ERROR_BYTES 1024u
 
@@ -82,8 +83,7 @@ enum gv_end_check_result gv_end_check_take(struct gv_end_check *check,
             return GV_END_CHECK_WHOLE;
         }
         /* Python says "cannot schedule new futures after shutdown". */
-        check->is_stopping = response->body.len > 0 &&
-                             gv_slice_find(response->body, gv_slice_text("after shutdown")) != NULL;
+        check->is_stopping = gv_escape_find(response->body, "after shutdown") != NULL;
         check->step =
             check->step == GV_END_CHECK_TOKENIZER ? GV_END_CHECK_COUNT : GV_END_CHECK_HEALTH;
         break;

@@ -9,6 +9,7 @@
 #define NO_UNIT    -1 /* not a valid \uXXXX */
 
 #define TEXT_BYTES 256 /* of a string, searched at a time */
+#define STEP_BYTES 66  /* what one step of has_word_end() reads */
 
 enum escape_kind {
     ESCAPE_CHARACTER = 0,
@@ -139,8 +140,11 @@ static bool is_escaped(const uint8_t *from, const uint8_t *at)
 /* The first escape that may not be in the normal form, or `end`. */
 static const uint8_t *find_abnormal(const uint8_t *from, const uint8_t *end)
 {
-    const uint8_t *at = from;
-    while (end - at > 1) {
+    const uint8_t *at = memchr(from, '\\', (size_t)(end - from));
+    if (at != NULL && end - at > 1 && is_abnormal(at)) {
+        return at;
+    }
+    while (at != NULL && end - at > 1) {
         bool is_block = end - at > TEXT_BYTES;
         if (is_block && !may_be_abnormal(at)) {
             at += TEXT_BYTES;
@@ -161,7 +165,7 @@ static const uint8_t *find_abnormal(const uint8_t *from, const uint8_t *end)
 static void put(uint8_t *out, size_t room, size_t at, const uint8_t *from, size_t len)
 {
     if (at < room && len > 0) {
-        memcpy(out + at, from, len < room - at ? len : room - at);
+        memmove(out + at, from, len < room - at ? len : room - at);
     }
 }
 
@@ -201,6 +205,14 @@ size_t gv_escape_normalise(struct gv_slice raw, uint8_t *out, size_t room)
     }
     GV_ASSERT(len <= raw.len);
     return len;
+}
+
+size_t gv_escape_rewrite(uint8_t *inside, size_t len)
+{
+    size_t normal = gv_escape_normalise(gv_slice_of(inside, len), inside, len);
+    memset(inside + normal, ' ', len - normal + 1);
+    inside[normal] = '"';
+    return normal;
 }
 
 /* ---- values ---- */
@@ -273,7 +285,7 @@ size_t gv_escape_decode(struct gv_slice raw, uint8_t *out)
         }
         struct escape escape = read_escape(from, raw.len - at);
         if (escape.kind != ESCAPE_CHARACTER || escape.point == 0) {
-            memcpy(out + len, from, escape.raw_len);
+            memmove(out + len, from, escape.raw_len);
             len += escape.raw_len;
         } else {
             len += gv_text_encode(escape.point, out + len);
@@ -284,18 +296,155 @@ size_t gv_escape_decode(struct gv_slice raw, uint8_t *out)
     return len;
 }
 
-bool gv_escape_equals(struct gv_slice raw, const char *text)
+size_t gv_escape_match(struct gv_slice raw, const char *text)
 {
     size_t at = 0;
-    for (; at < raw.len && *text != '\0'; text++) {
-        struct escape escape = {ESCAPE_CHARACTER, raw.data[at], 1};
-        if (raw.data[at] == '\\') {
-            escape = read_escape(raw.data + at, raw.len - at);
+    for (; *text != '\0' && at < raw.len; text++) {
+        if (raw.data[at] == (uint8_t)*text) {
+            at += 1;
+            continue;
         }
-        if (escape.kind != ESCAPE_CHARACTER || escape.point != (uint8_t)*text) {
-            return false;
+        if (raw.data[at] != '\\' || *text == '"') {
+            break;
+        }
+        struct escape escape = read_escape(raw.data + at, raw.len - at);
+        if (escape.point != (uint8_t)*text) {
+            break;
         }
         at += escape.raw_len;
     }
-    return at == raw.len && *text == '\0';
+    return *text == '\0' ? at : SIZE_MAX;
+}
+
+/* ---- searching ---- */
+
+bool gv_escape_hides(struct gv_slice raw, const char *text)
+{
+    const uint8_t *end = raw.len > 0 ? raw.data + raw.len : NULL;
+    for (const uint8_t *at = raw.data; end != NULL && (at = find_abnormal(at, end)) < end;) {
+        struct escape escape = read_escape(at, (size_t)(end - at));
+        if (escape.point > 0 && escape.point < 0x80 && escape.point != '"' &&
+            strchr(text, (int)escape.point) != NULL) {
+            return true;
+        }
+        at += escape.raw_len;
+    }
+    return false;
+}
+
+const uint8_t *gv_escape_find(struct gv_slice raw, const char *text)
+{
+    if (!gv_escape_hides(raw, text)) {
+        return gv_slice_find(raw, gv_slice_text(text));
+    }
+    for (size_t at = 0; at < raw.len; at++) {
+        if (gv_escape_starts_with(gv_slice_of(raw.data + at, raw.len - at), text)) {
+            return raw.data + at;
+        }
+    }
+    return NULL;
+}
+
+/* Does the `quote` end the name of a member that is null, as engines usually write one? */
+static bool is_null_member(const uint8_t *quote, const uint8_t *end)
+{
+    return end - quote >= 7 &&
+           (memcmp(quote, "\":null", 6) == 0 || memcmp(quote, "\": null", 7) == 0);
+}
+
+/* It is rarely called, and would take registers from the loop of its caller. */
+__attribute__((noinline)) static bool ends_word(struct gv_slice json, const uint8_t *quote,
+                                                const struct gv_slice *words)
+{
+    while (words->len > 0 && (words->len > (size_t)(quote - json.data) ||
+                              memcmp(quote - words->len, words->data, words->len) != 0)) {
+        words += 1;
+    }
+    return words->len > 0;
+}
+
+typedef char block __attribute__((vector_size(16)));
+
+/* Mark those of the 16 bytes from `at` on that have the bits that two letters share, with a quote
+ * two bytes behind them. That takes one comparison less than a test for each letter. */
+static inline block mark_ends(const uint8_t *at, char first, char second)
+{
+    block letters;
+    block quotes;
+    memcpy(&letters, at, sizeof letters);
+    memcpy(&quotes, at + 2, sizeof quotes);
+    return (block)(((letters | (char)(first ^ second)) == (char)(first | second)) &
+                   (quotes == '"'));
+}
+
+/* A bit for each marked byte. */
+static inline uint64_t bits_of(block marks)
+{
+#ifdef __SSE2__
+    return (uint16_t)__builtin_ia32_pmovmskb128(marks);
+#else
+    uint64_t bits = 0;
+    uint64_t halves[2];
+    memcpy(halves, &marks, sizeof halves);
+    for (int i = 0; (halves[0] | halves[1]) != 0 && i < 16; i++) {
+        bits |= (uint64_t)(marks[i] & 1) << i;
+    }
+    return bits;
+#endif
+}
+
+/* This runs for every streamed token, so it takes 64 bytes at a time. The last step overlaps the
+ * one before it. */
+__attribute__((always_inline)) static inline bool has_word_end(struct gv_slice json,
+                                                               const struct gv_escape_words *words)
+{
+    char first = (char)words->items[0].data[words->items[0].len - 2];
+    char second =
+        words->items[1].len > 0 ? (char)words->items[1].data[words->items[1].len - 2] : first;
+    const uint8_t *last = json.data + json.len - STEP_BYTES;
+    for (const uint8_t *at = json.data;; at = at + 64 < last ? at + 64 : last) {
+        block a = mark_ends(at, first, second);
+        block b = mark_ends(at + 16, first, second);
+        block c = mark_ends(at + 32, first, second);
+        block d = mark_ends(at + 48, first, second);
+        uint64_t marks = __builtin_expect(bits_of(a | b | c | d) == 0, 1)
+                             ? 0
+                             : bits_of(a) | bits_of(b) << 16 | bits_of(c) << 32 | bits_of(d) << 48;
+        for (; marks != 0; marks &= marks - 1) {
+            const uint8_t *quote = at + (unsigned)__builtin_ctzll(marks) + 2;
+            if ((quote[-2] == (uint8_t)first || quote[-2] == (uint8_t)second) &&
+                !is_null_member(quote, last + STEP_BYTES) && ends_word(json, quote, words->items)) {
+                return true;
+            }
+        }
+        if (at == last) {
+            return false;
+        }
+    }
+}
+
+static bool hides_any(struct gv_slice json, const struct gv_slice *words)
+{
+    while (words->len > 0 && !gv_escape_hides(json, (const char *)words->data)) {
+        words += 1;
+    }
+    return words->len > 0;
+}
+
+__attribute__((noinline)) static bool may_have_in_short(struct gv_slice json,
+                                                        const struct gv_escape_words *words)
+{
+    uint8_t filled[STEP_BYTES];
+    memset(filled, ' ', sizeof filled);
+    put(filled, sizeof filled, 0, json.data, json.len);
+    return has_word_end(gv_slice_of(filled, sizeof filled), words) || hides_any(json, words->items);
+}
+
+bool gv_escape_may_have(struct gv_slice json, const struct gv_escape_words *words)
+{
+    if (json.len < STEP_BYTES) {
+        return may_have_in_short(json, words);
+    }
+    return has_word_end(json, words) ||
+           (memchr(json.data, '\\', json.len) != NULL && hides_any(json, words->items));
 }

@@ -1,14 +1,13 @@
 /*
- * splice.c - a strict JSON scanner that finds the byte ranges of top-level members.
+ * splice.c - the JSON scanner for whole buffers, and the edits that are built on it.
  *
  * The scanner checks the whole grammar, so that the output is always valid JSON. It keeps the kinds
- * of the open brackets in a bit array instead of using recursion, so that deep nesting cannot
+ * of the open brackets in an array instead of using recursion, so that deep nesting cannot
  * overflow the stack.
  */
 #include "grapevine/http/splice.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/encoding.h"
-#include "grapevine/http/escape.h"
 
 /* Limit of requests: Nesting of JSON. Beyond: 400 where the node has to change the body, as for
  * pairs of vLLM and batches for pairs. */
@@ -17,20 +16,35 @@
 struct scanner {
     const uint8_t *at;
     const uint8_t *end;
-    size_t depth;
-    uint8_t is_object[DEPTH_MAX / 8]; /* one bit per open bracket */
+    gv_splice_visit_fn visit; /* NULL: none */
+    void *owner;
 };
 
-/* An absent value has no address, and C allows no arithmetic on that. */
-static const uint8_t *end_of(struct gv_slice text)
+static struct scanner scanner_of(struct gv_slice text)
 {
-    return text.len > 0 ? text.data + text.len : text.data;
+    /* An absent value has no address, and C allows no arithmetic on that. */
+    return (struct scanner){.at = text.data,
+                            .end = text.len > 0 ? text.data + text.len : text.data};
 }
 
-static void skip_blanks(struct scanner *scanner)
+static struct gv_slice since(const struct scanner *scanner, const uint8_t *from)
 {
-    while (scanner->at < scanner->end && (*scanner->at == ' ' || *scanner->at == '\n' ||
-                                          *scanner->at == '\t' || *scanner->at == '\r')) {
+    return gv_slice_of(from, (size_t)(scanner->at - from));
+}
+
+static struct gv_slice rest_of(const struct scanner *scanner)
+{
+    return gv_slice_of(scanner->at, (size_t)(scanner->end - scanner->at));
+}
+
+static bool is_blank(uint8_t c)
+{
+    return c <= ' ' && (c == ' ' || c == '\n' || c == '\t' || c == '\r');
+}
+
+static inline void skip_blanks(struct scanner *scanner)
+{
+    while (scanner->at < scanner->end && is_blank(*scanner->at)) {
         scanner->at += 1;
     }
 }
@@ -42,6 +56,12 @@ static bool match(struct scanner *scanner, uint8_t c)
     }
     scanner->at += 1;
     return true;
+}
+
+static inline bool match_token(struct scanner *scanner, uint8_t c)
+{
+    skip_blanks(scanner);
+    return match(scanner, c);
 }
 
 /* The high bits of those of the eight bytes that have a special meaning in a string: a quote, a
@@ -97,7 +117,7 @@ static const uint8_t *find_special(const uint8_t *at, const uint8_t *end)
 /* Skip a string; `*inside` is the text between its quotes. */
 static bool skip_string(struct scanner *scanner, struct gv_slice *inside)
 {
-    if (!match(scanner, '"')) {
+    if (!match_token(scanner, '"')) {
         return false;
     }
     const uint8_t *from = scanner->at;
@@ -149,11 +169,15 @@ static bool skip_word(struct scanner *scanner, const char *word)
     return true;
 }
 
-/* Skip a string, number, true, false or null. */
-static bool skip_scalar(struct scanner *scanner)
+/* Skip a string, number, true, false or null, or the bracket that opens another value. */
+static bool skip_token(struct scanner *scanner)
 {
     struct gv_slice inside;
     switch (*scanner->at) {
+    case '{':
+    case '[':
+        scanner->at += 1;
+        return true;
     case '"':
         return skip_string(scanner, &inside);
     case 't':
@@ -167,152 +191,91 @@ static bool skip_scalar(struct scanner *scanner)
     }
 }
 
-static bool open_bracket(struct scanner *scanner, bool is_object)
+/* Skip the name of a member and its colon. */
+static inline bool skip_name(struct scanner *scanner, struct gv_slice *name)
 {
-    if (scanner->depth == DEPTH_MAX) {
-        return false;
-    }
-    uint8_t bit = (uint8_t)(1u << (scanner->depth & 7));
-    uint8_t *byte = &scanner->is_object[scanner->depth >> 3];
-    *byte = (uint8_t)(is_object ? *byte | bit : *byte & ~bit);
-    scanner->depth += 1;
-    scanner->at += 1;
-    return true;
-}
-
-static bool in_object(const struct scanner *scanner)
-{
-    size_t top = scanner->depth - 1;
-    return (scanner->is_object[top >> 3] >> (top & 7)) & 1;
-}
-
-/* Skip the name of a member and its colon, with the whitespace around. */
-static bool skip_name(struct scanner *scanner, struct gv_slice *name)
-{
-    skip_blanks(scanner);
-    if (!skip_string(scanner, name)) {
-        return false;
-    }
-    skip_blanks(scanner);
-    return match(scanner, ':');
-}
-
-/* After a value: skip the closing brackets down to the depth `floor`. `*more` is set when a comma
- * comes first, so that another value follows. */
-static bool close_brackets(struct scanner *scanner, size_t floor, bool *more)
-{
-    *more = false;
-    while (scanner->depth > floor) {
-        skip_blanks(scanner);
-        if (match(scanner, ',')) {
-            struct gv_slice name;
-            *more = true;
-            return !in_object(scanner) || skip_name(scanner, &name);
-        }
-        if (!match(scanner, in_object(scanner) ? '}' : ']')) {
-            return false;
-        }
-        scanner->depth -= 1;
-    }
-    return true;
+    return skip_string(scanner, name) && match_token(scanner, ':');
 }
 
 /* Skip one value with all that is nested in it. */
 static bool skip_value(struct scanner *scanner)
 {
-    size_t floor = scanner->depth;
-    bool more = true;
-    while (more) {
+    uint8_t closers[DEPTH_MAX]; /* the bracket that ends each open object or array */
+    uint32_t depth = 0;
+    struct gv_slice name = {NULL, 0};
+    do {
         skip_blanks(scanner);
-        if (scanner->at == scanner->end) {
+        const uint8_t *from = scanner->at;
+        bool opens = from < scanner->end && (*from == '{' || *from == '[');
+        if (from == scanner->end || (opens && depth == DEPTH_MAX) || !skip_token(scanner)) {
             return false;
         }
-        bool is_object = *scanner->at == '{';
-        if (is_object || *scanner->at == '[') {
-            if (!open_bracket(scanner, is_object)) {
-                return false;
-            }
-            skip_blanks(scanner);
-            struct gv_slice name;
-            bool is_empty = scanner->at < scanner->end && *scanner->at == (is_object ? '}' : ']');
-            if (!is_empty) {
-                if (is_object && !skip_name(scanner, &name)) {
-                    return false;
-                }
-                continue; /* with the first value inside */
-            }
-        } else if (!skip_scalar(scanner)) {
+        if (scanner->visit != NULL) {
+            scanner->visit(scanner->owner, name, since(scanner, from), depth);
+        }
+        if (opens) {
+            closers[depth++] = *from == '{' ? '}' : ']';
+        }
+        for (; depth > 0 && match_token(scanner, closers[depth - 1]); opens = false) {
+            depth -= 1;
+        }
+        name = gv_slice_of(NULL, 0);
+        if (depth > 0 && (!(opens || match(scanner, ',')) ||
+                          (closers[depth - 1] == '}' && !skip_name(scanner, &name)))) {
             return false;
         }
-        if (!close_brackets(scanner, floor, &more)) {
-            return false;
-        }
-    }
+    } while (depth > 0);
     return true;
 }
 
-/* The members of an object, one after the other. */
-struct members {
-    struct scanner scanner;
-    bool has_more;
-    bool is_broken;
-    struct gv_slice whole; /* of the last one: from its name to the end of its value */
-    struct gv_slice name;
-    struct gv_slice value;
-    const uint8_t *comma; /* behind it; NULL: there is none */
-};
-
-static void begin_members(struct members *members, struct gv_slice object)
+/* The same, and `*value` is the value without the blanks before it. */
+static inline bool take_value(struct scanner *scanner, struct gv_slice *value)
 {
-    struct scanner *scanner = &members->scanner;
-    *scanner = (struct scanner){.at = object.data, .end = end_of(object)};
-    skip_blanks(scanner);
-    members->is_broken = !match(scanner, '{');
-    skip_blanks(scanner);
-    members->has_more = !members->is_broken && scanner->at < scanner->end && *scanner->at != '}';
-}
-
-/* Skip a member. `*value` is its value, without the blanks before it. */
-static bool skip_member(struct scanner *scanner, struct gv_slice *name, struct gv_slice *value)
-{
-    if (!skip_name(scanner, name)) {
-        return false;
-    }
     skip_blanks(scanner);
     const uint8_t *from = scanner->at;
-    bool is_valid = skip_value(scanner);
-    *value = gv_slice_of(from, (size_t)(scanner->at - from));
-    return is_valid;
+    if (!skip_value(scanner)) {
+        return false;
+    }
+    *value = since(scanner, from);
+    return true;
 }
+
+/* The members of an object, one after the other. Only `scanner` is set at first. */
+struct members {
+    struct scanner scanner;
+    const uint8_t *comma;  /* before the last member that was read; NULL: it is the first */
+    struct gv_slice whole; /* that member, from its name to the end of its value */
+    struct gv_slice name;
+    struct gv_slice value;
+};
 
 static bool next_member(struct members *members)
 {
-    struct scanner *scanner = &members->scanner;
-    if (!members->has_more) {
+    struct scanner scanner = members->scanner;
+    bool is_first = members->whole.len == 0;
+    if (!match_token(&scanner, is_first ? '{' : ',')) {
         return false;
     }
-    skip_blanks(scanner);
-    const uint8_t *from = scanner->at;
-    members->is_broken = !skip_member(scanner, &members->name, &members->value);
-    members->whole = gv_slice_of(from, (size_t)(scanner->at - from));
-    skip_blanks(scanner);
-    members->has_more = !members->is_broken && match(scanner, ',');
-    members->comma = members->has_more ? scanner->at - 1 : NULL;
-    return !members->is_broken;
+    members->comma = is_first ? NULL : scanner.at - 1;
+    if (!skip_name(&scanner, &members->name) || !take_value(&scanner, &members->value)) {
+        return false;
+    }
+    members->whole = since(&scanner, members->name.data - 1);
+    members->scanner.at = scanner.at;
+    return true;
 }
 
 /* After the last member: was the object valid? */
 static bool is_closed(struct members *members)
 {
-    return !members->is_broken && match(&members->scanner, '}');
+    return (members->whole.len > 0 || match_token(&members->scanner, '{')) &&
+           match_token(&members->scanner, '}');
 }
 
 /* The same, and nothing follows it. */
 static bool is_all(struct members *members)
 {
-    bool is_valid = is_closed(members);
-    skip_blanks(&members->scanner);
-    return is_valid && members->scanner.at == members->scanner.end;
+    return is_closed(members) && gv_splice_trim(rest_of(&members->scanner)).len == 0;
 }
 
 static bool is_replaced(struct gv_slice name, const struct gv_splice_field *fields, size_t count)
@@ -364,11 +327,10 @@ static enum gv_err flush(struct kept *kept, struct gv_buf *out)
 enum gv_err gv_splice(struct gv_slice body, const struct gv_splice_field *fields, size_t count,
                       struct gv_buf *out)
 {
-    struct members members;
+    struct members members = {.scanner = scanner_of(body)};
     struct kept kept = {.needs_comma = count > 0};
     size_t had = out->len;
-    begin_members(&members, body);
-    enum gv_err err = members.is_broken ? GV_EINVAL : gv_buf_append_text(out, "{");
+    enum gv_err err = gv_buf_append_text(out, "{");
     err = err == GV_OK ? append_fields(fields, count, out) : err;
     while (err == GV_OK && next_member(&members)) {
         if (is_replaced(members.name, fields, count)) {
@@ -388,55 +350,56 @@ enum gv_err gv_splice(struct gv_slice body, const struct gv_splice_field *fields
 
 enum gv_err gv_splice_front(struct gv_slice body, struct gv_buf *fields, struct gv_slice *rest)
 {
-    struct members members;
+    struct scanner scanner = scanner_of(body);
     struct gv_slice added = gv_buf_slice(fields);
     GV_ASSERT(added.len > 2 && added.data[0] == '{' && added.data[added.len - 1] == '}');
-    begin_members(&members, body);
-    GV_ASSERT(!members.is_broken);
-    *rest = gv_slice_of(members.scanner.at, (size_t)(members.scanner.end - members.scanner.at));
+    bool is_object = match_token(&scanner, '{');
+    GV_ASSERT(is_object);
+    skip_blanks(&scanner);
+    *rest = rest_of(&scanner);
     fields->len -= 1; /* the closing brace */
-    return members.has_more ? gv_buf_append_text(fields, ",") : GV_OK;
+    return match(&scanner, '"') ? gv_buf_append_text(fields, ",") : GV_OK;
 }
 
-static bool is_named(struct gv_slice name, const char *const *names, size_t count)
+enum gv_err gv_splice_add_last(struct gv_buf *object, const char *name, struct gv_slice value)
 {
-    bool found = false;
-    for (size_t i = 0; i < count && !found; i++) {
-        found = gv_escape_equals(name, names[i]);
+    struct gv_slice text = gv_splice_trim(gv_buf_slice(object));
+    if (text.len < 2 || text.data[text.len - 1] != '}') {
+        return GV_EINVAL;
     }
-    return found;
+    size_t brace_at = (size_t)(text.data - gv_buf_slice(object).data) + text.len - 1;
+    struct gv_slice pieces[] = {gv_slice_text(gv_splice_is_empty(text) ? "\"" : ",\""),
+                                gv_slice_text(name), GV_SLICE("\":"), value, GV_SLICE("}")};
+    size_t bytes = strlen(name) + value.len + strlen(",\"\":}");
+    object->max_bytes += bytes;
+    enum gv_err err = gv_buf_fit(object, bytes);
+    if (err != GV_OK) {
+        return err;
+    }
+    object->len = brace_at;
+    return gv_splice_append(pieces, sizeof pieces / sizeof pieces[0], object);
 }
 
-/* Copy the members with `names` to `taken`, each behind a comma. */
-static enum gv_err copy_named(struct gv_slice body, const char *const *names, size_t count,
-                              struct gv_buf *taken)
-{
-    struct members members;
-    enum gv_err err = GV_OK;
-    for (begin_members(&members, body); err == GV_OK && next_member(&members);) {
-        if (is_named(members.name, names, count)) {
-            err = gv_buf_append_text(taken, ",");
-            err = err == GV_OK ? gv_buf_append(taken, members.whole) : err;
-        }
-    }
-    return err != GV_OK || is_all(&members) ? err : GV_EINVAL;
-}
-
-/* Of the commas, the one behind the last member that stays goes as well. */
+/* A member goes with the comma behind it. If it is the last, the comma behind the last member that
+ * stays goes instead. */
 bool gv_splice_blank(uint8_t *data, size_t len, gv_splice_choose_fn is_chosen, void *owner)
 {
-    struct members members;
-    const uint8_t *last_comma = NULL;
-    for (begin_members(&members, gv_slice_of(data, len)); next_member(&members);) {
-        if (!is_chosen(owner, members.name, members.value)) {
-            last_comma = members.comma;
-            continue;
+    struct members members = {.scanner = scanner_of(gv_slice_of(data, len))};
+    const uint8_t *kept_comma = NULL;
+    bool was_chosen = false;
+    while (next_member(&members)) {
+        if (was_chosen) {
+            data[members.comma - data] = ' ';
+        } else {
+            kept_comma = members.comma;
         }
-        memset(data + (members.whole.data - data), ' ', members.whole.len);
-        const uint8_t *comma = members.comma != NULL ? members.comma : last_comma;
-        if (comma != NULL) {
-            data[comma - data] = ' ';
+        was_chosen = is_chosen(owner, members.name, members.value);
+        if (was_chosen) {
+            memset(data + (members.whole.data - data), ' ', members.whole.len);
         }
+    }
+    if (was_chosen && kept_comma != NULL) {
+        data[kept_comma - data] = ' ';
     }
     return is_all(&members);
 }
@@ -446,41 +409,46 @@ struct names {
     size_t count;
 };
 
-static bool has_one_of_names(void *owner, struct gv_slice name, struct gv_slice value)
+static bool is_named(void *owner, struct gv_slice name, struct gv_slice value)
 {
     const struct names *names = owner;
+    bool found = false;
     (void)value;
-    return is_named(name, names->items, names->count);
+    for (size_t i = 0; i < names->count && !found; i++) {
+        found = gv_escape_equals(name, names->items[i]);
+    }
+    return found;
 }
 
 enum gv_err gv_splice_take(struct gv_buf *body, const char *const *names, size_t count,
                            struct gv_buf *taken)
 {
-    struct gv_slice text = gv_buf_slice(body);
+    struct members members = {.scanner = scanner_of(gv_buf_slice(body))};
+    struct names wanted = {names, count};
     size_t had = taken->len;
-    enum gv_err err = copy_named(text, names, count, taken);
+    enum gv_err err = GV_OK;
+    while (err == GV_OK && next_member(&members)) {
+        if (is_named(&wanted, members.name, members.value)) {
+            err = gv_buf_append_text(taken, taken->len > had ? "," : "{");
+            err = err == GV_OK ? gv_buf_append(taken, members.whole) : err;
+        }
+    }
     bool is_found = taken->len > had;
     if (err == GV_OK) {
-        err = gv_buf_append_text(taken, is_found ? "}" : "{}");
+        err = is_all(&members) ? gv_buf_append_text(taken, is_found ? "}" : "{}") : GV_EINVAL;
     }
-    if (err != GV_OK) {
-        taken->len = had;
-        return err;
+    if (err == GV_OK && is_found) {
+        (void)gv_splice_blank(body->data + body->start, body->len, is_named, &wanted);
     }
-    if (is_found) {
-        taken->data[taken->start + had] = '{'; /* it was the first comma */
-        bool is_valid = gv_splice_blank(body->data + body->start, body->len, has_one_of_names,
-                                        &(struct names){names, count});
-        GV_ASSERT(is_valid);
-    }
-    return GV_OK;
+    taken->len = err == GV_OK ? taken->len : had;
+    return err;
 }
 
 bool gv_splice_find(struct gv_slice object, const char *name, struct gv_slice *value)
 {
-    struct members members;
+    struct members members = {.scanner = scanner_of(object)};
     bool found = false;
-    for (begin_members(&members, object); next_member(&members);) {
+    while (next_member(&members)) {
         if (gv_escape_equals(members.name, name)) {
             *value = members.value;
             found = true;
@@ -518,45 +486,53 @@ enum gv_err gv_splice_append(const struct gv_slice *pieces, size_t count, struct
     return err;
 }
 
-size_t gv_splice_error(struct gv_slice text)
+struct gv_slice gv_splice_trim(struct gv_slice text)
 {
-    struct scanner scanner = {.at = text.data, .end = end_of(text)};
-    if (text.len > 0 && skip_value(&scanner)) {
-        skip_blanks(&scanner);
-        if (scanner.at == scanner.end) {
-            return SIZE_MAX;
-        }
+    struct scanner scanner = scanner_of(text);
+    skip_blanks(&scanner);
+    while (scanner.end > scanner.at && is_blank(scanner.end[-1])) {
+        scanner.end -= 1;
     }
-    return (size_t)(scanner.at - text.data);
+    return rest_of(&scanner);
+}
+
+bool gv_splice_is_empty(struct gv_slice value)
+{
+    struct scanner scanner = scanner_of(value);
+    return match(&scanner, '"')   ? match(&scanner, '"')
+           : match(&scanner, '[') ? match_token(&scanner, ']')
+                                  : match(&scanner, '{') && match_token(&scanner, '}');
+}
+
+size_t gv_splice_visit(struct gv_slice text, gv_splice_visit_fn visit, void *owner)
+{
+    struct scanner scanner = scanner_of(text);
+    scanner.visit = visit;
+    scanner.owner = owner;
+    bool is_valid = skip_value(&scanner);
+    if (is_valid) {
+        skip_blanks(&scanner);
+    }
+    return is_valid && scanner.at == scanner.end ? SIZE_MAX : since(&scanner, text.data).len;
 }
 
 bool gv_splice_next(struct gv_slice *array, struct gv_slice *element)
 {
-    struct scanner scanner = {.at = array->data, .end = end_of(*array)};
-    skip_blanks(&scanner);
-    if (array->len == 0 || !(match(&scanner, '[') || match(&scanner, ','))) {
+    struct scanner scanner = scanner_of(*array);
+    if (!(match_token(&scanner, '[') || match(&scanner, ',')) || !take_value(&scanner, element)) {
         return false;
     }
-    skip_blanks(&scanner);
-    const uint8_t *from = scanner.at;
-    if (scanner.at == scanner.end || *scanner.at == ']' || !skip_value(&scanner)) {
-        return false;
-    }
-    *element = gv_slice_of(from, (size_t)(scanner.at - from));
-    *array = gv_slice_of(scanner.at, (size_t)(scanner.end - scanner.at));
+    *array = rest_of(&scanner);
     return true;
 }
 
 bool gv_splice_next_member(struct gv_slice *object, struct gv_slice *name, struct gv_slice *value)
 {
-    struct scanner scanner = {.at = object->data, .end = end_of(*object)};
-    skip_blanks(&scanner);
-    if (object->len == 0 || !(match(&scanner, '{') || match(&scanner, ','))) {
+    struct scanner scanner = scanner_of(*object);
+    if (!(match_token(&scanner, '{') || match(&scanner, ',')) || !skip_name(&scanner, name) ||
+        !take_value(&scanner, value)) {
         return false;
     }
-    if (!skip_member(&scanner, name, value)) {
-        return false;
-    }
-    *object = gv_slice_of(scanner.at, (size_t)(scanner.end - scanner.at));
+    *object = rest_of(&scanner);
     return true;
 }

@@ -9,6 +9,7 @@
 #include "grapevine/base/lock.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/http/charset.h"
+#include "grapevine/http/escape.h"
 #include "grapevine/http/form.h"
 #include "grapevine/net/work_queue.h"
 #include "proxy/names/model_choice.h"
@@ -93,6 +94,12 @@ static enum gv_problem read_body(const struct reading *reading)
         snprintf(reading->detail, GV_PROMPT_DETAIL_BYTES, "%s",
                  gv_prompt_reader_detail(reading->reader));
         return problem_of(err, problem);
+    }
+    /* Ids are compared as bytes, so a tenant could evade the check of the owner by escapes. */
+    struct gv_slice *previous = &reading->prompt->previous;
+    if (previous->len > 0 && previous->data[previous->len] == '"') {
+        uint8_t *text = reading->body->data + reading->body->start;
+        previous->len = gv_escape_rewrite(text + (previous->data - text), previous->len);
     }
     /* Refuse a body that the router cannot parse to remove its steering fields: the more lenient
      * parser of an engine might still find them. */

@@ -5,7 +5,6 @@
 #include "grapevine/api/stored.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/engines/engine.h"
-#include "grapevine/http/escape.h"
 #include "proxy/read/body.h"
 #include "proxy/read/limits/tenant_limits.h"
 #include "proxy/send/abort.h"
@@ -205,18 +204,11 @@ enum gv_err gv_stored_response_add_id(struct gv_request *request, const struct g
     return err;
 }
 
-/* JSON escapes in the id are decoded first, as an engine would do. Otherwise a tenant could evade
- * the check by spelling another tenant's id with escapes. */
 bool gv_stored_response_is_foreign(struct gv_request *request)
 {
     const struct gv_client *client = request->client;
-    struct gv_slice previous = request->prompt.previous;
-    uint8_t decoded[GV_STORED_ID_BYTES_MAX * sizeof "\\u0000"];
     struct gv_slice id;
-    if (previous.len > 0 && previous.len <= sizeof decoded) {
-        previous = gv_slice_of(decoded, gv_escape_decode(previous, decoded));
-    }
-    if (gv_stored_find(client->api, client->head.path, previous, &id) == NULL) {
+    if (gv_stored_find(client->api, client->head.path, request->prompt.previous, &id) == NULL) {
         return false;
     }
     struct gv_slice tenant = gv_tenant_limits_tenant(request);

@@ -4,6 +4,7 @@
 #ifndef GV_TESTS_PROMPT_FIXTURE_H
 #define GV_TESTS_PROMPT_FIXTURE_H
 
+#include "api/request/canonical.h"
 #include "grapevine/api/prompt.h"
 #include "support/suite.h"
 #include <stdio.h>
@@ -87,16 +88,21 @@ static inline void read_text(struct fixture *f, enum gv_api api, const char *bod
     CU_ASSERT_EQUAL(f->err, GV_OK);
 }
 
-/* Compare the canonical prompt, with its tags written as letters: A for 1, B for 2, ... */
+/* Compare the canonical prompt, with its tags written as letters: A for 1, B for 2, ...
+ * The padding of media is left out. */
 static inline void expect(struct fixture *f, const char *canonical)
 {
     char text[512];
-    CU_ASSERT_FATAL(f->prompt.canonical.len < sizeof text);
+    size_t len = 0;
+    bool is_padding = false;
     for (size_t i = 0; i < f->prompt.canonical.len; i++) {
         uint8_t c = f->prompt.canonical.data[i];
-        text[i] = (char)(c < 0x20 ? '@' + c : c);
+        is_padding = c < 0x20 ? c == GV_TAG_PADDING : is_padding;
+        text[len] = (char)(c < 0x20 ? '@' + c : c);
+        len += is_padding ? 0 : 1;
+        CU_ASSERT_FATAL(len < sizeof text);
     }
-    text[f->prompt.canonical.len] = 0;
+    text[len] = 0;
     if (strcmp(text, canonical) != 0) {
         printf("read %s, wanted %s\n", text, canonical);
     }

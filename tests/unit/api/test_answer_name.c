@@ -6,7 +6,7 @@ static void expect(const char *answer, const char *expected)
 {
     size_t len = strlen(answer);
     for (size_t piece = 1; piece <= len; piece++) {
-        struct gv_answer_name state = {.depth = 0};
+        struct gv_member_walk state = {.state = 0};
         struct gv_buf out;
         gv_buf_init(&out, GV_MEM_GENERAL, 4096);
         for (size_t at = 0; at < len; at += piece) {

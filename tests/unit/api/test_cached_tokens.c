@@ -31,45 +31,49 @@ static void expect(const char *prefill, const char *decode, const char *wanted)
     }
 }
 
+#define USAGE(members) "{\"usage\":{" members "}}"
+
 static void number_of_prefill_replaces_that_of_decode(void)
 {
-    expect("{\"usage\":{\"cached_tokens\":64}}", "{\"a\":\"x\",\"cached_tokens\":100,\"b\":1}",
-           "{\"a\":\"x\",\"cached_tokens\":64 ,\"b\":1}");
-    expect("{\"usage\":{\"cached_tokens\":640}}",
-           "{\"cached_tokens\": 999} {\"cached_tokens\":998}",
-           "{\"cached_tokens\": 640} {\"cached_tokens\":640}");
+    expect(USAGE("\"cached_tokens\":64"), USAGE("\"a\":\"x\",\"cached_tokens\":100,\"b\":1"),
+           USAGE("\"a\":\"x\",\"cached_tokens\":64 ,\"b\":1"));
+    expect(USAGE("\"cached_tokens\":640"),
+           USAGE("\"cached_tokens\": 999") " " USAGE("\"cache\\u0064_tokens\"\n:\t998"),
+           USAGE("\"cached_tokens\": 640") " " USAGE("\"cache\\u0064_tokens\"\n:\t640"));
 }
 
 /* vLLM leaves the number out when no token was cached. */
 static void missing_number_of_prefill_means_zero(void)
 {
-    expect("{\"usage\":{\"prompt_tokens_details\":null}}", "{\"cached_tokens\":100}",
-           "{\"cached_tokens\":0  }");
+    expect(USAGE("\"prompt_tokens_details\":null"),
+           USAGE("\"prompt_tokens_details\":{\"cached_tokens\":100}"),
+           USAGE("\"prompt_tokens_details\":{\"cached_tokens\":0  }"));
 }
 
 static void other_text_is_left_alone(void)
 {
-    static const char decode[] = "\"cached_tokens\" \"\"cached_token\":7,\"cached_tokens\":null,8";
-    expect("{\"usage\":{\"cached_tokens\":1}}", decode, decode);
-    expect(NULL, "{\"cached_tokens\":100}", "{\"cached_tokens\":100}");
-    expect_with("{\"usage\":{\"cached_tokens\":1000}}", "{\"cached_tokens\":64}", 0,
-                "{\"cached_tokens\":64}");
+    static const char decode[] = "{\"metadata\":{\"cached_tokens\":7},\"usage\":{"
+                                 "\"cached_token\":7,\"cached_tokens\":null}}";
+    expect(USAGE("\"cached_tokens\":1"), decode, decode);
+    expect(NULL, USAGE("\"cached_tokens\":100"), USAGE("\"cached_tokens\":100"));
+    expect_with(USAGE("\"cached_tokens\":1000"), USAGE("\"cached_tokens\":64"), 0,
+                USAGE("\"cached_tokens\":64"));
 }
 
 #define PARTS(rest, written, read)                                                                 \
-    "{\"input_tokens\":" #rest ",\"output_tokens\":1,\"cache_creation_input_tokens\":" #written    \
-    ",\"cache_read_input_tokens\":" #read "}"
+    USAGE("\"input_tokens\":" #rest                                                                \
+          ",\"output_tokens\":1,\"cache_creation_input_tokens\":" #written                         \
+          ",\"cache_read_input_tokens\":" #read)
+#define WHOLE USAGE("\"input_tokens\":1000")
 
 static void expect_divided(const char *prefill, const char *decode, const char *wanted)
 {
     size_t len = strlen(decode);
-    char answer[256];
-    (void)snprintf(answer, sizeof answer, "{\"usage\":%s}", prefill);
     for (size_t piece = 1; piece <= len; piece++) {
         struct gv_cached_tokens tokens;
         struct gv_buf out;
         gv_buf_init(&out, GV_MEM_BUFFER, 1024);
-        gv_cached_tokens_begin(&tokens, GV_API_MESSAGES, gv_slice_text(answer));
+        gv_cached_tokens_begin(&tokens, GV_API_MESSAGES, gv_slice_text(prefill));
         for (size_t at = 0; at < len; at += piece) {
             struct gv_slice bytes = gv_slice_of(decode + at, len - at < piece ? len - at : piece);
             CU_ASSERT_EQUAL(gv_cached_tokens_divide(&tokens, bytes, &out), GV_OK);
@@ -81,10 +85,9 @@ static void expect_divided(const char *prefill, const char *decode, const char *
 
 static void parts_of_a_prompt_keep_their_sum(void)
 {
-    expect_divided(PARTS(8, 928, 64), "{\"input_tokens\":1000} " PARTS(1, 7, 992),
-                   "{\"input_tokens\":1000} " PARTS(936, 0, 64));
-    expect_divided("{\"input_tokens\":1000}", PARTS(0, 0, 1000), PARTS(1000, 0, 0));
-    expect_divided(PARTS(8, 928, 64), "{\"input_tokens\":1000}", "{\"input_tokens\":1000}");
+    expect_divided(PARTS(8, 928, 64), WHOLE " " PARTS(1, 7, 992), WHOLE " " PARTS(936, 0, 64));
+    expect_divided(WHOLE, PARTS(0, 0, 1000), PARTS(1000, 0, 0));
+    expect_divided(PARTS(8, 928, 64), WHOLE, WHOLE);
     expect_divided("{}", PARTS(1, 7, 992), PARTS(1, 7, 992));
 }
 

@@ -47,7 +47,9 @@ static void every_other_text_is_redacted(void)
                     "{'api_key':'<redacted>','never_heard_of':['<redacted>',1]}");
     expect_filtered("{'x_backend_config':'a','backend':'b','model':{'token':'c'},'\\u0069d':'d'}",
                     "{'x_backend_config':'<redacted>','backend':'<redacted>',"
-                    "'model':{'token':'<redacted>'},'\\u0069d':'<redacted>'}");
+                    "'model':{'token':'<redacted>'},'\\u0069d':'d'}");
+    expect_filtered("{'\\u006bey':7,'model':'s3\\u003a//a\\u0040b'}",
+                    "{'\\u006bey':'<redacted>','model':'<redacted>'}");
     expect_filtered("{'env':[{'name':'HF_TOKEN','value':'a'}]}",
                     "{'env':[{'name':'HF_TOKEN','value':'<redacted>'}]}");
     expect_filtered("'a'", "'<redacted>'");

@@ -18,7 +18,7 @@ static void image_stands_where_the_text_has_its_placeholder(void)
         {"{\"text\":\"none <image>\",\"image_data\":[]}", "Enone <image>"},
         {"{\"text\":\"none <image>\",\"image_data\":null}", "Enone <image>"},
     };
-    struct fixture f = fixture_new(4096);
+    struct fixture f = fixture_new(1 << 16);
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         read_text(&f, GV_API_GENERATE, rows[i][0]);
         expect(&f, rows[i][1]);
@@ -38,7 +38,7 @@ static void image_stands_where_the_tokens_have_its_placeholder(void)
         {"{\"input_ids\":[7,7,5,7],\"image_data\":[\"i\",\"j\",\"k\"]}", "F[7,7,5,7]DiDjDk"},
         {"{\"input_ids\":[],\"image_data\":\"i\"}", "Di"},
     };
-    struct fixture f = fixture_new(4096);
+    struct fixture f = fixture_new(1 << 16);
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         read_text(&f, GV_API_GENERATE, rows[i][0]);
         expect(&f, rows[i][1]);
@@ -48,7 +48,7 @@ static void image_stands_where_the_tokens_have_its_placeholder(void)
 
 static void each_prompt_of_a_batch_has_its_own_images(void)
 {
-    struct fixture f = fixture_new(4096);
+    struct fixture f = fixture_new(1 << 16);
     read_text(&f, GV_API_GENERATE,
               "{\"text\":[\"a\",\"bc <image> <image>\"],\"image_data\":[null,[\"i\",\"j\"]]}");
     expect(&f, "Ebc DiE<image> DjE<image>");
@@ -136,9 +136,54 @@ static void images_that_a_tool_returns_are_no_longer_than_others(void)
     fixture_free(&f);
 }
 
+/* Read a prompt with `count` images, each of which is `bytes` long, and return its canonical
+ * length. */
+static size_t length_with_images(struct fixture *f, enum gv_api api, uint32_t count, int bytes)
+{
+    struct gv_buf body;
+    bool is_chat = api == GV_API_CHAT;
+    gv_buf_init(&body, GV_MEM_GENERAL, TEXT_BYTES_MAX);
+    enum gv_err err = gv_buf_append_text(&body, is_chat ? "{\"messages\":[{\"content\":["
+                                                        : "{\"text\":\"a\",\"image_data\":[");
+    for (uint32_t i = 0; i < count && err == GV_OK; i++) {
+        err = gv_buf_append_format(&body, "%s%s\"%0*d\"%s", i > 0 ? "," : "",
+                                   is_chat ? "{\"image_url\":" : "", bytes, 1, is_chat ? "}" : "");
+    }
+    CU_ASSERT(err == GV_OK && gv_buf_append_text(&body, is_chat ? "]}]}" : "]}") == GV_OK);
+    read_bytes(f, api, gv_buf_slice(&body));
+    gv_buf_deinit(&body);
+    return f->prompt.canonical.len;
+}
+
+static void image_costs_the_same_by_its_address_as_by_its_content(void)
+{
+    static const int lengths[] = {1, 60, GV_CANONICAL_MEDIA_BYTES - 1, GV_CANONICAL_MEDIA_BYTES,
+                                  GV_CANONICAL_MEDIA_BYTES + 1};
+    const uint32_t most = GV_CANONICAL_PADDED_MAX;
+    struct fixture f = fixture_new(TEXT_BYTES_MAX);
+    for (int is_chat = 0; is_chat < 2; is_chat++) {
+        enum gv_api api = is_chat ? GV_API_CHAT : GV_API_GENERATE;
+        size_t wanted = length_with_images(&f, api, most, 9000);
+        struct gv_input_size size = f.prompt.size.input;
+        for (size_t i = 0; i < sizeof lengths / sizeof lengths[0]; i++) {
+            CU_ASSERT_EQUAL(length_with_images(&f, api, most, lengths[i]), wanted);
+            CU_ASSERT(f.prompt.size.input.text_bytes == size.text_bytes &&
+                      f.prompt.size.input.tokens == size.tokens);
+        }
+        /* Beyond the limit, an address is not padded, but token limits still count it in full. */
+        (void)length_with_images(&f, api, most + 1, 9000);
+        size = f.prompt.size.input;
+        CU_ASSERT_EQUAL(length_with_images(&f, api, most + 1, 60), wanted + 1 + 60);
+        CU_ASSERT(f.prompt.size.input.text_bytes == size.text_bytes &&
+                  f.prompt.size.input.tokens == size.tokens);
+    }
+    fixture_free(&f);
+}
+
 GV_SUITE("api/media", GV_CASE(images_that_a_tool_returns_are_no_longer_than_others),
          GV_CASE(image_stands_where_the_text_has_its_placeholder),
          GV_CASE(image_stands_where_the_tokens_have_its_placeholder),
          GV_CASE(each_prompt_of_a_batch_has_its_own_images),
          GV_CASE(prompts_share_what_comes_before_their_first_different_image),
+         GV_CASE(image_costs_the_same_by_its_address_as_by_its_content),
          GV_CASE(long_image_counts_as_much_as_engines_keep_of_it))

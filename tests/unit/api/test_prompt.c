@@ -58,7 +58,7 @@ static void the_order_of_fields_does_not_matter(void)
 
 static void content_parts_keep_their_order(void)
 {
-    struct fixture f = fixture_new(4096);
+    struct fixture f = fixture_new(1 << 16);
     read_text(&f, GV_API_CHAT,
               "{\"messages\":[{\"role\":\"user\",\"content\":["
               "{\"type\":\"text\",\"text\":\"a\"},"
@@ -97,8 +97,8 @@ static void different_requests_have_different_canonical_prompts(void)
     enum {
         COUNT = sizeof bodies / sizeof bodies[0]
     };
-    static char seen[COUNT][256];
-    struct fixture f = fixture_new(4096);
+    static char seen[COUNT][2 * GV_CANONICAL_MEDIA_BYTES];
+    struct fixture f = fixture_new(1 << 16);
     for (size_t i = 0; i < COUNT; i++) {
         read_text(&f, GV_API_CHAT, bodies[i]);
         CU_ASSERT_FATAL(f.prompt.canonical.len < sizeof seen[i]);
@@ -127,7 +127,7 @@ static void a_longer_conversation_has_the_shorter_one_as_prefix(void)
 
 static void a_plain_prompt_is_text_or_tokens(void)
 {
-    struct fixture f = fixture_new(4096);
+    struct fixture f = fixture_new(1 << 16);
     read_text(&f, GV_API_COMPLETIONS, "{\"prompt\":\"once\",\"logprobs\":5}");
     expect(&f, "Eonce");
     CU_ASSERT(f.prompt.records);

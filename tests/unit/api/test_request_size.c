@@ -47,6 +47,7 @@ static void all_prompts_of_a_body_count_and_media_by_their_cost(void)
         {"/v1/embeddings", "{\"input\":[{\"image\":" TEXT ",\"text\":" TEXT "}]}", 100, 1024, 1},
         {"/v1/embeddings", "{\"messages\":[{\"role\":\"user\",\"content\":[" IMAGE "]}]}", 0, 1024,
          1},
+        {"/v1/embeddings", "{\"input\":[{\"a\":NaN,\"text\":" TEXT "}]}", 100, 0, 1},
         {"/v1/rerank", "{\"documents\":[" TEXT "," TEXT "," TEXT "],\"query\":" TEXT "}", 600, 0,
          1},
         {"/score", "{\"text_1\":[" TEXT "," TEXT "],\"text_2\":[" TEXT "," TEXT "]}", 400, 0, 2},

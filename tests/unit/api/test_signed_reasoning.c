@@ -5,12 +5,13 @@
 #include <string.h>
 
 static const char *const signed_parts[] = {
-    "{\"type\":\"thinking\",\"thinking\":\"hm\",\"signature\":\"",
-    "{\"signature\" : \"x\", \"thinking\"\n:\t\"", "{\"type\":\"redacted_thinking\"",
-    "{\"type\":\"reasoning\",\"encrypted_content\":\"", "{\"google\":{\"thought_signature\": \""};
+    "{\"type\":\"thinking\",\"thinking\":\"hm\",\"signature\":\"x\"",
+    "{\"signature\" : \"x\", \"thinking\"\n:\t\"x\"", "{\"type\":\"redacted_thinking\"",
+    "{\"type\":\"reasoning\",\"encrypted_content\":\"x\"",
+    "{\"google\":{\"thought_signature\": \"x\""};
 
 /* Each beginning has memory of its own size, so that a sanitizer sees a read beyond it. */
-static void signed_reasoning_is_found_once_its_value_begins(void)
+static void signed_reasoning_is_found_once_its_value_is_complete(void)
 {
     for (size_t i = 0; i < sizeof signed_parts / sizeof signed_parts[0]; i++) {
         size_t whole = strlen(signed_parts[i]);
@@ -35,5 +36,5 @@ static void options_schemas_and_quoted_text_are_no_reasoning(void)
     }
 }
 
-GV_SUITE("api/signed reasoning", GV_CASE(signed_reasoning_is_found_once_its_value_begins),
+GV_SUITE("api/signed reasoning", GV_CASE(signed_reasoning_is_found_once_its_value_is_complete),
          GV_CASE(options_schemas_and_quoted_text_are_no_reasoning))

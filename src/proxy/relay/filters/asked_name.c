@@ -11,7 +11,7 @@
 #include "proxy/names/model_choice.h"
 
 struct asked_name {
-    struct gv_answer_name answer;
+    struct gv_member_walk walk;
     struct gv_buffered_response copy; /* of the head */
     uint64_t whole_bytes; /* the Content-Length; 0: there is none, or the body has begun */
     struct gv_buf name;   /* owned: the client's model name, escaped for a JSON string */
@@ -59,7 +59,7 @@ static enum gv_flow on_data(void *state, struct gv_request *request, struct gv_s
     filter->whole_bytes = 0;
     gv_buf_clear(&filter->out);
     enum gv_err err =
-        gv_answer_name_replace(&filter->answer, gv_buf_slice(&filter->name), *bytes, &filter->out);
+        gv_answer_name_replace(&filter->walk, gv_buf_slice(&filter->name), *bytes, &filter->out);
     *bytes = gv_buf_slice(&filter->out);
     if (is_whole) {
         gv_buffered_response_set_length(&filter->copy, bytes->len);

@@ -46,8 +46,8 @@ static enum gv_flow on_end(void *state, struct gv_request *request, struct gv_sl
     if (flow != GV_FLOW_PASS || parts->is_stream) {
         return flow;
     }
-    enum gv_err err = gv_cached_tokens_divide_body(
-        &parts->tokens, gv_buf_slice(&parts->body.collected), &parts->body.out);
+    enum gv_err err = gv_cached_tokens_divide(&parts->tokens, gv_buf_slice(&parts->body.collected),
+                                              &parts->body.out);
     *bytes = gv_buf_slice(&parts->body.out);
     gv_buffered_response_set_length(&parts->body.copy, bytes->len);
     return err == GV_OK ? GV_FLOW_PASS : GV_FLOW_NO_MEMORY;

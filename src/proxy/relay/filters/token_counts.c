@@ -39,7 +39,9 @@ static enum gv_flow on_data(void *state, struct gv_request *request, struct gv_s
     if (reader->form == GV_ANSWER_STREAM && request->continuation.resumption == NULL) {
         request->usage.event_count += reader->event_count;
         reader->event_count = 0;
-        gv_usage_scan(&request->usage, request->route->usage, *bytes);
+        bool may_have_counts = reader->may_have_usage || !request->route->usage->is_under_usage;
+        gv_usage_scan(&request->usage, request->route->usage,
+                      gv_slice_of(bytes->data, may_have_counts ? bytes->len : 0));
     } else {
         gv_usage_feed(&request->usage, request->route->usage, *bytes);
     }

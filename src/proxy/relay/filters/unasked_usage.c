@@ -42,7 +42,7 @@ static enum gv_flow on_data(void *state, struct gv_request *request, struct gv_s
      * neither a finish reason nor counts, the bytes pass without being parsed again. */
     bool is_plain = !request->filters.is_error && reader->form == GV_ANSWER_STREAM &&
                     !reader->is_finished && !request->usage.found[GV_USAGE_PROMPT] &&
-                    !request->usage.is_blank;
+                    !request->usage.has_placeholders;
     if ((is_plain || filter->stream.is_forced) && gv_unasked_usage_is_empty(&filter->stream)) {
         return GV_FLOW_PASS;
     }
