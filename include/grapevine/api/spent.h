@@ -2,8 +2,9 @@
  * spent.h - computes the tokens that one request is charged for.
  *
  * The client's prompt counts once, however many workers have processed it, and the output is what
- * was generated for the client. Counts that the engine has reported are used as they are. Missing
- * ones are estimated, and marked as estimates. Pure.
+ * was generated for the client. Counts that the engine has reported are used as they are, together
+ * with what a provider bills beyond them. Missing ones are estimated, and marked as estimates.
+ * Pure.
  */
 #ifndef GV_API_SPENT_H
 #define GV_API_SPENT_H

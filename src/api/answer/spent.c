@@ -73,6 +73,26 @@ static void count_output(struct gv_spent *spent, const struct gv_usage *usage,
     spent->is_output_estimated = true;
 }
 
+static void raise_to(uint64_t *count, uint64_t least)
+{
+    *count = least > *count ? least : *count;
+}
+
+/* Add what a provider bills beyond its plain counts; see usage.h. Its iterations include the one
+ * that those counts describe. What a total has in excess is output, if the route makes any. */
+static void count_billed(struct gv_spent *spent, const struct gv_usage *usage,
+                         const struct gv_spending *spending)
+{
+    raise_to(&spent->prompt_tokens, usage->iterated[GV_USAGE_PROMPT]);
+    raise_to(&spent->output_tokens, usage->iterated[GV_USAGE_OUTPUT]);
+    raise_to(&spent->cached_tokens, spent->has_cached ? usage->iterated[GV_USAGE_CACHED] : 0);
+    if (usage->total > spent->prompt_tokens + spent->output_tokens) {
+        bool is_output = usage->found[GV_USAGE_PROMPT] && spending->work != GV_WORK_PROMPT;
+        *(is_output ? &spent->output_tokens : &spent->prompt_tokens) +=
+            usage->total - spent->prompt_tokens - spent->output_tokens;
+    }
+}
+
 struct gv_spent gv_spent_of(const struct gv_usage *usage, const struct gv_spending *spending)
 {
     struct gv_spent spent = {.prompt_tokens = 0};
@@ -83,6 +103,7 @@ struct gv_spent gv_spent_of(const struct gv_usage *usage, const struct gv_spendi
     if (spending->work != GV_WORK_NONE && !is_idle) {
         count_prompt(&spent, usage, spending);
         count_output(&spent, usage, spending);
+        count_billed(&spent, usage, spending);
     }
     return spent;
 }
