@@ -165,6 +165,36 @@ static void streams_of_http2_and_http10_are_kept_alive_and_retried(void)
     stop();
 }
 
+static void clients_without_an_sdk_get_blank_lines_in_place_of_comments(void)
+{
+    static const char *const agents[] = {"Python/3.11 aiohttp/3.12.15", "python-requests/2.32.5",
+                                         "python-httpx/0.28.1", "Python-urllib/3.11"};
+    int fds[4][GV_ANSWERS_APIS];
+    char header[64];
+    begin();
+    for (int i = 0; i < 4 * GV_ANSWERS_APIS; i++) {
+        int api = i % GV_ANSWERS_APIS;
+        (void)snprintf(header, sizeof header, "User-Agent: %s\r\n", agents[i / GV_ANSWERS_APIS]);
+        fds[i / GV_ANSWERS_APIS][api] = ENQUEUE(.user = i + 1, .api = (enum gv_answers_api)api,
+                                                .is_stream = true, .headers = header);
+    }
+    for (int i = 0; i < 4 * GV_ANSWERS_APIS; i++) {
+        GV_AWAIT(gv_talk_count_arrived(fds[i / GV_ANSWERS_APIS][i % GV_ANSWERS_APIS], "\n\n") > 1);
+    }
+    gv_queues_suspend(rig.shared.queues, true);
+    for (int i = 0; i < 4 * GV_ANSWERS_APIS; i++) {
+        int api = i % GV_ANSWERS_APIS;
+        struct gv_reply reply = gv_talk_read(fds[i / GV_ANSWERS_APIS][api]);
+        size_t line_ends = strspn(reply.body, "\n");
+        CU_ASSERT(api == GV_ANSWERS_MESSAGES ? line_ends == 0
+                                             : line_ends >= 4 && line_ends % 2 == 0);
+        CU_ASSERT_PTR_NULL(strstr(reply.body, ": keep-alive"));
+        CU_ASSERT(reply.whole && gv_answers_is_whole(reply.body, WORDS));
+        close(fds[i / GV_ANSWERS_APIS][api]);
+    }
+    stop();
+}
+
 static void stream_that_has_not_waited_is_kept_alive_at_its_engine(void)
 {
     begin();
@@ -217,6 +247,7 @@ GV_SUITE("integration/waiting_streams",
          GV_CASE(refusal_after_the_head_is_an_error_event_and_the_connection_goes_on),
          GV_CASE(engines_400_after_the_head_is_an_error_event),
          GV_CASE(streams_of_http2_and_http10_are_kept_alive_and_retried),
+         GV_CASE(clients_without_an_sdk_get_blank_lines_in_place_of_comments),
          GV_CASE(stream_that_has_not_waited_is_kept_alive_at_its_engine),
          GV_CASE(stream_that_goes_before_the_first_event_is_due_has_all_decision_headers),
          GV_CASE(first_event_ends_the_prefill_that_others_wait_for))

@@ -13,6 +13,9 @@ enum gv_quirk {
     /* openai-go up to 3.40 fails on the blank line after an SSE comment, which it takes for an
      * event. */
     GV_QUIRK_FAILS_ON_EMPTY_EVENT = 0,
+    /* Programs that use a bare HTTP library parse streams themselves, and many know no comments.
+     * The benchmarks of SGLang and vLLM, which use aiohttp, count such a request as failed. */
+    GV_QUIRK_FAILS_ON_COMMENT,
     /* Claude Code drops the reasoning of an answer that names another model than it asked for. */
     GV_QUIRK_COMPARES_MODEL,
     /* Anthropic's SDKs read the id of a request from the header `request-id`. */

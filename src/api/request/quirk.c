@@ -11,6 +11,11 @@ static const struct sign {
     /* Programs often replace the User-Agent of openai-go, so a second header identifies it. */
     {GV_QUIRK_FAILS_ON_EMPTY_EVENT, "", "x-stainless-lang", "go"},
     {GV_QUIRK_FAILS_ON_EMPTY_EVENT, "", "user-agent", "OpenAI/Go"},
+    /* SDKs that are built on these libraries send a User-Agent of their own. */
+    {GV_QUIRK_FAILS_ON_COMMENT, "", "user-agent", "aiohttp/"},
+    {GV_QUIRK_FAILS_ON_COMMENT, "", "user-agent", "python-requests/"},
+    {GV_QUIRK_FAILS_ON_COMMENT, "", "user-agent", "python-httpx/"},
+    {GV_QUIRK_FAILS_ON_COMMENT, "", "user-agent", "Python-urllib/"},
     {GV_QUIRK_COMPARES_MODEL, "", "user-agent", "claude-cli/"},
     {GV_QUIRK_COMPARES_MODEL, "", "x-claude-code-session-id", NULL},
     {GV_QUIRK_READS_REQUEST_ID, "/v1/messages", NULL, NULL},

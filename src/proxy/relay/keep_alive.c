@@ -5,12 +5,16 @@
 
 /* The keep-alive event for `client`. An SSE comment needs no blank line after it, and clients that
  * fail on an empty event get none. All others get one, because some split a stream at blank lines
- * and would skip the next event together with the comment. */
+ * and would skip the next event together with the comment. Clients that fail on a comment get only
+ * line ends. These are two, so that the next event begins a block for those that split. */
 static struct gv_slice event_for(const struct gv_client *client)
 {
     struct gv_slice event = gv_verdict_keep_alive(client->api);
-    if (event.data[0] == ':' && gv_quirk_applies(GV_QUIRK_FAILS_ON_EMPTY_EVENT, &client->head)) {
+    bool is_comment = event.data[0] == ':';
+    if (is_comment && gv_quirk_applies(GV_QUIRK_FAILS_ON_EMPTY_EVENT, &client->head)) {
         event.len -= 1;
+    } else if (is_comment && gv_quirk_applies(GV_QUIRK_FAILS_ON_COMMENT, &client->head)) {
+        event = gv_slice_text("\n\n");
     }
     return event;
 }
