@@ -8,7 +8,8 @@
  *     that says what to do instead if the user relies on it; --compat=warn makes it a note.
  *   - a short form for several settings: flags[], too.
  *
- * words[] has values that have another name here.
+ * words[] has values that have another name here, and unbounded[] the options for which they take
+ * numbers beyond our range.
  */
 #include "config/config_internal.h"
 
@@ -72,6 +73,47 @@ const char *gv_compat_translate(struct gv_loading *loading, const struct gv_opti
         }
     }
     return NULL;
+}
+
+/* ---- numbers beyond our ranges ---- */
+
+/* People switch a feature off there with a huge number. `tools/compare-routers ranges` finds these
+ * options. Small values that let no request through there either, such as a timeout of 0 for health
+ * checks, stay errors. */
+static const struct {
+    const char *options; /* separated by spaces */
+    bool takes_less;     /* not only more than our range */
+} unbounded[] = {
+    {"request-timeout-secs pool-idle-timeout-secs client-idle-timeout-secs "
+     "client-head-timeout-secs client-body-timeout-secs max-payload-size max-concurrent-requests "
+     "queue-size rate-limit-tokens-per-second balance-abs-threshold balance-rel-threshold "
+     "balance-token-usage-threshold overload-token-usage-threshold "
+     "worker-overload-waiting-requests sse-keepalive-secs retry-max-retries "
+     "retry-initial-backoff-ms retry-max-backoff-ms retry-backoff-multiplier cb-failure-threshold "
+     "cb-success-threshold cb-timeout-duration-secs cb-window-duration-secs "
+     "health-check-timeout-secs load-monitor-interval shutdown-grace-period-secs drain-settle-secs "
+     "rl-control-timeout-secs rl-fanout-concurrency",
+     false},
+    {"prefix-token-count prefix-hash-load-factor max-tree-size manual-max-idle-secs "
+     "queue-timeout-secs health-check-interval-secs health-failure-threshold "
+     "health-success-threshold",
+     true},
+};
+
+double gv_compat_clamp(struct gv_loading *loading, const struct gv_option *option, double number,
+                       const char *named)
+{
+    for (size_t i = 0; i < sizeof unbounded / sizeof unbounded[0]; i++) {
+        bool is_less = number < option->least && unbounded[i].takes_less;
+        if ((number > option->most || is_less) &&
+            has_name(unbounded[i].options, gv_slice_text(option->name))) {
+            double nearest = is_less ? option->least : option->most;
+            gv_config_notice(loading, "%s: %.15g is taken as %.15g, the %s that is allowed", named,
+                             number, nearest, is_less ? "least" : "most");
+            return nearest;
+        }
+    }
+    return number;
 }
 
 /* ---- settings that follow from a flag or value ---- */

@@ -215,6 +215,11 @@ const struct gv_option *gv_compat_option(struct gv_slice name);
 const char *gv_compat_translate(struct gv_loading *loading, const struct gv_option *option,
                                 struct gv_slice value, const char *named);
 
+/** If another router takes `number` for this option although it is out of our range, add a notice
+ * and return the nearest value in the range. Otherwise return `number`. */
+double gv_compat_clamp(struct gv_loading *loading, const struct gv_option *option, double number,
+                       const char *named);
+
 /** Make these settings, written as in struct gv_compat, where the user has not set the option. */
 void gv_compat_apply(struct gv_loading *loading, const char *settings);
 

@@ -153,15 +153,19 @@ static const char *type_description(enum gv_option_type type)
 }
 
 static void set_number(struct gv_loading *loading, const struct gv_option *option,
-                       const char *value, const char *named)
+                       const char *value, enum gv_option_origin origin, const char *named)
 {
-    double number;
+    double number = 0;
     char range[GV_OPTION_NAME_BYTES];
     gv_option_range(option, range);
     if (option->type == GV_OPTION_LIMIT && strcmp(value, "-1") == 0) {
         value = "0";
     }
-    if (!read_number(value, units_of(option->type), &number)) {
+    bool is_number = read_number(value, units_of(option->type), &number);
+    if (is_number && origin == GV_ORIGIN_FLAG) { /* other routers have only flags */
+        number = gv_compat_clamp(loading, option, number, named);
+    }
+    if (!is_number) {
         gv_config_error(loading, "%s: '%s' is not %s; allowed is %s", named, value,
                         type_description(option->type), range);
     } else if (number < option->least || number > option->most) {
@@ -438,7 +442,7 @@ static void set_value(struct gv_loading *loading, const struct gv_option *option
     case GV_OPTION_SECONDS:
     case GV_OPTION_MILLIS:
     case GV_OPTION_REAL:
-        set_number(loading, option, value, named);
+        set_number(loading, option, value, origin, named);
         return;
     case GV_OPTION_LEVEL:
         if (!gv_log_level_parse(value, field_of(loading->config, option))) {

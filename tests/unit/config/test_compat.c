@@ -254,7 +254,66 @@ static void a_mesh_line_that_could_not_work_is_an_error_at_the_start(void)
     done(&run);
 }
 
-GV_SUITE("config/compat", GV_CASE(no_flag_of_the_three_routers_is_unknown),
+/* Does --NAME=VALUE give the configuration of --NAME=NEAREST, with a note? */
+static void expect_nearest(struct gv_slice name, const char *value, bool is_less)
+{
+    const struct gv_option *option = gv_option_find(name);
+    char flags[2][128];
+    struct run runs[2];
+    (void)snprintf(flags[0], sizeof flags[0], "--%.*s=%s", (int)name.len, name.data, value);
+    (void)snprintf(flags[1], sizeof flags[1], "--%s=%.15g", option->name,
+                   is_less ? option->least : option->most);
+    for (int i = 0; i < 2; i++) {
+        load(&runs[i], FLAGS(flags[i], "--retry-max-backoff-ms=600000", flags[i], "--print-config"),
+             NULL);
+        CU_ASSERT_EQUAL(runs[i].outcome, GV_CONFIG_DONE);
+        CU_ASSERT_EQUAL(strstr(text_of(&runs[i].err), "is taken as") != NULL, i == 0);
+    }
+    CU_ASSERT_STRING_EQUAL(text_of(&runs[0].out), text_of(&runs[1].out));
+    done(&runs[0]);
+    done(&runs[1]);
+}
+
+/* Ports and shares have the same ends there. */
+static void no_number_is_too_large_for_a_flag_of_the_three_routers(void)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < sizeof foreign_flags / sizeof foreign_flags[0]; i++) {
+        struct gv_slice name;
+        for (const char *at = foreign_flags[i]; gv_option_next_word(&at, &name);) {
+            const struct gv_option *option = gv_option_find(name);
+            if (option != NULL && option->type > GV_OPTION_PORT && option->type <= GV_OPTION_REAL &&
+                option->most > 1) {
+                expect_nearest(name, "18446744073709551615", false);
+                count += 1;
+            }
+        }
+    }
+    CU_ASSERT(count >= 35);
+    expect_nearest(gv_slice_text("health-check-interval-secs"), "999999", false);
+    expect_nearest(gv_slice_text("balance-token-usage-threshold"), "2", false);
+    expect_nearest(gv_slice_text("overload-token-usage-threshold"), "2", false);
+    refuses(FLAGS("--cache-threshold=2"), "out of range");
+    refuses(FLAGS("--threads=99999"), "out of range");
+    refuses(FLAGS("--config", write_file("health_check_interval_secs: 999999\n")), "out of range");
+}
+
+static void small_numbers_that_work_at_other_routers_are_raised(void)
+{
+    struct gv_slice name;
+    const char *at = "prefix-token-count prefix-hash-load-factor max-tree-size max-idle-secs "
+                     "queue-timeout-secs health-check-interval-secs health-failure-threshold "
+                     "health-success-threshold";
+    while (gv_option_next_word(&at, &name)) {
+        expect_nearest(name, "0", true);
+    }
+    refuses(FLAGS("--health-check-timeout-secs=0"), "out of range");
+    refuses(FLAGS("--max-payload-size=512"), "out of range");
+}
+
+GV_SUITE("config/compat", GV_CASE(no_number_is_too_large_for_a_flag_of_the_three_routers),
+         GV_CASE(small_numbers_that_work_at_other_routers_are_raised),
+         GV_CASE(no_flag_of_the_three_routers_is_unknown),
          GV_CASE(flags_that_other_routers_call_otherwise_set_our_options),
          GV_CASE(their_names_work_in_files_too),
          GV_CASE(zero_means_no_limit_for_times_of_clients_and_connections),

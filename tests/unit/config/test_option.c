@@ -39,7 +39,8 @@ static bool accepts(const struct gv_option *option, const char *value)
     memset(&config, 0, sizeof config);
     gv_buf_init(&buf, GV_MEM_BUFFER, 1 << 16);
     struct gv_loading loading = {.config = &config, .out = &buf, .err = &buf};
-    gv_config_set(&loading, option, value, GV_ORIGIN_FLAG, option->name);
+    /* As a flag, a number that another router takes is brought into the range (test_compat.c). */
+    gv_config_set(&loading, option, value, GV_ORIGIN_FILE, option->name);
     if (loading.is_bad) { /* the error message names the option */
         CU_ASSERT_PTR_NOT_NULL(strstr(text_of(&buf), option->name));
     }
@@ -199,7 +200,7 @@ static void a_limit_of_minus_one_means_no_limit(void)
     CU_ASSERT_EQUAL(run.config.queue_timeout_ms, 500);
     done(&run);
     refuses(FLAGS("--max-concurrent-requests", "-2"), "is not a whole number");
-    refuses(FLAGS("--max-concurrent-requests", "1000001"), "out of range");
+    refuses(FLAGS("--config", write_file("max_concurrent_requests: 1000001\n")), "out of range");
 }
 
 static void header_policy_is_pass_or_strict(void)
