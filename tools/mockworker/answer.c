@@ -167,9 +167,10 @@ static void put_generated(struct gv_buf *out, const struct job *job, uint32_t it
     }
     PUT(out,
         ",\"prompt_tokens\":%llu,\"completion_tokens\":%u,\"cached_tokens\":%llu,"
-        "\"weight_version\":\"default\"",
+        "\"weight_version\":\"%s\"",
         ULL(part_of(job->work.request.prompt_tokens, item, job->item_count)), made,
-        ULL(part_of(job->work.request.cached_tokens, item, job->item_count)));
+        ULL(part_of(job->work.request.cached_tokens, item, job->item_count)),
+        operator_weight_version(job->worker));
     if (job->logprobs) {
         put_logprobs(out, job, made);
     }

@@ -52,8 +52,9 @@ static void reply_model_info(struct conn *conn)
     conn_reply_json(conn, 200,
                     json_pack("{s:s,s:s,s:b,s:n,s:s,s:s,s:[s]}", "model_path", model,
                               "tokenizer_path", model, "is_generation", 1,
-                              "preferred_sampling_params", "weight_version", "default",
-                              "model_type", "mock", "architectures", "MockForCausalLM"));
+                              "preferred_sampling_params", "weight_version",
+                              operator_weight_version(conn->worker), "model_type", "mock",
+                              "architectures", "MockForCausalLM"));
 }
 
 static double share(uint64_t part, uint64_t whole)
@@ -347,6 +348,7 @@ static const struct route routes[] = {
     {"/abort_requests", POST, operator_abort_many, VLLM_DEV, false},
     {"/pause_generation", POST, operator_pause, SGLANG, true},
     {"/continue_generation", POST, operator_resume, SGLANG, true},
+    {"/update_weights_from_disk", POST, operator_update_weights, SGLANG, true},
     {"/pause", POST, operator_pause, VLLM_DEV, true},
     {"/resume", POST, operator_resume, VLLM_DEV, true},
     {"/is_paused", GET, operator_reply_is_paused, VLLM_DEV, false},
@@ -418,10 +420,11 @@ static uint16_t check_key(const struct conn *conn, struct gv_slice path, const s
     const struct mock_options *options = &conn->worker->mock->options;
     void (*reply)(struct conn *) =
         route != NULL && options->kind == MOCK_SGLANG ? route->reply : NULL;
-    bool is_pause = reply == operator_pause || reply == operator_resume;
-    bool is_admin = is_pause || reply == flush_cache || reply == operator_abort_one ||
+    bool needs_admin_key =
+        reply == operator_pause || reply == operator_resume || reply == operator_update_weights;
+    bool is_admin = needs_admin_key || reply == flush_cache || reply == operator_abort_one ||
                     reply == services_change_adapters;
-    if (is_pause && options->admin_key == NULL) {
+    if (needs_admin_key && options->admin_key == NULL) {
         return 403;
     }
     const char *key =

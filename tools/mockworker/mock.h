@@ -213,6 +213,7 @@ struct mock_worker {
     bool is_paused;           /* new jobs are held */
     bool is_asleep;           /* it was paused by /sleep */
     bool is_stopping;         /* after SIGTERM */
+    char weight_version[64];  /* of the last update; "": there was none */
     uint64_t used_at_us;      /* when the model was last needed */
     struct mock_stats stats;
     struct mock_lookups lookups[MOCK_RANKS_MAX]; /* of the jobs that were released */
@@ -304,6 +305,8 @@ void operator_abort_one(struct conn *conn);
 void operator_abort_many(struct conn *conn);
 void operator_pause(struct conn *conn);
 void operator_resume(struct conn *conn);
+void operator_update_weights(struct conn *conn);
+const char *operator_weight_version(const struct mock_worker *worker);
 void operator_reply_is_paused(struct conn *conn);
 void operator_reply_is_sleeping(struct conn *conn);
 /** This engine alone takes no more requests. */

@@ -1,5 +1,6 @@
 /*
- * operator.c - what an operator does to an engine: abort its requests, pause it, or send SIGTERM.
+ * operator.c - what an operator does to an engine: abort its requests, pause it, update its
+ * weights, or send SIGTERM.
  */
 #include "job.h"
 
@@ -81,6 +82,35 @@ void operator_resume(struct conn *conn)
     conn->worker->is_asleep &= !wakes;
     worker_wake(conn->worker);
     reply_status(conn, wakes ? "awake" : "resumed");
+}
+
+/* SGLang's /update_weights_from_disk, which also empties the cache. */
+void operator_update_weights(struct conn *conn)
+{
+    struct mock_worker *worker = conn->worker;
+    json_t *json = body_of(conn);
+    const char *version = json_string_value(json_object_get(json, "weight_version"));
+    if (!json_is_string(json_object_get(json, "model_path"))) {
+        conn_error(conn, 400, "model_path is needed");
+    } else if (version != NULL && strpbrk(version, "\"\\") != NULL) {
+        conn_error(conn, 501, "mockworker takes no weight_version that needs escapes");
+    } else {
+        if (version != NULL) {
+            (void)gv_slice_copy_text(gv_slice_text(version), worker->weight_version,
+                                     sizeof worker->weight_version);
+        }
+        engine_flush(&worker->engine);
+        kv_events_clear(worker->kv_events);
+        conn_reply_json(conn, 200,
+                        json_pack("{s:b,s:s,s:i}", "success", 1, "message",
+                                  "Succeeded to update model weights.", "num_paused_requests", 0));
+    }
+    json_decref(json);
+}
+
+const char *operator_weight_version(const struct mock_worker *worker)
+{
+    return worker->weight_version[0] != '\0' ? worker->weight_version : "default";
 }
 
 void operator_reply_is_paused(struct conn *conn)
