@@ -208,6 +208,15 @@ void gv_settings_api_delete(const struct gv_admin_parts *, const struct gv_admin
 void gv_metrics_api_sweep(const struct gv_admin_parts *parts, uint64_t now_ms);
 void gv_metrics_api_get(const struct gv_admin_parts *, const struct gv_admin_request *,
                         struct gv_response *);
+/* legacy_workers_api.c */
+void gv_legacy_workers_api_add(const struct gv_admin_parts *, const struct gv_admin_request *,
+                               struct gv_response *);
+void gv_legacy_workers_api_remove(const struct gv_admin_parts *, const struct gv_admin_request *,
+                                  struct gv_response *);
+void gv_legacy_workers_api_list(const struct gv_admin_parts *, const struct gv_admin_request *,
+                                struct gv_response *);
+/** The WorkerSpec that the query or the body of such a request gives; a new reference, or NULL. */
+json_t *gv_legacy_workers_api_spec(const struct gv_admin_request *request);
 /* workers_api.c */
 void gv_workers_api_list(const struct gv_admin_parts *, const struct gv_admin_request *,
                          struct gv_response *);

@@ -3,6 +3,7 @@
  */
 #include "admin/audit.h"
 
+#include "admin/api/worker_spec.h"
 #include "admin/json_input.h"
 #include "grapevine/base/log.h"
 #include "grapevine/http/uri.h"
@@ -10,11 +11,10 @@
 #include <stdio.h>
 #include <string.h>
 
-/* A text that is no URL of a worker is left out, because it may hold a password. */
-static void find_url_in_body(struct gv_slice body, char url[GV_WORKER_URL_MAX])
+/* `spec` is moved. A text that is no URL of a worker is left out, because it may hold a password.
+ */
+static void take_url(json_t *spec, char url[GV_WORKER_URL_MAX])
 {
-    char why[GV_JSON_INPUT_WHY_BYTES];
-    json_t *spec = gv_json_input_parse(body, why);
     struct gv_slice text = gv_json_input_text(gv_json_input_find(spec, "url"));
     struct gv_uri uri;
     if (gv_uri_parse(text, &uri) == GV_OK) {
@@ -55,11 +55,16 @@ void gv_audit_init(struct gv_audit *audit, const struct gv_admin_parts *parts,
     if (!is_admitted) {
         return; /* a caller without a key gets no work done */
     }
+    char why[GV_JSON_INPUT_WHY_BYTES];
     if (gv_slice_is(path, "/workers")) {
-        find_url_in_body(request->body, audit->url);
+        take_url(gv_json_input_parse(request->body, why), audit->url);
+    } else if (gv_slice_is(path, "/add_worker") || gv_slice_is(path, "/remove_worker")) {
+        take_url(gv_legacy_workers_api_spec(request), audit->url);
     } else if (gv_slice_starts_with(path, "/workers/") ||
                gv_slice_starts_with(path, "/grapevine/v1/drained/")) {
-        find_url_by_id(parts->shared->registry, gv_request_id(request), audit->url);
+        struct gv_worker named;
+        find_url_by_id(parts->shared->registry, gv_worker_spec_id(gv_request_id(request), &named),
+                       audit->url);
     }
 }
 

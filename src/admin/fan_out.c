@@ -12,7 +12,7 @@
 
 static void on_answer(void *owner, const struct gv_http_call_response *response);
 
-static void free_state(const struct gv_fan_out_plan *plan)
+void gv_fan_out_free_state(const struct gv_fan_out_plan *plan)
 {
     if (plan->deinit != NULL) {
         plan->deinit(plan->state);
@@ -27,7 +27,8 @@ static void free_fan_out(struct gv_fan_out *fan_out)
     for (uint32_t i = 0; i < fan_out->reply_count; i++) {
         gv_buf_deinit(&fan_out->replies[i].body);
     }
-    free_state(&fan_out->plan);
+    gv_fan_out_free_state(&fan_out->plan);
+    json_decref(fan_out->plan.notes);
     gv_registry_release(fan_out->parts->shared->registry, fan_out->view);
     gv_mem_free(GV_MEM_GENERAL, fan_out->path);
     gv_buf_deinit(&fan_out->body);
@@ -65,9 +66,11 @@ static bool ask(struct gv_fan_out_reply *reply)
 
 static void ask_more(struct gv_fan_out *fan_out)
 {
-    while (fan_out->pending_count < PENDING_MAX && fan_out->sent_count < fan_out->reply_count) {
+    uint32_t most = fan_out->plan.pending_max > 0 ? fan_out->plan.pending_max : PENDING_MAX;
+    while (fan_out->pending_count < most && fan_out->sent_count < fan_out->reply_count) {
         struct gv_fan_out_reply *reply = &fan_out->replies[fan_out->sent_count];
         fan_out->sent_count += 1;
+        reply->sent_at_us = gv_clock_us();
         fan_out->pending_count += ask(reply) ? 1 : 0;
     }
 }
@@ -87,10 +90,17 @@ static void respond(struct gv_fan_out *fan_out, struct gv_response *response)
 
 void gv_fan_out_finish(struct gv_fan_out *fan_out)
 {
-    struct gv_response response;
-    gv_response_init(&response);
-    fan_out->plan.finish(fan_out, &response);
-    respond(fan_out, &response);
+    do {
+        struct gv_fan_out *next = fan_out->next;
+        struct gv_response response;
+        gv_response_init(&response);
+        fan_out->plan.finish(fan_out, &response);
+        respond(fan_out, &response);
+        fan_out = next;
+        if (fan_out != NULL) {
+            ask_more(fan_out);
+        }
+    } while (fan_out != NULL && fan_out->pending_count == 0);
 }
 
 static void on_settled(void *owner)
@@ -121,6 +131,7 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
     fan_out->pending_count -= 1;
     reply->cause = response->is_truncated ? GV_CAUSE_BAD : response->cause;
     reply->status = response->status;
+    reply->took_us = gv_clock_us() - reply->sent_at_us;
     if (reply->cause == GV_CAUSE_NONE && response->status == 404 && !reply->is_second &&
         fan_out->plan.second_path != NULL) {
         reply->is_second = true;
@@ -166,11 +177,12 @@ static struct gv_fan_out *make(const struct gv_admin_parts *parts,
     if (fan_out == NULL || replies == NULL || !copy_plan(fan_out, plan)) {
         gv_mem_free(GV_MEM_GENERAL, fan_out);
         gv_mem_free(GV_MEM_GENERAL, replies);
-        free_state(plan);
+        gv_fan_out_free_state(plan);
         gv_registry_release(parts->shared->registry, view);
         gv_response_problem(response, GV_PROBLEM_INTERNAL, "out of memory");
         return NULL;
     }
+    json_incref(plan->notes);
     fan_out->view = view;
     fan_out->parts = parts;
     fan_out->replies = replies;
@@ -194,6 +206,10 @@ struct gv_fan_out *gv_fan_out_new(const struct gv_admin_parts *parts,
         fan_out->replies[i].fan_out = fan_out;
         fan_out->replies[i].worker = workers[i];
         gv_buf_init(&fan_out->replies[i].body, GV_MEM_BUFFER, GV_HTTP_CALL_BODY_MAX);
+    }
+    if (plan->after != NULL) {
+        plan->after->next = fan_out;
+        return fan_out;
     }
     ask_more(fan_out);
     if (fan_out->pending_count > 0) {

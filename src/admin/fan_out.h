@@ -4,6 +4,8 @@
  *     gv_fan_out_new() --up to 32 pending at a time--> every worker replied or failed
  *         --> plan->finish() makes the response --> on_done() gets it --> freed
  *
+ * A fan-out may follow another (`after`), which passes on what it has found in `notes`.
+ *
  * A client that disconnects calls gv_fan_out_forget(). The fan-out still goes on, because a request
  * like /flush_cache must reach all workers. Everything runs on the service thread.
  */
@@ -24,6 +26,8 @@ struct gv_fan_out_reply {
     bool has_admin_key;        /* the last request had it */
     bool is_admin_key_refused; /* so the worker's usual key is tried */
     bool is_second;            /* to second_path */
+    uint64_t sent_at_us;       /* of the first request */
+    uint64_t took_us;          /* until the last reply */
 };
 
 struct gv_fan_out_plan {
@@ -31,7 +35,9 @@ struct gv_fan_out_plan {
     const char *path;        /* with query; copied */
     const char *second_path; /* tried after a 404 for `path`; NULL: none */
     uint64_t timeout_ms;
-    uint64_t settle_ms; /* the response is delayed by this much if any worker has done it */
+    uint64_t settle_ms;       /* the response is delayed by this much if any worker has done it */
+    uint32_t pending_max;     /* requests under way at a time; 0: 32 */
+    struct gv_fan_out *after; /* nothing is sent until this one has finished; may be NULL */
     void (*finish)(struct gv_fan_out *fan_out, struct gv_response *response);
     struct gv_slice body; /* JSON, copied; may be empty */
     bool asks_nodes;      /* the targets are other nodes, numbered by the caller */
@@ -39,6 +45,8 @@ struct gv_fan_out_plan {
     const char *api_key;  /* in place of those of the targets, or NULL; may point into `state` */
     void *state;          /* for `finish`; moved, GV_MEM_GENERAL; may be NULL */
     void (*deinit)(void *state); /* called before `state` is freed; may be NULL */
+    json_t *
+        notes; /* for `finish`, and shared with other fan-outs; a reference is taken; may be NULL */
 };
 
 struct gv_fan_out {
@@ -53,6 +61,7 @@ struct gv_fan_out {
     uint32_t reply_count;
     uint32_t sent_count;
     uint32_t pending_count;
+    struct gv_fan_out *next; /* borrowed: the fan-out that waits for this one; NULL: none */
     void (*on_done)(void *owner, struct gv_response *response); /* NULL: forgotten */
     void *owner;
     struct gv_audit audit; /* written with the response, if is_admitted */
@@ -83,6 +92,9 @@ struct gv_fan_out *gv_fan_out_defer(const struct gv_admin_parts *parts,
                                     const struct gv_fan_out_plan *plan,
                                     const struct gv_registry_view *view,
                                     struct gv_response *response);
+
+/** Free the state of a plan with which no fan-out is made. */
+void gv_fan_out_free_state(const struct gv_fan_out_plan *plan);
 
 /** Respond with what the plan's `finish` makes, and free the fan-out. */
 void gv_fan_out_finish(struct gv_fan_out *fan_out);

@@ -8,6 +8,8 @@
 #include "admin/api/openapi.h"
 #include "admin/api/providers_api.h"
 #include "admin/api/queue_state.h"
+#include "admin/api/rl_api.h"
+#include "admin/api/rollouts_api.h"
 #include "admin/audit.h"
 #include "admin/auth.h"
 #include "admin/dashboard/dashboard.h"
@@ -24,7 +26,7 @@
 
 struct route {
     enum gv_method method;
-    const char *path; /* a trailing "/{id}" stands for one more segment, "/{path}" for any number */
+    const char *path; /* "{id}" stands for one segment, a trailing "{path}" for one or more */
     enum gv_auth_need need;
     gv_handler_fn handle;
     gv_fan_out_handler_fn fan_out; /* in place of `handle`, when workers must be asked */
@@ -58,6 +60,18 @@ static const struct route routes[] = {
     LOCAL(PUT, "/workers/{id}", CHANGE, gv_workers_api_replace),
     LOCAL(PATCH, "/workers/{id}", CHANGE, gv_workers_api_change),
     LOCAL(DELETE, "/workers/{id}", CHANGE, gv_workers_api_remove),
+    LOCAL(POST, "/add_worker", CHANGE, gv_legacy_workers_api_add),
+    LOCAL(POST, "/remove_worker", CHANGE, gv_legacy_workers_api_remove),
+    LOCAL(GET, "/list_workers", READ, gv_legacy_workers_api_list),
+    FAN_OUT(GET, "/v1/rl/workers", READ, gv_rl_api_describe),
+    FAN_OUT(GET, "/v1/rl/workers/{id}", READ, gv_rl_api_describe),
+    FAN_OUT(GET, "/v1/rl/workers/{id}/engine/{path}", CHANGE, gv_rl_api_call_one),
+    FAN_OUT(POST, "/v1/rl/workers/{id}/engine/{path}", CHANGE, gv_rl_api_call_one),
+    FAN_OUT(GET, "/v1/rl/engine/{path}", CHANGE, gv_rl_api_call_selected),
+    FAN_OUT(POST, "/v1/rl/engine/{path}", CHANGE, gv_rl_api_call_selected),
+    FAN_OUT(POST, "/finish_session", CHANGE, gv_rollouts_api_finish_session),
+    LOCAL(POST, GV_FINISH_SESSION_PATH, CHANGE, gv_rollouts_api_finish_session_here),
+    LOCAL(POST, GV_ABORT_WAITING_PATH, CHANGE, gv_rollouts_api_abort_here),
     LOCAL(GET, "/grapevine/v1/status", READ, gv_cluster_api_status),
     LOCAL(GET, "/grapevine/v1/nodes", READ, gv_cluster_api_nodes),
     LOCAL(POST, "/grapevine/v1/nodes/forget", CHANGE, gv_cluster_api_forget),
@@ -99,13 +113,19 @@ static const struct route all_workers = FAN_OUT(POST, "", CHANGE, gv_all_workers
 
 static bool matches(const struct route *route, const char *path)
 {
-    const char *open = strstr(route->path, "/{");
-    if (open == NULL) {
-        return strcmp(route->path, path) == 0;
+    const char *form = route->path;
+    while (*form != '\0' && *path != '\0') {
+        if (strcmp(form, "{path}") == 0) {
+            return true;
+        }
+        if (*form == '{' && *path != '/') {
+            form += strlen("{id}");
+            path += strcspn(path, "/");
+        } else if (*form++ != *path++) {
+            return false;
+        }
     }
-    size_t stem = (size_t)(open - route->path);
-    return strncmp(route->path, path, stem) == 0 && path[stem] == '/' && path[stem + 1] != '\0' &&
-           (strcmp(open, "/{path}") == 0 || strchr(path + stem + 1, '/') == NULL);
+    return *form == '\0' && *path == '\0';
 }
 
 /* ?node=NAME says which node a request is meant for. A load balancer, or an address that has passed

@@ -174,7 +174,7 @@ static const char no_history[] = "stored conversations are the worker's business
 static const char no_media[] = "images and other media are fetched and prepared by the engine";
 static const char no_plugins[] = "there are no plug-ins; let a proxy in front do this";
 static const char no_encode_pool[] = "there is no pool for encoding; prefill workers do it";
-static const char no_training[] = "call the engines themselves";
+static const char one_way[] = "the KV cache goes only from prefill to decode workers";
 static const char no_mesh_tls[] = "nodes know each other by the keys of --mesh-keyring FILE";
 static const char own_prediction[] =
     "what engines have cached follows from the requests that they were given";
@@ -263,6 +263,8 @@ static const struct gv_compat flags[] = {
     ERROR("vllm-discovery-address",
           "workers do not announce themselves: give them with --prefill URL and --decode URL, and "
           "start them with NixlConnector or MooncakeConnector in place of P2pNcclConnector"),
+    NOTE_SWITCH("pd-bidirectional-kv", one_way), /* this and the next: prime-rl's vllm-router */
+    NOTE("pd-bidirectional-ttl-secs", one_way),
     NOTE("pd-admission-wait-secs prefill-queue-size prefill-queue-timeout-secs",
          "pairs wait for room as other requests do; limit that with --max-wait-secs"),
     ERROR_UNLESS("prefill-max-inflight-requests-per-worker", "-1 0",
@@ -299,8 +301,6 @@ static const struct gv_compat flags[] = {
     ERROR_SWITCH("enable-wasm", no_plugins),
     ERROR("storage-hook-wasm-path wasm-middleware wasm-middleware-sha256 wasm-middleware-route",
           no_plugins),
-    ERROR_SWITCH("enable-rl", no_training),
-    NOTE("rl-control-timeout-secs rl-fanout-concurrency", no_training),
 
     /* keys, tenants and the mesh */
     ERROR("jwt-issuer jwt-audience jwt-jwks-uri jwt-role-mapping jwt-role-claim", no_roles),

@@ -195,6 +195,10 @@ static void check_objectives(struct gv_loading *loading)
 void gv_config_check_terms(struct gv_loading *loading)
 {
     struct gv_config *config = loading->config;
+    /* RL frameworks abort at the engines, which does not reach requests that wait in a node. They
+     * also pause engines, and a paused SGLang looks frozen. */
+    gv_compat_apply(loading,
+                    config->enable_rl ? "admission=off;worker-freeze-timeout-secs=0" : NULL);
     config->admission_off = gv_config_is_off(loading, "admission", config->admission);
     /* No error, because version 0.2.0 took any value under SMG's name of this option. */
     if (config->max_class[0] != '\0' && strcmp(config->max_class, "auto") != 0 &&

@@ -506,6 +506,13 @@ void gv_health_check_tick(struct gv_health_check *check)
         gv_health_check_set_state(check, GV_WORKER_READY, "");
         return;
     }
+    /* A trainer adds its engines over the API, and takes their memory away between rollouts. SGLang
+     * would generate a token for a check. The first checks have found its kind and models. */
+    const struct gv_config *config = probe->shared->config;
+    if (config->enable_rl && config->disable_health_check && worker != NULL &&
+        worker->state == GV_WORKER_READY) {
+        return;
+    }
     struct gv_health_check *leader = gv_ranks_leader(check);
     if (leader != check) {
         hurry(leader, check, now_ms);

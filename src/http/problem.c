@@ -3,7 +3,7 @@
  */
 #include "grapevine/http/problem.h"
 #include "grapevine/base/assert.h"
-#include "grapevine/base/text.h"
+#include "grapevine/http/escape.h"
 #include "grapevine/http/writer.h"
 
 #define RETRY_AFTER_S "1"
@@ -76,36 +76,15 @@ const char *gv_problem_text(enum gv_problem problem)
     return row_of(problem)->text;
 }
 
-/* Append `text` as the content of a JSON string. A byte that is not valid UTF-8 becomes '?'. */
-static enum gv_err append_escaped(struct gv_buf *out, const char *text)
-{
-    const uint8_t *end = (const uint8_t *)text + strlen(text);
-    for (const uint8_t *at = (const uint8_t *)text; at < end;) {
-        size_t len = gv_text_character(at, (size_t)(end - at));
-        if (len == 0) {
-            TRY(gv_buf_append_text(out, "?"));
-            len = 1;
-        } else if (*at == '"' || *at == '\\') {
-            TRY(gv_buf_append_format(out, "\\%c", *at));
-        } else if (*at < 0x20) {
-            TRY(gv_buf_append_format(out, "\\u%04x", (unsigned)*at));
-        } else {
-            TRY(gv_buf_append(out, gv_slice_of(at, len)));
-        }
-        at += len;
-    }
-    return GV_OK;
-}
-
 enum gv_err gv_problem_body(enum gv_problem problem, enum gv_problem_codes codes,
                             const char *detail, struct gv_buf *out)
 {
     const struct row *row = row_of(problem);
     TRY(gv_buf_append_text(out, "{\"error\":{\"message\":\""));
-    TRY(append_escaped(out, row->text));
+    TRY(gv_escape_append(out, gv_slice_text(row->text)));
     if (detail != NULL && detail[0] != 0) {
         TRY(gv_buf_append_text(out, ": "));
-        TRY(append_escaped(out, detail));
+        TRY(gv_escape_append(out, gv_slice_text(detail)));
     }
     if (advices[problem] != NULL) {
         TRY(gv_buf_append_format(out, "; %s", advices[problem]));

@@ -20,6 +20,7 @@ const char *gv_status_reason(uint16_t status)
         {204, "No Content"},
         {205, "Reset Content"},
         {206, "Partial Content"},
+        {207, "Multi-Status"},
         {300, "Multiple Choices"},
         {301, "Moved Permanently"},
         {302, "Found"},

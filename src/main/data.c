@@ -71,6 +71,7 @@ static void fill_shared(struct gv_node *node, uint32_t loop_count)
         .panic = node->panic,
         .queues = node->queues,
         .waiters = node->waiters,
+        .abort_log = node->abort_log,
         .secret = &node->secret,
         .concurrency = node->concurrency,
         .tenants = node->tenants,

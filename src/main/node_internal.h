@@ -60,6 +60,7 @@ struct gv_node {
     struct gv_panic *panic;
     struct gv_queues *queues;
     struct gv_waiters *waiters;
+    struct gv_abort_log *abort_log;
     struct gv_policy *policies[GV_POOL_COUNT];
     struct gv_policy *keyed[GV_POOL_COUNT];     /* for requests with a routing key; may be NULL */
     struct gv_concurrency_limiter *concurrency; /* NULL without limits */

@@ -5,6 +5,7 @@
 #include "grapevine/config/routing.h"
 #include "grapevine/base/log.h"
 #include "grapevine/config/reload.h"
+#include "grapevine/proxy/abort_log.h"
 #include "grapevine/proxy/recent.h"
 #include "grapevine/proxy/telemetry/turn_log.h"
 #include "grapevine/proxy/waiters.h"
@@ -166,6 +167,9 @@ enum gv_err gv_node_open_routing(struct gv_node *node)
         err = gv_waiters_new(&node->waiters);
     }
     if (err == GV_OK) {
+        err = gv_abort_log_new(&node->abort_log);
+    }
+    if (err == GV_OK) {
         err = gv_node_make_policies(node, config, node->policies, node->keyed);
     }
     if (err == GV_OK) {
@@ -202,6 +206,7 @@ void gv_node_close_routing(struct gv_node *node)
     gv_panic_free(node->panic);
     gv_queues_free(node->queues);
     gv_waiters_free(node->waiters);
+    gv_abort_log_free(node->abort_log);
     if (node->tries != NULL) {
         gv_tries_free(node->tries);
     }

@@ -117,6 +117,7 @@ struct gv_proxy {
     struct gv_wakeups wakeups;                /* of requests that wait for room, see queueing.h */
     struct gv_proxy_message wakeup_message;   /* posted by `wakeups` */
     struct gv_queue_metrics queue_metrics;
+    uint64_t abort_warning_at_ms;      /* queue.abort_missed is not logged again before this time */
     struct gv_http_calls worker_calls; /* owned: aborts, pings and polls of workers */
     struct gv_list backgrounds;        /* owned, see background.h */
     uint32_t background_count;

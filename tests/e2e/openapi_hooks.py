@@ -1,7 +1,8 @@
 """What test_openapi.py changes in the requests of schemathesis, and notes of the answers.
 
-A node dials the `url` of a worker, and the ports in its label `kv_events`. No other part of a request is an address
-that it dials, and no route adds a peer. No request is about the first mock, so one worker is always ready.
+A node dials the `url` of a worker, in a body or a query, and the ports in its label `kv_events`. No other part
+of a request is an address that it dials, and no route adds a peer.
+No request is about the first mock, so one worker is always ready.
 """
 
 import json
@@ -42,6 +43,17 @@ def confine(body: Any, url: str) -> Any:
     return confined
 
 
+def aim_at_engines(case: Any) -> None:
+    """A generated path of an engine would get its 404, which the node passes on."""
+    parameters = case.path_parameters or {}
+    if "id" in parameters and not str(parameters["id"]).endswith("1"):
+        parameters["id"] = KNOWN["changed"]["worker_id"]
+    if "path" in parameters:
+        parameters["path"] = "flush_cache" if case.method.upper() == "POST" else "model_info"
+    if "/v1/rl/engine/" in case.operation.path and not case.query:
+        case.query = {"selector": "engine=sglang"}
+
+
 def before_call(context: Any, case: Any, kwargs: Any) -> None:
     """Generated ids would all be unknown. So most of the well-formed ones are replaced by ids that exist."""
     name = case.operation.definition.raw["operationId"]
@@ -53,9 +65,15 @@ def before_call(context: Any, case: Any, kwargs: Any) -> None:
         case.path_parameters["id"] = KNOWN["session"]
     if name == "useKey" and isinstance(case.body, dict) and re.fullmatch("0[0-9a-f]{15}", str(case.body.get("id"))):
         case.body = case.body | {"id": KNOWN["key"]}
+    if "/v1/rl/" in case.operation.path:
+        aim_at_engines(case)
     # Each prefix makes another worker at the same mock.
     prefix = zlib.crc32(ascii(case.body).encode()) % 16
     case.body = confine(case.body, f"{KNOWN['spare']}/{prefix}" if name == "addWorker" else worker["url"])
+    if name in ("addWorkerByUrl", "removeWorkerByUrl"):
+        case.query = {"url": f"{KNOWN['spare']}/by-url"}
+    if name == "finishSession" and not case.query:
+        case.query = {"session_id": "one"}
 
 
 def after_call(context: Any, case: Any, response: Any) -> None:

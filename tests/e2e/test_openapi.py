@@ -49,7 +49,12 @@ def tightened(api: Any) -> Any:
             if "x-error-codes" in response:
                 code = {"properties": {"code": {"enum": response["x-error-codes"]}}}
                 content = response["content"]["application/json"]
-                content["schema"] = {"allOf": [content["schema"], code, {"properties": {"error": code}}]}
+                error = {"properties": {"error": code}}
+                # Below /v1/rl, the member "error" is the code itself.
+                named = {"properties": {"error": {"anyOf": [{"type": "object"}, code["properties"]["code"]]}}}
+                content["schema"] = {
+                    "allOf": [content["schema"], code, error, {"anyOf": [{"required": ["code"]}, named]}]
+                }
     return api
 
 
@@ -66,7 +71,7 @@ class AdminApi(unittest.TestCase):
         self.mocks = sorted(map(url_of, start_engines(self.group, "--count", 4)))
         flags = f"""--threads 1 --kv-events off --worker-urls {self.mocks[0]} --tenant-api-keys acme:{TENANT}
             --control-plane-api-keys 1:ann:admin:{OPERATOR} --dashboard-window-secs 6 --dashboard-timeout-secs 30"""
-        self.nodes = start_cluster(self.group, 2, *flags.split(), "--mesh-keyring", keyring)
+        self.nodes = start_cluster(self.group, 2, *flags.split(), "--enable-rl", "--mesh-keyring", keyring)
         self.data_port, self.admin_port = self.nodes[0].port, self.nodes[0].admin_port
 
         def ready_nodes() -> int:

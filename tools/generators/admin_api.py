@@ -8,7 +8,7 @@ import json
 import re
 from dataclasses import dataclass
 
-from .admin import cluster, doctor, monitoring, requests, sessions, workers
+from .admin import cluster, doctor, monitoring, requests, sessions, training, workers
 from .admin.notation import JSON, Json, Operation, Refusal, anything, record, ref, text
 from .admin.page import render
 from .page import SourceError, Tree
@@ -23,6 +23,7 @@ GROUPS = {
     "Configuration": cluster.CONFIGURATION,
     "Cluster keys": cluster.KEYS,
     "Engines": workers.ENGINES,
+    "Reinforcement learning": training.TRAINING,
     "Diagnosis": doctor.DOCTOR,
     "Probes": monitoring.PROBES,
     "Sessions": sessions.SESSIONS,
@@ -36,6 +37,7 @@ SCHEMAS = {
     **doctor.SCHEMAS,
     **monitoring.SCHEMAS,
     **sessions.SCHEMAS,
+    **training.SCHEMAS,
     "Error": record(
         "An error in the form of OpenAI's API. The header `X-SMG-Error-Code` repeats the code.",
         error=record(message=text(), type=text(), code=text(), param=anything(type="null")),

@@ -10,6 +10,7 @@
  *     GET  /get_model_info /get_server_info /health_generate /get_loads
  *     POST /flush_cache
  *     GET POST /workers, GET PUT PATCH DELETE /workers/{id}
+ *     POST /add_worker /remove_worker /finish_session, GET /list_workers, GET POST /v1/rl/...
  *     GET  /grapevine/v1/status nodes workers trees digest, POST /grapevine/v1/explain
  *     GET  /grapevine/v1/overview report, /grapevine/dashboard (the page: admin port only)
  *     GET  /grapevine/v1/keys, POST /grapevine/v1/keys/install use retire

@@ -75,6 +75,7 @@ struct gv_api_spec {
     const struct gv_stream_format *stream;   /* NULL: streams are relayed, and never continued */
     const struct gv_request_format *request; /* how a continuation is requested; needs `stream` */
     gv_api_rewrite_fn rewrite;               /* NULL: the client gets the engine's body */
+    const struct gv_abort_format *aborted;   /* NULL: no finish reason tells of an abort */
     /* A POST to this path creates an item that the engine stores (stored.h). NULL if the API stores
      * nothing. */
     const char *collection;

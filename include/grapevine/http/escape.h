@@ -13,7 +13,7 @@
 #ifndef GV_HTTP_ESCAPE_H
 #define GV_HTTP_ESCAPE_H
 
-#include "grapevine/base/slice.h"
+#include "grapevine/base/buf.h"
 
 /**
  * Write the normal form of `raw` to `out`, at most `room` bytes of it. Returns the length of the
@@ -83,5 +83,9 @@ bool gv_escape_may_have(struct gv_slice json, const struct gv_escape_words *word
  * may be `raw.data`.
  */
 size_t gv_escape_decode(struct gv_slice raw, uint8_t *out);
+
+/** Append `text` as the inside of a string. A byte that is not UTF-8 becomes '?'. Errors: as
+ * gv_buf_append(). */
+GV_MUST_USE enum gv_err gv_escape_append(struct gv_buf *out, struct gv_slice text);
 
 #endif

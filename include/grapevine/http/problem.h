@@ -118,6 +118,11 @@
       "A step of a key rotation cannot be taken: the node has no key ring or lacks the key, the "  \
       "key is in use, or the ring is full.",                                                       \
       "`vinectl keys list` shows which node lacks which step.")                                    \
+    X(ABORTED, 410, "invalid_request_error", "request_aborted",                                    \
+      "an operator has aborted the request while it waited in the router",                         \
+      "`/abort_request` or `/abort_requests` has ended a waiting request whose API has no finish " \
+      "reason for that.",                                                                          \
+      "Send the request again if its answer is still wanted.")                                     \
     X(BODY_TOO_BIG, 413, "invalid_request_error", "payload_too_large",                             \
       "the body is larger than --max-payload-size or the router's memory allows",                  \
       "The body exceeds --max-payload-size, what the node's memory can hold and read, or 8 MiB "   \

@@ -71,6 +71,7 @@ struct gv_proxy_shared {
     struct gv_panic *panic;                    /* NULL: panic_per_second is 0 */
     struct gv_queues *queues;                  /* NULL: requests never wait for room at a worker */
     struct gv_waiters *waiters;                /* NULL: waiting requests are never shed */
+    struct gv_abort_log *abort_log;            /* NULL: waiting requests are never aborted */
     struct gv_policy *policies[GV_POOL_COUNT]; /* one per pool; all set */
     struct gv_policy
         *keyed[GV_POOL_COUNT]; /* for requests with a routing key; NULL: as `policies` */

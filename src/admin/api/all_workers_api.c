@@ -6,8 +6,9 @@
  * done it and answered with the same JSON object, its members are in the answer, too, so that
  * programs written for one engine find what they look for.
  */
-#include "admin/fan_out.h"
+#include "admin/api/all_workers_api.h"
 
+#include "admin/api/rollouts_api.h"
 #include "grapevine/api/path.h"
 #include <stdio.h>
 #include <string.h>
@@ -35,7 +36,9 @@ static json_t *describe(const struct gv_fan_out_reply *reply, json_t *answer)
 static bool empties_cache(const char *path)
 {
     static const char *const words[] = {"flush_cache", "prefix_cache", "sleep", "memory", "weight"};
-    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
+    /* Paths such as /get_weight_version and /init_weights_update_group change no weights. */
+    bool only_asks = strstr(path, "/get_") != NULL || strstr(path, "_group") != NULL;
+    for (size_t i = 0; i < sizeof words / sizeof words[0] && !only_asks; i++) {
         if (strstr(path, words[i]) != NULL) {
             return true;
         }
@@ -47,20 +50,21 @@ static bool empties_cache(const char *path)
 static bool changes_sleep(const char *path)
 {
     return strstr(path, "sleep") != NULL || strstr(path, "wake_up") != NULL ||
-           strstr(path, "pause") != NULL || strstr(path, "resume") != NULL;
+           strstr(path, "pause") != NULL || strstr(path, "resume") != NULL ||
+           strstr(path, "continue_generation") != NULL;
 }
 
 /* After this time, no node refuses a new adapter by an old list of models (see model_wait.h in the
  * proxy). The tenth is for event loops whose clocks lag. */
-static uint64_t settle_ms_of(enum gv_method method, const char *normal)
+uint64_t gv_all_workers_api_settle_ms(enum gv_method method, const char *normal)
 {
     bool loads = method != GV_METHOD_DELETE && strstr(normal, "adapter") != NULL &&
                  strstr(normal, "unload") == NULL;
     return loads ? GV_ACTIVITY_MODELS_AGE_MS + GV_ACTIVITY_MODELS_AGE_MS / 10 : 0;
 }
 
-/* The engine did it: what the router knows of all its ranks may have changed. */
-static void note_change(const struct gv_fan_out *fan_out, const struct gv_worker *worker)
+void gv_all_workers_api_note_change(const struct gv_fan_out *fan_out,
+                                    const struct gv_worker *worker)
 {
     const struct gv_proxy_shared *shared = fan_out->parts->shared;
     for (uint32_t i = 0; i < fan_out->view->count && empties_cache(fan_out->plan.path); i++) {
@@ -119,7 +123,7 @@ static void finish(struct gv_fan_out *fan_out, struct gv_response *response)
         json_t *answer = gv_fan_out_reply_answer(reply);
         if (gv_fan_out_reply_is_ok(reply)) {
             done += 1;
-            note_change(fan_out, reply->worker);
+            gv_all_workers_api_note_change(fan_out, reply->worker);
         }
         has_common =
             has_common && json_is_object(answer) && (common == NULL || json_equal(common, answer));
@@ -131,14 +135,16 @@ static void finish(struct gv_fan_out *fan_out, struct gv_response *response)
     bool is_complete = done == fan_out->reply_count;
     (void)snprintf(message, sizeof message, "%u of %u workers did it", (unsigned)done,
                    (unsigned)fan_out->reply_count);
-    json_t *json = is_complete && has_common ? json_copy(common) : json_object();
+    json_t *json = is_complete && has_common && done > 0 ? json_copy(common) : json_object();
     if (!is_complete) {
         add_error(fan_out, message, json);
     }
     json_object_set_new(json, "message", json_string(message));
     json_object_set_new(json, "workers", workers);
     json_decref(common);
-    gv_response_json(response, status_of(fan_out, done), json);
+    bool has_all_nodes = gv_rollouts_api_describe_nodes(fan_out, json);
+    gv_response_json(response, is_complete && !has_all_nodes ? 206 : status_of(fan_out, done),
+                     json);
 }
 
 /* ---- which workers ---- */
@@ -162,10 +168,8 @@ static bool find_model(const struct gv_admin_request *request, char model[GV_WOR
     return found != NULL;
 }
 
-/* One worker of each engine that serves `model`, or of every engine if that is NULL: the ranks of
- * an engine share everything that these paths change. */
-static uint32_t gather(const struct gv_registry_view *view, const char *model,
-                       const struct gv_worker **workers)
+uint32_t gv_all_workers_api_gather(const struct gv_registry_view *view, const char *model,
+                                   const struct gv_worker **workers)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < view->count; i++) {
@@ -182,6 +186,7 @@ static uint32_t gather(const struct gv_registry_view *view, const char *model,
 }
 
 static struct gv_fan_out *ask(const struct gv_admin_parts *parts,
+                              const struct gv_admin_request *request,
                               const struct gv_fan_out_plan *plan, const char *model,
                               struct gv_response *response)
 {
@@ -189,10 +194,14 @@ static struct gv_fan_out *ask(const struct gv_admin_parts *parts,
     const struct gv_registry_view *view = gv_registry_acquire(registry);
     const struct gv_worker **workers =
         gv_mem_new(GV_MEM_GENERAL, (view->count == 0 ? 1 : view->count) * sizeof *workers);
-    uint32_t count = workers == NULL ? 0 : gather(view, model, workers);
+    uint32_t count = workers == NULL ? 0 : gv_all_workers_api_gather(view, model, workers);
     struct gv_fan_out *fan_out = NULL;
-    if (count > 0) {
-        fan_out = gv_fan_out_new(parts, plan, view, workers, count, response);
+    /* With --worker-wait-secs, requests also wait for a model that has no worker. */
+    bool aborts_waits = workers != NULL && parts->shared->config->worker_wait_ms > 0 &&
+                        gv_rollouts_api_is_abort(plan);
+    if (count > 0 || aborts_waits) {
+        const struct gv_engine_selection engines = {view, workers, count, model};
+        fan_out = gv_rollouts_api_call_engines(parts, request, *plan, engines, response);
     } else {
         if (workers == NULL) {
             gv_response_problem(response, GV_PROBLEM_INTERNAL, "out of memory");
@@ -217,7 +226,7 @@ struct gv_fan_out *gv_all_workers_api_ask(const struct gv_admin_parts *parts,
     char model[GV_WORKER_MODEL_MAX];
     char target[GV_PATH_BYTES_MAX];
     if (!gv_path_normalise(gv_slice_text(request->path), normal) ||
-        (gv_path_reach(request->method, normal) == GV_PATH_CLOSED &&
+        (gv_path_reach(request->method, normal) == GV_PATH_CLOSED && !config->enable_rl &&
          !gv_path_is_any(normal, config->open_engine_paths.items,
                          config->open_engine_paths.count))) {
         gv_response_problem(response, GV_PROBLEM_CLOSED_PATH, "%.200s", request->path);
@@ -236,10 +245,10 @@ struct gv_fan_out *gv_all_workers_api_ask(const struct gv_admin_parts *parts,
         .method = gv_method_name(request->method),
         .path = target,
         .timeout_ms = config->request_timeout_ms,
-        .settle_ms = settle_ms_of(request->method, normal),
+        .settle_ms = gv_all_workers_api_settle_ms(request->method, normal),
         .finish = finish,
         .is_admin = true,
         .body = has_body ? request->body : gv_slice_of(NULL, 0),
     };
-    return ask(parts, &plan, find_model(request, model) ? model : NULL, response);
+    return ask(parts, request, &plan, find_model(request, model) ? model : NULL, response);
 }

@@ -49,6 +49,22 @@ static bool read_integer(const json_t *value, int32_t least, int32_t most, int32
     return true;
 }
 
+const char *gv_worker_spec_id(const char *segment, struct gv_worker *named)
+{
+    char query[4 + 3 * GV_WORKER_URL_MAX];
+    char url[GV_WORKER_URL_MAX];
+    struct gv_uri uri;
+    gv_worker_blank(named);
+    if ((size_t)snprintf(query, sizeof query, "url=%s", segment) >= sizeof query ||
+        !gv_query_find(gv_slice_text(query), "url", url, sizeof url) ||
+        strstr(url, "://") == NULL || gv_uri_parse(gv_slice_text(url), &uri) != GV_OK ||
+        gv_uri_format(&uri, named->url) != GV_OK) {
+        return segment;
+    }
+    gv_worker_identify(named);
+    return named->id;
+}
+
 const char *gv_worker_spec_read_url(const json_t *spec, struct gv_worker *worker)
 {
     struct gv_slice url = gv_json_input_text(gv_json_input_find(spec, "url"));

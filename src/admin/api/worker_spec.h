@@ -12,6 +12,10 @@
 /** Read the URL, in canonical form. */
 const char *gv_worker_spec_read_url(const json_t *spec, struct gv_worker *worker);
 
+/** The id of the worker that `segment` of a path names. That is `segment` itself, unless it is an
+ * escaped URL, as sglang-router takes it before 0.3. Then the id is borrowed from `named`. */
+const char *gv_worker_spec_id(const char *segment, struct gv_worker *named);
+
 /** Read all other fields into `worker`; fields that are absent stay as they are. */
 const char *gv_worker_spec_read(const json_t *spec, struct gv_worker *worker);
 

@@ -187,12 +187,14 @@ static void free_selection(const struct gv_admin_parts *parts, struct selection 
 static bool find(const struct gv_admin_parts *parts, const struct gv_admin_request *request,
                  struct gv_response *response, struct selection *selection)
 {
-    const char *id = gv_request_id(request);
+    struct gv_worker named;
+    const char *id = gv_worker_spec_id(gv_request_id(request), &named);
     *selection = (struct selection){.workers = NULL};
     if (!is_uuid(id)) {
         /* Error BAD_REQUEST: A request below `/workers` has a malformed id or body, or a field with
          * a wrong value. Remedy: Correct what the message names. */
-        gv_response_error(response, 400, "BAD_REQUEST", "'%.60s' is not a worker id (a UUID)", id);
+        gv_response_error(response, 400, "BAD_REQUEST",
+                          "'%.60s' is not a worker id (a UUID) or an escaped URL", id);
         return false;
     }
     const struct gv_registry_view *view = gv_registry_acquire(parts->shared->registry);
@@ -262,13 +264,15 @@ void gv_workers_api_get(const struct gv_admin_parts *parts, const struct gv_admi
                         struct gv_response *response)
 {
     struct selection selection;
+    struct gv_worker named;
     struct gv_worker reserved;
     if (find(parts, request, response, &selection)) {
         gv_response_json(response, 200,
                          selection.is_engine ? engine_json(parts, &selection)
                                              : gv_workers_api_json(parts, &selection.workers[0]));
         free_selection(parts, &selection);
-    } else if (gv_jobs_find_reserved(parts->jobs, gv_request_id(request), &reserved)) {
+    } else if (gv_jobs_find_reserved(parts->jobs, gv_worker_spec_id(gv_request_id(request), &named),
+                                     &reserved)) {
         gv_response_json(response, 200, gv_workers_api_json(parts, &reserved));
     }
 }
@@ -494,9 +498,11 @@ static void copy_url(const struct selection *selection, char url[GV_WORKER_URL_M
 static void respond_accepted(const struct gv_admin_request *request, const char *url,
                              const char *message, struct gv_response *response)
 {
+    struct gv_worker named;
     gv_response_json(response, 202,
                      json_pack("{s:s, s:s, s:s, s:s}", "status", "accepted", "worker_id",
-                               gv_request_id(request), "url", url, "message", message));
+                               gv_worker_spec_id(gv_request_id(request), &named), "url", url,
+                               "message", message));
 }
 
 void gv_workers_api_remove(const struct gv_admin_parts *parts,

@@ -33,4 +33,5 @@ const struct gv_api_spec gv_api_chat = {
     .answer = &gv_openai_answer,
     .stream = &gv_chat_stream,
     .request = &gv_chat_request,
+    .aborted = &gv_aborted_chat,
 };

@@ -79,4 +79,5 @@ const struct gv_api_spec gv_api_completions = {
     .answer = &gv_openai_answer,
     .stream = &stream,
     .request = &request,
+    .aborted = &gv_aborted_completions,
 };

@@ -20,6 +20,10 @@ extern const struct gv_usage_format gv_usage_openai, gv_usage_responses, gv_usag
     gv_usage_sglang, gv_usage_vertex, gv_usage_llamacpp, gv_usage_ollama, gv_usage_cohere_chat,
     gv_usage_cohere_embed, gv_usage_any;
 
+/* The responses to aborted requests, which aborted_answer.c defines. */
+extern const struct gv_abort_format gv_aborted_chat, gv_aborted_completions, gv_aborted_generate,
+    gv_aborted_tokens;
+
 /* Each of these fills in `work` and `usage` of a struct gv_api_path. */
 #define TEXT(usage)   GV_WORK_TEXT, &gv_usage_##usage
 #define PROMPT(usage) GV_WORK_PROMPT, &gv_usage_##usage

@@ -207,4 +207,5 @@ const struct gv_api_spec gv_api_generate = {
     .answer = &gv_openai_answer,
     .stream = &stream,
     .request = &request,
+    .aborted = &gv_aborted_generate,
 };

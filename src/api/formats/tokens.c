@@ -23,4 +23,5 @@ const struct gv_api_spec gv_api_tokens = {
     .is_cached = true,
     .is_model_optional = true,
     .pair_use = GV_PAIR_USE_BOTH,
+    .aborted = &gv_aborted_tokens,
 };

@@ -448,3 +448,23 @@ bool gv_escape_may_have(struct gv_slice json, const struct gv_escape_words *word
     return has_word_end(json, words) ||
            (memchr(json.data, '\\', json.len) != NULL && hides_any(json, words->items));
 }
+
+enum gv_err gv_escape_append(struct gv_buf *out, struct gv_slice text)
+{
+    enum gv_err err = GV_OK;
+    for (size_t at = 0, len; at < text.len && err == GV_OK; at += len) {
+        uint8_t first = text.data[at];
+        len = gv_text_character(text.data + at, text.len - at);
+        if (len == 0) {
+            err = gv_buf_append_text(out, "?");
+            len = 1;
+        } else if (first == '"' || first == '\\') {
+            err = gv_buf_append_format(out, "\\%c", first);
+        } else if (first < 0x20) {
+            err = gv_buf_append_format(out, "\\u%04x", (unsigned)first);
+        } else {
+            err = gv_buf_append(out, gv_slice_of(text.data + at, len));
+        }
+    }
+    return err;
+}

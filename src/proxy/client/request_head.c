@@ -153,8 +153,8 @@ static enum gv_problem find_engine_route(struct gv_client *client, const struct 
         if (is_opened) {
             break;
         }
-        return gv_path_is_any(normal, config->open_engine_paths.items,
-                              config->open_engine_paths.count)
+        return config->enable_rl || gv_path_is_any(normal, config->open_engine_paths.items,
+                                                   config->open_engine_paths.count)
                    ? GV_PROBLEM_NONE
                    : GV_PROBLEM_CLOSED_PATH;
     case GV_PATH_ONE:

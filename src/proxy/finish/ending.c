@@ -1,6 +1,7 @@
 /* ending.c - see ending.h. */
 #include "proxy/finish/ending.h"
 
+#include "grapevine/api/aborted_answer.h"
 #include "proxy/retry/leg_failure.h"
 
 static void send_problem(struct gv_request *request, enum gv_problem problem)
@@ -11,6 +12,19 @@ static void send_problem(struct gv_request *request, enum gv_problem problem)
     } else {
         gv_client_answer(request->client, request->problem, request->detail);
     }
+}
+
+/* Respond as an engine does that aborts a request in its queue. false: nothing was sent. */
+static bool send_aborted(struct gv_request *request)
+{
+    struct gv_buf body;
+    gv_buf_init(&body, GV_MEM_REQUEST, GV_ABORTED_ANSWER_BYTES_MAX);
+    bool has_answer = gv_aborting_write_answer(request, &body);
+    if (has_answer) {
+        gv_relay_own_answer(request, gv_buf_slice(&body));
+    }
+    gv_buf_deinit(&body);
+    return has_answer;
 }
 
 /* Tell the client that its answer is cut. `normal_end` is the ending to use if an error event can
@@ -33,6 +47,9 @@ struct gv_ending gv_ending_send(struct gv_request *request, const struct gv_retr
     bool close = relay->started ? relay->close || request->client->connection->is_refused
                                 : gv_client_must_close(request->client);
     enum gv_ending_kind kind = close ? GV_ENDING_CLOSE : GV_ENDING_KEEP;
+    if (effects->problem == GV_PROBLEM_ABORTED && send_aborted(request)) {
+        return (struct gv_ending){relay->close ? GV_ENDING_CLOSE : kind, GV_OUTCOME_ABORTED};
+    }
     if (effects->problem != GV_PROBLEM_NONE) {
         send_problem(request, effects->problem);
         return (struct gv_ending){kind, GV_OUTCOME_PROBLEM};

@@ -61,7 +61,8 @@ static enum gv_err append_workers(const struct gv_request *request, struct gv_bu
 enum gv_err gv_decision_headers_append(const struct gv_request *request, struct gv_buf *out)
 {
     enum gv_retry_state state = gv_retry_state(&request->retry);
-    bool has_workers = state != GV_RETRY_CHOOSING && state != GV_RETRY_BACKOFF;
+    bool has_workers =
+        state != GV_RETRY_CHOOSING && state != GV_RETRY_BACKOFF && !request->aborting.is_aborted;
     enum gv_err err = has_workers ? append_workers(request, out) : GV_OK;
     if (err == GV_OK && has_workers && request->queueing.reason != NULL) {
         err = gv_buf_append_format(out, "x-grapevine-queue-ms: %llu\r\n",

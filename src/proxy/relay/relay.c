@@ -185,6 +185,22 @@ void gv_relay_own_event(struct gv_request *request, struct gv_slice event)
     }
 }
 
+void gv_relay_own_answer(struct gv_request *request, struct gv_slice body)
+{
+    static const struct gv_header json = {GV_SLICE("Content-Type"), GV_SLICE("application/json")};
+    const struct gv_head head = {.status = 200,
+                                 .headers = &json,
+                                 .header_count = 1,
+                                 .has_content_length = true,
+                                 .content_length = body.len};
+    if (request->plan.stream || request->relay.started) {
+        gv_relay_own_event(request, body);
+    } else {
+        send_head(request, &head, true, body);
+    }
+    gv_relay_end(request);
+}
+
 void gv_relay_problem(struct gv_request *request, enum gv_problem problem)
 {
     struct gv_buf body;

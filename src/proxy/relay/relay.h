@@ -52,6 +52,10 @@ void gv_relay_keep_alive(struct gv_request *request, struct gv_slice event);
  * own head with status 200, since the request may not have a worker yet. */
 void gv_relay_own_event(struct gv_request *request, struct gv_slice event);
 
+/** Send `body`, which the router has made, as the whole answer: events if the request is for a
+ * stream, else JSON. The client must not have any output yet. */
+void gv_relay_own_answer(struct gv_request *request, struct gv_slice body);
+
 /** End a stream with `problem` as an error event. This is for a client that has got a head with a
  * keep-alive event, but no output. */
 void gv_relay_problem(struct gv_request *request, enum gv_problem problem);

@@ -62,6 +62,7 @@ struct gv_request *gv_request_new(struct gv_client *client, const struct gv_requ
     request->body = client->body; /* moved */
     gv_buf_init(&client->body, GV_MEM_BUFFER, request->body.max_bytes);
     gv_upload_begin(request);
+    gv_aborting_init(request);
     gv_buffered_response_init(&request->failures.buffered);
     uint32_t attempts = config->disable_retries ? 1 : config->retry_max;
     struct gv_retry_limits limits = {
@@ -105,6 +106,7 @@ void gv_request_end(struct gv_request *request)
         gv_buf_deinit(&request->usage_option.options);
     }
     gv_buffered_response_drop(&request->failures.buffered);
+    gv_aborting_deinit(request);
     gv_wait_end(request);
     gv_timer_close(request->placing.timer);
     gv_gate_leave(request);

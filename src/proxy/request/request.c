@@ -26,6 +26,7 @@
 #include "proxy/place/placing.h"
 #include "proxy/place/waiting.h"
 #include "proxy/read/limits/gate.h"
+#include "proxy/read/planning.h"
 #include "proxy/read/reading.h"
 #include "proxy/read/stored_response.h"
 #include "proxy/relay/keep_alive.h"
@@ -43,6 +44,9 @@ static const struct gv_request_events events = {on_wake, on_body_read, on_prefil
 
 static void place(struct gv_request *request);
 static enum gv_phase_result send_legs(struct gv_request *request, struct gv_retry_event *failure);
+
+static const struct gv_retry_event aborted = {.kind = GV_RETRY_REFUSED,
+                                              .problem = GV_PROBLEM_ABORTED};
 
 /* ---- read: the request is checked against the limits, and its body becomes a plan ---- */
 
@@ -84,6 +88,10 @@ static enum gv_phase_result begin_attempt(struct gv_request *request,
     gv_blame_end_attempt(request);
     gv_handover_reset(request);
     gv_continuation_begin_attempt(request);
+    if (gv_aborting_is_due(request)) {
+        *failure = aborted;
+        return GV_PHASE_FAILED;
+    }
     enum gv_phase_result result = gv_placing_try(request, failure);
     if (result != GV_PHASE_DONE) {
         return result;
@@ -172,6 +180,9 @@ static void finish(struct gv_request *request, const struct gv_retry_effects *ef
     struct gv_client *client = request->client;
     struct gv_ending ending = gv_ending_send(request, effects);
     client->request = NULL;
+    if (ending.outcome == GV_OUTCOME_ABORTED) {
+        gv_aborting_note_engine_abort(request);
+    }
     gv_queueing_finish(request,
                        !request->retry.has_begun && (ending.outcome == GV_OUTCOME_CLIENT_GONE ||
                                                      ending.outcome == GV_OUTCOME_PROBLEM));
@@ -233,6 +244,19 @@ void gv_request_client_gone(struct gv_request *request)
     gv_request_report(request, (struct gv_retry_event){.kind = GV_RETRY_CLIENT_GONE});
 }
 
+/* Does the request have a plan, and wait in the node? */
+static bool is_waiting(const struct gv_request *request)
+{
+    if (request->client->state != GV_CLIENT_BUSY) {
+        return false;
+    }
+    if (!gv_gate_is_open(request)) {
+        return !gv_planning_is_running(request) && request->plan.leg_count > 0;
+    }
+    return gv_queueing_is_waiting(&request->queueing) ||
+           gv_retry_state(&request->retry) == GV_RETRY_BACKOFF;
+}
+
 void gv_request_tick(struct gv_request *request, uint64_t now_ms)
 {
     if (gv_relay_is_stalled(request, now_ms)) {
@@ -240,6 +264,10 @@ void gv_request_tick(struct gv_request *request, uint64_t now_ms)
         return;
     }
     if (gv_receiving_linger(request, now_ms)) {
+        return;
+    }
+    if (is_waiting(request) && gv_aborting_is_due(request)) {
+        gv_request_report(request, aborted);
         return;
     }
     gv_wait_census_tick(request, now_ms);

@@ -17,6 +17,7 @@
 #include "grapevine/api/usage.h"
 #include "grapevine/upstream/upstream.h"
 #include "proxy/continuation/continuation.h"
+#include "proxy/place/queue/aborting.h"
 #include "proxy/place/queue/queueing.h"
 #include "proxy/proxy_internal.h"
 #include "proxy/relay/filters/filter_chain.h"
@@ -223,6 +224,7 @@ struct gv_request {
     struct gv_placing placing;
     /* Owner: place/queue/ */
     struct gv_queueing queueing;
+    struct gv_aborting aborting;
     /* Owner: send/ */
     struct gv_attempt_ids ids;
     struct gv_usage_option usage_option;

@@ -262,6 +262,17 @@ static void watch_skipped_prefill(const struct gv_placement *placement, const st
     }
 }
 
+bool gv_placement_forget_key(const struct gv_placement *placement, struct gv_slice routing_key)
+{
+    bool stores_keys = false;
+    for (unsigned pool = 0; pool < GV_POOL_COUNT; pool++) {
+        struct gv_policy *policy = policy_of(placement, (enum gv_pool)pool, routing_key);
+        gv_policy_forget_key(policy, hash_of(placement, routing_key));
+        stores_keys = stores_keys || gv_policy_stores_keys(policy);
+    }
+    return stores_keys;
+}
+
 void gv_placement_record(const struct gv_placement *placement, const struct gv_plan *plan,
                          const struct gv_worker *worker, struct gv_slice routing_key,
                          struct gv_reservation *reservation)

@@ -311,8 +311,34 @@ static void small_numbers_that_work_at_other_routers_are_raised(void)
     refuses(FLAGS("--max-payload-size=512"), "out of range");
 }
 
+static void enable_rl_turns_admission_off_unless_that_is_given(void)
+{
+    struct run run;
+    load(&run, FLAGS("--enable-rl", "--rl-control-timeout-secs=7", "--rl-fanout-concurrency=64"),
+         NULL);
+    CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
+    CU_ASSERT(run.config.admission_off && run.config.rl_timeout_ms == 7000);
+    CU_ASSERT(run.config.rl_concurrency == 64 && run.config.worker_freeze_ms == 0);
+    done(&run);
+    load(&run, FLAGS("--admission=on", "--enable-rl"), NULL);
+    CU_ASSERT(run.outcome == GV_CONFIG_RUN && !run.config.admission_off);
+    done(&run);
+}
+
+static void profiles_may_still_be_opened_to_tenants(void)
+{
+    struct run run;
+    load(&run, FLAGS("--open-tenant-paths=/start_profile"), NULL);
+    CU_ASSERT_EQUAL(run.outcome, GV_CONFIG_RUN);
+    done(&run);
+    refuses(FLAGS("--open-tenant-paths=/start_profile", "--open-engine-paths=/start_profile"),
+            "leave it out here");
+}
+
 GV_SUITE("config/compat", GV_CASE(no_number_is_too_large_for_a_flag_of_the_three_routers),
          GV_CASE(small_numbers_that_work_at_other_routers_are_raised),
+         GV_CASE(enable_rl_turns_admission_off_unless_that_is_given),
+         GV_CASE(profiles_may_still_be_opened_to_tenants),
          GV_CASE(no_flag_of_the_three_routers_is_unknown),
          GV_CASE(flags_that_other_routers_call_otherwise_set_our_options),
          GV_CASE(their_names_work_in_files_too),

@@ -267,12 +267,12 @@ SCHEMAS: dict[str, Json] = {
 }
 
 ID = text(
-    "The `id` of a worker. The id of an engine stands for all its data-parallel ranks.",
-    pattern="^[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}$",
+    "The `id` of a worker, or its URL with escapes. That of an engine stands for all its data-parallel ranks.",
+    pattern="^([0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}|https?://.+)$",
 )
 BAD_BODY = plain(400, "BAD_REQUEST", "The body is no JSON object, or a field is wrong; the message names it.")
 BY_ID = (
-    plain(400, "BAD_REQUEST", "The id is no UUID."),
+    plain(400, "BAD_REQUEST", "The id is neither a UUID nor a URL."),
     plain(404, "WORKER_NOT_FOUND", "No worker has this id."),
 )
 NOT_TAKEN = plain(500, "INTERNAL_SERVER_ERROR", "The change could not be handed to the mesh; try again.")

@@ -170,6 +170,10 @@ void gv_placement_record(const struct gv_placement *placement, const struct gv_p
                          const struct gv_worker *worker, struct gv_slice routing_key,
                          struct gv_reservation *reservation);
 
+/** Call gv_policy_forget_key() for the policy of each pool. Returns whether one of them stores keys
+ * at all. */
+bool gv_placement_forget_key(const struct gv_placement *placement, struct gv_slice routing_key);
+
 /** The worker has answered with a status of success: record the prompt now, if
  * gv_placement_record() has put that off. */
 void gv_placement_accepted(const struct gv_placement *placement, const struct gv_plan *plan,

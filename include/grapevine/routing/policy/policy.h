@@ -90,6 +90,13 @@ void gv_policy_free(struct gv_policy *policy);
  * must create and free all policies that share a table, in any order. */
 bool gv_policy_share_keys(struct gv_policy *policy, struct gv_policy *earlier);
 
+/** Does the policy keep a table of routing keys? false for NULL. */
+bool gv_policy_stores_keys(const struct gv_policy *policy);
+
+/** The session of a routing key has ended, so it no longer counts for its worker. If the key comes
+ * again, the tries still lead it to that worker. `policy` may be NULL. Any thread. */
+void gv_policy_forget_key(struct gv_policy *policy, uint64_t routing_key);
+
 /** Change the three thresholds of the options. Any thread, also while decisions are made. */
 void gv_policy_tune(struct gv_policy *policy, double cache_threshold,
                     uint32_t balance_abs_threshold, double balance_rel_threshold);

@@ -21,7 +21,8 @@ GV_METRIC(exits_family, COUNTER, "gv_queue_exits_total",
                     "not to starve; many mean too few engines), `off` (nothing may wait at this "
                     "node), `draining` (the node was stopping), `node_limit` "
                     "(503, for want of memory or connections), "
-                    "`refused` (its time limit), `failed` (it found no worker) or `client_gone`.");
+                    "`refused` (its time limit), `failed` (it found no worker), `aborted` (by an "
+                    "operator) or `client_gone`.");
 static const double wait_bounds[] = {0.01, 0.05, 0.1, 0.25, 0.5, 1,   2.5, 5,
                                      10,   20,   30,  60,   120, 300, 600, 1800};
 GV_METRIC(waits_family, HISTOGRAM, "gv_queue_wait_seconds",

@@ -17,6 +17,7 @@
     X(LIMIT, "node_limit")  /* it is shed: memory or connections run short */                      \
     X(REFUSED, "refused")   /* it has waited as long as it may */                                  \
     X(FAILED, "failed")     /* no worker became eligible in time */                                \
+    X(ABORTED, "aborted")   /* by an operator */                                                   \
     X(GONE, "client_gone")
 
 enum gv_queue_exit {

@@ -308,7 +308,8 @@ static bool should_park(struct gv_request *request)
     uint64_t parked_ms = queueing->state == GV_QUEUEING_PARKED
                              ? gv_request_now_ms(request) - queueing->parked_at_ms
                              : 0;
-    bool is_admission_off = gv_exemption_covers_all(proxy->shared);
+    /* RL frameworks pause the engines for each update of weights, and go on sending requests. */
+    bool is_admission_off = gv_exemption_covers_all(proxy->shared) && !config->enable_rl;
     uint64_t outage_ms = gv_exemption_start_wait_ms(proxy->shared, view, &request->plan);
     if (outage_ms == 0 && is_admission_off) {
         return false;
@@ -473,7 +474,8 @@ void gv_queueing_finish(struct gv_request *request, bool is_unserved)
 {
     const struct gv_usage *usage = &request->usage;
     if (gv_queueing_is_waiting(&request->queueing)) {
-        end_wait(request, GV_QUEUE_EXIT_GONE, NULL);
+        bool is_aborted = request->aborting.is_aborted;
+        end_wait(request, is_aborted ? GV_QUEUE_EXIT_ABORTED : GV_QUEUE_EXIT_GONE, NULL);
     } else if (request->queueing.key != NULL) {
         /* If the engine has reported no count, for example because the client left early, each
          * event of the stream counts as one token. */

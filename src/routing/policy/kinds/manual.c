@@ -102,9 +102,8 @@ static void set_current(struct state *state, struct entry *entry, uint32_t worke
     }
 }
 
-static void evict_oldest(struct state *state)
+static void evict(struct state *state, uint32_t at)
 {
-    uint32_t at = state->oldest;
     GV_ASSERT(at != NONE);
     struct entry *entry = &state->entries[at];
     uint32_t *link = bucket_of(state, entry->key);
@@ -142,7 +141,7 @@ static struct entry *add(struct state *state, uint64_t key)
         state->first_free = state->used_count++;
         state->entries[state->first_free].next = NONE;
     } else if (state->first_free == NONE) {
-        evict_oldest(state);
+        evict(state, state->oldest);
     }
     uint32_t at = state->first_free;
     struct entry *entry = &state->entries[at];
@@ -339,7 +338,7 @@ static void expire_some(struct gv_policy *policy, const struct gv_policy_request
     for (int i = 0; i < EXPIRE_PER_LOOKUP && state->oldest != NONE &&
                     is_expired(policy, &state->entries[state->oldest], request->now_ms);
          i++) {
-        evict_oldest(state);
+        evict(state, state->oldest);
     }
 }
 
@@ -402,6 +401,25 @@ static uint32_t choose(struct gv_policy *policy, const struct gv_policy_request 
     }
     gv_mutex_unlock(&state->lock);
     return place;
+}
+
+void gv_policy_forget_key(struct gv_policy *policy, uint64_t routing_key)
+{
+    if (!gv_policy_stores_keys(policy)) {
+        return;
+    }
+    struct state *state = policy->state;
+    gv_mutex_lock(&state->lock);
+    const struct entry *entry = find(state, routing_key);
+    if (entry != NULL) {
+        evict(state, (uint32_t)(entry - state->entries));
+    }
+    gv_mutex_unlock(&state->lock);
+}
+
+bool gv_policy_stores_keys(const struct gv_policy *policy)
+{
+    return policy != NULL && policy->row == &gv_policy_manual;
 }
 
 /* ---- creation ---- */

@@ -1,0 +1,198 @@
+/* other_nodes.c - see other_nodes.h. */
+#include "admin/other_nodes.h"
+
+#include "grapevine/base/log.h"
+#include "grapevine/routing/workers/labels.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* ---- whom to ask ---- */
+
+static void aim(struct gv_other_node *node, uint32_t index, const char *tls_name)
+{
+    memcpy(node->target.url, node->member.http_url, sizeof node->member.http_url);
+    node->target.index = index;
+    if (tls_name != NULL && tls_name[0] != '\0' && strncmp(node->target.url, "https://", 8) == 0) {
+        /* The configuration was checked: a host name needs no escapes. */
+        (void)snprintf(node->target.labels, sizeof node->target.labels, "{\"%s\":\"%s\"}",
+                       GV_LABEL_HOST, tls_name);
+    }
+}
+
+static void choose(const struct gv_config *config, struct gv_other_nodes *list, bool needs_tls,
+                   uint32_t asked_max)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < list->count; i++) {
+        struct gv_other_node *node = &list->nodes[i];
+        if (node->is_self || node->member.status == GV_MEMBER_DEAD) {
+            node->why_not_asked = "";
+        } else if (count == asked_max) {
+            node->why_not_asked = "there are more nodes than --dashboard-max-peers";
+        } else if (needs_tls && strncmp(node->member.http_url, "https://", 8) != 0) {
+            node->why_not_asked = "the key came over TLS, and its --advertise-url has none";
+        } else {
+            aim(node, i, config->cluster_tls_name);
+            count += 1;
+        }
+    }
+}
+
+struct gv_other_nodes *gv_other_nodes_new(const struct gv_admin_parts *parts,
+                                          const struct gv_admin_request *request,
+                                          uint32_t asked_max)
+{
+    const struct gv_proxy_shared *shared = parts->shared;
+    struct gv_mesh_view view;
+    if (gv_mesh_view_get(parts->mesh, &view) != GV_OK) {
+        return NULL;
+    }
+    struct gv_other_nodes *list =
+        gv_mem_new(GV_MEM_GENERAL, sizeof *list + view.member_count * sizeof list->nodes[0]);
+    for (uint32_t i = 0; list != NULL && i < view.member_count; i++) {
+        bool is_self = strcmp(view.members[i].name, shared->node_name) == 0;
+        if (view.members[i].status != GV_MEMBER_LEFT || is_self) {
+            list->nodes[list->count].member = view.members[i];
+            list->nodes[list->count++].is_self = is_self;
+        }
+    }
+    gv_mesh_view_deinit(&view);
+    if (list != NULL) {
+        struct gv_slice key = gv_head_bearer(gv_slice_text(request->authorization));
+        (void)gv_slice_copy_text(key, list->api_key, sizeof list->api_key);
+        bool has_tls = (request->is_from_data_port ? shared->client_tls : parts->tls) != NULL;
+        choose(shared->config, list, has_tls && key.len > 0, asked_max);
+    }
+    return list;
+}
+
+/* ---- requests and replies ---- */
+
+struct gv_fan_out *gv_other_nodes_ask(const struct gv_admin_parts *parts,
+                                      const struct gv_other_nodes *nodes,
+                                      struct gv_fan_out_plan plan, struct gv_response *response)
+{
+    const struct gv_worker **targets =
+        gv_mem_new(GV_MEM_GENERAL, (nodes->count + 1) * sizeof *targets);
+    if (targets == NULL) {
+        gv_fan_out_free_state(&plan);
+        gv_response_problem(response, GV_PROBLEM_INTERNAL, "out of memory");
+        return NULL;
+    }
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < nodes->count; i++) {
+        if (nodes->nodes[i].why_not_asked == NULL) {
+            targets[count++] = &nodes->nodes[i].target;
+        }
+    }
+    plan.asks_nodes = true;
+    plan.api_key = nodes->api_key;
+    struct gv_fan_out *fan_out = gv_fan_out_new(
+        parts, &plan, gv_registry_acquire(parts->shared->registry), targets, count, response);
+    gv_mem_free(GV_MEM_GENERAL, targets);
+    return fan_out;
+}
+
+static const char *advice_for(const struct gv_fan_out_reply *reply, const char *if_absent)
+{
+    if (reply->cause == GV_CAUSE_TLS) {
+        return "this node needs --ca-cert-path, --cluster-tls-name if certificates are not for "
+               "addresses, and --client-cert-path if they are demanded";
+    }
+    if (reply->cause != GV_CAUSE_NONE) {
+        return "can this node reach its --advertise-url?";
+    }
+    if (reply->status == 401 || reply->status == 403) {
+        return "it does not accept this key";
+    }
+    if (reply->status == 404) {
+        return if_absent;
+    }
+    return reply->status == 200 ? "another node or program answered; check its --advertise-url"
+                                : "see its log";
+}
+
+json_t *gv_other_nodes_read(const struct gv_fan_out_reply *reply, const struct gv_other_node *node,
+                            const char *if_absent, char why[GV_OTHER_NODES_WHY_BYTES])
+{
+    struct gv_slice body = gv_buf_slice(&reply->body);
+    json_t *json = gv_fan_out_reply_is_ok(reply)
+                       ? json_loadb((const char *)body.data, body.len, 0, NULL)
+                       : NULL;
+    const char *name = json_string_value(json_object_get(json, "node"));
+    /* Nodes that all advertise one load balancer must not count each other twice. */
+    if (name != NULL && strcmp(name, node->member.name) == 0) {
+        return json;
+    }
+    char result[64];
+    json_decref(json);
+    gv_fan_out_reply_describe(reply, result);
+    (void)snprintf(why, GV_OTHER_NODES_WHY_BYTES, "%s (%s: %s)", advice_for(reply, if_absent),
+                   node->member.http_url, result);
+    return NULL;
+}
+
+/* ---- orders ---- */
+
+/* Why `node` has not made the change; "" if it has, or is dead. Takes its reply off `*replies`. */
+static const char *find_failure(const struct gv_other_node *node,
+                                const struct gv_fan_out_reply **replies,
+                                char why[GV_OTHER_NODES_WHY_BYTES])
+{
+    if (node->why_not_asked != NULL) {
+        return node->why_not_asked;
+    }
+    why[0] = '\0';
+    json_decref(gv_other_nodes_read((*replies)++, node, "its version cannot do this", why));
+    return why;
+}
+
+static void finish_telling(struct gv_fan_out *fan_out, struct gv_response *response)
+{
+    const struct gv_other_nodes *nodes = fan_out->plan.state;
+    json_t *report = fan_out->plan.notes;
+    const struct gv_fan_out_reply *reply = fan_out->replies;
+    json_t *done = json_pack("[s]", fan_out->parts->shared->node_name);
+    json_t *failed = json_array();
+    for (uint32_t i = 0; i < nodes->count; i++) {
+        const struct gv_other_node *node = &nodes->nodes[i];
+        char text[GV_OTHER_NODES_WHY_BYTES];
+        const char *why = find_failure(node, &reply, text);
+        if (why[0] != '\0') {
+            json_array_append_new(failed,
+                                  json_pack("{s:s, s:s}", "node", node->member.name, "error", why));
+            /* Event: Another node has not taken an abort or the end of a session that this node has
+             * passed on. The requests that wait there are still served. */
+            gv_log(GV_LOG_WARN, "admin.node_failed", GV_STR("peer", node->member.name),
+                   GV_STR("path", fan_out->plan.path), GV_STR("why", why));
+        } else if (node->why_not_asked == NULL) {
+            json_array_append_new(done, json_string(node->member.name));
+        }
+    }
+    json_object_set_new(report, "nodes", done);
+    if (json_array_size(failed) > 0) {
+        json_object_set(report, "failed_nodes", failed);
+    }
+    json_decref(failed);
+    gv_response_json(response, gv_other_nodes_have_failed(report) ? 206 : 200, json_incref(report));
+}
+
+struct gv_fan_out *gv_other_nodes_tell(const struct gv_admin_parts *parts,
+                                       const struct gv_admin_request *request,
+                                       struct gv_node_order order, struct gv_response *response)
+{
+    struct gv_other_nodes *nodes = gv_other_nodes_new(parts, request, UINT32_MAX);
+    if (nodes == NULL) {
+        gv_response_problem(response, GV_PROBLEM_INTERNAL, "out of memory");
+        return NULL;
+    }
+    const struct gv_fan_out_plan plan = {.method = "POST",
+                                         .path = order.path,
+                                         .body = order.body,
+                                         .timeout_ms = GV_OTHER_NODES_TIMEOUT_MS,
+                                         .finish = finish_telling,
+                                         .state = nodes,
+                                         .notes = order.report};
+    return gv_other_nodes_ask(parts, nodes, plan, response);
+}

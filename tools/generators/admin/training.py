@@ -1,0 +1,211 @@
+"""The routes that frameworks for reinforcement learning call, in the forms of other routers."""
+
+from dataclasses import replace
+
+from .notation import (
+    Answer,
+    Json,
+    Maybe,
+    Members,
+    Operation,
+    Refusal,
+    anything,
+    array,
+    flag,
+    foreign,
+    integer,
+    mapping,
+    nullable,
+    ok,
+    plain,
+    record,
+    ref,
+    text,
+    word,
+)
+from .workers import NODE, NOT_TAKEN, POOL, URL
+
+NODES: Members = {
+    "nodes": Maybe(array(text(), "The nodes that have done it, if it concerns nodes.")),
+    "failed_nodes": Maybe(array(record(node=text(), error=text()), "Only if some have not.")),
+}
+SIZE = nullable(integer("From the label of this name, or else from the engine's `/server_info`."))
+TEXT = nullable(text("From a label, or else from the engine."))
+
+SCHEMAS: dict[str, Json] = {
+    "RlError": record("An error in the form that SMG has below `/v1/rl`.", error=text("The code."), message=text()),
+    "RlWorker": record(
+        "An engine with all its data-parallel ranks.",
+        id=text(),
+        url=URL,
+        base_url=text("The URL without a rank."),
+        control_url=text("The same."),
+        engine=text("Such as `sglang` or `vllm`; `unknown` before its first health check."),
+        engine_version=TEXT,
+        model_id=text(),
+        worker_type=POOL,
+        connection_mode=word("http"),
+        tp_size=SIZE,
+        dp_size=SIZE,
+        pp_size=SIZE,
+        dp_ranks=integer("The workers that the engine is."),
+        role=nullable(text("The label `role`.")),
+        health=text("The worker's `status`."),
+        weight_version=TEXT,
+        labels=mapping(text()),
+        capabilities=record(
+            "What this kind of engine can do.",
+            source=word("static"),
+            pause_modes=array(text()),
+            update_from=array(text()),
+            abort=flag("It has `/abort_request`."),
+            flush_cache=flag("It has `/flush_cache`."),
+            sleep_wake=flag(),
+            reports_weight_version=flag(),
+        ),
+    ),
+    "RlOutcome": record(
+        "What an engine has responded.",
+        worker_id=text(),
+        url=URL,
+        status=integer(),
+        latency_ms=integer(),
+        body=anything("JSON, or else text."),
+        **NODES,
+    ),
+    "RlOutcomes": record(
+        "What the selected engines have responded.",
+        results=mapping(ref("RlOutcome"), "By the id of each worker that has responded, with whatever status."),
+        failed=array(
+            record(
+                worker_id=text(),
+                url=URL,
+                error=word("upstream_error, upstream_timeout, upstream_unreachable"),
+                message=text(),
+                status=Maybe(integer()),
+            )
+        ),
+        total=integer(),
+        succeeded=integer(),
+        **NODES,
+    ),
+    "FinishedSession": record(
+        "A session that no longer counts.", status=word("ok"), session_id=text(), node=NODE, **NODES
+    ),
+}
+
+
+def rl_error(status: int, code: str, when: str) -> Refusal:
+    return Refusal(status, code, when, "RlError")
+
+
+OFF = Refusal(404, "unknown_url", "The node runs without `--enable-rl`.")
+NO_WORKER = rl_error(404, "worker_not_found", "No worker has this id.")
+BAD_PATH = rl_error(400, "invalid_engine_path", "The engine's path has an escape or `..`, or is too long.")
+BAD_URL = plain(400, "BAD_REQUEST", "The URL is missing or malformed.")
+BAD_BODY = Refusal(400, "invalid_type", "The body is no JSON object, or a field is wrong.")
+BY_URL = text("The URL of the worker. It may also be the member `url` of a JSON body.")
+DONE = ok(ref("Accepted"), "Accepted.")
+ENGINE_BODY = foreign("Passed on to the engine. It may be left out.")
+
+CALL_ONE = Operation(
+    "readEngine",
+    "Call a path of one engine",
+    ok(ref("RlOutcome"), "The engine has responded. The status is the engine's."),
+    "`path` may have several segments. The query is passed on.",
+    refusals=(
+        OFF,
+        NO_WORKER,
+        BAD_PATH,
+        rl_error(502, "upstream_unreachable", "The engine has not responded."),
+        rl_error(504, "upstream_timeout", "`--rl-control-timeout-secs` have passed."),
+    ),
+)
+CALL_SELECTED = Operation(
+    "readEngines",
+    "Call a path of the selected engines",
+    {200: Answer("All did it.", ref("RlOutcomes")), 207: Answer("Some did not.", ref("RlOutcomes"))},
+    "`path` may have several segments. The rest of the query is passed on.",
+    query={
+        "selector": text(
+            """Required. Terms such as `engine=sglang`, `role!=ref`, `zone in (a,b)` and `zone notin (c)`, separated by
+            commas; all must hold. The keys are a worker's labels, and `id`, `url`, `base_url`, `engine`, `model`,
+            `worker_type`, `connection_mode` and `health`."""
+        )
+    },
+    refusals=(
+        OFF,
+        BAD_PATH,
+        rl_error(400, "selector_required", "There is no selector."),
+        rl_error(400, "invalid_selector", "The selector is malformed."),
+        rl_error(400, "no_workers_match", "It matches no engine."),
+    ),
+)
+FINISH = Operation(
+    "finishSession",
+    "Release a session at all nodes",
+    {200: Answer("Done.", ref("FinishedSession")), 206: Answer("Some nodes did not.", ref("FinishedSession"))},
+    """The policy `manual` no longer counts the session for its worker. Other policies count no sessions. An unknown
+    session is no error.""",
+    query={"session_id": text("Required: the routing key of the session.")},
+    refusals=(plain(400, "invalid_session_id", "`session_id` is missing or too long."),),
+)
+
+TRAINING = {
+    "POST /add_worker": Operation(
+        "addWorkerByUrl",
+        "Add a worker, as at sglang-router 0.2",
+        DONE,
+        "The same as `POST /workers`.",
+        query={"url": BY_URL, "api_key": text("The key of the engine.")},
+        refusals=(BAD_URL, plain(409, "WORKER_ALREADY_EXISTS", "A worker has this URL."), NOT_TAKEN),
+    ),
+    "POST /remove_worker": Operation(
+        "removeWorkerByUrl",
+        "Remove a worker, as at sglang-router 0.2",
+        DONE,
+        "The same as `DELETE /workers/{id}`.",
+        query={"url": BY_URL},
+        refusals=(BAD_URL, plain(404, "WORKER_NOT_FOUND", "No worker has this URL."), NOT_TAKEN),
+    ),
+    "GET /list_workers": Operation(
+        "listWorkerUrls",
+        "List the URLs of the engines",
+        ok(record(urls=array(text(), "Each engine once, without those that were removed."))),
+    ),
+    "GET /v1/rl/workers": Operation(
+        "listEngines",
+        "Describe the engines for a trainer",
+        ok(record(protocol_version=integer("1."), workers=array(ref("RlWorker"), "By URL."), total=integer())),
+        refusals=(OFF,),
+    ),
+    "GET /v1/rl/workers/{id}": Operation(
+        "getEngine", "Describe one engine for a trainer", ok(ref("RlWorker")), refusals=(OFF, NO_WORKER)
+    ),
+    "GET /v1/rl/workers/{id}/engine/{path}": CALL_ONE,
+    "POST /v1/rl/workers/{id}/engine/{path}": replace(CALL_ONE, name="callEngine", body=ENGINE_BODY),
+    "GET /v1/rl/engine/{path}": CALL_SELECTED,
+    "POST /v1/rl/engine/{path}": replace(CALL_SELECTED, name="callEngines", body=ENGINE_BODY),
+    "POST /finish_session": FINISH,
+    "POST /grapevine/v1/finish_session": Operation(
+        "finishSessionHere",
+        "Release a session at this node",
+        ok(ref("FinishedSession")),
+        "A node passes `/finish_session` on to the others with this route.",
+        body=record(session_id=text("The routing key of the session.", minLength=1)),
+        example={"session_id": "rollout-7"},
+        refusals=(BAD_BODY,),
+    ),
+    "POST /grapevine/v1/queues/abort": Operation(
+        "abortWaitingRequests",
+        "Abort the requests that wait at this node",
+        ok(record(node=NODE)),
+        "A node passes `/abort_request` and `/abort_requests` on to the others with this route. No engine is called.",
+        body=record(
+            rid=Maybe(text("Only the requests whose `rid` begins with this.", minLength=1)),
+            models=Maybe(array(text(minLength=1), "Only the requests for these models.", minItems=1)),
+        ),
+        example={"models": ["policy"]},
+        refusals=(BAD_BODY,),
+    ),
+}
