@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { describe, test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { startCluster } from './cluster.js';
 import { addWorker, send } from './requests.js';
 import { sendJson, startOwnEngine } from './servers.js';
@@ -244,6 +245,7 @@ describe('overflow', { concurrency: 2 }, () => {
       const first = turn(session());
       const response = await atProvider;
       await awaitWaiting(0);
+      await sleep(100); // nodes take requests that arrive within 50 ms for a tie
       const later = sendBlocker('/v1/messages', [REASONING['/v1/messages']]);
       await awaitWaiting(1);
       cloud.answer = answer;
