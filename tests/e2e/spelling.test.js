@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { as, keysOf, providerOptions, startNodeWith, startRecorder } from './access.js';
+import { makeFile } from './files.js';
 import { until } from './until.js';
 
 const untilMidnightMs = 86400000 - Date.now() % 86400000;
@@ -81,3 +82,14 @@ for (const [what, path, each, answer] of BILLS) {
     assert.equal((await ask()).json.error?.code, 'provider_limit_reached');
   });
 }
+
+test("a provider's key is masked in every spelling of an error", async (t) => {
+  const key = 'a/secret/of/the/provider';
+  const provider = await startRecorder(t);
+  const node = await startNodeWith(t, [], { ...providerOptions(provider), tenant_api_keys: keysOf('a'), tenant_models: ['a=cloud'],
+    provider_api_key_file: [`paid=${makeFile(key)}`] });
+  for (const spell of [...Object.values(SPELLINGS), (value) => JSON.stringify(value).replaceAll('/', '\\/')]) {
+    provider.answer = reply(422, spell({ error: { message: `about ${key}.` } }));
+    assert.match((await node.chat('a', 'cloud')).json.error.message, /^about \*+\.$/);
+  }
+});

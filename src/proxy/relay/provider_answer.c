@@ -4,6 +4,7 @@
 #include "grapevine/api/provider_error.h"
 #include "grapevine/base/log.h"
 #include "grapevine/base/metric.h"
+#include "grapevine/http/escape.h"
 #include "proxy/peer/peer.h"
 #include <stdio.h>
 
@@ -25,6 +26,20 @@ GV_METRIC(errors, COUNTER, "gv_provider_errors_total",
 
 /* ---- secrets ---- */
 
+/* Some encoders escape the "/", "+" or "=" of a key. */
+static void mask_escaped(struct gv_buf *text, const char *secret)
+{
+    struct gv_slice all = gv_buf_slice(text);
+    if (strlen(secret) < SECRET_BYTES_MIN || !gv_escape_hides(all, secret)) {
+        return;
+    }
+    for (size_t at = 0; at < all.len; at++) {
+        size_t len = gv_escape_match(gv_slice_of(all.data + at, all.len - at), secret);
+        memset(text->data + text->start + at, '*', len != SIZE_MAX ? len : 0);
+    }
+}
+
+/* `secret` is the end of a NUL-terminated string, but for blanks behind it. */
 static void mask(struct gv_buf *text, struct gv_slice secret)
 {
     struct gv_slice rest = gv_buf_slice(text);
@@ -33,6 +48,7 @@ static void mask(struct gv_buf *text, struct gv_slice secret)
         memset(text->data + (found - text->data), '*', secret.len);
         rest = gv_slice_of(found + secret.len, rest.len - (size_t)(found - rest.data) - secret.len);
     }
+    mask_escaped(text, (const char *)secret.data);
 }
 
 /* An error may quote a token without the scheme before it. */
