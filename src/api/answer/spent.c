@@ -86,7 +86,13 @@ static void count_billed(struct gv_spent *spent, const struct gv_usage *usage,
     raise_to(&spent->prompt_tokens, usage->iterated[GV_USAGE_PROMPT]);
     raise_to(&spent->output_tokens, usage->iterated[GV_USAGE_OUTPUT]);
     raise_to(&spent->cached_tokens, spent->has_cached ? usage->iterated[GV_USAGE_CACHED] : 0);
-    if (usage->total > spent->prompt_tokens + spent->output_tokens) {
+    if (usage->total == 0) {
+        return;
+    }
+    if (spending->work == GV_WORK_PROMPT && spending->is_whole && !usage->found[GV_USAGE_PROMPT]) {
+        spent->prompt_tokens = usage->total; /* some APIs for embeddings report nothing else */
+        spent->is_prompt_estimated = false;
+    } else if (usage->total > spent->prompt_tokens + spent->output_tokens) {
         bool is_output = usage->found[GV_USAGE_PROMPT] && spending->work != GV_WORK_PROMPT;
         *(is_output ? &spent->output_tokens : &spent->prompt_tokens) +=
             usage->total - spent->prompt_tokens - spent->output_tokens;

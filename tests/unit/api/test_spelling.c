@@ -10,6 +10,7 @@
 #include "grapevine/api/cached_tokens.h"
 #include "grapevine/api/continued_body.h"
 #include "grapevine/api/conversation.h"
+#include "grapevine/api/provider_error.h"
 #include "grapevine/api/signed_reasoning.h"
 #include "grapevine/api/spent.h"
 #include "grapevine/api/stored.h"
@@ -229,6 +230,12 @@ static struct gv_verdict summarise(struct exchange exchange, size_t most, struct
          reader->has_last_event, reader->lacks_error, reader->event_count,
          count_of(gv_buf_slice(&relay.renamed), "<asked>"), relay.position.next_number);
     note_bill(summary, &relay.usage, relay.api);
+    if (verdict.kind != GV_VERDICT_OUTPUT) {
+        struct gv_provider_failure failure =
+            gv_provider_error_read(verdict.status, exchange.status == 200, body);
+        NOTE(summary, "\nof a provider: %d %d %s %s", failure.error, failure.status, failure.code,
+             failure.param);
+    }
     note_text(summary, "position",
               gv_slice_text(relay.position.names != NULL ? relay.position.names : ""));
     note_transcript(&relay.transcript, summary);
@@ -504,6 +511,7 @@ static void the_bill_has_what_a_provider_bills_in_every_spelling(void)
          "{'status':'completed','usage':{'input_tokens':9,'output_tokens':2,'total_tokens':90}}", 9,
          0, 81},
         {"/v1/embeddings", "{'usage':{'total_tokens':500}}", 500, 0, 0},
+        {"/v1/embeddings", "{'usage':{'total_tokens':5}}", 5, 0, 0},
         {"/v1/messages", "{'type':'message','stop_reason':'end_turn'," ITERATIONS "}", 150100,
          40000, 3010},
         {"/v1/messages", "{'usage':{'input_tokens':9,'output_tokens':5,'iterations':[]}}", 9, 0, 5},
