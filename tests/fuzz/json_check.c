@@ -49,8 +49,12 @@ static void check_string(struct gv_slice raw, struct gv_slice wanted)
               gv_slice_equal(gv_slice_of(decoded, gv_escape_decode(raw, decoded)), wanted));
     GV_ASSERT(gv_escape_equals(raw, "usage") == gv_slice_is(wanted, "usage"));
     GV_ASSERT(gv_escape_starts_with(raw, "us") == gv_slice_starts_with(wanted, "us"));
-    GV_ASSERT((gv_escape_find(raw, "sage") != NULL) ==
-              (gv_slice_find(wanted, gv_slice_text("sage")) != NULL));
+    for (size_t i = 0; i < 3; i++) {
+        const char *part = (const char *const[]){
+            "sage", "nid", "61"}[i]; /* the last two may begin inside an escape */
+        GV_ASSERT((gv_escape_find(raw, part) != NULL) ==
+                  (gv_slice_find(wanted, gv_slice_text(part)) != NULL));
+    }
 }
 
 static void check_value(void *owner, struct gv_slice name, struct gv_slice raw, uint32_t depth)

@@ -335,12 +335,19 @@ bool gv_escape_hides(struct gv_slice raw, const char *text)
 const uint8_t *gv_escape_find(struct gv_slice raw, const char *text)
 {
     if (!gv_escape_hides(raw, text)) {
-        return gv_slice_find(raw, gv_slice_text(text));
-    }
-    for (size_t at = 0; at < raw.len; at++) {
-        if (gv_escape_starts_with(gv_slice_of(raw.data + at, raw.len - at), text)) {
-            return raw.data + at;
+        const uint8_t *found = gv_slice_find(raw, gv_slice_text(text));
+        size_t before = found != NULL ? (size_t)(found - raw.data) : 0;
+        before = before < UNIT_BYTES ? before : UNIT_BYTES - 1;
+        if (before == 0 || memchr(found - before, '\\', before) == NULL) {
+            return found; /* it does not begin inside an escape */
         }
+    }
+    for (size_t at = 0; at < raw.len;) {
+        struct gv_slice rest = gv_slice_of(raw.data + at, raw.len - at);
+        if (gv_escape_starts_with(rest, text)) {
+            return rest.data;
+        }
+        at += rest.data[0] == '\\' ? read_escape(rest.data, rest.len).raw_len : 1;
     }
     return NULL;
 }
