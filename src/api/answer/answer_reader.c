@@ -291,14 +291,6 @@ static enum gv_err read_stream(struct gv_answer_reader *reader, struct gv_slice 
 
 /* ---- bodies ---- */
 
-static struct gv_slice without_blanks(struct gv_slice bytes)
-{
-    while (bytes.len > 0 && bytes.data[0] <= ' ') {
-        bytes = gv_slice_of(bytes.data + 1, bytes.len - 1);
-    }
-    return bytes;
-}
-
 /* An object with an id is an answer, even if it is a stored response that tells of its error. */
 static bool is_bare_error(struct gv_slice body, struct gv_verdict *failure)
 {
@@ -319,7 +311,7 @@ static void judge_whole(struct gv_answer_reader *reader, struct gv_slice body)
         (void)judge_events(reader, &body);
         reader->has_output =
             !reader->is_holding && judge_end(reader, reader->has_last_event ? nothing : body);
-    } else if (reader->is_provided && without_blanks(body).len == 0) {
+    } else if (reader->is_provided && gv_splice_trim(body).len == 0) {
         note_failure(reader, (struct gv_verdict){GV_VERDICT_STOPPED, 502});
         reader->lacks_error = true;
     } else if ((format != NULL && body.len > 0 && format->judge_body(body, &verdict)) ||
@@ -347,7 +339,8 @@ static enum gv_err read_whole(struct gv_answer_reader *reader, struct gv_slice a
 static enum gv_err read_provided(struct gv_answer_reader *reader, struct gv_slice all,
                                  struct gv_slice *passed)
 {
-    all = without_blanks(all);
+    const uint8_t *start = gv_splice_trim(all).data;
+    all = gv_slice_of(start, all.len - (size_t)(start - all.data));
     if (all.len > reader->whole_bytes) {
         judge_whole(reader, all);
     }

@@ -94,6 +94,11 @@ static void read_name(struct gv_member_walk *walk, struct gv_slice *bytes)
         to[at] = (char)bytes->data[at];
     }
     walk->path_bytes = (uint8_t)(walk->path_bytes + at);
+    if (at < room && bytes->len - at >= 2 && memcmp(bytes->data + at, "\":", 2) == 0) {
+        walk->state = AT_VALUE;
+        gv_slice_skip(bytes, at + 2);
+        return;
+    }
     while (at < bytes->len) {
         uint32_t c = bytes->data[at++];
         if (walk->escape_bytes >= 2 && gv_encoding_hex_digit((uint8_t)c) < 0) {
@@ -267,15 +272,14 @@ static inline bool step(struct gv_member_walk *walk, const struct gv_walk_place 
         }
         break;
     case AT_NAME:
-        if (c != '"' && c > ' ') { /* the object is empty */
+        if (c <= ' ') {
+            break;
+        }
+        if (c != '"' || (bytes->len > 1 && !may_lead_to_place(walk, places, bytes->data[1]))) {
             walk->state = PASSING;
             return false;
         }
-        if (c == '"') {
-            walk->state = bytes->len == 1 || may_lead_to_place(walk, places, bytes->data[1])
-                              ? IN_NAME
-                              : IN_STRING;
-        }
+        walk->state = IN_NAME;
         break;
     case IN_NAME:
         read_name(walk, bytes);

@@ -130,8 +130,9 @@ static bool find_error(struct gv_slice json, struct gv_slice *error)
 
 bool gv_verdict_find_error(struct gv_slice json, struct gv_verdict *failure)
 {
+    static const struct gv_escape_words words = {{GV_SLICE("error")}};
     struct gv_slice error;
-    if (!find_error(json, &error)) {
+    if (!gv_escape_may_have(json, &words) || !find_error(json, &error)) {
         return false;
     }
     *failure = gv_verdict_of_error_value(error);

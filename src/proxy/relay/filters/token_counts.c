@@ -23,9 +23,11 @@ static enum gv_err on_head(void *state, struct gv_request *request, const struct
 {
     (void)state;
     if (!request->retry.has_begun) {
-        request->usage = (struct gv_usage){.is_lines = has_type(*head, "ndjson")};
-        request->usage.is_stream =
-            request->plan.stream || request->usage.is_lines || gv_answer_is_stream(*head);
+        /* The usual type of a body rules both kinds of stream out, and saves two searches. */
+        bool is_body = gv_slice_is(gv_head_find(*head, "content-type"), "application/json");
+        request->usage = (struct gv_usage){.is_lines = !is_body && has_type(*head, "ndjson")};
+        request->usage.is_stream = request->plan.stream || request->usage.is_lines ||
+                                   (!is_body && gv_answer_is_stream(*head));
     }
     return GV_OK;
 }
