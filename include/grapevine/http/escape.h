@@ -27,9 +27,6 @@ size_t gv_escape_normalise(struct gv_slice raw, uint8_t *out, size_t room);
  */
 size_t gv_escape_normalise_value(struct gv_slice raw, uint8_t *out, size_t room);
 
-/** The length of the string that `raw` begins with, with its quotes. */
-size_t gv_escape_string_len(struct gv_slice raw);
-
 /** Bring the inside of a string to its normal form in place, and return its new length. The closing
  * quote behind it moves up, and spaces fill the gap. */
 size_t gv_escape_rewrite(uint8_t *inside, size_t len);

@@ -239,7 +239,8 @@ static size_t put_without_spaces(uint8_t *out, size_t room, size_t at, struct gv
     return len;
 }
 
-size_t gv_escape_string_len(struct gv_slice raw)
+/* The length of the string that `raw` begins with, with its quotes. */
+static size_t string_len(struct gv_slice raw)
 {
     const uint8_t *end = raw.data + raw.len;
     const uint8_t *inside = raw.data + 1;
@@ -256,7 +257,7 @@ size_t gv_escape_normalise_value(struct gv_slice raw, uint8_t *out, size_t room)
     for (size_t at = 0; at < raw.len;) {
         struct gv_slice rest = gv_slice_of(raw.data + at, raw.len - at);
         if (rest.data[0] == '"') {
-            struct gv_slice string = gv_slice_of(rest.data, gv_escape_string_len(rest));
+            struct gv_slice string = gv_slice_of(rest.data, string_len(rest));
             bool fits = len < room;
             len += gv_escape_normalise(string, fits ? out + len : NULL, fits ? room - len : 0);
             at += string.len;

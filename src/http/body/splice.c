@@ -303,47 +303,25 @@ static enum gv_err append_fields(const struct gv_splice_field *fields, size_t co
     return GV_OK;
 }
 
-/* Consecutive members to be copied in one piece. */
-struct kept {
-    const uint8_t *from; /* NULL: none */
-    const uint8_t *to;
-    bool needs_comma; /* something was written before them */
-};
-
-static enum gv_err flush(struct kept *kept, struct gv_buf *out)
-{
-    if (kept->from == NULL) {
-        return GV_OK;
-    }
-    enum gv_err err = kept->needs_comma ? gv_buf_append(out, gv_slice_of(",", 1)) : GV_OK;
-    if (err == GV_OK) {
-        err = gv_buf_append(out, gv_slice_of(kept->from, (size_t)(kept->to - kept->from)));
-    }
-    kept->from = NULL;
-    kept->needs_comma = true;
-    return err;
-}
-
 enum gv_err gv_splice(struct gv_slice body, const struct gv_splice_field *fields, size_t count,
                       struct gv_buf *out)
 {
     struct members members = {.scanner = scanner_of(body)};
-    struct kept kept = {.needs_comma = count > 0};
+    const uint8_t *kept_to = NULL; /* the end of the previous member, if that was kept */
     size_t had = out->len;
     enum gv_err err = gv_buf_append_text(out, "{");
     err = err == GV_OK ? append_fields(fields, count, out) : err;
     while (err == GV_OK && next_member(&members)) {
-        if (is_replaced(members.name, fields, count)) {
-            err = flush(&kept, out);
-        } else {
-            kept.from = kept.from == NULL ? members.whole.data : kept.from;
-            kept.to = members.whole.data + members.whole.len;
-        }
+        bool is_kept = !is_replaced(members.name, fields, count);
+        struct gv_slice pieces[] = {
+            gv_slice_of(",", kept_to == NULL && out->len > had + 1 ? 1 : 0),
+            since(&members.scanner, kept_to != NULL ? kept_to : members.whole.data)};
+        err = gv_splice_append(pieces, is_kept ? 2 : 0, out);
+        kept_to = is_kept ? members.scanner.at : NULL;
     }
     if (err == GV_OK) {
-        err = is_all(&members) ? flush(&kept, out) : GV_EINVAL;
+        err = is_all(&members) ? gv_buf_append_text(out, "}") : GV_EINVAL;
     }
-    err = err == GV_OK ? gv_buf_append_text(out, "}") : err;
     out->len = err == GV_OK ? out->len : had; /* no incomplete output */
     return err;
 }
