@@ -7,6 +7,7 @@
 
 #define POOL_SIZE     4
 #define REQUEST_COUNT 200
+#define BURST_SIZE    32
 
 static atomic_int versions[2 * POOL_SIZE]; /* by place among the fakes; prefill comes first */
 static atomic_int prefill_count;
@@ -101,4 +102,30 @@ static void nodes_learn_which_pairs_work_and_blame_no_worker(void)
     }
 }
 
-GV_SUITE("integration/pair_versions", GV_CASE(nodes_learn_which_pairs_work_and_blame_no_worker))
+static void no_request_of_a_burst_fails_while_the_node_learns(void)
+{
+    for (uint64_t seed = 0; seed < 8; seed++) {
+        struct gv_world_node *node = start("prefix_cost");
+        if (seed % 2 == 1) {
+            CU_ASSERT_EQUAL(send_requests(node, 0), 0);
+        }
+        upgrade_half(seed);
+        for (int burst = 0; burst < 4; burst++) {
+            int fds[BURST_SIZE];
+            for (int i = 0; i < BURST_SIZE; i++) {
+                char prompt[900];
+                gv_world_prompt(prompt, sizeof prompt, 1000 + burst * BURST_SIZE + i);
+                fds[i] = gv_world_send_chat(node, prompt, false);
+            }
+            for (int i = 0; i < BURST_SIZE; i++) {
+                CU_ASSERT_EQUAL(gv_talk_finish(fds[i]).status, 200);
+            }
+        }
+        CU_ASSERT_FALSE(gv_process_has_said(&node->process, "pair.blamed"));
+        CU_ASSERT_FALSE(gv_process_has_said(&node->process, "worker.breaker"));
+        gv_world_end(&world);
+    }
+}
+
+GV_SUITE("integration/pair_versions", GV_CASE(nodes_learn_which_pairs_work_and_blame_no_worker),
+         GV_CASE(no_request_of_a_burst_fails_while_the_node_learns))

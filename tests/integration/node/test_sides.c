@@ -67,6 +67,14 @@ static void register_engine(const struct gv_world_worker *worker)
     CU_ASSERT_EQUAL_FATAL(status / 100, 2);
 }
 
+static void register_side(enum side side)
+{
+    register_engine(side == REGULAR ? regular : prefill);
+    if (side == PAIRED) {
+        register_engine(decode);
+    }
+}
+
 static void await_healthy(long count)
 {
     for (size_t i = 0; i < world.node_count; i++) {
@@ -366,10 +374,10 @@ static void a_stream_is_continued_on_the_other_side(void)
         gv_world_fault(answering, "{\"kind\":\"hang_mid_stream\",\"after_bytes\":1500}");
         world.node_flags = flags;
         gv_world_add_node(&world, NULL);
-        for (size_t i = 0; i < fleet.worker_count; i++) {
-            if (!is_late || (&fleet.workers[i] == regular) == (first == REGULAR)) {
-                register_engine(&fleet.workers[i]);
-            }
+        enum side second = first == REGULAR ? PAIRED : REGULAR;
+        register_side(first);
+        if (!is_late) {
+            register_side(second);
         }
         await_healthy(!is_late ? 3 : first == REGULAR ? 1 : 2);
         int fd = -1;
@@ -380,10 +388,8 @@ static void a_stream_is_continued_on_the_other_side(void)
             fd = send_count(seed, 900);
             GV_AWAIT(gv_talk_count_arrived(fd, " 101\"") == 1);
         }
-        for (size_t i = 0; is_late && i < fleet.worker_count; i++) {
-            if ((&fleet.workers[i] == regular) != (first == REGULAR)) {
-                register_engine(&fleet.workers[i]);
-            }
+        if (is_late) {
+            register_side(second);
         }
         await_healthy(3);
         gv_process_kill(&answering->process);
@@ -419,6 +425,64 @@ static void queued_requests_move_to_the_side_that_is_left(void)
     }
 }
 
+/* Only one side stands still, and the other joins when requests wait for the first. */
+static void queued_requests_move_to_a_side_with_room(void)
+{
+    for (int number = 0; number < 4; number++) {
+        const char *const flags[] = {"--pd-protocol", kind_of(number),
+                                     "--worker-freeze-timeout-secs", "0", NULL};
+        enum side busy = number < 2 ? REGULAR : PAIRED;
+        int fds[QUEUED_COUNT];
+        start_engines(kind_of(number));
+        struct gv_world_worker *frozen = busy == REGULAR ? regular : prefill;
+        const char *key = busy == REGULAR ? "regular::mock-model" : "prefill::mock-model";
+        gv_world_add_node(&world, flags);
+        register_side(busy);
+        await_healthy(busy == REGULAR ? 1 : 2);
+        gv_world_control(frozen, "/_mock/speed", "{\"percent\":0}");
+        for (int i = 0; i < QUEUED_COUNT; i++) {
+            fds[i] = send_count(i, 40000);
+        }
+        GV_AWAIT(has_queue(key));
+        register_side(busy == REGULAR ? PAIRED : REGULAR);
+        GV_AWAIT(gv_world_stat(busy == REGULAR ? decode : regular, "requests") > 0);
+        set_speed("{\"percent\":100}");
+        for (int i = 0; i < QUEUED_COUNT; i++) {
+            expect_count(fds[i]);
+        }
+        end();
+    }
+}
+
+/* An operator replaces one side by the other while an answer is under way. */
+static void a_stream_leaves_a_side_that_is_drained(void)
+{
+    for (int number = 0; number < 4; number++) {
+        const char *const flags[] = {"--pd-protocol",
+                                     kind_of(number),
+                                     "--drain-timeout-secs",
+                                     "1",
+                                     "--worker-silence-timeout-secs",
+                                     "0",
+                                     NULL};
+        enum side first = number < 2 ? REGULAR : PAIRED;
+        start_engines(kind_of(number));
+        struct gv_world_worker *answering = first == REGULAR ? regular : decode;
+        gv_world_fault(answering, "{\"kind\":\"hang_mid_stream\",\"after_bytes\":1500}");
+        gv_world_add_node(&world, flags);
+        register_side(first);
+        await_healthy(first == REGULAR ? 1 : 2);
+        int fd = send_count(0, 900);
+        GV_AWAIT(gv_talk_count_arrived(fd, " 101\"") == 1);
+        register_side(first == REGULAR ? PAIRED : REGULAR);
+        await_healthy(3);
+        CU_ASSERT_EQUAL(gv_world_remove_worker(&world.nodes[0], answering->url), 202);
+        expect_count(fd);
+        CU_ASSERT_TRUE(gv_process_await(&world.nodes[0].process, "cause=drained", NULL, 0));
+        end();
+    }
+}
+
 static void a_request_that_waits_for_a_worker_takes_either_side(void)
 {
     for (int number = 0; number < 4; number++) {
@@ -438,16 +502,16 @@ static void a_request_that_waits_for_a_worker_takes_either_side(void)
                               "{\"model\":\"mock-model\",\"prompt\":\"a\",\"max_tokens\":3,"
                               "\"kv_transfer_params\":{\"mark\":\"of the client\"}}");
         GV_AWAIT(gv_world_has_metric(&world.nodes[0], "reason=\"worker\"} 1"));
-        for (size_t i = 0; i < fleet.worker_count; i++) {
-            if ((&fleet.workers[i] == regular) == (coming == REGULAR)) {
-                register_engine(&fleet.workers[i]);
-            }
-        }
+        register_side(coming);
         struct gv_reply reply = gv_talk_finish(fd);
         CU_ASSERT_EQUAL(side_of(&reply), coming);
         CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "\"completion_tokens\":3"));
         CU_ASSERT_FALSE(gv_world_was_sent(prefill, "of the client"));
         CU_ASSERT_FALSE(gv_world_was_sent(decode, "of the client"));
+        /* The gauges of a known model follow the side that it really has. */
+        GV_AWAIT(!gv_world_has_metric(
+            &world.nodes[0], coming == REGULAR ? "gv_model_engines_ready{pool=\"decode\""
+                                               : "gv_model_engines_ready{pool=\"regular\""));
         end();
     }
 }
@@ -460,4 +524,6 @@ GV_VIRTUAL_SUITE("node/sides", GV_CASE(each_model_uses_its_own_pools_however_the
                  GV_CASE(a_side_that_answers_with_errors_is_left),
                  GV_CASE(a_stream_is_continued_on_the_other_side),
                  GV_CASE(queued_requests_move_to_the_side_that_is_left),
+                 GV_CASE(queued_requests_move_to_a_side_with_room),
+                 GV_CASE(a_stream_leaves_a_side_that_is_drained),
                  GV_CASE(a_request_that_waits_for_a_worker_takes_either_side))
