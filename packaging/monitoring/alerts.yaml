@@ -23,12 +23,21 @@ groups:
 
       - alert: GrapevineModelUnavailable
         # Where engines may be scaled to zero, a model needs a worker only ten minutes after it was asked for.
+        # A model with regular workers and pairs is available while it has either.
         expr: |
-          max by (namespace, job, pool, model) (gv_model_workers_ready) == 0
-          unless on (namespace, job) gv_worker_wait_limit_seconds > 0
-          or
-          max by (namespace, job, pool, model) (max_over_time(gv_model_engines_ready[15m])) == 0
-          and on (namespace, job, pool, model) max_over_time(gv_model_engines_needed[5m] offset 10m) > 0
+          (
+            max by (namespace, job, pool, model) (gv_model_workers_ready) == 0
+            unless on (namespace, job) gv_worker_wait_limit_seconds > 0
+            or
+            max by (namespace, job, pool, model) (max_over_time(gv_model_engines_ready[15m])) == 0
+            and on (namespace, job, pool, model) max_over_time(gv_model_engines_needed[5m] offset 10m) > 0
+          )
+          unless on (namespace, job, model) (
+            gv_model_workers_ready{pool="regular"} > 0
+            or
+            gv_model_workers_ready{pool="prefill"} > 0
+            and on (namespace, job, model) gv_model_workers_ready{pool="decode"} > 0
+          )
         for: 2m
         labels: {severity: critical}
         annotations:

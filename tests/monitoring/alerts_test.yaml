@@ -38,6 +38,23 @@ tests:
         eval_time: 4m
         exp_samples: [{labels: '{job="fixed"}', value: 2}, {labels: '{job="old"}', value: 2}]
 
+  - name: a model with regular workers and pairs is unavailable only without both
+    interval: 1m
+    input_series:
+      - {series: 'gv_model_workers_ready{job="j", instance="a", pool="regular", model="regular-left"}', values: 1x9}
+      - {series: 'gv_model_workers_ready{job="j", instance="a", pool="prefill", model="regular-left"}', values: 1x9}
+      - {series: 'gv_model_workers_ready{job="j", instance="a", pool="decode", model="regular-left"}', values: 0x9}
+      - {series: 'gv_model_workers_ready{job="j", instance="a", pool="regular", model="pair-left"}', values: 0x9}
+      - {series: 'gv_model_workers_ready{job="j", instance="a", pool="prefill", model="pair-left"}', values: 1x9}
+      - {series: 'gv_model_workers_ready{job="j", instance="a", pool="decode", model="pair-left"}', values: 1x9}
+      - {series: 'gv_model_workers_ready{job="j", instance="a", pool="regular", model="down"}', values: 0x9}
+      - {series: 'gv_model_workers_ready{job="j", instance="a", pool="prefill", model="down"}', values: 1x9}
+      - {series: 'gv_model_workers_ready{job="j", instance="a", pool="decode", model="down"}', values: 0x9}
+    promql_expr_test:
+      - expr: count by (model) (ALERTS{alertname="GrapevineModelUnavailable", alertstate="firing"})
+        eval_time: 4m
+        exp_samples: [{labels: '{model="down"}', value: 2}]
+
   - name: an engine's 401 is critical and a client's is not; a 5xx counts once, also at an older node
     interval: 1m
     input_series:
