@@ -91,12 +91,11 @@ static const struct {
      "worker-overload-waiting-requests sse-keepalive-secs retry-max-retries "
      "retry-initial-backoff-ms retry-max-backoff-ms retry-backoff-multiplier cb-failure-threshold "
      "cb-success-threshold cb-timeout-duration-secs cb-window-duration-secs "
-     "health-check-timeout-secs load-monitor-interval shutdown-grace-period-secs drain-settle-secs "
-     "rl-control-timeout-secs rl-fanout-concurrency",
+     "health-check-timeout-secs load-monitor-interval shutdown-grace-period-secs drain-settle-secs",
      false},
     {"prefix-token-count prefix-hash-load-factor max-tree-size manual-max-idle-secs "
      "queue-timeout-secs health-check-interval-secs health-failure-threshold "
-     "health-success-threshold",
+     "health-success-threshold rl-control-timeout-secs rl-fanout-concurrency",
      true},
 };
 

@@ -506,7 +506,7 @@ void gv_health_check_tick(struct gv_health_check *check)
         gv_health_check_set_state(check, GV_WORKER_READY, "");
         return;
     }
-    /* A trainer adds its engines over the API, and takes their memory away between rollouts. SGLang
+    /* A trainer takes the memory of its engines away between rollouts. SGLang
      * would generate a token for a check. The first checks have found its kind and models. */
     const struct gv_config *config = probe->shared->config;
     if (config->enable_rl && config->disable_health_check && worker != NULL &&

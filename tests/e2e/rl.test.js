@@ -6,7 +6,7 @@ import { describe, test } from 'node:test';
 import { NEEDS_RELEASES, inMesh, releaseOf, startCluster, startEngine, startNode, startReadyCluster } from './cluster.js';
 import { stop } from './programs.js';
 import { until, untilAll } from './until.js';
-import { OPERATOR_KEY, awaitMembers, awaitWorkers, bearer, read, statsOf, sumOf, workersOf } from './views.js';
+import { OPERATOR_KEY, awaitMembers, awaitWorkers, bearer, overviewWhen, read, statsOf, sumOf, workersOf } from './views.js';
 
 const ENGINE_KEY = 'key-of-the-engines';
 const KEYS = ['--control-plane-api-keys', `1:ann:admin:${OPERATOR_KEY}`, '2:bob:user:reader', '--worker-admin-api-key', ENGINE_KEY];
@@ -90,6 +90,34 @@ describe('RL frameworks', { concurrency: true, timeout: 600_000 }, () => {
     await untilAll('no engine is listed', nodes, async (node) => (await succeeds(node, 'GET', '/list_workers')).urls.length === 0);
   });
 
+  test('workers are named by their URL as at sglang-router 0.2, also engines with ranks', async (t) => {
+    const [plain, ranked] = await Promise.all([startEngine(t), startEngine(t, '--dp-size', '2')]);
+    const node = await startNode(t, '--dp-aware');
+    const listed = async () => (await succeeds(node, 'GET', '/list_workers')).urls.sort();
+    for (const remove of [(url) => ['POST', `/remove_worker?url=${url}`], (url) => ['POST', '/remove_worker', { url }],
+      (url) => ['DELETE', `/workers/${encodeURIComponent(`${url}/`)}`]]) {
+      await succeeds(node, 'POST', `/add_worker?url=${encodeURIComponent(plain.url)}`);
+      await succeeds(node, 'POST', '/add_worker', { url: ranked.url });
+      await awaitEngines([node], 3);
+      assert.deepEqual(await listed(), [plain.url, ranked.url].sort());
+      assert.equal((await succeeds(node, 'GET', `/workers/${encodeURIComponent(ranked.url)}`)).dp_size, 2);
+      assert.equal((await call(node, 'POST', `/add_worker?url=${ranked.url}`)).status, 409);
+      for (const { url } of [plain, ranked]) assert.ok((await call(node, ...remove(url))).status < 300);
+      assert.deepEqual(await listed(), []);
+      await until('they are gone', async () => (await workersOf(node)).length === 0);
+      assert.equal((await call(node, ...remove(plain.url))).json.code, 'WORKER_NOT_FOUND');
+    }
+    for (const path of ['/add_worker', '/add_worker?url=ftp://a', '/remove_worker']) {
+      assert.equal((await call(node, 'POST', path)).json.code, 'BAD_REQUEST');
+    }
+    await until('the audit log has the URL', () => new RegExp(`admin.audit .*path=/add_worker .*url=${plain.url} `).test(node.log));
+  });
+
+  test("the router of SGLang's recipes starts", async (t) => {
+    const node = await startNode(t, '--health-check-interval-secs', '999999');
+    await until('the note', () => node.log.includes('999999 is taken as 86400'));
+  });
+
   test('an abort through a node without any option covers the queues of all nodes, for both engines', async (t) => {
     for (const [kind, path, body] of [[[], '/abort_request', { abort_all: true }], [VLLM, '/abort_requests', {}]]) {
       const engine = await startEngine(t, ...SLOW, ...kind);
@@ -111,6 +139,8 @@ describe('RL frameworks', { concurrency: true, timeout: 600_000 }, () => {
     await until('the engines have all', async () => await inEngines(engines) === ROLLOUTS);
     await Promise.all((await workersOf(nodes[0])).map((worker) => succeeds(worker, 'POST', '/abort_request', { abort_all: true })));
     assert.deepEqual(new Set(await reasonsOf(rollouts)), new Set(['abort']));
+    const overview = await overviewWhen(nodes[0], ({ traffic }) => traffic.requests_per_s > 0);
+    assert.doesNotMatch(JSON.stringify(overview.alarms), /abort/);
   });
 
   test('an engine that slime has added is checked only until it is ready', async (t) => {
@@ -135,6 +165,7 @@ describe('RL frameworks', { concurrency: true, timeout: 600_000 }, () => {
       return await inEngines([engine]) + await waitingAt(node) === 0;
     });
     await Promise.all(rollouts);
+    await overviewWhen(node, ({ alarms }) => /abort/.test(JSON.stringify(alarms))); // no trainer was announced
   });
 
   test('requests wait for a paused engine with --enable-rl', async (t) => {
@@ -230,7 +261,8 @@ describe('RL frameworks', { concurrency: true, timeout: 600_000 }, () => {
 
   test('/v1/rl has the errors of SMG, and is off without --enable-rl', async (t) => {
     const [engine, doomed] = await Promise.all([1, 2].map(() => startEngine(t, '--speed', '0')));
-    const [node] = await startReadyCluster(t, 1, ['--enable-rl', '--rl-fanout-concurrency', '1', '--worker-urls', engine.url, doomed.url]);
+    const [node] = await startReadyCluster(t, 1,
+      ['--enable-rl', '--disable-health-check', '--rl-fanout-concurrency', '1', '--worker-urls', engine.url, doomed.url]);
     const { id } = (await workersOf(node)).find(({ url }) => url === doomed.url);
     const longest = `engine!=${'x'.repeat(4095 - 'engine!='.length)}`;
     for (const [path, status, error] of [

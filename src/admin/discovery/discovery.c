@@ -60,7 +60,8 @@ static bool list_worker(const struct gv_discovery *discovery, json_t *spec,
     struct gv_worker worker;
     gv_worker_blank(&worker);
     worker.source = GV_SOURCE_FLAG;
-    worker.health.is_off = options->config->disable_health_check != 0;
+    /* A trainer selects engines by their kind, which only a check finds; see health_check.c. */
+    worker.health.is_off = options->config->disable_health_check && !options->config->enable_rl;
     worker.node_key = gv_config_worker_key(options->config);
     json_t *marks = json_pack("{s:{s:s?}}", "labels", GV_LABEL_DISCOVERY,
                               source != FLAGS ? gv_discovery_source_name(source) : NULL);

@@ -173,6 +173,7 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
         .status = status_of(request),
         .outcome = outcome,
         .problem = request->problem,
+        .expects_aborts = request->proxy->shared->config->enable_rl,
         .worker = leg->endpoint != NULL ? leg->endpoint->url : "",
         .prefill = is_pair && prompt_leg->endpoint != NULL ? prompt_leg->endpoint->url : "",
         .decision = leg->endpoint != NULL ? &leg->reservation.decision : NULL,

@@ -70,6 +70,7 @@ struct gv_access_record {
     const char *model_rule;  /* with `asked_model`: the name of that rule, which may be a pattern */
     const char *chosen_model;           /* with `asked_model`: the model that the rule chose */
     const char *fallback_reason;        /* static; NULL without `asked_model` */
+    bool expects_aborts;                /* a trainer aborts rollouts in every step */
     bool is_fallback;                   /* the first choice had no worker, or too long a queue */
     const struct gv_decision *decision; /* that chose the worker; NULL none */
     const struct gv_decision *prefill_decision; /* NULL none */

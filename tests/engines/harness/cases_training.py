@@ -49,7 +49,7 @@ def run_benchmark(fleet: Fleet, backend: str) -> float:
         ask(router.port, "/workers", {"url": fleet.engines[0].url})
         benchmark.wait_until_ended()
         waited_s = metric(router.admin_port, "gv_queue_wait_seconds_sum") / PROMPTS
-        expect(result.exists(), f"{backend}: the benchmark has no result: {benchmark.text()[-500:]}")
+        expect(result.exists(), f"{backend}: the benchmark has no result, as when all fail: {benchmark.text()[-500:]}")
     report = json.loads(result.read_text())
     errors = [error[-200:] for error in report["errors"] if error]
     expect(report["completed"] == PROMPTS, f"{backend}: {report['completed']} of {PROMPTS} completed; {errors[:1]}")

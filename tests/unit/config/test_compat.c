@@ -303,7 +303,7 @@ static void small_numbers_that_work_at_other_routers_are_raised(void)
     struct gv_slice name;
     const char *at = "prefix-token-count prefix-hash-load-factor max-tree-size max-idle-secs "
                      "queue-timeout-secs health-check-interval-secs health-failure-threshold "
-                     "health-success-threshold";
+                     "health-success-threshold rl-control-timeout-secs rl-fanout-concurrency";
     while (gv_option_next_word(&at, &name)) {
         expect_nearest(name, "0", true);
     }

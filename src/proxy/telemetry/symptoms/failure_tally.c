@@ -110,9 +110,10 @@ static enum gv_fault fault_of(const struct gv_access_record *record, uint64_t no
         return GV_FAULT_CLIENT;
     case GV_OUTCOME_PROBLEM:
         return fault_of_problem(record->problem);
+    case GV_OUTCOME_ABORTED:
+        return record->expects_aborts ? GV_FAULT_NONE : GV_FAULT_SERVICE;
     case GV_OUTCOME_CUT:
     case GV_OUTCOME_FAILED:
-    case GV_OUTCOME_ABORTED:
         break;
     }
     return GV_FAULT_SERVICE;
