@@ -315,8 +315,6 @@ static void check_error_codes(struct gv_loading *loading)
 static void check_tenant_path(struct gv_loading *loading, const char *text)
 {
     const struct gv_config_list *for_operators = &loading->config->open_engine_paths;
-    const struct gv_option *option = gv_option_find(gv_slice_text("open-engine-paths"));
-    bool is_default = loading->origins[gv_option_index(option)] == GV_ORIGIN_DEFAULT;
     struct gv_path_rule rule;
     char normal[GV_PATH_BYTES_MAX];
     if (!gv_path_rule_parse(text, &rule) || !gv_path_normalise(rule.path, normal)) {
@@ -324,9 +322,9 @@ static void check_tenant_path(struct gv_loading *loading, const char *text)
                         "--open-tenant-paths: '%s' has none of the forms /api/ps, GET:/api/ps and "
                         "/custom/*",
                         text);
-    } else if (!rule.is_folder && (gv_path_reach(rule.method, normal) == GV_PATH_ALL ||
-                                   (!is_default && gv_path_is_any(normal, for_operators->items,
-                                                                  for_operators->count)))) {
+    } else if (!rule.is_folder &&
+               (gv_path_reach(rule.method, normal) == GV_PATH_ALL ||
+                gv_path_is_any(normal, for_operators->items, for_operators->count))) {
         gv_config_error(loading,
                         "--open-tenant-paths: '%s' goes to all workers and needs the key of an "
                         "operator; leave it out here",

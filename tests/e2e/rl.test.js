@@ -2,6 +2,7 @@
 // to the node of their --sglang-router-ip and --sglang-router-port.
 import assert from 'node:assert/strict';
 import { randomInt } from 'node:crypto';
+import { readFileSync } from 'node:fs';
 import { describe, test } from 'node:test';
 import { NEEDS_RELEASES, inMesh, releaseOf, startCluster, startEngine, startNode, startReadyCluster } from './cluster.js';
 import { stop } from './programs.js';
@@ -111,6 +112,16 @@ describe('RL frameworks', { concurrency: true, timeout: 600_000 }, () => {
       assert.equal((await call(node, 'POST', path)).json.code, 'BAD_REQUEST');
     }
     await until('the audit log has the URL', () => new RegExp(`admin.audit .*path=/add_worker .*url=${plain.url} `).test(node.log));
+  });
+
+  test('the flags that the page on SMG names open the profiler', async (t) => {
+    const page = readFileSync(new URL('../../docs/smg.md', import.meta.url), 'utf8');
+    const ways = /profiler .* until you add `(.*?)` or `(.*?)`/.exec(page).slice(1).map((flags) => flags.split(' '));
+    const engine = await startEngine(t);
+    for (const [flags, status] of [[[], 403], ...ways.map((way) => [way, 200])]) {
+      const [node] = await startReadyCluster(t, 1, [...flags, '--worker-urls', engine.url]);
+      assert.equal((await call(node, 'POST', '/start_profile', {})).status, status, flags.join(' '));
+    }
   });
 
   test("the router of SGLang's recipes starts", async (t) => {

@@ -68,7 +68,7 @@ test('an aborted stream reaches the engine', async () => {
 test('a path that engines do not know is their 404; one that would harm them is closed', async () => {
   const post = (path) => client().post(path, { body: {} }).then(() => null, (error) => error);
   assert.ok(await post('/nothing') instanceof OpenAI.NotFoundError);
-  const closed = await post('/../sleep');
+  const closed = await post('/../start_profile');
   assert.ok(closed instanceof OpenAI.PermissionDeniedError);
   assert.equal(closed.code, 'closed_path');
 });

@@ -164,17 +164,17 @@ static void only_known_paths_pass_if_that_is_configured(void)
 static void administration_of_engines_is_refused_however_it_is_written(void)
 {
     static const char *const paths[] = {
-        "/set_trace_level",
-        "/SET_trace_level",
-        "//set_trace_level/",
-        "/base/set_trace_level",
+        "/start_profile",
+        "/START_profile",
+        "//start_profile/",
+        "/base/start_profile",
         "/sleep",
-        "/%73et%5Ftrace_level",
-        "/%2573et_trace_level",
+        "/%73tart%5Fprofile",
+        "/%2573tart_profile",
         "/v1/update_weights",
         "/collective_rpc?method=x",
         "/release_memory_occupation",
-        "/set_trace_level%3fx",
+        "/start_profile%3fx",
     };
     struct gv_reply reply;
     struct gv_world_node *node = gv_world_start_with(&world, 1, sglang, NULL);
@@ -187,19 +187,6 @@ static void administration_of_engines_is_refused_however_it_is_written(void)
         CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "--open-engine-paths"));
     }
     CU_ASSERT_EQUAL(gv_world_stat(&world.workers[0], "requests"), 0);
-    gv_world_end(&world);
-}
-
-static void profiles_are_open_to_operators_until_the_list_of_paths_is_emptied(void)
-{
-    static const char *const closed[] = {"--open-engine-paths=", NULL};
-    struct gv_world_node *node = gv_world_start_with(&world, 2, sglang, NULL);
-    struct gv_reply reply = ask(node->port, "POST", "/start_profile", "{}");
-    GV_ASSERT_REPLY(reply, 200, "2 of 2 workers");
-    CU_ASSERT_EQUAL(ask(node->port, "POST", "/stop_profile", "{}").status, 200);
-    gv_world_end(&world);
-    node = gv_world_start_with(&world, 1, sglang, closed);
-    CU_ASSERT_EQUAL(ask(node->port, "POST", "/start_profile", "{}").status, 403);
     gv_world_end(&world);
 }
 
@@ -401,7 +388,6 @@ GV_SUITE("integration/paths", GV_CASE(every_path_of_an_engine_is_answered_by_it)
          GV_CASE(a_path_that_nobody_knows_is_the_engines_to_judge),
          GV_CASE(only_known_paths_pass_if_that_is_configured),
          GV_CASE(administration_of_engines_is_refused_however_it_is_written),
-         GV_CASE(profiles_are_open_to_operators_until_the_list_of_paths_is_emptied),
          GV_CASE(an_opened_path_reaches_all_workers_and_needs_an_operators_key),
          GV_CASE(the_routers_own_paths_are_not_forwarded_in_another_spelling),
          GV_CASE(a_key_may_come_as_x_api_key), GV_CASE(a_dialog_finds_its_worker_in_every_api),

@@ -325,20 +325,9 @@ static void enable_rl_turns_admission_off_unless_that_is_given(void)
     done(&run);
 }
 
-static void profiles_may_still_be_opened_to_tenants(void)
-{
-    struct run run;
-    load(&run, FLAGS("--open-tenant-paths=/start_profile"), NULL);
-    CU_ASSERT_EQUAL(run.outcome, GV_CONFIG_RUN);
-    done(&run);
-    refuses(FLAGS("--open-tenant-paths=/start_profile", "--open-engine-paths=/start_profile"),
-            "leave it out here");
-}
-
 GV_SUITE("config/compat", GV_CASE(no_number_is_too_large_for_a_flag_of_the_three_routers),
          GV_CASE(small_numbers_that_work_at_other_routers_are_raised),
          GV_CASE(enable_rl_turns_admission_off_unless_that_is_given),
-         GV_CASE(profiles_may_still_be_opened_to_tenants),
          GV_CASE(no_flag_of_the_three_routers_is_unknown),
          GV_CASE(flags_that_other_routers_call_otherwise_set_our_options),
          GV_CASE(their_names_work_in_files_too),
