@@ -23,13 +23,15 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
     }
     struct gv_slice body = gv_slice_of(data, size);
-    char item[1024];
-    char *items[] = {item, item};
-    (void)gv_slice_copy_text(gv_text_take_line(&body), item, sizeof item);
-    struct gv_config config = {.tenant_models = {items, 2}, .trust_tenant_header = 1};
+    struct gv_slice item = gv_text_take_line(&body);
+    struct gv_config config = {.trust_tenant_header = 1};
     struct gv_buf errors;
     gv_buf_init(&errors, GV_MEM_GENERAL, 65536);
-    gv_config_check_tenant_models(&(struct gv_loading){.config = &config, .err = &errors});
+    struct gv_loading loading = {.config = &config, .err = &errors};
+    for (int i = 0; i < 2; i++) {
+        gv_config_add_text(&loading, &config.tenant_models, item, "the item");
+    }
+    gv_config_check_tenant_models(&loading);
     struct gv_allowlist list = gv_allowlist_of(&config, gv_slice_text("a"));
     const struct gv_head head = {.headers = &type, .header_count = 1, .query = body};
     (void)gv_model_fields_check_json(body, accepts, &list);
@@ -38,7 +40,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (gv_buf_append(&errors, body) == GV_OK) {
         gv_model_fields_blank_in_error(&errors);
     }
-    gv_mem_free(GV_MEM_GENERAL, config.allowlists);
+    gv_config_drop_tenants(&config);
     gv_buf_deinit(&errors);
     return 0;
 }
