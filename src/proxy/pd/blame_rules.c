@@ -36,27 +36,46 @@ static bool have_failed(const struct gv_blame_history *history, uint32_t prefill
     return false;
 }
 
+/* The consecutive failures of the worker of `leg` in failure `at`, as the request last saw them. */
+static uint32_t latest_count(const struct gv_blame_history *history, uint32_t at, uint32_t leg)
+{
+    uint32_t latest = history->count - 1;
+    while (history->failures[latest].workers[leg].index !=
+           history->failures[at].workers[leg].index) {
+        latest -= 1;
+    }
+    return history->failures[latest].workers[leg].handovers.failure_count;
+}
+
 /* Among the workers that the request has tried for `leg`, the index of the one with the fewest
  * consecutive failures. */
 static uint32_t find_least_failed(const struct gv_blame_history *history, uint32_t leg)
 {
-    const struct gv_blame_worker *best = &last_of(history)->workers[leg];
+    uint32_t best = history->count - 1;
     for (uint32_t i = 0; i < history->count; i++) {
-        const struct gv_blame_worker *worker = &history->failures[i].workers[leg];
-        bool is_latest = true; /* no later entry has a newer count for this worker */
-        for (uint32_t later = i + 1; later < history->count; later++) {
-            is_latest = is_latest && history->failures[later].workers[leg].index != worker->index;
-        }
-        if (is_latest && worker->handovers.failure_count < best->handovers.failure_count) {
-            best = worker;
+        best = latest_count(history, i, leg) < latest_count(history, best, leg) ? i : best;
+    }
+    return history->failures[best].workers[leg].index;
+}
+
+/* Does a chain of common workers lead from the failure `from` to the failure `to`? */
+static bool are_linked(const struct gv_blame_history *history, uint32_t from, uint32_t to)
+{
+    uint32_t reached = 1U << from;
+    for (uint32_t step = 0; step < history->count; step++) {
+        for (uint32_t i = 0; i < history->count * history->count; i++) {
+            const struct gv_blame_worker *one = history->failures[i / history->count].workers;
+            const struct gv_blame_worker *other = history->failures[i % history->count].workers;
+            bool shares = one[0].index == other[0].index || one[1].index == other[1].index;
+            reached |= shares ? (reached >> i / history->count & 1U) << i % history->count : 0;
         }
     }
-    return best->index;
+    return (reached >> to & 1U) != 0;
 }
 
 /* Choose a pair of workers that the request has tried, but not together, with the fewest failures
- * in sum. Returns false if there is no such pair. */
-static bool choose_untried(struct gv_blame_history *history)
+ * in sum. With `crosses`, their failures must not be linked. Returns false if there is none. */
+static bool choose_untried(struct gv_blame_history *history, bool crosses)
 {
     uint64_t fewest = UINT64_MAX;
     for (uint32_t i = 0; i < history->count * history->count; i++) {
@@ -64,8 +83,10 @@ static bool choose_untried(struct gv_blame_history *history)
             &history->failures[i / history->count].workers[GV_LEG_PREFILL];
         const struct gv_blame_worker *decode =
             &history->failures[i % history->count].workers[GV_LEG_DECODE];
-        uint64_t sum = (uint64_t)prefill->handovers.failure_count + decode->handovers.failure_count;
-        if (sum < fewest && !have_failed(history, prefill->index, decode->index)) {
+        uint64_t sum = (uint64_t)latest_count(history, i / history->count, GV_LEG_PREFILL) +
+                       latest_count(history, i % history->count, GV_LEG_DECODE);
+        if (sum < fewest && !have_failed(history, prefill->index, decode->index) &&
+            !(crosses && are_linked(history, i / history->count, i % history->count))) {
             fewest = sum;
             history->next[GV_LEG_PREFILL] = prefill->index;
             history->next[GV_LEG_DECODE] = decode->index;
@@ -93,11 +114,16 @@ static bool has_one_cause(const struct gv_blame_history *history)
  * equally often, the prefill worker is replaced to tell them apart.
  *
  * If no single worker explains all failures, the pools probably have engines of two versions. Then
- * a new pair is a guess, while each replaced partner is one of the wrong version less.
+ * a new pair is a guess, while each replaced partner is one of the wrong version less. But other
+ * requests keep changing the suspect, which could waste all attempts. So from the third failure on,
+ * workers of unrelated failures are paired: that avoids two broken workers as well as two versions.
  */
 bool gv_blame_choose_next(struct gv_blame_history *history, const bool has_new[GV_PLAN_LEGS_MAX],
                           bool is_last_retry)
 {
+    if (history->count >= 3 && choose_untried(history, true)) {
+        return true;
+    }
     const struct gv_blame_failure *last = last_of(history);
     uint32_t suspect = gv_blame_suspect(last);
     bool is_first = suspect == GV_BLAME_NEITHER && last->workers[0].handovers.failure_count <= 1;
@@ -111,7 +137,7 @@ bool gv_blame_choose_next(struct gv_blame_history *history, const bool has_new[G
             history->next[leg] = has_new[leg] ? GV_BLAME_NEW : find_least_failed(history, leg);
         }
     }
-    return has_new[GV_LEG_PREFILL] || has_new[GV_LEG_DECODE] || choose_untried(history);
+    return has_new[GV_LEG_PREFILL] || has_new[GV_LEG_DECODE] || choose_untried(history, false);
 }
 
 uint32_t gv_blame_rank(const struct gv_blame_history *history, uint32_t leg, uint32_t index,

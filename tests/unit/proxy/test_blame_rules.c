@@ -195,6 +195,30 @@ static void without_a_retry_the_suspect_is_blamed_unless_the_request_may_be_the_
     CU_ASSERT_EQUAL(gv_blame_without_retry(&history, none), GV_BLAME_NEITHER);
 }
 
+/* Half of each pool has the new version. Other requests set the counts of failures at random. */
+static void two_versions_in_pools_of_four_cost_no_request(void)
+{
+    for (uint64_t seed = 0; seed < 20000; seed++) {
+        struct pools pools = {.counts = {4, 4}, .policy = POLICY_COUNT - 1};
+        struct gv_blame_history history = {.count = 0};
+        gv_prng_init(&pools.prng, seed);
+        while (history.count < ATTEMPTS) {
+            const uint32_t pair[2] = {pick(&pools, &history, 0), pick(&pools, &history, 1)};
+            if (pair[0] % 2 == pair[1] % 2) {
+                break;
+            }
+            struct gv_blame_failure *failure = &history.failures[history.count++];
+            for (uint32_t leg = 0; leg < 2; leg++) {
+                failure->workers[leg] =
+                    (struct gv_blame_worker){pair[leg], pair[leg], {1 + draw(&pools, 3), 0}};
+            }
+            const bool news[2] = {has_new(&pools, &history, 0), has_new(&pools, &history, 1)};
+            (void)gv_blame_choose_next(&history, news, history.count == ATTEMPTS - 1);
+        }
+        CU_ASSERT_FATAL(history.count < ATTEMPTS);
+    }
+}
+
 static void a_slow_failure_counts_several_times(void)
 {
     CU_ASSERT_EQUAL(gv_blame_weight(GV_BLAME_WEIGHT_MS - 1), 1);
@@ -207,6 +231,7 @@ static void a_slow_failure_counts_several_times(void)
 GV_SUITE("proxy/blame_rules", GV_CASE(one_broken_worker_is_found_and_no_other_is_blamed),
          GV_CASE(with_two_attempts_one_broken_worker_costs_no_request),
          GV_CASE(a_broken_worker_in_each_pool_costs_no_request),
+         GV_CASE(two_versions_in_pools_of_four_cost_no_request),
          GV_CASE(another_engine_is_preferred_to_another_rank),
          GV_CASE(without_a_retry_the_suspect_is_blamed_unless_the_request_may_be_the_cause),
          GV_CASE(a_slow_failure_counts_several_times))
