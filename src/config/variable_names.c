@@ -11,7 +11,7 @@ static bool normalise(struct gv_slice name, char normal[GV_OPTION_NAME_BYTES])
     size_t len = 0;
     for (size_t i = 0; i < name.len && len < GV_OPTION_NAME_BYTES; i++) {
         if (name.data[i] > ' ' && name.data[i] < 0x7f) {
-            normal[len++] = name.data[i] == '-' ? '_' : (char)toupper(name.data[i]);
+            normal[len++] = (char)(name.data[i] == '-' ? '_' : toupper(name.data[i]));
         }
     }
     if (len == GV_OPTION_NAME_BYTES) {
@@ -46,7 +46,7 @@ void gv_config_check_variables(struct gv_loading *loading, char **environment)
 {
     for (char **at = environment; at != NULL && *at != NULL; at++) {
         struct gv_slice name = gv_slice_of(*at, strcspn(*at, "="));
-        char normal[GV_OPTION_NAME_BYTES];
+        char normal[GV_OPTION_NAME_BYTES] = "";
         char meant[GV_OPTION_NAME_BYTES];
         if (normalise(name, normal) && find_meant(normal, meant) && !gv_slice_is(name, meant)) {
             gv_config_notice(loading, "WARNING: the variable '%.*s' has no effect; name it %s",

@@ -82,7 +82,9 @@ static bool check(struct gv_slice text)
 {
     uint8_t *exact = malloc(text.len + (text.len == 0));
     GV_ASSERT(exact != NULL);
-    memcpy(exact, text.data, text.len);
+    if (text.data != NULL) {
+        memcpy(exact, text.data, text.len);
+    }
     bool is_valid = gv_json_check(gv_slice_of(exact, text.len));
     free(exact);
     return is_valid;

@@ -37,7 +37,7 @@ static struct gv_slice text_of(const struct gv_oracle_value *value)
 
 static bool has_nul(struct gv_slice text)
 {
-    return text.len > 0 && memchr(text.data, 0, text.len) != NULL;
+    return text.data != NULL && memchr(text.data, 0, text.len) != NULL;
 }
 
 /* ---- the scanner for buffers ---- */

@@ -25,10 +25,10 @@ enum gv_provider_rule_type {
 
 struct gv_provider_rule {
     const char *kind; /* NULL: the rule is for every provider */
-    enum gv_provider_rule_type type;
     const char *subject;
     const char *value;
     const char *source;
+    enum gv_provider_rule_type type;
     uint32_t apis;   /* PATH, RENAME and DROP: bits of enum gv_public_api */
     uint16_t status; /* ERROR: the status that it comes with, or stands for in an answer of 200 */
     enum gv_provider_error error;
