@@ -179,7 +179,8 @@ static void clients_without_an_sdk_get_blank_lines_in_place_of_comments(void)
                                                 .is_stream = true, .headers = header);
     }
     for (int i = 0; i < 4 * GV_ANSWERS_APIS; i++) {
-        GV_AWAIT(gv_talk_count_arrived(fds[i / GV_ANSWERS_APIS][i % GV_ANSWERS_APIS], "\n\n") > 1);
+        int fd = fds[i / GV_ANSWERS_APIS][i % GV_ANSWERS_APIS];
+        GV_AWAIT(gv_talk_count_arrived(fd, "\n\n\r\n") > 1); /* each ends a chunk */
     }
     gv_queues_suspend(rig.shared.queues, true);
     for (int i = 0; i < 4 * GV_ANSWERS_APIS; i++) {
