@@ -27,7 +27,7 @@ struct cursor {
 
 static struct gv_slice name_of(const struct gv_oracle_value *value)
 {
-    return gv_slice_of(value->name, value->name_len);
+    return value->name != NULL ? gv_slice_of(value->name, value->name_len) : gv_slice_text("");
 }
 
 static struct gv_slice text_of(const struct gv_oracle_value *value)
@@ -37,7 +37,7 @@ static struct gv_slice text_of(const struct gv_oracle_value *value)
 
 static bool has_nul(struct gv_slice text)
 {
-    return text.data != NULL && memchr(text.data, 0, text.len) != NULL;
+    return text.len > 0 && memchr(text.data, 0, text.len) != NULL;
 }
 
 /* ---- the scanner for buffers ---- */
