@@ -4,6 +4,7 @@ Start the engine with `tests/engines/run --up KIND`. tests/recordings/README.md 
 """
 
 import json
+import re
 import sys
 import urllib.error
 import urllib.request
@@ -13,6 +14,8 @@ from typing import Any
 
 from harness.scripts import TOOLS
 
+# SGLang names its source files in errors. Where they are installed does not belong in a recording.
+INSTALLATION = re.compile(rb"/[\w./-]*/site-packages/")
 QUESTION = 'SAY_ODD: is "größe" <a/word> \N{GRAPES}?\n'
 MARKER = {"type": "ephemeral"}
 WRITE = TOOLS["write"]
@@ -62,7 +65,7 @@ def main() -> None:
             except urllib.error.HTTPError as error:
                 response = error
             with response:
-                answer = response.read()
+                answer = INSTALLATION.sub(b"", response.read())
             if response.status != 404 or "previous_response_id" in members:  # otherwise the engine lacks the path
                 kind = response.headers.get_content_type()
                 head = f"{path} {response.status} {kind} {len(body)} {len(answer)}\n"
