@@ -506,8 +506,8 @@ void gv_health_check_tick(struct gv_health_check *check)
         gv_health_check_set_state(check, GV_WORKER_READY, "");
         return;
     }
-    /* A trainer takes the memory of its engines away between rollouts. SGLang
-     * would generate a token for a check. The first checks have found its kind and models. */
+    /* A trainer takes the memory of its engines away between rollouts, and SGLang would generate a
+     * token for a check. The first checks have found the engine's kind and models. */
     const struct gv_config *config = probe->shared->config;
     if (config->enable_rl && config->disable_health_check && worker != NULL &&
         worker->state == GV_WORKER_READY) {

@@ -32,18 +32,6 @@ GV_METRIC(seconds_family, COUNTER, "gv_model_demand_engine_seconds_total",
 
 /* ---- models that are known without a worker ---- */
 
-static bool is_listed(const struct gv_registry_view *view, enum gv_pool pool, struct gv_slice model)
-{
-    uint32_t count = gv_registry_may_list(view, pool, model) ? view->count : 0;
-    for (uint32_t i = 0; i < count; i++) {
-        const struct gv_worker *worker = &view->workers[i];
-        if (worker->pool == pool && worker->model_count > 0 && gv_worker_serves(worker, model)) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* A model is declared for the sides on which it has workers, and keeps these when the workers have
  * gone. Until it has had any, --pd-disaggregation tells its side. */
 static void declare(const struct gv_proxy_shared *shared, const char *name)
@@ -51,9 +39,9 @@ static void declare(const struct gv_proxy_shared *shared, const char *name)
     struct gv_departed_models *models = gv_registry_departed_models(shared->registry);
     const struct gv_registry_view *view = gv_registry_acquire(shared->registry);
     struct gv_slice model = gv_slice_text(name);
-    bool is_regular = is_listed(view, GV_POOL_REGULAR, model);
-    bool is_paired =
-        is_listed(view, GV_POOL_PREFILL, model) || is_listed(view, GV_POOL_DECODE, model);
+    bool is_regular = gv_registry_find_listing(view, GV_POOL_REGULAR, model) != NULL;
+    bool is_paired = gv_registry_find_listing(view, GV_POOL_PREFILL, model) != NULL ||
+                     gv_registry_find_listing(view, GV_POOL_DECODE, model) != NULL;
     gv_registry_release(shared->registry, view);
     if (!is_regular && !is_paired) {
         is_regular = gv_departed_models_is_declared(models, GV_POOL_REGULAR, model);

@@ -8,21 +8,6 @@
 
 /* ---- the sides of a model ---- */
 
-/* The first worker of `pool` that lists the model, in any state; NULL: there is none. */
-static const struct gv_worker *find_listing(const struct gv_pools_query *query, enum gv_pool pool)
-{
-    const struct gv_registry_view *view = query->view;
-    uint32_t count = gv_registry_may_list(view, pool, query->model) ? view->count : 0;
-    for (uint32_t i = 0; i < count; i++) {
-        const struct gv_worker *worker = &view->workers[i];
-        if (worker->pool == pool && worker->model_count > 0 &&
-            gv_worker_serves(worker, query->model)) {
-            return worker;
-        }
-    }
-    return NULL;
-}
-
 static bool pool_serves(const struct gv_registry_view *view, enum gv_pool pool,
                         struct gv_slice model)
 {
@@ -45,10 +30,12 @@ struct sides {
 static struct sides find_sides(const struct gv_pools_query *query)
 {
     const struct gv_registry_view *view = query->view;
-    struct sides sides = {.has_regular = find_listing(query, GV_POOL_REGULAR) != NULL,
-                          .paired = find_listing(query, GV_POOL_DECODE)};
+    struct sides sides = {.has_regular =
+                              gv_registry_find_listing(view, GV_POOL_REGULAR, query->model) != NULL,
+                          .paired = gv_registry_find_listing(view, GV_POOL_DECODE, query->model)};
     bool decode_lists = sides.paired != NULL;
-    sides.paired = decode_lists ? sides.paired : find_listing(query, GV_POOL_PREFILL);
+    sides.paired =
+        decode_lists ? sides.paired : gv_registry_find_listing(view, GV_POOL_PREFILL, query->model);
     if (sides.paired != NULL) {
         sides.has_pairs =
             pool_serves(view, decode_lists ? GV_POOL_PREFILL : GV_POOL_DECODE, query->model);

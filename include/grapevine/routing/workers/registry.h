@@ -21,7 +21,8 @@ struct gv_registry_view {
     uint64_t version; /* rises with every change */
     uint32_t count;
     uint32_t ready_count[GV_POOL_COUNT];
-    uint64_t model_bits[GV_POOL_COUNT];   /* see gv_registry_may_list() */
+    /* A Bloom filter of all models that each pool has ever listed; it saves searches of workers. */
+    uint64_t model_bits[GV_POOL_COUNT];
     const struct gv_worker *workers;      /* sorted by url */
     const struct gv_names *names;         /* the rules for model names; NULL: there are none */
     const struct gv_providers *providers; /* NULL: there are none */
@@ -32,14 +33,21 @@ static inline uint64_t gv_registry_model_bit(uint32_t model_hash)
     return UINT64_C(1) << model_hash % 64;
 }
 
-/** false: no worker of `pool` lists `model`, which saves a search of all workers. This is a Bloom
- * filter of all models that the pool has ever listed. */
-static inline bool gv_registry_may_list(const struct gv_registry_view *view, enum gv_pool pool,
-                                        struct gv_slice model)
+/** The first worker of `pool` that lists `model`, in any state; NULL: there is none. */
+static inline const struct gv_worker *gv_registry_find_listing(const struct gv_registry_view *view,
+                                                               enum gv_pool pool,
+                                                               struct gv_slice model)
 {
     uint64_t bits = view->model_bits[pool];
-    return bits != 0 && (model.len == 0 || gv_slice_is(model, GV_MODEL_UNKNOWN) ||
-                         (bits & gv_registry_model_bit(gv_model_hash(model))) != 0);
+    bool may_list = bits != 0 && (model.len == 0 || gv_slice_is(model, GV_MODEL_UNKNOWN) ||
+                                  (bits & gv_registry_model_bit(gv_model_hash(model))) != 0);
+    for (uint32_t i = 0; may_list && i < view->count; i++) {
+        const struct gv_worker *worker = &view->workers[i];
+        if (worker->pool == pool && worker->model_count > 0 && gv_worker_serves(worker, model)) {
+            return worker;
+        }
+    }
+    return NULL;
 }
 
 /* A subscription to changes. The memory belongs to the caller. */
