@@ -77,6 +77,11 @@ endif()
 if(GV_LTO)
   # Fat objects: programs are linked from the intermediate code, the many tests from the plain.
   target_compile_options(gv_flags INTERFACE -flto=auto -ffat-lto-objects)
+  if(CMAKE_SYSTEM_PROCESSOR MATCHES "^(x86_64|AMD64)$")
+    # Where gcc knows a bound of a length, it copies and zeroes by `rep movs` and `rep stos`. They take longer to start
+    # than the C library takes for the few bytes of a name or a struct.
+    target_compile_options(gv_flags INTERFACE -mstringop-strategy=libcall)
+  endif()
 endif()
 target_link_options(gv_flags INTERFACE -pie -Wl,-z,relro -Wl,-z,now)
 if(NOT CMAKE_SYSTEM_PROCESSOR MATCHES "^(x86_64|AMD64)$")
