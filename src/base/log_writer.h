@@ -15,7 +15,7 @@
 /* Limit of monitoring, in bytes: Lines of a log that wait to be written. Beyond: Lines are dropped,
  * and counted in `gv_log_lines_lost_total`. */
 #define GV_LOG_WAITING_MAX_BYTES (1024 * 1024)
-#define GV_LOG_BATCH_BYTES       (32 * 1024) /* half of what a pipe holds */
+#define GV_LOG_BATCH_BYTES       (GV_LOG_WAITING_MAX_BYTES / 4)
 #define GV_LOG_BATCH_MS          20
 #define GV_LOG_LOSS_REPORT_MS    1000 /* between two calls of on_lost */
 /* Limit of monitoring, in ms: The wait of a stopping node for each log to take its last lines.
