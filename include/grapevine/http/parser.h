@@ -71,6 +71,10 @@ GV_MUST_USE enum gv_err gv_parser_end(struct gv_parser *parser);
 /** Is the parser between two messages, with no byte of the next one received? */
 bool gv_parser_is_idle(const struct gv_parser *parser);
 
+/** Would a new parser read what follows in the same way? An idle one may have skipped the one empty
+ * line that is allowed before a request. */
+bool gv_parser_is_replaceable(const struct gv_parser *parser);
+
 /** The first bytes of the preface of HTTP/2: all that gv_parser_feed() consumes of it. */
 #define GV_PARSER_PREFACE "PRI * HTTP/2.0\r\n\r\n"
 

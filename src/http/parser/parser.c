@@ -134,6 +134,11 @@ bool gv_parser_is_idle(const struct gv_parser *parser)
     return parser->guard.state == GV_GUARD_START && parser->interim_count == 0 && !parser->failed;
 }
 
+bool gv_parser_is_replaceable(const struct gv_parser *parser)
+{
+    return gv_parser_is_idle(parser) && !parser->guard.blank_line_used && !parser->expect_no_body;
+}
+
 enum gv_problem gv_parser_problem(const struct gv_parser *parser)
 {
     return gv_parse_error_problem(parser->guard.error);

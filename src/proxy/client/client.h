@@ -123,7 +123,7 @@ struct gv_client {
     struct gv_buf body;                      /* owned: of the request that arrives */
     const uint8_t *data_end; /* HTTP/1.1: end of the bytes just read from `stream`, or NULL */
     struct gv_minimum_rate body_rate;
-    struct gv_head head; /* of the current request; its slices are valid until the next one */
+    struct gv_head head; /* of the current request; its slices are valid while has_head is set */
     enum gv_client_state state;
     enum gv_client_route route;
     enum gv_api api;

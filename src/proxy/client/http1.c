@@ -6,6 +6,10 @@
  * sending side is closed at once, and what still arrives is read and discarded for a while: closing
  * a socket with unread bytes sends a reset, which could destroy the response.
  *
+ * Clients keep many connections idle, and a parser with the last head would be much of their
+ * memory. So a connection gets its parser with a request, and loses it at a tick that finds it
+ * idle.
+ *
  * A connection is handed to http2.c when TLS has agreed on HTTP/2 (ALPN), or when it begins with
  * GV_PARSER_PREFACE, a request that no HTTP/1.1 client sends.
  */
@@ -20,11 +24,12 @@
 struct gv_http1 {
     struct gv_client_connection connection; /* first */
     struct gv_client client;
-    struct gv_list resume_link; /* in proxy->resuming, or in no list */
-    struct gv_parser *parser;   /* owned */
-    struct gv_buf pipelined;    /* owned: bytes behind the current request */
-    bool has_begun;             /* the head of a request has arrived */
-    bool has_preface;           /* the client has begun with GV_PARSER_PREFACE */
+    struct gv_list resume_link;     /* in proxy->resuming, or in no list */
+    struct gv_parser *parser;       /* owned; NULL while the connection is idle */
+    struct gv_buf pipelined;        /* owned: bytes behind the current request */
+    struct gv_parser_limits limits; /* as configured when the connection began */
+    bool has_begun;                 /* the head of a request has arrived */
+    bool has_preface;               /* the client has begun with GV_PARSER_PREFACE */
 };
 
 static struct gv_http1 *http1_of(struct gv_client *client)
@@ -197,6 +202,27 @@ static enum gv_err parsed_end(void *owner)
 
 static const struct gv_parser_events parser_events = {parsed_head, parsed_body, parsed_end};
 
+static enum gv_err ensure_parser(struct gv_http1 *http1)
+{
+    if (http1->parser != NULL) {
+        return GV_OK;
+    }
+    return gv_parser_new(GV_PARSER_REQUEST, http1->limits, &parser_events, http1, &http1->parser);
+}
+
+/* The head of the last request goes too, because it borrows from the parser. */
+static void drop_parser(struct gv_http1 *http1)
+{
+    gv_parser_free(http1->parser);
+    http1->parser = NULL;
+    http1->client.head = (struct gv_head){.method = GV_METHOD_OTHER};
+}
+
+static bool is_between_requests(const struct gv_http1 *http1)
+{
+    return http1->parser == NULL || gv_parser_is_idle(http1->parser);
+}
+
 static void refuse(struct gv_http1 *http1)
 {
     enum gv_problem problem = gv_parser_problem(http1->parser);
@@ -256,6 +282,10 @@ static struct gv_slice parse(struct gv_http1 *http1, struct gv_slice bytes)
     while (client->state == GV_CLIENT_READING && !is_backlogged(client)) {
         struct gv_slice next = from_pipelined ? gv_buf_slice(&http1->pipelined) : bytes;
         if (next.len == 0) {
+            break;
+        }
+        if (ensure_parser(http1) != GV_OK) {
+            gv_client_refuse(client, GV_PROBLEM_OVERLOADED, NULL);
             break;
         }
         size_t used = 0;
@@ -338,7 +368,7 @@ static void stream_data(void *owner, struct gv_slice bytes)
     struct gv_client *client = &http1->client;
     switch (client->state) {
     case GV_CLIENT_READING:
-        if (!client->has_head && gv_parser_is_idle(http1->parser)) {
+        if (!client->has_head && is_between_requests(http1)) {
             client->since_ms = gv_loop_now_ms(client->proxy->loop);
             if (!http1->has_begun && gv_stream_speaks_http2(client->stream)) {
                 switch_to_http2(http1, bytes, gv_slice_of(NULL, 0));
@@ -419,12 +449,16 @@ static void tick_waiting(struct gv_http1 *http1, uint64_t now_ms)
     const struct gv_proxy *proxy = client->proxy;
     const struct gv_config *config = proxy->shared->config;
     uint64_t age_ms = now_ms > client->since_ms ? now_ms - client->since_ms : 0;
-    if (!gv_parser_is_idle(http1->parser)) {
+    if (!is_between_requests(http1)) {
         if (age_ms >= config->client_head_timeout_ms) {
             gv_client_refuse(client, GV_PROBLEM_REQUEST_TIMEOUT, NULL);
         }
-    } else if (age_ms >= idle_timeout_ms(proxy) &&
-               !gv_client_connection_has_news(&http1->connection)) {
+        return;
+    }
+    if (http1->parser != NULL && gv_parser_is_replaceable(http1->parser)) {
+        drop_parser(http1);
+    }
+    if (age_ms >= idle_timeout_ms(proxy) && !gv_client_connection_has_news(&http1->connection)) {
         gv_client_close(client);
     }
 }
@@ -475,13 +509,9 @@ static struct gv_http1 *new_connection(struct gv_proxy *proxy, struct gv_stream 
     if (http1 == NULL) {
         return NULL;
     }
-    if (gv_parser_new(GV_PARSER_REQUEST, gv_client_message_limits(proxy->shared->config),
-                      &parser_events, http1, &http1->parser) != GV_OK) {
-        gv_mem_free(GV_MEM_NET, http1);
-        return NULL;
-    }
     http1->connection =
         (struct gv_client_connection){.proxy = proxy, .stream = stream, .protocol = &protocol};
+    http1->limits = gv_client_message_limits(proxy->shared->config);
     gv_list_init(&http1->connection.link);
     gv_list_init(&http1->resume_link);
     gv_buf_init(&http1->pipelined, GV_MEM_BUFFER, PIPELINED_BYTES_MAX);
