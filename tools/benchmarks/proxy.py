@@ -17,6 +17,9 @@ from lib.table import Table
 
 ROWS = "P1,P2,P3,P4,P5,P6,P7,TLS"
 SLICE_S = 0.125  # a shared machine changes its speed within seconds, so the proxies take short turns
+# Tables of a fixed size become resident during the first requests, however few connections send them. That growth
+# has a row of its own, and is not counted as the memory of connections.
+FIRST_REQUESTS = 50_000
 # What wrk offers: one version, one cipher suite, one group.
 TLS_OFFER = """openssl_conf = all
 [all]
@@ -86,6 +89,8 @@ class Comparison:
     def memory(self, row: str, **options: float) -> None:
         with processes() as group:
             for name, proxy in self.start(Setup(group, start_origin(group))).items():
+                first_kb = proxy.load(requests=FIRST_REQUESTS, warm_up=0, seconds=600)["rss_kb"]
+                self.table.add(f"P7 first {FIRST_REQUESTS:,} requests, MB", name, first_kb / 1024)
                 self.table.add(row, name, proxy.load(seconds=1.5, **options)["rss_kb"] / options["connections"])
 
     def wrk(self, row: str, setup: Setup, proxies: dict[str, Proxy], *arguments: str) -> None:
