@@ -22,21 +22,21 @@ function(gv_optimise_link target)
   endif()
 endfunction()
 
-# gv_protobuf(LAYER FILE): compile FILE with protoc-c into the layer.
-function(gv_protobuf layer proto)
-  if(NOT EXISTS ${CMAKE_SOURCE_DIR}/${proto})
-    return()
-  endif()
+# gv_protobuf(LAYER PATTERNS...): compile these files with protoc-c into the layer. They import from proto/.
+function(gv_protobuf layer)
+  file(GLOB protos CONFIGURE_DEPENDS ${ARGN})
   find_program(PROTOC_C protoc-c REQUIRED)
-  get_filename_component(stem ${proto} NAME_WE)
-  get_filename_component(folder ${proto} DIRECTORY)
   set(out ${CMAKE_BINARY_DIR}/proto)
   file(MAKE_DIRECTORY ${out})
-  add_custom_command(OUTPUT ${out}/${stem}.pb-c.c ${out}/${stem}.pb-c.h
-    COMMAND ${PROTOC_C} --proto_path=${CMAKE_SOURCE_DIR}/${folder} --c_out=${out}
-            ${CMAKE_SOURCE_DIR}/${proto}
-    DEPENDS ${CMAKE_SOURCE_DIR}/${proto} VERBATIM)
-  add_library(gv_${layer}_proto STATIC ${out}/${stem}.pb-c.c ${out}/${stem}.pb-c.h)
+  foreach(proto ${protos})
+    get_filename_component(stem ${proto} NAME_WE)
+    get_filename_component(folder ${proto} DIRECTORY)
+    add_custom_command(OUTPUT ${out}/${stem}.pb-c.c ${out}/${stem}.pb-c.h
+      COMMAND ${PROTOC_C} --proto_path=${folder} --proto_path=${CMAKE_SOURCE_DIR}/proto --c_out=${out} ${proto}
+      DEPENDS ${protos} VERBATIM)
+    list(APPEND generated ${out}/${stem}.pb-c.c ${out}/${stem}.pb-c.h)
+  endforeach()
+  add_library(gv_${layer}_proto STATIC ${generated})
   target_include_directories(gv_${layer}_proto SYSTEM PUBLIC ${out})
   target_compile_options(gv_${layer}_proto PRIVATE -w -fPIE)
   if(GV_SANITIZE)

@@ -24,7 +24,7 @@ void gv_setting_writes_add(struct gv_setting_writes *writes, const char *name, c
     write->at_wall_ms = gv_clock_wall_ms();
 }
 
-static uint32_t find(const struct gv_gossip_setting *settings, uint32_t count, const char *name)
+static uint32_t find(const struct gv_mesh_setting *settings, uint32_t count, const char *name)
 {
     uint32_t i = 0;
     while (i < count && strcmp(settings[i].name, name) != 0) {
@@ -34,7 +34,7 @@ static uint32_t find(const struct gv_gossip_setting *settings, uint32_t count, c
 }
 
 uint32_t gv_setting_writes_apply(const struct gv_setting_writes *writes, const char *node,
-                                 struct gv_gossip_setting settings[GV_SETTINGS_MAX], uint32_t count)
+                                 struct gv_mesh_setting settings[GV_SETTINGS_MAX], uint32_t count)
 {
     uint64_t now_ms = gv_clock_wall_ms();
     for (uint32_t i = 0; i < GV_SETTINGS_MAX; i++) {
@@ -52,9 +52,9 @@ uint32_t gv_setting_writes_apply(const struct gv_setting_writes *writes, const c
             settings[at] = settings[--count];
             continue;
         }
-        struct gv_gossip_setting *setting = &settings[at];
+        struct gv_mesh_setting *setting = &settings[at];
         count += at == count ? 1 : 0;
-        *setting = (struct gv_gossip_setting){.version_ms = write->at_wall_ms};
+        *setting = (struct gv_mesh_setting){.version_ms = write->at_wall_ms};
         (void)snprintf(setting->name, sizeof setting->name, "%s", write->name);
         (void)snprintf(setting->value, sizeof setting->value, "%s", write->value);
         (void)snprintf(setting->origin, sizeof setting->origin, "%s", node);

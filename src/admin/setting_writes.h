@@ -32,7 +32,6 @@ void gv_setting_writes_add(struct gv_setting_writes *writes, const char *name, c
  * another node stays. Returns how many there are then.
  */
 uint32_t gv_setting_writes_apply(const struct gv_setting_writes *writes, const char *node,
-                                 struct gv_gossip_setting settings[GV_SETTINGS_MAX],
-                                 uint32_t count);
+                                 struct gv_mesh_setting settings[GV_SETTINGS_MAX], uint32_t count);
 
 #endif

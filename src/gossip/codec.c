@@ -4,7 +4,7 @@
 #include "gossip/limits.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/text.h"
-#include "grapevine/gossip/worker_lists.h"
+#include "grapevine/gossip/records.h"
 
 _Static_assert((int)MESH__STATUS__LEFT == (int)GV_MEMBER_LEFT, "status numbers travel as they are");
 
@@ -20,8 +20,8 @@ static void ignore_free(void *arena, void *memory)
     (void)memory;
 }
 
-static ProtobufCMessage *unpack(struct gv_arena *arena, const ProtobufCMessageDescriptor *type,
-                                struct gv_slice bytes)
+void *gv_codec_unpack_as(struct gv_arena *arena, const ProtobufCMessageDescriptor *type,
+                         struct gv_slice bytes)
 {
     ProtobufCAllocator allocator = {.alloc = take, .free = ignore_free, .allocator_data = arena};
     static const uint8_t nothing[1] = {0};
@@ -43,9 +43,15 @@ static bool label_fits(const char *text, size_t max)
     return text_fits(text, max) && gv_text_is_clean(gv_slice_text(text));
 }
 
+bool gv_codec_is_name(struct gv_slice name)
+{
+    return name.len > 0 && name.len < GV_NODE_NAME_MAX &&
+           memchr(name.data, ' ', name.len) == NULL && gv_text_is_clean(name);
+}
+
 static bool name_fits(const char *name)
 {
-    return name[0] != '\0' && strchr(name, ' ') == NULL && label_fits(name, GV_NODE_NAME_MAX - 1);
+    return gv_codec_is_name(gv_slice_text(name));
 }
 
 static bool addr_fits(const Mesh__Address *addr)
@@ -161,90 +167,28 @@ static bool key_fits(const char *key)
     return key[0] != '\0' && text_fits(key, GV_GOSSIP_KEY_MAX);
 }
 
-/* Whether texts are printable is checked by the table of workers: it refuses the record, whereas a
- * failure here would close the session. */
-static bool worker_fits(const Mesh__Worker *worker)
+/* A record outside the limits of its kind is refused by its store, whereas a failure here closes
+ * the session. */
+static bool shared_records_fit(const Mesh__SharedRecords *list)
 {
-    return worker->url[0] != '\0' && text_fits(worker->url, GV_GOSSIP_URL_MAX) &&
-           name_fits(worker->origin) && text_fits(worker->runtime, GV_GOSSIP_RUNTIME_MAX) &&
-           text_fits(worker->labels, GV_GOSSIP_LABELS_MAX) && worker->pool <= UINT8_MAX &&
-           texts_fit(worker->models, worker->n_models, GV_GOSSIP_MODELS_MAX, GV_GOSSIP_MODEL_MAX) &&
-           texts_fit(worker->more_models, worker->n_more_models, GV_GOSSIP_MORE_MODELS_MAX,
-                     GV_GOSSIP_MODEL_MAX);
-}
-
-static bool settings_fit(const Mesh__Settings *list)
-{
-    if (list->n_settings > GV_SETTINGS_MAX) {
-        return false;
+    bool fit = list->n_records <= GV_MESSAGE_RECORDS_MAX;
+    for (size_t i = 0; fit && i < list->n_records; i++) {
+        const Mesh__SharedRecord *record = list->records[i];
+        fit = record->key[0] != '\0' && text_fits(record->key, GV_RECORD_KEY_MAX) &&
+              name_fits(record->origin);
     }
-    for (size_t i = 0; i < list->n_settings; i++) {
-        const Mesh__Setting *setting = list->settings[i];
-        if (setting->name[0] == '\0' || !label_fits(setting->name, GV_SETTING_NAME_MAX - 1) ||
-            !label_fits(setting->value, GV_SETTING_VALUE_MAX - 1) || !name_fits(setting->origin)) {
-            return false;
-        }
-    }
-    return true;
-}
-
-static bool workers_fit(const Mesh__Workers *list)
-{
-    if (list->n_workers + list->n_rules > GV_RECORDS_MAX) {
-        return false;
-    }
-    for (size_t i = 0; i < list->n_workers + list->n_rules; i++) {
-        if (!worker_fits(i < list->n_workers ? list->workers[i]
-                                             : list->rules[i - list->n_workers])) {
-            return false;
-        }
-    }
-    return true;
-}
-
-static bool worker_list_fits(const Mesh__WorkerList *list)
-{
-    if (list->n_hashes > GV_WORKER_LIST_MAX || list->n_descriptions != list->n_hashes) {
-        return false;
-    }
-    for (size_t i = 1; i < list->n_hashes; i++) {
-        if (list->hashes[i - 1] > list->hashes[i]) {
-            return false;
-        }
-    }
-    return true;
-}
-
-static bool notice_fits(const Mesh__QueueNotice *notice)
-{
-    return key_fits(notice->key) && notice->sent_ms <= GV_SEQUENCE_MAX &&
-           notice->n_waiting == GV_GOSSIP_CLASSES && notice->n_flows <= GV_GOSSIP_FLOWS_MAX &&
-           notice->n_services == notice->n_flows && notice->n_release_ages_ms == notice->n_flows &&
-           notice->n_places <= GV_GOSSIP_PLACES_MAX && notice->n_place_ages_ms == notice->n_places;
+    return fit;
 }
 
 static bool node_state_fits(const Mesh__NodeState *state)
 {
-    if ((state->node[0] != '\0' && !name_fits(state->node)) || state->n_loads > GV_NODE_STATE_MAX ||
-        state->n_healths > GV_NODE_STATE_MAX || state->sequence > GV_SEQUENCE_MAX ||
-        (state->list != NULL && !worker_list_fits(state->list)) ||
-        (state->notice != NULL && !notice_fits(state->notice))) {
-        return false;
+    bool fits = (state->node[0] == '\0' || name_fits(state->node)) &&
+                state->n_records <= GV_MESSAGE_RECORDS_MAX && state->sequence <= GV_SEQUENCE_MAX &&
+                state->sent_ms <= GV_SEQUENCE_MAX;
+    for (size_t i = 0; fits && i < state->n_records; i++) {
+        fits = text_fits(state->records[i]->key, GV_RECORD_KEY_MAX);
     }
-    for (size_t i = 0; i < state->n_loads; i++) {
-        const char *url = state->loads[i]->worker;
-        if (url[0] == '\0' || !text_fits(url, GV_GOSSIP_URL_MAX)) {
-            return false;
-        }
-    }
-    for (size_t i = 0; i < state->n_healths; i++) {
-        const Mesh__Health *health = state->healths[i];
-        if (health->worker[0] == '\0' || !text_fits(health->worker, GV_GOSSIP_URL_MAX) ||
-            !text_fits(health->reason, GV_GOSSIP_REASON_MAX) || health->state > UINT8_MAX) {
-            return false;
-        }
-    }
-    return true;
+    return fits;
 }
 
 static bool packet_fits(const Mesh__Packet *packet)
@@ -304,10 +248,8 @@ static bool message_fits(const Mesh__Message *message)
         return chunk_fits(message->snapshot_chunk);
     case MESH__MESSAGE__BODY_MEMBER:
         return member_fits(message->member);
-    case MESH__MESSAGE__BODY_WORKERS:
-        return workers_fit(message->workers);
-    case MESH__MESSAGE__BODY_SETTINGS:
-        return settings_fit(message->settings);
+    case MESH__MESSAGE__BODY_SHARED_RECORDS:
+        return shared_records_fit(message->shared_records);
     case MESH__MESSAGE__BODY_NODE_STATE:
         return node_state_fits(message->node_state);
     case MESH__MESSAGE__BODY_DIGEST:
@@ -343,7 +285,7 @@ enum gv_err gv_codec_unpack(struct gv_arena *arena, struct gv_slice bytes, Mesh_
     if (bytes.len > GV_GOSSIP_FRAME_MAX) {
         return GV_ETOOBIG;
     }
-    Mesh__Message *got = (Mesh__Message *)unpack(arena, &mesh__message__descriptor, bytes);
+    Mesh__Message *got = gv_codec_unpack_as(arena, &mesh__message__descriptor, bytes);
     if (got == NULL || !message_fits(got)) {
         return GV_EPROTO;
     }
@@ -357,7 +299,7 @@ enum gv_err gv_codec_unpack_packet(struct gv_arena *arena, struct gv_slice bytes
     if (bytes.len > GV_GOSSIP_PACKET_MAX) {
         return GV_ETOOBIG;
     }
-    Mesh__Packet *got = (Mesh__Packet *)unpack(arena, &mesh__packet__descriptor, bytes);
+    Mesh__Packet *got = gv_codec_unpack_as(arena, &mesh__packet__descriptor, bytes);
     if (got == NULL || !packet_fits(got)) {
         return GV_EPROTO;
     }
@@ -365,7 +307,7 @@ enum gv_err gv_codec_unpack_packet(struct gv_arena *arena, struct gv_slice bytes
     return GV_OK;
 }
 
-/* ---- addresses, members, workers ---- */
+/* ---- addresses and members ---- */
 
 void gv_codec_addr_out(const struct gv_addr *addr, Mesh__Address *message)
 {
@@ -412,17 +354,11 @@ static void get_keys(const ProtobufCBinaryData *identity_in,
     }
 }
 
-/* protobuf-c has no const texts in its structs, but packing only reads them. */
-static char *text_out(const char *text)
-{
-    return (char *)(uintptr_t)text;
-}
-
 void gv_codec_member_out(const struct gv_member *member, const char *accuser, Mesh__Address *addr,
                          Mesh__Member *message)
 {
     mesh__member__init(message);
-    message->node = text_out(member->name);
+    message->node = gv_record_text(member->name);
     message->boot_id = member->boot_id;
     message->incarnation = member->incarnation;
     message->status = (Mesh__Status)member->status;
@@ -430,11 +366,11 @@ void gv_codec_member_out(const struct gv_member *member, const char *accuser, Me
         gv_codec_addr_out(&member->gossip_addr, addr);
         message->gossip = addr;
     }
-    message->http_url = text_out(member->http_url);
-    message->version = text_out(member->version);
+    message->http_url = gv_record_text(member->http_url);
+    message->version = gv_record_text(member->version);
     message->ready = member->ready;
     message->forgotten = member->is_forgotten;
-    message->accuser = text_out(accuser);
+    message->accuser = gv_record_text(accuser);
     put_keys(member->identity, member->signature, &message->identity, &message->signature);
 }
 
@@ -459,75 +395,6 @@ void gv_codec_member_in(const Mesh__Member *message, struct gv_member *member)
     get_keys(&message->identity, &message->signature, member->identity, member->signature);
 }
 
-Mesh__Worker *gv_codec_worker_out(struct gv_arena *arena, const struct gv_gossip_worker *worker)
-{
-    Mesh__Worker *message = gv_arena_take(arena, sizeof *message);
-    char **models = gv_arena_take(arena, sizeof *models * GV_GOSSIP_MODELS_MAX);
-    if (message == NULL || models == NULL) {
-        return NULL;
-    }
-    mesh__worker__init(message);
-    message->url = gv_arena_copy(arena, worker->url);
-    message->origin = gv_arena_copy(arena, worker->origin);
-    message->runtime = gv_arena_copy(arena, worker->runtime);
-    message->labels = gv_arena_copy(arena, worker->labels);
-    message->health_timeout_ms = worker->health_timeout_ms;
-    message->health_interval_ms = worker->health_interval_ms;
-    message->health_successes = worker->health_successes;
-    message->health_failures = worker->health_failures;
-    message->drain_settle_ms = worker->drain_settle_ms;
-    message->unprobed = worker->unprobed;
-    message->by_operator = worker->by_operator;
-    message->listed_as = worker->listed_as;
-    message->deleted = worker->deleted;
-    message->version_ms = worker->version_ms;
-    message->pool = worker->pool;
-    message->bootstrap_port = worker->bootstrap_port;
-    message->priority = worker->priority;
-    message->cost = worker->cost;
-    message->capacity_tokens = worker->capacity_tokens;
-    message->models = models;
-    message->n_models = worker->model_count;
-    message->more_models = (char **)(uintptr_t)worker->more_models; /* it is only read */
-    message->n_more_models = worker->more_model_count;
-    bool whole = message->url != NULL && message->origin != NULL && message->runtime != NULL &&
-                 message->labels != NULL;
-    for (size_t i = 0; i < worker->model_count; i++) {
-        models[i] = gv_arena_copy(arena, worker->models[i]);
-        whole = whole && models[i] != NULL;
-    }
-    return whole ? message : NULL;
-}
-
-void gv_codec_worker_in(const Mesh__Worker *message, struct gv_gossip_worker *worker)
-{
-    *worker = (struct gv_gossip_worker){.url = gv_slice_text(message->url),
-                                        .deleted = message->deleted != 0,
-                                        .version_ms = message->version_ms,
-                                        .origin = gv_slice_text(message->origin),
-                                        .pool = (uint8_t)message->pool,
-                                        .bootstrap_port = message->bootstrap_port,
-                                        .priority = message->priority,
-                                        .cost = message->cost,
-                                        .capacity_tokens = message->capacity_tokens,
-                                        .runtime = gv_slice_text(message->runtime),
-                                        .labels = gv_slice_text(message->labels),
-                                        .health_timeout_ms = message->health_timeout_ms,
-                                        .health_interval_ms = message->health_interval_ms,
-                                        .health_successes = message->health_successes,
-                                        .health_failures = message->health_failures,
-                                        .drain_settle_ms = message->drain_settle_ms,
-                                        .unprobed = message->unprobed != 0,
-                                        .by_operator = message->by_operator != 0,
-                                        .listed_as = message->listed_as,
-                                        .model_count = (uint32_t)message->n_models,
-                                        .more_models = (const char *const *)message->more_models,
-                                        .more_model_count = (uint32_t)message->n_more_models};
-    for (size_t i = 0; i < message->n_models; i++) {
-        worker->models[i] = gv_slice_text(message->models[i]);
-    }
-}
-
 /* ---- HELLO ---- */
 
 enum gv_err gv_gossip_hello_encode(const struct gv_gossip_hello *hello, uint8_t *into, size_t room,
@@ -535,8 +402,8 @@ enum gv_err gv_gossip_hello_encode(const struct gv_gossip_hello *hello, uint8_t 
 {
     Mesh__Hello message = MESH__HELLO__INIT;
     Mesh__Address addr;
-    message.node = text_out(hello->node);
-    message.cluster_id = text_out(hello->cluster_id);
+    message.node = gv_record_text(hello->node);
+    message.cluster_id = gv_record_text(hello->cluster_id);
     message.boot_id = hello->boot_id;
     message.incarnation = hello->incarnation;
     message.block_bytes = hello->block_bytes;
@@ -548,8 +415,8 @@ enum gv_err gv_gossip_hello_encode(const struct gv_gossip_hello *hello, uint8_t 
         gv_codec_addr_out(&hello->gossip_addr, &addr);
         message.gossip = &addr;
     }
-    message.http_url = text_out(hello->http_url);
-    message.version = text_out(hello->version);
+    message.http_url = gv_record_text(hello->http_url);
+    message.version = gv_record_text(hello->version);
     message.ready = hello->ready;
     message.left = hello->left;
     put_keys(hello->identity, hello->signature, &message.identity, &message.signature);
@@ -574,7 +441,7 @@ enum gv_err gv_gossip_hello_decode(struct gv_slice bytes, struct gv_gossip_hello
     }
     struct gv_arena arena;
     gv_arena_init(&arena, GV_MEM_GOSSIP, 64 * 1024);
-    Mesh__Hello *message = (Mesh__Hello *)unpack(&arena, &mesh__hello__descriptor, bytes);
+    Mesh__Hello *message = gv_codec_unpack_as(&arena, &mesh__hello__descriptor, bytes);
     enum gv_err err = GV_EPROTO;
     if (message != NULL && hello_fits(message)) {
         *hello = (struct gv_gossip_hello){.boot_id = message->boot_id,

@@ -3,7 +3,7 @@
  *
  * A message that gv_codec_unpack() returns can be used without further checks: texts and lists are
  * within their limits, addresses have 4 or 16 bytes, and every index of an operation is inside the
- * dictionary of its message.
+ * dictionary of its message. The values of records are still packed; records/kinds.h checks them.
  */
 #ifndef GV_GOSSIP_CODEC_H
 #define GV_GOSSIP_CODEC_H
@@ -30,6 +30,24 @@ GV_MUST_USE enum gv_err gv_codec_unpack(struct gv_arena *arena, struct gv_slice 
 GV_MUST_USE enum gv_err gv_codec_unpack_packet(struct gv_arena *arena, struct gv_slice bytes,
                                                Mesh__Packet **packet);
 
+/** Unpack a message of any type into `arena`, without checks. NULL: malformed, or too large. */
+void *gv_codec_unpack_as(struct gv_arena *arena, const ProtobufCMessageDescriptor *type,
+                         struct gv_slice bytes);
+
+/** Can this be the name of a node? */
+bool gv_codec_is_name(struct gv_slice name);
+
+/** Bytes as a field of a message, which borrows them; and back. */
+static inline ProtobufCBinaryData gv_codec_bytes_out(struct gv_slice bytes)
+{
+    return (ProtobufCBinaryData){bytes.len, (uint8_t *)(uintptr_t)bytes.data};
+}
+
+static inline struct gv_slice gv_codec_bytes_in(ProtobufCBinaryData bytes)
+{
+    return gv_slice_of(bytes.data, bytes.len);
+}
+
 /** An address as a message, which borrows from `addr`; and back. */
 void gv_codec_addr_out(const struct gv_addr *addr, Mesh__Address *message);
 struct gv_addr gv_codec_addr_in(const Mesh__Address *message);
@@ -39,10 +57,5 @@ void gv_codec_member_out(const struct gv_member *member, const char *accuser, Me
                          Mesh__Member *message);
 /** The member of a checked message. Fields that do not travel are zero. */
 void gv_codec_member_in(const Mesh__Member *message, struct gv_member *member);
-
-/** A worker record as a message, with its texts in `arena`. NULL: out of memory. */
-Mesh__Worker *gv_codec_worker_out(struct gv_arena *arena, const struct gv_gossip_worker *worker);
-/** The record of a checked message, from which it borrows. */
-void gv_codec_worker_in(const Mesh__Worker *message, struct gv_gossip_worker *worker);
 
 #endif

@@ -5,7 +5,7 @@
  *     ...       the component that the event is for
  *     end()     every component does what has become due
  *
- * gossip_internal.h lists the components. Public calls about sessions, records and settings are in
+ * gossip_internal.h lists the components. Public calls about sessions and records are in
  * the files of their components.
  */
 #include "gossip/gossip_internal.h"
@@ -30,9 +30,15 @@ static void on_alive(struct gv_gossip *gossip, struct gv_peer *peer)
 
 static void on_gone(struct gv_gossip *gossip, struct gv_peer *peer)
 {
-    gv_records_withdraw(gossip, peer);
-    gv_notices_withdraw(gossip, peer);
+    gv_node_store_withdraw(gossip, peer);
+    gv_reconciler_wake(gossip);
     gv_pull_has_node_state(peer);
+}
+
+static void on_removed(struct gv_gossip *gossip, struct gv_peer *peer)
+{
+    gv_node_store_drop(gossip, peer);
+    gv_worker_list_deinit(&peer->list);
 }
 
 /* The node state that came over this session was taken for the earlier start's. */
@@ -44,7 +50,7 @@ static void on_restarted(struct gv_gossip *gossip, struct gv_peer *peer)
 static void on_refuted(struct gv_gossip *gossip)
 {
     if (gv_neighbours_is_relaying(gossip)) {
-        gv_records_resend_own(gossip);
+        gv_own_records_repeat(gossip, NULL);
     }
 }
 
@@ -74,10 +80,7 @@ static void on_clock_jumped(struct gv_gossip *gossip, int64_t jump_ms)
         gv_log_gc_sweep_soon(gossip);
     }
     if (jump_ms < 0) {
-        uint64_t back_ms = (uint64_t)-jump_ms;
-        gv_workers_redate(gossip, back_ms);
-        gv_settings_redate(gossip, back_ms);
-        gv_rules_redate(gossip, back_ms);
+        gv_shared_store_redate(gossip, (uint64_t)-jump_ms);
     }
 }
 
@@ -86,7 +89,7 @@ static const struct gv_membership_events membership_events = {
     .on_alive = on_alive,
     .on_gone = on_gone,
     .on_restarted = on_restarted,
-    .on_removed = gv_records_drop,
+    .on_removed = on_removed,
     .on_refuted = on_refuted,
     .on_session_opened = on_session_opened,
     .on_session_closed = on_session_closed,
@@ -115,7 +118,9 @@ static void set_defaults(struct gv_gossip_options *options)
     if (options->batch_cache_bytes == 0) {
         options->batch_cache_bytes = 8 * 1024 * 1024;
     }
-    default_u32(&options->node_state_rows_max, GV_NODE_STATE_ROWS_MAX);
+    if (options->node_records_bytes == 0) {
+        options->node_records_bytes = GV_NODE_RECORDS_BYTES_MAX;
+    }
     default_u32(&options->forget_after_s, 86400);
     if (options->log_bytes == 0) {
         options->log_bytes = 8 * 1024 * 1024;
@@ -153,7 +158,7 @@ static void init_components(struct gv_gossip *gossip)
     gv_arena_init(&gossip->unpacked, GV_MEM_GOSSIP, GV_UNPACK_BYTES_MAX);
     gv_arena_init(&gossip->scratch, GV_MEM_GOSSIP, SCRATCH_BYTES_MAX);
     gv_vector_init(&gossip->vector);
-    gv_wire_init(gossip);
+    gv_wire_init(gossip, gv_legacy_send);
     gv_members_init(gossip);
     gv_detector_init(gossip);
     gv_suspicion_init(gossip);
@@ -165,8 +170,10 @@ static void init_components(struct gv_gossip *gossip)
     gv_snapshot_init(gossip);
     gv_anti_entropy_init(gossip);
     gv_log_gc_init(gossip);
-    gv_records_init(gossip);
-    gv_workers_init(gossip);
+    gv_shared_store_init(gossip);
+    gv_node_store_init(gossip);
+    gv_own_records_init(gossip);
+    gv_legacy_init(gossip);
     gv_own_list_init(gossip);
     gv_reconciler_init(gossip);
 }
@@ -209,9 +216,10 @@ void gv_gossip_free(struct gv_gossip *gossip)
     }
     gv_reconciler_deinit(gossip);
     gv_own_list_deinit(gossip);
-    gv_workers_deinit(gossip);
-    gv_worker_table_deinit(&gossip->rules);
-    gv_records_deinit(gossip);
+    gv_legacy_deinit(gossip);
+    gv_own_records_deinit(gossip);
+    gv_node_store_deinit(gossip);
+    gv_shared_store_deinit(gossip);
     gv_snapshot_deinit(gossip);
     gv_replication_deinit(gossip);
     gv_relay_deinit(gossip);
@@ -235,6 +243,7 @@ void gv_gossip_hello(const struct gv_gossip *gossip, struct gv_gossip_hello *hel
                                       .fingerprint = gossip->options.fingerprint,
                                       .protocol_min = PROTOCOL_VERSION,
                                       .protocol_max = PROTOCOL_VERSION,
+                                      .features = GV_FEATURES & ~gossip->options.features_off,
                                       .gossip_addr = self->gossip_addr,
                                       .ready = self->ready,
                                       .left = self->status == GV_MEMBER_LEFT};
@@ -277,7 +286,10 @@ void gv_gossip_tick(struct gv_gossip *gossip, struct gv_now now)
     gv_snapshot_tick(gossip);
     gv_anti_entropy_tick(gossip);
     gv_log_gc_tick(gossip);
-    gv_records_tick(gossip);
+    gv_legacy_tick(gossip);
+    gv_own_records_tick(gossip);
+    gv_node_store_expire(gossip);
+    gv_shared_store_expire(gossip);
     end(gossip);
 }
 
@@ -318,7 +330,7 @@ uint64_t gv_gossip_wake_at(const struct gv_gossip *gossip)
     at = least(at, gv_peer_manager_wake_at(gossip));
     at = least(at, gv_anti_entropy_wake_at(gossip));
     at = least(at, gv_log_gc_wake_at(gossip));
-    return least(at, gv_records_wake_at(gossip));
+    return least(at, gv_own_records_wake_at(gossip));
 }
 
 static void merge_members(struct gv_gossip *gossip, const Mesh__Members *members)
@@ -357,11 +369,8 @@ static enum gv_err dispatch(struct gv_gossip *gossip, struct gv_peer_session *se
     case MESH__MESSAGE__BODY_MEMBER:
         gv_members_merge(gossip, message->member);
         break;
-    case MESH__MESSAGE__BODY_WORKERS:
-        gv_workers_on_workers(gossip, session, message->workers);
-        break;
-    case MESH__MESSAGE__BODY_SETTINGS:
-        gv_settings_on_settings(gossip, session, message->settings);
+    case MESH__MESSAGE__BODY_SHARED_RECORDS:
+        gv_shared_store_on_records(gossip, session, message->shared_records);
         break;
     case MESH__MESSAGE__BODY_NODE_STATE:
         gv_pull_on_node_state(gossip, session, message->node_state);
@@ -390,7 +399,7 @@ static enum gv_err dispatch(struct gv_gossip *gossip, struct gv_peer_session *se
         gv_pull_on_announce(gossip, session, message->announce);
         break;
     case MESH__MESSAGE__BODY_STATE_REQUEST:
-        gv_records_on_state_request(gossip, session, message->state_request);
+        gv_pull_on_state_request(gossip, session, message->state_request);
         break;
     case MESH__MESSAGE__BODY_ROSTER:
         gv_dissemination_on_roster(gossip, session, message->roster);
@@ -417,7 +426,8 @@ enum gv_err gv_gossip_message(struct gv_gossip *gossip, uint64_t session_id, str
     gossip->counters.bytes_received += bytes.len;
     gv_arena_reset(&gossip->unpacked);
     Mesh__Message *message;
-    enum gv_err err = gv_codec_unpack(&gossip->unpacked, bytes, &message);
+    enum gv_err err = gv_legacy_receive(gossip, session, &bytes);
+    err = err == GV_OK ? gv_codec_unpack(&gossip->unpacked, bytes, &message) : err;
     if (err == GV_OK) {
         gossip->received = bytes;
         gossip->received_from = session_id;
@@ -560,10 +570,10 @@ uint32_t gv_gossip_members(const struct gv_gossip *gossip, struct gv_member *mem
     return count;
 }
 
-void gv_gossip_digest(const struct gv_gossip *gossip, uint8_t digest[16])
+void gv_gossip_digest(struct gv_gossip *gossip, uint8_t digest[16])
 {
     gv_vector_digest(&gossip->vector, digest);
-    uint64_t more[2] = {gv_clock_check_marks(gossip), gv_records_digest(gossip)};
+    uint64_t more[2] = {gv_clock_check_marks(gossip), gv_legacy_records_digest(gossip)};
     for (uint32_t byte = 0; byte < 16; byte++) {
         digest[byte] ^= (uint8_t)(more[byte / 8] >> (8 * (byte % 8)));
     }

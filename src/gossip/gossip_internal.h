@@ -26,13 +26,14 @@
  *     replication/state_digest.h    live sets compared bucket by bucket
  *     replication/log_gc.h          when logs of nodes that are gone are forgotten
  *
- *     records/records.h             load and health, as each node sees them
- *     records/notices.h             the requests that wait at each node
- *     records/workers.h             worker records of the cluster
+ *     records/kinds.h               the kinds of records, and their limits
+ *     records/shared_store.h        records that any node may write: the last writer wins
+ *     records/node_store.h          records that each node writes about itself
+ *     records/own_records.h         when those of this node are sent
  *     records/own_list.h            the workers that this node lists
  *     records/reconciler.h          worker records follow the lists of all nodes
- *     records/rules.h               rules for model names
- *     records/settings.h            settings of the cluster
+ *
+ *     legacy/legacy.h               translates records for nodes of releases up to 0.4.0
  *
  * Three structs hold the state: of the engine, of one peer and of one session. Each begins with
  * what every component may read. The rest is one struct for each component, and only the source
@@ -44,6 +45,7 @@
 
 #include "gossip/codec.h"
 #include "gossip/events.h"
+#include "gossip/legacy/legacy.h"
 #include "gossip/limits.h"
 #include "gossip/membership/clock_check.h"
 #include "gossip/membership/clock_vote.h"
@@ -58,13 +60,12 @@
 #include "gossip/overlay/relay.h"
 #include "gossip/overlay/sessions.h"
 #include "gossip/overlay/spanning_tree.h"
-#include "gossip/records/notices.h"
+#include "gossip/records/node_store.h"
 #include "gossip/records/own_list.h"
+#include "gossip/records/own_records.h"
 #include "gossip/records/reconciler.h"
-#include "gossip/records/records.h"
-#include "gossip/records/rules.h"
-#include "gossip/records/settings.h"
-#include "gossip/records/workers.h"
+#include "gossip/records/shared_store.h"
+#include "gossip/records/worker_list.h"
 #include "gossip/replication/anti_entropy.h"
 #include "gossip/replication/log_gc.h"
 #include "gossip/replication/replication.h"
@@ -74,6 +75,7 @@
 #include "grapevine/base/prng.h"
 
 #define GV_NEVER_MS UINT64_MAX
+#define GV_FEATURES ((uint64_t)MESH__FEATURE__TYPED_RECORDS) /* of this version */
 
 /* A member, and what this node has to do with it. */
 struct gv_peer {
@@ -90,8 +92,8 @@ struct gv_peer {
     struct gv_peer_manager_peer manager;
     struct gv_neighbours_peer neighbours;
     struct gv_pull_peer pull;
-    struct gv_records_peer records;
-    struct gv_notices_peer notices;
+    struct gv_node_store_peer records; /* overlay/ reads its `sequence` and `round` */
+    struct gv_worker_list list;        /* the reconciler's; not known if the member is gone */
 };
 
 /* A session with a peer. Its keys are in a struct gv_sealed_session. */
@@ -102,8 +104,9 @@ struct gv_peer_session {
     uint64_t opened_at_ms;
     uint64_t heard_at_ms; /* last message */
     bool outgoing;
-    bool has_state;   /* the peer's State message has come: it may be sent anything now */
-    bool peer_synced; /* the peer has the state of the cluster, and can be a donor */
+    bool has_state;    /* the peer's State message has come: it may be sent anything now */
+    uint64_t features; /* those that both ends have announced */
+    bool peer_synced;  /* the peer has the state of the cluster, and can be a donor */
 
     struct gv_wire_session wire;
     struct gv_dissemination_session dissemination;
@@ -158,13 +161,12 @@ struct gv_gossip {
     struct gv_anti_entropy anti_entropy;
     struct gv_state_digest state_digest;
     struct gv_log_gc log_gc;
-    struct gv_records records;
-    struct gv_notices notices;
-    struct gv_worker_table workers;
-    struct gv_worker_table rules;
+    struct gv_shared_store shared;
+    struct gv_node_store nodes;
+    struct gv_own_records own;
     struct gv_own_list own_list;
     struct gv_reconciler reconciler;
-    struct gv_gossip_settings settings;
+    struct gv_legacy legacy;
 };
 
 /* Asked in loops over thousands of members, and therefore inline. */

@@ -8,7 +8,6 @@
 #define GV_GOSSIP_LIMITS_H
 
 #include "grapevine/gossip/engine.h"
-#include "grapevine/gossip/notice.h"
 
 /* ---- clocks and sequences ---- */
 
@@ -29,46 +28,49 @@
 
 /* ---- messages ---- */
 
-#define GV_UNPACK_BYTES_MAX     (16 * 1024 * 1024) /* memory of one unpacked message */
-#define GV_BATCH_OPERATIONS_MAX 16384              /* operations in one batch or chunk */
-#define GV_OPERATION_PRINTS_MAX 16384              /* fingerprints in one operation */
-#define GV_DICTIONARY_MAX       16384              /* keys, or workers, in one batch or chunk */
-#define GV_STATE_MEMBERS_MAX    256                /* members in one State or Members */
-#define GV_MEMBERS_SUMS         32                 /* sums in one Roster */
-#define GV_DISSEMINATION_MAX    16          /* members that one packet carries besides its own */
-#define GV_NODE_STATE_MAX       512         /* loads, or health opinions, in one NodeState */
-#define GV_WORKERS_BYTES        (64 * 1024) /* of records in one Workers or NodeState */
-#define GV_RANGE_BYTES          (32 * 1024) /* of operations in one message of a range */
-#define GV_SNAPSHOT_CHUNK_BYTES (64 * 1024) /* of operations in one chunk */
+#define GV_UNPACK_BYTES_MAX      (16 * 1024 * 1024) /* memory of one unpacked message */
+#define GV_BATCH_OPERATIONS_MAX  16384              /* operations in one batch or chunk */
+#define GV_OPERATION_PRINTS_MAX  16384              /* fingerprints in one operation */
+#define GV_DICTIONARY_MAX        16384              /* keys, or workers, in one batch or chunk */
+#define GV_STATE_MEMBERS_MAX     256                /* members in one State or Members */
+#define GV_MEMBERS_SUMS          32                 /* sums in one Roster */
+#define GV_DISSEMINATION_MAX     16          /* members that one packet carries besides its own */
+#define GV_MESSAGE_RECORDS_MAX   2048        /* in one SharedRecords or NodeState */
+#define GV_MESSAGE_RECORDS_BYTES (64 * 1024) /* of them, unless a single one is larger */
+#define GV_RANGE_BYTES           (32 * 1024) /* of operations in one message of a range */
+#define GV_SNAPSHOT_CHUNK_BYTES  (64 * 1024) /* of operations in one chunk */
 
 /* ---- tables ---- */
 
-#define GV_VECTOR_MAX 4096 /* positions: one for each (node, boot) */
-#define GV_RECORDS_MAX                                                                             \
-    16384 /* records of workers that exist; and rows in the state of one node                      \
-           */
-#define GV_GOSSIP_MODELS_MAX 16 /* of one worker */
+#define GV_VECTOR_MAX        4096 /* positions: one for each (node, boot) */
+#define GV_GOSSIP_MODELS_MAX 1024 /* of one worker */
+#define GV_RULE_NAMES_MAX    16   /* targets of one rule for a model name, and fallbacks */
 
-/* Deleted worker records; the oldest is forgotten first. It is no option, because nodes that keep
- * different numbers would have different digests. */
+/* Deleted shared records of one kind; the oldest is forgotten first. It is no option, because nodes
+ * that keep different numbers would have different digests. */
 /* Limit of workers: Removals of workers that the cluster remembers, each for a day. Beyond: The
  * oldest are forgotten. A node that was down for longer brings back the workers that it knew;
  * delete its `workers.json` before it starts. */
 #define GV_TOMBSTONES_MAX 4096
 
-/* All worker records together, as they travel. A new session is sent all of them at once, so they
- * must fit into its queue. */
+#define GV_TOMBSTONE_VALUE_MAX 32 /* bytes */
+
+/* All shared records of one kind together, as they travel. A new session is sent all of them at
+ * once, so they must fit into its queue. */
 #define GV_RECORDS_BYTES   (4 * 1024 * 1024)
-#define GV_RECORD_OVERHEAD 64 /* of one record, besides its texts */
+#define GV_RECORD_OVERHEAD 32 /* of one record, besides its key, value and origin */
+
+#define GV_NODE_RECORDS_MAX 65536 /* of one node, of all kinds together */
 
 /*
- * Rows in the states of all other nodes together: enough for 1,000 nodes with 240 workers and 22
- * tenants each. When they are used up, a node still gets its equal share of them, and at least
- * GV_NODE_STATE_ROWS_FAIR. So one node cannot take the room of the others, and there are never more
- * than twice as many rows.
+ * The memory for the records of all other nodes together: enough for 1,000 nodes with 1,000 workers
+ * each. When it is used up, a node still gets its equal share of it. So one node cannot take the
+ * room of the others, and they never take more than twice as much.
  */
-#define GV_NODE_STATE_ROWS_MAX  262144
-#define GV_NODE_STATE_ROWS_FAIR 64
+#define GV_NODE_RECORDS_BYTES_MAX ((size_t)512 * 1024 * 1024)
+
+/* A deleted node record is kept for this time, for nodes that have missed the deletion. */
+#define GV_NODE_DELETION_KEEP_MS 600000
 
 /* ---- sessions ---- */
 

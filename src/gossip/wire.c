@@ -4,8 +4,9 @@
 #include "gossip/gossip_internal.h"
 #include "grapevine/base/assert.h"
 
-void gv_wire_init(struct gv_gossip *gossip)
+void gv_wire_init(struct gv_gossip *gossip, gv_wire_translator translate)
 {
+    gossip->wire.translate = translate;
     gv_outbox_init(&gossip->wire.outbox);
 }
 
@@ -99,6 +100,11 @@ static bool copy_bytes(struct gv_gossip *gossip, struct gv_slice bytes, struct g
 
 static void put(struct gv_gossip *gossip, struct gv_peer_session *session, struct gv_slice bytes)
 {
+    struct gv_slice other;
+    if (gossip->wire.translate(gossip, session, bytes, &other) &&
+        (other.len == 0 || !copy_bytes(gossip, other, &bytes))) {
+        return;
+    }
     struct gv_effect effect = {
         .kind = GV_EFFECT_SEND, .session = session->id, .bytes = bytes, .reason = ""};
     memcpy(effect.node, session->peer->member.name, sizeof effect.node);

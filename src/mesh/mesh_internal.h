@@ -18,7 +18,7 @@
  *       commands.c         calls from any thread, carried out on the mesh thread
  *       publish.c          operations of this node's tries, to the engine
  *       own_loads.c        loads of this node, to the engine
- *       apply.c            operations of other nodes, to the tries; settings and members
+ *       apply.c            operations of other nodes, to the tries; records, to their handlers
  *       listed_workers.c   workers that this node lists, to the engine
  *       listers.c          which nodes list a worker, for other threads
  *       worker_records.c   workers of all nodes, to the registry
@@ -63,6 +63,7 @@
 #include "grapevine/routing/estimation/estimator.h"
 #include "mesh/log_limit.h"
 #include "mesh/sync/backlog.h"
+#include "mesh/sync/handlers.h"
 #include "mesh/sync/intervals.h"
 #include "mesh/sync/lost_operations.h"
 
@@ -215,8 +216,9 @@ void gv_rounds_close(struct gv_mesh *mesh);
 struct gv_published_load {
     uint32_t count;
     uint64_t bytes, watched_bytes, kv_bytes;
-    uint64_t report_ms;                               /* the report's at_ms */
-    uint32_t trust;                                   /* permille; 0: not sent */
+    uint64_t report_ms; /* the report's at_ms */
+    uint32_t trust;     /* permille; 0: not sent */
+    uint32_t report_serial;
     uint32_t cache_digest;                            /* of what is known of its cache */
     uint64_t prompt_bytes, prefill_bytes, service_us; /* these change with each measurement */
     struct gv_swap_record swap;
@@ -278,8 +280,6 @@ void gv_listers_init(struct gv_mesh *mesh);
 /** After a pass of the reconciler: copy whether a member is old, and if so suspend admission. */
 void gv_listers_note_old_member(struct gv_mesh *mesh);
 void gv_listers_deinit(struct gv_mesh *mesh);
-/** For the engine's store. `owner` is the mesh. */
-void gv_listers_change(void *owner, const char *node, const uint64_t *hashes, uint32_t count);
 
 /* ---- sync/worker_records.c ---------------------------------------------------------------------
  */
@@ -300,7 +300,7 @@ enum gv_deletion {
 
 void gv_worker_records_open(struct gv_mesh *mesh);
 void gv_worker_records_free(struct gv_mesh *mesh);
-/** Write a worker of this node to the mesh. The engine hands it to gv_worker_records_change(). */
+/** Write a worker of this node to the mesh. The engine hands it to gv_mesh_on_worker(). */
 void gv_worker_records_put(struct gv_mesh *mesh, const struct gv_worker *worker);
 void gv_worker_records_write_listed(struct gv_mesh *mesh, const struct gv_worker *worker,
                                     uint32_t description);
@@ -308,8 +308,8 @@ void gv_worker_records_delete(struct gv_mesh *mesh, const char *url, enum gv_del
 /** This node lists the worker anew, or with `former` no more: update its source and key. */
 void gv_worker_records_relist(struct gv_mesh *mesh, const char *url,
                               const struct gv_worker *former);
-/** For the engine's store: add the worker to the registry, or remove it. `owner` is the mesh. */
-void gv_worker_records_change(void *owner, const struct gv_gossip_worker *from);
+/** Something that the worker's row in the registry depends on has changed. false: there is none. */
+bool gv_worker_records_add_again(struct gv_mesh *mesh, struct gv_slice url);
 /** Was the worker removed, and not added again? */
 bool gv_worker_records_is_removed(const struct gv_mesh *mesh, struct gv_slice url);
 /** Tell the others that this node has no opinion any more of workers that were removed. */
@@ -324,13 +324,13 @@ void gv_worker_records_settle(struct gv_mesh *mesh, uint64_t now_ms);
 /** Drop all entries of a worker from the tries, here and on every node. */
 void gv_worker_records_forget(struct gv_mesh *mesh, const char *url);
 /** Step `url` from "" through the records of `engine` and of its ranks; NULL: there are no more. */
-const struct gv_gossip_worker *
+const struct gv_shared_record *
 gv_worker_records_next(const struct gv_mesh *mesh, const char *engine, char url[GV_WORKER_URL_MAX]);
 /** The key with which the worker was added over this node's API; NULL: it was not. */
 const char *gv_worker_records_own_key(const struct gv_mesh *mesh, struct gv_slice url);
-/** Merge a saved record, with that key. Errors: as gv_gossip_restore_worker(). */
+/** Merge a saved record, with that key. Errors: as gv_gossip_restore_shared(). */
 GV_MUST_USE enum gv_err gv_worker_records_restore(struct gv_mesh *mesh,
-                                                  const struct gv_gossip_worker *saved,
+                                                  const struct gv_shared_record *saved,
                                                   const char *api_key);
 
 /* ---- sync/worker_actions.c ---- */
@@ -346,17 +346,9 @@ void gv_worker_actions_enforce_removal(struct gv_mesh *mesh, const char *url);
 
 #define GV_OVERRIDE_LEASE_MS (UINT64_C(7) * 86400 * 1000)
 
-enum gv_override {
-    GV_OVERRIDE_DRAINED = 0,
-    GV_OVERRIDE_REMOVED,
-    GV_OVERRIDE_COUNT
-};
-
-/** Is the record an override? Then `url` is that of its worker, and points into it. */
-bool gv_overrides_parse(const struct gv_gossip_worker *record, enum gv_override *kind,
-                        struct gv_slice *url);
-bool gv_overrides_has(const struct gv_mesh *mesh, enum gv_override kind, struct gv_slice url);
-void gv_overrides_set(struct gv_mesh *mesh, enum gv_override kind, struct gv_slice url,
+/* `kind` is GV_KIND_DRAIN or GV_KIND_REMOVAL. */
+bool gv_overrides_has(const struct gv_mesh *mesh, enum gv_record_kind kind, struct gv_slice url);
+void gv_overrides_set(struct gv_mesh *mesh, enum gv_record_kind kind, struct gv_slice url,
                       bool is_set);
 
 /** Record an operator's drain or undrain with the time at which it was `accepted`, unless a later
@@ -364,10 +356,10 @@ void gv_overrides_set(struct gv_mesh *mesh, enum gv_override kind, struct gv_sli
  * earlier order that is still on its way. */
 void gv_overrides_order_drain(struct gv_mesh *mesh, const char *url, bool drains,
                               struct gv_now accepted);
-/** Does GV_OVERRIDE_REMOVED hold for the worker or its engine? The second one logs if so. */
+/** Does a removal hold for the worker or its engine? The second one logs if so. */
 bool gv_overrides_is_removed(const struct gv_mesh *mesh, const char *url);
 bool gv_overrides_keeps_out(const struct gv_mesh *mesh, const char *url);
-/** Unset GV_OVERRIDE_REMOVED of the worker and its ranks. */
+/** Delete the removals of the worker and its ranks. */
 void gv_overrides_readmit(struct gv_mesh *mesh, const char *url);
 /** Renew the leases that this node needs; with `may_expire`, delete those that have run out. */
 void gv_overrides_renew(struct gv_mesh *mesh, struct gv_now now, bool may_expire);
@@ -406,11 +398,6 @@ struct gv_remote_state {
 
 GV_MUST_USE enum gv_err gv_remote_state_open(struct gv_mesh *mesh);
 void gv_remote_state_free(struct gv_mesh *mesh);
-/** For the engine's store: `node` reports this about a worker. `owner` is the mesh. */
-void gv_remote_state_load(void *owner, const char *node, const struct gv_gossip_load *from);
-void gv_remote_state_health(void *owner, const char *node, const struct gv_gossip_health *from);
-/** The node is dead or has left: drop its loads and opinions. */
-void gv_remote_state_remove_node(struct gv_mesh *mesh, const char *node);
 /** The worker was removed: forget all opinions of it. */
 void gv_remote_state_remove_worker(struct gv_mesh *mesh, struct gv_slice url);
 /** Forget the loads that other nodes report of these workers; `is_gone` has `end` elements. */
@@ -438,9 +425,6 @@ struct gv_daily_token_sync {
 
 GV_MUST_USE enum gv_err gv_tenant_limit_sync_open(struct gv_mesh *mesh);
 void gv_tenant_limit_sync_free(struct gv_mesh *mesh);
-/** Take a load record that is a tenant's demand; false when it is not one. */
-bool gv_tenant_limit_sync_receive(struct gv_mesh *mesh, const char *node,
-                                  const struct gv_gossip_load *load);
 /** See gv_mesh_set_rate_limiter(). */
 void gv_tenant_limit_sync_replace(struct gv_mesh *mesh, struct gv_rate_limiter *rate_limiter);
 /** Publish this node's demands, and give the rate limiter those of the others. */

@@ -20,7 +20,7 @@ struct gv_view_picture {
     struct gv_mesh_view view; /* members and sessions owned */
     uint32_t member_room;
     uint32_t session_room;
-    struct gv_gossip_setting settings[GV_SETTINGS_MAX];
+    struct gv_mesh_setting settings[GV_SETTINGS_MAX];
     uint32_t setting_count;
 };
 
@@ -89,6 +89,24 @@ static int compare_peers(const void *a, const void *b)
     return strcmp(left->peer, right->peer);
 }
 
+static void fill_settings(const struct gv_mesh *mesh, struct gv_view_picture *picture)
+{
+    const struct gv_shared_record *record;
+    picture->setting_count = 0;
+    for (struct gv_slice name = {0};
+         (record = gv_gossip_next_shared(mesh->gossip, GV_KIND_SETTING, name)) != NULL;
+         name = record->key) {
+        if (!record->deleted) {
+            struct gv_mesh_setting *setting = &picture->settings[picture->setting_count++];
+            (void)gv_slice_copy_text(record->key, setting->name, sizeof setting->name);
+            (void)gv_slice_copy_text(gv_slice_text(record->setting->value), setting->value,
+                                     sizeof setting->value);
+            (void)gv_slice_copy_text(record->origin, setting->origin, sizeof setting->origin);
+            setting->version_ms = record->version_ms;
+        }
+    }
+}
+
 static void fill_sessions(const struct gv_mesh *mesh, struct gv_view_picture *picture)
 {
     struct gv_mesh_view *view = &picture->view;
@@ -124,7 +142,7 @@ static void fill(const struct gv_mesh *mesh, struct gv_view_picture *picture)
     fill_identity(mesh, view);
     fill_members(mesh, picture);
     fill_sessions(mesh, picture);
-    picture->setting_count = gv_gossip_settings(mesh->gossip, picture->settings);
+    fill_settings(mesh, picture);
     gv_gossip_digest(mesh->gossip, view->digest);
     view->gossip = *gv_gossip_counters(mesh->gossip);
     view->mesh = mesh->counters;
@@ -302,7 +320,7 @@ uint64_t gv_mesh_estimated_version(struct gv_mesh *mesh)
     return version;
 }
 
-uint32_t gv_mesh_settings(struct gv_mesh *mesh, struct gv_gossip_setting settings[GV_SETTINGS_MAX])
+uint32_t gv_mesh_settings(struct gv_mesh *mesh, struct gv_mesh_setting settings[GV_SETTINGS_MAX])
 {
     struct gv_view_picture *picture = acquire(&mesh->view);
     uint32_t count = picture->setting_count;

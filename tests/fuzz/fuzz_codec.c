@@ -6,6 +6,7 @@
 #include "driver.h"
 #include "gossip/codec.h"
 #include "gossip/limits.h"
+#include "gossip/records/kinds.h"
 #include "grapevine/base/assert.h"
 
 static void try_hello(struct gv_slice bytes)
@@ -47,25 +48,37 @@ static void check_batch(const Mesh__Batch *batch)
     }
 }
 
-static void check_workers(struct gv_arena *arena, const Mesh__Workers *workers)
+/* A value that fits its kind still does after it was encoded again. */
+static void check_value(struct gv_arena *arena, const struct gv_kind *kind, const char *key,
+                        ProtobufCBinaryData bytes)
 {
-    for (size_t i = 0; i < workers->n_workers; i++) {
-        struct gv_gossip_worker read;
-        gv_codec_worker_in(workers->workers[i], &read);
-        GV_ASSERT(read.url.len > 0 && read.url.len <= GV_GOSSIP_URL_MAX);
-        Mesh__Worker *written = gv_codec_worker_out(arena, &read);
-        GV_ASSERT(written == NULL || written->version_ms == workers->workers[i]->version_ms);
+    const void *once, *twice;
+    struct gv_slice packed;
+    GV_ASSERT(strlen(key) <= GV_RECORD_KEY_MAX);
+    if (gv_kind_unpack(kind, arena, gv_slice_text(key), gv_codec_bytes_in(bytes), &once) &&
+        once != NULL && gv_kind_pack(arena, once, &packed) && packed.len <= kind->value_max) {
+        GV_ASSERT(gv_kind_unpack(kind, arena, gv_slice_text(key), packed, &twice) ||
+                  arena->used_bytes > GV_UNPACK_BYTES_MAX / 2);
     }
 }
 
-static void check_notice(const Mesh__QueueNotice *notice)
+static void check_shared(struct gv_arena *arena, const Mesh__SharedRecords *list)
 {
-    GV_ASSERT(notice->key[0] != '\0' && strlen(notice->key) <= GV_GOSSIP_KEY_MAX);
-    GV_ASSERT(notice->n_waiting == GV_GOSSIP_CLASSES && notice->n_flows <= GV_GOSSIP_FLOWS_MAX);
-    GV_ASSERT(notice->n_services == notice->n_flows);
-    GV_ASSERT(notice->n_release_ages_ms == notice->n_flows);
-    GV_ASSERT(notice->n_places <= GV_GOSSIP_PLACES_MAX);
-    GV_ASSERT(notice->n_place_ages_ms == notice->n_places);
+    GV_ASSERT(list->n_records <= GV_MESSAGE_RECORDS_MAX);
+    for (size_t i = 0; i < list->n_records; i++) {
+        const Mesh__SharedRecord *record = list->records[i];
+        GV_ASSERT(record->key[0] != '\0' && gv_codec_is_name(gv_slice_text(record->origin)));
+        check_value(arena, gv_kind_of((uint32_t)record->kind, true), record->key, record->value);
+    }
+}
+
+static void check_state(struct gv_arena *arena, const Mesh__NodeState *state)
+{
+    GV_ASSERT(state->n_records <= GV_MESSAGE_RECORDS_MAX && state->sent_ms <= GV_SEQUENCE_MAX);
+    for (size_t i = 0; i < state->n_records; i++) {
+        const Mesh__NodeRecord *record = state->records[i];
+        check_value(arena, gv_kind_of((uint32_t)record->kind, false), record->key, record->value);
+    }
 }
 
 static void try_message(struct gv_arena *arena, struct gv_slice bytes)
@@ -78,13 +91,12 @@ static void try_message(struct gv_arena *arena, struct gv_slice bytes)
     }
     if (message->body_case == MESH__MESSAGE__BODY_BATCH) {
         check_batch(message->batch);
-    } else if (message->body_case == MESH__MESSAGE__BODY_WORKERS) {
-        check_workers(arena, message->workers);
+    } else if (message->body_case == MESH__MESSAGE__BODY_SHARED_RECORDS) {
+        check_shared(arena, message->shared_records);
     } else if (message->body_case == MESH__MESSAGE__BODY_MEMBER) {
         check_member(message->member);
-    } else if (message->body_case == MESH__MESSAGE__BODY_NODE_STATE &&
-               message->node_state->notice != NULL) {
-        check_notice(message->node_state->notice);
+    } else if (message->body_case == MESH__MESSAGE__BODY_NODE_STATE) {
+        check_state(arena, message->node_state);
     }
 }
 

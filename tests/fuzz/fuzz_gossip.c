@@ -48,15 +48,16 @@ static const struct gv_now now = {.now_ms = 1000, .wall_ms = UINT64_C(1767225600
 static struct gv_queues *queues;
 static struct gv_queued request;
 
-static void notice_heard(void *owner, const char *node, const struct gv_gossip_notice *notice)
+static void node_changed(void *owner, const char *node, const struct gv_node_record *record)
 {
     (void)owner;
-    gv_queue_sync_receive(queues, node, notice, now.wall_ms);
-    if (notice != NULL && notice->place_count > 0) {
+    if (record->kind == GV_KIND_QUEUE || record->kind == GV_KIND_KEPT_PLACES) {
+        gv_queue_sync_receive(queues, node, record, now.wall_ms);
+    }
+    if (record->kind == GV_KIND_KEPT_PLACES && record->kept_places->n_places > 0) {
         /* No fuzzer would guess the number of the place that the waiting request has. */
-        struct gv_gossip_notice aimed = *notice;
-        aimed.places[0] = gv_kept_places_id(&request);
-        gv_queue_sync_receive(queues, node, &aimed, now.wall_ms);
+        record->kept_places->places[0]->id = gv_kept_places_id(&request);
+        gv_queue_sync_receive(queues, node, record, now.wall_ms);
     }
 }
 
@@ -90,7 +91,7 @@ static struct gv_gossip *make(uint64_t *sum)
                                     .apply = apply,
                                     .snapshot_next = snapshot_next,
                                     .deep_digest = deep_digest,
-                                    .notice_heard = notice_heard};
+                                    .node_changed = node_changed};
     struct gv_gossip *gossip = NULL;
     enum gv_err err = gv_gossip_new(&options, &store, now.now_ms, &gossip);
     GV_ASSERT(err == GV_OK);

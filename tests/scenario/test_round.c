@@ -10,8 +10,11 @@ static struct world *started(void)
 
 static void set_load(struct world *world, uint32_t count)
 {
-    struct gv_gossip_load load = {.worker = gv_slice_text("http://w0:8000"), .count = count};
-    gv_gossip_set_load(world->nodes[0].engine, &load, world_now(world, 0));
+    Mesh__Load load = MESH__LOAD__INIT;
+    load.requests = count;
+    struct gv_node_record record = {
+        .kind = GV_KIND_LOAD, .key = gv_slice_text("http://w0:8000"), .load = &load};
+    gv_gossip_put_own(world->nodes[0].engine, &record, world_now(world, 0));
 }
 
 static void end_agreed(struct world *world)

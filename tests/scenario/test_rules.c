@@ -1,6 +1,5 @@
 /* Rules for model names as records: all nodes end with the last write of each name. */
 #include "cluster.h"
-#include "grapevine/gossip/rules.h"
 
 #include <stdio.h>
 
@@ -9,12 +8,17 @@
 /* `target` NULL: delete it. */
 static void put(struct world *world, uint32_t node, const char *name, const char *target)
 {
-    struct gv_gossip_worker rule = {.url = gv_slice_text(name), .deleted = target == NULL};
-    if (target != NULL) {
-        rule.models[rule.model_count++] = gv_slice_text(target);
-    }
-    CU_ASSERT_EQUAL(gv_gossip_put_rule(world->nodes[node].engine, &rule, world_now(world, node)),
-                    GV_OK);
+    Mesh__ModelRule rule = MESH__MODEL_RULE__INIT;
+    Mesh__ModelRule__Target only = MESH__MODEL_RULE__TARGET__INIT, *list = &only;
+    only.model = gv_record_text(target);
+    rule.targets = &list;
+    rule.n_targets = target != NULL;
+    struct gv_shared_record record = {.kind = GV_KIND_MODEL_RULE,
+                                      .key = gv_slice_text(name),
+                                      .deleted = target == NULL,
+                                      .model_rule = &rule};
+    CU_ASSERT_EQUAL(
+        gv_gossip_put_shared(world->nodes[node].engine, &record, world_now(world, node)), GV_OK);
     world_settle(world, node);
 }
 
@@ -23,10 +27,10 @@ static bool all_have(const struct world *world, uint32_t count, const char *name
 {
     bool have = true;
     for (uint32_t i = 0; have && i < count; i++) {
-        const struct gv_gossip_worker *rule =
-            gv_gossip_find_rule(world->nodes[i].engine, gv_slice_text(name));
-        have =
-            rule != NULL && (target == NULL ? rule->deleted : gv_slice_is(rule->models[0], target));
+        const struct gv_shared_record *rule =
+            gv_gossip_find_shared(world->nodes[i].engine, GV_KIND_MODEL_RULE, gv_slice_text(name));
+        have = rule != NULL && rule->deleted == (target == NULL) &&
+               (target == NULL || strcmp(rule->model_rule->targets[0]->model, target) == 0);
     }
     return have;
 }
@@ -80,12 +84,13 @@ static void a_saved_rule_does_not_undo_an_old_deletion(void)
 {
     struct world *world = start_cluster(
         (struct world_options){.node_count = 2, .seed = 1, .engine = {.forget_after_s = 5}}, 1500);
-    struct gv_gossip_worker saved = {.url = gv_slice_text("a"),
+    struct gv_shared_record saved = {.kind = GV_KIND_MODEL_RULE,
+                                     .key = gv_slice_text("a"),
                                      .origin = gv_slice_text("gone"),
                                      .version_ms = world_now(world, 0).wall_ms - 1};
     put(world, 0, "a", NULL);
     world_run(world, 20000);
-    CU_ASSERT_EQUAL(gv_gossip_put_rule(world->nodes[1].engine, &saved, world_now(world, 1)),
+    CU_ASSERT_EQUAL(gv_gossip_restore_shared(world->nodes[1].engine, &saved, world_now(world, 1)),
                     GV_ESTALE);
     end(world);
 }
@@ -121,9 +126,10 @@ static void a_new_node_gets_1024_rules_with_the_longest_names(void)
     }
     world_start(world, 1);
     world_run(world, 5000);
-    CU_ASSERT(all_have(world, 2, name, name));
-    CU_ASSERT_EQUAL(gv_gossip_rules_digest(world->nodes[0].engine),
-                    gv_gossip_rules_digest(world->nodes[1].engine));
+    for (int i = 0; i < 1024; i++) {
+        (void)snprintf(name, sizeof name, "%0255d", i);
+        CU_ASSERT(all_have(world, 2, name, name));
+    }
     end(world);
 }
 

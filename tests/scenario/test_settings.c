@@ -9,10 +9,17 @@ static struct world *started(uint32_t nodes)
     return start_cluster((struct world_options){.node_count = nodes, .seed = 7}, 1500);
 }
 
+/* `value` NULL: unset it. */
 static enum gv_err put(struct world *world, uint32_t node, const char *name, const char *value)
 {
+    Mesh__Setting setting = MESH__SETTING__INIT;
+    setting.value = gv_record_text(value != NULL ? value : "");
+    struct gv_shared_record record = {.kind = GV_KIND_SETTING,
+                                      .key = gv_slice_text(name),
+                                      .deleted = value == NULL,
+                                      .setting = &setting};
     enum gv_err err =
-        gv_gossip_put_setting(world->nodes[node].engine, name, value, world_now(world, node));
+        gv_gossip_put_shared(world->nodes[node].engine, &record, world_now(world, node));
     world_settle(world, node);
     return err;
 }
@@ -20,14 +27,9 @@ static enum gv_err put(struct world *world, uint32_t node, const char *name, con
 /* The value of `name` as `node` knows it; "-" when it is not set there. */
 static const char *value_at(const struct world *world, uint32_t node, const char *name)
 {
-    static struct gv_gossip_setting settings[GV_SETTINGS_MAX];
-    uint32_t count = gv_gossip_settings(world->nodes[node].engine, settings);
-    for (uint32_t i = 0; i < count; i++) {
-        if (strcmp(settings[i].name, name) == 0) {
-            return settings[i].value;
-        }
-    }
-    return "-";
+    const struct gv_shared_record *record =
+        gv_gossip_find_shared(world->nodes[node].engine, GV_KIND_SETTING, gv_slice_text(name));
+    return record != NULL && !record->deleted ? record->setting->value : "-";
 }
 
 static void end_agreed(struct world *world)
@@ -52,7 +54,6 @@ static void a_setting_reaches_all_nodes_and_the_last_change_wins(void)
     world_run(world, 25);
     for (uint32_t i = 0; i < 3; i++) {
         CU_ASSERT_STRING_EQUAL(value_at(world, i, "cache-threshold"), "-");
-        CU_ASSERT_EQUAL(put(world, i, "cache-threshold", NULL), GV_ENOTFOUND);
     }
     end_agreed(world);
 }
@@ -75,10 +76,10 @@ static void a_change_by_a_node_with_a_slow_clock_wins(void)
 /* Node 0 writes a setting and a worker record while its clock is ahead. */
 static void write_ahead(struct world *world, int32_t skew_ms)
 {
-    struct gv_gossip_worker worker = {.url = gv_slice_text("http://w"), .bootstrap_port = -1};
+    struct gv_shared_record worker = {.kind = GV_KIND_WORKER, .key = gv_slice_text("http://w")};
     world->nodes[0].skew_ms = skew_ms;
     world_run(world, 2000);
-    CU_ASSERT_EQUAL(gv_gossip_put_worker(world->nodes[0].engine, &worker, world_now(world, 0)),
+    CU_ASSERT_EQUAL(gv_gossip_put_shared(world->nodes[0].engine, &worker, world_now(world, 0)),
                     GV_OK);
     world_settle(world, 0);
     CU_ASSERT_EQUAL(put(world, 0, "a", "early"), GV_OK);

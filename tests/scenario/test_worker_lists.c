@@ -45,9 +45,9 @@ static const char *after(uint64_t ms)
     static char text[NODES + 1];
     lists_run(lists, ms);
     for (uint32_t i = 0; i < NODES; i++) {
-        const struct gv_gossip_worker *record =
+        const struct gv_shared_record *record =
             world_is_up(world, i) ? lists_record(lists, i, 0) : NULL;
-        text[i] = "0123456789-x"[record != NULL          ? record->listed_as
+        text[i] = "0123456789-x"[record != NULL          ? record->worker->listed_as
                                  : world_is_up(world, i) ? 10
                                                          : 11];
     }
@@ -59,12 +59,24 @@ static uint32_t losses(void)
     return lists_losses(lists, 0) + lists_losses(lists, 1) + lists_losses(lists, 2);
 }
 
-static void write_at(uint32_t i, const char *suffix, struct gv_gossip_worker record)
+enum {
+    DELETED = 1,
+    BY_OPERATOR = 2,
+    LISTED = 4 /* under description 1 */
+};
+
+static void write_at(uint32_t i, const char *suffix, uint32_t flags)
 {
     char url[64];
     (void)snprintf(url, sizeof url, "%s%s", world_worker_url(0), suffix);
-    record.url = gv_slice_text(url);
-    CU_ASSERT_EQUAL(gv_gossip_put_worker(world->nodes[i].engine, &record, world_now(world, i)),
+    Mesh__Worker worker = MESH__WORKER__INIT;
+    worker.by_operator = (flags & BY_OPERATOR) != 0;
+    worker.listed_as = (flags & LISTED) != 0;
+    struct gv_shared_record record = {.kind = GV_KIND_WORKER,
+                                      .key = gv_slice_text(url),
+                                      .deleted = (flags & DELETED) != 0,
+                                      .worker = &worker};
+    CU_ASSERT_EQUAL(gv_gossip_put_shared(world->nodes[i].engine, &record, world_now(world, i)),
                     GV_OK);
     world_settle(world, i);
 }
@@ -164,7 +176,7 @@ static void description_changes_when_more_nodes_have_the_new_one(void)
 static void deletion_by_an_operator_holds_for_the_settle_time(void)
 {
     begin("11-");
-    write_at(2, "", (struct gv_gossip_worker){.deleted = true, .by_operator = true});
+    write_at(2, "", DELETED | BY_OPERATOR);
     CU_ASSERT_STRING_EQUAL(after(SETTLE_MS - 3000), "---");
     CU_ASSERT_STRING_EQUAL(after(3000 + SOON_MS), "111");
     end(world);
@@ -173,7 +185,7 @@ static void deletion_by_an_operator_holds_for_the_settle_time(void)
 static void worker_of_an_operator_needs_no_list(void)
 {
     begin("---");
-    write_at(0, "", (struct gv_gossip_worker){.by_operator = true});
+    write_at(0, "", BY_OPERATOR);
     CU_ASSERT_STRING_EQUAL(after(SOON_MS), "000");
     configure("111");
     CU_ASSERT_STRING_EQUAL(after(LONG_MS), "000");
@@ -185,11 +197,11 @@ static void worker_of_an_operator_needs_no_list(void)
 static void ranks_are_listed_with_their_engine(void)
 {
     begin("11-");
-    write_at(2, "@0", (struct gv_gossip_worker){.listed_as = 1});
-    write_at(2, "@1", (struct gv_gossip_worker){.listed_as = 1});
-    write_at(2, "", (struct gv_gossip_worker){.deleted = true});
+    write_at(2, "@0", LISTED);
+    write_at(2, "@1", LISTED);
+    write_at(2, "", DELETED);
     CU_ASSERT_STRING_EQUAL(after(LONG_MS), "111");
-    CU_ASSERT(gv_slice_is(lists_record(lists, 0, 0)->url, "http://w0:8000@0"));
+    CU_ASSERT(gv_slice_is(lists_record(lists, 0, 0)->key, "http://w0:8000@0"));
     configure("---");
     CU_ASSERT_STRING_EQUAL(after(SOON_MS), "---");
     end(world);
@@ -202,7 +214,7 @@ static void old_node_may_list_anything_until_it_deletes_it(void)
     CU_ASSERT_STRING_EQUAL(after(LONG_MS), "111");
     configure("1-o");
     lists_run(lists, SOON_MS);
-    write_at(2, "", (struct gv_gossip_worker){.deleted = true});
+    write_at(2, "", DELETED);
     CU_ASSERT_STRING_EQUAL(after(SOON_MS), "111");
     CU_ASSERT_EQUAL(lists_losses(lists, 0) + lists_losses(lists, 1), 0);
     configure("--o");
@@ -213,7 +225,7 @@ static void old_node_may_list_anything_until_it_deletes_it(void)
 static void worker_of_an_old_node_outlasts_its_upgrade(void)
 {
     begin("--o");
-    write_at(2, "", (struct gv_gossip_worker){.deleted = false});
+    write_at(2, "", 0);
     CU_ASSERT_STRING_EQUAL(after(LONG_MS), "000");
     restart(2, SETTLE_MS - 1000, "--1");
     CU_ASSERT_STRING_EQUAL(after(LONG_MS), "111");

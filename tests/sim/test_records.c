@@ -74,17 +74,25 @@ static void a_load_missing_on_one_node_is_found(void)
 {
     struct world *world = started(1);
     records_receive_load(world->records, 0, 1, 3, 77);
-    world->nodes[1].paused_until_us = UINT64_MAX; /* it would repeat its load within a second */
     CU_ASSERT_FALSE(records_check(world->records, 100));
     CU_ASSERT(reports(world, "n00 has not heard what n01 says"));
     world_free(world);
 }
 
+static struct gv_shared_record newest_setting(void)
+{
+    static const Mesh__Setting value = MESH__SETTING__INIT;
+    return (struct gv_shared_record){.kind = GV_KIND_SETTING,
+                                     .key = gv_slice_text("s0"),
+                                     .origin = gv_slice_text("n01"),
+                                     .version_ms = UINT64_MAX,
+                                     .setting = &value};
+}
+
 static void an_older_record_that_replaces_a_newer_one_is_found(void)
 {
     struct world *world = started(1);
-    struct gv_gossip_setting setting = {
-        .name = "s0", .value = "1", .origin = "n01", .version_ms = UINT64_MAX};
+    struct gv_shared_record setting = newest_setting();
     records_receive_setting(world->records, 0, &setting);
     CU_ASSERT_STRING_EQUAL(world->wrong, "");
     setting.version_ms -= 1;
@@ -97,8 +105,7 @@ static void an_older_record_that_replaces_a_newer_one_is_found(void)
 static void a_setting_missing_on_one_node_is_found(void)
 {
     struct world *world = started(1);
-    struct gv_gossip_setting setting = {
-        .name = "s0", .value = "1", .origin = "n01", .version_ms = UINT64_MAX};
+    struct gv_shared_record setting = newest_setting();
     records_receive_setting(world->records, 0, &setting);
     CU_ASSERT_FALSE(records_check(world->records, 100));
     CU_ASSERT(reports(world, "differ in records or settings"));

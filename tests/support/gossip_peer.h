@@ -6,6 +6,8 @@
 #define GV_TESTS_SUPPORT_GOSSIP_PEER_H
 
 #include "gossip/codec.h"
+#include "gossip/limits.h"
+#include "grapevine/gossip/records.h"
 #include "support/null_store.h"
 #include "support/suite.h"
 
@@ -51,6 +53,74 @@ static inline enum gv_err gv_peer_deliver(struct gv_gossip *gossip, uint64_t ses
     CU_ASSERT_FATAL(mesh__message__get_packed_size(message) <= sizeof bytes);
     size_t len = mesh__message__pack(message, bytes);
     return gv_gossip_message(gossip, session, gv_slice_of(bytes, len), now);
+}
+
+/* The packed form of a message; NULL is an empty one. It holds until a further megabyte is packed.
+ */
+static inline ProtobufCBinaryData gv_peer_value(const void *value)
+{
+    static uint8_t ring[1024 * 1024 + GV_GOSSIP_FRAME_MAX];
+    static size_t used;
+    size_t len = value != NULL ? protobuf_c_message_get_packed_size(value) : 0;
+    used = used + len <= sizeof ring ? used : 0;
+    ProtobufCBinaryData packed = {len, ring + used};
+    used += value != NULL ? protobuf_c_message_pack(value, packed.data) : 0;
+    return packed;
+}
+
+static inline Mesh__NodeRecord gv_peer_node_record(uint32_t kind, const char *key,
+                                                   const void *value)
+{
+    Mesh__NodeRecord record = MESH__NODE_RECORD__INIT;
+    record.kind = (Mesh__Kind)kind;
+    record.key = gv_record_text(key);
+    record.value = gv_peer_value(value);
+    return record;
+}
+
+static inline Mesh__SharedRecord gv_peer_shared_record(uint32_t kind, const char *key,
+                                                       const void *value, uint64_t version_ms,
+                                                       const char *origin)
+{
+    Mesh__SharedRecord record = MESH__SHARED_RECORD__INIT;
+    record.kind = (Mesh__Kind)kind;
+    record.key = gv_record_text(key);
+    record.value = gv_peer_value(value);
+    record.version_ms = version_ms;
+    record.origin = gv_record_text(origin);
+    return record;
+}
+
+/* A change of the sender's records, with this number. It holds until the next call. */
+static inline Mesh__Message *gv_peer_node_state(uint64_t sequence, Mesh__NodeRecord *records,
+                                                size_t count)
+{
+    static Mesh__NodeRecord *list[GV_MESSAGE_RECORDS_MAX + 1];
+    static Mesh__NodeState state;
+    static Mesh__Message message;
+    mesh__node_state__init(&state);
+    state.sequence = sequence;
+    state.records = list;
+    for (; state.n_records < count; state.n_records++) {
+        list[state.n_records] = &records[state.n_records];
+    }
+    message = GV_MESSAGE(NODE_STATE, node_state, &state);
+    return &message;
+}
+
+/* A message with these records. It holds until the next call. */
+static inline Mesh__Message *gv_peer_shared_records(Mesh__SharedRecord *records, size_t count)
+{
+    static Mesh__SharedRecord *list[GV_MESSAGE_RECORDS_MAX + 1];
+    static Mesh__SharedRecords body;
+    static Mesh__Message message;
+    mesh__shared_records__init(&body);
+    body.records = list;
+    for (; body.n_records < count; body.n_records++) {
+        list[body.n_records] = &records[body.n_records];
+    }
+    message = GV_MESSAGE(SHARED_RECORDS, shared_records, &body);
+    return &message;
 }
 
 /* A part of a log that repeats one operation on one block. */

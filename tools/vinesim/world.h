@@ -21,7 +21,7 @@
 
 #include "grapevine/base/hist.h"
 #include "grapevine/base/prng.h"
-#include "grapevine/gossip/engine.h"
+#include "grapevine/gossip/records.h"
 #include "grapevine/routing/trie_set/tries.h"
 
 #include <stdio.h>
@@ -41,7 +41,7 @@ struct world_workload {
     struct gv_tries_limits limits;
     /* Node `node` received a load record of `worker` from node `about`. */
     void (*load_changed)(void *owner, uint32_t node, uint32_t about, uint32_t worker,
-                         const struct gv_gossip_load *load);
+                         const Mesh__Load *load);
 };
 
 struct world_options {

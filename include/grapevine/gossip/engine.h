@@ -8,7 +8,7 @@
  *
  * A session is a reliable, ordered, authenticated channel for messages (a TCP connection in the
  * shell). A packet is unreliable (a UDP datagram). Both carry encoded protobuf messages
- * (proto/mesh.proto).
+ * (proto/, docs/protocol.md). records.h has the calls for records.
  *
  * Thread: all calls for one engine come from one thread.
  */
@@ -34,7 +34,8 @@
 #define GV_INCARNATION_AHEAD_MAX_MS (UINT64_C(24) * 3600 * 1000)
 
 struct gv_gossip;
-struct gv_gossip_notice; /* notice.h */
+struct gv_shared_record; /* records.h */
+struct gv_node_record;
 
 /* ---- what is gossiped ------------------------------------------------------------------------ */
 
@@ -61,110 +62,10 @@ struct gv_gossip_part {
     uint64_t buckets[GV_GOSSIP_BUCKETS / 64];
 };
 
-/* The record of a worker: last writer wins, by (version_ms, origin). */
-struct gv_gossip_worker {
-    struct gv_slice url;
-    bool deleted;
-    uint64_t version_ms;    /* hybrid clock, wall milliseconds */
-    struct gv_slice origin; /* node that wrote it */
-    uint8_t pool;
-    int32_t bootstrap_port; /* -1 none */
-    int32_t priority;
-    double cost;
-    uint64_t capacity_tokens;
-    struct gv_slice runtime;
-    struct gv_slice labels;     /* a JSON object of texts; empty: none */
-    uint32_t health_timeout_ms; /* these four: 0 means the node's own configuration */
-    uint32_t health_interval_ms;
-    uint32_t health_successes;
-    uint32_t health_failures;
-    uint32_t drain_settle_ms;
-    bool unprobed;      /* ready without health checks */
-    bool by_operator;   /* it was added over the API, or deleted there */
-    uint32_t listed_as; /* the description that it was made from (worker_lists.h); 0: none */
-    struct gv_slice models[16];
-    uint32_t model_count;
-    const char *const *more_models; /* borrowed; those after the first 16 */
-    uint32_t more_model_count;      /* at most GV_GOSSIP_MORE_MODELS_MAX */
-};
-#define GV_GOSSIP_MORE_MODELS_MAX 1008
-#define GV_GOSSIP_MORE_BYTES_MAX  (128 * 1024) /* of their names, each with its NUL */
-
-/* A small named value of the whole cluster: last writer wins, by (version_ms, origin). */
+/* The limits of settings, which are shared records. */
 #define GV_SETTING_NAME_MAX  64 /* bytes with NUL, as the next one */
 #define GV_SETTING_VALUE_MAX 256
-#define GV_SETTINGS_MAX      64 /* names, including those that were unset lately */
-struct gv_gossip_setting {
-    char name[GV_SETTING_NAME_MAX];
-    char value[GV_SETTING_VALUE_MAX];
-    char origin[GV_NODE_NAME_MAX]; /* node that wrote it */
-    uint64_t version_ms;           /* hybrid clock, wall milliseconds */
-    bool deleted;                  /* unset: the value is "" */
-};
-
-#define GV_GOSSIP_USAGE_UNKNOWN UINT32_MAX
-
-/* What an engine reported about its load to the node that polled it. */
-struct gv_gossip_report {
-    uint64_t at_ms; /* engine time here; 0: that node has no report */
-    uint32_t running, waiting, foreign;
-    uint32_t usage_permille; /* of its token memory, or GV_GOSSIP_USAGE_UNKNOWN */
-    uint64_t used_tokens;
-    uint32_t progress;                           /* a hash of its counters; 0: unknown */
-    uint32_t prefilled_tokens, generated_tokens; /* counters that wrap around; 0: unknown */
-};
-
-#define GV_GOSSIP_SERVICE_COUNT 6
-#define GV_GOSSIP_TIERS_COUNT   9
-#define GV_GOSSIP_TRAFFIC_COUNT 5
-
-/* What that node measured of the engine's speed and cache; see routing/estimation/load.h. */
-struct gv_gossip_learned {
-    uint64_t prefill_bytes, prefill_us;
-    uint64_t forecasts, predicted, reported;
-    uint32_t trust; /* permille; 0: that node does not decide it. A change is sent at once. */
-    uint32_t
-        cache_weight; /* an estimate of the engine's cache; routing/estimation/engine_cache.h */
-    uint32_t cache_level;
-    bool cache_is_open;
-    uint64_t fill_bytes, fill_tokens; /* struct gv_cache_fill; 0 from nodes up to version 0.2.0 */
-    uint32_t events;                  /* the state of the engine's KV cache events at that node */
-    uint32_t cache_digest;            /* not sent; when it changes, the record is sent at once */
-    uint64_t
-        tiers[GV_GOSSIP_TIERS_COUNT]; /* three sums for each; routing/estimation/cache_tiers.h */
-    uint64_t
-        service[GV_GOSSIP_SERVICE_COUNT]; /* sums over answers; routing/estimation/service_time.h */
-};
-
-/* What that node tells of the admission to the worker; see routing/admission/admission.h. */
-struct gv_gossip_admission {
-    uint64_t window;
-    int64_t correction;
-    uint64_t traffic[GV_GOSSIP_TRAFFIC_COUNT];
-};
-
-/* The load that one node has put on one worker. It vanishes with the node. */
-struct gv_gossip_load {
-    struct gv_slice worker; /* URL, or another subject of the shell's; up to 511 bytes */
-    uint32_t count;         /* requests in flight */
-    uint64_t bytes;         /* queued uncached prompt bytes */
-    uint64_t watched_bytes; /* the part of them that belongs to streams */
-    uint64_t kv_bytes;      /* KV memory that the requests hold, in bytes of prompt */
-    struct gv_gossip_report report;
-    uint64_t prompt_bytes;  /* of recent prompts whose tokens the engine has counted, and ... */
-    uint64_t prompt_tokens; /* ... these tokens */
-    struct gv_gossip_learned learned;
-    struct gv_gossip_admission admission;
-    bool is_withdrawn; /* the zeros were not reported: the node is gone, or the row was dropped */
-};
-
-/* One node's opinion of the health of one worker. It vanishes with the node. */
-struct gv_gossip_health {
-    struct gv_slice worker;
-    uint8_t state;     /* enum gv_worker_state of routing */
-    uint64_t since_ms; /* wall clock; 0: the node has no opinion any more */
-    struct gv_slice reason;
-};
+#define GV_SETTINGS_MAX      64
 
 enum gv_member_status {
     GV_MEMBER_ALIVE = 0,
@@ -210,23 +111,10 @@ struct gv_gossip_store {
      */
     void (*apply)(void *owner, const struct gv_gossip_operation *operation);
 
-    /** The merged record of a worker has changed, by whichever node. */
-    void (*worker_changed)(void *owner, const struct gv_gossip_worker *worker);
-
-    /** The merged record of a setting has changed, by whichever node. May be NULL. */
-    void (*setting_changed)(void *owner, const struct gv_gossip_setting *setting);
-
-    /** The load or opinion that `node` tells of a worker has changed. With count 0, or since_ms 0,
-     * there is none any more, for instance because the node is gone. */
-    void (*load_changed)(void *owner, const char *node, const struct gv_gossip_load *load);
-    void (*health_changed)(void *owner, const char *node, const struct gv_gossip_health *health);
-
-    /** The workers that `node` lists have changed; it may be this node. `hashes` are borrowed for
-     * the call (worker_lists.h); a node that is gone has none. May be NULL. */
-    void (*list_changed)(void *owner, const char *node, const uint64_t *hashes, uint32_t count);
-
-    /** A notice of `node` has come, for the first time; NULL: the node is gone. May be NULL. */
-    void (*notice_heard)(void *owner, const char *node, const struct gv_gossip_notice *notice);
+    /** A shared record has changed, by whichever node; and a record of another node. They are
+     * borrowed for the call, and may be of an unknown kind. Both functions may be NULL. */
+    void (*shared_changed)(void *owner, const struct gv_shared_record *record);
+    void (*node_changed)(void *owner, const char *node, const struct gv_node_record *record);
 
     /** A member is new, or its status, readiness or session has changed. */
     void (*member_changed)(void *owner, const struct gv_member *member);
@@ -343,24 +231,25 @@ struct gv_gossip_options {
     char version[24];
     uint64_t seed; /* of the engine's own random numbers */
     struct gv_gossip_signer signer;
-    bool expects_seeds; /* gv_gossip_seeds() will be called: the node is not alone before */
+    bool expects_seeds;    /* gv_gossip_seeds() will be called: the node is not alone before */
+    uint64_t features_off; /* not announced, so that a simulator can have nodes of old releases */
     const struct gv_gossip_detector *detector; /* copied; NULL: gv_gossip_detector_default */
 
     /* Intervals and limits. 0 means the default in brackets. */
-    uint32_t batch_interval_ms;   /* [5] */
-    uint32_t batch_bytes;         /* [16 KiB] */
-    uint32_t digest_interval_ms;  /* [1000] */
-    uint32_t load_interval_ms;    /* [50] after a change of over 5 %; less with few sessions */
-    uint32_t reconnect_ms;        /* [2000] between attempts to connect to a member */
-    uint32_t sync_timeout_ms;     /* [5000] the node is ready after this at the latest */
-    uint32_t log_operations;      /* [65536] own operations that are kept for peers that lag */
-    size_t log_bytes;             /* [8 MiB] the same in bytes */
-    size_t batch_cache_bytes;     /* [8 MiB] of other nodes' batches, kept for peers */
-    uint32_t log_keep_ms;         /* [600000] both; a peer that lags longer takes a snapshot */
-    size_t session_queue_bytes;   /* [4 MiB] of one session; beyond it, ranges or a snapshot */
-    uint32_t member_max;          /* [2048] */
-    uint32_t node_state_rows_max; /* [262144] loads and opinions of all other nodes together */
-    uint32_t forget_after_s;      /* [86400] for members that are dead or have left */
+    uint32_t batch_interval_ms;  /* [5] */
+    uint32_t batch_bytes;        /* [16 KiB] */
+    uint32_t digest_interval_ms; /* [1000] */
+    uint32_t load_interval_ms;   /* [50] between changes of node records; less with few sessions */
+    uint32_t reconnect_ms;       /* [2000] between attempts to connect to a member */
+    uint32_t sync_timeout_ms;    /* [5000] the node is ready after this at the latest */
+    uint32_t log_operations;     /* [65536] own operations that are kept for peers that lag */
+    size_t log_bytes;            /* [8 MiB] the same in bytes */
+    size_t batch_cache_bytes;    /* [8 MiB] of other nodes' batches, kept for peers */
+    uint32_t log_keep_ms;        /* [600000] both; a peer that lags longer takes a snapshot */
+    size_t session_queue_bytes;  /* [4 MiB] of one session; beyond it, ranges or a snapshot */
+    uint32_t member_max;         /* [2048] */
+    size_t node_records_bytes;   /* [512 MiB] the records of all other nodes together */
+    uint32_t forget_after_s;     /* [86400] for members that are dead or have left */
 };
 
 /**
@@ -459,9 +348,9 @@ void gv_gossip_packet(struct gv_gossip *gossip, const struct gv_addr *from, cons
                       struct gv_slice bytes, struct gv_now now);
 
 /**
- * Collect what gv_gossip_publish(), gv_gossip_set_load() and gv_gossip_set_health() are given from
- * here on, until gv_gossip_release(): it then leaves in one batch and one message of loads. Any
- * other event in between may send it earlier.
+ * Collect what gv_gossip_publish() and gv_gossip_put_own() are given from here on, until
+ * gv_gossip_release(): it then leaves in one batch and one message of records. Any other event in
+ * between may send it earlier.
  */
 void gv_gossip_hold(struct gv_gossip *gossip);
 /** Send what was collected, as gv_gossip_tick() does. */
@@ -472,52 +361,8 @@ GV_MUST_USE enum gv_err gv_gossip_publish(struct gv_gossip *gossip,
                                           const struct gv_gossip_operation *operation,
                                           struct gv_now now);
 
-/** Write the record of a worker; with `deleted`, remove the worker. Version and origin are set
- * here. store.worker_changed() is called from inside. */
-GV_MUST_USE enum gv_err gv_gossip_put_worker(struct gv_gossip *gossip,
-                                             const struct gv_gossip_worker *worker,
-                                             struct gv_now now);
-
-/**
- * Set a value on all nodes; `value` NULL: unset it. store.setting_changed() is called from inside.
- *
- * Errors: GV_EINVAL    there is no name, or a text is over its limit.
- *         GV_ENOTFOUND  it is unset already.
- *         GV_EFULL     there are GV_SETTINGS_MAX.
- */
-GV_MUST_USE enum gv_err gv_gossip_put_setting(struct gv_gossip *gossip, const char *name,
-                                              const char *value, struct gv_now now);
-
-/** Copy the settings that are set; returns how many. */
-uint32_t gv_gossip_settings(const struct gv_gossip *gossip,
-                            struct gv_gossip_setting settings[GV_SETTINGS_MAX]);
-
-/** Merge a record that was saved, with its version and origin; a version in the future counts as
- * now. Errors: GV_ESTALE it has expired, or a newer one is known; GV_EINVAL; GV_EFULL; GV_ENOMEM.
- */
-GV_MUST_USE enum gv_err gv_gossip_restore_worker(struct gv_gossip *gossip,
-                                                 const struct gv_gossip_worker *worker,
-                                                 struct gv_now now);
-
-/** The record of `url`; and the one that follows `url` in byte order. It may be a deleted one, and
- * is borrowed until the engine changes. NULL: there is none. The store may call these. */
-const struct gv_gossip_worker *gv_gossip_find_worker(const struct gv_gossip *gossip,
-                                                     struct gv_slice url);
-const struct gv_gossip_worker *gv_gossip_next_worker(const struct gv_gossip *gossip,
-                                                     struct gv_slice url);
-
-/** Move the records of deleted workers together in memory, so that pages can be given back. */
-void gv_gossip_compact_workers(struct gv_gossip *gossip);
-
-/** The worker was removed long ago: forget what any node, this one included, has said of it. */
-void gv_gossip_forget_worker(struct gv_gossip *gossip, struct gv_slice url, struct gv_now now);
-
-/** This node's own load on a worker, or its opinion of one. It is sent when it has changed enough.
- */
-void gv_gossip_set_load(struct gv_gossip *gossip, const struct gv_gossip_load *load,
-                        struct gv_now now);
-void gv_gossip_set_health(struct gv_gossip *gossip, const struct gv_gossip_health *health,
-                          struct gv_now now);
+/** Send the operations that wait for their batch to fill. */
+void gv_gossip_flush(struct gv_gossip *gossip, struct gv_now now);
 
 /** Compare live sets with all peers now, and repair what differs. */
 void gv_gossip_compare(struct gv_gossip *gossip, struct gv_now now);
@@ -561,7 +406,7 @@ uint32_t gv_gossip_active(const struct gv_gossip *gossip);
 
 /** 16 bytes that are equal on nodes that have applied the same operations, refused none of them,
  * and have the same records. */
-void gv_gossip_digest(const struct gv_gossip *gossip, uint8_t digest[16]);
+void gv_gossip_digest(struct gv_gossip *gossip, uint8_t digest[16]);
 
 /** Does this node's wall clock agree, within half a minute, with those of at least half of the
  * peers? false also without peers. */

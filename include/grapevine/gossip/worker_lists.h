@@ -2,8 +2,8 @@
  * worker_lists.h - a worker from flags, a file or discovery is in the cluster while a live node
  * lists it.
  *
- * Every node publishes the list of workers that its own sources name. The list is part of the
- * node's state, so only that node changes it, and it vanishes with the node. Each node compares all
+ * Every node publishes the list of workers that its own sources name. The list is a node
+ * record, so only that node changes it, and it vanishes with the node. Each node compares all
  * lists with the worker records, and corrects the records by these rules:
  *
  *   1. A node writes the record of a worker that it lists and the cluster lacks. After an
@@ -24,14 +24,13 @@
 #ifndef GV_GOSSIP_WORKER_LISTS_H
 #define GV_GOSSIP_WORKER_LISTS_H
 
-#include "grapevine/gossip/engine.h"
+#include "grapevine/gossip/records.h"
 
 /* Limit of workers: Workers that one node lists, from its options and discovery. Beyond: Further
  * ones are left out; the log has `worker.not_listed`. */
-#define GV_WORKER_LIST_MAX      16384
-#define GV_RECONCILE_EVERY_MS   100  /* the longest pause between calls of the reconciler */
-#define GV_RECONCILE_BACKUP_MS  2000 /* other nodes do what the chosen one has not, within this */
-#define GV_GOSSIP_OVERRIDE_POOL UINT8_MAX /* of records that are no workers, but about one */
+#define GV_WORKER_LIST_MAX     16384
+#define GV_RECONCILE_EVERY_MS  100  /* the longest pause between calls of the reconciler */
+#define GV_RECONCILE_BACKUP_MS 2000 /* other nodes do what the chosen one has not, within this */
 
 /**
  * Add a worker to this node's list, or replace its description: a hash, not 0, of what the node
@@ -48,7 +47,7 @@ void gv_gossip_unlist_worker(struct gv_gossip *gossip, struct gv_slice url);
  */
 void gv_gossip_publish_list(struct gv_gossip *gossip, uint32_t silent_sources);
 
-/* How the reconciler changes records. Both functions call gv_gossip_put_worker(); if they do not,
+/* How the reconciler changes records. Both functions call gv_gossip_put_shared(); if they do not,
  * they are called again later. */
 struct gv_reconciler_actions {
     void *owner; /* borrowed; first argument of each function */
@@ -70,13 +69,26 @@ void gv_gossip_reconcile(struct gv_gossip *gossip, const struct gv_reconciler_ac
  */
 bool gv_gossip_lacks_a_list(const struct gv_gossip *gossip);
 
+/** gv_gossip_find_shared() and gv_gossip_next_shared() for workers. */
+static inline const struct gv_shared_record *gv_gossip_find_worker(const struct gv_gossip *gossip,
+                                                                   struct gv_slice url)
+{
+    return gv_gossip_find_shared(gossip, GV_KIND_WORKER, url);
+}
+
+static inline const struct gv_shared_record *gv_gossip_next_worker(const struct gv_gossip *gossip,
+                                                                   struct gv_slice url)
+{
+    return gv_gossip_next_shared(gossip, GV_KIND_WORKER, url);
+}
+
 /** The record, deleted or not, of the rank of `engine` that follows `after`, the URL of another; of
  * the first if `after` is empty or `engine`. NULL: there is no further one. */
-const struct gv_gossip_worker *gv_gossip_next_rank(const struct gv_gossip *gossip,
+const struct gv_shared_record *gv_gossip_next_rank(const struct gv_gossip *gossip,
                                                    struct gv_slice engine, struct gv_slice after);
 
 /** The record of the worker, or else that of its first rank; NULL: all are missing or deleted. */
-const struct gv_gossip_worker *gv_gossip_find_engine(const struct gv_gossip *gossip,
+const struct gv_shared_record *gv_gossip_find_engine(const struct gv_gossip *gossip,
                                                      struct gv_slice url);
 
 /** Is `node` alive, and does it list the worker or publish no list? */

@@ -132,8 +132,15 @@ uint64_t gv_mesh_estimated_version(struct gv_mesh *mesh);
  */
 bool gv_mesh_is_chosen(struct gv_mesh *mesh, struct gv_slice what);
 
+struct gv_mesh_setting {
+    char name[GV_SETTING_NAME_MAX];
+    char value[GV_SETTING_VALUE_MAX];
+    char origin[GV_NODE_NAME_MAX]; /* the node that wrote it */
+    uint64_t version_ms;
+};
+
 /** The settings of the cluster as this node knows them; returns how many. Any thread. */
-uint32_t gv_mesh_settings(struct gv_mesh *mesh, struct gv_gossip_setting settings[GV_SETTINGS_MAX]);
+uint32_t gv_mesh_settings(struct gv_mesh *mesh, struct gv_mesh_setting settings[GV_SETTINGS_MAX]);
 
 /* The health of a worker, as another node reports it. */
 struct gv_mesh_opinion {

@@ -15,15 +15,15 @@
 
 /* The settings of the cluster as this node knows them, and as it was told to write them. */
 static uint32_t read_all(const struct gv_admin_parts *parts,
-                         struct gv_gossip_setting settings[GV_SETTINGS_MAX])
+                         struct gv_mesh_setting settings[GV_SETTINGS_MAX])
 {
     uint32_t count = gv_mesh_settings(parts->mesh, settings);
     return gv_setting_writes_apply(parts->setting_writes, parts->shared->node_name, settings,
                                    count);
 }
 
-static const struct gv_gossip_setting *find(const struct gv_gossip_setting *settings,
-                                            uint32_t count, const char *name)
+static const struct gv_mesh_setting *find(const struct gv_mesh_setting *settings, uint32_t count,
+                                          const char *name)
 {
     for (uint32_t i = 0; i < count; i++) {
         if (strcmp(settings[i].name, name) == 0) {
@@ -35,7 +35,7 @@ static const struct gv_gossip_setting *find(const struct gv_gossip_setting *sett
 
 /* The value in effect on this node, where it comes from, and the range of the option. */
 static json_t *setting_json(const struct gv_admin_parts *parts, const char *name,
-                            const struct gv_gossip_setting *set)
+                            const struct gv_mesh_setting *set)
 {
     struct gv_settings started = gv_settings_of(parts->shared->config);
     struct gv_settings now = started;
@@ -70,7 +70,7 @@ void gv_settings_api_list(const struct gv_admin_parts *parts,
                           const struct gv_admin_request *request, struct gv_response *response)
 {
     (void)request;
-    struct gv_gossip_setting settings[GV_SETTINGS_MAX];
+    struct gv_mesh_setting settings[GV_SETTINGS_MAX];
     uint32_t count = read_all(parts, settings);
     json_t *list = json_array();
     const char *const *names = gv_setting_names();
@@ -149,7 +149,7 @@ void gv_settings_api_put(const struct gv_admin_parts *parts, const struct gv_adm
 void gv_settings_api_delete(const struct gv_admin_parts *parts,
                             const struct gv_admin_request *request, struct gv_response *response)
 {
-    struct gv_gossip_setting settings[GV_SETTINGS_MAX];
+    struct gv_mesh_setting settings[GV_SETTINGS_MAX];
     uint32_t count = read_all(parts, settings);
     const char *name = gv_request_id(request);
     if (find(settings, count, name) == NULL) {

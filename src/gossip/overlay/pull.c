@@ -186,7 +186,7 @@ static void pull_node_state(struct gv_gossip *gossip, struct gv_peer *peer, uint
                             const struct gv_peer_session *source, uint64_t patience_ms)
 {
     struct gv_pull_peer *state = &peer->pull;
-    if (state->wanted <= gv_records_sequence(peer)) {
+    if (state->wanted <= peer->records.sequence) {
         state->wanted_at_ms = gossip->now.now_ms + patience_ms;
     }
     if (sequence > state->wanted) {
@@ -208,7 +208,7 @@ void gv_pull_node_state(struct gv_gossip *gossip, struct gv_peer_session *sessio
 
 void gv_pull_resume_node_state(struct gv_gossip *gossip, const struct gv_peer *peer)
 {
-    if (peer->pull.wanted > gv_records_sequence(peer)) {
+    if (peer->pull.wanted > peer->records.sequence) {
         gossip->pull.is_pulling_states = true;
         gossip->pull.states_at_ms = gossip->now.now_ms;
     }
@@ -258,8 +258,7 @@ static void tick_node_states(struct gv_gossip *gossip)
     pull->states_at_ms = now_ms + STATE_PATIENCE_MS;
     for (uint32_t i = 0; i < gv_members_count(gossip); i++) {
         struct gv_peer *peer = gv_members_at(gossip, i);
-        if (peer->pull.wanted <= gv_records_sequence(peer) ||
-            peer->member.status >= GV_MEMBER_DEAD) {
+        if (peer->pull.wanted <= peer->records.sequence || peer->member.status >= GV_MEMBER_DEAD) {
             continue;
         }
         if (now_ms >= peer->pull.wanted_at_ms) {
@@ -306,8 +305,7 @@ void gv_pull_on_announce(struct gv_gossip *gossip, struct gv_peer_session *sessi
     }
     for (size_t i = 0; i < announce->n_sayers; i++) {
         struct gv_peer *peer = gv_members_find_boot(gossip, announce->sayers[i]);
-        if (peer == NULL || peer == gossip->self ||
-            gv_records_sequence(peer) >= announce->said[i] ||
+        if (peer == NULL || peer == gossip->self || peer->records.sequence >= announce->said[i] ||
             comes_directly(gossip, peer->member.name, peer->member.boot_id)) {
             continue;
         }
@@ -349,13 +347,21 @@ void gv_pull_on_node_state(struct gv_gossip *gossip, struct gv_peer_session *ses
         gv_member_auth_reject(gossip, peer->member.name, NULL);
         return;
     }
-    bool is_new = gv_records_note_sequence(gossip, peer, state);
+    bool is_new = gv_node_store_note_sequence(gossip, peer, state);
     if (state->whole && peer == session->peer) {
         gv_pull_has_node_state(peer);
     }
     if (is_new && gv_neighbours_is_relaying(gossip) && !is_senders && !state->whole) {
         gv_relay_forward(gossip, session);
     }
-    gv_records_merge(gossip, peer, state);
-    gv_notices_receive(gossip, peer, state);
+    gv_node_store_merge(gossip, peer, state, peer == session->peer);
+}
+
+void gv_pull_on_state_request(struct gv_gossip *gossip, struct gv_peer_session *session,
+                              const Mesh__StateRequest *request)
+{
+    struct gv_peer *peer = gv_members_find_boot(gossip, request->boot_id);
+    if (peer != NULL) {
+        gv_node_store_send_whole(gossip, session, peer);
+    }
 }

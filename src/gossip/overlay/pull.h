@@ -72,4 +72,8 @@ bool gv_pull_has_requested_node_state(const struct gv_gossip *gossip,
 void gv_pull_on_node_state(struct gv_gossip *gossip, struct gv_peer_session *session,
                            const Mesh__NodeState *state);
 
+/** The peer lacks a part of some node's state: send it all that we have of it. */
+void gv_pull_on_state_request(struct gv_gossip *gossip, struct gv_peer_session *session,
+                              const Mesh__StateRequest *request);
+
 #endif

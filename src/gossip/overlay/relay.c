@@ -147,15 +147,15 @@ static void announce_node_states(struct gv_gossip *gossip, struct gv_peer_sessio
     }
     for (uint32_t i = 0; i < gv_members_count(gossip) && count < GV_VECTOR_MAX; i++) {
         const struct gv_peer *peer = gv_members_at(gossip, i);
-        uint64_t sequence = gv_records_sequence(peer);
-        if (gv_records_round_of(peer) > session->relay.state_round && sequence > 0 &&
+        uint64_t sequence = peer->records.sequence;
+        if (peer->records.round > session->relay.state_round && sequence > 0 &&
             peer != session->peer && peer->member.status <= GV_MEMBER_SUSPECT) {
             announce.sayers[count] = peer->member.boot_id;
             announce.said[count] = sequence;
             count += 1;
         }
     }
-    session->relay.state_round = gv_records_round(gossip);
+    session->relay.state_round = gossip->nodes.round;
     announce.n_sayers = count;
     announce.n_said = count;
     send_announce(gossip, session, &announce);
@@ -246,8 +246,7 @@ static void tick_announcements(struct gv_gossip *gossip)
     relay->announce_state_at_ms = now_ms + ANNOUNCE_STATE_MS;
     for (uint32_t i = 0; i < gv_sessions_count(gossip); i++) {
         struct gv_peer_session *session = gv_sessions_at(gossip, i);
-        if (session->relay.state_round < gv_records_round(gossip) &&
-            can_announce_to(gossip, session)) {
+        if (session->relay.state_round < gossip->nodes.round && can_announce_to(gossip, session)) {
             announce_node_states(gossip, session);
         }
     }

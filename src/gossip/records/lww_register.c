@@ -3,6 +3,7 @@
  */
 #include "gossip/records/lww_register.h"
 
+#include "gossip/codec.h"
 #include "gossip/limits.h"
 #include "grapevine/base/array.h"
 #include "grapevine/base/assert.h"
@@ -16,20 +17,15 @@ struct block {
     _Alignas(max_align_t) uint8_t entries[];
 };
 
-struct gv_worker_entry {
-    struct gv_gossip_worker record; /* slices point into text */
+struct gv_lww_entry {
+    struct gv_shared_record record; /* it points into `memory` */
     struct block *block;            /* where it lies; NULL: in an allocation of its own */
+    size_t memory_bytes;
     uint64_t hash;
-    size_t bytes; /* as it travels */
-    char text[];
+    _Alignas(max_align_t) uint8_t memory[];
 };
 
-void gv_worker_table_init(struct gv_worker_table *table)
-{
-    *table = (struct gv_worker_table){0};
-}
-
-static void free_entry(struct gv_worker_entry *entry)
+static void free_entry(struct gv_lww_entry *entry)
 {
     struct block *block = entry->block;
     if (block == NULL) {
@@ -39,169 +35,134 @@ static void free_entry(struct gv_worker_entry *entry)
     }
 }
 
-void gv_worker_table_deinit(struct gv_worker_table *table)
+void gv_lww_table_deinit(struct gv_lww_table *table)
 {
     for (uint32_t i = 0; i < table->count; i++) {
         free_entry(table->entries[i]);
     }
     gv_mem_free(GV_MEM_GOSSIP, table->entries);
     gv_mem_free(GV_MEM_GOSSIP, table->tombstones);
-    *table = (struct gv_worker_table){0};
+    *table = (struct gv_lww_table){.kind = NULL};
 }
 
-const struct gv_gossip_worker *gv_worker_table_at(const struct gv_worker_table *table, uint32_t i)
+const struct gv_shared_record *gv_lww_table_at(const struct gv_lww_table *table, uint32_t i)
 {
     GV_ASSERT(i < table->count);
     return &table->entries[i]->record;
 }
 
-static int compare_url(const void *item, const void *url)
+static int compare_key(const void *item, const void *key)
 {
-    const struct gv_worker_entry *const *entry = item;
-    return gv_text_compare((*entry)->record.url, *(const struct gv_slice *)url);
+    const struct gv_lww_entry *const *entry = item;
+    return gv_text_compare((*entry)->record.key, *(const struct gv_slice *)key);
 }
 
-static uint32_t search(const struct gv_worker_table *table, struct gv_slice url, bool *found)
+static uint32_t search(const struct gv_lww_table *table, struct gv_slice key, bool *found)
 {
-    return gv_array_search(table->entries, table->count, sizeof(void *), compare_url, &url, found);
+    return gv_array_search(table->entries, table->count, sizeof(void *), compare_key, &key, found);
 }
 
-const struct gv_gossip_worker *gv_worker_table_find(const struct gv_worker_table *table,
-                                                    struct gv_slice url)
+const struct gv_shared_record *gv_lww_table_find(const struct gv_lww_table *table,
+                                                 struct gv_slice key)
 {
     bool found;
-    uint32_t at = search(table, url, &found);
+    uint32_t at = search(table, key, &found);
     return found ? &table->entries[at]->record : NULL;
 }
 
-const struct gv_gossip_worker *gv_worker_table_next(const struct gv_worker_table *table,
-                                                    struct gv_slice url)
+const struct gv_shared_record *gv_lww_table_next(const struct gv_lww_table *table,
+                                                 struct gv_slice key)
 {
     bool found;
-    uint32_t at = search(table, url, &found);
+    uint32_t at = search(table, key, &found);
     at += found;
     return at < table->count ? &table->entries[at]->record : NULL;
 }
 
-static size_t more_models_bytes(const struct gv_gossip_worker *worker)
+static uint64_t hash_of(const struct gv_shared_record *record)
 {
-    size_t bytes = 0;
-    for (uint32_t i = 0; i < worker->more_model_count; i++) {
-        bytes += strlen(worker->more_models[i]) + 1;
-    }
-    return bytes;
+    uint64_t secret[2] = {record->version_ms, 0};
+    secret[1] = gv_siphash(secret, record->key);
+    return gv_siphash(secret, record->origin);
 }
 
-static bool more_models_fit(const struct gv_gossip_worker *worker)
+static size_t wire_bytes(const struct gv_shared_record *record)
 {
-    if (worker->more_model_count > GV_GOSSIP_MORE_MODELS_MAX ||
-        more_models_bytes(worker) > GV_GOSSIP_MORE_BYTES_MAX) {
-        return false;
-    }
-    for (uint32_t i = 0; i < worker->more_model_count; i++) {
-        struct gv_slice model = gv_slice_text(worker->more_models[i]);
-        if (model.len == 0 || model.len > GV_GOSSIP_MODEL_MAX || !gv_text_is_utf8(model)) {
-            return false;
-        }
-    }
-    return true;
+    return record->key.len + record->origin.len + record->packed.len + GV_RECORD_OVERHEAD;
 }
 
-/* A record that cannot be printed, as a line or as JSON, could not be removed by an operator. */
-static bool fits(const struct gv_gossip_worker *worker)
+/* ---- the memory of an entry ---- */
+
+static size_t aligned(size_t bytes)
 {
-    if (!gv_text_is_clean(worker->url) || !gv_text_is_utf8(worker->runtime) ||
-        !gv_text_is_utf8(worker->labels) || worker->url.len == 0 ||
-        worker->url.len > GV_GOSSIP_URL_MAX || worker->origin.len == 0 ||
-        worker->origin.len >= GV_NODE_NAME_MAX || worker->runtime.len > GV_GOSSIP_RUNTIME_MAX ||
-        worker->labels.len > GV_GOSSIP_LABELS_MAX || worker->model_count > GV_GOSSIP_MODELS_MAX) {
-        return false;
+    return (bytes + _Alignof(max_align_t) - 1) / _Alignof(max_align_t) * _Alignof(max_align_t);
+}
+
+/* An allocator that cuts pieces off the memory at `*cursor`, which was measured before. */
+static void *cut(void *cursor, size_t bytes)
+{
+    uint8_t *piece = *(uint8_t **)cursor;
+    *(uint8_t **)cursor += aligned(bytes > 0 ? bytes : 1);
+    return piece;
+}
+
+static void ignore_free(void *cursor, void *memory)
+{
+    (void)cursor;
+    (void)memory;
+}
+
+/* The memory is zeroed, so the copy ends with a NUL. */
+static struct gv_slice copy_bytes(uint8_t **cursor, struct gv_slice bytes)
+{
+    uint8_t *copy = *cursor;
+    if (bytes.len > 0) {
+        memcpy(copy, bytes.data, bytes.len);
     }
-    for (uint32_t i = 0; i < worker->model_count; i++) {
-        if (worker->models[i].len == 0 || worker->models[i].len > GV_GOSSIP_MODEL_MAX ||
-            !gv_text_is_utf8(worker->models[i])) {
-            return false;
-        }
+    *cursor += bytes.len + 1;
+    return gv_slice_of(copy, bytes.len);
+}
+
+/* `entry` is followed by `memory_bytes` of zeros. */
+static void fill(const struct gv_kind *kind, struct gv_lww_entry *entry, size_t memory_bytes,
+                 const struct gv_shared_record *record)
+{
+    uint8_t *cursor = entry->memory;
+    ProtobufCAllocator allocator = {.alloc = cut, .free = ignore_free, .allocator_data = &cursor};
+    entry->record = *record;
+    if (kind->type != NULL) {
+        const uint8_t *bytes = record->packed.len > 0 ? record->packed.data : cursor;
+        entry->record.value =
+            protobuf_c_message_unpack(kind->type, &allocator, record->packed.len, bytes);
     }
-    return more_models_fit(worker);
+    entry->record.key = copy_bytes(&cursor, record->key);
+    entry->record.origin = copy_bytes(&cursor, record->origin);
+    entry->record.packed = copy_bytes(&cursor, record->packed);
+    GV_ASSERT(cursor <= entry->memory + memory_bytes);
+    entry->memory_bytes = memory_bytes;
+    entry->hash = hash_of(record);
 }
 
-/* Copy a text into the memory of the entry, and return the copy. */
-static struct gv_slice copy_text(char *text, size_t *used, struct gv_slice slice)
+static struct gv_lww_entry *copy(const struct gv_kind *kind, const struct gv_shared_record *record)
 {
-    char *at = text + *used;
-    if (slice.len > 0) {
-        memcpy(at, slice.data, slice.len);
-    }
-    *used += slice.len;
-    return gv_slice_of(at, slice.len);
-}
-
-static uint64_t hash_of(const struct gv_gossip_worker *worker)
-{
-    uint64_t secret[2] = {worker->version_ms, 0x776f726b6572};
-    uint64_t hash = gv_siphash(secret, worker->url);
-    secret[1] = hash;
-    return gv_siphash(secret, worker->origin);
-}
-
-static size_t text_bytes(const struct gv_gossip_worker *worker)
-{
-    size_t bytes = worker->url.len + worker->origin.len + worker->runtime.len + worker->labels.len;
-    for (uint32_t i = 0; i < worker->model_count; i++) {
-        bytes += worker->models[i].len;
-    }
-    return bytes + more_models_bytes(worker);
-}
-
-/* Copy the names to `names`, and their texts into the memory of the entry. */
-static void copy_more_models(const char **names, char *text, size_t *used,
-                             const struct gv_gossip_worker *worker)
-{
-    for (uint32_t i = 0; i < worker->more_model_count; i++) {
-        size_t bytes = strlen(worker->more_models[i]) + 1;
-        names[i] = memcpy(text + *used, worker->more_models[i], bytes);
-        *used += bytes;
-    }
-}
-
-/* The memory of an entry, so that another one may follow it. */
-static size_t entry_bytes(const struct gv_gossip_worker *worker)
-{
-    const size_t step = _Alignof(struct gv_worker_entry);
-    size_t bytes = worker->more_model_count * sizeof(char *) + text_bytes(worker) + 1;
-    return sizeof(struct gv_worker_entry) + (bytes + step - 1) / step * step;
-}
-
-/* `entry` has entry_bytes() of zeros. */
-static void fill(struct gv_worker_entry *entry, const struct gv_gossip_worker *worker)
-{
-    /* The names of more_models come first, because they are aligned. */
-    size_t used = worker->more_model_count * sizeof(char *);
-    entry->bytes = text_bytes(worker) + GV_RECORD_OVERHEAD;
-    entry->record = *worker;
-    entry->record.url = copy_text(entry->text, &used, worker->url);
-    entry->record.origin = copy_text(entry->text, &used, worker->origin);
-    entry->record.runtime = copy_text(entry->text, &used, worker->runtime);
-    entry->record.labels = copy_text(entry->text, &used, worker->labels);
-    for (uint32_t i = 0; i < worker->model_count; i++) {
-        entry->record.models[i] = copy_text(entry->text, &used, worker->models[i]);
-    }
-    entry->record.more_models = (const char *const *)(void *)entry->text;
-    copy_more_models((const char **)(void *)entry->text, entry->text, &used, worker);
-    entry->hash = hash_of(worker);
-}
-
-static struct gv_worker_entry *copy(const struct gv_gossip_worker *worker)
-{
-    struct gv_worker_entry *entry = gv_mem_new(GV_MEM_GOSSIP, entry_bytes(worker));
+    struct gv_arena trial; /* it aligns its pieces as cut() does */
+    gv_arena_init(&trial, GV_MEM_GOSSIP, GV_UNPACK_BYTES_MAX);
+    bool is_measured =
+        kind->type == NULL || gv_codec_unpack_as(&trial, kind->type, record->packed) != NULL;
+    size_t bytes =
+        trial.used_bytes + aligned(record->key.len + record->origin.len + record->packed.len + 3);
+    gv_arena_deinit(&trial);
+    struct gv_lww_entry *entry =
+        is_measured ? gv_mem_new(GV_MEM_GOSSIP, sizeof *entry + bytes) : NULL;
     if (entry != NULL) {
-        fill(entry, worker);
+        fill(kind, entry, bytes, record);
     }
     return entry;
 }
 
-static bool is_newer(const struct gv_gossip_worker *a, const struct gv_gossip_worker *b)
+/* ---- changes ---- */
+
+static bool is_newer(const struct gv_shared_record *a, const struct gv_shared_record *b)
 {
     if (a->version_ms != b->version_ms) {
         return a->version_ms > b->version_ms;
@@ -209,75 +170,63 @@ static bool is_newer(const struct gv_gossip_worker *a, const struct gv_gossip_wo
     return gv_text_compare(a->origin, b->origin) > 0;
 }
 
-/* A deleted record needs only what it takes to win over older ones. */
-static struct gv_gossip_worker without_details(const struct gv_gossip_worker *worker)
+static int compare_age(const void *item, const void *wanted)
 {
-    return (struct gv_gossip_worker){.url = worker->url,
-                                     .deleted = true,
-                                     .version_ms = worker->version_ms,
-                                     .origin = worker->origin,
-                                     .pool = worker->pool,
-                                     .by_operator = worker->by_operator,
-                                     .bootstrap_port = -1};
-}
-
-static int compare_age(const void *item, const void *key)
-{
-    const struct gv_gossip_worker *there = &(*(const struct gv_worker_entry *const *)item)->record;
-    const struct gv_gossip_worker *record = key;
+    const struct gv_shared_record *there = &(*(const struct gv_lww_entry *const *)item)->record;
+    const struct gv_shared_record *record = wanted;
     if (there->version_ms != record->version_ms) {
         return there->version_ms < record->version_ms ? -1 : 1;
     }
-    return gv_text_compare(there->url, record->url);
+    return gv_text_compare(there->key, record->key);
 }
 
 /* The number of tombstones that are older than `record`. */
-static uint32_t older_tombstones(const struct gv_worker_table *table,
-                                 const struct gv_gossip_worker *record)
+static uint32_t older_tombstones(const struct gv_lww_table *table,
+                                 const struct gv_shared_record *record)
 {
     bool found;
     return gv_array_search(table->tombstones, table->tombstone_count, sizeof(void *), compare_age,
                            record, &found);
 }
 
-static void link_entry(struct gv_worker_table *table, struct gv_worker_entry *entry)
+static void link_entry(struct gv_lww_table *table, struct gv_lww_entry *entry)
 {
     bool found;
-    uint32_t at = search(table, entry->record.url, &found);
+    uint32_t at = search(table, entry->record.key, &found);
     GV_ASSERT(!found && table->count < table->room);
     gv_array_insert(table->entries, &table->count, sizeof(void *), at, &entry);
     if (entry->record.deleted) {
         gv_array_insert(table->tombstones, &table->tombstone_count, sizeof(void *),
                         older_tombstones(table, &entry->record), &entry);
     }
-    table->bytes += entry->bytes;
+    table->bytes += wire_bytes(&entry->record);
     table->hash_sum += entry->hash;
 }
 
-static void unlink_entry(struct gv_worker_table *table, const struct gv_worker_entry *entry)
+static void unlink_entry(struct gv_lww_table *table, const struct gv_lww_entry *entry)
 {
     bool found;
-    uint32_t at = search(table, entry->record.url, &found);
+    uint32_t at = search(table, entry->record.key, &found);
     GV_ASSERT(found);
     gv_array_remove(table->entries, &table->count, sizeof(void *), at);
     if (entry->record.deleted) {
         gv_array_remove(table->tombstones, &table->tombstone_count, sizeof(void *),
                         older_tombstones(table, &entry->record));
     }
-    table->bytes -= entry->bytes;
+    table->bytes -= wire_bytes(&entry->record);
     table->hash_sum -= entry->hash;
 }
 
-static void drop(struct gv_worker_table *table, struct gv_worker_entry *entry)
+static void drop(struct gv_lww_table *table, struct gv_lww_entry *entry)
 {
     unlink_entry(table, entry);
     free_entry(entry);
 }
 
-static bool grow(struct gv_worker_table *table)
+static bool grow(struct gv_lww_table *table)
 {
     uint32_t room = table->room == 0 ? 16 : table->room * 2;
-    struct gv_worker_entry **grown =
+    struct gv_lww_entry **grown =
         gv_mem_resize(GV_MEM_GOSSIP, table->entries, room * sizeof *grown);
     if (grown == NULL) {
         return false;
@@ -292,54 +241,45 @@ static bool grow(struct gv_worker_table *table)
     return true;
 }
 
-/* May `worker` replace `old`, which is NULL for a new URL? */
-static enum gv_err admit(const struct gv_worker_table *table, const struct gv_gossip_worker *worker,
-                         const struct gv_worker_entry *old)
+/* May `record` replace `old`, which is NULL for a new key? */
+static enum gv_err admit(const struct gv_lww_table *table, const struct gv_shared_record *record,
+                         const struct gv_lww_entry *old)
 {
-    if (old != NULL && !is_newer(worker, &old->record)) {
+    if (old != NULL && !is_newer(record, &old->record)) {
         return GV_ESTALE;
     }
-    if (old != NULL && worker->deleted) {
+    if (old != NULL && record->deleted) {
         return GV_OK;
     }
-    size_t bytes = table->bytes + text_bytes(worker) + GV_RECORD_OVERHEAD;
-    if (worker->deleted) {
-        if (table->tombstone_count - older_tombstones(table, worker) >= GV_TOMBSTONES_MAX) {
+    size_t bytes = table->bytes + wire_bytes(record);
+    if (record->deleted) {
+        if (table->tombstone_count - older_tombstones(table, record) >= GV_TOMBSTONES_MAX) {
             return GV_ESTALE;
         }
     } else {
         if (old != NULL && !old->record.deleted) {
-            bytes -= old->bytes;
-        } else if (table->count - table->tombstone_count == GV_RECORDS_MAX) {
+            bytes -= wire_bytes(&old->record);
+        } else if (table->count - table->tombstone_count == table->kind->count_max) {
             return GV_EFULL;
         }
         for (uint32_t i = 0; i < table->tombstone_count && bytes > GV_RECORDS_BYTES; i++) {
-            bytes -= table->tombstones[i]->bytes;
+            bytes -= wire_bytes(&table->tombstones[i]->record);
         }
     }
     return bytes > GV_RECORDS_BYTES ? GV_EFULL : GV_OK;
 }
 
-enum gv_err gv_worker_table_put(struct gv_worker_table *table,
-                                const struct gv_gossip_worker *worker)
+enum gv_err gv_lww_table_put(struct gv_lww_table *table, const struct gv_shared_record *record)
 {
-    struct gv_gossip_worker tombstone;
     bool found;
-    if (!fits(worker)) {
-        return GV_EINVAL;
-    }
-    if (worker->deleted) {
-        tombstone = without_details(worker);
-        worker = &tombstone;
-    }
-    uint32_t at = search(table, worker->url, &found);
-    struct gv_worker_entry *old = found ? table->entries[at] : NULL;
-    enum gv_err err = admit(table, worker, old);
+    uint32_t at = search(table, record->key, &found);
+    struct gv_lww_entry *old = found ? table->entries[at] : NULL;
+    enum gv_err err = admit(table, record, old);
     if (err != GV_OK) {
         return err;
     }
-    struct gv_worker_entry *entry =
-        found || table->count < table->room || grow(table) ? copy(worker) : NULL;
+    struct gv_lww_entry *entry =
+        found || table->count < table->room || grow(table) ? copy(table->kind, record) : NULL;
     if (entry == NULL) {
         return GV_ENOMEM;
     }
@@ -353,10 +293,10 @@ enum gv_err gv_worker_table_put(struct gv_worker_table *table,
     return GV_OK;
 }
 
-void gv_worker_table_redate(struct gv_worker_table *table, uint32_t i, uint64_t version_ms)
+void gv_lww_table_redate(struct gv_lww_table *table, uint32_t i, uint64_t version_ms)
 {
     GV_ASSERT(i < table->count);
-    struct gv_worker_entry *entry = table->entries[i];
+    struct gv_lww_entry *entry = table->entries[i];
     unlink_entry(table, entry);
     entry->record.version_ms = version_ms;
     entry->hash = hash_of(&entry->record);
@@ -364,24 +304,24 @@ void gv_worker_table_redate(struct gv_worker_table *table, uint32_t i, uint64_t 
 }
 
 /* Is there a tombstone `i`, and is it to be forgotten? */
-static bool is_expired(const struct gv_worker_table *table, uint32_t i, uint64_t before_ms)
+static bool is_expired(const struct gv_lww_table *table, uint32_t i, uint64_t before_ms)
 {
     return i < table->tombstone_count && (table->tombstone_count - i > GV_TOMBSTONES_MAX ||
                                           table->tombstones[i]->record.version_ms < before_ms);
 }
 
-void gv_worker_table_expire(struct gv_worker_table *table, uint64_t before_ms)
+void gv_lww_table_expire(struct gv_lww_table *table, uint64_t before_ms)
 {
     while (is_expired(table, 0, before_ms)) {
         drop(table, table->tombstones[0]);
     }
 }
 
-void gv_worker_table_compact(struct gv_worker_table *table)
+void gv_lww_table_compact(struct gv_lww_table *table)
 {
     size_t bytes = 0;
     for (uint32_t i = 0; i < table->tombstone_count; i++) {
-        bytes += entry_bytes(&table->tombstones[i]->record);
+        bytes += sizeof(struct gv_lww_entry) + table->tombstones[i]->memory_bytes;
     }
     struct block *block = bytes > 0 ? gv_mem_new(GV_MEM_GOSSIP, sizeof *block + bytes) : NULL;
     if (block == NULL) {
@@ -390,18 +330,18 @@ void gv_worker_table_compact(struct gv_worker_table *table)
     block->entry_count = table->tombstone_count;
     uint8_t *at = block->entries;
     for (uint32_t i = 0; i < table->tombstone_count; i++) {
-        struct gv_worker_entry *moved = (struct gv_worker_entry *)(void *)at;
+        struct gv_lww_entry *moved = (struct gv_lww_entry *)(void *)at;
         bool found;
-        fill(moved, &table->tombstones[i]->record);
+        fill(table->kind, moved, table->tombstones[i]->memory_bytes, &table->tombstones[i]->record);
         moved->block = block;
-        at += entry_bytes(&moved->record);
-        table->entries[search(table, moved->record.url, &found)] = moved;
+        at += sizeof *moved + moved->memory_bytes;
+        table->entries[search(table, moved->record.key, &found)] = moved;
         free_entry(table->tombstones[i]);
         table->tombstones[i] = moved;
     }
 }
 
-uint64_t gv_worker_table_digest(const struct gv_worker_table *table, uint64_t before_ms)
+uint64_t gv_lww_table_digest(const struct gv_lww_table *table, uint64_t before_ms)
 {
     uint64_t sum = table->hash_sum;
     for (uint32_t i = 0; is_expired(table, i, before_ms); i++) {

@@ -54,49 +54,50 @@ void gv_gossip_publish_list(struct gv_gossip *gossip, uint32_t silent_sources)
     gv_map_shrink(&gossip->own_list.entries);
 }
 
-void gv_own_list_repeat(struct gv_gossip *gossip)
-{
-    gossip->own_list.is_due |= gv_records_list(gossip->self)->version != 0;
-}
-
 static int compare_hashes(const void *one, const void *other)
 {
     uint64_t a = *(const uint64_t *)one, b = *(const uint64_t *)other;
     return (a > b) - (a < b);
 }
 
-static enum gv_err make_list(const struct gv_map *entries, struct gv_worker_list *list)
+/* `list` has room for all entries. */
+static void fill_list(const struct gv_map *entries, Mesh__WorkerList *list)
 {
-    enum gv_err err = gv_worker_list_init(list, (uint32_t)entries->count);
-    if (err != GV_OK) {
-        return err;
-    }
     struct gv_slice url;
     void *entry;
-    for (size_t at = 0, i = 0; gv_map_next(entries, &at, &url, &entry); i++) {
-        list->hashes[i] = gv_worker_list_key(url).worker;
-    }
-    qsort(list->hashes, list->count, sizeof *list->hashes, compare_hashes);
     for (size_t at = 0; gv_map_next(entries, &at, &url, &entry);) {
-        int32_t i = gv_worker_list_search(list->hashes, list->count, gv_worker_list_key(url));
+        list->hashes[list->n_hashes++] = gv_worker_list_key(url).worker;
+    }
+    qsort(list->hashes, list->n_hashes, sizeof *list->hashes, compare_hashes);
+    list->n_descriptions = list->n_hashes;
+    for (size_t at = 0; gv_map_next(entries, &at, &url, &entry);) {
+        int32_t i =
+            gv_worker_list_search(list->hashes, (uint32_t)list->n_hashes, gv_worker_list_key(url));
         list->descriptions[i] = ((const struct gv_own_entry *)entry)->description;
     }
-    return GV_OK;
 }
 
 void gv_own_list_flush(struct gv_gossip *gossip)
 {
     struct gv_own_list *own = &gossip->own_list;
-    struct gv_worker_list list;
-    if (!own->is_due || gossip->now.now_ms < own->free_at_ms ||
-        make_list(&own->entries, &list) != GV_OK) {
+    Mesh__WorkerList list = MESH__WORKER_LIST__INIT;
+    size_t bytes = own->entries.count * (sizeof *list.hashes + sizeof *list.descriptions);
+    if (own->is_due && gossip->now.now_ms >= own->free_at_ms) {
+        list.hashes = gv_mem_new(GV_MEM_GOSSIP, bytes + 1);
+    }
+    if (list.hashes == NULL) {
         return;
     }
-    uint64_t bytes = list.count * (sizeof *list.hashes + sizeof *list.descriptions);
+    list.descriptions = (uint32_t *)(list.hashes + own->entries.count);
+    fill_list(&own->entries, &list);
     uint64_t others = gv_members_counts(gossip).active - 1;
     own->free_at_ms = gossip->now.now_ms + bytes * others / RECEIVED_BYTES_PER_MS;
     own->is_due = false;
     list.silent_sources = own->silent_sources;
-    list.version = gv_records_list(gossip->self)->version + 1;
-    gv_records_publish_list(gossip, &list);
+    list.version = ++own->version;
+    struct gv_node_record record = {
+        .kind = GV_KIND_WORKER_LIST, .key = GV_SLICE(""), .worker_list = &list};
+    gv_reconciler_note_list(gossip, gossip->self, &record);
+    gv_gossip_put_own(gossip, &record, gossip->now);
+    gv_mem_free(GV_MEM_GOSSIP, list.hashes);
 }

@@ -1,7 +1,7 @@
 /*
  * own_list.h - the workers that this node lists, and when it publishes them.
  *
- * The published copy is in the node's state, like the list of any other member. Private to gossip.
+ * The published copy is a record of the node, like the list of any other member. Private to gossip.
  */
 #ifndef GV_GOSSIP_OWN_LIST_H
 #define GV_GOSSIP_OWN_LIST_H
@@ -19,6 +19,7 @@ struct gv_own_entry {
 struct gv_own_list {
     struct gv_map entries; /* owned: by URL */
     uint32_t silent_sources;
+    uint64_t version;    /* of the last publication */
     bool is_due;         /* it is to be published */
     uint64_t free_at_ms; /* the earliest next publication */
 };
@@ -28,8 +29,5 @@ void gv_own_list_deinit(struct gv_gossip *gossip);
 
 /** Publish the list if that is due. */
 void gv_own_list_flush(struct gv_gossip *gossip);
-
-/** Other nodes may lack the list: publish it again, if it was published before. */
-void gv_own_list_repeat(struct gv_gossip *gossip);
 
 #endif

@@ -7,10 +7,12 @@
 #include "gossip/gossip_internal.h"
 
 #define URL_BYTES      (GV_GOSSIP_URL_MAX + 1)
-#define WAITING_MS     250   /* between passes while something waits */
-#define REFUTE_LATE_MS 1000  /* a node that does not list the worker may have an outdated list */
-#define OLD_AFTER_MS   5000  /* a member that has sent no list by then is of an old version */
-#define REPEAT_MS      30000 /* see repeat_list() */
+#define WAITING_MS     250  /* between passes while something waits */
+#define REFUTE_LATE_MS 1000 /* a node that does not list the worker may have an outdated list */
+#define OLD_AFTER_MS   5000 /* a member that has sent no list by then is of an old version */
+
+/* Versions up to this are before March 1970, so any record with a real time is newer. */
+#define PROVISIONAL_VERSION_MAX UINT32_MAX
 
 /* What this node has seen of one record. */
 struct watch {
@@ -29,8 +31,8 @@ struct pass {
     uint64_t now_ms;
     uint32_t silent_sources;
     bool lacks_a_list;
-    bool has_old_member;   /* its list has been missing for long */
-    bool has_first_member; /* of the first version */
+    bool has_old_member;       /* its list has been missing for long */
+    bool has_unmarking_member; /* it does not mark what operators write */
 };
 
 static bool is_live(const struct gv_peer *peer)
@@ -40,7 +42,7 @@ static bool is_live(const struct gv_peer *peer)
 
 static bool has_list(const struct gv_peer *peer)
 {
-    return gv_records_list(peer)->version != 0;
+    return peer->list.version != 0;
 }
 
 bool gv_gossip_lacks_a_list(const struct gv_gossip *gossip)
@@ -54,20 +56,14 @@ bool gv_gossip_lacks_a_list(const struct gv_gossip *gossip)
     return false;
 }
 
-/* A node of version 0.1.0 does not tell whether an operator wrote a record. */
-static bool is_of_first_version(const struct gv_peer *peer)
-{
-    return peer != NULL && strcmp(peer->member.version, "0.1.0") == 0;
-}
-
 /* The list of a member that is not live is empty. */
 static bool lists(const struct gv_peer *peer, struct gv_worker_list_key key)
 {
-    return peer != NULL && gv_worker_list_find(gv_records_list(peer), key) != 0;
+    return peer != NULL && gv_worker_list_find(&peer->list, key) != 0;
 }
 
 static const struct gv_peer *origin_of(const struct gv_gossip *gossip,
-                                       const struct gv_gossip_worker *record)
+                                       const struct gv_shared_record *record)
 {
     char name[GV_NODE_NAME_MAX];
     (void)gv_slice_copy_text(record->origin, name, sizeof name);
@@ -97,31 +93,31 @@ bool gv_gossip_may_list(const struct gv_gossip *gossip, const char *node, struct
 
 /* ---- the records of an engine ---- */
 
-const struct gv_gossip_worker *gv_gossip_next_rank(const struct gv_gossip *gossip,
+const struct gv_shared_record *gv_gossip_next_rank(const struct gv_gossip *gossip,
                                                    struct gv_slice engine, struct gv_slice after)
 {
     char prefix[URL_BYTES + 1];
     (void)gv_slice_copy_text(engine, prefix, URL_BYTES);
     memcpy(prefix + strlen(prefix), "@", 2);
-    const struct gv_gossip_worker *rank =
+    const struct gv_shared_record *rank =
         gv_gossip_next_worker(gossip, after.len > engine.len ? after : gv_slice_text(prefix));
-    return rank != NULL && gv_slice_starts_with(rank->url, prefix) ? rank : NULL;
+    return rank != NULL && gv_slice_starts_with(rank->key, prefix) ? rank : NULL;
 }
 
-static const struct gv_gossip_worker *find_rank(const struct gv_gossip *gossip,
+static const struct gv_shared_record *find_rank(const struct gv_gossip *gossip,
                                                 struct gv_slice engine)
 {
-    const struct gv_gossip_worker *rank = gv_gossip_next_rank(gossip, engine, engine);
+    const struct gv_shared_record *rank = gv_gossip_next_rank(gossip, engine, engine);
     while (rank != NULL && rank->deleted) {
-        rank = gv_gossip_next_rank(gossip, engine, rank->url);
+        rank = gv_gossip_next_rank(gossip, engine, rank->key);
     }
     return rank;
 }
 
-const struct gv_gossip_worker *gv_gossip_find_engine(const struct gv_gossip *gossip,
+const struct gv_shared_record *gv_gossip_find_engine(const struct gv_gossip *gossip,
                                                      struct gv_slice url)
 {
-    const struct gv_gossip_worker *record = gv_gossip_find_worker(gossip, url);
+    const struct gv_shared_record *record = gv_gossip_find_worker(gossip, url);
     return record != NULL && !record->deleted ? record : find_rank(gossip, url);
 }
 
@@ -130,11 +126,11 @@ const struct gv_gossip_worker *gv_gossip_find_engine(const struct gv_gossip *gos
 /* How long a missing worker stays away, because an operator has deleted it or its ranks. */
 static uint64_t absence_ms(const struct pass *pass, struct gv_slice url)
 {
-    const struct gv_gossip_worker *record = gv_gossip_find_worker(pass->gossip, url);
-    uint64_t deleted_at_ms = record != NULL && record->by_operator ? record->version_ms : 0;
+    const struct gv_shared_record *record = gv_gossip_find_worker(pass->gossip, url);
+    uint64_t deleted_at_ms = record != NULL && record->worker->by_operator ? record->version_ms : 0;
     for (record = gv_gossip_next_rank(pass->gossip, url, url); record != NULL;
-         record = gv_gossip_next_rank(pass->gossip, url, record->url)) {
-        if (record->by_operator && record->version_ms > deleted_at_ms) {
+         record = gv_gossip_next_rank(pass->gossip, url, record->key)) {
+        if (record->worker->by_operator && record->version_ms > deleted_at_ms) {
             deleted_at_ms = record->version_ms;
         }
     }
@@ -143,21 +139,21 @@ static uint64_t absence_ms(const struct pass *pass, struct gv_slice url)
     return age_ms < settle_ms ? settle_ms - age_ms : 0;
 }
 
-static bool outvotes(const struct gv_gossip *gossip, const struct gv_gossip_worker *record)
+static bool outvotes(const struct gv_gossip *gossip, const struct gv_shared_record *record)
 {
-    struct gv_worker_list_key key = gv_worker_list_key(record->url);
-    uint32_t own = gv_worker_list_find(gv_records_list(gossip->self), key);
-    if (own == 0 || own == record->listed_as) {
+    struct gv_worker_list_key key = gv_worker_list_key(record->key);
+    uint32_t own = gv_worker_list_find(&gossip->self->list, key);
+    if (own == 0 || own == record->worker->listed_as) {
         return false;
     }
     uint32_t own_votes = 0, record_votes = 0;
     for (uint32_t i = 0; i < gv_members_count(gossip); i++) {
         const struct gv_peer *peer = gv_members_at(gossip, i);
-        uint32_t description = gv_worker_list_find(gv_records_list(peer), key);
-        uint32_t votes = gv_records_list(peer)->silent_sources == 0 ? 2 : 1;
+        uint32_t description = gv_worker_list_find(&peer->list, key);
+        uint32_t votes = peer->list.silent_sources == 0 ? 2 : 1;
         if (description == own) {
             own_votes += votes;
-        } else if (description != 0 ? description == record->listed_as
+        } else if (description != 0 ? description == record->worker->listed_as
                                     : is_live(peer) && !has_list(peer)) {
             record_votes += votes;
         }
@@ -169,12 +165,13 @@ static void reconcile_entry(const struct pass *pass, struct gv_slice url,
                             struct gv_own_entry *entry)
 {
     struct gv_gossip *gossip = pass->gossip;
-    const struct gv_gossip_worker *record = gv_gossip_find_engine(gossip, url);
+    const struct gv_shared_record *record = gv_gossip_find_engine(gossip, url);
     if (record == NULL && entry->had_record) {
         entry->write_at_ms = pass->now_ms + absence_ms(pass, url);
     }
-    if (record == NULL ? pass->now_ms >= entry->write_at_ms
-                       : gossip->synced && !record->by_operator && outvotes(gossip, record)) {
+    if (record == NULL
+            ? pass->now_ms >= entry->write_at_ms
+            : gossip->synced && !record->worker->by_operator && outvotes(gossip, record)) {
         char text[URL_BYTES];
         (void)gv_slice_copy_text(url, text, sizeof text);
         entry->write_at_ms = pass->now_ms + pass->actions->settle_ms; /* if the write fails */
@@ -189,10 +186,9 @@ static void reconcile_entry(const struct pass *pass, struct gv_slice url,
 
 /* ---- all records: rules 3 and 4 ---- */
 
-static bool needs_a_list(const struct gv_gossip_worker *record)
+static bool needs_a_list(const struct gv_shared_record *record)
 {
-    return record != NULL && !record->deleted && !record->by_operator &&
-           record->pool != GV_GOSSIP_OVERRIDE_POOL;
+    return record != NULL && !record->deleted && !record->worker->by_operator;
 }
 
 /* NULL: out of memory. */
@@ -210,7 +206,7 @@ static struct watch *watch_of(struct gv_gossip *gossip, struct gv_slice url)
 }
 
 /* true: the record needs another look later. */
-static bool keep_listed(const struct pass *pass, const struct gv_gossip_worker *record,
+static bool keep_listed(const struct pass *pass, const struct gv_shared_record *record,
                         struct watch *watch, const struct gv_peer *lister)
 {
     struct gv_gossip *gossip = pass->gossip;
@@ -219,14 +215,15 @@ static bool keep_listed(const struct pass *pass, const struct gv_gossip_worker *
     watch->unlisted_since_ms = 0;
     watch->may_be_operators = false;
     if (watch->deleted_version_ms < record->version_ms) {
-        if (gv_workers_is_provisional(record) && origin_of(gossip, record) == gossip->self) {
-            gv_workers_rewrite(gossip, record, 0);
+        if (record->version_ms <= PROVISIONAL_VERSION_MAX &&
+            origin_of(gossip, record) == gossip->self) {
+            gv_shared_store_rewrite(gossip, record, 0);
         }
         return false;
     }
     /* Any node refutes, since a deletion that is not admitted is not passed on either. */
     if (lister == gossip->self || pass->now_ms >= watch->deleted_at_ms + REFUTE_LATE_MS) {
-        gv_workers_rewrite(gossip, record, watch->deleted_version_ms);
+        gv_shared_store_rewrite(gossip, record, watch->deleted_version_ms);
     }
     return true;
 }
@@ -236,8 +233,7 @@ static bool was_withdrawn(const struct gv_gossip *gossip, const struct watch *wa
 {
     const struct gv_peer *peer = gv_members_find(gossip, watch->lister);
     return peer != NULL && has_list(peer) &&
-           (peer->member.boot_id == watch->lister_boot_id ||
-            gv_records_list(peer)->silent_sources == 0);
+           (peer->member.boot_id == watch->lister_boot_id || peer->list.silent_sources == 0);
 }
 
 static uint64_t score_of(const struct gv_peer *peer, struct gv_worker_list_key key)
@@ -261,22 +257,24 @@ static uint64_t backup_delay_ms(const struct gv_gossip *gossip, struct gv_worker
     return 0;
 }
 
-/* A worker that was in a cluster with version 0.1.0, and was never listed, may have been added by
- * an operator. An upgrade must not lose it, so it is marked as the operator's. */
-static void adopt(struct gv_gossip *gossip, const struct gv_gossip_worker *record)
+/* A worker that was never listed may have been added by an operator, at a node that does not mark
+ * that. An upgrade must not lose it, so it is marked as the operator's. */
+static void adopt(struct gv_gossip *gossip, const struct gv_shared_record *record)
 {
-    struct gv_gossip_worker adopted = *record;
-    adopted.by_operator = true;
-    gv_workers_rewrite(gossip, &adopted, 0);
+    struct gv_shared_record adopted = *record;
+    Mesh__Worker worker = *record->worker;
+    worker.by_operator = true;
+    adopted.worker = &worker;
+    gv_shared_store_rewrite(gossip, &adopted, 0);
 }
 
-static void remove_unlisted(const struct pass *pass, const struct gv_gossip_worker *record,
+static void remove_unlisted(const struct pass *pass, const struct gv_shared_record *record,
                             struct watch *watch, const char *url)
 {
     struct gv_gossip *gossip = pass->gossip;
     bool may_be_listed = pass->lacks_a_list && watch->deleted_version_ms == 0;
     watch->may_be_operators |=
-        pass->has_first_member && record->listed_as == 0 && watch->lister_boot_id == 0;
+        pass->has_unmarking_member && record->worker->listed_as == 0 && watch->lister_boot_id == 0;
     if (may_be_listed && pass->has_old_member) {
         watch->lister[0] = '\0'; /* it becomes an orphan when the last old member has gone */
         watch->unlisted_since_ms = 0;
@@ -295,7 +293,7 @@ static void remove_unlisted(const struct pass *pass, const struct gv_gossip_work
     uint64_t due_at_ms = watch->unlisted_since_ms + (is_orphan ? pass->actions->settle_ms : 0);
     if (pass->now_ms >= due_at_ms &&
         (is_own ||
-         pass->now_ms >= due_at_ms + backup_delay_ms(gossip, gv_worker_list_key(record->url)))) {
+         pass->now_ms >= due_at_ms + backup_delay_ms(gossip, gv_worker_list_key(record->key)))) {
         pass->actions->remove(pass->actions->owner, url, is_orphan, pass->silent_sources);
     }
 }
@@ -305,15 +303,15 @@ static void reconcile_records(const struct pass *pass)
 {
     struct gv_gossip *gossip = pass->gossip;
     char url[URL_BYTES] = "";
-    const struct gv_gossip_worker *record;
+    const struct gv_shared_record *record;
     while ((record = gv_gossip_next_worker(gossip, gv_slice_text(url))) != NULL) {
-        (void)gv_slice_copy_text(record->url, url, sizeof url);
+        (void)gv_slice_copy_text(record->key, url, sizeof url);
         if (!needs_a_list(record)) {
             continue;
         }
-        struct watch *watch = watch_of(gossip, record->url);
+        struct watch *watch = watch_of(gossip, record->key);
         const struct gv_peer *lister =
-            watch != NULL ? find_lister(gossip, gv_worker_list_key(record->url), watch->lister)
+            watch != NULL ? find_lister(gossip, gv_worker_list_key(record->key), watch->lister)
                           : NULL;
         bool waits = true;
         if (lister != NULL) {
@@ -328,35 +326,71 @@ static void reconcile_records(const struct pass *pass)
     gv_map_shrink(&gossip->reconciler.watches);
 }
 
-bool gv_reconciler_admits_deletion(struct gv_gossip *gossip, struct gv_gossip_worker *deleted)
+bool gv_reconciler_deletes_listed(const struct gv_gossip *gossip, struct gv_slice url,
+                                  uint64_t version_ms)
 {
-    const struct gv_gossip_worker *known = gv_gossip_find_worker(gossip, deleted->url);
-    if (!needs_a_list(known) || deleted->version_ms < known->version_ms ||
-        find_rank(gossip, deleted->url) != NULL) { /* an engine is replaced by its ranks */
+    const struct gv_shared_record *known = gv_gossip_find_worker(gossip, url);
+    return needs_a_list(known) && version_ms >= known->version_ms &&
+           find_rank(gossip, url) == NULL; /* an engine is replaced by its ranks */
+}
+
+bool gv_reconciler_admits(struct gv_gossip *gossip, const struct gv_shared_record *record)
+{
+    if (record->kind != GV_KIND_WORKER || !record->deleted ||
+        !gv_reconciler_deletes_listed(gossip, record->key, record->version_ms)) {
         return true;
     }
-    deleted->by_operator |= is_of_first_version(origin_of(gossip, deleted));
-    bool is_listed = find_lister(gossip, gv_worker_list_key(deleted->url), "") != NULL;
-    struct watch *watch = is_listed && !deleted->by_operator ? watch_of(gossip, known->url) : NULL;
-    if (watch != NULL && deleted->version_ms > watch->deleted_version_ms) {
-        watch->deleted_version_ms = deleted->version_ms;
+    bool is_listed = find_lister(gossip, gv_worker_list_key(record->key), "") != NULL;
+    struct watch *watch =
+        is_listed && !record->worker->by_operator ? watch_of(gossip, record->key) : NULL;
+    if (watch != NULL && record->version_ms > watch->deleted_version_ms) {
+        watch->deleted_version_ms = record->version_ms;
         watch->deleted_at_ms = gossip->now.now_ms;
         gv_reconciler_wake(gossip);
     }
     return watch == NULL;
 }
 
-void gv_reconciler_note_record(struct gv_gossip *gossip, const struct gv_gossip_worker *record)
+void gv_reconciler_note_record(struct gv_gossip *gossip, const struct gv_shared_record *record)
 {
-    struct watch *watch = gv_map_find(&gossip->reconciler.watches, record->url);
+    if (record->kind != GV_KIND_WORKER) {
+        return;
+    }
+    struct watch *watch = gv_map_find(&gossip->reconciler.watches, record->key);
     const struct gv_peer *origin = watch != NULL ? origin_of(gossip, record) : NULL;
     if (!needs_a_list(record)) {
-        gv_mem_free(GV_MEM_GOSSIP, gv_map_take(&gossip->reconciler.watches, record->url));
+        gv_mem_free(GV_MEM_GOSSIP, gv_map_take(&gossip->reconciler.watches, record->key));
     } else if (is_live(origin) && !has_list(origin) &&
                record->version_ms > watch->deleted_version_ms) {
         watch->deleted_version_ms = 0; /* an old node lists it again */
     }
     gv_reconciler_wake(gossip);
+}
+
+uint64_t gv_reconciler_first_version(const struct gv_gossip *gossip,
+                                     const struct gv_shared_record *record)
+{
+    bool is_provisional = record->kind == GV_KIND_WORKER && record->worker != NULL &&
+                          record->worker->listed_as != 0 && !gossip->synced;
+    /* So equal versions have equal contents. */
+    return is_provisional ? record->worker->listed_as : record->version_ms;
+}
+
+void gv_reconciler_note_list(struct gv_gossip *gossip, struct gv_peer *peer,
+                             const struct gv_node_record *record)
+{
+    uint64_t version = record->worker_list->version;
+    if (version != 0 && version <= peer->list.version) {
+        return;
+    }
+    /* Without memory the list is unknown, and so removes no worker. */
+    gv_worker_list_deinit(&peer->list);
+    gossip->counters.records_refused +=
+        version != 0 && gv_worker_list_decode(record->worker_list, &peer->list) != GV_OK;
+    gv_reconciler_wake(gossip);
+    if (gossip->store.node_changed != NULL) {
+        gossip->store.node_changed(gossip->store.owner, peer->member.name, record);
+    }
 }
 
 /* ---- passes ---- */
@@ -365,27 +399,12 @@ static void survey_members(struct pass *pass)
 {
     for (uint32_t i = 0; i < gv_members_count(pass->gossip); i++) {
         const struct gv_peer *peer = gv_members_at(pass->gossip, i);
-        pass->silent_sources |= gv_records_list(peer)->silent_sources;
+        pass->silent_sources |= peer->list.silent_sources;
         if (is_live(peer) && !has_list(peer)) {
             pass->lacks_a_list = true;
             pass->has_old_member |= pass->now_ms >= peer->status_at_ms + OLD_AFTER_MS;
-            pass->has_first_member |= is_of_first_version(peer);
+            pass->has_unmarking_member |= !gv_legacy_marks_operators(peer);
         }
-    }
-}
-
-/* An old node that answers a request for another node's state leaves out the list. So in a mesh
- * that relays, lists are repeated while there are such nodes, and once more after that. */
-static void repeat_list(const struct pass *pass)
-{
-    struct gv_reconciler *reconciler = &pass->gossip->reconciler;
-    if (reconciler->repeat_at_ms != 0 && pass->now_ms >= reconciler->repeat_at_ms) {
-        reconciler->repeat_at_ms = 0;
-        gv_own_list_repeat(pass->gossip);
-    }
-    if (reconciler->repeat_at_ms == 0 && pass->has_old_member &&
-        gv_neighbours_is_relaying(pass->gossip)) {
-        reconciler->repeat_at_ms = pass->now_ms + REPEAT_MS;
     }
 }
 
@@ -404,8 +423,7 @@ void gv_gossip_reconcile(struct gv_gossip *gossip, const struct gv_reconciler_ac
     struct pass pass = {.gossip = gossip, .actions = actions, .now_ms = now.now_ms};
     survey_members(&pass);
     reconciler->has_old_member = pass.has_old_member;
-    repeat_list(&pass);
-    bool waits = !gossip->synced || pass.lacks_a_list || reconciler->repeat_at_ms != 0;
+    bool waits = !gossip->synced || pass.lacks_a_list;
     reconciler->due_at_ms = waits ? now.now_ms + WAITING_MS : GV_NEVER_MS;
     struct gv_slice url;
     void *entry;
@@ -430,7 +448,8 @@ void gv_reconciler_wake(struct gv_gossip *gossip)
 void gv_reconciler_init(struct gv_gossip *gossip)
 {
     const uint64_t secret[2] = {gossip->options.seed, gossip->options.boot_id};
-    gv_map_init(&gossip->reconciler.watches, GV_MEM_GOSSIP, GV_RECORDS_MAX, secret);
+    gv_map_init(&gossip->reconciler.watches, GV_MEM_GOSSIP,
+                gv_kind_of(GV_KIND_WORKER, true)->count_max, secret);
 }
 
 void gv_reconciler_deinit(struct gv_gossip *gossip)

@@ -6,18 +6,6 @@
 #include "grapevine/base/map.h"
 #include "grapevine/base/mem.h"
 
-enum gv_err gv_worker_list_init(struct gv_worker_list *list, uint32_t count)
-{
-    uint64_t *hashes =
-        gv_mem_new(GV_MEM_GOSSIP, count * (sizeof *list->hashes + sizeof *list->descriptions) + 1);
-    if (hashes == NULL) {
-        return GV_ENOMEM;
-    }
-    *list = (struct gv_worker_list){
-        .hashes = hashes, .descriptions = (uint32_t *)(hashes + count), .count = count};
-    return GV_OK;
-}
-
 void gv_worker_list_deinit(struct gv_worker_list *list)
 {
     gv_mem_free(GV_MEM_GOSSIP, list->hashes);
@@ -63,28 +51,22 @@ uint32_t gv_worker_list_find(const struct gv_worker_list *list, struct gv_worker
     return at < 0 ? 0 : list->descriptions[at];
 }
 
-void gv_worker_list_encode(const struct gv_worker_list *list, Mesh__WorkerList *message)
-{
-    mesh__worker_list__init(message);
-    message->version = list->version;
-    message->silent_sources = list->silent_sources;
-    message->hashes = list->hashes;
-    message->n_hashes = list->count;
-    message->descriptions = list->descriptions;
-    message->n_descriptions = list->count;
-}
-
 enum gv_err gv_worker_list_decode(const Mesh__WorkerList *message, struct gv_worker_list *list)
 {
-    enum gv_err err = gv_worker_list_init(list, (uint32_t)message->n_hashes);
-    if (err != GV_OK) {
-        return err;
+    uint32_t count = (uint32_t)message->n_hashes;
+    uint64_t *hashes =
+        gv_mem_new(GV_MEM_GOSSIP, count * (sizeof *list->hashes + sizeof *list->descriptions) + 1);
+    if (hashes == NULL) {
+        return GV_ENOMEM;
     }
-    for (uint32_t i = 0; i < list->count; i++) {
+    *list = (struct gv_worker_list){.hashes = hashes,
+                                    .descriptions = (uint32_t *)(hashes + count),
+                                    .count = count,
+                                    .silent_sources = message->silent_sources,
+                                    .version = message->version};
+    for (uint32_t i = 0; i < count; i++) {
         list->hashes[i] = message->hashes[i];
         list->descriptions[i] = message->descriptions[i];
     }
-    list->version = message->version;
-    list->silent_sources = message->silent_sources;
     return GV_OK;
 }

@@ -163,10 +163,10 @@ void gv_anti_entropy_send_state(struct gv_gossip *gossip, struct gv_peer_session
     if (sends_sums) {
         gv_dissemination_send_tombstones(gossip, session);
     }
-    gv_workers_send_all(gossip, session);
-    gv_settings_send_all(gossip, session);
-    gv_workers_send_table(gossip, &gossip->rules, session);
-    gv_records_send_own(gossip, session);
+    gv_shared_store_send(gossip, session, NULL);
+    if (gossip->self->records.sequence > 0) {
+        gv_node_store_send_whole(gossip, session, gossip->self);
+    }
 }
 
 void gv_anti_entropy_on_state(struct gv_gossip *gossip, struct gv_peer_session *session,
@@ -221,8 +221,6 @@ static void make_digest(struct gv_gossip *gossip, uint8_t *live, bool is_fresh,
     gv_vector_digest(&gossip->vector, positions);
     digest->positions_lo = read_half(positions, 0);
     digest->positions_hi = read_half(positions, 1);
-    digest->workers = gv_records_digest(gossip);
-    digest->rules = gv_gossip_rules_digest(gossip);
     digest->synced = gossip->synced;
     digest->members = gv_neighbours_is_relaying(gossip) ? gv_dissemination_digest(gossip) : 0;
     digest->wall_ms = gossip->now.wall_ms;
@@ -236,12 +234,16 @@ static void make_digest(struct gv_gossip *gossip, uint8_t *live, bool is_fresh,
 }
 
 static void send_digest(struct gv_gossip *gossip, struct gv_peer_session *session,
-                        Mesh__Digest *digest)
+                        const Mesh__Digest *digest)
 {
-    Mesh__Message message = GV_MESSAGE(DIGEST, digest, digest);
+    Mesh__Digest own = *digest;
+    struct gv_shared_hashes hashes;
+    gv_shared_store_hashes(gossip, &hashes);
+    own.shared = hashes.list;
+    own.n_shared = hashes.count;
     /* While relaying, announcements tell this. */
-    digest->sent = gv_neighbours_is_relaying(gossip) ? 0 : gv_replication_sent(session);
-    gv_wire_send(gossip, session, &message);
+    own.sent = gv_neighbours_is_relaying(gossip) ? 0 : gv_replication_sent(session);
+    gv_wire_send(gossip, session, &GV_MESSAGE(DIGEST, digest, &own));
 }
 
 /* To every session. `is_live`: with the digest of the live set. */
@@ -350,14 +352,13 @@ void gv_anti_entropy_on_digest(struct gv_gossip *gossip, struct gv_peer_session 
     gv_vector_digest(&gossip->vector, positions);
     bool has_same_positions = digest->positions_lo == read_half(positions, 0) &&
                               digest->positions_hi == read_half(positions, 1);
-    bool has_same_records = digest->workers == gv_records_digest(gossip);
-    bool has_same_rules = digest->rules == 0 || digest->rules == gv_gossip_rules_digest(gossip);
+    bool has_same_records = gv_shared_store_agrees(gossip, digest);
     gv_clock_check_note_clock(gossip, session, digest);
     compare_live_sets(gossip, session, digest, positions, has_same_positions);
     compare_members(gossip, session, digest->members);
     /* While logs move, announcements tell what is missing. */
     bool is_moving = gv_neighbours_is_relaying(gossip) && !gossip->anti_entropy.is_quiet;
-    if ((has_same_positions || is_moving) && has_same_records && has_same_rules) {
+    if ((has_same_positions || is_moving) && has_same_records) {
         *misses = 0;
         return;
     }
@@ -367,13 +368,7 @@ void gv_anti_entropy_on_digest(struct gv_gossip *gossip, struct gv_peer_session 
     }
     *misses = 0;
     gossip->counters.repairs += 1;
-    if (!has_same_records) {
-        gv_workers_send_all(gossip, session);
-        gv_settings_send_all(gossip, session);
-    }
-    if (!has_same_rules) {
-        gv_workers_send_table(gossip, &gossip->rules, session);
-    }
+    gv_shared_store_send(gossip, session, digest);
     if (!has_same_positions) {
         send_vector(gossip, session, false);
     }

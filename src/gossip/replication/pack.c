@@ -98,7 +98,7 @@ bool gv_pack_add(struct gv_pack *pack, const struct gv_gossip_operation *operati
     op->key = index_of(key, pack->key_round, pack, pack->keys, &pack->key_count);
     op->worker = index_of(worker, pack->worker_round, pack, pack->workers, &pack->worker_count);
     op->stamp = operation->stamp;
-    op->reason = operation->reason;
+    op->reason = (Mesh__RemoveReason)operation->reason;
     op->depth = operation->depth;
     op->parent = operation->parent;
     op->n_fingerprints = operation->count;
@@ -137,7 +137,7 @@ void gv_operation_in(const Mesh__TreeOp *op, char *const *keys, char *const *wor
                                               .key = gv_slice_text(keys[op->key]),
                                               .worker = gv_slice_text(workers[op->worker]),
                                               .stamp = op->stamp,
-                                              .reason = op->reason,
+                                              .reason = (uint32_t)op->reason,
                                               .depth = op->depth,
                                               .parent = op->parent,
                                               .fingerprints = op->fingerprints,

@@ -375,3 +375,9 @@ void gv_replication_request_range(struct gv_gossip *gossip, struct gv_peer_sessi
     request.last = last;
     gv_wire_send(gossip, session, &GV_MESSAGE(RANGE_REQUEST, range_request, &request));
 }
+
+void gv_gossip_flush(struct gv_gossip *gossip, struct gv_now now)
+{
+    gv_wire_begin(gossip, now);
+    gv_replication_flush(gossip, true);
+}

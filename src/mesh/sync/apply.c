@@ -1,7 +1,6 @@
 /*
- * apply.c - the store of the engine: applies operations, settings and members that arrive, and
- * reads the tries for anti-entropy and for snapshots. The other records of the store are in
- * worker_records.c and remote_state.c.
+ * apply.c - the store of the engine: applies operations, settings and members that arrive, hands
+ * records to their handlers, and reads the tries for anti-entropy and for snapshots.
  */
 #include "grapevine/routing/fingerprint.h"
 #include "mesh/mesh_internal.h"
@@ -95,42 +94,76 @@ static void deep_digest(void *owner, uint8_t digest[16])
     }
 }
 
-/* ---- settings ----------------------------------------------------------------------------------
- */
+/* ---- records ---- */
 
-static void setting_changed(void *owner, const struct gv_gossip_setting *setting)
+/* A record of an unknown kind is only relayed. */
+static void shared_changed(void *owner, const struct gv_shared_record *record)
 {
-    struct gv_mesh *mesh = owner;
+#define GV_SHARED_KIND(KIND, name, ...)                                                            \
+    if (record->kind == GV_KIND_##KIND) {                                                          \
+        gv_mesh_on_##name(owner, record);                                                          \
+    }
+#define GV_NODE_KIND(...)
+#include "grapevine/gossip/record_kinds.def"
+}
+
+static void node_changed(void *owner, const char *node, const struct gv_node_record *record)
+{
+#define GV_SHARED_KIND(...)
+#define GV_NODE_KIND(KIND, name, ...)                                                              \
+    if (record->kind == GV_KIND_##KIND) {                                                          \
+        gv_mesh_on_##name(owner, node, record);                                                    \
+    }
+#include "grapevine/gossip/record_kinds.def"
+}
+
+void gv_mesh_on_setting(struct gv_mesh *mesh, const struct gv_shared_record *record)
+{
+    const char *name = (const char *)record->key.data;
+    const char *value = record->deleted ? NULL : record->setting->value;
     mesh->dirty = true;
     /* Event: A setting of the whole cluster was set, or unset if there is no `value`. */
-    gv_log(GV_LOG_INFO, "setting.changed", GV_STR("setting", setting->name),
-           GV_STR("value", setting->deleted ? NULL : setting->value),
-           GV_STR("origin", setting->origin));
+    gv_log(GV_LOG_INFO, "setting.changed", GV_STR("setting", name), GV_STR("value", value),
+           GV_BYTES("origin", record->origin));
     if (mesh->options.events.on_setting != NULL) {
-        mesh->options.events.on_setting(mesh->options.owner, setting->name,
-                                        setting->deleted ? NULL : setting->value);
+        mesh->options.events.on_setting(mesh->options.owner, name, value);
     }
 }
 
 void gv_apply_put_setting(struct gv_mesh *mesh, const char *name, const char *value)
 {
-    enum gv_err err = gv_gossip_put_setting(mesh->gossip, name, value, gv_mesh_now());
-    if (err != GV_OK && err != GV_ENOTFOUND) {
+    Mesh__Setting setting = MESH__SETTING__INIT;
+    struct gv_shared_record record = {.kind = GV_KIND_SETTING,
+                                      .key = gv_slice_text(name),
+                                      .deleted = value == NULL,
+                                      .setting = &setting};
+    const struct gv_shared_record *known =
+        gv_gossip_find_shared(mesh->gossip, record.kind, record.key);
+    if (value == NULL && (known == NULL || known->deleted)) {
+        return;
+    }
+    setting.value = gv_record_text(value != NULL ? value : "");
+    enum gv_err err = gv_gossip_put_shared(mesh->gossip, &record, gv_mesh_now());
+    if (err != GV_OK) {
         /* Event: A change to a setting of the whole cluster could not be recorded. Repeat it. */
         gv_log(GV_LOG_ERROR, "setting.unwritten", GV_STR("setting", name), GV_ERR(err));
     }
 }
 
-/* ---- members -----------------------------------------------------------------------------------
- */
-
-static void notice_heard(void *owner, const char *node, const struct gv_gossip_notice *notice)
+void gv_mesh_on_queue(struct gv_mesh *mesh, const char *node, const struct gv_node_record *record)
 {
-    const struct gv_mesh *mesh = owner;
     if (mesh->options.queues != NULL) {
-        gv_queue_sync_receive(mesh->options.queues, node, notice, gv_clock_wall_ms());
+        gv_queue_sync_receive(mesh->options.queues, node, record, gv_clock_wall_ms());
     }
 }
+
+void gv_mesh_on_kept_places(struct gv_mesh *mesh, const char *node,
+                            const struct gv_node_record *record)
+{
+    gv_mesh_on_queue(mesh, node, record);
+}
+
+/* ---- members ---- */
 
 static void member_changed(void *owner, const struct gv_member *member)
 {
@@ -138,9 +171,6 @@ static void member_changed(void *owner, const struct gv_member *member)
     mesh->dirty = true;
     if (mesh->datagrams != NULL && member->boot_id != mesh->boot_id) {
         gv_datagrams_allow(mesh->datagrams, member->name, member->boot_id);
-    }
-    if (member->status == GV_MEMBER_DEAD || member->status == GV_MEMBER_LEFT) {
-        gv_remote_state_remove_node(mesh, member->name);
     }
 }
 
@@ -153,12 +183,8 @@ struct gv_gossip_store gv_apply_store(struct gv_mesh *mesh)
     mesh->apply.tries = mesh->options.tries;
     return (struct gv_gossip_store){.owner = mesh,
                                     .apply = apply,
-                                    .worker_changed = gv_worker_records_change,
-                                    .setting_changed = setting_changed,
-                                    .load_changed = gv_remote_state_load,
-                                    .health_changed = gv_remote_state_health,
-                                    .list_changed = gv_listers_change,
-                                    .notice_heard = notice_heard,
+                                    .shared_changed = shared_changed,
+                                    .node_changed = node_changed,
                                     .member_changed = member_changed,
                                     .snapshot_next = snapshot_next,
                                     .deep_digest = deep_digest,

@@ -158,7 +158,7 @@ static enum gv_err post_worker(struct gv_mesh *mesh, enum command_kind kind,
         return GV_EINVAL;
     }
     size_t bytes = gv_worker_models_bytes(worker);
-    if (bytes - worker->model_count * sizeof(char *) > GV_GOSSIP_MORE_BYTES_MAX) {
+    if (bytes - worker->model_count * sizeof(char *) > GV_WORKER_MODELS_BYTES_MAX) {
         return GV_EINVAL; /* the record would not fit into a message */
     }
     struct worker_command *command = write_command(mesh, kind, sizeof *command + bytes);
@@ -328,11 +328,13 @@ void gv_commands_wake(struct gv_mesh *mesh)
 static void set_health(struct gv_mesh *mesh, const struct health_command *command)
 {
     struct gv_now now = gv_mesh_now();
-    struct gv_gossip_health health = {.worker = gv_slice_text(command->url),
-                                      .state = (uint8_t)command->state,
-                                      .since_ms = now.wall_ms,
-                                      .reason = gv_slice_text(command->reason)};
-    gv_gossip_set_health(mesh->gossip, &health, now);
+    Mesh__Health health = MESH__HEALTH__INIT;
+    health.state = (Mesh__WorkerState)command->state;
+    health.since_ms = now.wall_ms;
+    health.reason = gv_record_text(command->reason);
+    struct gv_node_record record = {
+        .kind = GV_KIND_HEALTH, .key = gv_slice_text(command->url), .health = &health};
+    gv_gossip_put_own(mesh->gossip, &record, now);
 }
 
 /* `head` is the first member of the struct of its kind. */

@@ -7,8 +7,6 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#define SUBJECT       "tenant:@1:"
-#define SUBJECT_LEN   (sizeof SUBJECT - 1)
 #define FILE_BYTES    ((size_t)(GV_DAILY_SHARES_MAX + 1) * 2 * GV_DAILY_KEY_BYTES)
 #define SAVE_PAUSE_MS 5000 /* a write blocks the mesh thread until the disk has it */
 
@@ -65,38 +63,35 @@ static bool save(struct gv_mesh *mesh)
     return is_saved;
 }
 
-bool gv_daily_token_sync_receive(struct gv_mesh *mesh, const char *node,
-                                 const struct gv_gossip_load *load)
+void gv_mesh_on_daily_tokens(struct gv_mesh *mesh, const char *node,
+                             const struct gv_node_record *record)
 {
-    if (!gv_slice_starts_with(load->worker, SUBJECT)) {
-        return false;
-    }
     struct gv_daily_tokens *daily = mesh->options.daily_tokens;
-    struct gv_slice key =
-        gv_slice_of(load->worker.data + SUBJECT_LEN, load->worker.len - SUBJECT_LEN);
-    struct gv_daily_report report = {
-        .tokens = load->bytes, .sequence = load->count, .is_own = load->watched_bytes > 0};
+    struct gv_daily_report report = {.tokens = record->daily_tokens->tokens,
+                                     .sequence = record->daily_tokens->serial,
+                                     .is_own = record->daily_tokens->is_own != 0};
     struct gv_daily_sender sender = {
         .id = gv_siphash(mesh->tenant_limit_sync.demands.secret, gv_slice_text(node)),
         .has_lower_name = strcmp(node, mesh->node) < 0};
-    if (daily == NULL || !gv_daily_key_decode(key, &report.key) ||
+    if (daily == NULL || !gv_daily_key_decode(record->key, &report.key) ||
         gv_daily_tokens_receive(daily, sender, &report, gv_clock_wall_ms()) != GV_OK) {
         mesh->counters.loads_dropped += 1;
     }
-    return true;
 }
 
 static void publish(void *owner, const struct gv_daily_report *report)
 {
     struct gv_mesh *mesh = owner;
-    char subject[SUBJECT_LEN + GV_DAILY_KEY_BYTES] = SUBJECT;
-    gv_daily_key_encode(report->key, subject + SUBJECT_LEN);
-    struct gv_gossip_load record = {.worker = gv_slice_text(subject),
-                                    .bytes = report->tokens,
-                                    .count = report->sequence,
-                                    .watched_bytes = report->is_own ? 1 : 0};
+    char key[GV_DAILY_KEY_BYTES];
+    Mesh__DailyTokens tokens = MESH__DAILY_TOKENS__INIT;
+    gv_daily_key_encode(report->key, key);
+    tokens.tokens = report->tokens;
+    tokens.serial = report->sequence;
+    tokens.is_own = report->is_own;
+    struct gv_node_record record = {
+        .kind = GV_KIND_DAILY_TOKENS, .key = gv_slice_text(key), .daily_tokens = &tokens};
     if (!mesh->closing) {
-        gv_gossip_set_load(mesh->gossip, &record, gv_mesh_now());
+        gv_gossip_put_own(mesh->gossip, &record, gv_mesh_now());
     }
 }
 

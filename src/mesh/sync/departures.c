@@ -8,7 +8,6 @@
 
 #include <stdio.h>
 
-#define PREFIX          "departed:"
 #define MODELS_PER_CALL 64 /* each is compared with the models of all workers */
 
 static struct gv_departed_models *models_of(const struct gv_mesh *mesh)
@@ -22,42 +21,34 @@ void gv_departures_open(struct gv_mesh *mesh)
                             mesh->options.config->model_memory_ms);
 }
 
-bool gv_departures_receive(struct gv_mesh *mesh, const struct gv_gossip_worker *record)
+void gv_mesh_on_departed_model(struct gv_mesh *mesh, const struct gv_shared_record *record)
 {
-    if (record->pool != GV_GOSSIP_OVERRIDE_POOL || !gv_slice_starts_with(record->url, PREFIX)) {
-        return false;
-    }
     enum gv_pool pool;
     struct gv_slice model;
-    struct gv_slice key =
-        gv_slice_of(record->url.data + strlen(PREFIX), record->url.len - strlen(PREFIX));
-    if (gv_key_split(key, &pool, &model) == GV_OK) {
+    if (gv_key_split(record->key, &pool, &model) == GV_OK) {
         gv_departed_models_apply_record(models_of(mesh), pool, model, !record->deleted);
     }
-    return true;
 }
 
 /* A name that no record can hold stays unknown to later nodes. */
-static bool write_record(struct gv_mesh *mesh, const char *url, bool is_deleted, struct gv_now now)
+static bool write_record(struct gv_mesh *mesh, const char *key, bool is_deleted, struct gv_now now)
 {
-    struct gv_gossip_worker record = {.url = gv_slice_text(url),
-                                      .deleted = is_deleted,
-                                      .pool = GV_GOSSIP_OVERRIDE_POOL,
-                                      .bootstrap_port = -1};
-    return gv_gossip_put_worker(mesh->gossip, &record, now) == GV_OK;
+    struct gv_shared_record record = {
+        .kind = GV_KIND_DEPARTED_MODEL, .key = gv_slice_text(key), .deleted = is_deleted};
+    return gv_gossip_put_shared(mesh->gossip, &record, now) == GV_OK;
 }
 
 /* Returns the number of records that stay. */
 static uint32_t expire(struct gv_mesh *mesh, uint64_t keep_ms, struct gv_now now)
 {
-    char url[GV_WORKER_URL_MAX] = PREFIX;
+    char key[GV_RECORD_KEY_MAX + 1] = "";
     uint32_t count = 0;
-    const struct gv_gossip_worker *record;
-    while ((record = gv_gossip_next_worker(mesh->gossip, gv_slice_text(url))) != NULL &&
-           gv_slice_starts_with(record->url, PREFIX)) {
-        (void)gv_slice_copy_text(record->url, url, sizeof url);
+    const struct gv_shared_record *record;
+    while ((record = gv_gossip_next_shared(mesh->gossip, GV_KIND_DEPARTED_MODEL,
+                                           gv_slice_text(key))) != NULL) {
+        (void)gv_slice_copy_text(record->key, key, sizeof key);
         if (!record->deleted &&
-            (now.wall_ms < record->version_ms + keep_ms || !write_record(mesh, url, true, now))) {
+            (now.wall_ms < record->version_ms + keep_ms || !write_record(mesh, key, true, now))) {
             count += 1;
         }
     }
@@ -86,10 +77,10 @@ void gv_departures_publish(struct gv_mesh *mesh, struct gv_now now)
     for (uint32_t i = 0; i < MODELS_PER_CALL && count < GV_DEPARTURES_MAX &&
                          gv_departed_models_take_new(models_of(mesh), &pool, model);
          i++) {
-        char url[GV_WORKER_URL_MAX];
-        (void)snprintf(url, sizeof url, PREFIX "%s::%s", gv_pool_name(pool), model);
+        char key[GV_RECORD_KEY_MAX + 1];
+        (void)snprintf(key, sizeof key, "%s::%s", gv_pool_name(pool), model);
         const struct gv_registry_view *view = gv_registry_acquire(mesh->options.registry);
-        count += !is_named(view, pool, model) && write_record(mesh, url, false, now);
+        count += !is_named(view, pool, model) && write_record(mesh, key, false, now);
         gv_registry_release(mesh->options.registry, view);
     }
 }

@@ -138,9 +138,9 @@ void gv_listed_workers_publish(struct gv_mesh *mesh, uint32_t silent_sources)
 static bool lacks_override(const struct gv_mesh *mesh, const struct listed *listed)
 {
     struct gv_slice url = gv_slice_text(listed->worker.url);
-    const struct gv_gossip_worker *record = gv_gossip_find_worker(mesh->gossip, url);
-    return !listed->is_left_out && record != NULL && record->deleted && record->by_operator &&
-           record->version_ms > listed->since_wall_ms &&
+    const struct gv_shared_record *record = gv_gossip_find_worker(mesh->gossip, url);
+    return !listed->is_left_out && record != NULL && record->deleted &&
+           record->worker->by_operator && record->version_ms > listed->since_wall_ms &&
            gv_gossip_find_engine(mesh->gossip, url) == NULL;
 }
 
@@ -155,7 +155,7 @@ static void follow_removals(struct gv_mesh *mesh)
             continue;
         }
         if (lacks_override(mesh, listed)) {
-            gv_overrides_set(mesh, GV_OVERRIDE_REMOVED, url, true);
+            gv_overrides_set(mesh, GV_KIND_REMOVAL, url, true);
         }
         gv_worker_actions_enforce_removal(mesh, listed->worker.url);
         if (gv_overrides_is_removed(mesh, listed->worker.url) != listed->is_left_out) {
@@ -196,14 +196,14 @@ static void take_over(struct gv_mesh *mesh, const struct gv_worker *worker, stru
         gv_mesh_listers(mesh, worker->url, node, 1) == 0 || strcmp(node[0], mesh->node) != 0) {
         return;
     }
-    const struct gv_gossip_worker *known = gv_gossip_find_worker(mesh->gossip, url);
+    const struct gv_shared_record *known = gv_gossip_find_worker(mesh->gossip, url);
     char labels[GV_WORKER_LABELS_MAX];
     memcpy(labels, worker->labels, sizeof labels);
     if (known != NULL && !known->deleted && set_owner(labels, mesh->node)) {
-        struct gv_gossip_worker record = *known;
-        record.url = url;
-        record.labels = gv_slice_text(labels);
-        mesh->counters.apply_refused += gv_gossip_put_worker(mesh->gossip, &record, now) != GV_OK;
+        Mesh__Worker owned = *known->worker;
+        struct gv_shared_record record = {.kind = GV_KIND_WORKER, .key = url, .worker = &owned};
+        owned.labels = labels;
+        mesh->counters.apply_refused += gv_gossip_put_shared(mesh->gossip, &record, now) != GV_OK;
     }
 }
 
@@ -229,15 +229,15 @@ static void look_at_owners(struct gv_mesh *mesh, struct gv_now now)
  * record itself, or no ranks. */
 static bool write_ranks(struct gv_mesh *mesh, const struct gv_worker *engine, uint32_t description)
 {
-    const struct gv_gossip_worker *record =
+    const struct gv_shared_record *record =
         gv_gossip_find_engine(mesh->gossip, gv_slice_text(engine->url));
-    if (record == NULL || gv_slice_is(record->url, engine->url)) {
+    if (record == NULL || gv_slice_is(record->key, engine->url)) {
         return false;
     }
     struct gv_worker rank = *engine;
     while (record != NULL) {
-        (void)gv_slice_copy_text(record->url, rank.url, sizeof rank.url);
-        if (!record->deleted && !record->by_operator) {
+        (void)gv_slice_copy_text(record->key, rank.url, sizeof rank.url);
+        if (!record->deleted && !record->worker->by_operator) {
             gv_worker_records_write_listed(mesh, &rank, description);
         }
         record =

@@ -16,9 +16,12 @@ struct gv_lister {
     uint64_t hashes[];
 };
 
-void gv_listers_change(void *owner, const char *node, const uint64_t *hashes, uint32_t count)
+/* Unlike other handlers, it also gets this node's own record. */
+void gv_mesh_on_worker_list(struct gv_mesh *mesh, const char *node,
+                            const struct gv_node_record *record)
 {
-    struct gv_mesh *mesh = owner;
+    const uint64_t *hashes = record->worker_list->hashes;
+    uint32_t count = (uint32_t)record->worker_list->n_hashes;
     struct gv_lister **link = &mesh->listers.first;
     while (*link != NULL && strcmp((*link)->node, node) < 0) {
         link = &(*link)->next;

@@ -8,27 +8,7 @@
  */
 #include "mesh/mesh_internal.h"
 
-#include "grapevine/routing/admission/admission.h"
-#include <string.h>
-
-/* What the worker's engine reported to this node. A report that another node received is published
- * by that node. */
-static struct gv_gossip_report own_report(const struct gv_mesh *mesh, uint32_t index)
-{
-    struct gv_load_report report;
-    if (!gv_load_heard(mesh->options.load, index, &report) || !report.is_own) {
-        return (struct gv_gossip_report){.usage_permille = GV_GOSSIP_USAGE_UNKNOWN};
-    }
-    return (struct gv_gossip_report){.at_ms = report.at_ms,
-                                     .running = report.running,
-                                     .waiting = report.waiting,
-                                     .foreign = report.foreign,
-                                     .usage_permille = report.usage_permille,
-                                     .progress = report.progress,
-                                     .prefilled_tokens = report.prefilled_tokens,
-                                     .generated_tokens = report.generated_tokens,
-                                     .used_tokens = report.used_tokens};
-}
+#include "mesh/sync/admission_sync.h"
 
 /* What nodes of earlier versions evict by, if this node decides for them: a share of at most all.
  * 0: not to be sent. Full trust is what they assume, so it is only sent to replace a lower one. */
@@ -40,9 +20,85 @@ static uint32_t trust_to_publish(const struct gv_mesh *mesh, uint32_t index)
     return is_lowered ? permille : 0;
 }
 
-_Static_assert(GV_GOSSIP_SERVICE_COUNT == GV_SERVICE_SUM_COUNT, "the same sums, in order");
-_Static_assert(GV_GOSSIP_TRAFFIC_COUNT == GV_TRAFFIC_COUNT, "the same sums, in order");
-_Static_assert(GV_GOSSIP_TIERS_COUNT == 3 * GV_TIER_COUNT, "three sums for each tier");
+_Static_assert((int)MESH__CACHE_EVENTS__EVENTS_DECISIVE == (int)GV_EVENTS_DECISIVE &&
+                   (int)MESH__WORKER_STATE__REFUSED == (int)GV_WORKER_REFUSED,
+               "the numbers travel as they are");
+
+/* A load, with the memory that it points to. */
+struct load_record {
+    Mesh__Load load;
+    Mesh__EngineReport report;
+    Mesh__Admission admission;
+    Mesh__DecodeTimes decode;
+    Mesh__CacheEstimate cache;
+    Mesh__CacheEstimate__Tier tiers[GV_TIER_COUNT];
+    Mesh__Predictions predictions;
+};
+
+static void write_report(const struct gv_load_report *from, uint64_t now_ms,
+                         Mesh__EngineReport *report)
+{
+    uint64_t age_ms = now_ms > from->at_ms ? now_ms - from->at_ms : 0;
+    mesh__engine_report__init(report);
+    report->age_ms = age_ms < UINT32_MAX ? (uint32_t)age_ms : UINT32_MAX;
+    report->running = from->running;
+    report->waiting = from->waiting;
+    report->foreign = from->foreign;
+    report->has_usage = from->usage_permille <= 1000;
+    report->usage_permille = report->has_usage ? from->usage_permille : 0;
+    report->used_tokens = from->used_tokens;
+    report->progress = from->progress;
+    report->prefilled_tokens = from->prefilled_tokens;
+    report->generated_tokens = from->generated_tokens;
+}
+
+static void write_cache(const struct gv_mesh *mesh, uint32_t index,
+                        const struct gv_load_prompts *prompts, struct load_record *to)
+{
+    struct gv_cache_size size = mesh->estimator.sizes[index];
+    Mesh__CacheEstimate *cache = &to->cache;
+    for (size_t i = 0; i < GV_TIER_COUNT; i++) {
+        mesh__cache_estimate__tier__init(&to->tiers[i]);
+        to->tiers[i].loaded_bytes = prompts->tiers[i].loaded_bytes;
+        to->tiers[i].loaded_us = prompts->tiers[i].loaded_us;
+        to->tiers[i].held_tokens = prompts->tiers[i].held_tokens;
+    }
+    mesh__cache_estimate__init(cache);
+    cache->weight = (uint32_t)(size.weight + size.off_weight);
+    cache->level = size.weight > 0 ? (uint32_t)(size.level / size.weight) : 0;
+    cache->is_open = size.open_count > 0;
+    cache->fill_bytes = prompts->cache_fill.bytes;
+    cache->fill_tokens = prompts->cache_fill.tokens;
+    cache->events =
+        (Mesh__CacheEvents)gv_engine_cache_events(gv_load_cache(mesh->options.load, index)).state;
+    cache->device = gv_record_part(&to->tiers[GV_TIER_DEVICE]);
+    cache->host = gv_record_part(&to->tiers[GV_TIER_HOST]);
+    cache->disk = gv_record_part(&to->tiers[GV_TIER_DISK]);
+    to->load.cache = gv_record_part(cache);
+}
+
+static void write_measurements(const struct gv_load_prompts *prompts, uint32_t trust,
+                               struct load_record *to)
+{
+    to->load.prompt_bytes = prompts->bytes;
+    to->load.prompt_tokens = prompts->tokens;
+    to->load.prefill_bytes = prompts->prefill_bytes;
+    to->load.prefill_us = prompts->prefill_us;
+    mesh__decode_times__init(&to->decode);
+    to->decode.responses = prompts->service.of[GV_SERVICE_ANSWERS];
+    to->decode.tokens = prompts->service.of[GV_SERVICE_TOKENS];
+    to->decode.us = prompts->service.of[GV_SERVICE_US];
+    to->decode.beside = prompts->service.of[GV_SERVICE_BESIDE];
+    to->decode.beside_squared = prompts->service.of[GV_SERVICE_BESIDE_SQUARED];
+    to->decode.beside_us = prompts->service.of[GV_SERVICE_BESIDE_US];
+    to->load.decode = to->decode.responses > 0 ? &to->decode : NULL;
+    mesh__predictions__init(&to->predictions);
+    to->predictions.count = prompts->cache_accuracy.count;
+    to->predictions.predicted_tokens = prompts->cache_accuracy.predicted;
+    to->predictions.reported_tokens = prompts->cache_accuracy.reported;
+    to->predictions.trust_permille = trust;
+    to->load.predictions = gv_record_part(&to->predictions);
+}
 
 /* Measurements also change while the load seems not to: a request may begin and end between two
  * comparisons, and the estimator drops old samples of a slow worker. */
@@ -57,11 +113,12 @@ static bool publish_load(struct gv_mesh *mesh, uint32_t index, struct gv_now now
 {
     struct gv_load load = gv_load_get(mesh->options.load, index);
     struct gv_load_prompts prompts = gv_load_own_prompts(mesh->options.load, index);
-    struct gv_gossip_report report = own_report(mesh, index);
+    struct gv_load_report report; /* one that another node has received is published by that node */
+    if (!gv_load_heard(mesh->options.load, index, &report) || !report.is_own) {
+        report.at_ms = 0;
+    }
     struct gv_published_load *published = &mesh->own_loads.published[index];
     uint32_t trust = trust_to_publish(mesh, index);
-    struct gv_cache_size size = mesh->estimator.sizes[index];
-    uint64_t cache_level = size.weight > 0 ? size.level / size.weight : 0;
     uint32_t cache_digest = mesh->estimator.digests[index];
     char url[GV_WORKER_URL_MAX];
     const struct gv_swapper swapper = gv_mesh_swapper(mesh);
@@ -75,48 +132,40 @@ static bool publish_load(struct gv_mesh *mesh, uint32_t index, struct gv_now now
     if (is_same || !gv_registry_url(mesh->options.registry, index, url)) {
         return load.own_count > 0;
     }
+    struct load_record made;
+    struct gv_node_record record = {.kind = GV_KIND_LOAD,
+                                    .key = gv_slice_text(url),
+                                    .load = &made.load,
+                                    .is_major = trust != published->trust ||
+                                                cache_digest != published->cache_digest};
+    /* The serial is kept to one byte on the wire. */
+    uint32_t serial = (published->report_serial + (report.at_ms != published->report_ms)) % 128;
     *published = (struct gv_published_load){load.own_count,
                                             load.own_bytes,
                                             load.own_watched_bytes,
                                             load.own_kv_bytes,
                                             report.at_ms,
                                             trust,
+                                            serial,
                                             cache_digest,
                                             prompts.bytes,
                                             prompts.prefill_bytes,
                                             prompts.service.of[GV_SERVICE_US],
                                             swap};
-    struct gv_gossip_load record = {
-        .worker = gv_slice_text(url),
-        .count = load.own_count,
-        .bytes = load.own_bytes,
-        .watched_bytes = load.own_watched_bytes,
-        .kv_bytes = load.own_kv_bytes,
-        .report = report,
-        .admission = {.window = swap.window, .correction = swap.correction},
-        .prompt_bytes = prompts.bytes,
-        .prompt_tokens = prompts.tokens,
-        .learned = {.prefill_bytes = prompts.prefill_bytes,
-                    .prefill_us = prompts.prefill_us,
-                    .forecasts = prompts.cache_accuracy.count,
-                    .predicted = prompts.cache_accuracy.predicted,
-                    .reported = prompts.cache_accuracy.reported,
-                    .trust = trust,
-                    .cache_is_open = size.open_count > 0,
-                    .fill_bytes = prompts.cache_fill.bytes,
-                    .fill_tokens = prompts.cache_fill.tokens,
-                    .cache_weight = (uint32_t)(size.weight + size.off_weight),
-                    .cache_level = (uint32_t)cache_level,
-                    .cache_digest = cache_digest}};
-    record.learned.events = gv_engine_cache_events(gv_load_cache(mesh->options.load, index)).state;
-    for (size_t i = 0; i < GV_TIER_COUNT; i++) {
-        record.learned.tiers[3 * i] = prompts.tiers[i].loaded_bytes;
-        record.learned.tiers[3 * i + 1] = prompts.tiers[i].loaded_us;
-        record.learned.tiers[3 * i + 2] = prompts.tiers[i].held_tokens;
+    mesh__load__init(&made.load);
+    made.load.requests = load.own_count;
+    made.load.queued_bytes = load.own_bytes;
+    made.load.streamed_bytes = load.own_watched_bytes;
+    made.load.kv_bytes = load.own_kv_bytes;
+    made.load.admission = gv_admission_sync_write(&swap, &made.admission);
+    if (report.at_ms > 0) {
+        write_report(&report, now.now_ms, &made.report);
+        made.report.serial = serial;
+        made.load.report = &made.report;
     }
-    memcpy(record.learned.service, prompts.service.of, sizeof record.learned.service);
-    memcpy(record.admission.traffic, swap.traffic, sizeof swap.traffic);
-    gv_gossip_set_load(mesh->gossip, &record, now);
+    write_measurements(&prompts, trust, &made);
+    write_cache(mesh, index, &prompts, &made);
+    gv_gossip_put_own(mesh->gossip, &record, now);
     return load.own_count > 0;
 }
 

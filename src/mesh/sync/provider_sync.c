@@ -1,10 +1,9 @@
 /* provider_sync.c - see provider_sync.h. */
 #include "mesh/sync/provider_sync.h"
 
-#include <stdio.h>
-
-#define SUBJECT       "tenant:!1:"
-#define SUBJECT_BYTES (sizeof SUBJECT + sizeof((struct gv_worker *)NULL)->id)
+_Static_assert((int)MESH__PAUSE_REASON__PAUSE_THROTTLED == (int)GV_PAUSE_THROTTLED &&
+                   (int)MESH__PAUSE_REASON__PAUSE_NO_CREDIT == (int)GV_PAUSE_NO_CREDIT,
+               "the numbers travel as they are");
 
 /* Limit of models, in bytes: The prompts that are remembered for one model of a provider, about
  * 2,500 sessions of 100,000 tokens. Beyond: The oldest sessions count as new ones. */
@@ -31,16 +30,14 @@ static void publish(struct gv_mesh *mesh, uint64_t wall_ms)
     for (uint32_t i = 0; i < gv_providers_model_count(providers); i++) {
         struct gv_provider_condition condition =
             gv_provider_condition(providers->models[i], wall_ms);
-        char subject[SUBJECT_BYTES];
-        (void)snprintf(subject, sizeof subject, SUBJECT "%s", providers->models[i]->worker.id);
-        struct gv_gossip_load record = {.worker = gv_slice_text(subject)};
-        if (is_shared(condition.pause)) {
-            record.count = condition.pause;
-            record.bytes = condition.resumes_at_ms;
-            /* Bytes are sent again only if they change by 5 %, but a digest at any change. */
-            record.learned.cache_digest = (uint32_t)condition.resumes_at_ms;
-        }
-        gv_gossip_set_load(mesh->gossip, &record, gv_mesh_now());
+        Mesh__ProviderPause pause = MESH__PROVIDER_PAUSE__INIT;
+        pause.reason = (Mesh__PauseReason)condition.pause;
+        pause.resumes_at_ms = condition.resumes_at_ms;
+        struct gv_node_record record = {.kind = GV_KIND_PROVIDER_PAUSE,
+                                        .key = gv_slice_text(providers->models[i]->worker.id),
+                                        .provider_pause =
+                                            is_shared(condition.pause) ? &pause : NULL};
+        gv_gossip_put_own(mesh->gossip, &record, gv_mesh_now());
     }
 }
 
@@ -49,22 +46,19 @@ void gv_provider_sync_publish(struct gv_mesh *mesh)
     publish(mesh, gv_clock_wall_ms());
 }
 
-bool gv_provider_sync_receive(struct gv_mesh *mesh, const struct gv_gossip_load *load)
+void gv_mesh_on_provider_pause(struct gv_mesh *mesh, const char *node,
+                               const struct gv_node_record *record)
 {
-    if (!gv_slice_starts_with(load->worker, SUBJECT)) {
-        return false;
-    }
-    struct gv_slice id =
-        gv_slice_of(load->worker.data + strlen(SUBJECT), load->worker.len - strlen(SUBJECT));
+    (void)node;
+    const struct gv_provider_condition news = {
+        .pause = (enum gv_provider_pause)record->provider_pause->reason,
+        .resumes_at_ms = record->provider_pause->resumes_at_ms};
     const struct gv_providers *providers = providers_of(mesh);
-    for (uint32_t i = 0; i < gv_providers_model_count(providers) && is_shared(load->count); i++) {
-        if (gv_slice_is(id, providers->models[i]->worker.id)) {
-            struct gv_provider_condition news = {.pause = (enum gv_provider_pause)load->count,
-                                                 .resumes_at_ms = load->bytes};
+    for (uint32_t i = 0; i < gv_providers_model_count(providers) && is_shared(news.pause); i++) {
+        if (gv_slice_is(record->key, providers->models[i]->worker.id)) {
             (void)gv_provider_note(providers->models[i], news, gv_clock_wall_ms());
         }
     }
-    return true;
 }
 
 void gv_provider_sync_set(struct gv_mesh *mesh, struct gv_providers *providers)

@@ -1,15 +1,13 @@
 /* queue_sync.c - see queue_sync.h. */
 #include "mesh/sync/queue_sync.h"
 
-#include "grapevine/base/assert.h"
 #include "grapevine/base/map.h"
 
-#include <string.h>
-
-_Static_assert(GV_GOSSIP_CLASSES == GV_PRIORITY_COUNT, "the same classes, in order");
-_Static_assert(GV_GOSSIP_FLOWS_MAX == GV_NOTICE_FLOWS_MAX, "every flow of a notice travels");
-_Static_assert(GV_GOSSIP_PLACES_MAX == GV_NOTICE_PLACES_MAX, "and every place");
-_Static_assert(GV_GOSSIP_NOTICE_LATE_MS <= GV_NOTICE_STALE_MS, "none is stale when it arrives");
+_Static_assert(GV_NOTICE_ITEMS_MAX == GV_NOTICE_FLOWS_MAX, "every flow of a notice travels");
+_Static_assert(GV_NOTICE_ITEMS_MAX == GV_NOTICE_PLACES_MAX, "and every place");
+_Static_assert(GV_NOTICE_LIFETIME_MS <= GV_NOTICE_STALE_MS, "none is stale when it arrives");
+_Static_assert((int)MESH__HOLD_REASON__HOLD_TURN == (int)GV_HOLD_TURN,
+               "reasons travel as they are");
 
 /* Something that has never happened has the time 0, and the greatest age. */
 static uint32_t age_of(uint64_t then_ms, uint64_t wall_ms)
@@ -45,31 +43,58 @@ struct sending {
     struct gv_now now;
 };
 
+static void send_places(const struct sending *sending, const struct gv_queue_notice *from)
+{
+    Mesh__KeptPlaces kept = MESH__KEPT_PLACES__INIT;
+    Mesh__KeptPlaces__Place places[GV_NOTICE_ITEMS_MAX], *list[GV_NOTICE_ITEMS_MAX];
+    for (uint32_t i = 0; i < from->place_count; i++) {
+        mesh__kept_places__place__init(&places[i]);
+        places[i].id = from->places[i].id;
+        places[i].age_ms = age_of(from->places[i].since_ms, sending->now.wall_ms);
+        list[i] = &places[i];
+    }
+    kept.places = list;
+    kept.n_places = from->place_count;
+    struct gv_node_record record = {.kind = GV_KIND_KEPT_PLACES, .kept_places = &kept};
+    gv_gossip_put_own(sending->gossip, &record, sending->now);
+}
+
 static void send_notice(void *owner, const struct gv_queue_notice *from)
 {
     const struct sending *sending = owner;
     uint64_t wall_ms = sending->now.wall_ms;
-    struct gv_gossip_notice notice = {.key = gv_slice_text(from->key),
-                                      .first_flow = from->first_flow,
-                                      .first_age_ms = age_of(from->first_since_ms, wall_ms),
-                                      .first_passed_ms = age_of(from->first_passed_ms, wall_ms),
-                                      .oldest_age_ms = age_of(from->oldest_since_ms, wall_ms),
-                                      .reason = from->reason,
-                                      .due_in_ms = offset_of(from->due_ms, wall_ms),
-                                      .releases_per_hour = from->releases_per_hour,
-                                      .flow_count = from->flow_count,
-                                      .place_count = from->place_count};
-    memcpy(notice.waiting, from->waiting, sizeof notice.waiting);
+    Mesh__Queue queue = MESH__QUEUE__INIT;
+    Mesh__Queue__Flow flows[GV_NOTICE_ITEMS_MAX], *list[GV_NOTICE_ITEMS_MAX];
+    if (from->place_count > 0) {
+        send_places(sending, from);
+        return;
+    }
+    /* The notice may give another node the turn. That node must know by then what the last request
+     * has taken, or it would take the same room. */
+    gv_gossip_flush(sending->gossip, sending->now);
+    queue.waiting_system = from->waiting[GV_PRIORITY_SYSTEM];
+    queue.waiting_interactive = from->waiting[GV_PRIORITY_INTERACTIVE];
+    queue.waiting_default = from->waiting[GV_PRIORITY_DEFAULT];
+    queue.waiting_bulk = from->waiting[GV_PRIORITY_BULK];
+    queue.first_flow = from->first_flow;
+    queue.first_age_ms = age_of(from->first_since_ms, wall_ms);
+    queue.first_passed_ms = age_of(from->first_passed_ms, wall_ms);
+    queue.reason = (Mesh__HoldReason)from->reason;
+    queue.oldest_age_ms = age_of(from->oldest_since_ms, wall_ms);
+    queue.due_in_ms = offset_of(from->due_ms, wall_ms);
+    queue.releases_per_hour = from->releases_per_hour;
     for (uint32_t i = 0; i < from->flow_count; i++) {
-        notice.flows[i] = from->flows[i].id;
-        notice.services[i] = from->flows[i].service;
-        notice.release_ages_ms[i] = age_of(from->flows[i].released_ms, wall_ms);
+        mesh__queue__flow__init(&flows[i]);
+        flows[i].id = from->flows[i].id;
+        flows[i].service = from->flows[i].service;
+        flows[i].release_age_ms = age_of(from->flows[i].released_ms, wall_ms);
+        list[i] = &flows[i];
     }
-    for (uint32_t i = 0; i < from->place_count; i++) {
-        notice.places[i] = from->places[i].id;
-        notice.place_ages_ms[i] = age_of(from->places[i].since_ms, wall_ms);
-    }
-    gv_gossip_send_notice(sending->gossip, &notice, sending->now);
+    queue.flows = list;
+    queue.n_flows = from->flow_count;
+    struct gv_node_record record = {
+        .kind = GV_KIND_QUEUE, .key = gv_slice_text(from->key), .queue = &queue};
+    gv_gossip_put_own(sending->gossip, &record, sending->now);
 }
 
 bool gv_queue_sync_tick(struct gv_queues *queues, struct gv_gossip *gossip, struct gv_now now)
@@ -83,37 +108,48 @@ bool gv_queue_sync_tick(struct gv_queues *queues, struct gv_gossip *gossip, stru
     return has_queue;
 }
 
+static void read_queue(const Mesh__Queue *from, uint64_t wall_ms, struct gv_queue_notice *notice)
+{
+    uint32_t reason = (uint32_t)from->reason; /* a later version may know more */
+    notice->waiting[GV_PRIORITY_SYSTEM] = from->waiting_system;
+    notice->waiting[GV_PRIORITY_INTERACTIVE] = from->waiting_interactive;
+    notice->waiting[GV_PRIORITY_DEFAULT] = from->waiting_default;
+    notice->waiting[GV_PRIORITY_BULK] = from->waiting_bulk;
+    notice->first_flow = from->first_flow;
+    notice->first_since_ms = time_of(from->first_age_ms, wall_ms);
+    notice->first_passed_ms = time_of(from->first_passed_ms, wall_ms);
+    notice->oldest_since_ms = time_of(from->oldest_age_ms, wall_ms);
+    notice->reason = reason < GV_HOLD_COUNT ? (enum gv_hold_reason)reason : GV_HOLD_TURN;
+    notice->due_ms = time_at(from->due_in_ms, wall_ms);
+    notice->releases_per_hour = from->releases_per_hour;
+    for (size_t i = 0; i < from->n_flows; i++) {
+        const Mesh__Queue__Flow *flow = from->flows[i];
+        notice->flows[notice->flow_count++] = (struct gv_notice_flow){
+            flow->id, flow->service, time_of(flow->release_age_ms, wall_ms)};
+    }
+}
+
 void gv_queue_sync_receive(struct gv_queues *queues, const char *node,
-                           const struct gv_gossip_notice *from, uint64_t wall_ms)
+                           const struct gv_node_record *record, uint64_t wall_ms)
 {
     static const uint64_t fixed[2] = {0, 0};
     uint64_t number = gv_siphash(fixed, gv_slice_text(node));
-    if (from == NULL) {
+    struct gv_queue_notice notice = {.key = ""};
+    if (record->is_withdrawn) {
         gv_queues_forget(queues, number);
-        return;
     }
-    GV_ASSERT(from->flow_count <= GV_NOTICE_FLOWS_MAX && from->place_count <= GV_NOTICE_PLACES_MAX);
-    struct gv_queue_notice notice = {
-        .first_flow = from->first_flow,
-        .first_since_ms = time_of(from->first_age_ms, wall_ms),
-        .first_passed_ms = time_of(from->first_passed_ms, wall_ms),
-        .oldest_since_ms = time_of(from->oldest_age_ms, wall_ms),
-        /* A later version may know more reasons. */
-        .reason = from->reason < GV_HOLD_COUNT ? (enum gv_hold_reason)from->reason : GV_HOLD_TURN,
-        .due_ms = time_at(from->due_in_ms, wall_ms),
-        .releases_per_hour = from->releases_per_hour,
-        .flow_count = from->flow_count,
-        .place_count = from->place_count};
-    memcpy(notice.waiting, from->waiting, sizeof notice.waiting);
-    for (uint32_t i = 0; i < from->flow_count; i++) {
-        notice.flows[i] = (struct gv_notice_flow){from->flows[i], from->services[i],
-                                                  time_of(from->release_ages_ms[i], wall_ms)};
+    if (record->packed.len == 0 ||
+        !gv_slice_copy_text(record->key, notice.key, sizeof notice.key)) {
+        return; /* the queues drop stale notices themselves */
     }
-    for (uint32_t i = 0; i < from->place_count; i++) {
-        notice.places[i] =
-            (struct gv_notice_place){from->places[i], time_of(from->place_ages_ms[i], wall_ms)};
+    if (record->kind == GV_KIND_QUEUE) {
+        read_queue(record->queue, wall_ms, &notice);
+    } else {
+        for (size_t i = 0; i < record->kept_places->n_places; i++) {
+            const Mesh__KeptPlaces__Place *place = record->kept_places->places[i];
+            notice.places[notice.place_count++] =
+                (struct gv_notice_place){place->id, time_of(place->age_ms, wall_ms)};
+        }
     }
-    if (gv_slice_copy_text(from->key, notice.key, sizeof notice.key)) {
-        gv_queues_apply_notice(queues, number, &notice, wall_ms);
-    }
+    gv_queues_apply_notice(queues, number, &notice, wall_ms);
 }

@@ -10,7 +10,7 @@
 #ifndef GV_MESH_QUEUE_SYNC_H
 #define GV_MESH_QUEUE_SYNC_H
 
-#include "grapevine/gossip/notice.h"
+#include "grapevine/gossip/records.h"
 #include "grapevine/routing/admission/queues.h"
 
 /**
@@ -19,8 +19,8 @@
  */
 bool gv_queue_sync_tick(struct gv_queues *queues, struct gv_gossip *gossip, struct gv_now now);
 
-/** For store.notice_heard(), with its arguments. */
+/** Apply a Queue or KeptPlaces record of another node. */
 void gv_queue_sync_receive(struct gv_queues *queues, const char *node,
-                           const struct gv_gossip_notice *from, uint64_t wall_ms);
+                           const struct gv_node_record *record, uint64_t wall_ms);
 
 #endif

@@ -85,8 +85,10 @@ static void give_back(struct gv_mesh *mesh, uint32_t index, struct gv_now now)
     mesh->estimator.sizes[index] = (struct gv_cache_size){.weight = 0};
     mesh->own_loads.published[index] = (struct gv_published_load){.count = 0};
     mesh->reclaim.idle_since_ms[index] = 0;
+    gv_remote_state_remove_worker(mesh, gv_slice_text(url));
     if (mesh->gossip != NULL) {
-        gv_gossip_forget_worker(mesh->gossip, gv_slice_text(url), now);
+        gv_gossip_forget_key(mesh->gossip, GV_KIND_LOAD, gv_slice_text(url));
+        gv_gossip_forget_key(mesh->gossip, GV_KIND_HEALTH, gv_slice_text(url));
     }
     bool is_free = gv_registry_free_index(mesh->options.registry, index);
     GV_ASSERT(is_free); /* only this thread adds workers, so it was idle still */
@@ -179,7 +181,7 @@ static void trim_memory(struct gv_mesh *mesh, uint64_t now_ms)
     }
     reclaim->freed_count = 0;
     if (mesh->gossip != NULL) {
-        gv_gossip_compact_workers(mesh->gossip);
+        gv_gossip_compact_shared(mesh->gossip);
     }
     /* Only this thread assigns indexes, so none from the end on is in use meanwhile. */
     gv_load_trim(mesh->options.load, gv_registry_index_end(mesh->options.registry));

@@ -7,8 +7,7 @@
  */
 #include "mesh/mesh_internal.h"
 
-#include "grapevine/routing/admission/admission.h"
-#include "mesh/sync/provider_sync.h"
+#include "mesh/sync/admission_sync.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -37,12 +36,6 @@ static struct gv_slice pair(char text[PAIR_BYTES], const char *node, struct gv_s
     int len = snprintf(text, PAIR_BYTES, "%s\n%.*s", node, (int)url.len, (const char *)url.data);
     GV_ASSERT(len > 0 && len < PAIR_BYTES);
     return gv_slice_of(text, (size_t)len);
-}
-
-static bool is_pair_of(struct gv_slice key, const char *node)
-{
-    size_t len = strlen(node);
-    return key.len > len && memcmp(key.data, node, len) == 0 && key.data[len] == '\n';
 }
 
 /* Unsigned differences may wrap; the sums are right again after the addition. */
@@ -95,36 +88,36 @@ static void add_load(struct gv_mesh *mesh, struct remote_load *load, struct in_f
 }
 
 static void hear_admission(struct gv_mesh *mesh, struct remote_load *load,
-                           const struct gv_gossip_admission *from)
+                           const Mesh__Admission *from)
 {
     const struct gv_swapper swapper = gv_mesh_swapper(mesh);
-    struct gv_swap_record record = {.window = from->window, .correction = from->correction};
-    memcpy(record.traffic, from->traffic, sizeof record.traffic);
+    struct gv_swap_record record = gv_admission_sync_read(from);
     gv_swap_apply_record(&swapper, load->index, &record, &load->swap, gv_mesh_now().wall_ms);
 }
 
 static void drop_load(struct gv_mesh *mesh, struct gv_slice key, struct remote_load *load)
 {
     add_load(mesh, load, (struct in_flight){.count = 0}, (struct gv_load_prompts){.bytes = 0});
-    hear_admission(mesh, load, &(struct gv_gossip_admission){.window = 0});
+    hear_admission(mesh, load, NULL);
     gv_mem_free(GV_MEM_GOSSIP, gv_map_take(&mesh->remote_state.loads, key));
 }
 
-static void forward_report(struct gv_mesh *mesh, uint32_t index,
-                           const struct gv_gossip_report *from)
+static void forward_report(struct gv_mesh *mesh, uint32_t index, const Mesh__EngineReport *from,
+                           uint64_t record_age_ms)
 {
-    struct gv_load_report report = {.at_ms = from->at_ms,
+    uint64_t now_ms = gv_mesh_now().now_ms, age_ms = record_age_ms + from->age_ms;
+    bool has_usage = from->has_usage && from->usage_permille <= 1000;
+    struct gv_load_report report = {.at_ms = now_ms > age_ms ? now_ms - age_ms : 1,
                                     .running = from->running,
                                     .waiting = from->waiting,
                                     .foreign = from->foreign,
-                                    .usage_permille = from->usage_permille,
+                                    .usage_permille =
+                                        has_usage ? from->usage_permille : GV_LOAD_USAGE_UNKNOWN,
                                     .progress = from->progress,
                                     .prefilled_tokens = from->prefilled_tokens,
                                     .generated_tokens = from->generated_tokens,
                                     .used_tokens = from->used_tokens};
-    if (report.at_ms > 0) {
-        gv_load_hear(mesh->options.load, index, &report);
-    }
+    gv_load_hear(mesh->options.load, index, &report);
 }
 
 /* The load of this pair, made when missing; NULL: no room. */
@@ -146,78 +139,82 @@ static struct remote_load *load_of(struct gv_mesh *mesh, struct gv_slice key, st
     return load;
 }
 
-/* A node that lies counts at most as one that hears the engine's events. Nodes up to version 0.2.0,
- * which send no fill, take templates and sliding windows for eviction. */
-static struct gv_cache_size size_of(const struct gv_gossip_learned *learned)
+/* A node that lies counts at most as one that hears the engine's events. An estimate without a fill
+ * takes templates and sliding windows for eviction. */
+static struct gv_cache_size size_of(const Mesh__CacheEstimate *cache)
 {
-    if (learned->fill_tokens == 0 && learned->events != GV_EVENTS_DECISIVE) {
+    if (cache->fill_tokens == 0 && cache->events != MESH__CACHE_EVENTS__EVENTS_DECISIVE) {
         return (struct gv_cache_size){.weight = 0};
     }
-    uint64_t weight = learned->cache_weight < GV_CACHE_SURE ? learned->cache_weight : GV_CACHE_SURE;
-    uint64_t level =
-        learned->cache_level < GV_CACHE_LEVEL_MAX ? learned->cache_level : GV_CACHE_LEVEL_MAX;
+    uint64_t weight = cache->weight < GV_CACHE_SURE ? cache->weight : GV_CACHE_SURE;
+    uint64_t level = cache->level < GV_CACHE_LEVEL_MAX ? cache->level : GV_CACHE_LEVEL_MAX;
     return level > 0 ? (struct gv_cache_size){.weight = weight,
                                               .level = weight * level,
-                                              .open_count = learned->cache_is_open}
+                                              .open_count = cache->is_open != 0}
                      : (struct gv_cache_size){.off_weight = weight};
 }
 
-void gv_remote_state_load(void *owner, const char *node, const struct gv_gossip_load *from)
+static struct gv_tier_sums sums_of(const Mesh__CacheEstimate__Tier *given)
 {
-    struct gv_mesh *mesh = owner;
-    if (from->worker.len >= GV_WORKER_URL_MAX || strcmp(node, mesh->node) == 0) {
-        return;
+    const Mesh__CacheEstimate__Tier *tier = gv_record_or_zeros(given);
+    return (struct gv_tier_sums){.loaded_bytes = limit_sum(tier->loaded_bytes),
+                                 .loaded_us = limit_sum(tier->loaded_us),
+                                 .held_tokens = limit_sum(tier->held_tokens)};
+}
+
+static struct gv_load_prompts measurements_of(const Mesh__Load *from)
+{
+    const Mesh__DecodeTimes *decode = gv_record_or_zeros(from->decode);
+    const Mesh__CacheEstimate *cache = gv_record_or_zeros(from->cache);
+    struct gv_load_prompts prompts = {
+        .bytes = limit_sum(from->prompt_bytes),
+        .tokens = limit_sum(from->prompt_tokens),
+        .prefill_bytes = limit_sum(from->prefill_bytes),
+        .prefill_us = limit_sum(from->prefill_us),
+        .service.of = {[GV_SERVICE_ANSWERS] = limit_sum(decode->responses),
+                       [GV_SERVICE_TOKENS] = limit_sum(decode->tokens),
+                       [GV_SERVICE_US] = limit_sum(decode->us),
+                       [GV_SERVICE_BESIDE] = limit_sum(decode->beside),
+                       [GV_SERVICE_BESIDE_SQUARED] = limit_sum(decode->beside_squared),
+                       [GV_SERVICE_BESIDE_US] = limit_sum(decode->beside_us)},
+        .tiers = {[GV_TIER_DEVICE] = sums_of(cache->device),
+                  [GV_TIER_HOST] = sums_of(cache->host),
+                  [GV_TIER_DISK] = sums_of(cache->disk)},
+        .cache_size = size_of(cache),
+        .cache_fill = {.bytes = limit_sum(cache->fill_bytes),
+                       .tokens = limit_sum(cache->fill_tokens)}};
+    if ((uint32_t)cache->events < GV_EVENTS_STATE_COUNT) {
+        prompts.listeners[cache->events] = 1;
     }
-    if (gv_provider_sync_receive(mesh, from) || gv_tenant_limit_sync_receive(mesh, node, from)) {
-        return;
-    }
+    return prompts;
+}
+
+void gv_mesh_on_load(struct gv_mesh *mesh, const char *node, const struct gv_node_record *record)
+{
+    const Mesh__Load *from = record->load;
     char text[PAIR_BYTES];
-    struct gv_slice key = pair(text, node, from->worker);
-    const struct gv_gossip_learned *learned = &from->learned;
-    bool is_empty = from->count == 0 && from->bytes == 0 && from->prompt_tokens == 0 &&
-                    from->report.at_ms == 0 && learned->prefill_bytes == 0 &&
-                    learned->forecasts == 0 && learned->trust == 0 && learned->cache_weight == 0 &&
-                    learned->events == 0 && learned->service[0] == 0 &&
-                    from->admission.window == 0 && from->admission.correction == 0 &&
-                    from->admission.traffic[GV_TRAFFIC_SENT] == 0;
-    if (is_empty) {
+    struct gv_slice key = pair(text, node, record->key);
+    if (record->packed.len == 0) {
         struct remote_load *known = gv_map_find(&mesh->remote_state.loads, key);
         if (known != NULL) {
             drop_load(mesh, key, known);
         }
         return;
     }
-    struct remote_load *load = load_of(mesh, key, from->worker);
+    struct remote_load *load = load_of(mesh, key, record->key);
     if (load == NULL) {
         mesh->counters.loads_dropped += 1;
         return;
     }
-    struct gv_load_prompts prompts = {.bytes = limit_sum(from->prompt_bytes),
-                                      .tokens = limit_sum(from->prompt_tokens),
-                                      .prefill_bytes = limit_sum(learned->prefill_bytes),
-                                      .prefill_us = limit_sum(learned->prefill_us),
-                                      .cache_size = size_of(learned),
-                                      .cache_fill = {.bytes = limit_sum(learned->fill_bytes),
-                                                     .tokens = limit_sum(learned->fill_tokens)}};
-    for (int i = 0; i < GV_SERVICE_SUM_COUNT; i++) {
-        prompts.service.of[i] = limit_sum(learned->service[i]);
-    }
-    for (size_t i = 0; i < GV_TIER_COUNT; i++) {
-        prompts.tiers[i] =
-            (struct gv_tier_sums){.loaded_bytes = limit_sum(learned->tiers[3 * i]),
-                                  .loaded_us = limit_sum(learned->tiers[3 * i + 1]),
-                                  .held_tokens = limit_sum(learned->tiers[3 * i + 2])};
-    }
-    if (learned->events < GV_EVENTS_STATE_COUNT) {
-        prompts.listeners[learned->events] = 1;
-    }
-    uint32_t count = from->count < BELIEVED_COUNT_MAX ? from->count : BELIEVED_COUNT_MAX;
+    uint32_t count = from->requests < BELIEVED_COUNT_MAX ? from->requests : BELIEVED_COUNT_MAX;
     add_load(mesh, load,
-             (struct in_flight){count, limit_sum(from->bytes), limit_sum(from->watched_bytes),
-                                limit_sum(from->kv_bytes)},
-             prompts);
-    hear_admission(mesh, load, &from->admission);
-    forward_report(mesh, load->index, &from->report);
+             (struct in_flight){count, limit_sum(from->queued_bytes),
+                                limit_sum(from->streamed_bytes), limit_sum(from->kv_bytes)},
+             measurements_of(from));
+    hear_admission(mesh, load, from->admission);
+    if (from->report != NULL) {
+        forward_report(mesh, load->index, from->report, record->age_ms);
+    }
 }
 
 /* ---- opinions of a worker's health -------------------------------------------------------------
@@ -268,30 +265,29 @@ static void check_soon(struct gv_mesh *mesh, struct gv_slice url)
     gv_registry_release(mesh->options.registry, view);
 }
 
-void gv_remote_state_health(void *owner, const char *node, const struct gv_gossip_health *from)
+void gv_mesh_on_health(struct gv_mesh *mesh, const char *node, const struct gv_node_record *record)
 {
-    struct gv_mesh *mesh = owner;
+    const Mesh__Health *from = record->health;
     struct gv_remote_state *remote_state = &mesh->remote_state;
-    if (from->worker.len >= GV_WORKER_URL_MAX || from->state >= GV_WORKER_STATE_COUNT ||
-        strcmp(node, mesh->node) == 0) {
+    if ((uint32_t)from->state >= GV_WORKER_STATE_COUNT) {
         return;
     }
     char text[PAIR_BYTES];
-    struct gv_slice key = pair(text, node, from->worker);
-    if (from->since_ms == 0 || gv_worker_records_is_removed(mesh, from->worker)) {
+    struct gv_slice key = pair(text, node, record->key);
+    if (from->since_ms == 0 || gv_worker_records_is_removed(mesh, record->key)) {
         drop_opinion(remote_state, key);
         return;
     }
     const struct gv_mesh_opinion *known = gv_map_find(&remote_state->opinions, key);
-    if (from->state == GV_WORKER_NOT_READY &&
+    if (from->state == MESH__WORKER_STATE__NOT_READY &&
         (known == NULL || known->since_ms != from->since_ms)) {
-        check_soon(mesh, from->worker);
+        check_soon(mesh, record->key);
     }
     struct gv_mesh_opinion opinion = {.state = (enum gv_worker_state)from->state,
                                       .since_ms = from->since_ms};
     gv_slice_copy_text(gv_slice_text(node), opinion.node, sizeof opinion.node);
-    gv_slice_copy_text(from->worker, opinion.worker, sizeof opinion.worker);
-    gv_slice_copy_text(from->reason, opinion.reason, sizeof opinion.reason);
+    gv_slice_copy_text(record->key, opinion.worker, sizeof opinion.worker);
+    gv_slice_copy_text(gv_slice_text(from->reason), opinion.reason, sizeof opinion.reason);
     if (put_opinion(remote_state, key, &opinion) != GV_OK) {
         mesh->counters.loads_dropped += 1;
     }
@@ -331,25 +327,7 @@ bool gv_mesh_has_unchecked_worker(struct gv_mesh *mesh)
     return has_one;
 }
 
-/* ---- nodes and workers that are gone -----------------------------------------------------------
- */
-
-void gv_remote_state_remove_node(struct gv_mesh *mesh, const char *node)
-{
-    struct gv_remote_state *remote_state = &mesh->remote_state;
-    struct gv_slice key;
-    void *value;
-    for (size_t at = 0; gv_map_next(&remote_state->loads, &at, &key, &value);) {
-        if (is_pair_of(key, node)) {
-            drop_load(mesh, key, value);
-        }
-    }
-    for (size_t at = 0; gv_map_next(&remote_state->opinions, &at, &key, &value);) {
-        if (is_pair_of(key, node)) {
-            drop_opinion(remote_state, key);
-        }
-    }
-}
+/* ---- workers that are gone ---- */
 
 void gv_remote_state_remove_worker(struct gv_mesh *mesh, struct gv_slice url)
 {

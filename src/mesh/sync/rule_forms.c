@@ -4,9 +4,6 @@
 #include "mesh/sync/rule_forms.h"
 
 #include <stdio.h>
-#include <stdlib.h>
-
-#define WEIGHTS_BYTES (GV_NAMES_TARGETS_MAX * sizeof "4294967295")
 
 static bool read_number(const json_t *json, uint32_t most, uint32_t *number)
 {
@@ -80,42 +77,44 @@ json_t *gv_rule_json(const struct gv_name_rule *rule)
                      fallbacks, "fallback_wait_ms", (int)rule->fallback_wait_ms);
 }
 
-json_t *gv_rule_record_json(const struct gv_gossip_worker *record)
+json_t *gv_rule_record_json(const struct gv_shared_record *record)
 {
-    char weights[WEIGHTS_BYTES] = "";
-    char *at = weights;
+    const Mesh__ModelRule *rule = record->model_rule;
     json_t *targets = json_array();
     json_t *fallbacks = json_array();
-    (void)gv_slice_copy_text(record->labels, weights, sizeof weights);
-    for (uint32_t i = 0; i < record->model_count; i++) {
-        json_array_append_new(targets, json_pack("{s:s%, s:I}", "model", record->models[i].data,
-                                                 record->models[i].len, "weight",
-                                                 (json_int_t)strtoll(at, &at, 10)));
+    for (size_t i = 0; i < rule->n_targets; i++) {
+        json_array_append_new(targets, json_pack("{s:s, s:I}", "model", rule->targets[i]->model,
+                                                 "weight", (json_int_t)rule->targets[i]->weight));
     }
-    for (uint32_t i = 0; i < record->more_model_count; i++) {
-        json_array_append_new(fallbacks, json_string(record->more_models[i]));
+    for (size_t i = 0; i < rule->n_fallbacks; i++) {
+        json_array_append_new(fallbacks, json_string(rule->fallbacks[i]));
     }
-    return json_pack("{s:s%, s:o, s:o, s:I, s:I, s:s%, s:b}", "name", record->url.data,
-                     record->url.len, "targets", targets, "fallbacks", fallbacks,
-                     "fallback_wait_ms", (json_int_t)record->capacity_tokens, "version_ms",
+    return json_pack("{s:s%, s:o, s:o, s:I, s:I, s:s%, s:b}", "name", record->key.data,
+                     record->key.len, "targets", targets, "fallbacks", fallbacks,
+                     "fallback_wait_ms", (json_int_t)rule->fallback_wait_ms, "version_ms",
                      (json_int_t)record->version_ms, "origin", record->origin.data,
                      record->origin.len, "deleted", (int)record->deleted);
 }
 
 enum gv_err gv_rule_put(struct gv_gossip *gossip, const struct gv_name_rule *rule,
-                        struct gv_gossip_worker stamp, struct gv_now now)
+                        struct gv_shared_record stamp, struct gv_now now)
 {
-    char weights[WEIGHTS_BYTES] = "";
-    size_t len = 0;
+    Mesh__ModelRule value = MESH__MODEL_RULE__INIT;
+    Mesh__ModelRule__Target targets[GV_NAMES_TARGETS_MAX], *list[GV_NAMES_TARGETS_MAX];
     for (uint32_t i = 0; i < rule->target_count; i++) {
-        stamp.models[stamp.model_count++] = gv_slice_text(rule->targets[i].name);
-        len += (size_t)snprintf(weights + len, sizeof weights - len, "%s%u", i > 0 ? " " : "",
-                                rule->targets[i].weight);
+        mesh__model_rule__target__init(&targets[i]);
+        targets[i].model = gv_record_text(rule->targets[i].name);
+        targets[i].weight = rule->targets[i].weight;
+        list[i] = &targets[i];
     }
-    stamp.url = gv_slice_text(rule->name);
-    stamp.labels = gv_slice_text(weights);
-    stamp.more_models = rule->fallbacks;
-    stamp.more_model_count = rule->fallback_count;
-    stamp.capacity_tokens = rule->fallback_wait_ms;
-    return gv_gossip_put_rule(gossip, &stamp, now);
+    value.targets = list;
+    value.n_targets = rule->target_count;
+    value.fallbacks = (char **)(uintptr_t)rule->fallbacks; /* it is only read */
+    value.n_fallbacks = rule->fallback_count;
+    value.fallback_wait_ms = rule->fallback_wait_ms;
+    stamp.kind = GV_KIND_MODEL_RULE;
+    stamp.key = gv_slice_text(rule->name);
+    stamp.model_rule = stamp.deleted ? NULL : &value;
+    return stamp.version_ms == 0 ? gv_gossip_put_shared(gossip, &stamp, now)
+                                 : gv_gossip_restore_shared(gossip, &stamp, now);
 }

@@ -1,13 +1,10 @@
 /*
  * rule_forms.h - converts a rule for a model name between JSON, the table's form and its record.
- *
- * A record has the name in `url`, the targets in `models`, their weights in `labels` ("90 10"),
- * the fallbacks in `more_models` and the wait in `capacity_tokens`.
  */
 #ifndef GV_MESH_RULE_FORMS_H
 #define GV_MESH_RULE_FORMS_H
 
-#include "grapevine/gossip/rules.h"
+#include "grapevine/gossip/records.h"
 #include "grapevine/routing/names/names.h"
 
 #include <jansson.h>
@@ -17,10 +14,11 @@ bool gv_rule_read(const json_t *json, struct gv_name_rule *rule, char why[GV_NAM
 
 /** New references; NULL without memory. That of a record has its version, origin and "deleted". */
 json_t *gv_rule_json(const struct gv_name_rule *rule);
-json_t *gv_rule_record_json(const struct gv_gossip_worker *record);
+json_t *gv_rule_record_json(const struct gv_shared_record *record);
 
-/** Give the engine `rule` as a record that has the version, origin and `deleted` of `stamp`. */
+/** Give the engine `rule` as a record that has the version, origin and `deleted` of `stamp`.
+ * Without a version it is a new one. */
 GV_MUST_USE enum gv_err gv_rule_put(struct gv_gossip *gossip, const struct gv_name_rule *rule,
-                                    struct gv_gossip_worker stamp, struct gv_now now);
+                                    struct gv_shared_record stamp, struct gv_now now);
 
 #endif

@@ -30,10 +30,11 @@
 #define SAY(why, ...) ((void)snprintf((why), GV_NAMES_WHY_BYTES, __VA_ARGS__))
 
 struct gv_model_rules {
-    uint64_t applied_digest, saved_digest; /* of the engine's rules; mesh thread */
-    uint64_t review_at_ms;                 /* mesh thread */
-    uint64_t reviewed_hash;                /* of the faults that were logged last; mesh thread */
-    struct gv_mutex lock;                  /* of all below */
+    uint64_t change_count;               /* of the engine's rules; mesh thread */
+    uint64_t applied_count, saved_count; /* that count at the time; mesh thread */
+    uint64_t review_at_ms;               /* mesh thread */
+    uint64_t reviewed_hash;              /* of the faults that were logged last; mesh thread */
+    struct gv_mutex lock;                /* of all below */
     pthread_cond_t served;
     struct gv_names *options; /* owned */
     struct gv_names *table;   /* owned; equal to the registry's */
@@ -108,12 +109,23 @@ static enum gv_err apply(struct gv_mesh *mesh)
 
 /* ---- the engine and the disk ---- */
 
+/* The table is made later, once for all the changes that have come by then. */
+void gv_mesh_on_model_rule(struct gv_mesh *mesh, const struct gv_shared_record *record)
+{
+    (void)record;
+    if (mesh->model_rules != NULL) {
+        mesh->model_rules->change_count += 1;
+    }
+}
+
 /* All records of the engine, deletions too. */
 static json_t *records_json(const struct gv_mesh *mesh)
 {
     json_t *records = json_array();
-    const struct gv_gossip_worker *record = gv_gossip_next_rule(mesh->gossip, gv_slice_text(""));
-    for (; record != NULL; record = gv_gossip_next_rule(mesh->gossip, record->url)) {
+    const struct gv_shared_record *record =
+        gv_gossip_next_shared(mesh->gossip, GV_KIND_MODEL_RULE, gv_slice_text(""));
+    for (; record != NULL;
+         record = gv_gossip_next_shared(mesh->gossip, GV_KIND_MODEL_RULE, record->key)) {
         if (json_array_append_new(records, gv_rule_record_json(record)) != 0) {
             json_decref(records);
             return NULL;
@@ -141,10 +153,10 @@ static void refresh(struct gv_mesh *mesh)
 {
     struct gv_model_rules *rules = mesh->model_rules;
     char path[GV_STATE_PATH_BYTES];
-    uint64_t digest = gv_gossip_rules_digest(mesh->gossip);
-    bool must_save = digest != rules->saved_digest && gv_saved_records_path(mesh, FILE_NAME, path);
-    json_t *records = must_save || digest != rules->applied_digest ? records_json(mesh) : NULL;
-    if (records != NULL && digest != rules->applied_digest) {
+    uint64_t count = rules->change_count;
+    bool must_save = count != rules->saved_count && gv_saved_records_path(mesh, FILE_NAME, path);
+    json_t *records = must_save || count != rules->applied_count ? records_json(mesh) : NULL;
+    if (records != NULL && count != rules->applied_count) {
         json_object_clear(rules->settings);
         for (size_t i = 0; i < json_array_size(records); i++) {
             json_t *record = json_array_get(records, i);
@@ -153,12 +165,12 @@ static void refresh(struct gv_mesh *mesh)
                                 record);
             }
         }
-        rules->applied_digest = apply(mesh) == GV_OK ? digest : 0;
+        rules->applied_count = apply(mesh) == GV_OK ? count : rules->applied_count;
         /* Event: The rules for model names have changed; `rules` are in force. */
         gv_log(GV_LOG_INFO, "models.changed", GV_UINT("rules", gv_names_count(rules->table)));
     }
     if (records != NULL && must_save && save(records, path)) {
-        rules->saved_digest = digest;
+        rules->saved_count = count;
     } else if (must_save) {
         const char *why = strerror(errno);
         mesh->counters.state_failed += 1;
@@ -191,7 +203,7 @@ static void restore(struct gv_mesh *mesh, const char *path)
     for (size_t i = 0; i < json_array_size(records); i++) {
         const json_t *json = json_array_get(records, i);
         const char *origin = json_string_value(json_object_get(json, "origin"));
-        struct gv_gossip_worker stamp = {
+        struct gv_shared_record stamp = {
             .version_ms = (uint64_t)json_integer_value(json_object_get(json, "version_ms")),
             .origin = gv_slice_text(origin == NULL ? "" : origin),
             .deleted = json_is_true(json_object_get(json, "deleted"))};
@@ -222,11 +234,10 @@ enum gv_err gv_model_rules_open(struct gv_mesh *mesh)
     (void)pthread_cond_init(&rules->served, NULL);
     rules->settings = json_object();
     rules->review_at_ms = gv_mesh_now().now_ms + REVIEW_MS;
-    rules->applied_digest = gv_gossip_rules_digest(mesh->gossip);
     if (gv_saved_records_path(mesh, FILE_NAME, path)) {
         restore(mesh, path);
     }
-    rules->saved_digest = gv_gossip_rules_digest(mesh->gossip);
+    rules->saved_count = rules->change_count;
     gv_model_rules_refresh(mesh);
     return rules->settings == NULL ? GV_ENOMEM
                                    : gv_mesh_set_option_rules(mesh, mesh->options.config);
@@ -280,7 +291,7 @@ static enum gv_err carry_out(struct gv_mesh *mesh, const json_t *edit, char *why
 {
     struct gv_model_rules *rules = mesh->model_rules;
     const char *name = json_string_value(json_object_get(edit, "name"));
-    struct gv_gossip_worker stamp = {.deleted = json_is_true(json_object_get(edit, "unset"))};
+    struct gv_shared_record stamp = {.deleted = json_is_true(json_object_get(edit, "unset"))};
     if (name == NULL) {
         SAY(why, "the body must be an object with the 'name' of a rule");
         return GV_EINVAL;
@@ -309,11 +320,12 @@ static enum gv_err carry_out(struct gv_mesh *mesh, const json_t *edit, char *why
         SAY(why, "it cannot be stored: %s", gv_err_text(err));
         return GV_EINVAL;
     }
-    const struct gv_gossip_worker *record = gv_gossip_find_rule(mesh->gossip, gv_slice_text(name));
+    const struct gv_shared_record *record =
+        gv_gossip_find_shared(mesh->gossip, GV_KIND_MODEL_RULE, gv_slice_text(name));
     rules->edit_version_ms = record != NULL ? record->version_ms : 0;
     refresh(mesh);
     SAY(why, "%s",
-        rules->saved_digest == gv_gossip_rules_digest(mesh->gossip)
+        rules->saved_count == rules->change_count
             ? ""
             : "this node has no --state-dir, or cannot write there; unless another node saves it, "
               "the change will not survive a full stop");

@@ -8,6 +8,7 @@
  * merges with what other nodes know as a peer's records do, and a newer change wins.
  */
 #include "grapevine/config/text_file.h"
+#include "grapevine/gossip/legacy_names.h"
 #include "mesh/mesh_internal.h"
 
 #include <errno.h>
@@ -30,30 +31,22 @@ bool gv_saved_records_path(const struct gv_mesh *mesh, const char *file,
 
 /* ---- writing ---- */
 
-static json_t *text_json(struct gv_slice text)
-{
-    return json_stringn(text.len > 0 ? (const char *)text.data : "", text.len);
-}
-
-static json_t *details_json(const struct gv_gossip_worker *record, const char *api_key)
+static json_t *details_json(const Mesh__Worker *worker, const char *api_key)
 {
     json_t *models = json_array();
-    for (uint32_t i = 0; i < record->model_count; i++) {
-        json_array_append_new(models, text_json(record->models[i]));
-    }
-    for (uint32_t i = 0; i < record->more_model_count; i++) {
-        json_array_append_new(models, json_string(record->more_models[i]));
+    for (size_t i = 0; i < worker->n_models; i++) {
+        json_array_append_new(models, json_string(worker->models[i]));
     }
     return json_pack(
         "{s:o, s:i, s:i, s:o*, s:I, s:o, s:o, s:I, s:I, s:I, s:I, s:I, s:b, s:s*}", "models",
-        models, "bootstrap_port", record->bootstrap_port, "priority", record->priority, "cost",
-        json_real(record->cost), "capacity_tokens", (json_int_t)record->capacity_tokens, "runtime",
-        text_json(record->runtime), "labels", text_json(record->labels), "health_timeout_ms",
-        (json_int_t)record->health_timeout_ms, "health_interval_ms",
-        (json_int_t)record->health_interval_ms, "health_successes",
-        (json_int_t)record->health_successes, "health_failures",
-        (json_int_t)record->health_failures, "drain_settle_ms", (json_int_t)record->drain_settle_ms,
-        "unprobed", (int)record->unprobed, "api_key", api_key);
+        models, "bootstrap_port", worker->bootstrap_port, "priority", worker->priority, "cost",
+        json_real(worker->cost), "capacity_tokens", (json_int_t)worker->capacity_tokens, "runtime",
+        json_string(worker->runtime), "labels", json_string(worker->labels), "health_timeout_ms",
+        (json_int_t)worker->health_timeout_ms, "health_interval_ms",
+        (json_int_t)worker->health_interval_ms, "health_successes",
+        (json_int_t)worker->health_successes, "health_failures",
+        (json_int_t)worker->health_failures, "drain_settle_ms", (json_int_t)worker->drain_settle_ms,
+        "unprobed", (int)worker->unprobed, "api_key", api_key);
 }
 
 static int append_text(const char *text, size_t len, void *buf)
@@ -61,17 +54,19 @@ static int append_text(const char *text, size_t len, void *buf)
     return gv_buf_append(buf, gv_slice_of(text, len)) == GV_OK ? 0 : -1;
 }
 
-static bool append_record(const struct gv_mesh *mesh, const struct gv_gossip_worker *record,
+static bool append_record(const struct gv_mesh *mesh, const struct gv_shared_record *record,
                           struct gv_buf *text)
 {
+    char name[GV_LEGACY_NAME_BYTES];
+    uint32_t pool = gv_legacy_name(record, name);
     json_t *json =
-        json_pack("{s:o, s:I, s:o, s:i, s:b}", "url", text_json(record->url), "version_ms",
-                  (json_int_t)record->version_ms, "origin", text_json(record->origin), "pool",
-                  (int)record->pool, "deleted", (int)record->deleted);
+        json_pack("{s:s, s:I, s:s%, s:i, s:b}", "url", name, "version_ms",
+                  (json_int_t)record->version_ms, "origin", record->origin.data, record->origin.len,
+                  "pool", (int)pool, "deleted", (int)record->deleted);
     bool is_whole = json != NULL;
-    if (is_whole && !record->deleted && record->pool < GV_POOL_COUNT) {
-        const char *api_key = gv_worker_records_own_key(mesh, record->url);
-        is_whole = json_object_update_new(json, details_json(record, api_key)) == 0;
+    if (is_whole && !record->deleted && pool < GV_POOL_COUNT) {
+        const char *api_key = gv_worker_records_own_key(mesh, record->key);
+        is_whole = json_object_update_new(json, details_json(record->worker, api_key)) == 0;
     }
     is_whole = is_whole && json_dump_callback(json, append_text, text, 0) == 0;
     json_decref(json);
@@ -86,14 +81,18 @@ static bool write_file(const struct gv_mesh *mesh, const char *path)
     bool is_whole =
         gv_buf_append_format(&text, "{\"version\": %d, \"records\": [", FORMAT_VERSION) == GV_OK;
     const char *separator = "\n";
-    const struct gv_gossip_worker *record = gv_gossip_next_worker(mesh->gossip, gv_slice_text(""));
-    for (; is_whole && record != NULL; record = gv_gossip_next_worker(mesh->gossip, record->url)) {
-        enum gv_override kind;
-        struct gv_slice url;
-        if (record->by_operator || gv_overrides_parse(record, &kind, &url)) {
-            is_whole =
-                gv_buf_append_text(&text, separator) == GV_OK && append_record(mesh, record, &text);
-            separator = ",\n";
+    /* Drains come first, so that they hold when their workers are restored. */
+    static const uint32_t kinds[] = {GV_KIND_DRAIN, GV_KIND_WORKER, GV_KIND_REMOVAL};
+    for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
+        const struct gv_shared_record *record;
+        for (struct gv_slice key = {0};
+             is_whole && (record = gv_gossip_next_shared(mesh->gossip, kinds[i], key)) != NULL;
+             key = record->key) {
+            if (record->kind != GV_KIND_WORKER || record->worker->by_operator) {
+                is_whole = gv_buf_append_text(&text, separator) == GV_OK &&
+                           append_record(mesh, record, &text);
+                separator = ",\n";
+            }
         }
     }
     is_whole = is_whole && gv_buf_append_text(&text, "\n]}\n") == GV_OK;
@@ -132,9 +131,9 @@ void gv_saved_workers_save(struct gv_mesh *mesh)
 
 /* ---- reading ---- */
 
-static struct gv_slice text_of(const json_t *json)
+static char *text_of(const json_t *json)
 {
-    return gv_slice_text(json_is_string(json) ? json_string_value(json) : "");
+    return gv_record_text(json_is_string(json) ? json_string_value(json) : "");
 }
 
 static json_int_t number_of(const json_t *object, const char *name)
@@ -142,38 +141,48 @@ static json_int_t number_of(const json_t *object, const char *name)
     return json_integer_value(json_object_get(object, name));
 }
 
+static void read_details(const json_t *json, char *models[GV_WORKER_MODELS_MAX],
+                         Mesh__Worker *worker)
+{
+    const json_t *list = json_object_get(json, "models");
+    worker->models = models;
+    for (; worker->n_models < json_array_size(list) && worker->n_models < GV_WORKER_MODELS_MAX;
+         worker->n_models++) {
+        models[worker->n_models] = text_of(json_array_get(list, worker->n_models));
+    }
+    worker->bootstrap_port = (int32_t)number_of(json, "bootstrap_port");
+    worker->priority = (int32_t)number_of(json, "priority");
+    worker->cost = json_number_value(json_object_get(json, "cost"));
+    worker->capacity_tokens = (uint64_t)number_of(json, "capacity_tokens");
+    worker->runtime = text_of(json_object_get(json, "runtime"));
+    worker->labels = text_of(json_object_get(json, "labels"));
+    worker->health_timeout_ms = (uint32_t)number_of(json, "health_timeout_ms");
+    worker->health_interval_ms = (uint32_t)number_of(json, "health_interval_ms");
+    worker->health_successes = (uint32_t)number_of(json, "health_successes");
+    worker->health_failures = (uint32_t)number_of(json, "health_failures");
+    worker->drain_settle_ms = (uint32_t)number_of(json, "drain_settle_ms");
+    worker->unprobed = json_is_true(json_object_get(json, "unprobed"));
+}
+
 /* Texts and numbers are checked where those of a peer are. */
 static enum gv_err restore_record(struct gv_mesh *mesh, const json_t *json)
 {
-    const char *more_models[GV_GOSSIP_MORE_MODELS_MAX];
-    struct gv_gossip_worker record = {
-        .url = text_of(json_object_get(json, "url")),
-        .version_ms = (uint64_t)number_of(json, "version_ms"),
-        .origin = text_of(json_object_get(json, "origin")),
-        .pool = (uint8_t)number_of(json, "pool"),
-        .deleted = json_is_true(json_object_get(json, "deleted")),
-        .bootstrap_port = (int32_t)number_of(json, "bootstrap_port"),
-        .priority = (int32_t)number_of(json, "priority"),
-        .cost = json_number_value(json_object_get(json, "cost")),
-        .capacity_tokens = (uint64_t)number_of(json, "capacity_tokens"),
-        .runtime = text_of(json_object_get(json, "runtime")),
-        .labels = text_of(json_object_get(json, "labels")),
-        .health_timeout_ms = (uint32_t)number_of(json, "health_timeout_ms"),
-        .health_interval_ms = (uint32_t)number_of(json, "health_interval_ms"),
-        .health_successes = (uint32_t)number_of(json, "health_successes"),
-        .health_failures = (uint32_t)number_of(json, "health_failures"),
-        .drain_settle_ms = (uint32_t)number_of(json, "drain_settle_ms"),
-        .unprobed = json_is_true(json_object_get(json, "unprobed")),
-        .by_operator = true,
-        .more_models = more_models};
-    const json_t *models = json_object_get(json, "models");
-    for (size_t i = 0; i < json_array_size(models); i++) {
-        struct gv_slice model = text_of(json_array_get(models, i));
-        if (i < sizeof record.models / sizeof record.models[0]) {
-            record.models[record.model_count++] = model;
-        } else if (record.more_model_count < GV_GOSSIP_MORE_MODELS_MAX) {
-            more_models[record.more_model_count++] = (const char *)model.data;
-        }
+    char *models[GV_WORKER_MODELS_MAX];
+    Mesh__Worker worker = MESH__WORKER__INIT;
+    struct gv_shared_record record = {.version_ms = (uint64_t)number_of(json, "version_ms"),
+                                      .origin =
+                                          gv_slice_text(text_of(json_object_get(json, "origin"))),
+                                      .deleted = json_is_true(json_object_get(json, "deleted"))};
+    record.kind =
+        gv_legacy_parse_name(gv_slice_text(text_of(json_object_get(json, "url"))), &record.key);
+    if (record.kind != GV_KIND_WORKER) {
+        return gv_gossip_restore_shared(mesh->gossip, &record, gv_mesh_now());
+    }
+    record.worker = &worker;
+    worker.pool = (Mesh__Pool)(uint8_t)number_of(json, "pool");
+    worker.by_operator = true;
+    if (!record.deleted) {
+        read_details(json, models, &worker);
     }
     return gv_worker_records_restore(mesh, &record,
                                      json_string_value(json_object_get(json, "api_key")));

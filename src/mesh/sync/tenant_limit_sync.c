@@ -2,18 +2,8 @@
  * tenant_limit_sync.c - exchanges the demands of tenants, so that all nodes together keep their
  * limits.
  *
- * A demand is sent as a load record whose subject is "tenant:NAME" instead of a worker's URL. The
- * count is 0 and the bytes are thousandths of a request per second. So a demand is published as
- * often as loads are, is forgotten with its node, and costs nothing where no tenant has a limit.
- *
- * The report of an account (token_limit.h) has the subject "tenant:#ID", with the id in
- * hexadecimal. The bytes are what was spent, the count is the claim, and the bytes of KV memory are
- * the risk, which 0.3.0 ignores. Nodes up to 0.2.0 take it for the demand of a tenant without a
- * limit, since no name has a '#'.
- *
- * The bytes of prompts are the report's origin, and their tokens its expiries. The last report of a
- * node that is gone has the subject "tenant:%1:ID:ORIGIN", which nodes up
- * to 0.4.0 ignore in the same way.
+ * The rate limiter's are RateDemand records, and the reports of the token limiter (token_limit.h)
+ * are TokenAccount and DepartedAccount records. They cost nothing where no tenant has a limit.
  */
 #include "grapevine/base/metric.h"
 #include "grapevine/routing/tenants/rate_limit.h"
@@ -26,11 +16,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define SUBJECT      "tenant:"
-#define DEPARTED     "%1:"
-#define SUBJECT_LEN  (sizeof SUBJECT - 1)
-#define SUBJECT_ROOM (SUBJECT_LEN + GV_TENANT_NAME_MAX)
-#define KEY_ROOM     (GV_NODE_NAME_MAX + GV_TENANT_NAME_MAX)
+#define ACCOUNT_KEY_ROOM (16 + 1 + 16 + 1) /* "ID:ORIGIN" */
+#define KEY_ROOM         (GV_NODE_NAME_MAX + GV_TENANT_NAME_MAX)
 
 GV_METRIC(share_family, GAUGE, "gv_tenant_share",
           "Requests per second that this node lets a tenant send now.", .labels = {"tenant"},
@@ -60,108 +47,114 @@ static void count_demand(struct gv_mesh *mesh, struct demand *demand)
     }
 }
 
-static void hear_report(struct gv_mesh *mesh, const char *node, const char *name,
-                        const struct gv_gossip_load *load)
+/* The token limiter with its time set, or NULL. The id of `report` is read from the key. */
+static struct gv_token_limiter *prepare(struct gv_mesh *mesh, struct gv_slice key,
+                                        struct gv_token_limiter_report *report, struct gv_now now)
 {
-    static const uint64_t secret[2] = {0, 0}; /* it is the origin of an old node, on all nodes */
-    struct gv_token_limiter *limiter = mesh->options.token_limiter;
-    if (limiter == NULL) {
-        return;
+    char text[ACCOUNT_KEY_ROOM];
+    (void)gv_slice_copy_text(key, text, sizeof text);
+    report->id = strtoull(text, NULL, 16);
+    if (mesh->options.token_limiter != NULL) {
+        gv_token_limiter_set_time(mesh->options.token_limiter, now.now_ms, now.wall_ms);
     }
-    bool is_departed = name[0] != '#';
-    struct gv_token_limiter_report report = {
-        .id = strtoull(name + (is_departed ? strlen(DEPARTED) : 1), NULL, 16),
-        .spent = load->bytes,
-        .claim = load->count,
-        .risk = load->kv_bytes,
-        .origin = load->prompt_bytes,
-        .expiries = load->prompt_tokens};
+    return mesh->options.token_limiter;
+}
+
+void gv_mesh_on_token_account(struct gv_mesh *mesh, const char *node,
+                              const struct gv_node_record *record)
+{
+    static const uint64_t secret[2] = {0, 0}; /* on all nodes, it stands in for a missing origin */
+    const Mesh__TokenAccount *account = record->token_account;
+    struct gv_token_limiter_report report = {.spent = account->spent,
+                                             .claim = account->claim,
+                                             .risk = account->risk,
+                                             .origin = account->origin,
+                                             .expiries = account->expiries};
     uint64_t number = gv_siphash(secret, gv_slice_text(node));
     struct gv_now now = gv_mesh_now();
-    gv_token_limiter_set_time(limiter, now.now_ms, now.wall_ms);
-    if (is_departed) {
-        gv_token_limiter_inherit(limiter, &report, now.now_ms);
-    } else if (load->is_withdrawn) {
+    struct gv_token_limiter *limiter = prepare(mesh, record->key, &report, now);
+    if (limiter != NULL && record->is_withdrawn) {
         gv_token_limiter_depart(limiter, number, report.id, now.now_ms);
-    } else if (gv_token_limiter_apply_report(limiter, number, &report, now.now_ms) != GV_OK) {
+    } else if (limiter != NULL &&
+               gv_token_limiter_apply_report(limiter, number, &report, now.now_ms) != GV_OK) {
         mesh->counters.loads_dropped += 1;
     }
 }
 
-static void tell_report(void *owner, const struct gv_token_limiter_report *report)
+void gv_mesh_on_departed_account(struct gv_mesh *mesh, const char *node,
+                                 const struct gv_node_record *record)
 {
-    struct gv_mesh *mesh = owner;
-    char subject[SUBJECT_ROOM];
-    if (report->is_departed) {
-        (void)snprintf(subject, sizeof subject, SUBJECT "%s%" PRIx64 ":%" PRIx64, DEPARTED,
-                       report->id, report->origin);
-    } else {
-        (void)snprintf(subject, sizeof subject, SUBJECT "#%" PRIx64, report->id);
+    (void)node;
+    const Mesh__DepartedAccount *account = record->departed_account;
+    struct gv_token_limiter_report report = {
+        .spent = account->spent, .origin = account->origin, .expiries = account->expiries};
+    struct gv_now now = gv_mesh_now();
+    struct gv_token_limiter *limiter = prepare(mesh, record->key, &report, now);
+    if (limiter != NULL && report.spent > 0) {
+        gv_token_limiter_inherit(limiter, &report, now.now_ms);
     }
-    if (report->is_final) { /* each restart makes new subjects, so their rows must not stay */
-        gv_gossip_forget_worker(mesh->gossip, gv_slice_text(subject), gv_mesh_now());
-        return;
-    }
-    struct gv_gossip_load record = {.worker = gv_slice_text(subject),
-                                    .bytes = report->spent,
-                                    .count = report->claim,
-                                    .kv_bytes = report->risk,
-                                    .prompt_bytes = report->spent > 0 ? report->origin : 0,
-                                    .prompt_tokens = report->spent > 0 ? report->expiries : 0};
-    gv_gossip_set_load(mesh->gossip, &record, gv_mesh_now());
 }
 
-bool gv_tenant_limit_sync_receive(struct gv_mesh *mesh, const char *node,
-                                  const struct gv_gossip_load *load)
+static void publish_report(void *owner, const struct gv_token_limiter_report *report)
 {
-    if (!gv_slice_starts_with(load->worker, SUBJECT)) {
-        return false;
+    struct gv_mesh *mesh = owner;
+    char key[ACCOUNT_KEY_ROOM];
+    Mesh__TokenAccount account = MESH__TOKEN_ACCOUNT__INIT;
+    Mesh__DepartedAccount departed = MESH__DEPARTED_ACCOUNT__INIT;
+    struct gv_node_record record = {.kind = GV_KIND_TOKEN_ACCOUNT, .token_account = &account};
+    account.spent = departed.spent = report->spent;
+    account.origin = departed.origin = report->spent > 0 ? report->origin : 0;
+    account.expiries = departed.expiries = report->spent > 0 ? report->expiries : 0;
+    account.claim = report->claim;
+    account.risk = report->risk;
+    (void)snprintf(key, sizeof key, "%" PRIx64, report->id);
+    if (report->is_departed) {
+        (void)snprintf(key, sizeof key, "%" PRIx64 ":%" PRIx64, report->id, report->origin);
+        record.kind = GV_KIND_DEPARTED_ACCOUNT;
+        record.departed_account = &departed;
     }
-    if (gv_daily_token_sync_receive(mesh, node, load)) {
-        return true;
-    }
+    record.key = gv_slice_text(key);
+    gv_gossip_put_own(mesh->gossip, &record, gv_mesh_now());
+}
+
+void gv_mesh_on_rate_demand(struct gv_mesh *mesh, const char *node,
+                            const struct gv_node_record *record)
+{
+    uint64_t milli = record->rate_demand->millirequests_per_second;
     char name[GV_TENANT_NAME_MAX];
-    struct gv_slice given =
-        gv_slice_of(load->worker.data + SUBJECT_LEN, load->worker.len - SUBJECT_LEN);
-    if (!gv_slice_copy_text(given, name, sizeof name)) {
-        return true; /* no tenant has such a name */
-    }
-    if (name[0] == '#' || gv_slice_starts_with(given, DEPARTED)) {
-        hear_report(mesh, node, name, load);
-        return true;
-    }
+    (void)gv_slice_copy_text(record->key, name, sizeof name);
     char text[KEY_ROOM];
     int len = snprintf(text, sizeof text, "%s\n%s", node, name);
     GV_ASSERT(len > 0 && (size_t)len < sizeof text);
     struct gv_slice key = gv_slice_of(text, (size_t)len);
     struct gv_map *demands = &mesh->tenant_limit_sync.demands;
     struct demand *demand = gv_map_find(demands, key);
-    if (demand == NULL && load->bytes > 0) {
+    if (demand == NULL && milli > 0) {
         demand = gv_mem_new(GV_MEM_GOSSIP, sizeof *demand);
         if (demand == NULL || gv_map_put(demands, key, demand) != GV_OK) {
             gv_mem_free(GV_MEM_GOSSIP, demand);
             mesh->counters.loads_dropped += 1;
-            return true;
+            return;
         }
         memcpy(demand->tenant, name, strlen(name) + 1);
     }
     if (demand != NULL) {
-        demand->milli = load->bytes;
+        demand->milli = milli;
         count_demand(mesh, demand);
     }
-    if (demand != NULL && load->bytes == 0) {
+    if (demand != NULL && milli == 0) {
         gv_mem_free(GV_MEM_GOSSIP, gv_map_take(demands, key));
     }
-    return true;
 }
 
 static void publish_demand(struct gv_mesh *mesh, const char *tenant, uint64_t milli,
                            struct gv_now now)
 {
-    char subject[SUBJECT_ROOM];
-    (void)snprintf(subject, sizeof subject, SUBJECT "%s", tenant);
-    struct gv_gossip_load record = {.worker = gv_slice_text(subject), .bytes = milli};
-    gv_gossip_set_load(mesh->gossip, &record, now);
+    Mesh__RateDemand demand = MESH__RATE_DEMAND__INIT;
+    demand.millirequests_per_second = milli;
+    struct gv_node_record record = {
+        .kind = GV_KIND_RATE_DEMAND, .key = gv_slice_text(tenant), .rate_demand = &demand};
+    gv_gossip_put_own(mesh->gossip, &record, now);
 }
 
 void gv_tenant_limit_sync_replace(struct gv_mesh *mesh, struct gv_rate_limiter *rate_limiter)
@@ -193,7 +186,7 @@ void gv_tenant_limit_sync_exchange(struct gv_mesh *mesh)
     gv_daily_token_sync_exchange(mesh);
     if (mesh->options.token_limiter != NULL) {
         gv_token_limiter_set_time(mesh->options.token_limiter, now.now_ms, now.wall_ms);
-        gv_token_limiter_exchange(mesh->options.token_limiter, nodes, now_us / 1000, tell_report,
+        gv_token_limiter_exchange(mesh->options.token_limiter, nodes, now_us / 1000, publish_report,
                                   mesh);
     }
     for (uint32_t i = 0; rate_limiter != NULL && i < gv_rate_limiter_count(rate_limiter); i++) {

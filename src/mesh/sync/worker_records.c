@@ -14,7 +14,6 @@
  */
 #include "grapevine/routing/workers/labels.h"
 #include "mesh/mesh_internal.h"
-#include "mesh/sync/departures.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -52,61 +51,28 @@ static struct record *record_of(struct gv_mesh *mesh, struct gv_slice url)
     return record;
 }
 
-static void read_record(struct gv_worker *worker, const struct gv_gossip_worker *from)
-{
-    gv_slice_copy_text(from->url, worker->url, sizeof worker->url);
-    worker->by_operator = from->by_operator;
-    worker->pool = (enum gv_pool)from->pool;
-    worker->bootstrap_port = from->bootstrap_port;
-    worker->priority = from->priority;
-    worker->cost = from->cost;
-    worker->capacity_tokens = from->capacity_tokens;
-    gv_slice_copy_text(from->runtime, worker->runtime, sizeof worker->runtime);
-    gv_slice_copy_text(from->labels, worker->labels, sizeof worker->labels);
-    worker->health = (struct gv_worker_health){.timeout_ms = from->health_timeout_ms,
-                                               .interval_ms = from->health_interval_ms,
-                                               .success_threshold = from->health_successes,
-                                               .failure_threshold = from->health_failures,
-                                               .drain_settle_ms = from->drain_settle_ms,
-                                               .is_off = from->unprobed};
-}
+_Static_assert((int)MESH__POOL__DECODE == (int)GV_POOL_DECODE, "pools travel as they are");
 
-/* Set the models of `worker`. The names are written to `names`, which has room for all, and those
- * that do not end with a NUL are copied behind them. */
-static void read_models(struct gv_worker *worker, const struct gv_gossip_worker *from,
-                        const char **names)
+/* `worker` borrows the models. */
+static void read_record(struct gv_worker *worker, struct gv_slice url, const Mesh__Worker *given)
 {
-    char *text = (char *)(names + from->model_count + from->more_model_count);
-    for (uint32_t i = 0; i < from->model_count; i++) {
-        if (from->models[i].len < GV_WORKER_MODEL_MAX) {
-            gv_slice_copy_text(from->models[i], text, GV_WORKER_MODEL_MAX);
-            names[worker->model_count++] = text;
-            text += from->models[i].len + 1;
-        }
-    }
-    for (uint32_t i = 0; i < from->more_model_count; i++) {
-        names[worker->model_count++] = from->more_models[i];
-    }
-    worker->models = names;
-}
-
-/* Hand the worker to the registry. Fields that the record leaves open keep the values that health
- * checks of this node have found. */
-static enum gv_err put_with_models(struct gv_mesh *mesh, struct gv_worker *worker,
-                                   const struct gv_gossip_worker *from)
-{
-    size_t bytes = 1 + (from->model_count + from->more_model_count) * sizeof(char *);
-    for (uint32_t i = 0; i < from->model_count; i++) {
-        bytes += from->models[i].len + 1;
-    }
-    const char **names = gv_mem_new(GV_MEM_GOSSIP, bytes);
-    if (names == NULL) {
-        return GV_ENOMEM;
-    }
-    read_models(worker, from, names);
-    enum gv_err err = gv_registry_put(mesh->options.registry, worker);
-    gv_mem_free(GV_MEM_GOSSIP, names);
-    return err;
+    gv_slice_copy_text(url, worker->url, sizeof worker->url);
+    worker->by_operator = given->by_operator != 0;
+    worker->pool = (enum gv_pool)given->pool;
+    worker->models = (const char *const *)given->models;
+    worker->model_count = (uint32_t)given->n_models;
+    worker->bootstrap_port = given->bootstrap_port;
+    worker->priority = given->priority;
+    worker->cost = given->cost;
+    worker->capacity_tokens = given->capacity_tokens;
+    gv_slice_copy_text(gv_slice_text(given->runtime), worker->runtime, sizeof worker->runtime);
+    gv_slice_copy_text(gv_slice_text(given->labels), worker->labels, sizeof worker->labels);
+    worker->health = (struct gv_worker_health){.timeout_ms = given->health_timeout_ms,
+                                               .interval_ms = given->health_interval_ms,
+                                               .success_threshold = given->health_successes,
+                                               .failure_threshold = given->health_failures,
+                                               .drain_settle_ms = given->drain_settle_ms,
+                                               .is_off = given->unprobed != 0};
 }
 
 static void set_source_and_key(const struct gv_mesh *mesh, const struct record *record,
@@ -125,11 +91,11 @@ static void set_source_and_key(const struct gv_mesh *mesh, const struct record *
     }
 }
 
-static void add_worker(struct gv_mesh *mesh, const struct gv_gossip_worker *from,
+static void add_worker(struct gv_mesh *mesh, const struct gv_shared_record *from,
                        struct record *record)
 {
     struct gv_worker worker = {.state = GV_WORKER_PENDING, .source = GV_SOURCE_MESH};
-    read_record(&worker, from);
+    read_record(&worker, from->key, from->worker);
     uint32_t beyond = gv_worker_hold(&worker);
     if (beyond > 0) {
         mesh->counters.numbers_beyond += beyond;
@@ -141,11 +107,12 @@ static void add_worker(struct gv_mesh *mesh, const struct gv_gossip_worker *from
         }
     }
     set_source_and_key(mesh, record, &worker);
-    if (gv_overrides_has(mesh, GV_OVERRIDE_DRAINED, from->url)) {
+    if (gv_overrides_has(mesh, GV_KIND_DRAIN, from->key)) {
         worker.state = GV_WORKER_DRAINING;
         memcpy(worker.reason, GV_MESH_REASON_DRAINED, sizeof GV_MESH_REASON_DRAINED);
     }
-    enum gv_err err = put_with_models(mesh, &worker, from);
+    /* Fields that the record leaves open keep the values that health checks have found. */
+    enum gv_err err = gv_registry_put(mesh->options.registry, &worker);
     bool was_unplaced = record->is_unplaced;
     record->is_unplaced = err != GV_OK;
     mesh->worker_records.is_unsettled |= record->is_unplaced;
@@ -162,11 +129,10 @@ static void add_worker(struct gv_mesh *mesh, const struct gv_gossip_worker *from
     }
 }
 
-/* Something that add_worker() depends on has changed. false: there is no such worker. */
-static bool add_again(struct gv_mesh *mesh, struct gv_slice url)
+bool gv_worker_records_add_again(struct gv_mesh *mesh, struct gv_slice url)
 {
     struct record *record = gv_map_find(&mesh->worker_records.by_url, url);
-    const struct gv_gossip_worker *from = gv_gossip_find_worker(mesh->gossip, url);
+    const struct gv_shared_record *from = gv_gossip_find_worker(mesh->gossip, url);
     if (record == NULL || !record->alive || from == NULL || from->deleted) {
         return false;
     }
@@ -205,66 +171,40 @@ static void begin_leave(struct gv_mesh *mesh, struct gv_slice url, struct record
     }
 }
 
-static void on_override(struct gv_mesh *mesh, const struct gv_gossip_worker *from,
-                        enum gv_override kind, struct gv_slice url)
+void gv_mesh_on_worker(struct gv_mesh *mesh, const struct gv_shared_record *from)
 {
-    gv_saved_workers_touch(mesh);
-    if (kind == GV_OVERRIDE_DRAINED && !gv_slice_is(from->origin, mesh->node)) {
-        mesh->drain_heard_at_ms = gv_mesh_now().now_ms;
-    }
-    if (kind == GV_OVERRIDE_REMOVED) {
-        mesh->listed_workers.has_new_removal = true;
-    } else if (add_again(mesh, url)) {
-        /* Event worker.undrained: The drain of a worker was lifted, and it gets requests again.
-         * Event worker.drained: An operator has drained a worker: it finishes its requests and gets
-         * no new ones. */
-        gv_log(GV_LOG_INFO, from->deleted ? "worker.undrained" : "worker.drained",
-               GV_BYTES("worker", url), GV_BYTES("origin", from->origin));
-    }
-}
-
-void gv_worker_records_change(void *owner, const struct gv_gossip_worker *from)
-{
-    struct gv_mesh *mesh = owner;
-    enum gv_override kind;
-    struct gv_slice url;
-    if (gv_overrides_parse(from, &kind, &url)) {
-        on_override(mesh, from, kind, url);
+    if ((uint32_t)from->worker->pool >= GV_POOL_COUNT) {
         return;
     }
-    if (gv_departures_receive(mesh, from) || from->url.len == 0 ||
-        from->url.len >= GV_WORKER_URL_MAX || from->pool >= GV_POOL_COUNT) {
-        return;
-    }
-    struct record *record = record_of(mesh, from->url);
+    struct record *record = record_of(mesh, from->key);
     if (record == NULL) {
         /* Event: A worker that another node has told of was dropped, because this node has no room
          * for its record. */
-        gv_log(GV_LOG_ERROR, "worker.unrecorded", GV_BYTES("worker", from->url));
+        gv_log(GV_LOG_ERROR, "worker.unrecorded", GV_BYTES("worker", from->key));
         return;
     }
-    if (record->is_saved || from->by_operator) {
+    if (record->is_saved || from->worker->by_operator) {
         gv_saved_workers_touch(mesh);
     }
-    record->is_saved = from->by_operator;
+    record->is_saved = from->worker->by_operator;
     if (!from->deleted) {
         add_worker(mesh, from, record);
         record->alive = true;
         record->leaves_at_ms = 0;
-        record->names_models = from->model_count > 0;
+        record->names_models = from->worker->n_models > 0;
         record->has_stale_opinion = false;
         return;
     }
-    mesh->listed_workers.has_new_removal |= from->by_operator;
-    gv_remote_state_remove_worker(mesh, from->url);
+    mesh->listed_workers.has_new_removal |= from->worker->by_operator;
+    gv_remote_state_remove_worker(mesh, from->key);
     record->has_stale_opinion = record->alive;
     mesh->worker_records.has_stale_opinions =
         mesh->worker_records.has_stale_opinions || record->alive;
     if (record->alive) {
-        begin_leave(mesh, from->url, record);
+        begin_leave(mesh, from->key, record);
         /* Event: A worker was deleted in the cluster. It finishes its requests; `worker.removed`
          * follows. */
-        gv_log(GV_LOG_INFO, "worker.gone", GV_BYTES("worker", from->url),
+        gv_log(GV_LOG_INFO, "worker.gone", GV_BYTES("worker", from->key),
                GV_BYTES("origin", from->origin));
     }
     record->alive = false;
@@ -290,8 +230,8 @@ void gv_worker_records_withdraw_opinions(struct gv_mesh *mesh)
          records->has_stale_opinions && gv_map_next(&records->by_url, &at, &url, &value);) {
         struct record *record = value;
         if (record->has_stale_opinion) {
-            struct gv_gossip_health none = {.worker = url, .reason = gv_slice_text("")};
-            gv_gossip_set_health(mesh->gossip, &none, gv_mesh_now());
+            struct gv_node_record none = {.kind = GV_KIND_HEALTH, .key = url};
+            gv_gossip_put_own(mesh->gossip, &none, gv_mesh_now());
             record->has_stale_opinion = false;
         }
     }
@@ -347,22 +287,22 @@ static bool is_learned_from_engine(struct gv_mesh *mesh, const struct gv_worker 
 }
 
 /* A change to a worker, and the ranks of an engine, inherit from this record. May be NULL. */
-static const struct gv_gossip_worker *find_parent(const struct gv_mesh *mesh, const char *url)
+static const struct gv_shared_record *find_parent(const struct gv_mesh *mesh, const char *url)
 {
-    const struct gv_gossip_worker *own = gv_gossip_find_worker(mesh->gossip, gv_slice_text(url));
-    const struct gv_gossip_worker *engine =
+    const struct gv_shared_record *own = gv_gossip_find_worker(mesh->gossip, gv_slice_text(url));
+    const struct gv_shared_record *engine =
         gv_gossip_find_worker(mesh->gossip, gv_worker_engine_url(url));
     return own == NULL || own->deleted || (engine != NULL && !engine->deleted) ? engine : own;
 }
 
-static bool put_record(struct gv_mesh *mesh, const struct gv_gossip_worker *record)
+static bool put_record(struct gv_mesh *mesh, const struct gv_shared_record *record)
 {
-    enum gv_err err = gv_gossip_put_worker(mesh->gossip, record, gv_mesh_now());
+    enum gv_err err = gv_gossip_put_shared(mesh->gossip, record, gv_mesh_now());
     if (err != GV_OK) {
         mesh->counters.apply_refused += 1;
         /* Event: The addition, change or deletion of a worker could not be recorded for the
          * cluster. */
-        gv_log(GV_LOG_ERROR, "worker.unwritten", GV_BYTES("worker", record->url),
+        gv_log(GV_LOG_ERROR, "worker.unwritten", GV_BYTES("worker", record->key),
                GV_FLAG("deleted", record->deleted), GV_ERR(err));
     }
     return err == GV_OK;
@@ -371,31 +311,26 @@ static bool put_record(struct gv_mesh *mesh, const struct gv_gossip_worker *reco
 static void write_record(struct gv_mesh *mesh, const struct gv_worker *worker, bool is_learned,
                          uint32_t listed_as)
 {
-    struct gv_gossip_worker record = {.url = gv_slice_text(worker->url),
-                                      .by_operator = worker->by_operator,
-                                      .listed_as = listed_as,
-                                      .pool = (uint8_t)worker->pool,
-                                      .bootstrap_port = worker->bootstrap_port,
-                                      .priority = worker->priority,
-                                      .cost = worker->cost,
-                                      .capacity_tokens = worker->capacity_tokens,
-                                      .runtime = gv_slice_text(worker->runtime),
-                                      .labels = gv_slice_text(worker->labels),
-                                      .health_timeout_ms = worker->health.timeout_ms,
-                                      .health_interval_ms = worker->health.interval_ms,
-                                      .health_successes = worker->health.success_threshold,
-                                      .health_failures = worker->health.failure_threshold,
-                                      .drain_settle_ms = worker->health.drain_settle_ms,
-                                      .unprobed = worker->health.is_off};
-    uint32_t first_count = sizeof record.models / sizeof record.models[0];
-    uint32_t count = is_learned ? 0 : worker->model_count;
-    for (; record.model_count < count && record.model_count < first_count; record.model_count++) {
-        record.models[record.model_count] = gv_slice_text(worker->models[record.model_count]);
-    }
-    if (count > first_count) {
-        record.more_models = worker->models + first_count;
-        record.more_model_count = count - first_count;
-    }
+    Mesh__Worker value = MESH__WORKER__INIT;
+    value.by_operator = worker->by_operator;
+    value.listed_as = listed_as;
+    value.pool = (Mesh__Pool)worker->pool;
+    value.models = (char **)(uintptr_t)worker->models; /* it is only read */
+    value.n_models = is_learned ? 0 : worker->model_count;
+    value.bootstrap_port = worker->bootstrap_port;
+    value.priority = worker->priority;
+    value.cost = worker->cost;
+    value.capacity_tokens = worker->capacity_tokens;
+    value.runtime = gv_record_text(worker->runtime);
+    value.labels = gv_record_text(worker->labels);
+    value.health_timeout_ms = worker->health.timeout_ms;
+    value.health_interval_ms = worker->health.interval_ms;
+    value.health_successes = worker->health.success_threshold;
+    value.health_failures = worker->health.failure_threshold;
+    value.drain_settle_ms = worker->health.drain_settle_ms;
+    value.unprobed = worker->health.is_off;
+    struct gv_shared_record record = {
+        .kind = GV_KIND_WORKER, .key = gv_slice_text(worker->url), .worker = &value};
     (void)put_record(mesh, &record);
 }
 
@@ -422,7 +357,7 @@ void gv_worker_records_put(struct gv_mesh *mesh, const struct gv_worker *given)
         worker.by_operator = true;
         gv_overrides_readmit(mesh, worker.url);
         if (!record->alive) { /* a node of an earlier version may have removed it while drained */
-            gv_overrides_set(mesh, GV_OVERRIDE_DRAINED, url, false);
+            gv_overrides_set(mesh, GV_KIND_DRAIN, url, false);
         }
     } else if (!record->alive && !worker.by_operator && !gv_worker_is_discovered(&worker) &&
                gv_overrides_keeps_out(mesh, worker.url)) {
@@ -432,9 +367,9 @@ void gv_worker_records_put(struct gv_mesh *mesh, const struct gv_worker *given)
     if (was_removed) {
         gv_worker_records_forget(mesh, worker.url);
     }
-    const struct gv_gossip_worker *parent = find_parent(mesh, worker.url);
+    const struct gv_shared_record *parent = find_parent(mesh, worker.url);
     write_record(mesh, &worker, is_learned_from_engine(mesh, &worker, record),
-                 parent != NULL && !worker.by_operator ? parent->listed_as : 0);
+                 parent != NULL && !worker.by_operator ? parent->worker->listed_as : 0);
 }
 
 void gv_worker_records_write_listed(struct gv_mesh *mesh, const struct gv_worker *worker,
@@ -448,31 +383,31 @@ void gv_worker_records_write_listed(struct gv_mesh *mesh, const struct gv_worker
 
 void gv_worker_records_delete(struct gv_mesh *mesh, const char *url, enum gv_deletion deletion)
 {
-    const struct gv_gossip_worker *known = gv_gossip_find_worker(mesh->gossip, gv_slice_text(url));
+    const struct gv_shared_record *known = gv_gossip_find_worker(mesh->gossip, gv_slice_text(url));
     if (known == NULL || known->deleted) {
         return;
     }
-    struct gv_gossip_worker tombstone = {.url = gv_slice_text(url),
-                                         .deleted = true,
-                                         .by_operator = known->by_operator ||
-                                                        deletion == GV_DELETION_BY_OPERATOR,
-                                         .pool = known->pool};
+    Mesh__Worker rest = MESH__WORKER__INIT;
+    rest.by_operator = known->worker->by_operator || deletion == GV_DELETION_BY_OPERATOR;
+    rest.pool = known->worker->pool;
+    struct gv_shared_record tombstone = {
+        .kind = GV_KIND_WORKER, .key = gv_slice_text(url), .deleted = true, .worker = &rest};
     if (put_record(mesh, &tombstone) && deletion != GV_DELETION_ORPHAN) {
         gv_worker_records_forget(mesh, url);
-        gv_overrides_set(mesh, GV_OVERRIDE_DRAINED, gv_slice_text(url), false);
+        gv_overrides_set(mesh, GV_KIND_DRAIN, gv_slice_text(url), false);
     }
 }
 
-const struct gv_gossip_worker *
+const struct gv_shared_record *
 gv_worker_records_next(const struct gv_mesh *mesh, const char *engine, char url[GV_WORKER_URL_MAX])
 {
-    const struct gv_gossip_worker *from =
+    const struct gv_shared_record *from =
         url[0] == '\0' ? gv_gossip_find_worker(mesh->gossip, gv_slice_text(engine)) : NULL;
     if (from == NULL) {
         from = gv_gossip_next_rank(mesh->gossip, gv_slice_text(engine), gv_slice_text(url));
     }
     if (from != NULL) {
-        gv_slice_copy_text(from->url, url, GV_WORKER_URL_MAX);
+        gv_slice_copy_text(from->key, url, GV_WORKER_URL_MAX);
     }
     return from;
 }
@@ -494,7 +429,7 @@ void gv_worker_records_relist(struct gv_mesh *mesh, const char *url, const struc
             record->node_key = former->node_key != NULL ? mesh->worker_records.default_key : NULL;
         }
         record->source = GV_SOURCE_MESH;
-        (void)add_again(mesh, gv_slice_text(at));
+        (void)gv_worker_records_add_again(mesh, gv_slice_text(at));
     }
 }
 
@@ -507,7 +442,7 @@ void gv_worker_records_set_key(struct gv_mesh *mesh, const char *key)
     for (size_t at = 0; gv_map_next(&records->by_url, &at, &url, &value);) {
         struct record *record = value;
         record->node_key = record->node_key != NULL ? key : NULL;
-        (void)add_again(mesh, url);
+        (void)gv_worker_records_add_again(mesh, url);
     }
 }
 
@@ -521,7 +456,7 @@ void gv_worker_records_settle(struct gv_mesh *mesh, uint64_t now_ms)
     for (size_t at = 0; has_work && gv_map_next(&records->by_url, &at, &url, &value);) {
         struct record *record = value;
         if (record->is_unplaced) {
-            (void)add_again(mesh, url);
+            (void)gv_worker_records_add_again(mesh, url);
         } else if (record->leaves_at_ms != 0 && now_ms >= record->leaves_at_ms &&
                    !has_requests(mesh, url) &&
                    gv_registry_remove(mesh->options.registry, url) != GV_ENOMEM) {
@@ -542,16 +477,16 @@ const char *gv_worker_records_own_key(const struct gv_mesh *mesh, struct gv_slic
                                                                                 : NULL;
 }
 
-enum gv_err gv_worker_records_restore(struct gv_mesh *mesh, const struct gv_gossip_worker *saved,
+enum gv_err gv_worker_records_restore(struct gv_mesh *mesh, const struct gv_shared_record *saved,
                                       const char *api_key)
 {
-    struct record *record = api_key != NULL ? record_of(mesh, saved->url) : NULL;
+    struct record *record = api_key != NULL ? record_of(mesh, saved->key) : NULL;
     if (record != NULL) {
         record->is_ours = true;
         record->source = GV_SOURCE_API;
         gv_slice_copy_text(gv_slice_text(api_key), record->api_key, sizeof record->api_key);
     }
-    return gv_gossip_restore_worker(mesh->gossip, saved, gv_mesh_now());
+    return gv_gossip_restore_shared(mesh->gossip, saved, gv_mesh_now());
 }
 
 void gv_worker_records_open(struct gv_mesh *mesh)

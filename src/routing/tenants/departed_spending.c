@@ -126,11 +126,9 @@ void gv_account_sweep_departed(struct gv_token_limiter *limiter, struct gv_accou
             at->published_spent = at->report.spent;
             publish(owner, &at->report);
         }
-        if (at->left > 0 || had_row) {
+        if (at->left > 0) {
             link = &at->next;
         } else {
-            at->report.is_final = true;
-            publish(owner, &at->report);
             *link = at->next;
             gv_mem_free(GV_MEM_GENERAL, at);
         }

@@ -24,7 +24,8 @@ static struct gv_now now;
 /* A test may set these before begin(). */
 static struct gv_gossip_options fixture_options;
 static void (*fixture_apply)(void *owner, const struct gv_gossip_operation *operation);
-static void (*fixture_notice)(void *owner, const char *node, const struct gv_gossip_notice *notice);
+static void (*fixture_shared)(void *owner, const struct gv_shared_record *record);
+static void (*fixture_node)(void *owner, const char *node, const struct gv_node_record *record);
 
 /* A key is one byte, and the signature is a copy of it: enough to tell keys apart. */
 static inline void sign(void *owner, struct gv_slice text,
@@ -48,7 +49,8 @@ static inline struct gv_gossip *engine(const char *name, uint8_t *key, uint64_t 
     struct gv_gossip_store store = gv_null_store();
     struct gv_gossip_options options = fixture_options;
     store.apply = fixture_apply != NULL ? fixture_apply : store.apply;
-    store.notice_heard = fixture_notice;
+    store.shared_changed = fixture_shared;
+    store.node_changed = fixture_node;
     options.boot_id = boot_id;
     options.incarnation = WALL_MS + *key;
     options.block_bytes = 64;
@@ -72,7 +74,8 @@ static inline void end(void)
     gv_gossip_free(here);
     fixture_options = (struct gv_gossip_options){.boot_id = 0};
     fixture_apply = NULL;
-    fixture_notice = NULL;
+    fixture_shared = NULL;
+    fixture_node = NULL;
 }
 
 static inline void drain(void)
@@ -139,6 +142,45 @@ static inline Mesh__Message *next_sent(uint64_t session, Mesh__Message__BodyCase
         mesh__message__free_unpacked(message, NULL);
     }
     return NULL;
+}
+
+/* The peer of this session sends one record. */
+static inline void send_shared(uint64_t session, Mesh__SharedRecord record)
+{
+    send(session, gv_peer_shared_records(&record, 1));
+}
+
+static inline void send_node_record(uint64_t session, uint64_t sequence, Mesh__NodeRecord record)
+{
+    send(session, gv_peer_node_state(sequence, &record, 1));
+}
+
+static inline uint64_t refused(void)
+{
+    return gv_gossip_counters(here)->records_refused;
+}
+
+static inline struct gv_node_table *table_of(const char *node)
+{
+    return &gv_members_find(here, node)->records.table;
+}
+
+/* What `here` has of a record of that node; NULL: nothing, not even its deletion. */
+static inline const struct gv_node_row *row_of(const char *node, uint32_t kind, const char *key)
+{
+    return gv_node_table_find(table_of(node), kind, gv_slice_text(key));
+}
+
+static inline bool has_bytes(struct gv_slice bytes, const void *value)
+{
+    return gv_slice_equal(bytes, gv_codec_bytes_in(gv_peer_value(value)));
+}
+
+/* Does `here` have this value of a record of that node? */
+static inline bool holds(const char *node, uint32_t kind, const char *key, const void *value)
+{
+    const struct gv_node_row *row = row_of(node, kind, key);
+    return row != NULL && has_bytes(gv_node_value_bytes(row->value), value);
 }
 
 /* The peer of this session sends the record of another member, signed with this key. */

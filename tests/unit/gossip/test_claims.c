@@ -4,15 +4,16 @@
  */
 #include "fixture.h"
 
-#define ROWS_MAX          100
+#define ROWS_MAX          150
 #define LOADS_PER_MESSAGE 50 /* loads in one message */
 
-static uint32_t rows_max = ROWS_MAX;
 static uint32_t load = 1; /* of each worker, in send_loads() */
 
 static void begin_with_limit(void)
 {
-    fixture_options.node_state_rows_max = rows_max;
+    /* A row of send_loads() has a key of 13 bytes and a value of 2. */
+    fixture_options.node_records_bytes =
+        ROWS_MAX * (sizeof(struct gv_node_row) + 13 + sizeof(struct gv_node_value) + 2);
     begin();
 }
 
@@ -73,139 +74,98 @@ static void a_name_taken_over_by_another_key_leaves_no_stale_boot_id(void)
 static void send_loads(uint64_t session, uint64_t sequence, uint32_t first, uint32_t count)
 {
     static char urls[LOADS_PER_MESSAGE][32];
-    Mesh__Load rows[LOADS_PER_MESSAGE];
-    Mesh__Load *loads[LOADS_PER_MESSAGE];
-    Mesh__NodeState state = MESH__NODE_STATE__INIT;
+    Mesh__NodeRecord records[LOADS_PER_MESSAGE];
+    Mesh__Load value = MESH__LOAD__INIT;
+    value.requests = load;
     for (uint32_t i = 0; i < count; i++) {
-        mesh__load__init(&rows[i]);
-        (void)snprintf(urls[i], sizeof urls[i], "http://w%u", (unsigned)(first + i));
-        rows[i].worker = urls[i];
-        rows[i].count = load;
-        loads[i] = &rows[i];
+        (void)snprintf(urls[i], sizeof urls[i], "http://w%05u", (unsigned)(first + i));
+        records[i] = gv_peer_node_record(GV_KIND_LOAD, urls[i], &value);
     }
-    state.sequence = sequence;
-    state.loads = loads;
-    state.n_loads = count;
-    send(session, &GV_MESSAGE(NODE_STATE, node_state, &state));
+    send(session, gv_peer_node_state(sequence, records, count));
     drain();
 }
 
 static uint32_t rows_of(const char *name)
 {
-    return gv_members_find(here, name)->records.state.count;
+    return table_of(name)->count;
 }
 
-/* Both sides of the common limit, and of the minimum share. */
-static void node_states_have_a_common_limit_and_each_node_a_minimum_share(void)
+/* Both sides of the common limit, and of the share: with three nodes it is a third. */
+static void a_node_that_fills_the_common_limit_leaves_others_an_equal_share(void)
 {
+    const uint32_t share = ROWS_MAX / 3;
     begin_with_limit();
     connect_peer("x", 2, 20, 1);
     connect_peer("y", 3, 30, 2);
-    send_loads(1, 1, 0, LOADS_PER_MESSAGE);
-    send_loads(1, 2, LOADS_PER_MESSAGE, LOADS_PER_MESSAGE);
-    CU_ASSERT_EQUAL(rows_of("x"), ROWS_MAX);
-    CU_ASSERT_EQUAL(gv_gossip_counters(here)->records_refused, 0);
-    send_loads(1, 3, ROWS_MAX, 1);
-    CU_ASSERT_EQUAL(rows_of("x"), ROWS_MAX);
-    CU_ASSERT_EQUAL(gv_gossip_counters(here)->records_refused, 1);
-    send_loads(1, 4, 0, 1); /* a known row can still be updated */
-    CU_ASSERT_EQUAL(gv_gossip_counters(here)->records_refused, 1);
-    send_loads(2, 1, 0, LOADS_PER_MESSAGE);
-    send_loads(2, 2, LOADS_PER_MESSAGE, LOADS_PER_MESSAGE);
-    CU_ASSERT_EQUAL(rows_of("y"), GV_NODE_STATE_ROWS_FAIR);
-    CU_ASSERT_EQUAL(here->records.row_count, ROWS_MAX + GV_NODE_STATE_ROWS_FAIR);
-    disconnect("x", 1);
-    gv_members_remove(here, gv_members_find(here, "x")); /* this frees its rows */
-    CU_ASSERT_EQUAL(here->records.row_count, GV_NODE_STATE_ROWS_FAIR);
-    send_loads(2, 3, LOADS_PER_MESSAGE, LOADS_PER_MESSAGE);
-    CU_ASSERT_EQUAL(rows_of("y"), 2 * LOADS_PER_MESSAGE);
-    end();
-}
-
-/* With three nodes the equal share is a third, which is more than the minimum. */
-static void a_node_that_fills_the_limit_leaves_others_an_equal_share(void)
-{
-    uint32_t share = 2 * LOADS_PER_MESSAGE;
-    rows_max = 3 * share;
-    CU_ASSERT(share > GV_NODE_STATE_ROWS_FAIR);
-    begin_with_limit();
-    connect_peer("liar", 2, 20, 1);
-    connect_peer("y", 3, 30, 2);
-    for (uint32_t i = 0; i < 7; i++) {
+    for (uint32_t i = 0; i < 3; i++) {
         send_loads(1, i + 1, i * LOADS_PER_MESSAGE, LOADS_PER_MESSAGE);
     }
-    CU_ASSERT_EQUAL(rows_of("liar"), rows_max);
-    uint64_t refused = gv_gossip_counters(here)->records_refused;
-    send_loads(2, 1, 0, LOADS_PER_MESSAGE);
-    send_loads(2, 2, LOADS_PER_MESSAGE, LOADS_PER_MESSAGE);
-    CU_ASSERT_EQUAL(rows_of("y"), share);
-    CU_ASSERT_EQUAL(gv_gossip_counters(here)->records_refused, refused);
-    send_loads(2, 3, share, 1);
-    CU_ASSERT_EQUAL(rows_of("y"), share);
-    CU_ASSERT_EQUAL(gv_gossip_counters(here)->records_refused, refused + 1);
+    CU_ASSERT(rows_of("x") == ROWS_MAX && refused() == 0);
+    send_loads(1, 4, ROWS_MAX, 1);
+    CU_ASSERT(rows_of("x") == ROWS_MAX && refused() == 1);
+    load = 2;
+    send_loads(1, 5, 0, 1); /* a known row can still be updated */
+    load = 1;
+    CU_ASSERT_EQUAL(refused(), 1);
+    send_loads(2, 1, 0, share);
+    CU_ASSERT(rows_of("y") == share && refused() == 1);
+    send_loads(2, 2, share, 1);
+    CU_ASSERT(rows_of("y") == share && refused() == 2);
+    CU_ASSERT_EQUAL(here->nodes.bytes, table_of("x")->bytes + table_of("y")->bytes);
+    disconnect("x", 1);
+    gv_members_remove(here, gv_members_find(here, "x")); /* this frees its rows */
+    CU_ASSERT_EQUAL(here->nodes.bytes, table_of("y")->bytes);
+    send_loads(2, 3, share, LOADS_PER_MESSAGE);
+    CU_ASSERT_EQUAL(rows_of("y"), share + LOADS_PER_MESSAGE);
     end();
-    rows_max = ROWS_MAX;
 }
 
 /* Workers come and go. Rows of old ones must not keep new ones out for ever. */
-static void an_idle_row_is_replaced_by_a_new_worker_at_the_limit(void)
+static void a_deleted_row_is_replaced_by_a_new_worker_at_the_limit(void)
 {
-    begin_with_limit();
+    const uint32_t most = gv_kind_of(GV_KIND_LOAD, false)->count_max;
+    uint64_t sequence = 0;
+    begin();
     connect_peer("x", 2, 20, 1);
+    for (uint32_t first = 0; first < most; first += 32) {
+        send_loads(1, ++sequence, first, 32);
+    }
     load = 0;
-    send_loads(1, 1, 0, 1);
+    send_loads(1, ++sequence, 0, 1);
     load = 1;
-    send_loads(1, 2, 1, LOADS_PER_MESSAGE);
-    send_loads(1, 3, 1 + LOADS_PER_MESSAGE, LOADS_PER_MESSAGE - 1);
-    CU_ASSERT_EQUAL(rows_of("x"), ROWS_MAX);
-    send_loads(1, 4, ROWS_MAX, 1);
-    CU_ASSERT_EQUAL(rows_of("x"), ROWS_MAX);
-    CU_ASSERT_EQUAL(here->records.row_count, ROWS_MAX);
-    CU_ASSERT_EQUAL(gv_gossip_counters(here)->records_refused, 0);
-    const struct gv_node_state *state_of_x = &gv_members_find(here, "x")->records.state;
-    CU_ASSERT_PTR_NULL(gv_node_state_find(state_of_x, gv_slice_text("http://w0")));
-    CU_ASSERT_PTR_NOT_NULL(gv_node_state_find(state_of_x, gv_slice_text("http://w100")));
-    load = 0;
-    send_loads(1, 5, ROWS_MAX + 1, 2); /* rows with a load stay, ... */
-    CU_ASSERT_EQUAL(gv_gossip_counters(here)->records_refused, 2);
-    send_loads(1, 6, ROWS_MAX, 1);
-    send_loads(1, 7, ROWS_MAX + 1, 2); /* ... and so do rows of the same message */
-    CU_ASSERT_EQUAL(gv_gossip_counters(here)->records_refused, 3);
-    CU_ASSERT_PTR_NOT_NULL(gv_node_state_find(state_of_x, gv_slice_text("http://w101")));
-    CU_ASSERT_EQUAL(here->records.row_count, ROWS_MAX);
+    CU_ASSERT_EQUAL(rows_of("x"), most);
+    send_loads(1, ++sequence, most, 1);
+    CU_ASSERT(rows_of("x") == most && refused() == 0);
+    CU_ASSERT_EQUAL(here->nodes.bytes, table_of("x")->bytes);
+    CU_ASSERT_PTR_NULL(row_of("x", GV_KIND_LOAD, "http://w00000"));
+    CU_ASSERT_PTR_NOT_NULL(row_of("x", GV_KIND_LOAD, "http://w16384"));
+    send_loads(1, ++sequence, most + 1, 2); /* rows with a load stay */
+    CU_ASSERT(rows_of("x") == most && refused() == 2);
     end();
-    load = 1;
 }
 
-/* The peer writes records of workers first, first + 1, ..., each as large as possible. */
+/* The peer writes records of workers first, first + 1, ..., each of 5 KB. */
 static void write_workers(uint64_t session, uint32_t first, uint32_t count)
 {
     static char url[LOADS_PER_MESSAGE][GV_GOSSIP_URL_MAX + 1];
     static char model[GV_GOSSIP_MODEL_MAX + 1], labels[GV_GOSSIP_LABELS_MAX + 1];
-    char *models[GV_GOSSIP_MODELS_MAX], origin[] = "liar";
-    Mesh__Worker rows[LOADS_PER_MESSAGE], *list[LOADS_PER_MESSAGE];
-    Mesh__Workers workers = MESH__WORKERS__INIT;
+    char *models[16];
+    Mesh__Worker worker = MESH__WORKER__INIT;
+    Mesh__SharedRecord records[LOADS_PER_MESSAGE];
     CU_ASSERT_FATAL(count <= LOADS_PER_MESSAGE);
     memset(model, 'm', GV_GOSSIP_MODEL_MAX);
     memset(labels, 'l', GV_GOSSIP_LABELS_MAX);
-    for (uint32_t i = 0; i < GV_GOSSIP_MODELS_MAX; i++) {
-        models[i] = model;
+    worker.labels = labels;
+    worker.models = models;
+    for (; worker.n_models < 16; worker.n_models++) {
+        models[worker.n_models] = model;
     }
     for (uint32_t i = 0; i < count; i++) {
         (void)snprintf(url[i], sizeof url[i], "http://%0*u", GV_GOSSIP_URL_MAX - 7,
                        (unsigned)(first + i));
-        mesh__worker__init(&rows[i]);
-        rows[i].url = url[i];
-        rows[i].origin = origin;
-        rows[i].version_ms = now.wall_ms;
-        rows[i].labels = labels;
-        rows[i].models = models;
-        rows[i].n_models = GV_GOSSIP_MODELS_MAX;
-        list[i] = &rows[i];
+        records[i] = gv_peer_shared_record(GV_KIND_WORKER, url[i], &worker, now.wall_ms, "liar");
     }
-    workers.workers = list;
-    workers.n_workers = count;
-    send(session, &GV_MESSAGE(WORKERS, workers, &workers));
+    send(session, gv_peer_shared_records(records, count));
     drain();
 }
 
@@ -219,11 +179,13 @@ static void a_full_table_of_workers_fits_into_the_queue_of_a_new_session(void)
     size_t bytes = 0;
     begin_with_limit();
     connect_peer("liar", 2, 20, 1);
-    for (uint32_t i = 0; i < GV_RECORDS_MAX / 32; i++) {
+    for (uint32_t i = 0; i < 64; i++) {
         write_workers(1, i * 32, 32);
     }
     CU_ASSERT(gv_gossip_counters(here)->records_refused > 0);
-    CU_ASSERT(here->workers.count > 700);
+    char url[GV_GOSSIP_URL_MAX + 1];
+    (void)snprintf(url, sizeof url, "http://%0*u", GV_GOSSIP_URL_MAX - 7, 700U);
+    CU_ASSERT_PTR_NOT_NULL(gv_gossip_find_worker(here, gv_slice_text(url)));
     struct gv_gossip *y = engine("y", &key, 30);
     gv_gossip_hello(y, &hello);
     gv_gossip_opened(here, 2, false, &hello, now);
@@ -320,7 +282,7 @@ static Mesh__Message *sent_load(uint64_t session)
 {
     Mesh__Message *message;
     while ((message = next_sent(session, MESH__MESSAGE__BODY_NODE_STATE)) != NULL &&
-           message->node_state->n_loads != 1) {
+           message->node_state->n_records != 1) {
         mesh__message__free_unpacked(message, NULL);
     }
     drain();
@@ -330,64 +292,39 @@ static Mesh__Message *sent_load(uint64_t session)
 /* Capacity is computed from what all nodes have measured, so a relayed state must be complete. */
 static void a_state_request_is_answered_with_every_field_of_the_load(void)
 {
-    char url[] = "http://w";
-    Mesh__Learned learned = MESH__LEARNED__INIT;
+    Mesh__Predictions predictions = MESH__PREDICTIONS__INIT;
     Mesh__EngineReport report = MESH__ENGINE_REPORT__INIT;
-    Mesh__Load load_sent = MESH__LOAD__INIT;
-    Mesh__Load *loads[] = {&load_sent};
-    Mesh__NodeState state = MESH__NODE_STATE__INIT;
+    Mesh__Load sent = MESH__LOAD__INIT;
     Mesh__StateRequest request = MESH__STATE_REQUEST__INIT;
-    Mesh__Message message = MESH__MESSAGE__INIT;
     begin_with_limit();
     connect_peer("x", 2, 20, 1);
     connect_peer("y", 3, 30, 2);
-    learned.prefill_bytes = 1;
-    learned.prefill_us = 2;
-    learned.forecasts = 3;
-    learned.predicted = 4;
-    learned.reported = 5;
-    learned.trust = 600;
+    sent.prefill_bytes = 1;
+    sent.prefill_us = 2;
+    predictions.count = 3;
+    predictions.predicted_tokens = 4;
+    predictions.reported_tokens = 5;
+    predictions.trust_permille = 600;
     report.age_ms = 100;
     report.running = 7;
     report.used_tokens = 8;
-    load_sent.worker = url;
-    load_sent.count = 9;
-    load_sent.bytes = 10;
-    load_sent.prompt_bytes = 11;
-    load_sent.prompt_tokens = 12;
-    load_sent.learned = &learned;
-    load_sent.report = &report;
-    state.sequence = 1;
-    state.loads = loads;
-    state.n_loads = 1;
-    message.body_case = MESH__MESSAGE__BODY_NODE_STATE;
-    message.node_state = &state;
-    send(1, &message);
+    sent.requests = 9;
+    sent.queued_bytes = 10;
+    sent.prompt_bytes = 11;
+    sent.prompt_tokens = 12;
+    sent.predictions = &predictions;
+    sent.report = &report;
+    send_node_record(1, 1, gv_peer_node_record(GV_KIND_LOAD, "http://w", &sent));
     drain();
     now.now_ms += 50;
     request.boot_id = 20;
-    message.body_case = MESH__MESSAGE__BODY_STATE_REQUEST;
-    message.state_request = &request;
-    send(2, &message);
+    send(2, &GV_MESSAGE(STATE_REQUEST, state_request, &request));
     Mesh__Message *answer = sent_load(2);
     CU_ASSERT_PTR_NOT_NULL_FATAL(answer);
     CU_ASSERT_TRUE(answer->node_state->whole);
-    const Mesh__Load *received = answer->node_state->loads[0];
-    CU_ASSERT_PTR_NOT_NULL_FATAL(received->learned);
-    CU_ASSERT_PTR_NOT_NULL_FATAL(received->report);
-    CU_ASSERT_EQUAL(received->count, 9);
-    CU_ASSERT_EQUAL(received->bytes, 10);
-    CU_ASSERT_EQUAL(received->prompt_bytes, 11);
-    CU_ASSERT_EQUAL(received->prompt_tokens, 12);
-    CU_ASSERT_EQUAL(received->learned->prefill_bytes, 1);
-    CU_ASSERT_EQUAL(received->learned->prefill_us, 2);
-    CU_ASSERT_EQUAL(received->learned->forecasts, 3);
-    CU_ASSERT_EQUAL(received->learned->predicted, 4);
-    CU_ASSERT_EQUAL(received->learned->reported, 5);
-    CU_ASSERT_EQUAL(received->learned->trust, 600);
-    CU_ASSERT_EQUAL(received->report->age_ms, 150);
-    CU_ASSERT_EQUAL(received->report->running, 7);
-    CU_ASSERT_EQUAL(received->report->used_tokens, 8);
+    const Mesh__NodeRecord *received = answer->node_state->records[0];
+    CU_ASSERT(has_bytes(gv_codec_bytes_in(received->value), &sent));
+    CU_ASSERT_EQUAL(received->age_ms, 50); /* the receiver adds it to the age of the report */
     mesh__message__free_unpacked(answer, NULL);
     end();
 }
@@ -400,6 +337,5 @@ GV_SUITE("gossip/claims", GV_CASE(a_state_request_is_answered_with_every_field_o
          GV_CASE(a_boot_id_claimed_twice_means_its_first_holder),
          GV_CASE(a_boot_id_means_the_other_claimant_when_its_first_holder_is_gone),
          GV_CASE(a_name_taken_over_by_another_key_leaves_no_stale_boot_id),
-         GV_CASE(node_states_have_a_common_limit_and_each_node_a_minimum_share),
-         GV_CASE(a_node_that_fills_the_limit_leaves_others_an_equal_share),
-         GV_CASE(an_idle_row_is_replaced_by_a_new_worker_at_the_limit))
+         GV_CASE(a_node_that_fills_the_common_limit_leaves_others_an_equal_share),
+         GV_CASE(a_deleted_row_is_replaced_by_a_new_worker_at_the_limit))

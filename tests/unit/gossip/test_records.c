@@ -6,35 +6,72 @@
 
 #define DAY_MS UINT64_C(86400000)
 
-static void set_load(uint32_t count, uint64_t bytes)
+#define URL "http://w"
+
+static Mesh__Load load_of(uint32_t count, uint64_t bytes)
 {
-    struct gv_gossip_load load = {
-        .worker = gv_slice_text("http://w"), .count = count, .bytes = bytes};
-    gv_gossip_set_load(here, &load, now);
+    Mesh__Load load = MESH__LOAD__INIT;
+    load.requests = count;
+    load.queued_bytes = bytes;
+    return load;
 }
 
-/* The load in what is sent to the peer now; UINT64_MAX: none is sent. */
-static uint64_t sent_bytes(void)
+static void put_load(const Mesh__Load *load)
 {
-    uint64_t bytes = UINT64_MAX;
+    struct gv_node_record record = {.kind = GV_KIND_LOAD, .key = gv_slice_text(URL), .load = load};
+    gv_gossip_put_own(here, &record, now);
+}
+
+static void set_load(uint32_t count, uint64_t bytes)
+{
+    Mesh__Load load = load_of(count, bytes);
+    put_load(&load);
+}
+
+/* The last load in what is sent to the peer now; to be freed. NULL: none is sent. */
+static Mesh__Load *sent_load(void)
+{
+    Mesh__Load *load = NULL;
     Mesh__Message *message;
     while ((message = next_sent(1, MESH__MESSAGE__BODY_NODE_STATE)) != NULL) {
-        if (message->node_state->n_loads == 1) {
-            bytes = message->node_state->loads[0]->bytes;
+        if (message->node_state->n_records == 1) {
+            ProtobufCBinaryData value = message->node_state->records[0]->value;
+            mesh__load__free_unpacked(load, NULL);
+            load = mesh__load__unpack(NULL, value.len, value.data);
         }
         mesh__message__free_unpacked(message, NULL);
     }
+    return load;
+}
+
+/* Its bytes; UINT64_MAX: none is sent. */
+static uint64_t sent_bytes(void)
+{
+    Mesh__Load *load = sent_load();
+    uint64_t bytes = load != NULL ? load->queued_bytes : UINT64_MAX;
+    mesh__load__free_unpacked(load, NULL);
     return bytes;
 }
 
+static bool is_sent(const Mesh__Load *wanted)
+{
+    Mesh__Load *load = sent_load();
+    bool is_same = load != NULL && has_bytes(gv_codec_bytes_in(gv_peer_value(load)), wanted);
+    mesh__load__free_unpacked(load, NULL);
+    return is_same;
+}
+
+/* A minor change has just been sent, so the next one waits for a second. */
 static void begin_with_a_load(uint64_t bytes)
 {
     begin();
     connect_peer("x", 2, 20, 1);
     send_state(1, true);
     drain();
+    set_load(1, bytes + 1);
+    CU_ASSERT_EQUAL(sent_bytes(), bytes + 1); /* the first one at once */
     set_load(1, bytes);
-    CU_ASSERT_EQUAL(sent_bytes(), bytes); /* the first one at once */
+    CU_ASSERT_EQUAL(sent_bytes(), bytes);
 }
 
 /* Both sides of the 5 %, up and down. */
@@ -57,109 +94,78 @@ static void a_load_is_sent_when_it_changed_by_more_than_5_percent(void)
 }
 
 /* One request may end and another begin between two looks, which leaves the count as it was. */
-static void watched_bytes_and_kv_bytes_are_sent_when_they_change_alone(void)
+static void streamed_bytes_and_kv_bytes_are_sent_when_they_change_alone(void)
 {
-    struct gv_gossip_load load = {.worker = gv_slice_text("http://w"), .count = 1, .bytes = 1000};
+    Mesh__Load load = load_of(1, 1000);
     begin_with_a_load(1000);
     for (int i = 0; i < 2; i++) {
-        *(i == 0 ? &load.watched_bytes : &load.kv_bytes) = 500;
-        gv_gossip_set_load(here, &load, now);
+        *(i == 0 ? &load.streamed_bytes : &load.kv_bytes) = 500;
+        put_load(&load);
         advance(50);
-        Mesh__Message *message = next_sent(1, MESH__MESSAGE__BODY_NODE_STATE);
-        CU_ASSERT_FATAL(message != NULL && message->node_state->n_loads == 1);
-        CU_ASSERT_EQUAL(message->node_state->loads[0]->watched_bytes, load.watched_bytes);
-        CU_ASSERT_EQUAL(message->node_state->loads[0]->kv_bytes, load.kv_bytes);
-        mesh__message__free_unpacked(message, NULL);
+        CU_ASSERT(is_sent(&load));
     }
     end();
 }
 
 /* Short requests may leave a worker idle at each look. They must neither cost a message each, nor
  * stay unknown to other nodes. */
-static void measurements_are_sent_with_the_next_refresh_or_when_they_fade(void)
+static void measurements_are_sent_within_a_second_or_when_they_fade(void)
 {
     for (uint32_t count = 0; count <= 1; count++) {
-        struct gv_gossip_load load = {
-            .worker = gv_slice_text("http://w"), .count = count, .learned.service = {64}};
+        Mesh__DecodeTimes decode = MESH__DECODE_TIMES__INIT;
+        Mesh__Load load = load_of(count, 0);
+        load.decode = &decode;
+        decode.responses = 64;
         begin_with_a_load(1000);
-        gv_gossip_set_load(here, &load, now);
+        put_load(&load);
         advance(50);
-        CU_ASSERT_EQUAL(sent_bytes(), 0);
-        load.learned.service[0] = 65;
-        gv_gossip_set_load(here, &load, now);
+        CU_ASSERT(is_sent(&load));
+        decode.responses = 65;
+        put_load(&load);
         advance(50);
         CU_ASSERT_EQUAL(sent_bytes(), UINT64_MAX);
-        advance(1000);
-        CU_ASSERT_EQUAL(sent_bytes(), 0);
-        advance(1000);
-        CU_ASSERT_EQUAL(sent_bytes(), count > 0 ? 0 : UINT64_MAX);
-        load.learned.service[0] = 33;
-        gv_gossip_set_load(here, &load, now);
+        advance(900);
+        CU_ASSERT(is_sent(&load));
+        decode.responses = 33;
+        put_load(&load);
         advance(50);
-        CU_ASSERT_EQUAL(sent_bytes(), 0);
+        CU_ASSERT(is_sent(&load));
         end();
     }
 }
 
-/* Is a load sent to the peer now? Then `row` is what the peer reads in it. */
-static bool read_sent(struct gv_node_state_row *row)
-{
-    Mesh__Message *message = next_sent(1, MESH__MESSAGE__BODY_NODE_STATE);
-    if (message == NULL) {
-        return false;
-    }
-    bool is_news = message->node_state->n_loads == 1 &&
-                   gv_node_state_decode_load(message->node_state->loads[0], now.now_ms, row);
-    mesh__message__free_unpacked(message, NULL);
-    return is_news;
-}
-
 static void a_window_or_a_correction_is_sent_at_once_and_traffic_goes_with_it(void)
 {
-    struct gv_gossip_load load = {.worker = gv_slice_text("http://w"), .count = 1, .bytes = 1000};
-    struct gv_node_state_row row = {.has_load = false};
+    Mesh__Admission admission = MESH__ADMISSION__INIT;
+    Mesh__Load load = load_of(1, 1000);
+    load.admission = &admission;
     begin_with_a_load(1000);
-    for (uint64_t i = 0; i < 2; i++) {
-        for (uint64_t kind = 0; kind < GV_GOSSIP_TRAFFIC_COUNT; kind++) {
-            load.admission.traffic[kind] = 10 * i + kind + 1;
-        }
-        gv_gossip_set_load(here, &load, now);
+    for (uint64_t i = 0; i < 3; i++) {
+        admission.sent_blocks = 10 * i + 1;
+        admission.computed_blocks = 10 * i + 2;
+        admission.reused_blocks = 10 * i + 3;
+        admission.contested_blocks = 10 * i + 4;
+        admission.cycle_seconds = 10 * i + 5;
+        put_load(&load);
         advance(50);
-        CU_ASSERT_FALSE(read_sent(&row));
-        load.admission.window = UINT64_MAX;
-        load.admission.correction = -(int64_t)i;
-        gv_gossip_set_load(here, &load, now);
+        CU_ASSERT_EQUAL(sent_bytes(), UINT64_MAX);
+        admission.limit_blocks = UINT32_MAX;
+        admission.fell_at = i >= 1 ? UINT32_MAX : 0;
+        admission.correction_blocks = i >= 2 ? -1 : 0;
+        put_load(&load);
         advance(50);
-        CU_ASSERT(read_sent(&row));
-        CU_ASSERT(memcmp(&row.admission, &load.admission, sizeof row.admission) == 0);
+        CU_ASSERT(is_sent(&load));
     }
     end();
 }
 
-static void missing_sums_of_traffic_are_zero_and_further_ones_are_ignored(void)
-{
-    uint64_t sums[GV_GOSSIP_TRAFFIC_COUNT + 1] = {1, 2, 3, 4, 5, 6};
-    Mesh__Load load = MESH__LOAD__INIT;
-    load.traffic = sums;
-    for (load.n_traffic = 0; load.n_traffic <= GV_GOSSIP_TRAFFIC_COUNT + 1; load.n_traffic++) {
-        struct gv_node_state_row row = {.has_load = false};
-        CU_ASSERT(gv_node_state_decode_load(&load, 1, &row));
-        for (size_t i = 0; i < GV_GOSSIP_TRAFFIC_COUNT; i++) {
-            CU_ASSERT_EQUAL(row.admission.traffic[i], i < load.n_traffic ? sums[i] : 0);
-        }
-    }
-}
-
-/* Both sides of the second; and it stops when there is none. */
-static void an_unchanged_load_is_sent_again_every_second(void)
+static void an_unchanged_load_is_not_sent_again(void)
 {
     begin_with_a_load(1000);
     for (int i = 0; i < 3; i++) {
-        advance(999);
+        set_load(1, 1000);
+        advance(1000);
         CU_ASSERT_EQUAL(sent_bytes(), UINT64_MAX);
-        CU_ASSERT(gv_gossip_wake_at(here) <= now.now_ms + 1);
-        advance(1);
-        CU_ASSERT_EQUAL(sent_bytes(), 1000);
     }
     set_load(0, 0);
     advance(50);
@@ -194,26 +200,16 @@ static void a_changed_load_is_sent_at_most_50_ms_after_the_last_one(void)
 static void write_setting(const char *name, uint64_t version_ms, const char *origin)
 {
     Mesh__Setting setting = MESH__SETTING__INIT;
-    Mesh__Setting *list[] = {&setting};
-    Mesh__Settings settings = MESH__SETTINGS__INIT;
-    setting.name = (char *)(uintptr_t)name;
-    setting.value = (char *)(uintptr_t)origin;
-    setting.origin = (char *)(uintptr_t)origin;
-    setting.version_ms = version_ms;
-    settings.settings = list;
-    settings.n_settings = 1;
-    send(1, &GV_MESSAGE(SETTINGS, settings, &settings));
+    setting.value = gv_record_text(origin);
+    send_shared(1, gv_peer_shared_record(GV_KIND_SETTING, name, &setting, version_ms, origin));
     drain();
 }
 
 static const char *value_of(const char *name)
 {
-    for (uint32_t i = 0; i < here->settings.count; i++) {
-        if (strcmp(here->settings.list[i].name, name) == 0) {
-            return here->settings.list[i].value;
-        }
-    }
-    return "";
+    const struct gv_shared_record *record =
+        gv_gossip_find_shared(here, GV_KIND_SETTING, gv_slice_text(name));
+    return record != NULL ? record->setting->value : "";
 }
 
 static void of_two_settings_with_one_version_the_greater_origin_wins(void)
@@ -233,16 +229,7 @@ static void of_two_settings_with_one_version_the_greater_origin_wins(void)
 
 static void write_worker(const char *name, uint64_t version_ms)
 {
-    char origin[] = "x";
-    Mesh__Worker worker = MESH__WORKER__INIT;
-    Mesh__Worker *list[] = {&worker};
-    Mesh__Workers workers = MESH__WORKERS__INIT;
-    worker.url = (char *)(uintptr_t)name;
-    worker.origin = origin;
-    worker.version_ms = version_ms;
-    workers.workers = list;
-    workers.n_workers = 1;
-    send(1, &GV_MESSAGE(WORKERS, workers, &workers));
+    send_shared(1, gv_peer_shared_record(GV_KIND_WORKER, name, NULL, version_ms, "x"));
     drain();
 }
 
@@ -260,7 +247,8 @@ static void a_record_dated_over_a_day_ahead_is_refused_and_counted(void)
     CU_ASSERT_EQUAL(gv_gossip_counters(here)->refused_stamps, 2);
     write_worker("http://w3", UINT64_MAX);
     CU_ASSERT_EQUAL(gv_gossip_counters(here)->refused_stamps, 3);
-    CU_ASSERT_EQUAL(here->workers.count, 1);
+    CU_ASSERT_PTR_NOT_NULL(gv_gossip_find_worker(here, gv_slice_text("http://w1")));
+    CU_ASSERT_PTR_NULL(gv_gossip_next_worker(here, gv_slice_text("http://w1")));
     CU_ASSERT_STRING_EQUAL(value_of("near"), "x");
     CU_ASSERT_STRING_EQUAL(value_of("far"), "");
     end();
@@ -269,33 +257,28 @@ static void a_record_dated_over_a_day_ahead_is_refused_and_counted(void)
 /* The change is newer than the record that the node has, whatever the clocks say. */
 static void a_node_with_a_slow_clock_can_delete_a_newer_worker_record(void)
 {
-    struct gv_gossip_worker gone = {.url = gv_slice_text("http://w"), .deleted = true};
+    struct gv_shared_record gone = {
+        .kind = GV_KIND_WORKER, .key = gv_slice_text(URL), .deleted = true};
     begin();
     connect_peer("x", 2, 20, 1);
     write_worker("http://w", WALL_MS + 1000);
-    CU_ASSERT_EQUAL(gv_gossip_put_worker(here, &gone, now), GV_OK);
+    CU_ASSERT_EQUAL(gv_gossip_put_shared(here, &gone, now), GV_OK);
     drain();
-    CU_ASSERT_EQUAL_FATAL(here->workers.count, 1);
-    CU_ASSERT_TRUE(gv_worker_table_at(&here->workers, 0)->deleted);
-    CU_ASSERT_EQUAL(gv_worker_table_at(&here->workers, 0)->version_ms, WALL_MS + 1001);
+    const struct gv_shared_record *held = gv_gossip_find_worker(here, gone.key);
+    CU_ASSERT(held != NULL && held->deleted && held->version_ms == WALL_MS + 1001);
     end();
 }
 
 static uint32_t load_after(uint64_t sequence, uint32_t count)
 {
-    char url[] = "http://w";
-    Mesh__Load load = MESH__LOAD__INIT;
-    Mesh__Load *loads[] = {&load};
-    Mesh__NodeState state = MESH__NODE_STATE__INIT;
-    load.worker = url;
-    load.count = count;
-    state.sequence = sequence;
-    state.loads = loads;
-    state.n_loads = 1;
-    send(1, &GV_MESSAGE(NODE_STATE, node_state, &state));
+    Mesh__Load load = load_of(count, 0);
+    send_node_record(1, sequence, gv_peer_node_record(GV_KIND_LOAD, URL, &load));
     drain();
-    return gv_node_state_find(&gv_members_find(here, "x")->records.state, gv_slice_text(url))
-        ->count;
+    const struct gv_node_value *value = row_of("x", GV_KIND_LOAD, URL)->value;
+    Mesh__Load *held = mesh__load__unpack(NULL, value->len, value->bytes);
+    uint32_t requests = held->requests;
+    mesh__load__free_unpacked(held, NULL);
+    return requests;
 }
 
 static void the_newest_load_of_a_node_wins_in_any_order(void)
@@ -313,15 +296,14 @@ static void the_loads_of_a_forgotten_worker_leave_no_memory_behind(void)
 {
     begin();
     connect_peer("x", 2, 20, 1);
+    set_load(1, 0);
     set_load(0, 0);
     CU_ASSERT_EQUAL(load_after(1, 0), 0);
-    CU_ASSERT_EQUAL(here->records.own.count, 1);
-    CU_ASSERT_EQUAL(here->records.row_count, 1);
-    gv_gossip_forget_worker(here, gv_slice_text("http://other"), now);
-    CU_ASSERT_EQUAL(here->records.own.count, 1);
-    gv_gossip_forget_worker(here, gv_slice_text("http://w"), now);
-    CU_ASSERT_EQUAL(here->records.own.count, 0);
-    CU_ASSERT_EQUAL(here->records.row_count, 0);
+    gv_gossip_forget_key(here, GV_KIND_LOAD, gv_slice_text("http://other"));
+    CU_ASSERT(table_of("here")->count == 1 && table_of("x")->count == 1);
+    gv_gossip_forget_key(here, GV_KIND_LOAD, gv_slice_text(URL));
+    CU_ASSERT(table_of("here")->count == 0 && table_of("x")->count == 0);
+    CU_ASSERT_EQUAL(here->nodes.bytes, 0);
     CU_ASSERT_EQUAL(load_after(2, 5), 5); /* it is back */
     end();
 }
@@ -477,11 +459,10 @@ GV_SUITE("gossip/records", GV_CASE(the_loads_of_a_forgotten_worker_leave_no_memo
          GV_CASE(a_node_with_a_slow_clock_can_delete_a_newer_worker_record),
          GV_CASE(the_newest_load_of_a_node_wins_in_any_order),
          GV_CASE(a_load_is_sent_when_it_changed_by_more_than_5_percent),
-         GV_CASE(an_unchanged_load_is_sent_again_every_second),
+         GV_CASE(an_unchanged_load_is_not_sent_again),
          GV_CASE(a_changed_load_is_sent_at_most_50_ms_after_the_last_one),
          GV_CASE(of_two_settings_with_one_version_the_greater_origin_wins),
          GV_CASE(a_record_dated_over_a_day_ahead_is_refused_and_counted),
-         GV_CASE(watched_bytes_and_kv_bytes_are_sent_when_they_change_alone),
+         GV_CASE(streamed_bytes_and_kv_bytes_are_sent_when_they_change_alone),
          GV_CASE(a_window_or_a_correction_is_sent_at_once_and_traffic_goes_with_it),
-         GV_CASE(missing_sums_of_traffic_are_zero_and_further_ones_are_ignored),
-         GV_CASE(measurements_are_sent_with_the_next_refresh_or_when_they_fade))
+         GV_CASE(measurements_are_sent_within_a_second_or_when_they_fade))

@@ -10,19 +10,18 @@
 static uint64_t hashes[GV_WORKER_LIST_MAX + 1];
 static uint32_t descriptions[GV_WORKER_LIST_MAX + 1];
 
-/* Node b sends the first of `hashes` and `descriptions`. */
-static enum gv_err deliver_list(uint64_t version, size_t hash_count, size_t description_count)
+/* Node b sends the first of `hashes` and `descriptions`. false: the list is refused. */
+static bool deliver_list(uint64_t version, size_t hash_count, size_t description_count)
 {
-    Mesh__NodeState state = MESH__NODE_STATE__INIT;
+    uint64_t before = refused();
     Mesh__WorkerList list = MESH__WORKER_LIST__INIT;
     list.version = version;
     list.hashes = hashes;
     list.n_hashes = hash_count;
     list.descriptions = descriptions;
     list.n_descriptions = description_count;
-    state.sequence = version;
-    state.list = &list;
-    return deliver(1, &GV_MESSAGE(NODE_STATE, node_state, &state));
+    send_node_record(1, version, gv_peer_node_record(GV_KIND_WORKER_LIST, "", &list));
+    return refused() == before;
 }
 
 static void newest_list_of_a_node_counts_in_any_order(void)
@@ -31,10 +30,10 @@ static void newest_list_of_a_node_counts_in_any_order(void)
     connect_peer("b", 2, 22, 1);
     hashes[0] = gv_worker_list_key(gv_slice_text(URL)).worker;
     descriptions[0] = 1;
-    CU_ASSERT_EQUAL(deliver_list(2, 1, 1), GV_OK);
-    CU_ASSERT_EQUAL(deliver_list(1, 0, 0), GV_OK);
+    CU_ASSERT_TRUE(deliver_list(2, 1, 1));
+    CU_ASSERT_TRUE(deliver_list(1, 0, 0));
     CU_ASSERT_TRUE(gv_gossip_may_list(here, "b", gv_slice_text(URL "@3")));
-    CU_ASSERT_EQUAL(deliver_list(3, 0, 0), GV_OK);
+    CU_ASSERT_TRUE(deliver_list(3, 0, 0));
     CU_ASSERT_FALSE(gv_gossip_may_list(here, "b", gv_slice_text(URL "@3")));
     end();
 }
@@ -46,11 +45,11 @@ static void list_that_is_too_long_uneven_or_unsorted_is_refused(void)
     for (uint32_t i = 0; i <= GV_WORKER_LIST_MAX; i++) {
         hashes[i] = i;
     }
-    CU_ASSERT_EQUAL(deliver_list(1, GV_WORKER_LIST_MAX, GV_WORKER_LIST_MAX), GV_OK);
-    CU_ASSERT_EQUAL(deliver_list(2, GV_WORKER_LIST_MAX + 1, GV_WORKER_LIST_MAX + 1), GV_EPROTO);
-    CU_ASSERT_EQUAL(deliver_list(2, 2, 1), GV_EPROTO);
+    CU_ASSERT_TRUE(deliver_list(1, GV_WORKER_LIST_MAX, GV_WORKER_LIST_MAX));
+    CU_ASSERT_FALSE(deliver_list(2, GV_WORKER_LIST_MAX + 1, GV_WORKER_LIST_MAX + 1));
+    CU_ASSERT_FALSE(deliver_list(2, 2, 1));
     hashes[0] = 2;
-    CU_ASSERT_EQUAL(deliver_list(2, 2, 2), GV_EPROTO);
+    CU_ASSERT_FALSE(deliver_list(2, 2, 2));
     end();
 }
 

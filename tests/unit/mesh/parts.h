@@ -5,8 +5,9 @@
 #ifndef GV_TESTS_UNIT_MESH_PARTS_H
 #define GV_TESTS_UNIT_MESH_PARTS_H
 
+#include "gossip/records/kinds.h"
 #include "mesh/mesh_internal.h"
-#include "support/suite.h"
+#include "support/gossip_peer.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -57,6 +58,35 @@ static inline void close_parts(void)
     gv_own_loads_free(&mesh);
     gv_estimator_deinit(&mesh.estimator);
     close_records();
+}
+
+/* Another node has written a record. NULL: it has deleted it, or is gone. */
+static inline void hear(const char *node, uint32_t kind, const char *key, const void *value)
+{
+    struct gv_arena arena;
+    struct gv_node_record record = {
+        .kind = kind, .key = gv_slice_text(key), .packed = gv_codec_bytes_in(gv_peer_value(value))};
+    gv_arena_init(&arena, GV_MEM_GOSSIP, GV_UNPACK_BYTES_MAX);
+    CU_ASSERT_FATAL(
+        gv_kind_unpack(gv_kind_of(kind, false), &arena, record.key, record.packed, &record.value));
+    gv_apply_store(&mesh).node_changed(&mesh, node, &record);
+    gv_arena_deinit(&arena);
+}
+
+/* The record of a worker has changed. `model` may be NULL. */
+static inline void hear_worker(const char *url, const char *model, bool is_deleted)
+{
+    char *models[] = {gv_record_text(model)};
+    Mesh__Worker worker = MESH__WORKER__INIT;
+    struct gv_shared_record record = {.kind = GV_KIND_WORKER,
+                                      .key = gv_slice_text(url),
+                                      .deleted = is_deleted,
+                                      .origin = GV_SLICE("there"),
+                                      .worker = &worker};
+    worker.bootstrap_port = -1;
+    worker.models = models;
+    worker.n_models = model != NULL && !is_deleted;
+    gv_mesh_on_worker(&mesh, &record);
 }
 
 static inline uint32_t index_of(const char *url)

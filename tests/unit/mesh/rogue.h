@@ -27,19 +27,18 @@ static uint32_t loads_heard;
 static const char *mesh = "c"; /* of engines made from now on */
 static uint32_t member_max;    /* of engines made from now on; 0: the default */
 
-static inline void load_changed(void *owner, const char *node, const struct gv_gossip_load *load)
+static inline void node_changed(void *owner, const char *node, const struct gv_node_record *record)
 {
     (void)owner;
     (void)node;
-    (void)load;
-    loads_heard += 1;
+    loads_heard += record->kind == GV_KIND_LOAD;
 }
 
 static inline struct gv_gossip *engine(const char *name, uint16_t port, struct gv_identity *key,
                                        uint64_t boot_id)
 {
     struct gv_gossip_store store = gv_null_store();
-    store.load_changed = load_changed;
+    store.node_changed = node_changed;
     struct gv_gossip_options options = {.boot_id = boot_id,
                                         .incarnation = WALL_MS + boot_id,
                                         .block_bytes = 64,

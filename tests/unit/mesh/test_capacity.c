@@ -74,18 +74,20 @@ static void bytes_per_token_follow_from_counted_prompts(void)
 /* Prompts count wherever they were seen: at another node, or at another worker of the model. */
 static void bytes_per_token_are_learned_from_all_nodes_and_workers_of_a_model(void)
 {
-    struct gv_gossip_load said = {
-        .worker = gv_slice_text(OTHER), .count = 1, .prompt_bytes = 2000, .prompt_tokens = 1000};
+    Mesh__Load said = MESH__LOAD__INIT;
+    said.requests = 1;
+    said.prompt_bytes = 2000;
+    said.prompt_tokens = 1000;
     begin();
     uint32_t index = put(WORKER, "m", 16000);
     uint32_t of_another = put("http://10.1.1.3:8000", "n", 16000);
     (void)put(OTHER, "m", 0);
     gv_load_note_prompt(mesh.options.load, index, 2000, 1000);
     CU_ASSERT_EQUAL(share(index), 1000); /* too few tokens alone */
-    gv_remote_state_load(&mesh, "x", &said);
+    hear("x", GV_KIND_LOAD, OTHER, &said);
     CU_ASSERT_EQUAL(share(index), 500);
     CU_ASSERT_EQUAL(share(of_another), 1000);
-    gv_remote_state_remove_node(&mesh, "x");
+    hear("x", GV_KIND_LOAD, OTHER, NULL);
     CU_ASSERT_EQUAL(share(index), 1000);
     close_parts();
 }
@@ -201,12 +203,14 @@ static void estimates_of_old_nodes_count_only_with_decisive_events(void)
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         begin();
         uint32_t index = put(WORKER, "m", 16000);
-        struct gv_gossip_load load = {.worker = gv_slice_text(WORKER),
-                                      .learned = {.cache_weight = 200,
-                                                  .cache_level = rows[i].level,
-                                                  .events = rows[i].events,
-                                                  .fill_tokens = rows[i].fill_tokens}};
-        gv_remote_state_load(&mesh, "other", &load);
+        Mesh__CacheEstimate cache = MESH__CACHE_ESTIMATE__INIT;
+        Mesh__Load load = MESH__LOAD__INIT;
+        cache.weight = 200;
+        cache.level = rows[i].level;
+        cache.events = (Mesh__CacheEvents)rows[i].events;
+        cache.fill_tokens = rows[i].fill_tokens;
+        load.cache = &cache;
+        hear("other", GV_KIND_LOAD, WORKER, &load);
         CU_ASSERT_EQUAL(share(index), rows[i].blocks);
         CU_ASSERT_FALSE(gv_load_belief(mesh.options.load, index).is_uncached);
         close_parts();

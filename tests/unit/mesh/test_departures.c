@@ -14,9 +14,11 @@
 static uint32_t count_records(const struct gv_mesh *mesh)
 {
     uint32_t count = 0;
-    for (const struct gv_gossip_worker *at = gv_gossip_next_worker(mesh->gossip, gv_slice_text(""));
-         at != NULL; at = gv_gossip_next_worker(mesh->gossip, at->url)) {
-        count += !at->deleted && gv_slice_starts_with(at->url, "departed:");
+    const struct gv_shared_record *at;
+    for (struct gv_slice key = GV_SLICE("");
+         (at = gv_gossip_next_shared(mesh->gossip, GV_KIND_DEPARTED_MODEL, key)) != NULL;
+         key = at->key) {
+        count += !at->deleted;
     }
     return count;
 }

@@ -42,24 +42,18 @@ static void a_false_announcement_causes_no_pull_of_a_log_that_arrives_directly(v
 static void loads_are_accepted_only_from_their_node(void)
 {
     char name[] = "x";
-    char url[] = "http://w";
     Mesh__Load load = MESH__LOAD__INIT;
-    Mesh__Load *loads[] = {&load};
-    Mesh__NodeState state = MESH__NODE_STATE__INIT;
     begin();
-    load.worker = url;
-    load.count = 7;
-    state.node = name;
-    state.boot_id = 2;
-    state.sequence = 1000;
-    state.whole = true;
-    state.loads = loads;
-    state.n_loads = 1;
-    Mesh__Message message = GV_MESSAGE(NODE_STATE, node_state, &state);
+    load.requests = 7;
+    Mesh__NodeRecord record = gv_peer_node_record(GV_KIND_LOAD, "http://w", &load);
+    Mesh__Message message = *gv_peer_node_state(1000, &record, 1);
+    message.node_state->node = name;
+    message.node_state->boot_id = 2;
+    message.node_state->whole = true;
     CU_ASSERT_EQUAL(send(2, &message), GV_OK);
     CU_ASSERT_EQUAL(loads_heard, 0);
     CU_ASSERT_EQUAL(forged(), 1);
-    state.sequence = 1;
+    message.node_state->sequence = 1;
     CU_ASSERT_EQUAL(send(1, &message), GV_OK);
     CU_ASSERT_EQUAL(loads_heard, 1);
     CU_ASSERT_EQUAL(forged(), 1);
@@ -121,25 +115,19 @@ static void worker_records_with_unprintable_texts_are_refused(void)
                 {"http://w3:1", "\xe2\x82", false}, {"http://w4:1", "\xc0\xaf", false},
                 {"http://w5:1\n", "llama", false},  {"http://w6:1\xff", "llama", false},
                 {"http://w7:1\xc2\x85", "", false}, {"http://w8:1", "", true}};
-    char origin[] = "rogue";
     uint64_t version = 0;
     begin();
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         for (int field = 0; field < 3; field++) {
             char *text = (char *)(uintptr_t)rows[i].text;
             Mesh__Worker worker = MESH__WORKER__INIT;
-            Mesh__Worker *list[] = {&worker};
-            Mesh__Workers workers = MESH__WORKERS__INIT;
-            worker.url = (char *)(uintptr_t)rows[i].url;
-            worker.origin = origin;
-            worker.version_ms = ++version;
             worker.runtime = field == 0 ? text : worker.runtime;
             worker.labels = field == 1 ? text : worker.labels;
             worker.models = &text;
             worker.n_models = field == 2 && text[0] != '\0';
-            workers.workers = list;
-            workers.n_workers = 1;
-            Mesh__Message message = GV_MESSAGE(WORKERS, workers, &workers);
+            Mesh__SharedRecord record =
+                gv_peer_shared_record(GV_KIND_WORKER, rows[i].url, &worker, ++version, "rogue");
+            Mesh__Message message = *gv_peer_shared_records(&record, 1);
             uint64_t refused = gv_gossip_counters(here)->records_refused;
             CU_ASSERT_EQUAL(send(2, &message), GV_OK);
             CU_ASSERT_EQUAL(gv_gossip_counters(here)->records_refused, refused + !rows[i].is_good);

@@ -29,17 +29,19 @@ static void close_mesh(void)
 
 static void override_ends_with_its_lease_unless_it_has_an_effect(void)
 {
+    static const enum gv_record_kind kinds[] = {GV_KIND_DRAIN, GV_KIND_REMOVAL};
     static const char *const needed[] = {"http://drained:1", "http://removed:1"};
     struct gv_slice orphan = gv_slice_text("http://orphan:1");
     struct gv_mesh *mesh = open_mesh();
     struct gv_now before = gv_mesh_now();
-    for (enum gv_override kind = 0; kind < GV_OVERRIDE_COUNT; kind++) {
-        struct gv_worker worker = gv_test_mesh_worker(needed[kind]);
+    for (size_t i = 0; i < 2; i++) {
+        enum gv_record_kind kind = kinds[i];
+        struct gv_worker worker = gv_test_mesh_worker(needed[i]);
         worker.source = GV_SOURCE_FLAG;
         gv_listed_workers_put(mesh, &worker);
         gv_listed_workers_publish(mesh, 0);
         gv_worker_actions_do(mesh, worker.url,
-                             kind == GV_OVERRIDE_DRAINED ? GV_ACTION_DRAIN : GV_ACTION_REMOVE,
+                             kind == GV_KIND_DRAIN ? GV_ACTION_DRAIN : GV_ACTION_REMOVE,
                              gv_mesh_now());
         gv_overrides_set(mesh, kind, orphan, true);
     }
@@ -49,12 +51,13 @@ static void override_ends_with_its_lease_unless_it_has_an_effect(void)
         now.now_ms += step_ms;
         now.wall_ms += step_ms;
         gv_overrides_renew(mesh, now, true);
-        for (enum gv_override kind = 0; kind < GV_OVERRIDE_COUNT; kind++) {
-            CU_ASSERT_TRUE(gv_overrides_has(mesh, kind, gv_slice_text(needed[kind])));
+        for (size_t i = 0; i < 2; i++) {
+            enum gv_record_kind kind = kinds[i];
+            CU_ASSERT_TRUE(gv_overrides_has(mesh, kind, gv_slice_text(needed[i])));
             CU_ASSERT_EQUAL(gv_overrides_has(mesh, kind, orphan), week == 1);
         }
         CU_ASSERT_EQUAL(
-            gv_gossip_find_worker(mesh->gossip, gv_slice_text("removed:http://removed:1"))
+            gv_gossip_find_shared(mesh->gossip, GV_KIND_REMOVAL, gv_slice_text(needed[1]))
                 ->version_ms,
             now.wall_ms);
     }
@@ -81,12 +84,12 @@ static struct gv_now await_later_time(void)
 
 static void hear_undrain(struct gv_mesh *mesh, struct gv_now written)
 {
-    struct gv_gossip_worker record = {.url = gv_slice_text("drained:" WORKER),
+    struct gv_shared_record record = {.kind = GV_KIND_DRAIN,
+                                      .key = GV_SLICE(WORKER),
                                       .deleted = true,
                                       .version_ms = written.wall_ms,
-                                      .origin = gv_slice_text("b"),
-                                      .pool = GV_GOSSIP_OVERRIDE_POOL};
-    CU_ASSERT_EQUAL(gv_gossip_restore_worker(mesh->gossip, &record, written), GV_OK);
+                                      .origin = gv_slice_text("b")};
+    CU_ASSERT_EQUAL(gv_gossip_restore_shared(mesh->gossip, &record, written), GV_OK);
 }
 
 static void drain_that_is_recorded_late_loses_to_a_later_undrain(void)
@@ -101,7 +104,7 @@ static void drain_that_is_recorded_late_loses_to_a_later_undrain(void)
         }
         hear_undrain(mesh, undrained);
         gv_commands_handle_all(mesh);
-        CU_ASSERT_FALSE(gv_overrides_has(mesh, GV_OVERRIDE_DRAINED, gv_slice_text(WORKER)));
+        CU_ASSERT_FALSE(gv_overrides_has(mesh, GV_KIND_DRAIN, gv_slice_text(WORKER)));
         close_mesh();
     }
 }
@@ -114,7 +117,7 @@ static void drain_wins_over_a_known_undrain_from_a_clock_that_is_ahead(void)
     hear_undrain(mesh, ahead);
     CU_ASSERT_EQUAL(gv_mesh_act_on_worker(mesh, WORKER, GV_ACTION_DRAIN), GV_OK);
     gv_commands_handle_all(mesh);
-    CU_ASSERT_TRUE(gv_overrides_has(mesh, GV_OVERRIDE_DRAINED, gv_slice_text(WORKER)));
+    CU_ASSERT_TRUE(gv_overrides_has(mesh, GV_KIND_DRAIN, gv_slice_text(WORKER)));
     close_mesh();
 }
 

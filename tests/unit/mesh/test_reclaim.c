@@ -40,29 +40,19 @@ static void pass(uint64_t ms)
     gv_reclaim_look(&mesh, now);
 }
 
-static void write_record(const char *url, const char *model, bool is_deleted)
-{
-    struct gv_gossip_worker record = {.url = gv_slice_text(url),
-                                      .deleted = is_deleted,
-                                      .origin = gv_slice_text("there"),
-                                      .bootstrap_port = -1,
-                                      .models = {gv_slice_text(model)},
-                                      .model_count = 1};
-    gv_worker_records_change(&mesh, &record);
-}
-
 /* The worker is given a prompt, and another node tells of its load. */
 static void use(const char *url, const char *model)
 {
     char key[GV_KEY_MAX];
     uint64_t chain[4] = {1, 2, 3, 4};
     struct gv_operation operation;
-    struct gv_gossip_load load = {
-        .worker = gv_slice_text(url), .prompt_bytes = 9, .prompt_tokens = 3};
+    Mesh__Load load = MESH__LOAD__INIT;
+    load.prompt_bytes = 9;
+    load.prompt_tokens = 3;
     CU_ASSERT_EQUAL_FATAL(gv_key_compose(GV_POOL_REGULAR, gv_slice_text(model), key), GV_OK);
     CU_ASSERT_TRUE(
         gv_tries_record(mesh.options.tries, key, chain, 4, index_of(url), now.wall_ms, &operation));
-    gv_remote_state_load(&mesh, "there", &load);
+    hear("there", GV_KIND_LOAD, url, &load);
 }
 
 static void remove_worker(const char *url)
@@ -70,7 +60,7 @@ static void remove_worker(const char *url)
     struct gv_operation watermark;
     gv_tries_forget(mesh.options.tries, "*", index_of(url), GV_WATERMARK_REMOVED, now.wall_ms,
                     &watermark);
-    write_record(url, "", true);
+    hear_worker(url, "", true);
 }
 
 static void name_of(uint32_t number, char url[64], char model[64])
@@ -105,7 +95,7 @@ static void workers_and_models_of_a_year_leave_memory_where_it_was(void)
     begin();
     for (uint32_t i = 0; i < WORKERS; i++) {
         name_of(i, url, model);
-        write_record(url, model, false);
+        hear_worker(url, model, false);
         use(url, model);
         if (i >= ALIVE) {
             name_of(i - ALIVE, url, model);
@@ -135,7 +125,7 @@ static void a_worker_with_a_used_index_starts_anew(void)
     static const char *const next = "http://10.0.0.2:8000";
     static const uint64_t chain[4] = {1, 2, 3, 4};
     begin();
-    write_record(old, "m", false);
+    hear_worker(old, "m", false);
     use(old, "m");
     uint32_t index = index_of(old);
     gv_load_take(mesh.options.load, index, 100);
@@ -147,7 +137,7 @@ static void a_worker_with_a_used_index_starts_anew(void)
     gv_load_give(mesh.options.load, index, 100);
     pass(1000); /* it leaves the registry */
     pass(GV_RECLAIM_AFTER_MS);
-    write_record(next, "m", false);
+    hear_worker(next, "m", false);
     CU_ASSERT_EQUAL(index_of(next), index);
     CU_ASSERT_EQUAL(gv_load_own_prompts(mesh.options.load, index).bytes, 0);
     uint32_t depth = 9;
@@ -170,7 +160,7 @@ static void an_index_is_kept_until_the_worker_was_gone_for_ten_minutes(void)
     static const char *const url = "http://10.0.0.1:8000";
     char known[GV_WORKER_URL_MAX];
     begin();
-    write_record(url, "m", false);
+    hear_worker(url, "m", false);
     pass(GV_RECLAIM_AFTER_MS * 2);
     CU_ASSERT_TRUE(gv_registry_url(mesh.options.registry, 0, known));
     remove_worker(url);
@@ -194,7 +184,7 @@ static void indexes_are_given_back_soon_while_many_wait(void)
             CU_ASSERT_EQUAL(index_of(url), GV_RECLAIM_IDLE_MAX - 1);
         }
         name_of(i, url, model);
-        write_record(url, model, false);
+        hear_worker(url, model, false);
         remove_worker(url);
     }
     pass(1000);

@@ -4,6 +4,7 @@
  */
 #include "gossip/gossip_internal.h"
 #include "grapevine/routing/tenants/rate_limit.h"
+#include "mesh/sync/admission_sync.h"
 #include "parts.h"
 
 #include <stdio.h>
@@ -24,19 +25,15 @@ static void begin(void)
 
 static void say_load(const char *node, uint32_t count, uint64_t number)
 {
-    struct gv_gossip_load load = {.worker = gv_slice_text(WORKER),
-                                  .count = count,
-                                  .bytes = number,
-                                  .watched_bytes = number / 2,
-                                  .kv_bytes = number,
-                                  .prompt_bytes = number,
-                                  .prompt_tokens = number,
-                                  .learned = {.prefill_bytes = number,
-                                              .prefill_us = number,
-                                              .forecasts = number,
-                                              .predicted = number,
-                                              .reported = number}};
-    store.load_changed(&mesh, node, &load);
+    Mesh__Predictions predictions = MESH__PREDICTIONS__INIT;
+    Mesh__Load load = MESH__LOAD__INIT;
+    load.requests = count;
+    load.streamed_bytes = number / 2;
+    load.queued_bytes = load.kv_bytes = load.prompt_bytes = load.prompt_tokens = number;
+    load.prefill_bytes = load.prefill_us = number;
+    predictions.count = predictions.predicted_tokens = predictions.reported_tokens = number;
+    load.predictions = gv_record_part(&predictions);
+    hear(node, GV_KIND_LOAD, WORKER, &load);
 }
 
 static struct gv_load heard(void)
@@ -78,9 +75,11 @@ static void false_loads_cannot_hide_the_loads_of_other_nodes(void)
 
 static void say_admission(const char *node, uint64_t window, int64_t correction, uint64_t blocks)
 {
-    struct gv_gossip_load load = {.worker = gv_slice_text(WORKER),
-                                  .admission = {window, correction, {blocks, blocks, blocks}}};
-    store.load_changed(&mesh, node, &load);
+    struct gv_swap_record swap = {window, correction, {blocks, blocks, blocks}};
+    Mesh__Admission admission;
+    Mesh__Load load = MESH__LOAD__INIT;
+    load.admission = gv_admission_sync_write(&swap, &admission);
+    hear(node, GV_KIND_LOAD, WORKER, &load);
 }
 
 static struct gv_working_set working_set(void)
@@ -101,8 +100,8 @@ static void corrections_are_added_over_nodes_and_leave_with_them(void)
     CU_ASSERT_EQUAL(working_set().blocks, 100);
     say_admission("liar", 0, INT64_MIN, 0);
     CU_ASSERT_EQUAL(working_set().blocks, 100);
-    gv_remote_state_remove_node(&mesh, "liar");
-    gv_remote_state_remove_node(&mesh, "a");
+    hear("liar", GV_KIND_LOAD, WORKER, NULL);
+    hear("a", GV_KIND_LOAD, WORKER, NULL);
     CU_ASSERT_EQUAL(working_set().blocks, 50);
     say_admission("b", 0, 0, 0);
     CU_ASSERT_EQUAL(working_set().blocks, 0);
@@ -121,7 +120,7 @@ static void traffic_counts_from_the_first_record_of_each_node_on(void)
     CU_ASSERT(sums[GV_TRAFFIC_SENT] == 12 && sums[GV_TRAFFIC_REUSED] == 12);
     say_admission("a", 0, 0, 1); /* it has restarted */
     say_admission("b", 0, 0, UINT64_MAX);
-    gv_remote_state_remove_node(&mesh, "a");
+    hear("a", GV_KIND_LOAD, WORKER, NULL);
     CU_ASSERT(sums[GV_TRAFFIC_SENT] == 12 && sums[GV_TRAFFIC_COMPUTED] == 12);
     close_records();
 }
@@ -137,18 +136,17 @@ static void the_window_that_fell_last_holds_and_outlasts_its_node(void)
     CU_ASSERT_EQUAL(working_set().limit, 600);
     say_admission("liar", UINT64_MAX, 0, 0);
     say_admission("liar", (stamp + 1) << 32, 0, 0);
-    gv_remote_state_remove_node(&mesh, "b");
+    hear("b", GV_KIND_LOAD, WORKER, NULL);
     CU_ASSERT_EQUAL(working_set().limit, 600);
     close_records();
 }
 
 static void say_health(const char *node, const char *worker, uint64_t since_ms)
 {
-    struct gv_gossip_health health = {.worker = gv_slice_text(worker),
-                                      .state = since_ms > 0 ? GV_WORKER_READY : 0,
-                                      .since_ms = since_ms,
-                                      .reason = gv_slice_text("")};
-    store.health_changed(&mesh, node, &health);
+    Mesh__Health health = MESH__HEALTH__INIT;
+    health.state = since_ms > 0 ? MESH__WORKER_STATE__READY : MESH__WORKER_STATE__PENDING;
+    health.since_ms = since_ms;
+    hear(node, GV_KIND_HEALTH, worker, &health);
 }
 
 static size_t opinions(void)
@@ -159,15 +157,9 @@ static size_t opinions(void)
 static void write_record(const char *url, bool deleted)
 {
     struct gv_config config = {.worker_api_key = NULL};
-    struct gv_gossip_worker record = {.url = gv_slice_text(url),
-                                      .deleted = deleted,
-                                      .bootstrap_port = -1,
-                                      .origin = gv_slice_text("x"),
-                                      .runtime = gv_slice_text(""),
-                                      .labels = gv_slice_text("")};
     const struct gv_config *usual = mesh.options.config;
     mesh.options.config = &config;
-    store.worker_changed(&mesh, &record);
+    hear_worker(url, NULL, deleted);
     mesh.options.config = usual;
 }
 
@@ -210,35 +202,38 @@ static void opinions_of_a_worker_are_removed_with_it(void)
 static void a_node_withdraws_its_opinion_of_a_removed_worker(void)
 {
     const struct gv_gossip_options options = {.node = "here", .boot_id = 1, .incarnation = 1};
-    struct gv_gossip_health health = {.worker = gv_slice_text(WORKER),
-                                      .state = GV_WORKER_READY,
-                                      .since_ms = 1000,
-                                      .reason = gv_slice_text("probed")};
+    Mesh__Health health = MESH__HEALTH__INIT;
+    struct gv_node_record record = {
+        .kind = GV_KIND_HEALTH, .key = GV_SLICE(WORKER), .health = &health};
+    health.state = MESH__WORKER_STATE__READY;
+    health.since_ms = 1000;
+    health.reason = gv_record_text("probed");
+    struct gv_slice packed = gv_codec_bytes_in(gv_peer_value(&health));
     begin();
     CU_ASSERT_EQUAL_FATAL(gv_gossip_new(&options, &store, 1, &mesh.gossip), GV_OK);
     write_record(WORKER, false);
-    gv_gossip_set_health(mesh.gossip, &health, gv_mesh_now());
+    gv_gossip_put_own(mesh.gossip, &record, gv_mesh_now());
     gv_worker_records_withdraw_opinions(&mesh);
-    const struct gv_node_state_row *said =
-        gv_node_state_find(&mesh.gossip->records.own, gv_slice_text(WORKER));
+    const struct gv_node_row *said =
+        gv_node_table_find(&mesh.gossip->self->records.table, record.kind, record.key);
     CU_ASSERT_PTR_NOT_NULL_FATAL(said);
-    CU_ASSERT_EQUAL(said->since_ms, 1000);
+    CU_ASSERT(gv_slice_equal(gv_node_value_bytes(said->value), packed));
     write_record(WORKER, true);
     write_record(WORKER, false); /* added again before the opinion was withdrawn */
     gv_worker_records_withdraw_opinions(&mesh);
-    CU_ASSERT_EQUAL(said->since_ms, 1000);
+    CU_ASSERT(gv_slice_equal(gv_node_value_bytes(said->value), packed));
     write_record(WORKER, true);
     gv_worker_records_withdraw_opinions(&mesh);
-    CU_ASSERT_EQUAL(said->since_ms, 0);
-    CU_ASSERT_STRING_EQUAL(said->reason, "");
+    CU_ASSERT_EQUAL(said->value->len, 0);
     gv_gossip_free(mesh.gossip);
     close_records();
 }
 
 static void say_demand(const char *node, uint64_t milli)
 {
-    struct gv_gossip_load load = {.worker = gv_slice_text("tenant:acme"), .bytes = milli};
-    store.load_changed(&mesh, node, &load);
+    Mesh__RateDemand demand = MESH__RATE_DEMAND__INIT;
+    demand.millirequests_per_second = milli;
+    hear(node, GV_KIND_RATE_DEMAND, "acme", &demand);
 }
 
 /* Both sides of the limit of one demand. Nothing is kept of a tenant without demand. */

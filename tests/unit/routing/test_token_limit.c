@@ -467,7 +467,6 @@ static void an_old_node_counts_once_if_it_returns_and_expires_evenly_if_not(void
     CU_ASSERT_DOUBLE_EQUAL(used_at(node, 32000, &told), 400, 0);
     CU_ASSERT_DOUBLE_EQUAL(used_at(node, 62000, &told), 0, 0);
     CU_ASSERT(told.is_departed && told.spent == 0);
-    CU_ASSERT(!told.is_final && used_at(node, 63000, &told) <= 0 && told.is_final);
     gv_token_limiter_free(node);
 }
 

@@ -4,13 +4,15 @@
  */
 #include "routers.h"
 
+#include "mesh/sync/admission_sync.h"
+
 #define CATCH_UP_SWEEPS 20
 #define NOTICE_US       1000 /* a request that a notice wakes looks again within this time */
 #define BEHIND_MS       400 /* between the looks of a request that is not the first, as in the proxy */
 #define BEHIND_LOOKS    20 /* of the first request for one of the others, under --look-ms */
 
 void routers_on_load(void *owner, uint32_t node, uint32_t about, uint32_t worker,
-                     const struct gv_gossip_load *load)
+                     const Mesh__Load *load)
 {
     struct grapevine *grapevine = owner;
     struct router_node *router = &grapevine->routers[node];
@@ -18,14 +20,12 @@ void routers_on_load(void *owner, uint32_t node, uint32_t about, uint32_t worker
         return;
     }
     struct received *received = &router->received[worker];
-    received->count[about] = load->count;
-    received->bytes[about] = load->bytes;
-    received->watched_bytes[about] = load->watched_bytes;
+    received->count[about] = load->requests;
+    received->bytes[about] = load->queued_bytes;
+    received->watched_bytes[about] = load->streamed_bytes;
     received->kv_bytes[about] = load->kv_bytes;
     const struct gv_swapper swapper = gv_placement_swapper(&router->placement);
-    struct gv_swap_record record = {.window = load->admission.window,
-                                    .correction = load->admission.correction};
-    memcpy(record.traffic, load->admission.traffic, sizeof record.traffic);
+    struct gv_swap_record record = gv_admission_sync_read(load->admission);
     gv_swap_apply_record(&swapper, worker, &record, &received->admissions[about],
                          world_now(grapevine->world, node).wall_ms);
     uint32_t count = 0;
@@ -103,15 +103,16 @@ static void publish_loads(struct grapevine *grapevine, uint32_t number)
         has_news = true;
         router->changed[i] = false;
         struct gv_load load = gv_load_get(router->placement.load, i);
-        struct gv_gossip_load record = {
-            .worker = gv_slice_text(world_worker_url(i)),
-            .count = load.own_count,
-            .bytes = load.own_bytes,
-            .watched_bytes = load.own_watched_bytes,
-            .kv_bytes = load.own_kv_bytes,
-            .admission = {.window = swap->window, .correction = swap->correction}};
-        memcpy(record.admission.traffic, swap->traffic, sizeof swap->traffic);
-        gv_gossip_set_load(node->engine, &record, world_now(grapevine->world, number));
+        Mesh__Load value = MESH__LOAD__INIT;
+        Mesh__Admission admission;
+        value.requests = load.own_count;
+        value.queued_bytes = load.own_bytes;
+        value.streamed_bytes = load.own_watched_bytes;
+        value.kv_bytes = load.own_kv_bytes;
+        value.admission = gv_admission_sync_write(swap, &admission);
+        struct gv_node_record record = {
+            .kind = GV_KIND_LOAD, .key = gv_slice_text(world_worker_url(i)), .load = &value};
+        gv_gossip_put_own(node->engine, &record, world_now(grapevine->world, number));
     }
     if (has_news) {
         world_settle(grapevine->world, number);

@@ -184,7 +184,7 @@ bool routers_overflow(struct routed *routed);
 /* router_time.c */
 /** The load of another router has arrived over the mesh. */
 void routers_on_load(void *owner, uint32_t node, uint32_t about, uint32_t worker,
-                     const struct gv_gossip_load *load);
+                     const Mesh__Load *load);
 void routers_on_engine_load(void *state, const struct lab_engine_load *polled);
 /** The time until the next look of a request, for `again_ms` of gv_queues_hold(). */
 uint32_t routers_look_interval_ms(const struct grapevine *grapevine, uint32_t again_ms);

@@ -74,7 +74,7 @@ uint32_t lists_losses(const struct lists *lists, uint32_t i)
     return lists->nodes[i].losses;
 }
 
-const struct gv_gossip_worker *lists_record(const struct lists *lists, uint32_t i, uint32_t worker)
+const struct gv_shared_record *lists_record(const struct lists *lists, uint32_t i, uint32_t worker)
 {
     return gv_gossip_find_engine(lists->world->nodes[i].engine,
                                  gv_slice_text(world_worker_url(worker)));
@@ -91,12 +91,12 @@ static uint32_t description_at(const struct lists *lists, uint32_t i, uint32_t w
 
 /* ---- what the mesh does in the product ---- */
 
-static void put(struct node_state *node, const struct gv_gossip_worker *record)
+static void put(struct node_state *node, const struct gv_shared_record *record)
 {
     struct world_node *at = &node->world->nodes[node->index];
     world_note(node->world, "%s %s %.*s", at->name, record->deleted ? "deletes" : "writes",
-               (int)record->url.len, (const char *)record->url.data);
-    if (gv_gossip_put_worker(at->engine, record, world_now(node->world, node->index)) != GV_OK) {
+               (int)record->key.len, (const char *)record->key.data);
+    if (gv_gossip_put_shared(at->engine, record, world_now(node->world, node->index)) != GV_OK) {
         world_fail(node->world, "%s could not write a worker's record", at->name);
     }
 }
@@ -106,8 +106,10 @@ static void write_worker(void *owner, const char *url)
     struct node_state *node = owner;
     for (uint32_t worker = 0; worker < WORLD_WORKERS; worker++) {
         if (strcmp(url, world_worker_url(worker)) == 0) {
-            put(node, &(struct gv_gossip_worker){.url = gv_slice_text(url),
-                                                 .listed_as = node->told.descriptions[worker]});
+            Mesh__Worker value = MESH__WORKER__INIT;
+            value.listed_as = node->told.descriptions[worker];
+            put(node, &(struct gv_shared_record){
+                          .kind = GV_KIND_WORKER, .key = gv_slice_text(url), .worker = &value});
         }
     }
 }
@@ -116,7 +118,8 @@ static void write_worker(void *owner, const char *url)
 static void remove_worker(void *owner, const char *url, bool is_orphan, uint32_t silent_sources)
 {
     if (!is_orphan || silent_sources == 0) {
-        put(owner, &(struct gv_gossip_worker){.url = gv_slice_text(url), .deleted = true});
+        put(owner, &(struct gv_shared_record){
+                       .kind = GV_KIND_WORKER, .key = gv_slice_text(url), .deleted = true});
     }
 }
 
@@ -166,13 +169,13 @@ static void take_turn(struct lists *lists, struct node_state *node)
 /* ---- checks ---- */
 
 void lists_receive_worker(struct lists *lists, uint32_t i, uint32_t worker,
-                          const struct gv_gossip_worker *record)
+                          const struct gv_shared_record *record)
 {
     if (!record->deleted || worker >= WORLD_WORKERS || lists_record(lists, i, worker) != NULL) {
         return;
     }
     lists->nodes[i].losses += 1;
-    if (record->by_operator) {
+    if (record->worker->by_operator) {
         lists->absent_until_ms[worker] = now_ms(lists) + lists->settle_ms + 2 * LISTS_SPREAD_MS;
     } else if (description_at(lists, i, worker) != 0 &&
                now_ms(lists) >= lists->nodes[i].listed_at_ms[worker] + LISTS_SPREAD_MS) {
@@ -253,9 +256,9 @@ static void check_absent(struct lists *lists, uint32_t worker)
         return;
     }
     for (uint32_t i = 0; i < world->options.node_count; i++) {
-        const struct gv_gossip_worker *record =
+        const struct gv_shared_record *record =
             world_is_up(world, i) ? lists_record(lists, i, worker) : NULL;
-        if (record != NULL && !record->by_operator) {
+        if (record != NULL && !record->worker->by_operator) {
             world_fail(world, "%s still has worker %u, which nobody lists", world->nodes[i].name,
                        worker);
         }
@@ -326,11 +329,12 @@ bool lists_check_end(struct lists *lists)
             most = votes > most ? votes : most;
         }
         for (uint32_t i = 0; i < count; i++) {
-            const struct gv_gossip_worker *record =
+            const struct gv_shared_record *record =
                 world_is_up(world, i) ? lists_record(lists, i, worker) : NULL;
-            bool is_right = record == NULL
-                                ? most == 0 || !world_is_up(world, i)
-                                : most > 0 && votes_for(lists, worker, record->listed_as) == most;
+            bool is_right =
+                record == NULL
+                    ? most == 0 || !world_is_up(world, i)
+                    : most > 0 && votes_for(lists, worker, record->worker->listed_as) == most;
             if (!is_right) {
                 world_fail(world, "at %s, worker %u is not as most nodes list it",
                            world->nodes[i].name, worker);

@@ -35,7 +35,7 @@ struct lists_node *lists_of(struct lists *lists, uint32_t i);
 void lists_run(struct lists *lists, uint64_t ms);
 
 /** The record of a worker at node `i`, which is up; NULL: none, or deleted. */
-const struct gv_gossip_worker *lists_record(const struct lists *lists, uint32_t i, uint32_t worker);
+const struct gv_shared_record *lists_record(const struct lists *lists, uint32_t i, uint32_t worker);
 
 /** How often node `i` has lost a worker. */
 uint32_t lists_losses(const struct lists *lists, uint32_t i);
@@ -45,7 +45,7 @@ void lists_note_cut(struct lists *lists, uint32_t a, uint32_t b);
 
 /** Node `i` has taken a record. */
 void lists_receive_worker(struct lists *lists, uint32_t i, uint32_t worker,
-                          const struct gv_gossip_worker *record);
+                          const struct gv_shared_record *record);
 
 /** Every node has exactly the listed workers, each with a description that no other outvotes. On
  * false, world_fail() has been called. */

@@ -173,9 +173,11 @@ void world_sweep(struct world *world, uint32_t i)
 
 void world_set_load(struct world *world, uint32_t i, uint32_t worker, uint32_t count)
 {
-    struct gv_gossip_load load = {.worker = gv_slice_text(world_worker_url(worker)),
-                                  .count = count};
-    gv_gossip_set_load(world->nodes[i].engine, &load, world_now(world, i));
+    Mesh__Load load = MESH__LOAD__INIT;
+    load.requests = count;
+    struct gv_node_record record = {
+        .kind = GV_KIND_LOAD, .key = gv_slice_text(world_worker_url(worker)), .load = &load};
+    gv_gossip_put_own(world->nodes[i].engine, &record, world_now(world, i));
     world_settle(world, i);
 }
 

@@ -85,14 +85,19 @@ void records_start(struct records *records, uint32_t i)
 static void change_worker(struct world *world, struct gv_prng *prng, uint32_t i)
 {
     uint32_t worker = (uint32_t)gv_prng_below(prng, WORLD_WORKERS);
-    struct gv_gossip_worker record = {.url = gv_slice_text(world_worker_url(worker)),
-                                      .bootstrap_port = -1,
-                                      .deleted = gv_prng_below(prng, 4) == 0,
-                                      .priority = (int32_t)gv_prng_below(prng, 100),
-                                      .cost = 1,
-                                      .models = {gv_slice_text("llama")},
-                                      .model_count = 1};
-    if (gv_gossip_put_worker(world->nodes[i].engine, &record, world_now(world, i)) != GV_OK) {
+    bool deletes = gv_prng_below(prng, 4) == 0;
+    char *model = gv_record_text("llama");
+    Mesh__Worker value = MESH__WORKER__INIT;
+    value.bootstrap_port = -1;
+    value.priority = (int32_t)gv_prng_below(prng, 100);
+    value.cost = 1;
+    value.models = &model;
+    value.n_models = 1;
+    struct gv_shared_record record = {.kind = GV_KIND_WORKER,
+                                      .key = gv_slice_text(world_worker_url(worker)),
+                                      .deleted = deletes,
+                                      .worker = deletes ? NULL : &value};
+    if (gv_gossip_put_shared(world->nodes[i].engine, &record, world_now(world, i)) != GV_OK) {
         world_fail(world, "%s could not write a worker's record", world->nodes[i].name);
     }
 }
@@ -103,9 +108,13 @@ static void change_setting(struct world *world, struct gv_prng *prng, uint32_t i
     bool unsets = gv_prng_below(prng, 4) == 0;
     (void)snprintf(name, sizeof name, "s%u", (unsigned)gv_prng_below(prng, SETTINGS));
     (void)snprintf(value, sizeof value, "%u", (unsigned)gv_prng_below(prng, 1000));
-    enum gv_err err = gv_gossip_put_setting(world->nodes[i].engine, name, unsets ? NULL : value,
-                                            world_now(world, i));
-    if (err != GV_OK && !(unsets && err == GV_ENOTFOUND)) {
+    Mesh__Setting setting = MESH__SETTING__INIT;
+    setting.value = value;
+    struct gv_shared_record record = {.kind = GV_KIND_SETTING,
+                                      .key = gv_slice_text(name),
+                                      .deleted = unsets,
+                                      .setting = unsets ? NULL : &setting};
+    if (gv_gossip_put_shared(world->nodes[i].engine, &record, world_now(world, i)) != GV_OK) {
         world_fail(world, "%s could not set %s", world->nodes[i].name, name);
     }
 }
@@ -125,12 +134,15 @@ void records_change_random(struct records *records, struct gv_prng *prng, uint32
     } else if (kind == 1) {
         change_setting(world, prng, i);
     } else if (kind < 4) {
-        struct gv_gossip_health health = {.worker = gv_slice_text(world_worker_url(worker)),
-                                          .state = (uint8_t)(1 + value % 3),
-                                          .since_ms = world_now(world, i).wall_ms,
-                                          .reason = gv_slice_text("testing")};
-        records->published[i].health[worker] = health.state;
-        gv_gossip_set_health(node->engine, &health, world_now(world, i));
+        Mesh__Health health = MESH__HEALTH__INIT;
+        health.state = (Mesh__WorkerState)(1 + value % 3);
+        health.since_ms = world_now(world, i).wall_ms;
+        health.reason = gv_record_text("testing");
+        struct gv_node_record record = {.kind = GV_KIND_HEALTH,
+                                        .key = gv_slice_text(world_worker_url(worker)),
+                                        .health = &health};
+        records->published[i].health[worker] = (uint8_t)health.state;
+        gv_gossip_put_own(node->engine, &record, world_now(world, i));
     } else {
         records->published[i].load[worker] = value < 2 ? 0 : value;
         world_set_load(world, i, worker, records->published[i].load[worker]);
@@ -178,11 +190,11 @@ static uint64_t hash_of(struct gv_slice text)
 }
 
 void records_receive_worker(struct records *records, uint32_t i, uint32_t worker,
-                            const struct gv_gossip_worker *record)
+                            const struct gv_shared_record *record)
 {
     struct version received = {.version_ms = record->version_ms,
                                .origin = hash_of(record->origin),
-                               .value = record->deleted ? 0 : (uint64_t)record->priority,
+                               .value = record->deleted ? 0 : (uint64_t)record->worker->priority,
                                .deleted = record->deleted};
     if (worker < WORLD_WORKERS) {
         take(records, i, &records->registers[i].workers[worker], received,
@@ -191,15 +203,16 @@ void records_receive_worker(struct records *records, uint32_t i, uint32_t worker
 }
 
 void records_receive_setting(struct records *records, uint32_t i,
-                             const struct gv_gossip_setting *setting)
+                             const struct gv_shared_record *setting)
 {
     struct version received = {.version_ms = setting->version_ms,
-                               .origin = hash_of(gv_slice_text(setting->origin)),
-                               .value = hash_of(gv_slice_text(setting->value)),
+                               .origin = hash_of(setting->origin),
+                               .value = hash_of(gv_slice_text(setting->setting->value)),
                                .deleted = setting->deleted};
-    uint32_t at = world_index(setting->name);
+    uint32_t at = world_index((const char *)setting->key.data);
     if (at < SETTINGS) {
-        take(records, i, &records->registers[i].settings[at], received, setting->name);
+        take(records, i, &records->registers[i].settings[at], received,
+             (const char *)setting->key.data);
     }
 }
 

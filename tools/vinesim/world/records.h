@@ -27,9 +27,9 @@ void records_receive_load(struct records *records, uint32_t i, uint32_t about, u
 void records_receive_health(struct records *records, uint32_t i, uint32_t about, uint32_t worker,
                             uint8_t state);
 void records_receive_worker(struct records *records, uint32_t i, uint32_t worker,
-                            const struct gv_gossip_worker *record);
+                            const struct gv_shared_record *record);
 void records_receive_setting(struct records *records, uint32_t i,
-                             const struct gv_gossip_setting *setting);
+                             const struct gv_shared_record *setting);
 
 /** Within `within_ms` every node has the loads and health of every running node, none of stopped
  * ones, and all have equal workers and settings. On false, world_fail() has been called. */

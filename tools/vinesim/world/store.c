@@ -204,61 +204,56 @@ static void member_changed(void *owner, const struct gv_member *member)
     }
 }
 
-static void load_changed(void *owner, const char *name, const struct gv_gossip_load *load)
+static void load_changed(struct world_node *node, const char *name, struct gv_slice url,
+                         const Mesh__Load *load)
 {
-    struct world_node *node = owner;
     uint32_t about = world_index(name);
     const struct world_workload *workload = node->world->options.workload;
     if (about >= node->world->options.node_count) {
         return;
     }
-    node->load_sum[about] = load->count; /* the sum, as long as only one worker has load */
-    uint32_t worker = worker_index(node->world, load->worker);
+    node->load_sum[about] = load->requests; /* the sum, as long as only one worker has load */
+    uint32_t worker = worker_index(node->world, url);
     if (node->world->records != NULL) {
-        records_receive_load(node->world->records, slot_of(node), about, worker, load->count);
+        records_receive_load(node->world->records, slot_of(node), about, worker, load->requests);
     }
     if (workload != NULL && worker < WORLD_WORKERS_MAX) {
         workload->load_changed(workload->owner, slot_of(node), about, worker, load);
     }
 }
 
-static void notice_heard(void *owner, const char *name, const struct gv_gossip_notice *notice)
+static void node_changed(void *owner, const char *name, const struct gv_node_record *record)
 {
     struct world_node *node = owner;
-    if (node->queues != NULL) {
-        gv_queue_sync_receive(node->queues, name, notice,
-                              world_now(node->world, slot_of(node)).wall_ms);
-    }
-}
-
-static void health_changed(void *owner, const char *name, const struct gv_gossip_health *health)
-{
-    struct world_node *node = owner;
+    struct world *world = node->world;
     uint32_t about = world_index(name);
-    if (node->world->records != NULL && about < node->world->options.node_count) {
-        records_receive_health(node->world->records, slot_of(node), about,
-                               worker_index(node->world, health->worker), health->state);
+    if (record->kind == GV_KIND_LOAD) {
+        load_changed(node, name, record->key, record->load);
+    }
+    if ((record->kind == GV_KIND_QUEUE || record->kind == GV_KIND_KEPT_PLACES) &&
+        node->queues != NULL) {
+        gv_queue_sync_receive(node->queues, name, record, world_now(world, slot_of(node)).wall_ms);
+    }
+    if (record->kind == GV_KIND_HEALTH && world->records != NULL &&
+        about < world->options.node_count) {
+        records_receive_health(world->records, slot_of(node), about,
+                               worker_index(world, record->key), (uint8_t)record->health->state);
     }
 }
 
-static void worker_changed(void *owner, const struct gv_gossip_worker *record)
+static void shared_changed(void *owner, const struct gv_shared_record *record)
 {
     struct world_node *node = owner;
-    if (node->world->records != NULL) {
-        records_receive_worker(node->world->records, slot_of(node),
-                               worker_index(node->world, record->url), record);
+    struct world *world = node->world;
+    if (record->kind == GV_KIND_WORKER && world->records != NULL) {
+        records_receive_worker(world->records, slot_of(node), worker_index(world, record->key),
+                               record);
     }
-    if (node->world->lists != NULL) {
-        lists_receive_worker(node->world->lists, slot_of(node),
-                             worker_index(node->world, record->url), record);
+    if (record->kind == GV_KIND_WORKER && world->lists != NULL) {
+        lists_receive_worker(world->lists, slot_of(node), worker_index(world, record->key), record);
     }
-}
-
-static void setting_changed(void *owner, const struct gv_gossip_setting *setting)
-{
-    struct world_node *node = owner;
-    if (node->world->records != NULL) {
-        records_receive_setting(node->world->records, slot_of(node), setting);
+    if (record->kind == GV_KIND_SETTING && world->records != NULL) {
+        records_receive_setting(world->records, slot_of(node), record);
     }
 }
 
@@ -279,9 +274,6 @@ struct gv_gossip_store world_store(struct world_node *node)
                                     .key_at = key_at,
                                     .key_sums = key_sums,
                                     .member_changed = member_changed,
-                                    .load_changed = load_changed,
-                                    .health_changed = health_changed,
-                                    .notice_heard = notice_heard,
-                                    .worker_changed = worker_changed,
-                                    .setting_changed = setting_changed};
+                                    .node_changed = node_changed,
+                                    .shared_changed = shared_changed};
 }

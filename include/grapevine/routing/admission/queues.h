@@ -194,8 +194,8 @@ struct gv_notice_place {
 };
 
 /* The state of one queue at one node, as it is sent to the other nodes. A notice replaces the
- * previous one for its key. Only `places` are changes rather than state: each is sent once, and
- * belongs to no key. */
+ * previous one for its key. Only `places` are changes rather than state: each is sent once, in a
+ * notice that has no key and nothing else. */
 struct gv_queue_notice {
     char key[GV_KEY_MAX];
     uint32_t waiting[GV_PRIORITY_COUNT]; /* by class; if all are 0, so are the next five members */

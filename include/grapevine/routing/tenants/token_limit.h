@@ -100,7 +100,6 @@ struct gv_token_limiter_report {
      * window. */
     uint64_t expiries;
     bool is_departed; /* the origin is gone, and another node passes its last report on */
-    bool is_final;    /* that has expired, and an earlier sweep has said so; no further one comes */
 };
 
 typedef void (*gv_token_limiter_publish_fn)(void *owner,

@@ -1,10 +1,6 @@
 /* kept_places.c - see kept_places.h. */
 #include "routing/admission/queue/kept_places.h"
 
-/* Places are sent in separate notices under this key. No queue has the key and these notices list
- * no waiting request, so nodes of version 0.3.0 ignore them. */
-#define NOTICE_KEY "places"
-
 struct place {
     struct gv_list age_link, unpublished_link;
     struct gv_notice_place change;
@@ -93,7 +89,7 @@ bool gv_kept_places_make_notice(struct gv_kept_places *places, struct gv_queue_n
     if (gv_list_is_empty(&places->unpublished)) {
         return false;
     }
-    *notice = (struct gv_queue_notice){.key = NOTICE_KEY};
+    *notice = (struct gv_queue_notice){.key = ""};
     while (notice->place_count < GV_NOTICE_PLACES_MAX && !gv_list_is_empty(&places->unpublished)) {
         struct place *place =
             GV_CONTAINER(places->unpublished.next, struct place, unpublished_link);
