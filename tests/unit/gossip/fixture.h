@@ -144,6 +144,52 @@ static inline Mesh__Message *next_sent(uint64_t session, Mesh__Message__BodyCase
     return NULL;
 }
 
+/* A peer connects and sends its State. Its key is its session plus one, and its boot id ten times
+ * that. It announces typed records unless it has the `version` of an old release. The effects of
+ * the connection are dropped. */
+static inline void join(const char *name, uint64_t session, const char *version)
+{
+    struct gv_gossip_options usual = fixture_options;
+    Mesh__State state = MESH__STATE__INIT;
+    if (version != NULL) {
+        fixture_options.features_off = MESH__FEATURE__TYPED_RECORDS;
+        (void)snprintf(fixture_options.version, sizeof fixture_options.version, "%s", version);
+    }
+    connect_peer(name, (uint8_t)(session + 1), 10 * (session + 1), session);
+    fixture_options = usual;
+    state.synced = true;
+    send(session, &GV_MESSAGE(STATE, state, &state));
+    drain();
+}
+
+/* A value of any kind with exactly `len` bytes, at least 5: one field that no version knows. Its
+ * length is written with more bytes than needed, so it would change if it were packed anew. */
+static inline ProtobufCBinaryData padding(size_t len)
+{
+    static uint8_t bytes[GV_GOSSIP_FRAME_MAX] = {0xc2, 0x3e};
+    bytes[2] = (uint8_t)((len - 5) | 0x80);
+    bytes[3] = (uint8_t)((len - 5) >> 7 | 0x80);
+    bytes[4] = (uint8_t)((len - 5) >> 14);
+    return (ProtobufCBinaryData){len, bytes};
+}
+
+/* A text of `len` bytes that ends with this number, if it has room. It holds until the next call.
+ */
+static inline char *key_of(size_t len, uint32_t number)
+{
+    static char key[2 * GV_RECORD_KEY_MAX];
+    (void)snprintf(key, sizeof key, "%0*u", (int)len, (unsigned)number);
+    key[len] = '\0';
+    return key;
+}
+
+static inline void request_state(uint64_t session, uint64_t boot_id)
+{
+    Mesh__StateRequest request = MESH__STATE_REQUEST__INIT;
+    request.boot_id = boot_id;
+    send(session, &GV_MESSAGE(STATE_REQUEST, state_request, &request));
+}
+
 /* The peer of this session sends one record. */
 static inline void send_shared(uint64_t session, Mesh__SharedRecord record)
 {
