@@ -209,7 +209,7 @@ static void merge_record(struct gv_gossip *gossip, struct gv_peer *peer,
     bool is_news =
         is_renewal ||
         !gv_slice_equal(record.packed, gv_node_value_bytes(row != NULL ? row->value : NULL));
-    if (is_news || row == NULL || row->value->lifetime_ms != from->lifetime_ms) {
+    if (is_news || row == NULL || row->value->lifetime_ms != 0 || from->lifetime_ms != 0) {
         row = unpack(gossip, &record) ? keep(gossip, &peer->records.table, row, from) : NULL;
     }
     if (row == NULL) {
