@@ -168,13 +168,14 @@ static bool may_grow(const struct gv_gossip *gossip, const struct gv_node_table 
 
 /* `row` is NULL for a new record. NULL: there is no room. */
 static struct gv_node_row *keep(struct gv_gossip *gossip, struct gv_node_table *table,
-                                struct gv_node_row *row, const Mesh__NodeRecord *from)
+                                struct gv_node_row *row, const Mesh__NodeRecord *from,
+                                uint64_t age_ms)
 {
     size_t before = table->bytes;
     struct gv_node_value *value = NULL;
     if ((row != NULL && from->value.len <= row->value->len) || may_grow(gossip, table)) {
         value = gv_node_value_new(gv_codec_bytes_in(from->value),
-                                  (int64_t)gossip->now.now_ms - from->age_ms, from->lifetime_ms);
+                                  (int64_t)(gossip->now.now_ms - age_ms), from->lifetime_ms);
     }
     if (value != NULL && row == NULL) {
         row = gv_node_table_add(table, (uint32_t)from->kind, gv_slice_text(from->key));
@@ -201,7 +202,8 @@ static void merge_record(struct gv_gossip *gossip, struct gv_peer *peer,
     if (row != NULL && state->sequence <= row->sequence) {
         return;
     }
-    if (from->lifetime_ms != 0 && from->age_ms + delay_ms >= from->lifetime_ms) {
+    uint64_t age_ms = from->age_ms + (from->lifetime_ms != 0 ? delay_ms : 0);
+    if (from->lifetime_ms != 0 && age_ms >= from->lifetime_ms) {
         gossip->counters.notices_late += 1;
         return;
     }
@@ -210,7 +212,8 @@ static void merge_record(struct gv_gossip *gossip, struct gv_peer *peer,
         is_renewal ||
         !gv_slice_equal(record.packed, gv_node_value_bytes(row != NULL ? row->value : NULL));
     if (is_news || row == NULL || row->value->lifetime_ms != 0 || from->lifetime_ms != 0) {
-        row = unpack(gossip, &record) ? keep(gossip, &peer->records.table, row, from) : NULL;
+        row =
+            unpack(gossip, &record) ? keep(gossip, &peer->records.table, row, from, age_ms) : NULL;
     }
     if (row == NULL) {
         gossip->counters.records_refused += 1;

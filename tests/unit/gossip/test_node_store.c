@@ -130,6 +130,16 @@ static uint64_t end_of_record(void)
     return gv_node_value_end_ms(row_of("x", UNKNOWN, "k")->value);
 }
 
+static void the_delay_of_a_message_is_taken_from_the_lifetime(void)
+{
+    begin_with_two_peers();
+    send_at(1, 70000, expiring(0, 5000));
+    CU_ASSERT_EQUAL(end_of_record(), now.now_ms + 5000);
+    send_at(2, 70000 - 1500, expiring(100, 5000));
+    CU_ASSERT_EQUAL(end_of_record(), now.now_ms + 5000 - 1500 - 100);
+    end();
+}
+
 /* The message with the renewal was lost, and all records were requested for that reason. */
 static void a_renewal_counts_when_it_comes_in_a_whole_state(void)
 {
@@ -341,6 +351,7 @@ GV_SUITE("gossip/node_store",
          GV_CASE(unknown_kinds_and_fields_are_relayed_and_served_byte_for_byte),
          GV_CASE(the_age_of_a_record_grows_at_each_relay_until_its_lifetime_is_over),
          GV_CASE(a_record_that_arrives_at_the_end_of_its_lifetime_is_dropped),
+         GV_CASE(the_delay_of_a_message_is_taken_from_the_lifetime),
          GV_CASE(a_renewal_counts_when_it_comes_in_a_whole_state),
          GV_CASE(a_repeated_value_is_news_only_as_a_renewal),
          GV_CASE(a_deletion_wins_over_earlier_changes_and_is_served_for_ten_minutes),
