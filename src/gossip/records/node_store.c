@@ -180,13 +180,13 @@ static struct gv_node_row *keep(struct gv_gossip *gossip, struct gv_node_table *
     if (value != NULL && row == NULL) {
         row = gv_node_table_add(table, (uint32_t)from->kind, gv_slice_text(from->key));
     }
-    if (value == NULL || row == NULL) {
+    if (value != NULL && row != NULL) {
+        gv_node_table_set(table, row, value);
+    } else {
         gv_mem_free(GV_MEM_GOSSIP, value);
-        return NULL;
     }
-    gv_node_table_set(table, row, value);
-    gossip->nodes.bytes = gossip->nodes.bytes - before + table->bytes;
-    return row;
+    gossip->nodes.bytes = gossip->nodes.bytes - before + table->bytes; /* a row may have gone */
+    return value != NULL ? row : NULL;
 }
 
 static void merge_record(struct gv_gossip *gossip, struct gv_peer *peer,

@@ -311,6 +311,27 @@ static void at_the_limit_of_bytes_a_record_may_shrink_but_not_grow(void)
     end();
 }
 
+/* The new record takes the place of a deleted one. */
+static void a_failed_allocation_leaves_the_sum_of_bytes_right(void)
+{
+    size_t used_bytes = gv_mem_used(GV_MEM_GOSSIP);
+    uint64_t refused_count = 0;
+    for (uint64_t nth = 1; nth <= 6; nth++) {
+        Mesh__NodeRecord record = record_of(UNKNOWN, "0", 5);
+        begin_with_two_peers();
+        uint64_t sequence = fill_kinds(1);
+        send_node_record(1, ++sequence, record_of(UNKNOWN, "00000", 0));
+        gv_mem_fail_nth(nth);
+        (void)deliver(1, gv_peer_node_state(++sequence, &record, 1));
+        gv_mem_fail_nth(0);
+        CU_ASSERT_EQUAL(here->nodes.bytes, table_of("x")->bytes);
+        refused_count += refused();
+        end();
+        CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_GOSSIP), used_bytes);
+    }
+    CU_ASSERT_EQUAL(refused_count, 2); /* the value, and the row */
+}
+
 /* It writes a record of each store, and reads its own argument afterwards. */
 static void write_from_inside(void *owner, const char *node, const struct gv_node_record *record)
 {
@@ -361,4 +382,5 @@ GV_SUITE("gossip/node_store",
          GV_CASE(a_node_has_up_to_65536_records_and_all_are_served),
          GV_CASE(the_largest_values_are_served_in_messages_that_fit),
          GV_CASE(at_the_limit_of_bytes_a_record_may_shrink_but_not_grow),
+         GV_CASE(a_failed_allocation_leaves_the_sum_of_bytes_right),
          GV_CASE(a_handler_may_write_records_of_both_stores))
