@@ -137,7 +137,7 @@ static bool is_minor(struct gv_gossip *gossip, const struct gv_kind *kind,
 }
 
 /* Is there nothing new to send? A change that `packed` undoes before it was sent is dropped. */
-static bool is_unchanged(struct gv_node_row *row, struct gv_slice packed)
+static bool is_unchanged(struct gv_node_row *row, struct gv_slice packed, bool is_major)
 {
     if (row == NULL) {
         return packed.len == 0;
@@ -148,7 +148,7 @@ static bool is_unchanged(struct gv_node_row *row, struct gv_slice packed)
         row->next = NULL;
         return true;
     }
-    return row->next != NULL && row->next->lifetime_ms == 0 &&
+    return row->next != NULL && row->next->lifetime_ms == 0 && !is_major &&
            gv_slice_equal(packed, gv_node_value_bytes(row->next));
 }
 
@@ -188,7 +188,7 @@ void gv_gossip_put_own(struct gv_gossip *gossip, const struct gv_node_record *gi
     }
     record.lifetime_ms = given->lifetime_ms != 0 ? given->lifetime_ms : kind->lifetime_ms;
     bool is_notice = record.lifetime_ms != 0 && record.packed.len > 0;
-    if (!is_notice && is_unchanged(row, record.packed)) {
+    if (!is_notice && is_unchanged(row, record.packed, record.is_major)) {
         return;
     }
     if (!write_change(gossip, kind, row, &record)) {

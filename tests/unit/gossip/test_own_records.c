@@ -117,6 +117,17 @@ static void a_forced_change_stays_major_whatever_follows_it(void)
     end();
 }
 
+static void a_minor_change_that_waits_can_be_forced(void)
+{
+    begin_with_a_demand();
+    put_demand("t", 1001, false);
+    put_demand("t", 1001, true);
+    expect_after(PAUSE_MS, "t=1001 | ");
+    put_demand("t", 1001, true);
+    expect_after(1000, "");
+    end();
+}
+
 static void a_change_that_is_undone_in_time_is_not_sent(void)
 {
     for (uint64_t milli = 0; milli <= 2002; milli += 1001) { /* a deletion, minor, and major */
@@ -243,6 +254,7 @@ GV_SUITE("gossip/own_records",
          GV_CASE(a_minor_change_waits_for_a_second_while_others_pass_it),
          GV_CASE(minor_changes_add_up_against_the_value_that_was_sent),
          GV_CASE(a_forced_change_stays_major_whatever_follows_it),
+         GV_CASE(a_minor_change_that_waits_can_be_forced),
          GV_CASE(a_change_that_is_undone_in_time_is_not_sent),
          GV_CASE(urgent_changes_do_not_wait_for_the_pause),
          GV_CASE(held_changes_leave_in_one_message),
