@@ -92,32 +92,34 @@ static inline Mesh__SharedRecord gv_peer_shared_record(uint32_t kind, const char
 }
 
 /* A change of the sender's records, with this number. It holds until the next call. */
-static inline Mesh__Message *gv_peer_node_state(uint64_t sequence, Mesh__NodeRecord *records,
+static inline Mesh__Message *gv_peer_node_state(uint64_t sequence, const Mesh__NodeRecord *records,
                                                 size_t count)
 {
-    static Mesh__NodeRecord *list[GV_MESSAGE_RECORDS_MAX + 1];
+    static Mesh__NodeRecord copies[GV_MESSAGE_RECORDS_MAX + 1], *list[GV_MESSAGE_RECORDS_MAX + 1];
     static Mesh__NodeState state;
     static Mesh__Message message;
     mesh__node_state__init(&state);
     state.sequence = sequence;
     state.records = list;
     for (; state.n_records < count; state.n_records++) {
-        list[state.n_records] = &records[state.n_records];
+        copies[state.n_records] = records[state.n_records];
+        list[state.n_records] = &copies[state.n_records];
     }
     message = GV_MESSAGE(NODE_STATE, node_state, &state);
     return &message;
 }
 
 /* A message with these records. It holds until the next call. */
-static inline Mesh__Message *gv_peer_shared_records(Mesh__SharedRecord *records, size_t count)
+static inline Mesh__Message *gv_peer_shared_records(const Mesh__SharedRecord *records, size_t count)
 {
-    static Mesh__SharedRecord *list[GV_MESSAGE_RECORDS_MAX + 1];
+    static Mesh__SharedRecord copies[GV_MESSAGE_RECORDS_MAX + 1], *list[GV_MESSAGE_RECORDS_MAX + 1];
     static Mesh__SharedRecords body;
     static Mesh__Message message;
     mesh__shared_records__init(&body);
     body.records = list;
     for (; body.n_records < count; body.n_records++) {
-        list[body.n_records] = &records[body.n_records];
+        copies[body.n_records] = records[body.n_records];
+        list[body.n_records] = &copies[body.n_records];
     }
     message = GV_MESSAGE(SHARED_RECORDS, shared_records, &body);
     return &message;

@@ -291,14 +291,13 @@ static void write_record(const Mesh__SharedRecord *from, const struct gv_shared_
     all->worker_list[all->workers.n_workers + all->workers.n_rules] = &old->worker;
     if (record->kind == GV_KIND_MODEL_RULE) {
         write_rule(record->model_rule, old);
-        all->workers.n_rules += 1;
-        return;
-    }
-    old->worker.bootstrap_port = -1;
-    if (record->kind == GV_KIND_WORKER) {
+    } else if (record->kind == GV_KIND_WORKER) {
         write_worker(record->worker, &old->worker);
     }
-    all->workers.n_workers += 1;
+    if (from->deleted || prefix_of(record->kind) != NULL) {
+        old->worker.bootstrap_port = -1;
+    }
+    *(record->kind == GV_KIND_MODEL_RULE ? &all->workers.n_rules : &all->workers.n_workers) += 1;
 }
 
 bool gv_legacy_write_shared(struct gv_arena *arena, const Mesh__SharedRecords *from,
