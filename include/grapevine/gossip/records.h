@@ -136,7 +136,8 @@ void gv_gossip_put_own(struct gv_gossip *gossip, const struct gv_node_record *re
 
 /**
  * Is that pause over since the last notice, which is a record with a lifetime? Then any number of
- * them may be written. An urgent one takes all changes with it that are not minor.
+ * them may be written. An urgent one is never held, and takes all changes with it that are not
+ * minor.
  */
 bool gv_gossip_may_send_notices(const struct gv_gossip *gossip, struct gv_now now);
 

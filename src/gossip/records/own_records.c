@@ -199,7 +199,7 @@ void gv_gossip_put_own(struct gv_gossip *gossip, const struct gv_node_record *gi
         gossip->own.notice_at_ms = now.now_ms;
         gossip->counters.notices_sent += 1;
     }
-    if (kind->is_urgent && gossip->is_holding) {
+    if (kind->is_urgent && gossip->is_holding && !is_notice) {
         gossip->own.sent_at_ms = 0;
     } else if (kind->is_urgent) {
         send_changes(gossip, false);
