@@ -2,16 +2,20 @@
  * fuzz_gossip.c - the gossip engine with arbitrary messages of a peer.
  *
  * The first byte of the input selects a datagram, one session message, or a sequence of messages,
- * each with a length of two bytes. The engine has a session with one member, which sends them. Each
- * input gets a new engine, so that a crash can be reproduced by its input alone. The operation log
- * has only 64 entries, because clearing a large one would take more time than the messages. The
- * decoders are tested by fuzz_codec.c. Notices go on to queues, in which a request waits.
+ * each with a length of two bytes. The engine has a session with one member, which sends them. That
+ * is an old node, unless the byte is 't' for one typed message, or 'T' for a sequence. Each input
+ * gets a new engine, so that a crash can be reproduced by its input alone. The operation log has
+ * only 64 entries, because clearing a large one would take more time than the messages. The
+ * decoders are tested by fuzz_codec.c, and records by fuzz_records.c. Notices go on to queues, in
+ * which a request waits.
  */
 #include "driver.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/gossip/engine.h"
 #include "mesh/sync/queue_sync.h"
 #include "routing/admission/queue/kept_places.h"
+
+#include <mesh.pb-c.h>
 
 static void apply(void *owner, const struct gv_gossip_operation *operation)
 {
@@ -76,7 +80,7 @@ static void drain(struct gv_gossip *gossip)
     }
 }
 
-static struct gv_gossip *make(uint64_t *sum)
+static struct gv_gossip *make(uint64_t *sum, bool is_typed)
 {
     struct gv_gossip_options options = {.node = "a",
                                         .cluster_id = "c",
@@ -98,6 +102,7 @@ static struct gv_gossip *make(uint64_t *sum)
     struct gv_gossip_hello hello = {.node = "b",
                                     .cluster_id = "c",
                                     .boot_id = 2,
+                                    .features = is_typed ? MESH__FEATURE__TYPED_RECORDS : 0,
                                     .incarnation = now.wall_ms,
                                     .gossip_addr = {.family = 4, .ip = {10, 0, 0, 2}, .port = 1}};
     gv_gossip_tick(gossip, now);
@@ -133,7 +138,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
     }
     struct gv_slice rest = gv_slice_of(data + 1, size - 1);
-    struct gv_gossip *gossip = make(&sum);
+    struct gv_gossip *gossip = make(&sum, data[0] == 't' || data[0] == 'T');
     request = (struct gv_queued){.sender = {.weight = 1, .priority = GV_PRIORITY_DEFAULT},
                                  .on_first = on_first,
                                  .fingerprint = 1};
@@ -145,7 +150,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         struct gv_addr from = {.family = 4, .ip = {10, 0, 0, 2}, .port = 1};
         gv_gossip_packet(gossip, &from, "b", rest, now);
         drain(gossip);
-    } else if (data[0] == 'm') {
+    } else if (data[0] == 'm' || data[0] == 't') {
         feed_message(gossip, rest);
     } else {
         feed_messages(gossip, rest);

@@ -16,20 +16,20 @@ fuzz_one() {
     [ $verdict = good ] || tail -n 30 "$log" >&2
 }
 
-# --inputs are for each of codec, packet and session opening; engine and key ring get a tenth of them.
+# --inputs are for each of codec, packet and session opening; engine, records and key ring get a tenth of them.
 main() {
     local inputs=200000 datagrams=10000000 target bad=0
     read_options "inputs datagrams" "$@"
     prepare bench_forge
     tools/setup --bench
-    tools/build fuzz fuzz_codec fuzz_packet fuzz_session fuzz_gossip fuzz_keyring fuzz_request fuzz_http2 fuzz_response fuzz_prompt fuzz_splice fuzz_json fuzz_coding fuzz_sse fuzz_unasked_usage fuzz_continuation fuzz_inquiry >"$scratch/build-fuzz.log" 2>&1 ||
+    tools/build fuzz fuzz_codec fuzz_packet fuzz_session fuzz_gossip fuzz_records fuzz_keyring fuzz_request fuzz_http2 fuzz_response fuzz_prompt fuzz_splice fuzz_json fuzz_coding fuzz_sse fuzz_unasked_usage fuzz_continuation fuzz_inquiry >"$scratch/build-fuzz.log" 2>&1 ||
         { tail -n 20 "$scratch/build-fuzz.log" >&2 && exit 1; }
     machine
     # Two lanes. Session openings are the slowest (each costs scalar multiplications), so both lanes take half of them.
     (
         fuzz_one session 1 $((inputs / 2))
         for target in codec request http2 splice json coding sse unasked_usage continuation inquiry; do fuzz_one "$target" 1 "$inputs"; done
-        fuzz_one keyring 1 $((inputs / 10))
+        for target in records keyring; do fuzz_one "$target" 1 $((inputs / 10)); done
     ) &
     pids+=("$!")
     for target in "session $((inputs - inputs / 2))" "packet $inputs" "response $inputs" "prompt $inputs" "gossip $((inputs / 10))"; do
@@ -37,7 +37,7 @@ main() {
     done
     wait "${pids[-1]}" || true
     printf '%-10s %12s %12s %12s   %s\n' target inputs "per second" "peak MiB" "512 MiB allowed, ASan + UBSan"
-    for target in codec.1 packet.2 session.1 session.2 gossip.2 keyring.1 request.1 http2.1 response.2 prompt.2 splice.1 json.1 sse.1 unasked_usage.1 continuation.1 inquiry.1; do
+    for target in codec.1 packet.2 session.1 session.2 gossip.2 records.1 keyring.1 request.1 http2.1 response.2 prompt.2 splice.1 json.1 sse.1 unasked_usage.1 continuation.1 inquiry.1; do
         cat "$scratch/fuzz.$target.row" || bad=1
     done
     ! grep -q BAD "$scratch"/fuzz.*.row || bad=1
