@@ -1,6 +1,7 @@
 /*
  * Each invariant that vinesim checks is violated on purpose: the check must find it.
  */
+#include "gossip/gossip_internal.h"
 #include "support/suite.h"
 #include "vinesim/world/sealing.h"
 
@@ -27,7 +28,8 @@ static bool all_checks_pass(struct world *world)
     uint64_t took_ms;
     return world_check_converges(world, 5000, &took_ms) && world_check_no_gap(world) &&
            world_check_no_resurrection(world) && world_check_watermarks(world) &&
-           world_check_replay(world) && world_check_caps(world) && world->wrong[0] == '\0';
+           world_check_replay(world) && world_check_caps(world) && world_check_quiet(world, 0) &&
+           world->wrong[0] == '\0';
 }
 
 static bool reports(const struct world *world, const char *what)
@@ -268,6 +270,56 @@ static void young_entries_are_not_evicted(void)
     world_free(world);
 }
 
+/* Node 0 has a record that is dated too far ahead for the others, and sends it again and again. */
+static void repairs_that_never_end_are_found(void)
+{
+    struct world *world = started((struct world_options){.seed = 0});
+    struct gv_shared_record drain = {.kind = GV_KIND_DRAIN, .key = GV_SLICE("http://w")};
+    world->nodes[0].skew_ms = 3 * 24 * 3600 * 1000;
+    CU_ASSERT_EQUAL(gv_gossip_put_shared(world->nodes[0].engine, &drain, world_now(world, 0)),
+                    GV_OK);
+    world_settle(world, 0);
+    CU_ASSERT_FALSE(world_check_quiet(world, 10000));
+    CU_ASSERT(reports(world, "still repair or request"));
+    world_free(world);
+}
+
+static void requests_for_records_count_as_repairs(void)
+{
+    struct world *world = started((struct world_options){.seed = 0});
+    CU_ASSERT_EQUAL(world->state_requests, 0);
+    gv_pull_node_state(world->nodes[1].engine, gv_sessions_at(world->nodes[1].engine, 0), 1);
+    world_settle(world, 1);
+    CU_ASSERT_FALSE(world_check_quiet(world, 0));
+    CU_ASSERT_EQUAL(world->state_requests, 1);
+    world_free(world);
+}
+
+static void a_refused_record_is_found(void)
+{
+    struct world *world = started((struct world_options){.seed = 0});
+    Mesh__KeptPlaces__Place place = MESH__KEPT_PLACES__PLACE__INIT, *list = &place;
+    Mesh__KeptPlaces kept = MESH__KEPT_PLACES__INIT;
+    kept.places = &list;
+    kept.n_places = 1;
+    struct gv_node_record record = {
+        .kind = GV_KIND_KEPT_PLACES, .key = GV_SLICE("it has no key"), .kept_places = &kept};
+    gv_gossip_put_own(world->nodes[2].engine, &record, world_now(world, 2));
+    CU_ASSERT_FALSE(world_check_quiet(world, 0));
+    CU_ASSERT(reports(world, "n02 has counted 0 malformed messages and 1 refused records"));
+    world_free(world);
+}
+
+static void a_malformed_datagram_is_found(void)
+{
+    struct world *world = started((struct world_options){.seed = 0});
+    gv_gossip_packet(world->nodes[1].engine, &world->nodes[0].addr, "n00", gv_slice_text("\xff"),
+                     world_now(world, 1));
+    CU_ASSERT_FALSE(world_check_quiet(world, 0));
+    CU_ASSERT(reports(world, "n01 has counted 1 malformed messages"));
+    world_free(world);
+}
+
 GV_SUITE("sim/checkers", GV_CASE(logs_and_snapshots_deliver_every_operation),
          GV_CASE(young_entries_are_not_evicted),
          GV_CASE(a_cluster_without_faults_passes_all_checks),
@@ -277,6 +329,8 @@ GV_SUITE("sim/checkers", GV_CASE(logs_and_snapshots_deliver_every_operation),
          GV_CASE(an_unpublished_watermark_is_found),
          GV_CASE(an_operation_that_is_not_idempotent_is_found),
          GV_CASE(a_worker_share_and_a_queue_over_their_limits_are_found),
+         GV_CASE(repairs_that_never_end_are_found), GV_CASE(requests_for_records_count_as_repairs),
+         GV_CASE(a_refused_record_is_found), GV_CASE(a_malformed_datagram_is_found),
          GV_CASE(a_falling_incarnation_is_found), GV_CASE(a_false_death_is_found),
          GV_CASE(a_replayed_packet_that_is_accepted_is_found), GV_CASE(hostile_packets_are_refused),
          GV_CASE(of_two_nodes_with_one_identity_the_older_process_stops),

@@ -1,6 +1,6 @@
 /*
- * Loads, health, workers and settings reach all nodes of a simulated cluster, and the checks of
- * vinesim find it when they do not.
+ * Records of all kinds reach all nodes of a simulated cluster, and the checks of vinesim find it
+ * when they do not.
  */
 #include "support/suite.h"
 #include "vinesim/world/records.h"
@@ -9,19 +9,38 @@
 
 #define NODES 4
 
-static struct world *started(uint64_t seed)
+static struct gv_prng prng;
+
+/* `legacy` has a bit for each node that speaks only the old forms. */
+static struct world *started_mixed(uint64_t seed, uint32_t legacy)
 {
     struct world *world = world_new(&(struct world_options){.node_count = NODES, .seed = seed});
     CU_ASSERT_PTR_NOT_NULL_FATAL(world);
     CU_ASSERT_PTR_NOT_NULL_FATAL(records_new(world));
+    for (uint32_t i = 0; i < NODES; i++) {
+        world->nodes[i].is_legacy = (legacy >> i & 1) != 0;
+    }
     world_start_all(world);
     world_run(world, 2000);
-    struct gv_prng prng;
     gv_prng_init(&prng, seed);
     for (uint32_t i = 0; i < 200; i++) {
         records_change_random(world->records, &prng, i % NODES);
         world_run(world, 5);
     }
+    return world;
+}
+
+static struct world *started(uint64_t seed)
+{
+    return started_mixed(seed, 0);
+}
+
+/* Every record has arrived, and all lifetimes are over. */
+static struct world *settled(uint32_t legacy)
+{
+    struct world *world = started_mixed(1, legacy);
+    world_run(world, 4000);
+    CU_ASSERT(records_check(world->records, 0));
     return world;
 }
 
@@ -70,45 +89,126 @@ static void records_of_a_node_declared_dead_arrive_again_at_once(void)
     }
 }
 
-static void a_load_missing_on_one_node_is_found(void)
+/* ---- each invariant is violated on purpose ---- */
+
+/* Node `i` is told of a record that node `about` has not written. */
+static void slip_node_record(struct world *world, uint32_t i, uint32_t about,
+                             const struct record_kind *kind)
 {
-    struct world *world = started(1);
-    records_receive_load(world->records, 0, 1, 3, 77);
-    CU_ASSERT_FALSE(records_check(world->records, 100));
-    CU_ASSERT(reports(world, "n00 has not heard what n01 says"));
-    world_free(world);
+    struct gv_node_record record = {
+        .kind = kind->number, .key = record_key(kind, 0), .packed = GV_SLICE("\x08\x4d")};
+    records_receive_node(world->records, i, about, &record);
 }
 
-static struct gv_shared_record newest_setting(void)
+static void slip_shared_record(struct world *world, uint32_t i, const struct record_kind *kind,
+                               uint64_t version_ms)
 {
-    static const Mesh__Setting value = MESH__SETTING__INIT;
-    return (struct gv_shared_record){.kind = GV_KIND_SETTING,
-                                     .key = gv_slice_text("s0"),
-                                     .origin = gv_slice_text("n01"),
-                                     .version_ms = UINT64_MAX,
-                                     .setting = &value};
+    struct gv_shared_record record = {.kind = kind->number,
+                                      .key = record_key(kind, 0),
+                                      .origin = GV_SLICE("n01"),
+                                      .version_ms = version_ms};
+    records_receive_shared(world->records, i, &record);
+}
+
+static void a_wrong_node_record_of_any_kind_is_found(void)
+{
+    for (uint32_t row = 0; row < RECORD_NODE_KINDS; row++) {
+        struct world *world = settled(1U << 3);
+        slip_node_record(world, 0, 1, &record_node_kinds[row]);
+        CU_ASSERT_FALSE(records_check(world->records, 100));
+        CU_ASSERT(reports(world, "n00 has not heard what n01 says"));
+        CU_ASSERT(reports(world, record_node_kinds[row].name));
+        world_free(world);
+    }
 }
 
 static void an_older_record_that_replaces_a_newer_one_is_found(void)
 {
     struct world *world = started(1);
-    struct gv_shared_record setting = newest_setting();
-    records_receive_setting(world->records, 0, &setting);
+    slip_shared_record(world, 0, &record_shared_kinds[RECORD_ROW_SETTING], UINT64_MAX);
     CU_ASSERT_STRING_EQUAL(world->wrong, "");
-    setting.version_ms -= 1;
-    records_receive_setting(world->records, 0, &setting);
-    CU_ASSERT(reports(world, "older record of s0"));
+    slip_shared_record(world, 0, &record_shared_kinds[RECORD_ROW_SETTING], UINT64_MAX - 1);
+    CU_ASSERT(reports(world, "older record of Setting 0"));
     CU_ASSERT_FALSE(records_check(world->records, 100)); /* the other nodes have another value */
     world_free(world);
 }
 
-static void a_setting_missing_on_one_node_is_found(void)
+static void a_shared_record_of_any_kind_that_one_node_lacks_is_found(void)
 {
-    struct world *world = started(1);
-    struct gv_shared_record setting = newest_setting();
-    records_receive_setting(world->records, 0, &setting);
+    for (uint32_t row = 0; row < RECORD_SHARED_KINDS; row++) {
+        struct world *world = settled(1U << 0);
+        slip_shared_record(world, 2, &record_shared_kinds[row], UINT64_MAX);
+        CU_ASSERT_FALSE(records_check(world->records, 100));
+        CU_ASSERT(reports(world, "and n02 differ in shared records"));
+        CU_ASSERT(reports(world, record_shared_kinds[row].name));
+        world_free(world);
+    }
+}
+
+static void a_value_that_differs_under_one_version_is_found(void)
+{
+    struct world *world = settled(0);
+    for (uint32_t i = 0; i < NODES; i++) {
+        struct gv_shared_record record = {.kind = GV_KIND_WORKER,
+                                          .key = gv_slice_text(world_worker_url(0)),
+                                          .origin = GV_SLICE("n01"),
+                                          .version_ms = UINT64_MAX,
+                                          .packed = gv_slice_text(i == 3 ? "\x08\x01" : "")};
+        records_receive_shared(world->records, i, &record);
+    }
     CU_ASSERT_FALSE(records_check(world->records, 100));
-    CU_ASSERT(reports(world, "differ in records or settings"));
+    CU_ASSERT(reports(world, "n00 and n03 differ in shared records: Worker 0"));
+    world_free(world);
+}
+
+static void a_shared_record_that_all_nodes_have_lost_is_found(void)
+{
+    struct world *world = settled(0);
+    records_pin(world->records);
+    for (uint32_t i = 0; i < NODES; i++) {
+        world_kill(world, i);
+    }
+    world_start_all(world);
+    CU_ASSERT_FALSE(records_check(world->records, 3000));
+    CU_ASSERT(reports(world, "has lost a shared record"));
+    world_free(world);
+}
+
+static void a_new_kind_at_a_legacy_node_is_found(void)
+{
+    struct world *world = settled(1U << 3);
+    slip_node_record(world, 3, 1, &record_node_kinds[RECORD_ROW_UNKNOWN_NODE]);
+    CU_ASSERT(reports(world, "n03 got a record that it cannot have"));
+    world_free(world);
+    world = settled(1U << 3);
+    slip_shared_record(world, 3, &record_shared_kinds[RECORD_ROW_UNKNOWN_SHARED], UINT64_MAX);
+    CU_ASSERT(reports(world, "n03 got a record that it cannot have"));
+    world_free(world);
+}
+
+static void a_record_that_ends_early_or_late_is_found(void)
+{
+    struct world *world = settled(0);
+    records_write_each_kind(world->records, &prng, 1);
+    CU_ASSERT(records_check_lifetimes(world->records));
+
+    records_write_each_kind(world->records, &prng, 1);
+    world_run(world, 50);
+    records_receive_node(world->records, 0, 1,
+                         &(struct gv_node_record){.kind = GV_KIND_KEPT_PLACES});
+    CU_ASSERT_FALSE(records_check_lifetimes(world->records));
+    CU_ASSERT(reports(world, "n00 has not heard what n01 says: KeptPlaces"));
+    world_free(world);
+
+    world = settled(0);
+    records_write_each_kind(world->records, &prng, 1);
+    world_run(world, 50);
+    gv_gossip_forget_key(world->nodes[0].engine, GV_KIND_KEPT_PLACES,
+                         gv_slice_text("")); /* no end comes */
+    uint64_t began_us = world->now_us;
+    CU_ASSERT_FALSE(records_check_lifetimes(world->records));
+    CU_ASSERT(world->now_us > began_us + GV_NOTICE_LIFETIME_MS * 1000);
+    CU_ASSERT(reports(world, "n00 has not heard what n01 says: KeptPlaces"));
     world_free(world);
 }
 
@@ -129,7 +229,11 @@ static void a_repeated_prompt_is_touched_on_all_nodes(void)
 
 GV_SUITE("sim/records", GV_CASE(records_reach_all_nodes_and_loads_vanish_with_their_node),
          GV_CASE(records_of_a_node_declared_dead_arrive_again_at_once),
-         GV_CASE(a_load_missing_on_one_node_is_found),
+         GV_CASE(a_wrong_node_record_of_any_kind_is_found),
          GV_CASE(an_older_record_that_replaces_a_newer_one_is_found),
-         GV_CASE(a_setting_missing_on_one_node_is_found),
+         GV_CASE(a_shared_record_of_any_kind_that_one_node_lacks_is_found),
+         GV_CASE(a_value_that_differs_under_one_version_is_found),
+         GV_CASE(a_shared_record_that_all_nodes_have_lost_is_found),
+         GV_CASE(a_new_kind_at_a_legacy_node_is_found),
+         GV_CASE(a_record_that_ends_early_or_late_is_found),
          GV_CASE(a_repeated_prompt_is_touched_on_all_nodes))

@@ -89,7 +89,7 @@ static bool inject_restart(struct fault_injector *injector, uint32_t i, uint32_t
     uint32_t before = injector->world->up_count;
     world_heal(injector->world);
     for (uint32_t at = 0; at < injector->node_count; at++) {
-        world_start(injector->world, at);
+        releases_start(&injector->releases, at);
     }
     return injector->world->up_count > before;
 }
@@ -156,9 +156,11 @@ static const struct fault faults[] = {{"cut", SIM_FAULT_CUT, inject_cut},
                                       {"twin", SIM_FAULT_TWIN, inject_twin},
                                       {"records", SIM_RECORDS, NULL},
                                       {"few", SIM_FEW_SEEDS, NULL},
-                                      {"mixed", SIM_MIXED, NULL}};
+                                      {"mixed", SIM_MIXED, NULL},
+                                      {"old", SIM_OLD, NULL},
+                                      {"all", SIM_ALL, NULL}};
 #define NAME_COUNT (sizeof faults / sizeof faults[0])
-_Static_assert(SIM_FAULTS == (1 << SIM_FAULT_COUNT) - 1 && NAME_COUNT == 18,
+_Static_assert(SIM_FAULTS == (1 << SIM_FAULT_COUNT) - 1 && NAME_COUNT == 20,
                "faults come first, each at the index of its bit");
 
 void faults_inject(struct fault_injector *injector)
@@ -200,8 +202,8 @@ static uint32_t bit_of(const char *name, size_t len)
 bool faults_parse(const char *text, uint32_t *bits)
 {
     uint32_t found = 0;
-    if (strcmp(text, "all") == 0 || strcmp(text, "none") == 0) {
-        *bits = text[0] == 'a' ? SIM_ALL : 0;
+    if (strcmp(text, "none") == 0) {
+        *bits = 0;
         return true;
     }
     while (*text != '\0') {

@@ -4,7 +4,7 @@
 #ifndef VINESIM_FAULTS_H
 #define VINESIM_FAULTS_H
 
-#include "world.h"
+#include "releases.h"
 
 enum sim_fault {
     SIM_FAULT_CUT = 1 << 0,       /* sessions are reset, messages on their way are lost */
@@ -24,10 +24,11 @@ enum sim_fault {
     SIM_FAULT_TWIN = 1 << 14,     /* a second process starts with the name and key of a node */
     SIM_FAULTS = (1 << 15) - 1,
     /* variations of a run that are not faults */
-    SIM_RECORDS = 1 << 15,   /* loads, health, workers and settings change; prompts recur */
+    SIM_RECORDS = 1 << 15,   /* records of all kinds change; prompts recur */
     SIM_FEW_SEEDS = 1 << 16, /* in half of the runs a node has two seeds, not all nodes */
     SIM_MIXED = 1 << 17,     /* each run has only some of the faults; a quarter has no loss */
-    SIM_ALL = (1 << 18) - 1
+    SIM_ALL = (1 << 18) - 1,
+    SIM_OLD = 1 << 18 /* nodes have two releases (releases.h); only when it is named */
 };
 #define SIM_FAULT_COUNT 15
 
@@ -36,6 +37,7 @@ struct fault_injector {
     struct gv_prng prng; /* apart from the world's, so that faults do not change the network */
     uint32_t enabled;    /* enum sim_fault, or-ed; at least one bit of SIM_FAULTS to inject */
     uint32_t node_count; /* at least 2 */
+    struct releases releases;
     /* How often each fault, by its bit, had an effect. A fault that is a property of the whole run
      * (duplicate, evict, overrun, corrupt) counts 1 if the run has it. */
     uint64_t injected[SIM_FAULT_COUNT];
@@ -47,7 +49,7 @@ void faults_inject(struct fault_injector *injector);
 /** Count a fault that is a property of the whole run. */
 void faults_note_property(struct fault_injector *injector, uint32_t bit, bool has);
 
-/** Parse "cut,partition,...", "all" or "none". False: an unknown name. */
+/** Parse "cut,partition,...", in which "all" may stand, or "none". False: an unknown name. */
 bool faults_parse(const char *text, uint32_t *bits);
 
 /** The name of the fault with bit `i`. */

@@ -87,9 +87,10 @@ static const struct flag flags[] = {
      .real = &given.sim.loss, .max = 0.5},
     {"--faults LIST",
      "all (default), none, or some of cut, partition, oneway, crash, restart, pause, duplicate, "
-     "evict, overrun, corrupt, hostile, slow, clock, disk, twin; and besides: records (loads, "
-     "opinions, workers' records and settings change), few (a node may know two seeds only), mixed "
-     "(each run has some of the faults, a quarter of them no loss)",
+     "evict, overrun, corrupt, hostile, slow, clock, disk, twin; and besides: records (records "
+     "of all kinds change), few (a node may know two seeds only), mixed (each run has some of the "
+     "faults, a quarter of them no loss). Only if named, as in all,old: old (some nodes speak as "
+     "0.4.0 and may join late; restarts upgrade nodes and roll them back)",
      .text = &given.faults, .read = read_faults, .takes = "all, none, or names between commas"},
     {"--pauses",
      "instead of faults: at any moment 1 % of the nodes stand still for 2 s; any death fails the "

@@ -3,6 +3,7 @@
  */
 #include "sim_run.h"
 
+#include "gossip/overlay/neighbours.h"
 #include "list_changes.h"
 #include "world/records.h"
 
@@ -27,6 +28,8 @@
 #define LOSSLESS_ONE_IN     4       /* mixed runs have no loss */
 #define REPEATS_ONE_IN      4       /* steps have a recurring prompt */
 #define RECORDS_MS          10000   /* until all records have arrived, also over a stuck session */
+#define QUIET_MS            10000   /* from agreement until the last repair */
+#define LAST_WRITERS        3
 #define RARE                (SIM_FAULT_CLOCK | SIM_FAULT_SLOW) /* tries may differ for long after them */
 
 struct sim {
@@ -132,7 +135,7 @@ static struct world *make_world(const struct sim_options *options, struct sim *s
     faults->node_count = least == 0 ? most : least + draw(sim, most - least + 1);
     faults->enabled = (options->faults & SIM_MIXED) != 0 ? draw_faults(&sim->extra, options->faults)
                                                          : options->faults;
-    faults->enabled &= options->lists ? LIST_CHANGES_FAULTS : SIM_ALL;
+    faults->enabled &= options->lists ? LIST_CHANGES_FAULTS : SIM_ALL | SIM_OLD;
     uint32_t has = faults->enabled;
     made.node_count = faults->node_count;
     made.loss = draw_loss(options, sim);
@@ -158,6 +161,10 @@ static struct world *make_world(const struct sim_options *options, struct sim *s
     struct world *world = world_new(&made);
     bool has_records = (has & SIM_RECORDS) != 0 && !options->pauses;
     faults->world = world;
+    faults->releases.world = world;
+    if (world != NULL && (has & SIM_OLD) != 0 && !options->pauses) {
+        releases_mix(&faults->releases, seed, (uint64_t)options->seconds * 1000);
+    }
     return world == NULL || (has_records && records_new(world) == NULL) ? NULL : world;
 }
 
@@ -185,7 +192,7 @@ static void end_faults(struct sim *sim)
         bool is_down = world_holders(world, i, NULL) == 0;
         bool is_seed = world->options.knows_few && i % (sim->faults.node_count / 2) == 0;
         if (is_down && (draw(sim, 100) < RESTART_SHARE_PCT || is_seed)) {
-            world_start(world, i);
+            releases_start(&sim->faults.releases, i);
         }
     }
     world_note(world, "the weather stops");
@@ -223,6 +230,37 @@ static bool settle_watermarks(struct world *world)
     return world_check_converges(world, CONVERGE_MS, &took_ms);
 }
 
+static uint64_t records_ms(const struct sim *sim)
+{
+    bool may_relay = sim->faults.node_count > GV_DIRECT_MEMBERS_MAX;
+    return sim->faults.releases.is_mixed && may_relay ? RECORDS_REPEAT_MS : RECORDS_MS;
+}
+
+/* Records with a lifetime have ended by now, so that only new ones show that they arrive. */
+static bool check_new_records(struct sim *sim)
+{
+    struct records *records = sim->world->records;
+    for (uint32_t i = 0; i < LAST_WRITERS; i++) {
+        uint32_t node = (uint32_t)gv_prng_below(&sim->extra, sim->faults.node_count);
+        records_write_each_kind(records, &sim->extra, node);
+    }
+    return records_check_lifetimes(records) && records_check(records, records_ms(sim));
+}
+
+/* An upgrade loses no shared record, and afterwards the new kinds are everywhere. */
+static bool check_upgrade(struct sim *sim)
+{
+    struct world *world = sim->world;
+    uint64_t took_ms;
+    if (world->up_count > 1) {
+        records_pin(world->records);
+    }
+    releases_upgrade_all(&sim->faults.releases);
+    return records_check(world->records, records_ms(sim)) &&
+           world_check_converges(world, CONVERGE_MS, &took_ms) && world_check_no_gap(world) &&
+           world_check_quiet(world, QUIET_MS);
+}
+
 static void check_invariants(struct sim *sim, struct sim_result *result)
 {
     struct world *world = sim->world;
@@ -237,11 +275,15 @@ static void check_invariants(struct sim *sim, struct sim_result *result)
     }
     bool good = world_check_converges(world, within_ms, &more_ms);
     result->converged_ms = clocks_ms + more_ms;
-    good = good && (world->records == NULL || records_check(world->records, RECORDS_MS));
+    good = good && (world->records == NULL || records_check(world->records, records_ms(sim)));
     good = good && world_check_no_gap(world) && world_check_no_resurrection(world) &&
            world_check_watermarks(world) && world_check_replay(world);
     good = good && settle_watermarks(world) && world_check_caps(world) &&
            world_check_watermarks(world);
+    good = good && world_check_quiet(world, QUIET_MS);
+    if (good && world->records != NULL) {
+        good = check_new_records(sim) && (!sim->faults.releases.is_mixed || check_upgrade(sim));
+    }
     result->failed = !good || world->wrong[0] != '\0';
 }
 
@@ -267,7 +309,7 @@ static void report(struct world *world, struct sim_result *result)
 
 static void run_operations(struct sim *sim, const struct sim_options *options)
 {
-    world_start_all(sim->world);
+    releases_start_first(&sim->faults.releases);
     world_run(sim->world, options->pauses ? UNDISTURBED_MS : 500);
     for (uint32_t ms = 0; ms < options->seconds * 1000; ms += STEP_MS) {
         if (!options->pauses || ms % PAUSES_OPERATION_MS == 0) {
@@ -278,6 +320,7 @@ static void run_operations(struct sim *sim, const struct sim_options *options)
         } else if ((sim->faults.enabled & SIM_FAULTS) != 0 && draw(sim, FAULT_ONE_IN) == 0) {
             faults_inject(&sim->faults);
         }
+        releases_step(&sim->faults.releases, STEP_MS);
         world_run(sim->world, STEP_MS);
         check_clocks(sim, ms);
     }
@@ -302,6 +345,7 @@ void sim_run(const struct sim_options *options, uint64_t seed, struct sim_result
     }
     check_invariants(&sim, result);
     memcpy(result->injected, sim.faults.injected, sizeof result->injected);
+    result->releases = sim.faults.releases.counts;
     report(sim.world, result);
     result->operations += change_count;
     world_free(sim.world);

@@ -16,6 +16,7 @@ struct tally {
     uint64_t done, failed, operations, false_deaths, events;
     struct slow_seed slowest[SLOW_SEEDS]; /* the slowest first */
     uint64_t injected[SIM_FAULT_COUNT];
+    struct release_counts releases;
     struct gv_hist converged;
 };
 

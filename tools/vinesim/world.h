@@ -86,8 +86,9 @@ struct world_node {
     struct world *world;
     char name[GV_NODE_NAME_MAX];
     struct gv_addr addr;
-    struct gv_gossip *engine; /* owned; NULL: down */
-    struct gv_tries *tries;   /* owned; NULL: down */
+    struct gv_gossip *engine;           /* owned; NULL: down */
+    struct gv_tries *tries;             /* owned; NULL: down */
+    const struct world_node *sole_peer; /* borrowed; see world_confine(); NULL: any */
     struct gv_queues *queues; /* borrowed, set by the user; they get notices; may be NULL */
     uint64_t boot_id, incarnation;
     uint64_t tick_at_us; /* time of the tick that is in the queue */
@@ -101,6 +102,7 @@ struct world_node {
     uint32_t keys;        /* identities used so far: one more for each lost state directory */
     uint64_t bytes_per_s; /* limit of each of its sessions; 0: none */
     bool draining;
+    bool is_legacy; /* it speaks only the forms of releases up to 0.4.0; set while it is down */
     enum gv_member_status sees[WORLD_NODES_MAX]; /* its view of the others */
     uint64_t sees_at_us[WORLD_NODES_MAX];
     uint64_t sees_incarnation[WORLD_NODES_MAX];
@@ -121,7 +123,7 @@ struct world_operation {
 struct world {
     struct world_options options;
     struct sealing *sealing; /* owned; NULL: bytes travel in plain text */
-    struct records *records; /* owned; NULL: records about workers are not checked */
+    struct records *records; /* owned; NULL: records are not checked */
     struct lists *lists;     /* owned; NULL: nodes list no workers */
     struct gv_prng prng;
     uint64_t now_us;
@@ -143,6 +145,7 @@ struct world {
     uint32_t twin_of;          /* the node that slot `node_count` duplicates, while that is up */
     uint64_t queue_peak_bytes; /* the most that waited for one session's link */
     uint64_t session_bytes, packet_bytes, session_messages, packets;
+    uint64_t state_requests; /* for all records of a node */
     char lines[WORLD_TRACE_LINES][WORLD_LINE_BYTES];
     uint64_t line_count;
     char wrong[WORLD_LINE_BYTES]; /* the first invariant that was violated; "": none */
@@ -184,6 +187,10 @@ bool world_start_twin(struct world *world, uint32_t i);
 uint32_t world_holders(const struct world *world, uint32_t i, uint32_t *slot);
 /** Node `i` loses its state directory: its key and its incarnation. False: it is running. */
 bool world_lose_disk(struct world *world, uint32_t i);
+/** Roll node `i`, which is down, back to release 0.4.0, or upgrade it. */
+void world_set_legacy(struct world *world, uint32_t i, bool is_legacy);
+/** Does a legacy node run? */
+bool world_has_legacy_node(const struct world *world);
 /** Set the wall clock of node `i` wrong by so much; 0: right again. */
 void world_set_clock(struct world *world, uint32_t i, int32_t wrong_by_ms);
 /** The product's check of once a second: when a clock that was wrong is right again, the stamps of
@@ -197,6 +204,8 @@ uint32_t world_slots(const struct world *world);
 void world_pause(struct world *world, uint32_t i, uint64_t ms);
 /** Reset every session between the two nodes; messages on their way are lost. */
 void world_cut(struct world *world, uint32_t a, uint32_t b);
+/** From here on, node `i` has sessions only with `peer`. Its datagrams still reach all nodes. */
+void world_confine(struct world *world, uint32_t i, uint32_t peer);
 /** Drop (datagrams) or hold back (connections) everything from `a` to `b`, or stop doing so. */
 void world_block(struct world *world, uint32_t a, uint32_t b, bool blocked);
 /** Unblock all directions. */
@@ -262,5 +271,8 @@ bool world_check_watermarks(struct world *world);
 /** No trie, worker's share or session queue exceeds its limit. Valid when all nodes have swept, at
  * least WORLD_SETTLED_MS after the last insert. */
 bool world_check_caps(struct world *world);
+/** No node has ever refused a record, or counted a malformed message without a cause. Within
+ * `within_ms` a time begins in which none does so, or repairs or requests anything. */
+bool world_check_quiet(struct world *world, uint64_t within_ms);
 
 #endif

@@ -307,3 +307,54 @@ bool world_check_caps(struct world *world)
     }
     return true;
 }
+
+/* A repair follows two digests that differ, and a request is repeated after two seconds. */
+#define QUIET_MS       3000
+#define QUIET_CHECK_MS 250
+
+static uint64_t count_repairs(const struct world *world)
+{
+    uint64_t count = world->state_requests;
+    for (uint32_t i = 0; i < world_slots(world); i++) {
+        struct gv_gossip_counters counters = world_counters(world, i);
+        count += counters.repairs + counters.ranges_sent + counters.ranges_pulled +
+                 counters.snapshots_sent + counters.operations_mended + counters.malformed;
+    }
+    return count;
+}
+
+/* A node also counts an incarnation from a clock that is a day ahead as malformed, and a datagram
+ * from its twin. A malformed message of a session fails the run in any case. */
+static bool has_refused_nothing(struct world *world)
+{
+    bool had_twin = world->nodes[world->options.node_count].generation > 0;
+    bool has_cause = had_twin || world->clocks_were_wrong;
+    for (uint32_t i = 0; i < world_slots(world); i++) {
+        struct gv_gossip_counters counters = world_counters(world, i);
+        if ((counters.malformed > 0 && !has_cause) || counters.records_refused > 0) {
+            world_fail(world, "%s has counted %llu malformed messages and %llu refused records",
+                       world->nodes[i].name, (unsigned long long)counters.malformed,
+                       (unsigned long long)counters.records_refused);
+            return false;
+        }
+    }
+    return true;
+}
+
+bool world_check_quiet(struct world *world, uint64_t within_ms)
+{
+    uint64_t count = count_repairs(world);
+    for (uint64_t ms = 0, since_ms = 0; ms < since_ms + QUIET_MS;) {
+        world_run(world, QUIET_CHECK_MS);
+        ms += QUIET_CHECK_MS;
+        uint64_t before = count;
+        count = count_repairs(world);
+        since_ms = count != before ? ms : since_ms;
+        if (since_ms > within_ms) {
+            world_fail(world, "after %u ms nodes still repair or request something",
+                       (unsigned)within_ms);
+            return false;
+        }
+    }
+    return has_refused_nothing(world);
+}

@@ -8,6 +8,8 @@
 #include "lists.h"
 #include "sealing.h"
 
+#include "gossip/codec.h"
+
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>
@@ -191,12 +193,20 @@ static void report_queue(struct world *world, uint64_t number)
     }
 }
 
+/* A message begins with the number of its body, as a varint with the wire type in three bits. */
+static bool is_state_request(struct gv_slice bytes)
+{
+    const uint32_t tag = (uint32_t)MESH__MESSAGE__BODY_STATE_REQUEST << 3 | 2;
+    return bytes.len >= 2 && bytes.data[0] == (0x80 | (tag & 0x7f)) && bytes.data[1] == tag >> 7;
+}
+
 static void send_message(struct world *world, uint32_t from, const struct gv_effect *effect)
 {
     uint64_t connection = effect->session - 1;
     uint32_t end = end_of(&world->connections[connection], from, world->nodes[from].generation);
     world->session_bytes += effect->bytes.len;
     world->session_messages += 1;
+    world->state_requests += is_state_request(effect->bytes);
     if (end == 2) {
         return;
     }
@@ -312,7 +322,9 @@ static void finish_connect(struct world *world, uint32_t from, uint32_t to)
         push_connect(world, from, to, callee->paused_until_us);
         return;
     }
-    if (lost || callee->engine == NULL) {
+    bool is_refused = (caller->sole_peer != NULL && caller->sole_peer != callee) ||
+                      (callee->sole_peer != NULL && callee->sole_peer != caller);
+    if (lost || is_refused || callee->engine == NULL) {
         gv_gossip_closed(caller->engine, 0, &callee->addr, false, world_now(world, from));
         world_settle(world, from);
         return;
@@ -500,6 +512,16 @@ void world_cut(struct world *world, uint32_t a, uint32_t b)
                 pipe->last_at_us = 0;
                 enqueue(world, at * 2 + side, message);
             }
+        }
+    }
+}
+
+void world_confine(struct world *world, uint32_t i, uint32_t peer)
+{
+    world->nodes[i].sole_peer = &world->nodes[peer];
+    for (uint32_t other = 0; other < world->options.node_count; other++) {
+        if (other != i && other != peer) {
+            world_cut(world, i, other);
         }
     }
 }

@@ -3,38 +3,50 @@
  */
 #include "records.h"
 
+#include "gossip/overlay/neighbours.h"
+#include "gossip/records/kinds.h"
+#include "grapevine/base/assert.h"
 #include "grapevine/base/map.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#define SETTINGS  4 /* names: "s0" to "s3" */
-#define COUNT_MAX 6 /* requests in flight; a third of all loads are 0 */
-#define CHECK_MS  50
+#define CHECK_MS       50
+#define DELETES_ONE_IN 4
+#define SHARED_ONE_IN  4
+#define ARRIVAL_MS     1500 /* a minor change waits for a second */
+#define EXPIRY_MS      1100 /* nodes look for expired records once a second */
+#define VALUE_BYTES    65536
 
-/* Load and health of all workers as one node publishes them, or as another has received them. 0:
- * no record. */
-struct worker_state {
-    uint32_t load[WORLD_WORKERS];
-    uint8_t health[WORLD_WORKERS];
+/* The hashes of the records of one node, as it wrote them or another received them. 0: none. */
+struct node_values {
+    uint16_t hashes[RECORD_NODE_KINDS][RECORD_KEYS];
 };
 
-/* The version of a worker's record or a setting that a node has. */
+/* The version of a shared record that a node has. */
 struct version {
     uint64_t version_ms, origin, value; /* hashes */
     bool deleted;
 };
 
-struct node_registers {
-    struct version workers[WORLD_WORKERS];
-    struct version settings[SETTINGS];
+struct registers {
+    struct version versions[RECORD_SHARED_KINDS][RECORD_KEYS];
+};
+
+struct slot {
+    struct node_values written;
+    uint64_t ends_at_us[RECORD_NODE_KINDS][RECORD_KEYS]; /* 0: no lifetime */
+    uint64_t list_version;
+    struct registers shared;
+    uint32_t group; /* the first slot that typed sessions connect it with */
 };
 
 struct records {
-    struct world *world;              /* borrowed */
-    struct worker_state *published;   /* owned; by slot */
-    struct worker_state *received;    /* owned; by slot, then by number in the name */
-    struct node_registers *registers; /* owned; by slot */
+    struct world *world;          /* borrowed */
+    struct slot *slots;           /* owned */
+    struct node_values *received; /* owned; by slot, then by number in the name */
+    struct gv_arena value;
+    struct registers pinned;
 };
 
 struct records *records_new(struct world *world)
@@ -45,10 +57,10 @@ struct records *records_new(struct world *world)
         return NULL;
     }
     records->world = world;
-    records->published = calloc(slots, sizeof *records->published);
+    records->slots = calloc(slots, sizeof *records->slots);
     records->received = calloc(slots * world->options.node_count, sizeof *records->received);
-    records->registers = calloc(slots, sizeof *records->registers);
-    if (records->published == NULL || records->received == NULL || records->registers == NULL) {
+    gv_arena_init(&records->value, GV_MEM_GOSSIP, VALUE_BYTES);
+    if (records->slots == NULL || records->received == NULL) {
         records_free(records);
         return NULL;
     }
@@ -59,236 +71,346 @@ struct records *records_new(struct world *world)
 void records_free(struct records *records)
 {
     if (records != NULL) {
-        free(records->published);
+        gv_arena_deinit(&records->value);
+        free(records->slots);
         free(records->received);
-        free(records->registers);
         free(records);
     }
 }
 
-static struct worker_state *received_from(struct records *records, uint32_t i, uint32_t about)
+static struct node_values *received_from(struct records *records, uint32_t i, uint32_t about)
 {
     return &records->received[(size_t)i * records->world->options.node_count + about];
 }
 
 void records_start(struct records *records, uint32_t i)
 {
-    records->published[i] = (struct worker_state){.load = {0}};
-    records->registers[i] = (struct node_registers){.workers = {{0}}};
+    records->slots[i] = (struct slot){.group = i};
     memset(received_from(records, i, 0), 0,
            records->world->options.node_count * sizeof *records->received);
 }
 
-/* ---- publishing --------------------------------------------------------------------------------
- */
+/* ---- writing ---- */
 
-static void change_worker(struct world *world, struct gv_prng *prng, uint32_t i)
+static bool can_write(const struct world *world, uint32_t i, const struct record_kind *kind)
 {
-    uint32_t worker = (uint32_t)gv_prng_below(prng, WORLD_WORKERS);
-    bool deletes = gv_prng_below(prng, 4) == 0;
-    char *model = gv_record_text("llama");
-    Mesh__Worker value = MESH__WORKER__INIT;
-    value.bootstrap_port = -1;
-    value.priority = (int32_t)gv_prng_below(prng, 100);
-    value.cost = 1;
-    value.models = &model;
-    value.n_models = 1;
-    struct gv_shared_record record = {.kind = GV_KIND_WORKER,
-                                      .key = gv_slice_text(world_worker_url(worker)),
-                                      .deleted = deletes,
-                                      .worker = deletes ? NULL : &value};
-    if (gv_gossip_put_shared(world->nodes[i].engine, &record, world_now(world, i)) != GV_OK) {
-        world_fail(world, "%s could not write a worker's record", world->nodes[i].name);
-    }
+    const struct world_node *node = &world->nodes[i];
+    return node->engine != NULL && node->paused_until_us <= world->now_us &&
+           (!node->is_legacy || record_has_old_form(kind));
 }
 
-static void change_setting(struct world *world, struct gv_prng *prng, uint32_t i)
-{
-    char name[8], value[16];
-    bool unsets = gv_prng_below(prng, 4) == 0;
-    (void)snprintf(name, sizeof name, "s%u", (unsigned)gv_prng_below(prng, SETTINGS));
-    (void)snprintf(value, sizeof value, "%u", (unsigned)gv_prng_below(prng, 1000));
-    Mesh__Setting setting = MESH__SETTING__INIT;
-    setting.value = value;
-    struct gv_shared_record record = {.kind = GV_KIND_SETTING,
-                                      .key = gv_slice_text(name),
-                                      .deleted = unsets,
-                                      .setting = unsets ? NULL : &setting};
-    if (gv_gossip_put_shared(world->nodes[i].engine, &record, world_now(world, i)) != GV_OK) {
-        world_fail(world, "%s could not set %s", world->nodes[i].name, name);
-    }
-}
-
-void records_change_random(struct records *records, struct gv_prng *prng, uint32_t i)
+static void write_shared(struct records *records, struct gv_prng *prng, uint32_t i, uint32_t row,
+                         bool deletes)
 {
     struct world *world = records->world;
-    struct world_node *node = &world->nodes[i];
-    uint32_t worker = (uint32_t)gv_prng_below(prng, WORLD_WORKERS);
-    uint32_t kind = (uint32_t)gv_prng_below(prng, 16);
-    uint32_t value = (uint32_t)gv_prng_below(prng, COUNT_MAX);
-    if (node->engine == NULL || node->paused_until_us > world->now_us) {
+    const struct record_kind *kind = &record_shared_kinds[row];
+    if (!can_write(world, i, kind)) {
         return;
     }
-    if (kind == 0) {
-        change_worker(world, prng, i);
-    } else if (kind == 1) {
-        change_setting(world, prng, i);
-    } else if (kind < 4) {
-        Mesh__Health health = MESH__HEALTH__INIT;
-        health.state = (Mesh__WorkerState)(1 + value % 3);
-        health.since_ms = world_now(world, i).wall_ms;
-        health.reason = gv_record_text("testing");
-        struct gv_node_record record = {.kind = GV_KIND_HEALTH,
-                                        .key = gv_slice_text(world_worker_url(worker)),
-                                        .health = &health};
-        records->published[i].health[worker] = (uint8_t)health.state;
-        gv_gossip_put_own(node->engine, &record, world_now(world, i));
-    } else {
-        records->published[i].load[worker] = value < 2 ? 0 : value;
-        world_set_load(world, i, worker, records->published[i].load[worker]);
+    gv_arena_reset(&records->value);
+    struct gv_shared_record record = {
+        .kind = kind->number,
+        .key = record_key(kind, (uint32_t)gv_prng_below(prng, RECORD_KEYS)),
+        .deleted = deletes};
+    record.value = deletes ? NULL : record_value_random(kind, &records->value, prng);
+    if (gv_gossip_put_shared(world->nodes[i].engine, &record, world_now(world, i)) != GV_OK) {
+        world_fail(world, "%s could not write a %s", world->nodes[i].name, kind->name);
     }
     world_settle(world, i);
 }
 
-/* ---- receiving ---------------------------------------------------------------------------------
- */
-
-void records_receive_load(struct records *records, uint32_t i, uint32_t about, uint32_t worker,
-                          uint32_t count)
+/* `prng` draws the value; NULL: the record is deleted. */
+static void write_own(struct records *records, uint32_t i, uint32_t row, uint32_t key_number,
+                      struct gv_prng *prng)
 {
-    if (worker < WORLD_WORKERS) {
-        received_from(records, i, about)->load[worker] = count;
+    struct world *world = records->world;
+    struct slot *slot = &records->slots[i];
+    const struct record_kind *kind = &record_node_kinds[row];
+    bool is_list = kind->number == GV_KIND_WORKER_LIST; /* a node never takes its list back */
+    if (!can_write(world, i, kind) || (is_list && prng == NULL)) {
+        return;
+    }
+    gv_arena_reset(&records->value);
+    struct gv_node_record record = {.kind = kind->number,
+                                    .key = record_key(kind, key_number),
+                                    .lifetime_ms = record_lifetime_ms(kind)};
+    void *value = prng != NULL ? record_value_random(kind, &records->value, prng) : NULL;
+    if (is_list) {
+        ((Mesh__WorkerList *)value)->version = ++slot->list_version;
+    }
+    record.value = value;
+    struct gv_slice packed;
+    bool is_packed = gv_kind_pack(&records->value, record.value, &packed);
+    GV_ASSERT(is_packed);
+    uint32_t key = record_key_number(record.key);
+    slot->written.hashes[row][key] = record_value_hash(kind->number, packed);
+    slot->ends_at_us[row][key] =
+        record.lifetime_ms != 0 ? world->now_us + (uint64_t)record.lifetime_ms * 1000 : 0;
+    gv_gossip_put_own(world->nodes[i].engine, &record, world_now(world, i));
+    world_settle(world, i);
+}
+
+void records_change_random(struct records *records, struct gv_prng *prng, uint32_t i)
+{
+    bool deletes = gv_prng_below(prng, DELETES_ONE_IN) == 0;
+    if (gv_prng_below(prng, SHARED_ONE_IN) == 0) {
+        write_shared(records, prng, i, (uint32_t)gv_prng_below(prng, RECORD_SHARED_KINDS), deletes);
+    } else {
+        uint32_t row = (uint32_t)gv_prng_below(prng, RECORD_NODE_KINDS);
+        write_own(records, i, row, (uint32_t)gv_prng_below(prng, RECORD_KEYS),
+                  deletes ? NULL : prng);
     }
 }
 
-void records_receive_health(struct records *records, uint32_t i, uint32_t about, uint32_t worker,
-                            uint8_t state)
+void records_write_each_kind(struct records *records, struct gv_prng *prng, uint32_t i)
 {
-    if (worker < WORLD_WORKERS) {
-        received_from(records, i, about)->health[worker] = state;
+    for (uint32_t row = 0; row < RECORD_SHARED_KINDS; row++) {
+        write_shared(records, prng, i, row, false);
+    }
+    for (uint32_t row = 0; row < RECORD_NODE_KINDS; row++) {
+        write_own(records, i, row, (uint32_t)gv_prng_below(prng, RECORD_KEYS), prng);
     }
 }
 
-/* The record of `what` at node `i` is replaced. A node whose clock was wrong may date its records
- * anew, and then an older one may win. */
-static void take(struct records *records, uint32_t i, struct version *known,
-                 struct version received, const char *what)
+void records_delete_own(struct records *records, uint32_t i)
 {
+    for (uint32_t at = 0; at < RECORD_NODE_KINDS * RECORD_KEYS; at++) {
+        write_own(records, i, at / RECORD_KEYS, at % RECORD_KEYS, NULL);
+    }
+}
+
+/* ---- receiving ---- */
+
+static uint32_t row_of(const struct record_kind *kinds, uint32_t count, uint32_t number)
+{
+    uint32_t row = 0;
+    while (row < count && kinds[row].number != number) {
+        row += 1;
+    }
+    return row;
+}
+
+/* false: nobody writes such a record, or node `i` cannot have it. */
+static bool is_expected(struct records *records, uint32_t i, const struct record_kind *kind,
+                        uint32_t key)
+{
+    const struct world_node *node = &records->world->nodes[i];
+    if (kind == NULL || key >= RECORD_KEYS || (node->is_legacy && !record_has_old_form(kind))) {
+        world_fail(records->world, "%s got a record that it cannot have", node->name);
+        return false;
+    }
+    return true;
+}
+
+void records_receive_node(struct records *records, uint32_t i, uint32_t about,
+                          const struct gv_node_record *record)
+{
+    uint32_t row = row_of(record_node_kinds, RECORD_NODE_KINDS, record->kind);
+    uint32_t key = record_key_number(record->key);
+    if (is_expected(records, i, row < RECORD_NODE_KINDS ? &record_node_kinds[row] : NULL, key)) {
+        received_from(records, i, about)->hashes[row][key] =
+            record_value_hash(record->kind, record->packed);
+    }
+}
+
+/* A node whose clock was wrong may date its records anew, and then an older one may win. */
+void records_receive_shared(struct records *records, uint32_t i,
+                            const struct gv_shared_record *record)
+{
+    static const uint64_t secret[2] = {17, 19};
+    uint32_t row = row_of(record_shared_kinds, RECORD_SHARED_KINDS, record->kind);
+    uint32_t key = record_key_number(record->key);
+    if (!is_expected(records, i, row < RECORD_SHARED_KINDS ? &record_shared_kinds[row] : NULL,
+                     key)) {
+        return;
+    }
+    struct version *known = &records->slots[i].shared.versions[row][key];
+    struct version received = {.version_ms = record->version_ms,
+                               .origin = gv_siphash(secret, record->origin),
+                               .value = gv_siphash(secret, record->packed),
+                               .deleted = record->deleted};
     bool is_newer = received.version_ms > known->version_ms ||
                     (received.version_ms == known->version_ms && received.origin != known->origin);
     if (!is_newer && !records->world->clocks_were_wrong) {
-        world_fail(records->world, "%s took an older record of %s", records->world->nodes[i].name,
-                   what);
+        world_fail(records->world, "%s took an older record of %s %u",
+                   records->world->nodes[i].name, record_shared_kinds[row].name, key);
     }
     *known = received;
 }
 
-static uint64_t hash_of(struct gv_slice text)
-{
-    static const uint64_t secret[2] = {17, 19};
-    return gv_siphash(secret, text);
-}
+/* ---- checking node records ---- */
 
-void records_receive_worker(struct records *records, uint32_t i, uint32_t worker,
-                            const struct gv_shared_record *record)
+static void end_lifetimes(struct slot *slot, uint64_t now_us)
 {
-    struct version received = {.version_ms = record->version_ms,
-                               .origin = hash_of(record->origin),
-                               .value = record->deleted ? 0 : (uint64_t)record->worker->priority,
-                               .deleted = record->deleted};
-    if (worker < WORLD_WORKERS) {
-        take(records, i, &records->registers[i].workers[worker], received,
-             world_worker_url(worker));
+    for (uint32_t row = 0; row < RECORD_NODE_KINDS; row++) {
+        for (uint32_t key = 0; key < RECORD_KEYS; key++) {
+            if (slot->ends_at_us[row][key] != 0 && now_us >= slot->ends_at_us[row][key]) {
+                slot->written.hashes[row][key] = 0;
+            }
+        }
     }
 }
 
-void records_receive_setting(struct records *records, uint32_t i,
-                             const struct gv_shared_record *setting)
+/* Does node `i` have the records of node `about` as they were written? */
+static bool has_heard(struct records *records, uint32_t i, uint32_t about, bool has_legacy_relay,
+                      bool reports)
 {
-    struct version received = {.version_ms = setting->version_ms,
-                               .origin = hash_of(setting->origin),
-                               .value = hash_of(gv_slice_text(setting->setting->value)),
-                               .deleted = setting->deleted};
-    uint32_t at = world_index((const char *)setting->key.data);
-    if (at < SETTINGS) {
-        take(records, i, &records->registers[i].settings[at], received,
-             (const char *)setting->key.data);
+    static const struct node_values nothing = {.hashes = {{0}}};
+    struct world *world = records->world;
+    uint32_t slot;
+    bool is_held = world_holders(world, about, &slot) > 0;
+    bool may_lack =
+        world->nodes[i].is_legacy || (has_legacy_relay && is_held && !world->nodes[slot].is_legacy);
+    const struct node_values *written = is_held ? &records->slots[slot].written : &nothing;
+    const struct node_values *received = received_from(records, i, about);
+    for (uint32_t row = 0; row < RECORD_NODE_KINDS; row++) {
+        const struct record_kind *kind = &record_node_kinds[row];
+        if (memcmp(written->hashes[row], received->hashes[row], sizeof written->hashes[row]) != 0 &&
+            (record_has_old_form(kind) || !may_lack)) {
+            if (reports) {
+                world_fail(world, "%s has not heard what %s says: %s", world->nodes[i].name,
+                           world->nodes[about].name, kind->name);
+            }
+            return false;
+        }
     }
+    return true;
 }
 
-/* ---- checking ----------------------------------------------------------------------------------
- */
+/* With `reports` the first difference is a violation. */
+static bool has_node_records(struct records *records, bool reports)
+{
+    struct world *world = records->world;
+    bool has_legacy_relay =
+        world->options.node_count > GV_DIRECT_MEMBERS_MAX && world_has_legacy_node(world);
+    for (uint32_t i = 0; i < world_slots(world); i++) {
+        end_lifetimes(&records->slots[i], world->now_us);
+    }
+    for (uint32_t i = 0; i < world_slots(world); i++) {
+        for (uint32_t j = 0; world_is_up(world, i) && j < world->options.node_count; j++) {
+            bool is_own = strcmp(world->nodes[i].name, world->nodes[j].name) == 0;
+            if (!is_own && !has_heard(records, i, j, has_legacy_relay, reports)) {
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
+/* ---- checking shared records ---- */
+
+static void find_groups(struct records *records)
+{
+    const struct world *world = records->world;
+    for (uint32_t i = 0; i < world_slots(world); i++) {
+        records->slots[i].group = i;
+    }
+    for (size_t at = 0; at < world->connection_count; at++) {
+        const struct world_pipe *ends = world->connections[at].end;
+        uint32_t a = records->slots[ends[0].node].group, b = records->slots[ends[1].node].group;
+        bool joins = a != b && ends[0].open && ends[1].open &&
+                     !world->nodes[ends[0].node].is_legacy && !world->nodes[ends[1].node].is_legacy;
+        for (uint32_t i = 0; joins && i < world_slots(world); i++) {
+            if (records->slots[i].group == (a < b ? b : a)) {
+                records->slots[i].group = a < b ? a : b;
+            }
+        }
+    }
+}
 
 /* Deleted records are garbage collected, at different times when clocks differ, so a deleted record
  * equals one that does not exist. */
-static bool is_same(const struct version *a, const struct version *b, size_t count)
+static bool are_absent(const struct version *a, const struct version *b)
 {
-    for (size_t i = 0; i < count; i++) {
-        bool are_absent =
-            (a[i].deleted || a[i].version_ms == 0) && (b[i].deleted || b[i].version_ms == 0);
-        if (!are_absent && (a[i].deleted != b[i].deleted || a[i].version_ms != b[i].version_ms ||
-                            a[i].origin != b[i].origin || a[i].value != b[i].value)) {
-            return false;
-        }
-    }
-    return true;
+    return (a->deleted || a->version_ms == 0) && (b->deleted || b->version_ms == 0);
 }
 
-/* The first node whose loads and health node `i` does not have as they were published; UINT32_MAX:
- * none. */
-static uint32_t find_difference(struct records *records, uint32_t i)
+static bool is_same(const struct version *a, const struct version *b)
 {
-    static const struct worker_state nothing = {.load = {0}};
-    const struct world *world = records->world;
-    for (uint32_t j = 0; j < world->options.node_count; j++) {
-        uint32_t slot;
-        bool is_own = strcmp(world->nodes[i].name, world->nodes[j].name) == 0;
-        bool is_held = world_holders(world, j, &slot) > 0;
-        const struct worker_state *published = is_held ? &records->published[slot] : &nothing;
-        if (!is_own && memcmp(published, received_from(records, i, j), sizeof *published) != 0) {
-            return j;
-        }
-    }
-    return UINT32_MAX;
+    return are_absent(a, b) || (a->deleted == b->deleted && a->version_ms == b->version_ms &&
+                                a->origin == b->origin && a->value == b->value);
 }
 
-/* Have all nodes received everything? With `reports` the first difference is a violation. */
-static bool is_received(struct records *records, bool reports)
+/* Does node `i` have the records of one kind that node `other` has, and none older than pinned? */
+static bool has_kind(struct records *records, uint32_t i, uint32_t other, uint32_t row,
+                     bool reports)
 {
     struct world *world = records->world;
-    uint32_t first = UINT32_MAX;
-    for (uint32_t i = 0; i < world_slots(world); i++) {
-        if (!world_is_up(world, i)) {
-            continue;
-        }
-        first = first == UINT32_MAX ? i : first;
-        const struct node_registers *a = &records->registers[first], *b = &records->registers[i];
-        bool differs = !is_same(a->workers, b->workers, WORLD_WORKERS) ||
-                       !is_same(a->settings, b->settings, SETTINGS);
-        uint32_t about = find_difference(records, i);
+    bool is_owed = record_has_old_form(&record_shared_kinds[row]) || !world_has_legacy_node(world);
+    for (uint32_t key = 0; key < RECORD_KEYS; key++) {
+        const struct version *own = &records->slots[i].shared.versions[row][key];
+        const struct version *pinned = &records->pinned.versions[row][key];
+        bool differs = !is_same(own, &records->slots[other].shared.versions[row][key]);
+        bool is_lost = is_owed && own->version_ms < pinned->version_ms && !are_absent(own, pinned);
         if (reports && differs) {
-            world_fail(world, "%s and %s differ in records or settings", world->nodes[first].name,
-                       world->nodes[i].name);
-        } else if (reports && about != UINT32_MAX) {
-            world_fail(world, "%s has not heard what %s says of workers", world->nodes[i].name,
-                       world->nodes[about].name);
+            world_fail(world, "%s and %s differ in shared records: %s %u", world->nodes[other].name,
+                       world->nodes[i].name, record_shared_kinds[row].name, key);
+        } else if (reports && is_lost) {
+            world_fail(world, "%s has lost a shared record: %s %u", world->nodes[i].name,
+                       record_shared_kinds[row].name, key);
         }
-        if (differs || about != UINT32_MAX) {
+        if (differs || is_lost) {
             return false;
         }
     }
     return true;
+}
+
+static bool has_shared_records(struct records *records, bool reports)
+{
+    struct world *world = records->world;
+    bool is_mixed = world_has_legacy_node(world);
+    uint32_t first = UINT32_MAX;
+    find_groups(records);
+    for (uint32_t i = 0; i < world_slots(world); i++) {
+        first = first == UINT32_MAX && world_is_up(world, i) ? i : first;
+        for (uint32_t row = 0; world_is_up(world, i) && row < RECORD_SHARED_KINDS; row++) {
+            bool is_everywhere = !is_mixed || record_has_old_form(&record_shared_kinds[row]);
+            uint32_t other = is_everywhere ? first : records->slots[i].group;
+            if (!has_kind(records, i, other, row, reports)) {
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
+void records_pin(struct records *records)
+{
+    for (uint32_t i = 0; i < world_slots(records->world); i++) {
+        for (uint32_t at = 0; at < RECORD_SHARED_KINDS * RECORD_KEYS; at++) {
+            uint32_t row = at / RECORD_KEYS, key = at % RECORD_KEYS;
+            const struct version *own = &records->slots[i].shared.versions[row][key];
+            if (world_is_up(records->world, i) &&
+                own->version_ms > records->pinned.versions[row][key].version_ms) {
+                records->pinned.versions[row][key] = *own;
+            }
+        }
+    }
 }
 
 bool records_check(struct records *records, uint64_t within_ms)
 {
     struct world *world = records->world;
     uint64_t end_us = world->now_us + within_ms * 1000;
-    while (!is_received(records, world->now_us >= end_us)) {
-        if (world->now_us >= end_us) {
+    for (;;) {
+        bool is_late = world->now_us >= end_us;
+        if (has_shared_records(records, is_late) && has_node_records(records, is_late)) {
+            return true;
+        }
+        if (is_late) {
             return false;
         }
         world_run(world, CHECK_MS);
     }
-    return true;
+}
+
+bool records_check_lifetimes(struct records *records)
+{
+    world_run(records->world, ARRIVAL_MS);
+    if (!has_node_records(records, true)) {
+        return false;
+    }
+    world_run(records->world, GV_NOTICE_LIFETIME_MS - ARRIVAL_MS + EXPIRY_MS);
+    return has_node_records(records, true);
 }

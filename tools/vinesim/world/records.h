@@ -1,38 +1,53 @@
 /*
- * records.h - checks the records that nodes exchange besides operations: loads, health, workers and
- * settings. It remembers what each node published and what each received, and compares.
+ * records.h - writes records of every kind, and checks them. It remembers what each node wrote and
+ * what each received, and compares.
  *
- * Loads and health belong to the node that reports them and vanish with it. Records of workers and
- * settings belong to the cluster and are last-writer-wins registers: a node must never go back to
- * an older one.
+ * Node records vanish with their node, or at the end of their lifetime. Shared records are
+ * last-writer-wins registers: a node must never go back to an older one.
+ *
+ * A kind without an old form never reaches a legacy node. Its shared records must be equal on nodes
+ * that typed sessions connect. Its node records must be on all other nodes, unless the mesh relays
+ * and has a legacy node, which may stand anywhere in the tree.
  */
 #ifndef VINESIM_RECORDS_H
 #define VINESIM_RECORDS_H
 
-#include "world_internal.h"
+#include "record_values.h"
+
+/* Records that a legacy relay has dropped are repeated every 30 s, and then have to spread. */
+#define RECORDS_REPEAT_MS 33000
 
 /** Attach the checks to a world that has not started yet, which owns them from here on. NULL: out
  * of memory. */
 struct records *records_new(struct world *world);
 void records_free(struct records *records);
 
-/** Node `i` has started anew: it has published and received nothing. */
+/** Node `i` has started anew: it has written and received nothing. */
 void records_start(struct records *records, uint32_t i);
-/** Node `i` publishes one random change: mostly a load, sometimes health, a worker or a setting. */
+/** Node `i` writes or deletes one record, of any kind that its release can have. */
 void records_change_random(struct records *records, struct gv_prng *prng, uint32_t i);
+/** Node `i` writes one record of each such kind. */
+void records_write_each_kind(struct records *records, struct gv_prng *prng, uint32_t i);
+/** Node `i` deletes all its node records but its list. */
+void records_delete_own(struct records *records, uint32_t i);
 
 /* Node `i` received a record. */
-void records_receive_load(struct records *records, uint32_t i, uint32_t about, uint32_t worker,
-                          uint32_t count);
-void records_receive_health(struct records *records, uint32_t i, uint32_t about, uint32_t worker,
-                            uint8_t state);
-void records_receive_worker(struct records *records, uint32_t i, uint32_t worker,
+void records_receive_node(struct records *records, uint32_t i, uint32_t about,
+                          const struct gv_node_record *record);
+void records_receive_shared(struct records *records, uint32_t i,
                             const struct gv_shared_record *record);
-void records_receive_setting(struct records *records, uint32_t i,
-                             const struct gv_shared_record *setting);
 
-/** Within `within_ms` every node has the loads and health of every running node, none of stopped
- * ones, and all have equal workers and settings. On false, world_fail() has been called. */
+/** The newest shared records that running nodes have now must not be lost from here on. Kinds
+ * without an old form may be missing while a legacy node runs. */
+void records_pin(struct records *records);
+
+/* When a check returns false, world_fail() has been called. */
+
+/** Within `within_ms` every node has the node records of every running node, and none that has
+ * ended; and all have equal shared records. */
 bool records_check(struct records *records, uint64_t within_ms);
+/** Node records that were written just now are everywhere before a lifetime is over, and those with
+ * a lifetime are gone after it. */
+bool records_check_lifetimes(struct records *records);
 
 #endif

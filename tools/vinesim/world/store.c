@@ -1,6 +1,6 @@
 /*
  * store.c - the callbacks of a node's gossip engine: operations for the tries, and changes of
- * members, loads, health, workers and settings. See world.h.
+ * members and records. See world.h.
  */
 #include "lists.h"
 #include "records.h"
@@ -214,9 +214,6 @@ static void load_changed(struct world_node *node, const char *name, struct gv_sl
     }
     node->load_sum[about] = load->requests; /* the sum, as long as only one worker has load */
     uint32_t worker = worker_index(node->world, url);
-    if (node->world->records != NULL) {
-        records_receive_load(node->world->records, slot_of(node), about, worker, load->requests);
-    }
     if (workload != NULL && worker < WORLD_WORKERS_MAX) {
         workload->load_changed(workload->owner, slot_of(node), about, worker, load);
     }
@@ -234,10 +231,8 @@ static void node_changed(void *owner, const char *name, const struct gv_node_rec
         node->queues != NULL) {
         gv_queue_sync_receive(node->queues, name, record, world_now(world, slot_of(node)).wall_ms);
     }
-    if (record->kind == GV_KIND_HEALTH && world->records != NULL &&
-        about < world->options.node_count) {
-        records_receive_health(world->records, slot_of(node), about,
-                               worker_index(world, record->key), (uint8_t)record->health->state);
+    if (world->records != NULL && about < world->options.node_count) {
+        records_receive_node(world->records, slot_of(node), about, record);
     }
 }
 
@@ -245,15 +240,11 @@ static void shared_changed(void *owner, const struct gv_shared_record *record)
 {
     struct world_node *node = owner;
     struct world *world = node->world;
-    if (record->kind == GV_KIND_WORKER && world->records != NULL) {
-        records_receive_worker(world->records, slot_of(node), worker_index(world, record->key),
-                               record);
+    if (world->records != NULL) {
+        records_receive_shared(world->records, slot_of(node), record);
     }
     if (record->kind == GV_KIND_WORKER && world->lists != NULL) {
         lists_receive_worker(world->lists, slot_of(node), worker_index(world, record->key), record);
-    }
-    if (record->kind == GV_KIND_SETTING && world->records != NULL) {
-        records_receive_setting(world->records, slot_of(node), record);
     }
 }
 

@@ -9,6 +9,7 @@
 #include "records.h"
 #include "sealing.h"
 
+#include "gossip/codec.h"
 #include "grapevine/base/map.h"
 #include "grapevine/base/mem.h"
 
@@ -181,6 +182,10 @@ static void make_engine(struct world *world, uint32_t i)
     options.boot_id = node->boot_id;
     options.incarnation = node->incarnation;
     options.block_bytes = 64;
+    if (node->is_legacy) {
+        options.features_off |= MESH__FEATURE__TYPED_RECORDS;
+        memcpy(options.version, "0.4.0", sizeof "0.4.0");
+    }
     if (options.batch_cache_bytes == 0 && world->options.node_count > WORLD_SMALL) {
         options.batch_cache_bytes = BATCH_CACHE_BYTES_LARGE;
     }
@@ -232,7 +237,8 @@ void world_start(struct world *world, uint32_t i)
         records_start(world->records, i);
     }
     world->up_count += 1;
-    world_note(world, "%s starts, life %u", node->name, node->generation);
+    world_note(world, "%s starts, life %u%s", node->name, node->generation,
+               node->is_legacy ? ", as 0.4.0" : "");
     struct gv_addr seeds[WORLD_SMALL];
     uint32_t count = world->options.node_count;
     uint32_t seed_count = count <= WORLD_SMALL ? count : SEEDS_OF_LARGE;

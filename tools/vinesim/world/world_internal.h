@@ -15,7 +15,7 @@ enum world_event_kind {
     WORLD_DRAIN     /* a sender's queue may be shorter; number: 2 * connection + end */
 };
 
-/** The number in the name of a node or a setting: 7 for "n07". */
+/** The number in the name of a node: 7 for "n07". */
 uint32_t world_index(const char *name);
 /** Add these bytes, and the time, to the hash of the run. */
 void world_hash(struct world *world, const void *bytes, size_t len);
