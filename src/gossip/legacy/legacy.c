@@ -17,6 +17,21 @@ void gv_legacy_deinit(struct gv_gossip *gossip)
     gv_arena_deinit(&gossip->legacy.arena);
 }
 
+/* The features of a node are known only to its neighbours, but its version is known to all. */
+static bool has_old_release(const struct gv_gossip *gossip)
+{
+    static const char *const releases[] = {"0.1.0", "0.2.0", "0.3.0", "0.4.0"};
+    for (uint32_t i = 0; i < gv_members_count(gossip); i++) {
+        const struct gv_member *member = &gv_members_at(gossip, i)->member;
+        for (size_t j = 0; j < sizeof releases / sizeof releases[0]; j++) {
+            if (member->status <= GV_MEMBER_SUSPECT && strcmp(member->version, releases[j]) == 0) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 /* ---- digests ---- */
 
 /* The old hashes take a walk over all records, so they are computed only after a change. */
@@ -39,10 +54,11 @@ uint64_t gv_legacy_records_digest(struct gv_gossip *gossip)
     struct gv_shared_hashes typed;
     gv_shared_store_hashes(gossip, &typed);
     uint64_t sum = old_hashes(gossip, &typed).workers;
+    uint64_t newer = 0;
     for (size_t i = 0; i < typed.count; i++) {
-        sum += gv_legacy_knows(typed.hashes[i].kind) ? 0 : typed.hashes[i].hash;
+        newer += gv_legacy_knows(typed.hashes[i].kind) ? 0 : typed.hashes[i].hash;
     }
-    return sum;
+    return newer != 0 && !has_old_release(gossip) ? sum + newer : sum;
 }
 
 /* The digest gets this node's own hash for each kind on which the peer agrees or has no say, and
@@ -169,21 +185,6 @@ bool gv_legacy_send(struct gv_gossip *gossip, const struct gv_peer_session *sess
 }
 
 /* ---- old members ---- */
-
-/* The features of a node are known only to its neighbours, but its version is known to all. */
-static bool has_old_release(const struct gv_gossip *gossip)
-{
-    static const char *const releases[] = {"0.1.0", "0.2.0", "0.3.0", "0.4.0"};
-    for (uint32_t i = 0; i < gv_members_count(gossip); i++) {
-        const struct gv_member *member = &gv_members_at(gossip, i)->member;
-        for (size_t j = 0; j < sizeof releases / sizeof releases[0]; j++) {
-            if (member->status <= GV_MEMBER_SUSPECT && strcmp(member->version, releases[j]) == 0) {
-                return true;
-            }
-        }
-    }
-    return false;
-}
 
 static bool may_be_lost(const struct gv_gossip *gossip, uint32_t kind)
 {

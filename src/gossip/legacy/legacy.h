@@ -54,7 +54,8 @@ bool gv_legacy_send(struct gv_gossip *gossip, const struct gv_peer_session *sess
                     struct gv_slice typed, struct gv_slice *old);
 
 /** The part that shared records have in the digest which operators compare between nodes. It must
- * be equal on nodes of all releases, so it leaves out the rules, which some do not know. */
+ * be equal on nodes of all releases, so it leaves out the rules, which some do not know; and
+ * while an old release is a member, also the kinds that have no old form. */
 uint64_t gv_legacy_records_digest(struct gv_gossip *gossip);
 
 /** Does the member tell which of its worker records an operator has written? 0.1.0 does not. */

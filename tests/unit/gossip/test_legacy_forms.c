@@ -168,7 +168,7 @@ static void begin_with_all_shared(void)
 }
 
 /* The digest that operators compare has the first hash in its second half. */
-static void check_hashes(uint64_t workers, uint64_t rules, bool has_new_kind)
+static void check_hashes(uint64_t workers, uint64_t rules)
 {
     struct gv_shared_hashes hashes;
     Mesh__Digest typed = MESH__DIGEST__INIT;
@@ -189,22 +189,22 @@ static void check_hashes(uint64_t workers, uint64_t rules, bool has_new_kind)
     for (size_t i = 16; i-- > 8;) {
         half = half << 8 | shown[i];
     }
-    CU_ASSERT_EQUAL(half == workers, !has_new_kind);
+    CU_ASSERT_EQUAL(half, workers);
 }
 
 static void an_old_node_is_sent_the_hashes_that_it_computes_itself(void)
 {
     begin_mixed();
-    check_hashes(0, 1, false);
+    check_hashes(0, 1);
     end();
     begin_with_all_shared();
-    check_hashes(ALL_WORKERS, ALL_RULES, false);
+    check_hashes(ALL_WORKERS, ALL_RULES);
     now.wall_ms = VERSION_MS + DAY_MS;
     gv_wire_begin(here, now);
-    check_hashes(ALL_WORKERS, ALL_RULES, false);
+    check_hashes(ALL_WORKERS, ALL_RULES);
     now.wall_ms += 1; /* the tombstones expire, except that of the rule */
     gv_wire_begin(here, now);
-    check_hashes(UINT64_C(0x361181377e88f169), ALL_RULES, false);
+    check_hashes(UINT64_C(0x361181377e88f169), ALL_RULES);
     end();
 }
 
@@ -216,9 +216,9 @@ static void records_without_an_old_form_are_neither_sent_nor_hashed(void)
     begin_with_all_shared();
     send_shared(TYPED, gv_peer_shared_record(GV_KIND_DRAIN, key_of(504, 0), NULL, 1, "x"));
     send_shared(TYPED, gv_peer_shared_record(GV_KIND_WORKER, "k", &worker, 1, "x"));
-    check_hashes(ALL_WORKERS, ALL_RULES, false);
+    check_hashes(ALL_WORKERS, ALL_RULES);
     send_shared(TYPED, gv_peer_shared_record(1000, "k", NULL, 1, "x"));
-    check_hashes(ALL_WORKERS, ALL_RULES, true);
+    check_hashes(ALL_WORKERS, ALL_RULES);
     CU_ASSERT(sent_to_old().len == 0 && refused() == 0);
     send_shared(TYPED, gv_peer_shared_record(GV_KIND_DRAIN, key_of(503, 0), NULL, 1, "x"));
     CU_ASSERT(sent_to_old().len > 0);
@@ -247,7 +247,7 @@ static void the_old_hash_has_only_the_newest_4096_tombstones_of_four_kinds(void)
         send_shared(TYPED, record);
         drain();
         if (i >= 4095) {
-            check_hashes(hashes[i - 4095], 1, false);
+            check_hashes(hashes[i - 4095], 1);
         }
     }
     end();
