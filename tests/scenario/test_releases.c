@@ -96,6 +96,23 @@ static void one_old_relay_carries_all_that_it_knows_between_new_nodes(void)
     end(world);
 }
 
+static void a_deletion_outlasts_an_old_relay_that_drops_it(void)
+{
+    begin(LARGE, LARGE);
+    start(LARGE);
+    uint32_t relay = a_neighbour_of_node_0();
+    write_each_kind(0);
+    expect_quiet_agreement(1000);
+    restart_as(relay, true);
+    world_confine(world, 0, relay);
+    world_run(world, 9000);
+    records_delete_own(world->records, 0);
+    world_run(world, GV_NODE_DELETION_KEEP_MS + 5000);
+    restart_as(relay, false);
+    expect_quiet_agreement(RECORDS_REPEAT_MS);
+    end(world);
+}
+
 static void new_nodes_among_old_ones_get_the_new_kinds_after_the_last_upgrade(void)
 {
     begin(LARGE, 2);
@@ -183,6 +200,7 @@ static void the_digest_has_new_kinds_only_without_old_members(void)
 }
 
 GV_SUITE("scenario/releases", GV_CASE(one_old_relay_carries_all_that_it_knows_between_new_nodes),
+         GV_CASE(a_deletion_outlasts_an_old_relay_that_drops_it),
          GV_CASE(new_nodes_among_old_ones_get_the_new_kinds_after_the_last_upgrade),
          GV_CASE(an_old_node_that_joins_late_gets_all_that_it_knows),
          GV_CASE(a_rollback_keeps_all_that_the_old_release_knows),

@@ -116,8 +116,9 @@ void gv_own_records_repeat(struct gv_gossip *gossip,
         struct gv_node_row *row = table->rows[i];
         const struct gv_node_value *value = row->next != NULL ? row->next : row->value;
         if (is_wanted == NULL || is_wanted(gossip, row->kind)) {
-            struct gv_node_value *copy = gv_node_value_new(gv_node_value_bytes(value),
-                                                           value->written_ms, value->lifetime_ms);
+            int64_t written_ms = value->len > 0 ? value->written_ms : (int64_t)gossip->now.now_ms;
+            struct gv_node_value *copy =
+                gv_node_value_new(gv_node_value_bytes(value), written_ms, value->lifetime_ms);
             if (copy != NULL) {
                 row->is_forced = true;
                 set_change(gossip, row, copy, false);
