@@ -4,12 +4,12 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { KINDS, answerTo, assertWhole, startClients } from './answers.js';
+import { KINDS, assertWhole, startClients } from './answers.js';
 import { BIN, NEEDS_RELEASES, releaseOf, startEngine } from './cluster.js';
 import { jsonLinesOf } from './files.js';
 import { stop } from './programs.js';
 import { ask } from './releases.js';
-import { NODES, awaitThree, prepare, startSeeded, vinectl } from './restarts.js';
+import { NODES, answerOfAny, awaitThree, prepare, startSeeded, vinectl } from './restarts.js';
 import { prose } from './sessions.js';
 import { until } from './until.js';
 import { bearer } from './views.js';
@@ -26,18 +26,8 @@ const sum = (numbers) => numbers.reduce((total, number) => total + number, 0);
 const requestsOf = (nodes, tenant, status) =>
   nodes.flatMap(({ accessLog }) => jsonLinesOf(accessLog, tenant)).filter((line) => line.tenant === tenant && line.status === status);
 
-const startLoad = ({ ports }) => {
-  const send = async (first, tenant, asked) => {
-    for (const i of NODES) {
-      try {
-        const url = `http://127.0.0.1:${ports[(first + i) % NODES.length].http}`;
-        return await answerTo(url, { ...asked, agent: false, headers: bearer(`key-${tenant}`) });
-      } catch (error) {
-        if (error.code !== 'ECONNREFUSED') throw error;
-      }
-    }
-    assert.fail('all ports were closed');
-  };
+const startLoad = (cluster) => {
+  const send = (first, tenant, asked) => answerOfAny(cluster, first, { ...asked, headers: bearer(`key-${tenant}`) });
   const agents = NODES.map((i) => startClients(3, async (number) => {
     const asked = { ...KINDS[number % KINDS.length], model: NAMES[number % NAMES.length], prompt: prose(`${i} ${number}`, 400).repeat(1000) };
     const answer = await send(i, 'agents', asked);

@@ -7,7 +7,7 @@ import { untilAll } from './until.js';
 import { read } from './views.js';
 
 // The engine's share for requests without room lets such a prompt go only after minutes.
-export const longChat = () => JSON.stringify({ model: 'mock-model', stream: true,
+export const longChat = (model = 'mock-model') => JSON.stringify({ model, stream: true,
   messages: [{ role: 'user', content: randomBytes(300000).toString('hex') }] });
 
 export const startStuckCluster = async (t, count) => {

@@ -1,11 +1,13 @@
 // A cluster of three nodes that keep their ports and state directories when they are replaced.
 import assert from 'node:assert/strict';
 import { cpSync, mkdirSync, writeFileSync } from 'node:fs';
-import { startEngine, startReadyNode } from './cluster.js';
+import { answerTo } from './answers.js';
+import { startEngine, startNode } from './cluster.js';
 import { makeFolder } from './files.js';
 import { freePort } from './ports.js';
 import { run } from './programs.js';
 import { KEY } from './releases.js';
+import { awaitReady } from './views.js';
 
 export const NODES = [0, 1, 2];
 
@@ -25,14 +27,33 @@ export const prepare = async (t, programs) => {
 };
 
 // Unlike most nodes of tests, it takes time to drain, which is what protects the requests of its clients.
-export const startInPlace = ({ t, folder, ports, engines }, programs, i, state, ...flags) =>
-  startReadyNode(t, { programs, hasDefaults: true }, '--threads', '1', '--port', ports[i].http, '--mesh-port', ports[i].mesh,
+export const launchInPlace = ({ t, folder, ports, engines }, programs, i, state, ...flags) =>
+  startNode(t, { programs, hasDefaults: true }, '--threads', '1', '--port', ports[i].http, '--mesh-port', ports[i].mesh,
     '--prometheus-port', ports[i].metrics, '--mesh-host', '127.0.0.1', '--node-name', `node-${i}`, '--api-key', KEY,
     '--state-dir', `${folder}/${state}/${i}`, '--mesh-keyring', `${folder}/${state}/${i}/mesh.keys`,
     '--worker-urls', ...engines.map((engine) => engine.url), ...flags);
 
-export const startSeeded = (cluster, programs, i, ...flags) => startInPlace(cluster, programs, i, 'state', ...flags,
-  '--seeds', ...cluster.ports.filter((_, other) => other !== i).map(({ mesh }) => `127.0.0.1:${mesh}`));
+export const startInPlace = async (...given) => {
+  const node = await launchInPlace(...given);
+  await awaitReady(node);
+  return node;
+};
+
+export const seedsOf = ({ ports }, i) => ['--seeds', ...NODES.filter((other) => other !== i).map((other) => `127.0.0.1:${ports[other].mesh}`)];
+
+export const startSeeded = (cluster, programs, i, ...flags) => startInPlace(cluster, programs, i, 'state', ...flags, ...seedsOf(cluster, i));
+
+// Asks the nodes `among` in turn, from the one at `first` on, until a port is open. Nothing else is forgiven.
+export const answerOfAny = async ({ ports }, first, asked, among = NODES) => {
+  for (const i of among.keys()) {
+    try {
+      return await answerTo(`http://127.0.0.1:${ports[among[(first + i) % among.length]].http}`, { ...asked, agent: false });
+    } catch (error) {
+      if (error.code !== 'ECONNREFUSED') throw error;
+    }
+  }
+  return assert.fail('all ports were closed');
+};
 
 export const vinectl = async ({ folder, ports }, programs, ...words) => {
   const flags = ['--endpoint', `http://127.0.0.1:${ports[0].http}`, '--api-key-file', `${folder}/key`,
