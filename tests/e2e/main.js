@@ -10,8 +10,9 @@ const FILES_AT_ONCE = Number(process.env.GV_E2E_JOBS ?? Math.min(2 * availablePa
 const FILE_TIMEOUT_MS = 900_000;
 // These take longest and start first, so that none of them runs alone at the end.
 const LONGEST = ['incidents.test.js', 'restart.test.js', 'vinectl.test.js', 'dashboard.test.js', 'manual.test.js',
-  'container.test.js', 'busy_upgrade.test.js', 'overflow.test.js', 'joining.test.js', 'test_openapi.py', 'test_sdks.py',
-  'releases.test.js', 'prefill.test.js', 'promises.test.js', 'tenant_models.test.js', 'lists.test.js', 'peers.test.js'];
+  'container.test.js', 'busy_upgrade.test.js', 'rollback.test.js', 'relays.test.js', 'overflow.test.js', 'joining.test.js',
+  'test_openapi.py', 'test_sdks.py', 'releases.test.js', 'prefill.test.js', 'promises.test.js', 'tenant_models.test.js',
+  'lists.test.js', 'peers.test.js'];
 const ONLY_TLS = ['tls.test.js'];
 const ALSO_TLS = ['sdk.test.js', 'http2.test.js', 'h2spec.test.js'];
 

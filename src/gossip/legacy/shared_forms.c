@@ -129,6 +129,20 @@ static bool is_deleted_by_operator(const struct gv_gossip *gossip, const Legacy_
             gv_reconciler_deletes_listed(gossip, gv_slice_text(old->url), old->version_ms));
 }
 
+/* Relays up to 0.2.0 drop `listed_as`. Without it, the listers behind such a relay would outvote
+ * the record and write it anew, and so would those on the other side, for ever. The writer's list
+ * still tells it, unless the record is from before the writer's start, when its incarnation began.
+ */
+static uint32_t description_of(const struct gv_gossip *gossip, const Legacy__Worker *old)
+{
+    const struct gv_peer *origin = gv_members_find(gossip, old->origin);
+    if (old->listed_as != 0 || old->by_operator || origin == NULL ||
+        old->version_ms < origin->member.incarnation) {
+        return old->listed_as;
+    }
+    return gv_worker_list_find(&origin->list, gv_worker_list_key(gv_slice_text(old->url)));
+}
+
 static bool read_worker(const struct gv_gossip *gossip, struct gv_arena *arena,
                         const Legacy__Worker *old, Mesh__SharedRecords *to)
 {
@@ -142,6 +156,7 @@ static bool read_worker(const struct gv_gossip *gossip, struct gv_arena *arena,
         return add_record(arena, record, to);
     }
     COPY_WORKER(&worker, old);
+    worker.listed_as = description_of(gossip, old);
     worker.n_models = old->n_models + old->n_more_models;
     worker.models = gv_arena_take(arena, worker.n_models * sizeof(char *));
     for (size_t i = 0; worker.models != NULL && i < worker.n_models; i++) {

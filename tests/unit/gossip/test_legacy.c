@@ -267,6 +267,47 @@ static void the_deletion_of_a_listed_worker_by_0_1_0_counts_as_an_operators(void
     }
 }
 
+/* Node x has written the record, and a relay of 0.2.0 passes it on. */
+static void description_that_an_old_relay_drops_is_taken_from_the_list_of_the_writer(void)
+{
+    static const struct {
+        const char *origin, *url;
+        bool is_from_earlier_run, by_operator;
+        uint32_t sent, held;
+    } rows[] = {{"x", URL, false, false, 0, 7},   {"x", URL "@1", false, false, 0, 7},
+                {"x", URL, false, false, 8, 8},   {"x", URL, true, false, 0, 0},
+                {"x", URL, false, true, 0, 0},    {"x", URL "0", false, false, 0, 0},
+                {"old", URL, false, false, 0, 0}, {"stranger", URL, false, false, 0, 0}};
+    uint64_t hash = gv_worker_list_key(gv_slice_text(URL)).engine;
+    uint32_t description = 7;
+    Mesh__WorkerList listed = MESH__WORKER_LIST__INIT;
+    listed.version = 1;
+    listed.hashes = &hash;
+    listed.descriptions = &description;
+    listed.n_hashes = listed.n_descriptions = 1;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        Legacy__Worker worker = LEGACY__WORKER__INIT, *list = &worker;
+        Legacy__Workers workers = LEGACY__WORKERS__INIT;
+        begin();
+        join("x", TYPED, NULL);
+        join("old", OLD, "0.2.0");
+        send_node_record(TYPED, 1, gv_peer_node_record(GV_KIND_WORKER_LIST, "", &listed));
+        worker.url = gv_record_text(rows[i].url);
+        worker.origin = gv_record_text(rows[i].origin);
+        worker.version_ms =
+            gv_members_find(here, "x")->member.incarnation - rows[i].is_from_earlier_run;
+        worker.by_operator = rows[i].by_operator;
+        worker.listed_as = rows[i].sent;
+        workers.workers = &list;
+        workers.n_workers = 1;
+        CU_ASSERT_EQUAL(deliver_old(&OLD_MESSAGE(WORKERS, workers, &workers)), GV_OK);
+        const struct gv_shared_record *held =
+            gv_gossip_find_worker(here, gv_slice_text(worker.url));
+        CU_ASSERT(held != NULL && held->worker->listed_as == rows[i].held);
+        end();
+    }
+}
+
 /* ---- repeats ---- */
 
 /* `here` has a list, a demand and a record of a new kind. */
@@ -357,7 +398,9 @@ static void the_list_is_repeated_while_a_member_publishes_none(void)
     end();
 }
 
-GV_SUITE("gossip/legacy", GV_CASE(records_are_typed_only_if_both_ends_announce_it),
+GV_SUITE("gossip/legacy",
+         GV_CASE(description_that_an_old_relay_drops_is_taken_from_the_list_of_the_writer),
+         GV_CASE(records_are_typed_only_if_both_ends_announce_it),
          GV_CASE(missing_sums_are_zero_and_further_ones_are_ignored),
          GV_CASE(a_notice_with_lists_that_do_not_match_or_are_too_long_is_malformed),
          GV_CASE(an_old_message_has_up_to_512_loads_and_as_many_opinions),
