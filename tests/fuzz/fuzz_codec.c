@@ -48,17 +48,21 @@ static void check_batch(const Mesh__Batch *batch)
     }
 }
 
-/* A value that fits its kind still does after it was encoded again. */
+/* A value that fits its kind is the same after it was encoded again. It may no longer be readable:
+ * protobuf-c reads an unknown field 0 only if its tag has more bytes than it needs. */
 static void check_value(struct gv_arena *arena, const struct gv_kind *kind, const char *key,
                         ProtobufCBinaryData bytes)
 {
     const void *once, *twice;
-    struct gv_slice packed;
+    struct gv_slice packed, again;
     GV_ASSERT(strlen(key) <= GV_RECORD_KEY_MAX);
-    if (gv_kind_unpack(kind, arena, gv_slice_text(key), gv_codec_bytes_in(bytes), &once) &&
-        once != NULL && gv_kind_pack(arena, once, &packed) && packed.len <= kind->value_max) {
-        GV_ASSERT(gv_kind_unpack(kind, arena, gv_slice_text(key), packed, &twice) ||
-                  arena->used_bytes > GV_UNPACK_BYTES_MAX / 2);
+    if (!gv_kind_unpack(kind, arena, gv_slice_text(key), gv_codec_bytes_in(bytes), &once) ||
+        once == NULL || !gv_kind_pack(arena, once, &packed)) {
+        return;
+    }
+    twice = gv_codec_unpack_as(arena, kind->type, packed);
+    if (twice != NULL && gv_kind_pack(arena, twice, &again)) {
+        GV_ASSERT(gv_slice_equal(packed, again) && (kind->fits == NULL || kind->fits(twice)));
     }
 }
 

@@ -260,10 +260,50 @@ static void write_own(const struct input *input)
     }
 }
 
+static void write_worker(void *owner, const char *url)
+{
+    Mesh__Worker worker = MESH__WORKER__INIT;
+    struct gv_shared_record record = {
+        .kind = GV_KIND_WORKER, .key = gv_slice_text(url), .worker = &worker};
+    (void)owner;
+    worker.listed_as = 7;
+    GV_ASSERT(gv_gossip_put_shared(gossip, &record, now) != GV_ENOMEM);
+}
+
+static void remove_worker(void *owner, const char *url, bool is_orphan, uint32_t silent_sources)
+{
+    struct gv_shared_record record = {
+        .kind = GV_KIND_WORKER, .key = gv_slice_text(url), .deleted = true};
+    (void)owner;
+    (void)is_orphan;
+    (void)silent_sources;
+    GV_ASSERT(gv_gossip_put_shared(gossip, &record, now) == GV_OK);
+}
+
+/* The kind says what else happens: the key is listed or unlisted, or the clock is set back. */
+static void pass_time(const struct input *input)
+{
+    static const struct gv_reconciler_actions actions = {
+        .settle_ms = 1000, .write = write_worker, .remove = remove_worker};
+    uint64_t ms = (uint64_t)input->number << (input->flags % 20);
+    uint8_t digest[16];
+    now.now_ms += ms;
+    now.wall_ms += input->kind == 3 ? 0 - ms : ms;
+    if (input->kind == 1) {
+        GV_ASSERT(gv_gossip_list_worker(gossip, gv_slice_text(input->key), 7) == GV_OK);
+    } else if (input->kind == 2) {
+        gv_gossip_unlist_worker(gossip, gv_slice_text(input->key));
+    }
+    gv_gossip_publish_list(gossip, 0);
+    gv_gossip_tick(gossip, now);
+    gv_gossip_reconcile(gossip, &actions, now);
+    gv_gossip_compact_shared(gossip);
+    gv_gossip_digest(gossip, digest);
+}
+
 static void take_step(const struct input *input)
 {
     Mesh__StateRequest request = MESH__STATE_REQUEST__INIT;
-    uint64_t ms = (uint64_t)input->number << (input->flags % 20);
     switch ((enum step)input->step) {
     case STEP_RAW:
         receive(input->peer, input->value);
@@ -288,10 +328,7 @@ static void take_step(const struct input *input)
         break;
     case STEP_TIME:
     case STEP_COUNT:
-        now.now_ms += ms;
-        now.wall_ms += ms;
-        gv_gossip_tick(gossip, now);
-        gv_gossip_compact_shared(gossip);
+        pass_time(input);
         break;
     }
     check_effects(gv_slice_of(NULL, 0));
