@@ -96,11 +96,12 @@ static void deep_digest(void *owner, uint8_t digest[16])
 
 /* ---- records ---- */
 
-/* A record of an unknown kind is only relayed. */
+/* A record of an unknown kind is only relayed. A handler may replace its record, which frees it. */
 static void shared_changed(void *owner, const struct gv_shared_record *record)
 {
+    uint32_t kind = record->kind;
 #define GV_SHARED_KIND(KIND, name, ...)                                                            \
-    if (record->kind == GV_KIND_##KIND) {                                                          \
+    if (kind == GV_KIND_##KIND) {                                                                  \
         gv_mesh_on_##name(owner, record);                                                          \
     }
 #define GV_NODE_KIND(...)

@@ -4,7 +4,8 @@
  *
  * That of a shared record is called after every change, by whichever node. That of a node record is
  * called after a change by another `node`, and with an empty value when the record has ended. The
- * record is within the limits of its row, and is borrowed for the call.
+ * record is within the limits of its row, and is borrowed for the call, or until the handler writes
+ * a shared record of the same kind.
  */
 #ifndef GV_MESH_HANDLERS_H
 #define GV_MESH_HANDLERS_H
