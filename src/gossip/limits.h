@@ -56,7 +56,7 @@
 #define GV_TOMBSTONE_VALUE_MAX 32 /* bytes */
 
 /* All shared records of one kind together, as they travel. A new session is sent all of them at
- * once, so they must fit into its queue. */
+ * once, so those of all kinds, with the unknown ones, must fit into its queue of 64 MiB. */
 #define GV_RECORDS_BYTES   (4 * 1024 * 1024)
 #define GV_RECORD_OVERHEAD 32 /* of one record, besides its key, value and origin */
 

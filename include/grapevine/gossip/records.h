@@ -21,7 +21,7 @@
 
 /* Limit of clusters: Kinds of shared records that only newer nodes know, and that a node keeps and
  * relays. Beyond: Further ones are refused; `gv_mesh_records_refused_total` counts them. */
-#define GV_UNKNOWN_KINDS_MAX 16
+#define GV_UNKNOWN_KINDS_MAX 8
 /* Limit of clusters: Records of one kind that only newer nodes know, of the cluster or of one node.
  * Beyond: Further ones are refused; `gv_mesh_records_refused_total` counts them. */
 #define GV_UNKNOWN_RECORDS_MAX 4096
