@@ -18,7 +18,9 @@ struct gv_kind {
     bool (*fits)(const void *value);
 
     /* For shared records: */
-    bool keeps_deletions; /* its tombstones do not expire with time */
+    /* Its tombstones do not expire with time. No new kind may set it, since nodes that do not know
+     * the kind would drop them, and be sent them again and again. */
+    bool keeps_deletions;
 
     /* For node records: */
     bool is_urgent;       /* a change is sent at once */

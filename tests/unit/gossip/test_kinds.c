@@ -227,6 +227,16 @@ static void a_rule_has_up_to_16_targets_and_fallbacks(void)
     end();
 }
 
+/* Nodes that do not know a kind let its tombstones expire, and the hashes must agree with theirs.
+ */
+static void only_rules_keep_their_deletions(void)
+{
+    const struct gv_kind *kind;
+    for (uint32_t i = 0; (kind = gv_kind_at(i)) != NULL; i++) {
+        CU_ASSERT_EQUAL(kind->keeps_deletions, kind->number == GV_KIND_MODEL_RULE);
+    }
+}
+
 static void a_message_has_up_to_2048_records(void)
 {
     static Mesh__SharedRecord shared[GV_MESSAGE_RECORDS_MAX + 1];
@@ -251,4 +261,4 @@ GV_SUITE("gossip/kinds", GV_CASE(every_kind_has_a_longest_key),
          GV_CASE(a_node_writes_no_record_that_its_peers_would_refuse),
          GV_CASE(the_texts_in_values_have_limits),
          GV_CASE(a_rule_has_up_to_16_targets_and_fallbacks),
-         GV_CASE(a_message_has_up_to_2048_records))
+         GV_CASE(only_rules_keep_their_deletions), GV_CASE(a_message_has_up_to_2048_records))
