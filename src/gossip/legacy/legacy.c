@@ -5,6 +5,7 @@
 
 #define LOOK_MS   1000
 #define REPEAT_MS 30000
+#define LINGER_MS 5000 /* a node that has left, or is taken for dead, may relay for so long */
 
 void gv_legacy_init(struct gv_gossip *gossip)
 {
@@ -204,14 +205,19 @@ void gv_legacy_tick(struct gv_gossip *gossip)
     legacy->look_at_ms = now_ms + LOOK_MS;
     if (legacy->repeat_at_ms != 0 && now_ms >= legacy->repeat_at_ms) {
         gv_own_records_repeat(gossip, may_be_lost);
-        legacy->repeat_at_ms = 0;
-        legacy->repeats_list = false;
+        bool may_fail = now_ms < legacy->seen_at_ms + LINGER_MS;
+        legacy->repeat_at_ms = may_fail ? now_ms + REPEAT_MS : 0;
+        legacy->repeats_list = legacy->repeats_list && now_ms < legacy->listless_at_ms + LINGER_MS;
     }
     if (!gv_neighbours_is_relaying(gossip)) {
         return;
     }
-    legacy->repeats_list |= gv_gossip_has_old_member(gossip);
-    if (legacy->repeat_at_ms == 0 && (legacy->repeats_list || has_old_release(gossip))) {
-        legacy->repeat_at_ms = now_ms + REPEAT_MS;
+    bool lacks_lists = gv_gossip_has_old_member(gossip);
+    legacy->repeats_list |= lacks_lists;
+    legacy->listless_at_ms = lacks_lists ? now_ms : legacy->listless_at_ms;
+    if (lacks_lists || has_old_release(gossip)) {
+        legacy->seen_at_ms = now_ms;
+        legacy->repeat_at_ms =
+            legacy->repeat_at_ms != 0 ? legacy->repeat_at_ms : now_ms + REPEAT_MS;
     }
 }

@@ -34,8 +34,10 @@ struct gv_legacy {
     struct gv_legacy_hashes hashes;
     uint64_t hashed_sum; /* of the typed hashes from when those were computed */
 
-    uint64_t look_at_ms;   /* the next look for old members */
-    uint64_t repeat_at_ms; /* when this node repeats what they may have lost; 0: no need */
+    uint64_t look_at_ms;     /* the next look for old members */
+    uint64_t seen_at_ms;     /* the last look that found one */
+    uint64_t listless_at_ms; /* and the last that found one without a list */
+    uint64_t repeat_at_ms;   /* when this node repeats what they may have lost; 0: no need */
     bool repeats_list;
 };
 

@@ -376,6 +376,20 @@ static void new_kinds_are_repeated_every_30_s_and_once_after_the_last_old_node(v
     }
 }
 
+/* A node that has left, or is taken for dead, may still relay for a moment. */
+static void a_repeat_within_5_s_of_the_last_old_node_is_not_the_last(void)
+{
+    for (uint64_t before_s = 1; before_s <= 6; before_s++) {
+        begin_with_own_records("0.4.0", true);
+        CU_ASSERT_EQUAL(repeats_within(30 - before_s, UNKNOWN), 0);
+        lose_old_node();
+        CU_ASSERT_EQUAL(repeats_within(before_s, UNKNOWN), 1);
+        CU_ASSERT_EQUAL(repeats_within(30, UNKNOWN), before_s < 5 ? 1 : 0);
+        CU_ASSERT_EQUAL(repeats_within(100, UNKNOWN), 0);
+        end();
+    }
+}
+
 static void nothing_is_repeated_without_relays_or_without_an_old_node(void)
 {
     for (int relays = 0; relays <= 1; relays++) {
@@ -410,5 +424,6 @@ GV_SUITE("gossip/legacy",
          GV_CASE(each_of_several_held_notices_reaches_an_old_node),
          GV_CASE(the_deletion_of_a_listed_worker_by_0_1_0_counts_as_an_operators),
          GV_CASE(new_kinds_are_repeated_every_30_s_and_once_after_the_last_old_node),
+         GV_CASE(a_repeat_within_5_s_of_the_last_old_node_is_not_the_last),
          GV_CASE(nothing_is_repeated_without_relays_or_without_an_old_node),
          GV_CASE(the_list_is_repeated_while_a_member_publishes_none))
