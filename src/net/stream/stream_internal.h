@@ -21,8 +21,10 @@ struct gv_stream_tls;
 struct gv_stream {
     struct gv_resource resource;
     uv_tcp_t tcp;
-    uv_connect_t connect;
-    uv_write_t write;
+    union { /* Nothing is written before the stream is open. */
+        uv_connect_t connect;
+        uv_write_t write;
+    };
     const struct gv_stream_events *events; /* borrowed; NULL until adopted */
     void *owner;                           /* borrowed */
     struct gv_stream_limits limits;
