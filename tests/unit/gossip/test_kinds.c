@@ -1,6 +1,6 @@
 /*
- * The limits of every row of record_kinds.def, and of unknown kinds, on both sides. A new row is
- * tested without a change here.
+ * The limits of every row of record_kinds.def, and of unknown kinds, on both sides. The columns of a
+ * new row are tested without a change here; a `.fits` function needs a case.
  */
 #include "fixture.h"
 
@@ -167,7 +167,7 @@ static void a_node_writes_no_record_that_its_peers_would_refuse(void)
 /* The peer writes this value under a short key. */
 static bool fits(uint32_t number, const void *value)
 {
-    const struct gv_kind *kind = gv_kind_of(number, number <= GV_KIND_MODEL_RULE);
+    const struct gv_kind *kind = gv_kind_of(number, gv_kind_of(number, true)->type != NULL);
     return is_taken(kind, short_key(kind, 1), gv_peer_value(value));
 }
 
