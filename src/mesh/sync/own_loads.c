@@ -176,8 +176,13 @@ void gv_own_loads_publish(struct gv_mesh *mesh)
     struct gv_now now = gv_mesh_now();
     own->compared_at_ms = now.now_ms;
     own->is_busy = false;
+    const struct gv_swapper swapper = gv_mesh_swapper(mesh);
     for (uint32_t i = 0; i < end; i++) {
-        own->is_busy = publish_load(mesh, i, now) || own->is_busy;
+        if (mesh->enabled) {
+            own->is_busy = publish_load(mesh, i, now) || own->is_busy;
+        } else { /* Nobody reads the loads, so the rounds keep their idle pace. */
+            (void)gv_swap_review(&swapper, i, now.wall_ms, &own->published[i].swap);
+        }
     }
 }
 
