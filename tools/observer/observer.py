@@ -228,7 +228,7 @@ class Subscription(Session):
         self.is_relaying = digest.members != 0
         agreement = {
             "positions": self.replica.position_hashes() == (digest.positions_lo, digest.positions_hi),
-            "shared": self.replica.shared_hashes() == {item.kind: item.hash for item in digest.shared},
+            "shared": self.replica.shared_sum() == digest.shared_sum,
         }
         if self.is_relaying:
             agreement["members"] = sum(self.replica.roster()) % WRAP == digest.members

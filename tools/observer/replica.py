@@ -85,8 +85,8 @@ class Replica:
             self.shared[record.kind][record.key] = record
             show("shared_record", **fields_of_record(record))
 
-    def shared_hashes(self) -> dict[int, int]:
-        hashes = {}
+    def shared_sum(self) -> int:
+        total = 0
         for kind, table in self.shared.items():
             tombstones = sorted((r.version_ms, r.key) for r in table.values() if r.deleted)
             for age_rank, (version_ms, key) in enumerate(reversed(tombstones)):
@@ -95,9 +95,8 @@ class Replica:
             shares = [
                 sip(r.version_ms, sip(r.version_ms, 0, r.key.encode()), r.origin.encode()) for r in table.values()
             ]
-            if shares:
-                hashes[kind] = sum(shares) % WRAP
-        return hashes
+            total += sum(shares) * (2 * kind + 1)
+        return total % WRAP
 
     def merge_node_state(self, state: Any, sender: Any) -> None:
         """`sender` is the Hello of the session. The end of a lifetime is not printed."""

@@ -39,10 +39,7 @@ static bool has_old_release(const struct gv_gossip *gossip)
 static struct gv_legacy_hashes old_hashes(struct gv_gossip *gossip,
                                           const struct gv_shared_hashes *typed)
 {
-    uint64_t sum = 0;
-    for (size_t i = 0; i < typed->count; i++) {
-        sum += typed->hashes[i].hash * (2 * (uint64_t)typed->hashes[i].kind + 1);
-    }
+    uint64_t sum = gv_shared_hashes_sum(typed);
     if (sum != gossip->legacy.hashed_sum) {
         gossip->legacy.hashed_sum = sum;
         gossip->legacy.hashes = gv_legacy_hash(gossip);
@@ -81,6 +78,7 @@ static void read_digest(struct gv_gossip *gossip, Legacy__Digest *digest,
     digest->rules = 0;
     digest->shared = typed->list;
     digest->n_shared = typed->count;
+    digest->shared_sum = gv_shared_hashes_sum(typed);
 }
 
 static void write_digest(struct gv_gossip *gossip, Legacy__Digest *digest)
@@ -91,6 +89,7 @@ static void write_digest(struct gv_gossip *gossip, Legacy__Digest *digest)
     digest->workers = own.workers;
     digest->rules = own.rules;
     digest->n_shared = 0;
+    digest->shared_sum = 0;
 }
 
 /* ---- messages ---- */

@@ -280,6 +280,15 @@ void gv_shared_store_hashes(const struct gv_gossip *gossip, struct gv_shared_has
     }
 }
 
+uint64_t gv_shared_hashes_sum(const struct gv_shared_hashes *hashes)
+{
+    uint64_t sum = 0;
+    for (size_t i = 0; i < hashes->count; i++) {
+        sum += hashes->hashes[i].hash * (2 * (uint64_t)hashes->hashes[i].kind + 1);
+    }
+    return sum;
+}
+
 static bool has_same(const struct gv_gossip *gossip, const struct gv_lww_table *table,
                      const Mesh__Digest *digest)
 {
@@ -288,17 +297,6 @@ static bool has_same(const struct gv_gossip *gossip, const struct gv_lww_table *
         theirs = digest->shared[i]->kind == table->number ? digest->shared[i]->hash : theirs;
     }
     return theirs == hash_of(gossip, table);
-}
-
-/* A kind that only the peer has is left to the peer, which sees that this node's digest lacks it.
- */
-bool gv_shared_store_agrees(const struct gv_gossip *gossip, const Mesh__Digest *digest)
-{
-    bool agrees = true;
-    for (uint32_t i = 0; agrees && i < gossip->shared.count; i++) {
-        agrees = has_same(gossip, &gossip->shared.tables[i], digest);
-    }
-    return agrees;
 }
 
 void gv_shared_store_send(struct gv_gossip *gossip, struct gv_peer_session *session,

@@ -57,8 +57,8 @@ void gv_shared_store_redate(struct gv_gossip *gossip, uint64_t back_ms);
 /** The hash of each kind that has records. */
 void gv_shared_store_hashes(const struct gv_gossip *gossip, struct gv_shared_hashes *hashes);
 
-/** Does the sender of this digest have the same records? */
-bool gv_shared_store_agrees(const struct gv_gossip *gossip, const Mesh__Digest *digest);
+/** One hash over those of all kinds. */
+uint64_t gv_shared_hashes_sum(const struct gv_shared_hashes *hashes);
 
 /** Send the records of all kinds whose hash in `digest` is not this node's; NULL: of all kinds. */
 void gv_shared_store_send(struct gv_gossip *gossip, struct gv_peer_session *session,

@@ -240,7 +240,8 @@ static void send_digest(struct gv_gossip *gossip, struct gv_peer_session *sessio
     struct gv_shared_hashes hashes;
     gv_shared_store_hashes(gossip, &hashes);
     own.shared = hashes.list;
-    own.n_shared = hashes.count;
+    own.n_shared = session->anti_entropy.records_differ ? hashes.count : 0;
+    own.shared_sum = gv_shared_hashes_sum(&hashes);
     /* While relaying, announcements tell this. */
     own.sent = gv_neighbours_is_relaying(gossip) ? 0 : gv_replication_sent(session);
     gv_wire_send(gossip, session, &GV_MESSAGE(DIGEST, digest, &own));
@@ -352,7 +353,10 @@ void gv_anti_entropy_on_digest(struct gv_gossip *gossip, struct gv_peer_session 
     gv_vector_digest(&gossip->vector, positions);
     bool has_same_positions = digest->positions_lo == read_half(positions, 0) &&
                               digest->positions_hi == read_half(positions, 1);
-    bool has_same_records = gv_shared_store_agrees(gossip, digest);
+    struct gv_shared_hashes hashes;
+    gv_shared_store_hashes(gossip, &hashes);
+    bool has_same_records = digest->shared_sum == gv_shared_hashes_sum(&hashes);
+    session->anti_entropy.records_differ = !has_same_records;
     gv_clock_check_note_clock(gossip, session, digest);
     compare_live_sets(gossip, session, digest, positions, has_same_positions);
     compare_members(gossip, session, digest->members);
@@ -368,7 +372,9 @@ void gv_anti_entropy_on_digest(struct gv_gossip *gossip, struct gv_peer_session 
     }
     *misses = 0;
     gossip->counters.repairs += 1;
-    gv_shared_store_send(gossip, session, digest);
+    if (!has_same_records) {
+        gv_shared_store_send(gossip, session, digest);
+    }
     if (!has_same_positions) {
         send_vector(gossip, session, false);
     }

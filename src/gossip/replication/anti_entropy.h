@@ -23,6 +23,7 @@ struct gv_anti_entropy {
 struct gv_anti_entropy_session {
     uint32_t misses;        /* digests in a row that differed from ours */
     uint32_t member_misses; /* the same for the member lists */
+    bool records_differ;    /* in the last digest; ours then has the hash of each kind */
     bool sent_member_sums;  /* our State message had sums instead of members */
 };
 

@@ -1,6 +1,6 @@
 /*
- * The limits of every row of record_kinds.def, and of unknown kinds, on both sides. The columns of a
- * new row are tested without a change here; a `.fits` function needs a case.
+ * The limits of every row of record_kinds.def, and of unknown kinds, on both sides. The columns of
+ * a new row are tested without a change here; a `.fits` function needs a case.
  */
 #include "fixture.h"
 

@@ -177,12 +177,13 @@ static void check_hashes(uint64_t workers, uint64_t rules)
     gv_shared_store_hashes(here, &hashes);
     typed.shared = hashes.list;
     typed.n_shared = hashes.count;
+    typed.shared_sum = gv_shared_hashes_sum(&hashes);
     typed.wall_ms = now.wall_ms;
     struct gv_slice bytes = to_old(&GV_MESSAGE(DIGEST, digest, &typed));
     Legacy__Message *old = legacy__message__unpack(NULL, bytes.len, bytes.data);
     GV_ASSERT(old != NULL && old->body_case == LEGACY__MESSAGE__BODY_DIGEST);
     CU_ASSERT(old->digest->workers == workers && old->digest->rules == rules);
-    CU_ASSERT_EQUAL(old->digest->n_shared, 0);
+    CU_ASSERT(old->digest->n_shared == 0 && old->digest->shared_sum == 0);
     legacy__message__free_unpacked(old, NULL);
     CU_ASSERT_EQUAL(from_old(bytes)->digest->wall_ms, now.wall_ms);
     gv_gossip_digest(here, shown);

@@ -101,7 +101,7 @@ static void a_refused_record_leaves_the_others_of_its_message_alone(void)
     end();
 }
 
-static void a_17th_unknown_kind_is_refused_until_another_has_no_records(void)
+static void one_unknown_kind_too_many_is_refused_until_another_has_no_records(void)
 {
     Mesh__SharedRecord further = gv_peer_shared_record(2 * UNKNOWN, "k", NULL, WALL_MS, "x");
     begin_with_two_peers();
@@ -178,6 +178,7 @@ static size_t repaired_by(struct gv_shared_hashes *hashes, uint32_t kind)
     size_t count = 0;
     digest.shared = hashes->list;
     digest.n_shared = hashes->count;
+    digest.shared_sum = gv_shared_hashes_sum(hashes);
     drain();
     for (int i = 0; i < 10 && gv_gossip_counters(here)->repairs == repairs; i++) {
         send(1, &GV_MESSAGE(DIGEST, digest, &digest));
@@ -188,6 +189,35 @@ static size_t repaired_by(struct gv_shared_hashes *hashes, uint32_t kind)
         mesh__message__free_unpacked(sent, NULL);
     }
     return count;
+}
+
+/* The hashes of single kinds in the next digest of `here`, after the peer has sent this sum. */
+static size_t kinds_in_digest_after(uint64_t sum)
+{
+    Mesh__Digest digest = MESH__DIGEST__INIT;
+    digest.shared_sum = sum;
+    send(1, &GV_MESSAGE(DIGEST, digest, &digest));
+    drain();
+    advance(1000);
+    Mesh__Message *sent = next_sent(1, MESH__MESSAGE__BODY_DIGEST);
+    GV_ASSERT(sent != NULL);
+    size_t count = sent->digest->n_shared;
+    mesh__message__free_unpacked(sent, NULL);
+    return count;
+}
+
+static void a_digest_grows_with_the_kinds_only_while_records_differ(void)
+{
+    struct gv_shared_hashes hashes;
+    begin_with_two_peers();
+    send_shared(2, gv_peer_shared_record(GV_KIND_DRAIN, "k", NULL, 1, "y"));
+    send_shared(2, gv_peer_shared_record(UNKNOWN, "k", NULL, 1, "y"));
+    gv_shared_store_hashes(here, &hashes);
+    uint64_t sum = gv_shared_hashes_sum(&hashes);
+    CU_ASSERT_EQUAL(kinds_in_digest_after(sum), 0);
+    CU_ASSERT_EQUAL(kinds_in_digest_after(sum + 1), 2);
+    CU_ASSERT_EQUAL(kinds_in_digest_after(sum), 0);
+    end();
 }
 
 static void a_digest_is_answered_with_the_kinds_that_differ_or_are_missing(void)
@@ -303,10 +333,11 @@ GV_SUITE("gossip/shared_store",
          GV_CASE(unknown_kinds_and_fields_are_relayed_and_served_byte_for_byte),
          GV_CASE(only_news_is_passed_on_and_never_to_its_sender),
          GV_CASE(a_refused_record_leaves_the_others_of_its_message_alone),
-         GV_CASE(a_17th_unknown_kind_is_refused_until_another_has_no_records),
+         GV_CASE(one_unknown_kind_too_many_is_refused_until_another_has_no_records),
          GV_CASE(a_tombstone_has_a_value_of_up_to_32_bytes),
          GV_CASE(tombstones_are_kept_for_a_day_and_those_of_rules_for_ever),
          GV_CASE(each_kind_keeps_its_newest_4096_tombstones),
+         GV_CASE(a_digest_grows_with_the_kinds_only_while_records_differ),
          GV_CASE(a_digest_is_answered_with_the_kinds_that_differ_or_are_missing),
          GV_CASE(any_order_with_repeats_ends_in_the_same_records),
          GV_CASE(a_handler_may_write_records_and_they_do_not_overtake_their_cause),
