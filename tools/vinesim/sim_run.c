@@ -320,6 +320,9 @@ static void run_operations(struct sim *sim, const struct sim_options *options)
         } else if ((sim->faults.enabled & SIM_FAULTS) != 0 && draw(sim, FAULT_ONE_IN) == 0) {
             faults_inject(&sim->faults);
         }
+        if (ms % 1000 == 0) {
+            world_renew_blocks(sim->world);
+        }
         releases_step(&sim->faults.releases, STEP_MS);
         world_run(sim->world, STEP_MS);
         check_clocks(sim, ms);

@@ -208,6 +208,8 @@ void world_cut(struct world *world, uint32_t a, uint32_t b);
 void world_confine(struct world *world, uint32_t i, uint32_t peer);
 /** Drop (datagrams) or hold back (connections) everything from `a` to `b`, or stop doing so. */
 void world_block(struct world *world, uint32_t a, uint32_t b, bool blocked);
+/** A block counts as a cause for a death for ten seconds: start those anew for all that last. */
+void world_renew_blocks(struct world *world);
 /** Unblock all directions. */
 void world_heal(struct world *world);
 

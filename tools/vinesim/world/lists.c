@@ -208,10 +208,10 @@ static void note_faults(struct lists *lists)
         for (uint32_t j = 0; j < count; j++) {
             if (world->blocked[i][j] != 0) {
                 lists_note_cut(lists, i, j);
-                world_block(lists->world, i, j, true); /* it is still a cause for a death */
             }
         }
     }
+    world_renew_blocks(lists->world);
     lists->fault_at_ms = has_fault ? now_ms(lists) : lists->fault_at_ms;
 }
 

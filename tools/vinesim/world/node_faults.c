@@ -43,6 +43,17 @@ void world_block(struct world *world, uint32_t a, uint32_t b, bool blocked)
     world->nodes[b].disturbed_at_us = world->now_us + 1;
 }
 
+void world_renew_blocks(struct world *world)
+{
+    for (uint32_t a = 0; a < world->options.node_count; a++) {
+        for (uint32_t b = 0; b < world->options.node_count; b++) {
+            if (world->blocked[a][b]) {
+                world_block(world, a, b, true);
+            }
+        }
+    }
+}
+
 void world_heal(struct world *world)
 {
     for (uint32_t a = 0; a < world->options.node_count; a++) {
