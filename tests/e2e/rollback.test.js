@@ -51,8 +51,9 @@ const replace = async (cluster, i, version) => {
   const stayer = nodes[(i + 1) % NODES.length];
   await underLoad(cluster, async (load) => {
     const rest = NODES.filter((other) => other !== i);
-    // A node of 0.1.0 closes connections that are merely slow when it drains, so docs/upgrades.md takes it out first.
-    if (nodes[i].version === '0.1.0') {
+    // A node of 0.1.0 closes connections that are merely slow when it drains. When it starts, it refuses the client
+    // whose SYN its predecessor has dropped. So docs/upgrades.md takes the node out first.
+    if ([nodes[i].version, version].includes('0.1.0')) {
       load.among = rest;
       await Promise.allSettled(load.running);
     }
