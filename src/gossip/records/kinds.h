@@ -9,13 +9,14 @@
 #include "grapevine/gossip/records.h"
 
 struct gv_kind {
-    uint32_t number;
-    bool is_shared;
     const ProtobufCMessageDescriptor *type; /* NULL: the kind is unknown */
+    uint32_t number;
     uint32_t key_max, count_max, value_max;
 
     /** Is the value within its limits, so that handlers need not check? NULL: any is. */
     bool (*fits)(const void *value);
+
+    bool is_shared;
 
     /* For shared records: */
     /* Its tombstones do not expire with time. No new kind may set it, since nodes that do not know
