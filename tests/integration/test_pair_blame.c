@@ -3,6 +3,7 @@
  * so. One proxy, and pools of fake workers.
  */
 #include "grapevine/base/prng.h"
+#include "proxy/pd/blame_rules.h"
 #include "support/harness.h"
 
 #define FIRST_PORT  1000 /* the bootstrap port of a prefill worker is this and its place */
@@ -118,8 +119,9 @@ static void the_worker_that_prevents_the_handover_is_avoided_and_its_partner_is_
         int failures = atomic_load(&failure_count);
         /* Three may be put down to nobody: the first, and both of a request that meets the same
          * pair again and tells the two apart. From then on the broken worker has failed more often
-         * than any partner. */
-        CU_ASSERT(failures <= THRESHOLD + 3);
+         * than any partner. While it has a partner that it has not met, a failure may also be put
+         * down to different versions, until gv_blame_may_excuse() ends that. */
+        CU_ASSERT(failures <= THRESHOLD + (others == 1 ? 3 : GV_BLAME_WEIGHT_MAX - 1));
         for (int i = 0; i < 8; i++) {
             CU_ASSERT_EQUAL(ask("hello", number++), 200);
         }
