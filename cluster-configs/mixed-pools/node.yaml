@@ -1,7 +1,7 @@
 # One router of a cluster with regular, prefill and decode workers:
 #     grapevine --config node.yaml --node-name router-1
 # Each engine says which model it serves. A model with regular workers and pairs uses both: a session
-# stays on its side, and either side takes over if the other is lost. See docs/pairs.md.
+# stays on its side, and either side takes over if the other is lost. See docs/deploy/pd-disaggregation.md.
 host: 0.0.0.0
 port: 30000
 

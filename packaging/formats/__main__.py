@@ -1,4 +1,4 @@
-"""Pack the portable programs, and print the paths of the packages. docs/install.md describes the formats."""
+"""Pack the portable programs, and print the paths of the packages. docs/start/install.md describes the formats."""
 
 from __future__ import annotations
 

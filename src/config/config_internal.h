@@ -171,7 +171,7 @@ void gv_config_check(struct gv_loading *loading);
 /** Append the text of --help. */
 void gv_config_print_help(struct gv_buf *out);
 
-/** Append the text of docs/options.md. */
+/** Append the text of docs/reference/options.md. */
 void gv_config_print_markdown(struct gv_buf *out);
 
 /** Append the effective configuration as YAML. */

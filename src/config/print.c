@@ -1,5 +1,6 @@
 /*
- * print.c - prints --help, docs/options.md and the effective configuration from the option table.
+ * print.c - prints --help, docs/reference/options.md and the effective configuration from the
+ * option table.
  */
 #include "config/config_internal.h"
 #include "grapevine/base/mem.h"

@@ -160,7 +160,8 @@ static const struct command commands[] = {
      "  keys edit FILE add|use ID|retire ID  take a step in FILE, for nodes that cannot write "
      "their key ring\n"
      "To rotate the key, run generate, install, use and retire, in this order. A step that was "
-     "interrupted can be repeated. The nodes must have an API key. docs/security.md says what the "
+     "interrupted can be repeated. The nodes must have an API key. docs/deploy/security.md says "
+     "what the "
      "cluster key protects.\n",
      true, keys_command},
     {"cache", "[1m|10m|1h]",
@@ -228,7 +229,7 @@ static const struct command commands[] = {
      "A rule holds on all nodes, overrides their options for that name, and is saved in their "
      "--state-dir. Of concurrent changes to one name, the later one by the clock wins. A cycle, an "
      "unknown target and the removal of a name that another rule needs are refused. Nodes of 0.1.0 "
-     "and 0.2.0 do not know the rules. docs/models.md has examples.\n"
+     "and 0.2.0 do not know the rules. docs/serve/model-aliases.md has examples.\n"
      "Exit: 4 when some nodes did not get the change; they are named.\n",
      true, models_command},
     {"settings", "list|set|unset",

@@ -226,7 +226,7 @@ describe('lists of workers', { concurrency: 4 }, () => {
     await expectWorkers(node, [a, b]);
     const chosen = [await sendChat(node, 'one'), await sendChat(node, 'two')].map(({ headers }) => headers.get('x-grapevine-worker'));
     assert.deepEqual(chosen.sort(), [a.url, b.url].sort());
-    assert.match(readFileSync(new URL('../../docs/workers.md', import.meta.url), 'utf8'),
+    assert.match(readFileSync(new URL('../../docs/deploy/workers.md', import.meta.url), 'utf8'),
       /`priority` and `cost` have no effect on routing/);
   });
 

@@ -1,4 +1,4 @@
-// The commands in README.md and docs/*.md do what the pages say. manual/README.md has the rules for those who write pages.
+// The commands in README.md and the manual do what the pages say. manual/README.md has the rules for those who write pages.
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { describe, test } from 'node:test';
@@ -9,7 +9,8 @@ import { runBlocks } from './manual/shell.js';
 import { Stage } from './manual/stage.js';
 
 const PAGES = process.env.PAGE?.split(' ') ??
-  ['README.md', ...readdirSync(`${ROOT}/docs`).filter((name) => name.endsWith('.md')).map((name) => `docs/${name}`)];
+  ['README.md', ...readdirSync(`${ROOT}/docs`, { recursive: true })
+    .filter((name) => name.endsWith('.md') && !/^(reference|internals\/decisions)\//.test(name)).map((name) => `docs/${name}`)];
 
 // Runs the blocks in one shell, against a new cluster. Returns what differs from the page.
 const play = async (t, { scene, blocks }) => {

@@ -1,4 +1,4 @@
-// docs/protocol.md is enough to follow a cluster: tools/observer knows only that page and proto/.
+// docs/internals/protocol.md is enough to follow a cluster: tools/observer knows only that page and proto/.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';

@@ -18,7 +18,7 @@ const ROUNDS = 4;
 
 const nameOf = (number) => `node-${number}`;
 
-// `unreachable` are the kinds that `releases` do not relay, as docs/upgrades.md says.
+// `unreachable` are the kinds that `releases` do not relay, as docs/deploy/upgrades.md says.
 const relay = async (t, releases, unreachable) => {
   const [state, engine] = await Promise.all([prepareState(t, ROUNDS), startEngine(t, '--speed', '0')]);
   const nodes = [];

@@ -18,7 +18,7 @@ import { readUntil, until } from './until.js';
 // The first requests are slow while the SDK is compiled. They are over before the first node drains.
 const WARM_UP_ANSWERS = 100;
 const SDK_KEEP_ALIVE_SECS = 5;
-// A draining node closes connections that were idle for a second longer than this. As docs/upgrades.md advises, it is
+// A draining node closes connections that were idle for a second longer than this. As docs/deploy/upgrades.md advises, it is
 // well above the time for which the SDK keeps them, so that a client that a busy machine delays is still the first.
 const SETTLE_SECS = 2 * SDK_KEEP_ALIVE_SECS;
 
@@ -156,7 +156,7 @@ test('no request of the SDK is lost in a rolling restart', async (t) => {
 
 const RELEASES = [
   // When 0.1.0 drains, it closes any connection that was idle for a second, even a new one whose client is merely slow.
-  // So the node is taken out of the rotation first, as docs/upgrades.md demands.
+  // So the node is taken out of the rotation first, as docs/deploy/upgrades.md demands.
   { version: '0.1.0', savesWorkers: false, wanted: 12000, mustBeTakenOut: true },
   { version: '0.2.0', savesWorkers: true, wanted: 3000 },
   { version: '0.3.0', savesWorkers: true, savesRules: true, wanted: 3000 },

@@ -115,7 +115,7 @@ describe('RL frameworks', { concurrency: true, timeout: 600_000 }, () => {
   });
 
   test('the flags that the page on SMG names open the profiler', async (t) => {
-    const page = readFileSync(new URL('../../docs/smg.md', import.meta.url), 'utf8');
+    const page = readFileSync(new URL('../../docs/start/migrate-from-smg.md', import.meta.url), 'utf8');
     const ways = /profiler .* until you add `(.*?)` or `(.*?)`/.exec(page).slice(1).map((flags) => flags.split(' '));
     const engine = await startEngine(t);
     for (const [flags, status] of [[[], 403], ...ways.map((way) => [way, 200])]) {

@@ -52,7 +52,7 @@ const replace = async (cluster, i, version) => {
   await underLoad(cluster, async (load) => {
     const rest = NODES.filter((other) => other !== i);
     // A node of 0.1.0 closes connections that are merely slow when it drains. When it starts, it refuses the client
-    // whose SYN its predecessor has dropped. So docs/upgrades.md takes the node out first.
+    // whose SYN its predecessor has dropped. So docs/deploy/upgrades.md takes the node out first.
     if ([nodes[i].version, version].includes('0.1.0')) {
       load.among = rest;
       await Promise.allSettled(load.running);

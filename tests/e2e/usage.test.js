@@ -1,4 +1,4 @@
-// The tokens in the access log, and the bill that docs/tenants.md makes of them.
+// The tokens in the access log, and the bill that docs/serve/tenants.md makes of them.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -61,7 +61,7 @@ for (const kind of ['vllm', 'sglang']) {
         prompt += tokens;
       }
     }
-    const page = readFileSync(new URL('../../docs/tenants.md', import.meta.url), 'utf8');
+    const page = readFileSync(new URL('../../docs/serve/tenants.md', import.meta.url), 'utf8');
     const [bill] = JSON.parse(execFileSync('sh', ['-c', /^jq -n[^`]*access\.log$/m.exec(page)[0]], { cwd: folder }));
     assert.deepEqual([bill.model, bill.prompt, bill.output, bill.estimated], [model, prompt, 160, 0]);
   });

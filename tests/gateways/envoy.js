@@ -1,5 +1,5 @@
 // Envoy with the settings that Envoy Gateway 1.9 derives from an HTTPRoute, its policies, a Service and its endpoints.
-// The controller does not run: this file translates in its place, and only the fields that docs/gateways.md uses.
+// The controller does not run: this file translates in its place, and only the fields that docs/deploy/gateways.md uses.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync } from 'node:fs';

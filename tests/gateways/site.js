@@ -1,4 +1,4 @@
-// A site is a Kubernetes namespace with a release of the chart, the objects of docs/gateways.md, and a gateway of each kind.
+// A site is a Kubernetes namespace with a release of the chart, the objects of docs/deploy/gateways.md, and a gateway of each kind.
 import assert from 'node:assert/strict';
 import { readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -35,7 +35,7 @@ export const installDefinitions = async () => {
 // Creates the objects of the manual as they are written. Returns their specs by kind, as the API server has stored them.
 // Both gateways share the route, and envoy.js reads only its first rule.
 const applyManual = async (namespace) => {
-  const page = readFileSync(new URL('../../docs/gateways.md', import.meta.url), 'utf8');
+  const page = readFileSync(new URL('../../docs/deploy/gateways.md', import.meta.url), 'utf8');
   const [, traefikRule] = /^```yaml\n( +- matches:[^]*?)^```/m.exec(page);
   const specs = {};
   for (const yaml of [...page.matchAll(/^```yaml\n(apiVersion[^]*?)^```/gm)].flatMap(([, block]) => block.split('---\n'))) {

@@ -135,7 +135,7 @@ static void in_a_partition_each_node_is_asked_or_named(void)
     gv_hosts_close(&hosts);
 }
 
-/* The start line of docs/operations.md. */
+/* The start line of docs/deploy/cluster.md. */
 static void start_as_documented(struct gv_hosts *hosts, size_t host, const char *name,
                                 const char *seed)
 {

@@ -39,7 +39,7 @@ def read_options() -> tuple[Part, argparse.Namespace]:
 
     parser = argparse.ArgumentParser(usage=__doc__)
     parser.add_argument("part", choices=PARTS)
-    parser.add_argument("--docs", action="store_true", help="write a summary into docs/benchmarks.md")
+    parser.add_argument("--docs", action="store_true", help="write a summary into docs/performance/benchmarks.md")
     parser.add_argument("--only", type=words, help=f"contenders ({of_each_part('contenders')})")
     parser.add_argument("--loads", type=words, help=f"({of_each_part('loads')})")
     parser.add_argument("--seconds", type=float, default=180, help="of a point; the first third is not counted (180)")

@@ -71,7 +71,7 @@ run_real() {
     mapfile -t engines < <(engine_urls)
     start_demo nodes --worker-urls "${engines[@]}"
     printf '%s\n' "$scratch" "$keeper" "$bin/vinectl" "${routers[@]}" >"$real_state"
-    stay_up "Break an answer, as docs/tutorial-engines.md shows:
+    stay_up "Break an answer, as docs/start/real-engines.md shows:
 
   tools/demo --kill     kills the next engine that is in the middle of an answer
   tools/demo --revive   starts it again"

@@ -17,7 +17,8 @@ DESCRIPTION = re.compile(r"(\w+)(?: \((.+?)\))?: (.+) Remedy: (.+)")
 # gv_response_error(), and JSON that is written by json_pack() or as text.
 SENT = re.compile(r'\bgv_response_error\(\s*response,([^,]+),\s*"(\w+)"|"code",\s*"(\w+)"|\\"code\\":\\"(\w+)\\"')
 
-INTRODUCTION = """Look up the `code` of an error that a node has sent. [troubleshooting.md](../troubleshooting.md)
+INTRODUCTION = """Look up the `code` of an error that a node has sent.
+[troubleshooting.md](../monitor/troubleshooting.md)
 starts from the symptom instead. An error has the form of OpenAI's errors, and the header `X-SMG-Error-Code` repeats its
 code. The message often adds a detail, such as the worker or the limit."""
 EXAMPLE = """```json
@@ -27,7 +28,7 @@ EXAMPLE = """```json
 
 """
 OTHERS = """An error without that header is usually the engine's own, passed on as it was sent. A stream that has begun
-has the status 200 and [ends with an error event](../continuation.md); `gv_stream_cuts_total` in
+has the status 200 and [ends with an error event](../features/failover.md); `gv_stream_cuts_total` in
 [metrics.md](metrics.md) lists the reasons."""
 RENAMED = """Some codes have had the names of SMG since version 0.2.0. The name of version 0.1.0 stands in brackets:
 logs and metrics always use it, and clients get it from a node with `--error-codes 0.1`."""

@@ -40,7 +40,7 @@ fixed, each with the name of its constant in the sources. The last one has the [
 set](#set-by-options). [errors.md](errors.md), [log-events.md](log-events.md) and [metrics.md](metrics.md) explain the
 names in the last column."""
 OPTIONS = """Sizes are bytes and times are seconds, unless the name or the value has another unit.
-[options.md](../options.md) has the ranges, and the names in the configuration file."""
+[options.md](options.md) has the ranges, and the names in the configuration file."""
 
 
 def value_of(tree: Tree, file: Source, name: str) -> int:

@@ -22,7 +22,7 @@ ACCESS_LOG = "src/proxy/telemetry/access_log.c"
 
 INTRODUCTION = """Look up a line of a node's log by the name of its event. A line has the time, the level, the event,
 the node's name and then the event's fields, as text or, with `--log-json`, as a JSON object. `--log-level` chooses the
-lowest level that is written. [monitoring.md](../monitoring.md#logs) says where the lines go."""
+lowest level that is written. [monitoring.md](../monitor/monitoring.md#logs) says where the lines go."""
 FIELDS = """Some fields are in many events. `worker` is a worker's URL, `member` and `peer` are names of nodes,
 and `origin` is the node at which a change was made. `err` is the name of an error and `meaning` its explanation. `why`
 gives the cause in words, and `advice` says what to do. `request_id` is the same in all lines about one request."""

@@ -24,14 +24,16 @@ SECTIONS = {
 }
 
 INTRODUCTION = """Look up a metric that a node serves at `/metrics` of its admin port (`--prometheus-port`).
-[monitoring.md](../monitoring.md) shows how to scrape them, and has alerts and dashboards. A metric is absent until it
+[monitoring.md](../monitor/monitoring.md) shows how to scrape them, and has alerts and dashboards.
+A metric is absent until it
 has a value, and so are those of features that are off."""
 ADDING = """Counters and histograms count the requests of one node, so take their `sum` over the nodes. Gauges of
 workers and models describe the whole cluster on every node, so take their `max`."""
 LABELS = """The label `worker` is the worker's URL, `pool` is `regular`, `prefill` or `decode`, and `key` is
 `POOL::MODEL`. `loop` is a thread of the node, `endpoint` is the API of a request (`local` if the node answers it
-itself), and `class` is a [priority class](../waiting.md)."""
-TERMS = """[concepts.md](../concepts.md) explains the terms. In the metrics of the mesh, an operation is one change to
+itself), and `class` is a [priority class](../features/admission-control.md)."""
+TERMS = """[concepts.md](../start/concepts.md) explains the terms.
+In the metrics of the mesh, an operation is one change to
 the index of cached prefixes, a batch is a message with several operations, and a snapshot is a copy of a node's state.
 A session is a TCP connection between two nodes there, and a datagram is a UDP message that checks who is alive."""
 

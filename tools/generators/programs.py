@@ -26,4 +26,7 @@ def vinectl(tree: Tree) -> str:
 
 
 def pages(tree: Tree) -> dict[str, str]:
-    return {"docs/options.md": tree.run("grapevine", "--help-markdown"), "docs/reference/vinectl.md": vinectl(tree)}
+    return {
+        "docs/reference/options.md": tree.run("grapevine", "--help-markdown"),
+        "docs/reference/vinectl.md": vinectl(tree),
+    }

@@ -6,9 +6,9 @@ from collections.abc import Iterator, Mapping
 
 # Words as `wc -w` counts them, with code and tables. Generated pages and decision records are no part of the manual.
 PAGE_WORDS_MAX = 1_500
-OTHER_WORDS_MAX = {"docs/troubleshooting.md": 2_000, "docs/protocol.md": 3_500}
-GENERATED = ("docs/reference/", "docs/options.md")
-DECISIONS = "docs/decisions/"
+OTHER_WORDS_MAX = {"docs/monitor/troubleshooting.md": 2_000, "docs/internals/protocol.md": 3_500}
+GENERATED = ("docs/reference/",)
+DECISIONS = "docs/internals/decisions/"
 TEMPLATES = ("tools/generators/paths.txt",)  # prose that a generator copies into its page; it counts
 
 Pages = Mapping[str, str]  # the text of each Markdown file and template, by its path

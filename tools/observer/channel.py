@@ -1,4 +1,4 @@
-"""A session of the mesh as the side that connects: frames, the handshake, and encryption (docs/protocol.md)."""
+"""The connecting side of a mesh session: frames, the handshake, and encryption (docs/internals/protocol.md)."""
 
 import asyncio
 import base64

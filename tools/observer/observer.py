@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Print the members, records and trie operations of a cluster, as lines of JSON, until a signal ends that.
 
-This is an example of docs/protocol.md, and shares no code with the nodes. It needs the Python packages protobuf and
+This is an example of docs/internals/protocol.md, and shares no code with the nodes.
+It needs the Python packages protobuf and
 PyNaCl, and protoc or protoc-c. The event "digest" says whether its copy has the same hashes as the node.
 """
 

@@ -1,4 +1,4 @@
-"""A copy of the cluster's state by the merge rules of docs/protocol.md. It prints each change as a line of JSON."""
+"""A copy of the cluster's state by the merge rules of docs/internals/protocol.md. It prints changes as JSON lines."""
 
 import json
 import struct

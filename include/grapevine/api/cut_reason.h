@@ -1,7 +1,8 @@
 /*
  * cut_reason.h - why an answer that broke was not continued at another worker.
  *
- * The names are labels in logs and metrics, and rows of the table in docs/continuation.md. Pure.
+ * The names are labels in logs and metrics, and rows of the table in docs/features/failover.md.
+ * Pure.
  */
 #ifndef GV_API_CUT_REASON_H
 #define GV_API_CUT_REASON_H

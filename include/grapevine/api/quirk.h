@@ -2,7 +2,7 @@
  * quirk.h - workarounds for particular clients and SDKs.
  *
  * A workaround for one client could break others, so each applies only to requests whose path and
- * headers identify that client. docs/agents.md lists them for users. Pure.
+ * headers identify that client. docs/serve/coding-agents.md lists them for users. Pure.
  */
 #ifndef GV_API_QUIRK_H
 #define GV_API_QUIRK_H

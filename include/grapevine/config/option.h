@@ -1,8 +1,9 @@
 /*
  * option.h - the table of all options.
  *
- * Parsing, --help, the names in environment and file, --print-config and docs/options.md are all
- * derived from this table. Its rows are in options/, and options/all.def says how to add one.
+ * Parsing, --help, the names in environment and file, --print-config and docs/reference/options.md
+ * are all derived from this table. Its rows are in options/, and options/all.def says how to add
+ * one.
  *
  *     flag:         --mesh-port 39527
  *     environment:  GRAPEVINE_MESH_PORT=39527
@@ -87,7 +88,7 @@ struct gv_option {
     size_t offset;            /* of its field in struct gv_config */
     const char *default_text; /* the default, written as a user would; "": none */
     double least, most;       /* the range, inclusive, in the unit of the option */
-    const char *help;         /* a few whole sentences, for --help and docs/options.md */
+    const char *help;         /* a few whole sentences, for --help and docs/reference/options.md */
     enum gv_reload_part reload;
     enum gv_option_scope scope; /* whether `vinectl diff` lets nodes differ */
     bool has_paths;             /* LIST: its items name files, so they may have blanks */

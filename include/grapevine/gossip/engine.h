@@ -8,7 +8,7 @@
  *
  * A session is a reliable, ordered, authenticated channel for messages (a TCP connection in the
  * shell). A packet is unreliable (a UDP datagram). Both carry encoded protobuf messages
- * (proto/, docs/protocol.md). records.h has the calls for records.
+ * (proto/, docs/internals/protocol.md). records.h has the calls for records.
  *
  * Thread: all calls for one engine come from one thread.
  */

@@ -1,6 +1,6 @@
 /*
  * records.h - what nodes tell each other besides members and trie operations: typed records, in two
- * stores. record_kinds.def lists their kinds, and docs/protocol.md has the rules.
+ * stores. record_kinds.def lists their kinds, and docs/internals/protocol.md has the rules.
  *
  *     shared records  Any node may write one, and the last writer wins. A record outlives its
  *                     writer, and a deletion is kept as a tombstone for a day.

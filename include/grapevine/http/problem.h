@@ -5,7 +5,7 @@
  *     {"error":{"message":"...","type":"...","code":"...","param":null},"type":"error"}
  * The header X-SMG-Error-Code repeats the code, and Retry-After is set where a retry can succeed.
  * The codes are a public interface: new ones may be added, and those of the table never change.
- * Logs have these; clients get those of an enum gv_problem_codes (docs/upgrades.md). Pure.
+ * Logs have these; clients get those of an enum gv_problem_codes (docs/deploy/upgrades.md). Pure.
  */
 #ifndef GV_HTTP_PROBLEM_H
 #define GV_HTTP_PROBLEM_H

@@ -24,7 +24,7 @@ secrets:
   workerApiKey: ""
   workerAdminApiKey: "" # the --admin-api-key of SGLang
 
-# Any option of docs/options.md, by its key in the configuration file. A change replaces the pods one by one.
+# Any option of docs/reference/options.md, by its key in the configuration file. A change replaces the pods one by one.
 config:
   threads: 2
   port: 30000
@@ -40,7 +40,7 @@ config:
 service:
   type: ClusterIP
   port: 80
-  appProtocol: "" # with kubernetes.io/h2c, gateways speak HTTP/2 to the nodes; see docs/gateways.md
+  appProtocol: "" # with kubernetes.io/h2c, gateways speak HTTP/2 to the nodes; see docs/deploy/gateways.md
   annotations: {}
 
 serviceAccountName: "" # empty: the chart creates one, which may list and watch the workers' pods
@@ -55,7 +55,7 @@ serviceMonitor: # needs the Prometheus Operator
   endpoint: # further fields, such as `authorization` or `tlsConfig`
     interval: 15s
 
-keda: # a ScaledObject for each entry of `models`; needs KEDA and Prometheus. See docs/scaling.md
+keda: # a ScaledObject for each entry of `models`; needs KEDA and Prometheus. See docs/deploy/autoscaling.md
   enabled: false
   prometheus: {} # fields of KEDA's trigger, at least `serverAddress`
   authenticationRef: {}

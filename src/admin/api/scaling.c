@@ -15,8 +15,9 @@
 GV_METRIC(needed_family, GAUGE, "gv_model_engines_needed",
           "Engines that the demand of the whole cluster needs at the target utilization.",
           .labels = {"pool", "model"},
-          .remark = "It is the largest part of `gv_model_demand_engines`, rounded up; 0 without "
-                    "demand. Take the `max` over nodes. See [scaling.md](../scaling.md).");
+          .remark =
+              "It is the largest part of `gv_model_demand_engines`, rounded up; 0 without "
+              "demand. Take the `max` over nodes. See [autoscaling.md](../deploy/autoscaling.md).");
 GV_METRIC(ready_family, GAUGE, "gv_model_engines_ready",
           "Engines with a ready worker; the data-parallel ranks of one count once.",
           .labels = {"pool", "model"});

@@ -9,8 +9,8 @@
  *
  * So a batch crosses every node about once while the tree holds, and reaches every node as long as
  * the sessions connect them. A forwarding node is trusted not to forge operations of others, like
- * every member that has the cluster key (docs/security.md). In a small mesh that trust is not
- * needed: there a log comes from its own node, or from a node that was asked for it.
+ * every member that has the cluster key (docs/deploy/security.md). In a small mesh that trust is
+ * not needed: there a log comes from its own node, or from a node that was asked for it.
  */
 #include "gossip/gossip_internal.h"
 #include "grapevine/base/assert.h"

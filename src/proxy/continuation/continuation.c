@@ -500,7 +500,7 @@ GV_METRIC(
         "`refused` (the next worker failed or differed), `repeated` (it broke at three workers "
         "without progress, or used up its attempts), `size` (--stream-continuation-max-size), "
         "`memory` (the node's memory for continuing), `shutdown` (of the node), `provider`, `late` "
-        "(--request-timeout-secs) or `off`. See [continuation.md](../continuation.md).");
+        "(--request-timeout-secs) or `off`. See [failover.md](../features/failover.md).");
 
 void gv_continuation_resumed(struct gv_request *request)
 {

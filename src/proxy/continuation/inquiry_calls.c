@@ -16,7 +16,7 @@ GV_METRIC(
     ignored_family, GAUGE, "gv_stream_token_ids_ignored_timestamp_seconds",
     "When a worker's engine last ignored the token ids with which a stream was to be continued.",
     .labels = {"worker"}, .shown = GV_SHOWN_ONCE_USED,
-    .remark = "See [engines.md](../engines.md#flags).");
+    .remark = "See [engines.md](../deploy/engines.md#flags).");
 
 static void on_done(void *owner, const struct gv_http_call_response *response);
 
@@ -81,7 +81,7 @@ static void take_answer(struct gv_request *request, uint16_t status, struct gv_s
         gv_log(GV_LOG_WARN, "stream.token_ids_ignored",
                GV_STR("worker", worker != NULL ? worker->url : ""),
                GV_STR("advice", "start vLLM with --enable-prompt-token-ids, unless it is older or "
-                                "the prompt has images; see docs/engines.md"),
+                                "the prompt has images; see docs/deploy/engines.md"),
                GV_STR("request_id", request->client->request_id));
     }
 }

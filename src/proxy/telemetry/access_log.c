@@ -78,7 +78,8 @@ GV_METRIC(
 GV_METRIC(names_family, COUNTER, "gv_model_name_requests_total",
           "Requests for a name that has a rule, by the model that they got, and whether it stood "
           "in for another.",
-          .labels = {"name", "model", "fallback"}, .remark = "See [models.md](../models.md).");
+          .labels = {"name", "model", "fallback"},
+          .remark = "See [model-aliases.md](../serve/model-aliases.md).");
 GV_METRIC(protocols_family, COUNTER, "gv_http_protocol_requests_total",
           "Requests answered, by the protocol that the client speaks.", .labels = {"protocol"},
           GV_METRIC_SLOTS(GV_ACCESS_PROTOCOL_COUNT));
@@ -231,14 +232,15 @@ const char *gv_access_outcome_name(const struct gv_access_record *record)
  * of `b2sum -l 256` of the key, which is not the digest of `vinectl config`. `(short)` for a key
  * without a name of less than 20 bytes.
  * Field recomputed: The computed prompt tokens that were not new, by their
- * [cause](../prefill.md#the-causes). `changed_system:9000@256B,evicted:800@95s` says that the
- * system prompt changed within its first 256 bytes, and that 800 tokens were last used 95 s before.
+ * [cause](../monitor/cache-misses.md#the-causes). `changed_system:9000@256B,evicted:800@95s` says
+ * that the system prompt changed within its first 256 bytes, and that 800 tokens were last used
+ * 95 s before.
  * Field session: The id of the request's session, which is the same on all nodes; empty if it has
  * none.
  * Field asked_model: The name in the request. Present only if a rule for model names has applied.
  * Field fallback: With `asked_model`: whether a fallback has served the request.
- * Field fallback_reason: With `asked_model`: [why](../providers.md#seeing-what-went-where), or why
- * not; empty if none was due. */
+ * Field fallback_reason: With `asked_model`: [why](../serve/providers.md#seeing-what-went-where),
+ * or why not; empty if none was due. */
 void gv_access_write(const struct gv_access_record *record)
 {
     GV_ASSERT(record->api <= GV_ACCESS_LOCAL);

@@ -1,4 +1,4 @@
-// What the example of openai-go in docs/agents.md expects. The suite appends that example to this file.
+// What the example of openai-go in docs/serve/coding-agents.md expects. The suite appends that example to this file.
 package main
 
 import (

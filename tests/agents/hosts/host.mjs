@@ -1,4 +1,4 @@
-// What the example of Vercel's AI SDK in docs/agents.md expects. The suite appends that example to this file.
+// What the example of Vercel's AI SDK in docs/serve/coding-agents.md expects. The suite appends that example to this file.
 import { appendFileSync, readFileSync } from 'node:fs';
 import { tool } from 'ai';
 import { z } from 'zod';

@@ -23,7 +23,7 @@ Call = dict[str, Any]  # in the form of mockworker's script
 
 @dataclass(frozen=True)
 class Client:
-    name: str  # the heading of its section in docs/agents.md, and behind a comma which of its choices it takes
+    name: str  # its heading in docs/serve/coding-agents.md, and behind a comma which of its choices it takes
     package: str
     path: str
     read: Callable[[str], Call]

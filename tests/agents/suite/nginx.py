@@ -1,4 +1,4 @@
-"""nginx with the configuration of docs/gateways.md."""
+"""nginx with the configuration of docs/deploy/gateways.md."""
 
 import contextlib
 import shutil

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 DOCS = Path(__file__).resolve().parents[3] / "docs"
-PAGES = ("agents.md", "gateways.md")
+PAGES = ("serve/coding-agents.md", "deploy/gateways.md")
 # The pages' placeholders.
 ADDRESS = "grapevine.example:30000"
 MODEL = "my-model"

@@ -1,4 +1,4 @@
-"""Runs an SDK's example from docs/agents.md, once for each line of the standard input.
+"""Runs an SDK's example from docs/serve/coding-agents.md, once for each line of the standard input.
 
 An SDK takes seconds to import, so one process serves all of its runs. A line is {"code", "task", "folder"}, and the
 reply is a line {"has_succeeded", "output"}.

@@ -26,7 +26,7 @@ const post = (node, body, headers) => fetch(`${node.url}/v1/chat/completions`, {
 // The page reads this node's log as grapevine.log.
 const showLog = (stage, node) => writeFileSync(`${stage.home}/grapevine.log`, node.log);
 
-// The faults of docs/troubleshooting.md.
+// The faults of docs/monitor/troubleshooting.md.
 const FAULTS = {
   async 'dead-engines'(stage) {
     const engines = await stage.startEngines(2, ...DEMO_ENGINE);
@@ -131,7 +131,7 @@ export const SCENES = {
       /^gv_model_engines_needed.* 1$/m.test(await metricsOf(node)));
   },
 
-  // The node of docs/tenants.md. One prompt has spent more than the tenant's limit, so it is refused for minutes.
+  // The node of docs/serve/tenants.md. One prompt has spent more than the tenant's limit, so it is refused for minutes.
   async tenants(stage) {
     const [engine] = await stage.startEngines(1, ...DEMO_ENGINE);
     const [keys, admin, log] = ['tenant.keys', 'admin.key', 'access.log'].map((name) => `${stage.home}/${name}`);
@@ -169,7 +169,7 @@ export const SCENES = {
 
   // The tutorial's first terminal. That block cannot run with the others, since it never ends.
   async 'vinectl-demo'(stage) {
-    const block = blocksOf(readFileSync(`${ROOT}/docs/tutorial.md`, 'utf8')).find(({ text }) => text === 'vinectl demo\n');
+    const block = blocksOf(readFileSync(`${ROOT}/docs/start/quickstart.md`, 'utf8')).find(({ text }) => text === 'vinectl demo\n');
     assert.deepEqual(missingFrom(await stage.startVinectlDemo(), block.expected), []);
   },
 

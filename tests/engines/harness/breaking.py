@@ -22,7 +22,7 @@ from harness.streams import Said
 from launcher.cluster import Node
 from launcher.process import wait_for
 
-MANUAL = Path(__file__).resolve().parents[3] / "docs" / "continuation.md"
+MANUAL = Path(__file__).resolve().parents[3] / "docs/features/failover.md"
 AT_ONCE = 8
 NUMBERS = itertools.count(1)
 

@@ -1,4 +1,4 @@
-"""docs/tutorial-engines.md as a reader follows it: `tools/demo --real`, and the page's commands."""
+"""docs/start/real-engines.md as a reader follows it: `tools/demo --real`, and the page's commands."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class Step:
 
 def follow_the_page(setup: Setup, ports: list[int]) -> list[Step]:
     """Run the blocks in one shell, with the ports of the demo's nodes. The output is kept among the logs."""
-    blocks = BLOCK.findall((ROOT / "docs/tutorial-engines.md").read_text(encoding="utf-8"))
+    blocks = BLOCK.findall((ROOT / "docs/start/real-engines.md").read_text(encoding="utf-8"))
     script = "".join(
         f"SECONDS=0\n{commands}printf '{END_OF_BLOCK}%d{END_OF_BLOCK}' $SECONDS\n" for commands, _ in blocks
     )

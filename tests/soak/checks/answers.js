@@ -10,7 +10,7 @@ import { APIS } from '../requests.js';
 const manual = (page) => readFileSync(new URL(`../../../docs/${page}`, import.meta.url), 'utf8');
 const rowsOf = (page, pattern) => [...manual(page).matchAll(pattern)].map(([, ...cells]) => cells);
 const STATUS_OF_CODE = Object.fromEntries(rowsOf('reference/errors.md', /^\| (\d+) \| `(\w+)`/gm).map(([status, code]) => [code, Number(status)]));
-const CUT_REASONS = rowsOf('continuation.md', /^\| (`.*`) \|/gm).flatMap(([names]) => names.match(/\w+/g));
+const CUT_REASONS = rowsOf('features/failover.md', /^\| (`.*`) \|/gm).flatMap(([names]) => names.match(/\w+/g));
 
 // Of the documented errors, those for which the soak gives cause, and which requests may get them.
 const always = () => true;

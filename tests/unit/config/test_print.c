@@ -54,7 +54,7 @@ static void the_options_page_matches_the_table(void)
 {
     const char *source = getenv("GV_SOURCE");
     char file_path[512];
-    (void)snprintf(file_path, sizeof file_path, "%s/docs/options.md",
+    (void)snprintf(file_path, sizeof file_path, "%s/docs/reference/options.md",
                    source == NULL ? "." : source);
     FILE *file = fopen(file_path, "r");
     CU_ASSERT_PTR_NOT_NULL_FATAL(file);

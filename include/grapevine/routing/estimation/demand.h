@@ -11,7 +11,8 @@
  * back.
  *
  * All inputs are those that the nodes share. Samples are averaged over a window of the wall clock,
- * so nodes agree but for the moments at which they sample. docs/scaling.md has the formulas.
+ * so nodes agree but for the moments at which they sample. docs/deploy/autoscaling.md has the
+ * formulas.
  *
  * Pure: the time is an argument. One thread.
  */

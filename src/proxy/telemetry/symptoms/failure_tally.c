@@ -18,7 +18,8 @@ GV_METRIC(
     "Requests for workers that got no whole answer, by whose fault it was and by cause.",
     .labels = {"fault", "cause"},
     .remark =
-        "`fault` is [`service`, `capacity` or `client`](../verdict.md#whose-fault-a-failure-is). "
+        "`fault` is [`service`, `capacity` or "
+        "`client`](../monitor/health-summary.md#whose-fault-a-failure-is). "
         "`cause` is the `outcome` of `gv_http_failures_total`; or `engine_key` or `client_key` for "
         "an engine's 401, `engine_not_found` for its 404, and `gave_up` for a client that left "
         "after 5 s or more without an answer. Other clients that leave are not counted.");

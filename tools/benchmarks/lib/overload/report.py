@@ -1,4 +1,4 @@
-"""The result of a part as Markdown: all of it for the terminal, and a summary for docs/benchmarks.md."""
+"""The result of a part as Markdown: all of it for the terminal, and a summary for docs/performance/benchmarks.md."""
 
 import re
 import textwrap
@@ -11,7 +11,7 @@ from .contenders import TITLES
 from .figures import Figures
 from .points import Results
 
-PAGE = Path("docs/benchmarks.md")
+PAGE = Path("docs/performance/benchmarks.md")
 COLUMNS = 120
 
 
