@@ -1,4 +1,4 @@
-"""The rules of the manual: the length of its pages, the README's table of pages, and links to headings."""
+"""The rules of the manual: the length of its pages, the index and the navigation, and links to headings."""
 
 import posixpath
 import re
@@ -9,9 +9,10 @@ PAGE_WORDS_MAX = 1_500
 OTHER_WORDS_MAX = {"docs/monitor/troubleshooting.md": 2_000, "docs/internals/protocol.md": 3_500}
 GENERATED = ("docs/reference/",)
 DECISIONS = "docs/internals/decisions/"
+INDEX, NAVIGATION = "docs/README.md", "mkdocs.yml"
 TEMPLATES = ("tools/generators/paths.txt",)  # prose that a generator copies into its page; it counts
 
-Pages = Mapping[str, str]  # the text of each Markdown file and template, by its path
+Pages = Mapping[str, str]  # the text of each Markdown file and template, and of the navigation, by its path
 
 
 def written_pages(pages: Pages) -> list[str]:
@@ -34,13 +35,23 @@ def links(name: str, text: str) -> Iterator[tuple[str, str]]:
         yield posixpath.normpath(posixpath.join(posixpath.dirname(name), path)) if path else name, anchor
 
 
+def unlisted(pages: Pages) -> Iterator[str]:
+    """Every page is in the index and in the site's navigation. The site lists the decision records by itself."""
+    wanted = {name for name in pages if name.startswith("docs/") and not name.startswith(DECISIONS)} - {INDEX}
+    indexed = {path for path, _ in links(INDEX, pages[INDEX])}
+    entries = re.findall(r"^ +- (?:.*: )?(\S+\.md)$", pages[NAVIGATION], re.M)
+    navigated = {posixpath.normpath(f"docs/{entry}") for entry in entries}
+    yield from (f"{INDEX}: no link to {name}" for name in sorted(wanted - indexed))
+    yield from (f"{NAVIGATION}: nav lacks {name}" for name in sorted(wanted - navigated))
+    yield from (f"{NAVIGATION}: there is no {name}" for name in sorted(navigated - set(pages)))
+
+
 def failures(pages: Pages) -> Iterator[str]:
     for name in ["README.md", "ARCHITECTURE.md", *written_pages(pages), *TEMPLATES]:
         words, words_max = len(pages[name].split()), OTHER_WORDS_MAX.get(name, PAGE_WORDS_MAX)
         if words > words_max:
             yield f"{name} has {words} words, over {words_max}; give each task a page of its own"
-    listed = {path for path, _ in links("README.md", pages["README.md"])}
-    yield from (f"README.md: no link to {name}" for name in written_pages(pages) if name not in listed)
+    yield from unlisted(pages)
     for name, text in pages.items():
         if name in TEMPLATES:
             continue  # its links are judged in the generated page

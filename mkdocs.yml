@@ -1,0 +1,101 @@
+# The manual as a site. Build or serve it with tools/site.
+site_name: Grapevine
+site_dir: build/site
+use_directory_urls: false # so that any static server can host it, under any path
+
+theme:
+  name: material
+  font: false # the theme would load its fonts from another host
+  features: [navigation.tabs, navigation.footer, content.code.copy]
+  palette:
+    - media: "(prefers-color-scheme: light)"
+      scheme: default
+      primary: deep purple
+    - media: "(prefers-color-scheme: dark)"
+      scheme: slate
+      primary: deep purple
+
+hooks:
+  - tools/mkdocs/repository.py
+
+markdown_extensions:
+  - sane_lists
+  - pymdownx.highlight
+  - pymdownx.superfences
+  - toc:
+      permalink: true
+
+# A strict build fails on each of these.
+validation:
+  omitted_files: warn
+  absolute_links: warn
+  unrecognized_links: warn
+  anchors: warn
+
+# Every page is listed here and in docs/README.md. Paths that begin with ../ are outside docs/.
+nav:
+  - Home: README.md
+  - Get started:
+      - Overview: ../README.md
+      - Quickstart: start/quickstart.md
+      - Run real engines on a CPU: start/real-engines.md
+      - Install: start/install.md
+      - Concepts: start/concepts.md
+      - Migrate from SMG: start/migrate-from-smg.md
+  - Deploy:
+      - Run a cluster: deploy/cluster.md
+      - Kubernetes: deploy/kubernetes.md
+      - Gateways: deploy/gateways.md
+      - Workers and service discovery: deploy/workers.md
+      - Supported engines: deploy/engines.md
+      - PD disaggregation: deploy/pd-disaggregation.md
+      - Security: deploy/security.md
+      - Sizing: deploy/sizing.md
+      - Autoscaling: deploy/autoscaling.md
+      - Rolling upgrades: deploy/upgrades.md
+      - Warm restarts: deploy/restarts.md
+      - Impact of failures: deploy/disruptions.md
+      - Reinforcement learning: deploy/rl.md
+  - Serve:
+      - Client API: serve/requests.md
+      - Coding agents: serve/coding-agents.md
+      - Tenants and rate limits: serve/tenants.md
+      - Model access control: serve/access.md
+      - Model aliases: serve/model-aliases.md
+      - External providers: serve/providers.md
+      - Provider differences: serve/provider-differences.md
+  - Monitor:
+      - Metrics, logs and alerts: monitor/monitoring.md
+      - Troubleshooting: monitor/troubleshooting.md
+      - Health summary: monitor/health-summary.md
+      - Check a setup: monitor/doctor.md
+      - Cache misses: monitor/cache-misses.md
+      - Slow sessions: monitor/slow-sessions.md
+  - Features:
+      - Routing: features/routing.md
+      - Sessions: features/sessions.md
+      - KV cache tracking: features/kv-cache.md
+      - Admission control: features/admission-control.md
+      - Failover: features/failover.md
+      - Outlier detection: features/outlier-detection.md
+  - Performance:
+      - Benchmarks: performance/benchmarks.md
+      - Simulations: performance/simulations.md
+  - Reference:
+      - Options: reference/options.md
+      - vinectl: reference/vinectl.md
+      - Engine paths: reference/paths.md
+      - Admin API: reference/admin-api.md
+      - Errors: reference/errors.md
+      - Metrics: reference/metrics.md
+      - Log events: reference/log-events.md
+      - Limits: reference/limits.md
+      - Changelog: ../CHANGELOG.md
+  - Internals:
+      - Architecture: ../ARCHITECTURE.md
+      - Contributing: ../CONTRIBUTING.md
+      - Internals: internals/design.md
+      - Mesh protocol: internals/protocol.md
+      - x86-64 and arm64: internals/processors.md
+      - Design decisions: internals/decisions/
+      - Report a vulnerability: ../SECURITY.md
