@@ -53,17 +53,17 @@ nav:
       - Sizing: deploy/sizing.md
       - Autoscaling: deploy/autoscaling.md
       - Rolling upgrades: deploy/upgrades.md
-      - Warm restarts: deploy/restarts.md
+      - Shutdown and restart: deploy/restarts.md
       - Impact of failures: deploy/disruptions.md
       - Reinforcement learning: deploy/rl.md
   - Serve:
       - Client API: serve/requests.md
       - Coding agents: serve/coding-agents.md
-      - Tenants and rate limits: serve/tenants.md
-      - Model access control: serve/access.md
-      - Model aliases: serve/model-aliases.md
+      - Multi-tenancy: serve/tenants.md
+      - Rate limits: serve/rate-limits.md
+      - Model aliases and canaries: serve/model-aliases.md
       - External providers: serve/providers.md
-      - Provider differences: serve/provider-differences.md
+      - Provider compatibility: serve/provider-differences.md
   - Monitor:
       - Metrics, logs and alerts: monitor/monitoring.md
       - Troubleshooting: monitor/troubleshooting.md

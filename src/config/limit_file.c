@@ -1,4 +1,4 @@
-/* limit_file.c - see limit_file.h. docs/serve/tenants.md has an example of the file. */
+/* limit_file.c - see limit_file.h. docs/serve/rate-limits.md has an example of the file. */
 #include "config/limit_file.h"
 
 #include "grapevine/base/map.h"

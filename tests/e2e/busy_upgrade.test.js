@@ -95,7 +95,7 @@ const upgrade = async (t, release) => {
       `${turns.filter(({ queue_ms }) => queue_ms > 0).length} of ${turns.length} long prompts waited`);
   });
 
-  // The bounds are those of docs/serve/tenants.md.
+  // The bounds are those of docs/serve/rate-limits.md.
   await t.test('holds a tenant to its requests a second', (one) => {
     const served = requestsOf(nodes, 'rated', 200).length;
     const most = Math.ceil(seconds / 10) * (REQUESTS_PER_SECOND + NODES.length) + 1.05 * REQUESTS_PER_SECOND * seconds;

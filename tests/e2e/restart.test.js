@@ -18,7 +18,7 @@ import { readUntil, until } from './until.js';
 // The first requests are slow while the SDK is compiled. They are over before the first node drains.
 const WARM_UP_ANSWERS = 100;
 const SDK_KEEP_ALIVE_SECS = 5;
-// A draining node closes connections that were idle for a second longer than this. As docs/deploy/upgrades.md advises, it is
+// A draining node closes connections that were idle for a second longer than this. As docs/deploy/restarts.md advises, it is
 // well above the time for which the SDK keeps them, so that a client that a busy machine delays is still the first.
 const SETTLE_SECS = 2 * SDK_KEEP_ALIVE_SECS;
 

@@ -16,7 +16,7 @@ GV_METRIC(
     ignored_family, GAUGE, "gv_stream_token_ids_ignored_timestamp_seconds",
     "When a worker's engine last ignored the token ids with which a stream was to be continued.",
     .labels = {"worker"}, .shown = GV_SHOWN_ONCE_USED,
-    .remark = "See [engines.md](../deploy/engines.md#flags).");
+    .remark = "See [engines.md](../deploy/engines.md#engine-flags).");
 
 static void on_done(void *owner, const struct gv_http_call_response *response);
 

@@ -3,14 +3,13 @@
 
 #include "grapevine/base/metric.h"
 
-GV_METRIC(
-    requests_family, COUNTER, "gv_fallback_requests_total",
-    "Requests for which a fallback was due, by the preferred model, the model that they got, "
-    "and why.",
-    .labels = {"model", "served_by", "reason"},
-    .remark =
-        "[providers.md](../serve/providers.md#seeing-what-went-where) lists the reasons. Where "
-        "`served_by` equals `model`, the request has stayed or returned.");
+GV_METRIC(requests_family, COUNTER, "gv_fallback_requests_total",
+          "Requests for which a fallback was due, by the preferred model, the model that they got, "
+          "and why.",
+          .labels = {"model", "served_by", "reason"},
+          .remark =
+              "[providers.md](../serve/providers.md#monitor-overflow) lists the reasons. Where "
+              "`served_by` equals `model`, the request has stayed or returned.");
 GV_METRIC(tokens_family, COUNTER, "gv_fallback_tokens_total",
           "Tokens of the requests that a fallback has served in the place of a model.",
           .labels = {"model", "served_by", "kind"},

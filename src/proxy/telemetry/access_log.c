@@ -239,7 +239,7 @@ const char *gv_access_outcome_name(const struct gv_access_record *record)
  * none.
  * Field asked_model: The name in the request. Present only if a rule for model names has applied.
  * Field fallback: With `asked_model`: whether a fallback has served the request.
- * Field fallback_reason: With `asked_model`: [why](../serve/providers.md#seeing-what-went-where),
+ * Field fallback_reason: With `asked_model`: [why](../serve/providers.md#monitor-overflow),
  * or why not; empty if none was due. */
 void gv_access_write(const struct gv_access_record *record)
 {

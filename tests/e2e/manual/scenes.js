@@ -131,7 +131,7 @@ export const SCENES = {
       /^gv_model_engines_needed.* 1$/m.test(await metricsOf(node)));
   },
 
-  // The node of docs/serve/tenants.md. One prompt has spent more than the tenant's limit, so it is refused for minutes.
+  // The node of docs/serve/tenants.md and rate-limits.md. One prompt has exceeded the limit, so the tenant is refused for minutes.
   async tenants(stage) {
     const [engine] = await stage.startEngines(1, ...DEMO_ENGINE);
     const [keys, admin, log] = ['tenant.keys', 'admin.key', 'access.log'].map((name) => `${stage.home}/${name}`);
