@@ -143,6 +143,25 @@ test('an error, metric, event or limit without a description fails the check, wh
   }
 });
 
+test('a header that the page lacks fails the check, in each form that the sources use, and so does one that is gone', () => {
+  const uses = {
+    found: 'gv_head_find(head, "found");',
+    written: 'gv_writer_header(out, gv_slice_text("Written"), value);',
+    compared: 'gv_slice_equal_nocase(head->headers[i].name, gv_slice_text("compared"));',
+    line: 'gv_buf_append_text(out, "Line: 1\\r\\n");',
+    field: 'const struct gv_header field = {GV_SLICE("Field"), value};',
+    listed: 'static const char *const names[] = {"x-request-id", "listed"};',
+    'two-words': 'const char *name = "two-words";',
+  };
+  const said = refusalOf(['headers'], {
+    'src/http/cors.c': (text) => text + Object.values(uses).join('\n'),
+    'src/proxy/relay/decision_headers.c': (text) => text.replace('{"load", ', '{"burden", ') });
+  for (const name of [...Object.keys(uses), 'x-grapevine-burden', 'x-grapevine-prefill-burden']) {
+    assert.match(said, new RegExp(`\\.c:\\d+: header ${name} has no description`));
+  }
+  assert.match(said, /header x-grapevine-load is described, but no source has it/);
+});
+
 test('a changed value makes its page stale, and a renamed field of the access log has to be described', () => {
   const said = refusalOf(['limits', 'log_events'], {
     'include/grapevine/routing/names/names.h': (text) => text.replace(/#define GV_NAMES_DEPTH_MAX /, '$&1 + '),
