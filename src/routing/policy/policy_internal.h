@@ -5,8 +5,7 @@
  *   1. Write policy/<name>.c with a choose() function and a row `gv_policy_<name>`. Start from
  *      least_load.c, which scores each worker and takes the best.
  *   2. Add X(<name>) to GV_POLICY_LIST below. The options and their checks follow from the list.
- *   3. Describe it in the table of policies in docs/features/routing.md, and update the list of
- * options: build/dev/bin/grapevine --help-markdown > docs/reference/options.md
+ *   3. Describe it in the table of policies in docs/features/routing.md, and run tools/reference.
  *   4. Test it in tests/unit/routing/test_policy_<name>.c, with policy_fixture.h. Some tests run
  *      every policy in the list: test_policy_threads.c and tests/integration/test_policies.c.
  */
