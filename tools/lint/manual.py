@@ -1,4 +1,4 @@
-"""The rules of the manual: the length of its pages, the index and the navigation, and links to headings."""
+"""The rules of the manual: the length of its pages, the index and the navigation, and what points into it."""
 
 import posixpath
 import re
@@ -10,6 +10,7 @@ OTHER_WORDS_MAX = {"docs/monitor/troubleshooting.md": 2_000, "docs/internals/pro
 GENERATED = ("docs/reference/",)
 DECISIONS = "docs/internals/decisions/"
 INDEX, NAVIGATION = "docs/README.md", "mkdocs.yml"
+POINTING = ("src/", "include/", "packaging/", "cluster-configs/", "cmake/", "proto/", "tools/")
 TEMPLATES = ("tools/generators/paths.txt",)  # prose that a generator copies into its page; it counts
 
 Pages = Mapping[str, str]  # the text of each Markdown file and template, and of the navigation, by its path
@@ -44,6 +45,18 @@ def unlisted(pages: Pages) -> Iterator[str]:
     yield from (f"{INDEX}: no link to {name}" for name in sorted(wanted - indexed))
     yield from (f"{NAVIGATION}: nav lacks {name}" for name in sorted(wanted - navigated))
     yield from (f"{NAVIGATION}: there is no {name}" for name in sorted(navigated - set(pages)))
+
+
+def broken_mentions(pages: Pages, sources: Mapping[str, str]) -> Iterator[str]:
+    """Messages, help, alerts, charts and comments name pages by their path from the root, perhaps with an anchor."""
+    for name, text in sources.items():
+        joined = re.sub(r'"[\s\\]*\n\s*"', "", text)  # a string of C may go on in the next line
+        joined = re.sub(r"https?://\S+", "", joined)  # the manuals of others
+        for path, anchor in re.findall(r"(?<![\w-])(docs/[\w/-]+\.md)(?:#([\w-]+))?", joined):
+            if path not in pages:
+                yield f"{name}: there is no {path}"
+            elif anchor and anchor not in anchors(pages[path]):
+                yield f"{name}: {path} has no heading #{anchor}"
 
 
 def failures(pages: Pages) -> Iterator[str]:
