@@ -3,6 +3,9 @@ site_name: Grapevine
 site_dir: build/site
 use_directory_urls: false # so that any static server can host it, under any path
 
+watch: [README.md, ARCHITECTURE.md, CONTRIBUTING.md, CHANGELOG.md]
+extra_css: [site.css]
+
 theme:
   name: material
   font: false # the theme would load its fonts from another host
@@ -17,6 +20,8 @@ theme:
 
 hooks:
   - tools/mkdocs/repository.py
+  - tools/mkdocs/like_github.py
+  - tools/mkdocs/search.py
 
 markdown_extensions:
   - sane_lists
@@ -24,6 +29,7 @@ markdown_extensions:
   - pymdownx.superfences
   - toc:
       permalink: true
+      slugify: !!python/object/apply:pymdownx.slugs.slugify {kwds: {case: lower}} # as on GitHub
 
 # A strict build fails on each of these.
 validation:
@@ -86,6 +92,7 @@ nav:
       - vinectl: reference/vinectl.md
       - Engine paths: reference/paths.md
       - Admin API: reference/admin-api.md
+      - HTTP headers: reference/headers.md
       - Errors: reference/errors.md
       - Metrics: reference/metrics.md
       - Log events: reference/log-events.md

@@ -20,7 +20,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        steps: [core demo, lint, dev, e2e agents, asan soak, tsan]
+        steps: [core demo, lint site, dev, e2e agents, asan soak, tsan]
     env:
       XDG_CACHE_HOME: /var/cache/check
       CCACHE_MAXSIZE: 500M
