@@ -33,7 +33,12 @@ BEGIN {
     print "# --config-test` checks it. A router needs no more than worker_urls. The other options have the"
     print "# value that stands here, or none where it is in capitals."
 }
-$1 == "heading" { is_option = $2 != "What to do"; if (is_option) printf "\n# ---- %s ----\n", $2 }
+$1 == "heading" {
+    is_option = $2 != "Help topics" && $2 !~ /^Configuration file/
+    if (is_option) {
+        printf "\n# ---- %s ----\n", $2
+    }
+}
 $1 == "entry" && is_option {
     split($2, parts, " ")
     key = substr(parts[1], 3)

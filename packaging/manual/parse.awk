@@ -33,7 +33,9 @@ NR == 1 {
 /^Examples:?$/ { finish(); part = "example"; next }
 /^Exit codes: / { finish(); part = "exit"; print "heading\tExit status"; sub(/^Exit codes: /, "") }
 part == "exit" { print "text\t" $0; next }
+/^Essential options$/ { finish(); part = "repeated"; next } # each has a full entry below
 /^[^ ]/ { finish(); part = "entries"; sub(/:$/, ""); print "heading\t" $0; next }
+part == "repeated" { next }
 part == "example" { print "example\t" substr($0, 3); next }
 part == "usage" { sub(/^ +/, ""); print "text\t" $0; next }
 /^  [^ ]/ {

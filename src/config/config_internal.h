@@ -168,8 +168,15 @@ void gv_config_check_pd_protocols(struct gv_loading *loading);
 /** Validate the configuration as a whole. Also derives enable_mesh and mesh_host. */
 void gv_config_check(struct gv_loading *loading);
 
-/** Append the text of --help. */
-void gv_config_print_help(struct gv_buf *out);
+/** Append the text of -h: the essential options and the topics. Errors: those of the buffer. */
+GV_MUST_USE enum gv_err gv_config_print_brief_help(struct gv_buf *out);
+
+/** Append the text of --help, which has every option. Errors: those of the buffer. */
+GV_MUST_USE enum gv_err gv_config_print_help(struct gv_buf *out);
+
+/** Print the topic or the option of that name, in any letter case. false: it was not printed; for
+ * an unknown name, an error lists the topics. */
+bool gv_config_print_topic(struct gv_loading *loading, const char *name);
 
 /** Append the text of docs/reference/options.md. */
 void gv_config_print_markdown(struct gv_buf *out);

@@ -14,6 +14,8 @@
 enum command {
     COMMAND_RUN = 0,
     COMMAND_HELP,
+    COMMAND_BRIEF_HELP,
+    COMMAND_TOPIC, /* --help=TOPIC */
     COMMAND_MARKDOWN,
     COMMAND_VERSION,
     COMMAND_COMPONENTS,
@@ -26,7 +28,8 @@ struct command_line {
     int argc;
     char **argv;
     enum command command;
-    const char *file; /* the value of --config; borrowed; NULL: none */
+    const char *file;  /* the value of --config; borrowed; NULL: none */
+    const char *topic; /* what help is wanted for; borrowed; NULL: nothing in particular */
 };
 
 /* ---- flags ---- */
@@ -44,7 +47,7 @@ static bool read_command(const char *arg, enum command *command)
         enum command command;
     } commands[] = {
         {"--help", COMMAND_HELP},
-        {"-h", COMMAND_HELP},
+        {"-h", COMMAND_BRIEF_HELP},
         {"--help-markdown", COMMAND_MARKDOWN},
         {"--version", COMMAND_VERSION},
         {"-V", COMMAND_VERSION},
@@ -83,15 +86,35 @@ static const char *value_of(const struct command_line *line, int *at, const char
     return line->argv[*at];
 }
 
+static bool is_help(enum command command)
+{
+    return command == COMMAND_HELP || command == COMMAND_BRIEF_HELP;
+}
+
+/* Take the command at argv[at]. The first --help or --version takes precedence over all others. */
+static void take_command(struct command_line *line, int at, enum command command)
+{
+    if (is_help(line->command) || line->command == COMMAND_VERSION ||
+        line->command == COMMAND_COMPONENTS) {
+        return;
+    }
+    line->command = command;
+    if (is_help(command) && at + 1 < line->argc && !is_flag(line->argv[at + 1])) {
+        line->topic = line->argv[at + 1];
+    }
+}
+
 static void find_commands(struct gv_loading *loading, struct command_line *line)
 {
+    const char *topic = NULL;
     for (int i = 1; i < line->argc; i++) {
         enum command command;
         if (read_command(line->argv[i], &command)) {
-            /* --help and --version take precedence over all other commands */
-            bool keeps = line->command == COMMAND_HELP || line->command == COMMAND_VERSION ||
-                         line->command == COMMAND_COMPONENTS;
-            line->command = keeps ? line->command : command;
+            take_command(line, i, command);
+            continue;
+        }
+        if (strncmp(line->argv[i], "--help=", strlen("--help=")) == 0) {
+            topic = line->argv[i] + strlen("--help=");
             continue;
         }
         const char *compat = value_of(line, &i, "--compat");
@@ -106,6 +129,12 @@ static void find_commands(struct gv_loading *loading, struct command_line *line)
         if (file != NULL) {
             line->file = file;
         }
+    }
+    /* --help=TOPIC can fail, so it yields to the commands that always succeed. */
+    if (topic != NULL && (line->command == COMMAND_RUN || line->command == COMMAND_TEST ||
+                          line->command == COMMAND_PRINT)) {
+        line->command = COMMAND_TOPIC;
+        line->topic = topic;
     }
 }
 
@@ -366,6 +395,20 @@ static void test_file_has_options(struct gv_loading *loading, bool is_blank)
     }
 }
 
+static enum gv_config_outcome print_help(struct gv_loading *loading,
+                                         const struct command_line *line)
+{
+    if (line->topic != NULL) {
+        /* Releases up to 0.4.0 ignore a word behind --help and exit with 0, which scripts may rely
+         * on. So only --help=TOPIC fails for an unknown topic. */
+        bool is_printed = gv_config_print_topic(loading, line->topic);
+        return is_printed || line->command != COMMAND_TOPIC ? GV_CONFIG_DONE : GV_CONFIG_BAD;
+    }
+    enum gv_err err = line->command == COMMAND_HELP ? gv_config_print_help(loading->out)
+                                                    : gv_config_print_brief_help(loading->out);
+    return err == GV_OK ? GV_CONFIG_DONE : GV_CONFIG_BAD;
+}
+
 static enum gv_config_outcome load(struct gv_loading *loading, struct command_line *line,
                                    char **environment)
 {
@@ -373,8 +416,9 @@ static enum gv_config_outcome load(struct gv_loading *loading, struct command_li
     find_commands(loading, line);
     switch (line->command) {
     case COMMAND_HELP:
-        gv_config_print_help(loading->out);
-        return GV_CONFIG_DONE;
+    case COMMAND_BRIEF_HELP:
+    case COMMAND_TOPIC:
+        return print_help(loading, line);
     case COMMAND_MARKDOWN:
         gv_config_print_markdown(loading->out);
         return GV_CONFIG_DONE;

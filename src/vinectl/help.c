@@ -10,361 +10,157 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #define HELP_WIDTH   80
 #define ENTRY_INDENT 25
+#define BRIEF_INDENT 16 /* of the summaries of commands and topics in -h */
 #define TYPOS_MAX    2
 
-static const struct command commands[] = {
-    {"status", "", "the state of all nodes, workers and models, and whether the cluster is healthy",
-     "Asks every node. Nodes with the same DIGEST hold the same routing state. A line 'differs' "
-     "names an option or a set of keys that is not the same on all nodes; 'vinectl diff' has the "
-     "details. A line 'alarms' names alarms of the mesh, which 'vinectl gossip' explains. Workers "
-     "or nodes that are not ready for the same reason share one line.\n"
-     "Each finding about the traffic of the last minute has its cause (why), who is behind it, and "
-     "the next step. The exit code is 1 while at least 5 % of requests, and at least five, get a "
-     "5xx status, a broken answer or an engine's 401. SATURATED and WARNING leave it at 0, so no "
-     "probe fails because the cluster is busy or a client misbehaves.\n",
-     false, status_command},
-    {"doctor", "[URL|MODEL]", "try the engines and check the nodes; names each missing flag",
-     "One node sends tiny requests to every ready engine, or to those with this URL or model, for "
-     "up to --timeout seconds [60]. All nodes are checked for seeds, clocks, differing options, "
-     "workers that they cannot use, and limits that apply to nobody. Each finding says where it "
-     "is, what is lost, and what to do; -o wide lists more than five places. Nothing is changed or "
-     "billed, and providers get no request.\n"
-     "Engines that behave alike share a row, in which '-' means not tried or not needed.\n"
-     "  KEY  the engine takes the node's API key, or needs none\n"
-     "  CACHE  prefix caching is on\n"
-     "  USAGE  answers say how many tokens were cached\n"
-     "  SIZE, LOAD  the engine reports the size of its KV cache, and its load\n"
-     "  EVENTS  its KV cache events arrive\n"
-     "  HANDOVER  it works in a pair of prefill and decode\n"
-     "  STREAMS  the APIs in which it continues a broken stream without starting again\n"
-     "Exit: 1 with a finding; otherwise 4 when a node or an engine could not be tried. A note "
-     "changes no exit code.\n",
-     true, doctor_command},
-    {"top", "[-o wide]",
-     "live traffic of the whole cluster: rates, load, cache hits, times to the first token",
-     "Shows the dashboard as text. On a terminal it refreshes until you press q; otherwise it "
-     "prints once, unless --watch is given. It lists the 20 busiest ready workers of each model, "
-     "the five heaviest tenants and the last five events; -o wide lists more.\n"
-     "  LOAD  requests in flight\n"
-     "  FAIL  5xx, broken answers and engines' 401; at a worker, also what a retry hid\n"
-     "  HITS  the share of prompt tokens that the engines report as cached\n"
-     "  TTFT, P95  time to the first token: median, 95th percentile; with those that still wait\n"
-     "  ITL  time between tokens: median\n"
-     "  TOK/s  output tokens per second\n"
-     "  NEEDED  engines that the demand for a model needs; (assumed): by a default speed or size\n"
-     "  QUEUE  requests that wait in an engine; for a model, also those that wait in nodes\n"
-     "  WAIT  requests that wait in a node until a worker has room\n"
-     "  TOKENS  tokens that a waiting tenant was served in about the last minute\n"
-     "  WSET  a worker's working set (prompts that are likely to return), as a share of its cache\n"
-     "  BLOCKS-HELD  how many blocks of the prompt the chosen worker had cached\n"
-     "  COUNT  the number of similar events, or of equal decisions, in one row\n",
-     false, top_command},
-    {"events", "", "recent events: workers and nodes that failed, models that were saturated",
-     "Lists the last 50 events, newest first, that the node asked has seen since its start. "
-     "Similar events within 30 seconds share a row, which shows the first of them and their COUNT. "
-     "The end of a problem has the LEVEL 'over'.\n",
-     false, events_command},
-    {"nodes", "[-o wide] [forget NAME]",
-     "list the nodes, as the node asked sees them; remove one that is gone",
-     "  nodes forget NAME  remove a node that is dead or has left from the lists of all nodes\n"
-     "STATUS is alive, suspect (it does not answer), dead or left. SESSION says whether the node "
-     "asked has a connection to it; in a cluster of more than 32 nodes, each has only 8 to 12. "
-     "With -o wide every node is asked, and the table adds when each was last heard, how many of "
-     "its operations are applied and missing, its clock, and what the others say of it.\n"
-     "A dead node stays listed for a day. Meanwhile commands that ask all nodes exit with 4, and "
-     "'wait --for ready' does not succeed, so forget a node whose host is gone for good. All nodes "
-     "then drop it, also those that are cut off now, and it can join again later. The command "
-     "exits with 2 while the node answers, or while any node sees it alive or suspect. Nodes of "
-     "0.2.0 and earlier go on listing it; the command names them and exits with 4.\n"
-     "Exit: 1 when a node is suspect or dead, or its clock is half a minute off.\n",
-     true, nodes_command},
-    {"reachability", "", "which nodes can reach each other; finds network partitions",
-     "Each row is one node's view of the nodes in the columns: 'open' means alive and connected, "
-     "'alive' means alive without a connection. Nodes that others call dead are asked as well.\n"
-     "Exit: 1 when the two nodes of a pair do not agree.\n",
-     false, reachability_command},
-    {"gossip", "[-o wide]",
-     "traffic and alarms of the mesh: rates, queues, repairs, refusals, clocks",
-     "Asks every node twice, a second apart. OVERFLOWS, REPAIRS and REFUSED (timestamps) count "
-     "from each node's start. With -o wide it lists every kind of repair, refusal and drop. Each "
-     "alarm comes with its meaning.\n",
-     false, gossip_command},
-    {"wait", "--for STATE", "wait until all nodes are 'converged' or 'ready'; for scripts",
-     "  --for converged  the nodes that are alive hold the same state\n"
-     "  --for ready  no node is dead or suspect, and all take requests\n"
-     "  --nodes N  and at least N nodes are alive [1]\n"
-     "  --timeout SECONDS  give up after this time [60]\n"
-     "Keeps trying while no node answers.\n"
-     "Exit: 0 when the condition holds, 4 when it holds but a node is dead, 124 after the "
-     "timeout.\n",
-     false, wait_command},
-    {"workers", "[add|drain|undrain|remove|wait]",
-     "list the workers with pool, state, load and cached blocks; add, drain or remove one",
-     "  workers [-o wide]  list the workers, as the node asked sees them\n"
-     "  workers add URL [FIELD=VALUE...]  add it on all nodes, and wait until it is ready\n"
-     "  workers drain URL  send it no new requests, and wait until the engine may be stopped\n"
-     "  workers undrain URL  send it requests again, and wait until it is ready\n"
-     "  workers remove URL  drain it, and then remove it\n"
-     "  workers wait URL  only wait: --for drained, the default, or --for ready\n"
-     "URL may be HOST:PORT or a worker's id. Fields: pool=regular|prefill|decode, model=NAME and "
-     "label=NAME=VALUE (both repeatable), runtime=KIND, bootstrap-port=PORT, priority=N and cost=N "
-     "(both without effect), key-file=FILE.\n"
-     "Exit: 4 when the change is done but some nodes were not reached, 124 when it is not done "
-     "within --timeout [600]; the change stays in force.\n",
-     true, workers_command},
-    {"tree", "", "the prefix tree of each pool::model, and how much each worker has cached",
-     "Shows the prefix trees (tries) of the node asked. They record which worker is expected to "
-     "hold which prompts in its KV cache. Prompts cannot be shown, since nodes store only their "
-     "fingerprints.\n",
-     false, tree_command},
-    {"explain", "[--one-node] FILE|-",
-     "to which worker each node would send a request (a JSON body), and why",
-     "  --one-node  ask only one node\n"
-     "  --request-path PATH  the path of the request [guessed from its body]\n"
-     "  --routing-key KEY  as if it were sent with X-SMG-Routing-Key\n"
-     "  --target-worker W  as if it were sent with X-SMG-Target-Worker\n"
-     "  --priority CLASS  as if it were sent with X-SMG-Priority\n"
-     "  --tenant NAME  as if it were sent with a key of this tenant\n"
-     "No engine gets the request. The output also says whether it would wait, and which model an "
-     "alias, split or fallback resolves to. It lists the 20 best candidates, or all with --limit "
-     "0.\n",
-     true, explain_command},
-    {"diff", "[--deep]", "what differs between the nodes: state, options, keys",
-     "  --deep  also compare the prefix trees, not only the operations that were applied to them\n"
-     "Asks up to five times while nodes differ, since they are not asked at the same instant. HAVE "
-     "shows what the nodes of a row have and others lack. KIND is one of these:\n"
-     "  option  an option with different values. Names, addresses, paths, the log and limits that "
-     "depend on the host's size are left out; of TLS files it only counts whether they are given\n"
-     "  keys  API keys of clients, tenants, operators or workers, or the cluster keys\n"
-     "  workers  the workers that each node lists, by options or discovery. They differ during a "
-     "rollout, and do not change the exit code\n"
-     "  state  workers, settings, applied operations or blocks in the prefix trees\n"
-     "API keys appear as digests, keyed with a secret that is derived from the active cluster key "
-     "(without one, a random value that is shared on the mesh port only). So an outsider cannot "
-     "test guesses against them. A note names the nodes whose keys could only be counted: those of "
-     "0.2.0, and those with another secret. Of nodes of 0.1.0, only the policy and the cluster "
-     "keys are compared.\n"
-     "Exit: 0 all agree, 1 they differ, 4 some nodes were not reached.\n",
-     false, diff_command},
-    {"keys", "generate|list|install|use|retire|edit",
-     "generate and rotate the cluster key, which encrypts the mesh",
-     "  keys generate [FILE]  write a key ring file with one new key, mode 0600\n"
-     "  keys list  show which keys each node has, and which it uses\n"
-     "  keys install NEW --mesh-keyring PRESENT  send the key in the file NEW to all nodes, "
-     "encrypted with their present key\n"
-     "  keys use ID  make all nodes encrypt with this key from now on\n"
-     "  keys retire ID  delete this key on all nodes\n"
-     "  keys edit FILE add|use ID|retire ID  take a step in FILE, for nodes that cannot write "
-     "their key ring\n"
-     "To rotate the key, run generate, install, use and retire, in this order. A step that was "
-     "interrupted can be repeated. The nodes must have an API key. docs/deploy/security.md says "
-     "what the "
-     "cluster key protects.\n",
-     true, keys_command},
-    {"cache", "[1m|10m|1h]",
-     "why engines compute prompts instead of finding them cached, by sender",
-     "Sums the last 10 minutes, or the time given, over all nodes. The sender whose prompts were "
-     "computed again the most comes first. Advice follows, and the hits that more KV memory would "
-     "bring. -o wide lists more than 20 senders.\n"
-     "  SENDER  the tenant, or else the key or kind of client with its address\n"
-     "  CACHED  the share of prompt tokens that engines had cached; ~ marks a prediction\n"
-     "  COMPUTED  the other prompt tokens; the next five columns are shares of these\n"
-     "  NEW  no worker has had them\n"
-     "  CHANGED  the client has changed something before them\n"
-     "  EVICTED  a worker had them, and has dropped them for lack of memory\n"
-     "  ELSEWHERE  they were lost to load, a failure, a drain, or a wait for room\n"
-     "  UNEXPLAINED  the engine should have had them\n"
-     "  CAUSE  the main cause other than NEW, if it has a tenth of the computed tokens\n",
-     true, cache_command},
-    {"sessions", "[ID]",
-     "the sessions of the cluster; the latest turns of one, and why each was slow",
-     "Lists the sessions that had a turn in the last 10 minutes, those that were queued longest "
-     "first. It shows 50, or all with -o wide or --limit 0.\n"
-     "  ID  the same on all nodes; the access log and spans have it too\n"
-     "  WORKER  that of the latest turn; of a pair, the decode worker\n"
-     "  STATE  running, queued, provider (the latest turn went to one) or idle\n"
-     "  CONTEXT  the tokens of the latest prompt and its response\n"
-     "  CACHED  the share of prompt tokens that were cached; ~ marks a prediction\n"
-     "  QUEUED  the time that its turns have waited in nodes\n"
-     "  IDLE  the time since its last turn ended\n"
-     "With ID, it lists the turns in flight and the last 8 at each node, newest first; --filter, "
-     "--sort and --limit then choose among these.\n"
-     "  LOAD  the other requests at the worker when it got the prompt\n"
-     "  WHY  what has delayed the turn: waits, retries, a move, a fallback, and prefill with its "
-     "causes\n"
-     "Exit: 1 when no node knows the ID; 4 when a node is not reached, is of 0.4.0 or earlier, or "
-     "has --listed-sessions 0.\n",
-     true, sessions_command},
-    {"tenants", "[NAME]", "the requests and tokens of each tenant, summed over all nodes",
-     "Lists the heaviest tenant first. Each node counts from its own start, so make bills from the "
-     "access log. With NAME, it shows one tenant by model and by key; --filter, --sort and --limit "
-     "then choose among its keys.\n"
-     "  LIMITED  requests that a limit of the tenant has refused\n"
-     "  CACHED  a part of PROMPT\n"
-     "  ESTIMATED  the part of PROMPT and OUTPUT that no engine has reported\n"
-     "  TOKENS/MIN  tokens of the requests that ended in about the last minute\n"
-     "  IDLE  the time since the last request; shows whether a key is still in use\n"
-     "  LIMIT/MIN, LEFT  the token limit over all models, and what remains of it now\n"
-     "  PROVIDERS  the part of PROMPT and OUTPUT that went to providers\n"
-     "  TODAY  the tokens of all callers at a provider since 00:00 UTC, with those reserved; "
-     "unlike the other counts, it survives restarts\n"
-     "The tenant (none) has the requests with an --api-key. The model - has the requests that "
-     "ended before their model was known.\n",
-     true, tenants_command},
-    {"models", "[alias|split|fallback|unset]",
-     "list the models; set aliases, weighted splits and fallbacks",
-     "  models  list the models with their workers, and all rules\n"
-     "  models alias NAME TARGET  send the requests for NAME to TARGET\n"
-     "  models split NAME TARGET:WEIGHT...  divide the conversations by weight, e.g. old:90 "
-     "new:10\n"
-     "  models fallback NAME [TARGET...]  use these while NAME has no ready worker; without a "
-     "TARGET, remove the fallbacks\n"
-     "  models unset NAME  delete the rule, so that the options of each node apply again\n"
-     "  --after SECONDS  fallback: also for sessions that would wait this long in a node\n"
-     "  --force  allow a target that has no worker yet\n"
-     "  --no-wait  return before the other nodes have the change\n"
-     "A rule holds on all nodes, overrides their options for that name, and is saved in their "
-     "--state-dir. Of concurrent changes to one name, the later one by the clock wins. A cycle, an "
-     "unknown target and the removal of a name that another rule needs are refused. Nodes of 0.1.0 "
-     "and 0.2.0 do not know the rules. docs/serve/model-aliases.md has examples.\n"
-     "Exit: 4 when some nodes did not get the change; they are named.\n",
-     true, models_command},
-    {"settings", "list|set|unset",
-     "list and change the cluster's settings, which override options on all nodes",
-     "  settings list  show the settings and their values\n"
-     "  settings set NAME VALUE  override the option NAME on all nodes, without a restart\n"
-     "  settings unset NAME  go back to the option of each node\n"
-     "One node gets a change, and the mesh spreads it. Exit: 4 when a node is not alive.\n",
-     true, settings_command},
-    {"config", "[--all-nodes] [WORD...]",
-     "the options in force on the node asked, and where each is from",
-     "  --all-nodes  show those of every node, with keyed digests of the keys\n"
-     "Shows the options that were set, or all with -o wide, or those that have one of the words in "
-     "their name. SOURCE is default, file, environment, flag, or a setting of the cluster. Keys "
-     "are only counted.\n",
-     true, config_command},
-    {"reload", "[--all-nodes]", "make the node read its configuration again, as SIGHUP does",
-     "  --all-nodes  every node reads its own files\n"
-     "A node applies all changes or none, and keeps its connections.\n"
-     "Exit: 1 when a node refuses; it names the mistake, or the option that needs a restart.\n",
-     false, reload_command},
-    {"demo", "[pd|ask|request|traffic|kill|nodes]",
-     "run three nodes and four simulated engines on this machine, and try them",
-     "  demo [-- OPTION...]  run them until Ctrl-C; every node gets these options of grapevine\n"
-     "  demo pd [-- OPTION...]  the same with two prefill and two decode engines\n"
-     "  demo ask  send a long prompt to a running demo; shows how much of it was cached\n"
-     "  demo request  print that request, for 'vinectl explain -'\n"
-     "  demo traffic [SECONDS]  play 12 agents, which send each turn to another node [30]\n"
-     "  demo kill  ask, and kill the engine in the middle of its answer\n"
-     "  demo nodes -- OPTION...  run only the nodes, in front of the workers that the options "
-     "name\n"
-     "The nodes listen on 127.0.0.1, from port 30000 on, with dashboards from 29000 on, or on "
-     "other "
-     "ports if those are taken. They ignore GRAPEVINE_ variables, use no keys, write no file, and "
-     "log "
-     "warnings to stderr. An engine or node that is killed starts again after 10 seconds. The "
-     "programs grapevine and grapevine-mockworker must be beside vinectl, or in the folder "
-     "$VINECTL_DEMO_BIN.\n"
-     "Exit: 0 after Ctrl-C, 1 when a program or a request fails, 124 when the nodes and their "
-     "workers are not ready within a minute.\n",
-     true, demo_command},
+enum topic {
+    CONNECTION = 0,
+    OUTPUT,
+    FILTERS,
+    FLAGS,
+    EXIT_CODES,
+    TOPIC_COUNT
+};
+
+/* Besides these, each command is a topic. */
+static const struct {
+    const char *name;
+    const char *title;
+} topics[TOPIC_COUNT] = {
+    [CONNECTION] = {"connection", "Endpoint, API key, TLS, and which nodes are queried"},
+    [OUTPUT] = {"output", "Output formats, watching and colour"},
+    [FILTERS] = {"filters", "Filtering, sorting and limiting lists"},
+    [FLAGS] = {"flags", "Flags of individual commands, help and version"},
+    [EXIT_CODES] = {"exit-codes", "Exit codes, for scripts and probes"},
 };
 
 struct entry {
+    enum topic topic;
+    const char *brief; /* half a line for -h, which shows the essential flags; NULL: none */
     const char *call;
     const char *what;
 };
 
 static const struct entry flags[] = {
-    {"--endpoint URL",
+    {CONNECTION, "any node of the cluster [127.0.0.1:30000]", "--endpoint URL",
      "the data or admin port of any node, the cluster's DNS name, or a load balancer; "
      "also HOST:PORT, HOST or :PORT "
      "[$GRAPEVINE_ENDPOINT, else 127.0.0.1:30000]"},
-    {"--api-key-file FILE",
-     "the API key, if the cluster asks for one: the first in the file [$VINECTL_API_KEY_FILE, else "
+    {CONNECTION, "the API key, if the cluster requires one", "--api-key-file FILE",
+     "the API key, if the cluster requires one: the first in the file [$VINECTL_API_KEY_FILE, else "
      "$GRAPEVINE_API_KEY_FILE, which also sets the keys of a node started with it]"},
-    {"--cacert FILE",
+    {CONNECTION, NULL, "--cacert FILE",
      "https: the certificate authority of the nodes' certificates [$GRAPEVINE_CACERT, else "
      "those of the system]"},
-    {"--cert FILE", "https: a client certificate for nodes that ask for one [$GRAPEVINE_CERT]"},
-    {"--key FILE", "https: the private key of that certificate [$GRAPEVINE_KEY]"},
-    {"--tls-name NAME", "https: the name to verify in all certificates [$VINECTL_TLS_NAME, else "
-                        "the nodes' --cluster-tls-name, else the host of each URL]"},
-    {"--timeout SECONDS",
-     "how long to wait for an answer [5; doctor, reload: 60], for wait [60], and for "
-     "changes to workers [600]"},
-    {"-o, --output FORMAT", "table, wide (all columns) or json [table]"},
-    {"-w, --watch", "repeat the command until q or Ctrl-C, also while a node does not answer; not "
-                    "for commands that change something"},
-    {"--interval SECONDS", "time between the runs of --watch and top [2]"},
-    {"--color WHEN",
+    {CONNECTION, NULL, "--cert FILE",
+     "https: a client certificate for nodes that require one [$GRAPEVINE_CERT]"},
+    {CONNECTION, NULL, "--key FILE", "https: the private key of that certificate [$GRAPEVINE_KEY]"},
+    {CONNECTION, NULL, "--tls-name NAME",
+     "https: the name to verify in all certificates [$VINECTL_TLS_NAME, else "
+     "the nodes' --cluster-tls-name, else the host of each URL]"},
+    {CONNECTION, NULL, "--timeout SECONDS",
+     "how long to wait for a response [5; doctor, reload: 60], for wait [60], and for changes to "
+     "workers [600]"},
+    {OUTPUT, "table, wide or json [table]", "-o, --output FORMAT",
+     "table, wide (all columns) or json [table]"},
+    {OUTPUT, "repeat the command until q or Ctrl-C", "-w, --watch",
+     "repeat the command until q or Ctrl-C, also while a node does not respond; not for commands "
+     "that change something"},
+    {OUTPUT, NULL, "--interval SECONDS", "time between the runs of --watch and top [2]"},
+    {OUTPUT, NULL, "--color WHEN",
      "colour: 'always', 'never', or 'auto': on a terminal, unless $NO_COLOR is set [auto]"},
-    {"--width COLUMNS", "fit tables to this width [that of the terminal]"},
-    {"--filter FILTER", "in lists, only rows that contain a text, or with COLUMN=VALUE or "
-                        "COLUMN!=VALUE, where * stands for anything; repeatable"},
-    {"--sort COLUMN", "in lists, order the rows: numbers from the largest, or as COLUMN:asc or "
-                      "COLUMN:desc says"},
-    {"--limit N", "in lists, only the first rows; 0 shows all"},
-    {"--no-headers", "tables without their first line"},
-    {"--all-nodes",
+    {OUTPUT, NULL, "--width COLUMNS", "fit tables to this width [that of the terminal]"},
+    {FILTERS, NULL, "--filter FILTER",
+     "in lists, only rows that contain a string, or with COLUMN=VALUE or COLUMN!=VALUE, where * "
+     "stands for anything; repeatable"},
+    {FILTERS, NULL, "--sort COLUMN",
+     "in lists, order the rows: numbers from the largest, or as COLUMN:asc or "
+     "COLUMN:desc says"},
+    {FILTERS, NULL, "--limit N", "in lists, only the first rows; 0 shows all"},
+    {OUTPUT, NULL, "--no-headers", "tables without their header row"},
+    {FLAGS, NULL, "--all-nodes",
      "explain: on all nodes, side by side, the default; config, reload: on all nodes"},
-    {"--one-node", "explain: only on the node asked"},
-    {"--deep", "diff: also compare the prefix trees"},
-    {"--for STATE",
-     "wait: 'converged': the nodes that are alive hold the same state; 'ready': no "
-     "node is dead or suspect, and all take requests. workers wait: 'drained', or ready"},
-    {"--no-wait", "workers, models: return once one node has accepted the change"},
-    {"--nodes N", "wait: at least N nodes must be alive [1]"},
-    {"--mesh-keyring FILE", "keys install: the key ring that the nodes have now"},
-    {"--request-path PATH", "explain: the path of the request [guessed from its body]"},
-    {"--routing-key KEY", "explain: as if it were sent with X-SMG-Routing-Key"},
-    {"--target-worker W", "explain: as if it were sent with X-SMG-Target-Worker"},
-    {"--priority CLASS", "explain: as if it were sent with X-SMG-Priority"},
-    {"--tenant NAME", "explain: as if it were sent with a key of this tenant"},
-    {"-h, --help", "this text; COMMAND --help has the details of a command"},
-    {"--version", "the version"},
-    {"--version-verbose", "the version, and the libraries of this build"},
+    {FLAGS, NULL, "--one-node", "explain: only on the queried node"},
+    {FLAGS, NULL, "--deep", "diff: also compare the prefix trees"},
+    {FLAGS, NULL, "--for STATE",
+     "wait: 'converged': the nodes that are alive hold the same state; 'ready': no node is dead or "
+     "suspect, and all accept requests. workers wait: 'drained', or ready"},
+    {FLAGS, NULL, "--no-wait", "workers, models: return once one node has accepted the change"},
+    {FLAGS, NULL, "--after SECONDS",
+     "models fallback: also for sessions whose queue time would be this long"},
+    {FLAGS, NULL, "--force", "models: allow a target that has no worker yet"},
+    {FLAGS, NULL, "--nodes N", "wait: at least N nodes must be alive [1]"},
+    {FLAGS, NULL, "--mesh-keyring FILE", "keys install: the key ring that the nodes have now"},
+    {FLAGS, NULL, "--request-path PATH",
+     "explain: the path of the request [guessed from its body]"},
+    {FLAGS, NULL, "--routing-key KEY", "explain: as if it were sent with X-SMG-Routing-Key"},
+    {FLAGS, NULL, "--target-worker W", "explain: as if it were sent with X-SMG-Target-Worker"},
+    {FLAGS, NULL, "--priority CLASS", "explain: as if it were sent with X-SMG-Priority"},
+    {FLAGS, NULL, "--tenant NAME", "explain: as if it were sent with a key of this tenant"},
+    {FLAGS, NULL, "-h, --help",
+     "an overview (-h) or everything (--help); with a command, a topic or the name of a flag, only "
+     "that"},
+    {FLAGS, NULL, "--version", "the version"},
+    {FLAGS, NULL, "--version-verbose", "the version, and the libraries of this build"},
 };
 
 /* What holds for all commands. No `call` may contain a flag, or the completions would offer it. */
 static const struct entry notes[] = {
-    {"Finding nodes", "vinectl asks the endpoint for the members, at up to 16 addresses of a name. "
-                      "It then asks each node at its --advertise-url (by default its address and "
-                      "data port), and checks the name in the answer. Where that fails, it uses an "
-                      "address of the endpoint that leads to the same node."},
-    {"Which nodes are asked",
-     "By default, nodes, workers, tree, config and reload ask one node. top and events ask "
-     "one node, which asks the others. A setting, or a change with --no-wait, is sent to one node "
-     "and spread by the mesh. The other commands ask every node."},
-    {"Unreachable nodes",
+    {CONNECTION, NULL, "Finding nodes",
+     "vinectl asks the endpoint for the members, at up to 16 addresses of a name. It then queries "
+     "each node at its --advertise-url (by default its address and data port), and checks the name "
+     "in the response. Where that fails, it uses an address of the endpoint that leads to the same "
+     "node."},
+    {CONNECTION, NULL, "Which nodes are queried",
+     "By default, nodes, workers, tree, config and reload query one node. top and events query one "
+     "node, which queries the others. A setting, or a change with --no-wait, is sent to one node "
+     "and spread by the mesh. The other commands query every node."},
+    {CONNECTION, NULL, "Unreachable nodes",
      "They are named in the last line and in \"unreached\" of the JSON, and make the exit code 4. "
-     "Nodes that others call dead are asked too, since they may only be cut off, and get 2 seconds "
-     "longer than the first node that answers. Such an address gets the API key only if it asks "
-     "for one as a node does; only TLS protects the key from a program that imitates a node."},
-    {"Certificates",
+     "Nodes that others call dead are queried too, since they may only be cut off, and get 2 "
+     "seconds longer than the first node that responds. Such an address gets the API key only if "
+     "it asks for one as a node does; only TLS protects the key from a program that imitates a "
+     "node."},
+    {CONNECTION, NULL, "Certificates",
      "Nodes advertise addresses. If their certificates are for the cluster's DNS name only, start "
      "the nodes with --cluster-tls-name NAME, which vinectl learns from the endpoint."},
-    {"Lists", "--filter, --sort and --limit apply to events, cache, sessions, workers, nodes, "
-              "explain, models and "
-              "tenants, and change no exit code. A row must pass every filter, of up to 16. Letter "
-              "case does not matter, and node-2 is sorted before node-10."},
-    {"Output", "On a terminal, tables fit the window: minor columns are left out, and long texts "
-               "wrap. In a pipe, a row is one line with every column. Scripts should read -o json, "
-               "whose fields are stable; with --watch it prints one document a line."},
+    {FILTERS, NULL, "Lists",
+     "--filter, --sort and --limit apply to events, cache, sessions, workers, nodes, "
+     "explain, models and "
+     "tenants, and change no exit code. A row must pass every filter, of up to 16. Letter "
+     "case does not matter, and node-2 is sorted before node-10."},
+    {OUTPUT, NULL, "Output",
+     "On a terminal, tables fit the window: minor columns are left out, and long cells wrap. In a "
+     "pipe, a row is one line with every column. Scripts should read -o json, whose fields are "
+     "stable; with --watch it prints one document per line."},
 };
 
-const struct command *command_of(const char *name)
-{
-    for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
-        if (strcmp(commands[i].name, name) == 0) {
-            return &commands[i];
-        }
-    }
-    return NULL;
-}
+#define FLAG_COUNT (sizeof flags / sizeof flags[0])
+#define NOTE_COUNT (sizeof notes / sizeof notes[0])
+
+static const char intro[] =
+    "vinectl - inspect and manage a Grapevine cluster through any of its nodes\n"
+    "\n"
+    "Usage: vinectl [flags] COMMAND [arguments]\n"
+    "\n"
+    "Examples:\n"
+    "  vinectl demo                                    # try a cluster without GPUs\n"
+    "  vinectl status                                  # the node on this machine\n"
+    "  vinectl --endpoint routers.example:30000 top    # a cluster, by any node\n";
+
+static const char more_examples[] = "  vinectl workers --watch --filter 'state!=ready'\n"
+                                    "  vinectl wait --for ready --nodes 3 --timeout 60\n"
+                                    "  vinectl explain request.json\n"
+                                    "  vinectl keys generate mesh.keys\n"
+                                    "  vinectl settings set cache-threshold 0.5\n";
+
+static const char exit_codes[] = "Exit codes: 0 healthy or done, 1 degraded, 2 usage error,\n"
+                                 "3 the endpoint did not respond, 4 some nodes were unreachable,\n"
+                                 "5 the API key was rejected, 124 a wait timed out\n";
 
 struct search {
     struct gv_slice word;
@@ -391,10 +187,12 @@ static void compare(struct search *search, const char *name)
 bool help_find_nearest(const char *word, char nearest[HELP_WORD_BYTES])
 {
     struct search search = {gv_slice_of(word, strcspn(word, "=")), TYPOS_MAX + 1, nearest};
-    for (size_t i = 0; word[0] != '-' && i < sizeof commands / sizeof commands[0]; i++) {
+    size_t count;
+    const struct command *commands = command_table(&count);
+    for (size_t i = 0; word[0] != '-' && i < count; i++) {
         compare(&search, commands[i].name);
     }
-    for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++) {
+    for (size_t i = 0; i < FLAG_COUNT; i++) {
         compare(&search, strstr(flags[i].call, "--"));
     }
     return search.distance <= TYPOS_MAX;
@@ -440,7 +238,7 @@ static void print_details(FILE *out, const char *details)
     free(copy);
 }
 
-void help_command(FILE *out, const struct command *command)
+static void print_command(FILE *out, const struct command *command)
 {
     char title[200];
     snprintf(title, sizeof title, "vinectl %s - %s", command->name, command->what);
@@ -448,39 +246,126 @@ void help_command(FILE *out, const struct command *command)
     fprintf(out, "\nUsage: vinectl [flags] %s%s%s\n\n", command->name,
             command->arguments[0] == '\0' ? "" : " ", command->arguments);
     print_details(out, command->more);
-    fputs("\nFlags of all commands, exit codes: vinectl --help\n", out);
+    fputs("\nGlobal flags and exit codes: vinectl --help\n", out);
+}
+
+static void print_topics(FILE *out)
+{
+    fputs("\nHelp topics:\n", out);
+    for (size_t i = 0; i < TOPIC_COUNT; i++) {
+        fprintf(out, "  %-*s%s\n", BRIEF_INDENT - 2, topics[i].name, topics[i].title);
+    }
+}
+
+void help_brief(FILE *out)
+{
+    size_t count;
+    const struct command *commands = command_table(&count);
+    fprintf(out, "%s\nCommands:\n", intro);
+    for (size_t i = 0; i < count; i++) {
+        fprintf(out, "  %-*s", BRIEF_INDENT - 2, commands[i].name);
+        print_wrapped(out, BRIEF_INDENT, commands[i].what);
+    }
+    fputs("\nEssential flags:\n", out);
+    for (size_t i = 0; i < FLAG_COUNT; i++) {
+        if (flags[i].brief != NULL) {
+            print_entry(out, flags[i].call, flags[i].brief);
+        }
+    }
+    print_topics(out);
+    fputs("\nMore: vinectl COMMAND --help, vinectl --help TOPIC, or --help for everything.\n", out);
 }
 
 void help_all(FILE *out)
 {
-    fputs("vinectl - inspect and manage a Grapevine cluster through any of its nodes\n\n"
-          "Usage: vinectl [flags] COMMAND [arguments]\n\n"
-          "Examples:\n"
-          "  vinectl demo\n"
-          "  vinectl status\n"
-          "  vinectl --endpoint node-1:30000 workers --watch\n"
-          "  vinectl workers --filter 'state!=ready'\n"
-          "  vinectl wait --for ready --nodes 3 --timeout 60\n"
-          "  vinectl explain request.json\n"
-          "  vinectl keys generate mesh.keys\n"
-          "  vinectl settings set cache-threshold 0.5\n\n"
-          "Commands:\n",
-          out);
-    for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
+    size_t count;
+    const struct command *commands = command_table(&count);
+    fprintf(out, "%s%s\nCommands:\n", intro, more_examples);
+    for (size_t i = 0; i < count; i++) {
         char call[HELP_WIDTH];
         snprintf(call, sizeof call, "%s %s", commands[i].name, commands[i].arguments);
         print_entry(out, call, commands[i].what);
     }
     fputs("\nFlags:\n", out);
-    for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++) {
+    for (size_t i = 0; i < FLAG_COUNT; i++) {
         print_entry(out, flags[i].call, flags[i].what);
     }
     fputs("\nNotes:\n", out);
-    for (size_t i = 0; i < sizeof notes / sizeof notes[0]; i++) {
+    for (size_t i = 0; i < NOTE_COUNT; i++) {
         print_entry(out, notes[i].call, notes[i].what);
     }
-    fputs("\nExit codes: 0 healthy or done, 1 degraded, 2 wrong command line,\n"
-          "3 the endpoint did not answer, 4 some nodes were not reached,\n"
-          "5 the key was refused, 124 a wait timed out\n",
-          out);
+    print_topics(out);
+    fprintf(out, "\n%s", exit_codes);
+}
+
+static void print_topic(FILE *out, enum topic topic)
+{
+    if (topic == EXIT_CODES) {
+        fputs(exit_codes, out);
+        return;
+    }
+    fprintf(out, "%s:\n", topics[topic].title);
+    for (size_t i = 0; i < FLAG_COUNT; i++) {
+        if (flags[i].topic == topic) {
+            print_entry(out, flags[i].call, flags[i].what);
+        }
+    }
+    for (size_t i = 0; i < NOTE_COUNT; i++) {
+        if (notes[i].topic == topic) {
+            fputc('\n', out);
+            print_entry(out, notes[i].call, notes[i].what);
+        }
+    }
+}
+
+/* The flag of that name, with or without its dashes, in any letter case; or NULL. */
+static const struct entry *find_flag(const char *name)
+{
+    name += strspn(name, "-");
+    for (size_t i = 0; i < FLAG_COUNT; i++) {
+        const char *flag = strstr(flags[i].call, "--") + 2;
+        size_t len = strcspn(flag, " ");
+        if (len == strlen(name) && strncasecmp(flag, name, len) == 0) {
+            return &flags[i];
+        }
+    }
+    return NULL;
+}
+
+static void report_unknown_topic(const char *name)
+{
+    size_t count;
+    const struct command *commands = command_table(&count);
+    char names[512];
+    size_t len = 0;
+    for (size_t i = 0; i < TOPIC_COUNT + count && len < sizeof names; i++) {
+        len += (size_t)snprintf(names + len, sizeof names - len, "%s%s", i == 0 ? "" : ", ",
+                                i < TOPIC_COUNT ? topics[i].name : commands[i - TOPIC_COUNT].name);
+    }
+    print_error("'%.64s' is not a topic or a flag; the topics are %s", name, names);
+}
+
+bool help_topic(FILE *out, const char *name)
+{
+    size_t count;
+    const struct command *commands = command_table(&count);
+    for (size_t i = 0; i < count; i++) {
+        if (strcasecmp(commands[i].name, name) == 0) {
+            print_command(out, &commands[i]);
+            return true;
+        }
+    }
+    for (size_t i = 0; i < TOPIC_COUNT; i++) {
+        if (strcasecmp(topics[i].name, name) == 0) {
+            print_topic(out, (enum topic)i);
+            return true;
+        }
+    }
+    const struct entry *flag = find_flag(name);
+    if (flag == NULL) {
+        report_unknown_topic(name);
+        return false;
+    }
+    print_entry(out, flag->call, flag->what);
+    return true;
 }

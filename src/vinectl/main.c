@@ -1,7 +1,7 @@
 /*
  * vinectl - inspects a grapevine cluster through any of its nodes.
  *
- * main.c parses the flags, help.c has the table of commands, and each command is a file in
+ * main.c parses the flags, command_table.c lists the commands, and each command is a file in
  * commands/. Data goes to stdout, messages to stderr. The last line of a table is a verdict, and
  * the exit code is 0 only if that is good (vinectl.h lists the others).
  */
@@ -323,20 +323,54 @@ static bool is_demo(const char *command)
     return command != NULL && strcmp(command, "demo") == 0;
 }
 
+/* What the command line asks for with -h, --help and --help=TOPIC. */
+struct help_flags {
+    const char *first; /* the first -h or --help; NULL: none */
+    const char *topic; /* of --help=TOPIC; NULL: none */
+};
+
+static bool take_help(const char *arg, struct help_flags *help)
+{
+    if (strcmp(arg, "--help") == 0 || strcmp(arg, "-h") == 0) {
+        help->first = help->first != NULL ? help->first : arg;
+    } else if (strncmp(arg, "--help=", strlen("--help=")) == 0) {
+        help->topic = arg + strlen("--help=");
+    } else {
+        return false;
+    }
+    return true;
+}
+
+static enum outcome print_help(struct help_flags help, const struct context *context,
+                               const char *command)
+{
+    if (command != NULL && strcmp(command, "help") == 0) {
+        command = context->arg_count > 0 ? context->args[0] : NULL;
+    }
+    const char *topic = help.topic != NULL ? help.topic : command;
+    if (topic != NULL) {
+        /* Releases up to 0.4.0 exit with 0 whatever word stands beside --help, which scripts may
+         * rely on. So only --help=TOPIC and `help TOPIC` fail for an unknown topic. */
+        return help_topic(stdout, topic) || help.first != NULL ? OUTCOME_OK : OUTCOME_USAGE;
+    }
+    if (help.first != NULL && strcmp(help.first, "--help") == 0) {
+        help_all(stdout);
+    } else {
+        help_brief(stdout);
+    }
+    return OUTCOME_OK;
+}
+
 /* Run the command, or print help, once the command line is parsed. */
 static enum outcome carry_out(struct values *values, struct context *context, const char *command,
-                              bool wants_help)
+                              struct help_flags help)
 {
-    if (wants_help) {
-        if (command != NULL && command_of(command) != NULL) {
-            help_command(stdout, command_of(command));
-        } else {
-            help_all(stdout);
-        }
-        return OUTCOME_OK;
+    if (help.first != NULL || help.topic != NULL ||
+        (command != NULL && strcmp(command, "help") == 0)) {
+        return print_help(help, context, command);
     }
     if (command == NULL) {
-        help_all(stderr);
+        help_brief(stderr);
         return OUTCOME_USAGE;
     }
     if (values->timeout == NULL) {
@@ -378,7 +412,7 @@ int main(int argc, char **argv)
         .nodes = "1"};
     struct context context = {.headers = true, .args = argv};
     const char *command = NULL;
-    bool wants_help = false;
+    struct help_flags help = {0};
     gv_log_set_level(GV_LOG_ERROR);
     for (int at = 1; at < argc; at++) {
         const char *arg = argv[at];
@@ -398,11 +432,7 @@ int main(int argc, char **argv)
             context.selection.filters[context.selection.filter_count++] = values.filter;
             values.filter = NULL;
         }
-        if (taken > 0) {
-            continue;
-        }
-        if (strcmp(arg, "--help") == 0 || strcmp(arg, "-h") == 0) {
-            wants_help = true;
+        if (taken > 0 || take_help(arg, &help)) {
             continue;
         }
         bool lists_components = strcmp(arg, "--version-verbose") == 0;
@@ -421,5 +451,5 @@ int main(int argc, char **argv)
             context.args[context.arg_count++] = argv[at]; /* args is argv; overwrites parsed ones */
         }
     }
-    return (int)carry_out(&values, &context, command, wants_help);
+    return (int)carry_out(&values, &context, command, help);
 }

@@ -15,7 +15,7 @@ def vinectl(tree: Tree) -> str:
     if not listed:
         raise SourceError('vinectl --help has no part "Commands:"')
     commands = re.findall(r"^  (\w+)", listed[1], re.M)
-    page = heading("vinectl", "`src/vinectl/help.c`")
+    page = heading("vinectl", "`src/vinectl/command_table.c` and `src/vinectl/help.c`")
     page += paragraph("The commands are " + ", ".join(f"[{name}](#{name})" for name in commands) + ".")
     page += verbatim(overview)
     for name in commands:

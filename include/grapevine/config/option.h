@@ -89,6 +89,7 @@ struct gv_option {
     const char *default_text; /* the default, written as a user would; "": none */
     double least, most;       /* the range, inclusive, in the unit of the option */
     const char *help;         /* a few whole sentences, for --help and docs/reference/options.md */
+    const char *brief; /* half a line for -h, which shows the essential options; NULL: none */
     enum gv_reload_part reload;
     enum gv_option_scope scope; /* whether `vinectl diff` lets nodes differ */
     bool has_paths;             /* LIST: its items name files, so they may have blanks */

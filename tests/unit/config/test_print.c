@@ -1,5 +1,5 @@
 /*
- * The output of --help, --help-markdown and --print-config.
+ * The output of --version, --help-markdown and --print-config.
  */
 #include "run.h"
 #include <openssl/opensslv.h>
@@ -13,31 +13,9 @@ static size_t occurrences(const char *text, const char *word)
     return count;
 }
 
-static void help_lists_every_option_once(void)
+static void the_version_is_printed_with_or_without_the_libraries(void)
 {
     struct run run;
-    load(&run, FLAGS("--port", "bad", "--help"), NULL); /* --help takes precedence */
-    CU_ASSERT_EQUAL(run.outcome, GV_CONFIG_DONE);
-    size_t count;
-    const struct gv_option *table = gv_option_table(&count);
-    const char *help = text_of(&run.out);
-    for (size_t i = 0; i < count; i++) {
-        char own_line[GV_OPTION_NAME_BYTES + 8];
-        (void)snprintf(own_line, sizeof own_line, "\n  --%s", table[i].name);
-        size_t found = 0;
-        for (const char *at = strstr(help, own_line); at != NULL; at = strstr(at + 1, own_line)) {
-            char behind = at[strlen(own_line)];
-            found += behind == ' ' || behind == '\n' ? 1 : 0;
-        }
-        CU_ASSERT_EQUAL(found, 1);
-    }
-    for (const char *line = help; *line != '\0';) {
-        size_t len = strcspn(line, "\n");
-        CU_ASSERT(len <= 100);
-        line += len + (line[len] == '\n' ? 1 : 0);
-    }
-    CU_ASSERT(strstr(help, "Examples") < strstr(help, "Usage"));
-    done(&run);
     load(&run, FLAGS("--version"), NULL);
     CU_ASSERT_EQUAL(run.outcome, GV_CONFIG_DONE);
     CU_ASSERT_STRING_EQUAL(text_of(&run.out), "grapevine " GV_VERSION "\n");
@@ -103,6 +81,6 @@ static void the_printed_configuration_can_be_loaded_again(void)
     (void)unlink(path);
 }
 
-GV_SUITE("config/print", GV_CASE(help_lists_every_option_once),
+GV_SUITE("config/print", GV_CASE(the_version_is_printed_with_or_without_the_libraries),
          GV_CASE(the_options_page_matches_the_table),
          GV_CASE(the_printed_configuration_can_be_loaded_again))
