@@ -74,15 +74,16 @@ nav:
       - Metrics, logs and alerts: monitor/monitoring.md
       - Troubleshooting: monitor/troubleshooting.md
       - Health summary: monitor/health-summary.md
-      - Check a setup: monitor/doctor.md
+      - Configuration check (doctor): monitor/doctor.md
       - Cache misses: monitor/cache-misses.md
       - Slow sessions: monitor/slow-sessions.md
   - Features:
-      - Routing: features/routing.md
-      - Sessions: features/sessions.md
+      - Routing and load balancing: features/routing.md
+      - Session tracking: features/sessions.md
       - KV cache tracking: features/kv-cache.md
       - Admission control: features/admission-control.md
-      - Failover: features/failover.md
+      - Retries and circuit breakers: features/retries.md
+      - Mid-stream failover: features/failover.md
       - Outlier detection: features/outlier-detection.md
   - Performance:
       - Benchmarks: performance/benchmarks.md

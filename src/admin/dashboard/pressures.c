@@ -41,7 +41,7 @@ GV_METRIC(saturated_family, GAUGE, "gv_model_saturated",
           "1 for the cause for which a model is saturated; absent while it is not.",
           .labels = {"key", "cause"},
           .remark = "`cause` is `slow_worker`, `kv_memory`, `cache_misses` or `queue`; see "
-                    "[troubleshooting.md](../monitor/troubleshooting.md#first-tokens-are-slow).");
+                    "[troubleshooting.md](../monitor/troubleshooting.md#high-ttft).");
 
 static bool is_present_cause(const void *owner, const char *const *values)
 {

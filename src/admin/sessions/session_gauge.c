@@ -9,7 +9,7 @@ GV_METRIC(sessions_family, GAUGE, "gv_sessions",
           "This node's part of the cluster's sessions, by state; take the sum over all nodes.",
           .labels = {"state"},
           .remark = "`state` is `running`, `queued`, `provider` or `idle`. One node's part of the "
-                    "last two [can be negative](../monitor/slow-sessions.md#count-sessions).");
+                    "last two [can be negative](../monitor/slow-sessions.md#session-metrics).");
 
 struct tally {
     const struct gv_tries *tries;        /* borrowed */

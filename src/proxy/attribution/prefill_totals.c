@@ -20,15 +20,14 @@
 
 const uint32_t gv_prefill_windows_s[GV_PREFILL_WINDOWS] = {60, 600, 3600};
 
-GV_METRIC(
-    tokens_family, COUNTER, "gv_prefill_tokens_total",
-    "Prompt tokens, by whether engines had them cached or why they computed them.",
-    .labels = {"model", "tenant", "cause"}, .shown = GV_SHOWN_ONCE_USED,
-    .remark =
-        "`model` is the first one of the worker, so adapters count for their base. `cause` "
-        "is `cached`, or [a cause of prefill](../monitor/cache-misses.md#the-causes). Only the "
-        "first --tenant-metrics-max pairs of model and tenant have series; later "
-        "tenants are `(other)`.");
+GV_METRIC(tokens_family, COUNTER, "gv_prefill_tokens_total",
+          "Prompt tokens, by whether engines had them cached or why they computed them.",
+          .labels = {"model", "tenant", "cause"}, .shown = GV_SHOWN_ONCE_USED,
+          .remark =
+              "`model` is the first one of the worker, so adapters count for their base. `cause` "
+              "is `cached`, or [a cause of prefill](../monitor/cache-misses.md#causes). Only the "
+              "first --tenant-metrics-max pairs of model and tenant have series; later "
+              "tenants are `(other)`.");
 GV_METRIC(avoidable_family, COUNTER, "gv_prefill_avoidable_tokens_total",
           "Computed prompt tokens that would have been cached with more KV memory.",
           .labels = {"model", "memory"}, .shown = GV_SHOWN_ONCE_USED,

@@ -232,7 +232,7 @@ const char *gv_access_outcome_name(const struct gv_access_record *record)
  * of `b2sum -l 256` of the key, which is not the digest of `vinectl config`. `(short)` for a key
  * without a name of less than 20 bytes.
  * Field recomputed: The computed prompt tokens that were not new, by their
- * [cause](../monitor/cache-misses.md#the-causes). `changed_system:9000@256B,evicted:800@95s` says
+ * [cause](../monitor/cache-misses.md#causes). `changed_system:9000@256B,evicted:800@95s` says
  * that the system prompt changed within its first 256 bytes, and that 800 tokens were last used
  * 95 s before.
  * Field session: The id of the request's session, which is the same on all nodes; empty if it has

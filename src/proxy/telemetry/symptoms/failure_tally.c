@@ -19,7 +19,7 @@ GV_METRIC(
     .labels = {"fault", "cause"},
     .remark =
         "`fault` is [`service`, `capacity` or "
-        "`client`](../monitor/health-summary.md#whose-fault-a-failure-is). "
+        "`client`](../monitor/health-summary.md#failure-classes). "
         "`cause` is the `outcome` of `gv_http_failures_total`; or `engine_key` or `client_key` for "
         "an engine's 401, `engine_not_found` for its 404, and `gave_up` for a client that left "
         "after 5 s or more without an answer. Other clients that leave are not counted.");
