@@ -62,13 +62,18 @@ static void admission_triples_the_turns_at_twice_what_fits(void)
     CU_ASSERT(calm_rate(true) >= 3 * calm_rate(false));
 }
 
+/* Single runs scatter by 3 % and more, so each size has the sum of several. */
 static void the_rate_stays_near_its_best_from_24_to_60_users(void)
 {
-    double best = calm_rate(true);
-    double worst = best;
-    for (uint32_t users = 24; users < TWICE; users += 12) {
-        use_coding(users);
-        double rate = rate_of("prefix_cost");
+    double best = 0;
+    double worst = INFINITY;
+    for (uint32_t users = 24; users <= TWICE; users += 12) {
+        double rate = 0;
+        for (uint64_t seed = 1; seed <= 3; seed++) {
+            use_coding(users);
+            options.trace.seed = seed;
+            rate += rate_of("prefix_cost");
+        }
         best = fmax(best, rate);
         worst = fmin(worst, rate);
     }

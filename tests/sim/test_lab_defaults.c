@@ -112,6 +112,38 @@ static void sessions_of_any_shape_are_protected_in_any_pool(void)
     }
 }
 
+/* Twice the agents that fit, at an engine that computes its whole cache in `fill_s`. */
+static const char *quick_engine(int cache_tokens, double fill_s, double pause_s)
+{
+    static char flags[320];
+    int own_tokens = cache_tokens / 16;
+    (void)snprintf(flags, sizeof flags,
+                   "--agents coding --engines 1 --fill 2 --cache-tokens %d --prefill %.0f "
+                   "--shared-tokens 200 --first-tokens %d~0.2 --growth-tokens %d --answer-tokens 4 "
+                   "--turns 8-16 --pause-s %.2f-%.2f --ramp-s 8 --seconds 90 --warm-up-s 30",
+                   cache_tokens, cache_tokens / fill_s, own_tokens, own_tokens / 30,
+                   pause_s * 2 / 3, pause_s * 4 / 3);
+    return flags;
+}
+
+/* What matters is the pause against the time in which the engine fills its cache, also where both
+ * are as short as the turn itself or as the unit of the stamps. */
+static void sessions_are_protected_by_their_pauses_at_engines_of_any_speed(void)
+{
+    static const double fills_s[] = {1.3, 2.5, 4, 5.5, 8};
+    for (size_t i = 0; i < sizeof fills_s / sizeof fills_s[0]; i++) {
+        for (int seed = 1; seed <= SEEDS; seed++) {
+            int cache_tokens = seed == 2 ? 131072 : 16384;
+            const char *load = quick_engine(cache_tokens, fills_s[i], 0.3 * fills_s[i]);
+            double without = rate_of(load, "prefix_cost/off", seed);
+            CU_ASSERT(rate_of(load, "prefix_cost", seed) >= 1.4 * without);
+            load = quick_engine(cache_tokens, fills_s[i], 1.2 * fills_s[i]);
+            without = rate_of(load, "prefix_cost/off", seed);
+            CU_ASSERT(rate_of(load, "prefix_cost", seed) >= 0.97 * without);
+        }
+    }
+}
+
 static void urgent_chats_find_one_document_ahead_at_most(void)
 {
     for (int seed = 1; seed <= SEEDS; seed++) {
@@ -233,6 +265,7 @@ GV_SUITE("sim/lab_defaults", GV_STATISTICAL_CASE(prefix_groups_do_not_wait),
          GV_STATISTICAL_CASE(overlapping_turns_are_not_held_back),
          GV_STATISTICAL_CASE(agents_with_long_pauses_do_not_wait_just_below_thrashing),
          GV_CASE(sessions_of_any_shape_are_protected_in_any_pool),
+         GV_STATISTICAL_CASE(sessions_are_protected_by_their_pauses_at_engines_of_any_speed),
          GV_STATISTICAL_CASE(urgent_chats_find_one_document_ahead_at_most),
          GV_STATISTICAL_CASE(an_overload_of_unstreamed_questions_waits_in_the_nodes),
          GV_STATISTICAL_CASE(sessions_that_take_turns_stay_with_their_system_prompts),

@@ -88,7 +88,7 @@ static uint32_t pause_of(const struct applicant *applicant)
     const struct gv_session *session = &applicant->request->session;
     uint32_t now = applicant->home_set.oldest_stamp + applicant->home_set.horizon_s;
     uint32_t ended = applicant->history.recall.stamp;
-    ended += ended == session->stamp ? gv_tries_touch_interval_s(applicant->swapper.tries) : 0;
+    ended += ended == session->stamp ? applicant->home_set.slack_s : 0;
     return now > ended ? now - ended : 0;
 }
 

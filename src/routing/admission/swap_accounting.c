@@ -251,11 +251,11 @@ void gv_swap_note_answer(const struct gv_placement *placement, const struct gv_p
     add_contested(&swapper, history,
                   evicted_blocks(&swapper, plan, reservation, is_reported ? answer : NULL));
     struct gv_operation operation;
+    uint32_t slack_s = gv_window_of(&swapper, worker, wall_ms).slack_s;
     if (plan->leg_count == 1 &&
-        gv_tries_now(placement->tries, wall_ms) >
-            reservation->sent_stamp + gv_tries_touch_interval_s(placement->tries) &&
-        gv_tries_record(placement->tries, leg->key, leg->chain, leg->count, worker, wall_ms,
-                        &operation)) {
+        gv_tries_now(placement->tries, wall_ms) > reservation->sent_stamp + slack_s &&
+        gv_tries_renew(placement->tries, leg->key, leg->chain, leg->count, worker, wall_ms, slack_s,
+                       &operation)) {
         placement->publish(placement->owner, &operation);
     }
     if (!is_reported ||

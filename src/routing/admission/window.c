@@ -30,6 +30,10 @@
 /* The horizon, as a share of the time that the engine needs to prefill as many blocks as the
  * limit. */
 #define HORIZON_SHARE 0.5
+/* A pause is measured from the history's stamp. Renewing that at the end of a response costs an
+ * operation, so it is left out while the pause would seem at most this share of the horizon longer.
+ */
+#define SLACK_SHARE (1.0 / 3)
 
 #define HORIZON_MAX_S 86400.0
 #define AHEAD_MAX_S   60u /* a fall that lies further in the future comes from a wrong clock */
@@ -64,7 +68,12 @@ struct gv_working_set gv_window_of(const struct gv_swapper *swapper, uint32_t wo
     double fill_ms =
         (double)set.limit * swapper->block_bytes / gv_load_prefill_speed(swapper->load, worker);
     uint32_t now = gv_tries_now(swapper->tries, wall_ms);
-    set.horizon_s = (uint32_t)fmin(HORIZON_SHARE * fill_ms / 1000 + 0.5, HORIZON_MAX_S);
+    /* Stamps are whole seconds, so a horizon of one covers pauses of up to two. An engine that
+     * fills its cache in less time would wait for sessions that it can as well compute again. */
+    double horizon_s = HORIZON_SHARE * fill_ms / 1000;
+    set.horizon_s = horizon_s < 1 ? 0 : (uint32_t)fmin(horizon_s + 0.5, HORIZON_MAX_S);
+    set.slack_s =
+        (uint32_t)fmin(SLACK_SHARE * set.horizon_s, gv_tries_touch_interval_s(swapper->tries));
     set.oldest_stamp = now > set.horizon_s ? now - set.horizon_s : 0;
     return set;
 }

@@ -80,8 +80,7 @@ uint64_t gv_working_set_active(const struct gv_swapper *swapper, const char *key
                                struct gv_working_set set)
 {
     /* The end of a short response renews no stamp, so a pause may be that much shorter. */
-    uint32_t since =
-        set.oldest_stamp + set.horizon_s / 2 - gv_tries_touch_interval_s(swapper->tries);
+    uint32_t since = set.oldest_stamp + set.horizon_s / 2 - set.slack_s;
     if (since <= set.oldest_stamp) {
         return set.blocks;
     }

@@ -456,7 +456,7 @@ enum gv_err gv_tries_apply(struct gv_tries *tries, const struct gv_operation *op
  * fresh stamps. Called between gv_epochs_enter() and gv_epochs_leave(), or with the lock held. */
 static bool make_operation(struct gv_tries *tries, const struct gv_trie *trie,
                            const uint64_t *chain, uint32_t chain_count, uint64_t wall_ms,
-                           struct gv_operation *operation)
+                           uint32_t fresh_s, struct gv_operation *operation)
 {
     uint32_t worker = operation->worker;
     uint32_t watermark =
@@ -468,7 +468,7 @@ static bool make_operation(struct gv_tries *tries, const struct gv_trie *trie,
     uint32_t stamp = hold.stamp;
     uint32_t now = hybrid_now(tries, wall_ms);
     now = now > watermark ? now : watermark + 1;
-    bool is_fresh = held > 0 && (now <= stamp || now - stamp <= tries->limits.touch_interval_s);
+    bool is_fresh = held > 0 && (now <= stamp || now - stamp <= fresh_s);
     if (held == chain_count && is_fresh) {
         return false;
     }
@@ -496,6 +496,14 @@ bool gv_tries_record(struct gv_tries *tries, const char *key, const uint64_t *ch
                      uint32_t chain_count, uint32_t worker, uint64_t wall_ms,
                      struct gv_operation *operation)
 {
+    return gv_tries_renew(tries, key, chain, chain_count, worker, wall_ms,
+                          tries->limits.touch_interval_s, operation);
+}
+
+bool gv_tries_renew(struct gv_tries *tries, const char *key, const uint64_t *chain,
+                    uint32_t chain_count, uint32_t worker, uint64_t wall_ms, uint32_t fresh_s,
+                    struct gv_operation *operation)
+{
     GV_ASSERT(worker < GV_WORKERS_MAX && chain_count <= GV_FINGERPRINTS_MAX);
     struct gv_keyed_trie *keyed;
     if (chain_count == 0) {
@@ -507,8 +515,8 @@ bool gv_tries_record(struct gv_tries *tries, const char *key, const uint64_t *ch
     uint32_t token = gv_epochs_enter(&tries->epochs);
     const struct gv_trie *found = gv_tries_find_inside(tries, key);
     uint64_t version = found != NULL ? gv_trie_version(found) : 1;
-    bool is_needed =
-        found == NULL || make_operation(tries, found, chain, chain_count, wall_ms, operation);
+    bool is_needed = found == NULL ||
+                     make_operation(tries, found, chain, chain_count, wall_ms, fresh_s, operation);
     gv_epochs_leave(&tries->epochs, token);
     if (!is_needed) {
         return false;
@@ -522,7 +530,7 @@ bool gv_tries_record(struct gv_tries *tries, const char *key, const uint64_t *ch
     const struct gv_trie *trie = gv_keyed_trie_get(keyed);
     if (trie != found || version % 2 != 0 ||
         gv_trie_version(trie) != version) { /* the trie has changed since the check */
-        is_needed = make_operation(tries, trie, chain, chain_count, wall_ms, operation);
+        is_needed = make_operation(tries, trie, chain, chain_count, wall_ms, fresh_s, operation);
     }
     if (is_needed) {
         note_stamp(tries, operation->stamp);

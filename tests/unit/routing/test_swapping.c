@@ -57,10 +57,17 @@ static void sessions_leave_the_set_after_the_horizon_and_then_any_size_fits(void
 {
     begin_filled(1, CAPACITY);
     CU_ASSERT_EQUAL(set_of(0).horizon_s, HORIZON_S);
-    node.now_ms += (HORIZON_S - 1) * UINT64_C(1000);
-    CU_ASSERT_EQUAL(reason_of(NEW_SESSION, 2 * CAPACITY, 0, first), GV_HOLD_MEMORY);
-    node.now_ms += 1000;
-    CU_ASSERT_EQUAL(reason_of(NEW_SESSION, 2 * CAPACITY, 0, first), GV_HOLD_NONE);
+    struct gv_queue_status in_long_queue = first;
+    in_long_queue.longest_wait_ms = (HORIZON_S + 1) * UINT64_C(1000);
+    for (uint32_t idle_s = 1; idle_s <= HORIZON_S + 1; idle_s++) {
+        CU_ASSERT_EQUAL(reason_of(NEW_SESSION, 2 * CAPACITY, 0, in_long_queue),
+                        idle_s <= HORIZON_S ? GV_HOLD_MEMORY : GV_HOLD_NONE);
+        /* While the queue is short, they give way sooner. */
+        CU_ASSERT_EQUAL(reason_of(NEW_SESSION, 2 * CAPACITY, 0, first),
+                        idle_s <= HORIZON_S / 2 + set_of(0).slack_s ? GV_HOLD_MEMORY
+                                                                    : GV_HOLD_NONE);
+        node.now_ms += 1000;
+    }
     close_node(&node);
 }
 

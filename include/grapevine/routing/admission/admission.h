@@ -142,6 +142,7 @@ struct gv_working_set {
     uint64_t blocks;
     uint64_t limit; /* blocks */
     uint32_t horizon_s;
+    uint32_t slack_s;      /* a response that takes at most so long renews no stamp when it ends */
     uint32_t oldest_stamp; /* blocks with an older stamp are beyond the horizon */
 };
 
