@@ -5,7 +5,7 @@
 #   KIND/test_*.c         test_KIND, for model, scenario, sim and integration. These may use everything, also
 #                         "vinesim/world.h" and "replay/lab/lab.h". A sub-folder is no part of a suite's name.
 #   fuzz/fuzz_*.c         test_fuzz, which replays fuzz/corpus/NAME; with GV_FUZZ also a libFuzzer driver for each
-#   bench/bench_*.c       a program for tools/bench each, in the target `benches`
+#   bench/bench_*.c       a microbenchmark each, in the target `benches`
 #
 # A suite is labelled with its kind, and with those of these that apply:
 #   thread   it runs several threads, and so also runs under ThreadSanitizer

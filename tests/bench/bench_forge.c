@@ -1,7 +1,6 @@
 /*
  * bench_forge.c - sends millions of forged datagrams and handshakes to the mesh's authentication,
- * from an attacker who knows everything but the key, and counts how many are accepted. For
- * tools/bench fuzz.
+ * from an attacker who knows everything but the key, and counts how many are accepted.
  *
  *     bench_forge [--datagrams N] [--handshakes N] [--seed S]
  *

@@ -1,5 +1,5 @@
 /*
- * bench_text - from a request's text to the decision, for `tools/bench text`.
+ * bench_text - from a request's text to the decision.
  *
  *     bench_text [--body-bytes B] [--rounds N]
  *

@@ -5,7 +5,7 @@
 # (a bridge). Both live through the same faults at the same moments: a process killed and restarted, a
 # host whose cable is pulled and put back, a cluster split in two and made whole, a process that
 # stands still for 20 s. What every node believes is read from what it logs, as it logs it; what it sends is read
-# from the counters of its interface. Both encrypt; serf runs with its profile for a LAN. Needs root; run by `tools/bench serf`,
+# from the counters of its interface. Both encrypt; serf runs with its profile for a LAN. Needs root; run by `tools/bench mesh serf`,
 # which gives it namespaces of network and mounts of its own, so that nothing is left behind.
 import argparse
 import json

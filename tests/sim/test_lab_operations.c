@@ -7,7 +7,7 @@
 #include <math.h>
 
 #define SMALL "--agents coding --look-ms 100 --contenders prefix_cost --json "
-/* The agents of `tools/bench gauge`, but with shorter sessions. */
+/* The agents of `tools/bench operations autoscaling`, but with shorter sessions. */
 #define SHORT_LIVED                                                                                \
     SMALL "--shared-tokens 1000 --first-tokens 8000-12000 --growth-tokens 300 --answer-tokens 40 " \
           "--turns 4-8 --pause-s 0.5-1.5 --cache-tokens 100000 --prefill 8000 --decode-ms 5 "      \

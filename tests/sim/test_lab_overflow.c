@@ -1,6 +1,6 @@
 /*
  * test_lab_overflow.c - sessions overflow to a provider at three routers, in virtual time.
- * `tools/bench overflow` does the same with engines of real size.
+ * `tools/bench simulate overflow` does the same with engines of real size.
  */
 #include "replay/lab/lab.h"
 #include "support/suite.h"

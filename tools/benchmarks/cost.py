@@ -1,37 +1,35 @@
-"""tools/bench cost --beside PROGRAM [--only instructions,gossip]
-    the instructions and the gossip of a request, against another build of grapevine, such as an earlier release
+"""How many instructions and bytes of gossip does a request cost, by feature and against another build?
 
-Both programs must be built with the same flags. Those of tools/build-releases are not optimised, so they only serve
-for gossip.
-instructions: those of the data loop in user space, counted by callgrind as in `tools/bench waiting`.
-gossip: the bytes that three nodes send each other, before encryption, while they take requests. The two clusters run
-at the same time, because a busy machine makes batches larger. The figures include what idle nodes send. A node may
-never notice the load of a request at an instant engine, so engines that take time are measured too.
+Instructions are those of the event loop that serves requests, counted by callgrind without the kernel. They depend
+little on what else the machine does. --beside names another build of grapevine, which must have the same compiler
+flags; those of tools/build-releases are not optimised, so they only serve for gossip.
 """
 
-import argparse
-import http.client
-import json
 import random
+import re
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
-from causes_cost import bytes_sent
-from launcher.cluster import start_cluster, worker_flags
-from lib.proxies import PROGRAMS, Proxy, Setup, load
-from lib.run import BIN, BenchmarkError, build, machine, output_of, processes, run
+from lib.clients import CHAT_PATH, Connection, chat
+from lib.driver import Driver
+from lib.proxies import GRAPEVINE, PROGRAMS, Proxy, Setup, mocks, sized_vllms
+from lib.run import BenchmarkError, in_turns, output_of
 from lib.table import Table
-from waiting import instructions_of_data_loop, start_vllms
 
-PARTS = "instructions,gossip"
+DRIVER = Driver(__doc__, *PROGRAMS)
 ENGINE_TOKENS, ENGINE_SPEED = 4_000_000, 20
-AGENTS, EARLY_TURNS, LATER_TURNS = 10, 10, 20
+AGENTS = 10
 SHORT_STREAM, LONG_STREAM = 8, 208  # tokens
-GOSSIP_RATE, GOSSIP_S = 50, 10
+GOSSIP_RATE = 50
 WORDS = "the vine grows along a wall and bears its fruit late in autumn when days are short\n".split(" ")
+NO_ADMISSION = {"no admission": (GRAPEVINE, "--admission=off")}
+NO_ANALYSIS = {"no miss analysis": (GRAPEVINE, "--prefill-history-bytes=0")}
+TENANT_KEYS = {"grapevine": "sk-acme", "no tenant": "sk-none", "no limit": "sk-free"}
+TENANT_FLAGS = "--api-key=sk-none --tenant-api-keys free:sk-free acme:sk-acme --tenant-token-limit=acme=1e12"
 
 
 def prose(seed: str, size: int) -> str:
@@ -41,111 +39,132 @@ def prose(seed: str, size: int) -> str:
 class Agents:
     """They share a system prompt of 8 KB, and each turn adds 2 KB. Each sends a session header."""
 
-    def __init__(self, nodes: list[Proxy]) -> None:
-        self._connections = [http.client.HTTPConnection("127.0.0.1", node.port, timeout=60) for node in nodes]
+    def __init__(self, nodes: list[Proxy], pause_s: float = 0) -> None:
+        self._connections, self._pause_s = [Connection(node.port) for node in nodes], pause_s
         self._histories = [[{"role": "system", "content": prose("system", 8000)}] for _ in range(AGENTS)]
 
-    def play(self, turns: int, pause_s: float = 0) -> int:
-        """Each turn goes to the next node. Returns the number of requests."""
-        for turn in range(turns):
-            for agent, history in enumerate(self._histories):
-                history.append({"role": "user", "content": prose(f"{agent} {len(history)}", 1700)})
-                connection = self._connections[(agent + turn) % len(self._connections)]
-                body = json.dumps({"model": "bench-model", "messages": history, "max_tokens": 8, "stream": True})
-                headers = {"content-type": "application/json", "user-agent": "agent/1", "x-session-id": f"a{agent}"}
-                connection.request("POST", "/v1/chat/completions", body, headers)
-                response = connection.getresponse()
-                response.read()
-                if response.status != 200:
-                    raise BenchmarkError(f"a turn was answered with {response.status}")
-                history.append({"role": "assistant", "content": prose(f"{agent} {len(history)}", 300)})
-                time.sleep(pause_s)
-        return turns * AGENTS
+    def send(self, requests: int) -> None:
+        """The agents take turns, and each turn of an agent goes to the next node."""
+        for number in range(requests):
+            turn, agent = divmod(number, AGENTS)
+            history = self._histories[agent]
+            history.append({"role": "user", "content": prose(f"{agent} {len(history)}", 1700)})
+            body = {"model": "bench-model", "messages": history, "max_tokens": 8, "stream": True}
+            connection = self._connections[(agent + turn) % len(self._connections)]
+            connection.call("POST", CHAT_PATH, body, user_agent="agent/1", x_session_id=f"a{agent}")
+            history.append({"role": "assistant", "content": prose(f"{agent} {len(history)}", 300)})
+            time.sleep(self._pause_s)
 
 
-def send(node: Proxy, requests: int, **options: float) -> int:
-    load(node.port, requests=requests, warm_up=0, seconds=600, **options)
-    return requests
+def sender(node: Proxy, **options: float) -> Callable[[int], object]:
+    return lambda requests: node.load(requests=requests, **options)
 
 
-def count_instructions(table: Table, column: str, program: Path) -> None:
-    with processes() as group:
-        counts = group.folder / "counts"
-        callgrind = ("valgrind", "--tool=callgrind", "--separate-threads=yes", f"--callgrind-out-file={counts}")
-        node = Setup(group, start_vllms(group, 4, ENGINE_TOKENS)).router(*callgrind, program, "--threads=1")
-
-        def count(play: Callable[[int], int], early: int, counted: int) -> float:
-            play(early)
-            time.sleep(1.5)  # The node estimates the engines once a second.
-            output_of("callgrind_control", "--zero", node.process.pid)
-            requests = play(counted)
-            output_of("callgrind_control", "--dump", node.process.pid)
-            total = instructions_of_data_loop(group.folder, f"{counts.name}.*")
-            for dump in group.folder.glob(f"{counts.name}.*"):
-                dump.unlink()
-            return total / requests
-
-        single = partial(send, node, connections=1)
-        table.add("instructions of a request of 2 KB", column, count(single, 100, 1000))
-        table.add("instructions of a request of 64 KB", column, count(partial(single, body_bytes=65536), 50, 200))
-        table.add("instructions of an agent's later turn", column, count(Agents([node]).play, EARLY_TURNS, LATER_TURNS))
-        short, long = (count(partial(single, stream=tokens), 50, 200) for tokens in (SHORT_STREAM, LONG_STREAM))
-        table.add(f"instructions of a stream of {SHORT_STREAM} tokens", column, short)
-        table.add("instructions of each further token", column, (long - short) / (LONG_STREAM - SHORT_STREAM))
+def start_counted(setup: Setup, *command: object) -> Proxy:
+    out_file = f"--callgrind-out-file={setup.group.folder}/counts"
+    return setup.router("valgrind", "--tool=callgrind", "--separate-threads=yes", out_file, *command, "--threads=1")
 
 
-def count_gossip(nodes: list[Proxy]) -> dict[str, float]:
-    def count(play: Callable[[], int]) -> float:
-        before = bytes_sent(nodes)
-        requests = play()
-        return (bytes_sent(nodes) - before) / requests
+def count_instructions(node: Proxy, send: Callable[[int], object], warm_up: int, requests: int) -> float:
+    """Of one request, in the thread that reads prompts. The work of the others grows with time, not with requests."""
+    send(warm_up)
+    time.sleep(DRIVER.pause_s(1.5))  # The node estimates the engines once a second.
+    output_of("callgrind_control", "--zero", node.process.pid)
+    send(requests)
+    output_of("callgrind_control", "--dump", node.process.pid)
+    dumps = {path: path.read_text() for path in node.process.log.parent.glob("counts.*")}
+    for path in dumps:
+        path.unlink()
+    for text in dumps.values():
+        if "simdjson" in text:
+            return int(re.findall(r"(?m)^summary: (\d+)", text)[0]) / requests
+    raise BenchmarkError("callgrind has counted no thread that reads prompts")
 
-    def rest() -> int:
-        time.sleep(GOSSIP_S)
-        return GOSSIP_S
 
-    paced = partial(send, nodes[0], GOSSIP_RATE * GOSSIP_S, rate=GOSSIP_RATE)
-    agents = Agents(nodes)
-    agents.play(EARLY_TURNS, 1 / GOSSIP_RATE)
+def variants(beside: Path | None, others: dict[str, tuple[Path, str]]) -> dict[str, tuple[Path, *tuple[str, ...]]]:
+    return {"grapevine": (GRAPEVINE,), **({"beside": (beside,)} if beside else others)}
+
+
+@DRIVER.part(requests=2)
+def instructions(requests: int = 200, beside: Path | None = None) -> None:
+    """The defaults against --beside, or else against nodes without admission control and without the analysis of cache
+    misses. The engines have room, so nothing is queued."""
+    table, commands = Table(), variants(beside, NO_ADMISSION | NO_ANALYSIS)
+    half, quarter = max(1, requests // 2), max(1, requests // 4)
+    for column, command in commands.items():
+        with mocks(sized_vllms(4, ENGINE_TOKENS)) as setup:
+            node = start_counted(setup, *command)
+            count, single = partial(count_instructions, node), partial(sender, node, connections=1)
+            table.add("2 KB request", column, count(single(), half, 5 * requests))
+            table.add("64 KB request", column, count(single(body_bytes=65536), quarter, requests))
+            table.add("agent's later turn", column, count(Agents([node]).send, half, requests))
+            short, long = (count(single(stream=tokens), quarter, requests) for tokens in (SHORT_STREAM, LONG_STREAM))
+            table.add(f"stream of {SHORT_STREAM} tokens", column, short)
+            table.add("each further token", column, (long - short) / (LONG_STREAM - SHORT_STREAM))
+            if node.metric("gv_queue_holds_total") > 0:
+                raise BenchmarkError("requests were queued, although the engines have room")
+    table.print(*list(commands)[1:])
+
+
+@DRIVER.part(rounds=1, requests=2)
+def token_limit(rounds: int = 3, requests: int = 80) -> None:
+    """Instructions of a 2 KB request of a tenant with a token limit. Its 32 tokens of output arrive at once."""
+    table = Table(*TENANT_KEYS)
+    with mocks("--speed=0") as setup:
+        node = start_counted(setup, GRAPEVINE, *TENANT_FLAGS.split())
+
+        def send(key: str, is_streamed: bool, count: int) -> None:
+            connection = Connection(node.port)
+            body = chat("vine" * 500, model="mock-model", max_tokens=32, ignore_eos=True, stream=is_streamed)
+            for _ in range(count):
+                connection.call("POST", CHAT_PATH, body, authorization=f"Bearer {key}")
+
+        for row in ("request", "stream"):
+            for name in in_turns(TENANT_KEYS, rounds):
+                table.add(
+                    row, name, count_instructions(node, partial(send, TENANT_KEYS[name], row == "stream"), 2, requests)
+                )
+    table.print("no tenant", "no limit")
+
+
+def count_gossip(nodes: list[Proxy], seconds: int) -> dict[str, float]:
+    def sent_bytes() -> float:
+        return sum(node.metric(f"gv_mesh_{kind}_sent_total") for node in nodes for kind in ("bytes", "packet_bytes"))
+
+    def count(send: Callable[[int], object], amount: int) -> float:
+        before = sent_bytes()
+        send(amount)
+        return (sent_bytes() - before) / amount
+
+    agents, paced = Agents(nodes, 1 / GOSSIP_RATE), partial(sender, nodes[0], rate=GOSSIP_RATE)
+    agents.send(AGENTS * seconds)
     return {
-        "an agent's later turn": count(partial(agents.play, LATER_TURNS, 1 / GOSSIP_RATE)),
-        "a request of 2 KB": count(paced),
-        "a request of 64 KB": count(partial(paced, body_bytes=65536)),
-        "a second without requests": count(rest),
+        "agent's later turn": count(agents.send, 2 * AGENTS * seconds),
+        "2 KB request": count(paced(), GOSSIP_RATE * seconds),
+        "64 KB request": count(paced(body_bytes=65536), GOSSIP_RATE * seconds),
+        "400 KB request": count(paced(body_bytes=400_000, rate=10), 10 * seconds),
+        "second without requests": count(time.sleep, seconds),
     }
 
 
-def measure_gossip(table: Table, programs: dict[str, Path], speed: int) -> None:
-    with processes() as group, ThreadPoolExecutor(len(programs)) as pool:
+@DRIVER.part(seconds=1)
+def gossip(seconds: int = 10, instant: bool = False, beside: Path | None = None) -> None:
+    """The bytes that three nodes send each other for a request, before encryption and with their idle traffic. The
+    clusters run at the same time, because a busy machine makes batches larger. With --instant, engines take no time,
+    so a node may never report the load of a request."""
+    table, commands = Table(), variants(beside, NO_ANALYSIS)
+    with ExitStack() as stack, ThreadPoolExecutor(len(commands)) as pool:
         clusters = []
-        for program in programs.values():
-            engines = start_vllms(group, 4, ENGINE_TOKENS, speed)
-            nodes = start_cluster(group, 3, "--threads=1", *worker_flags(engines), binary=program)
-            for node in nodes:
-                node.wait_until_knows(len(nodes), len(engines))
-            clusters.append([Proxy(node.program, node.port) for node in nodes])
-        for column, figures in zip(programs, pool.map(count_gossip, clusters), strict=True):
+        for program, *flags in commands.values():
+            setup = stack.enter_context(
+                mocks(sized_vllms(4, ENGINE_TOKENS, 0 if instant else ENGINE_SPEED), is_pinned=False)
+            )
+            clusters.append(setup.cluster(3, "--threads=1", *flags, program=program))
+        for column, figures in zip(commands, pool.map(partial(count_gossip, seconds=seconds), clusters), strict=True):
             for row, figure in figures.items():
-                table.add(f"bytes of gossip for {row}{'' if speed else ', instant engines'}", column, figure)
-
-
-def main() -> None:
-    parser = argparse.ArgumentParser(usage=__doc__)
-    parser.add_argument("--beside", type=Path, required=True)
-    parser.add_argument("--only", default=PARTS, choices=(PARTS, *PARTS.split(",")))
-    arguments = parser.parse_args()
-    build(*PROGRAMS)
-    programs = {"grapevine": BIN / "grapevine", "beside": arguments.beside}
-    table = Table()
-    if "instructions" in arguments.only:
-        for column, program in programs.items():
-            count_instructions(table, column, program)
-    if "gossip" in arguments.only:
-        for speed in (ENGINE_SPEED, 0):
-            measure_gossip(table, programs, speed)
-    print(machine())
-    table.print("beside")
+                table.add(f"{row}, bytes", column, figure)
+    table.print(*list(commands)[1:])
 
 
 if __name__ == "__main__":
-    run(main)
+    DRIVER.main()

@@ -1,27 +1,34 @@
-"""tools/bench operations [EVENT...] [--loads X...] [--pd] [--nodes N] [--seconds S]
-    what restarts, a partition, wrong clocks and sick engines cost agents, each against an undisturbed twin, with real
-    nodes and mock engines; it takes 16 minutes on two cores, and needs ip, iptables, and root or user namespaces
+"""What do restarts and faults cost, and can an autoscaler trust the gauge?
 
-README.md explains the method and the columns.
+Real nodes and mock engines serve the agents of `overload`. A load is their size as a multiple of what the caches hold.
 """
 
-import argparse
+import asyncio
 import multiprocessing
 import shlex
 import sys
 from collections import Counter
+from concurrent.futures import ProcessPoolExecutor
+from functools import partial
 from pathlib import Path
 
+from lib.driver import Driver, check_names
 from lib.operations.events import EVENTS, twin_of
 from lib.operations.trial import Plan, Record, measure
-from lib.overload.contenders import CORES
-from lib.overload.figures import quantile
-from lib.overload.report import table
-from lib.run import BenchmarkError, build, machine, run
+from lib.overload import figures
+from lib.overload.client import Client
+from lib.overload.contenders import start_mocks
+from lib.overload.loads import Agents
+from lib.overload.on_mocks import ENGINE_TOKENS, ENGINES
+from lib.overload.points import check_lateness
+from lib.proxies import ALL_CORES, Proxy, Setup
+from lib.run import BenchmarkError, processes
+from lib.table import print_table
 
+DRIVER = Driver(__doc__, "grapevine", "vinectl", "mockworker", "gv_test_clock")
 RECOVERED_SHARE = 0.9  # of the twin's turns within RECOVERY_WINDOW_S
 RECOVERY_WINDOW_S = 15
-LATENESS_MAX_S = 0.1
+FIRST_ENGINES = 2
 HEADS = (
     "load",
     "event",
@@ -69,49 +76,73 @@ def cells_of(name: str, record: Record, twin: Record, seconds: float) -> list[ob
     ]
 
 
-def parse() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(usage=__doc__)
-    parser.add_argument("events", nargs="*", help=f"{', '.join(EVENTS)} (all)")
-    parser.add_argument("--loads", nargs="+", type=float, default=[0.8, 2], help="times what the caches hold (0.8 2)")
-    parser.add_argument("--pd", action="store_true", help="four prefill and four decode engines")
-    parser.add_argument("--nodes", type=int, default=3, help="(3)")
-    parser.add_argument("--warm-up", type=float, default=60, help="seconds before the event (60)")
-    parser.add_argument("--seconds", type=float, default=180, help="from the event on; a fault lasts half (180)")
-    parser.add_argument("--at-once", type=int, default=3 * len(CORES), help="runs side by side (three a core)")
-    parser.add_argument("--seed", type=int, default=1, help="of the sessions (1)")
-    parser.add_argument("--flags", type=shlex.split, default=[], help="further flags of the nodes, as one word")
-    parser.add_argument("--logs", type=Path, help="keep the logs in this folder")
-    options = parser.parse_args()
-    if unknown := set(options.events) - set(EVENTS):
-        parser.error(f"no event {min(unknown)}; there are {', '.join(EVENTS)}")
-    if min(options.nodes - 1, options.seconds, options.at_once, *options.loads) <= 0:
-        parser.error("--nodes must be at least 2, and --seconds, --at-once and --loads must be positive")
-    return options
-
-
-def main() -> None:
-    options = parse()
-    plan = Plan(options.nodes, options.pd, options.warm_up, options.seconds, options.seed, options.flags, options.logs)
-    wanted = {each for name in options.events or EVENTS for each in (name, twin_of(name))}
-    points = [(name, load) for load in options.loads for name in EVENTS if name in wanted]
-    build("grapevine", "vinectl", "mockworker", "gv_test_clock")
-    print(f"{len(points)} runs of {plan.warm_up_s + plan.seconds:g} s; {machine()}", file=sys.stderr)
-    with multiprocessing.get_context("fork").Pool(options.at_once, maxtasksperchild=1) as pool:
+@DRIVER.part(events=("roll",), loads=(0.2,), warm_up=1, seconds=4)
+def disruptions(
+    events: tuple[str, ...] = tuple(name for name in EVENTS if name != twin_of(name)),
+    loads: tuple[float, ...] = (0.8, 2),
+    pd: bool = False,
+    nodes: int = 3,
+    warm_up: float = 60,
+    seconds: float = 180,
+    at_once: int = 3 * len(ALL_CORES),
+    seed: int = 1,
+    flags: str = "",
+    logs: Path | None = None,
+) -> None:
+    """Each event against an undisturbed twin; 16 minutes on two cores. tools/benchmarks/README.md explains the columns.
+    A fault lasts half of --seconds. --pd has four prefill and four decode engines, --flags go to the nodes, and --logs
+    keeps their logs. It needs ip, iptables, and root or user namespaces."""
+    check_names("--events", events, list(EVENTS))
+    if nodes < 2:
+        raise BenchmarkError("--nodes must be at least 2")
+    plan = Plan(nodes, pd, warm_up, seconds, seed, shlex.split(flags), logs)
+    wanted = {each for name in events for each in (name, twin_of(name))}
+    points = [(name, load) for load in loads for name in EVENTS if name in wanted]
+    print(f"{len(points)} runs of {warm_up + seconds:g} s", file=sys.stderr)
+    with multiprocessing.get_context("fork").Pool(at_once, maxtasksperchild=1) as pool:
         records = dict(zip(points, pool.starmap(measure, [(*point, plan) for point in points], 1), strict=True))
         # Leaving the block sends SIGTERM, which a worker that is just being forked can miss.
         pool.close()
         pool.join()
     rows = []
     for (name, load), record in records.items():
-        rows.append([f"{load:g}", *cells_of(name, record, records[twin_of(name), load], plan.seconds)])
+        rows.append([f"{load:g}", *cells_of(name, record, records[twin_of(name), load], seconds)])
         failures = [f"{count} times {text}" for text, count in Counter(record.failures).most_common(3)]
         for text in [*failures, *record.wrongly_blamed.values()]:
             print(f"{name} at {load:g}: {text}", file=sys.stderr)
-    print(table(HEADS, rows))
-    lateness_s = max(quantile(record.lateness_s, 0.99) for record in records.values())
-    if lateness_s > LATENESS_MAX_S:
-        raise BenchmarkError(f"the clients were {lateness_s:.2f} s late, so the figures do not hold; lower --at-once")
+    print_table(HEADS, rows)
+    if not DRIVER.is_short:
+        check_lateness(max(figures.quantile(record.lateness_s, 0.99) for record in records.values()))
+
+
+async def read_gauges(nodes: list[Proxy], users: int, seconds: float) -> list[int]:
+    agents = asyncio.create_task(Agents(users).play(Client([node.port for node in nodes]), "gauge"))
+    await asyncio.wait([agents], timeout=seconds)
+    if agents.done():
+        agents.result()
+    return [round(node.metric("gv_model_engines_needed")) for node in nodes]
+
+
+def follow_gauge(load: float, seconds: float) -> list[object]:
+    users, engines = Agents(0).users_at(load, FIRST_ENGINES, ENGINE_TOKENS), FIRST_ENGINES
+    cells: list[object] = [f"{load:g}", users]
+    for _ in range(2):
+        with processes(own_sessions=True) as group:
+            nodes = Setup(group, start_mocks(group, ENGINES, engines), ALL_CORES).cluster(2, "--threads=1")
+            gauges = asyncio.run(read_gauges(nodes, users, seconds))
+        cells.append(" and ".join(map(str, gauges)))
+        engines = max(1, *gauges)
+    return cells
+
+
+@DRIVER.part(loads=(0.5,), seconds=2)
+def autoscaling(loads: tuple[float, ...] = (0.5, 1, 2, 4), seconds: float = 150) -> None:
+    """gv_model_engines_needed at two nodes with two engines, and then with as many as it asked for; five minutes.
+    Each fleet starts with fresh nodes and empty caches."""
+    with ProcessPoolExecutor(len(loads)) as pool:
+        heads = ("load", "agents", "gauge at each node, with two engines", "once it is followed")
+        print_table(heads, pool.map(partial(follow_gauge, seconds=seconds), loads))
 
 
 if __name__ == "__main__":
-    run(main)
+    DRIVER.main()

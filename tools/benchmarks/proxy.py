@@ -1,25 +1,25 @@
-"""tools/bench proxy [--rounds N] [--seconds S] [--only ROWS] [--beside PROGRAM]
-    CPU time a request and a streamed event, beside HAProxy and nginx (rows P1 to P7; TLS: P1 over TLS 1.3, and
-    handshakes)
+"""What overhead does it add, compared with HAProxy and nginx?
 
-Grapevine and HAProxy write an access log to a file and pass each token on at once. "bare" is HAProxy with its
-defaults: no log, and tokens are collected for up to 200 ms. nginx has no log.
+Grapevine and HAProxy write an access log to a file and forward each token at once. "bare" is HAProxy with its defaults:
+no log, and tokens are buffered for up to 200 ms. nginx has no log. Except in http2 and tail, Grapevine uses
+cache_aware. --beside adds another build of grapevine. CPU time is the user and system time of all threads.
 """
 
-import argparse
+import json
 import math
-from dataclasses import dataclass, field
+import re
+import signal
+from dataclasses import replace
 from pathlib import Path
 
-from lib.proxies import PROGRAMS, Proxy, Setup, haproxy_version, load, read_figures, start_origin
-from lib.run import OTHER_CORE, build, in_turns, machine, output_of, processes, rounds, run
+from lib.clients import CHAT_PATH, chat
+from lib.driver import Driver
+from lib.proxies import INSTANT, PROGRAMS, Proxy, Setup, haproxy_version, load, mocks, read_figures
+from lib.run import OTHER_CORE, PROXY_CORE, BenchmarkError, in_turns, output_of
 from lib.table import Table
 
-ROWS = "P1,P2,P3,P4,P5,P6,P7,TLS"
-SLICE_S = 0.125  # a shared machine changes its speed within seconds, so the proxies take short turns
-# Tables of a fixed size become resident during the first requests, however few connections send them. That growth
-# has a row of its own, and is not counted as the memory of connections.
-FIRST_REQUESTS = 50_000
+DRIVER = Driver(__doc__, *PROGRAMS)
+SLICE_S = 0.125  # A shared machine changes its speed within seconds, so the proxies take short turns.
 # What wrk offers: one version, one cipher suite, one group.
 TLS_OFFER = """openssl_conf = all
 [all]
@@ -31,113 +31,145 @@ MinProtocol = TLSv1.3
 Ciphersuites = TLS_AES_128_GCM_SHA256
 Groups = X25519
 """
+PROTOCOLS = {"HTTP/2": "--clients=1 --max-concurrent-streams=100", "HTTP/1.1": "--h1 --clients=100"}
+STREAMS, EVENT_BYTES = 200, 220
 
 
-@dataclass
-class Comparison:
-    only: list[str]
-    seconds: float
-    beside: Path | None
-    table: Table = field(default_factory=lambda: Table("grapevine", "HAProxy", "bare", "nginx"))
+def start(setup: Setup, beside: Path | None, *flags: str) -> dict[str, Proxy]:
+    other = {"beside": setup.grapevine(*flags, program=beside)} if beside else {}
+    return {"grapevine": setup.grapevine(*flags), **other, "HAProxy": setup.haproxy()}
 
-    def start(self, setup: Setup) -> dict[str, Proxy]:
-        return {
-            **({"beside": setup.grapevine("--policy=cache_aware", program=self.beside)} if self.beside else {}),
-            "grapevine": setup.grapevine("--policy=cache_aware"),
-            "HAProxy": setup.haproxy(),
-            "bare": setup.haproxy(is_bare=True),
-            "nginx": setup.nginx(),
-        }
 
-    def cpu(self, row: str, proxies: dict[str, Proxy], **options: float) -> None:
-        if row.split()[0] not in self.only:
-            return
-        unit, rate = ("events", "event_rate") if "stream" in options else ("requests", "rate")
-        for name in in_turns(proxies, math.ceil(self.seconds / SLICE_S)):
-            figures = proxies[name].load(seconds=SLICE_S, warm_up=SLICE_S / 3, **options)
-            self.table.add(f"{row}, CPU us", name, figures["cpu_us"] / figures[unit])
-            self.table.add(f"{row}, {unit}/s", name, figures[rate])
+def start_all(setup: Setup, beside: Path | None) -> dict[str, Proxy]:
+    return start(setup, beside, "--policy=cache_aware") | {"bare": setup.haproxy(is_bare=True), "nginx": setup.nginx()}
 
-    def latency(self, row: str, ports: dict[str, int], **options: float) -> None:
-        if row.split()[0] not in self.only:
-            return
-        for name, port in ports.items():
-            figures = load(port, seconds=self.seconds, **options)
+
+def report(table: Table, beside: Path | None) -> None:
+    table.print("HAProxy", also=("beside",) if beside else ())
+    print(f"\n{haproxy_version()}; {output_of('nginx', '-v').split()[2]}")
+
+
+@DRIVER.part(rounds=1, seconds=SLICE_S)
+def cpu(rounds: int = 5, seconds: float = 1, beside: Path | None = None) -> None:
+    """CPU time and throughput for requests of 2, 16 and 64 KB, and for streamed tokens."""
+    table = Table("grapevine", *(["beside"] if beside else []), "HAProxy", "bare", "nginx")
+    for _ in range(rounds):
+        with mocks(f"{INSTANT} --gap-us=25") as setup:
+            proxies = start_all(setup, beside)
+            loads = {f"{kb} KB request": {"body_bytes": 1024 * kb} for kb in (2, 16, 64)}
+            for row, options in (loads | {"streamed token": {"connections": 64, "stream": 100}}).items():
+                for name in in_turns(proxies, math.ceil(seconds / SLICE_S)):
+                    proxies[name].measure_cpu(table, row, name, seconds=SLICE_S, **options)
+    report(table, beside)
+
+
+@DRIVER.part(rounds=1, seconds=0.2)
+def latency(rounds: int = 3, seconds: float = 1, beside: Path | None = None) -> None:
+    """Latency of one request at a time, also with --spin-us 500 and without any proxy."""
+    with mocks(f"{INSTANT} --gap-us=25") as setup:
+        proxies = start_all(setup, beside) | {"spinning": setup.grapevine("--policy=cache_aware", "--spin-us=500")}
+        ports = {name: proxy.port for name, proxy in proxies.items()} | {"direct": setup.engines[0]}
+        table = Table(*ports)
+        for name in in_turns(ports, rounds):
+            figures = load(ports[name], connections=1, seconds=seconds)
             for percentile in ("p50", "p99"):
-                self.table.add(f"{row}, {percentile} us", name, figures[f"{percentile}_us"])
+                table.add(f"latency {percentile}, us", name, figures[f"{percentile}_us"])
+    report(table, beside)
 
-    def requests(self) -> None:
-        with processes() as group:
-            setup = Setup(group, start_origin(group, gap_us=25))
-            proxies = self.start(setup)
-            self.cpu("P1 2 KB request", proxies, body_bytes=2048)
-            self.cpu("P2 16 KB request", proxies, body_bytes=16384)
-            self.cpu("P2 64 KB request", proxies, body_bytes=65536)
-            self.cpu("P3 streamed event", proxies, connections=64, stream=100)
-            ports = {name: proxy.port for name, proxy in proxies.items()} | {"direct": setup.engines[0]}
-            self.latency("P5 10,000 requests/s", ports, connections=64, rate=10000)
-            self.latency("P6 one at a time", ports, connections=1)
-            if "P6" in self.only:
-                spinning = setup.grapevine("--policy=cache_aware", "--spin-us=500")
-                self.latency("P6 with --spin-us 500", {"grapevine": spinning.port}, connections=1)
 
-    def fast_streams(self) -> None:
-        with processes() as group:
-            proxies = self.start(Setup(group, start_origin(group, gap_us=0, batch=16)))
-            self.cpu("P4 event, 16 in a write", proxies, stream=1600)
+@DRIVER.part(rounds=1, seconds=0.2, fill=100)
+def tail(
+    rounds: int = 11, seconds: float = 1, fill: int = 100_000, two_cores: bool = False, beside: Path | None = None
+) -> None:
+    """Tail latency at 10,000 requests/s, with empty tries and after --fill prompts of 64 KB. Those are more than the
+    engines' caches hold, so the tries evict during the measurement. The second of --two-cores also runs the load."""
+    with mocks(f"{INSTANT} --gap-us=0") as setup:
+        proxies = start(replace(setup, cores={PROXY_CORE, OTHER_CORE}) if two_cores else setup, beside)
+        table = Table(*proxies)
+        for row in ("empty tries", "full tries"):
+            for name, proxy in proxies.items():
+                if row == "full tries" and name != "HAProxy":
+                    proxy.process.send(signal.SIGCONT)
+                    proxy.load(body_bytes=65536, requests=fill)
+            # Only one proxy runs at a time, or the housekeeping of grapevine would delay HAProxy, too.
+            for name in in_turns(proxies, rounds):
+                for other, proxy in proxies.items():
+                    proxy.process.send(signal.SIGCONT if other == name else signal.SIGSTOP)
+                figures = proxies[name].load(connections=64, rate=10000, warm_up=0.1, seconds=seconds)
+                for percentile in ("p50", "p99", "p99.9"):
+                    table.add(f"{row}, latency {percentile}, us", name, figures[percentile.replace(".", "") + "_us"])
+    report(table, beside)
 
-    def memory(self, row: str, **options: float) -> None:
-        with processes() as group:
-            for name, proxy in self.start(Setup(group, start_origin(group))).items():
-                first_kb = proxy.load(requests=FIRST_REQUESTS, warm_up=0, seconds=600)["rss_kb"]
-                self.table.add(f"P7 first {FIRST_REQUESTS:,} requests, MB", name, first_kb / 1024)
-                self.table.add(row, name, proxy.load(seconds=1.5, **options)["rss_kb"] / options["connections"])
 
-    def wrk(self, row: str, setup: Setup, proxies: dict[str, Proxy], *arguments: str) -> None:
-        offer = setup.group.folder / "openssl.cnf"
+@DRIVER.part(requests=200, connections=40)
+def memory(requests: int = 50_000, connections: int = 4000, beside: Path | None = None) -> None:
+    """Memory of an idle connection and of a stream. Tables of a fixed size become resident during the first --requests,
+    however few connections send them, so that growth has a row of its own."""
+    table = Table()
+    idle, streams = (
+        {"connections": connections, "rate": connections},
+        {"connections": math.ceil(connections / 2), "stream": 100_000},
+    )
+    for row, options in (("idle connection, KB", idle), ("stream, KB", streams)):
+        with mocks(INSTANT) as setup:
+            for name, proxy in start_all(setup, beside).items():
+                table.add(f"first {requests:,} requests, MB", name, proxy.load(requests=requests)["rss_kb"] / 1024)
+                figures = proxy.load(seconds=DRIVER.pause_s(1.5), **options)
+                table.add(row, name, figures["rss_kb"] / options["connections"])
+    report(table, beside)
+
+
+def run_tool(proxy: Proxy, *command: object) -> tuple[str, float]:
+    """Returns the output of a load generator, and the CPU time that the proxy took meanwhile."""
+    before_us = proxy.process.cpu_us()
+    return output_of("timeout", 120, "taskset", "-c", OTHER_CORE, *command), proxy.process.cpu_us() - before_us
+
+
+@DRIVER.part(rounds=1)
+def tls(rounds: int = 5, beside: Path | None = None) -> None:
+    """CPU time of a 2 KB request and of a new connection over TLS 1.3, with wrk."""
+    with mocks(INSTANT) as plain:
+        certificate, offer = plain.group.folder / "tls.pem", plain.group.folder / "openssl.cnf"
         offer.write_text(TLS_OFFER)
-        wrk = f"taskset -c {OTHER_CORE} wrk -t 1 -c 32 -d {math.ceil(self.seconds)}s -s tests/bench/chat.lua"
-        for name, proxy in proxies.items():
-            before_us = proxy.process.cpu_us()
-            said = output_of("env", f"OPENSSL_CONF={offer}", *wrk.split(), setup.url(proxy.port), "--", *arguments)
-            self.table.add(row, name, (proxy.process.cpu_us() - before_us) / read_figures(said)["requests"])
-
-    def tls(self) -> None:
-        with processes() as group:
-            certificate = group.folder / "tls.pem"
-            make = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -days 2 -subj /CN=127.0.0.1"
-            output_of(*make.split(), "-keyout", f"{certificate}.key", "-out", certificate)
-            setup = Setup(group, start_origin(group), certificate=certificate)
-            proxies = self.start(setup)
-            self.wrk("TLS 2 KB request, CPU us", setup, proxies)
-            self.wrk("TLS new connection, CPU us", setup, proxies, "close")
+        make = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -days 2 -subj /CN=127.0.0.1"
+        output_of(*make.split(), "-keyout", f"{certificate}.key", "-out", certificate)
+        setup = replace(plain, certificate=certificate)
+        proxies = start_all(setup, beside)
+        table = Table(*proxies)
+        wrk = ("env", f"OPENSSL_CONF={offer}", *"wrk -t 1 -c 32 -d 1s -s tests/bench/chat.lua".split())
+        for row, arguments in (("2 KB request", ()), ("new connection", ("close",))):
+            for name in in_turns(proxies, rounds):
+                said, cpu_us = run_tool(proxies[name], *wrk, setup.url(proxies[name].port), "--", *arguments)
+                table.add(f"TLS, {row}, CPU us", name, cpu_us / max(1, read_figures(said)["requests"]))
+    report(table, beside)
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(usage=__doc__)
-    parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--seconds", type=float, default=1.0, help="of each figure in a round")
-    parser.add_argument("--only", default=ROWS, help=f"some of {ROWS}")
-    parser.add_argument("--beside", type=Path, help="another build of grapevine")
-    options = parser.parse_args()
-    comparison = Comparison(options.only.split(","), options.seconds, options.beside)
-    if not set(comparison.only) <= set(ROWS.split(",")):
-        parser.error(f"--only takes some of {ROWS}, not {options.only}")
-    build(*PROGRAMS)
-    for _ in rounds(options.rounds):
-        comparison.requests()
-        if "P4" in comparison.only:
-            comparison.fast_streams()
-        if "TLS" in comparison.only:
-            comparison.tls()
-    if "P7" in comparison.only:
-        comparison.memory("P7 idle connection, KB", connections=4000, rate=4000)
-        comparison.memory("P7 stream, KB", connections=2000, stream=100000)
-    print(machine())
-    print(f"{haproxy_version()}; {output_of('nginx', '-v').split()[2]}")
-    print(f"medians of {options.rounds} rounds of {options.seconds} s; CPU: user and system time of all threads")
-    comparison.table.print("HAProxy", "bare", also=("beside",) if options.beside else ())
+def h2load_cpu_us(proxy: Proxy, protocol: str, count: int, events: int) -> float:
+    """The CPU time of an event, or of a request if it has only one."""
+    body = proxy.process.log.with_name("body.json")
+    members = {"stream": True, "max_tokens": events} if events > 1 else {}  # The engine reads only the body's end.
+    body.write_text(json.dumps(chat("word " * 400, **members), separators=(",", ":")))
+    flags = f"{PROTOCOLS[protocol]} --requests={count} --header=content-type:application/json".split()
+    said, cpu_us = run_tool(proxy, "h2load", *flags, "--data", body, f"http://127.0.0.1:{proxy.port}{CHAT_PATH}")
+    if f" {count} succeeded" not in said or f" {count} 2xx" not in said:
+        raise BenchmarkError(f"not all of {count} requests succeeded:\n{said}")
+    if int(re.findall(r"\((\d+)\) data", said)[0]) < count * events * EVENT_BYTES:
+        raise BenchmarkError(f"the responses are too short for {events} events each:\n{said}")
+    return cpu_us / (count * events)
+
+
+@DRIVER.part(rounds=1, requests=200, tokens=5)
+def http2(rounds: int = 15, requests: int = 20_000, tokens: int = 200, beside: Path | None = None) -> None:
+    """CPU time with h2load: 100 streams of one HTTP/2 connection, against 100 connections of HTTP/1.1."""
+    with mocks(f"{INSTANT} --gap-us=25") as setup:
+        proxies = start(setup, beside)
+        table = Table(*proxies)
+        for name in in_turns(proxies, rounds):
+            for protocol in PROTOCOLS:
+                for row, count, events in (("2 KB request", requests, 1), ("streamed token", STREAMS, tokens)):
+                    table.add(f"{protocol}, {row}, CPU us", name, h2load_cpu_us(proxies[name], protocol, count, events))
+    report(table, beside)
 
 
 if __name__ == "__main__":
-    run(main)
+    DRIVER.main()

@@ -1,12 +1,9 @@
-"""tools/bench rules [--traces DIR] [--list] [NAME...]
-    what each rule and tuned constant between a request and its worker gains; in virtual time
+"""What does each rule and tuned constant of the routing code gain? (simulated)
 
 Each rule of lib/rule_table.py is switched off in a copy of its file. The sources of src/routing that this concerns are
 compiled again, and linked before the libraries of the dev build. The tree itself is never changed.
-A NAME selects the rules whose names begin with it. The result is a table for tools/replay/rules.md.
 """
 
-import argparse
 import json
 import os
 import re
@@ -14,15 +11,17 @@ import shlex
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterator
 from pathlib import Path
 from statistics import fmean, geometric_mean
-from typing import Any
 
+from lib.driver import Driver
+from lib.lab import simulate
 from lib.rule import Lab, Model, Rule, Yardstick
 from lib.rule_table import RULES
-from lib.run import BenchmarkError, output_of, run
+from lib.run import BenchmarkError, output_of
+from lib.table import markdown
 
+DRIVER = Driver(__doc__)
 BUILD = Path("build/dev").resolve()
 
 
@@ -62,18 +61,9 @@ def link(program: str, objects: list[str], folder: Path) -> Path:
     return folder / program
 
 
-def results_in(output: str) -> Iterator[dict[str, Any]]:
-    """Agents have a line for each result, and traces one object with all of them."""
-    if output.startswith("{\n"):
-        yield from json.loads(output)["results"]
-    else:
-        yield from map(json.loads, output.splitlines())
-
-
 def measure_lab(lab: Lab, program: Path, traces: Path) -> str:
     words = [word.replace("DIR", str(traces)) for word in lab.flags.split()]
-    outputs = [output_of(program, "lab", "--json", *words, "--seed", seed) for seed in lab.seeds]
-    results = [result for output in outputs for result in results_in(output)]
+    results = [result for seed in lab.seeds for result in simulate(*words, "--seed", seed, program=program)]
     cells = []
     for field in lab.fields:
         values = [float(result[field]) for result in results]
@@ -99,38 +89,32 @@ def measure(yardstick: Yardstick, program: Path, traces: Path) -> str:
     return measure_model(yardstick, program)
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(usage=__doc__)
-    parser.add_argument("--traces", type=Path, default=Path("traces"))
-    parser.add_argument("--list", action="store_true")
-    parser.add_argument("names", nargs="*")
-    arguments = parser.parse_args()
-    for name in arguments.names:
+@DRIVER.part(names=("speed/usual-prefill",))
+def gains(traces: Path = Path("traces"), names: tuple[str, ...] = ()) -> None:
+    """The tables of tools/replay/rules.md. --names selects the rules whose names begin with one of its words."""
+    for name in names:
         if not any(rule.name.startswith(name) for rule in RULES):
-            raise BenchmarkError(f"no rule begins with '{name}'; --list shows all")
-    rules = [rule for rule in RULES if rule.name.startswith(tuple(arguments.names) or "")]
-    if arguments.list:
-        print("\n".join(f"{rule.name}: {rule.purpose}" for rule in rules))
-        return
+            raise BenchmarkError(f"no rule begins with '{name}'; tools/replay/rules.md lists them")
+    rules = [rule for rule in RULES if rule.name.startswith(names or "")]
     programs = sorted({rule.yardstick.program for rule in rules})
     subprocess.run(["tools/build", "dev", *programs], check=True, stdout=sys.stderr)
     usual: dict[Yardstick, str] = {}
-    print("| rule | constant | what it is for | load | with | without |\n|---|---|---|---|---|---|")
+    rows = []
     for rule in rules:
         yardstick = rule.yardstick
         if yardstick not in usual:
-            usual[yardstick] = measure(yardstick, BUILD / "bin" / yardstick.program, arguments.traces)
+            usual[yardstick] = measure(yardstick, BUILD / "bin" / yardstick.program, traces)
         with tempfile.TemporaryDirectory(prefix="grapevine-bench.") as name:
             program = link(yardstick.program, compile_without(rule, Path(name)), Path(name))
-            without = measure(yardstick, program, arguments.traces)
+            without = measure(yardstick, program, traces)
         value = rule.value(Path(rule.file).read_text())
         constant = f"`{rule.constant}` {value}; without: {rule.off}" if rule.constant else ""
-        cells = (rule.name, constant, rule.purpose, yardstick.name, usual[yardstick], without)
-        print("|", " | ".join(cells), "|", flush=True)
-    print("\n| load | figures | command |\n|---|---|---|")
-    for yardstick in usual:
-        print(f"| {yardstick.name} | {yardstick.describe()} |")
+        rows.append((rule.name, constant, rule.purpose, yardstick.name, usual[yardstick], without))
+        print(f"{rule.name}: {usual[yardstick]} with, {without} without", file=sys.stderr)
+    print(markdown(("rule", "constant", "what it is for", "load", "with", "without"), rows, is_aligned=False))
+    loads = [(yardstick.name, *yardstick.describe()) for yardstick in usual]
+    print("\n" + markdown(("load", "figures", "command"), loads, is_aligned=False))
 
 
 if __name__ == "__main__":
-    run(main)
+    DRIVER.main()

@@ -1,6 +1,6 @@
 /*
- * test_soak.c - a short run of `tools/bench soak`: its parts work together, and it ends with a
- * verdict.
+ * test_soak.c - a short run of `tools/bench soak memory`: its parts work together, and it ends with
+ * a verdict.
  *
  * Memory growth is visible only after minutes, so its limit cannot be reached here. The verdict is
  * bad if a request failed, an operation was dropped, or nodes differ.
@@ -19,12 +19,12 @@ static void the_soak_ends_with_a_table_and_a_verdict(void)
     snprintf(path, sizeof path, "%s/tools/bench", source == NULL ? "." : source);
     CU_ASSERT_TRUE_FATAL(gv_process_start(
         &soak, "soak",
-        (const char *const[]){"/bin/bash", path, "soak", "--minutes", "0.05", "--interval", "1",
-                              "--rate", "60", "--warm-up", "200", "--flat", "100000", NULL}));
-    CU_ASSERT_TRUE(gv_process_await(&soak, "good: RSS flat within", NULL, 0));
+        (const char *const[]){"/bin/bash", path, "soak", "memory", "--short", NULL}));
+    CU_ASSERT_TRUE(gv_process_await(&soak, "good: memory grew by", NULL, 0));
     CU_ASSERT_EQUAL(gv_process_wait(&soak), 0);
-    CU_ASSERT_TRUE(gv_process_has_said(&soak, "entries_3"));
-    CU_ASSERT_TRUE(gv_process_has_said(&soak, "0 failed, 0 dropped or overflowed, nodes agree"));
+    CU_ASSERT_TRUE(gv_process_has_said(&soak, "node 3, MiB"));
+    CU_ASSERT_TRUE(gv_process_has_said(
+        &soak, "; 0 requests failed, 0 operations were dropped, and the nodes agree"));
 }
 
 GV_SUITE("integration/soak", GV_CASE(the_soak_ends_with_a_table_and_a_verdict))

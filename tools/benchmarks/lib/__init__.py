@@ -1,1 +1,1 @@
-"""What the benchmarks in Python share."""
+"""The library of the benchmark drivers."""

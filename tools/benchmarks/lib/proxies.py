@@ -1,41 +1,44 @@
-"""Starts grapevine, HAProxy and nginx in front of engines, and drives them with loadgen."""
+"""Starts mock engines, and grapevine, rival routers, HAProxy and nginx in front of them."""
 
-import math
+import json
+import os
 import re
 import subprocess
-from collections import Counter
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Any
 
 from launcher.cluster import start_cluster, start_engines, start_node, worker_flags
-from launcher.loopback import free_port
+from launcher.loopback import fetch, free_port
 from launcher.process import Processes, Program
 
-from .run import BIN, OTHER_CORE, PROXY_CORE, BenchmarkError, ask, output_of
+from .run import BIN, OTHER_CORE, PROXY_CORE, BenchmarkError, output_of, processes
+from .table import Table
 
 PROGRAMS = ("grapevine", "loadgen", "mockworker")
-
-
-def as_flags(options: dict[str, float]) -> list[str]:
-    return [f"--{name.replace('_', '-')}={value}" for name, value in options.items()]
+GRAPEVINE = BIN / "grapevine"
+ALL_CORES = os.sched_getaffinity(0)
+INSTANT = "instant --count=4"  # engines that respond at once, at almost no cost
+VLLM = "--kind=vllm --enable-prompt-tokens-details"
 
 
 def read_figures(text: str) -> dict[str, float]:
-    figures = {name: float(value) for name, value in re.findall(r"(\w+)=([-0-9.]+)", text)}
-    if figures.get("failed") != 0:
-        raise BenchmarkError(f"answers other than 200: {text}")
+    """The pairs NAME=NUMBER that loadgen and the programs of tests/bench print."""
+    figures = {name: float(value) for name, value in re.findall(r"(\w+)=(-?[0-9.]+)", text)}
+    if figures.get("failed"):
+        raise BenchmarkError(f"responses other than 200: {text}")
     return figures
 
 
 def load(port: int, **options: float) -> dict[str, float]:
     """Run `loadgen measure`. Its source explains the figures."""
-    command = (BIN / "loadgen", "measure", "--port", port, *as_flags(options))
-    return read_figures(output_of("taskset", "-c", OTHER_CORE, *command))
-
-
-def start_origin(group: Processes, ports: int = 4, **options: float) -> list[int]:
-    """Engines that take no time to think. Returns their ports."""
-    return start_engines(group, "instant", "--count", ports, *as_flags(options), cores={OTHER_CORE})
+    if "requests" in options:
+        options = {"warm_up": 0, "seconds": 3600} | options
+    flags = (f"--{name.replace('_', '-')}={value}" for name, value in options.items())
+    return read_figures(output_of("taskset", "-c", OTHER_CORE, BIN / "loadgen", "measure", "--port", port, *flags))
 
 
 def haproxy_version() -> str:
@@ -50,13 +53,32 @@ class Proxy:
     def load(self, **options: float) -> dict[str, float]:
         return load(self.port, pid=self.process.pid, **options)
 
-    def turns_above(self) -> dict[float, int]:
-        """Of grapevine: how many turns of its loops have taken longer than so many milliseconds. 0 has all turns."""
-        within: Counter[float] = Counter()
-        metrics = ask(self.port, "/metrics") or ""
-        for bound, count in re.findall(r'gv_loop_turn_seconds_bucket.*le="(.*)"} (.*)', metrics):
-            within[float(bound) * 1000] += int(count)
-        return {bound: within[math.inf] - within[bound] for bound in (0, *within)}
+    def measure_cpu(self, table: Table, row: str, column: str, seconds: float, **options: float) -> None:
+        """Adds the CPU time and the rate of requests, or of tokens if the load streams."""
+        figures = self.load(seconds=seconds, warm_up=seconds / 3, **options)
+        count, rate = ("events", "event_rate") if "stream" in options else ("requests", "rate")
+        table.add(f"{row}, CPU us", column, figures["cpu_us"] / figures[count])
+        table.add(f"{row}s/s", column, figures[rate])
+
+    def idle_cpu_percent(self, seconds: float) -> float:
+        before_us = self.process.cpu_us()
+        time.sleep(seconds)
+        return (self.process.cpu_us() - before_us) / seconds / 1e4
+
+    def series(self, name: str) -> dict[str, float]:
+        """Of grapevine: the values of a metric, by their labels."""
+        page = fetch(self.port, "/metrics")
+        if f"# TYPE {name.removesuffix('_bucket')} " not in page:
+            raise BenchmarkError(f"the node has no metric {name}")
+        return {labels: float(value) for labels, value in re.findall(rf"(?m)^{name}({{.*}})? (.*)", page)}
+
+    def metric(self, name: str, label: str = "") -> float:
+        """The sum of the series whose labels contain `label`."""
+        return sum(value for labels, value in self.series(name).items() if label in labels)
+
+    def view(self, name: str) -> Any:
+        """Of grapevine: a view of the admin API, such as "status"."""
+        return json.loads(fetch(self.port, f"/grapevine/v1/{name}"))
 
 
 @dataclass(frozen=True)
@@ -87,7 +109,7 @@ class Setup:
         """One of routers.ROUTERS, without a log of requests. Call routers.isolate() first."""
         return self.router(*command, "--policy=cache_aware", "--log-level=error", "--worker-startup-check-interval=1")
 
-    def grapevine(self, *flags: object, program: Path = BIN / "grapevine") -> Proxy:
+    def grapevine(self, *flags: object, program: Path = GRAPEVINE) -> Proxy:
         """With the defaults, so the access log is on. It goes to a file."""
         if self.certificate:
             flags = (*flags, "--tls-cert-path", self.certificate, "--tls-key-path", f"{self.certificate}.key")
@@ -95,11 +117,11 @@ class Setup:
         node.wait_until_ready()
         return Proxy(node.program, node.port)
 
-    def cluster(self, count: int, *flags: object) -> list[Proxy]:
-        """Ready nodes in one mesh."""
-        nodes = start_cluster(self.group, count, *flags, *worker_flags(self.engines), cores=self.cores)
+    def cluster(self, count: int, *flags: object, program: Path = GRAPEVINE, key: str = "") -> list[Proxy]:
+        """Nodes in one mesh that know each other and all engines. `key` may read their views."""
+        nodes = start_cluster(self.group, count, *flags, *worker_flags(self.engines), binary=program, cores=self.cores)
         for node in nodes:
-            node.wait_until_ready()
+            node.wait_until_knows(count, len(self.engines), key)
         return [Proxy(node.program, node.port) for node in nodes]
 
     def haproxy(self, is_bare: bool = False) -> Proxy:
@@ -150,3 +172,17 @@ class Setup:
                 }}
             }}""")
         return self._start(port, "/health", "nginx", "-e", "stderr", "-p", self.group.folder, "-c", config)
+
+
+@contextmanager
+def mocks(flags: str, is_pinned: bool = True) -> Iterator[Setup]:
+    """Engines with these flags of mockworker. If pinned, they and the load have one core, and the proxies another."""
+    with processes() as group:
+        engines = start_engines(group, *flags.split(), cores={OTHER_CORE} if is_pinned else None)
+        yield Setup(group, engines, {PROXY_CORE} if is_pinned else ALL_CORES)
+
+
+def sized_vllms(count: int, tokens: int, speed: float = 0) -> str:
+    """Flags for engines that report their KV cache size, which admission control needs. Speed 0 takes no time."""
+    sizes = f"--kv-tokens=0 --capacity-tokens={tokens} --told-tokens={tokens}"
+    return f"--count={count} {VLLM} --model=bench-model --speed={speed} {sizes}"

@@ -31,7 +31,7 @@ class BenchmarkError(Exception):
 
 def build(*targets: str) -> None:
     """Build the release preset, unless GV_BIN names the programs."""
-    if "GV_BIN" not in os.environ:
+    if targets and "GV_BIN" not in os.environ:
         subprocess.run(["tools/setup", "--tests"], check=True, stdout=sys.stderr)
         subprocess.run(["tools/build", "release", *targets], check=True, stdout=sys.stderr)
         os.environ["GV_BIN"] = str(BIN)

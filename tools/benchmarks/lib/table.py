@@ -1,6 +1,21 @@
-"""Figures of several rounds, printed as a table of medians."""
+"""Tables in Markdown, and the medians of several rounds as such a table."""
 
-from statistics import median
+from collections.abc import Iterable, Sequence
+from statistics import median, quantiles
+
+
+def markdown(heads: Sequence[str], rows: Iterable[Sequence[object]], is_aligned: bool = True) -> str:
+    """Aligned columns are for a terminal, and the others for a page."""
+    lines = [list(map(str, cells)) for cells in (heads, *rows)]
+    first, *others = widths = [max(map(len, column)) if is_aligned else 1 for column in zip(*lines, strict=True)]
+    if is_aligned:
+        lines = [[title.ljust(first), *map(str.rjust, cells, others)] for title, *cells in lines]
+    head, *body = (f"| {' | '.join(cells)} |" for cells in lines)
+    return "\n".join((head, "".join("|" + "-" * (width + 2) for width in widths) + "|", *body))
+
+
+def print_table(heads: Sequence[str], rows: Iterable[Sequence[object]]) -> None:
+    print(f"\n{markdown(heads, rows)}", flush=True)
 
 
 def _cell(values: list[float]) -> str:
@@ -8,6 +23,18 @@ def _cell(values: list[float]) -> str:
         return "-"
     value = median(values)
     return f"{value:,.{0 if value >= 100 or isinstance(value, int) else 1 if value >= 10 else 2}f}"
+
+
+def print_figures(figures: dict[str, float]) -> None:
+    print_table(("", "grapevine"), ((name, _cell([figure])) for name, figure in figures.items()))
+
+
+def _ratio_cell(values: list[float]) -> str:
+    """With the quartiles, which show whether a difference exceeds the noise. Of three rounds, they are the range."""
+    if len(values) < 3:
+        return _cell(values)
+    low, _, high = quantiles(values)
+    return f"{_cell(values)} ({_cell([low])} to {_cell([high])})"
 
 
 class Table:
@@ -25,14 +52,11 @@ class Table:
         used = (column for cells in self._rows.values() for column in cells)
         columns = list(dict.fromkeys((*self._first_columns, *used)))
         ratios = [(dividend, divisor) for dividend in ("grapevine", *also) for divisor in divisors]
-        lines = [["", *columns, *(" / ".join(ratio).removeprefix("grapevine ") for ratio in ratios)]]
+        rows = []
         for row, cells in self._rows.items():
-            figures = [cells.get(column, []) for column in columns]
+            texts = [_cell(cells.get(column, [])) for column in columns]
             for dividend, divisor in ratios:
                 pairs = zip(cells.get(dividend, []), cells.get(divisor, []), strict=False)
-                figures.append([ours / theirs for ours, theirs in pairs if theirs > 0])
-            lines.append([row, *map(_cell, figures)])
-        first, *widths = (max(map(len, column)) for column in zip(*lines, strict=True))
-        print()
-        for row, *texts in lines:
-            print(row.ljust(first), *(text.rjust(width + 2) for text, width in zip(texts, widths, strict=True)))
+                texts.append(_ratio_cell([ours / theirs for ours, theirs in pairs if theirs > 0]))
+            rows.append([row, *texts])
+        print_table(["", *columns, *(" / ".join(ratio).removeprefix("grapevine ") for ratio in ratios)], rows)

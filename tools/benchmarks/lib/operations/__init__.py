@@ -1,1 +1,1 @@
-"""The parts of `tools/bench operations`."""
+"""The fleet, the events and the clients of `tools/bench operations disruptions`."""

@@ -5,6 +5,7 @@ from dataclasses import replace
 
 from launcher.process import Processes
 
+from ..table import markdown
 from .client import Client
 from .contenders import ENGINE_COUNT, RELEASE, TITLES, told_tokens
 from .dynamo import BLOCK_TOKENS, Dynamo, install
@@ -12,7 +13,7 @@ from .figures import Figures, Players
 from .loads import Agents, Chats, Trace
 from .part import Given, Part
 from .points import Results
-from .report import Report, Row, cached_percent, first_token, longest, median, summary_of, table
+from .report import Report, Row, cached_percent, first_token, longest, median, summary_of
 
 # Smaller than on the mocks, since Dynamo's processes spend much CPU time on each token of prompts and answers.
 AGENT_ENGINE_TOKENS = 32768
@@ -69,21 +70,21 @@ def per_minute(figures: Figures) -> str:
 
 
 SUMMARY = (
-    Row("0.9", "turns a minute", per_minute),
-    Row("0.9", "longest wait, s", longest),
-    Row("2.0", "turns a minute", per_minute),
-    Row("2.0", "tokens cached, %", cached_percent),
-    Row("2.0", "median wait, s", median),
-    Row("2.0", "longest wait, s", longest),
-    Row("2.0" + WRONG_SIZE, "turns a minute", per_minute),
-    Row("2.0" + WRONG_SIZE, "longest wait, s", longest),
-    Row("4.0", "turns a minute", per_minute),
-    Row("4.0", "longest wait, s", longest),
+    Row("0.9", "turns/min", per_minute),
+    Row("0.9", "max TTFT, s", longest),
+    Row("2.0", "turns/min", per_minute),
+    Row("2.0", "cache hit rate, %", cached_percent),
+    Row("2.0", "TTFT p50, s", median),
+    Row("2.0", "max TTFT, s", longest),
+    Row("2.0" + WRONG_SIZE, "turns/min", per_minute),
+    Row("2.0" + WRONG_SIZE, "max TTFT, s", longest),
+    Row("4.0", "turns/min", per_minute),
+    Row("4.0", "max TTFT, s", longest),
 )
 
 
 def report_of(results: Results) -> Report:
-    heads = ("load", "router", "requests a minute", "cached", "first token, s", "longest wait, s", "of chats, s")
+    heads = ("load", "router", "requests/min", "cache hit rate", "TTFT p50 / p99, s", "max TTFT, s", "chats' TTFT, s")
     rows = []
     for (load, name), players in results.figures.items():
         turns = players["turns"]
@@ -91,7 +92,7 @@ def report_of(results: Results) -> Report:
         chats = first_token(players["chats"]) if "chats" in players else ""
         rows.append((title(load), TITLES[name], *cells, chats, sum(len(each.failures) for each in players.values())))
     summary = summary_of(results, SUMMARY, agents_title)
-    return Report(table((*heads, "failed"), rows), summary)
+    return Report(markdown((*heads, "failed"), rows), summary)
 
 
 PART = Part(

@@ -2,6 +2,7 @@
 
 from launcher.process import Processes
 
+from ..table import markdown
 from .chart import Labels, line_chart
 from .client import Client
 from .contenders import RELEASE, TITLES, start_mocks, start_smg
@@ -9,7 +10,7 @@ from .figures import Figures, Players
 from .loads import Agents, Chats
 from .part import Given, Part
 from .points import Results
-from .report import Report, Row, cached_percent, first_token, longest, median, summary_of, table
+from .report import Report, Row, cached_percent, first_token, longest, median, summary_of
 
 PREFILL_TOKENS_PER_S = 8000
 ENGINE_TOKENS = 100000
@@ -17,12 +18,12 @@ ENGINES = f"--capacity-tokens {ENGINE_TOKENS} --prefill-tps {PREFILL_TOKENS_PER_
 CHART = "overload.svg"
 LABELS = Labels(
     title="Throughput when agents outgrow the KV caches",
-    subtitle="Real routers, four mock engines. Admission makes new sessions wait until they fit. Higher is better.",
-    x="agents at work at the same time",
-    y="turns finished a second",
+    subtitle="Real routers, four mock engines. Admission control queues new sessions until they fit. Higher is better.",
+    x="concurrent agents",
+    y="throughput, turns/s",
     mark=(30, "the caches hold about 30 agents"),
 )
-LINE_TITLES = {"off": "Grapevine without admission"}  # for readers who do not know the flag
+LINE_TITLES = {"off": "Grapevine without admission control"}  # for readers who do not know the flag
 
 
 def start(given: Given, load: str, contender: str, group: Processes) -> Players:
@@ -37,11 +38,11 @@ def per_second(figures: Figures) -> str:
 
 # The chart has the rates under all loads. The table adds what they cost, just below the caches' size and at twice that.
 SUMMARY = (
-    Row("24", "longest wait, s", longest),
-    Row("60", "turns a second", per_second),
-    Row("60", "tokens cached, %", cached_percent),
-    Row("60", "median wait, s", median),
-    Row("60", "longest wait, s", longest),
+    Row("24", "max TTFT, s", longest),
+    Row("60", "turns/s", per_second),
+    Row("60", "cache hit rate, %", cached_percent),
+    Row("60", "TTFT p50, s", median),
+    Row("60", "max TTFT, s", longest),
 )
 
 
@@ -57,11 +58,11 @@ def report_of(results: Results) -> Report:
     heads = (
         "agents",
         "router",
-        "turns a second",
-        "cached",
-        "first token, s",
-        "longest wait, s",
-        "of chats, s",
+        "turns/s",
+        "cache hit rate",
+        "TTFT p50 / p99, s",
+        "max TTFT, s",
+        "chats' TTFT, s",
         "failed",
     )
     rows = []
@@ -70,7 +71,7 @@ def report_of(results: Results) -> Report:
         cells = (per_second(turns), f"{turns.cached_share:.2f}", first_token(turns), longest(turns))
         rows.append((load, TITLES[name], *cells, first_token(chats), len(turns.failures + chats.failures)))
     files = {CHART: chart_of(results)} if len(results.loads()) > 1 else {}
-    return Report(table(heads, rows), summary_of(results, SUMMARY, "{} agents".format), files)
+    return Report(markdown(heads, rows), summary_of(results, SUMMARY, "{} agents".format), files)
 
 
 PART = Part(

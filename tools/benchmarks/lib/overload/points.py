@@ -12,10 +12,11 @@ from pathlib import Path
 
 from launcher.process import Processes
 
-from ..run import processes
+from ..run import BenchmarkError, processes
 from .figures import Figures, Players, measure, quantile
 
 TICK_S = 0.1
+LATENESS_MAX_S = 0.1  # of the clients' timers, p99; engines and routers are then as late
 
 
 @dataclass(frozen=True)
@@ -85,6 +86,11 @@ def measure_points(points: Sequence[Point], plan: Plan) -> Results:
                 if plan.logs:
                     keep_logs(group, plan.logs / f"{point.load}-{point.contender}")
     return Results(figures, quantile(lateness_s, 0.99))
+
+
+def check_lateness(p99_s: float) -> None:
+    if p99_s > LATENESS_MAX_S:
+        raise BenchmarkError(f"the clients were {p99_s:.2f} s late: end other work, or lower --at-once")
 
 
 def keep_logs(group: Processes, folder: Path) -> None:

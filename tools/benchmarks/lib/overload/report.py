@@ -2,16 +2,18 @@
 
 import re
 import textwrap
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from ..run import BenchmarkError
+from ..table import markdown
 from .contenders import TITLES
 from .figures import Figures
 from .points import Results
 
 PAGE = Path("docs/performance/benchmarks.md")
+IMAGES = Path("docs/images")
 COLUMNS = 120
 
 
@@ -35,11 +37,6 @@ def median(figures: Figures) -> str:
     return seconds(figures.first_p50_s)
 
 
-def table(heads: Sequence[str], rows: Iterable[Sequence[object]]) -> str:
-    lines = [f"| {' | '.join(map(str, row))} |" for row in (heads, *rows)]
-    return "\n".join([lines[0], "|---" * len(heads) + "|", *lines[1:]])
-
-
 @dataclass(frozen=True)
 class Row:
     """One measure of the agents' turns, under one load."""
@@ -54,13 +51,13 @@ def summary_of(results: Results, rows: Iterable[Row], load_title: Callable[[str]
     names = results.contenders()
     cells = [
         (
-            f"{load_title(row.load)} (mock): {row.title}",
+            f"{load_title(row.load)}: {row.title}",
             *(row.cell(results.figures[row.load, name]["turns"]) for name in names),
         )
         for row in rows
         if row.load in results.loads()
     ]
-    return table(("measure", *(TITLES[name] for name in names)), cells)
+    return markdown(("measure", *(TITLES[name] for name in names)), cells, is_aligned=False)
 
 
 def paragraph(text: str) -> str:
@@ -71,7 +68,7 @@ def paragraph(text: str) -> str:
 class Report:
     details: str
     summary: str
-    files: dict[str, str] = field(default_factory=dict)  # beside the page, by name
+    files: dict[str, str] = field(default_factory=dict)  # for IMAGES, by name
 
     def write_to_page(self, part: str, footnote: str) -> None:
         """Replace what stands between the two marks of the part."""
@@ -84,4 +81,4 @@ class Report:
             raise BenchmarkError(f"{PAGE} must have the line {begin.strip()} once, and {end.strip()} after it")
         PAGE.write_text(page)
         for name, content in self.files.items():
-            PAGE.with_name(name).write_text(content)
+            (IMAGES / name).write_text(content)

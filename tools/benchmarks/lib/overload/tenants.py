@@ -5,6 +5,7 @@ from dataclasses import dataclass
 
 from launcher.process import Processes
 
+from ..table import markdown
 from .client import Client
 from .contenders import start_mocks
 from .figures import Figures, Players
@@ -12,7 +13,7 @@ from .loads import Agents, Chats, Flood, Load, Range
 from .on_mocks import ENGINES, PREFILL_TOKENS_PER_S
 from .part import Given, Part
 from .points import Results
-from .report import Report, longest, seconds, table
+from .report import Report, longest, seconds
 
 WEIGHTS = {"1:1": (1, 1), "3:1": (3, 1)}  # of the tenants a and b
 USERS = (32, 64)
@@ -67,11 +68,11 @@ def summary_of(results: Results) -> str:
     points = {title: players for name, title in titles.items() if (players := results.figures.get(("agents", name)))}
     measures: dict[str, Callable[[dict[str, Figures]], str]] = {
         "smaller tenant's share, %": lambda players: f"{share_of_a(players) * 100:.0f}",
-        "larger tenant's longest wait, s": lambda players: longest(players["b"]),
-        "interactive requests' p90 wait, s": lambda players: seconds(players["interactive"].first_p90_s),
+        "larger tenant's max TTFT, s": lambda players: longest(players["b"]),
+        "interactive requests' TTFT p90, s": lambda players: seconds(players["interactive"].first_p90_s),
     }
-    rows = [(f"{title} (mock)", *map(cell, points.values())) for title, cell in measures.items()]
-    return table(("measure", *points), rows)
+    rows = [(title, *map(cell, points.values())) for title, cell in measures.items()]
+    return markdown(("measure", *points), rows, is_aligned=False)
 
 
 def report_of(results: Results) -> Report:
@@ -85,8 +86,8 @@ def report_of(results: Results) -> Report:
         waits = f"{seconds(interactive.first_p50_s)} / {seconds(interactive.first_p90_s)}"
         weights = {"off": "`--admission off`", "idle": "no flood"}.get(name, name)
         rows.append((SCENES[load].title, weights, *cells, waits, sum(len(each.failures) for each in players.values())))
-    heads = ("flood", "weights", "share of a", "requests a second: a; b", "longest wait, s: a; b")
-    return Report(table((*heads, "interactive first token, p50 / p90, s", "failed"), rows), summary_of(results))
+    heads = ("flood", "weights", "share of a", "requests/s: a; b", "max TTFT, s: a; b")
+    return Report(markdown((*heads, "interactive TTFT, p50 / p90, s", "failed"), rows), summary_of(results))
 
 
 PART = Part(loads=tuple(SCENES), contenders=(*WEIGHTS, "off", "idle"), at_once=12, start=start, report=report_of)

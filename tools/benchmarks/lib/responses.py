@@ -1,4 +1,4 @@
-"""Requests of each API, and streamed answers to them with the members that vLLM 0.32 sends."""
+"""Requests of each API, and streamed responses to them with the members that vLLM 0.32 sends."""
 
 import itertools
 import json
@@ -18,7 +18,7 @@ PROMPT_TOKENS = 500
 
 
 @dataclass(frozen=True)
-class Answer:
+class Response:
     """Its events: those before the tokens, one for each token, and those after them."""
 
     opening: bytes
@@ -47,8 +47,8 @@ def _event(data: Json) -> bytes:
     return f"{name}data: {json.dumps(data, separators=(',', ':'))}\n\n".encode()
 
 
-def _encoded(opening: list[Json], tokens: list[Json], closing: list[Json], end: bytes = b"") -> Answer:
-    return Answer(b"".join(map(_event, opening)), list(map(_event, tokens)), b"".join(map(_event, closing)) + end)
+def _encoded(opening: list[Json], tokens: list[Json], closing: list[Json], end: bytes = b"") -> Response:
+    return Response(b"".join(map(_event, opening)), list(map(_event, tokens)), b"".join(map(_event, closing)) + end)
 
 
 def _chunk(kind: str, output: Json, finish: str | None = None) -> Json:
@@ -56,12 +56,12 @@ def _chunk(kind: str, output: Json, finish: str | None = None) -> Json:
     return {"id": "cmpl-8f4eeed54d48bef7", "object": kind, "created": 1798310812, "model": "bench", "choices": [choice]}
 
 
-def _completion(pieces: list[str], _: bool) -> Answer:
+def _completion(pieces: list[str], _: bool) -> Response:
     tokens = [_chunk("text_completion", {"text": piece}) for piece in pieces]
     return _encoded([], tokens, [_chunk("text_completion", {"text": ""}, "stop")], b"data: [DONE]\n\n")
 
 
-def _chat(pieces: list[str], is_call: bool) -> Answer:
+def _chat(pieces: list[str], is_call: bool) -> Response:
     def chunk(delta: Json, finish: str | None = None) -> Json:
         return _chunk("chat.completion.chunk", {"delta": delta}, finish)
 
@@ -75,7 +75,7 @@ def _chat(pieces: list[str], is_call: bool) -> Answer:
     return _encoded(opening, tokens, [chunk({}, "tool_calls" if is_call else "stop")], b"data: [DONE]\n\n")
 
 
-def _messages(pieces: list[str], is_call: bool) -> Answer:
+def _messages(pieces: list[str], is_call: bool) -> Response:
     message: Json = {"id": "chatcmpl-b29f77346362ed88", "type": "message", "role": "assistant", "content": []}
     message |= {"model": "bench", "stop_reason": None, "usage": {"input_tokens": PROMPT_TOKENS, "output_tokens": 0}}
     call: Json = {"type": "tool_use", "id": "chatcmpl-tool-a62346f10cc88d69", "name": "write", "input": {}}
@@ -97,7 +97,7 @@ def _messages(pieces: list[str], is_call: bool) -> Answer:
     )
 
 
-def _responses(pieces: list[str], is_call: bool) -> Answer:
+def _responses(pieces: list[str], is_call: bool) -> Response:
     numbers, whole = itertools.count(), "".join(pieces)
 
     def event(kind: str, **members: object) -> Json:
@@ -129,7 +129,7 @@ def _responses(pieces: list[str], is_call: bool) -> Answer:
     return _encoded(opening, tokens, closing)
 
 
-def answer(api: str, count: int, is_call: bool = False) -> Answer:
+def response(api: str, count: int, is_call: bool = False) -> Response:
     """`count` tokens of text, or of the arguments of one tool call."""
     pieces = list(itertools.islice(itertools.cycle(WORDS), count))
     if is_call:

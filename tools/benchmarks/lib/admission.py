@@ -1,23 +1,16 @@
-"""tools/bench admission --traces DIR [--half test|tune|all] [--jobs N] [--seeds N] [--seconds N] [PART...]
-    turns and the longest wait of agents on engines of real size, with and without admission; in virtual time,
-    some 200 long runs, so give it --jobs or name parts
+"""The loads of `tools/bench simulate admission`, and the targets that admission control must meet on them.
 
-The parts are overload, host, sizes, counters, unstreamed, fresh, strays, adapters, routers, little and patience. Each
-prints a table in Markdown, whose last column names the targets that a load misses. DIR has agentic/trace.jsonl. Each
-figure is the mean over the seeds. The best rate of a cluster is the highest that it reaches with any number of users,
-with or without admission. tools/replay/README.md describes the laboratory.
+Each figure is the mean over the seeds. The best rate of a cluster is the highest that it reaches with any number of
+users, with or without admission control. The last column of a table names the targets that a load misses.
 """
 
-import argparse
-import json
-import sys
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass, fields, replace
-from pathlib import Path
 from statistics import mean
 
-from lib.run import BIN, build, output_of, run
+from .lab import Json, simulate
+from .table import print_table
 
 # Multiples of the users that fit. The rate peaks near 1, or above it where pauses are long.
 FILLS = (0.8, 1, 2, 4, 7)
@@ -31,10 +24,10 @@ HEAD = (
     "turns a minute",
     "of the best",
     "of the plain load",
-    "cached",
-    "longest wait, s",
+    "cache hit rate",
+    "max TTFT, s",
     "off: turns",
-    "off: longest wait, s",
+    "off: max TTFT, s",
     "failed sessions; off",
     "seemed emptied",
     "misses",
@@ -94,20 +87,18 @@ class Laboratory:
         self._pool = pool
         self._common = common
         self._seeds = seeds
-        self._runs: dict[str, list[Future[str]]] = {}
+        self._runs: dict[str, list[Future[list[Json]]]] = {}
 
-    def start(self, load: Load, is_off: bool = False) -> list[Future[str]]:
+    def start(self, load: Load, is_off: bool = False) -> list[Future[list[Json]]]:
         fill = "" if load.fill is None else f"--fill {load.fill}"
         flags = f"{load.cluster.flags()} {fill} {load.flags} --contenders prefix_cost{'/off' if is_off else ''}"
         if flags not in self._runs:
-            command = (BIN / "replay", "lab", "--json", *flags.split(), *self._common)
-            self._runs[flags] = [
-                self._pool.submit(output_of, *command, "--seed", seed) for seed in range(1, self._seeds + 1)
-            ]
+            words = (*flags.split(), *self._common)
+            self._runs[flags] = [self._pool.submit(simulate, *words, "--seed", 1 + n) for n in range(self._seeds)]
         return self._runs[flags]
 
     def result(self, load: Load, is_off: bool = False) -> Result:
-        lines = [json.loads(output.result()) for output in self.start(load, is_off)]
+        lines = [run.result()[0] for run in self.start(load, is_off)]
         return Result(*(mean(line[field.name] for line in lines) for field in fields(Result)))
 
 
@@ -139,7 +130,7 @@ def varied(*changes: tuple[str, str], least_of_plain: float = 0) -> Iterator[Loa
 
 
 def sizes() -> Iterator[Load]:
-    told = (("tells 4 times its size", "--told 4"), ("tells half", "--told 0.5"), ("tells no size", "--told 0"))
+    told = (("reports 4 times its size", "--told 4"), ("reports half", "--told 0.5"), ("reports no size", "--told 0"))
     return varied(*told, least_of_plain=0.9)
 
 
@@ -166,13 +157,13 @@ def patience() -> Iterator[Load]:
             yield Load(cluster, fill, "5 tries of 300 s", "--patience-s 300 --tries 5", 0, Load(cluster, fill))
 
 
-PARTS: dict[str, Callable[[], Iterator[Load]]] = {
+TABLES: dict[str, Callable[[], Iterator[Load]]] = {
     "overload": overload,
     "host": host,
     "sizes": sizes,
     "counters": lambda: varied(
         ("counters only", "--knowledge counters"),
-        ("counters only, tells 4 times its size", "--knowledge counters --told 4"),
+        ("counters only, reports 4 times its size", "--knowledge counters --told 4"),
         least_of_plain=0.9,
     ),
     "unstreamed": lambda: varied(("unstreamed", "--unstreamed 1")),
@@ -191,12 +182,12 @@ def runs_for_best(load: Load) -> list[tuple[Load, bool]]:
 
 
 def misses_against_off(on: Result, off: Result) -> Iterator[str]:
-    """The rule on the longest wait is that of `replay lab --judge`."""
+    """The rule on the maximum TTFT is that of `replay lab --judge`."""
     gains_little = on.turns_per_minute < LITTLE_GAIN * off.turns_per_minute
     if on.turns_per_minute < 0.97 * off.turns_per_minute:
         yield "turns"
     if on.longest_wait_s > (3 * off.longest_wait_s + 5 if gains_little else 5 * off.longest_wait_s):
-        yield "wait"
+        yield "TTFT"
     if on.failed_sessions > off.failed_sessions:
         yield "failed"
     if on.emptied > 0:
@@ -229,46 +220,14 @@ def row_of(lab: Laboratory, load: Load) -> list[str]:
     ]
 
 
-def print_part(lab: Laboratory, name: str) -> None:
-    loads = list(PARTS[name]())
+def report(lab: Laboratory, name: str) -> None:
+    loads = list(TABLES[name]())
     for load in loads:
         for needed in ((load, False), (load, True), (load.plain or load, False), *runs_for_best(load)):
             lab.start(*needed)
     rows = [row_of(lab, load) for load in loads]
     used = [column for column in range(len(HEAD)) if any(row[column] for row in rows)]
-    print(f"\n### {name}\n")
-    for cells in (HEAD, ["---"] * len(HEAD), *rows):
-        print(f"| {' | '.join(cells[column] for column in used)} |")
+    heads, *cells = ([row[column] for column in used] for row in (HEAD, *rows))
+    print(f"\n### {name}")
+    print_table(heads, cells)
     print(f"\n{sum(bool(row[-1]) for row in rows)} of {len(rows)} loads miss a target.")
-    sys.stdout.flush()
-
-
-def main() -> None:
-    parser = argparse.ArgumentParser(usage=__doc__)
-    parser.add_argument("--traces", type=Path, required=True)
-    parser.add_argument("--half", default="test", choices=("test", "tune", "all"))
-    parser.add_argument("--jobs", type=int, default=1)
-    parser.add_argument("--seeds", type=int, default=1)
-    parser.add_argument("--seconds", type=int, help="shorter runs, to try the script")
-    parser.add_argument("parts", nargs="*", metavar="PART")
-    arguments = parser.parse_intermixed_args()
-    if unknown := [name for name in arguments.parts if name not in PARTS]:
-        parser.error(f"no such part: {', '.join(unknown)}")
-    if min(arguments.jobs, arguments.seeds) < 1:
-        parser.error("--jobs and --seeds are at least 1")
-    build("replay")
-    common: list[object] = ["--agents", arguments.traces / "agentic/trace.jsonl", "--half", arguments.half]
-    if arguments.seconds:
-        common += ["--seconds", arguments.seconds, "--warm-up-s", arguments.seconds / 4]
-    print(f"Simulated, with --half {arguments.half} and --seeds {arguments.seeds}.")
-    pool = ThreadPoolExecutor(arguments.jobs)
-    try:
-        lab = Laboratory(pool, common, arguments.seeds)
-        for name in arguments.parts or PARTS:
-            print_part(lab, name)
-    finally:
-        pool.shutdown(cancel_futures=True)
-
-
-if __name__ == "__main__":
-    run(main)
