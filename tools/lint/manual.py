@@ -6,7 +6,12 @@ from collections.abc import Iterator, Mapping
 
 # Words as `wc -w` counts them, with code and tables. Generated pages and decision records are no part of the manual.
 PAGE_WORDS_MAX = 1_500
-OTHER_WORDS_MAX = {"docs/monitor/troubleshooting.md": 2_000, "docs/internals/protocol.md": 3_500}
+OTHER_WORDS_MAX = {
+    "README.md": 750,  # it is read in a minute
+    "ARCHITECTURE.md": 2_400,  # the design, and then the map of the sources
+    "docs/monitor/troubleshooting.md": 2_000,
+    "docs/internals/protocol.md": 3_500,  # a specification must be complete
+}
 GENERATED = ("docs/reference/",)
 DECISIONS = "docs/internals/decisions/"
 INDEX, NAVIGATION = "docs/README.md", "mkdocs.yml"

@@ -9,11 +9,11 @@ import re
 from pathlib import Path
 from typing import Any
 
-import mkdocs
+from mkdocs.contrib import search
 from mkdocs.structure.files import File
 
 HERE = Path(__file__).resolve().parent
-LUNR = Path(mkdocs.__file__).parent / "contrib/search/templates/search/lunr.js"  # for its stemmer and stop words
+LUNR = Path(search.__file__).parent / "templates/search/lunr.js"  # for its stemmer and stop words
 
 
 def synonyms() -> list[list[str]]:

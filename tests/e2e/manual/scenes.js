@@ -117,6 +117,9 @@ export const SCENES = {
   ...FAULTS,
   demo,
 
+  // The README starts its own nodes.
+  engines: (stage) => stage.startEngines(2, ...DEMO_ENGINE),
+
   async keyring(stage) {
     await demo(stage);
     copyFileSync(stage.keyring, `${stage.home}/mesh.keys`);
