@@ -102,7 +102,7 @@ nav:
   - Internals:
       - Architecture: ../ARCHITECTURE.md
       - Contributing: ../CONTRIBUTING.md
-      - Internals: internals/design.md
+      - Layers, locks and glossary: internals/design.md
       - Mesh protocol: internals/protocol.md
       - x86-64 and arm64: internals/processors.md
       - Design decisions: internals/decisions/
