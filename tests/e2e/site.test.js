@@ -26,7 +26,7 @@ const QUESTIONS = {
   'enable https': 'deploy/security',
   'upgrade without downtime': 'deploy/upgrades',
   'sticky sessions': 'features/routing',
-  'one replica is much slower than the others': 'features/outlier-detection',
+  'a backend hangs': 'features/outlier-detection',
   'which headers can I send': 'reference/headers',
   autosc: 'deploy/autoscaling',
   '--max-header-count': 'reference/options',

@@ -16,7 +16,8 @@ GENERATED = ("docs/reference/",)
 DECISIONS = "docs/internals/decisions/"
 INDEX, NAVIGATION = "docs/README.md", "mkdocs.yml"
 POINTING = ("src/", "include/", "packaging/", "cluster-configs/", "cmake/", "proto/", "tools/")
-TEMPLATES = ("tools/generators/paths.txt",)  # prose that a generator copies into its page; it counts
+# Prose that a generator copies into its page; it counts.
+TEMPLATES = ("tools/generators/paths.txt", "tools/generators/headers.txt")
 
 Pages = Mapping[str, str]  # the text of each Markdown file and template, and of the navigation, by its path
 
