@@ -1,9 +1,9 @@
 // The manual as a site (tools/site), in Chromium: its search finds the guide for a reader's question, and its pages ask
-// no other host. The strict build notices pages that are wrong.
+// no other host. The strict build and the linter notice pages and links that are wrong.
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { extname } from 'node:path';
@@ -93,4 +93,20 @@ test('the build fails on broken links, on a page that GitHub renders differently
   for (const fault of [/anchor '#gone'/, /GONE.md.* not found/, /rendered differently/, /a.test\/c.png from another host/, /- unlisted.md/]) {
     assert.match(stderr, fault);
   }
+});
+
+test('the linter fails where a message, an alert or a chart names a page or heading that is gone', async () => {
+  const root = makeFolder();
+  const pages = readdirSync(ROOT).filter((name) => name.endsWith('.md'));
+  for (const part of ['tools/lint', 'tools/generators', 'docs', 'mkdocs.yml', ...pages]) {
+    cpSync(`${ROOT}/${part}`, `${root}/${part}`, { recursive: true });
+  }
+  for (const part of ['src', 'packaging']) mkdirSync(`${root}/${part}`);
+  writeFileSync(`${root}/src/a.c`, 'puts("see docs/start/"\n     "gone.md, docs/start/install.md#wheel and https://a.test/docs/theirs.md");\n');
+  writeFileSync(`${root}/packaging/alerts.yaml`, 'description: See docs/start/install.md#gone.\n');
+  writeFileSync(`${root}/docs/start/new.md`, '# New\n');
+  const { stdout } = await promisify(execFile)(`${root}/tools/lint/run`, ['manual']).catch((error) => error);
+  assert.deepEqual(stdout.match(/(?<=FAILED: ).*/g), [
+    'docs/README.md: no link to docs/start/new.md', 'mkdocs.yml: nav lacks docs/start/new.md',
+    'packaging/alerts.yaml: docs/start/install.md has no heading #gone', 'src/a.c: there is no docs/start/gone.md']);
 });
