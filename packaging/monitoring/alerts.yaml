@@ -7,7 +7,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "Node {{ $labels.instance }} does not answer."
+          summary: "Node {{ $labels.instance }} does not respond."
           description: "Read its log, and ask another node with `vinectl status`."
 
       - alert: GrapevineNoWorkers
@@ -66,7 +66,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of requests find no room in time ({{ $labels.cause }})."
+          summary: "{{ $value | humanizePercentage }} of requests are not served for lack of capacity ({{ $labels.cause }})."
           description: "`vinectl status` says whom it affects, and whether to add engines or raise a limit."
 
       - alert: GrapevinePrefillWasted
@@ -117,7 +117,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Answers break and are not continued ({{ $labels.reason }})."
+          summary: "Responses are truncated and do not fail over ({{ $labels.reason }})."
           description: "The log event exchange.leg_failed names the workers."
 
       - alert: GrapevineRequestsQueued
@@ -125,16 +125,16 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} requests wait for admission at {{ $labels.instance }}."
-          description: "Add workers, or raise --max-concurrent-requests or the rate limit if they have room."
+          summary: "{{ $value }} requests are queued at the limiter of {{ $labels.instance }}."
+          description: "Add workers, or raise --max-concurrent-requests or the rate limit if they have spare capacity."
 
       - alert: GrapevineWaitingForRoom
         expr: sum by (namespace, job, key) (gv_queue_waiting{scope="node"}) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} requests wait in the nodes for a worker of {{ $labels.key }}."
-          description: "Its engines are full. `vinectl top` says who waits, and for what. Add workers or KV memory."
+          summary: "{{ $value }} requests are queued by admission control for {{ $labels.key }}."
+          description: "Its engines are at capacity. `vinectl top` says whose requests are queued, and why. Add workers or KV memory."
 
       - alert: GrapevineEngineSaturated
         expr: |
@@ -144,7 +144,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} requests wait inside {{ $labels.worker }}."
+          summary: "{{ $value }} requests are queued inside {{ $labels.worker }}."
           description: "Add workers for its model, or raise the engine's batch size."
 
       - alert: GrapevineModelSaturated
@@ -153,7 +153,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Model {{ $labels.key }} is saturated: its requests wait."
+          summary: "Model {{ $labels.key }} is saturated: its requests are queued."
           description: "`vinectl status` and the dashboard give the cause and what would help."
 
       - alert: GrapevineTenantAtLimit
@@ -163,7 +163,7 @@ groups:
         for: 15m
         labels: {severity: info}
         annotations:
-          summary: "Limits refuse {{ $value | humanizePercentage }} of the requests of tenant {{ $labels.tenant }}."
+          summary: "Rate limits reject {{ $value | humanizePercentage }} of the requests of tenant {{ $labels.tenant }}."
           description: "`vinectl tenants NAME` shows its use by model and key. Raise its limit, or ask it to send less."
 
       - alert: GrapevineProviderAtLimit
@@ -171,7 +171,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "The limit of tokens a {{ $labels.window }} keeps requests from provider {{ $labels.provider }}."
+          summary: "The token limit per {{ $labels.window }} keeps requests from provider {{ $labels.provider }}."
           description: "`vinectl tenants` shows who uses it. Add engines, or raise --provider-token-limit or --provider-daily-token-limit."
 
       - alert: GrapevinePrefixCachingOff
@@ -186,8 +186,8 @@ groups:
         expr: time() - max by (namespace, job, worker) (gv_stream_token_ids_ignored_timestamp_seconds) < 3600
         labels: {severity: warning}
         annotations:
-          summary: "Worker {{ $labels.worker }} has ignored the token ids of a broken stream."
-          description: "Such streams are cut. Start vLLM with --enable-prompt-token-ids; `vinectl doctor` checks all engines."
+          summary: "Worker {{ $labels.worker }} has ignored the token ids of a mid-stream failover."
+          description: "Such streams are truncated. Start vLLM with --enable-prompt-token-ids; `vinectl doctor` checks all engines."
 
       - alert: GrapevineNodeAlone
         expr: gv_mesh_alarm{alarm="alone"} > 0
@@ -205,7 +205,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A node sees only {{ $value }} of the nodes that run."
-          description: "Cache hits suffer. Check --seeds, the key ring and `vinectl reachability`."
+          description: "The cache hit rate suffers. Check --seeds, the key ring and `vinectl reachability`."
 
       - alert: GrapevineMeshAlarm
         expr: gv_mesh_alarm{alarm!="alone"} > 0
@@ -237,7 +237,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.instance }} cannot use its new certificate for {{ $labels.of }}."
-          description: "It goes on with the old one, but would not start again. Its log says what is wrong."
+          description: "It keeps the old one, but would not start again. Its log says what is wrong."
 
       - alert: GrapevineTracesLost
         expr: sum without (result) (rate(gv_trace_spans_total{result!="sent"}[5m])) > 0

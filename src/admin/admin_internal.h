@@ -18,7 +18,7 @@
 
 #include <jansson.h>
 
-/* Limit of administration, in bytes: An answer of the admin API or of /metrics. Beyond: 500
+/* Limit of administration, in bytes: A response of the admin API or of /metrics. Beyond: 500
  * `internal_error`. */
 #define GV_RESPONSE_BYTES_MAX (64u * 1024 * 1024)
 

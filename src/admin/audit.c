@@ -76,7 +76,7 @@ void gv_audit_write(const struct gv_audit *audit, const struct gv_response *resp
                                                            : response->status;
     /* Event: A request to change something through the admin API. It is a warning if the caller's
      * key was refused. `peer` is the caller's address and `url` the worker concerned; `status` and
-     * `result` tell of the answer. */
+     * `result` describe the response. */
     gv_log(audit->is_admitted ? GV_LOG_INFO : GV_LOG_WARN, "admin.audit",
            GV_STR("method", gv_method_name(audit->method)), GV_STR("path", audit->path),
            GV_STR("peer", gv_addr_format(&audit->peer, peer)),

@@ -185,7 +185,7 @@ static enum gv_err on_message_end(void *owner)
     struct gv_response response;
     gv_response_init(&response);
     if (connection->set->probes_only && !gv_routes_is_probe(connection->path)) {
-        gv_response_problem(&response, GV_PROBLEM_NO_ROUTE, "this port answers probes only");
+        gv_response_problem(&response, GV_PROBLEM_NO_ROUTE, "this port serves probes only");
     } else {
         connection->fan_out = gv_routes_handle(connection->set->parts, &request, &response);
     }
@@ -213,7 +213,7 @@ static void refuse(struct connection *connection, enum gv_err err)
                                                   : GV_PROBLEM_INTERNAL;
     if (connection->is_over_budget) {
         gv_response_problem(&response, GV_PROBLEM_OVERLOADED,
-                            "the requests under way use all of --max-buffer-memory");
+                            "the requests in flight use all of --max-buffer-memory");
     }
     gv_buf_reset(&connection->body);
     connection->keep_alive = false;

@@ -55,7 +55,7 @@ json_t *gv_jobs_status(const struct gv_admin_parts *parts, const struct gv_worke
         const char *status;
         const char *default_message; /* when the worker has no reason */
     } by_state[GV_WORKER_STATE_COUNT] = {
-        [GV_WORKER_PENDING] = {"AddWorker", "processing", "waiting for the worker to answer"},
+        [GV_WORKER_PENDING] = {"AddWorker", "processing", "waiting for the worker to respond"},
         [GV_WORKER_DRAINING] = {"RemoveWorker", "processing", "waiting for its requests to end"},
         [GV_WORKER_REFUSED] = {"AddWorker", "failed", "refused"},
     };

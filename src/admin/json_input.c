@@ -15,7 +15,7 @@ static const char *likely_cause(const char *token)
     static const struct {
         const char *beginning;
         const char *cause;
-    } causes[] = {{"''", "; JSON wants double quotes"},
+    } causes[] = {{"''", "; JSON requires double quotes"},
                   {"/", "; JSON has no comments"},
                   {"#", "; JSON has no comments"},
                   {"`", "; remove the lines with ```"},
@@ -33,7 +33,7 @@ static const char *likely_cause(const char *token)
             return causes[i].cause;
         }
     }
-    return (unsigned char)token[0] >= 0x80 ? "; JSON wants plain quotes and spaces" : "";
+    return (unsigned char)token[0] >= 0x80 ? "; JSON requires plain quotes and spaces" : "";
 }
 
 static void describe(const json_error_t *error, char why[GV_JSON_INPUT_WHY_BYTES])
@@ -63,7 +63,7 @@ json_t *gv_json_input_parse(struct gv_slice text, char why[GV_JSON_INPUT_WHY_BYT
     if (json == NULL) {
         describe(&error, why);
     } else if (!json_is_object(json)) {
-        (void)snprintf(why, GV_JSON_INPUT_WHY_BYTES, "it is a list, where {...} is wanted");
+        (void)snprintf(why, GV_JSON_INPUT_WHY_BYTES, "it is an array, where {...} is expected");
         json_decref(json);
         json = NULL;
     }

@@ -109,7 +109,7 @@ static const char *advice_for(const struct gv_fan_out_reply *reply, const char *
     if (reply->status == 404) {
         return if_absent;
     }
-    return reply->status == 200 ? "another node or program answered; check its --advertise-url"
+    return reply->status == 200 ? "another node or process responded; check its --advertise-url"
                                 : "see its log";
 }
 
@@ -163,7 +163,7 @@ static void finish_telling(struct gv_fan_out *fan_out, struct gv_response *respo
             json_array_append_new(failed,
                                   json_pack("{s:s, s:s}", "node", node->member.name, "error", why));
             /* Event: Another node has not taken an abort or the end of a session that this node has
-             * passed on. The requests that wait there are still served. */
+             * passed on. The requests that are queued there are still served. */
             gv_log(GV_LOG_WARN, "admin.node_failed", GV_STR("peer", node->member.name),
                    GV_STR("path", fan_out->plan.path), GV_STR("why", why));
         } else if (node->why_not_asked == NULL) {

@@ -11,7 +11,8 @@
 
 #include "grapevine/base/log.h"
 
-/* Limit of monitoring, in bytes: A value in a log line, before escaping. Beyond: It is cut. */
+/* Limit of monitoring, in bytes: A value in a log line, before escaping. Beyond: It is
+ * truncated. */
 #define GV_LOG_VALUE_MAX_BYTES 512
 /* Limit of monitoring, in bytes: A log line. Beyond: Fields that do not fit are left out. */
 #define GV_LOG_LINE_MAX_BYTES 8192

@@ -57,7 +57,7 @@ static bool check_url(struct gv_loading *loading, const char *flag, const char *
         err = gv_uri_format(&uri, canonical);
     }
     if (err == GV_EUNSUPPORTED) {
-        gv_config_error(loading, "%s: '%s': only http:// and https:// are spoken to workers", flag,
+        gv_config_error(loading, "%s: '%s': only http:// and https:// workers are supported", flag,
                         text);
     } else if (err != GV_OK) {
         gv_config_error(loading, "%s: '%s' is not a URL like http://host:8000", flag, text);
@@ -121,8 +121,8 @@ static void check_workers(struct gv_loading *loading)
     if (has_pairs && !discovers_workers(config) && config->worker_wait_ms == 0 &&
         (config->prefill_count == 0 || config->decode_urls.count == 0)) {
         gv_config_error(loading,
-                        "a pair needs at least one --prefill URL and one --decode URL; %s is "
-                        "missing",
+                        "PD disaggregation needs at least one --prefill URL and one --decode URL; "
+                        "%s is missing",
                         config->prefill_count == 0 ? "--prefill" : "--decode");
     } else if (!has_pairs && config->worker_urls.count == 0) {
         note_missing_workers(loading);
@@ -346,8 +346,8 @@ static void check_paths(struct gv_loading *loading)
         char normal[GV_PATH_BYTES_MAX];
         const char *path = config->open_engine_paths.items[i];
         if (!gv_path_normalise(gv_slice_text(path), normal)) {
-            gv_config_error(loading, "--open-engine-paths: '%s' is no path such as /start_profile",
-                            path);
+            gv_config_error(loading,
+                            "--open-engine-paths: '%s' is not a path such as /start_profile", path);
         }
     }
 }
@@ -388,8 +388,8 @@ static void check_tls(struct gv_loading *loading)
     check_identity(loading, "--client-cert-path", config->client_cert_path, "--client-key-path",
                    config->client_key_path);
     if (config->tls_client_ca_paths.count > 0 && !is_given(config->tls_cert_path)) {
-        gv_config_error(loading, "--tls-client-ca-path needs --tls-cert-path: only who speaks "
-                                 "TLS shows a certificate");
+        gv_config_error(
+            loading, "--tls-client-ca-path needs --tls-cert-path: client certificates require TLS");
     }
     warn_of_no_authority(loading, "tls-client-ca-path", config->tls_cert_path);
     warn_of_no_authority(loading, "admin-tls-client-ca-path", config->admin_tls_cert_path);
@@ -451,11 +451,13 @@ static void check_mesh(struct gv_loading *loading)
         config->enable_mesh = 1;
     }
     if (!is_name(config->node_name)) {
-        gv_config_error(loading, "--node-name: '%s' may hold letters, digits, '.', '_', '-'",
+        gv_config_error(loading,
+                        "--node-name: '%s' may contain only letters, digits, '.', '_', '-'",
                         config->node_name);
     }
     if (!is_name(config->cluster_id)) {
-        gv_config_error(loading, "--cluster-id: '%s' may hold letters, digits, '.', '_', '-'",
+        gv_config_error(loading,
+                        "--cluster-id: '%s' may contain only letters, digits, '.', '_', '-'",
                         config->cluster_id);
     }
     trim_seeds(config);
@@ -502,8 +504,8 @@ static void check_cluster_tls_name(struct gv_loading *loading)
     const char *name = loading->config->cluster_tls_name;
     struct gv_uri uri = {.port = 0};
     if (is_given(name) && !gv_uri_set_host(&uri, gv_slice_text(name))) {
-        gv_config_error(loading, "--cluster-tls-name: '%s' is no host name, as router.internal is",
-                        name);
+        gv_config_error(
+            loading, "--cluster-tls-name: '%s' is not a host name such as router.internal", name);
     }
 }
 
@@ -525,7 +527,7 @@ static void check_proxies(struct gv_loading *loading)
         if (!gv_network_parse(gv_slice_text(proxies->items[i]), &network)) {
             gv_config_error(
                 loading,
-                "--trusted-proxies: '%s' is no IP address, and no network such as 10.0.0.0/8",
+                "--trusted-proxies: '%s' is not an IP address or a network such as 10.0.0.0/8",
                 proxies->items[i]);
         }
     }

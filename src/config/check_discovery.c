@@ -87,10 +87,10 @@ void gv_config_check_discovery(struct gv_loading *loading)
     check_selectors(loading);
     const char *space = config->service_discovery_namespace;
     if (space[strspn(space, LOWER_CASE)] != '\0') {
-        gv_config_error(
-            loading,
-            "--service-discovery-namespace: '%s' may hold lower-case letters, digits and '-'",
-            space);
+        gv_config_error(loading,
+                        "--service-discovery-namespace: '%s' may contain only lower-case letters, "
+                        "digits and '-'",
+                        space);
     }
     if (!is_model_source(config->model_id_from)) {
         gv_config_error(loading,

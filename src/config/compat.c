@@ -180,7 +180,7 @@ static const char own_prediction[] =
 static const char own_costs[] = "the speed and load of engines are measured";
 static const char own_limits[] = "workers are added and removed at once; there is no queue";
 static const char always_watched[] =
-    "engines that stop answering are left out; see --worker-silence-timeout-secs";
+    "engines that stop responding are ejected; see --worker-silence-timeout-secs";
 static const char always_probed[] = "workers may come up at any time; they are probed until they "
                                     "are ready";
 static const char always_polled[] = "set how often with --load-monitor-interval; 0 means never";
@@ -265,7 +265,7 @@ static const struct gv_compat flags[] = {
     NOTE_SWITCH("pd-bidirectional-kv", one_way), /* this and the next: prime-rl's vllm-router */
     NOTE("pd-bidirectional-ttl-secs", one_way),
     NOTE("pd-admission-wait-secs prefill-queue-size prefill-queue-timeout-secs",
-         "pairs wait for room as other requests do; limit that with --max-wait-secs"),
+         "admission control also applies to PD disaggregation; limit that with --max-wait-secs"),
     ERROR_UNLESS("prefill-max-inflight-requests-per-worker", "-1 0",
                  "limit the requests of all workers with --max-concurrent-requests"),
 
@@ -312,7 +312,7 @@ static const struct gv_compat flags[] = {
     NOTE("priority-scheduler-config",
          "classes need no sizes; give tenants --tenant-max-class and --tenant-max-wait-secs"),
     NOTE("priority-scheduler-tenant-metric-top-n",
-         "metrics name the tenants that have a key, a weight, a class or a longest wait"),
+         "metrics name the tenants that have a key, a weight, a class or a maximum queue time"),
     NOTE_SWITCH("control-plane-audit-enabled disable-audit-logging",
                 "changes by operators are always logged, as admin.audit"),
     ERROR("mesh-tls-ca-cert mesh-tls-cert mesh-tls-key", no_mesh_tls),

@@ -47,11 +47,11 @@ static const struct {
     const char *cause;
     bool is_blank; /* it looks like a space or like nothing, but YAML takes it for text */
 } causes[] = {
-    {"\t", "the line has a tab, and YAML wants spaces", false},
-    {"\xc2\xa0", "the line has a no-break space, and YAML wants a plain one", true},
-    {"\xe2\x80\xaf", "the line has a narrow no-break space, and YAML wants a plain one", true},
-    {"\xe3\x80\x80", "the line has an ideographic space, and YAML wants a plain one", true},
-    {"\xef\xbc\x9a", "the line has a full-width colon, and YAML wants ': '", false},
+    {"\t", "the line has a tab, and YAML requires spaces", false},
+    {"\xc2\xa0", "the line has a no-break space, and YAML requires a plain one", true},
+    {"\xe2\x80\xaf", "the line has a narrow no-break space, and YAML requires a plain one", true},
+    {"\xe3\x80\x80", "the line has an ideographic space, and YAML requires a plain one", true},
+    {"\xef\xbc\x9a", "the line has a full-width colon, and YAML requires ': '", false},
     {"\xe2\x80\x8b", "the line has an invisible character (U+200B); remove it", true},
     {"\xef\xbb\xbf", "the line has an invisible character (U+FEFF); remove it", true},
     {"```", "remove the lines with ``` around the configuration", false}};
@@ -82,7 +82,7 @@ static const char *likely_cause(const struct reading *reading, yaml_mark_t mark)
     }
     struct gv_slice value = text_at(reading, mark);
     return value.len > 0 && strchr("*&!@%`", value.data[0]) != NULL
-               ? "YAML wants quotes around a value that begins with *, &, !, @, % or `"
+               ? "YAML requires quotes around a value that begins with *, &, !, @, % or `"
                : NULL;
 }
 
@@ -216,7 +216,7 @@ static void name_value(const struct reading *reading, const struct gv_option *op
 static bool read_items(struct reading *reading, const struct gv_option *option)
 {
     if (!is_list(option)) {
-        report_error(reading, reading->event.start_mark, "one value is wanted here, not a list");
+        report_error(reading, reading->event.start_mark, "one value is expected here, not a list");
         return false;
     }
     char named[NAMED_BYTES];
@@ -237,7 +237,7 @@ static bool read_items(struct reading *reading, const struct gv_option *option)
         if (!is_scalar || (is_null(reading) && !is_blank)) {
             bool is_mapping = reading->event.type == YAML_MAPPING_START_EVENT;
             report_cause(reading, reading->event.start_mark,
-                         "a list of plain values is wanted here",
+                         "a list of plain values is expected here",
                          is_mapping ? "': ' makes a mapping, so write NAME=VALUE, and no space "
                                       "behind a colon"
                                     : NULL);
@@ -262,7 +262,7 @@ static bool read_value(struct reading *reading, const struct gv_option *option)
     }
     if (reading->event.type != YAML_SCALAR_EVENT) {
         report_error(reading, reading->event.start_mark,
-                     "a plain value is wanted here, not a mapping");
+                     "a plain value is expected here, not a mapping");
         return false;
     }
     char named[NAMED_BYTES];
@@ -303,7 +303,7 @@ static bool skip_value(struct reading *reading)
 static bool read_pair(struct reading *reading)
 {
     if (reading->event.type != YAML_SCALAR_EVENT) {
-        report_error(reading, reading->event.start_mark, "a key is wanted here");
+        report_error(reading, reading->event.start_mark, "a key is expected here");
         return false;
     }
     struct gv_slice name = gv_slice_text(scalar(reading));

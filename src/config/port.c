@@ -6,10 +6,10 @@
 const char *gv_port_advice(enum gv_err err, uint16_t port)
 {
     if (err == GV_EEXISTS) {
-        return "another program has the port: stop it (ss -lntup shows it), or choose another port";
+        return "another process has the port: stop it (ss -lntup shows it), or choose another port";
     }
     if (err == GV_EAUTH && port < 1024) {
-        return "ports below 1024 need a right: choose a higher port, or give the program "
+        return "ports below 1024 are privileged: choose a higher port, or give the binary "
                "CAP_NET_BIND_SERVICE (AmbientCapabilities= of systemd, cap_add of Docker)";
     }
     if (err == GV_EAUTH) {

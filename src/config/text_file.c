@@ -86,7 +86,7 @@ bool gv_config_read_text(const char *path, size_t bytes_max, struct gv_buf *text
         (void)snprintf(why, GV_CONFIG_WHY_BYTES, "cannot be read: out of memory");
     } else if (memchr(text->data, '\0', text->len) != NULL) {
         (void)snprintf(why, GV_CONFIG_WHY_BYTES,
-                       "is no text file: it has a NUL byte; save it as UTF-8");
+                       "is not a text file: it has a NUL byte; save it as UTF-8");
     } else {
         is_read = true;
     }

@@ -192,12 +192,11 @@ static const char *describe_load_error(enum gv_err err)
         return "no such file; make one with: vinectl keys generate";
     }
     if (err == GV_EREFUSED) {
-        return "other users may read or write it; mend this with: chmod 600 FILE (in Kubernetes "
-               "with "
-               "defaultMode: 0400)";
+        return "other users may read or write it; fix this with: chmod 600 FILE (in Kubernetes "
+               "with defaultMode: 0400)";
     }
     if (err == GV_ETOOBIG) {
-        return "longer than 16 KiB: this is no key ring";
+        return "longer than 16 KiB: this is not a key ring";
     }
     return err == GV_ENOMEM ? "out of memory"
                             : "cannot be read; is it a file, and may this user read it?";

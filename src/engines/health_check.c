@@ -368,7 +368,7 @@ static bool is_kept_out(struct gv_health_check *check, const struct gv_http_call
     }
     if (has_key) {
         gv_ranks_apply(check, refuse,
-                       "the worker does not take the API key that it was registered with: set "
+                       "the worker rejects the API key that it was registered with: set "
                        "--worker-api-key, or 'api_key' in POST /workers");
         return true;
     }
@@ -384,12 +384,12 @@ static bool is_kept_out(struct gv_health_check *check, const struct gv_http_call
     }
     check->lacks_key = true;
     if (is_open && !would_displace_another(check)) {
-        check->ready_reason = "the engine wants an API key: clients must bring it, or set "
-                              "--worker-api-key";
+        check->ready_reason =
+            "the engine requires an API key: clients must bring it, or set --worker-api-key";
         return false;
     }
     gv_ranks_apply(check, refuse,
-                   "the engine wants an API key: set --worker-api-key, or 'api_key' in POST "
+                   "the engine requires an API key: set --worker-api-key, or 'api_key' in POST "
                    "/workers; or the model, if clients bring the key");
     return true;
 }
@@ -454,7 +454,7 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
     struct gv_health_check *check = owner;
     switch (check->step) {
     case GV_HEALTH_CHECK_IDLE:
-        GV_ASSERT(false && "an answer without a request");
+        GV_ASSERT(false && "a response without a request");
         return;
     case GV_HEALTH_CHECK_PROBE:
         on_probe(check, response);

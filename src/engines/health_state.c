@@ -23,7 +23,7 @@ static const char *find_veto(const struct gv_health_check *check, const struct g
         return "its pod is not ready: see kubectl describe pod";
     }
     return gv_outlier_get(check->probe->shared->load, worker->index).is_ejected
-               ? "frozen: its engine answers probes, but computes nothing; restart it"
+               ? "frozen: its engine passes probes, but computes nothing; restart it"
                : NULL;
 }
 

@@ -214,7 +214,7 @@ static void watch_pace(struct gv_health_check *check, const struct gv_worker *wo
 static void log_change(const char *url, struct gv_outlier before, struct gv_outlier after)
 {
     if (after.is_frozen != before.is_frozen) {
-        /* Event: An engine answers probes but computes nothing, or (`on` is false) that has ended.
+        /* Event: An engine passes probes but computes nothing, or (`on` is false) that has ended.
          * It is not `ejected` if no other engine can take its requests. */
         gv_log(after.is_frozen ? GV_LOG_WARN : GV_LOG_INFO, "worker.frozen", GV_STR("worker", url),
                GV_FLAG("on", after.is_frozen), GV_FLAG("ejected", after.is_ejected));

@@ -53,7 +53,7 @@ static struct gv_health_check *add_check(struct gv_probe *probe, const struct gv
     if (gv_endpoint_get(probe->endpoints, worker, &check->endpoint) != GV_OK) {
         check->endpoint = NULL;
         gv_health_check_set_state(check, GV_WORKER_REFUSED,
-                                  "only http:// and https:// URLs can be spoken to");
+                                  "only http:// and https:// URLs are supported");
     }
     return check;
 }

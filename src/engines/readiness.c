@@ -86,7 +86,7 @@ const char *gv_readiness_find_obstacle(const struct gv_health_check *check,
 static bool describe_excess(const struct gv_health_check *check, char reason[160])
 {
     if (check->too_long_path != NULL) {
-        snprintf(reason, 160, "its answer to %s is above %u MiB and is not read",
+        snprintf(reason, 160, "its response to %s is above %u MiB and is not read",
                  check->too_long_path, GV_HEALTH_CHECK_BODY_BYTES >> 20);
     } else if (check->info.has_more_ranks) {
         snprintf(reason, 160, "its engine has more than %d ranks; the others are not known",
@@ -100,7 +100,7 @@ void gv_readiness_describe_limit(struct gv_health_check *check, const struct gv_
 {
     bool exceeds = describe_excess(check, reason);
     if (exceeds && !check->has_logged_limit) {
-        /* Event: An engine's answer to a health check is too large, or it has too many ranks. The
+        /* Event: An engine's response to a health check is too large, or it has too many ranks. The
          * worker is used without these facts. */
         gv_log(GV_LOG_WARN, "worker.beyond_limit", GV_STR("worker", check->url),
                GV_STR("why", reason));

@@ -62,7 +62,7 @@ static void declare_silent(struct gv_health_check *check, uint64_t now_ms)
     const struct gv_silence *silence = &check->silence_check.silence;
     char reason[160];
     snprintf(reason, sizeof reason,
-             "silent for %.1f s: requests wait there, and other questions get no answer",
+             "silent for %.1f s: requests wait there, and probes get no response",
              (double)(now_ms - silence->since_ms) / 1000);
     gv_health_check_take_out(check, reason);
     gv_activity_silence(check->probe->shared->activity, check->endpoint->engine, now_ms);

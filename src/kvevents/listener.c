@@ -157,7 +157,7 @@ static void log_emptied(const struct follower *follower, uint64_t wall_ms)
     gv_log(GV_LOG_INFO, "worker.cleared", GV_STR("worker", follower->url),
            GV_STR("reason", follower->core.stream.has_restarted
                                 ? "its events began again"
-                                : "it told that its cache was cleared"));
+                                : "it reported that its cache was cleared"));
 }
 
 static void log_changes(struct follower *follower, uint64_t now_ms)

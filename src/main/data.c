@@ -98,7 +98,7 @@ static void log_unbound(const struct gv_addr *addr, enum gv_err err)
 {
     char text[GV_ADDR_TEXT_BYTES];
     const char *advice = err == GV_EEXISTS
-                             ? "another program has the port: stop it (ss -lntup shows it), choose "
+                             ? "another process has the port: stop it (ss -lntup shows it), choose "
                                "another port, or give both --reuse-port for a hand-over"
                              : gv_port_advice(err, addr->port);
     /* Event: The port for clients cannot be opened. The node does not start. */

@@ -67,7 +67,7 @@ static bool is_ready(void *owner, char reason[GV_PROXY_REASON_BYTES])
     if (draining) {
         why = "this node is shutting down";
     } else if (node->mesh == NULL || !gv_mesh_is_synced(node->mesh)) {
-        why = "this node is not in step with the mesh yet";
+        why = "this node has not synchronised with the mesh yet";
     } else if (!gv_start_is_over(node)) {
         why = "the workers of this node have not passed their first health checks yet";
     }
@@ -217,9 +217,9 @@ static void update_readiness(void *owner)
     node->announced_ready = ready;
     gv_mesh_set_ready(node->mesh, ready);
     gv_notify(ready ? "STATUS=ready" : "STATUS=running, but no worker is ready");
-    /* Event node.ready: The node can route requests: /readiness answers 200.
+    /* Event node.ready: The node can route requests: /readiness returns 200.
      * Event node.unready: The node cannot route requests any more, usually because no worker is
-     * ready: /readiness answers 503. */
+     * ready: /readiness returns 503. */
     gv_log(GV_LOG_INFO, ready ? "node.ready" : "node.unready",
            GV_FLAG("synced", gv_mesh_is_synced(node->mesh)));
 }
@@ -303,7 +303,7 @@ static void on_phase_time(void *owner)
     struct gv_node *node = owner;
     switch (node->phase) {
     case GV_NODE_DRAINING:
-        /* Event: Requests have outlasted --shutdown-grace-period-secs, and are cut. */
+        /* Event: Requests have outlasted --shutdown-grace-period-secs, and are terminated. */
         gv_log(GV_LOG_WARN, "node.drain_cut", GV_UINT("loops_busy", node->awaited),
                GV_UINT("grace_ms", node->shared.config->shutdown_grace_ms));
         enter_leaving(node);
@@ -447,14 +447,14 @@ static void warn_of_open_ports(const struct gv_node *node, const struct gv_addr 
         !gv_addr_is_loopback(metrics) && config->admin_tls_client_ca_paths.count == 0;
     char text[GV_ADDR_TEXT_BYTES];
     if (!has_keys && (is_http_open || is_metrics_open)) {
-        /* Event: The admin API can be reached from other hosts and asks for no key. */
+        /* Event: The admin API can be reached from other hosts and requires no key. */
         gv_log(GV_LOG_WARN, "admin.open",
                GV_STR("addr", gv_addr_format(is_http_open ? http : metrics, text)),
                GV_STR("why", "without keys, whoever reaches this port can add and remove workers"),
                GV_STR("advice", "give --api-key-file or --control-plane-api-keys-file, or listen "
                                 "on 127.0.0.1"));
     } else if (has_tenants && is_metrics_open && config->prometheus_require_key == 0) {
-        /* Event: /metrics names tenants, can be reached from other hosts, and asks for no key. */
+        /* Event: /metrics names tenants, can be reached from other hosts, and requires no key. */
         gv_log(GV_LOG_WARN, "metrics.open", GV_STR("addr", gv_addr_format(metrics, text)),
                GV_STR("why", "whoever reaches this port can read the names of all tenants"),
                GV_STR("advice", "if tenants reach it, give --prometheus-require-key, or "

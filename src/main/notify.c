@@ -69,8 +69,8 @@ void gv_notify_stopping(uint64_t longest_ms)
 {
     char lines[LINES_BYTES];
     (void)snprintf(lines, sizeof lines,
-                   "STOPPING=1\nEXTEND_TIMEOUT_USEC=%" PRIu64
-                   "\nSTATUS=draining: requests under way are completed",
+                   "STOPPING=1\nEXTEND_TIMEOUT_USEC=%" PRIu64 "\n"
+                   "STATUS=draining: in-flight requests are being completed",
                    longest_ms * 1000);
     gv_notify(lines);
 }

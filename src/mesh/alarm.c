@@ -11,8 +11,8 @@
 #define ALARM_STAYS_MS 60000 /* after the counter has grown last */
 
 GV_METRIC(family, GAUGE, "gv_mesh_alarm",
-          "1 while there is something to look at; vinectl status says what", .labels = {"alarm"},
-          .shown = GV_SHOWN_WITH_MESH,
+          "1 while this alarm of the mesh is raised; vinectl status has the details",
+          .labels = {"alarm"}, .shown = GV_SHOWN_WITH_MESH,
           .remark = "[The alarms](#alarms-of-the-mesh) are listed below, and `vinectl gossip -o "
                     "wide` explains each.");
 

@@ -93,7 +93,7 @@ static enum gv_err open_identity(struct gv_mesh *mesh)
                GV_STR("instead", "a new one for this run"),
                GV_STR("advice", err == GV_EREFUSED ? "others may read it: chmod 600"
                                 : err == GV_EINVAL
-                                    ? "it is no node key: remove it, or restore it"
+                                    ? "it is not a node key: remove it, or restore it"
                                     : "is the folder there, and may we write in it?"));
     }
     mesh->identity = gv_identity_new();

@@ -19,7 +19,8 @@ GV_METRIC(sessions_family, GAUGE, "gv_mesh_sessions", "sessions open now",
 GV_METRIC(queue_family, GAUGE, "gv_mesh_queue_bytes",
           "bytes of all sessions that the kernel has not taken yet", .shown = GV_SHOWN_WITH_MESH);
 GV_METRIC(synced_family, GAUGE, "gv_mesh_synced",
-          "1 once the state was in step with the other nodes", .shown = GV_SHOWN_WITH_MESH);
+          "1 once this node has synchronised its state with the other nodes",
+          .shown = GV_SHOWN_WITH_MESH);
 
 static void set(const struct gv_metric_family *family, uint64_t value)
 {

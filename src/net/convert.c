@@ -110,7 +110,7 @@ GV_METRIC(turns_family, HISTOGRAM, "gv_loop_turn_seconds",
 GV_METRIC(lookups_family, COUNTER, "gv_resolve_lookups_total", "Name lookups finished, by outcome.",
           .labels = {"outcome"}, .shown = GV_SHOWN_ONCE_USED);
 GV_METRIC(cut_family, COUNTER, "gv_resolve_addresses_cut_total",
-          "Addresses left out of answers because there were too many.",
+          "Addresses left out of DNS responses because there were too many.",
           .shown = GV_SHOWN_ONCE_USED);
 
 struct gv_net_metrics gv_net_metrics_of(const struct gv_loop *loop)

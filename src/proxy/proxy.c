@@ -48,19 +48,21 @@ static void free_proxy(struct gv_proxy *proxy)
 
 GV_METRIC(connections_family, GAUGE, "gv_client_connections", "Clients connected.",
           .labels = {"loop"});
-GV_METRIC(exchanges_family, GAUGE, "gv_exchanges", "Requests under way.", .labels = {"loop"});
+GV_METRIC(exchanges_family, GAUGE, "gv_exchanges", "Requests in flight.", .labels = {"loop"});
 GV_METRIC(taken_family, COUNTER, "gv_loop_requests_total", "Requests taken by a loop.",
           .labels = {"loop"});
 GV_METRIC(idle_family, GAUGE, "gv_idle_upstreams", "Idle connections to workers.",
           .labels = {"loop"});
 GV_METRIC(queued_family, GAUGE, "gv_client_queued_bytes",
-          "Bytes of answers held here because clients do not take them.", .labels = {"loop"});
+          "Bytes of responses that are buffered because clients read them too slowly.",
+          .labels = {"loop"});
 GV_METRIC(http2_family, GAUGE, "gv_http2_connections",
           "Clients connected by HTTP/2; gv_client_connections counts them, too.",
           .labels = {"loop"});
-GV_METRIC(continuation_family, GAUGE, "gv_stream_continuation_bytes",
-          "Memory that is kept to continue streamed answers: their requests, and what was sent.",
-          .labels = {"loop"});
+GV_METRIC(
+    continuation_family, GAUGE, "gv_stream_continuation_bytes",
+    "Memory that is kept for mid-stream failover of responses: their requests, and what was sent.",
+    .labels = {"loop"});
 
 static void set_byte_gauges(struct gv_proxy *proxy)
 {

@@ -57,8 +57,8 @@
 /* Limit of routing: Retries that a thread has before any traffic. Beyond: Further ones have to
  * be earned by first attempts. */
 #define GV_RETRY_RESERVE 10u
-/* Limit of routing: Retries that a thread may save up under --retry-budget-ratio. Beyond: A
- * request is not tried again while the budget is used up, unless its worker was lost. */
+/* Limit of routing: Retries that a thread may save up under --retry-budget-ratio. Beyond: A request
+ * is not retried while the budget is used up, unless its worker was lost. */
 #define GV_RETRY_BURST 100u
 /* Limit of routing: Retries per second that a thread may always send. Beyond: Further ones come
  * out of its budget. */

@@ -10,11 +10,11 @@
 #define HIGH_BYTES (512u * 1024) /* of a request, queued for sending */
 #define LOW_BYTES  (128u * 1024) /* on_drain comes when the queue is this short */
 #define READ_BYTES (24u * 1024)  /* of a response, read at a time */
-/* Limit of answers, in bytes: The head of a worker's answer. Beyond: 502 `upstream_bad_response`.
- * Bodies and events have no limit. */
+/* Limit of responses, in bytes: The head of a worker's response. Beyond: 502
+ * `upstream_bad_response`. Bodies and events have no limit. */
 #define HEAD_BYTES_MAX (64u * 1024)
-/* Limit of answers, in bytes: The chunk extensions of a worker's answer, and its trailers. Beyond:
- * 502 `upstream_bad_response`, or a cut stream. */
+/* Limit of responses, in bytes: The chunk extensions of a worker's response, and its trailers.
+ * Beyond: 502 `upstream_bad_response`, or a truncated stream. */
 #define EXT_BYTES_MAX (16u * 1024)
 
 enum connection_state {

@@ -84,7 +84,7 @@ static void use_last_reached(struct gv_endpoint *endpoint)
 void gv_endpoint_note_unresolved(struct gv_endpoint *endpoint, enum gv_err err)
 {
     const char *why = err == GV_ENOTFOUND  ? "knows no address of"
-                      : err == GV_ETIMEOUT ? "has not answered for"
+                      : err == GV_ETIMEOUT ? "has not responded for"
                                            : "has failed to resolve";
     (void)snprintf(endpoint->trouble, sizeof endpoint->trouble, "DNS %s %.200s", why,
                    next_hop(endpoint)->host);

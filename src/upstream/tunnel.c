@@ -83,10 +83,10 @@ enum gv_tunnel_state gv_tunnel_feed(struct gv_tunnel *tunnel, struct gv_slice by
     bool wants_password = tunnel->status == 407 || tunnel->status == 401;
     if (tunnel->status == 0) {
         (void)snprintf(endpoint->trouble, sizeof endpoint->trouble,
-                       "the proxy %.128s does not answer in HTTP; check HTTPS_PROXY", proxy);
+                       "the proxy %.128s does not respond in HTTP; check HTTPS_PROXY", proxy);
     } else {
         (void)snprintf(endpoint->trouble, sizeof endpoint->trouble,
-                       "the proxy %.128s answers CONNECT with %u%s", proxy, tunnel->status,
+                       "the proxy %.128s responds to CONNECT with %u%s", proxy, tunnel->status,
                        wants_password ? "; check USER:PASSWORD@ in HTTPS_PROXY" : "");
     }
     return GV_TUNNEL_FAILED;

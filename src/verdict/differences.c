@@ -228,7 +228,7 @@ void gv_differences_init(struct gv_differences *differences, const json_t *nodes
         }
     }
     (void)gv_differences_compare(differences, "mesh-keyring", "keys", rings);
-    add_note(differences, "too old to tell API keys, or any option but the policy", too_old);
+    add_note(differences, "too old to report API keys, or any option but the policy", too_old);
     add_note(differences,
              "API keys are only counted; digests need a version after 0.2.0, one mesh and one "
              "active key",

@@ -204,8 +204,9 @@ static void compare_options(struct gv_judge *judge, const json_t *nodes)
     json_array_foreach(nodes, at, item)
     {
         if (json_object_get(item, "traffic") != NULL && json_object_get(item, "status") == NULL) {
-            observe(gaps, GV_FINDING_NOT_COMPARED, gv_json_text(item, "name"),
-                    json_string("(its version tells options and state only to `vinectl status`)"));
+            observe(
+                gaps, GV_FINDING_NOT_COMPARED, gv_json_text(item, "name"),
+                json_string("(its version reports options and state only to `vinectl status`)"));
         }
     }
     add_seen(judge, GV_FINDING_OTHER_OPTIONS, "Option", seen);

@@ -98,7 +98,7 @@ static json_t *read_from(const struct fetch *fetch, const char *node, bool needs
     if (json == NULL || strcmp(name, node) == 0 || (name[0] == '\0' && !needs_name)) {
         return json;
     }
-    snprintf(error, ERROR_BYTES, "%.300s: %s%.64s answers there", fetch->url,
+    snprintf(error, ERROR_BYTES, "%.300s: %s%.64s responds there", fetch->url,
              name[0] != '\0' ? "node " : "another program", name);
     json_decref(json);
     return NULL;
@@ -145,7 +145,7 @@ void ask_complain_of_all(const struct answers *answers)
 static bool has_own_url(const struct answers *answers, struct answer *answer)
 {
     if (answer->url[0] == '\0') {
-        snprintf(answer->error, sizeof answer->error, "it tells no address of its API");
+        snprintf(answer->error, sizeof answer->error, "it advertises no address of its API");
         return false;
     }
     for (size_t i = 0; i < answers->count; i++) {

@@ -10,7 +10,7 @@
 #include <strings.h>
 
 #define CONNECT_MS 1000 /* for one address, while the name has another */
-/* Limit of administration, in bytes: An answer of a node that vinectl reads. Beyond: The request
+/* Limit of administration, in bytes: A response of a node that vinectl reads. Beyond: The request
  * fails. */
 #define REPLY_MAX ((size_t)64 * 1024 * 1024)
 
@@ -130,7 +130,7 @@ static void describe_lookup(struct transfer *transfer, enum gv_err err)
     snprintf(transfer->fetch->detail, sizeof transfer->fetch->detail,
              err == GV_ENOTFOUND || err == GV_EINVAL
                  ? "there is no host '%.150s'; is the name right?"
-                 : "the host '%.150s' was not found: no name server answered; is the network up, "
+                 : "the host '%.150s' was not found: no name server responded; is the network up, "
                    "and /etc/resolv.conf right?",
              transfer->destination.uri.host);
 }

@@ -40,16 +40,17 @@ static const char *reason_of(const struct fetch *fetch)
 {
     static const char *const reasons[GV_ERR_COUNT] = {
         [GV_EREFUSED] = "the connection was refused; is a node running there?",
-        [GV_ETIMEOUT] = "no answer in time; is the address right, and is --timeout long enough?",
-        [GV_ECLOSED] = "the connection was closed without an answer; does the port want https://?",
-        [GV_EPROTO] = ("what answers does not speak HTTP; is it the port of the mesh, or does it "
-                       "want https://?"),
+        [GV_ETIMEOUT] = "no response in time; is the address right, and is --timeout long enough?",
+        [GV_ECLOSED] =
+            "the connection was closed without a response; does the port require https://?",
+        [GV_EPROTO] =
+            ("the response is not HTTP; is it the port of the mesh, or does it require https://?"),
         [GV_EIO] = "the host cannot be reached from here; is the address right?",
         [GV_EINVAL] = "the host cannot be reached from here; is the address right?",
         [GV_EAUTH] = "this machine forbids the connection; is there a firewall?",
         [GV_EFULL] = "no file descriptor is left; raise the limit with ulimit -n",
         [GV_EAGAIN] = "no port is left for the connection; try again in a minute",
-        [GV_ETOOBIG] = "the answer is longer than 64 MiB"};
+        [GV_ETOOBIG] = "the response is longer than 64 MiB"};
     if (fetch->detail[0] != '\0') {
         return fetch->detail;
     }
@@ -86,7 +87,7 @@ json_t *request_read(const struct fetch *fetch, char error[ERROR_BYTES], enum ou
     }
     bool is_report = fetch->status == 409 && json_object_get(json, "reasons") != NULL; /* reload */
     if ((fetch->status != 200 && fetch->status != 202 && !is_report) || json == NULL) {
-        snprintf(error, ERROR_BYTES, "%s%.*s: answered %u %.200s%s", fetch->url,
+        snprintf(error, ERROR_BYTES, "%s%.*s: responded with %u %.200s%s", fetch->url,
                  (int)strcspn(fetch->path, "?"), fetch->path, (unsigned)fetch->status,
                  message[0] != '\0' ? message : "(is this a grapevine node?)",
                  fetch->status == 404 && message[0] != '\0' && fetch->method == NULL

@@ -91,7 +91,7 @@ describe('a keep-alive', { concurrency: true }, () => {
       await until('two keep-alives behind output', () => /data:.*keep-alive.*keep-alive/s.test(client.text));
       answer.destroy();
       assert.ok(await client.ended, path);
-      assert.match(client.text, /The answer is incomplete/);
+      assert.match(client.text, /The response is incomplete/);
       assert.deepEqual(emptyEventsIn(client.text), []);
     }
   });

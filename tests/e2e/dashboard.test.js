@@ -72,7 +72,7 @@ test('the page follows a cluster from health to an outage', async (t) => {
   await page.locator('#nodes tbody th').first().selectText();
   await chat(b);
   await chat(b);
-  await shows(page, '#traffic', /First token\s+[\d.]+ m?s[^]*Cache hits\s+(4\d|50)%/);
+  await shows(page, '#traffic', /\(TTFT\)\s+[\d.]+ m?s[^]*Cache hit rate\s+(4\d|50)%/);
   await shows(page, '#sessions', /Running\s+Queued\s+At a provider\s+Idle\s+1 session\s+0\s+0\s+0\s+1/);
   await shows(page, '#decisions', /had (9\d|100)% of the prompt[^]*vine-b[^]*had 0% of the prompt/);
   await shows(page, '#rules', /one worker was eligible/);
@@ -99,7 +99,7 @@ test('the page follows a cluster from health to an outage', async (t) => {
   await stop(engines[0], 'SIGKILL');
   await shows(page, '#state', /Down/);
   await stop(a, 'SIGKILL');
-  await shows(page, '#verdict', /No answer[^]*cannot be reached[^]*The figures are of/);
+  await shows(page, '#verdict', /No response[^]*cannot be reached[^]*The data is from/);
   await startMember(t, 'vine-a', null, '--prometheus-port', new URL(a.metrics).port);
   await shows(page, '#verdict', /There are no workers/);
 });
@@ -109,10 +109,10 @@ test('the page says who waits, and for what', async (t) => {
   const waiter = send(a, { 'x-tenant': MARKUP });
   const page = await open(t, a);
   await shows(page, '#queues', /regular::mock-model\s+1 default\s+1\s[^]*prefill\s+every worker[^]*<img src=x/);
-  await shows(page, '#traffic', /1 wait at nodes/);
+  await shows(page, '#traffic', /1 at nodes/);
   if (process.env.GV_SCREENSHOTS) await page.screenshot({ path: `${process.env.GV_SCREENSHOTS}/queues.png`, fullPage: true });
   waiter.destroy();
-  await shows(page, '#traffic', /0 wait at nodes/);
+  await shows(page, '#traffic', /0 at nodes/);
   assert.ok(await page.locator('#waiting').isHidden());
 });
 
@@ -120,7 +120,7 @@ test('the first figure is the wait of most clients, not the median of the few th
   const a = await startMember(t, 'a', null);
   const overview = { ...await overviewOf(a), traffic: { first_token_p50_ms: 85 }, most_wait: { queued: 35, open: 56, p50_ms: 20000 } };
   const page = await open(t, a, (opened) => answerWith(opened, () => overview));
-  await shows(page, '#traffic', /First token\s+> 20(\.0)? s\s+35 of 56 are queued; median of all 85 ms/);
+  await shows(page, '#traffic', /\(TTFT\)\s+> 20(\.0)? s\s+35 of 56 are queued; median of all 85 ms/);
 });
 
 test('a key is asked for, and everything works by keyboard', async (t) => {
@@ -211,7 +211,7 @@ test('a saturated model is in the first screen, above charts that have a past wh
   await chart.press('Home');
   assert.ok(Number(await chart.getAttribute('aria-valuenow')) <= -3);
   assert.match(await page.locator('#verdict').innerText(),
-    /Saturated[^]*FP8 is saturated: requests queue up for \d+ s, since \d\d:\d\d\s+Why[^]*32 wait[^]*What helps\s+Add 13 engines/);
+    /Saturated[^]*FP8 is saturated: requests queue up for \d+ s, since \d\d:\d\d\s+Why[^]*32 wait[^]*What to do\s+Add 13 engines/);
   assert.match(await page.locator('#events').innerText(), /FP8 is saturated/);
   for (const [width, height] of [[1400, 700], [400, 600]]) {
     await page.setViewportSize({ width, height });
@@ -226,7 +226,7 @@ test('a sender that wastes prefill is named in the verdict, drawn, and marked am
   const overview = await overviewWhen(node, ({ verdict }) => verdict === 'warning');
   await stop(node, 'SIGKILL');
   const page = await open(t, await startMember(t, 'a', null), (opening) => answerWith(opening, () => overview));
-  await shows(page, '#verdict', /Warning[^]*birch wastes[^]*Why\s+The tools[^]*Who\s+Sent by tenant birch[^]*What helps/);
+  await shows(page, '#verdict', /Warning[^]*birch wastes[^]*Why\s+The tools[^]*Who\s+Sent by tenant birch[^]*What to do/);
   await shows(page, '#prefill', /would add no hits\s+birch wastes prefill[^]*% changed by the client/);
   overview.prefill.models[0].hits_with_memory = { 1.5: 0.97, 2: 0.98, 4: 0.99 };
   await shows(page, '#prefill', /97% at 1\.5×, 98% at 2×, 99% at 4×/);

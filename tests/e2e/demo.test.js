@@ -97,7 +97,7 @@ describe('vinectl demo', { concurrency: 3 }, () => {
     copyFileSync(VINECTL, `${folder}/vinectl`);
     symlinkSync(`${folder}/vinectl`, `${links}/vinectl`);
     for (const [built, installed] of [['grapevine', 'grapevine'], ['mockworker', 'grapevine-mockworker']]) {
-      expectRun(await run(`${links}/vinectl`, ['demo', ...ANY_PORTS]), 1, new RegExp(`no program ${installed} in .*demo `));
+      expectRun(await run(`${links}/vinectl`, ['demo', ...ANY_PORTS]), 1, new RegExp(`no binary ${installed} in .*demo `));
       symlinkSync(`${BIN}/${built}`, `${folder}/${installed}`);
     }
     const nobody = `http://127.0.0.1:${await freePort()}`;
@@ -107,7 +107,7 @@ describe('vinectl demo', { concurrency: 3 }, () => {
     const demo = await startDemo(t, `${links}/vinectl`, ['demo', ...ANY_PORTS], { env: { ...env, GRAPEVINE_API_KEY_FILE: missing } });
     const commands = demo.out.match(/^ {2}(?!node|worker).*/gm).join('\n').replace('demo traffic', 'demo traffic 1');
     const result = await run('/bin/sh', ['-ec', commands], { ...env, PATH: process.env.PATH });
-    expectRun(result, 0, /"content":"This answer[^]*4 of 4 workers[^]*vine-b chose[^]*12 requests, 0 failed[^]*whole answer/);
+    expectRun(result, 0, /"content":"This response[^]*4 of 4 workers[^]*vine-b chose[^]*12 requests, 0 failed[^]*whole response/);
     assert.doesNotMatch((await vinectl(demo.nodes[0], 'cache')).out, /changed_message/);
   });
 

@@ -289,8 +289,8 @@ it('the reason of a worker tells a misspelt name, a failing or silent DNS and a 
   await node.logged(/health probe: connect: DNS knows no address of misspelt.test/);
   await node.logged(/health probe: connect: DNS has failed to resolve failing.test/);
   await node.logged(new RegExp(`health probe: connect: ${closed} refuses the connection`));
-  await other.logged(/health probe: timeout: DNS has not answered for engines.test/);
+  await other.logged(/health probe: timeout: DNS has not responded for engines.test/);
   const unchecked = await silent.startNode(...ENGINES, '--disable-health-check', '--connect-timeout-secs', '1');
   assert.equal((await sendChat(unchecked, 'hello')).status, 504);
-  await unchecked.logged(/leg_failed.*cause=timeout why="DNS has not answered for engines.test"/);
+  await unchecked.logged(/leg_failed.*cause=timeout why="DNS has not responded for engines.test"/);
 });

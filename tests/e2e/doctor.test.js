@@ -346,7 +346,7 @@ describe('nodes', { concurrency: true }, () => {
     test(`of ${version} get the flags to look for, and one newer node tries the engines for them`, NEEDS_RELEASES, async (t) => {
       const { url } = await mock(t, '--hide-cached-tokens', '--kv-events', '0');
       const old = await startNode(t, { programs: releaseOf(version) }, ...MESH, '--node-name', 'old', '--worker-urls', url);
-      expectRun(await doctor(old, '-o', 'table'), 4, /has no doctor.*\n  at: +old/, /No node has tried/, /--enable-cache-report/);
+      expectRun(await doctor(old, '-o', 'table'), 4, /has no doctor.*\n  at: +old/, /No node has tested/, /--enable-cache-report/);
       await nodeFor(t, [url], ...MESH, '--node-name', 'new', '--seeds', old.mesh);
       expectRun(await vinectl(['--endpoint', old.url, 'wait', '--for', 'ready', '--nodes', '2']), 0);
       const { json } = await doctor(old);

@@ -89,7 +89,7 @@ export const INCIDENTS = {
   },
   cut_streams: {
     stage: withFaultyEngine({ kind: 'close_mid_stream', after_bytes: 700 }, '--stream-continuation', 'off', '--disable-circuit-breaker'),
-    verdict: 'degraded', exit: 1, title: /% of requests fail: answers break off/, evidence: /status 200/, remedy: /stream\.cut/,
+    verdict: 'degraded', exit: 1, title: /% of requests fail: responses are truncated/, evidence: /status 200/, remedy: /stream\.cut/,
   },
   hidden_errors: {
     stage: withFaultyEngine({ kind: 'close_before_head' }, '--policy', 'round_robin', '--disable-circuit-breaker', '--retry-budget-ratio', '1'),
@@ -145,7 +145,7 @@ export const INCIDENTS = {
       scene.agents(nodes);
       return { node: nodes[0], culprit: seed };
     },
-    verdict: 'warning', title: /vine-1 is alone/, evidence: /No node answers/, remedy: /--mesh-port/,
+    verdict: 'warning', title: /vine-1 is alone/, evidence: /No node responds/, remedy: /--mesh-port/,
   },
   other_cluster_id: {
     stage: async (scene) => {
@@ -225,6 +225,6 @@ export const INCIDENTS = {
       scene.agents(nodes, { count: 8, change: (request) => { request.messages.length = 2; } });
       return { node: nodes[0], culprit: urls.find((url) => !url.endsWith(`:${answers[0].port}`)) };
     },
-    verdict: 'warning', title: /cannot continue broken streams/, remedy: /with --enable-prompt-token-ids.*vinectl doctor/,
+    verdict: 'warning', title: /does not fully support mid-stream failover/, remedy: /with --enable-prompt-token-ids.*vinectl doctor/,
   },
 };

@@ -42,7 +42,7 @@ test('any node shows the traffic of the others, as the engines reported it', asy
   }
   assert.ok(seen.decisions[0].depth > 0 && seen.decisions[1].depth === 0);
   assert.doesNotMatch(JSON.stringify(seen), /vine vine/);
-  assert.match((await top(a.url)).out, /cache hits (4\d|50)%[^]*\nhealthy: 2 of 2 nodes and 1 of 1 workers ready\n$/);
+  assert.match((await top(a.url)).out, /cache hit rate (4\d|50)%[^]*\nhealthy: 2 of 2 nodes and 1 of 1 workers ready\n$/);
 
   await ask(a, '3');
   await ask(b, '4');
@@ -133,7 +133,7 @@ test('a report that is none, or makes no sense, does no harm', async (t) => {
   assert.match((await overviewWhen(a, allReady(2))).nodes[1].no_report, /its version has no dashboard/);
   for (const body of ['', '<html>', '[]', '{"node":"a"}']) {
     reply = [200, body];
-    assert.match((await overviewOf(a)).nodes[1].no_report, /another node or program answered/);
+    assert.match((await overviewOf(a)).nodes[1].no_report, /another node or process responded/);
   }
   const fields = Object.keys(await (await fetch(`${a.url}/grapevine/v1/report`)).json());
   for (const value of [null, -1, 1e308, 'text', [null, 1], [{}, []], { requests: -5, [engine.url]: [] }]) {

@@ -92,7 +92,7 @@ test('a client that applies the chat template itself is recognised', async (t) =
 test('vinectl and the access line name the sender, the place and the remedy, and no text', async (t) => {
   const folder = makeFolder();
   const { nodes } = await startCounting(t, 2, LARGE, '--access-log', `${folder}/log`);
-  assert.match((await vinectlAt(nodes[0], 'cache')).out, /^no engine has answered/);
+  assert.match((await vinectlAt(nodes[0], 'cache')).out, /^no engine has served/);
   await play(nodes, [{ tenant: 'good' }, { tenant: 'clock', habit: 'timeFirst', unit: 4000 },
     { habit: 'shuffledTools', headers: { 'user-agent': 'OpenAI/Python 2.1.0' } }]);
   await prefillAfter(nodes[0], 3 * TURNS);

@@ -315,7 +315,7 @@ describe('the way to a provider', { concurrency: 3 }, () => {
       '--provider-ca-cert-path', way.cert, '--client-cert-path', way.cert, '--client-key-path', way.key, '--disable-circuit-breaker');
     const { reply } = way;
     for (const [refusal, logged] of [['HTTP/1.1 407 No\r\nContent-Length: 2\r\n\r\nno', /CONNECT with 407; check USER/],
-      ['SSH-2.0\r\n\r\n', /does not answer in HTTP/], ['', /the proxy \S+ cannot be reached/]]) {
+      ['SSH-2.0\r\n\r\n', /does not respond in HTTP/], ['', /the proxy \S+ cannot be reached/]]) {
       way.reply = refusal;
       assert.equal((await ask(node)).status, 502);
       await node.logged(logged);

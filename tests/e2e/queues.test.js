@@ -102,7 +102,7 @@ describe('requests that wait', { concurrency: true }, () => {
       /regular::mock-model: 6 waiting, up to \S+; the first for prefill: every worker[^]*flood +default +5 [^]*bulky +bulk +1 /);
     assert.match((await vinectlAt(b, 'status')).out, /^waiting: 6 for regular::mock-model, .*\n(alarms: .*\n)?(healthy|SATURATED): /m);
     assert.match((await vinectl(['--endpoint', b.url, 'explain', '--priority', 'bulk', '--tenant', 'bulky', '-'], { input: longChat() })).out,
-      /at c it would wait for turn: .* Class bulk, 6 ahead, longest wait .* s, expected wait [\d.]+ s/);
+      /at c it would wait for turn: .* Class bulk, 6 ahead, longest wait .* s, expected queue time [\d.]+ s/);
 
     blocker.destroy();
     await until('the flood was served', async () => (await read(c, 'queues')).queues[0].tenants[0]?.served_tokens > 0);
@@ -164,7 +164,7 @@ describe('requests that wait', { concurrency: true }, () => {
     await awaitInFlight(1);
     send(a);
     await awaitInFlight(2);
-    assert.match((await vinectlAt(a, 'top')).out, /Admission is suspended/);
+    assert.match((await vinectlAt(a, 'top')).out, /Admission control is suspended/);
     // It was sent notices until then.
     assert.match(await metricsOf(old), /malformed\S* 0\n/);
 

@@ -97,7 +97,7 @@ describe('X-Forwarded-For', () => {
     for (const wrong of ['proxy.example', '10.0.0.0/33', '::/129', '10.0.0.1:80', '10.0.0.0/']) {
       const node = launchNode(t, GRACEFUL, '--trusted-proxies', wrong);
       assert.equal((await node.ended)[0], 2);
-      assert.ok(node.log.includes(`'${wrong}' is no IP address`), node.log);
+      assert.ok(node.log.includes(`'${wrong}' is not an IP address`), node.log);
     }
   });
 });

@@ -464,7 +464,7 @@ static void a_malformed_state_file_is_logged_and_replaced(void)
         gv_test_mesh_start(&node);
         GV_AWAIT_FATAL(gv_capture_lines("state.nonsense", "mesh.state", "written anew") == 1);
         GV_AWAIT_FATAL(gv_capture_lines("state.no_identity", "node.key",
-                                        i == 1 ? "chmod 600" : "it is no node key") == 1);
+                                        i == 1 ? "chmod 600" : "it is not a node key") == 1);
         GV_AWAIT_FATAL(file_says(path, "grapevine-mesh 1\nincarnation "));
         CU_ASSERT_EQUAL(gv_test_mesh_alive(&node), 1);
         gv_test_mesh_kill(&node);

@@ -123,7 +123,7 @@ static void expect_panic_is_shown(struct gv_world_node *node)
     GV_AWAIT(gv_world_has_metric(node, "\ngv_panic_active 1\n"));
     GV_AWAIT(gv_world_has_metric(node, "\ngv_panic_requests_total{result=\"tried\"} "));
     CU_ASSERT_NOT_EQUAL(gv_process_run(&vinectl, "vinectl", argv), 0);
-    CU_ASSERT_TRUE(gv_process_has_said(&vinectl, "PANIC: no worker is fit for some requests"));
+    CU_ASSERT_TRUE(gv_process_has_said(&vinectl, "PANIC: some requests find no healthy worker"));
     CU_ASSERT_TRUE(gv_process_has_said(&node->process, "panic.begun"));
 }
 

@@ -256,7 +256,8 @@ static void read_response(int fd, struct gv_reply *reply)
     } else {
         read_plain(&input, at, reply);
     }
-    reply->is_cut = reply->whole && strstr(reply->body, "\"The answer is incomplete: ") != NULL;
+    /* Releases up to 0.4.0 say "The answer is incomplete". */
+    reply->is_cut = reply->whole && strstr(reply->body, " is incomplete: ") != NULL;
     reply->whole = reply->whole && !reply->is_cut;
     free(input.data);
 }

@@ -47,12 +47,12 @@ SCHEMAS = {
 }
 
 INTRODUCTION = """\
-The admin API lists and changes workers, model names, settings and cluster keys, and tells what a node knows. `vinectl`
-and the dashboard use nothing else. Every node serves it on its admin port (`--prometheus-port`), which answers also
+The admin API lists and changes workers, model names, settings and cluster keys, and shows what a node knows. `vinectl`
+and the dashboard use nothing else. Every node serves it on its admin port (`--prometheus-port`), which responds even
 while the data port is saturated, and on its data port (`--port`). Workers, model names and settings belong to the whole
 cluster, so any node may be asked to change them.
 
-Later versions add fields to answers and never rename one. `HEAD` works wherever `GET` does. Bodies are JSON, of up to
+Later versions add fields to responses and never rename one. `HEAD` works wherever `GET` does. Bodies are JSON, of up to
 8 MiB on the admin port. Error codes are named as clients get them without `--error-codes`."""
 
 

@@ -17,7 +17,7 @@ from generators.c_source import Source, refuse, sentence, sources
 from generators.page import Tree, heading, paragraph, table
 
 BOUNDS = "tools/generators/internal_bounds.txt"
-TOPICS = "requests answers workers discovery models routing waiting tenants clusters administration monitoring".split()
+TOPICS = "requests responses workers discovery models routing queues tenants clusters administration monitoring".split()
 # unit -> the names of its multiples, the largest first
 UNITS = {
     "": {"": 1},
@@ -35,7 +35,7 @@ OPERATORS: dict[type[ast.operator], Callable[[int, int], int]] = {
 }
 LIMITING_OPTION = re.compile(r"`--[\w-]*\b(max(?!-class)|limit|timeout|min-rate|queue|memory(?!-secs))\b")
 
-INTRODUCTION = """Look up how much a node takes, and what happens beyond that. The first tables have the limits that are
+INTRODUCTION = """Look up the limits of a node, and what happens beyond them. The first tables have the limits that are
 fixed, each with the name of its constant in the sources. The last one has the [limits that options
 set](#set-by-options). [errors.md](errors.md), [log-events.md](log-events.md) and [metrics.md](metrics.md) explain the
 names in the last column."""

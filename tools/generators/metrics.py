@@ -13,10 +13,10 @@ from generators.page import Tree, heading, paragraph, table
 SECTIONS = {
     "Requests": r"http|time_to|token_time|router_|retries|client_|exchanges|proxy_",
     "Workers": r"worker(?!_(working|horizon))|engine_|upstream_|idle_up|panic_|discovery_",
-    "Models and scaling": r"model_",
+    "Models and autoscaling": r"model_",
     "Routing and caches": r"decisions|prompt_|cached_|trie_|prefills?_",
-    "Waiting": r"queue_|admission_|requests_awaiting|worker_",
-    "Continued streams": r"stream_",
+    "Admission control and queues": r"queue_|admission_|requests_awaiting|worker_",
+    "Mid-stream failover": r"stream_",
     "Tenants": r"tenant_",
     "Providers and fallbacks": r"provider_|fallback_",
     "The mesh": r"mesh_",
@@ -30,7 +30,7 @@ has a value, and so are those of features that are off."""
 ADDING = """Counters and histograms count the requests of one node, so take their `sum` over the nodes. Gauges of
 workers and models describe the whole cluster on every node, so take their `max`."""
 LABELS = """The label `worker` is the worker's URL, `pool` is `regular`, `prefill` or `decode`, and `key` is
-`POOL::MODEL`. `loop` is a thread of the node, `endpoint` is the API of a request (`local` if the node answers it
+`POOL::MODEL`. `loop` is a thread of the node, `endpoint` is the API of a request (`local` if the node serves it
 itself), and `class` is a [priority class](../features/admission-control.md)."""
 TERMS = """[concepts.md](../start/concepts.md) explains the terms.
 In the metrics of the mesh, an operation is one change to

@@ -38,7 +38,7 @@
 /* Limit of administration: Connections to the admin port. Beyond: Further ones are closed at
  * once. */
 #define GV_ADMIN_CONNECTIONS_MAX 256
-/* Limit of administration: Admin requests from the port for clients that wait to be answered.
+/* Limit of administration: Admin requests from the port for clients that wait for their response.
  * Beyond: 503 `overloaded`. */
 #define GV_ADMIN_CALLS_MAX 4096
 #define GV_ADMIN_IDLE_MS   60000 /* until an idle client is closed */

@@ -10,8 +10,8 @@
 
 #include "grapevine/api/prompt.h"
 
-/* Limit of answers, in bytes: The response to a request that is aborted while it waits, which grows
- * with the prompts and samples that it asks for. Beyond: 410 `request_aborted`. */
+/* Limit of responses, in bytes: The response to a request that is aborted while it is queued, which
+ * grows with the prompts and samples that it asks for. Beyond: 410 `request_aborted`. */
 #define GV_ABORTED_ANSWER_BYTES_MAX (1024u * 1024)
 
 struct gv_aborted_request {

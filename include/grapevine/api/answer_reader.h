@@ -33,10 +33,10 @@
 
 /* The limit is large because the first events of the Responses API repeat the request's tools and
  * instructions. */
-/* Limit of answers, in bytes: The events that are held before a stream's first output; later, one
- * incomplete event. Beyond: The stream is passed on unread. */
+/* Limit of responses, in bytes: The events that are buffered before a stream's first output; later,
+ * one incomplete event. Beyond: The stream is passed on unread. */
 #define GV_ANSWER_HELD_BYTES_MAX (1024u * 1024)
-/* Limit of answers, in bytes: An error of a provider. Beyond: It is judged by its status and the
+/* Limit of responses, in bytes: An error of a provider. Beyond: It is judged by its status and the
  * beginning of its text. */
 #define GV_ANSWER_PROVIDER_ERROR_BYTES_MAX (64u * 1024)
 

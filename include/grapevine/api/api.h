@@ -39,8 +39,8 @@ enum gv_pair_use {
     GV_PAIR_USE_BOTH      /* by a pair */
 };
 
-/* Limit of answers, in bytes: An answer or event that the node collects in order to rewrite it.
- * Beyond: The answer fails. */
+/* Limit of responses, in bytes: A response or event that the node buffers in order to rewrite it.
+ * Beyond: The response fails. */
 #define GV_API_REWRITTEN_BYTES_MAX (64u * 1024 * 1024)
 
 /** Convert the engine's complete `answer` to `request` into the body for the client, and append

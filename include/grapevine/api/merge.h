@@ -21,8 +21,8 @@
 
 #include "grapevine/api/sse.h"
 
-/* Limit of answers, in bytes: The answer of a prefill worker, and an event of decode that is merged
- * with it. Beyond: The answer fails. */
+/* Limit of responses, in bytes: The response of a prefill worker, and an event of decode that is
+ * merged with it. Beyond: The response fails. */
 #define GV_MERGE_BYTES_MAX (64u * 1024 * 1024)
 #define GV_MERGE_ITEMS_MAX 4096 /* of a batch */
 

@@ -11,7 +11,7 @@
 #include "grapevine/http/head.h"
 
 /* Limit of models, in bytes with NUL: The `code` and the `param` of a provider's error, as views
- * show them. Beyond: They are cut. */
+ * show them. Beyond: They are truncated. */
 #define GV_PROVIDER_ERROR_WORD_MAX 64
 
 enum gv_provider_error {

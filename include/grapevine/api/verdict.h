@@ -11,8 +11,8 @@
 #include "grapevine/api/cut_reason.h"
 #include "grapevine/api/stream_position.h"
 
-/* Limit of answers, in bytes: The text of an engine's error that is searched for its cause. Beyond:
- * The error is judged by its beginning. */
+/* Limit of responses, in bytes: The text of an engine's error that is searched for its cause.
+ * Beyond: The error is judged by its beginning. */
 #define GV_VERDICT_TEXT_BYTES 2048u
 
 enum gv_verdict_kind {

@@ -11,12 +11,12 @@
 #include "grapevine/routing/admission/queues.h"
 #include "grapevine/routing/tenants/rate_limit.h"
 
-/* Limit of waiting: Items of --objective-class. Beyond: The configuration is refused. */
+/* Limit of queues: Items of --objective-class. Beyond: The configuration is refused. */
 #define GV_TERMS_ITEMS_MAX  1024u
 #define GV_TERMS_WEIGHT_MIN 0.001
-/* Limit of waiting: A weight in --tenant-weight. Beyond: The configuration is refused. */
+/* Limit of queues: A weight in --tenant-weight. Beyond: The configuration is refused. */
 #define GV_TERMS_WEIGHT_MAX 1000.0
-/* Limit of waiting, in seconds: A time in --tenant-max-wait-secs. Beyond: The configuration is
+/* Limit of queues, in seconds: A time in --tenant-max-wait-secs. Beyond: The configuration is
  * refused. */
 #define GV_TERMS_WAIT_MAX_S 604800.0
 

@@ -440,10 +440,10 @@ bool gv_gossip_is_ready(const struct gv_gossip *gossip);
     X(repairs, "repairs started after a digest differed")                                          \
     X(comparisons, "comparisons of the cached prefixes with those of a peer")                      \
     X(operations_mended, "operations received from peers whose cached prefixes differed")          \
-    X(notices_sent, "notices of waiting requests sent")                                            \
-    X(notices_late, "notices of waiting requests dropped: seconds too late")                       \
+    X(notices_sent, "notices of queued requests sent")                                            \
+    X(notices_late, "notices of queued requests dropped: seconds too late")                       \
     X(probes_sent, "SWIM probes sent")                                                             \
-    X(probes_failed, "probes without an answer in time")                                           \
+    X(probes_failed, "probes that timed out")                                           \
     X(suspicions, "members suspected of being dead")                                               \
     X(refutations, "times that this node has refuted a suspicion of itself")                       \
     X(deaths, "members declared dead")                                                             \

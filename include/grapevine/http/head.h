@@ -9,8 +9,8 @@
 
 #include "grapevine/base/slice.h"
 
-/* Limit of answers: Header lines of a worker's answer; also the highest --max-header-count. Beyond:
- * 502 `upstream_bad_response`. */
+/* Limit of responses: Header lines of a worker's response; also the highest --max-header-count.
+ * Beyond: 502 `upstream_bad_response`. */
 #define GV_HEAD_HEADERS_MAX 256
 
 enum gv_method {

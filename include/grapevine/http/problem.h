@@ -47,13 +47,13 @@
       "Correct the body; check the quoting if it comes from a shell.")                             \
     X(BAD_FIELD, 400, "invalid_request_error", "invalid_field",                                    \
       "the body has a value of the wrong type",                                                    \
-      "The body is no JSON object, `model` is no string, or a field for the admin API has a "      \
-      "wrong type or value.",                                                                      \
+      "The body is not a JSON object, `model` is not a string, or a field for the admin API has "  \
+      "a wrong type or value.",                                                                    \
       "Correct the field that the message names.")                                                 \
     X(BAD_VALUE, 400, "invalid_request_error", "unsupported_value",                                \
       "a field of the body has a value that cannot be served",                                     \
-      "A request asks prefill and decode workers for what they cannot do together, such as `n` "   \
-      "above 1 at SGLang; or a form has a field that steers engines.",                             \
+      "A request asks prefill and decode workers for what PD disaggregation does not support, "    \
+      "such as `n` above 1 at SGLang; or a form has a field that steers engines.",                 \
       "Leave out the field that the message names, or split the request.")                         \
     X(MISSING_MODEL, 400, "invalid_request_error", "missing_model", "the body names no model",     \
       "The request names no model, and the workers serve more than one.",                          \
@@ -64,11 +64,11 @@
       "Send the whole conversation. The tool runner of Anthropic's SDKs does so by itself.")       \
     X(BAD_COMPRESSION, 400, "invalid_request_error", "bad_content_encoding",                       \
       "the body is not compressed as its Content-Encoding says",                                   \
-      "A compressed body is cut, damaged, or in another coding than it says.",                     \
+      "A compressed body is truncated, corrupt, or not in the declared encoding.",                 \
       "Correct `Content-Encoding`, or send the body uncompressed.")                                \
     X(UNAUTHORIZED, 401, "authentication_error", "invalid_api_key",                                \
       "no accepted key came as 'Authorization: Bearer KEY' or 'x-api-key: KEY'",                   \
-      "The node asks for an API key, and the request has none or an unknown one.",                 \
+      "The node requires an API key, and the request has none or an unknown one.",                 \
       "Send `Authorization: Bearer KEY` or `x-api-key: KEY`. Check that all nodes have the key.")  \
     X(FORBIDDEN, 403, "permission_error", "forbidden", "this key may not do that",                 \
       "The key's role does not allow the request, a tenant asks for a path that is not open to "   \
@@ -96,7 +96,7 @@
       "table](#codes-of-single-routes).",                                                          \
       "Take the id from `GET /workers`.")                                                          \
     X(BAD_METHOD, 405, "invalid_request_error", "method_not_allowed",                              \
-      "this path does not take this method",                                                       \
+      "this path does not support this method",                                                    \
       "A route of the node exists, but not with this method.",                                     \
       "See [admin-api.md](admin-api.md) for its methods.")                                         \
     X(REQUEST_TIMEOUT, 408, "timeout_error", "request_timeout",                                    \
@@ -105,10 +105,10 @@
       "--client-body-min-rate.",                                                                   \
       "Check that `Content-Length` is not larger than the body, or relax these options.")          \
     X(QUEUE_TIMEOUT, 408, "rate_limit_error", "queue_timeout",                                     \
-      "the request waited too long for its turn; try again later",                                 \
-      "The request has waited --queue-timeout-secs for --max-concurrent-requests or "              \
+      "the request timed out in the queue; try again later",                                       \
+      "The request was queued for --queue-timeout-secs because of --max-concurrent-requests or "   \
       "--rate-limit-tokens-per-second.",                                                           \
-      "Retry after `Retry-After`. If the engines have room, raise these limits.")                  \
+      "Retry after `Retry-After`. If the engines have spare capacity, raise these limits.")        \
     X(WORKER_EXISTS, 409, "invalid_request_error", "WORKER_ALREADY_EXISTS",                        \
       "a worker with this URL exists",                                                             \
       "The URL in `POST /workers` is that of a worker. It is sent in the form of [the last "       \
@@ -119,18 +119,18 @@
       "key is in use, or the ring is full.",                                                       \
       "`vinectl keys list` shows which node lacks which step.")                                    \
     X(ABORTED, 410, "invalid_request_error", "request_aborted",                                    \
-      "an operator has aborted the request while it waited in the router",                         \
-      "`/abort_request` or `/abort_requests` has ended a waiting request whose API has no finish " \
+      "an operator has aborted the request while it was queued in the router",                     \
+      "`/abort_request` or `/abort_requests` has ended a queued request whose API has no finish "  \
       "reason for that.",                                                                          \
-      "Send the request again if its answer is still wanted.")                                     \
+      "Send the request again if its response is still wanted.")                                   \
     X(BODY_TOO_BIG, 413, "invalid_request_error", "payload_too_large",                             \
       "the body is larger than --max-payload-size or the router's memory allows",                  \
       "The body exceeds --max-payload-size, what the node's memory can hold and read, or 8 MiB "   \
-      "on a route that the node answers itself.",                                                  \
+      "on a route that the node serves itself.",                                                   \
       "Send less, or raise that option or the memory.")                                            \
     X(UNPACKED_TOO_BIG, 413, "invalid_request_error", "unpacked_too_large",                        \
-      "the body unpacks to more than --max-unpacked-size or --max-payload-size",                   \
-      "A compressed body unpacks to more than --max-unpacked-size or --max-payload-size.",         \
+      "the body decompresses to more than --max-unpacked-size or --max-payload-size",              \
+      "A compressed body decompresses to more than --max-unpacked-size or --max-payload-size.",    \
       "Send less, or raise these options.")                                                        \
     X(URI_TOO_LONG, 414, "invalid_request_error", "uri_too_long",                                  \
       "the request target is too long",                                                            \
@@ -144,22 +144,23 @@
       "Content-Encoding",                                                                          \
       "The node has to read a body that has a coding other than gzip, deflate or zstd, or "        \
       "several; or a body for the node itself is compressed.",                                     \
-      "Use a coding that `Accept-Encoding` of the answer lists, or none.")                         \
+      "Use a coding that `Accept-Encoding` of the response lists, or none.")                       \
     X(BAD_EXPECT, 417, "invalid_request_error", "expectation_failed",                              \
       "only 100-continue can be expected",                                                         \
       "The header `Expect` has another value than `100-continue`.", "Leave the header out.")       \
     X(WEBSOCKET, 426, "invalid_request_error", "websocket_not_supported",                          \
-      "this router does not speak WebSocket; send the request by plain HTTP, and set 'stream' to " \
-      "get server-sent events",                                                                    \
+      "this router does not support WebSocket; send the request by plain HTTP, and set 'stream' "  \
+      "to get server-sent events",                                                                 \
       "A `GET` has `Upgrade: websocket`.",                                                         \
       "Use plain HTTP with `stream`. Codex does so by itself after this status.")                  \
     X(TOO_MANY, 429, "rate_limit_error", "too_many_requests",                                      \
       "too many requests; try again later",                                                        \
       "The node is at --max-concurrent-requests or --rate-limit-tokens-per-second, and its queue " \
       "of --queue-size is full.",                                                                  \
-      "Retry after `Retry-After`. If the engines have room, raise these limits.")                  \
+      "Retry after `Retry-After`. If the engines have spare capacity, raise these limits.")        \
     X(TENANT_LIMIT, 429, "rate_limit_error", "tenant_rate_limited",                                \
-      "the tenant has reached a limit of requests or tokens; Retry-After says when to try again",  \
+      "the tenant has reached a rate limit of requests or tokens; Retry-After says when to try "   \
+      "again",                                                                                     \
       "The tenant has used up its requests or tokens, counted over all nodes.",                    \
       "Retry after `Retry-After`, or raise the tenant's limit. `vinectl tenants` shows the "       \
       "usage.")                                                                                    \
@@ -169,10 +170,10 @@
       "has no other model.",                                                                       \
       "Retry after `Retry-After`, or raise the limit. `vinectl tenants` shows what is left.")      \
     X(WAIT_LIMIT, 429, "rate_limit_error", "max_wait_exceeded",                                    \
-      "no worker had room for this request within the time that it may wait",                      \
-      "The engines stayed full for as long as --max-wait-secs, --tenant-max-wait-secs or the "     \
-      "header `x-llm-d-inference-ttl` lets the request wait.",                                     \
-      "Retry after `Retry-After`. Add engines, or allow a longer wait.")                           \
+      "no worker had capacity for this request within its maximum queue time",                     \
+      "Admission control has queued the request for as long as --max-wait-secs, "                  \
+      "--tenant-max-wait-secs or the header `x-llm-d-inference-ttl` allows.",                      \
+      "Retry after `Retry-After`. Add engines, or allow a longer queue time.")                     \
     X(HEAD_TOO_BIG, 431, "invalid_request_error", "header_too_large",                              \
       "the request head is too large",                                                             \
       "The request exceeds --max-head-bytes, --max-header-count or --max-trailer-bytes.",          \
@@ -193,16 +194,16 @@
       "Retry. `vinectl workers` and the log event `exchange.leg_failed` show the worker and the "  \
       "cause.")                                                                                    \
     X(UPSTREAM_CLOSED, 502, "server_error", "upstream_closed",                                     \
-      "the worker closed the connection before it answered",                                       \
-      "In the last attempt, the engine closed the connection or shut down before its answer.",     \
+      "the worker closed the connection before it responded",                                      \
+      "In the last attempt, the engine closed the connection or shut down before its response.",   \
       "Retry, and look for a crash in the engine's log.")                                          \
     X(UPSTREAM_BAD, 502, "server_error", "upstream_bad_response",                                  \
-      "the worker's answer is not valid HTTP/1.1",                                                 \
-      "The worker's answer is not valid HTTP, or exceeds [a limit](limits.md#answers).",           \
+      "the worker's response is not valid HTTP/1.1",                                               \
+      "The worker's response is not valid HTTP, or exceeds [a limit](limits.md#responses).",       \
       "Check that the worker's URL has the right port and scheme.")                                \
     X(PROVIDER_PAUSED, 429, "rate_limit_error", "provider_throttled",                              \
       "the provider of this model takes no requests for now",                                      \
-      "The provider has answered an earlier request with a rate limit or an overload.",            \
+      "The provider has responded to an earlier request with a rate limit or overload error.",     \
       "Retry after `Retry-After`. Raise the limit at the provider, or add a --model-fallback.")    \
     X(PROVIDER_REFUSED, 502, "server_error", "provider_refused",                                   \
       "the provider of this model does not serve the router's account",                            \
@@ -210,19 +211,20 @@
       "used up.",                                                                                  \
       "Check --provider-api-key-file, --provider-model and the account's credit.")                 \
     X(UPSTREAM_KEY, 502, "server_error", "upstream_key_refused",                                   \
-      "the worker does not take the router's API key",                                             \
-      "In the last attempt, the engine answered 401 or 403 to a key that the client did not "      \
+      "the worker rejects the router's API key",                                                   \
+      "In the last attempt, the engine returned 401 or 403 for a key that the client did not "     \
       "choose.",                                                                                   \
       "Retry. Give the node the engine's key, with --worker-api-key-file or in POST /workers.")    \
     X(PREFILL_FAILED, 502, "server_error", "prefill_failed", "the prefill worker failed",          \
-      "The prefill worker of a pair has failed in the last attempt.",                              \
+      "With PD disaggregation, the prefill worker has failed in the last attempt.",                \
       "Retry. Look for `exchange.leg_failed` and `pair.blamed` in the log.")                       \
-    X(NO_MODELS, 503, "server_error", "no_models_available", "no worker has told its model yet",   \
-      "The list of models is asked for before any worker has told its models.",                    \
+    X(NO_MODELS, 503, "server_error", "no_models_available",                                       \
+      "no worker has reported its model yet",                                                      \
+      "The list of models is requested before any worker has reported its models.",                \
       "Wait until a worker is ready; `vinectl workers` says why none is.")                         \
     X(NO_WORKERS, 503, "server_error", "no_workers", "no worker is ready",                         \
-      "A question that the node passes on to an engine, such as `/get_model_info`, finds no "      \
-      "ready worker.",                                                                             \
+      "A request that the node forwards to an engine, such as `/get_model_info`, finds no ready "  \
+      "worker.",                                                                                   \
       "Add a worker, or see in `vinectl workers` why none is ready.")                              \
     X(NO_AVAILABLE, 503, "server_error", "no_available_workers",                                   \
       "no worker of this pool and model is available now",                                         \
@@ -238,25 +240,25 @@
       "`X-SMG-Target-Worker` names a worker that is unknown or may not take the request.",         \
       "Name an available worker of the model, or leave the header out.")                           \
     X(DRAINING, 503, "server_error", "draining", "this router is shutting down; try another",      \
-      "A request for the admin API or for all workers reaches a node that is about to end.",       \
+      "A request for the admin API or for all workers reaches a node that is shutting down.",      \
       "Ask another node.")                                                                         \
     X(STARTING, 503, "server_error", "starting",                                                   \
       "this router has just started and does not know enough yet; try another",                    \
       "The request could not wait until the node had learnt the cluster's state and checked its "  \
       "workers.",                                                                                  \
-      "Retry after `Retry-After`. Let the load balancer ask `/readiness`.")                        \
+      "Retry after `Retry-After`. Use `/readiness` as the load balancer's health check.")          \
     X(OVERLOADED, 503, "server_error", "overloaded",                                               \
       "a limit of this router is reached; try again later",                                        \
       "The node is at --max-connections or --max-buffer-memory, has run out of memory, or has "    \
       "too many admin requests waiting.",                                                          \
       "Retry at another node. Raise these options, or add nodes.")                                 \
     X(UPSTREAM_TIMEOUT, 504, "server_error", "upstream_timeout",                                   \
-      "the worker did not answer in time",                                                         \
-      "The worker has not answered within --request-timeout-secs or --first-byte-timeout-secs, "   \
+      "the worker did not respond in time",                                                        \
+      "The worker has not responded within --request-timeout-secs or --first-byte-timeout-secs, "  \
       "or has fallen silent, and no other one could take over.",                                   \
       "Retry, or raise these options. `vinectl top` shows whether the engines are overloaded.")    \
     X(BAD_VERSION, 505, "invalid_request_error", "bad_http_version",                               \
-      "only HTTP/1.0 and HTTP/1.1 are spoken here",                                                \
+      "only HTTP/1.0 and HTTP/1.1 are supported",                                                  \
       "The request line names another version than HTTP/1.0 or HTTP/1.1.",                         \
       "Use HTTP/1.1, or HTTP/2 by ALPN or prior knowledge.")
 

@@ -11,7 +11,7 @@
 
 #include "grapevine/base/buf.h"
 
-/* Limit of waiting: Aborts that a node remembers. A waiting request reads them ten times a second.
+/* Limit of queues: Aborts that a node remembers. A queued request reads them ten times a second.
  * Beyond: The oldest is forgotten, and a request that has not read it is served. */
 #define GV_ABORT_LOG_ENTRIES_MAX 4096u
 

@@ -15,12 +15,12 @@
 #include "grapevine/http/head.h"
 #include "grapevine/http/problem.h"
 
-/* Limit of requests, in bytes: The body of a request that the node answers itself. Beyond: 413.
- * Such a body may not be compressed either (415). */
+/* Limit of requests, in bytes: The body of a request that the node serves itself. Beyond: 413. Such
+ * a body may not be compressed either (415). */
 #define GV_LOCAL_BODY_MAX    (8u * 1024 * 1024)
 #define GV_LOCAL_ROUTE_BYTES 1024 /* longer paths have no route */
 #define GV_LOCAL_HEADERS_MAX 8    /* additional header fields of an answer */
-/* Limit of administration: Unanswered admin requests of one thread for clients. Beyond: 503
+/* Limit of administration: Pending admin requests of one thread for clients. Beyond: 503
  * `overloaded`. */
 #define GV_LOCAL_CALLS_MAX 1024
 

@@ -68,11 +68,11 @@
 
 #define GV_LEG_PREFILL 0 /* with two legs */
 #define GV_LEG_DECODE  1
-/* Limit of answers, in ms: The wait for the text of an engine's error. Beyond: The error is
+/* Limit of responses, in ms: The wait for the text of an engine's error. Beyond: The error is
  * judged by what has come. */
 #define GV_RETRY_BUFFER_MS 250
-/* Limit of answers: Workers at which one request may break without progress. Beyond: It is not
- * tried again, since it may be what kills engines. A stream is cut with the reason `repeated`. */
+/* Limit of responses: Workers at which one request may fail without progress. Beyond: It is not
+ * retried, since it may be what kills engines. A stream is truncated with the reason `repeated`. */
 #define GV_RETRY_CRASHES_MAX 3
 
 enum gv_retry_state {

@@ -17,8 +17,8 @@
 #include "grapevine/upstream/cause.h"
 #include "grapevine/upstream/endpoint.h"
 
-/* Limit of workers, in bytes: An engine's answer to a health check or a poll. Beyond: The worker is
- * used without these facts; the log has `worker.beyond_limit`. */
+/* Limit of workers, in bytes: An engine's response to a health check or a poll. Beyond: The worker
+ * is used without these facts; the log has `worker.beyond_limit`. */
 #define GV_HTTP_CALL_BODY_MAX   (16u * 1024 * 1024)
 #define GV_HTTP_CALL_NO_TIMEOUT (UINT64_MAX / 2)
 

@@ -105,7 +105,7 @@ static void add_error(const struct gv_fan_out *fan_out, const char *message, jso
     (void)snprintf(text, sizeof text, "%s; the first that did not: worker %s, %s", message,
                    failed->worker->id, what);
     /* Error workers_failed (502, or the workers'): A request for all workers has failed at some.
-     * The body has OpenAI's form, and lists each worker's answer. Remedy: Mend these workers, and
+     * The body has OpenAI's form, and lists each worker's response. Remedy: Fix these workers, and
      * repeat the request. */
     json_object_set_new(json, "error",
                         json_pack("{s:s, s:s, s:s, s:n}", "message", text, "type", "server_error",

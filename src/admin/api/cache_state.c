@@ -58,17 +58,17 @@ static void set_reason(json_t *json, const struct gv_load_belief *belief, bool i
         source = "events";
         reason = "the engine's KV cache events say what it holds";
     } else if (belief->is_uncached) {
-        reason = "no answer has cached tokens, though prompts were sent again";
+        reason = "no response has cached tokens, though prompts were sent again";
     } else if (belief->is_unsized && belief->trust_permille != GV_TRUST_FULL) {
-        reason = "the engine reports no capacity; answers show how much it holds";
+        reason = "the engine reports no capacity; responses show how much it holds";
     } else if (belief->is_unsized) {
         source = "told";
         reason =
-            "the engine reports no capacity, and answers show none yet; --max-tree-size applies";
+            "the engine reports no capacity, and responses show none yet; --max-tree-size applies";
     } else if (belief->trust_permille < GV_TRUST_FULL) {
-        reason = "answers have fewer cached tokens than the reported capacity has room for";
+        reason = "responses have fewer cached tokens than the reported capacity has room for";
     } else if (belief->trust_permille > GV_TRUST_FULL) {
-        reason = "answers have more cached tokens than the reported capacity has room for";
+        reason = "responses have more cached tokens than the reported capacity has room for";
     } else {
         source = "told";
         reason = "nothing contradicts what the engine reports";

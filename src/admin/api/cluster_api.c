@@ -284,7 +284,7 @@ void gv_cluster_api_forget(const struct gv_admin_parts *parts,
     const char *name = json_string_value(gv_json_input_find(body, "name"));
     if (name == NULL) {
         gv_response_problem(response, GV_PROBLEM_BAD_FIELD,
-                            "the body must be an object with the text 'name'");
+                            "the body must be an object with the string 'name'");
     } else if (gv_mesh_view_get(parts->mesh, &view) != GV_OK) {
         gv_response_problem(response, GV_PROBLEM_INTERNAL, "out of memory");
     } else {

@@ -49,7 +49,7 @@ static void finish(struct gv_fan_out *fan_out, struct gv_response *response)
     if (err == GV_OK && good_count == 0) {
         err = gv_buf_append_text(&response->body, fan_out->reply_count == 0
                                                       ? "No available workers"
-                                                      : "No worker has answered GET /metrics");
+                                                      : "No worker has responded to GET /metrics");
         response->status = 500;
     }
     if (err != GV_OK) {

@@ -36,7 +36,7 @@ static json_t *why_json(const struct gv_explain_leg *leg, const struct gv_passed
                             (unsigned)worker->context_tokens,
                             (unsigned long long)leg->context_tokens);
     case GV_PASS_PARTNER:
-        return json_string("handovers between it and engines like the pair's other worker fail");
+        return json_string("KV transfers between it and engines like the pair's other worker fail");
     case GV_PASS_HOLDER:
         return json_string("another engine has the stored response");
     }

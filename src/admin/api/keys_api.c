@@ -53,7 +53,7 @@ static bool read_member(const struct gv_admin_parts *parts, const struct gv_admi
     bool fits = json_is_string(given) && gv_slice_copy_text(gv_json_input_text(given), value, size);
     if (!fits) {
         gv_response_problem(response, GV_PROBLEM_BAD_FIELD,
-                            "the body must be an object with the text '%s'", name);
+                            "the body must be an object with the string '%s'", name);
     }
     json_decref(body);
     return fits;

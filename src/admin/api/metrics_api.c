@@ -25,7 +25,7 @@
 
 #include <string.h>
 
-GV_METRIC(info, GAUGE, "gv_info", "Always 1; its labels tell the version.",
+GV_METRIC(info, GAUGE, "gv_info", "Always 1; its labels give the version.",
           .labels = {"version", "node", "cluster"});
 GV_METRIC(worker_wait, GAUGE, "gv_worker_wait_limit_seconds", "The value of --worker-wait-secs.",
           .remark = "Above 0, models may idle without a worker, and the alerts allow for that.");
@@ -46,18 +46,19 @@ GV_METRIC(worker_requests, GAUGE, "gv_worker_requests_active",
           "Requests in flight at a worker, from this node or from the whole cluster.",
           .labels = {"worker", "scope"}, .remark = "`scope` is `node` or `cluster`.");
 GV_METRIC(engine_requests, GAUGE, "gv_engine_requests",
-          "Requests that an engine reported when it was asked last: running, waiting, foreign (no "
-          "node of this cluster had sent them).",
+          "Requests that an engine reported in the last poll: running, waiting, foreign (no node "
+          "of this cluster had sent them).",
           .labels = {"worker", "what"});
 GV_METRIC(engine_usage, GAUGE, "gv_engine_token_usage",
-          "Share of its KV tokens in use that an engine reported when it was asked last.",
+          "KV cache utilization that an engine reported in the last poll, from 0 to 1.",
           .labels = {"worker"});
 GV_METRIC(engine_age, GAUGE, "gv_engine_report_age_seconds",
-          "How long ago an engine was asked for its load.", .labels = {"worker"});
+          "Time since the last poll of an engine's load.", .labels = {"worker"});
 GV_METRIC(worker_breaker, GAUGE, "gv_worker_breaker_state",
-          "This node's breaker of the worker: 0 closed, 1 trial, 2 open.", .labels = {"worker"});
+          "This node's circuit breaker of the worker: 0 closed, 1 half-open (trial), 2 open.",
+          .labels = {"worker"});
 GV_METRIC(worker_trust, GAUGE, "gv_worker_capacity_trust",
-          "Share of its capacity that a worker's engine is believed to hold, as its reports of "
+          "Share of its capacity that a worker's engine is estimated to hold, as its reports of "
           "cached tokens suggest.",
           .labels = {"worker"});
 GV_METRIC(worker_caching, GAUGE, "gv_worker_prefix_caching",
@@ -66,12 +67,14 @@ GV_METRIC(worker_caching, GAUGE, "gv_worker_prefix_caching",
 GV_METRIC(worker_slowness, GAUGE, "gv_worker_slowness_ratio",
           "A worker's time per token over that of its model's workers; 1: no clear difference.",
           .labels = {"worker"}, .remark = "Above 1, the worker gets fewer requests.");
-GV_METRIC(worker_prefill, GAUGE, "gv_worker_prefill_bytes_per_second",
-          "Bytes of prompt that a worker's engine computes in a second, as all nodes saw it.",
-          .labels = {"worker"});
-GV_METRIC(worker_assumed, GAUGE, "gv_worker_prefill_speed_assumed",
-          "1: no answer has shown the prefill speed of a worker's model yet, so a default is used.",
-          .labels = {"worker"});
+GV_METRIC(
+    worker_prefill, GAUGE, "gv_worker_prefill_bytes_per_second",
+    "Prefill throughput of a worker's engine in prompt bytes per second, as all nodes measured it.",
+    .labels = {"worker"});
+GV_METRIC(
+    worker_assumed, GAUGE, "gv_worker_prefill_speed_assumed",
+    "1: no response has shown the prefill speed of a worker's model yet, so a default is used.",
+    .labels = {"worker"});
 GV_METRIC(tree_blocks, GAUGE, "gv_trie_blocks", "Prompt blocks held, by key.", .labels = {"key"});
 GV_METRIC(tree_entries, GAUGE, "gv_trie_entries", "Live pairs of block and worker, by key.",
           .labels = {"key"});
@@ -79,7 +82,7 @@ GV_METRIC(
     tries_bytes, GAUGE, "gv_trie_memory_bytes", "Memory of all tries.",
     .remark = "The tries are the node's index of cached prefixes; --trie-memory-bytes caps them.");
 GV_METRIC(tries_evictions, COUNTER, "gv_trie_evictions_total",
-          "Times that the oldest prefixes of a worker were forgotten.",
+          "Times that the oldest prefixes of a worker were evicted from the tries.",
           .remark = "That happens when its cache is full, or the tries reach --trie-memory-bytes.");
 GV_METRIC(tries_refused, COUNTER, "gv_trie_refused_total",
           "Operations refused by a limit or for their stamp.",
@@ -87,13 +90,13 @@ GV_METRIC(tries_refused, COUNTER, "gv_trie_refused_total",
                     "its time. Look at --trie-memory-bytes and at the nodes' clocks.");
 GV_METRIC(proxy_now, GAUGE, "gv_proxy_active",
           "Clients, exchanges and idle worker connections now.", .labels = {"what"},
-          .remark = "An exchange is a request under way.");
+          .remark = "An exchange is a request in flight.");
 GV_METRIC(panic_on, GAUGE, "gv_panic_active",
-          "1: breakers and probes leave no worker for some requests, which are tried all the same, "
-          "at a bounded rate.",
+          "1 in panic mode: circuit breakers and health checks leave no worker for some requests, "
+          "which are sent anyway, at a bounded rate.",
           .remark = "Panic means that every worker of a model looks broken.");
 GV_METRIC(panic_requests, COUNTER, "gv_panic_requests_total",
-          "Requests for which no worker was fit: tried on one that was not, or refused.",
+          "Requests that found no healthy worker: sent to an unhealthy one, or refused.",
           .labels = {"result"}, .remark = "`result` is `tried` or `refused`.");
 GV_METRIC(lines_lost, COUNTER, "gv_log_lines_lost_total",
           "Lines that were dropped because their file took them too slowly or not at all: of the "

@@ -108,7 +108,7 @@ void gv_models_api_edit(const struct gv_admin_parts *parts, const struct gv_admi
     enum gv_err err = gv_mesh_edit_rule(parts->mesh, edit, &version_ms, why);
     if (err == GV_EINVAL) {
         /* Error rule_refused: A rule for a model name is not valid: it has an unknown target, makes
-         * a circle, or exceeds a limit. Remedy: Correct what the message names. */
+         * a cycle, or exceeds a limit. Remedy: Correct what the message names. */
         gv_response_error(response, 400, "rule_refused", "%s", why);
     } else if (err != GV_OK) {
         gv_response_problem(response, GV_PROBLEM_INTERNAL, "%s", why);

@@ -27,16 +27,18 @@ static struct state state_of(const struct gv_proxy_shared *shared,
     }
     if (model->provider->is_peer && gv_activity_is_silent(shared->activity, index)) {
         return (struct state){"silent",
-                              "the cluster does not answer; see provider.silent in the log"};
+                              "the cluster does not respond; see provider.silent in the log"};
     }
     if (pause == GV_PAUSE_NONE &&
         !gv_breakers_can_admit(shared->breakers, index, gv_clock_us() / 1000)) {
-        return (struct state){"failing", "its breaker is open; see exchange.leg_failed in the log"};
+        return (struct state){"failing",
+                              "its circuit breaker is open; see exchange.leg_failed in the log"};
     }
     if (pause == GV_PAUSE_NONE &&
         gv_provider_condition(model, 0).wait_ms == GV_PROVIDER_PAUSE_MAX_MS) {
-        return (struct state){"failing", "the cluster has no ready engine for this model, or an "
-                                         "hour's wait; check the name in --provider-model"};
+        return (struct state){"failing",
+                              "the cluster has no ready engine for this model, or a queue time of "
+                              "an hour; check the name in --provider-model"};
     }
     struct gv_provider_rejections rejections = gv_provider_rejections(model, gv_clock_wall_ms());
     if (pause == GV_PAUSE_NONE && gv_provider_rejects_most(&rejections)) {

@@ -24,12 +24,11 @@ static const struct {
     const char *note;
 } states[STATE_COUNT] = {
     [STATE_ON] = {"on", ""},
-    [STATE_OFF] = {"off", "Admission is off (--admission): no request waits for room."},
-    [STATE_SUSPENDED] = {"suspended", "Admission is suspended while a node of version 0.2.0 or "
-                                      "older is a member: no request waits for room."},
+    [STATE_OFF] = {"off", "Admission control is off (--admission): no request is queued."},
+    [STATE_SUSPENDED] = {"suspended", "Admission control is suspended while a node of version "
+                                      "0.2.0 or older is a member: no request is queued."},
     [STATE_UNSIZED] =
-        {"unsized",
-         "No worker has a prefix cache of a known size: waits for memory follow an assumed one."},
+        {"unsized", "No worker has a prefix cache of a known size: admission control assumes one."},
 };
 
 struct admission {
@@ -62,10 +61,9 @@ static struct admission admission_of(const struct gv_proxy_shared *shared)
 static json_t *note_json(struct admission admission)
 {
     if (admission.state == STATE_ON && admission.unsized_count > 0) {
-        return json_sprintf(
-            "Waits for memory follow an assumed size at %u of %u workers: they have no prefix "
-            "cache of a known size.",
-            admission.unsized_count, admission.ready_count);
+        return json_sprintf("Admission control assumes a size at %u of %u workers: they have no "
+                            "prefix cache of a known size.",
+                            admission.unsized_count, admission.ready_count);
     }
     return json_string(states[admission.state].note);
 }
@@ -226,28 +224,30 @@ void gv_queue_state_get(const struct gv_admin_parts *parts, const struct gv_admi
 /* ---- metrics ---- */
 
 GV_METRIC(state_family, GAUGE, "gv_queue_state",
-          "1 for the state of admission by working set: on, off, suspended for an old node, or "
-          "unsized while no cache has a known size.",
+          "1 for the state of admission control: on, off, suspended for an old node, or unsized "
+          "while no cache has a known size.",
           .labels = {"state"},
           .remark = "`off` means `--admission off`. While it is `suspended`, a node of version "
-                    "0.2.0 or older has been a member for 5 s, and nothing waits. While it is "
-                    "`unsized`, waits for memory follow an assumed size.");
+                    "0.2.0 or older has been a member for 5 s, and nothing is queued. While it is "
+                    "`unsized`, admission control assumes a size.");
 GV_METRIC(waiting_family, GAUGE, "gv_queue_waiting",
-          "Requests that wait for room at a worker, at this node or in the whole cluster.",
+          "Requests queued by admission control, at this node or in the whole cluster.",
           .labels = {"key", "class", "scope"},
           .remark =
               "`scope` is `node` or `cluster`; the counts of other nodes are up to 250 ms old. A "
-              "key has series from its first waiting request until a minute after the last.");
+              "key has series from its first queued request until a minute after the last.");
 GV_METRIC(longest_family, GAUGE, "gv_queue_longest_wait_seconds",
-          "For how long the oldest request has waited, at this node or in the whole cluster.",
+          "Queue time of the oldest queued request, at this node or in the whole cluster.",
           .labels = {"key", "scope"});
 GV_METRIC(
     reason_family, GAUGE, "gv_queue_reason",
-    "1 for what the first request of the whole cluster waits for.", .labels = {"key", "reason"},
+    "1 for the reason for which the first request in the cluster's queue is held.",
+    .labels = {"key", "reason"},
     .remark = "`reason` is `memory`, `prefill`, `slots` or `turn`, as in `gv_queue_holds_total`.");
 GV_METRIC(
     working_set_family, GAUGE, "gv_worker_working_set_ratio",
-    "What runs at a worker or has ended within its horizon, as a share of its cache.",
+    "Working set of a worker (what runs there or has ended within its horizon), as a share of its "
+    "cache.",
     .labels = {"worker"},
     .remark =
         "Suspended sessions do not count. It is absent while the size of the cache is unknown.");

@@ -60,7 +60,7 @@ void gv_rollouts_api_abort_here(const struct gv_admin_parts *parts,
         gv_response_json(response, 200, json_pack("{s:s}", "node", parts->shared->node_name));
     } else if (err == GV_EINVAL) {
         gv_response_problem(response, GV_PROBLEM_BAD_FIELD,
-                            "'rid' must be a text, and 'models' a list of names; neither may be "
+                            "'rid' must be a string, and 'models' a list of names; neither may be "
                             "empty, but both may be left out");
     } else {
         gv_response_problem(response, GV_PROBLEM_INTERNAL, "out of memory");
@@ -231,7 +231,7 @@ void gv_rollouts_api_finish_session_here(const struct gv_admin_parts *parts,
         (void)release(parts, json_string_value(id));
         gv_response_json(response, 200, describe_release(parts, json_string_value(id)));
     } else if (body != NULL) {
-        gv_response_problem(response, GV_PROBLEM_BAD_FIELD, "'session_id' must be a text");
+        gv_response_problem(response, GV_PROBLEM_BAD_FIELD, "'session_id' must be a string");
     }
     json_decref(body);
 }
@@ -246,7 +246,7 @@ struct gv_fan_out *gv_rollouts_api_finish_session(const struct gv_admin_parts *p
         /* Error invalid_session_id: `/finish_session` has no `session_id`, or one that is too long
          * or not UTF-8. Remedy: Give the routing key of the session in the query. */
         gv_response_error(response, 400, "invalid_session_id",
-                          "the query needs session_id, a text of up to %d bytes",
+                          "the query needs session_id, a string of up to %d bytes",
                           SESSION_ID_BYTES - 1);
         return NULL;
     }

@@ -13,7 +13,8 @@
 #define PAUSE_MAX_MS 1500u
 
 GV_METRIC(needed_family, GAUGE, "gv_model_engines_needed",
-          "Engines that the demand of the whole cluster needs at the target utilization.",
+          "Autoscaling signal: engines that the demand of the whole cluster needs at the target "
+          "utilization.",
           .labels = {"pool", "model"},
           .remark =
               "It is the largest part of `gv_model_demand_engines`, rounded up; 0 without "

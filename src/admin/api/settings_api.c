@@ -124,7 +124,7 @@ static bool read_value(const struct gv_admin_request *request, char *value, size
     json_decref(body);
     if (!fits) {
         gv_response_problem(response, GV_PROBLEM_BAD_FIELD,
-                            "the body must be an object with a 'value', a text or a number");
+                            "the body must be an object with a 'value', a string or a number");
     }
     return fits;
 }

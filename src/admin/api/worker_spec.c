@@ -163,14 +163,14 @@ static const char *read_api_key(const json_t *spec, struct gv_worker *worker)
         return NULL;
     }
     if (!json_is_string(value) || json_string_length(value) >= sizeof worker->api_key) {
-        return "field 'api_key' must be a text of at most 255 bytes; --worker-api-key may be "
+        return "field 'api_key' must be a string of at most 255 bytes; --worker-api-key may be "
                "longer";
     }
     struct gv_slice key = gv_slice_text(json_string_value(value));
     for (size_t i = 0; i < key.len; i++) {
         if (key.data[i] <= ' ' || key.data[i] >= 0x7f) {
-            return "field 'api_key' has a byte that cannot stand in a header, such as a line end; "
-                   "allowed is printable ASCII without spaces";
+            return "field 'api_key' has a byte that is invalid in a header, such as a newline; "
+                   "only printable ASCII without spaces is allowed";
         }
     }
     if (gv_key_is_quoted(key) || gv_key_is_unfilled(key)) {
@@ -201,7 +201,7 @@ static const char *read_numbers(const json_t *spec, struct gv_worker *worker)
 /* Labels are merged with those that the worker has; null removes one. */
 static const char *read_labels(const json_t *spec, struct gv_worker *worker)
 {
-    static const char wrong[] = "field 'labels' must be an object of texts, 511 bytes in all";
+    static const char wrong[] = "field 'labels' must be an object of strings, 511 bytes in all";
     json_t *given = gv_json_input_find(spec, "labels");
     if (given == NULL) {
         return NULL;

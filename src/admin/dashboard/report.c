@@ -98,7 +98,7 @@ static json_t *alarms_json(const struct gv_admin_parts *parts, json_t *findings,
     struct gv_mesh_view view;
     if (parts->shared->panic != NULL && gv_panic_stats(parts->shared->panic, now_ms).is_on) {
         add_alarm(alarms, "critical",
-                  "no worker is fit for some requests, so unfit ones are tried");
+                  "some requests find no healthy worker, so unhealthy ones are tried");
     }
     if (gauge("gv_tls_files_bad") > 0) {
         add_alarm(alarms, "warning", "renewed certificate files cannot be used; the log says why");

@@ -142,7 +142,7 @@ void gv_saturation_step(struct gv_saturation *state, const struct gv_pressure *p
 
 static const char *summary_of(const struct gv_saturation *state)
 {
-    static const char *const summaries[] = {"", "requests queue up", "KV memory is full",
+    static const char *const summaries[] = {"", "requests queue up", "KV cache is full",
                                             "prompts miss the cache", "a worker is slow"};
     return state->cause == GV_SATURATION_KV_MEMORY && !is_kv_full(&state->evidence)
                ? "more sessions than the caches hold"
@@ -163,11 +163,11 @@ static void describe_cause(const struct gv_saturation *state, char *text, size_t
     } else if (state->cause == GV_SATURATION_QUEUE) {
         (void)snprintf(text, size, "Requests queue");
     } else if (is_kv_full(seen)) {
-        (void)snprintf(text, size, "KV memory is %.0f%% full", 100 * kv_usage_of(seen));
+        (void)snprintf(text, size, "KV cache is %.0f%% full", 100 * kv_usage_of(seen));
     } else {
         (void)snprintf(text, size,
-                       "Sessions keep their prompts cached between turns, which \"KV in use\" does "
-                       "not count, and new ones would evict them");
+                       "Sessions keep their prompts cached between turns, which \"KV cache usage\" "
+                       "does not count, and new ones would evict them");
     }
 }
 

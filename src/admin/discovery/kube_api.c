@@ -13,7 +13,7 @@
 #define SERVICE_ACCOUNT   "/var/run/secrets/kubernetes.io/serviceaccount/"
 #define TOKEN_BYTES_MAX   (16u * 1024)
 #define REFUSAL_BYTES_MAX 4096u
-#define NOT_THE_API       "the answer is not one of the Kubernetes API"
+#define NOT_THE_API       "the response is not from the Kubernetes API"
 
 struct gv_kube_api {
     struct gv_tls *tls;            /* owned; NULL: plain HTTP */

@@ -85,14 +85,14 @@ static void back_off(struct watch *watch, uint32_t retry_after_s)
 static void fail(struct watch *watch, struct gv_kube_status failure)
 {
     uint16_t status = failure.code;
-    const char *advice = "the known pods stay in use, and the request is repeated";
+    const char *advice = "the known pods stay in use, and the request is retried";
     if (status == 401) {
         advice = "check the token of the service account, or --kubernetes-token-path";
     } else if (status == 403) {
         advice = "let the service account list and watch pods; without "
                  "--service-discovery-namespace that takes a ClusterRole";
     }
-    /* Event: A list or watch of pods has failed, and is tried again. The known pods stay. */
+    /* Event: A list or watch of pods has failed, and is retried. The known pods stay. */
     gv_log(GV_LOG_WARN, "kubernetes.failed",
            GV_STR("api", gv_kube_api_url(watch->kubernetes->options.api)),
            GV_STR("role", role_name(watch)), GV_UINT("status", status),
@@ -124,7 +124,7 @@ static void relist(struct watch *watch, enum gv_err err)
     if (err == GV_EFULL || err == GV_ETOOBIG) {
         why = "more than 16384 pods match, or a page of them is larger than 32 MiB";
     } else if (err == GV_EPROTO) {
-        why = "the answer is neither a list of pods nor a change of one";
+        why = "the response is neither a list of pods nor a change of one";
     }
     fail(watch, gv_kube_status_of(200, why));
 }
@@ -192,7 +192,7 @@ static void on_time(void *owner)
     const struct gv_kubernetes_options *options = &watch->kubernetes->options;
     if (watch->call.http != NULL) {
         gv_pod_cache_relist(&watch->cache);
-        fail(watch, gv_kube_status_of(0, "the answer did not end within --kubernetes-watch-secs "
+        fail(watch, gv_kube_status_of(0, "the response did not end within --kubernetes-watch-secs "
                                          "and --connect-timeout-secs"));
         return;
     }

@@ -147,10 +147,10 @@ void gv_exam_describe(const struct gv_exam_leg *leg, const struct gv_http_call_r
 {
     char message[MESSAGE_BYTES] = "";
     if (response->cause == GV_CAUSE_TIMEOUT) {
-        (void)snprintf(detail, GV_EXAM_DETAIL_BYTES, "%s: no answer within %.3g s", leg->path,
+        (void)snprintf(detail, GV_EXAM_DETAIL_BYTES, "%s: no response within %.3g s", leg->path,
                        (double)leg->exam->shared->answer_ms / 1000);
     } else if (response->cause != GV_CAUSE_NONE || response->is_truncated) {
-        (void)snprintf(detail, GV_EXAM_DETAIL_BYTES, "%s: no usable answer (%s)", leg->path,
+        (void)snprintf(detail, GV_EXAM_DETAIL_BYTES, "%s: no usable response (%s)", leg->path,
                        response->is_truncated ? "too long" : gv_cause_name(response->cause));
     } else {
         /* The refusal of a key may quote the key. */

@@ -240,8 +240,8 @@ static void on_decoded(struct gv_exam *exam, const struct gv_http_call_response 
     } else {
         if (decode == &exam->own) {
             gv_exam_report(exam, GV_FINDING_UNCERTAIN, NULL,
-                           "without cached tokens in its answers, a handover through the store "
-                           "cannot be seen");
+                           "without cached tokens in its responses, a KV transfer through the "
+                           "store cannot be seen");
         }
         exam->generation.on_done(exam);
     }
@@ -282,7 +282,7 @@ static void on_prefilled(struct gv_exam *exam, const struct gv_http_call_respons
     bool hands_over = gv_pair_hands_over(response->body);
     if (!hands_over && !gv_pair_is_unfinished(response->body)) {
         gv_exam_report(exam, GV_FINDING_UNCERTAIN, NULL,
-                       "the answer ended with its first token, so there was nothing to hand over");
+                       "the response ended with its first token, so there was nothing to transfer");
         exam->generation.on_done(exam);
     } else if (has_protocol(exam, "vllm-mooncake")) {
         struct gv_worker *service = &exam->generation.service;
@@ -292,7 +292,7 @@ static void on_prefilled(struct gv_exam *exam, const struct gv_http_call_respons
         gv_exam_set_worker(&exam->service, service);
         gv_exam_send(&exam->service, GV_MOONCAKE_QUERY_PATH, gv_slice_of(NULL, 0), on_engine_ids);
     } else if (!hands_over && has_protocol(exam, "vllm")) {
-        fail_pair(prefill, GV_FINDING_NO_HANDOVER, "its answer has no kv_transfer_params");
+        fail_pair(prefill, GV_FINDING_NO_HANDOVER, "its response has no kv_transfer_params");
     } else {
         send_decode(exam, response->body);
     }

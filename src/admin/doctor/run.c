@@ -10,15 +10,14 @@
 #include "admin/fan_out.h"
 #include "admin/json_input.h"
 
-/* Limit of administration: Engines that `vinectl doctor` tries at the same time. Beyond: Further
+/* Limit of administration: Engines that `vinectl doctor` tests at the same time. Beyond: Further
  * ones wait for their turn. */
 #define GV_DOCTOR_EXAMS_MAX 256u
 /* Limit of administration: Runs of `vinectl doctor` at the same time on one node. Beyond: 503
  * `overloaded`. */
 #define GV_DOCTOR_RUNS_MAX 4u
-/* Limit of administration, in ms: The time for which `vinectl doctor` tries engines. Beyond: A
- * longer
- * `--timeout` counts as this. */
+/* Limit of administration, in ms: The time for which `vinectl doctor` tests engines. Beyond: A
+ * longer `--timeout` counts as this. */
 #define GV_DOCTOR_TIME_MAX_MS 1800000u
 
 #define USUAL_TIME_MS 50000u
@@ -119,7 +118,7 @@ static void on_tick(void *owner)
     {
         struct gv_exam *exam = GV_CONTAINER(at, struct gv_exam, link);
         if (is_over) {
-            gv_exam_end(exam, GV_FINDING_UNTRIED, "the time was over before its last check");
+            gv_exam_end(exam, GV_FINDING_UNTRIED, "the timeout expired before its last check");
         } else {
             gv_exam_tick(exam);
         }
@@ -142,7 +141,7 @@ static void respond(struct gv_fan_out *fan_out, struct gv_response *response)
         const char *url = gv_json_text(json_array_get(run->results, i), "url");
         json_array_append_new(run->shared.findings,
                               gv_findings_observe_engine(GV_FINDING_UNTRIED, NULL, url,
-                                                         "the time was over before its turn"));
+                                                         "the timeout expired before its turn"));
     }
     gv_response_json(response, 200,
                      json_pack("{s:s, s:i, s:O, s:O}", "node", run->shared.node->node_name,

@@ -21,15 +21,15 @@ static const struct wording wordings[] = {
      "Give the sender the engine's key, or let the nodes send it with --worker-api-key-file."},
     {"upstream_key_refused", "an engine refuses the node's API key",
      "Put the engine's key into --worker-api-key-file on every node, and reload."},
-    {"cut", "answers break off and are not continued",
-     "Read the engine's log. The log event stream.cut says why no other engine went on, and "
+    {"cut", "responses are truncated and do not fail over",
+     "Read the engine's log. The log event stream.cut says why no other engine took over, and "
      "`vinectl doctor` names flags that they lack for it."},
-    {"failed", "an engine answers with an error",
+    {"failed", "an engine responds with an error",
      "Read the engine's log. `vinectl workers drain URL` keeps requests away from it."},
-    {"aborted", "an engine aborts answers",
+    {"aborted", "an engine aborts responses",
      "Drain a worker before you pause its engine or abort its requests."},
     {"refused", "the engines are full", "Add engines, or raise their limit on queued requests."},
-    {"rejected", "an engine finds a fault in them",
+    {"rejected", "an engine rejects them as invalid",
      "The sender has the engine's message; a prompt longer than the context is the usual one. If "
      "only one worker rejects, compare its model and flags with the others'."},
     {"engine_not_found", "an engine does not know their model or path",
@@ -38,7 +38,7 @@ static const struct wording wordings[] = {
     {"unreported", "older nodes do not say why",
      "Their access logs have the outcome and the worker of each request."},
     {"gave_up", "clients give up before the first token",
-     "Shorten the wait, or raise the timeout of the client or of a proxy in front."},
+     "Reduce the TTFT, or raise the timeout of the client or of a proxy in front."},
     {"no_available_workers", "no worker of their model is available",
      "`vinectl workers` gives the reason for each worker."},
     {"model_not_found", "no worker serves their model",
@@ -48,15 +48,15 @@ static const struct wording wordings[] = {
      "Give the sender a valid key. `vinectl diff` shows whether all nodes have the same keys."},
     {"tenant_rate_limited", "their tenant has reached its limit",
      "Raise the limit, or have the tenant send less. `vinectl tenants` shows its use."},
-    {"max_wait_exceeded", "no engine had room in time",
-     "Add engines, or allow a longer wait with --max-wait-secs."},
+    {"max_wait_exceeded", "no engine had capacity in time",
+     "Add engines, or allow a longer queue time with --max-wait-secs."},
     {"too_many_requests", "the queue at a node's own limit is full",
-     "If the engines have room, raise --max-concurrent-requests, --rate-limit-tokens-per-second or "
-     "--queue-size."},
+     "If the engines have spare capacity, raise --max-concurrent-requests, "
+     "--rate-limit-tokens-per-second or --queue-size."},
     {"queue_timeout", "they waited too long at a node's own limit",
-     "If the engines have room, raise --max-concurrent-requests or "
+     "If the engines have spare capacity, raise --max-concurrent-requests or "
      "--rate-limit-tokens-per-second."},
-    {"upstream_timeout", "an engine does not answer in time",
+    {"upstream_timeout", "an engine does not respond in time",
      "Read the engine's log. If it is only slow, raise --request-timeout-secs or "
      "--first-byte-timeout-secs."},
 #define WORDING(name, status, type, code, text, when, remedy) {code, text, when " " remedy},

@@ -36,7 +36,7 @@ void gv_findings_of_mesh(json_t *findings, const struct gv_config *config,
             .title = title,
             .evidence = json_sprintf(
                 "%s%s. It serves requests, but shares no caches, loads or limits with other nodes.",
-                difference != NULL ? "A peer has another " : "No node answers at its seeds",
+                difference != NULL ? "A peer has another " : "No node responds at its seeds",
                 difference != NULL ? difference : ""),
             .culprit = config->seeds.count > 0
                            ? json_sprintf("Its --seeds are %s.", gv_tally_leaders(seeds, 0).text)

@@ -12,7 +12,7 @@ static const struct place {
     const char *remedy;
 } places[GV_WAIT_PLACE_COUNT] = {
     [GV_WAIT_AT_LIMIT] = {"limit", 2000, "at a node's own limit",
-                          "If the engines have room, raise --max-concurrent-requests or "
+                          "If the engines have spare capacity, raise --max-concurrent-requests or "
                           "--rate-limit-tokens-per-second."},
     [GV_WAIT_AT_NODE] = {"node", 30000, "for a worker",
                          "`vinectl workers` shows whether one is ready, and `vinectl top` what its "

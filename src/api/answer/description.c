@@ -123,13 +123,13 @@ enum gv_err gv_description_answer(uint16_t *status, struct gv_slice body, struct
         return err;
     }
     *status = is_success ? 502 : *status;
-    /* Error no_description (502, or the engine's): An engine has answered a question such as
+    /* Error no_description (502, or the engine's): An engine has responded to a request such as
      * `/get_server_info` with an error, whose text may have secrets and is withheld. The body has
      * OpenAI's form. Remedy: Ask the engine itself. */
     return gv_buf_append_format(
         out,
-        "{\"error\":{\"message\":\"the engine answered with status %u and no description; its text "
-        "may have secrets, so ask the engine itself\",\"type\":\"server_error\","
-        "\"code\":\"no_description\",\"param\":null}}",
+        "{\"error\":{\"message\":\"the engine responded with status %u and no description; its "
+        "text may have secrets, so ask the engine "
+        "itself\",\"type\":\"server_error\",\"code\":\"no_description\",\"param\":null}}",
         given);
 }

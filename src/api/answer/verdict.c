@@ -178,9 +178,10 @@ enum gv_err gv_verdict_write_cut(enum gv_api api, enum gv_cut_reason reason,
         what = "the router is shutting down";
     }
     char message[256];
-    snprintf(message, sizeof message,
-             "\"The answer is incomplete: %s (reason: %s). Discard it and retry your request%s.\"",
-             what, gv_cut_reason_name(reason), reason == GV_CUT_LATE ? " with fewer tokens" : "");
+    snprintf(
+        message, sizeof message,
+        "\"The response is incomplete: %s (reason: %s). Discard it and retry your request%s.\"",
+        what, gv_cut_reason_name(reason), reason == GV_CUT_LATE ? " with fewer tokens" : "");
     struct gv_stream_error error = {reason == GV_CUT_LATE ? 504 : 503, gv_slice_text(message),
                                     position};
     return gv_api_get(api)->answer->write_error(&error, out);

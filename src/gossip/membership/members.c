@@ -248,11 +248,11 @@ static void log_status(struct gv_gossip *gossip, const struct gv_peer *peer)
     _Static_assert(sizeof events / sizeof events[0] == GV_MEMBER_STATUS_COUNT &&
                        sizeof levels / sizeof levels[0] == GV_MEMBER_STATUS_COUNT,
                    "one per status");
-    /* Event member.alive (info): A node has joined the cluster, or answers again.
-     * Event member.suspect (warn): A node does not answer probes. It is declared dead unless it
-     * answers soon.
-     * Event member.dead (warn): A node is taken for dead: it has crashed, or cannot be reached.
-     * Event member.left (info): A node has left the cluster in good order. */
+    /* Event member.alive (info): A node has joined the cluster, or responds again.
+     * Event member.suspect (warn): A node does not respond to probes. It is declared dead unless it
+     * responds soon.
+     * Event member.dead (warn): A node is declared dead: it has crashed, or cannot be reached.
+     * Event member.left (info): A node has left the cluster gracefully. */
     gv_wire_log(gossip, levels[peer->member.status], events[peer->member.status],
                 peer->member.name);
 }

@@ -9,8 +9,8 @@
 #include "grapevine/base/assert.h"
 #include "grapevine/base/encoding.h"
 
-/* Limit of requests: Nesting of JSON. Beyond: 400 where the node has to change the body, as for
- * pairs of vLLM and batches for pairs. */
+/* Limit of requests: Nesting of JSON. Beyond: 400 where the node has to change the body, as for PD
+ * disaggregation with vLLM or of batches. */
 #define DEPTH_MAX 1024
 
 struct scanner {

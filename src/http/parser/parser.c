@@ -16,7 +16,7 @@
 #error "llhttp must be compiled with LLHTTP_STRICT_MODE=1"
 #endif
 
-/* Limit of answers: Interim (1xx) answers of a worker to one request. Beyond: 502
+/* Limit of responses: Interim (1xx) responses of a worker to one request. Beyond: 502
  * `upstream_bad_response`. */
 #define INTERIM_COUNT_MAX 8
 

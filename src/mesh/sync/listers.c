@@ -71,15 +71,15 @@ static void suspend_admission(struct gv_mesh *mesh, bool has_old_member)
     }
     gv_queues_suspend(mesh->options.queues, has_old_member);
     if (has_old_member) {
-        /* Event: A node of version 0.2.0 or older is a member, so no request waits for room at a
-         * worker. */
+        /* Event: A node of version 0.2.0 or older is a member, so admission control queues no
+         * request. */
         gv_log(GV_LOG_INFO, "admission.suspended",
-               GV_STR("meaning", "a node of version 0.2.0 or older is a member, so no request "
-                                 "waits for room"),
+               GV_STR("meaning", "a node of version 0.2.0 or older is a member, so admission "
+                                 "control queues no request"),
                GV_STR("advice", "upgrade it; vinectl nodes shows the versions"));
     } else {
-        /* Event: The last node of version 0.2.0 or older has gone, so requests wait for room
-         * again. */
+        /* Event: The last node of version 0.2.0 or older has gone, so admission control queues
+         * requests again. */
         gv_log(GV_LOG_INFO, "admission.resumed",
                GV_STR("meaning", "no node of version 0.2.0 or older is a member any more"));
     }

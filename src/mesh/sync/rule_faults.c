@@ -152,7 +152,7 @@ void gv_rule_log_faults(struct gv_registry *registry, const struct gv_names *tab
     }
     if (count > 0 && sum != *hash) {
         /* Event: A rule for a model name has an unknown target, or edits at two nodes have made a
-         * circle. It is logged within 30 seconds. */
+         * cycle. It is logged within 30 seconds. */
         gv_log(GV_LOG_WARN, "models.faulty", GV_STR("name", first), GV_STR("why", first_why),
                GV_UINT("rules", count), GV_STR("advice", "vinectl models shows all of them"));
     }

@@ -45,7 +45,7 @@ bool gv_rule_read(const json_t *json, struct gv_name_rule *rule, char why[GV_NAM
     const json_t *wait = json_object_get(json, "fallback_wait_ms");
     rule->name = json_string_value(json_object_get(json, "name"));
     if (rule->name == NULL) {
-        (void)snprintf(why, GV_NAMES_WHY_BYTES, "'name' must be a text");
+        (void)snprintf(why, GV_NAMES_WHY_BYTES, "'name' must be a string");
     } else if (targets != NULL && !read_targets(targets, rule)) {
         (void)snprintf(why, GV_NAMES_WHY_BYTES,
                        "'targets' must list up to %u of {\"model\": NAME, \"weight\": 0 to %u}",

@@ -199,7 +199,7 @@ static json_t *read_file(const char *path, char why[GV_CONFIG_WHY_BYTES])
     json_t *whole = json_loads((const char *)gv_buf_slice(&text).data, 0, &error);
     gv_config_wipe_text(&text);
     if (whole == NULL) { /* the parser's message may quote a key */
-        (void)snprintf(why, GV_CONFIG_WHY_BYTES, "line %d is no JSON", error.line);
+        (void)snprintf(why, GV_CONFIG_WHY_BYTES, "line %d is not JSON", error.line);
     } else if (number_of(whole, "version") != FORMAT_VERSION ||
                !json_is_array(json_object_get(whole, "records"))) {
         (void)snprintf(why, GV_CONFIG_WHY_BYTES, "it has no records of version %d", FORMAT_VERSION);

@@ -178,8 +178,8 @@ void gv_mesh_on_worker(struct gv_mesh *mesh, const struct gv_shared_record *from
     }
     struct record *record = record_of(mesh, from->key);
     if (record == NULL) {
-        /* Event: A worker that another node has told of was dropped, because this node has no room
-         * for its record. */
+        /* Event: A worker that another node has announced was dropped, because this node has no
+         * room for its record. */
         gv_log(GV_LOG_ERROR, "worker.unrecorded", GV_BYTES("worker", from->key));
         return;
     }

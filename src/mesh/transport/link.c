@@ -90,8 +90,7 @@ static const char *peer_name(const struct gv_link *link, char text[GV_ADDR_TEXT_
 static void log_closed(const struct gv_link *link, enum gv_err why)
 {
     const struct gv_log_field end = {.key = NULL};
-    /* Event: The connection to another node has closed. `err` is absent if it closed in good
-     * order. */
+    /* Event: The connection to another node has closed. `err` is absent if it closed gracefully. */
     gv_log(GV_LOG_INFO, "session.closed", GV_STR("peer", link->hello.node),
            GV_FLAG("outgoing", link->outgoing),
            why == GV_OK ? end : GV_STR("err", gv_err_name(why)),

@@ -61,13 +61,13 @@ GV_METRIC(handshakes_family, COUNTER, "gv_tls_handshakes_total",
           "TLS handshakes that ended, by the kind of peer and their outcome.",
           .labels = {"of", "outcome"}, .shown = GV_SHOWN_ONCE_USED,
           .remark = "In all metrics of TLS, `of` is `clients`, `admin` or `workers`.");
-GV_METRIC(active_family, GAUGE, "gv_tls_handshakes_active", "TLS handshakes under way.",
+GV_METRIC(active_family, GAUGE, "gv_tls_handshakes_active", "TLS handshakes in progress.",
           .labels = {"of"}, .shown = GV_SHOWN_ONCE_USED);
 GV_METRIC(expires_family, GAUGE, "gv_tls_certificate_expires_seconds",
           "When the certificate that the node presents expires, in seconds since 1970.",
           .labels = {"of"}, .shown = GV_SHOWN_ONCE_USED);
 GV_METRIC(bad_family, GAUGE, "gv_tls_files_bad",
-          "1 while the certificate files cannot be used and the old certificate goes on.",
+          "1 while the certificate files cannot be used and the old certificate stays in use.",
           .labels = {"of"}, .shown = GV_SHOWN_ONCE_USED);
 GV_METRIC(reloads_family, COUNTER, "gv_tls_reloads_total",
           "Times that certificate files were read again and put in use.", .labels = {"of"},
@@ -413,7 +413,7 @@ void gv_tls_reload(struct gv_tls *tls, bool forced)
     if (err != GV_OK) {
         /* Event: Renewed certificate files cannot be used, so the old certificate stays. */
         gv_log(GV_LOG_ERROR, "tls.files_bad", GV_STR("of", tls->options.name),
-               GV_STR("why", trouble), GV_STR("effect", "the old certificate goes on"),
+               GV_STR("why", trouble), GV_STR("effect", "the old certificate stays in use"),
                GV_ERR(err));
         return;
     }

@@ -33,7 +33,7 @@ GV_METRIC(avoidable_family, COUNTER, "gv_prefill_avoidable_tokens_total",
           .labels = {"model", "memory"}, .shown = GV_SHOWN_ONCE_USED,
           .remark = "`memory` is the multiple of the present memory: `1.5`, `2` or `4`.");
 GV_METRIC(ages_family, COUNTER, "gv_prefill_evicted_token_seconds_total",
-          "Evicted prompt tokens that were computed again, times the seconds since their last use.",
+          "Evicted prompt tokens that were recomputed, times the seconds since their last use.",
           .labels = {"model"}, .shown = GV_SHOWN_ONCE_USED);
 
 /* The metrics of a model and a tenant. */

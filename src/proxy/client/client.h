@@ -30,14 +30,15 @@
 
 #define GV_REQUEST_ID_BYTES 128
 /* Queued for a client. With the last read from a worker and one TLS record that makes 64 KiB. */
-/* Limit of answers, in bytes: What is queued of an answer that its client does not read. Beyond:
- * The worker is held back. With the last read from it, the node holds at most 64 KiB. */
+/* Limit of responses, in bytes: What is buffered of a response that its client does not read.
+ * Beyond: The worker gets backpressure. With the last read from it, the node holds at most 64
+ * KiB. */
 #define GV_CLIENT_HIGH_BYTES 24576u
 #define GV_CLIENT_LOW_BYTES  8192u
 
 /* Held for all streams of an HTTP/2 connection. A worker is paused long before; but what the router
  * answers itself is complete at once, and a client may ask for it on many streams. */
-/* Limit of answers, in bytes: Answers that the client of one HTTP/2 connection has not read.
+/* Limit of responses, in bytes: Responses that the client of one HTTP/2 connection has not read.
  * Beyond: New streams are reset. */
 #define GV_HTTP2_UNREAD_BYTES_MAX (64u * 1024 * 1024)
 

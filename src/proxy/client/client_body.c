@@ -10,8 +10,8 @@
 #include "proxy/place/queue/shedding.h"
 #include "proxy/read/upload.h"
 
-/* Limit of requests: A body that is held whole may take the memory of the machine or container
- * divided by this number, since reading it takes as much again. Beyond: 413, also below
+/* Limit of requests: A fully buffered body may take the memory of the machine or container divided
+ * by this number, since reading it takes as much again. Beyond: 413, also below
  * `--max-payload-size`. */
 #define BODY_MEMORY_PARTS 3u
 
@@ -87,7 +87,7 @@ static bool has_memory(struct gv_client *client, size_t arrived)
         client->problem_detail = "a body may take a third of the router's memory";
     } else if (is_budget_spent(client)) {
         client->request_problem = GV_PROBLEM_OVERLOADED;
-        client->problem_detail = "the requests under way use all of --max-buffer-memory";
+        client->problem_detail = "the requests in flight use all of --max-buffer-memory";
     } else if (!make_room(client, gv_mem_limit_shortfall(arrived))) {
         client->request_problem = GV_PROBLEM_OVERLOADED;
         client->problem_detail = "the memory of its machine or container is nearly used up";

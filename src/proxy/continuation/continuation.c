@@ -476,30 +476,31 @@ void gv_continuation_stay(struct gv_request *request, uint64_t now_ms)
 /* ---- log and metrics ---- */
 
 GV_METRIC(continued_family, COUNTER, "gv_stream_continuations_total",
-          "Streamed answers that went on at another worker, by what ended the first part.",
+          "Mid-stream failovers: streamed responses that were resumed at another worker, by cause.",
           .labels = {"cause"},
           .remark = "`cause` is `closed` (the worker died, shut down or reported an error), "
                     "`status` (it was full), `silent` (--worker-silence-timeout-secs), `timeout` "
                     "(--stream-idle-timeout-secs) or `drained` (--drain-timeout-secs).");
 
 GV_METRIC(way_family, COUNTER, "gv_stream_continuation_ways_total",
-          "Streamed answers that went on at another worker, by how that one was asked.",
+          "Mid-stream failovers, by the method with which the response was resumed.",
           .labels = {"way"},
-          .remark = "`way` is `text` (the answer so far is sent as text), `tokens` (as token ids, "
-                    "or with the model's own marks) or `replay` (the worker begins anew, and must "
-                    "repeat what the client has).");
+          .remark = "`way` is `text` (the response so far is sent as text), `tokens` (as token "
+                    "ids, or with the model's own marks) or `replay` (the worker begins anew, and "
+                    "must repeat what the client has).");
 
 GV_METRIC(
     cut_family, COUNTER, "gv_stream_cuts_total",
-    "Answers that broke and were cut, by why they were not continued.", .labels = {"reason"},
+    "Responses that were truncated, by the reason for which they could not fail over.",
+    .labels = {"reason"},
     .remark =
-        "`reason` is `samples` (several answers or prompts), `logprobs`, `tools` (a tool call that "
+        "`reason` is `samples` (several choices or prompts), `logprobs`, `tools` (a tool call that "
         "cannot be continued), `structured` (a grammar or response format), `reasoning` (no worker "
         "can go on inside it), `prompt` (text cannot be appended to it), `format` (a stream that "
         "the node does not rewrite), `stored` (a response that its engine stores), `no_worker`, "
         "`refused` (the next worker failed or differed), `repeated` (it broke at three workers "
         "without progress, or used up its attempts), `size` (--stream-continuation-max-size), "
-        "`memory` (the node's memory for continuing), `shutdown` (of the node), `provider`, `late` "
+        "`memory` (the node's memory for failover), `shutdown` (of the node), `provider`, `late` "
         "(--request-timeout-secs) or `off`. See [failover.md](../features/failover.md).");
 
 void gv_continuation_resumed(struct gv_request *request)
@@ -514,9 +515,9 @@ void gv_continuation_resumed(struct gv_request *request)
     continuation->resumption->dry_run = GV_DRY_RUN_NONE;
     gv_metric_add(gv_metric_get(&way_family, &name), 1);
     gv_metric_add(gv_metric_get(&continued_family, &cause), 1);
-    /* Event: A broken stream goes on at `worker`, after `tokens` tokens. The metrics
-     * `gv_stream_continuations_total` and `gv_stream_continuation_ways_total` explain `cause` and
-     * `way`. */
+    /* Event: Mid-stream failover: a response is resumed at `worker`, after `tokens` tokens. The
+     * metrics `gv_stream_continuations_total` and `gv_stream_continuation_ways_total` explain
+     * `cause` and `way`. */
     gv_log(GV_LOG_INFO, "stream.continued", GV_STR("worker", leg->endpoint->url),
            GV_STR("cause", cause), GV_STR("way", name), GV_UINT("tokens", plan->answer_tokens),
            GV_UINT("count", continuation->count),
@@ -541,8 +542,8 @@ enum gv_cut_reason gv_continuation_cut(struct gv_request *request)
     }
     const char *name = gv_cut_reason_name(reason);
     gv_metric_add(gv_metric_get(&cut_family, &name), 1);
-    /* Event: A stream has broken and was not continued. `gv_stream_cuts_total` in
-     * [metrics.md](metrics.md#continued-streams) explains `reason`. */
+    /* Event: A stream has failed and was truncated, without failover. `gv_stream_cuts_total` in
+     * [metrics.md](metrics.md#mid-stream-failover) explains `reason`. */
     gv_log(GV_LOG_WARN, "stream.cut", GV_STR("reason", name),
            GV_STR("request_id", request->client->request_id));
     request->continuation.cut = reason;

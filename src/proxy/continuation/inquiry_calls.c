@@ -12,11 +12,10 @@
 #define STATUS_UNFIT         422u /* the status that is reported for a worker with no working method */
 #define TOKENIZER_TIMEOUT_MS 60000u /* for a question that bypasses the engine's queue */
 
-GV_METRIC(
-    ignored_family, GAUGE, "gv_stream_token_ids_ignored_timestamp_seconds",
-    "When a worker's engine last ignored the token ids with which a stream was to be continued.",
-    .labels = {"worker"}, .shown = GV_SHOWN_ONCE_USED,
-    .remark = "See [engines.md](../deploy/engines.md#engine-flags).");
+GV_METRIC(ignored_family, GAUGE, "gv_stream_token_ids_ignored_timestamp_seconds",
+          "When a worker's engine last ignored the token ids of a mid-stream failover.",
+          .labels = {"worker"}, .shown = GV_SHOWN_ONCE_USED,
+          .remark = "See [engines.md](../deploy/engines.md#engine-flags).");
 
 static void on_done(void *owner, const struct gv_http_call_response *response);
 
@@ -63,8 +62,8 @@ static void take_answer(struct gv_request *request, uint16_t status, struct gv_s
     enum gv_resume_method kind = inquiry->plan.method;
     const char *step = gv_inquiry_step_name(inquiry);
     if (!gv_inquiry_take_answer(inquiry, status, answer)) {
-        /* Event: One method of continuing a broken stream (`way`) has failed at this worker. `step`
-         * is the request that failed: `template` (for the marks of the chat template), `answer` or
+        /* Event: One method of mid-stream failover (`way`) has failed at this worker. `step` is the
+         * request that failed: `template` (for the marks of the chat template), `answer` or
          * `prompt` (for their token ids), or `proof` (the final request, for one token). Another
          * method or worker may still succeed. */
         gv_log(GV_LOG_INFO, "stream.way_failed",
@@ -75,9 +74,9 @@ static void take_answer(struct gv_request *request, uint16_t status, struct gv_s
     if (inquiry->has_ignored_ids) {
         gv_metric_set(GV_CELL(ignored_family, worker != NULL ? worker->url : ""),
                       (double)gv_clock_wall_ms() / 1000);
-        /* Event: The engine has ignored the token ids with which a broken stream was to be
-         * continued. Streams of the Messages API are then cut unless they can be replayed, and so
-         * are some chats and responses. vLLM always ignores the ids of a prompt with images. */
+        /* Event: The engine has ignored the token ids of a mid-stream failover. Streams of the
+         * Messages API are then truncated unless they can be replayed, and so are some chats and
+         * responses. vLLM always ignores the ids of a prompt with images. */
         gv_log(GV_LOG_WARN, "stream.token_ids_ignored",
                GV_STR("worker", worker != NULL ? worker->url : ""),
                GV_STR("advice", "start vLLM with --enable-prompt-token-ids, unless it is older or "

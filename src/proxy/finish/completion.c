@@ -50,7 +50,7 @@ static void learn(struct gv_request *request, const struct gv_leg *leg,
     uint32_t lost_count =
         gv_placement_learn(&request->proxy->placement, &request->plan, &leg->reservation, &answer);
     if (lost_count > 0) {
-        /* Event: Answers show that an engine has lost its KV cache, so its cached prefixes are
+        /* Event: Responses show that an engine has lost its KV cache, so its cached prefixes are
          * forgotten. */
         gv_log(GV_LOG_WARN, "worker.emptied", GV_STR("worker", leg->endpoint->url),
                GV_UINT("prompts", lost_count),

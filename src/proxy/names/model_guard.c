@@ -208,7 +208,7 @@ bool gv_model_guard_may_send(const struct gv_request *request, const struct gv_e
         return true;
     }
     /* Event: A request was routed to a provider that its caller may not use, and was stopped before
-     * its first byte. This is a fault of Grapevine; please report it. */
+     * its first byte. This is a bug in Grapevine; please report it. */
     gv_log(GV_LOG_ERROR, "provider.request_stopped", GV_STR("model", endpoint->provider->name),
            GV_STR("tenant", request->queueing.tenant_name),
            GV_STR("request_id", request->client->request_id));

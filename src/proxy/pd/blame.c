@@ -43,13 +43,13 @@ static void count_failures(struct gv_request *request, const struct gv_blame_fai
     for (uint32_t i = 0; i < weight && gv_breakers_state(breakers, index) != GV_BREAKER_OPEN; i++) {
         (void)gv_breakers_hear_failure(breakers, index, gv_request_now_ms(request));
     }
-    /* Event: A pair of prefill and decode workers has failed, and the failure counts against
+    /* Event: A request with PD disaggregation has failed, and the failure counts against
      * `worker`. */
     gv_log(GV_LOG_WARN, "pair.blamed", GV_STR("worker", cause->url),
            GV_STR("partner", partner != NULL ? partner->url : ""),
            GV_STR("reported_by", failure->reporter == GV_LEG_PREFILL ? "prefill" : "decode"),
            GV_STR("breaker", gv_breaker_state_name(gv_breakers_state(breakers, index))),
-           GV_STR("advice", "no KV cache is handed over with this worker; can decode reach the "
+           GV_STR("advice", "no KV cache is transferred with this worker; can decode reach the "
                             "bootstrap and transfer ports of prefill?"),
            GV_STR("request_id", request->client->request_id));
 }
@@ -243,7 +243,7 @@ static void note_pairing(struct gv_request *request, const struct gv_blame_failu
     const struct gv_endpoint *decode =
         gv_endpoint_find(request->proxy->endpoints, workers[GV_LEG_DECODE].index);
     if (avoid_ms > 0 && prefill != NULL && decode != NULL) {
-        /* Event: Handovers between these two workers, and between those that work with each of
+        /* Event: KV transfers between these two workers, and between those that work with each of
          * them, keep failing. The node avoids such pairs for `avoided_s` seconds. */
         gv_log(GV_LOG_WARN, "pair.incompatible", GV_STR("prefill", prefill->url),
                GV_STR("decode", decode->url), GV_UINT("avoided_s", avoid_ms / 1000),

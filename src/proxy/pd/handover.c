@@ -78,9 +78,9 @@ static void report_lost_prefill(struct gv_request *request)
         /* Event: A prefill worker of vLLM returns nothing with which decode could fetch its KV
          * cache. Each thread logs it once. */
         gv_log(GV_LOG_ERROR, "pair.lost_prefill", GV_STR("worker", prefill->url),
-               GV_STR("advice", "it returns no kv_transfer_params, so decode may compute each "
-                                "prompt again: use the NixlConnector, or --pd-protocol "
-                                "vllm-mooncake, or vllm-store where both share a KV store"));
+               GV_STR("advice", "it returns no kv_transfer_params, so decode may recompute each "
+                                "prompt: use the NixlConnector, or --pd-protocol vllm-mooncake, or "
+                                "vllm-store where both share a KV store"));
     }
 }
 

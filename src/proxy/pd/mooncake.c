@@ -89,7 +89,7 @@ static void report_failure(const struct gv_mooncake_query *query, const char *wh
     snprintf(endpoint->trouble, sizeof endpoint->trouble,
              "the Mooncake bootstrap service of worker %.40s does not name its engine",
              endpoint->id);
-    /* Event: The Mooncake bootstrap service of a prefill worker does not tell the id of its
+    /* Event: The Mooncake bootstrap service of a prefill worker does not report the id of its
      * engine. */
     gv_log(GV_LOG_WARN, "pair.no_engine", GV_STR("address", query->address), GV_STR("why", why),
            GV_UINT("status", status),

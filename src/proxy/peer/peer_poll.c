@@ -33,7 +33,7 @@ static void on_done(void *owner, const struct gv_http_call_response *response)
     if (response->cause != GV_CAUSE_NONE && endpoint->provider != NULL &&
         gv_endpoint_check_silence(endpoint)) {
         /* Event: Another cluster has sent nothing for --worker-silence-timeout-secs. It gets no
-         * requests until it answers again. */
+         * requests until it responds again. */
         gv_log(GV_LOG_WARN, "provider.silent",
                GV_STR("provider", endpoint->provider->provider->name),
                GV_STR("cause", gv_cause_name(response->cause)), GV_STR("why", endpoint->trouble));

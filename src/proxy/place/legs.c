@@ -330,8 +330,8 @@ static enum gv_problem pick_leg(struct gv_request *request, const struct gv_plac
         gv_request_set_detail(request, "%s", detail);
     }
     if (pick.begins_panic) {
-        /* Event: No worker of a model is fit, so a few requests a second are tried on workers that
-         * are not. */
+        /* Event: Panic mode: no worker of a model is healthy, so a few requests a second are sent
+         * to unhealthy ones. */
         gv_log(GV_LOG_WARN, "panic.begun", GV_STR("key", request->plan.legs[query->leg].key),
                GV_STR("why", request->detail),
                GV_UINT("tried_per_second", proxy->shared->config->panic_per_second));

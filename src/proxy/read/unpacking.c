@@ -22,7 +22,7 @@ static enum gv_problem unpack(struct gv_unpacking *job)
 {
     size_t used = gv_mem_used(GV_MEM_BUFFER);
     if (used > job->body.room && used - job->body.room >= job->budget_bytes) {
-        job->detail = "the requests under way use all of --max-buffer-memory";
+        job->detail = "the requests in flight use all of --max-buffer-memory";
         return GV_PROBLEM_OVERLOADED;
     }
     const char *why = "";

@@ -22,7 +22,7 @@
 
 #define GV_UPLOAD_FIRST_BYTES (64u * 1024) /* that arrive before the request is planned */
 /* Limit of requests, in bytes: An upload that is not JSON, and can be sent to another worker after
- * a failure. Beyond: A failure of the worker is answered with 502. */
+ * a failure. Beyond: If the worker fails, the client gets 502. */
 #define GV_UPLOAD_KEPT_BYTES (1024u * 1024)
 #define GV_UPLOAD_HIGH_BYTES (512u * 1024) /* not yet sent: the client is not read */
 #define GV_UPLOAD_LOW_BYTES  (128u * 1024) /* the client is read again */

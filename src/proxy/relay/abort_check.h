@@ -17,7 +17,7 @@
 
 #include "proxy/request/request_internal.h"
 
-/* Limit of answers, in ms: The time for which an abort is held while its engine is asked whether
+/* Limit of responses, in ms: The time for which an abort is held while its engine is asked whether
  * it shuts down. Beyond: It counts as a shutdown, and another worker takes over. */
 #define GV_ABORT_CHECK_MS 10000u /* the engine may first have to finish a step of its model */
 

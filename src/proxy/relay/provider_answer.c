@@ -15,11 +15,11 @@ _Static_assert(GV_PROVIDER_ERROR_WORD_MAX == GV_PROVIDER_WORD_MAX, "the words ar
 
 GV_METRIC(
     pauses, COUNTER, "gv_provider_pauses_total",
-    "Pauses of a provider's model that began with an answer to this node.",
+    "Pauses of a provider's model that began with a response to this node.",
     .labels = {"provider", "reason"}, .shown = GV_SHOWN_ONCE_USED,
     .remark = "`reason` is `throttled`, `no_credit`, or `refused` for an unknown key or model.");
 GV_METRIC(errors, COUNTER, "gv_provider_errors_total",
-          "Errors with which a provider has answered this node, also within a status of 200.",
+          "Errors that a provider has returned to this node, also within a status of 200.",
           .labels = {"provider", "model", "reason", "status"}, .shown = GV_SHOWN_ONCE_USED,
           .remark = "`reason` is `rejected`, `too_long`, `throttled`, `no_credit`, `refused` or "
                     "`failed`. `status` is the one that the error stands for.");

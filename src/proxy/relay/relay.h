@@ -19,8 +19,8 @@
 #include "grapevine/http/writer.h"
 #include "proxy/retry/buffered_response.h"
 
-/* Limit of answers, in ms: The wait for the end of a worker's response after the last event of its
- * stream. Beyond: The client gets the end, and the worker's connection is closed. */
+/* Limit of responses, in ms: The wait for the end of a worker's response after the last event of
+ * its stream. Beyond: The client gets the end, and the worker's connection is closed. */
 #define GV_RELAY_LINGER_MS 1000u
 
 struct gv_request;

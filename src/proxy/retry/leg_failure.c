@@ -123,7 +123,7 @@ void gv_leg_failure_revise(struct gv_request *request, uint32_t i)
             log_turn(
                 endpoint->url,
                 gv_breakers_hear_failure(breakers, failure->worker, gv_request_now_ms(request)),
-                "another worker answers the request");
+                "another worker serves the request");
         }
     }
 }
@@ -162,7 +162,7 @@ static void note_failure(struct gv_request *request, const struct gv_retry_effec
                               model != NULL ? model->provider->name : leg->endpoint->id,
                               is_known ? why : gv_cause_name(effects->cause));
     }
-    /* Event: An attempt at a worker has failed. `retry` tells whether the request is tried again;
+    /* Event: An attempt at a worker has failed. `retry` tells whether the request is retried;
      * `gv_upstream_errors_total` explains `cause`. */
     gv_log(GV_LOG_WARN, "exchange.leg_failed", GV_STR("worker", leg->endpoint->url),
            GV_STR("cause", gv_cause_name(effects->cause)), GV_STR("why", why),

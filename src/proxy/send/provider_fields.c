@@ -5,7 +5,7 @@
 #include "grapevine/base/metric.h"
 
 GV_METRIC(dropped_fields, COUNTER, "gv_provider_dropped_fields_total",
-          "Requests that went to a provider without a field that might have changed the answer.",
+          "Requests that went to a provider without a field that might have changed the response.",
           .labels = {"provider", "field"}, .shown = GV_SHOWN_ONCE_USED);
 
 /* This takes `list` apart. */

@@ -15,22 +15,24 @@
 #define DECISION_SLOTS (GV_POOL_COUNT * GV_RULE_COUNT)
 
 GV_METRIC(requests_family, COUNTER, "gv_http_requests_total",
-          "Requests answered, by endpoint and status.", .labels = {"endpoint", "status"},
+          "Requests completed, by endpoint and status.", .labels = {"endpoint", "status"},
           GV_METRIC_SLOTS(REQUEST_SLOTS),
-          .remark = "The status 499 means that the client disconnected before the answer.");
-GV_METRIC(
-    failures_family, COUNTER, "gv_http_failures_total",
-    "Requests that got no whole answer, whatever their status, by the outcome in the access log.",
-    .labels = {"endpoint", "outcome"},
-    .remark = "`outcome` is `cut` (the answer broke off), `client_gone`, `refused` (the engine is "
-              "full), `rejected` (the engine found a fault in the request), `failed` (the engine "
-              "failed or shut down), `aborted` (an operator told the engine to), or the node's own "
-              "[error code](errors.md).");
+          .remark = "The status 499 means that the client disconnected before the response.");
+GV_METRIC(failures_family, COUNTER, "gv_http_failures_total",
+          "Requests that got no complete response, whatever their status, by the outcome in the "
+          "access log.",
+          .labels = {"endpoint", "outcome"},
+          .remark = "`outcome` is `cut` (the response was truncated), `client_gone`, `refused` "
+                    "(the engine is full), `rejected` (the engine found the request invalid), "
+                    "`failed` (the engine failed or shut down), `aborted` (an operator told the "
+                    "engine to), or the node's own [error code](errors.md).");
 GV_METRIC(duration_family, HISTOGRAM, "gv_http_request_seconds",
-          "Time from a request's last byte to its answer's last byte.", .labels = {"endpoint"},
-          GV_METRIC_BOUNDS(gv_metric_seconds_bounds), GV_METRIC_SLOTS(ENDPOINT_COUNT));
+          "End-to-end latency: from a request's last byte to its response's last byte.",
+          .labels = {"endpoint"}, GV_METRIC_BOUNDS(gv_metric_seconds_bounds),
+          GV_METRIC_SLOTS(ENDPOINT_COUNT));
 GV_METRIC(first_byte_family, HISTOGRAM, "gv_time_to_first_token_seconds",
-          "Time from a request's last byte to the first body byte of an answer that is no error.",
+          "Time to first token (TTFT): from a request's last byte to the first body byte of a "
+          "successful response.",
           .labels = {"endpoint"}, GV_METRIC_BOUNDS(gv_metric_seconds_bounds),
           GV_METRIC_SLOTS(ENDPOINT_COUNT));
 /* A decision takes microseconds, a wait seconds. */
@@ -38,26 +40,28 @@ static const double delay_bounds[] = {10e-6, 20e-6, 50e-6, 100e-6, 200e-6, 500e-
                                       2e-3,  5e-3,  10e-3, 20e-3,  50e-3,  100e-3, 200e-3,
                                       0.5,   1,     2,     5,      10,     30,     60};
 GV_METRIC(delays_family, HISTOGRAM, "gv_router_overhead_seconds",
-          "How long a request was held here before a worker was given it: waiting for its place, "
-          "deciding, connecting, and in total.",
+          "Time that a request spent in the node before it was sent to a worker: at the limiter, "
+          "routing, connecting, and in total.",
           .labels = {"stage"}, GV_METRIC_BOUNDS(delay_bounds), GV_METRIC_SLOTS(GV_STAGE_COUNT),
-          .remark = "`stage` is `wait`, `decide`, `connect` or `total`, which includes a wait for "
-                    "room at a worker. Only requests that went to one worker, once, are counted.");
-GV_METRIC(retries_family, COUNTER, "gv_retries_total", "Requests tried again, by what failed.",
+          .remark =
+              "`stage` is `wait`, `decide`, `connect` or `total`, which includes the queue time of "
+              "admission control. Only requests that went to one worker, once, are counted.");
+GV_METRIC(retries_family, COUNTER, "gv_retries_total", "Retries, by the cause of the failure.",
           .labels = {"cause"}, GV_METRIC_SLOTS(GV_CAUSE_COUNT),
           .remark = "`cause` is as in `gv_upstream_errors_total`.");
-GV_METRIC(errors_family, COUNTER, "gv_upstream_errors_total",
-          "Failed requests to a worker, by cause.", .labels = {"worker", "cause"},
-          .remark =
-              "`cause` is `connect` (refused, unreachable, no address), `tls` (the handshake), "
-              "`timeout`, `closed` (the answer ended early, or the engine has stopped), `bad` (not "
-              "valid HTTP), `silent` (the engine answers nothing at all), `status` (an error that "
-              "another attempt may not get) or `key` (the engine refuses the node's API key).");
+GV_METRIC(
+    errors_family, COUNTER, "gv_upstream_errors_total", "Failed requests to a worker, by cause.",
+    .labels = {"worker", "cause"},
+    .remark =
+        "`cause` is `connect` (refused, unreachable, no address), `tls` (the handshake), "
+        "`timeout`, `closed` (the response ended early, or the engine has stopped), `bad` (not "
+        "valid HTTP), `silent` (the engine does not respond at all), `status` (an error that "
+        "another attempt may not get) or `key` (the engine refuses the node's API key).");
 GV_METRIC(decisions_family, COUNTER, "gv_decisions_total", "Workers chosen, by pool and rule.",
           .labels = {"pool", "rule"}, GV_METRIC_SLOTS(DECISION_SLOTS),
           .remark = "[The rules](#rules-by-which-a-worker-is-chosen) are listed below.");
 GV_METRIC(skips_family, COUNTER, "gv_prefills_skipped_total",
-          "Requests for a pair that went to its decode worker alone, by reason.",
+          "Requests with PD disaggregation that skipped the prefill worker, by reason.",
           .labels = {"reason"}, GV_METRIC_SLOTS(GV_SKIP_COUNT),
           .remark = "`reason` is `decode_holds` (it has nearly all of the prompt cached) or "
                     "`no_handover` (it could not use what prefill computes).");
@@ -68,11 +72,10 @@ GV_METRIC(
     matched_family, COUNTER, "gv_prompt_blocks_matched_total",
     "Blocks of the prompts routed that the chosen worker held.", .labels = {"pool"},
     GV_METRIC_SLOTS(GV_POOL_COUNT),
-    .remark =
-        "Its rate over that of `gv_prompt_blocks_total` is the predicted share of cache hits.");
+    .remark = "Its rate over that of `gv_prompt_blocks_total` is the predicted cache hit rate.");
 GV_METRIC(
     tenants_family, COUNTER, "gv_tenant_requests_total",
-    "Requests of tenants with a limit, by what became of them here.",
+    "Requests of tenants with a rate limit at this node, by result.",
     .labels = {"tenant", "result"},
     .remark = "`result` is `admitted` or `refused`. It has the same tenants as `gv_tenant_share`.");
 GV_METRIC(names_family, COUNTER, "gv_model_name_requests_total",
@@ -81,7 +84,7 @@ GV_METRIC(names_family, COUNTER, "gv_model_name_requests_total",
           .labels = {"name", "model", "fallback"},
           .remark = "See [model-aliases.md](../serve/model-aliases.md).");
 GV_METRIC(protocols_family, COUNTER, "gv_http_protocol_requests_total",
-          "Requests answered, by the protocol that the client speaks.", .labels = {"protocol"},
+          "Requests completed, by the protocol that the client speaks.", .labels = {"protocol"},
           GV_METRIC_SLOTS(GV_ACCESS_PROTOCOL_COUNT));
 GV_METRIC(http2_ends_family, COUNTER, "gv_http2_connections_refused_total",
           "HTTP/2 connections that the node ended, by what the client did.", .labels = {"why"});
@@ -188,10 +191,10 @@ const char *gv_access_outcome_name(const struct gv_access_record *record)
  * Field method: The request's method.
  * Field path: Its path, without the query.
  * Field status: The status that the client got; 499 if it disconnected before.
- * Field outcome: `ok` for a whole answer; else see `gv_http_failures_total` in
+ * Field outcome: `ok` for a complete response; else see `gv_http_failures_total` in
  * [metrics.md](metrics.md#requests).
- * Field worker: The worker that answered; in a pair, the decode worker.
- * Field prefill: The prefill worker of a pair.
+ * Field worker: The worker that responded; with PD disaggregation, the decode worker.
+ * Field prefill: The prefill worker, with PD disaggregation.
  * Field key: Pool and model, as `POOL::MODEL`.
  * Field policy: The routing policy.
  * Field rule: [The rule](metrics.md#rules-by-which-a-worker-is-chosen) by which it chose the
@@ -205,29 +208,30 @@ const char *gv_access_outcome_name(const struct gv_access_record *record)
  * Field prefill_load: As `load`, for the prefill worker.
  * Field predicted_tokens: The cached prompt tokens that the node expected.
  * Field cached_tokens: The cached prompt tokens that the engine reported; -1 if it reported none.
- * Field wait_ms: The wait for --max-concurrent-requests and --rate-limit-tokens-per-second.
+ * Field wait_ms: The queue time for --max-concurrent-requests and --rate-limit-tokens-per-second.
  * Field decide_ms: The time to read the body and choose a worker.
  * Field connect_ms: The time to connect to the worker, in the last attempt.
- * Field ttft_ms: From the request's last byte to the first byte of the answer's body.
- * Field total_ms: From the request's last byte to the end of the answer.
+ * Field ttft_ms: Time to first token: from the request's last byte to the first byte of the
+ * response body.
+ * Field total_ms: End-to-end latency: from the request's last byte to the end of the response.
  * Field bytes: The bytes of the body that the client was sent.
  * Field retries: The attempts after the first one.
  * Field tenant: The owner of the API key, or the tenant that a trusted header names.
  * Field request_id: The client's `x-request-id`, or one that the node made.
  * Field protocol: The client's version of HTTP.
  * Field class: The request's priority class.
- * Field queue_ms: The wait in the node for room at a worker.
- * Field queue_reason: What it waited for; see `gv_queue_holds_total`.
+ * Field queue_ms: The queue time in the node's admission control.
+ * Field queue_reason: Why it was queued; see `gv_queue_holds_total`.
  * Field model: The model, as workers list it.
- * Field prompt_tokens: The client's prompt with its cached part, once, however often it was tried
- * or continued.
- * Field prompt_cached_tokens: That cached part; -1 if it was not reported or the answer was
- * continued. Of a batch, vLLM reports that of one prompt only.
- * Field output_tokens: The tokens of the answer.
- * Field estimated: Which counts are estimates: `prompt`, `output` or `both`. The prompt of a
- * continued answer is one, unless an engine counted it without the answer.
- * Field between_tokens_ms: The mean time between the tokens of a whole stream from one worker; else
- * 0.
+ * Field prompt_tokens: The client's prompt with its cached part, once, however often it was retried
+ * or failed over.
+ * Field prompt_cached_tokens: That cached part; -1 if it was not reported or the response has
+ * failed over. Of a batch, vLLM reports that of one prompt only.
+ * Field output_tokens: The tokens of the response.
+ * Field estimated: Which counts are estimates: `prompt`, `output` or `both`. After a mid-stream
+ * failover the prompt is one, unless an engine counted it without the output.
+ * Field between_tokens_ms: The mean inter-token latency (ITL) of a complete stream from one worker;
+ * else 0.
  * Field api_key: The key's name, or else 12 hex digits that are equal on all nodes: the beginning
  * of `b2sum -l 256` of the key, which is not the digest of `vinectl config`. `(short)` for a key
  * without a name of less than 20 bytes.

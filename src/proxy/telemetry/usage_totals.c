@@ -30,7 +30,7 @@ GV_METRIC(ended_family, COUNTER, "gv_tenant_ended_total",
           "Requests of tenants that have ended, in whatever way.", .labels = {"tenant", "model"},
           .shown = GV_SHOWN_ONCE_USED);
 GV_METRIC(limited_family, COUNTER, "gv_tenant_limited_total",
-          "Requests that a limit of their tenant has refused.", .labels = {"tenant", "model"},
+          "Requests that a rate limit of their tenant has rejected.", .labels = {"tenant", "model"},
           .shown = GV_SHOWN_ONCE_USED);
 GV_METRIC(
     tokens_family, COUNTER, "gv_tenant_tokens_total",

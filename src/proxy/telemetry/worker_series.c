@@ -13,38 +13,40 @@ GV_METRIC(requests, COUNTER, "gv_worker_requests_total",
           "Attempts at a worker, by how they ended: ok, rejected (4xx), error, cancelled.",
           .labels = {"worker", "model", "outcome"},
           .remark =
-              "An `error` is a status 5xx, no connection, a timeout or a broken answer. A retry is "
-              "another attempt; prefill and decode are one each. Here and in the other counters "
-              "and histograms by worker and model, a model that the worker does not list is "
-              "`unknown`, and pairs beyond --metrics-max-pairs are `other`. The series of a "
+              "An `error` is a status 5xx, no connection, a timeout or an incomplete response. A "
+              "retry is another attempt; prefill and decode are one each. Here and in the other "
+              "counters and histograms by worker and model, a model that the worker does not list "
+              "is `unknown`, and pairs beyond --metrics-max-pairs are `other`. The series of a "
               "removed worker or an unloaded model are shown once more, and then disappear.");
-GV_METRIC(input_tokens, COUNTER, "gv_worker_input_tokens_total",
-          "Tokens of the prompts that a worker answered, as it reported or else estimated.",
-          .labels = {"worker", "model", "source"},
-          .remark =
-              "Only answers with status 200 count; in a pair, at the prefill worker. `source` is "
-              "`reported` if the answer has its `usage` (of a message: with the tokens read from "
-              "and written to the cache), and else `estimated` from the prompt's length.");
+GV_METRIC(
+    input_tokens, COUNTER, "gv_worker_input_tokens_total",
+    "Prompt tokens that a worker has served, as it reported or else estimated.",
+    .labels = {"worker", "model", "source"},
+    .remark =
+        "Only responses with status 200 count; with PD disaggregation, at the prefill worker. "
+        "`source` is `reported` if the response has its `usage` (of a message: with the tokens "
+        "read from and written to the cache), and else `estimated` from the prompt's length.");
 GV_METRIC(output_tokens, COUNTER, "gv_worker_output_tokens_total",
           "Tokens that a worker generated, as it reported or else estimated.",
           .labels = {"worker", "model", "source"},
-          .remark = "Only answers with status 200 count; in a pair at the decode worker, and a "
-                    "continued one at its last worker. `source` is `reported`, or `estimated` from "
-                    "the number of a stream's chunks.");
-GV_METRIC(first_token, HISTOGRAM, "gv_worker_time_to_first_token_seconds",
-          "Time from sending a request to a worker to the first body byte of a good answer.",
-          .labels = {"worker", "model"}, GV_METRIC_BOUNDS(gv_metric_seconds_bounds),
-          .remark = "An answer that is not streamed counts with its whole time.");
+          .remark = "Only responses with status 200 count; with PD disaggregation at the decode "
+                    "worker, and after a mid-stream failover at the last worker. `source` is "
+                    "`reported`, or `estimated` from the number of a stream's chunks.");
+GV_METRIC(
+    first_token, HISTOGRAM, "gv_worker_time_to_first_token_seconds",
+    "TTFT of a worker: from sending the request to the first body byte of a successful response.",
+    .labels = {"worker", "model"}, GV_METRIC_BOUNDS(gv_metric_seconds_bounds),
+    .remark = "A non-streaming response counts with its whole duration.");
 GV_METRIC(duration, HISTOGRAM, "gv_worker_request_seconds",
-          "Time from sending a request to a worker to the last byte of a good answer.",
+          "Time from sending a request to a worker to the last byte of a successful response.",
           .labels = {"worker", "model"}, GV_METRIC_BOUNDS(gv_metric_seconds_bounds));
 GV_METRIC(predicted_tokens, COUNTER, "gv_cached_tokens_predicted_total",
-          "Cached prompt tokens as the trie predicted, of answers whose engine reports them.",
+          "Cached prompt tokens as the trie predicted, of responses whose engine reports them.",
           .labels = {"worker"});
 GV_METRIC(cached_tokens, COUNTER, "gv_cached_tokens_reported_total",
           "Cached prompt tokens as the engines reported.", .labels = {"worker"});
 GV_METRIC(token_times, HISTOGRAM, "gv_token_time_seconds",
-          "Time to the first token, and a stream's mean time between tokens, in fine buckets.",
+          "TTFT, and a stream's mean inter-token latency (ITL), in fine buckets.",
           .labels = {"model", "token"}, GV_METRIC_BOUNDS(gv_fine_bounds),
           .remark = "`token` is `first` or `between` (`between_tokens_ms` in the access log). "
                     "Buckets are at most 10 % wide from 0.1 ms to 600 s. Adapters count for their "

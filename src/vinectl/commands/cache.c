@@ -160,7 +160,7 @@ static enum outcome print_prefill(const struct context *context, const struct wi
     } else if (is_valid && !context->headers) {
         table_print(&table, false);
     } else if (is_valid && count == 0) {
-        print_line(stdout, "no engine has answered a prompt in the last %s", window->words);
+        print_line(stdout, "no engine has served a prompt in the last %s", window->words);
     } else if (is_valid) {
         print_models(context, models);
         table_print(&table, true);
@@ -185,11 +185,10 @@ static void print_waiting(const json_t *groups)
         count += number_of(json_array_get(groups, i), "queued");
     }
     if (count > 0) {
-        print_line(
-            stdout,
-            "requests that wait for room (%" PRIu64
-            " now) are not counted; more memory can shorten their wait even where it adds few hits",
-            count);
+        print_line(stdout,
+                   "queued requests (%" PRIu64 " now) are not counted; more memory can shorten "
+                   "their queue time even where it adds few hits",
+                   count);
     }
 }
 
@@ -231,10 +230,9 @@ enum outcome cache_command(const struct context *context)
         print_waiting(json_object_get(overview, "groups"));
     }
     if (outcome == OUTCOME_OK && counted < count_live_nodes(overview)) {
-        print_error(
-            "only %zu of %zu nodes are counted; the others did not answer node %s, are of an "
-            "older version, or have --prefill-history-bytes 0",
-            counted, count_live_nodes(overview), text_of(overview, "node"));
+        print_error("only %zu of %zu nodes are counted; the others did not respond to node %s, are "
+                    "of an older version, or have --prefill-history-bytes 0",
+                    counted, count_live_nodes(overview), text_of(overview, "node"));
         outcome = OUTCOME_PARTIAL;
     }
     json_decref(overview);

@@ -69,7 +69,8 @@ static void suggest_verbs(const struct demo_node *nodes)
     puts("Send a long prompt to one node, and see another one find it cached:\n");
     suggest(&nodes[0], "demo ask");
     suggest(&nodes[1], "demo ask");
-    puts("\nGive the dashboard some traffic to show, and kill an engine while it answers:\n");
+    puts("\n"
+         "Give the dashboard some traffic to show, and kill an engine while it streams:\n");
     suggest(&nodes[0], "demo traffic");
     suggest(&nodes[0], "demo kill");
     putchar('\n');

@@ -92,7 +92,7 @@ static void print_verdict(const struct answers *answers, size_t groups, size_t f
                            "options and key sets",
                            answers->answered, fault_count);
     } else {
-        print_verdict_line(answers, "%s: all %zu nodes that answered hold the same state",
+        print_verdict_line(answers, "%s: all %zu nodes that responded hold the same state",
                            verdict_word(answers), answers->answered);
     }
 }

@@ -85,7 +85,7 @@ static void try_engines(struct doctor_report *report, const struct context *cont
     one.count = 1;
     node.json = NULL;
     if (!context->json && isatty(STDERR_FILENO)) {
-        print_error("node %s is trying the engines, for up to %.0f s", node.node,
+        print_error("node %s is testing the engines, for up to %.0f s", node.node,
                     (double)context->timeout_ms / 1000);
     }
     json_t *json = json_pack("{s:I, s:s*}", "timeout_ms", (json_int_t)context->timeout_ms, "only",

@@ -74,7 +74,7 @@ static void add_row(struct table *table, const json_t *engines)
         }
     }
     struct gv_json_list list = gv_json_join(apis, json_array_size(apis));
-    json_t *cell = json_sprintf("continued in %s", list.text);
+    json_t *cell = json_sprintf("failover in %s", list.text);
     table_text(table, list.text[0] != '\0' ? json_string_value(cell) : "");
     json_decref(cell);
     json_decref(apis);
@@ -212,7 +212,7 @@ static void print_text(const struct context *context, const struct answers *answ
                engine_count > 0 ? ", from " : "",
                engine_count > 0 ? text_of(json, "tried_from") : "");
     print_verdict_line(answers, "%s: %zu finding%s%s", count > 0 ? "DEGRADED" : word, count,
-                       plural(count), has_untried ? "; not everything could be tried" : "");
+                       plural(count), has_untried ? "; not everything could be tested" : "");
 }
 
 enum outcome doctor_report_print(const struct doctor_report *report, const struct context *context,

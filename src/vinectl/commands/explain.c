@@ -197,7 +197,7 @@ static void print_waits(const struct answers *answers)
         const json_t *queue = json_object_get(answers->items[i].json, "queue");
         char expected[48] = ""; /* nodes up to 0.3.0 do not say, and 0 means that nobody can */
         if (number_of(queue, "expected_wait_ms") > 0) {
-            (void)snprintf(expected, sizeof expected, ", expected wait %.1f s",
+            (void)snprintf(expected, sizeof expected, ", expected queue time %.1f s",
                            (double)number_of(queue, "expected_wait_ms") / 1000);
         }
         if (flag_of(queue, "waits")) {
@@ -268,7 +268,7 @@ static enum outcome print_verdict(const struct context *context, const struct an
                            different, asked);
     } else {
         const char *skip = text_of(first, "prefill_skipped");
-        print_verdict_line(answers, "%s: all %zu nodes that answered choose %s%s%s",
+        print_verdict_line(answers, "%s: all %zu nodes that responded choose %s%s%s",
                            verdict_word(answers), asked, worker,
                            skip[0] != '\0' ? ", without prefill: " : "", skip);
     }

@@ -37,9 +37,9 @@ static bool may_forget(const struct answers *answers, const char *name)
         is_listed = is_listed || status[0] != '\0';
     }
     if (!is_listed) {
-        print_error(
-            "cannot forget %.100s: none of the %zu nodes that answered lists it; see vinectl nodes",
-            name, answers->answered);
+        print_error("cannot forget %.100s: none of the %zu nodes that responded lists it; see "
+                    "vinectl nodes",
+                    name, answers->answered);
     }
     return is_listed;
 }
@@ -133,7 +133,7 @@ enum outcome forget_command(const struct context *context)
         return outcome;
     }
     if (answers.answered == 0) {
-        print_verdict_line(&answers, "PARTIAL: no node answered at its own URL");
+        print_verdict_line(&answers, "PARTIAL: no node responded at its own URL");
         outcome = OUTCOME_PARTIAL;
     } else if (may_forget(&answers, context->args[1])) {
         outcome = forget(&quiet, &answers, context->args[1]);

@@ -221,8 +221,7 @@ static enum outcome print_verdict(const struct answers *answers, const struct pr
     if (!json && good) {
         print_verdict_line(
             answers,
-            "%s: %zu nodes answered; clocks within %d s, no queue overflowed in the last "
-            "second",
+            "%s: %zu nodes responded; clocks within %d s, no queue overflowed in the last second",
             verdict_word(answers), answers->answered, CLOCK_BOUND_MS / 1000);
     } else if (!json) {
         print_verdict_line(

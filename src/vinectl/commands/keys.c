@@ -236,7 +236,7 @@ static enum outcome list(const struct context *context)
     } else {
         print_table(context, &answers);
         print_verdict_line(
-            &answers, "%s: %zu nodes %s, %zu did not answer%s",
+            &answers, "%s: %zu nodes %s, %zu did not respond%s",
             same ? verdict_word(&answers) : "DEGRADED", answers.answered,
             same ? "have the same keys" : "differ", answers.silent,
             same ? "" : "; end the rotation: keys use and keys retire may be taken again");
@@ -260,7 +260,7 @@ static bool check_all(const struct answers *answers, const char *id,
             continue;
         }
         if (answer->json == NULL) {
-            print_error("node %s (%s) does not answer; bring it back or stop it first",
+            print_error("node %s (%s) does not respond; bring it back or stop it first",
                         answer->node, answer->status);
             *outcome = OUTCOME_PARTIAL;
             return false;
@@ -384,7 +384,7 @@ static enum outcome change_use(const struct context *context, const char *path,
     struct answers answers;
     enum outcome outcome = OUTCOME_OK;
     if (gv_key_id_parse(gv_slice_text(id), &parsed) != GV_OK) {
-        print_error("'%s' is no key id: 16 hex digits, see vinectl keys list", id);
+        print_error("'%s' is not a key id: 16 hex digits, see vinectl keys list", id);
         return OUTCOME_USAGE;
     }
     if (!ask_keys(context, &answers, &outcome)) {

@@ -141,10 +141,10 @@ static void print_verdict(const struct answers *answers, const json_t *shown, si
         print_verdict_line(answers, "DEGRADED: %zu of %zu rules have a fault; set or unset them",
                            faults, count);
     } else if (json_array_size(differing) > 0 || (count > 0 && json_array_size(old) > 0)) {
-        print_verdict_line(answers, "DEGRADED: of %zu nodes not all go by the same rules",
+        print_verdict_line(answers, "DEGRADED: not all of %zu nodes have the same rules",
                            answers->answered);
     } else {
-        print_verdict_line(answers, "%s: %zu nodes go by the same %zu rules", verdict_word(answers),
+        print_verdict_line(answers, "%s: %zu nodes have the same %zu rules", verdict_word(answers),
                            answers->answered, count);
     }
 }

@@ -42,7 +42,7 @@ static void explain_placement(const json_t *turn, json_t *reasons)
             text_of(turn, "retry_cause"));
     }
     if (number_of(turn, "continuations") > 0) {
-        say(reasons, "continued in mid-stream");
+        say(reasons, "failed over in mid-stream");
     }
     if (json_object_get(turn, "moved_from") != NULL) {
         say(reasons, "moved from %s", from[0] != '\0' ? from : "a worker that is gone");

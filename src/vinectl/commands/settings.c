@@ -69,8 +69,8 @@ static enum outcome list(const struct context *context)
     } else {
         table_print(&table, context->headers);
         print_verdict_line(&answers,
-                           differing == 0 ? "%s: %zu nodes go by the same settings"
-                                          : "%s: of %zu nodes not all go by the same settings",
+                           differing == 0 ? "%s: %zu nodes have the same settings"
+                                          : "%s: not all of %zu nodes have the same settings",
                            differing == 0 ? verdict_word(&answers) : "DEGRADED", answers.answered);
     }
     outcome = answers_outcome(&answers, differing == 0);
@@ -85,7 +85,7 @@ static enum outcome change(const struct context *context, const char *name, cons
     char path[200];
     enum outcome outcome = OUTCOME_OK;
     if (strpbrk(name, "/?#% ") != NULL || strlen(name) > 100) {
-        print_error("'%.100s' is no name of a setting; see vinectl settings list", name);
+        print_error("'%.100s' is not the name of a setting; see vinectl settings list", name);
         return OUTCOME_USAGE;
     }
     snprintf(path, sizeof path, "/grapevine/v1/settings/%s", name);

@@ -97,7 +97,7 @@ static bool judge_nodes(struct gv_judge *judge, const struct context *context,
         json_object_set(node, "digest",
                         json_object_get(gv_json_find(digests, "node", answer->node), "digest"));
         if (member_has_status(answer, "alive") && answer->json == NULL) {
-            json_object_set_new(node, "no_report", json_string("it did not answer"));
+            json_object_set_new(node, "no_report", json_string("it did not respond"));
         } else if (member_has_status(answer, "alive") && !flag_of(answer->json, "ready")) {
             json_object_set_new(node, "state", json_string("not_ready"));
             json_object_set(node, "reason", json_object_get(answer->json, "reason"));

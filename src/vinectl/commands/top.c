@@ -47,13 +47,13 @@ static void print_summary(const json_t *overview)
                    figure(most, "queued", UNIT_AMOUNT).text, figure(most, "open", UNIT_AMOUNT).text,
                    figure(most, "p50_ms", UNIT_MS).text);
     }
-    print_line(stdout, "First token (TTFT) %s, p95 %s; cache hits %s%s",
+    print_line(stdout, "TTFT %s, p95 %s; cache hit rate %s%s",
                figure(traffic, "first_token_p50_ms", UNIT_MS).text,
                figure(traffic, "first_token_p95_ms", UNIT_MS).text,
                figure(traffic, is_predicted ? "predicted_hit_rate" : "hit_rate", UNIT_SHARE).text,
                is_predicted ? " (predicted)" : "");
     if (json_object_get(traffic, "between_tokens_p50_ms") != NULL) {
-        print_line(stdout, "Between tokens %s, p95 %s",
+        print_line(stdout, "Inter-token latency %s, p95 %s",
                    figure(traffic, "between_tokens_p50_ms", UNIT_MS).text,
                    figure(traffic, "between_tokens_p95_ms", UNIT_MS).text);
     }

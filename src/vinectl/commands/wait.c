@@ -103,11 +103,11 @@ static enum outcome verdict(const struct context *context, const struct progress
                                      (int)state.silent, "states", (int)state.groups, "took_s",
                                      seconds, "error", json_string(progress->error)));
     } else if (!progress->was_answered) {
-        print_line(stdout, "TIMEOUT: %s did not answer for %.1f s: %s", context->endpoint, seconds,
+        print_line(stdout, "TIMEOUT: %s did not respond for %.1f s: %s", context->endpoint, seconds,
                    progress->error);
     } else {
         if (progress->error[0] != '\0') {
-            print_error("the endpoint has stopped answering: %s", progress->error);
+            print_error("the endpoint has stopped responding: %s", progress->error);
         }
         print_state(context, answers, is_true, seconds);
     }

@@ -75,7 +75,7 @@ static bool add_field(json_t *spec, const char *word)
         }
     }
     if (failed != 0) {
-        print_error("'%.100s' is no FIELD=VALUE of a worker; see vinectl workers --help", word);
+        print_error("'%.100s' is not a FIELD=VALUE of a worker; see vinectl workers --help", word);
     }
     return failed == 0;
 }
@@ -111,7 +111,8 @@ static bool identify(const json_t *list, const char *word, struct gv_worker *tar
     if (strchr(word, ':') == NULL || (size_t)len >= sizeof text ||
         gv_uri_parse(gv_slice_text(text), &uri) != GV_OK ||
         gv_uri_format(&uri, target->url) != GV_OK) {
-        print_error("'%.200s' is no URL, HOST:PORT or id of a worker; see vinectl workers", word);
+        print_error("'%.200s' is not a URL, HOST:PORT or id of a worker; see vinectl workers",
+                    word);
         return false;
     }
     gv_worker_identify(target);

@@ -90,7 +90,7 @@ static void add_node(struct round *round, const struct answer *answer, const cha
 static void check_empty(struct round *round, enum worker_goal goal)
 {
     if (round->in_flight > 0) {
-        snprintf(round->missing, TEXT_BYTES, "%llu %s under way",
+        snprintf(round->missing, TEXT_BYTES, "%llu %s in flight",
                  (unsigned long long)round->in_flight,
                  round->in_flight == 1 ? "request is" : "requests are");
     } else if (goal == GOAL_REMOVED && round->is_listed) {

@@ -129,18 +129,17 @@ static void add_reason_column(struct table *table, const json_t *worker, bool is
 static void print_warnings(const json_t *json, size_t avoided)
 {
     if (avoided > 0) {
-        print_line(stdout, "BREAKER: %zu of them get no or few requests until they answer again",
+        print_line(stdout, "BREAKER: %zu of them get no or few requests until they respond again",
                    avoided);
     }
     const json_t *panic = json_object_get(json, "panic");
     if (flag_of(panic, "active")) {
-        print_line(
-            stdout,
-            "PANIC: no worker is fit for some requests; up to %llu a second are tried all the "
-            "same (%llu so far, %llu refused)",
-            (unsigned long long)number_of(panic, "per_second"),
-            (unsigned long long)number_of(panic, "tried"),
-            (unsigned long long)number_of(panic, "refused"));
+        print_line(stdout,
+                   "PANIC: some requests find no healthy worker; up to %llu a second are sent "
+                   "anyway (%llu so far, %llu refused)",
+                   (unsigned long long)number_of(panic, "per_second"),
+                   (unsigned long long)number_of(panic, "tried"),
+                   (unsigned long long)number_of(panic, "refused"));
     }
 }
 

@@ -60,7 +60,7 @@ bool children_find_program(const char *name, const char *other_name, char path[P
     if (has_program(folder, name, path) || has_program(folder, other_name, path)) {
         return true;
     }
-    print_error("there is no program %s in %s; keep the programs of the package in one folder, or "
+    print_error("there is no binary %s in %s; keep the binaries of the package in one folder, or "
                 "name theirs in VINECTL_DEMO_BIN",
                 name, folder);
     return false;

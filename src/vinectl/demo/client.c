@@ -177,7 +177,7 @@ static struct fetch prepare_chat(struct chat *chat, const char *url)
 static void finish_chat(struct chat *chat, struct fetch *fetch, char error[ERROR_BYTES])
 {
     if (!chat->is_whole && fetch->status == 200) {
-        snprintf(error, ERROR_BYTES, "the answer was cut; the nodes' log says why");
+        snprintf(error, ERROR_BYTES, "the response was truncated; the nodes' log says why");
     } else if (!chat->is_whole) {
         enum outcome outcome;
         json_decref(request_read(fetch, error, &outcome));
@@ -236,7 +236,7 @@ enum outcome client_ask(const struct context *context, bool kills)
         return OUTCOME_DEGRADED;
     }
     if (kills) {
-        print_line(stdout, "%s delivered the whole answer in one stream.", chat.node);
+        print_line(stdout, "%s delivered the whole response in one stream.", chat.node);
     } else {
         print_line(stdout,
                    "%s chose %s: %" PRIu64 " of %" PRIu64 " tokens cached, first token in %.2f s",

@@ -28,10 +28,10 @@ _Static_assert(DEMO_ENGINES + DEMO_NODES == CHILDREN_MAX, "each program has a sl
 const char *const demo_node_names[DEMO_NODES] = {"vine-a", "vine-b", "vine-c"};
 
 static const char answer[] =
-    "This answer comes from a simulated engine, which says the same to any prompt.\n"
+    "This response comes from a simulated engine, which says the same to any prompt.\n"
     "Like a real one, it needs time for each token, and keeps prompts in a cache.\n"
     "The nodes in front of it are real. They send a prompt to the engine that has\n"
-    "it cached, and if that engine dies, they let another one finish the answer.";
+    "it cached, and if that engine dies, they let another one finish the response.";
 
 /* ---- starting ---- */
 
@@ -59,7 +59,7 @@ static bool read_port(const char *line, const char *label, char port[DEMO_PORT_B
             return true;
         }
     }
-    print_error("a program has printed '%s' instead of its addresses", line);
+    print_error("a process has printed '%s' instead of its addresses", line);
     return false;
 }
 
@@ -189,7 +189,7 @@ static const char *find_obstacle(const struct demo_node *node)
     fetch_all(fetches, count, &(struct fetch_options){.timeout_ms = 5000});
     const char *obstacle = NULL;
     if (fetches[0].err != GV_OK) {
-        obstacle = "does not answer in plain HTTP on " DEMO_HOST;
+        obstacle = "does not respond in plain HTTP on " DEMO_HOST;
     } else if (!lists_only(&fetches[0], "nodes", DEMO_NODES, "alive")) {
         obstacle = "has not found the other nodes";
     } else if (!lists_only(&fetches[1], "workers", 1, "ready")) {

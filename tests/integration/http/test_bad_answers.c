@@ -179,7 +179,7 @@ static void error_names_the_rule_that_the_answer_breaks(void)
         {OK200 TE TE "\r\n", "Transfer-Encoding is repeated"},
         {OK200 "X: a\n\n", "a header line ends in LF without CR"},
         {OK200 "X : a\r\n\r\n", "the name of a header field has a character that is not allowed"},
-        {"HTTP/2.0 200 OK\r\n\r\n", "only HTTP/1.0 and HTTP/1.1 are spoken here"},
+        {"HTTP/2.0 200 OK\r\n\r\n", "only HTTP/1.0 and HTTP/1.1 are supported"},
     };
     begin(reply_next);
     gv_rig_start(&rig);

@@ -178,7 +178,7 @@ static void a_refusal_names_the_limit_that_was_reached(void)
     GV_AWAIT(stats().running == 1);
     int second = ask();
     GV_AWAIT(stats().waiting == 1);
-    expect_words("1 are under way (--max-concurrent-requests), 1 wait (--queue-size)");
+    expect_words("1 are in flight (--max-concurrent-requests), 1 wait (--queue-size)");
     atomic_store(&may_answer, true);
     expect(first, 200, NULL);
     expect(second, 200, NULL);

@@ -225,9 +225,9 @@ static void the_size_of_an_engine_that_reports_none_is_found(void)
     static const char *const flags[] = {"--kind", "openai", "--capacity-tokens", "2048", NULL};
     gv_world_init(&world, 1, flags);
     gv_world_add_cluster(&world, 1, NULL);
-    GV_AWAIT(all_nodes_report(0, "reports no capacity, and answers show none yet"));
+    GV_AWAIT(all_nodes_report(0, "reports no capacity, and responses show none yet"));
     GV_AWAIT(is_found_small());
-    CU_ASSERT_TRUE(all_nodes_report(0, "reports no capacity; answers show how much it holds"));
+    CU_ASSERT_TRUE(all_nodes_report(0, "reports no capacity; responses show how much it holds"));
     CU_ASSERT_TRUE(all_nodes_report(0, "\"prefix_caching\":true"));
     gv_world_end(&world);
 }

@@ -63,7 +63,7 @@ static void a_configuration_test_does_not_call_an_empty_file_good(void)
                  {"#port: 1\n", 0, "sets no option"},
                  {"port: 1\n", 0, "is good"},
                  {"cluster_tls_name: router.internal\n", 0, "is good"},
-                 {"cluster_tls_name: 'a\"b'\n", 2, "is no host name"}};
+                 {"cluster_tls_name: 'a\"b'\n", 2, "is not a host name"}};
     char path[300];
     struct gv_process process;
     const char *const argv[] = {"grapevine", "--config", path, "--config-test", NULL};

@@ -33,9 +33,9 @@ static void a_port_that_cannot_be_opened_is_named_with_its_option_and_advice(voi
     CU_ASSERT_EQUAL_FATAL(listen(fd, 1), 0);
     CU_ASSERT_EQUAL_FATAL(getsockname(fd, (struct sockaddr *)&at, &at_len), 0);
     snprintf(port, sizeof port, "%u", (unsigned)ntohs(at.sin_port));
-    fails("--port", port, "option=--port ", "another program has the port");
-    fails("--prometheus-port", port, "option=--prometheus-port ", "another program has the port");
-    fails("--mesh-port", port, "option=--mesh-port ", "another program has the port");
+    fails("--port", port, "option=--port ", "another process has the port");
+    fails("--prometheus-port", port, "option=--prometheus-port ", "another process has the port");
+    fails("--mesh-port", port, "option=--mesh-port ", "another process has the port");
     (void)close(fd);
     /* An address of a network for documentation (RFC 5737), which no host has. */
     fails("--host", "192.0.2.1", "option=--host ", "this host does not have the address");

@@ -145,7 +145,7 @@ static void rules_survive_kills_and_merge_with_what_a_stale_node_has(void)
     start(b);
     snprintf(path, sizeof path, "%s/models.json.unusable", state_dirs[1]);
     CU_ASSERT(gv_process_has_said(&b->process, "models.unrestored") && access(path, F_OK) == 0);
-    GV_AWAIT(lists(b, "2 nodes go by the same 2 rules"));
+    GV_AWAIT(lists(b, "2 nodes have the same 2 rules"));
     gv_world_end(&world);
 }
 

@@ -60,13 +60,13 @@ static void any_node_shows_the_whole_cluster_with_a_verdict(void)
     gv_test_write(path, body);
     free(body);
     CU_ASSERT_EQUAL(run(port, ARGS("explain", path)), 0);
-    CU_ASSERT_TRUE(said("healthy: all 3 nodes that answered choose http://"));
+    CU_ASSERT_TRUE(said("healthy: all 3 nodes that responded choose http://"));
     CU_ASSERT_PTR_NOT_NULL(strstr(all, "SCORE"));
     CU_ASSERT_EQUAL(run(port, ARGS("explain", "--all-nodes", path)),
                     0); /* the same, given explicitly */
-    CU_ASSERT_TRUE(said("healthy: all 3 nodes that answered choose http://"));
+    CU_ASSERT_TRUE(said("healthy: all 3 nodes that responded choose http://"));
     CU_ASSERT_EQUAL(run(port, ARGS("explain", "--one-node", path)), 0);
-    CU_ASSERT_TRUE(said("healthy: all 1 nodes that answered choose http://"));
+    CU_ASSERT_TRUE(said("healthy: all 1 nodes that responded choose http://"));
     CU_ASSERT_EQUAL(run(port, ARGS("explain", "-o", "json", path)), 0);
     CU_ASSERT_PTR_NOT_NULL(strstr(all, "\"agree\": true"));
     CU_ASSERT_PTR_NOT_NULL(strstr(all, "\"score\":"));
@@ -103,7 +103,7 @@ static void explain_accepts_routing_headers(void)
     const char *path = gv_test_file("request.json", "{\"model\":\"mock-model\",\"messages\":[]}");
     for (size_t i = 0; i < 2; i++) {
         char choice[128];
-        snprintf(choice, sizeof choice, "healthy: all 1 nodes that answered choose %s",
+        snprintf(choice, sizeof choice, "healthy: all 1 nodes that responded choose %s",
                  world.workers[i].url);
         CU_ASSERT_EQUAL(
             run(node->port, ARGS("explain", "--target-worker", world.workers[i].url, path)), 0);
@@ -151,7 +151,7 @@ static void reachability_compares_the_views_of_all_nodes(void)
     CU_ASSERT_TRUE(printed("2 of 2 alive"));
     CU_ASSERT_EQUAL(run(port, ARGS("gossip")), 0);
     CU_ASSERT_TRUE(printed("REFUSED"));
-    CU_ASSERT_TRUE(said("healthy: 3 nodes answered"));
+    CU_ASSERT_TRUE(said("healthy: 3 nodes responded"));
     CU_ASSERT_EQUAL(run(port, ARGS("gossip", "-o", "json")), 0);
     CU_ASSERT_TRUE(printed("\"operations_published\": 1"));
     CU_ASSERT_TRUE(gv_test_number_after(all, "\"packet_bytes_sent\": ", -1) >
@@ -200,7 +200,7 @@ static void settings_are_listed_set_and_unset_on_all_nodes(void)
     CU_ASSERT_TRUE_FATAL(gv_world_await_members(&world, 2));
     uint16_t port = world.nodes[0].port;
     CU_ASSERT_EQUAL(run(port, ARGS("settings", "list")), 0);
-    CU_ASSERT_TRUE(said("healthy: 2 nodes go by the same settings"));
+    CU_ASSERT_TRUE(said("healthy: 2 nodes have the same settings"));
     CU_ASSERT_EQUAL(run(port, ARGS("settings", "set", "balance-abs-threshold", "7")), 0);
     CU_ASSERT_TRUE(said("balance-abs-threshold: set to 7"));
     CU_ASSERT_TRUE(gv_world_await_agreement(&world));
@@ -219,7 +219,7 @@ static void settings_are_listed_set_and_unset_on_all_nodes(void)
 static void wait_continues_while_no_node_answers(void)
 {
     CU_ASSERT_EQUAL(run(1, ARGS("wait", "--for", "ready", "--timeout", "0.3")), 124);
-    CU_ASSERT_TRUE(said("TIMEOUT: http://127.0.0.1:1 did not answer for 0."));
+    CU_ASSERT_TRUE(said("TIMEOUT: http://127.0.0.1:1 did not respond for 0."));
 }
 
 static void a_usage_error_is_named_and_exits_with_2(void)
@@ -249,7 +249,7 @@ static void a_usage_error_is_named_and_exits_with_2(void)
     CU_ASSERT_EQUAL(run(1, ARGS("keys", "install", "/nowhere", "--mesh-keyring", "/nowhere")), 2);
     CU_ASSERT_TRUE(said("/nowhere: no such file; make one with: vinectl keys generate"));
     CU_ASSERT_EQUAL(run(1, ARGS("keys", "use", "12")), 2);
-    CU_ASSERT_TRUE(said("'12' is no key id"));
+    CU_ASSERT_TRUE(said("'12' is not a key id"));
 }
 
 static void each_command_has_a_help_text(void)

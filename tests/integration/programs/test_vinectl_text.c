@@ -78,7 +78,7 @@ static void a_dead_node_is_not_ready_and_has_not_answered(void)
     CU_ASSERT_EQUAL(run(fake->port, ARGS("nodes")), 1);
     CU_ASSERT_TRUE(printed("dead    no"));
     CU_ASSERT_EQUAL(run(fake->port, ARGS("explain", "/proc/self/cmdline")), 4);
-    CU_ASSERT_TRUE(said("all 1 nodes that answered choose w; not reached: b"));
+    CU_ASSERT_TRUE(said("all 1 nodes that responded choose w; not reached: b"));
     gv_fake_stop_all();
 }
 
@@ -123,7 +123,7 @@ static void a_host_that_is_not_found_is_named(void)
     (void)close(fd);
     CU_ASSERT_TRUE_FATAL(gv_process_start(&vinectl, "vinectl", argv)); /* the port is closed now */
     CU_ASSERT_EQUAL(gv_process_wait(&vinectl), 3);
-    CU_ASSERT_TRUE(gv_process_has_said(&vinectl, "no name server answered"));
+    CU_ASSERT_TRUE(gv_process_has_said(&vinectl, "no name server responded"));
     unsetenv("GRAPEVINE_DNS_SERVERS");
 }
 

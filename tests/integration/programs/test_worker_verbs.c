@@ -73,7 +73,7 @@ static void removed_worker_is_listed_as_draining_until_no_node_has_a_request_the
     snprintf(endpoint, sizeof endpoint, ":%u", (unsigned)a->port);
     CU_ASSERT_TRUE_FATAL(gv_process_start(
         &waiter, "waiter", ARGS("vinectl", "--endpoint", endpoint, "workers", "remove", url)));
-    CU_ASSERT_TRUE(gv_process_await(&waiter, "waiting: 1 request is under way", NULL, 0));
+    CU_ASSERT_TRUE(gv_process_await(&waiter, "waiting: 1 request is in flight", NULL, 0));
     CU_ASSERT_TRUE(lists(a, "\"status\": \"draining\""));
     CU_ASSERT_TRUE(printed("\"in_flight\": 1"));
     CU_ASSERT_EQUAL(verb(a, "undrain", url), 2);
@@ -233,7 +233,7 @@ static void mistakes_are_named(void)
     snprintf(other, sizeof other, "%s/other", world.workers[0].url);
     CU_ASSERT(verb(a, "add", world.workers[0].url + strlen("http://")) == 2 && said("already"));
     CU_ASSERT(verb(a, "drain", other) == 2 && said("no such worker"));
-    CU_ASSERT(verb(a, "drain", "engine") == 2 && said("'engine' is no URL"));
+    CU_ASSERT(verb(a, "drain", "engine") == 2 && said("'engine' is not a URL"));
     CU_ASSERT(verb(a, "pause", other) == 2 && said("usage"));
     CU_ASSERT(run(a->port, ARGS("workers", "add", other, "cost=much")) == 2 && said("cost=much"));
     CU_ASSERT(run(a->port, ARGS("workers", "add", other, "pool=x")) == 2 &&

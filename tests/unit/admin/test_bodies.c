@@ -101,7 +101,7 @@ static void a_patched_key_is_checked_as_the_flags_are(void)
     char body[300];
     set_up(&fixture, NULL);
     add_worker(&fixture, path);
-    refuses(&fixture, "PATCH", path, "{\"api_key\":\"good\\n\"}", "such as a line end");
+    refuses(&fixture, "PATCH", path, "{\"api_key\":\"good\\n\"}", "such as a newline");
     refuses(&fixture, "PATCH", path, "{\"api_key\":\"\\\"good\\\"\"}", "quotes of its own");
     refuses(&fixture, "PATCH", path, "{\"apiKey\":\"${KEY}\"}", "an unfilled template");
     (void)snprintf(body, sizeof body, "{\"api_key\":\"%0256d\"}", 0);
@@ -114,7 +114,7 @@ static void a_patched_key_is_checked_as_the_flags_are(void)
 static void every_path_names_what_is_wrong_with_its_json(void)
 {
     static const char *const cases[][2] = {{"", "it is empty"},
-                                           {"[]", "it is a list"},
+                                           {"[]", "it is an array"},
                                            {"{\n'a':1}", "line 2, column 1"},
                                            {"{'a':1}", "double quotes"},
                                            {"{\"a\":1,}", "a comma too many"},

@@ -66,7 +66,7 @@ static void the_state_says_why_nothing_waits(void)
 {
     struct gv_worker worker = {.url = "http://w"};
     begin((char *[]){"--admission", "off", NULL});
-    CU_ASSERT(state_says("\"state\":\"off\",\"note\":\"Admission is off"));
+    CU_ASSERT(state_says("\"state\":\"off\",\"note\":\"Admission control is off"));
     end();
     begin(NULL);
     CU_ASSERT(state_says("\"state\":\"on\",\"note\":\"\""));

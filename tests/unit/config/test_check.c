@@ -15,7 +15,8 @@ static void contradicting_options_are_errors(void)
     refuses(FLAGS("--decode-policy", "best"), "--decode-policy: there is no policy");
     refuses(FLAGS("--assignment-mode", "max_load"), "is none of random, min_load and min_group");
     refuses(FLAGS("--worker-urls", "a:1"), "--worker-urls: 'a:1'");
-    refuses(FLAGS("--worker-urls", "grpc://a:1"), "only http:// and https:// are spoken");
+    refuses(FLAGS("--worker-urls", "grpc://a:1"),
+            "only http:// and https:// workers are supported");
     refuses(FLAGS("--tls-cert-path", "a"), "--tls-cert-path needs --tls-key-path");
     refuses(FLAGS("--client-key-path", "a"), "--client-key-path needs --client-cert-path");
     refuses(FLAGS("--admin-tls-key-path", "a"), "--admin-tls-key-path needs --admin-tls-cert-path");
@@ -31,7 +32,7 @@ static void contradicting_options_are_errors(void)
     refuses(FLAGS("--first-byte-timeout-secs", "1801"), "is larger than --request-timeout-secs");
     refuses(FLAGS("--health-check-endpoint", "health"), "does not begin with '/'");
     refuses(FLAGS("--block-bytes", "100"), "100 is not a power of two");
-    refuses(FLAGS("--node-name", "a:b"), "--node-name: 'a:b' may hold");
+    refuses(FLAGS("--node-name", "a:b"), "--node-name: 'a:b' may contain only");
 }
 
 static void paths_for_tenants_and_error_codes_are_checked(void)

@@ -27,20 +27,20 @@ static void errors_in_a_file_have_their_position(void)
     refuses_file("port: !!int 5\n", "tags (!name) are not allowed");
     refuses_file("log_json: maybe\n", ":1:11: log_json: 'maybe' is not true or false");
     refuses_file("port:\n", ":1:6: port: has no value");
-    refuses_file("port: 1\n\thost: a\n", "; the line has a tab, and YAML wants spaces");
+    refuses_file("port: 1\n\thost: a\n", "; the line has a tab, and YAML requires spaces");
     refuses_file("port:\xc2\xa0"
                  "1\n",
                  "are wanted; the line has a no-break space");
     refuses_file("```yaml\nport: 1\n```\n", ":1:1: found character that cannot start any token; "
                                             "remove the lines with ```");
     refuses_file("port: 1\nhost: a\x1a", ":2:8: a control character, which YAML forbids");
-    refuses_file("port: [1]\n", ":1:7: one value is wanted here, not a list");
-    refuses_file("port: {a: 1}\n", ":1:7: a plain value is wanted here, not a mapping");
-    refuses_file("seeds: [[a]]\n", ":1:9: a list of plain values is wanted here");
+    refuses_file("port: [1]\n", ":1:7: one value is expected here, not a list");
+    refuses_file("port: {a: 1}\n", ":1:7: a plain value is expected here, not a mapping");
+    refuses_file("seeds: [[a]]\n", ":1:9: a list of plain values is expected here");
     refuses_file("- port\n", ":1:1: lines of 'key: value' are wanted");
     refuses_file("port: 1\n---\nport: 2\n", "more than one document");
     refuses_file("port: \"1\n", ":");
-    refuses_file("? [a]\n: 1\n", ":1:3: a key is wanted here");
+    refuses_file("? [a]\n: 1\n", ":1:3: a key is expected here");
     refuses(FLAGS("--config", "/nowhere/x.yaml"), "/nowhere/x.yaml: cannot be read");
     refuses(FLAGS("--config", ""), "--config: needs a path");
 }

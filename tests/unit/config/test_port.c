@@ -10,7 +10,7 @@ static void each_cause_of_a_closed_port_has_its_advice(void)
         enum gv_err err;
         uint16_t port;
         const char *words;
-    } cases[] = {{GV_EEXISTS, 80, "another program has the port"},
+    } cases[] = {{GV_EEXISTS, 80, "another process has the port"},
                  {GV_EAUTH, 1023, "CAP_NET_BIND_SERVICE"},
                  {GV_EAUTH, 1024, "security policy"},
                  {GV_EINVAL, 80, "does not have the address"},

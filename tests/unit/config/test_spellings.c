@@ -193,11 +193,11 @@ static void a_path_may_have_blanks_and_commas(void)
 static void a_fault_of_yaml_is_named_with_its_line(void)
 {
     static const char *const files[][3] = {
-        {"tenant_models:\n  - *=small\n", ":2:5:", "wants quotes"},
-        {"tenant_models: [a=m, *=small]\n", ":1:22:", "wants quotes"},
-        {"cors_allowed_origins: *\n", ":1:23:", "wants quotes"},
-        {"tenant_models:\n  - *small\n", ":2:5:", "wants quotes"},
-        {"api_key: @secret\n", ":1:10:", "wants quotes"},
+        {"tenant_models:\n  - *=small\n", ":2:5:", "requires quotes"},
+        {"tenant_models: [a=m, *=small]\n", ":1:22:", "requires quotes"},
+        {"cors_allowed_origins: *\n", ":1:23:", "requires quotes"},
+        {"tenant_models:\n  - *small\n", ":2:5:", "requires quotes"},
+        {"api_key: @secret\n", ":1:10:", "requires quotes"},
         {"provider_model:\n  - c=paid: large\n", ":2:5:", "no space behind a colon"},
         {"port\xc2\xa0: 1\n", ":1:1:", "no-break space"},
         {"port: 1\xc2\xa0\n", ":1:7:", "no-break space"},

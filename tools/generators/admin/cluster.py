@@ -21,16 +21,16 @@ from .notation import (
 )
 from .workers import NODE
 
-BAD_BODY = Refusal(400, "invalid_type", "The body is no JSON object, or lacks its field.")
+BAD_BODY = Refusal(400, "invalid_type", "The body is not a JSON object, or lacks its field.")
 DIGEST = text("Equal on nodes that have applied the same operations.")
 POOL_COUNTS = record(total=integer(), ready=integer(), draining=integer())
 
 SCHEMAS: dict[str, Json] = {
     "Member": record(
-        "A node of the cluster, as the node that answers sees it.",
+        "A node of the cluster, as the responding node sees it.",
         name=text(),
         status=word("alive, suspect, dead, left"),
-        self=flag("It is the node that answers."),
+        self=flag("It is the responding node."),
         ready=flag(),
         connected=flag("The two nodes have a session."),
         http_url=text("Its `--advertise-url`."),

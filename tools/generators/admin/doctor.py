@@ -21,7 +21,7 @@ from .workers import NODE
 SCHEMAS = {
     "Finding": record(
         "One problem of one engine, worker, node or limit.",
-        level=word("finding, untried, note", "`untried` says nothing about flags. No setting mends a `note`."),
+        level=word("finding, untried, note", "`untried` says nothing about flags. No setting fixes a `note`."),
         check=text("What was checked, such as `key`, `cached_tokens`, `continuation` or `limits`."),
         problem=text(),
         lost=text("What does not work because of it."),
@@ -42,7 +42,9 @@ ENGINE = record(
         """Whether `key`, `prefix_cache`, `cached_tokens`, `size`, `load`, `events` and `handover` work. What was not
         tried is absent.""",
     ),
-    continues=mapping(flag(), "For each API that the engine streams, whether it has continued a broken answer."),
+    continues=mapping(
+        flag(), "For each API that the engine streams, whether it has passed the test of mid-stream failover."
+    ),
 )
 
 DOCTOR = {
@@ -53,7 +55,7 @@ DOCTOR = {
     ),
     "POST /grapevine/v1/doctor": Operation(
         "tryEngines",
-        "Try what nodes rely on at every ready engine",
+        "Test every ready engine for what nodes rely on",
         ok(
             record(
                 node=NODE,
@@ -64,13 +66,13 @@ DOCTOR = {
         ),
         "The node sends tiny requests, which are neither routed nor billed. Providers get none.",
         body=record(
-            only=Maybe(nullable(text("The URL of a worker, or a model; by default all engines are tried."))),
+            only=Maybe(nullable(text("The URL of a worker, or a model; by default all engines are tested."))),
             timeout_ms=Maybe(nullable(number("The time for all engines together; by default 50000.", minimum=1))),
         ),
         example={"timeout_ms": 30000},
         refusals=(
-            Refusal(400, "invalid_type", "The body is no JSON object, or a field has another type."),
-            Refusal(503, "overloaded", "Too many such requests are under way at this node."),
+            Refusal(400, "invalid_type", "The body is not a JSON object, or a field has another type."),
+            Refusal(503, "overloaded", "Too many such requests are in flight at this node."),
         ),
     ),
 }

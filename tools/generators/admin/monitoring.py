@@ -28,7 +28,7 @@ TRAFFIC: Members = {
     "requests_per_s": number(),
     "input_tokens_per_s": number(),
     "output_tokens_per_s": number(),
-    "failed_share": Maybe(number("Requests with a 5xx status, a broken answer or an engine's 401.")),
+    "failed_share": Maybe(number("Requests with a 5xx status, an incomplete response or an engine's 401.")),
     "unanswered": Maybe(integer("Requests without a first token for a second or more. They count in its percentiles.")),
     "longest_wait_ms": Maybe(integer("Of the oldest of them.")),
     "hit_rate": Maybe(number("The share of prompt tokens that engines reported as cached.")),
@@ -39,7 +39,7 @@ TRAFFIC: Members = {
     "between_tokens_p95_ms": Maybe(number("Not for single workers.")),
 }
 LEVELS: Members = {name: Maybe(number()) for name in ("in_flight", "waiting", "engine_waiting", "kv_usage")}
-SINCE = Maybe(integer("For how long it has not been ready, if the node that answers knows that."))
+SINCE = Maybe(integer("For how long it has not been ready, if the responding node knows that."))
 LEVEL = word("critical, warning, notice")
 ALARMS = array(record(level=LEVEL, text=text()))
 FINDING = record(
@@ -59,13 +59,13 @@ FINDING = record(
     since_ms=Maybe(integer("For how long a model has been saturated.")),
 )
 COUNTS = mapping(integer(), "Counts within the window, by name; those of 0 are left out.")
-BUCKETS = foreign("Histograms of the times to the first token and between tokens.")
+BUCKETS = foreign("Histograms of TTFT and inter-token latency.")
 PANIC = Maybe(flag("Present while requests are tried on workers that are not ready."))
 
 SCHEMAS: dict[str, Json] = {
     "Traffic": record(
         """Rates over the dashboard's window. Percentiles of the cluster, of nodes and of groups are within 10 % of the
-        access log's. Those of workers, and first tokens beside a node of 0.2.0, come from coarser buckets.""",
+        access log's. Those of workers, and TTFT beside a node of 0.2.0, come from coarser buckets.""",
         **TRAFFIC,
     ),
     "Saturation": record(
@@ -99,9 +99,9 @@ SCHEMAS: dict[str, Json] = {
         blocks=Maybe(integer("All blocks of the prompt.")),
         load=Maybe(integer()),
         eligible=Maybe(integer("The number of workers that could take it.")),
-        class_=Maybe(text("After a wait: its priority class.")),
-        queue_reason=Maybe(text("After a wait: what it waited for.")),
-        queue_ms=Maybe(number("After a wait: for how long.")),
+        class_=Maybe(text("If it was queued: its priority class.")),
+        queue_reason=Maybe(text("If it was queued: the reason.")),
+        queue_ms=Maybe(number("If it was queued: its queue time.")),
     ),
     "Group": record(
         "The workers of one pool that have the same first model.",
@@ -112,9 +112,9 @@ SCHEMAS: dict[str, Json] = {
         carried_sessions=integer("How many like them the ready engines carry without a queue."),
         engines_needed=integer(),
         engines_needed_assumed=flag("Whether that rests on a default for the prefill speed or the cache's size."),
-        engine_waiting=Maybe(integer("Requests that wait in its engines.")),
-        queued=Maybe(integer("Requests that wait in the nodes.")),
-        kv_usage=Maybe(number("The mean share of KV memory in use.")),
+        engine_waiting=Maybe(integer("Requests that are queued in its engines.")),
+        queued=Maybe(integer("Requests that are queued in the nodes.")),
+        kv_usage=Maybe(number("The mean KV cache utilization.")),
         saturation=Maybe(ref("Saturation", "While the model is saturated.")),
         workers=array(
             record(
@@ -169,8 +169,8 @@ SCHEMAS: dict[str, Json] = {
                 reason=Maybe(text("Why it is not ready.")),
                 uptime_s=Maybe(integer()),
                 in_flight=Maybe(integer()),
-                waiting=Maybe(integer("Requests that wait for the node's limit of concurrent requests.")),
-                queued=Maybe(integer("Requests that wait there for room at a worker.")),
+                waiting=Maybe(integer("Requests that are queued at the node's concurrency limit.")),
+                queued=Maybe(integer("Requests that admission control has queued there.")),
                 alarms=Maybe(ALARMS),
             )
         ),
@@ -219,7 +219,7 @@ SCHEMAS: dict[str, Json] = {
         reason=text("Why it is not ready."),
         uptime_s=integer(),
         in_flight=integer(),
-        waiting=integer("Requests that wait for the node's limit of concurrent requests."),
+        waiting=integer("Requests that are queued at the node's concurrency limit."),
         window_ms=integer(),
         counts=COUNTS,
         workers=mapping(mapping(integer()), "The same by the URL of the worker."),
@@ -252,11 +252,11 @@ SCHEMAS: dict[str, Json] = {
 ALIVE = {200: Answer("`OK`", text(), "text/plain")}
 
 PROBES = {
-    "GET /health": Operation("getHealth", "Ask whether the process runs", ALIVE),
+    "GET /health": Operation("getHealth", "Liveness probe: whether the process runs", ALIVE),
     "GET /liveness": Operation("getLiveness", "The same as `/health`", ALIVE),
     "GET /readiness": Operation(
         "getReadiness",
-        "Ask whether the node takes requests",
+        "Readiness probe: whether the node accepts requests",
         {
             200: Answer(
                 "A request could be routed now, or may wait for a worker.",

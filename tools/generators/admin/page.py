@@ -95,7 +95,7 @@ def preface(api: Json) -> str:
         f"""A missing or wrong key gets 401 `invalid_api_key`, one that may not do this 403 `forbidden`, a malformed
         path or query 400 `bad_target`, and a body that is too large 413.
         Another method gets 405 with the header `Allow`. Every path below `/grapevine/` takes
-        `?node=NAME`: any other node then answers 421 `WRONG_NODE` and changes nothing, which matters behind a load
+        `?node=NAME`: any other node then returns 421 `WRONG_NODE` and changes nothing, which matters behind a load
         balancer. An error has the form {link("Error")} or {link("PlainError")}; [errors.md](errors.md) lists the
         codes."""
     )

@@ -8,7 +8,7 @@ SUMS: Members = {
     "prompt_tokens": integer(),
     "cached_tokens": integer(),
     "computed_tokens": integer(),
-    "estimated_tokens": integer("Computed tokens of answers that reported no cached ones."),
+    "estimated_tokens": integer("Computed tokens of responses that reported no cached ones."),
     "evicted_age_secs": integer("The mean time since evicted tokens were last used."),
     "causes": mapping(integer(), "The computed tokens by their cause."),
     "cause": nullable(text("The main cause other than `new`, if it has a tenth of the computed tokens.")),
@@ -21,7 +21,7 @@ PREFILL = record(
     window_secs=integer(),
     node_count=integer("The nodes whose requests are counted."),
     models=array(
-        record(**SUMS, hits_with_memory=mapping(number(), "The cached share with so many times the KV memory."))
+        record(**SUMS, hits_with_memory=mapping(number(), "The cache hit rate with so many times the KV memory."))
     ),
     senders=array(
         record(

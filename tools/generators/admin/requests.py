@@ -28,21 +28,21 @@ KEY = text("`POOL::MODEL`")
 ADMISSION: Members = {
     "state": word(
         "on, off, suspended, unsized",
-        """`on`: requests wait where there is no room. `off`: this node has `--admission off`.
-        `suspended`: a node of 0.2.0 or older is a member, so nothing waits.
+        """`on`: requests are queued when engines are at capacity. `off`: this node has `--admission off`.
+        `suspended`: a node of 0.2.0 or older is a member, so nothing is queued.
         `unsized`: no ready worker has a cache of known size, so a size is assumed.""",
     ),
-    "note": text("A sentence, if admission has no effect or only some."),
-    "waiting": integer("The waiting requests of the cluster. Counts of other nodes are up to 250 ms old."),
+    "note": text("A sentence, if admission control has no effect or only some."),
+    "waiting": integer("The queued requests of the cluster. Counts of other nodes are up to 250 ms old."),
     "waiting_here": integer("Those at this node."),
     "queues": array(
         record(
             key=KEY,
             waiting=integer(),
             waiting_here=integer(),
-            classes=mapping(integer(), "The waiting requests by priority class."),
+            classes=mapping(integer(), "The queued requests by priority class."),
             longest_wait_ms=integer(),
-            reason=word("none, memory, prefill, slots, turn", "What the first request waits for."),
+            reason=word("none, memory, prefill, slots, turn", "Why the first request is queued."),
             why=text("The same in words."),
             tenants=array(
                 record(
@@ -56,7 +56,7 @@ ADMISSION: Members = {
                 "The 16 pairs of tenant and class with the most requests at this node; in the overview, at all nodes.",
             ),
         ),
-        "One for each key with waiting requests.",
+        "One for each key with queued requests.",
     ),
 }
 
@@ -76,7 +76,7 @@ LIMIT: Members = {
 IDLE = integer("The time since the last request.")
 
 SCHEMAS: dict[str, Json] = {
-    "Admission": record("The state of admission, and the requests that wait in the nodes.", **ADMISSION),
+    "Admission": record("The state of admission control, and the requests that are queued in the nodes.", **ADMISSION),
     "Model": {
         **record("A model, with any further fields that its engine lists.", id=text()),
         "additionalProperties": True,
@@ -90,14 +90,14 @@ SCHEMAS: dict[str, Json] = {
         source=word("option, setting"),
         origin=Maybe(text("The node at which it was set.")),
         version_ms=Maybe(integer("When, in Unix time.")),
-        fault=Maybe(text("What is wrong with the rule, such as a circle.")),
+        fault=Maybe(text("What is wrong with the rule, such as a cycle.")),
         unknown_target=Maybe(text("A target that is neither a known model nor a name.")),
     ),
     "Explanation": record(
         "Where a request would go now, and why.",
         node=NODE,
         model=text(),
-        worker=text("The worker that it would get; `PREFILL + DECODE` for a pair."),
+        worker=text("The worker that it would get; `PREFILL + DECODE` with PD disaggregation."),
         problem=text("The error code with which it would be refused, as the log has it; else empty."),
         detail=text("More about that error."),
         prefill_skipped=text("Why it would get no prefill worker."),
@@ -113,22 +113,22 @@ SCHEMAS: dict[str, Json] = {
                 blocks=integer("All blocks of the prompt."),
                 load=integer(),
                 eligible=integer("The number of workers that could take the request."),
-                panic=flag("No worker is fit, so an unfit one would be tried."),
+                panic=flag("No worker is healthy, so an unhealthy one would be tried."),
                 candidates=array(record(worker=URL, depth=integer(), load=integer(), score=number())),
                 passed_over=array(record(worker=URL, why=text()), "Up to 64 workers that are not eligible."),
             ),
-            "One decision, or two for a pair.",
+            "One decision, or two with PD disaggregation.",
         ),
         queue=record(
-            waits=flag("Whether the request would wait first."),
-            reason=text("What it would wait for."),
+            waits=flag("Whether the request would be queued first."),
+            reason=text("Why it would be queued."),
             why=text("The same in words."),
             class_=CLASS,
-            ahead=integer("The waiting requests of this class and of higher ones, at all nodes."),
+            ahead=integer("The queued requests of this class and of higher ones, at all nodes."),
             longest_wait_ms=integer(),
             expected_wait_ms=integer(
                 "The requests ahead of it over the rate at which all nodes have lately released them; without such a "
-                "rate, `longest_wait_ms`. 0 if it would not wait, or if nothing is known yet."
+                "rate, `longest_wait_ms`. 0 if it would not be queued, or nothing is known yet."
             ),
         ),
         session=Maybe(
@@ -217,7 +217,7 @@ MODELS = {
                     )
                 ),
                 fallbacks=Maybe(array(text(), "The models to try next, in order.", maxItems=4)),
-                fallback_wait_ms=Maybe(integer("How long to wait before a fallback.", minimum=0, maximum=3600000)),
+                fallback_wait_ms=Maybe(integer("The queue time that triggers a fallback.", minimum=0, maximum=3600000)),
                 force=Maybe(flag("Allow a target that has no worker yet.")),
                 unset=Maybe(flag("Remove the rule that was set.")),
             ),
@@ -225,10 +225,10 @@ MODELS = {
         },
         example={"name": "coder", "targets": [{"model": "qwen-32b", "weight": 90}], "force": True},
         refusals=(
-            Refusal(400, "invalid_type", "The body is no JSON object, has an unknown member, or a switch in quotes."),
-            plain(
-                400, "rule_refused", "A wrong value, a circle, an unknown target, or a name that another rule needs."
+            Refusal(
+                400, "invalid_type", "The body is not a JSON object, has an unknown member, or a switch in quotes."
             ),
+            plain(400, "rule_refused", "A wrong value, a cycle, an unknown target, or a name that another rule needs."),
         ),
     ),
 }
@@ -246,7 +246,7 @@ PROVIDER = record(
             state=text("`ready`, `rejecting`, `throttled`, `no_credit`, `refused`, `failing`, `silent` or `shadowed`."),
             advice=text("What the state means and what to do; empty while it is ready."),
             resumes_in_secs=number("The rest of a pause, or 0."),
-            expected_wait_secs=nullable(number("What another cluster has told.")),
+            expected_wait_secs=nullable(number("The queue time that another cluster has reported.")),
             in_flight=integer("Requests of all nodes."),
             kind=text("Whose rules for paths and fields apply, as in `--provider-kind`."),
             rejections=nullable(
@@ -284,7 +284,7 @@ REQUESTS = {
     ),
     "GET /grapevine/v1/queues": Operation(
         "listQueues",
-        "Show the requests that wait",
+        "Show the queued requests",
         ok(record(node=NODE, **ADMISSION)),
         "The same is `admission` in the status and in the overview.",
     ),
@@ -319,7 +319,7 @@ REQUESTS = {
                 ),
             )
         ),
-        "A node counts from its start, so make bills from the access log. The key of a tenant is not accepted.",
+        "A node counts from its start, so use the access log for billing. The key of a tenant is not accepted.",
         query={"tenant": text("Only this tenant.", examples=["acme"])},
     ),
 }

@@ -4,8 +4,8 @@ from .notation import Maybe, Members, Operation, Refusal, array, flag, integer, 
 
 PLACE: Members = {
     "model": text(),
-    "worker": text("In a pair, the decode worker. Empty while the turn has none."),
-    "prefill": text("The prefill worker of a pair."),
+    "worker": text("With PD disaggregation, the decode worker. Empty while the turn has none."),
+    "prefill": text("The prefill worker, with PD disaggregation."),
 }
 
 SCHEMAS = {
@@ -23,7 +23,7 @@ SCHEMAS = {
         requests=integer("The requests that the following sums cover. Add these over all nodes."),
         prompt_tokens=integer("Of the finished turns whose cached part is known or predicted."),
         cached_tokens=integer(),
-        queued_ms=integer("The waits at the node's limits and for room at a worker."),
+        queued_ms=integer("The queue time at the node's limits and in admission control."),
         estimated=flag("Some of these tokens were not reported by an engine."),
     ),
     "Turn": record(
@@ -41,14 +41,14 @@ SCHEMAS = {
         cached_tokens=Maybe(integer()),
         estimated=flag("The engine has not reported one of the last two."),
         causes=mapping(integer(), "The computed prompt tokens by cause, once the turn has ended."),
-        wait_ms=integer("The wait at the node's own limits."),
-        queue_ms=integer("The wait for room at a worker."),
+        wait_ms=integer("The queue time at the node's own limits."),
+        queue_ms=integer("The queue time in admission control."),
         queue_reason=Maybe(text("As in `gv_queue_holds_total`.")),
         ttft_ms=Maybe(integer()),
         total_ms=integer(),
         load=Maybe(integer("The other requests at the worker when it got the prompt.")),
         retries=integer(),
-        continuations=integer("How often another worker has continued the stream."),
+        continuations=integer("The number of mid-stream failovers."),
         retry_cause=Maybe(text("Of the last failed attempt, as in `gv_upstream_errors_total`.")),
         fallback_reason=Maybe(text("Why a fallback serves it.")),
         moved_from=Maybe(text("The worker of the turn before, if that was another; empty if it is gone.")),
@@ -65,7 +65,7 @@ COUNTS = record(
 )
 
 LISTING: Members = {
-    "node": text("The node that answers."),
+    "node": text("The responding node."),
     "recording": flag("False with `--listed-sessions 0`."),
     "sessions": array(ref("Session")),
 }

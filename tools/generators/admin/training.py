@@ -103,7 +103,7 @@ OFF = Refusal(404, "unknown_url", "The node runs without `--enable-rl`.")
 NO_WORKER = rl_error(404, "worker_not_found", "No worker has this id.")
 BAD_PATH = rl_error(400, "invalid_engine_path", "The engine's path has an escape or `..`, or is too long.")
 BAD_URL = plain(400, "BAD_REQUEST", "The URL is missing or malformed.")
-BAD_BODY = Refusal(400, "invalid_type", "The body is no JSON object, or a field is wrong.")
+BAD_BODY = Refusal(400, "invalid_type", "The body is not a JSON object, or a field is wrong.")
 BY_URL = text("The URL of the worker. It may also be the member `url` of a JSON body.")
 DONE = ok(ref("Accepted"), "Accepted.")
 ENGINE_BODY = foreign("Passed on to the engine. It may be left out.")
@@ -198,7 +198,7 @@ TRAINING = {
     ),
     "POST /grapevine/v1/queues/abort": Operation(
         "abortWaitingRequests",
-        "Abort the requests that wait at this node",
+        "Abort the requests that are queued at this node",
         ok(record(node=NODE)),
         "A node passes `/abort_request` and `/abort_requests` on to the others with this route. No engine is called.",
         body=record(

@@ -25,7 +25,7 @@ from .notation import (
     word,
 )
 
-NODE = text("The name of the node that answers.")
+NODE = text("The name of the responding node.")
 POOL = word("regular, prefill, decode", "The pool of the worker.")
 URL = text("The URL of the worker.")
 
@@ -50,10 +50,10 @@ WORKER: Members = {
     "is_healthy": flag("Whether `status` is `ready`."),
     "status": word("pending, ready, not_ready, draining, failed", "A drained or removed worker is `draining`."),
     "reason": text("What keeps the worker from being ready, or limits it."),
-    "load": integer("The requests of all nodes that are under way at the worker."),
+    "load": integer("The requests of all nodes that are in flight at the worker."),
     "context_tokens": integer(
         """Its context length; 0 is unknown. It is the longest `max_model_len` or `context_window` in the engine's
-        `/v1/models`; for llama.cpp that of a slot, for SGLang at most what the KV cache allows. Ollama tells none."""
+        `/v1/models`; for llama.cpp that of a slot, for SGLang at most what the KV cache allows. Ollama reports none."""
     ),
     "labels": mapping(
         text(),
@@ -69,7 +69,7 @@ WORKER: Members = {
     "listed_by_count": integer("The number of nodes that list it."),
     "added_by_operator": flag("It was added or replaced through this API, and needs no node that lists it."),
     "bootstrap_port": Maybe(nullable(integer("Of a prefill worker: the port that was given."))),
-    "engine_bootstrap_port": Maybe(nullable(integer("Of a prefill worker: the port that its engine tells."))),
+    "engine_bootstrap_port": Maybe(nullable(integer("Of a prefill worker: the port that its engine reports."))),
     "dp_base_url": Maybe(text("Of a data-parallel rank: the URL of its engine.")),
     "dp_rank": Maybe(integer("Of a data-parallel rank: its number.")),
     "dp_size": Maybe(integer("Of an engine that was asked for by its own id: the number of its ranks.")),
@@ -105,7 +105,7 @@ ROUTING: Members = {
     "kv_bytes": integer("What the running requests of all nodes hold; a prefix that they share counts once."),
     "slowness": number("Its time per token over that of its model's workers; 1 is no clear difference."),
     "slow_ratio": number("Its recent time for the same work over that of its peers; 0 unless it is slow."),
-    "frozen": flag("Its engine answers probes, but computes nothing."),
+    "frozen": flag("Its engine passes probes, but computes nothing."),
     "breaker": text("The state of this node's circuit breaker for the worker."),
     "blocks": integer("The prompt blocks that it is believed to hold."),
     "capacity_tokens": integer("The size of the KV cache that the engine reports for its device."),
@@ -115,8 +115,8 @@ ROUTING: Members = {
     "capacity_reason": text("Why, and whether the cache was emptied lately."),
     "prefix_caching": flag("False if the engine caches nothing."),
     "prefill_bytes_per_s": integer("How fast the engine computes prompts."),
-    "prefill_speed_assumed": flag("Whether that speed is a default, since no answer has shown it yet."),
-    "capacity_assumed": flag("Whether the size of its cache is a default: neither told nor learnt."),
+    "prefill_speed_assumed": flag("Whether that speed is a default, since no response has shown it yet."),
+    "capacity_assumed": flag("Whether the size of its cache is a default: neither reported nor learnt."),
     "cache_tiers": array(
         record(
             tier=word("device, host, disk"),
@@ -126,7 +126,7 @@ ROUTING: Members = {
     ),
     "kv_events_state": word(
         "decisive, none, silent, incomplete, partial",
-        """Whether KV cache events decide what the worker holds, or why answers do: no port is known, no events arrive,
+        """Whether KV cache events decide what the worker holds, or why responses do: no port is known, none arrive,
         earlier events are missing, or the engine has a tier that its events leave out.""",
     ),
     "kv_events": Maybe(
@@ -153,7 +153,7 @@ def optional(schema: Json) -> Maybe:
 CHANGEABLE: Members = {
     "api_key": optional(
         text(
-            """The key for the engine: up to 255 bytes of printable ASCII without spaces; an empty text takes it away.
+            """The key for the engine: up to 255 bytes of printable ASCII without spaces; an empty string removes it.
             It stays on the node that was asked. The other nodes use their `--worker-api-key`."""
         )
     ),
@@ -167,7 +167,7 @@ CHANGEABLE: Members = {
             disable_health_check=optional(flag()),
         )
     ),
-    "priority": optional(integer("Stored for programs written for SMG; it has no effect.", minimum=0, maximum=1000)),
+    "priority": optional(integer("Stored for clients written for SMG; it has no effect.", minimum=0, maximum=1000)),
     "cost": optional(number("The same.", minimum=0, maximum=1000000)),
 }
 
@@ -225,7 +225,7 @@ SCHEMAS: dict[str, Json] = {
                 worker=URL,
                 load=integer("The KV tokens in use; -1 is unknown."),
                 engine=Maybe(ref("EngineLoad")),
-                details=Maybe(anything("The engine's own answer, without its secrets.")),
+                details=Maybe(anything("The engine's own response, without its secrets.")),
             )
         ),
         timestamp=text(),
@@ -238,7 +238,7 @@ SCHEMAS: dict[str, Json] = {
                 **{name: integer() for name in RANK_COUNTS.split()},
                 **{name: number() for name in ("token_usage", "gen_throughput", "cache_hit_rate", "utilization")},
             ),
-            "One for each rank, with SGLang's names. A number that the engine does not tell is 0.",
+            "One for each rank, with SGLang's names. A number that the engine does not report is 0.",
         ),
         aggregate=Maybe(
             record(
@@ -270,7 +270,7 @@ ID = text(
     "The `id` of a worker, or its URL with escapes. That of an engine stands for all its data-parallel ranks.",
     pattern="^([0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}|https?://.+)$",
 )
-BAD_BODY = plain(400, "BAD_REQUEST", "The body is no JSON object, or a field is wrong; the message names it.")
+BAD_BODY = plain(400, "BAD_REQUEST", "The body is not a JSON object, or a field is wrong; the message names it.")
 BY_ID = (
     plain(400, "BAD_REQUEST", "The id is neither a UUID nor a URL."),
     plain(404, "WORKER_NOT_FOUND", "No worker has this id."),
@@ -380,12 +380,12 @@ WORKERS = {
 ASKS_ONE = (
     Refusal(502, "upstream_connect_failed", "The worker cannot be reached."),
     Refusal(502, "upstream_closed", "It closed the connection."),
-    Refusal(502, "upstream_bad_response", "Its answer is not HTTP."),
+    Refusal(502, "upstream_bad_response", "Its response is not HTTP."),
     Refusal(503, "no_workers", "No worker is ready."),
-    Refusal(504, "upstream_timeout", "The worker did not answer in time."),
+    Refusal(504, "upstream_timeout", "The worker did not respond in time."),
 )
 DESCRIBES = """The first ready worker is asked, with prefill and decode pools a prefill worker. For an engine without
-    this path, the node answers with what it knows. An error of the engine is passed on with its status and the code
+    this path, the node responds with what it knows. An error of the engine is passed on with its status and the code
     `no_description`."""
 DESCRIPTION = ok(foreign("The engine's own fields, without its secrets."))
 
@@ -421,7 +421,7 @@ ENGINES = {
         "Get the metrics of all engines on one page",
         {
             200: Answer("Prometheus's text format.", text(), "text/plain"),
-            500: Answer("No worker is ready, or none has answered.", text(), "text/plain"),
+            500: Answer("No worker is ready, or none has responded.", text(), "text/plain"),
         },
         """Each sample gets the label `worker_addr`, and colons in names become underscores. TensorRT-LLM is not asked,
         because it hands out each statistic only once. A sleeping llama.cpp is woken.""",

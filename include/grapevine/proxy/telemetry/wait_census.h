@@ -12,7 +12,7 @@
 #include "grapevine/proxy/telemetry/failure_tally.h"
 
 /* Limit of monitoring: Combinations of model, sender and place that a node tells apart among its
- * waiting requests. Beyond: Further requests count without their sender, and from twice as many on,
+ * queued requests. Beyond: Further requests count without their sender, and from twice as many on,
  * without their model. */
 #define GV_WAIT_ROWS_MAX 64u
 #define GV_WAIT_LEAST_MS 1000u

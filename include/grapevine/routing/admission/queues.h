@@ -39,21 +39,21 @@
 #include "grapevine/routing/tenants/rate_limit.h"
 #include "grapevine/routing/workers/worker.h"
 
-/* Limit of waiting: Pairs of pool and model that have a queue. Beyond: Requests for further ones go
+/* Limit of queues: Pairs of pool and model that have a queue. Beyond: Requests for further ones go
  * to a worker at once. */
 #define GV_QUEUES_MAX 1024u
-/* Limit of waiting: Pairs of tenant and class (flows) that one queue tells apart. Beyond: Further
+/* Limit of queues: Pairs of tenant and class (flows) that one queue tells apart. Beyond: Further
  * tenants share one flow in each class. */
 #define GV_QUEUE_FLOWS_MAX 1024u
 #define GV_QUEUE_NODES_MAX 1024u /* nodes whose notices one queue keeps */
-/* Limit of waiting: Requests that have left a queue unserved and whose places a node keeps for a
+/* Limit of queues: Requests that have left a queue unserved and whose places a node keeps for a
  * retry. Beyond: The place that was left first is forgotten. */
 #define GV_QUEUE_PLACES_MAX 65536u
-/* Limit of waiting, in ms: The time for which a place is kept. Beyond: A retry joins the
- * end of the queue. */
+/* Limit of queues, in ms: The time for which a place is kept. Beyond: A retry joins the end of the
+ * queue. */
 #define GV_QUEUE_PLACE_MS    120000u
 #define GV_NOTICE_PLACES_MAX 64u /* kept places in one notice; further ones go into the next */
-/* Limit of waiting: Flows of a queue of which a node tells the others. Beyond: It tells of those
+/* Limit of queues: Flows of a queue of which a node tells the others. Beyond: It tells of those
  * with the most service. */
 #define GV_NOTICE_FLOWS_MAX    64u
 #define GV_QUEUE_OUTPUT_WEIGHT 2u /* an output token counts as this many prompt tokens */

@@ -89,9 +89,9 @@ void gv_activity_miss_model(struct gv_activity *activity, uint64_t now_ms);
 /** When that was last; 0: never. */
 uint64_t gv_activity_model_missed_at(const struct gv_activity *activity);
 
-/* Limit of models, in ms: The time between two questions to an engine for its models, which is also
- * how long the response to loading a LoRA adapter is delayed. Beyond: A request for an unknown
- * model makes the node ask again. */
+/* Limit of models, in ms: The interval between two polls of an engine's models, which is also how
+ * long the response to loading a LoRA adapter is delayed. Beyond: A request for an unknown model
+ * makes the node ask again. */
 #define GV_ACTIVITY_MODELS_AGE_MS 1000u
 
 /** The registry has the models of all ready engines as they were at `at_ms` or later. */

@@ -21,7 +21,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Limit of routing: Failed handovers between two groups of prefill and decode engines, without a
+/* Limit of routing: Failed KV transfers between two groups of prefill and decode engines, without a
  * success. Beyond: Their pairs are avoided. */
 #define GV_PAIRINGS_FAILURES 3u
 /* Limit of routing, in ms: How long such pairs are avoided at first. Beyond: One is tried, and a

@@ -29,9 +29,9 @@
  * X(NAME, "name in logs", "what it means") */
 #define GV_FALLBACK_REASON_LIST(X)                                                                 \
     X(NONE, "", "")                                                                                \
-    X(WAIT, "wait", "the wait for the preferred model exceeds the limit")                          \
+    X(WAIT, "wait", "the queue time of the preferred model exceeds the limit")                     \
     X(SESSION, "session", "the session is at the fallback, and its cache there is warm")           \
-    X(NO_ROOM, "no_room", "the session could return, but the preferred model has no room")         \
+    X(NO_ROOM, "no_room", "the session could return, but the preferred model is at capacity")      \
     X(NO_WORKER, "no_worker", "the preferred model has no worker for the request")                 \
     X(RETURNED, "returned", "the session returns from a fallback")                                 \
     X(UNAVAILABLE, "unavailable", "the fallback throttles, fails, is full, or lacks this API")     \

@@ -30,7 +30,7 @@
 #define GV_NAMES_DEPTH_MAX 4u
 /* Limit of models: The weight of a target. Beyond: The rule is refused. */
 #define GV_NAMES_WEIGHT_MAX 1000000u
-/* Limit of models, in ms: The wait before a fallback is taken. Beyond: The rule is refused. */
+/* Limit of models, in ms: The queue time before a fallback is used. Beyond: The rule is refused. */
 #define GV_NAMES_WAIT_MAX_MS 3600000u
 /* Limit of models: Models that one request can get through rules. Beyond: Later ones are left
  * out. */

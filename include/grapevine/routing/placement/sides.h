@@ -44,7 +44,7 @@
     X(LOAD, "load", "it has fewer requests per worker")                                            \
     X(HASH, "hash", "the loads are about equal, and the hash of the prompt selects it")            \
     X(FAILED, "failed", "attempts on the other side have failed")                                  \
-    X(ROOM, "room", "the request would have to wait on the other side")
+    X(ROOM, "room", "the request would be queued on the other side")
 
 enum gv_side_reason {
 #define GV_SIDE_ENUM(name, text, meaning) GV_SIDE_##name,

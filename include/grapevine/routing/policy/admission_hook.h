@@ -13,7 +13,7 @@
 
 /* X(NAME, "name in logs", "what it means"). The mesh protocol depends on this order. */
 #define GV_HOLD_LIST(X)                                                                            \
-    X(NONE, "none", "it does not wait")                                                            \
+    X(NONE, "none", "it is not queued")                                                            \
     X(MEMORY, "memory", "it would evict sessions that are still in use, at every worker")          \
     X(PREFILL, "prefill", "every worker is computing other long prompts")                          \
     X(SLOTS, "slots", "every worker has more requests than its engine runs at a time")             \

@@ -19,9 +19,9 @@
     X(ONLY, "only", "one worker was eligible")                                                     \
     X(PREFIX, "prefix", "it holds the longest prefix, above the threshold")                        \
     X(BALANCE, "balance", "loads were uneven: the policy's choice among the least loaded")         \
-    X(MISS, "miss", "nobody holds enough: rendezvous within the load bound")                       \
+    X(MISS, "miss", "no worker has enough cached: rendezvous hashing within the load bound")       \
     X(TURN, "turn", "its turn")                                                                    \
-    X(CHANCE, "chance", "drawn at random")                                                         \
+    X(CHANCE, "chance", "chosen at random")                                                        \
     X(LEAST, "least", "the least loaded")                                                          \
     X(TARGET, "target", "the request names it")                                                    \
     X(STICKY, "sticky", "the routing key has it")                                                  \

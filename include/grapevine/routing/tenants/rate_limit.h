@@ -25,7 +25,7 @@
 #include <stdint.h>
 
 /* Limit of tenants, in bytes with NUL: The name of a tenant, of letters, digits, `.`, `_` and `-`.
- * Beyond: The configuration is refused. A name from a header is cut in logs and views. */
+ * Beyond: The configuration is refused. A name from a header is truncated in logs and views. */
 #define GV_TENANT_NAME_MAX 64
 /* Limit of tenants: Items of --tenant-rate-limit with which rates are divided among the nodes by
  * demand. Beyond: The rates are kept in accounts, as the limits of tokens are, and

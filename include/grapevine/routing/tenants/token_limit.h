@@ -49,8 +49,8 @@
  * further ones is forgotten. */
 #define GV_TOKEN_LIMITER_DEPARTED_MAX 256
 
-/* Limit of tenants: The tokens that one answer is taken to generate in a minute at most, which is
- * 136 a second. Beyond: Faster answers can take a tenant further above its limit. */
+/* Limit of tenants: The tokens that one response is assumed to generate in a minute at most, which
+ * is 136 a second. Beyond: Faster responses can take a tenant further above its limit. */
 #define GV_TOKEN_LIMITER_ANSWER_MAX 8192
 
 struct gv_token_limiter;

@@ -11,11 +11,11 @@ const classesOf = ({ classes }) =>
 const QUEUE_COLUMNS = [
   column('text', 'Queue and tenant', (item) => item.key ?? (item.tenant || 'No tenant')),
   column('text', 'Class', (item) => (item.key ? classesOf(item) : item.class)),
-  column('number', 'Waiting', (item) => amount(item.waiting)),
-  column('number', 'Longest wait', (item) => time(item.longest_wait_ms)),
+  column('number', 'Queued', (item) => amount(item.waiting)),
+  column('number', 'Max queue time', (item) => time(item.longest_wait_ms)),
   column('number', 'Weight', (item) => amount(item.weight)),
   column('number', 'Recent tokens', (item) => amount(item.served_tokens)),
-  column('text', 'The first waits for', ({ reason, why }) => (reason ? [reason, note(why)] : UNKNOWN)),
+  column('text', 'Reason', ({ reason, why }) => (reason ? [reason, note(why)] : UNKNOWN)),
 ];
 
 // Behind a load balancer the overview may come from an older node, which has no admission.
@@ -38,7 +38,7 @@ const NODE_COLUMNS = [
   column('text', 'Node', (node) => [node.name, note(node.reason), note(node.no_report && `no figures: ${node.no_report}`)]),
   column('state', 'State', stateOf),
   column('number', 'In flight', (node) => amount(node.in_flight)),
-  column('number', 'Waiting', (node) => amount(node.queued)),
+  column('number', 'Queued', (node) => amount(node.queued)),
   ...TRAFFIC_COLUMNS,
   column('number', 'Up', (node) => age(node.uptime_s)),
   column('number', 'Version', (node) => node.version),
@@ -56,7 +56,7 @@ function reasonOf({ rule, depth, blocks, load, eligible, retries, queue_ms, queu
   const facts = [
     blocks > 0 && `had ${percent(depth / blocks)} of the prompt`,
     `${load} in flight`,
-    queue_reason && `waited ${time(queue_ms)} for ${queue_reason}`,
+    queue_reason && `queued ${time(queue_ms)} for ${queue_reason}`,
     retries > 0 && `attempt ${retries + 1}`,
   ];
   return [facts.filter(Boolean).join(', '), note(`rule “${rule}”; ${eligible} eligible`)];
@@ -65,13 +65,13 @@ function reasonOf({ rule, depth, blocks, load, eligible, retries, queue_ms, queu
 const DECISION_COLUMNS = [
   column('text', 'Sent to', ({ prefill, worker, model }) =>
     [[prefill, worker].filter(Boolean).map(address).join(' → ') || 'no worker', note(model)]),
-  column('state', 'Answer', ({ status, outcome, hasFailed }) => [
+  column('state', 'Response', ({ status, outcome, hasFailed }) => [
     badge(String(status), hasFailed ? 'bad' : outcome === 'ok' ? 'good' : 'neutral'),
     note(outcome !== 'ok' && String(outcome).replaceAll('_', ' ')),
   ]),
   column('text', 'Why this worker', reasonOf),
   column('number', 'Requests', (request) => whole(request.count)),
-  column('number', 'First token', (request) => time(request.first_token_ms)),
+  column('number', 'TTFT', (request) => time(request.first_token_ms)),
   column('number', 'Total', (request) => time(request.total_ms)),
   column('number', 'Ended', (request) => `${age(request.age_ms / 1000)} ago`),
   column('text', 'Node and request', (request) => [request.node, note(request.request_id)]),

@@ -36,8 +36,8 @@ function showOverview() {
 function showNoAnswer(what) {
   if (isPaused) return;
   byId('cluster').className = 'stale';
-  showVerdict('bad', 'No answer',
-    `${location.host} ${what}. Trying again; other nodes have this page, too.${shownAt && ` The figures are of ${shownAt}.`}`);
+  showVerdict('bad', 'No response',
+    `${location.host} ${what}. Retrying; other nodes serve this page, too.${shownAt && ` The data is from ${shownAt}.`}`);
 }
 
 function showLogin() {
@@ -52,7 +52,7 @@ const authorization = () => (key ? { authorization: `Bearer ${String.fromCharCod
 
 // Status 0: there was no complete answer.
 async function ask() {
-  const late = setTimeout(showNoAnswer, LATE_MS, 'is slow to answer');
+  const late = setTimeout(showNoAnswer, LATE_MS, 'is slow to respond');
   try {
     const response = await fetch(new URL(`v1/overview${lacksHistory() ? '?history=1' : ''}`, location.origin + location.pathname),
       { headers: authorization(), cache: 'no-store', signal: AbortSignal.timeout(TIMEOUT_MS) });
@@ -74,7 +74,7 @@ async function update() {
   if (key !== askedWith || isPaused) return update();
   if (status === 401 || status === 403) return showLogin();
   timer = setTimeout(update, INTERVAL_MS);
-  if (!body) return showNoAnswer(status ? `answers with status ${status}` : 'cannot be reached');
+  if (!body) return showNoAnswer(status ? `responds with status ${status}` : 'cannot be reached');
   overview = { ...body, atMs: Date.now() };
   showOverview();
 }

@@ -82,8 +82,8 @@ export const filled = (columns, items) =>
 export const TRAFFIC_COLUMNS = [
   figure('Requests/s', ({ traffic }) => traffic?.requests_per_s, amount),
   figure('Failed', ({ traffic }) => traffic?.failed_share, percent),
-  figure('Cache hits', ({ traffic }) => traffic?.hit_rate, percent),
-  figure('First token', ({ traffic }) => traffic?.first_token_p50_ms, time),
-  figure('First token p95', ({ traffic }) => traffic?.first_token_p95_ms, time, 'p95'),
-  figure('Between tokens', ({ traffic }) => traffic?.between_tokens_p50_ms, time, 'Per token'),
+  figure('Cache hit rate', ({ traffic }) => traffic?.hit_rate, percent, 'Hit rate'),
+  figure('TTFT', ({ traffic }) => traffic?.first_token_p50_ms, time),
+  figure('TTFT p95', ({ traffic }) => traffic?.first_token_p95_ms, time, 'p95'),
+  figure('ITL', ({ traffic }) => traffic?.between_tokens_p50_ms, time),
 ];

@@ -25,7 +25,7 @@ const PROVIDER_COLUMNS = [
   column('text', 'State', (model) => [badge(model.state, toneOf(model)), note(model.advice)]),
   figure('In flight', (model) => model.in_flight, amount),
   figure('Paused for', (model) => model.resumes_in_secs * 1000 || undefined, time),
-  figure('Its wait', (model) => (model.expected_wait_secs ?? NaN) * 1000, time),
+  figure('Queue time', (model) => (model.expected_wait_secs ?? NaN) * 1000, time),
 ];
 
 export function showOverflow({ overflow = [], providers = [] }) {

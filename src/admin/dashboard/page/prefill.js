@@ -51,8 +51,8 @@ const COLUMNS = [
   figure('Requests', (item) => item.requests, amount),
   column('number', 'Cached', (item) => mark(item) + percent(item.cached_tokens / item.prompt_tokens)),
   column('number', 'Computed', (item) => mark(item) + amount(item.computed_tokens)),
-  column('text picture', 'Why it was computed', picture),
-  column('text', 'What helps', adviceOf),
+  column('text picture', 'Cause', picture),
+  column('text', 'What to do', adviceOf),
 ];
 
 function bodyOf(model, senders) {

@@ -21,7 +21,7 @@ const TENANT_COLUMNS = [
   { ...figure('Of its limit', usedShare, percent),
     cell: (tenant) => (tenant.token_limit ? [bar(usedShare(tenant)), element('span', { class: 'load' }, percent(usedShare(tenant)))] : UNKNOWN) },
   figure('Requests', (tenant) => tenant.requests, amount),
-  figure('Refused', (tenant) => tenant.limited, amount),
+  figure('Rate limited', (tenant) => tenant.limited, amount),
   tokens('Prompt', 'prompt_tokens'),
   figure('Cached', (tenant) => tenant.cached_tokens / tenant.prompt_tokens, percent),
   tokens('Output', 'output_tokens'),
@@ -54,7 +54,7 @@ const NAME_COLUMNS = [
     [name, note(fault), note(unknown_target && `no worker serves ${unknown_target}`)]),
   column('text', 'Goes to', targetsOf),
   column('text', 'Fallback', ({ fallbacks = [], fallback_wait_ms }) => (fallbacks.length === 0 ? UNKNOWN : [fallbacks.join(', then '),
-    note(`as a fallback, when there is no worker${fallback_wait_ms > 0 ? ` or the wait exceeds ${time(fallback_wait_ms)}` : ''}`)])),
+    note(`as a fallback, when there is no worker${fallback_wait_ms > 0 ? ` or the queue time exceeds ${time(fallback_wait_ms)}` : ''}`)])),
 ];
 
 export function showNames({ names = [] }) {

@@ -13,7 +13,7 @@ const more = (count) => count > 1 && ` (and ${count - 1} more)`;
 
 const card = ({ level, title, count, since_ms, evidence, culprit, remedy }, atMs) => element('li', { class: toneOf(level) },
   element('h2', {}, title, more(count)), ' ', element('span', { class: 'since' }, since(since_ms, atMs)),
-  element('dl', {}, fact('Why', evidence, 'evidence'), fact('Who', culprit, 'culprit'), fact('What helps', remedy, 'remedy')));
+  element('dl', {}, fact('Why', evidence, 'evidence'), fact('Who', culprit, 'culprit'), fact('What to do', remedy, 'remedy')));
 
 // Behind a load balancer the overview may come from an older node, whose alarms have only a text.
 const line = ({ level, text, title = text, count, evidence, culprit, remedy }) => element('li', {}, badge(level), ` ${title}`, more(count),

@@ -34,8 +34,8 @@ const MODEL_COLUMNS = [
         note(engines_needed_assumed && 'assumed'), note(hasWaste && 'with the waste')] },
   figure('In flight', (model) => model.in_flight, amount),
   figure('Engine queue', (model) => model.engine_waiting, amount, 'Queue'),
-  figure('Wait at nodes', (model) => model.queued, amount, 'At nodes'),
-  figure('KV in use', (model) => model.kv_usage, percent),
+  figure('Node queue', (model) => model.queued, amount, 'At nodes'),
+  figure('KV cache usage', (model) => model.kv_usage, percent, 'KV cache'),
   figure('Working set', meanWorkingSet, percent),
   ...TRAFFIC_COLUMNS,
 ];
@@ -76,7 +76,7 @@ const workerColumns = (highestLoad) => [
   { ...figure('In flight', (worker) => worker.in_flight, amount),
     cell: ({ in_flight }) => [bar(in_flight / highestLoad), element('span', { class: 'load' }, amount(in_flight))] },
   figure('Engine queue', (worker) => engineOf(worker)?.waiting, amount, 'Queue'),
-  figure('KV in use', (worker) => engineOf(worker)?.token_usage, percent),
+  figure('KV cache usage', (worker) => engineOf(worker)?.token_usage, percent, 'KV cache'),
   ...TRAFFIC_COLUMNS,
   figure('Working set', (worker) => worker.working_set_share, percent),
 ];

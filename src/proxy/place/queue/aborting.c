@@ -153,10 +153,10 @@ void gv_aborting_note_engine_abort(struct gv_request *request)
     }
     if (waiting > 0) {
         proxy->abort_warning_at_ms = now_ms + WARN_EVERY_MS;
-        /* Event: A request was aborted directly at its engine, while others wait in the node.
+        /* Event: A request was aborted directly at its engine, while others are queued in the node.
          * If all were meant, as at the end of an RL step, these will run nevertheless. */
         gv_log(GV_LOG_WARN, "queue.abort_missed", GV_UINT("waiting", waiting),
-               GV_STR("advice", "an abort at an engine does not reach requests that wait here; "
-                                "send it to a node, or start the nodes with --enable-rl"));
+               GV_STR("advice", "an abort at an engine does not reach requests that are queued "
+                                "here; send it to a node, or start the nodes with --enable-rl"));
     }
 }

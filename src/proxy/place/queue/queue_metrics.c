@@ -9,32 +9,32 @@
 
 GV_METRIC(
     holds_family, COUNTER, "gv_queue_holds_total",
-    "Requests that began to wait in the node for a worker, by what they waited for.",
+    "Requests that admission control has queued in the node, by reason.",
     .labels = {"class", "reason"},
     .remark =
         "`reason` is `memory` (it would evict sessions that are in use, at every worker), "
         "`prefill` (every worker computes other long prompts), `slots` (every engine runs as many "
         "requests as it can), `turn` (others are ahead of it) or `worker` (none is eligible).");
-GV_METRIC(exits_family, COUNTER, "gv_queue_exits_total",
-          "Waits for a worker that have ended, by how.", .labels = {"class", "result"},
-          .remark = "`result` is `room` (a worker had room), `forced` (it went without room so as "
-                    "not to starve; many mean too few engines), `off` (nothing may wait at this "
-                    "node), `draining` (the node was stopping), `node_limit` "
-                    "(503, for want of memory or connections), "
-                    "`refused` (its time limit), `failed` (it found no worker), `aborted` (by an "
-                    "operator) or `client_gone`.");
+GV_METRIC(
+    exits_family, COUNTER, "gv_queue_exits_total",
+    "Requests that have left the queue of admission control, by result.",
+    .labels = {"class", "result"},
+    .remark =
+        "`result` is `room` (a worker had capacity), `forced` (it was admitted anyway to prevent "
+        "starvation; many mean too few engines), `off` (this node queues nothing), `draining` (the "
+        "node was stopping), `node_limit` (503, for want of memory or connections), `refused` (its "
+        "time limit), `failed` (it found no worker), `aborted` (by an operator) or `client_gone`.");
 static const double wait_bounds[] = {0.01, 0.05, 0.1, 0.25, 0.5, 1,   2.5, 5,
                                      10,   20,   30,  60,   120, 300, 600, 1800};
 GV_METRIC(waits_family, HISTOGRAM, "gv_queue_wait_seconds",
-          "How long requests have waited in the node for a worker; those that went at once are not "
-          "counted.",
+          "Queue time of requests in the node; those that were not queued are not counted.",
           .labels = {"class"}, GV_METRIC_BOUNDS(wait_bounds));
 GV_METRIC(parked_family, GAUGE, "gv_requests_awaiting_worker",
-          "Requests that wait in the node while no worker of their model is eligible.",
+          "Requests that are queued in the node while no worker of their model is eligible.",
           .labels = {"loop"});
 GV_METRIC(
     service_family, COUNTER, "gv_tenant_service_tokens_total",
-    "Service given to tenants: uncached tokens of prompts, and twice those of answers.",
+    "Service given to tenants: uncached tokens of prompts, and twice those of responses.",
     .labels = {"tenant"},
     .remark =
         "Tenants that no option names, and those beyond --tenant-metrics-max, are `(other)`.");
@@ -54,12 +54,12 @@ static void warn_of_limit(struct gv_queue_metrics *metrics)
     uint64_t now_ms = gv_clock_us() / 1000;
     if (metrics->warned_at_ms == 0 || now_ms >= metrics->warned_at_ms + WARN_EVERY_MS) {
         metrics->warned_at_ms = now_ms;
-        /* Event: The newest waiting requests of the lowest class get 503, because the node is near
+        /* Event: The newest queued requests of the lowest class get 503, because the node is near
          * --max-buffer-memory or --max-connections. */
         gv_log(GV_LOG_WARN, "queue.node_limit",
-               GV_STR("advice", "waiting requests are refused, because this node is near its "
-                                "--max-buffer-memory or --max-connections; raise that, or add "
-                                "nodes"));
+               GV_STR("advice",
+                      "queued requests are refused, because this node is near its "
+                      "--max-buffer-memory or --max-connections; raise that, or add nodes"));
     }
 }
 

@@ -192,8 +192,8 @@ static enum gv_problem refuse(struct gv_request *request)
 static enum gv_problem shed(struct gv_request *request)
 {
     gv_request_set_detail(request,
-                          "waiting requests fill --max-buffer-memory or --max-connections, and "
-                          "this one was the last of them; expect to wait %llu s more",
+                          "queued requests fill --max-buffer-memory or --max-connections, and this "
+                          "one was the last of them; expect to wait %llu s more",
                           (unsigned long long)expected_wait_s(request));
     end_wait(request, GV_QUEUE_EXIT_LIMIT, NULL);
     return GV_PROBLEM_OVERLOADED;

@@ -30,7 +30,7 @@
 #include "grapevine/proxy/waiters.h"
 
 #define GV_QUEUEING_POLL_MS 400u /* a waiting request is woken at about this interval */
-/* Limit of waiting, in seconds: The `Retry-After` of 429 `max_wait_exceeded`. Beyond: It says this
+/* Limit of queues, in seconds: The `Retry-After` of 429 `max_wait_exceeded`. Beyond: It says this
  * time, because SDKs ignore a minute or more. */
 #define GV_QUEUEING_RETRY_AFTER_MAX_S 59u
 

@@ -9,9 +9,9 @@
 
 #include "grapevine/proxy/waiters.h"
 
-/* Limit of waiting: `--max-buffer-memory` and `--max-connections`, divided by this number, are
- * reserved for running requests, their answers and probes. Beyond: For each request that begins to
- * wait, the newest of the lowest class gets 503 `overloaded`. */
+/* Limit of queues: `--max-buffer-memory` and `--max-connections`, divided by this number, are
+ * reserved for running requests, their responses and probes. Beyond: For each request that is newly
+ * queued, the newest of the lowest class gets 503 `overloaded`. */
 #define GV_SHEDDING_RESERVE_PARTS 16u
 
 struct gv_client;

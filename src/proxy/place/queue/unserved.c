@@ -7,8 +7,8 @@ GV_METRIC(unserved, COUNTER, "gv_model_requests_unserved_total",
           "Requests at this node that found no eligible worker of a known model, or left it for a "
           "fallback.",
           .labels = {"model"},
-          .remark = "They waited, were refused or went to a fallback. Take the `sum` of its `rate` "
-                    "over nodes.");
+          .remark = "They were queued, were refused or went to a fallback. Take the `sum` of its "
+                    "`rate` over nodes.");
 
 const struct gv_metric_family *const gv_unserved_family = &unserved;
 

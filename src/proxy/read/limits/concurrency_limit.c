@@ -22,20 +22,22 @@ enum result {
 
 GV_METRIC(
     requests_family, COUNTER, "gv_admission_requests_total",
-    "Requests that asked for a place, by what became of it.", .labels = {"result"},
-    GV_METRIC_SLOTS(RESULT_COUNT), .shown = GV_SHOWN_ONCE_USED,
+    "Requests that reached the node's concurrency or rate limiter, by result.",
+    .labels = {"result"}, GV_METRIC_SLOTS(RESULT_COUNT), .shown = GV_SHOWN_ONCE_USED,
     .remark =
-        "This is the limiter, not --admission: a place is one of --max-concurrent-requests, or a "
-        "turn under --rate-limit-tokens-per-second. `result` is `admitted`, `waited`, `refused` "
-        "(--queue-size), `late` (--queue-timeout-secs) or `gone` (the client left).");
-GV_METRIC(running_family, GAUGE, "gv_admission_running", "Requests that hold a place.",
-          GV_METRIC_SLOTS(1), .shown = GV_SHOWN_ONCE_USED,
-          .remark = "The places are those of --max-concurrent-requests. A request that waits for "
-                    "room at a worker holds none.");
-GV_METRIC(waiting_family, GAUGE, "gv_admission_waiting", "Requests that wait for a place.",
-          GV_METRIC_SLOTS(1), .shown = GV_SHOWN_ONCE_USED,
-          .remark = "This is the queue of --queue-size; `gv_queue_waiting` counts those that wait "
-                    "for room at a worker.");
+        "This is the limiter of --max-concurrent-requests and --rate-limit-tokens-per-second, not "
+        "--admission. `result` is `admitted`, `waited`, `refused` (--queue-size), `late` "
+        "(--queue-timeout-secs) or `gone` (the client left).");
+GV_METRIC(running_family, GAUGE, "gv_admission_running",
+          "Requests that hold a slot of the node's concurrency limiter.", GV_METRIC_SLOTS(1),
+          .shown = GV_SHOWN_ONCE_USED,
+          .remark = "The slots are those of --max-concurrent-requests. A request that admission "
+                    "control has queued holds none.");
+GV_METRIC(waiting_family, GAUGE, "gv_admission_waiting",
+          "Requests that are queued at the node's concurrency or rate limiter.", GV_METRIC_SLOTS(1),
+          .shown = GV_SHOWN_ONCE_USED,
+          .remark = "This is the queue of --queue-size; `gv_queue_waiting` counts those that "
+                    "admission control has queued.");
 
 struct gv_concurrency_limiter {
     struct gv_mutex lock; /* guards everything below */

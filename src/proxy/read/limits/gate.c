@@ -121,7 +121,7 @@ static void explain_full_queue(struct gv_request *request)
     gv_concurrency_stats(shared->concurrency, &stats);
     if (most > 0 && stats.running >= most) {
         gv_request_set_detail(
-            request, "%u are under way (--max-concurrent-requests), %u wait (--queue-size)",
+            request, "%u are in flight (--max-concurrent-requests), %u wait (--queue-size)",
             stats.running, stats.waiting);
     } else {
         gv_request_set_detail(

@@ -50,7 +50,7 @@ static void explain_refusal(struct gv_request *request)
     /* A request can be refused although enough seems to be left; token_limit.h says when. */
     const char *kept = needed <= part->left
                            ? "; what is left is kept for a larger request that was refused, for "
-                             "other nodes, or for answers under way that may still grow"
+                             "other nodes, or for responses in flight that may still grow"
                            : "";
     gv_request_set_detail(
         request,

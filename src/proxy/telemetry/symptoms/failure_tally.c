@@ -13,16 +13,15 @@
 #define ACCEPTANCE_SLOTS 4096u
 #define ROOM             (GV_FAILURE_ROWS_MAX + 64u) /* with the rows that have a cause only */
 
-GV_METRIC(
-    faults_family, COUNTER, "gv_http_faults_total",
-    "Requests for workers that got no whole answer, by whose fault it was and by cause.",
-    .labels = {"fault", "cause"},
-    .remark =
-        "`fault` is [`service`, `capacity` or "
-        "`client`](../monitor/health-summary.md#failure-classes). "
-        "`cause` is the `outcome` of `gv_http_failures_total`; or `engine_key` or `client_key` for "
-        "an engine's 401, `engine_not_found` for its 404, and `gave_up` for a client that left "
-        "after 5 s or more without an answer. Other clients that leave are not counted.");
+GV_METRIC(faults_family, COUNTER, "gv_http_faults_total",
+          "Requests for workers that got no complete response, by whose fault it was and by cause.",
+          .labels = {"fault", "cause"},
+          .remark =
+              "`fault` is [`service`, `capacity` or "
+              "`client`](../monitor/health-summary.md#failure-classes). `cause` is the `outcome` "
+              "of `gv_http_failures_total`; or `engine_key` or `client_key` for an engine's 401, "
+              "`engine_not_found` for its 404, and `gave_up` for a client that left after 5 s or "
+              "more without a response. Other clients that leave are not counted.");
 
 static struct gv_mutex lock = {PTHREAD_MUTEX_INITIALIZER};
 static struct gv_failure_row rows[ROOM];
