@@ -99,10 +99,10 @@ describe('requests that wait', { concurrency: true }, () => {
       await awaitMetric(b, `${line}\n`);
     }
     assert.match((await vinectlAt(b, 'top')).out,
-      /regular::mock-model: 6 waiting, up to \S+; the first for prefill: every worker[^]*flood +default +5 [^]*bulky +bulk +1 /);
+      /regular::mock-model: 6 queued for up to \S+; the first waits for prefill: every worker[^]*flood +default +5 [^]*bulky +bulk +1 /);
     assert.match((await vinectlAt(b, 'status')).out, /^waiting: 6 for regular::mock-model, .*\n(alarms: .*\n)?(healthy|SATURATED): /m);
     assert.match((await vinectl(['--endpoint', b.url, 'explain', '--priority', 'bulk', '--tenant', 'bulky', '-'], { input: longChat() })).out,
-      /at c it would wait for turn: .* Class bulk, 6 ahead, longest wait .* s, expected queue time [\d.]+ s/);
+      /at c it would be queued for turn: .* Class bulk, 6 ahead, longest queue time .* s, expected queue time [\d.]+ s/);
 
     blocker.destroy();
     await until('the flood was served', async () => (await read(c, 'queues')).queues[0].tenants[0]?.served_tokens > 0);

@@ -23,7 +23,7 @@ stay_up() {
     [ -z "$1" ] || printf '%s\n\n' "$1"
     echo "The logs are in $scratch. Ctrl-C stops everything."
     wait -n "${pids[@]}" || true
-    fail "a program has ended; stopping"
+    fail "a process has ended; stopping"
 }
 
 run_simulated() {

@@ -71,9 +71,9 @@ run_real() {
     mapfile -t engines < <(engine_urls)
     start_demo nodes --worker-urls "${engines[@]}"
     printf '%s\n' "$scratch" "$keeper" "$bin/vinectl" "${routers[@]}" >"$real_state"
-    stay_up "Break an answer, as docs/start/real-engines.md shows:
+    stay_up "Break a response, as docs/start/real-engines.md shows:
 
-  tools/demo --kill     kills the next engine that is in the middle of an answer
+  tools/demo --kill     kills the next engine that is in the middle of a response
   tools/demo --revive   starts it again"
 }
 
@@ -123,7 +123,7 @@ run_kill() {
         done
         sleep 0.1
     done
-    fail "no engine made 20 tokens within two minutes, so none was killed. Ask for a long answer while --kill waits."
+    fail "no engine made 20 tokens within two minutes, so none was killed. Ask for a long response while --kill waits."
 }
 
 run_revive() {

@@ -201,12 +201,12 @@ static void print_waits(const struct answers *answers)
                            (double)number_of(queue, "expected_wait_ms") / 1000);
         }
         if (flag_of(queue, "waits")) {
-            print_line(
-                stdout,
-                "at %s it would wait for %s: %s. Class %s, %llu ahead, longest wait %.1f s%s",
-                answers->items[i].node, text_of(queue, "reason"), text_of(queue, "why"),
-                text_of(queue, "class"), (unsigned long long)number_of(queue, "ahead"),
-                (double)number_of(queue, "longest_wait_ms") / 1000, expected);
+            print_line(stdout,
+                       "at %s it would be queued for %s: %s. Class %s, %llu ahead, longest queue "
+                       "time %.1f s%s",
+                       answers->items[i].node, text_of(queue, "reason"), text_of(queue, "why"),
+                       text_of(queue, "class"), (unsigned long long)number_of(queue, "ahead"),
+                       (double)number_of(queue, "longest_wait_ms") / 1000, expected);
         }
     }
 }

@@ -222,7 +222,7 @@ static void print_admission(const json_t *admission)
     {
         print_line(stdout,
                    "waiting: %" PRIu64
-                   " for %s, up to %.1f s; the first for %s. `vinectl top` says who",
+                   " for %s, up to %.1f s; the first waits for %s. `vinectl top` says who",
                    number_of(queue, "waiting"), text_of(queue, "key"),
                    (double)number_of(queue, "longest_wait_ms") / 1000, text_of(queue, "reason"));
     }

@@ -68,7 +68,7 @@ static void print_queue(const struct context *context, const json_t *queue)
 {
     static const char *const names[] = {"TENANT",  "CLASS",   "#WAIT", "#LONGEST",
                                         "#WEIGHT", "#TOKENS", NULL};
-    print_line(stdout, "%s: %" PRIu64 " waiting, up to %s; the first for %s: %s",
+    print_line(stdout, "%s: %" PRIu64 " queued for up to %s; the first waits for %s: %s",
                text_of(queue, "key"), number_of(queue, "waiting"),
                figure(queue, "longest_wait_ms", UNIT_MS).text, text_of(queue, "reason"),
                text_of(queue, "why"));
