@@ -39,7 +39,7 @@ def combine(folder: Path, part: str, wanted: Sequence[tuple[str, str]]) -> tuple
     """`wanted` has loads and contenders. The machine and the commit are those of the first of these points."""
     paths = {(load, contender): _path(folder, part, load, contender) for load, contender in wanted}
     if missing := [path.name for path in paths.values() if not path.is_file()]:
-        raise BenchmarkError(f"{folder} lacks {', '.join(missing)}: measure them, or narrow --only and --loads")
+        raise BenchmarkError(f"{folder} lacks {', '.join(missing)}: measure them, or narrow --routers and --loads")
     points = {key: json.loads(path.read_text()) for key, path in paths.items()}
     conditions = [Conditions(**point["conditions"]) for point in points.values()]
     if len({(each.seconds, each.flags) for each in conditions}) > 1:
