@@ -47,6 +47,7 @@ nav:
       - Run real engines on a CPU: start/real-engines.md
       - Install: start/install.md
       - Concepts: start/concepts.md
+      - Comparison: start/alternatives.md
       - Migrate from SMG: start/migrate-from-smg.md
   - Deploy:
       - Run a cluster: deploy/cluster.md

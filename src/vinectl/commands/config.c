@@ -262,7 +262,7 @@ static enum outcome conclude(const struct context *context, json_t *reports,
         print_verdict_json(answers,
                            json_pack("{s:O, s:I}", "nodes", reports, "silent", (json_int_t)silent));
     } else if (refused > 0) {
-        print_verdict_line(answers, "REFUSED: %zu of %zu nodes asked keep all their old options",
+        print_verdict_line(answers, "REFUSED: %zu of %zu nodes asked kept their old options",
                            refused, total);
     } else {
         print_verdict_line(answers, "%s: %zu of %zu nodes asked had changes",
