@@ -12,8 +12,8 @@ from pathlib import Path
 from typing import IO
 
 from harness import client
-from harness.forked import ForkServer
 from harness.model import download_trained
+from launcher.forked import ForkServer
 from launcher.loopback import free_port, responds, url_of
 from launcher.process import Child, NotReadyError, Program
 
@@ -102,10 +102,7 @@ class Engine(Program):
     def spawn(self, log: IO[bytes]) -> Child:
         if self.fork_server is None:
             return super().spawn(log)
-        child = self.fork_server.start(self.command[self.command.index("-m") :], self.environment, log.fileno())
-        if child is None:
-            raise NotReadyError(f"the fork server ended:\n{self.fork_server.log.read_text()[-2000:]}")
-        return child
+        return self.fork_server.start(self.command[self.command.index("-m") :], self.environment, log.fileno())
 
     def wait(self) -> None:
         self.wait_until(lambda: responds(self.port, self.ready_path), START_S)

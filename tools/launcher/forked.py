@@ -7,12 +7,16 @@ import os
 import select
 import socket
 import subprocess
+import threading
 from dataclasses import dataclass
 from pathlib import Path
+from typing import IO
 
-from harness import fork_server
+from launcher import fork_server
+from launcher.process import Child, NotReadyError, Processes, Program
 
 HELD: dict[str, socket.socket] = {}  # one idle connection to each server, which keeps it until this run ends
+HELD_LOCK = threading.Lock()
 
 
 class Forked:
@@ -89,12 +93,38 @@ class ForkServer:
                 start_new_session=True,
             )
 
-    def start(self, arguments: list[str], environment: dict[str, str], log_fd: int) -> Forked | None:
-        """Like `python -m MODULE ...` with these arguments. Returns None when the server fails; see its log."""
-        if self.name not in HELD:
-            HELD[self.name] = self.connect()
+    def start(self, arguments: list[str], environment: dict[str, str], log_fd: int) -> Forked:
+        """Like `python` with these arguments, which begin with -m or -c."""
+        with HELD_LOCK:
+            if self.name not in HELD:
+                HELD[self.name] = self.connect()
         connection = self.connect()
         request = {"arguments": arguments, "environment": environment, "fds": [1, 2]}
         fork_server.send(connection, request, [log_fd, log_fd])
         pid, _ = fork_server.receive(connection)
-        return None if pid is None else Forked(connection, pid)
+        if pid is None:
+            raise NotReadyError(f"the fork server ended:\n{self.log.read_text()[-2000:]}")
+        return Forked(connection, pid)
+
+    def release(self) -> None:
+        """Let the server exit once its processes have ended."""
+        with HELD_LOCK:
+            if self.name in HELD:
+                HELD.pop(self.name).close()
+
+    def start_in(self, group: Processes, name: str, arguments: list[str], variables: dict[str, str]) -> Program:
+        """Like `group.start()`. The arguments do not appear in the list of processes."""
+        name = f"{name}-{len(group.started)}"
+        environment = group.environment | self.environment | variables
+        program = ForkedProgram(name, arguments, group.folder / f"{name}.log", environment)
+        program.server = self
+        group.started.append(program)
+        program.start()
+        return program
+
+
+class ForkedProgram(Program):
+    server: ForkServer
+
+    def spawn(self, log: IO[bytes]) -> Child:
+        return self.server.start(self.command, self.environment, log.fileno())
