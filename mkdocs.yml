@@ -45,6 +45,7 @@ nav:
       - Overview: ../README.md
       - Quickstart: start/quickstart.md
       - Run real engines on a CPU: start/real-engines.md
+      - Evaluate it on your GPUs: start/evaluate.md
       - Install: start/install.md
       - Concepts: start/concepts.md
       - Comparison: start/alternatives.md
@@ -87,6 +88,7 @@ nav:
       - Mid-stream failover: features/failover.md
       - Outlier detection: features/outlier-detection.md
   - Performance:
+      - Public workloads: performance/public-workloads.md
       - Benchmarks: performance/benchmarks.md
       - Simulations: performance/simulations.md
   - Reference:

@@ -9,7 +9,9 @@ import subprocess
 import sys
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
+from launcher.forked import ForkServer
 from launcher.loopback import free_port
 from launcher.process import Processes, Program
 
@@ -24,6 +26,13 @@ BLOCK_TOKENS = 64
 SLOWDOWN = 16
 NAMESPACE = "dynamo"  # of its own routers and their mockers
 HOSTS = ("EVENT_PLANE", "SELF", "SYSTEM", "TCP", "TCP_RESPONSE_STREAM", "TCP_RPC")
+VARIABLES = {f"DYN_{name}_HOST": "127.0.0.1" for name in HOSTS} | {
+    "DYN_DISCOVERY_BACKEND": "file",
+    "DYN_EVENT_PLANE": "zmq",
+    "DYN_REQUEST_PLANE": "tcp",
+    "DYN_LOG": "warn",
+    "HF_HUB_OFFLINE": "1",
+}
 
 
 def version() -> str:
@@ -42,26 +51,33 @@ def install(cache: Path) -> Path:
     return home / "bin/python"
 
 
-def _write_model(folder: Path) -> None:
-    """A model without weights, in which each word is a token. So an answer comes back as the same tokens."""
+def _tokenizer_of_words() -> dict[str, Any]:
+    """Each word is a token, so a response comes back as the same tokens."""
     vocabulary = {word: number for number, word in enumerate(("<unk>", "</s>", *WORDS))}
+    return {
+        "version": "1.0",
+        "added_tokens": [],
+        "pre_tokenizer": {"type": "WhitespaceSplit"},
+        "model": {"type": "WordLevel", "vocab": vocabulary, "unk_token": "<unk>"},
+    }
+
+
+def write_model(folder: Path, tokenizer: dict[str, Any], end_token: str) -> None:
+    """A model without weights. Mockers find it in the folder "model" of their group."""
+    vocabulary = tokenizer["model"]["vocab"]
     template = "{% for message in messages %}{{ message.role }} {{ message.content }} {% endfor %}"
     files = {
-        "tokenizer.json": {
-            "version": "1.0",
-            "added_tokens": [],
-            "pre_tokenizer": {"type": "WhitespaceSplit"},
-            "model": {"type": "WordLevel", "vocab": vocabulary, "unk_token": "<unk>"},
-        },
+        "tokenizer.json": tokenizer,
         "tokenizer_config.json": {
-            "eos_token": "</s>",
+            "eos_token": end_token,
+            "tokenizer_class": "PreTrainedTokenizerFast",
             "chat_template": template + "{% if add_generation_prompt %}assistant {% endif %}",
         },
         "config.json": {
             "architectures": ["LlamaForCausalLM"],
             "model_type": "llama",
             "vocab_size": len(vocabulary),
-            "eos_token_id": vocabulary["</s>"],
+            "eos_token_id": vocabulary[end_token],
             "max_position_embeddings": 131072,
             "hidden_size": 256,
             "num_hidden_layers": 4,
@@ -97,34 +113,39 @@ class Dynamo:
     python: Path
     group: Processes
     engine_tokens: int  # of the KV memory of each mocker
+    block_tokens: int = BLOCK_TOKENS
+    timing: tuple[object, ...] = ("--speedup-ratio", 1 / SLOWDOWN)  # flags of the mockers
+    fork_server: ForkServer | None = None
 
     @property
     def _model(self) -> Path:
         return self.group.folder / "model"
 
     def _start_python(self, namespace: str, *arguments: object) -> Program:
-        variables = [f"DYN_{name}_HOST=127.0.0.1" for name in HOSTS]
-        variables += ["DYN_DISCOVERY_BACKEND=file", f"DYN_FILE_KV={self.group.folder / 'discovery'}"]
-        variables += [f"DYN_NAMESPACE={namespace}"]
-        variables += ["DYN_EVENT_PLANE=zmq", "DYN_REQUEST_PLANE=tcp", "DYN_LOG=warn"]
-        variables += ["HF_HUB_OFFLINE=1", f"HOME={self.group.folder}"]
-        return self.group.start("env", *variables, self.python, *arguments)
+        folder = self.group.folder
+        variables = VARIABLES | {"DYN_FILE_KV": f"{folder}/discovery", "DYN_NAMESPACE": namespace, "HOME": str(folder)}
+        if self.fork_server:
+            return self.fork_server.start_in(self.group, str(arguments[1]), list(map(str, arguments)), variables)
+        return self.group.start("env", *map("=".join, variables.items()), self.python, *arguments)
 
     def _start(self, namespace: str, module: str, *arguments: object) -> Program:
         return self._start_python(namespace, "-m", f"dynamo.{module}", *arguments)
 
-    def _start_namespace(self, namespace: str, engine_count: int, served: str, router_mode: str) -> Frontend:
+    def _start_namespace(self, namespace: str, engine_count: int, served: str, *router: str) -> Frontend:
         if not self._model.exists():
-            _write_model(self._model)
+            write_model(self._model, _tokenizer_of_words(), "</s>")
         self._start(
             namespace,
             *("mocker", "--model-path", self._model, "--model-name", served, "--num-workers", engine_count),
-            *("--block-size", BLOCK_TOKENS, "--num-gpu-blocks-override", self.engine_tokens // BLOCK_TOKENS),
-            *("--speedup-ratio", 1 / SLOWDOWN),
+            *("--block-size", self.block_tokens, "--num-gpu-blocks-override", self.engine_tokens // self.block_tokens),
+            *("--endpoint", f"dyn://{namespace}.backend.generate", *self.timing),
         )
+        return self._start_frontend(namespace, *router)
+
+    def _start_frontend(self, namespace: str, *router: str) -> Frontend:
         port = free_port()
         address = ("--http-host", "127.0.0.1", "--http-port", port)
-        return Frontend(self._start(namespace, "frontend", *address, "--router-mode", router_mode), port)
+        return Frontend(self._start(namespace, "frontend", *address, "--router-mode", *router), port)
 
     def start_engines(self, told_factor: int = 1) -> list[int]:
         """For another router. A mocker has no HTTP port, so each gets a namespace and a frontend of its own.
@@ -137,8 +158,12 @@ class Dynamo:
             self._start_python(NAMESPACE, "-P", Path(__file__).with_name("idle_ranks.py"), told_factor - 1, *namespaces)
         return [frontend.wait(ENGINE_COUNT * told_factor) for frontend in frontends]
 
-    def start_kv_router(self) -> list[int]:
-        return [self._start_namespace(NAMESPACE, ENGINE_COUNT, MODEL, "kv").wait(ENGINE_COUNT)]
+    def start_kv_router(self, count: int = 1) -> list[int]:
+        """All routers get the mockers' KV events. Several also tell each other their requests in flight."""
+        router = ("kv", "--router-replica-sync") if count > 1 else ("kv",)
+        frontends = [self._start_namespace(NAMESPACE, ENGINE_COUNT, MODEL, *router)]
+        frontends += [self._start_frontend(NAMESPACE, *router) for _ in range(count - 1)]
+        return [frontend.wait(ENGINE_COUNT) for frontend in frontends]
 
     def start_thunderagent(self) -> list[int]:
         """The mockers serve another name, so that no request passes the scheduler by."""
@@ -146,7 +171,7 @@ class Dynamo:
         self._start(
             NAMESPACE,
             *("thunderagent_router", "--endpoint", f"{NAMESPACE}.backend.generate"),
-            *("--router-block-size", BLOCK_TOKENS),
+            *("--router-block-size", self.block_tokens),
             *("--model-name", MODEL, "--model-path", self._model),
         )
         return [frontend.wait(ENGINE_COUNT)]

@@ -1,0 +1,144 @@
+"""Whole runs on mock engines. A few lines of Python are the load tool here; slow_test_tools.py has the real ones."""
+
+import json
+import signal
+import sys
+import threading
+from pathlib import Path
+from typing import Any
+from unittest import mock
+
+from launcher.loopback import free_port, url_of
+from launcher.process import Processes, wait_for
+from lib import load_tool_setup
+from lib.public.job import Command, Job, Request, Tool
+from lib.public.scale import Scale
+from lib.public.workloads import WORKLOADS, Workload
+from lib.run import BenchmarkError
+from mock_fleet import WithEngines
+
+# Sends four prompts twice. While the file "hold" exists, it waits instead, and says so with the file "held".
+CLIENT = """
+import json, pathlib, random, sys, time, urllib.request
+url, model, key, seed, out, folder = sys.argv[1:]
+if pathlib.Path(folder, "hold").exists():
+    pathlib.Path(folder, "held").touch()
+    time.sleep(600)
+draw, requests = random.Random(seed), []
+for prompt in [draw.randbytes(1000).hex() for _ in range(4)] * 2:
+    body, began = json.dumps({"model": model, "prompt": prompt, "max_tokens": 1}).encode(), time.time()
+    headers = {"content-type": "application/json", "authorization": "Bearer " + key}
+    urllib.request.urlopen(urllib.request.Request(url + "/v1/completions", body, headers)).read()
+    requests.append([began, time.time(), time.time() - began + 0.001])
+pathlib.Path(out).write_text(json.dumps(requests))
+"""
+
+
+def read(folder: Path) -> list[Request]:
+    return [Request(*row) for row in json.loads((folder / "out").read_text())]
+
+
+class Repeats(Workload):
+    name = title = "shared-prefix"
+    tool, read = Tool(load_tool_setup.AIPERF, ("urllib.request",)), staticmethod(read)
+    ladder, largest = (1, 2, 3, 4), (7200, 1000)
+
+    def __init__(self, folder: Path) -> None:
+        self.folder = folder
+        self.jobs: list[Job] = []
+        self.hold_from = sys.maxsize
+
+    def seconds(self, scale: Scale, load: float) -> float:
+        return 100
+
+    def command(self, job: Job) -> Command:
+        if len(self.jobs) >= self.hold_from:
+            (self.folder / "hold").touch()
+        self.jobs.append(job)
+        arguments = (job.url, job.model, job.api_key, job.text_seed, job.folder / "out", self.folder)
+        return Command(["-c", CLIENT, *map(str, arguments)], {})
+
+
+class Runs(WithEngines):
+    def setUp(self) -> None:
+        super().setUp()
+        self.workload = Repeats(self.folder)
+        self.enterContext(mock.patch.dict(WORKLOADS, {self.workload.name: self.workload}))
+        self.enterContext(mock.patch.object(load_tool_setup, "install", return_value=Path(sys.executable)))
+
+    def run_on(self, urls: list[str], *more: object) -> str:
+        fixed = "--workloads shared-prefix --contenders grapevine round-robin --steps 1 --runs 1".split()
+        return self.public("--engines", *urls, "--tokenizer", self.folder, *fixed, *more)
+
+    def test_no_contender_profits_from_the_caches_of_another(self) -> None:
+        urls = self.engines("--speed", 0)
+        self.run_on(urls)
+        self.run_on(urls, "--again", "grapevine")
+        self.assertEqual(len({job.text_seed for job in self.workload.jobs}), 3)
+        self.assertEqual(len({job.timing_seed for job in self.workload.jobs}), 1)
+        shares = [result.cached_share or 0 for result in self.store().results.values()]
+        # Only the second half of a point's own requests can be cached.
+        self.assertEqual(len(shares), 2)
+        self.assertTrue(0.4 < max(shares) <= 0.5, shares)
+
+    def test_ctrl_c_ends_all_processes_keeps_the_finished_points_and_can_be_resumed(self) -> None:
+        urls, groups = self.engines("--speed", 0), []
+        self.workload.hold_from = 1
+
+        def interrupt() -> None:
+            wait_for("the second point", (self.folder / "held").exists)
+            signal.raise_signal(signal.SIGINT)
+
+        def remember(*arguments: Any, **named: Any) -> Processes:
+            groups.append(Processes(*arguments, **named))
+            return groups[-1]
+
+        self.addCleanup(signal.signal, signal.SIGINT, signal.signal(signal.SIGINT, signal.default_int_handler))
+        threading.Thread(target=interrupt, daemon=True).start()
+        with mock.patch("lib.public.bench.Processes", remember), self.assertRaises(KeyboardInterrupt):
+            self.run_on(urls)
+        self.assertEqual([each.is_running() for group in groups for each in group.started], [False] * 4)
+        self.assertFalse(groups[0].folder.parent.exists())
+        self.assertEqual(len(self.store().results), 1)
+        self.assertIn("Grapevine", (self.results / "report.html").read_text())
+
+        self.workload.hold_from = sys.maxsize
+        (self.folder / "hold").unlink()
+        self.assertIn("[1/1] shared-prefix", self.run_on(urls))
+        self.assertEqual(len(self.store().results), 2)
+        self.assertIn("All points are measured already", self.run_on(urls))
+
+    def test_the_api_key_reaches_the_engines_and_no_result(self) -> None:
+        urls = self.engines("--speed", 0, "--worker-api-key", "sesame")
+        with self.assertRaisesRegex(BenchmarkError, "status 401.*--api-key-file"):
+            self.run_on(urls)
+        (self.folder / "key").write_text("sesame\n")
+        printed = self.run_on(urls, "--api-key-file", self.folder / "key", "--router", f"mine={urls[0]}")
+        self.assertEqual({point.contender.name for point in self.store().results}, {"grapevine", "round-robin", "mine"})
+        self.assertNotIn("sesame", printed + "".join(file.read_text() for file in self.results.rglob("*.*")))
+
+    def test_a_dry_run_tells_the_fleet_and_the_duration_and_measures_nothing(self) -> None:
+        urls = self.engines("--capacity-tokens", 160_000, "--speed", 0, count=3)
+        printed = self.run_on([f"{url}/v1/" for url in urls], "--dry-run", "--runs", 3, "--prefill-tps", 30_000)
+        self.assertIn("3 engines with mock-model; each holds 160,000 tokens", printed)
+        self.assertIn("shared-prefix at 6 requests/s", printed)
+        self.assertIn("6 points take about 16 min", printed)
+        self.assertEqual((self.workload.jobs, self.results.exists()), ([], False))
+
+    def test_an_unfit_fleet_is_refused_with_what_to_do(self) -> None:
+        good, short = self.engines("--speed", 0), self.engines("--speed", 0, "--context-tokens", 4096)
+        for urls, more, message in (
+            ([good[0], url_of(free_port())], (), "cannot reach .*Check the URL"),
+            ([good[0], good[0] + "/"], (), "two or more different URLs"),
+            ([good[0], "gpu-1:8000"], (), "is not a URL"),
+            ([good[0], good[1].replace("//", "//me:secret@")], (), "must not contain credentials"),
+            ([good[0], *self.engines("--model", "other", count=1)], (), "--model: .*serves \\['other'\\]"),
+            (good, ("--model", "absent"), "name a model that all engines serve"),
+            ([good[0], short[0]], (), "context of 4,096 tokens.*--shrink"),
+            (good, ("--workloads", "agentx"), "--download or --agents"),
+            (good, ("--api-key-file", self.folder / "absent"), "cannot read --api-key-file"),
+            (good, ("--workloads", "mooncake", "--trace", "README.md"), "not a trace in Mooncake's format"),
+        ):
+            with self.subTest(message), self.assertRaisesRegex(BenchmarkError, message):
+                self.run_on(urls, "--dry-run", *more)
+        self.assertIn("2 points take", self.run_on(short, "--dry-run", "--shrink", 4))

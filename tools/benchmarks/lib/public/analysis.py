@@ -1,0 +1,120 @@
+"""From the results of runs: medians and spreads, the load within a TTFT limit, and where the default is behind."""
+
+import math
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from statistics import median
+
+from .contenders import DEFAULT, Contender
+from .results import Result
+
+RUNS_FOR_A_SPREAD = 2
+
+
+@dataclass(frozen=True)
+class Goal:
+    percentile: float
+    ttft_s: float
+
+
+@dataclass(frozen=True)
+class Runs:
+    """One figure of repeated runs."""
+
+    values: tuple[float, ...]
+
+    @staticmethod
+    def of(values: Iterable[float]) -> "Runs":
+        return Runs(tuple(sorted(values)))
+
+    @property
+    def median(self) -> float:
+        return median(self.values)
+
+    @property
+    def spread(self) -> float:
+        return 0 if self.values[0] == self.values[-1] else self.values[-1] - self.values[0]
+
+    def exceeds(self, other: "Runs") -> bool:
+        """Whether its median is higher by more than the larger of the two spreads."""
+        if min(len(self.values), len(other.values)) < RUNS_FOR_A_SPREAD:
+            return False
+        if math.isinf(self.median):
+            return math.isfinite(other.values[-1])
+        return self.median - other.median > max(self.spread, other.spread)
+
+
+@dataclass(frozen=True)
+class Loss:
+    load: float | None  # None is the load within the limit
+    measure: str
+    ours: Contender
+    our_runs: Runs
+    rival: Contender
+    rival_runs: Runs
+
+
+def capacity(ttfts_s: dict[float, float], limit_s: float) -> float:
+    """The load at which the TTFT first crosses the limit, with its logarithm interpolated between two loads.
+
+    It is 0 if the lowest load is above the limit, and the highest load if none is.
+    """
+    within_load, within_s = 0.0, 0.0
+    for load, ttft_s in sorted(ttfts_s.items()):
+        if ttft_s > limit_s:
+            if not within_s:
+                return within_load
+            return within_load + (load - within_load) * math.log(limit_s / within_s) / math.log(ttft_s / within_s)
+        within_load, within_s = load, ttft_s
+    return within_load
+
+
+class Comparison:
+    """The results of one workload."""
+
+    def __init__(self, results: list[Result], goal: Goal) -> None:
+        self.goal = goal
+        self.setting = results[0].setting
+        self.loads = sorted({result.point.load for result in results})
+        self.cells: dict[tuple[Contender, float], list[Result]] = defaultdict(list)
+        for result in results:
+            self.cells[result.point.contender, result.point.load].append(result)
+        self.cells = dict(self.cells)
+        named = {result.point.contender for result in results}
+        self.contenders = sorted(named, key=lambda each: (each.routers, each.name != DEFAULT, each.name))
+
+    def at(self, contender: Contender, load: float) -> list[Result]:
+        return self.cells.get((contender, load), [])
+
+    def capacity(self, contender: Contender) -> Runs | None:
+        """Only runs that have the whole ladder count, since a gap could hide the crossing."""
+        by_run: dict[int, dict[float, float]] = defaultdict(dict)
+        for load in self.loads:
+            for result in self.at(contender, load):
+                by_run[result.point.run][load] = result.figures.ttft_s(self.goal.percentile)
+        whole = [ladder for ladder in by_run.values() if len(ladder) == len(self.loads)]
+        return Runs.of(capacity(ladder, self.goal.ttft_s) for ladder in whole) if whole else None
+
+    def _losses_at(self, ours: Contender, rival: Contender, load: float) -> Iterator[Loss]:
+        both = self.at(ours, load), self.at(rival, load)
+        for percentile in sorted({self.goal.percentile, 99}):
+            mine, theirs = (Runs.of(each.figures.ttft_s(percentile) for each in results) for results in both)
+            if mine.exceeds(theirs):
+                yield Loss(load, f"TTFT p{percentile:g}, s", ours, mine, rival, theirs)
+        mine, theirs = (Runs.of(each.figures.per_s for each in results) for results in both)
+        if theirs.exceeds(mine):
+            yield Loss(load, "responses/s", ours, mine, rival, theirs)
+        mine, theirs = (Runs.of(each.figures.failed for each in results) for results in both)
+        if mine.exceeds(theirs):
+            yield Loss(load, "failed requests", ours, mine, rival, theirs)
+
+    def losses(self) -> Iterator[Loss]:
+        """The default is compared with the rivals that have as many routers."""
+        for ours in (each for each in self.contenders if each.name == DEFAULT):
+            for rival in (each for each in self.contenders if each != ours and each.routers == ours.routers):
+                mine, theirs = self.capacity(ours), self.capacity(rival)
+                if mine and theirs and theirs.exceeds(mine):
+                    yield Loss(None, "load within the limit", ours, mine, rival, theirs)
+                for load in self.loads:
+                    yield from self._losses_at(ours, rival, load)

@@ -1,0 +1,84 @@
+"""Starts the routers under test, each with the settings that its documentation recommends."""
+
+import sys
+from dataclasses import dataclass
+from pathlib import Path
+
+from launcher.cluster import start_cluster
+from launcher.forked import ForkServer
+from launcher.loopback import fetch, free_port, responds, url_of
+from launcher.process import Processes
+
+from .fleet import Fleet
+
+DEFAULT = "grapevine"
+TITLES = {DEFAULT: "Grapevine", "round-robin": "round robin", "smg": "SMG", "dynamo": "Dynamo KV router"}
+SMG_MODULES = ["smg.cli", "smg.launch_router"]
+SMG_MESH_HOST, SMG_MESH_DELAY_S = "127.0.0.2", 0.025  # see slow_link.py
+
+
+@dataclass(frozen=True, order=True)
+class Contender:
+    name: str
+    routers: int = 1
+
+    @property
+    def title(self) -> str:
+        title = TITLES.get(self.name, self.name)
+        return title if self.routers == 1 else f"{title}, {self.routers} routers"
+
+
+def start_grapevine(group: Processes, count: int, fleet: Fleet, flags: list[str]) -> list[int]:
+    group.environment |= fleet.node_variables
+    nodes = start_cluster(group, count, *flags, "--worker-urls", *fleet.urls)
+    for node in nodes:
+        node.wait_until_knows(count, len(fleet.urls))
+    return [node.port for node in nodes]
+
+
+def start_round_robin(group: Processes, count: int, fleet: Fleet) -> list[int]:
+    """Nodes that know nothing of each other, and pass each request on at once."""
+    flags = ["--policy", "round_robin", "--admission", "off"]
+    return [port for _ in range(count) for port in start_grapevine(group, 1, fleet, flags)]
+
+
+def start_smg(group: Processes, server: ForkServer, count: int, fleet: Fleet) -> list[int]:
+    """Its HTTP path matches text, so it needs no tokenizer."""
+    ports, mesh_ports = ([free_port() for _ in range(count)] for _ in range(2))
+    if count > 1:
+        link = (Path(__file__).with_name("slow_link.py"), SMG_MESH_HOST, "127.0.0.1", SMG_MESH_DELAY_S, *mesh_ports)
+        group.start(sys.executable, "-P", *link, name="slow-link").wait_for_output("ready")
+    for port, mesh_port in zip(ports, mesh_ports, strict=True):
+        flags = f"""launch --policy cache_aware --log-level error --worker-startup-check-interval 1 --host 127.0.0.1
+            --port {port} --prometheus-host 127.0.0.1 --prometheus-port {free_port()} --disable-tokenizer-autoload"""
+        if count > 1:
+            flags += f" --enable-mesh --mesh-server-name n{port} --mesh-host 127.0.0.1 --mesh-port {mesh_port}"
+            flags += f" --mesh-advertise-host {SMG_MESH_HOST}"
+            flags += f" --mesh-peer-urls {SMG_MESH_HOST}:{mesh_ports[0]}" if port != ports[0] else ""
+        words = [
+            *flags.split(),
+            *([f"--api-key={fleet.api_key}"] if fleet.api_key else []),
+            "--worker-urls",
+            *fleet.urls,
+        ]
+        router = server.start_in(group, "smg", ["-c", "from smg.cli import main; main()", *words], {})
+
+        def knows_all(port: int = port) -> bool:
+            return responds(port, "/readiness") and f'"healthy_workers":{len(fleet.urls)}' in fetch(port, "/readiness")
+
+        router.wait_until(knows_all)
+    return ports
+
+
+def one_url(group: Processes, ports: list[int]) -> str:
+    """The tools take one URL. HAProxy stands in for a DNS name, and sends each request to a router drawn at random."""
+    if len(ports) == 1:
+        return url_of(ports[0])
+    port = free_port()
+    lines = ["global", "nbthread 1", "maxconn 8000", "listen routers", "mode http", "option http-no-delay"]
+    lines += ["balance random(1)", *(f"timeout {what} 1d" for what in ("connect", "client", "server"))]
+    lines += [f"bind 127.0.0.1:{port}", *(f"server r{each} 127.0.0.1:{each} weight 256" for each in ports)]
+    config = group.folder / "haproxy.cfg"
+    config.write_text("\n".join(lines) + "\n")
+    group.start("haproxy", "-db", "-f", config).wait_until(lambda: responds(port, "/health"))
+    return url_of(port)

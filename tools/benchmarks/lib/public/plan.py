@@ -1,0 +1,98 @@
+"""From the options to the points that a run measures."""
+
+import argparse
+import shlex
+import shutil
+from pathlib import Path
+
+from ..overload import dynamo
+from ..run import BenchmarkError
+from . import mockers, traces
+from .bench import Bench
+from .contenders import Contender
+from .fleet import Fleet, base_url
+from .results import Point, Setting, Store
+from .scale import Scale
+from .workloads import WORKLOADS
+
+
+def _fleet(options: argparse.Namespace) -> Fleet:
+    urls = list(dict.fromkeys(map(base_url, options.engines)))
+    if len(urls) < 2:
+        raise BenchmarkError("--engines takes two or more different URLs, since a router has no choice among fewer")
+    try:
+        key = options.api_key_file.read_text().strip() if options.api_key_file else ""
+    except (OSError, ValueError) as error:
+        raise BenchmarkError(f"cannot read --api-key-file: {error}") from error
+    if not (key.isascii() and key.isprintable()):
+        raise BenchmarkError("--api-key-file must hold one key on one line")
+    return Fleet(urls, key)
+
+
+def _traces(options: argparse.Namespace, names: list[str]) -> dict[str, Path]:
+    found = {}
+    if "mooncake" in names:
+        toolagent = traces.DOWNLOADS / "toolagent_trace.jsonl"
+        is_fetched = options.download and not options.trace
+        found["mooncake"] = traces.download(traces.TOOLAGENT_URL, toolagent) if is_fetched else options.trace
+        found["mooncake"] = found["mooncake"] or traces.SAMPLE
+        traces.read_mooncake(found["mooncake"])
+    if "agentx" in names and (options.agents or options.download):
+        found["agentx"] = options.agents or traces.download_agents()
+    return found
+
+
+def _why_not(name: str, scale: Scale, trace: Path | None) -> str:
+    if name == "agentx" and not trace:
+        return "it needs sessions: give --download or --agents"
+    if not WORKLOADS[name].fits(scale, trace):
+        tokens = min(scale.context_tokens, scale.kv_tokens)
+        return (
+            f"its prompts do not fit the engines' context of {tokens:,} tokens: raise that, or give a larger --shrink"
+        )
+    return ""
+
+
+def make_bench(options: argparse.Namespace, store: Store) -> tuple[Bench, dict[str, str]]:
+    """Also returns why workloads are left out. One that was asked for by name is an error instead."""
+    names = options.workloads or list(WORKLOADS)
+    if max(options.routers) > 1 and not shutil.which("haproxy"):
+        raise BenchmarkError("several routers need haproxy in front of them. Install it, or give --routers 1.")
+    fleet = _fleet(options) if options.engines else None
+    running = {name: base_url(url) for name, url in options.router}
+    if fleet:
+        model, source = fleet.find_model(options.model)
+        for url in running.values():
+            Fleet([url], fleet.api_key).find_model(model)
+        # A resumed run keeps its loads, though a new probe would give a slightly different speed.
+        kept_tps = next((each.setting.scale.prefill_tps for each in store.results.values()), 0)
+        scale = fleet.scale(model, options.shrink or 1, options.kv_tokens, options.prefill_tps or kept_tps)
+        scales, tokenizer = dict.fromkeys(names, scale), options.tokenizer or source
+        engines = f"{len(fleet.urls)} engines with {model}"
+    else:
+        model, scales, tokenizer = "", mockers.SCALES, mockers.TOKENIZER
+        engines = f"{mockers.ENGINES} simulated engines (Dynamo {dynamo.version()} mockers)"
+    files = _traces(options, names)
+    left_out = {name: why for name in names if (why := _why_not(name, scales[name], files.get(name)))}
+    if left_out and (options.workloads or len(left_out) == len(names)):
+        raise BenchmarkError("; ".join(f"cannot run {name}, since {why}" for name, why in left_out.items()))
+    settings = {}
+    for name in (name for name in names if name not in left_out):
+        trace = "/".join(files[name].resolve().parts[-2:]) if name in files else ""
+        settings[name] = Setting(engines, scales[name], trace, options.length)
+        store.check(name, settings[name])
+    return Bench(fleet, model, tokenizer, settings, files, shlex.split(options.flags), running), left_out
+
+
+def points_of(options: argparse.Namespace, bench: Bench) -> list[Point]:
+    """A whole run comes before the next. Contenders take turns at going first, so that drift favours none."""
+    contenders = [Contender(name, count) for count in options.routers for name in options.contenders]
+    contenders += [Contender(name) for name in bench.running_routers]
+    points = []
+    for run in range(1, options.runs + 1):
+        first = (run - 1) % len(contenders)
+        for name, setting in bench.settings.items():
+            for step in options.steps:
+                load = WORKLOADS[name].load(setting.scale, WORKLOADS[name].ladder[step - 1] * options.load_factor)
+                points += [Point(name, load, each, run) for each in contenders[first:] + contenders[:first]]
+    return list(dict.fromkeys(points))

@@ -1,0 +1,131 @@
+"""The results of points, each in a file of its own, so that a run can be resumed, combined and partly repeated."""
+
+import json
+import math
+from collections import Counter
+from dataclasses import asdict, dataclass
+from pathlib import Path
+from typing import Any
+
+from ..run import BenchmarkError
+from .contenders import Contender
+from .job import Request
+from .scale import Scale
+
+FORMAT = 1
+ERRORS_MAX, ERROR_CHARS_MAX = 3, 200
+
+
+@dataclass(frozen=True, order=True)
+class Point:
+    workload: str
+    load: float
+    contender: Contender
+    run: int
+
+    @property
+    def name(self) -> str:
+        return f"{self.workload}_{self.load:g}_{self.contender.name}_{self.contender.routers}_{self.run}"
+
+
+@dataclass(frozen=True)
+class Setting:
+    """What the points of one workload must have in common to be compared."""
+
+    engines: str
+    scale: Scale
+    trace: str
+    length: float
+
+
+@dataclass(frozen=True)
+class Figures:
+    ttfts_s: list[float]  # of the successful requests after the warm-up, sorted
+    missing: int  # the failed requests after the warm-up
+    sent: int
+    failed: int
+    errors: dict[str, int]
+    per_s: float
+
+    def ttft_s(self, percentile: float) -> float:
+        """A failed request is slower than any other."""
+        rank = max(1, math.ceil(percentile * (len(self.ttfts_s) + self.missing) / 100))
+        return self.ttfts_s[rank - 1] if rank <= len(self.ttfts_s) else math.inf
+
+
+def figures_of(requests: list[Request], warm_up_share: float) -> Figures:
+    """Throughput counts the responses that ended between the warm-up and the last request, which leaves out the drain.
+
+    Without times of sending, it is that of the whole run.
+    """
+    requests = sorted(requests, key=lambda request: request.start_s)
+    measured = requests[int(len(requests) * warm_up_share) :]
+    from_s, to_s = measured[0].start_s, measured[-1].start_s
+    to_s = to_s if to_s > from_s else max(request.end_s for request in measured)
+    ended = sum(not request.error and from_s <= request.end_s <= to_s for request in requests)
+    ttfts_s = sorted(round(request.ttft_s, 4) for request in measured if not request.error)
+    errors = Counter(request.error[:ERROR_CHARS_MAX] for request in requests if request.error)
+    per_s = ended / (to_s - from_s) if ended else 0
+    common = dict(errors.most_common(ERRORS_MAX))
+    return Figures(ttfts_s, len(measured) - len(ttfts_s), len(requests), errors.total(), common, per_s)
+
+
+@dataclass(frozen=True)
+class Result:
+    point: Point
+    setting: Setting
+    figures: Figures
+    cached_share: float | None  # by the engines' metrics, with the warm-up
+    machine_busy: float
+    tool_busy: float
+    machine: str
+
+
+def _parse(stored: dict[str, Any]) -> Result:
+    if stored.pop("format") != FORMAT:
+        raise ValueError("another version wrote it")
+    point, setting = stored["point"], stored["setting"]
+    stored["point"] = Point(**point | {"contender": Contender(**point["contender"])})
+    stored["setting"] = Setting(**setting | {"scale": Scale(**setting["scale"])})
+    stored["figures"] = Figures(**stored["figures"])
+    return Result(**stored)
+
+
+class Store:
+    def __init__(self, folder: Path) -> None:
+        self.folder = folder
+        self.results: dict[Point, Result] = {}
+        for file in sorted(folder.glob("points/*.json")):
+            try:
+                result = _parse(json.loads(file.read_text()))
+            except (ValueError, KeyError, TypeError, AttributeError) as error:
+                raise BenchmarkError(f"cannot read {file}: {error}. Remove it to measure it again.") from error
+            self.check(result.point.workload, result.setting)
+            self.results[result.point] = result
+
+    def setting(self, workload: str) -> Setting | None:
+        return next((each.setting for point, each in self.results.items() if point.workload == workload), None)
+
+    def check(self, workload: str, setting: Setting) -> None:
+        kept = vars(self.setting(workload) or setting)
+        if differences := [
+            f"{name} {kept[name]!r}, not {new!r}" for name, new in vars(setting).items() if new != kept[name]
+        ]:
+            raise BenchmarkError(
+                f"{self.folder} has results of {workload} with {'; '.join(differences)}. Name another --results folder."
+            )
+
+    def _file(self, point: Point) -> Path:
+        return self.folder / "points" / f"{point.name}.json"
+
+    def add(self, result: Result) -> None:
+        self.check(result.point.workload, result.setting)
+        file = self._file(result.point)
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.with_suffix(".part").write_text(json.dumps({"format": FORMAT} | asdict(result)))
+        file.with_suffix(".part").replace(file)
+        self.results[result.point] = result
+
+    def remove(self, point: Point) -> None:
+        self._file(point).unlink()
+        del self.results[point]

@@ -1,0 +1,164 @@
+"""The five workloads: their published sizes, their ladders of load, and the commands of their tools."""
+
+import json
+from abc import ABC, abstractmethod
+from collections.abc import Callable
+from pathlib import Path
+
+from . import aiperf, inference_perf, sglang, traces
+from .job import Command, Job, Request, Tool
+from .scale import Scale
+
+
+class Workload(ABC):
+    name: str
+    title: str
+    tool: Tool = aiperf.TOOL
+    read: Callable[[Path], list[Request]] = staticmethod(aiperf.read)
+    unit = "requests/s"
+    ladder: tuple[float, ...]  # requests a second for each published engine
+    warm_up_share = 1 / 3  # of the requests; they fill the caches, and only their failures count
+    largest: tuple[int, int]  # the prompt and the output that the context must hold
+
+    def load(self, scale: Scale, step: float) -> float:
+        return scale.rate(step)
+
+    @abstractmethod
+    def seconds(self, scale: Scale, load: float) -> float:
+        """How long it sends requests."""
+
+    @abstractmethod
+    def command(self, job: Job) -> Command:
+        """Writes the tool's input into the job's folder."""
+
+    def fits(self, scale: Scale, trace: Path | None) -> bool:
+        return traces.fits(scale, scale.prompt(self.largest[0]) + scale.output(self.largest[1]))
+
+
+class SharedPrefix(Workload):
+    name = "shared-prefix"
+    title = "inference-perf: shared prefixes, as llm-d runs it"
+    tool, read = inference_perf.TOOL, staticmethod(inference_perf.read)
+    ladder = (0.7, 1.2, 1.7, 2.4)
+    largest = (7200, 1000)
+    GROUPS, QUESTIONS, PASSES = 150, 5, 2
+
+    def seconds(self, scale: Scale, load: float) -> float:
+        return scale.count(self.GROUPS) * self.QUESTIONS * self.PASSES / load
+
+    def command(self, job: Job) -> Command:
+        scale = job.scale
+        sizes = {"system_prompt_len": scale.prompt(6000), "question_len": scale.prompt(1200)}
+        sizes |= {"output_len": scale.output(1000)}
+        counts = {"num_groups": scale.count(self.GROUPS), "num_prompts_per_group": self.QUESTIONS}
+        return inference_perf.command(job, sizes | counts, self.seconds(scale, job.load) * job.length)
+
+
+class Mooncake(Workload):
+    name = "mooncake"
+    title = "aiperf: a Mooncake trace, as Dynamo runs it"
+    ladder = (0.25, 0.38, 0.52, 0.7)
+    warm_up_share = 0.2
+    largest = (30_000, 2000)  # Longer requests are left out. They are a tenth of the conversation trace.
+    REQUESTS = 600
+
+    def seconds(self, scale: Scale, load: float) -> float:
+        return scale.count(self.REQUESTS) / load
+
+    def command(self, job: Job) -> Command:
+        assert job.trace
+        count = round(job.scale.count(self.REQUESTS) * job.length)
+        rows = traces.mooncake(job.trace, job.scale, max(2, count), job.timing_seed)
+        span_ms = 1000 * len(rows) / job.load
+        file = job.folder / "trace.jsonl"
+        file.write_text(
+            "".join(json.dumps(row | {"timestamp": int(row["timestamp"] * span_ms)}) + "\n" for row in rows)
+        )
+        block_tokens = job.scale.prompt(traces.MOONCAKE_BLOCK_TOKENS)
+        flags = f"--custom-dataset-type mooncake_trace --fixed-schedule --isl-block-size {block_tokens}"
+        return aiperf.command(job, flags, job.text_seed, file)
+
+
+class AgentX(Workload):
+    name = "agentx"
+    title = "aiperf: AgentX, sessions of Claude Code"
+    unit = "sessions"
+    ladder = (0.4, 0.7, 1, 1.5)  # the sessions' contexts, as a multiple of the fleet's KV cache
+    warm_up_share = 0  # aiperf warms up by itself
+    CONTEXT_TOKENS = 115_000  # the median
+    SECONDS = 300
+    SESSIONS_MIN = 8
+
+    def load(self, scale: Scale, step: float) -> float:
+        return max(1, round(step * scale.memory / self.CONTEXT_TOKENS))
+
+    def seconds(self, scale: Scale, load: float) -> float:
+        return self.SECONDS / scale.speed
+
+    def fits(self, scale: Scale, trace: Path | None) -> bool:
+        return trace is not None and len(traces.fitting_sessions(trace, scale)) >= self.SESSIONS_MIN
+
+    def command(self, job: Job) -> Command:
+        """The scenario puts a new marker before each session, so its prompts are fresh with any seed.
+
+        It accepts a local trace and less than 900 s only with --unsafe-override, which marks the run as no submission.
+        Without the burst, its warm-up would wait out the sessions' recorded pauses, for a time that nobody can predict.
+        """
+        assert job.trace
+        folder = job.folder / "sessions"
+        traces.write_agents(job.trace, job.scale, max(self.SESSIONS_MIN, int(job.load)), job.timing_seed, folder)
+        flags = f"""--scenario inferencex-agentx-mvp --unsafe-override --custom-dataset-type weka_trace
+            --concurrency {job.load:.0f} --benchmark-duration {self.seconds(job.scale, job.load) * job.length:.1f}
+            --benchmark-grace-period {job.timeout_s + 5} --trajectory-start-min-ratio 0.25
+            --trajectory-start-max-ratio 0.75 --burst-phase-starts"""
+        return aiperf.command(job, flags, job.timing_seed, folder)
+
+
+class GeneratedSharedPrefix(Workload):
+    name = "generated-shared-prefix"
+    title = "SGLang: generated shared prefixes"
+    tool, read = sglang.TOOL, staticmethod(sglang.read)
+    ladder = (6, 12, 24, 48)
+    warm_up_share = 0  # the published figure is that of one batch on cold caches
+    largest = (2400, 256)  # its random text becomes about a tenth more tokens
+    GROUPS, PROMPTS = 47, 16  # 64 groups on engines of 420,000 tokens
+
+    def seconds(self, scale: Scale, load: float) -> float:
+        return scale.count(self.GROUPS) * self.PROMPTS / load
+
+    def command(self, job: Job) -> Command:
+        scale = job.scale
+        flags = f"""--dataset-name generated-shared-prefix --gsp-fast-prepare --gsp-prompts-per-group {self.PROMPTS}
+            --gsp-num-groups {max(2, round(scale.count(self.GROUPS) * job.length))}
+            --gsp-system-prompt-len {scale.prompt(2048)} --gsp-question-len {scale.prompt(128)}
+            --gsp-output-len {scale.output(256)}"""
+        return sglang.command(job, flags)
+
+
+class MultiRoundQa(Workload):
+    name = "multi-round-qa"
+    title = "aiperf: multi-round QA, as vLLM's production stack defines it"
+    ladder = (0.4, 0.7, 1, 1.5)
+    largest = (21_300, 1000)
+    USERS, ROUNDS = 80, 10  # their histories fill 70 % of the KV cache
+    REQUESTS_PER_USER = 7
+
+    def seconds(self, scale: Scale, load: float) -> float:
+        return scale.count(self.USERS) * self.REQUESTS_PER_USER / load
+
+    def command(self, job: Job) -> Command:
+        scale, users = job.scale, job.scale.count(self.USERS)
+        # aiperf would reuse the histories of earlier users if it had no others.
+        histories = round(users * (2 + job.length * self.REQUESTS_PER_USER / self.ROUNDS))
+        flags = f"""--user-centric-rate {job.load} --num-users {users} --session-turns-mean {self.ROUNDS}
+            --shared-system-prompt-length {scale.prompt(1000)} --user-context-prompt-length {scale.prompt(20_000)}
+            --num-dataset-entries {histories} --isl {scale.prompt(30)} --osl {scale.output(100)}
+            --benchmark-duration {self.seconds(scale, job.load) * job.length:.1f}
+            --benchmark-grace-period {job.timeout_s + 5}"""
+        return aiperf.command(job, flags, job.text_seed)
+
+
+WORKLOADS: dict[str, Workload] = {
+    workload.name: workload
+    for workload in (SharedPrefix(), Mooncake(), AgentX(), GeneratedSharedPrefix(), MultiRoundQa())
+}
