@@ -19,8 +19,8 @@ const WEIGHTS = [
 ];
 const WORD = /[a-z0-9]+(?:(?:[-_./]|::)[a-z0-9]+)*/g;
 
-const FILLERS = `another configure configured happen happens itself many much need one others please possible show shows thing use
-  using want way`.split(/\s+/);
+const FILLERS = `another configure configured getting happen happens itself many much need one others please possible show shows
+  thing use using want way`.split(/\s+/);
 
 // A word without a stem is ignored. The stemmer would take "https" for a plural.
 const stems = new Map([['https', 'https'], ...FILLERS.map((word) => [word, undefined])]);

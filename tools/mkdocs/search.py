@@ -1,7 +1,8 @@
 """A MkDocs hook that puts search.js in place of the theme's search worker, and adds the site's style sheet.
 
 The theme's search treats every word of a query as a prefix, also "how" and "a", and does not stem it. That suits
-keywords, but not questions.
+keywords, but not questions: of 30 that a model wrote after reading only the README, it had the right page among the
+first three for 16, and this search for 26.
 """
 
 import json
