@@ -25,7 +25,6 @@ from .job import Job
 from .results import Point, Result, Setting, figures_of
 from .workloads import WORKLOADS
 
-TIMEOUT_MIN_S = 90  # of a request; it is at least as long as the point
 START_MAX_S = 1800  # for a tool to make its prompts, warm up, and write its report
 SAMPLE_S = 0.5
 SERVER_VARIABLES = {
@@ -108,7 +107,7 @@ class Bench:
     def _measure(self, point: Point, group: Processes) -> Result:
         workload, setting = WORKLOADS[point.workload], self.settings[point.workload]
         url, fleet = self._start(point, group)
-        timeout_s = max(TIMEOUT_MIN_S, round(workload.seconds(setting.scale, point.load) * setting.length))
+        timeout_s = workload.timeout_s(workload.seconds(setting.scale, point.load) * setting.length)
         target = (url, self.model or MODEL, self._tokenizer, fleet.api_key, group.folder)
         load = (setting.scale, point.load, setting.length, *seeds(point, not self.fleet))
         command = workload.command(Job(*target, *load, timeout_s, self.traces.get(point.workload)))

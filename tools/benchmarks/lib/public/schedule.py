@@ -13,7 +13,6 @@ from .results import Point, Result, Setting, Store
 from .workloads import WORKLOADS
 
 START_S = 20  # for the routers and the tool
-DRAIN_FACTOR = 1.4  # an overloaded fleet needs longer than the tool sends
 POINT_CPU_S = 14  # on the mockers
 BUSY_TO_START = 0.6
 START_GAP_S = 3  # a new point shows in the machine's load after this time
@@ -23,7 +22,8 @@ FAILURES_IN_A_ROW_MAX = 3
 
 
 def point_s(point: Point, setting: Setting) -> float:
-    return START_S + DRAIN_FACTOR * WORKLOADS[point.workload].seconds(setting.scale, point.load) * setting.length
+    workload = WORKLOADS[point.workload]
+    return START_S + workload.total_s(workload.seconds(setting.scale, point.load) * setting.length)
 
 
 def estimate_s(points: list[Point], settings: dict[str, Setting], jobs: int) -> float:

@@ -9,6 +9,9 @@ from . import aiperf, inference_perf, sglang, traces
 from .job import Command, Job, Request, Tool
 from .scale import Scale
 
+TIMEOUT_MIN_S = 90
+DRAIN_FACTOR = 1.4  # an overloaded fleet needs longer than the tool sends
+
 
 class Workload(ABC):
     name: str
@@ -27,6 +30,13 @@ class Workload(ABC):
     def seconds(self, scale: Scale, load: float) -> float:
         """How long it sends requests."""
 
+    def timeout_s(self, sending_s: float) -> int:
+        """Of one request."""
+        return max(TIMEOUT_MIN_S, round(sending_s))
+
+    def total_s(self, sending_s: float) -> float:
+        return DRAIN_FACTOR * sending_s
+
     @abstractmethod
     def command(self, job: Job) -> Command:
         """Writes the tool's input into the job's folder."""
@@ -39,7 +49,7 @@ class SharedPrefix(Workload):
     name = "shared-prefix"
     title = "inference-perf: shared prefixes, as llm-d runs it"
     tool, read = inference_perf.TOOL, staticmethod(inference_perf.read)
-    ladder = (0.7, 1.2, 1.7, 2.4)
+    ladder = (0.9, 1.5, 2, 2.6)
     largest = (7200, 1000)
     GROUPS, QUESTIONS, PASSES = 150, 5, 2
 
@@ -94,6 +104,10 @@ class AgentX(Workload):
 
     def seconds(self, scale: Scale, load: float) -> float:
         return self.SECONDS / scale.speed
+
+    def total_s(self, sending_s: float) -> float:
+        """With subagents in the sessions, aiperf waits out its whole grace period."""
+        return 1.2 * sending_s + self.timeout_s(sending_s)
 
     def fits(self, scale: Scale, trace: Path | None) -> bool:
         return trace is not None and len(traces.fitting_sessions(trace, scale)) >= self.SESSIONS_MIN
