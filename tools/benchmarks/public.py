@@ -1,9 +1,8 @@
-"""public [--engines URL...] [--quick] [--dry-run] [options]
-    inference-perf, aiperf and SGLang's benchmark send five public workloads at rising loads through Grapevine, round
-    robin, SMG and Dynamo's KV router, to Dynamo's mockers or to your engines. Writes one HTML report. Installs 7 GB,
-    and takes over an hour; --quick installs 1 GB and takes a few minutes. The same command resumes a run.
+"""How much load does it carry on public workloads, beside other routers, on simulated engines or on yours?
 
-public.md has the method.
+inference-perf, aiperf and SGLang's benchmark send five workloads at rising loads through Grapevine, round robin, SMG
+and Dynamo's KV router. The result is one HTML report. It installs 7 GB and takes over an hour; --quick installs 1 GB
+and takes a few minutes. The same command resumes a run. tools/benchmarks/public.md has the method.
 """
 
 import argparse
@@ -16,6 +15,7 @@ from lib.public import plan
 from lib.public.analysis import Goal
 from lib.public.bench import Bench
 from lib.public.cpu import limited_by
+from lib.public.manual import write_to_manual
 from lib.public.options import parse
 from lib.public.report import Report, printable
 from lib.public.results import Point, Result, Store
@@ -53,6 +53,8 @@ def write_report(store: Store, options: argparse.Namespace) -> None:
     for name in report.comparisons:
         for routers, chart in report.charts(name).items():
             (store.folder / f"{name}-{routers}.svg").write_text(chart, encoding="utf-8")
+    if options.docs:
+        write_to_manual(report)
     print(f"\n{report.text(is_full=options.report)}\n\nThe report is {store.folder / 'report.html'}")
 
 

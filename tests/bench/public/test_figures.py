@@ -17,6 +17,7 @@ from lib.public.analysis import Comparison, Goal, Runs, capacity
 from lib.public.contenders import Contender
 from lib.public.cpu import BUSY_MAX, Watch, limited_by
 from lib.public.job import Request
+from lib.public.manual import write_to_manual
 from lib.public.report import Report
 from lib.public.results import Figures, Point, Result, Setting, Store, figures_of
 from lib.public.scale import Scale
@@ -160,6 +161,13 @@ class Reports(WithFolder):
                 for load in range(1, draw.randint(2, 5))
             ]
             self.assertNotRegex(Report(results, GOAL).html(), r"\b(nan|inf)\b")
+
+    def test_the_manual_gets_the_table_and_the_losses(self) -> None:
+        page = self.folder / "page.md"
+        page.write_text("before\n<!-- tools/bench public --docs -->\nold\n<!-- end -->\nafter\n")
+        write_to_manual(Report(runs("grapevine", 1, 4, 4) + runs("smg", 1, 1, 1), GOAL), page, self.folder / "chart")
+        self.assertRegex(page.read_text(), r"(?s)^before.*\| SMG \| . 1 \|.*2 in all.*4 against 1 \(SMG\).*after")
+        self.assertNotIn("old", page.read_text())
 
     def test_results_are_kept_and_those_of_another_fleet_refused(self) -> None:
         kept = runs("smg", 1.5, 1, math.inf)

@@ -1,5 +1,6 @@
 """Whole runs on mock engines. A few lines of Python are the load tool here; slow_test_tools.py has the real ones."""
 
+import itertools
 import json
 import signal
 import sys
@@ -8,9 +9,12 @@ from pathlib import Path
 from typing import Any
 from unittest import mock
 
+from launcher.cluster import start_node
 from launcher.loopback import free_port, url_of
 from launcher.process import Processes, wait_for
 from lib import load_tool_setup
+from lib.public import contenders
+from lib.public.fleet import Fleet
 from lib.public.job import Command, Job, Request, Tool
 from lib.public.scale import Scale
 from lib.public.workloads import WORKLOADS, Workload
@@ -116,6 +120,23 @@ class Runs(WithEngines):
         printed = self.run_on(urls, "--api-key-file", self.folder / "key", "--router", f"mine={urls[0]}")
         self.assertEqual({point.contender.name for point in self.store().results}, {"grapevine", "round-robin", "mine"})
         self.assertNotIn("sesame", printed + "".join(file.read_text() for file in self.results.rglob("*.*")))
+
+    def test_a_router_whose_port_was_taken_is_started_again(self) -> None:
+        urls, taken = self.engines("--speed", 0), start_node(self.group).port
+        start, starts = contenders.start_grapevine, itertools.count()
+
+        def first_on_a_taken_port(group: Processes, count: int, fleet: Fleet, flags: list[str]) -> list[int]:
+            return start(group, count, fleet, flags if next(starts) else ["--port", str(taken)])
+
+        with mock.patch.object(contenders, "start_grapevine", first_on_a_taken_port):
+            self.run_on(urls, "--contenders", "grapevine")
+        self.assertEqual((next(starts), len(self.store().results)), (2, 1))
+
+    def test_points_that_cannot_be_measured_end_the_run_and_leave_their_logs(self) -> None:
+        with self.assertRaisesRegex(BenchmarkError, "3 points in a row"):
+            self.run_on(self.engines("--speed", 0), "--contenders", "grapevine", "--runs", 5, "--flags=--no-such-flag")
+        logs = list(self.results.glob("logs/*/*.log"))
+        self.assertEqual(["--no-such-flag" in log.read_text() for log in logs], [True] * 3)
 
     def test_a_dry_run_tells_the_fleet_and_the_duration_and_measures_nothing(self) -> None:
         urls = self.engines("--capacity-tokens", 160_000, "--speed", 0, count=3)

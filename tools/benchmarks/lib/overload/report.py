@@ -60,6 +60,16 @@ def summary_of(results: Results, rows: Iterable[Row], load_title: Callable[[str]
     return markdown(("measure", *(TITLES[name] for name in names)), cells, is_aligned=False)
 
 
+def replace_block(page: Path, command: str, text: str) -> None:
+    """Replace what stands between the two marks of a command."""
+    begin, end = f"<!-- tools/bench {command} --docs -->\n", "<!-- end -->\n"
+    place = re.compile(f"{re.escape(begin)}.*?{re.escape(end)}", re.DOTALL)
+    content, count = place.subn(lambda _: f"{begin}\n{text}\n\n{end}", page.read_text())
+    if count != 1:
+        raise BenchmarkError(f"{page} must have the line {begin.strip()} once, and {end.strip()} after it")
+    page.write_text(content)
+
+
 def paragraph(text: str) -> str:
     return textwrap.fill(text, COLUMNS, break_on_hyphens=False)
 
@@ -71,14 +81,6 @@ class Report:
     files: dict[str, str] = field(default_factory=dict)  # for IMAGES, by name
 
     def write_to_page(self, part: str, footnote: str) -> None:
-        """Replace what stands between the two marks of the part."""
-        begin, end = f"<!-- tools/bench overload {part} --docs -->\n", "<!-- end -->\n"
-        place = re.compile(f"{re.escape(begin)}.*?{re.escape(end)}", re.DOTALL)
-        page, count = place.subn(
-            lambda _: f"{begin}\n{self.summary}\n\n{paragraph(footnote)}\n\n{end}", PAGE.read_text()
-        )
-        if count != 1:
-            raise BenchmarkError(f"{PAGE} must have the line {begin.strip()} once, and {end.strip()} after it")
-        PAGE.write_text(page)
+        replace_block(PAGE, f"overload {part}", f"{self.summary}\n\n{paragraph(footnote)}")
         for name, content in self.files.items():
             (IMAGES / name).write_text(content)

@@ -27,6 +27,7 @@ from .workloads import WORKLOADS
 
 START_MAX_S = 1800  # for a tool to make its prompts, warm up, and write its report
 SAMPLE_S = 0.5
+STARTS_MAX = 3
 SERVER_VARIABLES = {
     "TOKENIZERS_PARALLELISM": "false",
     "OMP_NUM_THREADS": "1",
@@ -131,7 +132,17 @@ class Bench:
         busy = watch.between(min(each.start_s for each in requests), max(each.end_s for each in requests))
         return Result(point, setting, figures_of(requests, workload.warm_up_share), share, *busy, self._machine)
 
-    def measure(self, point: Point, logs: Path) -> Result:
+    def _explain(self, error: Exception, group: Processes, logs: Path) -> BenchmarkError:
+        def without_key(text: str) -> str:
+            return text.replace(self.fleet.api_key, "KEY") if self.fleet and self.fleet.api_key else text
+
+        for program in [] if self.stopping.is_set() else group.started:
+            logs.mkdir(parents=True, exist_ok=True)
+            (logs / program.log.name).write_text(without_key(program.text()))
+        first, *others = without_key(str(error)).strip().splitlines()
+        return BenchmarkError("\n    ".join([first, *others[-2:], f"The logs are in {logs}."]))
+
+    def measure(self, point: Point, logs: Path, starts_left: int = STARTS_MAX) -> Result:
         """If it fails, the logs of its processes are copied to `logs`."""
         folder = Path(tempfile.mkdtemp(prefix="point.", dir=self._scratch))
         group = Processes(folder, BIN.resolve(), own_sessions=True)
@@ -140,17 +151,12 @@ class Bench:
             with group:
                 return self._measure(point, group)
         except (BenchmarkError, NotReadyError, OSError) as error:
-            key = self.fleet.api_key if self.fleet else ""
-
-            def without_key(text: str) -> str:
-                return text.replace(key, "KEY") if key else text
-
-            for program in [] if self.stopping.is_set() else group.started:
-                logs.mkdir(parents=True, exist_ok=True)
-                (logs / program.log.name).write_text(without_key(program.text()))
-            raise BenchmarkError(f"{without_key(str(error))}\nThe logs are in {logs}.") from error
+            # With many servers starting at once, one can take the port that was chosen for another.
+            if isinstance(error, NotReadyError) and starts_left > 1 and not self.stopping.is_set():
+                return self.measure(point, logs, starts_left - 1)
+            raise self._explain(error, group, logs) from error
         finally:
-            del self._groups[point]
+            self._groups.pop(point, None)
             shutil.rmtree(folder, ignore_errors=True)
 
     def stop(self) -> None:

@@ -51,7 +51,12 @@ def _add_points(add: Callable[..., object]) -> None:
     add("--steps", nargs="+", type=int, choices=range(1, 5), metavar="N", help="of the ladder, 1 to 4 (default: all)")
     add("--load-factor", type=_positive, default=1.0, metavar="X", help="multiplies the loads of the ladder")
     add("--length", type=_positive, default=1.0, metavar="X", help="multiplies the requests of a point")
-    add("--quick", action="store_true", help="short for --workloads shared-prefix --routers 1 --runs 1 --steps 2 3 4")
+    add(
+        "--quick",
+        "--short",
+        action="store_true",
+        help="short for --workloads shared-prefix --routers 1 --runs 1 --steps 2 3 4",
+    )
     add("--trace", type=Path, metavar="FILE", help="a Mooncake trace (default: the sample of tools/replay)")
     add("--agents", type=Path, metavar="PATH", help="sessions for agentx, in the format of kv-cache-tester or replay")
     add("--download", action="store_true", help="fetches the toolagent trace and the sessions from GitHub")
@@ -60,30 +65,39 @@ def _add_points(add: Callable[..., object]) -> None:
 
 
 def _add_results(add: Callable[..., object]) -> None:
-    add("--results", type=Path, default=Path("build/public"), metavar="DIR", help="(default: %(default)s)")
+    add("--results", type=Path, metavar="DIR", help="(default: build/public; with --engines, build/evaluation)")
     add("--again", nargs="+", default=[], metavar="NAME", help="measures these contenders again, or 'limited' points")
     add("--combine", nargs="+", type=Path, default=[], metavar="DIR", help="first takes over the points of these")
     add("--ttft-limit", type=_positive, default=5.0, metavar="SECONDS", help="(default: %(default)g)")
     add("--percentile", type=_positive, default=90.0, metavar="P", help="of the TTFT (default: %(default)g)")
     add("--dry-run", action="store_true", help="checks the engines, prints the plan and its duration, and ends")
+    add("--docs", action="store_true", help="also writes the figures and a chart into the manual")
     add("--report", action="store_true", help="measures nothing, and also prints the figures of every load")
 
 
-def parse(usage: str | None, arguments: list[str] | None = None) -> argparse.Namespace:
-    parser = argparse.ArgumentParser(prog="tools/bench public", usage=f"tools/bench {usage}")
+def parse(description: str | None) -> argparse.Namespace:
+    parser = argparse.ArgumentParser(
+        prog="tools/bench public",
+        usage="%(prog)s [--engines URL...] [--quick] [--dry-run] [OPTION...]",
+        description=description,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
     _add_fleet(parser.add_argument_group("your engines, in place of the mockers").add_argument)
     _add_points(parser.add_argument_group("what is measured").add_argument)
     _add_results(parser.add_argument_group("results").add_argument)
-    options = parser.parse_args(arguments)
+    options = parser.parse_args()
     for name in ("model", "tokenizer", "api_key_file", "kv_tokens", "prefill_tps", "shrink", "router"):
         if getattr(options, name) and not options.engines:
             parser.error(f"--{name.replace('_', '-')} needs --engines")
     if options.engines and (options.jobs or "dynamo" in (options.contenders or [])):
         parser.error("--jobs and the contender dynamo need the mockers. A running Dynamo can take part with --router.")
+    if options.docs and options.engines:
+        parser.error("--docs is for the mockers, whose figures the manual has")
     if options.percentile > 100:
         parser.error("--percentile is at most 100")
     if unknown := set(options.again) - {*TITLES, *dict(options.router), "limited"}:
         parser.error(f"--again takes contenders or 'limited', not {min(unknown)!r}")
+    options.results = options.results or Path("build/evaluation" if options.engines else "build/public")
     options.workloads = options.workloads or (["shared-prefix"] if options.quick else None)
     options.contenders = options.contenders or [name for name in TITLES if name != "dynamo" or not options.engines]
     options.routers = options.routers or ([1] if options.quick or options.engines else [1, 3])

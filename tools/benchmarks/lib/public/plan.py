@@ -65,10 +65,11 @@ def make_bench(options: argparse.Namespace, store: Store) -> tuple[Bench, dict[s
         for url in running.values():
             Fleet([url], fleet.api_key).find_model(model)
         # A resumed run keeps its loads, though a new probe would give a slightly different speed.
-        kept_tps = next((each.setting.scale.prefill_tps for each in store.results.values()), 0)
+        engines = f"{len(fleet.urls)} engines with {model}"
+        kept = (each.setting for each in store.results.values() if each.setting.engines == engines)
+        kept_tps = next((setting.scale.prefill_tps for setting in kept), 0)
         scale = fleet.scale(model, options.shrink or 1, options.kv_tokens, options.prefill_tps or kept_tps)
         scales, tokenizer = dict.fromkeys(names, scale), options.tokenizer or source
-        engines = f"{len(fleet.urls)} engines with {model}"
     else:
         model, scales, tokenizer = "", mockers.SCALES, mockers.TOKENIZER
         engines = f"{mockers.ENGINES} simulated engines (Dynamo {dynamo.version()} mockers)"

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from html import escape
 
 from ..overload.chart import Labels, curve_chart
+from ..table import markdown
 from .analysis import RUNS_FOR_A_SPREAD, Comparison, Goal, Runs
 from .contenders import TITLES
 from .cpu import BUSY_MAX, limited_by
@@ -35,10 +36,8 @@ class Section:
     rows: list[list[str]]
 
     def text(self) -> str:
-        lines = [[printable(cell).replace("\n", " ") for cell in row] for row in (self.heads, *self.rows)]
-        widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
-        table = ["  ".join(map(str.ljust, line, widths)).rstrip() for line in lines] if self.rows else []
-        return "\n".join([self.title, printable(self.note), *table])
+        rows = [[printable(cell).replace("\n", " ") for cell in row] for row in self.rows]
+        return "\n".join([self.title, printable(self.note), *([markdown(self.heads, rows)] if rows else [])])
 
     def table(self) -> str:
         def row(tag: str, cells: list[str]) -> str:

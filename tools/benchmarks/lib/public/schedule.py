@@ -14,7 +14,7 @@ from .workloads import WORKLOADS
 
 START_S = 20  # for the routers and the tool
 POINT_CPU_S = 14  # on the mockers
-BUSY_TO_START = 0.6
+BUSY_TO_START = 0.65
 START_GAP_S = 3  # a new point shows in the machine's load after this time
 FREE_GIB_TO_START = 3
 JOBS_MAX = 64

@@ -32,6 +32,7 @@ MOONCAKE_TICK_MS = 3000  # the resolution of its timestamps
 COMMON_SHARE = 0.02  # a block in more of the requests belongs to a system prompt, and not to one conversation
 AGENT_BLOCK_TOKENS = 64
 AGENT_CONTEXT_TOKENS = 262_144  # as in the scenario's "256k" data sets
+AGENT_OUTPUT_TOKENS_MAX = 2048  # a longer response would run into the timeout of a request
 BLOCK_TOKENS_MIN = 16
 IDLE_MAX_S = 300
 
@@ -148,7 +149,7 @@ def _scaled(entries: list[Json], scale: Scale, start_s: float = 0) -> list[Json]
         ids = entry.get("hash_ids") or [first + i for first, count in entry.get("h", []) for i in range(count)]
         ids = ids[stride - 1 :: stride]
         tokens = max(scale.prompt(entry["in"]), len(ids) * scale.prompt(AGENT_BLOCK_TOKENS * stride))
-        sizes = {"in": tokens, "out": scale.output(entry["out"]), "hash_ids": ids}
+        sizes = {"in": tokens, "out": scale.output(min(entry["out"], AGENT_OUTPUT_TOKENS_MAX)), "hash_ids": ids}
         took_s = min(entry.get("api_time") or 0, IDLE_MAX_S) / scale.speed
         scaled.append({"t": at_s, "type": "n", "model": "model", "api_time": took_s} | sizes)
     return scaled

@@ -1,6 +1,8 @@
 """The five workloads: their published sizes, their ladders of load, and the commands of their tools."""
 
+import itertools
 import json
+import math
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from pathlib import Path
@@ -49,12 +51,13 @@ class SharedPrefix(Workload):
     name = "shared-prefix"
     title = "inference-perf: shared prefixes, as llm-d runs it"
     tool, read = inference_perf.TOOL, staticmethod(inference_perf.read)
-    ladder = (0.9, 1.5, 2, 2.6)
+    ladder = (0.9, 1.5, 2.1, 2.7)
     largest = (7200, 1000)
-    GROUPS, QUESTIONS, PASSES = 150, 5, 2
+    GROUPS, QUESTIONS = 150, 5
 
     def seconds(self, scale: Scale, load: float) -> float:
-        return scale.count(self.GROUPS) * self.QUESTIONS * self.PASSES / load
+        """Two passes over the prompts at the second step. A shorter point would end before its queue has formed."""
+        return 2 * scale.count(self.GROUPS) * self.QUESTIONS / scale.rate(self.ladder[1])
 
     def command(self, job: Job) -> Command:
         scale = job.scale
@@ -152,23 +155,25 @@ class GeneratedSharedPrefix(Workload):
 class MultiRoundQa(Workload):
     name = "multi-round-qa"
     title = "aiperf: multi-round QA, as vLLM's production stack defines it"
-    ladder = (0.4, 0.7, 1, 1.5)
+    ladder = (0.5, 0.85, 1.3, 2)
     largest = (21_300, 1000)
     USERS, ROUNDS = 80, 10  # their histories fill 70 % of the KV cache
-    REQUESTS_PER_USER = 7
+    REQUESTS_PER_USER = 7  # at the second step
 
     def seconds(self, scale: Scale, load: float) -> float:
-        return scale.count(self.USERS) * self.REQUESTS_PER_USER / load
+        """The same at every load, so that the warm-up covers the users' first turns, which are all cache misses."""
+        return scale.count(self.USERS) * self.REQUESTS_PER_USER / scale.rate(self.ladder[1])
 
     def command(self, job: Job) -> Command:
-        scale, users = job.scale, job.scale.count(self.USERS)
+        scale, seconds = job.scale, self.seconds(job.scale, job.load) * job.length
+        # Users send in a fixed order. With a multiple of the engines, round robin would keep each on one engine.
+        users = next(n for n in itertools.count(scale.count(self.USERS)) if math.gcd(n, scale.engines) == 1)
         # aiperf would reuse the histories of earlier users if it had no others.
-        histories = round(users * (2 + job.length * self.REQUESTS_PER_USER / self.ROUNDS))
+        histories = 2 * users + round(job.load * seconds / (self.ROUNDS - 1))
         flags = f"""--user-centric-rate {job.load} --num-users {users} --session-turns-mean {self.ROUNDS}
             --shared-system-prompt-length {scale.prompt(1000)} --user-context-prompt-length {scale.prompt(20_000)}
             --num-dataset-entries {histories} --isl {scale.prompt(30)} --osl {scale.output(100)}
-            --benchmark-duration {self.seconds(scale, job.load) * job.length:.1f}
-            --benchmark-grace-period {job.timeout_s + 5}"""
+            --benchmark-duration {seconds:.1f} --benchmark-grace-period {job.timeout_s + 5}"""
         return aiperf.command(job, flags, job.text_seed)
 
 
