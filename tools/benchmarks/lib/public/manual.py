@@ -39,8 +39,9 @@ def write_to_manual(report: Report, page: Path = PAGE, chart: Path = CHART) -> N
     notes = f"{capacities.title}, with the range of the runs. Runs of each point: {runs}. "
     notes += f"{failed:,} of {sent:,} requests failed, and CPU time was short in {limited} of {len(results)} points. "
     notes += f"The {results[-1].machine.rpartition('; load')[0]}."
-    none = "Grapevine is nowhere behind by more than the spread"
-    none += "." if counts[0] >= RUNS_FOR_A_SPREAD else ", but a point with one run has none, and is not judged."
+    none = "Grapevine is nowhere behind by more than the spread."
+    if counts[0] < RUNS_FOR_A_SPREAD:
+        none = "A single run has no spread, so these figures do not show which differences exceed the noise."
     table = markdown(capacities.heads, capacities.rows, is_aligned=False)
     replace_block(page, "public", "\n\n".join((table, paragraph(notes), _losses(report) or paragraph(none))))
     if CHART_WORKLOAD in report.comparisons and (charts := report.charts(CHART_WORKLOAD)):

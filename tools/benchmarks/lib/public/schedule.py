@@ -1,5 +1,6 @@
 """Measures points one after the other, or side by side as far as the machine allows, and shows the progress."""
 
+import math
 import sys
 import time
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -46,7 +47,8 @@ def describe(point: Point) -> str:
 
 def _outcome(result: Result) -> str:
     figures, limit = result.figures, limited_by(result.machine_busy, result.tool_busy)
-    text = f"{number(figures.per_s)} responses/s, TTFT p90 {number(figures.ttft_s(90))} s"
+    text = f"{number(figures.per_s)} responses/s"
+    text += f", TTFT p90 {number(figures.ttft_s(90))} s" if math.isfinite(figures.ttft_s(90)) else ""
     text += f", {figures.failed} of {figures.sent} failed" if figures.failed else ""
     return text + (f", limited by the {limit}" if limit else "")
 

@@ -51,7 +51,7 @@ class SharedPrefix(Workload):
     name = "shared-prefix"
     title = "inference-perf: shared prefixes, as llm-d runs it"
     tool, read = inference_perf.TOOL, staticmethod(inference_perf.read)
-    ladder = (0.9, 1.5, 2.1, 2.7)
+    ladder = (0.9, 1.5, 2.1, 3.6)
     largest = (7200, 1000)
     GROUPS, QUESTIONS = 150, 5
 
