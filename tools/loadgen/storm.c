@@ -99,7 +99,7 @@ static const char *compare_late(struct user *user, bool *has_error)
 {
     struct gv_slice late = gv_buf_slice(&user->late);
     const uint8_t *error =
-        gv_slice_find(late, gv_slice_text("data: {\"error\":{\"message\":\"The answer is inc"));
+        gv_slice_find(late, gv_slice_text("data: {\"error\":{\"message\":\"The response is inc"));
     late.len = error != NULL ? (size_t)(error - late.data) : late.len;
     *has_error = error != NULL;
     const char *problem = late.len > 0 ? checked_compare(user->stream, late) : NULL;
