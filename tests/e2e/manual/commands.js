@@ -45,7 +45,9 @@ export const unknownWords = (text) => commandsOf(text).flatMap(([program, ...wor
   if (/^(tools|tests|packaging)\//.test(program)) {
     const path = `${ROOT}/${program}`;
     if (!existsSync(path) || !statSync(path).isFile()) return [`there is no ${program}`];
-    return unknownFlags(program, words, readFileSync(path, 'utf8'));
+    // Each driver of tools/bench has flags of its own.
+    const help = program === 'tools/bench' ? execFileSync(path, [...words.slice(0, 1), '--help'], { encoding: 'utf8' }) : readFileSync(path, 'utf8');
+    return unknownFlags(program, words, help);
   }
   const name = basename(program);
   if (name === 'vinectl') return unknownToVinectl(words);
