@@ -18,7 +18,9 @@ from lib.overload.figures import Figures, measure
 from lib.overload.loads import Agents, Writer
 from lib.overload.report import first_token, longest
 
-CACHE_TOKENS = 16384
+# Admission pays only if pauses are much shorter than the time in which the engine computes its whole cache. An idle
+# machine needs about 3.5 s for this one.
+CACHE_TOKENS = 32768
 VLLM_BLOCK_TOKENS = 32
 SMALL_VLLM = ("--num-gpu-blocks-override", str(CACHE_TOKENS // VLLM_BLOCK_TOKENS), "--max-model-len", "4096")
 SECONDS = 60
@@ -29,7 +31,7 @@ SHAPE = Agents(
     turn_tokens=30,
     output_tokens=4,
     turns=(8, 16),
-    pause_s=(1, 2),
+    pause_s=(0.5, 1),
     ramp_s=8,
     writer=Writer(SHORT),
 )
