@@ -144,6 +144,22 @@ static void sessions_are_protected_by_their_pauses_at_engines_of_any_speed(void)
     }
 }
 
+static void quick_pairs_protect_sessions_too(void)
+{
+    static const char *const dispatches[] = {"sequential", "concurrent"};
+    static const double fills_s[] = {2.5, 4};
+    for (size_t i = 0; i < 4; i++) {
+        char load[448];
+        (void)snprintf(load, sizeof load, "%s --engines 2 --prefill-engines 1 --dispatch %s",
+                       quick_engine(32768, fills_s[i / 2], 0.3 * fills_s[i / 2]),
+                       dispatches[i % 2]);
+        for (int seed = 1; seed <= SEEDS; seed++) {
+            double without = rate_of(load, "prefix_cost/off", seed);
+            CU_ASSERT(rate_of(load, "prefix_cost", seed) >= 1.4 * without);
+        }
+    }
+}
+
 static void urgent_chats_find_one_document_ahead_at_most(void)
 {
     for (int seed = 1; seed <= SEEDS; seed++) {
@@ -266,6 +282,7 @@ GV_SUITE("sim/lab_defaults", GV_STATISTICAL_CASE(prefix_groups_do_not_wait),
          GV_STATISTICAL_CASE(agents_with_long_pauses_do_not_wait_just_below_thrashing),
          GV_CASE(sessions_of_any_shape_are_protected_in_any_pool),
          GV_STATISTICAL_CASE(sessions_are_protected_by_their_pauses_at_engines_of_any_speed),
+         GV_STATISTICAL_CASE(quick_pairs_protect_sessions_too),
          GV_STATISTICAL_CASE(urgent_chats_find_one_document_ahead_at_most),
          GV_STATISTICAL_CASE(an_overload_of_unstreamed_questions_waits_in_the_nodes),
          GV_STATISTICAL_CASE(sessions_that_take_turns_stay_with_their_system_prompts),

@@ -82,13 +82,17 @@ static bool is_system_prompt(const struct applicant *applicant)
 }
 
 /* The least time for which the recalled blocks were idle. The end of a short response renews no
- * stamp, so a stamp from the start of the last turn may be older than the pause. */
+ * stamp, so a stamp from the start of the last turn may be older than the pause. The legs of a
+ * pair renew none at all, so their slack does not shrink with the horizon. */
 static uint32_t pause_of(const struct applicant *applicant)
 {
     const struct gv_session *session = &applicant->request->session;
     uint32_t now = applicant->home_set.oldest_stamp + applicant->home_set.horizon_s;
     uint32_t ended = applicant->history.recall.stamp;
-    ended += ended == session->stamp ? applicant->home_set.slack_s : 0;
+    uint32_t slack_s = applicant->request->pool == GV_POOL_REGULAR
+                           ? applicant->home_set.slack_s
+                           : gv_tries_touch_interval_s(applicant->swapper.tries);
+    ended += ended == session->stamp ? slack_s : 0;
     return now > ended ? now - ended : 0;
 }
 
