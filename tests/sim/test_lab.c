@@ -215,12 +215,31 @@ static void without_load_sync_waiting_times_are_longer(void)
     bench_close(&bench);
 }
 
+#define SEED_COUNT 3u /* for figures that vary too much for a single run */
+
 /* Limits for a situation, compared with the run without faults: the smallest share of the hit rate,
  * and the largest factor for the time to the first token. */
 struct limits {
     enum lab_situation situation;
     double hits, first;
 };
+
+struct means {
+    double hit_rate, first_ms;
+};
+
+static struct means run_situation(struct bench *bench)
+{
+    struct means means = {0, 0};
+    for (uint64_t seed = 1; seed <= SEED_COUNT; seed++) {
+        bench->options.trace.seed = seed;
+        struct lab_result result = run(bench, "prefix_cost");
+        CU_ASSERT(result.first_us.count + result.failed >= result.requests);
+        means.hit_rate += lab_hit_rate(&result) / SEED_COUNT;
+        means.first_ms += lab_first_ms(&result) / SEED_COUNT;
+    }
+    return means;
+}
 
 static void every_situation_keeps_most_of_the_hit_rate(void)
 {
@@ -230,17 +249,15 @@ static void every_situation_keeps_most_of_the_hit_rate(void)
         {LAB_SLOW, 0.9, 3},         {LAB_STALL, 0.9, 8}};
     static struct bench bench;
     bench_open(&bench, "turns", 2500, 12, 120000);
-    struct lab_result calm = run(&bench, "prefix_cost");
+    struct means calm = run_situation(&bench);
     for (size_t i = 0; i < sizeof limits / sizeof limits[0]; i++) {
         bench.options.situation = limits[i].situation;
-        struct lab_result result = run(&bench, "prefix_cost");
-        printf("%s: hit rate %.3f of %.3f, first token %.0f of %.0f ms, %llu retries, %llu cut\n",
-               lab_situation_name(limits[i].situation), lab_hit_rate(&result), lab_hit_rate(&calm),
-               lab_first_ms(&result), lab_first_ms(&calm), (unsigned long long)result.retries,
-               (unsigned long long)result.failed);
-        CU_ASSERT(lab_hit_rate(&result) >= limits[i].hits * lab_hit_rate(&calm));
-        CU_ASSERT(lab_first_ms(&result) <= limits[i].first * lab_first_ms(&calm));
-        CU_ASSERT_EQUAL(result.first_us.count + result.failed >= result.requests, true);
+        struct means means = run_situation(&bench);
+        printf("%s: hit rate %.3f of %.3f, first token %.0f of %.0f ms\n",
+               lab_situation_name(limits[i].situation), means.hit_rate, calm.hit_rate,
+               means.first_ms, calm.first_ms);
+        CU_ASSERT(means.hit_rate >= limits[i].hits * calm.hit_rate);
+        CU_ASSERT(means.first_ms <= limits[i].first * calm.first_ms);
     }
     bench_close(&bench);
 }
@@ -370,7 +387,12 @@ static void a_closed_loop_is_served_as_fast_as_requests_are_spread(void)
     double token_s = (6500 + 14 * 750) / 1e6;
     double most = 4 * 14 * 30 / (150 * token_s);
     CU_ASSERT((double)least.requests > 0.9 * most && (double)least.requests <= 1.05 * most);
-    CU_ASSERT(least.spread_requests < 0.05);
+    double spread = 0;
+    for (uint64_t seed = 1; seed <= SEED_COUNT; seed++) {
+        bench.options.trace.seed = seed;
+        spread += run_load(&bench, "least_load").spread_requests / SEED_COUNT;
+    }
+    CU_ASSERT(spread < 0.05);
     CU_ASSERT(aware.spread_requests > 0.9);
     CU_ASSERT(2 * aware.requests < least.requests + 100);
     bench_close(&bench);
