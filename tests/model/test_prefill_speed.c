@@ -45,12 +45,14 @@ struct user {
     uint64_t chain[CHAIN_MAX];
     uint64_t tokens, earlier_tokens, pinned_tokens;
     uint64_t sent_us, due_us;
+    bool is_tokenizing; /* the request is sent, and reaches the scheduler at `due_us` */
 };
 
 static struct {
     struct scene scene;
     bool keeps_all; /* as with a host tier: it only lacks memory to run them. Else it thrashes */
     bool is_stream, tells_cached;
+    bool reorders; /* all users begin at once, and the engine tokenizes short prompts sooner */
     uint32_t node_count, answer_count;
     struct gv_prng prng;
     struct gv_registry *registry;
@@ -151,6 +153,13 @@ static void send(struct user *user)
     user->work = (struct sched_request){.prompt_tokens = user->tokens,
                                         .output_tokens = around(run.scene.answer_tokens)};
     user->sent_us = run.now_us;
+    user->is_tokenizing = true;
+    user->due_us = run.now_us + (run.reorders ? 50000 * user->tokens / run.scene.prompt_tokens : 0);
+}
+
+static void submit(struct user *user)
+{
+    user->is_tokenizing = false;
     user->due_us = SCHED_NEVER;
     sched_submit(&run.sched, &user->work, run.now_us);
 }
@@ -195,8 +204,8 @@ static void step(void)
         }
     }
     for (uint32_t i = 0; i < run.scene.users; i++) {
-        if (run.users[i].due_us <= run.now_us) {
-            send(&run.users[i]);
+        while (run.users[i].due_us <= run.now_us) {
+            (run.users[i].is_tokenizing ? submit : send)(&run.users[i]);
         }
     }
     gossip();
@@ -205,7 +214,7 @@ static void step(void)
 /* ---- runs ---- */
 
 /* Every 32 seeds in a row have all combinations of five traits. */
-static void begin(uint64_t seed, bool is_stream)
+static void begin(uint64_t seed, bool is_stream, bool reorders)
 {
     static const char *const model = "m";
     static const struct sched_cache_ops ops = {hold, store, release, held, trim};
@@ -217,6 +226,7 @@ static void begin(uint64_t seed, bool is_stream)
     run.tells_cached = (seed & 4) != 0;
     run.node_count = (seed & 8) != 0 ? NODES_MAX : 1;
     run.is_stream = is_stream;
+    run.reorders = reorders;
     run.scene.limits.max_running = gv_prng_below(&run.prng, 4) == 0 ? 4 : 256;
     run.now_us = UINT64_C(5000000000);
     struct gv_worker worker = {.url = "http://10.0.0.1",
@@ -235,6 +245,7 @@ static void begin(uint64_t seed, bool is_stream)
     double start_us = (seed & 16) != 0 ? run.scene.users * run.scene.prompt_tokens *
                                              run.scene.limits.prefill_us_per_token
                                        : 1e6;
+    start_us = reorders ? 5000 : start_us;
     for (uint32_t i = 0; i < run.scene.users; i++) {
         run.users[i].tokens = around(run.scene.prompt_tokens);
         run.users[i].due_us = run.now_us + gv_prng_below(&run.prng, (uint64_t)start_us);
@@ -271,12 +282,13 @@ static double share_after(uint32_t answer_count)
 
 static uint32_t bad_count;
 
-static void check(uint64_t seed, bool is_stream, double least, double most)
+static void check(uint64_t seed, bool is_stream, bool reorders, double least, double most)
 {
-    begin(seed, is_stream);
+    begin(seed, is_stream, reorders);
     double early = share_after((is_stream ? FEW_STREAMS : FEW_WHOLE_ANSWERS) * run.node_count);
     double late = share_after(ALL_ANSWERS);
-    bool is_good = fmin(early, late) >= least && fmax(early, late) <= most;
+    /* The first streams of a reordered burst may all have been overtaken, and show too little. */
+    bool is_good = (reorders ? late : fmin(early, late)) >= least && fmax(early, late) <= most;
     if (!is_good || getenv("GV_SEEDS") != NULL) {
         printf("%s seed=%u stream=%d slots=%u: early=%.2f late=%.2f\n", is_good ? "good" : "BAD",
                (unsigned)seed, is_stream, run.scene.limits.max_running, early, late);
@@ -287,18 +299,30 @@ static void check(uint64_t seed, bool is_stream, double least, double most)
 
 static void check_streams(uint64_t seed)
 {
-    check(seed, true, 0.7, 1.3);
+    check(seed, true, false, 0.7, 1.3);
+}
+
+static void check_reordered_streams(uint64_t seed)
+{
+    check(seed, true, true, 0.7, 1.3);
 }
 
 static void check_whole_answers(uint64_t seed)
 {
-    check(seed, false, 0.5, 2);
+    check(seed, false, false, 0.5, 2);
 }
 
 static void a_few_streams_show_the_speed_and_overload_does_not_lower_it(void)
 {
     bad_count = 0;
     for_seeds(64, check_streams);
+    CU_ASSERT_EQUAL(bad_count, 0);
+}
+
+static void a_stream_that_overtakes_others_does_not_raise_it(void)
+{
+    bad_count = 0;
+    for_seeds(64, check_reordered_streams);
     CU_ASSERT_EQUAL(bad_count, 0);
 }
 
@@ -313,4 +337,5 @@ static void answers_in_one_piece_show_it_within_a_factor_of_two(void)
 
 GV_SUITE("model/prefill_speed",
          GV_CASE(a_few_streams_show_the_speed_and_overload_does_not_lower_it),
+         GV_CASE(a_stream_that_overtakes_others_does_not_raise_it),
          GV_CASE(answers_in_one_piece_show_it_within_a_factor_of_two))

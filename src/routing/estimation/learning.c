@@ -328,6 +328,7 @@ static void learn_speed(const struct gv_placement *placement, const struct gv_pl
     struct gv_load_served served = {
         .load = decision->load,
         .queued_bytes = decision->queued_bytes,
+        .overtaken_bytes = reservation->overtaken_bytes,
         .backlog_ms = reservation->backlog_ms,
         .is_stream = plan->leg_count == 2 || plan->stream,
         .first_us = answer->first_us,

@@ -67,21 +67,36 @@ void gv_load_take(struct gv_load_table *table, uint32_t worker, uint64_t bytes)
     atomic_fetch_add_explicit(&table->own_total, 1, memory_order_relaxed);
 }
 
-static void drop_bytes(struct line *line, uint64_t bytes)
+static void note_dequeued(struct gv_load_table *table, uint32_t worker, uint64_t bytes)
 {
-    uint64_t before = atomic_fetch_sub_explicit(&line->own_bytes, bytes, memory_order_relaxed);
+    if (bytes > 0) {
+        atomic_fetch_add_explicit(&cell_at(table, worker)->dequeued_bytes, bytes,
+                                  memory_order_relaxed);
+    }
+}
+
+static void drop_bytes(struct gv_load_table *table, uint32_t worker, uint64_t bytes)
+{
+    uint64_t before =
+        atomic_fetch_sub_explicit(&line_at(table, worker)->own_bytes, bytes, memory_order_relaxed);
     GV_ASSERT(before >= bytes);
+    note_dequeued(table, worker, bytes);
+}
+
+uint64_t gv_load_dequeued_bytes(struct gv_load_table *table, uint32_t worker)
+{
+    return load_of(&cell_at(table, worker)->dequeued_bytes);
 }
 
 void gv_load_first_byte(struct gv_load_table *table, uint32_t worker, uint64_t bytes)
 {
-    drop_bytes(line_at(table, worker), bytes);
+    drop_bytes(table, worker, bytes);
 }
 
 void gv_load_give(struct gv_load_table *table, uint32_t worker, uint64_t bytes)
 {
     struct line *line = line_at(table, worker);
-    drop_bytes(line, bytes);
+    drop_bytes(table, worker, bytes);
     uint32_t before = atomic_fetch_sub_explicit(&line->own_count, 1, memory_order_release);
     GV_ASSERT(before >= 1); /* a request ends only once */
     atomic_fetch_sub_explicit(&table->own_total, 1, memory_order_relaxed);
@@ -113,7 +128,8 @@ void gv_load_set_remote(struct gv_load_table *table, uint32_t worker, uint32_t c
 {
     struct line *line = line_at(table, worker);
     atomic_store_explicit(&line->remote_count, count, memory_order_relaxed);
-    atomic_store_explicit(&line->remote_bytes, bytes, memory_order_relaxed);
+    uint64_t before = atomic_exchange_explicit(&line->remote_bytes, bytes, memory_order_relaxed);
+    note_dequeued(table, worker, before > bytes ? before - bytes : 0);
 }
 
 /* An engine lets requests wait only when its batch is as large as it can be, because of its own

@@ -59,9 +59,10 @@ static bool is_mostly_prefill(double bytes, double iterations)
  *
  * Under overload every request waits, and all samples are too slow. So a sample may also include
  * the prompts that were queued ahead, over the time since the engine's queue was last empty. Each
- * of them counts as no longer than this prompt, which limits the error if it was cached or
- * overtaken. A maximum keeps such an error for long, so this is done only for the first
- * GV_ENOUGH_ANSWERS samples, and only until a stream has found no queue.
+ * of them counts as no longer than this prompt, which limits the error if it was cached. Engines
+ * reorder a burst while they tokenize it, so those that a stream has overtaken do not count. A
+ * maximum keeps an error for long, so this is done only for the first GV_ENOUGH_ANSWERS samples,
+ * and only until a stream has found no queue.
  *
  * Only a request that found no queue lets the maximum decay. Any other may have waited for memory
  * or a slot, so the node adopts the cluster's estimate if that is higher.
@@ -69,7 +70,8 @@ static bool is_mostly_prefill(double bytes, double iterations)
 static void record_prefill(struct cell *cell, const struct gv_load_served *served)
 {
     double own = (double)served->missing_bytes;
-    double ahead = fmin((double)served->queued_bytes, own * served->load);
+    uint64_t overtaken = served->is_stream ? served->overtaken_bytes : 0;
+    double ahead = fmin((double)(served->queued_bytes - overtaken), own * served->load);
     double us = (double)(served->is_stream ? served->first_us : served->total_us);
     double iterations = served->is_stream ? 1 : (double)served->tokens;
     double sample = is_mostly_prefill(own, iterations) ? own * 1000 / us : 0;

@@ -73,11 +73,12 @@ struct cell {
     _Atomic bool has_tokens, is_frozen, is_ejected;
     /* Sums over completed requests. */
     _Atomic uint64_t sums[SUM_COUNT];
-    _Atomic uint64_t answer_count;  /* answers since `sums` were last halved */
-    _Atomic double peak_prefill;    /* bytes per ms, by this node's samples; 0: there are none */
-    _Atomic double mean_prefill;    /* bytes per ms, the mean of all nodes' peaks */
-    _Atomic uint64_t prefill_count; /* this node's prefill samples; see record_prefill() */
-    _Atomic uint64_t empty_at_ms;   /* when the prefill backlog was last seen empty */
+    _Atomic uint64_t answer_count;   /* answers since `sums` were last halved */
+    _Atomic double peak_prefill;     /* bytes per ms, by this node's samples; 0: there are none */
+    _Atomic double mean_prefill;     /* bytes per ms, the mean of all nodes' peaks */
+    _Atomic uint64_t prefill_count;  /* this node's prefill samples; see record_prefill() */
+    _Atomic uint64_t empty_at_ms;    /* when the prefill backlog was last seen empty */
+    _Atomic uint64_t dequeued_bytes; /* gv_load_dequeued_bytes() */
     _Atomic uint64_t cache_accuracy_count;
     _Atomic uint64_t cache_accuracy_predicted;
     _Atomic uint64_t cache_accuracy_reported;

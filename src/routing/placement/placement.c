@@ -161,6 +161,7 @@ static bool reserve(const struct gv_placement *placement, const struct gv_placem
     reservation->is_checkable = load.own_bytes + load.remote_bytes == 0;
     reservation->beside_kv_bytes = load.own_kv_bytes + load.remote_kv_bytes;
     reservation->backlog_ms = gv_load_backlog_ms(placement->load, worker, query->now_ms);
+    reservation->dequeued_bytes = gv_load_dequeued_bytes(placement->load, worker);
     reservation->uncached_bytes =
         gv_placement_uncached_bytes(query->plan, query->leg, &reservation->decision);
     reservation->has_load = true;
@@ -323,8 +324,12 @@ void gv_placement_first_output(const struct gv_placement *placement,
 {
     gv_placement_first_event(placement, reservation);
     if (reservation->has_load && reservation->uncached_bytes > 0) {
-        gv_load_first_byte(placement->load, reservation->decision.worker,
-                           reservation->uncached_bytes);
+        uint32_t worker = reservation->decision.worker;
+        uint64_t ahead = reservation->decision.queued_bytes;
+        uint64_t done =
+            gv_load_dequeued_bytes(placement->load, worker) - reservation->dequeued_bytes;
+        reservation->overtaken_bytes = ahead > done ? ahead - done : 0;
+        gv_load_first_byte(placement->load, worker, reservation->uncached_bytes);
         reservation->uncached_bytes = 0;
     }
 }

@@ -92,13 +92,14 @@ struct gv_load_prompts {
 
 /* The measurements of one response. */
 struct gv_load_served {
-    uint32_t load;          /* requests at the worker when this one was sent */
-    uint64_t queued_bytes;  /* uncached prompt bytes that were queued there then */
-    uint64_t backlog_ms;    /* gv_load_backlog_ms() when the request was sent */
-    uint64_t missing_bytes; /* uncached bytes of its own prompt */
-    bool is_stream;         /* false: the response arrived in one piece */
-    uint64_t first_us;      /* time from sending the request to the first byte of the response */
-    uint64_t total_us;      /* time to the last byte */
+    uint32_t load;            /* requests at the worker when this one was sent */
+    uint64_t queued_bytes;    /* uncached prompt bytes that were queued there then */
+    uint64_t overtaken_bytes; /* the part of them that was still queued at its first byte */
+    uint64_t backlog_ms;      /* gv_load_backlog_ms() when the request was sent */
+    uint64_t missing_bytes;   /* uncached bytes of its own prompt */
+    bool is_stream;           /* false: the response arrived in one piece */
+    uint64_t first_us;        /* time from sending the request to the first byte of the response */
+    uint64_t total_us;        /* time to the last byte */
     uint64_t tokens; /* tokens in the response; 0: unknown, or the client was slow to read it */
     uint64_t tier_bytes[GV_TIER_COUNT]; /* cached bytes of its prompt, by where they were */
 };
@@ -150,6 +151,9 @@ void gv_load_take(struct gv_load_table *table, uint32_t worker, uint64_t bytes);
 void gv_load_first_byte(struct gv_load_table *table, uint32_t worker, uint64_t bytes);
 /** The request has ended: subtract it, and its `bytes` (0 after gv_load_first_byte()). */
 void gv_load_give(struct gv_load_table *table, uint32_t worker, uint64_t bytes);
+/** A counter of the prompt bytes that have left the worker's queue, which may wrap. Of other nodes'
+ * prompts it lacks those that new ones replaced between two records. */
+uint64_t gv_load_dequeued_bytes(struct gv_load_table *table, uint32_t worker);
 
 /** Change gv_load.own_watched_bytes by `bytes`, which is negative to take back what was added. */
 void gv_load_watch_bytes(struct gv_load_table *table, uint32_t worker, int64_t bytes);
