@@ -31,8 +31,7 @@
  * limit. */
 #define HORIZON_SHARE 0.5
 /* A pause is measured from the history's stamp. Renewing that at the end of a response costs an
- * operation, so it is left out while the pause would seem at most this share of the horizon longer.
- */
+ * operation, so it is left out while the error is at most this share of the horizon. */
 #define SLACK_SHARE (1.0 / 3)
 
 #define HORIZON_MAX_S 86400.0

@@ -111,8 +111,7 @@ bool gv_tries_recall(struct gv_tries *tries, const char *key, const uint64_t *ch
 bool gv_tries_record(struct gv_tries *tries, const char *key, const uint64_t *chain, uint32_t count,
                      uint32_t worker, uint64_t wall_ms, struct gv_operation *operation);
 
-/** Like gv_tries_record(), but a path counts as fresh for `fresh_s` instead of the touch interval.
- */
+/** Like gv_tries_record(), with `fresh_s` in place of the touch interval. */
 bool gv_tries_renew(struct gv_tries *tries, const char *key, const uint64_t *chain, uint32_t count,
                     uint32_t worker, uint64_t wall_ms, uint32_t fresh_s,
                     struct gv_operation *operation);
