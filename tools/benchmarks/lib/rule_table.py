@@ -60,6 +60,8 @@ SPEED = [
            "peak > 0 ? (7 * peak + sample) / 8 : sample", SPEEDS, "the maximum of the samples, and not their mean"),
     change("speed/queue", ESTIMATION + "load_sums.c", "own * served->load", "0", SPEEDS,
            "the prompts that were queued ahead count"),
+    change("speed/overtaken", ESTIMATION + "load_sums.c", "served->overtaken_bytes : 0", "0 : 0", SPEEDS,
+           "but not those that a stream has overtaken"),
     change("speed/backlog", ESTIMATION + "load_sums.c", "+ (double)served->backlog_ms", "", SPEEDS,
            "they count from the time at which the queue was last empty"),
     change("speed/adopt", ESTIMATION + "load_sums.c",
@@ -196,6 +198,9 @@ OVERLAPPING = Lab("overlapping turns", "--trace agents --engines 4 --routers 3 -
 ONSET = Lab("first minutes", f"{SMALL} --users 36 --seconds 150 --warm-up-s 50", TRADE, range(5101, 5110))
 SLOW_START = Lab("engine on a CPU", f"{SMALL} --engines 1 --users 15 --shared-tokens 30 --first-tokens 950 "
                  "--growth-tokens 15 --answer-tokens 8 --cache-tokens 5632 --prefill 200 --decode-ms 100", TRADE, THREE)
+QUICK_FILL = Lab("cache fills in 5.5 s", f"--agents coding {ON} --engines 1 --fill 2 --cache-tokens 16384 "
+                 "--prefill 3000 --shared-tokens 200 --first-tokens 1024~0.2 --growth-tokens 34 --answer-tokens 4 "
+                 "--turns 8-16 --pause-s 1.1-2.2 --ramp-s 8 --seconds 90 --warm-up-s 30", TRADE, THREE)
 TOO_SMALL = Lab("reports half, counters", f"{SMALL} --told 0.5 --knowledge counters", TRADE, THREE)
 CROWD = Lab("long pauses, 4 times", f"{TRACE} --pause-max-s 600 --users 71", TRADE, THREE)
 REPLAYED = Lab("replayed agents", "--trace agents --requests 3000 --rate 30 --engines 8 --cache-tokens 131072 "
@@ -215,6 +220,7 @@ SWAPPING = [
     change("swap/answer-end", ADMISSION + "swap_accounting.c", "plan->leg_count == 1", "false", OVERLOAD,
            "a pause counts from the end of the answer"),
     constant("swap/horizon", WINDOW, "HORIZON_SHARE", "2.0", PAUSING, "a session that pauses for long is not kept"),
+    constant("swap/slack", WINDOW, "SLACK_SHARE", "100.0", QUICK_FILL, "pauses are measured finely in a short horizon"),
     change("swap/discount", ADMIT, "discount_history(applicant, facts);", "", COUNTERS,
            "a suspended history beyond the limit counts as prefill"),
     change("swap/back", ADMIT, "|| is_back", "|| (is_back && false)", REPLAYED,
