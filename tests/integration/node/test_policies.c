@@ -185,6 +185,8 @@ static void a_routing_key_has_the_same_worker_on_all_nodes(void)
     CU_ASSERT_PTR_NOT_NULL_FATAL(busy);
     gv_world_fault(busy, "{\"kind\":\"hang_before_head\",\"count\":1}");
     int fd = gv_world_send_chat(other, question, false); /* without a key the prefix decides */
+    /* The node counts a request before it arrives, so the next one could still take the fault. */
+    CU_ASSERT_TRUE_FATAL(gv_world_await_stat(busy, "requests", 2));
     CU_ASSERT_TRUE_FATAL(gv_world_await_load(other, home, 1));
 
     char predicted[32] = "0";
