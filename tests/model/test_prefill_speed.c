@@ -312,6 +312,11 @@ static void check_whole_answers(uint64_t seed)
     check(seed, false, false, 0.5, 2);
 }
 
+static void check_reordered_whole_answers(uint64_t seed)
+{
+    check(seed, false, true, 0.5, 2);
+}
+
 static void a_few_streams_show_the_speed_and_overload_does_not_lower_it(void)
 {
     bad_count = 0;
@@ -326,7 +331,7 @@ static void a_stream_that_overtakes_others_does_not_raise_it(void)
     CU_ASSERT_EQUAL(bad_count, 0);
 }
 
-/* One or two runs in a hundred stay a little below half, since all their early answers were long.
+/* About four runs in a hundred stay a little below half, since all their early answers were long.
  */
 static void answers_in_one_piece_show_it_within_a_factor_of_two(void)
 {
@@ -335,7 +340,15 @@ static void answers_in_one_piece_show_it_within_a_factor_of_two(void)
     CU_ASSERT(bad_count <= 1);
 }
 
+static void an_answer_in_one_piece_that_overtakes_others_does_not_raise_it(void)
+{
+    bad_count = 0;
+    for_seeds(64, check_reordered_whole_answers);
+    CU_ASSERT_EQUAL(bad_count, 0);
+}
+
 GV_SUITE("model/prefill_speed",
          GV_CASE(a_few_streams_show_the_speed_and_overload_does_not_lower_it),
          GV_CASE(a_stream_that_overtakes_others_does_not_raise_it),
-         GV_CASE(answers_in_one_piece_show_it_within_a_factor_of_two))
+         GV_CASE(answers_in_one_piece_show_it_within_a_factor_of_two),
+         GV_CASE(an_answer_in_one_piece_that_overtakes_others_does_not_raise_it))

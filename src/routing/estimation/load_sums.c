@@ -53,14 +53,24 @@ static bool is_mostly_prefill(double bytes, double iterations)
     return bytes / GV_PREFILL_USUAL >= (iterations + 1) * GV_SERVICE_USUAL_TOKEN_MS;
 }
 
+/* The bytes of the queue ahead that the engine computed before this prompt. Engines reorder a burst
+ * while they tokenize it, so prompts that had no output yet do not count for a stream. Beside a
+ * response in one piece they may also be decoding. There they count up to a bound that keeps the
+ * sample within three times the truth if none of them was computed. */
+static double computed_ahead(const struct gv_load_served *served)
+{
+    double done = (double)(served->queued_bytes - served->overtaken_bytes);
+    double unseen_max = served->is_stream ? 0 : 2 * (double)served->missing_bytes + done;
+    return done + fmin((double)served->overtaken_bytes, unseen_max);
+}
+
 /*
  * Update this node's estimate of the prefill speed. Waiting only makes a sample slower, so the
  * estimate is the maximum of the samples.
  *
  * Under overload every request waits, and all samples are too slow. So a sample may also include
  * the prompts that were queued ahead, over the time since the engine's queue was last empty. Each
- * of them counts as no longer than this prompt, which limits the error if it was cached. Engines
- * reorder a burst while they tokenize it, so those that a stream has overtaken do not count. A
+ * of them counts as no longer than this prompt, which limits the error if it was cached. A
  * maximum keeps an error for long, so this is done only for the first GV_ENOUGH_ANSWERS samples,
  * and only until a stream has found no queue.
  *
@@ -70,8 +80,7 @@ static bool is_mostly_prefill(double bytes, double iterations)
 static void record_prefill(struct cell *cell, const struct gv_load_served *served)
 {
     double own = (double)served->missing_bytes;
-    uint64_t overtaken = served->is_stream ? served->overtaken_bytes : 0;
-    double ahead = fmin((double)(served->queued_bytes - overtaken), own * served->load);
+    double ahead = fmin(computed_ahead(served), own * served->load);
     double us = (double)(served->is_stream ? served->first_us : served->total_us);
     double iterations = served->is_stream ? 1 : (double)served->tokens;
     double sample = is_mostly_prefill(own, iterations) ? own * 1000 / us : 0;

@@ -319,17 +319,26 @@ void gv_placement_first_event(const struct gv_placement *placement,
     }
 }
 
+/* Count the prompts that were ahead of this one and are still queued, when its output begins. */
+static void note_overtaken(const struct gv_placement *placement, struct gv_reservation *reservation)
+{
+    if (reservation->has_load && !reservation->has_output) {
+        uint64_t ahead = reservation->decision.queued_bytes;
+        uint64_t done = gv_load_dequeued_bytes(placement->load, reservation->decision.worker) -
+                        reservation->dequeued_bytes;
+        reservation->overtaken_bytes = ahead > done ? ahead - done : 0;
+        reservation->has_output = true;
+    }
+}
+
 void gv_placement_first_output(const struct gv_placement *placement,
                                struct gv_reservation *reservation)
 {
     gv_placement_first_event(placement, reservation);
+    note_overtaken(placement, reservation);
     if (reservation->has_load && reservation->uncached_bytes > 0) {
-        uint32_t worker = reservation->decision.worker;
-        uint64_t ahead = reservation->decision.queued_bytes;
-        uint64_t done =
-            gv_load_dequeued_bytes(placement->load, worker) - reservation->dequeued_bytes;
-        reservation->overtaken_bytes = ahead > done ? ahead - done : 0;
-        gv_load_first_byte(placement->load, worker, reservation->uncached_bytes);
+        gv_load_first_byte(placement->load, reservation->decision.worker,
+                           reservation->uncached_bytes);
         reservation->uncached_bytes = 0;
     }
 }
@@ -357,6 +366,7 @@ struct gv_breaker_turn gv_placement_finish(const struct gv_placement *placement,
 {
     if (reservation->has_load) {
         gv_placement_first_event(placement, reservation);
+        note_overtaken(placement, reservation);
         reservation->has_load = false;
         gv_swap_note_ended(placement, reservation);
         gv_load_give(placement->load, reservation->decision.worker, reservation->uncached_bytes);

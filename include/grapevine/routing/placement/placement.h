@@ -124,6 +124,7 @@ struct gv_reservation {
     uint32_t epoch;     /* of the breaker */
     bool is_admitted;   /* the breaker waits for a report */
     bool has_load;      /* it is counted in the load table */
+    bool has_output;    /* the output has begun, so `overtaken_bytes` is final */
     bool panics;        /* panic mode has chosen an unhealthy worker */
     bool is_unrecorded; /* the prompt is recorded only by gv_placement_accepted() */
     bool is_checkable;  /* no prefill was queued at the worker, so the predicted number of cached
