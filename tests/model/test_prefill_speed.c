@@ -331,7 +331,7 @@ static void a_stream_that_overtakes_others_does_not_raise_it(void)
     CU_ASSERT_EQUAL(bad_count, 0);
 }
 
-/* About four runs in a hundred stay a little below half, since all their early answers were long.
+/* About three runs in a hundred stay a little below half, since all their early answers were long.
  */
 static void answers_in_one_piece_show_it_within_a_factor_of_two(void)
 {
