@@ -54,9 +54,9 @@ static bool is_mostly_prefill(double bytes, double iterations)
 }
 
 /* The bytes of the queue ahead that the engine computed before this prompt. Engines reorder a burst
- * while they tokenize it, so prompts that had no output yet do not count for a stream. Beside a
- * response in one piece they may also be decoding. There they count up to a bound that keeps the
- * sample within three times the truth if none of them was computed. */
+ * while they tokenize it, so for a stream only the prompts that had output before it count. Without
+ * streaming, a request that has no output may be past its prefill. So such prompts count too, up to
+ * a bound that keeps the sample within three times the truth if none of them was computed. */
 static double computed_ahead(const struct gv_load_served *served)
 {
     double done = (double)(served->queued_bytes - served->overtaken_bytes);
@@ -70,9 +70,9 @@ static double computed_ahead(const struct gv_load_served *served)
  *
  * Under overload every request waits, and all samples are too slow. So a sample may also include
  * the prompts that were queued ahead, over the time since the engine's queue was last empty. Each
- * of them counts as no longer than this prompt, which limits the error if it was cached. A
- * maximum keeps an error for long, so this is done only for the first GV_ENOUGH_ANSWERS samples,
- * and only until a stream has found no queue.
+ * of them counts as no longer than this prompt, which limits the error if it was cached. A maximum
+ * keeps an error for long, so this is done only for the first GV_ENOUGH_ANSWERS samples, and only
+ * until a stream has found no queue.
  *
  * Only a request that found no queue lets the maximum decay. Any other may have waited for memory
  * or a slot, so the node adopts the cluster's estimate if that is higher.
