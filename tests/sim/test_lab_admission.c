@@ -195,6 +195,70 @@ static void a_size_that_is_not_reported_or_is_wrong_is_learnt(void)
     }
 }
 
+/* The turns a minute of the second and third minute, at slow engines that hold six sessions each.
+ */
+static double early_rate(uint32_t engines, uint32_t routers, double told)
+{
+    double sum = 0;
+    for (uint64_t seed = 1; seed <= 8; seed++) {
+        use_coding(12 * engines);
+        struct session_shape *shape = &options.agents.source.shape;
+        shape->first_tokens = (struct spread){3000, 5000, 0};
+        shape->growth_tokens = (struct spread){200, 200, 0};
+        shape->answer_tokens = (struct spread){8, 8, 0};
+        options.engine.memory_tokens = options.engine.cache_tokens = 32768;
+        options.engine.prefill_us_per_token = 600;
+        options.engine.step_us = 80000;
+        options.engines = engines;
+        options.routers = routers;
+        options.told = told;
+        options.trace.seed = seed;
+        options.agents.warm_up_s = 60;
+        options.end_s = 180;
+        struct lab_result result = run_contender("prefix_cost");
+        sum += lab_turns_per_minute(&result);
+    }
+    return sum / 8;
+}
+
+/* Each node sees only a few responses of each engine in that time. */
+static void a_size_that_is_too_large_is_noticed_within_about_a_minute(void)
+{
+    static const uint32_t fleets[][2] = {{4, 1}, {4, 3}, {8, 4}};
+    for (size_t i = 0; i < sizeof fleets / sizeof fleets[0]; i++) {
+        double honest = early_rate(fleets[i][0], fleets[i][1], 1);
+        for (uint32_t told = 2; told <= 4; told += 2) {
+            double share = early_rate(fleets[i][0], fleets[i][1], told) / honest;
+            printf("\n    %u engines, %u routers, %u times the size: %.2f of the turns ",
+                   fleets[i][0], fleets[i][1], told, share);
+            CU_ASSERT(share >= 0.85);
+        }
+    }
+}
+
+/* The sessions fit, so a wait cannot prevent any of these misses. */
+static void stray_misses_do_not_keep_the_limit_low(void)
+{
+    for (uint32_t routers = 1; routers <= 3; routers += 2) {
+        double rates[2] = {0, 0};
+        for (uint64_t seed = 1; seed <= 8; seed++) {
+            use_coding(FITTING);
+            options.routers = routers;
+            options.trace.seed = seed;
+            options.agents.stray_misses = 0.3;
+            options.end_s = 300;
+            for (size_t i = 0; i < 2; i++) {
+                struct lab_result result =
+                    run_contender(i == 0 ? "prefix_cost" : "prefix_cost/off");
+                rates[i] += lab_turns_per_minute(&result);
+            }
+        }
+        printf("\n    %u routers: %.2f of the turns without admission ", routers,
+               rates[0] / rates[1]);
+        CU_ASSERT(rates[0] >= 0.9 * rates[1]);
+    }
+}
+
 /* Within the reported size no answer could show the true one, and half of the users would wait.
  * The size that is learnt is up to a fifth too small, and a few still do. */
 static void users_that_fit_are_not_kept_out_by_a_size_that_is_too_small(void)
@@ -403,6 +467,8 @@ GV_SUITE("sim/lab_admission", GV_CASE(admission_triples_the_turns_at_twice_what_
          GV_CASE(interactive_requests_overtake_those_that_wait),
          GV_CASE(faults_of_routers_and_engines_keep_nobody_waiting),
          GV_CASE(a_size_that_is_not_reported_or_is_wrong_is_learnt),
+         GV_STATISTICAL_CASE(a_size_that_is_too_large_is_noticed_within_about_a_minute),
+         GV_STATISTICAL_CASE(stray_misses_do_not_keep_the_limit_low),
          GV_CASE(users_that_fit_are_not_kept_out_by_a_size_that_is_too_small),
          GV_CASE(long_pauses_are_not_worth_a_wait_at_any_overload),
          GV_CASE(with_a_host_tier_the_room_is_that_of_the_tier),

@@ -1,6 +1,7 @@
 /* swap_accounting.c - see swap_accounting.h. */
 #include "routing/admission/swap_accounting.h"
 
+#include "grapevine/routing/fingerprint.h"
 #include "routing/admission/window.h"
 
 static void add_traffic(struct gv_swap_state *state, enum gv_traffic kind, uint64_t blocks)
@@ -246,6 +247,9 @@ void gv_swap_note_answer(const struct gv_placement *placement, const struct gv_p
     if (!reservation->recorded.is_in_trie || reservation->recorded.emptied_at != emptied_at) {
         return;
     }
+    struct gv_slice key = gv_slice_text(plan->legs[reservation->leg].key);
+    atomic_store_explicit(&gv_load_swap_state(placement->load, worker)->key_hash,
+                          (uint32_t)gv_fingerprint_rendezvous(0, key), memory_order_relaxed);
     bool is_reported = answer->prompt_tokens > 0 &&
                        gv_load_reports(placement->load, worker, plan->kind, answer->has_cached);
     add_contested(&swapper, history,
@@ -258,8 +262,11 @@ void gv_swap_note_answer(const struct gv_placement *placement, const struct gv_p
                        &operation)) {
         placement->publish(placement->owner, &operation);
     }
-    if (!is_reported ||
-        !(expects_history(&reservation->decision) || is_repeated(plan, &reservation->decision))) {
+    bool is_expected =
+        expects_history(&reservation->decision) || is_repeated(plan, &reservation->decision);
+    bool is_beyond_horizon =
+        history->blocks > 0 && history->worker == worker && !history->is_counted;
+    if (!is_reported || !(is_expected || is_beyond_horizon)) {
         return;
     }
     double tokens_per_block =
@@ -270,13 +277,14 @@ void gv_swap_note_answer(const struct gv_placement *placement, const struct gv_p
     struct gv_window_sample sample = {.worker = worker,
                                       .pressure_blocks = history->pressure_blocks,
                                       .since_stamp = history->recall.stamp,
-                                      .is_hit = (double)answer->cached_tokens >= least};
+                                      .is_hit = (double)answer->cached_tokens >= least,
+                                      .is_beyond_horizon = is_beyond_horizon};
     /* A history beyond the limit was likely to be evicted, so its miss says nothing about the
      * limit. */
     bool was_beyond_limit =
         history->pressure_blocks > gv_window_of(&swapper, worker, wall_ms).limit;
-    if (sample.is_hit ||
-        (!was_beyond_limit && could_hit(placement, plan, reservation, tokens_per_block))) {
+    if (sample.is_hit || (is_expected && !was_beyond_limit &&
+                          could_hit(placement, plan, reservation, tokens_per_block))) {
         gv_window_note(&swapper, &sample, wall_ms);
     }
 }

@@ -27,6 +27,9 @@
  * of STEP, and their pressure is taken for the size of the cache until a hit proves more. */
 #define MISSES_IN_A_ROW 3u
 #define THRASHING_STEP  0.15
+/* A node sees few turns of each worker, and the workers of a model usually thrash together. So this
+ * many consecutive misses at any of them count too, under a pressure that no hit has proven. */
+#define KEY_MISSES_IN_A_ROW 4u
 /* The horizon, as a share of the time that the engine needs to prefill as many blocks as the
  * limit. */
 #define HORIZON_SHARE 0.5
@@ -126,8 +129,17 @@ static double floor_of(const struct gv_swapper *swapper, uint32_t worker)
     return is_verified ? PLAUSIBLE_SHARE * (double)capacity : 0;
 }
 
+static _Atomic uint32_t *key_miss_count(const struct gv_swapper *swapper,
+                                        const struct gv_swap_state *state)
+{
+    return gv_load_miss_count(swapper->load,
+                              atomic_load_explicit(&state->key_hash, memory_order_relaxed));
+}
+
 /* Before the first fall, and below the floor, the window rises by whole steps, as in TCP's slow
- * start. */
+ * start. A hit beyond the horizon shows how much the cache holds at least, so up to the floor the
+ * window goes there at once. After a fall for stray misses it would otherwise stay low, because
+ * swapping keeps the pressure down. */
 static void note_hit(const struct gv_swapper *swapper, const struct gv_window_sample *sample,
                      uint64_t wall_ms)
 {
@@ -136,6 +148,7 @@ static void note_hit(const struct gv_swapper *swapper, const struct gv_window_sa
     uint64_t limit = window & UINT32_MAX;
     uint64_t overrun = atomic_load_explicit(&state->overrun_blocks, memory_order_relaxed);
     atomic_store_explicit(&state->miss_count, 0, memory_order_relaxed);
+    atomic_store_explicit(key_miss_count(swapper, state), 0, memory_order_relaxed);
     if (overrun > 0 && overrun < sample->pressure_blocks) {
         atomic_store_explicit(&state->overrun_blocks, sample->pressure_blocks,
                               memory_order_relaxed);
@@ -143,6 +156,11 @@ static void note_hit(const struct gv_swapper *swapper, const struct gv_window_sa
     if (sample->pressure_blocks >
         atomic_load_explicit(&state->proven_blocks, memory_order_relaxed)) {
         atomic_store_explicit(&state->proven_blocks, sample->pressure_blocks, memory_order_relaxed);
+    }
+    double shown = fmin((double)sample->pressure_blocks, floor_of(swapper, sample->worker));
+    if (sample->is_beyond_horizon && shown >= (double)limit + 1) {
+        gv_window_merge(swapper, sample->worker, window_of(fell_at(window), shown), wall_ms);
+        return;
     }
     double pressure = fmin((double)sample->pressure_blocks, (double)limit);
     if (sample->since_stamp <= fell_at(window) || pressure * (1 + STEP) <= (double)limit) {
@@ -167,7 +185,11 @@ static void note_miss(const struct gv_swapper *swapper, const struct gv_window_s
     uint64_t window = current_window(swapper, sample->worker);
     uint64_t capacity = gv_tries_worker_capacity(swapper->tries, sample->worker);
     uint32_t count = atomic_fetch_add_explicit(&state->miss_count, 1, memory_order_relaxed) + 1;
-    bool thrashes = count >= MISSES_IN_A_ROW;
+    uint32_t key_count =
+        atomic_fetch_add_explicit(key_miss_count(swapper, state), 1, memory_order_relaxed) + 1;
+    uint64_t proven = atomic_load_explicit(&state->proven_blocks, memory_order_relaxed);
+    bool is_unproven = sample->pressure_blocks > proven;
+    bool thrashes = count >= MISSES_IN_A_ROW || (is_unproven && key_count >= KEY_MISSES_IN_A_ROW);
     if (thrashes) {
         atomic_store_explicit(&state->overrun_blocks, sample->pressure_blocks,
                               memory_order_relaxed);
@@ -176,10 +198,14 @@ static void note_miss(const struct gv_swapper *swapper, const struct gv_window_s
     double size = (double)(overrun > 0 && overrun < capacity ? overrun : capacity);
     double pressure = (double)sample->pressure_blocks;
     double lower = pressure * (1 - (thrashes ? THRASHING_STEP : STEP));
-    lower = fmax(lower,
-                 fmin(floor_of(swapper, sample->worker),
-                      (double)atomic_load_explicit(&state->proven_blocks, memory_order_relaxed)));
+    lower = fmax(lower, fmin(floor_of(swapper, sample->worker), (double)proven));
     if (pressure >= PLAUSIBLE_SHARE * size && window_of(fell_at(window), lower) < window) {
+        /* Evictions within the limit do not count as contested, so a limit that was too high has
+         * hidden them. The size of the fall stands in for them, unless hits under this pressure
+         * point to another cause, such as a flushed cache. */
+        uint64_t fall = (window & UINT32_MAX) - (uint64_t)lower;
+        atomic_fetch_add_explicit(&state->own_traffic[GV_TRAFFIC_CONTESTED], is_unproven ? fall : 0,
+                                  memory_order_relaxed);
         uint32_t now = gv_tries_now(swapper->tries, wall_ms);
         now = now > fell_at(window) ? now : fell_at(window) + 1;
         gv_window_merge(swapper, sample->worker, window_of(now, lower), wall_ms);

@@ -357,6 +357,11 @@ struct gv_swap_state *gv_load_swap_state(struct gv_load_table *table, uint32_t w
     return &cell_at(table, worker)->swap;
 }
 
+_Atomic uint32_t *gv_load_miss_count(struct gv_load_table *table, uint32_t key_hash)
+{
+    return &table->miss_counts[key_hash % MISS_COUNT_SLOTS];
+}
+
 bool gv_load_is_sized(const struct gv_load_table *table, uint32_t worker)
 {
     GV_ASSERT(worker < GV_WORKERS_MAX);

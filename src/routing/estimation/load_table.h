@@ -86,11 +86,15 @@ struct cell {
     struct gv_engine_cache cache;
 };
 
-/* All arrays are by worker index. */
+/* Two keys that fall on one slot count their misses together. */
+#define MISS_COUNT_SLOTS 1024u
+
+/* All arrays but `miss_counts` are by worker index. */
 struct gv_load_table {
     struct line lines[GV_WORKERS_MAX];
     struct line_extra extras[GV_WORKERS_MAX];
     struct cell cells[GV_WORKERS_MAX];
+    _Atomic uint32_t miss_counts[MISS_COUNT_SLOTS];
     _Atomic uint64_t own_total;
 };
 

@@ -17,12 +17,19 @@ static double limit(void)
 }
 
 /* A second later, the engine hits or misses a history that it was given just now. */
-static void note(bool is_hit, double pressure)
+static void note_at(uint32_t worker, bool is_hit, double pressure)
 {
     node.now_ms += 1000;
-    const struct gv_window_sample sample = {
-        .pressure_blocks = (uint64_t)pressure, .since_stamp = now_stamp(), .is_hit = is_hit};
+    const struct gv_window_sample sample = {.worker = worker,
+                                            .pressure_blocks = (uint64_t)pressure,
+                                            .since_stamp = now_stamp(),
+                                            .is_hit = is_hit};
     gv_window_note(&swapper, &sample, wall_ms());
+}
+
+static void note(bool is_hit, double pressure)
+{
+    note_at(0, is_hit, pressure);
 }
 
 static void misses_under_one_pressure_lower_the_limit_once(void)
@@ -52,6 +59,49 @@ static void a_miss_in_a_cache_with_room_counts_only_as_the_third_in_a_row(void)
     note(false, 160); /* the cache has turned out to be small, so this one is plausible */
     CU_ASSERT_DOUBLE_EQUAL(limit(), 160 * 0.97, 1);
     close_node(&node);
+}
+
+static void the_fourth_miss_in_a_row_counts_at_whichever_workers_of_one_key(void)
+{
+    enum {
+        THRASHING,
+        HIT_BETWEEN,
+        PROVEN,
+        OTHER_KEY,
+        COUNT
+    };
+    for (int kind = 0; kind < COUNT; kind++) {
+        begin_with("prefix_cost", 4, "m");
+        gv_load_swap_state(node.placement.load, 0)->key_hash = kind == OTHER_KEY;
+        note(true, kind == PROVEN ? 200 : 199);
+        for (uint32_t worker = 1; worker < 4; worker++) {
+            note_at(worker, false, 200);
+            CU_ASSERT_EQUAL(set_of(worker).limit, LIMIT);
+        }
+        if (kind == HIT_BETWEEN) {
+            note_at(1, true, 100);
+        }
+        note(false, 200);
+        CU_ASSERT_DOUBLE_EQUAL(limit(), kind == THRASHING ? 200 * 0.85 : LIMIT, 1);
+        close_node(&node);
+    }
+}
+
+static void a_deep_fall_shows_contention_unless_that_pressure_has_had_hits(void)
+{
+    for (uint32_t proven = 199; proven <= 200; proven++) {
+        struct gv_swap_record record = {.window = 0};
+        begin_with("prefix_cost", 1, "m");
+        set_contention(0, 0);
+        note(true, proven);
+        for (int i = 0; i < 3; i++) {
+            note(false, 200);
+        }
+        CU_ASSERT_DOUBLE_EQUAL(limit(), 200 * 0.85, 1);
+        (void)gv_swap_review(&swapper, 0, wall_ms(), &record);
+        CU_ASSERT_DOUBLE_EQUAL(gv_contention_of(node.placement.load, 0), proven < 200 ? 2 : 0, 0);
+        close_node(&node);
+    }
 }
 
 static void where_answers_show_the_size_hits_set_a_floor_of_up_to_three_quarters(void)
@@ -104,6 +154,45 @@ static void an_emptied_cache_starts_anew(void)
 }
 
 /* ---- answers and counters ---- */
+
+static void an_answer_tells_the_key_under_which_the_misses_of_its_worker_count(void)
+{
+    static char keys[][16] = {"regular::m", "regular::n"};
+    _Atomic uint32_t *counts[2];
+    begin_with("prefix_cost", 1, NULL);
+    for (uint32_t i = 0; i < 2; i++) {
+        give_under(keys[i], 0, NEW_SESSION, 1); /* such a worker records only under known keys */
+        prepare(&turn, i + 1, SESSION, 0)->plan.legs[0].key = keys[i];
+        CU_ASSERT_EQUAL(arrive(&turn, alone), GV_HOLD_NONE);
+        answer(&turn, 0, false);
+        counts[i] = gv_load_miss_count(node.placement.load,
+                                       gv_load_swap_state(node.placement.load, 0)->key_hash);
+    }
+    CU_ASSERT_PTR_NOT_EQUAL(counts[0], counts[1]);
+    close_node(&node);
+}
+
+static void a_hit_beyond_the_horizon_lifts_a_fallen_limit_up_to_the_floor(void)
+{
+    static const struct {
+        uint32_t newer, cached;
+        double limit;
+    } rows[] = {{500, SESSION, 600}, {800, SESSION, 0.75 * CAPACITY}, {500, 0, 200 * 0.85}};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        begin_with("prefix_cost", 1, "m");
+        for (int miss = 0; miss < 3; miss++) {
+            note(false, 200);
+        }
+        give(0, 1, SESSION);
+        node.now_ms += 1000;
+        give(0, 2, rows[i].newer);
+        node.now_ms += HORIZON_S * UINT64_C(1000);
+        CU_ASSERT_EQUAL(arrive(prepare(&turn, 1, SESSION + 1, SESSION), exempt), GV_HOLD_NONE);
+        answer(&turn, rows[i].cached, true);
+        CU_ASSERT_DOUBLE_EQUAL(limit(), rows[i].limit, 1);
+        close_node(&node);
+    }
+}
 
 static void an_answer_is_a_miss_only_if_nothing_but_eviction_explains_it(void)
 {
@@ -271,9 +360,13 @@ static void nonsense_from_another_node_changes_nothing(void)
 
 GV_SUITE("routing/window", GV_CASE(misses_under_one_pressure_lower_the_limit_once),
          GV_CASE(a_miss_in_a_cache_with_room_counts_only_as_the_third_in_a_row),
+         GV_CASE(the_fourth_miss_in_a_row_counts_at_whichever_workers_of_one_key),
+         GV_CASE(a_deep_fall_shows_contention_unless_that_pressure_has_had_hits),
          GV_CASE(where_answers_show_the_size_hits_set_a_floor_of_up_to_three_quarters),
          GV_CASE(hits_raise_only_a_limit_that_is_reached_and_slowly_after_a_fall),
          GV_CASE(an_emptied_cache_starts_anew),
+         GV_CASE(an_answer_tells_the_key_under_which_the_misses_of_its_worker_count),
+         GV_CASE(a_hit_beyond_the_horizon_lifts_a_fallen_limit_up_to_the_floor),
          GV_CASE(an_answer_is_a_miss_only_if_nothing_but_eviction_explains_it),
          GV_CASE(counters_show_a_miss_unless_others_or_a_restart_explain_them),
          GV_CASE(counters_show_a_miss_however_many_polls_later_it_is_counted),

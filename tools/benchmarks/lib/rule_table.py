@@ -177,7 +177,7 @@ ADAPTERS = Lab("adapters", f"{H100} --adapters 3", TRADE, TWO)
 BOASTING = Lab("small engines, counters", f"{SMALL} --told 4 --knowledge counters", TRADE, THREE)
 TOO_LARGE = Lab("reports too much", f"{SMALL} --told 4", TRADE, THREE)
 COUNTERS = Lab("counters", f"{H100} --knowledge counters --told 4", TRADE, TWO)
-MISSING = Lab("often misses", f"{SMALL} --users 20 --stray-misses 0.3", TRADE, THREE)
+MISSING = Lab("often misses", f"{SMALL} --users 20 --stray-misses 0.3", TRADE, range(5101, 5121))
 STRAY_COUNTS = Lab("counts strays", f"{SMALL} --users 20 --stray-misses 0.03 --knowledge counters", TRADE, THREE)
 DOCUMENTS = Lab("documents", f"{SMALL} --users 80 --answer-tokens 1500 --turns 1 --seconds 600", TRADE, THREE)
 QUICK = Lab("quick engines", f"{SMALL} --users 480 --cache-tokens 400000 --prefill 24000", TRADE, TWO)
@@ -202,6 +202,10 @@ SLOW_START = Lab("engine on a CPU", f"{SMALL} --engines 1 --users 15 --shared-to
 QUICK_FILL = Lab("cache fills in 5.5 s", f"--agents coding {ON} --engines 1 --fill 2 --cache-tokens 16384 "
                  "--prefill 3000 --shared-tokens 200 --first-tokens 1024~0.2 --growth-tokens 34 --answer-tokens 4 "
                  "--turns 8-16 --pause-s 1.1-2.2 --ramp-s 8 --seconds 90 --warm-up-s 30", TRADE, THREE)
+SLOW_BOASTING = Lab("slow engines report too much", "--agents coding --routers 3 --contenders prefix_cost --users 48 "
+                    "--told 4 --cache-tokens 32768 --prefill 1700 --decode-ms 80 --first-tokens 3000-5000 "
+                    "--growth-tokens 200 --answer-tokens 8 --turns 8-16 --pause-s 1-3 --seconds 180 --warm-up-s 60",
+                    TRADE, range(5101, 5121))
 TOO_SMALL = Lab("reports half, counters", f"{SMALL} --told 0.5 --knowledge counters", TRADE, THREE)
 CROWD = Lab("long pauses, 4 times", f"{TRACE} --pause-max-s 600 --users 71", TRADE, THREE)
 REPLAYED = Lab("replayed agents", "--trace agents --requests 3000 --rate 30 --engines 8 --cache-tokens 131072 "
@@ -248,6 +252,8 @@ SWAPPING = [
            "while the queue is short, sessions that pause for long give way"),
     change("contention/flood", ADMIT, "is_flooded(applicant);", "(is_flooded(applicant) && false);", SLOW_START,
            "a return behind a whole cache of prefills needs no further evidence"),
+    change("contention/fall", WINDOW, "is_unproven ? fall : 0", "0 * fall", SLOW_BOASTING,
+           "a limit that was too high has hidden evictions"),
     change("partition/missed", ADMISSION + "partition.c", "!request->dry &&", "false &&", CALM_SPLIT,
            "the sides of a partition agree on a worker before it thrashes"),
     constant("partition/foreign", HEADERS + "estimation/load.h", "GV_LOAD_FOREIGN_SHARE", "2.0", STICKY_SPLIT,
@@ -262,10 +268,14 @@ SWAPPING = [
     change("window/fall", WINDOW, "pressure >= PLAUSIBLE_SHARE * size", "size < 0", TOO_LARGE,
            "misses lower the limit"),
     change("window/rise", WINDOW, "wider > window", "false", TOO_SMALL, "hits raise it"),
+    change("window/shown", ADMISSION + "swap_accounting.c", "&& !history->is_counted;", "&& false;", MISSING,
+           "a hit beyond the horizon lifts it at once"),
     constant("window/step", WINDOW, "STEP", "0.15", OVERLOAD, "of both"),
     constant("window/slow-rise", WINDOW, "RISE_PER_HORIZON", "1.0", COUNTERS, "it rises slowly after a fall"),
     constant("window/thrashing", WINDOW, "THRASHING_STEP", "0.03", BOASTING, "a larger step for misses in a row"),
     constant("window/row", WINDOW, "MISSES_IN_A_ROW", "1u", STRAY_COUNTS, "a single miss is no thrashing"),
+    constant("window/key-row", WINDOW, "KEY_MISSES_IN_A_ROW", "1000u", SLOW_BOASTING,
+             "misses in a row at several workers count too"),
     constant("window/plausible", WINDOW, "PLAUSIBLE_SHARE", "0.0", MISSING,
              "misses in a cache with room do not empty the window"),
     constant("window/hit", HEADERS + "admission/admission.h", "GV_HIT_SHARE", "0.0", TOO_LARGE,

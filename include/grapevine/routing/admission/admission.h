@@ -100,6 +100,7 @@ struct gv_swap_poll {
 struct gv_swap_state {
     _Atomic uint64_t window;         /* stamp of the last fall << 32 | limit in blocks */
     _Atomic uint32_t miss_count;     /* consecutive misses that this node has seen */
+    _Atomic uint32_t key_hash;       /* of its last response's key, for gv_load_miss_count() */
     _Atomic uint64_t overrun_blocks; /* pressure at which the engine last thrashed; 0: never */
     _Atomic uint64_t proven_blocks;  /* highest pressure at which the engine still had a hit */
     _Atomic uint64_t whole_limit;    /* the limit before the present partition; 0: there is none */
@@ -185,13 +186,14 @@ struct gv_working_set gv_window_of(const struct gv_swapper *swapper, uint32_t wo
 
 #define GV_HIT_SHARE 0.5 /* a request is a hit if this share of its history was cached */
 
-/* A hit or a miss on a history that was expected to be cached. gv_window_note() adjusts the
+/* A hit on a history, or a miss on one that was expected to be cached. gv_window_note() adjusts the
  * worker's limit by it. */
 struct gv_window_sample {
     uint32_t worker;
     uint64_t pressure_blocks; /* as in struct gv_session_history, when the request was sent */
     uint32_t since_stamp;     /* when the history was last used before this request */
     bool is_hit;
+    bool is_beyond_horizon; /* so all of the pressure came after the history, and was cached too */
 };
 
 void gv_window_note(const struct gv_swapper *swapper, const struct gv_window_sample *sample,
