@@ -129,11 +129,11 @@ static double floor_of(const struct gv_swapper *swapper, uint32_t worker)
     return is_verified ? PLAUSIBLE_SHARE * (double)capacity : 0;
 }
 
-static _Atomic uint32_t *key_miss_count(const struct gv_swapper *swapper,
-                                        const struct gv_swap_state *state)
+static uint32_t count_for_key(const struct gv_swapper *swapper, const struct gv_swap_state *state,
+                              bool is_miss)
 {
-    return gv_load_miss_count(swapper->load,
-                              atomic_load_explicit(&state->key_hash, memory_order_relaxed));
+    uint32_t key_hash = atomic_load_explicit(&state->key_hash, memory_order_relaxed);
+    return gv_load_count_miss(swapper->load, key_hash, is_miss);
 }
 
 /* Before the first fall, and below the floor, the window rises by whole steps, as in TCP's slow
@@ -148,7 +148,7 @@ static void note_hit(const struct gv_swapper *swapper, const struct gv_window_sa
     uint64_t limit = window & UINT32_MAX;
     uint64_t overrun = atomic_load_explicit(&state->overrun_blocks, memory_order_relaxed);
     atomic_store_explicit(&state->miss_count, 0, memory_order_relaxed);
-    atomic_store_explicit(key_miss_count(swapper, state), 0, memory_order_relaxed);
+    (void)count_for_key(swapper, state, false);
     if (overrun > 0 && overrun < sample->pressure_blocks) {
         atomic_store_explicit(&state->overrun_blocks, sample->pressure_blocks,
                               memory_order_relaxed);
@@ -185,8 +185,7 @@ static void note_miss(const struct gv_swapper *swapper, const struct gv_window_s
     uint64_t window = current_window(swapper, sample->worker);
     uint64_t capacity = gv_tries_worker_capacity(swapper->tries, sample->worker);
     uint32_t count = atomic_fetch_add_explicit(&state->miss_count, 1, memory_order_relaxed) + 1;
-    uint32_t key_count =
-        atomic_fetch_add_explicit(key_miss_count(swapper, state), 1, memory_order_relaxed) + 1;
+    uint32_t key_count = count_for_key(swapper, state, true);
     uint64_t proven = atomic_load_explicit(&state->proven_blocks, memory_order_relaxed);
     bool is_unproven = sample->pressure_blocks > proven;
     bool thrashes = count >= MISSES_IN_A_ROW || (is_unproven && key_count >= KEY_MISSES_IN_A_ROW);

@@ -357,9 +357,14 @@ struct gv_swap_state *gv_load_swap_state(struct gv_load_table *table, uint32_t w
     return &cell_at(table, worker)->swap;
 }
 
-_Atomic uint32_t *gv_load_miss_count(struct gv_load_table *table, uint32_t key_hash)
+uint32_t gv_load_count_miss(struct gv_load_table *table, uint32_t key_hash, bool is_miss)
 {
-    return &table->miss_counts[key_hash % MISS_COUNT_SLOTS];
+    _Atomic uint32_t *count = &table->miss_counts[key_hash % MISS_COUNT_SLOTS];
+    if (!is_miss) {
+        atomic_store_explicit(count, 0, memory_order_relaxed);
+        return 0;
+    }
+    return atomic_fetch_add_explicit(count, 1, memory_order_relaxed) + 1;
 }
 
 bool gv_load_is_sized(const struct gv_load_table *table, uint32_t worker)

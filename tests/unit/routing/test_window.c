@@ -158,17 +158,15 @@ static void an_emptied_cache_starts_anew(void)
 static void an_answer_tells_the_key_under_which_the_misses_of_its_worker_count(void)
 {
     static char keys[][16] = {"regular::m", "regular::n"};
-    _Atomic uint32_t *counts[2];
     begin_with("prefix_cost", 1, NULL);
     for (uint32_t i = 0; i < 2; i++) {
         give_under(keys[i], 0, NEW_SESSION, 1); /* such a worker records only under known keys */
         prepare(&turn, i + 1, SESSION, 0)->plan.legs[0].key = keys[i];
         CU_ASSERT_EQUAL(arrive(&turn, alone), GV_HOLD_NONE);
         answer(&turn, 0, false);
-        counts[i] = gv_load_miss_count(node.placement.load,
-                                       gv_load_swap_state(node.placement.load, 0)->key_hash);
+        uint32_t key_hash = gv_load_swap_state(node.placement.load, 0)->key_hash;
+        CU_ASSERT_EQUAL(gv_load_count_miss(node.placement.load, key_hash, true), 1);
     }
-    CU_ASSERT_PTR_NOT_EQUAL(counts[0], counts[1]);
     close_node(&node);
 }
 

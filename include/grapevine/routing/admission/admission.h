@@ -100,7 +100,7 @@ struct gv_swap_poll {
 struct gv_swap_state {
     _Atomic uint64_t window;         /* stamp of the last fall << 32 | limit in blocks */
     _Atomic uint32_t miss_count;     /* consecutive misses that this node has seen */
-    _Atomic uint32_t key_hash;       /* of its last response's key, for gv_load_miss_count() */
+    _Atomic uint32_t key_hash;       /* of its last response's key, for gv_load_count_miss() */
     _Atomic uint64_t overrun_blocks; /* pressure at which the engine last thrashed; 0: never */
     _Atomic uint64_t proven_blocks;  /* highest pressure at which the engine still had a hit */
     _Atomic uint64_t whole_limit;    /* the limit before the present partition; 0: there is none */

@@ -234,8 +234,8 @@ double gv_load_prefill_speed(struct gv_load_table *table, uint32_t worker);
 bool gv_load_is_uncached(const struct gv_load_table *table, uint32_t worker);
 /** The worker's admission state (admission.h), borrowed. Any thread. */
 struct gv_swap_state *gv_load_swap_state(struct gv_load_table *table, uint32_t worker);
-/** Like gv_swap_state.miss_count, but over all workers of a key. Borrowed. Any thread. */
-_Atomic uint32_t *gv_load_miss_count(struct gv_load_table *table, uint32_t key_hash);
+/** Count a hit or a miss at any worker of a key. Returns its misses in a row. Any thread. */
+uint32_t gv_load_count_miss(struct gv_load_table *table, uint32_t key_hash, bool is_miss);
 
 /** What is known of the worker's KV cache. Any thread. */
 struct gv_engine_cache *gv_load_cache(struct gv_load_table *table, uint32_t worker);
