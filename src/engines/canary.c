@@ -17,8 +17,12 @@
 
 static void on_answer(void *owner, const struct gv_http_call_response *response)
 {
-    struct gv_outlier_check *own = &((struct gv_health_check *)owner)->outlier_check;
+    struct gv_health_check *check = owner;
+    struct gv_outlier_check *own = &check->outlier_check;
     own->has_canary_passed = response->cause != GV_CAUSE_TIMEOUT && response->status != 503;
+    if (own->has_canary_passed && response->status != 200) {
+        check->stall.since_ms = 0; /* the engine has died rather than recovered */
+    }
 }
 
 static bool write_completion(const struct gv_worker *worker, struct gv_buf *body)

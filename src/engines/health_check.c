@@ -71,7 +71,7 @@ static void send(struct gv_health_check *check, enum gv_health_check_step step, 
         err = gv_http_call_start(&check->probe->calls, check->endpoint, &request, &check->call);
     }
     if (err != GV_OK) {
-        gv_health_check_fail(check, "health probe: no connection could be made", false);
+        gv_health_check_fail(check, "health probe: no connection could be made", GV_CAUSE_NONE);
     }
 }
 
@@ -239,7 +239,7 @@ static void fail_unanswered(struct gv_health_check *check, enum gv_cause cause)
         gv_ranks_apply(check, refuse, reason);
         return;
     }
-    gv_health_check_fail(check, reason, cause == GV_CAUSE_CONNECT);
+    gv_health_check_fail(check, reason, cause);
 }
 
 /* The probe timed out. An engine that answers other requests is busy, and may be that for
@@ -290,7 +290,7 @@ static void on_other_probe(struct gv_health_check *check,
     if (response->status == 200 && gv_engine_other_probe.read(&reported, response->body)) {
         pass_probe(check);
     } else {
-        gv_health_check_fail(check, "health probe: status 404", false);
+        gv_health_check_fail(check, "health probe: status 404", GV_CAUSE_NONE);
     }
 }
 
@@ -321,7 +321,7 @@ static void on_probe(struct gv_health_check *check, const struct gv_http_call_re
     }
     char reason[160];
     snprintf(reason, sizeof reason, "health probe: status %u", response->status);
-    gv_health_check_fail(check, reason, false);
+    gv_health_check_fail(check, reason, GV_CAUSE_NONE);
 }
 
 /* ---- API keys ---- */

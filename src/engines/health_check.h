@@ -27,6 +27,7 @@
  *     model_entries.c keeps what engines say about their models
  *     silence.c       finds engines that have stopped while requests wait there
  *     outliers.c      finds engines that answer probes, but are frozen or slow
+ *     ejection.c      takes stalled workers out of service, and reports their recovery
  *     canary.c        asks an engine that shows no progress for one token
  *     ranks.c         lets one rank of an engine ask for all of them
  *
@@ -113,6 +114,12 @@ struct gv_outlier_check {
     uint64_t foreign_since_ms; /* all reports since this one had foreign requests, or 0 */
 };
 
+/* The present or the last time for which the worker was frozen or silent. */
+struct gv_stall_record {
+    uint64_t since_ms; /* 0: there is no stall from which the engine could recover */
+    uint64_t ended_at_ms;
+};
+
 struct gv_health_check {
     struct gv_list link;          /* in probe->checks */
     struct gv_probe *probe;       /* borrowed */
@@ -127,12 +134,14 @@ struct gv_health_check {
     uint32_t question;
     bool is_understood; /* the answer to the question before, or none came */
 
-    uint64_t due_at_ms;     /* of the next probe */
-    uint64_t probed_at_ms;  /* the last probe was sent */
-    uint32_t success_count; /* in a row */
-    uint32_t failure_count; /* in a row */
-    uint64_t busy_since_ms; /* probes time out, other requests are answered; 0: not so */
-    bool was_ready;         /* when it was last looked at */
+    uint64_t due_at_ms;          /* of the next probe */
+    uint64_t probed_at_ms;       /* the last probe was sent */
+    uint32_t success_count;      /* in a row */
+    uint32_t failure_count;      /* in a row */
+    enum gv_cause failure_cause; /* of the last probe that this check has sent in vain */
+    uint64_t down_at_ms;         /* from then on the failures are more than a stall; 0: too few */
+    uint64_t busy_since_ms;      /* probes time out, other requests are answered; 0: not so */
+    bool was_ready;              /* when it was last looked at */
 
     struct gv_engine_info info;
     struct gv_engine_run last_run; /* at the check before */
@@ -160,6 +169,7 @@ struct gv_health_check {
     struct gv_load_poll load_poll;
     struct gv_silence_check silence_check;
     struct gv_outlier_check outlier_check;
+    struct gv_stall_record stall;
 };
 
 /* An engine, and when the last byte came from it. */
@@ -266,8 +276,8 @@ void gv_health_check_set_state(struct gv_health_check *check, enum gv_worker_sta
 void gv_health_check_pass(struct gv_health_check *check);
 
 /** The probe failed for all ranks of the engine: not ready after enough of these.
- * `is_refused`: no connection was made. */
-void gv_health_check_fail(struct gv_health_check *check, const char *reason, bool is_refused);
+ * `cause` says why there was no response, if that is known. */
+void gv_health_check_fail(struct gv_health_check *check, const char *reason, enum gv_cause cause);
 
 /** The probe timed out at an engine that answers other requests: it counts neither way. */
 void gv_health_check_skip(struct gv_health_check *check);
@@ -278,7 +288,7 @@ void gv_health_check_refuse(struct gv_health_check *check, const char *reason);
 /** Mark a worker whose engine answers but cannot serve as not ready. Even panic mode skips it. */
 void gv_health_check_withhold(struct gv_health_check *check, const char *reason);
 
-/** Not ready at once, with all ranks of the engine; the next probes decide when it is again. */
+/** Not ready at once; the next probes decide when it is again. */
 void gv_health_check_take_out(struct gv_health_check *check, const char *reason);
 
 /** Mark the check's `worker` as not ready at once if service discovery reports it as unready, or
@@ -350,6 +360,17 @@ void gv_outlier_check_tick(struct gv_health_check *check);
 
 /** Send a canary, unless one is in flight or has just failed. The worker's kind must have one. */
 void gv_canary_send(struct gv_health_check *check, const struct gv_worker *worker);
+
+/* ---- ejection.c ---- */
+
+/** Eject all ranks of the check's engine, which has just been found silent. */
+void gv_ejection_eject_silent(struct gv_health_check *check, const char *reason);
+
+/** Call on each tick. Returns the worker's struct gv_outlier with all but `slow_ratio` updated. */
+struct gv_outlier gv_ejection_judge(struct gv_health_check *check, const struct gv_worker *worker);
+
+/** Does `other` serve the base model of `worker`? */
+bool gv_ejection_shares_model(const struct gv_worker *worker, const struct gv_worker *other);
 
 /* ---- ranks.c ---- */
 

@@ -23,7 +23,8 @@ static const char *find_veto(const struct gv_health_check *check, const struct g
         return "its pod is not ready: see kubectl describe pod";
     }
     return gv_outlier_get(check->probe->shared->load, worker->index).is_ejected
-               ? "frozen: its engine passes probes, but computes nothing; restart it"
+               ? "frozen: its engine passes probes, but computes nothing; it may be compiling a "
+                 "kernel"
                : NULL;
 }
 
@@ -132,6 +133,19 @@ void gv_health_check_pass(struct gv_health_check *check)
 
 /* ---- failure ---- */
 
+/* An ejected worker is probed every second, so its probes time out up to one interval sooner than
+ * they would without outlier detection. That must not shorten the stall that its requests survive.
+ */
+static void note_down(struct gv_health_check *check, enum gv_cause cause)
+{
+    uint64_t now_ms = gv_health_check_now_ms(check);
+    if (cause != GV_CAUSE_TIMEOUT) {
+        check->down_at_ms = now_ms;
+    } else if (check->down_at_ms == 0) {
+        check->down_at_ms = now_ms + interval_ms(check);
+    }
+}
+
 static void fail(struct gv_health_check *check, const struct gv_health_check *leader,
                  const char *reason)
 {
@@ -139,27 +153,25 @@ static void fail(struct gv_health_check *check, const struct gv_health_check *le
     uint32_t threshold = worker != NULL && worker->health.failure_threshold > 0
                              ? worker->health.failure_threshold
                              : check->probe->shared->config->health_failure_threshold;
-    (void)leader;
+    if (leader->failure_cause == GV_CAUSE_CONNECT) {
+        check->was_refused = check->was_refused || check->is_described;
+    }
+    check->down_at_ms = check->failure_count > 0 ? check->down_at_ms : 0;
     check->success_count = 0;
     check->failure_count += 1;
     check->listing = GV_LISTING_NONE; /* restarts the time allowed for listing models */
     if (check->failure_count >= threshold) {
+        note_down(check, leader->failure_cause);
         gv_activity_note_pause(check->probe->shared->activity, check->endpoint->engine, false);
         gv_health_check_set_state(check, GV_WORKER_NOT_READY, reason);
     }
     gv_health_check_retry(check);
 }
 
-static void fail_refused(struct gv_health_check *check, const struct gv_health_check *leader,
-                         const char *reason)
+void gv_health_check_fail(struct gv_health_check *check, const char *reason, enum gv_cause cause)
 {
-    check->was_refused = check->was_refused || check->is_described;
-    fail(check, leader, reason);
-}
-
-void gv_health_check_fail(struct gv_health_check *check, const char *reason, bool is_refused)
-{
-    gv_ranks_apply(check, is_refused ? fail_refused : fail, reason);
+    check->failure_cause = cause;
+    gv_ranks_apply(check, fail, reason);
 }
 
 static void skip(struct gv_health_check *check, const struct gv_health_check *leader,
@@ -175,19 +187,12 @@ void gv_health_check_skip(struct gv_health_check *check)
     gv_ranks_apply(check, skip, NULL);
 }
 
-static void take_out(struct gv_health_check *check, const struct gv_health_check *leader,
-                     const char *reason)
+void gv_health_check_take_out(struct gv_health_check *check, const char *reason)
 {
-    (void)leader;
     check->success_count = 0;
     gv_health_check_set_state(check, GV_WORKER_NOT_READY, reason);
     uint64_t soon_ms = gv_health_check_now_ms(check) + retry_ms(check);
     check->due_at_ms = check->due_at_ms < soon_ms ? check->due_at_ms : soon_ms;
-}
-
-void gv_health_check_take_out(struct gv_health_check *check, const char *reason)
-{
-    gv_ranks_apply(check, take_out, reason);
 }
 
 void gv_health_check_follow_veto(struct gv_health_check *check, const struct gv_worker *worker)
@@ -195,7 +200,7 @@ void gv_health_check_follow_veto(struct gv_health_check *check, const struct gv_
     bool may_serve = worker->state == GV_WORKER_READY || worker->state == GV_WORKER_PENDING;
     const char *veto = may_serve ? find_veto(check, worker) : NULL;
     if (veto != NULL) {
-        take_out(check, check, veto);
+        gv_health_check_take_out(check, veto);
     }
 }
 

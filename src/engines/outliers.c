@@ -2,8 +2,7 @@
  * outliers.c - compares each worker's recent progress with its own counters and its peers, and
  * ejects it while it is frozen. See health_check.h, and routing/health/outlier.h for the rules.
  *
- * A peer is a ready worker of another engine, with the same pool and model. A frozen worker is
- * ejected only for a peer that is not suspect itself, and is readmitted when it has no peer left.
+ * A peer is a ready worker of another engine, with the same pool and model.
  */
 #include "engines/health_check.h"
 
@@ -28,9 +27,7 @@ static const struct gv_outlier_check *find_peer(const struct gv_health_check *ch
     const struct gv_worker *other = &view->workers[(check->place + distance) % view->count];
     const struct gv_health_check *peer = check->probe->by_index[other->index];
     bool is_peer = peer != NULL && other->state == GV_WORKER_READY && other->pool == worker->pool &&
-                   other->engine != worker->engine &&
-                   (other->model_count > 0) == (worker->model_count > 0) &&
-                   gv_worker_serves(other, gv_slice_text(gv_worker_first_model(worker)));
+                   other->engine != worker->engine && gv_ejection_shares_model(worker, other);
     return is_peer ? &peer->outlier_check : NULL;
 }
 
@@ -105,18 +102,6 @@ static void watch_progress(struct gv_health_check *check, const struct gv_worker
     if (now_ms >= poll_at_ms && report->at_ms > 0 && !seems_busy) {
         gv_load_poll_hurry(check, worker, poll_at_ms, limit_ms / GV_FREEZE_POLLS);
     }
-}
-
-static bool has_substitute(const struct gv_health_check *check, const struct gv_worker *worker,
-                           bool is_ejected)
-{
-    for (uint32_t i = 1; i < check->probe->view->count; i++) {
-        const struct gv_outlier_check *peer = find_peer(check, worker, i);
-        if (peer != NULL && (is_ejected || !peer->freeze.is_suspect)) {
-            return true;
-        }
-    }
-    return false;
 }
 
 /* ---- slow workers ---- */
@@ -215,7 +200,7 @@ static void log_change(const char *url, struct gv_outlier before, struct gv_outl
 {
     if (after.is_frozen != before.is_frozen) {
         /* Event: An engine passes probes but computes nothing, or (`on` is false) that has ended.
-         * It is not `ejected` if no other engine can take its requests. */
+         * It is not `ejected` if no other worker can take its requests. */
         gv_log(after.is_frozen ? GV_LOG_WARN : GV_LOG_INFO, "worker.frozen", GV_STR("worker", url),
                GV_FLAG("on", after.is_frozen), GV_FLAG("ejected", after.is_ejected));
     }
@@ -244,10 +229,8 @@ void gv_outlier_check_tick(struct gv_health_check *check)
     watch_prompt_wait(check, worker, &report, now_ms);
     watch_pace(check, worker, &report, now_ms);
     struct gv_outlier before = gv_outlier_get(load, worker->index);
-    struct gv_outlier after = {.is_frozen = own->freeze.is_frozen,
-                               .is_ejected = own->freeze.is_frozen &&
-                                             has_substitute(check, worker, before.is_ejected),
-                               .slow_ratio = own->pace.slow_ratio};
+    struct gv_outlier after = gv_ejection_judge(check, worker);
+    after.slow_ratio = own->pace.slow_ratio;
     gv_outlier_set(load, worker->index, after);
     log_change(check->url, before, after);
     if (after.is_ejected) {

@@ -64,7 +64,7 @@ static void declare_silent(struct gv_health_check *check, uint64_t now_ms)
     snprintf(reason, sizeof reason,
              "silent for %.1f s: requests wait there, and probes get no response",
              (double)(now_ms - silence->since_ms) / 1000);
-    gv_health_check_take_out(check, reason);
+    gv_ejection_eject_silent(check, reason);
     gv_activity_silence(check->probe->shared->activity, check->endpoint->engine, now_ms);
 }
 

@@ -183,7 +183,7 @@ static void on_proxy_closed(void *owner)
 static bool takes_requests(struct gv_node *node)
 {
     const struct gv_registry_view *view = gv_registry_acquire(node->registry);
-    bool takes = gv_readiness_takes_requests(node->config, view);
+    bool takes = gv_readiness_takes_requests(node->config, node->load, view);
     gv_registry_release(node->registry, view);
     return takes;
 }

@@ -2,66 +2,9 @@
  * test_outliers.c - engines that answer probes, but are frozen, slow or replaced, and healthy ones
  * that only look so. All timeouts have their defaults.
  */
-#include "support/harness.h"
+#include "integration/outlier_fixture.h"
 
-#define WORKERS     "/grapevine/v1/workers"
 #define CLIENTS_MAX 12
-#define FLAGS(...)  ((const char *const[]){__VA_ARGS__, NULL})
-#define IN_TURN     FLAGS("--policy", "round_robin")
-#define TIMED(kind) "--kind", kind, "--speed", "1", "--decode-ms", "100", "--per-running-ms", "10"
-
-struct shape {
-    size_t bytes; /* of a new prompt */
-    int tokens;
-    bool is_stream;
-};
-
-static void set_speed(const struct gv_world_worker *worker, int percent)
-{
-    char json[32];
-    (void)snprintf(json, sizeof json, "{\"percent\":%d}", percent);
-    gv_world_control(worker, "/_mock/speed", json);
-}
-
-static int post(uint16_t port, struct shape shape)
-{
-    static char prompt[400000];
-    static char body[sizeof prompt + 200];
-    static int seed;
-    gv_world_prompt(prompt, shape.bytes, ++seed);
-    (void)snprintf(body, sizeof body,
-                   "{\"model\":\"mock-model\",\"max_tokens\":%d,\"stream\":%s,"
-                   "\"messages\":[{\"role\":\"user\",\"content\":\"%s\"}]}",
-                   shape.tokens, shape.is_stream ? "true" : "false", prompt);
-    return gv_talk_post_with(port, "/v1/chat/completions", "Connection: close\r\n", body);
-}
-
-static void expect_whole(int fd)
-{
-    struct gv_reply reply = gv_talk_finish(fd);
-    CU_ASSERT(reply.status == 200 && reply.whole);
-}
-
-static bool has_logged(struct gv_world_node *node, const char *event,
-                       const struct gv_world_worker *worker, bool is_on)
-{
-    char line[160];
-    (void)snprintf(line, sizeof line, "%s node=%s worker=%s on=%s", event, node->name, worker->url,
-                   is_on ? "true" : "false");
-    return gv_process_has_said(&node->process, line);
-}
-
-/* End the world, in which no engine but `sick` (or NULL) may have been blamed. */
-static void end_with_blame_for(const struct gv_world_worker *sick)
-{
-    for (size_t i = 0; i < world.node_count * world.worker_count; i++) {
-        struct gv_world_node *node = &world.nodes[i / world.worker_count];
-        const struct gv_world_worker *worker = &world.workers[i % world.worker_count];
-        CU_ASSERT(worker == sick || !(has_logged(node, "worker.frozen", worker, true) ||
-                                      has_logged(node, "worker.slow", worker, true)));
-    }
-    gv_world_end(&world);
-}
 
 /* Workers 0 and 1 prefill, and 2 and 3 decode. */
 static struct gv_world_node *start_pairs(const char *const *worker_flags)

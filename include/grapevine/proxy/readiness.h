@@ -16,10 +16,11 @@
 /** Can the ready workers of `view` serve requests? */
 bool gv_readiness_has_workers(const struct gv_registry_view *view);
 
-/** Can the ready workers serve requests, or may requests wait for a worker (--worker-wait-secs)? In
- * the second case the node must be ready even without workers. Otherwise load balancers would send
- * it no request, and an autoscaler would never see the demand that makes it start an engine. */
-bool gv_readiness_takes_requests(const struct gv_config *config,
+/** Can ready or stalled workers serve requests, or may requests wait for a worker
+ * (--worker-wait-secs)? In the second case the node must be ready even without workers. Otherwise
+ * load balancers would send it no request, and an autoscaler would never see the demand that makes
+ * it start an engine. */
+bool gv_readiness_takes_requests(const struct gv_config *config, const struct gv_load_table *load,
                                  const struct gv_registry_view *view);
 
 /** Is no worker of `view` able to serve requests, and one about to have its first health check?

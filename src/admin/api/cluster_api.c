@@ -343,6 +343,7 @@ void gv_cluster_api_workers(const struct gv_admin_parts *parts,
                                 json_real(gv_load_belief(shared->load, worker->index).slowness));
             struct gv_outlier outlier = gv_outlier_get(shared->load, worker->index);
             json_object_set_new(json, "frozen", json_boolean(outlier.is_frozen));
+            json_object_set_new(json, "stalled_s", number(outlier.stalled_s));
             json_object_set_new(json, "slow_ratio", json_real(outlier.slow_ratio));
             json_object_set_new(json, "breaker",
                                 json_string(gv_breaker_state_name(

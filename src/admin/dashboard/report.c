@@ -141,7 +141,7 @@ json_t *gv_dashboard_report_json(const struct gv_admin_parts *parts, bool with_h
     uint64_t now_ms = gv_clock_us() / 1000;
     char reason[GV_PROXY_REASON_BYTES] = "";
     const char *why_not = !shared->events->is_ready(shared->owner, reason) ? reason
-                          : !gv_readiness_takes_requests(shared->config, view)
+                          : !gv_readiness_takes_requests(shared->config, shared->load, view)
                               ? "too few workers are ready"
                               : NULL;
     json_t *json = gv_window_json(parts->window, now_ms);

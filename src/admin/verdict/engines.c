@@ -106,6 +106,7 @@ static void examine(const struct survey *survey, const struct gv_worker *worker,
     bool is_off = gv_load_is_cache_off(load, worker->index);
     /* The policy sends such workers few requests, so these need no recent ones. */
     lacks[GV_FINDING_SLOW] = gv_outlier_get(load, worker->index).slow_ratio > 0;
+    lacks[GV_FINDING_STALLED] = gv_outlier_get(load, worker->index).stalled_s > 0;
     lacks[GV_FINDING_IGNORES_IDS] = has_ignored_ids(survey, worker);
     lacks[GV_FINDING_NO_CACHE] = computes_prompts && belief.is_uncached && !is_off;
     if (gv_tally_get(encoded, "requests") < ANSWERS_MIN) {
@@ -165,6 +166,9 @@ static void observe(json_t *found, enum gv_finding_id id, const struct survey *s
     if (id == GV_FINDING_SLOW) {
         (void)snprintf(detail, sizeof detail, "(about %.0f times as long as its peers)",
                        gv_outlier_get(survey->shared->load, worker->index).slow_ratio);
+    } else if (id == GV_FINDING_STALLED) {
+        (void)snprintf(detail, sizeof detail, "(for about %u s)",
+                       gv_outlier_get(survey->shared->load, worker->index).stalled_s);
     }
     json_t *seen = gv_findings_observe_engine(id, mends[id], worker->url, detail);
     json_t *by_flag = gv_json_child(found, gv_catalogue[id].title);

@@ -1,6 +1,7 @@
 /* readiness.c - see readiness.h. */
 #include "grapevine/proxy/readiness.h"
 
+#include "grapevine/routing/health/outlier.h"
 #include "grapevine/routing/health/panic.h"
 #include "proxy/proxy_internal.h"
 #include <stdio.h>
@@ -11,11 +12,25 @@ bool gv_readiness_has_workers(const struct gv_registry_view *view)
     return pairs || view->ready_count[GV_POOL_REGULAR] > 0;
 }
 
-bool gv_readiness_takes_requests(const struct gv_config *config,
+/* All nodes eject a stalled worker, so a load balancer would have none left to send requests to. */
+static bool has_last_resort(const struct gv_load_table *load, const struct gv_registry_view *view)
+{
+    bool serves[GV_POOL_COUNT] = {false};
+    for (uint32_t i = 0; i < view->count; i++) {
+        const struct gv_worker *worker = &view->workers[i];
+        if (worker->state == GV_WORKER_READY ||
+            gv_outlier_get(load, worker->index).is_last_resort) {
+            serves[worker->pool] = true;
+        }
+    }
+    return serves[GV_POOL_REGULAR] || (serves[GV_POOL_PREFILL] && serves[GV_POOL_DECODE]);
+}
+
+bool gv_readiness_takes_requests(const struct gv_config *config, const struct gv_load_table *load,
                                  const struct gv_registry_view *view)
 {
     return config->worker_wait_ms > 0 || gv_providers_model_count(view->providers) > 0 ||
-           gv_readiness_has_workers(view);
+           gv_readiness_has_workers(view) || has_last_resort(load, view);
 }
 
 bool gv_readiness_awaits_worker(const struct gv_registry_view *view)
@@ -38,7 +53,7 @@ bool gv_readiness_judge(const struct gv_proxy_shared *shared, const struct gv_re
         reason_text = "draining";
     } else if (!shared->events->is_ready(shared->owner, reason)) {
         reason_text = reason;
-    } else if (!gv_readiness_takes_requests(shared->config, view)) {
+    } else if (!gv_readiness_takes_requests(shared->config, shared->load, view)) {
         reason_text = "insufficient healthy workers";
     }
     const char *panic =

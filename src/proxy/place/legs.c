@@ -156,6 +156,7 @@ static void avoid_replay(const struct gv_request *request, struct gv_placement_q
 {
     struct gv_placement_query narrow = *query;
     narrow.allows = can_continue_without_replay;
+    narrow.needs_progress = true;
     if (gv_placement_has_another(&request->proxy->placement, request->proxy->view, &narrow)) {
         *query = narrow;
     }
@@ -169,6 +170,7 @@ static void avoid_full(const struct gv_request *request, struct gv_placement_que
     if (gv_activity_is_any_full(proxy->shared->activity, query->now_ms)) {
         struct gv_placement_query narrow = *query;
         narrow.allows = has_room;
+        narrow.needs_progress = true;
         if (gv_placement_has_another(&proxy->placement, proxy->view, &narrow)) {
             *query = narrow;
         }

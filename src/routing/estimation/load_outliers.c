@@ -17,6 +17,8 @@ struct gv_outlier gv_outlier_get(const struct gv_load_table *table, uint32_t wor
     return (struct gv_outlier){
         .is_frozen = atomic_load_explicit(&cell->is_frozen, memory_order_relaxed),
         .is_ejected = atomic_load_explicit(&cell->is_ejected, memory_order_relaxed),
+        .is_last_resort = atomic_load_explicit(&cell->is_last_resort, memory_order_relaxed),
+        .stalled_s = atomic_load_explicit(&cell->stalled_s, memory_order_relaxed),
         .slow_ratio = atomic_load_explicit(&cell->slow_ratio, memory_order_relaxed)};
 }
 
@@ -25,6 +27,8 @@ void gv_outlier_set(struct gv_load_table *table, uint32_t worker, struct gv_outl
     struct cell *cell = cell_at(table, worker);
     atomic_store_explicit(&cell->is_frozen, outlier.is_frozen, memory_order_relaxed);
     atomic_store_explicit(&cell->is_ejected, outlier.is_ejected, memory_order_relaxed);
+    atomic_store_explicit(&cell->is_last_resort, outlier.is_last_resort, memory_order_relaxed);
+    atomic_store_explicit(&cell->stalled_s, outlier.stalled_s, memory_order_relaxed);
     atomic_store_explicit(&cell->slow_ratio, outlier.slow_ratio, memory_order_relaxed);
 }
 

@@ -70,7 +70,8 @@ struct cell {
     /* Outlier detection. */
     _Atomic uint64_t pace_sample; /* 0: none */
     _Atomic double slow_ratio;
-    _Atomic bool has_tokens, is_frozen, is_ejected;
+    _Atomic bool has_tokens, is_frozen, is_ejected, is_last_resort;
+    _Atomic uint32_t stalled_s;
     /* Sums over completed requests. */
     _Atomic uint64_t sums[SUM_COUNT];
     _Atomic uint64_t answer_count;   /* answers since `sums` were last halved */

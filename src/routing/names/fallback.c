@@ -43,19 +43,36 @@ static bool is_open(const struct gv_fallback_request *request, uint32_t option)
            request->options[option].limited_until_ms <= request->query.now_ms;
 }
 
-static bool has_worker(const struct gv_fallback_request *request, uint32_t option)
+static bool can_place(const struct gv_fallback_request *request, uint32_t option,
+                      bool needs_progress)
 {
     struct gv_placement_query query = request->query;
     query.plan = plan_of(request, option);
     query.has_panicked = false;
+    query.needs_progress = needs_progress;
     for (query.leg = 0; query.leg < query.plan->leg_count; query.leg++) {
         if (!gv_placement_has_another(request->placement, request->view, &query)) {
-            return gv_sides_other_state(request->placement, request->view, query) ==
-                       GV_SIDE_READY &&
+            return gv_sides_other_state(request->placement, request->view, query) >=
+                       GV_SIDE_STALLED &&
                    is_open(request, option);
         }
     }
     return is_open(request, option);
+}
+
+/* Stalled workers count only if no model has a better one, and the current model has none at all.
+ */
+static bool has_worker(const struct gv_fallback_request *request, uint32_t option)
+{
+    if (can_place(request, option, true)) {
+        return true;
+    }
+    bool is_last_resort = can_place(request, option, false);
+    for (uint32_t i = 0; i < request->count && is_last_resort; i++) {
+        is_last_resort = request->options[i].choice.is_idle ||
+                         !can_place(request, i, i != request->current.option);
+    }
+    return is_last_resort;
 }
 
 /* The worker of `option` with the longest context; NULL: no worker's context length is known. */

@@ -75,13 +75,18 @@ static inline bool is_available(const struct gv_eligibility *search, const struc
         (query->allows != NULL && !query->allows(query->owner, worker))) {
         return false;
     }
-    if (search->panics) {
+    if (search->reach == GV_REACH_UNHEALTHY) {
         return may_try(placement->activity, worker, query->now_ms) &&
                !gv_outlier_get(placement->load, worker->index).is_ejected;
     }
-    return worker->state == GV_WORKER_READY
-               ? gv_breakers_can_admit(placement->breakers, worker->index, query->now_ms)
-               : query->plan->has_holder && serves_stored_response(search, worker);
+    if (query->needs_progress && gv_outlier_get(placement->load, worker->index).is_frozen) {
+        return false;
+    }
+    bool is_in_reach = worker->state == GV_WORKER_READY ||
+                       (search->reach == GV_REACH_STALLED && worker->state == GV_WORKER_NOT_READY &&
+                        gv_outlier_get(placement->load, worker->index).is_last_resort);
+    return is_in_reach ? gv_breakers_can_admit(placement->breakers, worker->index, query->now_ms)
+                       : query->plan->has_holder && serves_stored_response(search, worker);
 }
 
 /* ---- the model ---- */
@@ -183,7 +188,8 @@ static const struct gv_worker *find_provider(const struct gv_eligibility *search
 static const struct gv_worker *find_available_provider(const struct gv_eligibility *search)
 {
     const struct gv_placement_query *query = search->query;
-    const struct gv_worker *worker = search->panics ? NULL : find_provider(search);
+    const struct gv_worker *worker =
+        search->reach != GV_REACH_HEALTHY ? NULL : find_provider(search);
     const struct gv_activity *activity = search->placement->activity;
     if (worker != NULL && worker->provider->provider->is_peer && activity != NULL &&
         gv_activity_is_silent(activity, worker->index)) {
@@ -344,13 +350,40 @@ bool gv_eligibility_has_another(const struct gv_eligibility *search)
     return false;
 }
 
+static bool has_left_stalled(const struct gv_eligibility *search)
+{
+    for (uint32_t i = 0; i < search->view->count; i++) {
+        const struct gv_worker *worker = &search->view->workers[i];
+        if (is_excluded(search->query, worker) &&
+            gv_outlier_get(search->placement->load, worker->index).is_last_resort) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A ready worker counts even if it has failed this request. Otherwise each error or refusal there
+ * would leave a request at an engine that may never compute again. */
+bool gv_eligibility_needs_stalled(const struct gv_eligibility *healthy)
+{
+    struct gv_placement_query first_attempt = *healthy->query;
+    first_attempt.excluded_count = 0;
+    struct gv_eligibility ready = {healthy->placement, healthy->view, &first_attempt,
+                                   GV_REACH_HEALTHY};
+    struct gv_eligibility stalled = {healthy->placement, healthy->view, healthy->query,
+                                     GV_REACH_STALLED};
+    return !healthy->query->needs_progress && gv_eligibility_has_another(&stalled) &&
+           !has_left_stalled(healthy) &&
+           (gv_eligibility_is_targeted(healthy) || !gv_eligibility_has_another(&ready));
+}
+
 bool gv_placement_has_another(const struct gv_placement *placement,
                               const struct gv_registry_view *view,
                               const struct gv_placement_query *query)
 {
-    struct gv_eligibility healthy = {placement, view, query, false};
-    struct gv_eligibility unhealthy = {placement, view, query, true};
-    return gv_eligibility_has_another(&healthy) ||
+    struct gv_eligibility healthy = {placement, view, query, GV_REACH_HEALTHY};
+    struct gv_eligibility unhealthy = {placement, view, query, GV_REACH_UNHEALTHY};
+    return gv_eligibility_has_another(&healthy) || gv_eligibility_needs_stalled(&healthy) ||
            (query->has_panicked && gv_eligibility_has_another(&unhealthy));
 }
 
@@ -358,7 +391,7 @@ bool gv_placement_may_recover(const struct gv_placement *placement,
                               const struct gv_registry_view *view,
                               const struct gv_placement_query *query)
 {
-    struct gv_eligibility search = {placement, view, query, false};
+    struct gv_eligibility search = {placement, view, query, GV_REACH_HEALTHY};
     enum claim claim = CLAIM_UNKNOWN;
     if (gv_eligibility_is_targeted(&search) || query->plan->provider != NULL) {
         return false;
@@ -442,7 +475,12 @@ uint32_t gv_placement_passed_over(const struct gv_placement *placement,
                                   const struct gv_placement_query *query, bool panics,
                                   struct gv_passed_over passed[GV_PASSED_OVER_MAX])
 {
-    struct gv_eligibility search = {placement, view, query, panics};
+    struct gv_eligibility search = {placement, view, query, GV_REACH_HEALTHY};
+    if (panics) {
+        search.reach = GV_REACH_UNHEALTHY;
+    } else if (gv_eligibility_needs_stalled(&search)) {
+        search.reach = GV_REACH_STALLED;
+    }
     enum claim claim = CLAIM_UNKNOWN;
     uint32_t eligible_count = gv_eligibility_gather(&search);
     uint32_t next = 0;
@@ -499,7 +537,7 @@ void gv_placement_describe(const struct gv_placement *placement,
                            char detail[GV_PLACEMENT_DETAIL_BYTES])
 {
     const size_t room = GV_PLACEMENT_DETAIL_BYTES;
-    struct gv_eligibility search = {placement, view, query, false};
+    struct gv_eligibility search = {placement, view, query, GV_REACH_HEALTHY};
     if (query->plan->provider != NULL) {
         describe_provider(&search, detail);
         return;

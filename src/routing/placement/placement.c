@@ -118,8 +118,8 @@ static enum gv_pick_result decide(const struct gv_eligibility *search, struct gv
     /* A request that only one worker can serve is exempt from admission: at the head of the queue
      * it would block requests that could go elsewhere. So is a request in panic mode, and one for a
      * provider, whose room is not known. */
-    if (!search->panics && request.target.len == 0 && !query->plan->has_holder &&
-        query->plan->provider == NULL) {
+    if (search->reach != GV_REACH_UNHEALTHY && request.target.len == 0 &&
+        !query->plan->has_holder && query->plan->provider == NULL) {
         request.queue_status = query->queue_status;
     }
     gv_policy_decide(policy_of(placement, leg->pool, query->routing_key), &request, decision);
@@ -181,8 +181,9 @@ struct gv_pick gv_placement_pick(const struct gv_placement *placement,
                                  struct gv_reservation *reservation)
 {
     GV_ASSERT(!reservation->has_load && query->leg < query->plan->leg_count);
-    struct gv_eligibility healthy = {placement, view, query, false};
-    struct gv_eligibility unhealthy = {placement, view, query, true};
+    struct gv_eligibility healthy = {placement, view, query, GV_REACH_HEALTHY};
+    struct gv_eligibility stalled = {placement, view, query, GV_REACH_STALLED};
+    struct gv_eligibility unhealthy = {placement, view, query, GV_REACH_UNHEALTHY};
     struct gv_decision *decision = &reservation->decision;
     struct gv_pick pick = {.worker = NULL};
     for (uint32_t i = 0; i < PICKS_MAX; i++) {
@@ -193,6 +194,10 @@ struct gv_pick gv_placement_pick(const struct gv_placement *placement,
                                     .wall_ms = query->wall_ms,
                                     .leg = query->leg};
         pick.result = decide(&healthy, decision);
+        if ((pick.result == GV_PICK_NO_WORKER || pick.result == GV_PICK_NO_TARGET) &&
+            gv_eligibility_needs_stalled(&healthy)) {
+            pick.result = decide(&stalled, decision);
+        }
         if (pick.result == GV_PICK_NO_WORKER && may_panic(&unhealthy, &pick.begins_panic)) {
             reservation->panics = true;
             pick.result = decide(&unhealthy, decision);

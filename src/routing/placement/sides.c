@@ -36,9 +36,13 @@ static enum gv_side_state state_of(const struct gv_placement *placement,
 {
     enum gv_side_state state = GV_SIDE_READY;
     query.plan = side;
-    query.has_panicked = false;
+    struct gv_eligibility healthy = {placement, view, &query, GV_REACH_HEALTHY};
     for (query.leg = 0; query.leg < side->leg_count; query.leg++) {
-        if (gv_placement_has_another(placement, view, &query)) {
+        if (gv_eligibility_has_another(&healthy)) {
+            continue;
+        }
+        if (gv_eligibility_needs_stalled(&healthy)) {
+            state = state == GV_SIDE_READY ? GV_SIDE_STALLED : state;
             continue;
         }
         if (!gv_placement_may_recover(placement, view, &query)) {
@@ -112,7 +116,7 @@ static struct survey survey_side(const struct gv_side_request *request, const st
     const struct gv_placement *placement = request->placement;
     struct survey survey = {.load = 0};
     struct gv_placement_query query = request->query;
-    struct gv_eligibility search = {placement, request->view, &query, false};
+    struct gv_eligibility search = {placement, request->view, &query, GV_REACH_HEALTHY};
     query.plan = side;
     for (query.leg = 0; query.leg < side->leg_count; query.leg++) {
         uint64_t sum = 0;

@@ -119,11 +119,19 @@ static void add_reason_column(struct table *table, const json_t *worker, bool is
 {
     char text[80];
     double slowness = json_number_value(json_object_get(worker, "slow_ratio"));
-    snprintf(text, sizeof text, "slow: %.3g times as long as its peers, so it gets fewer requests",
-             slowness);
-    table_text(table, breaker != NULL            ? breaker
-                      : is_ready && slowness > 1 ? text
-                                                 : text_of(worker, "reason"));
+    const char *reason = text_of(worker, "reason");
+    if (is_ready && slowness > 1) {
+        snprintf(text, sizeof text,
+                 "slow: %.3g times as long as its peers, so it gets fewer requests", slowness);
+        reason = text;
+    } else if (reason[0] == '\0' && flag_of(worker, "frozen")) {
+        reason = "frozen, but no other worker can take its requests";
+    } else if (reason[0] == '\0' && number_of(worker, "stalled_s") > 0) {
+        snprintf(text, sizeof text, "stalled for about %llu s, and has recovered",
+                 (unsigned long long)number_of(worker, "stalled_s"));
+        reason = text;
+    }
+    table_text(table, breaker != NULL ? breaker : reason);
 }
 
 static void print_warnings(const json_t *json, size_t avoided)

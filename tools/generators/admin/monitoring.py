@@ -47,8 +47,8 @@ FINDING = record(
     level=LEVEL,
     kind=word(
         "alone, assumed, clock, engine_flag, failures, frozen_worker, incomplete, misses, model, node, node_alarm, "
-        "options, partition, provider, rejections, report, saturation, slow_worker, state, unserved, version, waits, "
-        "waste, worker, worker_errors"
+        "options, partition, provider, rejections, report, saturation, slow_worker, stalled_worker, state, unserved, "
+        "version, waits, waste, worker, worker_errors"
     ),
     title=text(),
     evidence=Maybe(text()),

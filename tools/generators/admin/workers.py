@@ -106,6 +106,7 @@ ROUTING: Members = {
     "slowness": number("Its time per token over that of its model's workers; 1 is no clear difference."),
     "slow_ratio": number("Its recent time for the same work over that of its peers; 0 unless it is slow."),
     "frozen": flag("Its engine passes probes, but computes nothing."),
+    "stalled_s": integer("The length of a stall from which it has recovered in the last ten minutes, or 0."),
     "breaker": text("The state of this node's circuit breaker for the worker."),
     "blocks": integer("The prompt blocks that it is believed to hold."),
     "capacity_tokens": integer("The size of the KV cache that the engine reports for its device."),

@@ -5,6 +5,9 @@
  * loops leave their observations here, and the health check (engines/outliers.c) takes them and
  * stores its conclusion. Every view that calls an engine frozen or slow reads that conclusion.
  *
+ * A worker has *stalled* while it is frozen or silent (silence.h). Most stalls end, as when the
+ * engine has compiled a kernel. So it loses only the requests that something else can serve.
+ *
  * Relaxed atomics in the load table, by worker index. Any thread.
  */
 #ifndef GV_ROUTING_OUTLIER_H
@@ -18,8 +21,12 @@ struct gv_pace_sample;
 
 struct gv_outlier {
     bool is_frozen;
-    bool is_ejected;   /* it is frozen, and another engine takes its requests */
-    double slow_ratio; /* it takes this many times as long as its peers; 0: it is not slow */
+    bool is_ejected; /* it is frozen, and another worker takes its requests */
+    /* Nothing but a stall speaks against it. Even while it is not ready, it gets the requests that
+     * no other worker can serve (placement.h). */
+    bool is_last_resort;
+    uint32_t stalled_s; /* the length of a stall from which it has recovered lately, or 0 */
+    double slow_ratio;  /* it takes this many times as long as its peers; 0: it is not slow */
 };
 
 struct gv_outlier gv_outlier_get(const struct gv_load_table *table, uint32_t worker);

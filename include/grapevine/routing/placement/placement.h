@@ -13,7 +13,10 @@
  * Settle takes that back if the engine did not compute the prompt. Finish gives the reservation
  * back, which may wake requests that wait. Learn compares the answer with what was predicted.
  *
- * When no healthy worker is left, a few requests go to unhealthy ones (panic.h): to one whose
+ * A request that no ready worker can serve goes to one that was ejected for a stall (outlier.h), as
+ * it would without outlier detection. It never goes from one stalled worker to another such one.
+ *
+ * When none of these is left either, a few requests go to unhealthy ones (panic.h): to one whose
  * breaker is open, or that is not ready but has been before. Never to one that drains, sleeps or
  * was refused, or that owes a response and has sent nothing lately. Such a request counts as the
  * trial of an open breaker, so a few good responses close it early.
@@ -77,6 +80,7 @@ struct gv_placement_query {
     struct gv_queue_status queue_status; /* gv_queues_status(); zeros: the request is never held */
     bool dry;                 /* nothing will be sent: reserve nothing, and change no state */
     bool has_panicked;        /* an earlier attempt went to an unhealthy worker */
+    bool needs_progress;      /* stalled workers are not eligible, even if they are the last */
     const uint32_t *excluded; /* indexes of workers or engines that failed this request */
     uint32_t excluded_count;
     const struct gv_worker *partner; /* chosen for the other leg of a pair; NULL: there is none */

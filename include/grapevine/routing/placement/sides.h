@@ -83,6 +83,7 @@ struct gv_side_choice gv_sides_review(const struct gv_side_request *request);
 enum gv_side_state {
     GV_SIDE_LACKING = 0,
     GV_SIDE_RECOVERING, /* see gv_placement_may_recover() */
+    GV_SIDE_STALLED,    /* some leg has only workers that were ejected for a stall */
     GV_SIDE_READY       /* every leg has an eligible worker that is not excluded */
 };
 
