@@ -1,7 +1,9 @@
 """What tools/setup decides, on a system whose package managers are scripts that install nothing real."""
 
+import os
 import shutil
 import subprocess
+import sys
 import tempfile
 import unittest
 from pathlib import Path
@@ -46,11 +48,17 @@ class Setup(unittest.TestCase):
         self.script("apt-get", "exit 1")
         self.script("sudo", 'echo "$*" >>calls; [ $2 != tee ] || cat; [ $2 != test ]' if has_sudo else "exit 1")
 
-    def attempt(self, command: str = "tools/setup", status: int = 0) -> str:
-        """Returns the calls of the package managers, followed by the messages."""
+    def attempt(self, command: str = "tools/setup", status: int = 0, typed: str = "") -> str:
+        """Returns the calls of the package managers, followed by the messages. With `typed`, it has a terminal."""
+        stdin = subprocess.DEVNULL
+        if typed:
+            keyboard, stdin = os.openpty()
+            self.addCleanup(os.close, keyboard)
+            self.addCleanup(os.close, stdin)
+            os.write(keyboard, typed.encode())
         self.write("calls", "")
         variables = {"PATH": f"{self.root}/bin", "HOME": str(self.root), "TMPDIR": str(self.root)}
-        done = subprocess.run(["bash", "-ec", command], cwd=self.root, env=variables, input=b"", capture_output=True)
+        done = subprocess.run(["bash", "-ec", command], cwd=self.root, env=variables, stdin=stdin, capture_output=True)
         self.assertEqual(done.returncode, status, done.stderr)
         return (self.root / "calls").read_text() + done.stderr.decode()
 
@@ -87,3 +95,23 @@ class Setup(unittest.TestCase):
         self.apt({"libnew": "9", "nginx-light": "1"})
         calls = self.attempt("tools/setup --tests; . tools/environment.sh; tidy-14")
         self.assertRegex(calls, r"policy-rc.d\n.* nginx-light\n.* nginx disable\n.*rm .*policy-rc.d\nconda tools=14\n")
+
+    def evaluate(self, flags: str = "", typed: str = "") -> str:
+        """Runs the evaluation command on a host with sudo. It ends at the build, which fails."""
+        self.apt({"libnew": "9", "nginx-light": "1"})
+        self.write("tools/build", "#!/bin/bash\necho built >>calls; exit 1\n")
+        command = f"PYTHONPATH='{ROOT}/tools' '{sys.executable}' -B '{ROOT}/tools/benchmarks/public.py'"
+        return self.attempt(f"rm -rf build .cache; {command} --engines one two {flags}", 1, typed)
+
+    def test_the_evaluation_installs_system_packages_only_after_a_yes_and_only_for_the_build(self) -> None:
+        self.assertRegex(self.evaluate(typed="y\n"), "recommends libnew\nbuilt\n.*system packages.*: libnew\n")
+        for typed in ("", "\n", "n\n", "why\n", "\x04"):
+            calls = self.evaluate(typed=typed)
+            self.assertNotIn("apt-get", calls)
+            self.assertRegex(calls, "conda cmake.*\nbuilt\n")
+
+    def test_a_dry_run_of_the_evaluation_installs_nothing(self) -> None:
+        self.assertRegex(self.evaluate("--dry-run", "y\n"), "^tools/setup: missing or too old: libnew\n.*GV_BIN")
+        self.assertFalse((self.root / ".cache").exists())
+        self.script("pkg-config", "echo 8.1")
+        self.assertRegex(self.evaluate("--dry-run"), "^built\n")

@@ -60,7 +60,7 @@ def write_report(store: Store, options: argparse.Namespace) -> None:
 
 def measure(options: argparse.Namespace, store: Store) -> None:
     if options.engines or not options.dry_run:
-        build("grapevine")
+        build("grapevine", setup="--check" if options.dry_run else "--ask")
     bench, left_out = plan.make_bench(options, store)
     kept = {point for point, result in store.results.items() if not is_repeated(result, options.again)}
     points = [point for point in plan.points_of(options, bench) if point not in kept]

@@ -13,7 +13,7 @@ from launcher.cluster import start_node
 from launcher.loopback import free_port, url_of
 from launcher.process import Processes, wait_for
 from lib import load_tool_setup
-from lib.public import contenders
+from lib.public import contenders, traces
 from lib.public.fleet import Fleet
 from lib.public.job import Command, Job, Request, Tool
 from lib.public.scale import Scale
@@ -145,6 +145,13 @@ class Runs(WithEngines):
         self.assertIn("shared-prefix at 6 requests/s", printed)
         self.assertIn("6 points take about 16 min", printed)
         self.assertEqual((self.workload.jobs, self.results.exists()), ([], False))
+
+    def test_a_dry_run_plans_the_public_traces_without_downloading_them_or_a_tool(self) -> None:
+        self.enterContext(mock.patch.multiple(traces, TOOLAGENT=self.folder / "a", AGENTS=self.folder / "b"))
+        with mock.patch.object(traces, "download") as download, mock.patch.object(load_tool_setup, "install") as tool:
+            printed = self.public("--engines", *self.engines("--speed", 0), "--download", "--dry-run", "--shrink", 4)
+        self.assertRegex(printed, "mooncake at .*\n  agentx at ")
+        self.assertEqual((download.call_count, tool.call_count), (0, 0))
 
     def test_an_unfit_fleet_is_refused_with_what_to_do(self) -> None:
         good, short = self.engines("--speed", 0), self.engines("--speed", 0, "--context-tokens", 4096)

@@ -29,10 +29,14 @@ class BenchmarkError(Exception):
     """A figure could not be measured."""
 
 
-def build(*targets: str) -> None:
-    """Build the release preset, unless GV_BIN names the programs."""
+def build(*targets: str, setup: str = "--tests") -> None:
+    """Build the release preset, unless GV_BIN names the programs. `setup` is the mode of tools/setup."""
     if targets and "GV_BIN" not in os.environ:
-        subprocess.run(["tools/setup", "--tests"], check=True, stdout=sys.stderr)
+        if subprocess.run(["tools/setup", setup], check=False, stdout=sys.stderr).returncode != 0:
+            raise BenchmarkError(
+                "cannot build Grapevine. Install what is missing, for example with `tools/setup --ask`, "
+                "or set GV_BIN to a folder with the binaries."
+            )
         subprocess.run(["tools/build", "release", *targets], check=True, stdout=sys.stderr)
         os.environ["GV_BIN"] = str(BIN)
 

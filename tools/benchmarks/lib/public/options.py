@@ -70,7 +70,7 @@ def _add_results(add: Callable[..., object]) -> None:
     add("--combine", nargs="+", type=Path, default=[], metavar="DIR", help="first takes over the points of these")
     add("--ttft-limit", type=_positive, default=5.0, metavar="SECONDS", help="(default: %(default)g)")
     add("--percentile", type=_positive, default=90.0, metavar="P", help="of the TTFT (default: %(default)g)")
-    add("--dry-run", action="store_true", help="checks the engines, prints the plan and its duration, and ends")
+    add("--dry-run", action="store_true", help="checks the engines, prints the plan and duration; installs nothing")
     add("--docs", action="store_true", help="also writes the figures and a chart into the manual")
     add("--report", action="store_true", help="measures nothing, and also prints the figures of every load")
 

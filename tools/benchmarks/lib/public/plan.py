@@ -29,17 +29,26 @@ def _fleet(options: argparse.Namespace) -> Fleet:
     return Fleet(urls, key)
 
 
-def _traces(options: argparse.Namespace, names: list[str]) -> dict[str, Path]:
-    found = {}
-    if "mooncake" in names:
-        toolagent = traces.DOWNLOADS / "toolagent_trace.jsonl"
-        is_fetched = options.download and not options.trace
-        found["mooncake"] = traces.download(traces.TOOLAGENT_URL, toolagent) if is_fetched else options.trace
-        found["mooncake"] = found["mooncake"] or traces.SAMPLE
+def _traces(options: argparse.Namespace, names: list[str]) -> tuple[dict[str, Path], set[str]]:
+    """Also returns the workloads whose traces cannot be checked, since a dry run does not download them."""
+    given = {"mooncake": options.trace, "agentx": options.agents}
+    found, unchecked = {}, set()
+    for name in given.keys() & names:
+        if given[name]:
+            found[name] = given[name]
+        elif options.download:
+            found[name] = traces.TOOLAGENT if name == "mooncake" else traces.AGENTS
+            if options.dry_run:
+                unchecked |= set() if found[name].exists() else {name}
+            elif name == "mooncake":
+                traces.download(traces.TOOLAGENT_URL, found[name])
+            else:
+                traces.download_agents()
+        elif name == "mooncake":
+            found[name] = traces.SAMPLE
+    if "mooncake" in found.keys() - unchecked:
         traces.read_mooncake(found["mooncake"])
-    if "agentx" in names and (options.agents or options.download):
-        found["agentx"] = options.agents or traces.download_agents()
-    return found
+    return found, unchecked
 
 
 def _why_not(name: str, scale: Scale, trace: Path | None) -> str:
@@ -73,8 +82,10 @@ def make_bench(options: argparse.Namespace, store: Store) -> tuple[Bench, dict[s
     else:
         model, scales, tokenizer = "", mockers.SCALES, mockers.TOKENIZER
         engines = f"{mockers.ENGINES} simulated engines (Dynamo {dynamo.version()} mockers)"
-    files = _traces(options, names)
-    left_out = {name: why for name in names if (why := _why_not(name, scales[name], files.get(name)))}
+    files, unchecked = _traces(options, names)
+    # Only agentx needs its trace to tell whether it fits.
+    checked = [name for name in names if name != "agentx" or name not in unchecked]
+    left_out = {name: why for name in checked if (why := _why_not(name, scales[name], files.get(name)))}
     if left_out and (options.workloads or len(left_out) == len(names)):
         raise BenchmarkError("; ".join(f"cannot run {name}, since {why}" for name, why in left_out.items()))
     settings = {}

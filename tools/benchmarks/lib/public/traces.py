@@ -18,6 +18,7 @@ Json = dict[str, Any]
 
 SAMPLE = Path("tools/replay/sample/conversation.jsonl")
 DOWNLOADS = HOME / "traces"
+TOOLAGENT, AGENTS = DOWNLOADS / "toolagent_trace.jsonl", DOWNLOADS / "kv-cache-tester"
 TOOLAGENT_URL = (
     "https://raw.githubusercontent.com/kvcache-ai/Mooncake/036835952854e68e74628c9c1e4c268a14007c59"
     "/FAST25-release/traces/toolagent_trace.jsonl"
@@ -50,7 +51,7 @@ def download(url: str, file: Path) -> Path:
     return file
 
 
-def download_agents(url: str = AGENTS_URL, folder: Path = DOWNLOADS / "kv-cache-tester") -> Path:
+def download_agents(url: str = AGENTS_URL, folder: Path = AGENTS) -> Path:
     for number in range(1, AGENT_FILES + 1):
         download(f"{url}/trace_{number:04}.json", folder / f"trace_{number:04}.json")
     return folder
