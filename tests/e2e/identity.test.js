@@ -191,7 +191,8 @@ const inSplit = (make) => (turn) => { const [path, body, headers] = make(turn); 
 
 test('a session that is compacted under its header keeps its id and its side of a split', async (t) => {
   const { play } = await start(t, SPLIT);
-  const names = ['x-claude-code-session-id', 'x-session-id', 'session-id', 'session_id', 'x-smg-routing-key'];
+  const names = ['x-claude-code-session-id', 'x-session-id', 'session-id', 'session_id', 'x-session-affinity', 'x-litellm-session-id',
+    'x-smg-routing-key'];
   const results = await play(Object.keys(BODIES).flatMap((path) => names.map((name) =>
     inSplit(withHeaders(agent(path, 'summaryWithHeader', path + name), { [name]: path + name })))));
   expectOwnIds(results);

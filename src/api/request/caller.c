@@ -29,7 +29,9 @@ struct gv_slice gv_caller_session(const struct gv_head *head)
                                             GV_SLICE("x-claude-code-session-id"),
                                             GV_SLICE("x-session-id"),
                                             GV_SLICE("session-id"),
-                                            GV_SLICE("session_id")};
+                                            GV_SLICE("session_id"),
+                                            GV_SLICE("x-session-affinity"),
+                                            GV_SLICE("x-litellm-session-id")};
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         /* Most requests have none of these, so the call is saved where possible. */
         if (head->name_lengths != 0 &&
