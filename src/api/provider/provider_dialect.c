@@ -41,7 +41,8 @@ enum gv_err gv_provider_kinds_append(struct gv_buf *out)
     enum gv_err err = GV_OK;
     for (const struct gv_provider_rule *rule = NULL;
          err == GV_OK && (rule = next_with_kind(rule)) != NULL;) {
-        if (rule == find_first_of_kind(rule->kind)) {
+        if (rule == find_first_of_kind(rule->kind) &&
+            strcmp(rule->kind, GV_PROVIDER_KIND_OTHER) != 0) {
             err = gv_buf_append_format(out, "%s, ", rule->kind);
         }
     }
@@ -62,6 +63,21 @@ const char *gv_provider_kind_of_host(const char *host)
     return NULL;
 }
 
+/* Does the name begin as `pattern` says? provider_rules.h explains the '+'. */
+static bool model_matches(const char *model, const char *pattern)
+{
+    size_t len = strlen(pattern);
+    if (len < 2 || pattern[len - 1] != '+') {
+        return strncmp(model, pattern, len) == 0;
+    }
+    size_t at = len - 2;
+    if (strncmp(model, pattern, at) != 0) {
+        return false;
+    }
+    size_t digit_count = strspn(model + at, "0123456789");
+    return digit_count > 1 || (digit_count == 1 && model[at] >= pattern[at]);
+}
+
 const char *gv_provider_kind_of_model(const struct gv_provider_dialect *dialect, const char *model)
 {
     if (dialect->is_peer || dialect->kind != NULL) {
@@ -69,7 +85,7 @@ const char *gv_provider_kind_of_model(const struct gv_provider_dialect *dialect,
     }
     for (const struct gv_provider_rule *rule = NULL;
          (rule = gv_provider_rules_next(rule, GV_PROVIDER_RULE_MODEL)) != NULL;) {
-        if (gv_slice_starts_with(gv_slice_text(model), rule->subject)) {
+        if (model_matches(model, rule->subject)) {
             return rule->kind;
         }
     }
@@ -141,8 +157,7 @@ bool gv_provider_dialect_rejects(const struct gv_provider_dialect *dialect, cons
     struct gv_slice value;
     for (const struct gv_provider_rule *rule = NULL;
          (rule = gv_provider_rules_next(rule, GV_PROVIDER_RULE_REJECTS)) != NULL;) {
-        if (gv_provider_rule_holds(rule, dialect, model) &&
-            gv_slice_starts_with(gv_slice_text(model), rule->value) &&
+        if (gv_provider_rule_holds(rule, dialect, model) && model_matches(model, rule->value) &&
             !is_edited(dialect, rule->subject) && gv_field_path_find(body, rule->subject, &value)) {
             return true;
         }

@@ -1,8 +1,8 @@
 /*
  * provider_rules.c - what differs between providers; provider_rules.h explains the rows.
  *
- * Each row names the documentation, SDK or public report that it follows. Of the rows for paths,
- * and of those for errors, the first that matches decides.
+ * Each row names the documentation, SDK or public report that it follows. Of the rows for models,
+ * for paths and for errors, the first that matches decides.
  */
 #include "api/provider/provider_rules.h"
 
@@ -38,10 +38,10 @@
 static const struct gv_provider_rule rules[] = {
     /* ---- OpenAI, also at Azure ---- */
     HOST("openai", "api.openai.com", OPENAI_SDK "_data_residency.py"),
-    MODEL("openai", "gpt-5", GITHUB "griptape-ai/ComfyUI-Griptape/issues/312"),
-    MODEL("openai", "o1", GITHUB "softwaremill/sttp-ai/issues/490"),
-    MODEL("openai", "o3", GITHUB "softwaremill/sttp-ai/issues/490"),
-    MODEL("openai", "o4", OPENAI_CHAT),
+    /* This is Azure's name for GPT-3.5, and no later generation. */
+    MODEL(GV_PROVIDER_KIND_OTHER, "gpt-35", GITHUB "openai/tiktoken/blob/main/tiktoken/model.py"),
+    MODEL("openai", "gpt-5+", GITHUB "griptape-ai/ComfyUI-Griptape/issues/312"),
+    MODEL("openai", "o1+", GITHUB "softwaremill/sttp-ai/issues/490"),
     RENAME("openai", CHAT, "max_tokens", "max_completion_tokens", OPENAI_CHAT),
     /* These tune the sampling of our own model. Fields that constrain the answer, such as
      * "structured_outputs", go out, so that the request is rejected and returns to the engines. */
@@ -83,7 +83,7 @@ static const struct gv_provider_rule rules[] = {
 
     /* ---- Gemini ---- */
     MODEL("gemini", "gemini-", GITHUB "Chevey339/kelivo/issues/639"),
-    REJECTS("gemini", "gemini-3", "messages[].tool_calls[]", GITHUB "Chevey339/kelivo/issues/639"),
+    REJECTS("gemini", "gemini-3+", "messages[].tool_calls[]", GITHUB "Chevey339/kelivo/issues/639"),
     ERROR(400, REFUSED, "message", "API key not valid", GITHUB "continuedev/continue/issues/10290"),
     ERROR(400, REFUSED, "message", "API Key not found",
           GITHUB "google-gemini/gemini-cli/issues/25198"),

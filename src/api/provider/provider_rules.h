@@ -8,7 +8,8 @@
 #include "grapevine/api/provider_dialect.h"
 #include "grapevine/api/provider_error.h"
 
-/* A "field" is a path as in field_path.h. */
+/* A "field" is a path as in field_path.h. The beginning of a model's name may end with a digit
+ * and '+', which stands for that generation and all later ones: "gpt-5+" also covers "gpt-10". */
 enum gv_provider_rule_type {
     GV_PROVIDER_RULE_HOST = 0, /* a provider at or below the host `subject` is of this kind */
     GV_PROVIDER_RULE_MODEL,    /* elsewhere, a model whose name begins with `subject` is */

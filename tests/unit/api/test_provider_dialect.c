@@ -181,6 +181,8 @@ static void a_history_is_known_as_rejected_however_it_is_written(void)
         {"claude-x", "{'messages':[{'content':'a'},{'content':[{'type':'thinking'}]}]}", true},
         {"claude-x", "{'messages':[{'content':[{'input':{'type':'thinking'}}]}]}", false},
         {"gemini-3-pro", "{'messages':[{'tool_calls':[{}]}]}", true},
+        {"gemini-4-pro", "{'messages':[{'tool_calls':[{}]}]}", true},
+        {"gpt-6", "{'input':[{'type':'reasoning','content':[{}]}]}", true},
         {"gemini-2.5-pro", "{'messages':[{'tool_calls':[{}]}]}", false},
         {"accounts/fireworks/m", "{'messages':[{'reasoning':null},{'reasoning':'a'}]}", true},
         {"accounts/fireworks/m", "{'reasoning':'a','messages':[{'content':'reasoning'}]}", false},
@@ -199,7 +201,28 @@ static void a_history_is_known_as_rejected_however_it_is_written(void)
     }
 }
 
-GV_SUITE("api/provider_dialect", GV_CASE(every_rule_has_a_source_and_a_known_kind),
+static void later_generations_of_a_model_keep_its_rules(void)
+{
+    static const char *const endings[] = {"", ".1", "-mini", "o", ".2-codex"};
+    static const char *const others[] = {
+        "gpt-35-turbo", "gpt-oss-120b", "gpt-", "gpt", "o", "olmo-3", ""};
+    char model[32];
+    for (int generation = 1; generation <= 12; generation++) {
+        for (size_t i = 0; i < sizeof endings / sizeof endings[0]; i++) {
+            (void)snprintf(model, sizeof model, "gpt-%d%s", generation, endings[i]);
+            const char *kind = generation >= 5 ? "openai" : "other";
+            CU_ASSERT_STRING_EQUAL(gv_provider_kind_of_model(&unknown, model), kind);
+            (void)snprintf(model, sizeof model, "o%d%s", generation, endings[i]);
+            CU_ASSERT_STRING_EQUAL(gv_provider_kind_of_model(&unknown, model), "openai");
+        }
+    }
+    for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
+        CU_ASSERT_STRING_EQUAL(gv_provider_kind_of_model(&unknown, others[i]), "other");
+    }
+}
+
+GV_SUITE("api/provider_dialect", GV_CASE(later_generations_of_a_model_keep_its_rules),
+         GV_CASE(every_rule_has_a_source_and_a_known_kind),
          GV_CASE(any_base_url_of_a_provider_serves_all_its_apis),
          GV_CASE(a_chat_for_openai_has_its_names_and_tells_what_it_lost),
          GV_CASE(the_edits_of_an_operator_reach_into_arrays_and_win_over_the_table),
