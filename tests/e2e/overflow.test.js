@@ -46,7 +46,9 @@ const CHANGES = [
 
 // The fallback of the model "own" is "cloud": a provider's, or with `isOwn` an engine's. `cloud.answer` can be replaced.
 async function startOverflowing(t, { flags = [], isOwn = false, limitSecs = 0.1, remote = 'cloud' } = {}) {
-  const startOwn = () => startOwnEngine(t, 'own', ({ body }, response) => {
+  let stopEngine;
+  const lifetime = { after: (stop) => { stopEngine = stop; t.after(stop); } };
+  const startOwn = () => startOwnEngine(lifetime, 'own', ({ body }, response) => {
     if (body.includes('poison')) sendJson(response, 500, {});
     else if (body.includes(OF_OPENAI)) sendJson(response, 400, { error: { message: 'Encrypted content is not supported.', param: 'input', code: 400 } });
     else if (body.includes('costly')) sendJson(response, 200, { model: 'own', usage: { prompt_tokens: 2, completion_tokens: 2000000 } });
@@ -103,7 +105,7 @@ async function startOverflowing(t, { flags = [], isOwn = false, limitSecs = 0.1,
     await fetch(`${nodes[0].url}/workers/${id}`, { method: 'DELETE' });
     await everyNode('the old engine is gone', async (node) => (await workersOf(node)).length === 1);
   };
-  return { replaceEngine, nodes, cloud, everyNode, awaitLoad, awaitWaiting, expect, turn, sendBlocker, overload };
+  return { stopEngine: () => stopEngine(), replaceEngine, nodes, cloud, everyNode, awaitLoad, awaitWaiting, expect, turn, sendBlocker, overload };
 }
 
 describe('overflow', { concurrency: 2 }, () => {
@@ -331,6 +333,22 @@ describe('overflow', { concurrency: 2 }, () => {
       const answer = turn(rejected);
       assert.equal(await Promise.race([answer, awaitWaiting(1).then(() => expect(rejected, 'own', 'rejected', true)).then(end)]), undefined);
       assert.deepEqual([await answer, cloud.count], ['own', 1]);
+    });
+
+    test(`responds 503 while the engine is down to a history that ${remote} is known to reject`, async (t) => {
+      const { nodes, cloud, turn, stopEngine, everyNode } = await startOverflowing(t, { remote, flags: ['--health-check-interval-secs', '0.2'] });
+      const expectStatus = (statuses) => Promise.all(nodes.map(async (node, i) => {
+        const response = await send(node, rejected.path, { ...bodyOf(rejected), stream: i === 1 });
+        assert.ok(statuses.includes(response.status) && cloud.count === 0, `${response.status} ${await response.text()}`);
+      }));
+      stopEngine();
+      await expectStatus([502, 503]); // Until the nodes have noticed, they try to connect.
+      await everyNode('the engine is down', async (node) => !(await workersOf(node))[0].is_healthy);
+      await expectStatus([503]);
+      await fetch(`${nodes[0].url}/workers/${(await workersOf(nodes[0]))[0].id}`, { method: 'DELETE' });
+      await everyNode('the engine is gone', async (node) => (await workersOf(node)).length === 0);
+      await expectStatus([503]);
+      assert.equal(await turn({ ...accepted, turns: [...accepted.turns] }), 'cloud');
     });
   }
 

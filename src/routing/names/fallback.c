@@ -265,12 +265,14 @@ static bool returns_anyway(const struct gv_fallback_request *request)
 }
 
 /* The first other option that can take the request; the current option if none can. A provider that
- * will probably reject it is the last resort. */
+ * has rejected an earlier turn is the last resort. One that is known to reject this history is left
+ * out, since its 400 would end an agent's session, while a 503 is retried. */
 static uint32_t find_other(const struct gv_fallback_request *request)
 {
     uint32_t resort = request->current.option;
     for (uint32_t i = 0; i < request->count; i++) {
-        if (i == request->current.option || find_obstacle(request, i, false) != GV_FALLBACK_NONE) {
+        if (i == request->current.option || request->options[i].rejects_history ||
+            find_obstacle(request, i, false) != GV_FALLBACK_NONE) {
             continue;
         }
         if (!rejects(request, i)) {
