@@ -183,8 +183,7 @@ static const char *find_provided(const struct gv_providers *providers, struct gv
     return found;
 }
 
-/* What in the name is more likely a slip than a part of it, or NULL. */
-static const char *find_oddity(struct gv_slice model)
+const char *gv_lenient_find_oddity(struct gv_slice model)
 {
     static const char *const oddities[][2] = {{" ", "space"},
                                               {";", "semicolon"},
@@ -214,7 +213,7 @@ bool gv_lenient_warn_of_model(struct gv_loading *loading, const char *flag, stru
                          flag, (int)model.len, (const char *)model.data, provided);
         return true;
     }
-    const char *oddity = provided == NULL ? find_oddity(model) : NULL;
+    const char *oddity = provided == NULL ? gv_lenient_find_oddity(model) : NULL;
     if (oddity != NULL) {
         gv_config_notice(loading,
                          "WARNING: %s: '%.*s' is taken as one model, with its %s; if that is not "

@@ -35,6 +35,9 @@ void gv_lenient_check(struct gv_loading *loading,
                       const struct gv_lenient_list lists[GV_LENIENT_LISTS_MAX],
                       gv_lenient_check_fn check, void *owner);
 
+/** What in the name is more likely a slip than a part of it, or NULL. */
+const char *gv_lenient_find_oddity(struct gv_slice model);
+
 /**
  * Warn if a rule or list of `flag` names a model that is probably several, or another one in other
  * letters. Which models the engines serve is not known yet. Returns whether it has warned.

@@ -6,6 +6,7 @@
 #include "grapevine/config/limit_rules.h"
 #include "grapevine/routing/workers/worker.h"
 #include <stdlib.h>
+#include <strings.h>
 
 /* A row of config->allowlists. The texts follow the rows in the same allocation. */
 struct gv_tenant_allowlist {
@@ -151,24 +152,68 @@ static size_t join_rows(struct gv_tenant_allowlist *rows, size_t count, uint8_t 
 
 /* ---- lists that are valid, but hardly what was meant ---- */
 
-/* Has the list an item `name`=VALUE, whose value is not that name again? */
-static bool defines(const struct gv_config_list *list, struct gv_slice name)
+/* The names that a list of NAME=VALUE defines. They are sorted, since every model of every tenant
+ * is looked up. */
+struct defined_names {
+    struct gv_slice *names; /* owned; the texts are borrowed */
+    size_t count;
+};
+
+static int by_name_nocase(const void *left, const void *right)
 {
+    const struct gv_slice *a = left;
+    const struct gv_slice *b = right;
+    return a->len != b->len ? (a->len > b->len) - (a->len < b->len)
+                            : strncasecmp((const char *)a->data, (const char *)b->data, a->len);
+}
+
+/* This refines by_name_nocase(), so one array can be searched in both ways. */
+static int by_name(const void *left, const void *right)
+{
+    const struct gv_slice *a = left;
+    const struct gv_slice *b = right;
+    int order = by_name_nocase(a, b);
+    return order != 0 ? order : memcmp(a->data, b->data, a->len);
+}
+
+/* An item whose value is its own name defines nothing. */
+static struct defined_names sort_names(struct gv_loading *loading,
+                                       const struct gv_config_list *list)
+{
+    struct defined_names defined = {
+        .names = gv_mem_new(GV_MEM_GENERAL, (list->count + 1) * sizeof *defined.names)};
+    if (defined.names == NULL) {
+        gv_config_error(loading, "out of memory");
+        return defined;
+    }
     for (size_t i = 0; i < list->count; i++) {
         const char *item = list->items[i];
-        if (strncmp(item, (const char *)name.data, name.len) == 0 && item[name.len] == '=') {
-            return !gv_slice_is(name, item + name.len + 1);
+        struct gv_slice name = gv_slice_of(item, strcspn(item, "="));
+        if (item[name.len] == '=' && !gv_slice_is(name, item + name.len + 1)) {
+            defined.names[defined.count++] = name;
         }
     }
-    return false;
+    qsort(defined.names, defined.count, sizeof *defined.names, by_name);
+    return defined;
+}
+
+static bool defines(const struct defined_names *defined, struct gv_slice name,
+                    int (*compare)(const void *, const void *))
+{
+    return defined->count > 0 &&
+           bsearch(&name, defined->names, defined->count, sizeof name, compare) != NULL;
 }
 
 /* Returns whether there was something to warn of. */
-static bool review_spelling(struct gv_loading *loading, const struct gv_tenant_allowlist *row)
+static bool review_spelling(struct gv_loading *loading, const struct gv_tenant_allowlist *row,
+                            const struct defined_names *provided)
 {
     struct gv_slice name;
     for (struct gv_slice rest = row->list.patterns; next_pattern(&rest, &name);) {
-        if (gv_lenient_warn_of_model(loading, "--tenant-models", name)) {
+        bool is_suspect = defines(provided, name, by_name_nocase)
+                              ? !defines(provided, name, by_name)
+                              : gv_lenient_find_oddity(name) != NULL;
+        if (is_suspect && gv_lenient_warn_of_model(loading, "--tenant-models", name)) {
             return true;
         }
     }
@@ -176,17 +221,17 @@ static bool review_spelling(struct gv_loading *loading, const struct gv_tenant_a
 }
 
 /* Returns whether there was something to warn of. */
-static bool review_row(struct gv_loading *loading, const struct gv_tenant_allowlist *row)
+static bool review_row(struct gv_loading *loading, const struct gv_tenant_allowlist *row,
+                       const struct defined_names *provided, const struct defined_names *aliases)
 {
-    const struct gv_config *config = loading->config;
     bool has_only_providers = row->list.patterns.len > 0;
     struct gv_slice name;
     for (struct gv_slice rest = row->list.patterns; next_pattern(&rest, &name);) {
-        bool is_provided = defines(&config->provider_models, name);
+        bool is_provided = defines(provided, name, by_name);
         const char *fault = NULL;
         if (is_provided && !row->list.is_own) {
             fault = "a provider's model, which the default list gives to nobody; name each tenant";
-        } else if (defines(&config->model_aliases, name)) {
+        } else if (defines(aliases, name, by_name)) {
             fault = "an alias; name the model that it leads to";
         }
         if (fault != NULL) {
@@ -209,14 +254,18 @@ static bool review_row(struct gv_loading *loading, const struct gv_tenant_allowl
 static void review(struct gv_loading *loading)
 {
     const struct gv_config *config = loading->config;
+    struct defined_names provided = sort_names(loading, &config->provider_models);
+    struct defined_names aliases = sort_names(loading, &config->model_aliases);
     bool has_warned = false;
     bool is_misspelt = false;
     bool restricts = false;
     for (size_t i = 0; i < config->allowlist_count; i++) {
-        is_misspelt = is_misspelt || review_spelling(loading, &config->allowlists[i]);
-        has_warned = has_warned || review_row(loading, &config->allowlists[i]);
+        is_misspelt = is_misspelt || review_spelling(loading, &config->allowlists[i], &provided);
+        has_warned = has_warned || review_row(loading, &config->allowlists[i], &provided, &aliases);
         restricts = restricts || config->allowlists[i].list.restricts_engines;
     }
+    gv_mem_free(GV_MEM_GENERAL, provided.names);
+    gv_mem_free(GV_MEM_GENERAL, aliases.names);
     if (config->tenant_api_keys.count == 0 && !config->trust_tenant_header) {
         gv_config_notice(loading, "WARNING: --tenant-models restricts nobody, since no caller is a "
                                   "tenant. Give each caller a key by --tenant-api-keys NAME:KEY");

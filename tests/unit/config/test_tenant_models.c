@@ -3,6 +3,7 @@
 
 #include "grapevine/config/tenant_models.h"
 #include "grapevine/routing/workers/providers.h"
+#include <time.h>
 
 #define LISTS    "--trust-tenant-header", "--tenant-models"
 #define PROVIDER "--provider", "p=http://127.0.0.1:1/v1", "--provider-model", "cloud=p:x"
@@ -93,7 +94,40 @@ static void a_provider_has_one_limit_for_each_window(void)
     }
 }
 
-GV_SUITE("config/tenant_models", GV_CASE(a_tenant_has_its_own_list_or_else_the_default),
+/* The least CPU time of three loads. Only the last tenant's list names an alias. */
+static clock_t time_to_load(int tenant_count, int alias_count)
+{
+    FILE *file = fopen(write_file("trust_tenant_header: true\nmodel_alias:\n"), "a");
+    CU_ASSERT_FATAL(file != NULL);
+    for (int i = alias_count; i-- > 0;) {
+        (void)fprintf(file, "- model-a%03d=m\n", i);
+    }
+    (void)fprintf(file, "tenant_models:\n- the-last=model-a%03d", alias_count / 3);
+    for (int tenant = 0; tenant < tenant_count; tenant++) {
+        (void)fprintf(file, "\n- t%d=m", tenant);
+        for (int i = 1; i < 100; i++) {
+            (void)fprintf(file, ",model-%04d", tenant + i);
+        }
+    }
+    (void)fclose(file);
+    clock_t least = 0;
+    for (int i = 0; i < 3; i++) {
+        clock_t began = clock();
+        starts_with_message(FLAGS("--config", path), "is an alias");
+        clock_t spent = clock() - began;
+        least = i == 0 || spent < least ? spent : least;
+    }
+    (void)unlink(path);
+    return least;
+}
+
+static void the_costs_of_lists_and_aliases_add_up_and_do_not_multiply(void)
+{
+    CU_ASSERT(time_to_load(500, 1000) < 4 * (time_to_load(500, 1) + time_to_load(0, 1000)));
+}
+
+GV_SUITE("config/tenant_models", GV_CASE(the_costs_of_lists_and_aliases_add_up_and_do_not_multiply),
+         GV_CASE(a_tenant_has_its_own_list_or_else_the_default),
          GV_CASE(only_the_whole_name_in_its_own_list_lets_a_tenant_leave),
          GV_CASE(a_list_that_is_hardly_meant_gets_a_message), GV_CASE(a_malformed_list_is_refused),
          GV_CASE(a_provider_has_one_limit_for_each_window))
