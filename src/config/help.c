@@ -400,6 +400,10 @@ void gv_config_print_markdown(struct gv_buf *out)
         "Blanks and quotes around a variable's value are ignored, but quotes around a key are "
         "refused. A variable\n"
         "whose name is nearly that of an option gets a warning.\n\n"
+        "In the options below, a file's path may begin with `~/`, and contain `$NAME` or "
+        "`${NAME}` for an environment variable.\n"
+        "It is taken literally, with a warning, if the variable is not set or a file of that very "
+        "name exists.\n\n"
         "`GRAPEVINE_CONFIG` names the file, as `--config` does. "
         "`GRAPEVINE_DNS_SERVERS=host:port,...` replaces the\n"
         "name servers of resolv.conf.\n");

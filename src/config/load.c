@@ -293,17 +293,6 @@ static void read_flags(struct gv_loading *loading, const struct command_line *li
 
 /* ---- environment ---- */
 
-const char *gv_config_variable(char **environment, const char *name)
-{
-    size_t len = strlen(name);
-    for (char **at = environment; at != NULL && *at != NULL; at++) {
-        if (strncmp(*at, name, len) == 0 && (*at)[len] == '=') {
-            return *at + len + 1;
-        }
-    }
-    return NULL;
-}
-
 /* SMG and vllm-router protect themselves by these variables. Somebody who replaces one of them must
  * not get an open node without a word. */
 static void read_foreign_variables(struct gv_loading *loading, char **environment)

@@ -2,6 +2,7 @@
  * value.c - converts the value of an option from text to its field in struct gv_config.
  */
 #include "config/config_internal.h"
+#include "config/file_path.h"
 #include "config/words.h"
 #include "grapevine/base/addr.h"
 #include "grapevine/base/assert.h"
@@ -284,6 +285,16 @@ void gv_config_add_text(struct gv_loading *loading, struct gv_config_list *list,
     list->items[list->count++] = copy;
 }
 
+static void add_word(struct gv_loading *loading, const struct gv_option *option,
+                     struct gv_slice word, const char *named)
+{
+    char path[PATH_MAX];
+    if (gv_file_path_expand(loading, option, word, named, path)) {
+        word = gv_slice_text(path);
+    }
+    gv_config_add_text(loading, field_of(loading->config, option), word, named);
+}
+
 /* Add the values of a list that is separated by commas, spaces or line ends. */
 static void add_words(struct gv_loading *loading, const struct gv_option *option, const char *value,
                       const char *named)
@@ -292,7 +303,7 @@ static void add_words(struct gv_loading *loading, const struct gv_option *option
     while (*value != '\0') {
         struct gv_slice word = gv_words_take(option, &value);
         if (word.len > 0) {
-            gv_config_add_text(loading, list, word, named);
+            add_word(loading, option, word, named);
         }
     }
     if (list->count == 0) {
@@ -388,7 +399,7 @@ void gv_config_add_item(struct gv_loading *loading, const struct gv_option *opti
     } else if (option->type == GV_OPTION_KEYS) {
         gv_config_add_key(loading, option, value, named);
     } else {
-        gv_config_add_text(loading, field_of(loading->config, option), gv_slice_text(value), named);
+        add_word(loading, option, gv_slice_text(value), named);
     }
 }
 
@@ -414,6 +425,11 @@ static void set_value(struct gv_loading *loading, const struct gv_option *option
 {
     if (origin != GV_ORIGIN_DEFAULT && gv_config_reject_blank(loading, option, value, named)) {
         return;
+    }
+    char path[PATH_MAX];
+    if (option->type != GV_OPTION_LIST &&
+        gv_file_path_expand(loading, option, gv_slice_text(value), named, path)) {
+        value = path;
     }
     if (option->type != GV_OPTION_KEY_FILE) {
         gv_config_begin_list(loading, option, origin);

@@ -92,7 +92,7 @@ struct gv_option {
     const char *brief; /* half a line for -h, which shows the essential options; NULL: none */
     enum gv_reload_part reload;
     enum gv_option_scope scope; /* whether `vinectl diff` lets nodes differ */
-    bool has_paths;             /* LIST: its items name files, so they may have blanks */
+    bool has_paths;             /* TEXT, LIST: it names files; see src/config/file_path.h */
     bool is_ordered;            /* LIST: the order of its items has a meaning */
     bool is_policy;             /* TEXT: the name of a routing policy */
     bool zero_means_most;       /* SECONDS: 0 is replaced by `most` */
