@@ -146,6 +146,7 @@ static json_t *stats_of(const struct mock_worker *worker)
         (json_int_t)worker->engine.sched.preemption_count, "aborts", (json_int_t)stats->aborts,
         "stored_requests", (json_int_t)stats->stored_requests, "rank_requests", ranks, "faults",
         faults, "last_request", last);
+    json_object_set_new(json, "hangs", json_integer((json_int_t)stats->hangs));
     if (worker->kv_events != NULL) {
         json_object_set_new(json, "kv_events_port",
                             json_integer(kv_events_port(worker->kv_events)));

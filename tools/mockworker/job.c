@@ -228,6 +228,12 @@ static void fail(struct job *job, uint16_t status)
 
 static void submit(struct job *job)
 {
+    const char *poison = job->worker->mock->options.hang_on;
+    if (poison != NULL && job->worker->stats.hangs == 0 &&
+        gv_slice_find(gv_buf_slice(&job->conn->body), gv_slice_text(poison)) != NULL) {
+        job->worker->stats.hangs += 1;
+        worker_set_speed(job->worker, 0);
+    }
     engine_submit(&job->worker->engine, &job->work, gv_clock_us());
     worker_wake(job->worker);
 }

@@ -122,6 +122,9 @@ static const struct flag flags[] = {
      "sglang, vllm: count chats, messages and responses as /tokenize does, not by their bytes, and "
      "answer with one sentence; --turns and --answer count so too",
      .on = &given.exact_tokens},
+    {"--hang-on TEXT",
+     "the first request with this text in its body freezes its engine, until /_mock/speed",
+     .text = &given.hang_on},
     {"--count-on",
      "completions and /generate go on with the three-digit number that ends their prompt, so an "
      "answer that is continued at another engine stays the same",

@@ -95,6 +95,7 @@ struct mock_fault {
 };
 
 struct mock_options {
+    const char *hang_on; /* the text of a request that freezes its engine; NULL: none */
     const char *host;
     uint16_t port; /* of the first worker; 0: the kernel chooses */
     uint32_t worker_count;
@@ -169,6 +170,7 @@ struct mock {
 };
 
 struct mock_stats {
+    uint64_t hangs;    /* by --hang-on */
     uint64_t requests; /* to serving endpoints */
     uint64_t finished;
     uint64_t aborted; /* by the client's disconnect or by /abort_request */
