@@ -22,12 +22,13 @@
 #include <time.h>
 #include <unistd.h>
 
-#define NS_PER_S   1000000000
-#define LOOK_US    2000 /* between two looks at the threads */
-#define SKIP_MS    20   /* a timer fires up to this much late */
-#define OFFSETS_FD 200  /* inherited: the shared `offsets` */
-#define JUMP_FD    201  /* inherited: an eventfd that is written after each jump */
-#define JUMP_EVENT UINT64_MAX
+#define NS_PER_S       1000000000
+#define LOOK_US        2000 /* between two looks at the threads */
+#define SKIP_MS        20   /* a timer fires up to this much late */
+#define COARSE_SKIP_MS 100  /* one tick of a node */
+#define OFFSETS_FD     200  /* inherited: the shared `offsets` */
+#define JUMP_FD        201  /* inherited: an eventfd that is written after each jump */
+#define JUMP_EVENT     UINT64_MAX
 
 static struct {
     _Atomic int64_t skipped_ms, error_ms;
@@ -140,7 +141,7 @@ static void add_to_variable(const char *name, const char *item)
     setenv(name, list, 1);
 }
 
-void gv_test_skip_idle_time(void)
+static void skip_idle_time(uint64_t step_ms)
 {
     pid_t test = getpid();
     /* The delays that tools/shake preloads would look like idle time, so none is skipped there. */
@@ -164,8 +165,18 @@ void gv_test_skip_idle_time(void)
     }
     for (; getppid() == test; usleep(LOOK_US)) {
         if (sleeps_with_children(test)) {
-            gv_test_skip_ms(SKIP_MS);
+            gv_test_skip_ms(step_ms);
         }
     }
     _exit(0);
+}
+
+void gv_test_skip_idle_time(void)
+{
+    skip_idle_time(SKIP_MS);
+}
+
+void gv_test_skip_idle_time_coarsely(void)
+{
+    skip_idle_time(COARSE_SKIP_MS);
 }

@@ -16,6 +16,10 @@
 #define GV_VIRTUAL_SUITE(...) GV_PREPARED_SUITE(gv_test_skip_idle_time, __VA_ARGS__)
 void gv_test_skip_idle_time(void);
 
+/* The same, five times as fast, for a suite to which only whole seconds matter. */
+#define GV_COARSE_VIRTUAL_SUITE(...) GV_PREPARED_SUITE(gv_test_skip_idle_time_coarsely, __VA_ARGS__)
+void gv_test_skip_idle_time_coarsely(void);
+
 /** Move the clocks forward, from any thread. In other suites, this affects the test program only.
  */
 void gv_test_skip_ms(uint64_t ms);
