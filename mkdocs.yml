@@ -86,6 +86,7 @@ nav:
       - Admission control: features/admission-control.md
       - Retries and circuit breakers: features/retries.md
       - Mid-stream failover: features/failover.md
+      - Request migration: features/migration.md
       - Outlier detection: features/outlier-detection.md
   - Performance:
       - Public workloads: performance/public-workloads.md

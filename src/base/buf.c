@@ -152,3 +152,11 @@ void gv_buf_reset(struct gv_buf *buf)
 {
     gv_buf_deinit(buf);
 }
+
+bool gv_buf_unshare(struct gv_buf *buf)
+{
+    struct gv_slice bytes = gv_buf_slice(buf);
+    gv_buf_init(buf, buf->kind, buf->max_bytes);
+    return bytes.len == 0 ||
+           (gv_buf_fit(buf, bytes.len) == GV_OK && gv_buf_append(buf, bytes) == GV_OK);
+}

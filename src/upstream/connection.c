@@ -554,6 +554,11 @@ void gv_connection_sent(struct gv_connection *connection)
     connection->sent = true;
 }
 
+bool gv_connection_is_delivered(const struct gv_connection *connection)
+{
+    return connection->sent && gv_stream_is_delivered(connection->stream);
+}
+
 void gv_connection_pause(struct gv_connection *connection)
 {
     if (connection->stream != NULL) {

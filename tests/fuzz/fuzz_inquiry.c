@@ -57,7 +57,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     if (transcript.limit == GV_CUT_NONE) {
         gv_inquiry_init(&inquiry, &continued, &transcript, &abilities, GV_RESUME_ALL);
-        GV_ASSERT(gv_inquiry_detach(&inquiry) == GV_OK);
         ask(&inquiry, rest, &body);
         gv_inquiry_deinit(&inquiry);
     }

@@ -129,8 +129,8 @@ static void chat_is_not_continued_by_an_engine_that_would_begin_anew(void)
     replace_engine(1, "openai", GV_POOL_REGULAR);
     gv_capture_open();
     gv_rig_start(&rig);
-    check_cut("", NULL, "no_worker");
-    engine_api = ENGINE_COMPLETIONS; /* which every kind continues */
+    check_cut("", NULL, "unsupported"); /* not "no_worker": a further engine would not help */
+    engine_api = ENGINE_COMPLETIONS;    /* which every kind continues */
     struct failure failure = {.after = 3};
     expect_failures(&failure, 1);
     struct gv_reply reply = ask(WORDS, "");

@@ -68,6 +68,9 @@ static inline void step(struct scenario *scenario, uint64_t after_ms, struct gv_
             append(scenario, "cancel %d; ", i);
         }
     }
+    if (effects.drop_standby) {
+        append(scenario, "drop standby; ");
+    }
     if (effects.readmit) {
         append(scenario, "readmit; ");
     }

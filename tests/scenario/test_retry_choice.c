@@ -179,9 +179,13 @@ static void throttling_worker_is_asked_again_within_the_longest_backoff(void)
 
 static void silent_engine_is_left_only_when_another_worker_is_eligible(void)
 {
-    const struct gv_retry_event no_other = {.kind = GV_RETRY_SILENT, .may_recover = true};
-    const struct gv_retry_event silent = {
-        .kind = GV_RETRY_SILENT, .has_another = true, .may_recover = true};
+    const struct gv_retry_event no_other = {
+        .kind = GV_RETRY_MOVE, .cause = GV_CAUSE_SILENT, .can_continue = true, .may_recover = true};
+    const struct gv_retry_event silent = {.kind = GV_RETRY_MOVE,
+                                          .cause = GV_CAUSE_SILENT,
+                                          .can_continue = true,
+                                          .has_another = true,
+                                          .may_recover = true};
     struct scenario scenario = sent(3, 1);
     step(&scenario, 100, no_other);
     EXPECT(scenario, "");
@@ -192,7 +196,6 @@ static void silent_engine_is_left_only_when_another_worker_is_eligible(void)
     picked(&scenario, 1);
     step(&scenario, 100, silent); /* the last attempt */
     body(&scenario, 0);
-    step(&scenario, 100, silent); /* the client has received a part of the response */
     end(&scenario, 0);
     EXPECT(scenario, "fail 0 silent; cancel 0; pick; fail 0 silent; cancel 0; pick; "
                      "relay 0; finish; end; ");
@@ -221,7 +224,7 @@ static void lost_worker_is_replaced_without_the_budget(void)
     const struct gv_retry_event losses[] = {
         {.kind = GV_RETRY_FAILED, .cause = GV_CAUSE_CONNECT},
         {.kind = GV_RETRY_FAILED, .cause = GV_CAUSE_CLOSED},
-        {.kind = GV_RETRY_SILENT},
+        {.kind = GV_RETRY_MOVE, .cause = GV_CAUSE_SILENT, .can_continue = true},
     };
     for (size_t i = 0; i < sizeof losses / sizeof losses[0]; i++) {
         struct scenario scenario = sent(3, 1);

@@ -176,7 +176,6 @@ static void worker_whose_output_is_held_is_left_only_while_attempts_remain(void)
         break_off(&scenario, 0);
         scenario.len = 0;
         held(&scenario, 1);
-        step(&scenario, 1, (struct gv_retry_event){.kind = GV_RETRY_SILENT, .has_another = true});
         move(&scenario, GV_CAUSE_DRAINED, false);
         move(&scenario, GV_CAUSE_TIMEOUT, true);
         held(&scenario, 1);

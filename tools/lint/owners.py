@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 PROXY = "src/proxy/"
 HEADER = PROXY + "request/request_internal.h"
 # These files set all members up, and free them.
-CONSTRUCTORS = (PROXY + "request/lifetime.c", PROXY + "request/request_internal.c")
+CONSTRUCTORS = tuple(f"{PROXY}request/{name}.c" for name in ("lifetime", "request_internal", "attempt"))
 ACCESS = {"gv_request": r"\brequest->", "gv_leg": r"(?:\bleg->|\brequest->legs\[[^]]*\]\.|answer_leg\(request\)->)"}
 # These members point to objects that have owners of their own.
 BORROWED = ("client", "proxy", "legs", "endpoint")

@@ -28,6 +28,7 @@ enum gv_cut_reason {
     GV_CUT_STORED,     /* the engine stores the response, and would store only a part */
     GV_CUT_SHUTDOWN,   /* this node is shutting down */
     GV_CUT_PROVIDER,   /* the answer was a provider's */
+    GV_CUT_UNSUPPORTED, /* no engine of the model is of a kind that can resume this stream */
     GV_CUT_COUNT
 };
 

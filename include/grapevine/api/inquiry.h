@@ -66,7 +66,6 @@ struct gv_inquiry {
     const struct gv_continued_body *continued; /* borrowed */
     struct gv_transcript *transcript;          /* borrowed; the inquiry corrects its token counts */
     struct gv_abilities abilities;
-    struct gv_transcript copy; /* owned: filled by gv_inquiry_detach() */
     unsigned step;
     unsigned variant; /* the next variant for gv_probing.translate */
     bool by_message;  /* send `raw` as a final assistant message instead of as token ids */
@@ -83,9 +82,6 @@ struct gv_inquiry {
 void gv_inquiry_init(struct gv_inquiry *inquiry, const struct gv_continued_body *continued,
                      struct gv_transcript *transcript, const struct gv_abilities *abilities,
                      unsigned methods);
-
-/** Switch to a private copy of the transcript, so that the original may grow. Errors: GV_ENOMEM. */
-GV_MUST_USE enum gv_err gv_inquiry_detach(struct gv_inquiry *inquiry);
 
 /** Free the buffers; `plan`, `reason` and `methods` stay valid. A zeroed inquiry is fine. */
 void gv_inquiry_deinit(struct gv_inquiry *inquiry);

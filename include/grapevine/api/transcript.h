@@ -84,6 +84,9 @@ struct gv_transcript {
  * nothing. */
 void gv_transcript_init(struct gv_transcript *transcript, enum gv_api api, size_t max_bytes);
 
+/** As gv_buf_unshare(), for all its buffers. After a failure, it can only be freed. */
+GV_MUST_USE bool gv_transcript_unshare(struct gv_transcript *transcript);
+
 /** Free the memory. */
 void gv_transcript_deinit(struct gv_transcript *transcript);
 

@@ -108,4 +108,8 @@ void gv_buf_clear(struct gv_buf *buf);
 /** Remove all bytes and free the memory. */
 void gv_buf_reset(struct gv_buf *buf);
 
+/** Give `buf`, which was assigned from another buffer, memory of its own with the same content.
+ * Returns false if there is no memory; `buf` is then empty. */
+GV_MUST_USE bool gv_buf_unshare(struct gv_buf *buf);
+
 #endif

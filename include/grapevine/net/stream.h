@@ -103,6 +103,9 @@ size_t gv_stream_queued_bytes(const struct gv_stream *stream);
  */
 bool gv_stream_has_news(const struct gv_stream *stream);
 
+/** Has the peer's host acknowledged all that was written to the socket? Costs one system call. */
+bool gv_stream_is_delivered(const struct gv_stream *stream);
+
 /**
  * Keep received data without copying it. To be called inside on_data with `tail`, the last part of
  * its data, and an empty `buf` of the kind GV_MEM_BUFFER. `buf` takes over the read buffer of the

@@ -29,8 +29,10 @@
  * A request may be what crashes workers. When GV_RETRY_CRASHES_MAX workers had received it whole
  * and closed the connection before they answered, it is sent to no further worker.
  *
- * A worker whose engine is silent (routing/health/silence.h) has not failed yet and may resume: the
- * request moves only when another worker can take it, and otherwise keeps waiting.
+ * A worker that has stalled or is being drained has not failed, so the request moves (MOVE) only if
+ * another worker can take it now. The old attempt becomes the standby, and stays connected until
+ * the client gets output of a new one. No error reaches the client meanwhile: where the request
+ * would back off or give up, it enters RETURNING, and the caller resumes the standby.
  *
  * A response with a retryable status is buffered before the next attempt (its head and a bounded
  * part of its body, for a bounded time). When no attempt is left, the client gets that response
@@ -80,6 +82,7 @@ enum gv_retry_state {
     GV_RETRY_WAITING,
     GV_RETRY_BACKOFF,
     GV_RETRY_RELAYING,
+    GV_RETRY_RETURNING,
     GV_RETRY_ENDED,
     GV_RETRY_STATE_COUNT
 };
@@ -101,9 +104,7 @@ enum gv_retry_event_kind {
     GV_RETRY_HELD,        /* `leg` has output, of which the client gets nothing yet */
     GV_RETRY_END,         /* the response of `leg` is complete */
     GV_RETRY_FAILED,      /* `leg` failed by `cause` */
-    GV_RETRY_SILENT,      /* the engine of `leg` sends nothing to any request */
-    GV_RETRY_MOVE,        /* the answer of `leg` should go on elsewhere because of `cause`; if that
-                             is impossible, it stays */
+    GV_RETRY_MOVE,        /* leave the worker of `leg` because of `cause`, if that is possible */
     GV_RETRY_BUFFER_FULL, /* the response of `leg` is too large to be buffered */
     GV_RETRY_REFUSED,     /* the request cannot go on at any worker; `problem` says why */
     GV_RETRY_CLIENT_GONE,
@@ -112,18 +113,19 @@ enum gv_retry_event_kind {
 
 struct gv_retry_event {
     enum gv_retry_event_kind kind;
-    uint32_t leg;        /* HEAD, BODY, HELD, END, FAILED, SILENT, MOVE, BUFFER_FULL */
+    uint32_t leg;        /* HEAD, BODY, HELD, END, FAILED, MOVE, BUFFER_FULL */
     uint32_t leg_count;  /* PICKED */
     bool is_provider;    /* PICKED: the attempt goes to a provider */
     uint16_t status;     /* HEAD */
     enum gv_cause cause; /* FAILED, MOVE; HEAD: CLOSED if the verdict is GV_VERDICT_STOPPED */
     bool was_sent;       /* with CLOSED: the request was sent, and may have crashed the worker */
     bool can_continue;   /* FAILED, MOVE: what the client has of the answer can be continued */
+    bool keeps_standby;  /* MOVE: the caller has set the attempt aside as the standby */
     enum gv_problem problem; /* NOT_PICKED, REFUSED */
     bool is_throttled;       /* HEAD: the worker is overloaded, and may take the request later */
     bool is_unfit;           /* HEAD: this worker cannot serve the request, but another one may */
     uint64_t retry_after_ms; /* HEAD, when is_throttled: the time that the worker asks for */
-    /* Of every event that may lead to a retry (HEAD, END, FAILED, SILENT, MOVE, BUFFER_FULL,
+    /* Of every event that may lead to a retry (HEAD, END, FAILED, MOVE, BUFFER_FULL,
      * TICK): */
     bool has_another;  /* a worker is eligible that is not excluded */
     bool may_recover;  /* no such worker is eligible now, but one may become so */
@@ -141,6 +143,7 @@ struct gv_retry_effects {
     bool readmit;        /* the worker that throttled last may be chosen again */
     bool buffer;         /* buffer the response of buffer_leg */
     bool cancel[GV_PLAN_LEGS_MAX]; /* end this leg at once */
+    bool drop_standby;             /* the standby is no longer needed: abort it */
     bool pick;                     /* choose workers */
     bool back_off;                 /* send TICK at wake_at_ms, and when the workers change */
     bool has_answer;               /* the worker of answer_leg has begun to answer */
@@ -157,6 +160,17 @@ struct gv_retry_effects {
 struct gv_retry_leg {
     bool is_active;  /* sent, and neither complete, failed nor cancelled */
     uint16_t status; /* 0 before its head */
+};
+
+/* The attempt that the request is moving away from. Its members are as in struct gv_retry. */
+struct gv_retry_standby {
+    struct gv_retry_leg legs[GV_PLAN_LEGS_MAX];
+    uint32_t leg_count;
+    uint32_t answer_leg;
+    uint32_t attempts; /* that counted before the move */
+    enum gv_retry_state state;
+    bool is_held;
+    bool is_at_provider;
 };
 
 struct gv_retry {
@@ -180,6 +194,9 @@ struct gv_retry {
     uint64_t buffer_until_ms;    /* meaningful while buffering */
     uint64_t throttled_until_ms; /* when the worker that throttled last may be asked; 0: none did */
     struct gv_retry_leg legs[GV_PLAN_LEGS_MAX];
+    struct gv_retry_standby standby; /* meaningful with has_standby */
+    bool has_standby;
+    bool is_move_futile; /* the last attempt has failed in a way that waiting will not change */
 };
 
 /** Begin in CHOOSING; the caller chooses workers first. `id` is for the flight recorder. */
@@ -192,6 +209,16 @@ void gv_retry_init(struct gv_retry *retry, struct gv_retry_limits limits, uint64
  */
 void gv_retry_step(struct gv_retry *retry, const struct gv_retry_event *event, uint64_t now_ms,
                    struct gv_retry_effects *effects);
+
+/** Would this MOVE event begin another attempt? */
+bool gv_retry_may_move(const struct gv_retry *retry, const struct gv_retry_event *event);
+
+/** Make the standby the current attempt again. The caller ends the legs of the newer attempt. The
+ * attempts of the move do not count, so the request has lost none by trying. */
+void gv_retry_return(struct gv_retry *retry);
+
+/** The caller has ended the standby, so the current attempt is the only one. Not in RETURNING. */
+void gv_retry_forget_standby(struct gv_retry *retry);
 
 /** Count the time limit of the request from `now_ms`, instead of from gv_retry_init(). */
 void gv_retry_restart_clock(struct gv_retry *retry, uint64_t now_ms);

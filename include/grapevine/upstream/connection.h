@@ -57,6 +57,9 @@ GV_MUST_USE enum gv_err gv_connection_send(struct gv_connection *connection, str
 /** The whole request was sent. Only then can the connection be used again after the response. */
 void gv_connection_sent(struct gv_connection *connection);
 
+/** Has the worker's host received the whole request? Costs one system call. */
+bool gv_connection_is_delivered(const struct gv_connection *connection);
+
 /** Stop, and start, reading the response. */
 void gv_connection_pause(struct gv_connection *connection);
 void gv_connection_resume(struct gv_connection *connection);

@@ -95,6 +95,13 @@ void gv_upstream_extend(struct gv_upstream *upstream, struct gv_slice body, size
 void gv_upstream_await_output(struct gv_upstream *upstream);
 void gv_upstream_note_output(struct gv_upstream *upstream);
 
+/** Deliver the further callbacks to `events`, with the same owner. */
+static inline void gv_upstream_redirect(struct gv_upstream *upstream,
+                                        const struct gv_upstream_events *events)
+{
+    upstream->events = events;
+}
+
 /** End it without a callback; harmless while OFF. */
 void gv_upstream_cancel(struct gv_upstream *upstream);
 

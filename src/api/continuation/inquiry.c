@@ -565,27 +565,8 @@ void gv_inquiry_init(struct gv_inquiry *inquiry, const struct gv_continued_body 
     }
 }
 
-enum gv_err gv_inquiry_detach(struct gv_inquiry *inquiry)
-{
-    struct gv_transcript *copy = &inquiry->copy;
-    struct gv_buf *const bufs[] = {&copy->reasoning, &copy->text, &copy->calls, &copy->names};
-    enum gv_err err = GV_OK;
-    *copy = *inquiry->transcript; /* only the buffers in `bufs` are used and freed */
-    for (size_t i = 0; i < sizeof bufs / sizeof bufs[0]; i++) {
-        struct gv_slice bytes = gv_buf_slice(bufs[i]);
-        gv_buf_init(bufs[i], GV_MEM_BUFFER, bytes.len);
-        err = err == GV_OK && bytes.len > 0 ? gv_buf_append(bufs[i], bytes) : err;
-    }
-    inquiry->transcript = copy;
-    return err;
-}
-
 void gv_inquiry_deinit(struct gv_inquiry *inquiry)
 {
-    gv_buf_deinit(&inquiry->copy.reasoning);
-    gv_buf_deinit(&inquiry->copy.text);
-    gv_buf_deinit(&inquiry->copy.calls);
-    gv_buf_deinit(&inquiry->copy.names);
     gv_buf_deinit(&inquiry->raw.text);
     gv_buf_deinit(&inquiry->opening);
     gv_buf_deinit(&inquiry->ids);

@@ -22,6 +22,19 @@ void gv_transcript_init(struct gv_transcript *transcript, enum gv_api api, size_
     gv_buf_init(&transcript->names, GV_MEM_BUFFER, NAMES_BYTES);
 }
 
+bool gv_transcript_unshare(struct gv_transcript *transcript)
+{
+    struct gv_buf *const bufs[] = {
+        &transcript->unread,        &transcript->text,         &transcript->reasoning,
+        &transcript->pattern.bytes, &transcript->ids,          &transcript->calls,
+        &transcript->items,         &transcript->block.events, &transcript->names};
+    bool is_copied = true;
+    for (size_t i = 0; i < sizeof bufs / sizeof bufs[0]; i++) {
+        is_copied = gv_buf_unshare(bufs[i]) && is_copied;
+    }
+    return is_copied;
+}
+
 void gv_transcript_deinit(struct gv_transcript *transcript)
 {
     gv_buf_deinit(&transcript->unread);

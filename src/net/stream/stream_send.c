@@ -13,6 +13,7 @@
 #include "grapevine/base/assert.h"
 #include "net/stream/stream_internal.h"
 #include <errno.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 
 #define WRITE_BUFS_MAX 16
@@ -270,4 +271,12 @@ size_t gv_stream_queued_bytes(const struct gv_stream *stream)
     }
     return buffered + stream->queue.bytes - gv_queue_first_bytes(&stream->queue) +
            uv_stream_get_write_queue_size((const uv_stream_t *)&stream->tcp);
+}
+
+bool gv_stream_is_delivered(const struct gv_stream *stream)
+{
+    uv_os_fd_t fd;
+    int unacknowledged = 0;
+    return !stream->resource.closed && uv_fileno((const uv_handle_t *)&stream->tcp, &fd) == 0 &&
+           (ioctl(fd, TIOCOUTQ, &unacknowledged) != 0 || unacknowledged == 0);
 }

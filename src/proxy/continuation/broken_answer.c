@@ -2,14 +2,12 @@
 #include "proxy/continuation/broken_answer.h"
 
 #include "proxy/relay/leg_answer.h"
+#include "proxy/retry/blast_radius.h"
 #include "proxy/retry/exclusion.h"
 
 bool gv_broken_answer_judge(struct gv_request *request, uint32_t i, struct gv_retry_event *event)
 {
     struct gv_slice end;
-    if (request->continuation.resumption != NULL && i == request->retry.answer_leg) {
-        request->continuation.resumption->is_leaving = false;
-    }
     if (gv_retry_state(&request->retry) != GV_RETRY_RELAYING || i != request->retry.answer_leg) {
         return false;
     }
@@ -38,16 +36,22 @@ bool gv_broken_answer_is_complete(struct gv_request *request)
     return gv_continuation_is_complete(request, &end);
 }
 
-/* Is there a worker of a kind that can continue the answer, in whatever state? */
-static bool has_fit_kind(const struct gv_request *request)
+/* Would no further engine help, because none of the model's workers, in whatever state, is of a
+ * kind that can continue the answer? */
+static bool is_unsupported(const struct gv_request *request)
 {
     const struct gv_registry_view *view = gv_proxy_view(request->proxy);
+    bool has_worker = false;
     for (uint32_t i = 0; i < view->count; i++) {
-        if (gv_continuation_allows(request, &view->workers[i])) {
-            return true;
+        const struct gv_worker *worker = &view->workers[i];
+        if (request->plan.is_unlisted || gv_worker_serves(worker, request->plan.model)) {
+            if (gv_continuation_allows(request, worker)) {
+                return false;
+            }
+            has_worker = true;
         }
     }
-    return false;
+    return has_worker;
 }
 
 void gv_broken_answer_find_worker(struct gv_request *request, uint32_t but,
@@ -59,20 +63,23 @@ void gv_broken_answer_find_worker(struct gv_request *request, uint32_t but,
     gv_legs_find_alternatives(request, but, event);
     if (request->retry.has_begun && !event->has_another) {
         struct gv_continuation *continuation = &request->continuation;
-        bool has_kind = has_fit_kind(request);
-        event->may_recover = event->may_recover && has_kind;
-        if (!has_kind && gv_continuation_obstacle(request) != GV_CUT_NONE) {
+        if (is_unsupported(request)) {
+            event->may_recover = false;
+            bool was_refused = continuation->pending_reason == GV_CUT_REFUSED;
             continuation->pending_reason = gv_continuation_obstacle(request);
+            gv_cut_reason_note(&continuation->pending_reason,
+                               was_refused ? GV_CUT_REFUSED : GV_CUT_UNSUPPORTED);
+        } else if (gv_blast_radius_is_reached(request)) {
+            continuation->pending_reason = GV_CUT_REPEATED;
         } else if (continuation->pending_reason != GV_CUT_REFUSED) {
             continuation->pending_reason = GV_CUT_NO_WORKER;
         }
     }
 }
 
-struct gv_retry_event gv_broken_answer_move(struct gv_request *request, enum gv_cause cause)
+struct gv_retry_event gv_broken_answer_move(struct gv_request *request, uint32_t i,
+                                            enum gv_cause cause, uint32_t but)
 {
-    uint32_t i = request->retry.answer_leg;
-    uint32_t but = request->legs[i].worker;
     struct gv_retry_event event = {.kind = GV_RETRY_MOVE, .leg = i, .cause = cause};
     struct gv_slice end;
     if (gv_retry_state(&request->retry) == GV_RETRY_RELAYING) {
@@ -82,9 +89,12 @@ struct gv_retry_event gv_broken_answer_move(struct gv_request *request, enum gv_
     } else { /* the client has no output of this worker, so the attempt can simply be repeated */
         event.can_continue = true;
     }
-    if (event.can_continue && request->retry.has_begun) {
-        request->continuation.resumption->is_leaving =
-            cause == GV_CAUSE_DRAINED || cause == GV_CAUSE_TIMEOUT;
+    /* A replay would keep the client waiting as long as the answer has taken so far, although a
+     * worker that is being drained still streams. */
+    if (cause == GV_CAUSE_DRAINED && event.can_continue &&
+        gv_retry_state(&request->retry) == GV_RETRY_RELAYING &&
+        gv_transcript_has_output(&request->continuation.transcript)) {
+        request->continuation.resumption->methods &= ~GV_RESUME_BIT(GV_RESUME_REPLAY);
     }
     gv_broken_answer_find_worker(request, but, &event);
     return event;

@@ -23,8 +23,9 @@ bool gv_broken_answer_is_complete(struct gv_request *request);
 void gv_broken_answer_find_worker(struct gv_request *request, uint32_t but,
                                   struct gv_retry_event *event);
 
-/** Return the MOVE event for an answer that should leave its worker because of `cause`, although
- * the worker is still connected. The event says whether another worker can continue it now. */
-struct gv_retry_event gv_broken_answer_move(struct gv_request *request, enum gv_cause cause);
+/** Return the MOVE event for leg `i`, which should leave its worker because of `cause` although
+ * that is still connected. The event says whether a worker other than `but` can take over now. */
+struct gv_retry_event gv_broken_answer_move(struct gv_request *request, uint32_t i,
+                                            enum gv_cause cause, uint32_t but);
 
 #endif

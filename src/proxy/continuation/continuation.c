@@ -18,9 +18,6 @@
 #include "proxy/pd/handover.h"
 #include "proxy/read/body.h"
 
-#define MOVE_PAUSE_MS                                                                              \
-    1000u /* the pause between two tries to move an answer away from a live worker */
-
 /* ---- the beginning ---- */
 
 /* What the request itself excludes. The rest is seen when the answer breaks. */
@@ -198,7 +195,6 @@ static enum gv_cut_reason find_methods(struct gv_request *request)
         reason = GV_CUT_PROMPT;
     }
     resumption->methods = methods;
-    resumption->is_leaving = false;
     gv_cut_reason_note(&reason, GV_CUT_PROMPT);
     return methods != 0 ? GV_CUT_NONE : reason;
 }
@@ -277,23 +273,13 @@ unsigned gv_continuation_methods(const struct gv_request *request, const struct 
 
 bool gv_continuation_allows(const struct gv_request *request, const struct gv_worker *worker)
 {
-    const struct gv_resumption *resumption = request->continuation.resumption;
-    unsigned methods = gv_continuation_methods(request, worker);
-    if (resumption == NULL || !resumption->is_leaving) {
-        return methods != 0;
-    }
-    bool has_passed =
-        resumption->dry_run == GV_DRY_RUN_PASSED && resumption->asked_worker == worker->index;
-    bool is_sure = (methods & GV_RESUME_BIT(GV_RESUME_TEXT)) != 0 ||
-                   !gv_transcript_has_output(&request->continuation.transcript);
-    return methods != 0 && (has_passed || (is_sure && !resumption->original.wants_store));
+    return gv_continuation_methods(request, worker) != 0;
 }
 
 bool gv_continuation_awaits_inquiry(const struct gv_request *request, uint32_t i)
 {
     const struct gv_resumption *resumption = request->continuation.resumption;
-    return resumption != NULL && resumption->calls.count > 0 &&
-           resumption->dry_run != GV_DRY_RUN_RUNNING && i == request->retry.answer_leg &&
+    return resumption != NULL && resumption->calls.count > 0 && i == request->retry.answer_leg &&
            gv_retry_state(&request->retry) == GV_RETRY_WAITING;
 }
 
@@ -302,8 +288,6 @@ void gv_resumption_end_inquiry(struct gv_resumption *resumption)
     gv_http_calls_cancel(&resumption->calls);
     gv_inquiry_deinit(&resumption->inquiry);
     gv_buf_reset(&resumption->body);
-    resumption->dry_run =
-        resumption->dry_run == GV_DRY_RUN_RUNNING ? GV_DRY_RUN_NONE : resumption->dry_run;
 }
 
 void gv_continuation_begin_attempt(struct gv_request *request)
@@ -462,17 +446,6 @@ bool gv_continuation_is_drained(struct gv_request *request, uint64_t now_ms)
                continuation->leaving_since_ms + request->proxy->shared->config->drain_timeout_ms;
 }
 
-bool gv_continuation_may_move(const struct gv_request *request, uint64_t now_ms)
-{
-    return request->continuation.state != GV_CONTINUATION_OFF &&
-           now_ms >= request->continuation.stays_until_ms;
-}
-
-void gv_continuation_stay(struct gv_request *request, uint64_t now_ms)
-{
-    request->continuation.stays_until_ms = now_ms + MOVE_PAUSE_MS;
-}
-
 /* ---- log and metrics ---- */
 
 GV_METRIC(continued_family, COUNTER, "gv_stream_continuations_total",
@@ -498,8 +471,10 @@ GV_METRIC(
         "cannot be continued), `structured` (a grammar or response format), `reasoning` (no worker "
         "can go on inside it), `prompt` (text cannot be appended to it), `format` (a stream that "
         "the node does not rewrite), `stored` (a response that its engine stores), `no_worker`, "
+        "`unsupported` (the model's kind of engine cannot resume it), "
         "`refused` (the next worker failed or differed), `repeated` (it broke at three workers "
-        "without progress, or used up its attempts), `size` (--stream-continuation-max-size), "
+        "without progress, stalled two, or used up its attempts), `size` "
+        "(--stream-continuation-max-size), "
         "`memory` (the node's memory for failover), `shutdown` (of the node), `provider`, `late` "
         "(--request-timeout-secs) or `off`. See [failover.md](../features/failover.md).");
 
@@ -512,7 +487,6 @@ void gv_continuation_resumed(struct gv_request *request)
     const char *name = gv_resume_method_name(plan->method);
     continuation->count += 1;
     continuation->knows_prompt = plan->prompt_tokens > 0 || plan->method == GV_RESUME_REPLAY;
-    continuation->resumption->dry_run = GV_DRY_RUN_NONE;
     gv_metric_add(gv_metric_get(&way_family, &name), 1);
     gv_metric_add(gv_metric_get(&continued_family, &cause), 1);
     /* Event: Mid-stream failover: a response is resumed at `worker`, after `tokens` tokens. The

@@ -33,15 +33,6 @@ enum gv_continuation_state {
     GV_CONTINUATION_RESUMING
 };
 
-/* The state of a dry run, which tests the next worker before an answer leaves a worker that is
- * still alive; see inquiry_calls.h. */
-enum gv_dry_run {
-    GV_DRY_RUN_NONE = 0,
-    GV_DRY_RUN_RUNNING,
-    GV_DRY_RUN_PASSED,
-    GV_DRY_RUN_FAILED
-};
-
 /** Called when the inquiry of an attempt has ended. If `failure` is NULL, the requests that
  * continue the answer are written and can be sent. */
 typedef void (*gv_inquiry_done_fn)(struct gv_request *request,
@@ -52,9 +43,6 @@ struct gv_resumption {
     struct gv_continued_body original; /* the client's request */
     struct gv_resumed_stream stream;   /* while RESUMING */
     unsigned methods; /* GV_RESUME_BIT() of each method that may still work after this break */
-    /* The current worker is still alive, so the answer moves only to a worker that is certain to be
-     * able to continue it. */
-    bool is_leaving;
     struct gv_resume_plan plan; /* how the current attempt continues the answer */
     unsigned other_methods;     /* the methods that remain at this worker if `plan` fails */
     bool may_reuse_worker;      /* the worker has refused `plan`, and has another method left */
@@ -66,9 +54,9 @@ struct gv_resumption {
     struct gv_http_calls calls; /* at most one */
     gv_inquiry_done_fn on_inquiry_done;
     uint64_t called_at_ms;
-    uint32_t repeat_count; /* of questions in this inquiry */
-    uint32_t asked_worker; /* index */
-    enum gv_dry_run dry_run;
+    uint32_t repeat_count;   /* of questions in this inquiry */
+    uint32_t asked_worker;   /* index */
+    bool has_reached_worker; /* that worker has responded to a question */
 };
 
 struct gv_continuation {
@@ -81,13 +69,11 @@ struct gv_continuation {
     /* A worker got the reasoning so far as text, and no engine has counted its tokens. */
     bool is_output_estimated;
     bool knows_prompt; /* the prompt count is exact, and not derived from the continuing prompt */
-    enum gv_cut_reason cut; /* the reason that was logged for the cut; NONE: no cut */
-    uint32_t count;         /* times that the answer has moved */
-    bool avoids_stalls; /* the answer is leaving a stalled engine, so stalled ones are ineligible */
+    enum gv_cut_reason cut;    /* the reason that was logged for the cut; NONE: no cut */
+    uint32_t count;            /* times that the answer has moved */
     uint32_t release_count;    /* transcript.release_count at held_since_ms */
     uint64_t held_since_ms;    /* since when a held tool call has delayed all output; 0: never */
     uint64_t worker_version;   /* of the registry view in which the worker was looked up last */
-    uint64_t stays_until_ms;   /* no worker could take the answer; no new try before this time */
     uint64_t leaving_since_ms; /* since when its worker is being removed; 0: it is not */
 };
 
@@ -175,11 +161,6 @@ enum gv_cut_reason gv_continuation_cut(struct gv_request *request);
 
 /** Is the worker of the answer being removed, and has it had --drain-timeout-secs for the rest? */
 bool gv_continuation_is_drained(struct gv_request *request, uint64_t now_ms);
-
-/** May the caller try to move the answer now? After a try that has found no other worker, call
- * gv_continuation_stay(), which delays the next try by a second. */
-bool gv_continuation_may_move(const struct gv_request *request, uint64_t now_ms);
-void gv_continuation_stay(struct gv_request *request, uint64_t now_ms);
 
 /** Continue nothing, and free the memory. */
 void gv_continuation_drop(struct gv_request *request, enum gv_cut_reason reason);

@@ -3,7 +3,6 @@
 
 #include "grapevine/base/log.h"
 #include "grapevine/config/text_file.h"
-#include "proxy/continuation/stall.h"
 #include "proxy/place/legs.h"
 #include "proxy/retry/leg_events.h"
 #include "proxy/send/forwarded_head.h"
@@ -162,7 +161,7 @@ enum gv_phase_result gv_inquiry_calls_start(struct gv_request *request,
     }
     resumption->asked_worker = gv_request_answer_leg(request)->worker;
     resumption->on_inquiry_done = on_inquiry_done;
-    resumption->is_leaving = false;
+    resumption->has_reached_worker = false;
     resumption->repeat_count = 0;
     const struct gv_worker *worker = worker_of(request);
     if (worker == NULL) {
@@ -219,12 +218,16 @@ static bool repeat_question(struct gv_request *request, uint16_t status)
            send_question(request) == GV_OK;
 }
 
-static void on_attempt_answer(struct gv_request *request,
-                              const struct gv_http_call_response *response)
+static void on_done(void *owner, const struct gv_http_call_response *response)
 {
+    struct gv_request *request = owner;
     struct gv_resumption *resumption = request->continuation.resumption;
     struct gv_retry_event failure;
     enum gv_phase_result result = GV_PHASE_FAILED;
+    if (gv_retry_state(&request->retry) != GV_RETRY_WAITING) {
+        return; /* the attempt that sent the question has been given up */
+    }
+    resumption->has_reached_worker |= response->cause == GV_CAUSE_NONE;
     if (response->cause == GV_CAUSE_NONE && repeat_question(request, response->status)) {
         return;
     }
@@ -234,111 +237,6 @@ static void on_attempt_answer(struct gv_request *request,
     }
     if (result != GV_PHASE_WAITING) {
         resumption->on_inquiry_done(request, result == GV_PHASE_FAILED ? &failure : NULL);
-    }
-}
-
-/* ---- a dry run ---- */
-
-static void end_dry_run(struct gv_resumption *resumption, enum gv_dry_run outcome)
-{
-    gv_resumption_end_inquiry(resumption);
-    resumption->dry_run = outcome;
-}
-
-static void advance_dry_run(struct gv_request *request)
-{
-    enum gv_err err;
-    enum gv_inquiry_result result = advance(request, &err);
-    if (result != GV_INQUIRY_ASK || err != GV_OK) {
-        end_dry_run(request->continuation.resumption, result == GV_INQUIRY_SEND ? GV_DRY_RUN_PASSED
-                                                      : result == GV_INQUIRY_NONE
-                                                          ? GV_DRY_RUN_FAILED
-                                                          : GV_DRY_RUN_NONE);
-    }
-}
-
-static void begin_dry_run(struct gv_request *request, const struct gv_worker *worker,
-                          unsigned methods)
-{
-    struct gv_resumption *resumption = request->continuation.resumption;
-    struct gv_abilities abilities = gv_continuation_abilities(request, worker);
-    gv_resumption_end_inquiry(resumption);
-    resumption->asked_worker = worker->index;
-    resumption->dry_run = GV_DRY_RUN_RUNNING;
-    gv_inquiry_init(&resumption->inquiry, &resumption->original, &request->continuation.transcript,
-                    &abilities, methods);
-    if (gv_inquiry_detach(&resumption->inquiry) == GV_OK) {
-        advance_dry_run(request);
-    } else {
-        end_dry_run(resumption, GV_DRY_RUN_NONE);
-    }
-}
-
-static bool is_candidate(void *owner, const struct gv_worker *worker)
-{
-    return worker->index == *(const uint32_t *)owner;
-}
-
-/* Could the answering leg of the request, on either side of its model, go to `worker` now? */
-static bool is_eligible(const struct gv_request *request, struct gv_placement_query query,
-                        const struct gv_worker *worker)
-{
-    const struct gv_plan *plan = &request->plan;
-    struct gv_plan other;
-    uint32_t index = worker->index;
-    if (plan->other != NULL && worker->pool != plan->legs[query.leg].pool) {
-        other = gv_plan_other_side(plan);
-        query.plan = &other;
-        query.leg = other.leg_count - 1;
-    }
-    query.allows = is_candidate;
-    query.owner = &index;
-    return gv_placement_has_another(&request->proxy->placement, request->proxy->view, &query);
-}
-
-/* The search begins at a random worker. All answers of a worker leave it at the same time, and
- * would otherwise all choose the same successor. */
-void gv_inquiry_calls_start_dry_run(struct gv_request *request)
-{
-    const struct gv_resumption *resumption = request->continuation.resumption;
-    if (resumption == NULL || !resumption->is_leaving ||
-        request->continuation.reason != GV_CUT_NONE || resumption->dry_run == GV_DRY_RUN_RUNNING ||
-        resumption->dry_run == GV_DRY_RUN_FAILED) {
-        return;
-    }
-    uint32_t current = gv_request_answer_leg(request)->worker;
-    const struct gv_registry_view *view = gv_proxy_view(request->proxy);
-    struct gv_placement_query query = gv_legs_query(request, request->retry.answer_leg);
-    /* A replay may differ from the output that the client has, which a dry run cannot test. */
-    bool may_differ = gv_transcript_has_output(&request->continuation.transcript);
-    unsigned sure_methods = may_differ ? ~GV_RESUME_BIT(GV_RESUME_REPLAY) : GV_RESUME_ALL;
-    for (uint32_t i = 0; i < view->count; i++) {
-        const struct gv_worker *worker = &view->workers[(query.random + i) % view->count];
-        unsigned methods = gv_continuation_methods(request, worker) & sure_methods;
-        if (worker->index != current && methods != 0 &&
-            !(request->continuation.avoids_stalls && gv_stall_affects_worker(request, worker)) &&
-            is_eligible(request, query, worker)) {
-            begin_dry_run(request, worker, methods);
-            return;
-        }
-    }
-}
-
-static void on_done(void *owner, const struct gv_http_call_response *response)
-{
-    struct gv_request *request = owner;
-    struct gv_resumption *resumption = request->continuation.resumption;
-    if (resumption->dry_run != GV_DRY_RUN_RUNNING) {
-        /* In any other state, the attempt that sent the question has been given up. */
-        if (gv_retry_state(&request->retry) == GV_RETRY_WAITING) {
-            on_attempt_answer(request, response);
-        }
-    } else if (response->cause != GV_CAUSE_NONE || response->status == 401 ||
-               (response->status != 500 && gv_retry_is_retryable(response->status))) {
-        end_dry_run(resumption, GV_DRY_RUN_NONE);
-    } else {
-        take_response(request, response);
-        advance_dry_run(request);
     }
 }
 

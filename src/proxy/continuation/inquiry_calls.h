@@ -2,10 +2,6 @@
  * inquiry_calls.h - sends the questions of an inquiry (inquiry.h) to the worker that is to continue
  * an answer. Each question is an HTTP request with the client's header fields, one at a time.
  *
- * A dry run is an inquiry that is made while the answer is still at a worker that is being drained,
- * or that has stalled but is alive. That worker may yet finish the answer, so the answer leaves it
- * only when another worker has shown that it can continue.
- *
  * One thread.
  */
 #ifndef GV_PROXY_INQUIRY_CALLS_H
@@ -19,10 +15,6 @@
 enum gv_phase_result gv_inquiry_calls_start(struct gv_request *request,
                                             gv_inquiry_done_fn on_inquiry_done,
                                             struct gv_retry_event *failure);
-
-/** Begin a dry run at another eligible worker, because the answer should move and no worker is yet
- * known to be able to continue it. Does nothing if a dry run is in progress or has failed. */
-void gv_inquiry_calls_start_dry_run(struct gv_request *request);
 
 /** Check the timeout of the question in progress. A question that generates a token may wait in the
  * engine's queue, so it has the first-byte timeout. Other questions have at most a minute, and

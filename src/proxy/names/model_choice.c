@@ -199,6 +199,27 @@ enum gv_problem gv_model_choice_update(struct gv_request *request)
     return unfollowed != GV_PROBLEM_NONE ? unfollowed : problem;
 }
 
+struct gv_model_choice gv_model_choice_get(const struct gv_model_plans *plans)
+{
+    return (struct gv_model_choice){plans->current, plans->reason, plans->name_at,
+                                    plans->name_bytes, plans->written};
+}
+
+void gv_model_choice_restore(struct gv_request *request, struct gv_model_choice choice)
+{
+    struct gv_model_plans *plans = request->model_plans;
+    gv_model_plans_use(plans, choice.current, &request->plan);
+    plans->reason = choice.reason;
+    plans->name_at = choice.name_at;
+    plans->name_bytes = choice.name_bytes;
+    plans->written = choice.written;
+    (void)gv_tenant_limits_restore(
+        request); /* the engine has the request, so it cannot be refused */
+    if (gv_route_needs_slot(request->route)) {
+        gv_model_plans_count_diverted(plans, &request->plan, request->proxy->shared->queues);
+    }
+}
+
 bool gv_model_choice_take_error(struct gv_request *request, const struct gv_leg *leg)
 {
     struct gv_model_plans *plans = request->model_plans;

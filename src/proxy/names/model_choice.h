@@ -39,4 +39,17 @@ static inline void gv_model_choice_set_plans(struct gv_request *request,
  * engine cannot read the reasoning that a provider has encrypted. */
 bool gv_model_choice_take_error(struct gv_request *request, const struct gv_leg *leg);
 
+/* The members of struct gv_model_plans that belong to one attempt and its body. */
+struct gv_model_choice {
+    uint32_t current;
+    enum gv_fallback_reason reason;
+    size_t name_at, name_bytes;
+    const char *written;
+};
+
+struct gv_model_choice gv_model_choice_get(const struct gv_model_plans *plans);
+
+/** Go back to an earlier `choice`, with the tenant's reservation. The caller restores the body. */
+void gv_model_choice_restore(struct gv_request *request, struct gv_model_choice choice);
+
 #endif

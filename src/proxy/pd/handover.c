@@ -20,6 +20,23 @@ enum gv_err gv_handover_new(struct gv_request *request, struct gv_buf *members)
     return GV_OK;
 }
 
+struct gv_handover *gv_handover_copy(const struct gv_handover *handover)
+{
+    GV_ASSERT(handover->query == NULL);
+    struct gv_handover *copy = gv_mem_new(GV_MEM_REQUEST, sizeof *copy);
+    if (copy == NULL) {
+        return NULL;
+    }
+    *copy = *handover;
+    copy->blame = (struct gv_blame){.history = handover->blame.history};
+    gv_buf_init(&copy->answer, GV_MEM_BUFFER, GV_MERGE_BYTES_MAX);
+    if (!gv_buf_unshare(&copy->members)) {
+        gv_mem_free(GV_MEM_REQUEST, copy);
+        return NULL;
+    }
+    return copy;
+}
+
 void gv_handover_free(struct gv_request *request)
 {
     struct gv_handover *handover = request->handover;

@@ -41,6 +41,9 @@ struct gv_handover {
 /** Set request->handover for a plan with two legs; `members` are moved. Errors: GV_ENOMEM. */
 GV_MUST_USE enum gv_err gv_handover_new(struct gv_request *request, struct gv_buf *members);
 
+/** A copy for another attempt that runs at the same time; NULL: there is no memory. */
+struct gv_handover *gv_handover_copy(const struct gv_handover *handover);
+
 /** Free request->handover, if there is one. */
 void gv_handover_free(struct gv_request *request);
 

@@ -6,7 +6,7 @@
 #include "grapevine/routing/placement/sides.h"
 #include "grapevine/routing/sessions/sessions.h"
 #include "proxy/attribution/prefill_causes.h"
-#include "proxy/continuation/stall.h"
+#include "proxy/migration/stall.h"
 #include "proxy/names/model_guard.h"
 #include "proxy/names/model_plans.h"
 #include "proxy/pd/handover.h"
@@ -15,6 +15,7 @@
 #include "proxy/place/provider_leg.h"
 #include "proxy/relay/abort_check.h"
 #include "proxy/relay/leg_answer.h"
+#include "proxy/retry/blast_radius.h"
 #include "proxy/send/abort.h"
 #include "proxy/send/sending.h"
 #include "proxy/telemetry/leg_metrics.h"
@@ -126,14 +127,20 @@ bool gv_legs_may_reuse_worker(const struct gv_request *request, uint32_t index)
 
 static bool is_permitted(void *owner, const struct gv_worker *worker)
 {
-    return gv_model_guard_allows(owner, worker);
+    return gv_model_guard_allows(owner, worker) && gv_blast_radius_allows(owner, worker) &&
+           gv_stall_allows_target(owner, worker);
+}
+
+/* May is_permitted() refuse any worker? Most requests save its calls. */
+static bool is_restricted(const struct gv_request *request)
+{
+    return request->guard.workers != GV_GUARD_ANY_WORKER || gv_blast_radius_is_reached(request) ||
+           request->migration.cause != GV_CAUSE_NONE;
 }
 
 static bool can_continue(void *owner, const struct gv_worker *worker)
 {
-    const struct gv_request *request = owner;
-    return gv_continuation_allows(request, worker) && is_permitted(owner, worker) &&
-           !(request->continuation.avoids_stalls && gv_stall_affects_worker(request, worker));
+    return gv_continuation_allows(owner, worker) && is_permitted(owner, worker);
 }
 
 static bool has_room(void *owner, const struct gv_worker *worker)
@@ -206,12 +213,13 @@ struct gv_placement_query gv_legs_query(struct gv_request *request, uint32_t leg
         .now_ms = gv_request_now_ms(request),
         .wall_ms = gv_clock_wall_ms(),
         .has_panicked = request->placing.has_panicked,
+        .needs_progress = request->migration.cause != GV_CAUSE_NONE,
         .excluded = request->failures.excluded,
         .excluded_count = request->failures.excluded_count,
         .public_api = gv_provider_leg_api(request),
-        .allows = request->retry.has_begun                        ? can_continue
-                  : request->guard.workers != GV_GUARD_ANY_WORKER ? is_permitted
-                                                                  : NULL,
+        .allows = request->retry.has_begun ? can_continue
+                  : is_restricted(request) ? is_permitted
+                                           : NULL,
         .owner = request,
     };
 }

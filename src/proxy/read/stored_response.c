@@ -155,15 +155,10 @@ static void keep_background_id(struct gv_request *request, struct gv_slice id)
     }
 }
 
-void gv_stored_response_record(struct gv_request *request, struct gv_slice id)
+void gv_stored_response_set_record(struct gv_request *request, struct gv_stored_record now)
 {
     struct gv_proxy *proxy = request->proxy;
     struct gv_stored_record *stored = &request->stored.record;
-    /* An id that this cluster has made shows its owner. One of another cluster may show only us. */
-    bool shows_owner = gv_isolation_is_own_id(id) && request->plan.provider == NULL;
-    struct gv_slice owner = shows_owner ? gv_slice_text("") : gv_tenant_limits_tenant(request);
-    struct gv_stored_record now = {.chain = chain_of(proxy->shared, id, owner),
-                                   .worker = gv_request_answer_leg(request)->worker};
     const struct gv_worker *found = gv_registry_find_index(gv_proxy_view(proxy), now.worker);
     if (stored->stamp > 0 && stored->chain.fingerprints[0] == now.chain.fingerprints[0] &&
         stored->worker != now.worker) {
@@ -171,6 +166,17 @@ void gv_stored_response_record(struct gv_request *request, struct gv_slice id)
     }
     now.stamp = found != NULL ? record(proxy, found, &now.chain) : 0;
     *stored = now;
+}
+
+void gv_stored_response_record(struct gv_request *request, struct gv_slice id)
+{
+    struct gv_proxy *proxy = request->proxy;
+    /* An id that this cluster has made shows its owner. One of another cluster may show only us. */
+    bool shows_owner = gv_isolation_is_own_id(id) && request->plan.provider == NULL;
+    struct gv_slice owner = shows_owner ? gv_slice_text("") : gv_tenant_limits_tenant(request);
+    struct gv_stored_record now = {.chain = chain_of(proxy->shared, id, owner),
+                                   .worker = gv_request_answer_leg(request)->worker};
+    gv_stored_response_set_record(request, now);
     if (request->prompt.is_background) {
         keep_background_id(request, id);
     }

@@ -32,6 +32,9 @@
  * same id for another worker, whose broken answer is now replayed, that entry is withdrawn. */
 void gv_stored_response_record(struct gv_request *request, struct gv_slice id);
 
+/** The same for the chain and the worker of `now`. */
+void gv_stored_response_set_record(struct gv_request *request, struct gv_stored_record now);
+
 /** Add a response id that encodes the tenant to the body, if the request of a tenant creates a
  * stored response and the engine of `worker` accepts an id. Call this before each attempt; the id
  * is added only once. Errors: GV_ENOMEM. */

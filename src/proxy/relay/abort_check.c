@@ -158,12 +158,9 @@ static bool check_end(struct gv_request *request, uint32_t i, gv_abort_check_fn 
 
 /* ---- the interface ---- */
 
-void gv_abort_check_prepare(struct gv_request *request, uint32_t i)
+void gv_abort_check_prepare(struct gv_leg *leg)
 {
-    struct gv_answer_reader *reader = &request->legs[i].reader;
-    if (i == request->retry.answer_leg && gv_answer_may_hide_abort(reader->api)) {
-        reader->checks_ends = request->legs[i].kind->hides_aborts;
-    }
+    leg->reader.checks_ends = leg->kind->hides_aborts && gv_answer_may_hide_abort(leg->reader.api);
 }
 
 bool gv_abort_check_start(struct gv_request *request, uint32_t i, gv_abort_check_fn on_done)

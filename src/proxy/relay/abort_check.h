@@ -23,9 +23,9 @@
 
 typedef void (*gv_abort_check_fn)(struct gv_request *request, uint32_t i);
 
-/** Tell the reader of leg `i` whether its engine may report an aborted answer as complete. Call
+/** Tell the reader of `leg` whether its engine may report an aborted answer as complete. Call
  * this after gv_answer_reader_begin(). */
-void gv_abort_check_prepare(struct gv_request *request, uint32_t i);
+void gv_abort_check_prepare(struct gv_leg *leg);
 
 /**
  * Start a check if the reader of leg `i` holds back an abort, or an end that may be an abort.

@@ -8,15 +8,20 @@
 
 #define PACED_EVENTS 4u /* in one sample, since a late event shortens the gap to the next */
 
-void gv_leg_begin_answer(struct gv_request *request, uint32_t i, const struct gv_head *head)
+void gv_leg_begin_answer(struct gv_request *request, struct gv_leg *leg, const struct gv_head *head,
+                         bool is_for_client)
 {
-    struct gv_leg *leg = &request->legs[i];
     leg->answer = *head;
     leg->answer.is_of_provider = leg->endpoint->provider != NULL;
     leg->head_at_ms = gv_request_now_ms(request);
     gv_answer_reader_begin(&leg->reader, request->client->api, &leg->answer,
                            request->proxy->shared->config->held_response_bytes);
-    gv_abort_check_prepare(request, i);
+    if (is_for_client) {
+        gv_abort_check_prepare(leg);
+    }
+    if (leg->reader.form == GV_ANSWER_STREAM || leg->reader.form == GV_ANSWER_PROVIDED) {
+        gv_upstream_await_output(&leg->upstream);
+    }
 }
 
 void gv_leg_on_output(struct gv_request *request, struct gv_leg *leg)
@@ -65,7 +70,7 @@ static void sample_pace(struct gv_load_table *table, struct gv_leg *leg, uint32_
     leg->paced_since_us = 0;
 }
 
-void gv_leg_on_events(struct gv_request *request, struct gv_leg *leg, uint32_t event_count)
+static void note_events(struct gv_request *request, struct gv_leg *leg, uint32_t event_count)
 {
     struct gv_load_table *table = request->proxy->shared->load;
     if (event_count == 0 || !leg->reader.has_output || !leg->reservation.has_load) {
@@ -77,6 +82,19 @@ void gv_leg_on_events(struct gv_request *request, struct gv_leg *leg, uint32_t e
     } else {
         leg->paced_since_us = 0;
     }
+}
+
+enum gv_err gv_leg_read(struct gv_request *request, struct gv_leg *leg, struct gv_slice *bytes)
+{
+    if (leg->reservation.watched_bytes > 0) {
+        gv_placement_first_event(&request->proxy->placement, &leg->reservation);
+    }
+    uint32_t earlier_count = leg->reader.event_count;
+    enum gv_err err = gv_answer_reader_feed(&leg->reader, bytes);
+    if (err == GV_OK) {
+        note_events(request, leg, leg->reader.event_count - earlier_count);
+    }
+    return err;
 }
 
 void gv_leg_forget_answer(struct gv_leg *leg)

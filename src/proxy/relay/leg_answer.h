@@ -7,15 +7,17 @@
 
 #include "proxy/request/request_internal.h"
 
-/** The response of leg `i` begins with `head`: set up its reader. */
-void gv_leg_begin_answer(struct gv_request *request, uint32_t i, const struct gv_head *head);
+/** The response of `leg` begins with `head`: set up its reader. Prefill's is not for the client. */
+void gv_leg_begin_answer(struct gv_request *request, struct gv_leg *leg, const struct gv_head *head,
+                         bool is_for_client);
 
 /** Note that the worker has sent a part of its response, or the end. The first output shows that
  * the prompt is computed, so the prompt then stops counting as load of the worker. */
 void gv_leg_on_output(struct gv_request *request, struct gv_leg *leg);
 
-/** Tell outlier detection that the reader of `leg` has read `event_count` more events. */
-void gv_leg_on_events(struct gv_request *request, struct gv_leg *leg, uint32_t event_count);
+/** As gv_answer_reader_feed(). It also tells outlier detection of the worker's progress. */
+GV_MUST_USE enum gv_err gv_leg_read(struct gv_request *request, struct gv_leg *leg,
+                                    struct gv_slice *bytes);
 
 /** Forget the response of a leg that was released, and free what is held of it. */
 void gv_leg_forget_answer(struct gv_leg *leg);

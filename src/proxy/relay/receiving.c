@@ -3,13 +3,13 @@
 
 #include "grapevine/api/model_fields.h"
 #include "proxy/continuation/broken_answer.h"
-#include "proxy/continuation/migration.h"
-#include "proxy/continuation/stall.h"
+#include "proxy/migration/stall.h"
 #include "proxy/pd/blame.h"
 #include "proxy/pd/handover.h"
 #include "proxy/relay/abort_check.h"
 #include "proxy/relay/leg_answer.h"
 #include "proxy/relay/provider_answer.h"
+#include "proxy/retry/blast_radius.h"
 #include "proxy/retry/leg_events.h"
 #include "proxy/retry/leg_failure.h"
 #include <stdio.h>
@@ -95,6 +95,10 @@ static void take_body(struct gv_request *request, uint32_t i, struct gv_slice by
             gv_request_report(request, gv_leg_events_buffered(request, i, false));
         }
     } else if (i == request->retry.answer_leg) {
+        if (request->blast_radius.is_stalled &&
+            !gv_answer_is_keep_alive(request->client->api, bytes)) {
+            gv_blast_radius_note_output(request);
+        }
         enum gv_flow flow = gv_filters_data(&request->filters, request, &bytes);
         pass_on(request, flow, bytes);
     } else {
@@ -203,8 +207,13 @@ static void take_held(struct gv_request *request, uint32_t i)
     } else if (cause != GV_CAUSE_NONE &&
                (!is_answer || !is_relaying(request) || gv_broken_answer_is_complete(request))) {
         fail_leg(request, i, cause);
-    } else if (cause != GV_CAUSE_NONE && !gv_migration_try(request, cause)) {
-        give_up_answer(request, i, cause);
+    } else if (cause != GV_CAUSE_NONE) {
+        gv_request_report(request, gv_broken_answer_move(request, i, cause, leg->worker));
+        if (is_relaying(request)) {
+            give_up_answer(request, i, cause);
+        }
+    } else if (request->retry.has_standby && leg->reader.verdict.status >= 400) {
+        fail_leg(request, i, GV_CAUSE_BAD); /* an error must not win against the standby */
     }
     struct gv_slice held =
         is_being_read(request, i) ? gv_answer_reader_release(&leg->reader) : gv_slice_of(NULL, 0);
@@ -216,9 +225,7 @@ static void take_held(struct gv_request *request, uint32_t i)
     }
 }
 
-/* Pass on the `bytes` that the reader of leg `i` has returned, and act on the reader's new state:
- * its first output, an error that it holds back, or the end of the response. */
-static void follow_reader(struct gv_request *request, uint32_t i, struct gv_slice bytes)
+void gv_receiving_follow_reader(struct gv_request *request, uint32_t i, struct gv_slice bytes)
 {
     struct gv_leg *leg = &request->legs[i];
     const struct gv_answer_reader *reader = &leg->reader;
@@ -248,7 +255,7 @@ static void follow_reader(struct gv_request *request, uint32_t i, struct gv_slic
 static void flush_reader(struct gv_request *request, uint32_t i)
 {
     gv_answer_reader_flush(&request->legs[i].reader);
-    follow_reader(request, i, gv_slice_of(NULL, 0));
+    gv_receiving_follow_reader(request, i, gv_slice_of(NULL, 0));
 }
 
 static void on_head(void *owner, uint32_t i, const struct gv_head *head)
@@ -266,10 +273,8 @@ static void on_head(void *owner, uint32_t i, const struct gv_head *head)
         fail_leg(request, i, GV_CAUSE_KEY);
         return;
     }
-    gv_leg_begin_answer(request, i, head);
-    if (leg->reader.form == GV_ANSWER_STREAM || leg->reader.form == GV_ANSWER_PROVIDED) {
-        gv_upstream_await_output(&leg->upstream);
-    } else if (leg->reader.has_output) {
+    gv_leg_begin_answer(request, leg, head, i == request->retry.answer_leg);
+    if (leg->reader.has_output) {
         take_head(request, i);
     }
 }
@@ -277,15 +282,9 @@ static void on_head(void *owner, uint32_t i, const struct gv_head *head)
 static void on_body(void *owner, uint32_t i, struct gv_slice bytes)
 {
     struct gv_request *request = owner;
-    if (request->legs[i].reservation.watched_bytes > 0) {
-        gv_placement_first_event(&request->proxy->placement, &request->legs[i].reservation);
-    }
-    struct gv_leg *leg = &request->legs[i];
-    uint32_t earlier_count = leg->reader.event_count;
-    enum gv_err err = gv_answer_reader_feed(&leg->reader, &bytes);
+    enum gv_err err = gv_leg_read(request, &request->legs[i], &bytes);
     if (err == GV_OK) {
-        gv_leg_on_events(request, leg, leg->reader.event_count - earlier_count);
-        follow_reader(request, i, bytes);
+        gv_receiving_follow_reader(request, i, bytes);
     } else if (err == GV_ENOMEM) {
         fail_for_memory(request);
     } else {
@@ -296,7 +295,7 @@ static void on_body(void *owner, uint32_t i, struct gv_slice bytes)
 static void on_end(void *owner, uint32_t i)
 {
     struct gv_request *request = owner;
-    follow_reader(request, i, gv_answer_reader_end(&request->legs[i].reader));
+    gv_receiving_follow_reader(request, i, gv_answer_reader_end(&request->legs[i].reader));
 }
 
 static void on_broke(void *owner, uint32_t i, enum gv_cause cause)
@@ -344,15 +343,13 @@ bool gv_receiving_linger(struct gv_request *request, uint64_t now_ms)
 void gv_receiving_tick(struct gv_request *request, uint64_t now_ms)
 {
     struct gv_retry_event silence;
-    bool awaits_ping = gv_stall_awaits_ping(request, now_ms);
-    enum gv_cause cause = gv_stall_judge(request, now_ms);
+    bool is_patient = gv_stall_suspends_idle_timeout(request, now_ms);
     for (uint32_t i = 0; i < request->retry.leg_count; i++) {
-        if (!(awaits_ping || cause == GV_CAUSE_TIMEOUT) || i != request->retry.answer_leg) {
+        if (!is_patient || i != request->retry.answer_leg) {
             tick_leg(request, i, now_ms);
         }
     }
     if (gv_leg_events_find_silence(request, now_ms, &silence)) {
         gv_request_report(request, silence);
     }
-    gv_migration_tick(request, cause, now_ms);
 }

@@ -2,15 +2,13 @@
 #include "proxy/request/lifetime.h"
 
 #include "grapevine/base/mem.h"
-#include "proxy/place/legs.h"
 #include "proxy/place/waiting.h"
 #include "proxy/read/body.h"
 #include "proxy/read/limits/gate.h"
 #include "proxy/read/planning.h"
 #include "proxy/read/stored_response.h"
 #include "proxy/read/upload.h"
-#include "proxy/relay/leg_answer.h"
-#include "proxy/send/sending.h"
+#include "proxy/request/attempt.h"
 
 #define HEADS_BYTES_MAX (8u * 1024) /* of the head buffers; a request with larger ones is freed */
 
@@ -81,22 +79,7 @@ struct gv_request *gv_request_new(struct gv_client *client, const struct gv_requ
 void gv_request_end(struct gv_request *request)
 {
     struct gv_proxy *proxy = request->proxy;
-    for (uint32_t i = 0; i < request->leg_room; i++) {
-        if (request->legs[i].endpoint != NULL) {
-            gv_leg_release(request, &request->legs[i]);
-        }
-    }
-    gv_sending_free_bodies(request, request->leg_room);
-    for (uint32_t i = 0; i < request->leg_room; i++) {
-        gv_leg_forget_answer(&request->legs[i]);
-        if (request->legs[i].dropped != NULL) {
-            gv_mem_free(GV_MEM_REQUEST, request->legs[i].dropped);
-            request->legs[i].dropped = NULL;
-        }
-    }
-    gv_mem_free(GV_MEM_REQUEST, request->trace);
-    request->trace = NULL;
-    gv_filters_reset(&request->filters);
+    gv_attempt_release(request);
     gv_stream_position_deinit(&request->relay.position);
     gv_continuation_drop(request, GV_CUT_NONE);
     gv_stored_response_cancel(request);

@@ -16,9 +16,12 @@
  * the end of the loop's turn, and until then the state machine ignores its events.
  */
 #include "grapevine/proxy/telemetry/wait_census.h"
+#include "proxy/continuation/body_memory.h"
 #include "proxy/continuation/inquiry_calls.h"
 #include "proxy/finish/completion.h"
 #include "proxy/finish/ending.h"
+#include "proxy/migration/migration.h"
+#include "proxy/migration/standby.h"
 #include "proxy/names/model_wait.h"
 #include "proxy/pd/blame.h"
 #include "proxy/pd/handover.h"
@@ -202,6 +205,9 @@ static void run(struct gv_request *request, struct gv_retry_event event, struct 
     do {
         gv_retry_step(&request->retry, &event, gv_request_now_ms(request), &effects);
         gv_leg_failure_apply(request, &effects);
+        if (effects.drop_standby) {
+            gv_standby_drop(request, effects.relay || effects.resume);
+        }
         if (effects.back_off) {
             gv_wait_for_worker(request, request->retry.wake_at_ms);
         } else if (effects.pick) {
@@ -263,7 +269,7 @@ void gv_request_tick(struct gv_request *request, uint64_t now_ms)
         gv_client_close(request->client);
         return;
     }
-    if (gv_receiving_linger(request, now_ms)) {
+    if (gv_receiving_linger(request, now_ms) || gv_standby_tick(request, now_ms)) {
         return;
     }
     if (is_waiting(request) && gv_aborting_is_due(request)) {
@@ -280,5 +286,9 @@ void gv_request_tick(struct gv_request *request, uint64_t now_ms)
         return;
     }
     gv_receiving_tick(request, now_ms);
+    gv_inquiry_calls_tick(request, now_ms);
+    gv_continuation_tick(request, now_ms);
+    gv_body_memory_tick(request);
+    gv_migration_tick(request, now_ms);
     on_wake(request);
 }

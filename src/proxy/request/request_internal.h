@@ -5,7 +5,8 @@
  *
  * Each member of a request and of a leg has one owner: the folder that the line "Owner" above it
  * names. Any file may read a member, but a file outside that folder changes it only by calling a
- * function of the owner. tools/lint/owners.py checks that. One thread: the loop of the proxy.
+ * function of the owner. tools/lint/owners.py checks that. A member that belongs to one attempt
+ * must also be in struct gv_attempt (attempt.h). One thread: the loop of the proxy.
  *
  * A request that has ended has released everything but its memory, which is reused only at the end
  * of the event loop's iteration. Until then, it is safe to pass the request to a function.
@@ -164,6 +165,27 @@ struct gv_placing {
     bool has_panicked;      /* an unhealthy worker was tried */
 };
 
+/* Limit of responses: Workers that one request may stall. Beyond: It waits for the first of them to
+ * respond, and is sent to no other worker. */
+#define GV_STALLED_WORKERS_MAX 2
+
+/* The workers that have stalled while they had the request; see blast_radius.h. */
+struct gv_blast_radius {
+    uint32_t workers[GV_STALLED_WORKERS_MAX];
+    uint8_t count;
+    uint8_t pools;   /* has the bit 1 << pool of each of them */
+    bool is_stalled; /* no worker has sent output since the last stall */
+};
+
+/* See migration.h. */
+struct gv_migration {
+    struct gv_standby *standby; /* owned; NULL: the request has a single attempt */
+    uint64_t stays_until_ms;    /* no move is tried before this time */
+    enum gv_cause cause;        /* why the request is moving; NONE: it is not */
+    uint32_t from;              /* with a cause: the index of the worker or engine that it leaves */
+    uint32_t return_count;      /* moves in a row that ended at the standby */
+};
+
 /* What the request remembers of its failed attempts; see leg_failure.h. */
 struct gv_failures {
     struct gv_leg_failure list[GV_REQUEST_FAILURES_MAX];
@@ -238,6 +260,9 @@ struct gv_request {
     /* Owner: retry/ */
     struct gv_retry retry;
     struct gv_failures failures;
+    struct gv_blast_radius blast_radius;
+    /* Owner: migration/ */
+    struct gv_migration migration;
     /* Owner: continuation/ */
     struct gv_continuation continuation;
     /* Owner: finish/ */
@@ -274,6 +299,9 @@ static inline void gv_request_report(struct gv_request *request, struct gv_retry
 
 /** Replace request->detail. Without memory for it, the client gets the error alone. */
 void gv_request_set_detail(struct gv_request *request, const char *format, ...) GV_PRINTF(2, 3);
+
+/** Allocate `count` legs without workers; NULL: there is no memory. */
+struct gv_leg *gv_request_new_legs(uint32_t count);
 
 /** Make room for `count` legs. They may move, so no attempt may be under way. Errors: GV_ENOMEM. */
 GV_MUST_USE enum gv_err gv_request_reserve_legs(struct gv_request *request, uint32_t count);

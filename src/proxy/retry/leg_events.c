@@ -3,11 +3,12 @@
 
 #include "grapevine/http/date.h"
 #include "proxy/continuation/broken_answer.h"
-#include "proxy/continuation/stall.h"
+#include "proxy/migration/stall.h"
 #include "proxy/names/model_choice.h"
 #include "proxy/pd/blame.h"
 #include "proxy/read/upload.h"
 #include "proxy/relay/leg_answer.h"
+#include "proxy/retry/blast_radius.h"
 #include "proxy/retry/leg_failure.h"
 #include "proxy/send/abort.h"
 
@@ -44,6 +45,9 @@ struct gv_retry_event gv_leg_events_broke(struct gv_request *request, uint32_t i
         gv_abort_send(request->proxy, leg->endpoint, leg->worker, leg->rid);
     }
     gv_leg_failure_report(request, i, cause); /* before gv_leg_release() reports by the status */
+    if (cause == GV_CAUSE_TIMEOUT) {
+        gv_blast_radius_note_timeout(request, i);
+    }
     gv_leg_release(request, leg);
     if (gv_broken_answer_judge(request, i, &event)) {
         return (struct gv_retry_event){.kind = GV_RETRY_END, .leg = i};
@@ -220,27 +224,13 @@ bool gv_leg_events_find_silence(struct gv_request *request, uint64_t now_ms,
     }
     for (uint32_t i = 0; i < request->retry.leg_count; i++) {
         struct gv_leg *leg = &request->legs[i];
-        if (leg->upstream.phase != GV_UPSTREAM_CONNECTING &&
-            leg->upstream.phase != GV_UPSTREAM_WAITING && !gv_stall_is_quiet(leg, now_ms) &&
-            !gv_continuation_awaits_inquiry(request, i)) {
+        if (!gv_stall_is_awaited(request, i, now_ms)) {
             continue;
-        }
-        if (leg->endpoint->provider != NULL && !leg->endpoint->provider->provider->is_peer) {
-            continue; /* it is not probed, so only timeouts apply */
         }
         gv_activity_await(activity, leg->endpoint->engine, now_ms);
         if (is_tried_in_vain(request, leg, now_ms)) {
             gv_upstream_cancel(&leg->upstream);
             *event = gv_leg_events_broke(request, i, GV_CAUSE_TIMEOUT);
-            return true;
-        }
-        if (gv_retry_state(&request->retry) == GV_RETRY_WAITING &&
-            !gv_retry_is_answering(&request->retry) &&
-            (gv_stall_is_gone(request, leg, now_ms) ||
-             (leg->endpoint->provider == NULL &&
-              gv_activity_is_withheld(activity, leg->endpoint->engine)))) {
-            *event = (struct gv_retry_event){.kind = GV_RETRY_SILENT, .leg = i};
-            gv_legs_find_alternatives(request, leg->endpoint->engine, event);
             return true;
         }
     }

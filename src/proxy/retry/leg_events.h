@@ -42,7 +42,7 @@ struct gv_retry_event gv_leg_events_buffered(struct gv_request *request, uint32_
 struct gv_retry_event gv_leg_events_tick(struct gv_request *request);
 
 /** Record in the activity table which engines this request is waiting for. Returns true and sets
- * `*event` if one of them has gone silent before the answer has begun. */
+ * `*event` if one of them was tried in panic mode, and has sent nothing since. */
 bool gv_leg_events_find_silence(struct gv_request *request, uint64_t now_ms,
                                 struct gv_retry_event *event);
 

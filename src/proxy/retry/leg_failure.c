@@ -172,6 +172,12 @@ static void note_failure(struct gv_request *request, const struct gv_retry_effec
            GV_STR("request_id", request->client->request_id));
 }
 
+void gv_leg_failure_note_replaced(struct gv_request *request, uint32_t i, enum gv_cause cause)
+{
+    note_failure(request, &(struct gv_retry_effects){
+                              .failed_leg = (int32_t)i, .cause = cause, .retry = true});
+}
+
 void gv_leg_failure_apply(struct gv_request *request, const struct gv_retry_effects *effects)
 {
     struct gv_buffered_response *buffered = &request->failures.buffered;

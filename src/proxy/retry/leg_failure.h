@@ -22,6 +22,9 @@ void gv_leg_failure_report(struct gv_request *request, uint32_t i, enum gv_cause
  * retry, begin to buffer a response, and end the legs that are cancelled. */
 void gv_leg_failure_apply(struct gv_request *request, const struct gv_retry_effects *effects);
 
+/** Report and log the failure of leg `i`, whose retry is under way already. */
+void gv_leg_failure_note_replaced(struct gv_request *request, uint32_t i, enum gv_cause cause);
+
 /** Leg `i` got a good response: count the request's failures at other workers after all. */
 void gv_leg_failure_revise(struct gv_request *request, uint32_t i);
 

@@ -4,15 +4,20 @@
 
 #include "grapevine/base/assert.h"
 #include "proxy/retry/retry_rules.h"
+#include "proxy/retry/retry_standby.h"
 #include <string.h>
 
 static const struct gv_sm_state states[GV_RETRY_STATE_COUNT] = {
-    [GV_RETRY_CHOOSING] = {"CHOOSING", GV_SM_TO(GV_RETRY_WAITING) | GV_SM_TO(GV_RETRY_ENDED)},
+    [GV_RETRY_CHOOSING] = {"CHOOSING", GV_SM_TO(GV_RETRY_WAITING) | GV_SM_TO(GV_RETRY_RETURNING) |
+                                           GV_SM_TO(GV_RETRY_ENDED)},
     [GV_RETRY_WAITING] = {"WAITING", GV_SM_TO(GV_RETRY_CHOOSING) | GV_SM_TO(GV_RETRY_BACKOFF) |
-                                         GV_SM_TO(GV_RETRY_RELAYING) | GV_SM_TO(GV_RETRY_ENDED)},
+                                         GV_SM_TO(GV_RETRY_RELAYING) |
+                                         GV_SM_TO(GV_RETRY_RETURNING) | GV_SM_TO(GV_RETRY_ENDED)},
     [GV_RETRY_BACKOFF] = {"BACKOFF", GV_SM_TO(GV_RETRY_CHOOSING) | GV_SM_TO(GV_RETRY_ENDED)},
     [GV_RETRY_RELAYING] = {"RELAYING", GV_SM_TO(GV_RETRY_CHOOSING) | GV_SM_TO(GV_RETRY_BACKOFF) |
                                            GV_SM_TO(GV_RETRY_ENDED)},
+    [GV_RETRY_RETURNING] = {"RETURNING", GV_SM_TO(GV_RETRY_WAITING) | GV_SM_TO(GV_RETRY_RELAYING) |
+                                             GV_SM_TO(GV_RETRY_ENDED)},
     [GV_RETRY_ENDED] = {"ENDED", 0},
 };
 
@@ -102,15 +107,21 @@ static void report_failure(struct gv_retry *retry, uint32_t leg, enum gv_cause c
 static void end(struct gv_retry *retry, struct gv_retry_effects *effects)
 {
     cancel_all(retry, effects);
+    gv_retry_drop_standby(retry, effects);
     gv_sm_move(&retry->sm, GV_RETRY_ENDED);
     effects->ended = true;
 }
 
-/* No retry is possible. The client gets the buffered response of a worker, or else `problem`. If it
- * has a part of an answer, that is all it gets. */
+/* No retry is possible. Without a standby, the client gets the buffered response of a worker, or
+ * else `problem`. If it has a part of an answer, that is all it gets. */
 static void give_up(struct gv_retry *retry, enum gv_problem problem,
                     struct gv_retry_effects *effects)
 {
+    if (retry->has_standby) {
+        cancel_all(retry, effects);
+        gv_sm_move(&retry->sm, GV_RETRY_RETURNING);
+        return;
+    }
     if (retry->has_begun) {
         effects->cut = true;
     } else if (retry->has_buffered) {
@@ -159,7 +170,7 @@ static bool try_again(struct gv_retry *retry, const struct gv_retry_event *event
     return true;
 }
 
-/* ---- PICKED, NOT_PICKED ---- */
+/* ---- PICKED, NOT_PICKED, REFUSED ---- */
 
 static void on_picked(struct gv_retry *retry, const struct gv_retry_event *event)
 {
@@ -171,6 +182,7 @@ static void on_picked(struct gv_retry *retry, const struct gv_retry_event *event
     retry->is_at_provider = event->is_provider;
     retry->past_count += event->is_provider ? 1 : 0;
     retry->is_held = false;
+    retry->is_move_futile = false;
     retry->leg_count = event->leg_count;
     retry->answer_leg = event->leg_count - 1;
     for (uint32_t i = 0; i < event->leg_count; i++) {
@@ -186,6 +198,17 @@ static void on_not_picked(struct gv_retry *retry, const struct gv_retry_event *e
     GV_ASSERT(gv_retry_state(retry) == GV_RETRY_CHOOSING);
     give_up(retry, retry->last_problem == GV_PROBLEM_NONE ? event->problem : retry->last_problem,
             effects);
+}
+
+static void on_refused(struct gv_retry *retry, const struct gv_retry_event *event,
+                       struct gv_retry_effects *effects)
+{
+    retry->is_buffering = false;
+    retry->has_buffered = false;
+    if (event->problem == GV_PROBLEM_ABORTED) {
+        gv_retry_drop_standby(retry, effects);
+    }
+    give_up(retry, event->problem, effects);
 }
 
 /* ---- HEAD ---- */
@@ -241,8 +264,8 @@ static bool retry_status(struct gv_retry *retry, const struct gv_retry_event *ev
     return try_again(retry, event, now_ms, effects);
 }
 
-/* The worker does not continue the answer: it is overloaded, or it refuses the request. Whatever it
- * says, the client cannot get it any more. */
+/* The worker does not take over from an earlier attempt: it is overloaded, or it refuses the
+ * request. Whatever it says is not for the client. */
 static void refuse_to_resume(struct gv_retry *retry, const struct gv_retry_event *event,
                              uint64_t now_ms, struct gv_retry_effects *effects)
 {
@@ -250,6 +273,7 @@ static void refuse_to_resume(struct gv_retry *retry, const struct gv_retry_event
         retry->throttled_until_ms = now_ms + event->retry_after_ms;
         effects->is_throttled = true;
     }
+    retry->is_move_futile = !gv_retry_is_retryable(event->status);
     if (!is_worth_retry(event) || !try_again(retry, event, now_ms, effects)) {
         give_up(retry, GV_PROBLEM_UPSTREAM_CLOSED, effects);
     }
@@ -268,7 +292,7 @@ static void on_head(struct gv_retry *retry, const struct gv_retry_event *event, 
         report_failure(retry, event->leg, has_stopped ? GV_CAUSE_CLOSED : GV_CAUSE_STATUS, effects);
         retry->crash_count += has_stopped && event->was_sent ? 1 : 0;
     }
-    if (retry->has_begun && !gv_retry_is_answering(retry)) {
+    if ((retry->has_begun || retry->has_standby) && !gv_retry_is_answering(retry)) {
         refuse_to_resume(retry, event, now_ms, effects);
         return;
     }
@@ -301,6 +325,8 @@ static void begin_relaying(struct gv_retry *retry, struct gv_retry_effects *effe
     effects->resume = retry->has_begun;
     effects->relay_leg = retry->answer_leg;
     retry->has_begun = true;
+    retry->is_move_futile = false;
+    gv_retry_drop_standby(retry, effects);
     gv_sm_move(&retry->sm, GV_RETRY_RELAYING);
 }
 
@@ -337,7 +363,7 @@ static void on_end(struct gv_retry *retry, const struct gv_retry_event *event, u
     end(retry, effects);
 }
 
-/* ---- FAILED, SILENT, MOVE, BUFFER_FULL ---- */
+/* ---- FAILED, MOVE, BUFFER_FULL ---- */
 
 /* The client has got something since the last break, so that this one is the first failure of a new
  * count. */
@@ -377,42 +403,27 @@ static void on_failed(struct gv_retry *retry, const struct gv_retry_event *event
     if (event->cause == GV_CAUSE_CLOSED && event->was_sent) {
         retry->crash_count += 1;
     }
+    retry->is_move_futile = event->cause == GV_CAUSE_BAD;
     if (!try_again(retry, event, now_ms, effects)) {
         give_up(retry, retry->last_problem, effects);
     }
 }
 
-/* The client got nothing yet, so the request can move; but only if another worker takes it now. */
-static void on_silent(struct gv_retry *retry, const struct gv_retry_event *event, uint64_t now_ms,
-                      struct gv_retry_effects *effects)
-{
-    if (gv_retry_is_answering(retry) || retry->is_buffering || !event->has_another ||
-        !gv_retry_has_attempt(retry)) {
-        return;
-    }
-    report_failure(retry, event->leg, GV_CAUSE_SILENT, effects);
-    retry->last_problem = gv_retry_problem(retry, event->leg, GV_CAUSE_SILENT);
-    bool is_retried = try_again(retry, event, now_ms, effects);
-    GV_ASSERT(is_retried);
-}
-
-/* The worker still answers, so the answer moves only if another worker takes it now. */
 static void on_move(struct gv_retry *retry, const struct gv_retry_event *event, uint64_t now_ms,
                     struct gv_retry_effects *effects)
 {
-    if (!gv_retry_is_answering(retry) || event->leg != retry->answer_leg || !event->can_continue ||
-        !event->has_another || retry->limits.max_attempts == 1) {
+    if (!gv_retry_may_move(retry, event)) {
         return;
     }
     if (gv_retry_state(retry) == GV_RETRY_RELAYING) {
         count_anew(retry, false);
-    } else if (!gv_retry_has_attempt(retry) ||
-               (event->budget_spent && gv_retry_is_charged(retry, event->cause))) {
-        return;
     } else {
         retry->last_problem = gv_retry_problem(retry, event->leg, event->cause);
     }
-    if (event->cause == GV_CAUSE_DRAINED) {
+    if (event->keeps_standby) {
+        gv_retry_keep_standby(retry);
+    }
+    if (event->keeps_standby || event->cause == GV_CAUSE_DRAINED) {
         retry->last_cause = event->cause;
     } else {
         report_failure(retry, event->leg, event->cause, effects);
@@ -514,9 +525,6 @@ static void step_leg(struct gv_retry *retry, const struct gv_retry_event *event,
     case GV_RETRY_FAILED:
         on_failed(retry, event, now_ms, effects);
         return;
-    case GV_RETRY_SILENT:
-        on_silent(retry, event, now_ms, effects);
-        return;
     case GV_RETRY_MOVE:
         on_move(retry, event, now_ms, effects);
         return;
@@ -553,16 +561,12 @@ void gv_retry_step(struct gv_retry *retry, const struct gv_retry_event *event, u
     case GV_RETRY_HELD:
     case GV_RETRY_END:
     case GV_RETRY_FAILED:
-    case GV_RETRY_SILENT:
     case GV_RETRY_MOVE:
     case GV_RETRY_BUFFER_FULL:
         step_leg(retry, event, now_ms, effects);
         break;
     case GV_RETRY_REFUSED:
-        retry->is_buffering = false;
-        effects->cut = retry->has_begun;
-        effects->problem = retry->has_begun ? GV_PROBLEM_NONE : event->problem;
-        end(retry, effects);
+        on_refused(retry, event, effects);
         break;
     case GV_RETRY_CLIENT_GONE:
         retry->is_buffering = false;

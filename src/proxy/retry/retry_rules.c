@@ -96,8 +96,21 @@ bool gv_retry_is_possible(const struct gv_retry *retry, const struct gv_retry_ev
         return false;
     }
     return event->has_another ||
-           ((event->may_recover || can_wait_for_throttled(retry, now_ms)) &&
+           (!retry->has_standby && (event->may_recover || can_wait_for_throttled(retry, now_ms)) &&
             !gv_retry_is_late(retry, gv_retry_wake_at_ms(retry, event, now_ms)));
+}
+
+bool gv_retry_may_move(const struct gv_retry *retry, const struct gv_retry_event *event)
+{
+    if (!retry->legs[event->leg].is_active || retry->is_buffering || !event->can_continue ||
+        !event->has_another || (gv_retry_is_answering(retry) && event->leg != retry->answer_leg)) {
+        return false;
+    }
+    if (gv_retry_state(retry) == GV_RETRY_RELAYING) { /* attempts are counted anew */
+        return retry->limits.max_attempts > 1;
+    }
+    return gv_retry_has_attempt(retry) &&
+           !(event->budget_spent && gv_retry_is_charged(retry, event->cause));
 }
 
 bool gv_retry_is_retryable(uint16_t status)

@@ -19,6 +19,15 @@ struct gv_trace {
     char leg_urls[GV_PLAN_LEGS_MAX][GV_OTLP_TEXT_BYTES]; /* of the current attempt, without query */
 };
 
+struct gv_trace *gv_trace_copy(const struct gv_trace *trace)
+{
+    struct gv_trace *copy = gv_mem_new(GV_MEM_REQUEST, sizeof *copy);
+    if (copy != NULL) {
+        *copy = *trace;
+    }
+    return copy;
+}
+
 static uint64_t new_id(struct gv_request *request)
 {
     uint64_t id = gv_prng_next(&request->proxy->prng);

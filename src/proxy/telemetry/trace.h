@@ -36,4 +36,7 @@ void gv_trace_end_leg(struct gv_request *request, const struct gv_leg *leg);
  * all legs have ended. */
 void gv_trace_end(struct gv_request *request, const struct gv_access_record *record);
 
+/** A copy for another attempt that runs at the same time; NULL: there is no memory. */
+struct gv_trace *gv_trace_copy(const struct gv_trace *trace);
+
 #endif

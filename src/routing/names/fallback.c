@@ -49,7 +49,7 @@ static bool can_place(const struct gv_fallback_request *request, uint32_t option
     struct gv_placement_query query = request->query;
     query.plan = plan_of(request, option);
     query.has_panicked = false;
-    query.needs_progress = needs_progress;
+    query.needs_progress = query.needs_progress || needs_progress;
     for (query.leg = 0; query.leg < query.plan->leg_count; query.leg++) {
         if (!gv_placement_has_another(request->placement, request->view, &query)) {
             return gv_sides_other_state(request->placement, request->view, query) >=

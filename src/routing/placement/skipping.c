@@ -16,6 +16,13 @@ static void exchange_legs(struct gv_plan *plan)
     plan->legs[1] = first;
 }
 
+void gv_skipping_force(struct gv_plan *plan)
+{
+    exchange_legs(plan);
+    plan->leg_count = 1;
+    plan->skip = GV_SKIP_HELD;
+}
+
 bool gv_skipping_apply(struct gv_plan *plan, struct gv_skipping skipping,
                        const struct gv_decision *decode)
 {
@@ -28,9 +35,7 @@ bool gv_skipping_apply(struct gv_plan *plan, struct gv_skipping skipping,
             skipping.most_tokens * gv_load_belief(skipping.load, decode->worker).bytes_per_token) {
         return false;
     }
-    exchange_legs(plan);
-    plan->leg_count = 1;
-    plan->skip = GV_SKIP_HELD;
+    gv_skipping_force(plan);
     return true;
 }
 

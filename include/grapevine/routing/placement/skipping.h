@@ -29,6 +29,9 @@ bool gv_skipping_is_possible(const struct gv_plan *plan, struct gv_skipping skip
 bool gv_skipping_apply(struct gv_plan *plan, struct gv_skipping skipping,
                        const struct gv_decision *decode);
 
+/** Remove the prefill leg from `plan`, which has two legs, whatever is cached. */
+void gv_skipping_force(struct gv_plan *plan);
+
 /** Put the prefill leg back into `plan`, if gv_skipping_apply() has removed it. */
 void gv_skipping_undo(struct gv_plan *plan);
 

@@ -470,6 +470,15 @@ void gv_queueing_follow_plan(struct gv_request *request)
     }
 }
 
+void gv_queueing_cancel(struct gv_request *request)
+{
+    if (gv_queueing_is_waiting(&request->queueing)) {
+        end_wait(request, GV_QUEUE_EXIT_ROOM, NULL);
+    }
+    (void)gv_gate_reclaim_permit(request); /* if none is free, it takes the next one */
+    request->client->retry_after_s = 0;
+}
+
 void gv_queueing_finish(struct gv_request *request, bool is_unserved)
 {
     const struct gv_usage *usage = &request->usage;

@@ -86,6 +86,9 @@ void gv_queueing_follow_plan(struct gv_request *request);
  * do nothing until the model changes. */
 void gv_queueing_note_unserved(struct gv_request *request, struct gv_slice model);
 
+/** End the wait, if there is one, because the request goes on at the worker that it had. */
+void gv_queueing_cancel(struct gv_request *request);
+
 /** The request ends: take it out of its queue, or charge its output tokens to its tenant's fair
  * share. Call this before the request is logged. `is_unserved`: the client got no part of an answer
  * and may retry, so the request's place in the queue is kept for that retry. */
