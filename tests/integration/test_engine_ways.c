@@ -153,6 +153,35 @@ static void admin_routes_get_the_second_key_and_a_reload_changes_it(void)
 /* ---- Ollama ---- */
 
 /* The second server answers 404 to say that it wants no requests. */
+static int show_model(const struct gv_world_node *node, const char *body)
+{
+    return gv_talk_finish(gv_talk_post(node->port, "/api/show", body)).status;
+}
+
+static void ollama_describes_a_model_however_it_is_named(void)
+{
+    struct gv_fake *hosts[] = {add_engine(MODELS("tiny:latest", "me")),
+                               add_engine(MODELS("big:7b", "me"))};
+    for (int i = 0; i < 2; i++) {
+        gv_engine_serve(hosts[i], "GET /api/version", 200, "{\"version\":\"0.24.0\"}");
+        gv_engine_serve(hosts[i], "POST /api/show", 200, "{}");
+    }
+    struct gv_world_node *node = ROUTER(OFTEN, "--model-alias", "small=tiny:latest");
+    GV_AWAIT(all_are_ready(node) && shows(node, hosts[0], "\"runtime_type\":\"ollama\""));
+    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/v1/models/tiny", NULL), 200);
+    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/v1/models/big", NULL), 404);
+    CU_ASSERT_EQUAL(show_model(node, "{\"name\":\"tiny\"}"), 200);
+    CU_ASSERT_EQUAL(show_model(node, " { \"name\" : \"sm\\u0061ll\", \"options\": {} }\n"), 200);
+    CU_ASSERT_EQUAL(show_model(node, "{\"model\":\"\",\"name\":\"tiny\"}"), 200);
+    CU_ASSERT_EQUAL(show_model(node, "{\"model\":\"tiny\",\"name\":\"big:7b\"}"), 200);
+    CU_ASSERT_EQUAL(show_model(node, "{\"name\":\"absent\"}"), 404);
+    CU_ASSERT_EQUAL(show_model(node, "{\"name\":1}"), 400);
+    CU_ASSERT_EQUAL(show_model(node, "{\"name\":\"tiny\""), 400);
+    CU_ASSERT_EQUAL(gv_engine_count(hosts[0], "POST /api/show"), 4);
+    CU_ASSERT_EQUAL(gv_engine_count(hosts[1], "POST /api/show"), 0);
+    gv_world_end(&world);
+}
+
 static void ollama_is_ready_without_health_and_takes_its_short_names(void)
 {
     struct gv_fake *ollama = add_engine("{\"data\":[{\"id\":\"tiny:latest\",\"owned_by\":\"me\"},{"
@@ -220,6 +249,7 @@ GV_SUITE("integration/engine_ways", GV_CASE(metrics_are_read_up_to_the_limits_an
          GV_CASE(late_server_info_delays_neither_readiness_nor_loads_and_is_applied),
          GV_CASE(flush_keeps_its_query_and_the_reason_of_the_engine),
          GV_CASE(admin_routes_get_the_second_key_and_a_reload_changes_it),
+         GV_CASE(ollama_describes_a_model_however_it_is_named),
          GV_CASE(ollama_is_ready_without_health_and_takes_its_short_names),
          GV_CASE(capacity_of_dynamo_is_known_after_the_first_check),
          GV_CASE(frontend_of_dynamo_is_told_from_sglang_and_serves_while_it_has_models))

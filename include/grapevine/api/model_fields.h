@@ -33,6 +33,14 @@ bool gv_model_fields_check_form(const struct gv_head *head, struct gv_slice body
  * request has a "model". */
 bool gv_model_fields_are_listed_at(struct gv_slice path, bool names_model);
 
+/** Does `path` also take its model as "name"? Ollama's /api/show does, for older clients. */
+bool gv_model_fields_takes_name(struct gv_slice path);
+
+/** If the JSON object `body` has a "name" and no "model", repeat that name as its "model", which
+ * Ollama prefers. Routing, aliases and tenants' lists then apply as usual.
+ * Errors: as gv_buf_append(); the body is unchanged then. */
+GV_MUST_USE enum gv_err gv_model_fields_copy_name(struct gv_buf *body);
+
 /** SGLang's error for an unknown adapter names all others. Overwrite those with spaces in `error`,
  * which is JSON or events of JSON. */
 void gv_model_fields_blank_in_error(struct gv_buf *error);

@@ -5,6 +5,7 @@
 #include "admin/admin_internal.h"
 #include "admin/auth.h"
 #include "grapevine/base/encoding.h"
+#include "grapevine/engines/engine.h"
 #include "grapevine/proxy/access/model_access.h"
 #include "grapevine/proxy/readiness.h"
 #include "grapevine/routing/names/names.h"
@@ -208,21 +209,28 @@ static bool decode_name(const char *rest, char name[GV_WORKER_MODEL_MAX])
     return *rest == '\0' && strlen(name) == len;
 }
 
+static json_t *find_listed_model(const struct gv_admin_parts *parts,
+                                 const struct gv_registry_view *view, const char *name)
+{
+    for (uint32_t i = 0; i < view->count; i++) {
+        const struct gv_worker *worker = &view->workers[i];
+        for (uint32_t m = 0; m < worker->model_count; m++) {
+            if (strcmp(name, worker->models[m]) == 0) {
+                return make_model(parts, worker, name);
+            }
+        }
+    }
+    return NULL;
+}
+
 /* The entry of one name; NULL: it is unknown, or not for this caller. */
 static json_t *find_model(const struct gv_admin_parts *parts, const struct gv_registry_view *view,
                           struct gv_allowlist list, const char *name)
 {
     const struct gv_provider_model *provided =
         gv_registry_find_provider_model(view, gv_slice_text(name));
-    json_t *model = provided != NULL ? provider_model(provided) : NULL;
-    for (uint32_t i = 0; i < view->count && model == NULL; i++) {
-        const struct gv_worker *worker = &view->workers[i];
-        for (uint32_t m = 0; m < worker->model_count && model == NULL; m++) {
-            if (strcmp(name, worker->models[m]) == 0) {
-                model = make_model(parts, worker, name);
-            }
-        }
-    }
+    json_t *model =
+        provided != NULL ? provider_model(provided) : find_listed_model(parts, view, name);
     const struct gv_config_list *known = &parts->shared->config->known_models;
     for (size_t i = 0; i < known->count && model == NULL; i++) {
         if (strcmp(name, known->items[i]) == 0) {
@@ -233,6 +241,13 @@ static json_t *find_model(const struct gv_admin_parts *parts, const struct gv_re
     if (rule != NULL && model == NULL &&
         (rule->target_count > 0 || !gv_name_is_pattern(rule->name))) {
         model = bare_model(name, "grapevine");
+    }
+    /* Ollama also describes "tiny:latest" as "tiny", under the name that was asked for. */
+    const char *listed =
+        model == NULL ? gv_engines_find_listed_name(view, gv_slice_text(name)) : NULL;
+    if (listed != NULL) {
+        model = find_listed_model(parts, view, listed);
+        json_object_set_new(model, "id", json_string(name));
     }
     json_t *contexts = json_object();
     if (!offer(view, &list, name, model, contexts)) {

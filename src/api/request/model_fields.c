@@ -79,11 +79,39 @@ bool gv_model_fields_check_form(const struct gv_head *head, struct gv_slice body
     return is_accepted;
 }
 
-/* Ollama's /api/show also takes its model under the older name "name". */
+bool gv_model_fields_takes_name(struct gv_slice path)
+{
+    return gv_slice_is(path, "/api/show");
+}
+
+enum gv_err gv_model_fields_copy_name(struct gv_buf *body)
+{
+    struct gv_slice object = gv_buf_slice(body);
+    struct gv_slice value;
+    char name[NAME_ROOM];
+    /* An empty model counts as none. Of two members with one name, the last is used. */
+    if (object.data == NULL ||
+        (gv_splice_find_set(object, "model", &value) && !gv_slice_is(value, "\"\"")) ||
+        !gv_splice_find(object, "name", &value) || value.data[0] != '"' || value.len == 2 ||
+        !gv_slice_copy_text(value, name, sizeof name)) {
+        return GV_OK;
+    }
+    size_t end = object.len - 1;
+    while (object.data[end] != '}') {
+        end -= 1;
+    }
+    enum gv_err err = gv_buf_append_format(body, "\"model\":%s}", name);
+    if (err == GV_OK) {
+        body->data[body->start + end] = ',';
+    }
+    return err;
+}
+
 bool gv_model_fields_are_listed_at(struct gv_slice path, bool names_model)
 {
     return gv_slice_is(path, "/api/tags") || gv_slice_is(path, "/api/ps") ||
-           gv_slice_is(path, "/lora-adapters") || (!names_model && gv_slice_is(path, "/api/show"));
+           gv_slice_is(path, "/lora-adapters") ||
+           (!names_model && gv_model_fields_takes_name(path));
 }
 
 void gv_model_fields_blank_in_error(struct gv_buf *error)

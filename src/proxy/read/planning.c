@@ -5,6 +5,7 @@
 #include "grapevine/api/caller.h"
 #include "grapevine/api/effort.h"
 #include "grapevine/api/isolation.h"
+#include "grapevine/api/model_fields.h"
 #include "grapevine/api/pair.h"
 #include "grapevine/base/lock.h"
 #include "grapevine/base/mem.h"
@@ -35,6 +36,7 @@ struct reading {
     enum gv_api api;
     enum gv_steering steering;
     bool removes_billing_line;
+    bool takes_name;
     uint64_t salt_owner; /* see salt_owner_of() */
     struct gv_buf *body;
     struct gv_buf *pair_members; /* receives the members of split_for_pair(); NULL: do not split */
@@ -74,6 +76,9 @@ static enum gv_problem read_body(const struct reading *reading)
     enum gv_problem problem = GV_PROBLEM_OVERLOADED;
     reading->detail[0] = '\0';
     enum gv_err err = gv_charset_to_utf8(reading->body);
+    if (err == GV_OK && reading->takes_name) {
+        err = gv_model_fields_copy_name(reading->body);
+    }
     if (err == GV_OK && reading->salt_owner != 0) {
         err = gv_isolation_add_salt(reading->body, reading->salt_owner);
     }
@@ -188,6 +193,7 @@ struct gv_planning {
     enum gv_api api;
     enum gv_steering steering;
     bool removes_billing_line;
+    bool takes_name;
     uint64_t salt_owner; /* see salt_owner_of() */
     enum gv_problem problem;
     struct gv_prompt prompt;
@@ -219,6 +225,7 @@ static void read_once(struct gv_planning *planning)
                               .api = planning->api,
                               .steering = planning->steering,
                               .removes_billing_line = planning->removes_billing_line,
+                              .takes_name = planning->takes_name,
                               .salt_owner = planning->salt_owner,
                               .body = &planning->body,
                               .pair_members = planning->is_early ? NULL : &planning->pair_members,
@@ -305,6 +312,7 @@ static bool start_elsewhere(struct gv_request *request)
     planning->api = request->client->api;
     planning->steering = request->client->steering;
     planning->removes_billing_line = gv_billing_line_concerns(request->client->head.path);
+    planning->takes_name = gv_model_fields_takes_name(request->client->head.path);
     planning->salt_owner = salt_owner_of(request);
     planning->body = request->body;
     gv_buf_init(&planning->pair_members, GV_MEM_BUFFER, SIZE_MAX / 2);
@@ -397,6 +405,7 @@ static void read_here(struct gv_request *request)
         .api = request->client->api,
         .steering = request->client->steering,
         .removes_billing_line = gv_billing_line_concerns(request->client->head.path),
+        .takes_name = gv_model_fields_takes_name(request->client->head.path),
         .salt_owner = salt_owner_of(request),
         .body = &request->body,
         .pair_members = request->reading.early_shared == NULL ? &members : NULL,
