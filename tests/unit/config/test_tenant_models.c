@@ -123,7 +123,7 @@ static clock_t time_to_load(int tenant_count, int alias_count)
 
 static void the_costs_of_lists_and_aliases_add_up_and_do_not_multiply(void)
 {
-    CU_ASSERT(time_to_load(500, 1000) < 4 * (time_to_load(500, 1) + time_to_load(0, 1000)));
+    CU_ASSERT(time_to_load(1500, 1000) < 3 * time_to_load(1500, 1) + time_to_load(0, 1000));
 }
 
 GV_SUITE("config/tenant_models", GV_CASE(the_costs_of_lists_and_aliases_add_up_and_do_not_multiply),
