@@ -3,6 +3,7 @@
  * metadata endpoints here. Faults and the API key do not apply to the control API, and the key not
  * to health checks.
  */
+#include "exposition.h"
 #include "job.h"
 #include <stdio.h>
 
@@ -260,7 +261,7 @@ static void reply_metrics(struct conn *conn)
                                    (double)worker->started_wall_ms / 1000);
     }
     if (err == GV_OK) {
-        conn_reply(conn, 200, "text/plain; version=0.0.4; charset=utf-8", gv_buf_slice(&out));
+        exposition_reply(conn, "text/plain; version=0.0.4; charset=utf-8", gv_buf_slice(&out));
     } else {
         conn_error(conn, 500, "out of memory");
     }

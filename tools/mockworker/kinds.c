@@ -2,6 +2,7 @@
  * kinds.c - paths that only one or two kinds of engine have, such as /props and /slots of
  * llama.cpp.
  */
+#include "exposition.h"
 #include "mock.h"
 #include <stdio.h>
 
@@ -56,7 +57,7 @@ void kinds_reply_slot_metrics(struct conn *conn)
     (void)snprintf(text, sizeof text,
                    "llamacpp:requests_processing %u\nllamacpp:requests_deferred %u\n", load.running,
                    load.waiting);
-    conn_reply(conn, 200, "text/plain; version=0.0.4", gv_slice_text(text));
+    exposition_reply(conn, "text/plain; version=0.0.4", gv_slice_text(text));
 }
 
 /* The statistics of the iterations since the last request; a simulated engine has none. */
