@@ -25,6 +25,7 @@ struct batch {
     struct transfer *transfers; /* owned */
     size_t count;
     size_t open_count; /* requests without a result */
+    uint64_t waited_ms;
     bool has_response;
     struct gv_addr *found; /* borrowed; not NULL: the host is only looked up, into this */
     size_t found_count;
@@ -209,6 +210,15 @@ static void on_grace_over(void *owner)
     give_up(owner, true);
 }
 
+static void on_wait(void *owner)
+{
+    struct batch *batch = owner;
+    batch->waited_ms += FETCH_WAIT_MS;
+    if (batch->options->on_wait != NULL) {
+        batch->options->on_wait(batch->waited_ms);
+    }
+}
+
 /* Without an https:// URL, no certificates are needed. */
 static void open_tls(struct batch *batch)
 {
@@ -230,11 +240,14 @@ static void open_tls(struct batch *batch)
 static void run(struct batch *batch)
 {
     struct gv_timer *deadline = NULL;
+    struct gv_timer *wait = NULL;
     open_tls(batch);
     if (gv_http_client_open(batch->loop, NULL, batch->tls, &batch->client) == GV_OK &&
         gv_timer_open(batch->loop, on_deadline, batch, &deadline) == GV_OK &&
+        gv_timer_open(batch->loop, on_wait, batch, &wait) == GV_OK &&
         gv_timer_open(batch->loop, on_grace_over, batch, &batch->grace) == GV_OK) {
         gv_timer_start(deadline, batch->options->timeout_ms, 0);
+        gv_timer_start(wait, FETCH_WAIT_MS, FETCH_WAIT_MS);
         for (size_t i = 0; i < batch->count; i++) {
             begin(&batch->transfers[i]);
         }
@@ -244,6 +257,7 @@ static void run(struct batch *batch)
     }
     gv_http_client_close(batch->client);
     gv_timer_close(batch->grace);
+    gv_timer_close(wait);
     gv_timer_close(deadline);
 }
 

@@ -13,6 +13,8 @@
 #define FETCH_ADDRS_MAX 16
 #define FETCH_GRACE_MS  2000 /* for optional requests, from the first response of a batch on */
 
+#define FETCH_WAIT_MS 5000 /* between two calls of `on_wait` */
+
 struct gv_head;
 
 struct fetch {
@@ -42,6 +44,8 @@ struct fetch_options {
     const char *cert;    /* https: PEM file of the client certificate; NULL: none */
     const char *key;     /* https: PEM file of its key */
     uint64_t timeout_ms; /* for the whole batch */
+    /* Called now and then while a response is missing; may be NULL. */
+    void (*on_wait)(uint64_t waited_ms);
 };
 
 /** Carry out `count` requests. Sets the result of each; call fetch_deinit() on each afterwards. */

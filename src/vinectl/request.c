@@ -15,7 +15,8 @@ struct fetch_options request_options(const struct context *context)
                                   .ca = context->ca,
                                   .cert = context->cert,
                                   .key = context->key,
-                                  .timeout_ms = context->timeout_ms};
+                                  .timeout_ms = context->timeout_ms,
+                                  .on_wait = context->on_wait};
 }
 
 char *request_path_with(const char *path, const char *name, const char *value)

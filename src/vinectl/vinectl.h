@@ -65,6 +65,7 @@ struct context {
     size_t node_option_count;
 
     struct selection selection;
+    void (*on_wait)(uint64_t waited_ms); /* see struct fetch_options */
 };
 
 typedef enum outcome (*command_fn)(const struct context *context);

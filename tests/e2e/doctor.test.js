@@ -1,7 +1,9 @@
 // `vinectl doctor` names what is missing, and nothing else. tests/engines has the same cases with real engines.
 import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
 import { describe, test } from 'node:test';
-import { MESH, NEEDS_RELEASES, releaseOf, startEngine, startNode } from './cluster.js';
+import { promisify } from 'node:util';
+import { BIN, MESH, NEEDS_RELEASES, releaseOf, startEngine, startNode } from './cluster.js';
 import { folder, replaceFile } from './files.js';
 import { startBehindName } from './named_cluster.js';
 import { freePort } from './ports.js';
@@ -93,8 +95,9 @@ describe('engines', { concurrency: 4 }, () => {
       }
       const node = await nodeFor(t, urls);
       const run = await doctor(node);
-      expectFindings(run, wanted);
-      assert.deepEqual(run.json.notes, []);
+      const isNote = (line) => line.includes(' events ');
+      expectFindings(run, wanted.filter((line) => !isNote(line)));
+      assert.deepEqual(linesOf(run.json.notes), wanted.filter(isNote).sort());
       const good = await doctor(node, urls[0]);
       expectFindings(good, []);
       const [{ continues }] = good.json.engines;
@@ -175,6 +178,17 @@ describe('engines', { concurrency: 4 }, () => {
     expectFindings(await doctor(node, new URL(url).host), [`${down} ready null`, `${url} cached_tokens --enable-cache-report`]);
   });
 
+  test('that are slow and publish no events are healthy, and the wait is not silent', async (t) => {
+    const { url } = await mock(t, ...VLLM);
+    const node = await nodeFor(t, [url], '--worker-freeze-timeout-secs', '0');
+    await post(`${url}/_mock/speed`, { percent: 0 });
+    const running = promisify(execFile)(`${BIN}/vinectl`, ['--endpoint', node.url, 'doctor', '--timeout', '120']);
+    running.child.stderr.once('data', () => post(`${url}/_mock/speed`, { percent: 100 }));
+    const { stdout, stderr } = await running;
+    assert.match(stderr, /still testing the engines after 5 s/);
+    assert.match(stdout, /^note: The engine announces no KV cache events[^]*--kv-events-config[^]*^healthy: 0 findings/m);
+  });
+
   test('whose events do not arrive are told from those that publish none', async (t) => {
     const { url } = await mock(t, '--kv-events', '0');
     const node = await nodeFor(t, [url], '--kv-events', `${await freePort()}`);
@@ -205,7 +219,7 @@ describe('engines', { concurrency: 4 }, () => {
     const odd = await mock(t, '--hide-cached-tokens');
     const run = await doctor(await nodeFor(t, [...urls, odd.url], '--stream-continuation', 'off'), '-o', 'table');
     expectRun(run, 1, /mock-model +260 +yes +yes +yes/, /and 256 more/, /1 node and 261 engines/,
-      /report cached tokens[^]*no KV cache events[^]*DEGRADED: 2 findings/,
+      /report cached tokens[^]*no KV cache events[^]*DEGRADED: 1 finding/,
       new RegExp(`cached tokens.\n  at: +${odd.url}\n  lost: .*\n  do: +Start the engine with --enable-cache-report`));
     assert.ok(run.out.split('\n').length < 25, run.out);
   });

@@ -74,12 +74,19 @@ static const struct answer *check_nodes(struct doctor_report *report, const stru
 
 /* ---- the engines ---- */
 
+static void on_wait(uint64_t waited_ms)
+{
+    print_error("still testing the engines after %.0f s; each gets up to about 40 requests in turn",
+                (double)waited_ms / 1000);
+}
+
 static void try_engines(struct doctor_report *report, const struct context *context,
                         const struct answers *answers, struct answer node)
 {
     struct context patient = *context;
     patient.timeout_ms += NODE_TIMEOUT_MS;
     patient.quiet = true;
+    patient.on_wait = context->json ? NULL : on_wait;
     struct answers one = *answers;
     one.items = &node;
     one.count = 1;

@@ -97,11 +97,12 @@ def doctor(fleet: Fleet, router: Node, *words: str) -> Report:
 def expect_named(report: Report, wanted: dict[str, set[str]]) -> None:
     """`wanted` has the flags of each URL, or the checks of findings that have no flag."""
     named: dict[str, set[str]] = {}
-    for finding in report["findings"]:
+    for finding in report["findings"] + report["notes"]:
         for place in finding["where"]:
             named.setdefault(place["subject"], set()).add(finding["flag"] or finding["check"])
     expect(named == wanted, f"{named} instead of {wanted}: {report}")
-    expect(not report["notes"] and not report["untried"], f"more than findings: {report['notes']} {report['untried']}")
+    doubts = [note for note in report["notes"] if note["flag"] != "--kv-events-config"] + report["untried"]
+    expect(not doubts, f"more than missing flags: {doubts}")
     expect(report["code"] == (1 if wanted else 0), f"exit code {report['code']}")
 
 
