@@ -9,7 +9,7 @@ import { fail } from './requests.js';
 import { BODIES, HABITS, dialogOf, rendered } from './sessions.js';
 import { until } from './until.js';
 import { awaitWorkers, overviewWhen, read, sumOf } from './views.js';
-import { vinectlAt } from './vinectl.js';
+import { expectRun, vinectlAt } from './vinectl.js';
 
 const CHAT = '/v1/chat/completions';
 const TURNS = 7;
@@ -109,6 +109,32 @@ test('vinectl and the access line name the sender, the place and the remedy, and
   await until('the access line', () => /tenant=clock .* recomputed=changed_system:\d+@\d+B/.test(readFileSync(`${folder}/log`, 'utf8')));
   nodes.push(await startMember(t, 'off', nodes[0], '--prefill-history-bytes', '0'));
   await until('a node that does not count is missed', async () => (await vinectlAt(nodes[0], 'cache')).code === 4);
+});
+
+test('among more senders than are listed, a filter finds the smallest, and vinectl says that the list was cut', async (t) => {
+  const { nodes } = await startCounting(t, 2, LARGE);
+  const ask = (node, prompt, headers) => post(node, '/v1/completions', { prompt, max_tokens: 1 }, headers);
+  const addSenders = async (from, upto) => {
+    for (let i = from; i < upto; i++) await ask(nodes[1], `${i} has a longer prompt than the others`, { 'x-tenant': `t${i}` });
+    await prefillAfter(nodes[0], upto + 2);
+  };
+  for (const node of nodes) {
+    await ask(node, 'a', { 'x-tenant': 'small[1]&co' });
+    await ask(node, 'a', { 'user-agent': 'tiny/1.0' });
+  }
+  await addSenders(2, 2000);
+  const whole = await vinectlAt(nodes[0], 'cache');
+  assert.match(whole.out, /^20 of 2000 senders/m);
+  assert.equal(whole.err, '');
+  await addSenders(2000, 2001);
+  expectRun(await vinectlAt(nodes[0], 'cache'), 0, /^20 of at least 2001 senders/m, /the list was cut to 2000/);
+  await addSenders(2001, 2500);
+  for (const filters of [['ALL[1]&'], ['SENDER=small[1]&co'], ['MODEL=mock*', 'sender=sm*'], ['CLIENT=tiny'], ['tiny at 127']]) {
+    const { json } = await vinectlAt(nodes[0], 'cache', '1h', '-o', 'json', ...filters.flatMap((filter) => ['--filter', filter]));
+    assert.deepEqual([json.senders.map(({ requests }) => requests), json.sender_count, json.has_more_senders], [[2], 2500, true], `${filters}`);
+  }
+  expectRun(await vinectlAt(nodes[0], 'cache', '--filter', `SENDER=${'x'.repeat(255)}`), 0, /^0 of at least 2500/m);
+  assert.match((await vinectlAt(nodes[0], 'cache', '--filter', `SENDER=${'x'.repeat(256)}`)).err, /up to 255 bytes/);
 });
 
 // What happens to the worker of a session between two of its turns.

@@ -13,6 +13,7 @@
 #define GV_ADMIN_DASHBOARD_DASHBOARD_H
 
 #include "admin/admin_internal.h"
+#include "admin/prefill/prefill_report.h"
 
 /* page.c */
 void gv_dashboard_file(const struct gv_admin_parts *, const struct gv_admin_request *,
@@ -26,12 +27,12 @@ void gv_dashboard_report(const struct gv_admin_parts *, const struct gv_admin_re
 /** The report of this node. A new reference, or NULL. */
 json_t *gv_dashboard_report_json(const struct gv_admin_parts *parts, bool with_history);
 /** Add the sessions, causes of prefill and options, which only viewers need, to a report, and
- * return it. See prefill_report.h for `window_s`. */
+ * return it. */
 json_t *gv_dashboard_with_details(const struct gv_admin_parts *parts, json_t *report,
-                                  uint32_t window_s);
-/** Read the parameter prefill_secs; 0: it is absent. false: `response` has the refusal. */
-bool gv_dashboard_prefill_window(const struct gv_admin_request *request, uint32_t *window_s,
-                                 struct gv_response *response);
+                                  const struct gv_prefill_query *query);
+/** Read the parameters prefill_secs and prefill_sender. false: `response` has the refusal. */
+bool gv_dashboard_prefill_query(const struct gv_admin_request *request,
+                                struct gv_prefill_query *query, struct gv_response *response);
 /** Whether the request has the parameter history=1. */
 bool gv_dashboard_wants_history(const struct gv_admin_request *request);
 

@@ -349,7 +349,7 @@ json_t *gv_overview_json(struct gv_overview *overview)
                                    json_object_get(json, "traffic"));
         gv_recorder_describe(overview->parts, overview->histories, json);
         json_object_set_new(json, "prefill",
-                            gv_prefill_describe(overview->prefills, overview->prefill_window_s));
+                            gv_prefill_describe(overview->prefills, &overview->prefill_query));
         json_object_set_new(json, "overflow", gv_overflow_describe(overview->overflow));
         json_object_set_new(json, "sessions", gv_session_counts_describe(overview->sessions));
         json_object_update_new(json, gv_providers_state(shared));

@@ -12,6 +12,7 @@
 #include "admin/dashboard/alarms.h"
 #include "admin/dashboard/figures.h"
 #include "admin/dashboard/token_times.h"
+#include "admin/prefill/prefill_report.h"
 #include "grapevine/mesh/view.h"
 
 struct gv_overview_worker;
@@ -30,7 +31,7 @@ struct gv_overview {
     json_t *overflow; /* owned; see overflow.h */
     json_t *sessions; /* owned; that member of each report; see session_counts.h */
     json_t *prefills; /* owned; that member of each report; see prefill_report.h */
-    uint32_t prefill_window_s;
+    struct gv_prefill_query prefill_query;
     json_t *model_times; /* owned; of each report: [its "model_token_times", 1 / its seconds] */
     struct gv_token_times token_times; /* per second */
     bool lacks_token_times; /* of a node of 0.2.0, so only `per_second` has all first tokens */

@@ -7,10 +7,12 @@
 
 #include <stdio.h>
 
+#define PATH_BYTES (sizeof GV_LOCAL_REPORT_PATH + 64 + (size_t)3 * GV_PREFILL_PATTERN_BYTES)
+
 struct survey {
     struct gv_other_nodes *peers; /* owned */
     bool with_history;
-    uint32_t prefill_window_s;
+    struct gv_prefill_query prefill_query;
 };
 
 static void deinit_survey(void *survey)
@@ -32,9 +34,9 @@ static void finish(struct gv_fan_out *fan_out, struct gv_response *response)
         char why[GV_OTHER_NODES_WHY_BYTES] = "";
         if (peer->is_self) {
             json_t *own = gv_dashboard_report_json(fan_out->parts, survey->with_history);
-            gv_overview_add(
-                &overview, &peer->member,
-                gv_dashboard_with_details(fan_out->parts, own, survey->prefill_window_s), "");
+            gv_overview_add(&overview, &peer->member,
+                            gv_dashboard_with_details(fan_out->parts, own, &survey->prefill_query),
+                            "");
         } else if (peer->why_not_asked != NULL) {
             gv_overview_add(&overview, &peer->member, NULL, peer->why_not_asked);
         } else {
@@ -43,9 +45,21 @@ static void finish(struct gv_fan_out *fan_out, struct gv_response *response)
             gv_overview_add(&overview, &peer->member, report, why);
         }
     }
-    overview.prefill_window_s = survey->prefill_window_s;
+    overview.prefill_query = survey->prefill_query;
     gv_response_json(response, 200, gv_overview_json(&overview));
     gv_overview_deinit(&overview);
+}
+
+static void write_path(const struct survey *survey, char path[PATH_BYTES])
+{
+    const struct gv_prefill_query *query = &survey->prefill_query;
+    /* With this precision, 0 has no digit. */
+    int len = snprintf(path, PATH_BYTES, GV_LOCAL_REPORT_PATH "?history=%d%s%.0u%s",
+                       survey->with_history, query->window_s > 0 ? "&prefill_secs=" : "",
+                       query->window_s, query->sender[0] != '\0' ? "&prefill_sender=" : "");
+    for (const char *at = query->sender; *at != '\0'; at++) {
+        len += snprintf(path + len, PATH_BYTES - (size_t)len, "%%%02x", (unsigned char)*at);
+    }
 }
 
 struct gv_fan_out *gv_dashboard_overview(const struct gv_admin_parts *parts,
@@ -53,8 +67,8 @@ struct gv_fan_out *gv_dashboard_overview(const struct gv_admin_parts *parts,
                                          struct gv_response *response)
 {
     const struct gv_config *config = parts->shared->config;
-    uint32_t window_s;
-    if (!gv_dashboard_prefill_window(request, &window_s, response)) {
+    struct gv_prefill_query query;
+    if (!gv_dashboard_prefill_query(request, &query, response)) {
         return NULL;
     }
     struct gv_other_nodes *peers = gv_other_nodes_new(parts, request, config->dashboard_max_peers);
@@ -64,11 +78,9 @@ struct gv_fan_out *gv_dashboard_overview(const struct gv_admin_parts *parts,
         gv_response_problem(response, GV_PROBLEM_INTERNAL, "out of memory");
         return NULL;
     }
-    *survey = (struct survey){peers, gv_dashboard_wants_history(request), window_s};
-    char path[sizeof GV_LOCAL_REPORT_PATH + 48];
-    /* With this precision, 0 has no digit. */
-    (void)snprintf(path, sizeof path, GV_LOCAL_REPORT_PATH "?history=%d%s%.0u",
-                   survey->with_history, window_s > 0 ? "&prefill_secs=" : "", window_s);
+    *survey = (struct survey){peers, gv_dashboard_wants_history(request), query};
+    char path[PATH_BYTES];
+    write_path(survey, path);
     const struct gv_fan_out_plan plan = {.method = "GET",
                                          .path = path,
                                          .timeout_ms = config->dashboard_timeout_ms,

@@ -15,6 +15,7 @@
 
 #include "admin/prefill/prefill_report.h"
 #include "grapevine/base/metric.h"
+#include "grapevine/http/form.h"
 #include "grapevine/mesh/view.h"
 #include "grapevine/proxy/readiness.h"
 #include "grapevine/proxy/recent.h"
@@ -178,10 +179,10 @@ bool gv_dashboard_wants_history(const struct gv_admin_request *request)
 }
 
 json_t *gv_dashboard_with_details(const struct gv_admin_parts *parts, json_t *report,
-                                  uint32_t window_s)
+                                  const struct gv_prefill_query *query)
 {
     if (parts->shared->config->prefill_history_bytes > 0) {
-        json_object_set_new(report, "prefill", gv_prefill_report(window_s, gv_clock_us() / 1000));
+        json_object_set_new(report, "prefill", gv_prefill_report(query, gv_clock_us() / 1000));
     }
     json_object_set_new(report, "sessions",
                         gv_session_counts_report(parts->shared->turn_log, gv_session_clock_now()));
@@ -194,14 +195,22 @@ json_t *gv_dashboard_with_details(const struct gv_admin_parts *parts, json_t *re
     return report;
 }
 
-bool gv_dashboard_prefill_window(const struct gv_admin_request *request, uint32_t *window_s,
-                                 struct gv_response *response)
+bool gv_dashboard_prefill_query(const struct gv_admin_request *request,
+                                struct gv_prefill_query *query, struct gv_response *response)
 {
     char value[8];
-    *window_s = 0;
+    *query = (struct gv_prefill_query){.window_s = 0};
     if (gv_request_parameter(request, "prefill_secs", value, sizeof value) &&
-        !gv_prefill_parse_window(value, window_s)) {
+        !gv_prefill_parse_window(value, &query->window_s)) {
         gv_response_problem(response, GV_PROBLEM_BAD_VALUE, "prefill_secs must be 60, 600 or 3600");
+        return false;
+    }
+    if (gv_request_parameter(request, "prefill_sender", value, sizeof value) &&
+        !gv_query_find(gv_slice_text(request->query), "prefill_sender", query->sender,
+                       sizeof query->sender)) {
+        gv_response_problem(response, GV_PROBLEM_BAD_VALUE,
+                            "prefill_sender must be a percent-encoded pattern of up to %u bytes",
+                            GV_PREFILL_PATTERN_BYTES);
         return false;
     }
     return true;
@@ -210,9 +219,9 @@ bool gv_dashboard_prefill_window(const struct gv_admin_request *request, uint32_
 void gv_dashboard_report(const struct gv_admin_parts *parts, const struct gv_admin_request *request,
                          struct gv_response *response)
 {
-    uint32_t window_s;
-    if (gv_dashboard_prefill_window(request, &window_s, response)) {
+    struct gv_prefill_query query;
+    if (gv_dashboard_prefill_query(request, &query, response)) {
         json_t *report = gv_dashboard_report_json(parts, gv_dashboard_wants_history(request));
-        gv_response_json(response, 200, gv_dashboard_with_details(parts, report, window_s));
+        gv_response_json(response, 200, gv_dashboard_with_details(parts, report, &query));
     }
 }

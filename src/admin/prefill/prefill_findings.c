@@ -178,7 +178,7 @@ json_t *gv_prefill_model_json(const char *model, const struct gv_prefill_sums *s
 
 /* A sender is called by its tenant, or else by its key or its program, and its address: "curl
  * at 10.0.0.7". */
-static json_t *name_of(const struct gv_prefill_sender *sender)
+json_t *gv_prefill_sender_name(const struct gv_prefill_sender *sender)
 {
     struct gv_slice tenant = sender->names[GV_PREFILL_TENANT];
     struct gv_slice key = sender->names[GV_PREFILL_KEY];
@@ -205,7 +205,7 @@ json_t *gv_prefill_sender_json(const struct gv_prefill_sender *sender,
         waste_share >= GV_PREFILL_WASTE_SHARE &&
         changed >= GV_PREFILL_WASTE_SHARE * prompt_of(sums) &&
         total(&sums->of[GV_PREFILL_SUM_CHANGES], GV_SECTION_COUNT) >= GV_PREFILL_WASTE_REQUESTS;
-    json_t *json = json_pack("{s:o}", "name", name_of(sender));
+    json_t *json = json_pack("{s:o}", "name", gv_prefill_sender_name(sender));
     for (uint32_t i = 0; i < GV_PREFILL_NAME_COUNT; i++) {
         struct gv_slice name = sender->names[i];
         json_object_set_new(json, members[i], json_stringn((const char *)name.data, name.len));

@@ -18,6 +18,9 @@
 /** The tokens of all causes. */
 double gv_prefill_computed(const struct gv_prefill_sums *sums);
 
+/** What a sender is called in the views. A new reference, or NULL. */
+json_t *gv_prefill_sender_name(const struct gv_prefill_sender *sender);
+
 /** An item of "models" or "senders" in the overview. The names are printable, also the address. New
  * references, or NULL. */
 json_t *gv_prefill_model_json(const char *model, const struct gv_prefill_sums *sums);

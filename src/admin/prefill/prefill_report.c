@@ -1,16 +1,21 @@
 /*
  * prefill_report.c - see prefill_report.h.
  *
- * A report is {"models": {MODEL: SUMS}, "senders": {NAMES: SUMS}}. SUMS is an array in the order of
- * enum gv_prefill_sum. NAMES are those of enum gv_prefill_name, printable and each ended by a line
- * feed.
+ * A report is {"models": {MODEL: SUMS}, "senders": {NAMES: SUMS}, "sender_count": N}, where N
+ * includes the senders that are left out. SUMS is an array in the order of enum gv_prefill_sum.
+ * NAMES are those of enum gv_prefill_name, printable and each ended by a line feed.
  */
+#ifndef _GNU_SOURCE
+#define _GNU_SOURCE /* FNM_CASEFOLD */
+#endif
+
 #include "admin/prefill/prefill_report.h"
 
 #include "admin/prefill/prefill_findings.h"
 #include "grapevine/base/encoding.h"
 #include "grapevine/base/map.h"
 #include "grapevine/net/loop.h"
+#include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -34,6 +39,7 @@ bool gv_prefill_parse_window(const char *text, uint32_t *window_s)
 struct line {
     struct gv_prefill_sums sums;
     double repeated, computed; /* tokens, to sort by */
+    bool is_sought;
     char name[];
 };
 
@@ -60,6 +66,9 @@ static int compare_lines(const void *left, const void *right)
 {
     const struct line *a = *(const struct line *const *)left;
     const struct line *b = *(const struct line *const *)right;
+    if (a->is_sought != b->is_sought) {
+        return a->is_sought ? -1 : 1;
+    }
     double difference =
         a->repeated != b->repeated ? b->repeated - a->repeated : b->computed - a->computed;
     return difference != 0 ? (difference > 0) - (difference < 0) : strcmp(a->name, b->name);
@@ -97,6 +106,43 @@ static void deinit_tables(struct tables *tables)
 {
     gv_map_deinit_with_values(&tables->models, GV_MEM_GENERAL);
     gv_map_deinit_with_values(&tables->senders, GV_MEM_GENERAL);
+}
+
+/* ---- the senders that a query seeks ---- */
+
+static struct gv_prefill_sender sender_of(const struct line *line)
+{
+    struct gv_prefill_sender sender;
+    const char *rest = line->name;
+    for (uint32_t i = 0; i < GV_PREFILL_NAME_COUNT; i++) {
+        size_t len = strcspn(rest, "\n");
+        sender.names[i] = gv_slice_of(rest, len);
+        rest += len + (rest[len] != '\0');
+    }
+    return sender;
+}
+
+/* This is the rule of vinectl's --filter. `name` is moved. */
+static bool matches(const char *pattern, json_t *name)
+{
+    const char *text = json_string_value(name);
+    bool is_match =
+        text != NULL && (strcmp(pattern, text) == 0 || fnmatch(pattern, text, FNM_CASEFOLD) == 0);
+    json_decref(name);
+    return is_match;
+}
+
+static void mark_sought(struct gv_map *senders, const char *pattern)
+{
+    for (size_t i = 0, cursor = 0; i < senders->count && pattern[0] != '\0'; i++) {
+        struct line *line = gv_map_next_value(senders, &cursor);
+        const struct gv_prefill_sender sender = sender_of(line);
+        line->is_sought = matches(pattern, gv_prefill_sender_name(&sender));
+        for (uint32_t j = 0; j < GV_PREFILL_NAME_COUNT && !line->is_sought; j++) {
+            struct gv_slice name = sender.names[j];
+            line->is_sought = matches(pattern, json_stringn((const char *)name.data, name.len));
+        }
+    }
 }
 
 /* ---- a node's report ---- */
@@ -146,17 +192,19 @@ static json_t *encode(const struct gv_map *table, size_t count_max)
     return json;
 }
 
-json_t *gv_prefill_report(uint32_t window_s, uint64_t now_ms)
+json_t *gv_prefill_report(const struct gv_prefill_query *query, uint64_t now_ms)
 {
     struct tables tables;
     uint32_t window = 0;
-    while (gv_prefill_windows_s[window] < window_s) {
+    while (gv_prefill_windows_s[window] < query->window_s) {
         window += 1;
     }
-    init_tables(&tables, window_s);
+    init_tables(&tables, query->window_s);
     gv_prefill_totals_each(window, now_ms, on_sender, &tables);
-    json_t *report = json_pack("{s:o, s:o}", "models", encode(&tables.models, SIZE_MAX), "senders",
-                               encode(&tables.senders, tables.senders_max));
+    mark_sought(&tables.senders, query->sender);
+    json_t *report = json_pack("{s:o, s:o, s:I}", "models", encode(&tables.models, SIZE_MAX),
+                               "senders", encode(&tables.senders, tables.senders_max),
+                               "sender_count", (json_int_t)tables.senders.count);
     deinit_tables(&tables);
     return report;
 }
@@ -180,19 +228,33 @@ static void decode(struct gv_map *table, json_t *json)
 
 static json_t *describe_sender(const struct tables *tables, const struct line *line)
 {
-    struct gv_prefill_sender sender;
-    const char *rest = line->name;
-    for (uint32_t i = 0; i < GV_PREFILL_NAME_COUNT; i++) {
-        size_t len = strcspn(rest, "\n");
-        sender.names[i] = gv_slice_of(rest, len);
-        rest += len + (rest[len] != '\0');
-    }
+    const struct gv_prefill_sender sender = sender_of(line);
     const struct line *model = gv_map_find(&tables->models, sender.names[GV_PREFILL_MODEL]);
     return gv_prefill_sender_json(&sender, &line->sums, &(model != NULL ? model : line)->sums);
 }
 
-json_t *gv_prefill_describe(const json_t *reports, uint32_t window_s)
+/* Nodes may have left out the same senders or different ones, so the count is a lower bound if the
+ * list is cut. Releases up to 0.5.0 report no count, and a full list of theirs may be cut. */
+static void set_sender_count(json_t *json, const struct tables *tables, const json_t *reports)
 {
+    json_int_t count = (json_int_t)tables->senders.count;
+    bool may_be_cut = false;
+    for (size_t i = 0; i < json_array_size(reports); i++) {
+        const json_t *report = json_array_get(reports, i);
+        const json_t *own = json_object_get(report, "sender_count");
+        count = json_integer_value(own) > count ? json_integer_value(own) : count;
+        may_be_cut = may_be_cut ||
+                     (own == NULL &&
+                      json_object_size(json_object_get(report, "senders")) >= tables->senders_max);
+    }
+    json_object_set_new(json, "sender_count", json_integer(count));
+    json_object_set_new(json, "has_more_senders",
+                        json_boolean(may_be_cut || (size_t)count > tables->senders_max));
+}
+
+json_t *gv_prefill_describe(const json_t *reports, const struct gv_prefill_query *query)
+{
+    uint32_t window_s = query->window_s;
     struct tables tables;
     init_tables(&tables, window_s);
     for (size_t i = 0; i < json_array_size(reports); i++) {
@@ -206,21 +268,25 @@ json_t *gv_prefill_describe(const json_t *reports, uint32_t window_s)
         json_array_append_new(models, gv_prefill_model_json(lines[i]->name, &lines[i]->sums));
     }
     gv_mem_free(GV_MEM_GENERAL, (void *)lines);
+    mark_sought(&tables.senders, query->sender);
     lines = worst_of(&tables.senders, tables.senders_max);
     for (size_t i = 0; lines != NULL && lines[i] != NULL; i++) {
         json_array_append_new(senders, describe_sender(&tables, lines[i]));
     }
     gv_mem_free(GV_MEM_GENERAL, (void *)lines);
+    json_t *json = json_pack("{s:i, s:i, s:o, s:o}", "window_secs",
+                             (int)(window_s > 0 ? window_s : gv_prefill_windows_s[0]), "node_count",
+                             (int)json_array_size(reports), "models", models, "senders", senders);
+    set_sender_count(json, &tables, reports);
     deinit_tables(&tables);
-    return json_pack("{s:i, s:i, s:o, s:o}", "window_secs",
-                     (int)(window_s > 0 ? window_s : gv_prefill_windows_s[0]), "node_count",
-                     (int)json_array_size(reports), "models", models, "senders", senders);
+    return json;
 }
 
 json_t *gv_prefill_local(uint64_t now_ms)
 {
-    json_t *reports = json_pack("[o]", gv_prefill_report(0, now_ms));
-    json_t *json = gv_prefill_describe(reports, 0);
+    const struct gv_prefill_query query = {.window_s = 0};
+    json_t *reports = json_pack("[o]", gv_prefill_report(&query, now_ms));
+    json_t *json = gv_prefill_describe(reports, &query);
     json_decref(reports);
     return json;
 }

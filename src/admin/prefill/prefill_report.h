@@ -14,23 +14,34 @@
 #include <stdint.h>
 
 /* Limit of monitoring: Senders that each node reports to `vinectl cache`, and that it lists.
- * Beyond: Those with the most repeated prefill are listed; the sums of models have all. */
+ * Beyond: Those that `--filter` names are listed, then those with the most repeated prefill, and
+ * the command says so; the sums of models have all. */
 #define GV_PREFILL_LISTED 2000u
 /* Limit of monitoring: Senders that each node reports to the dashboard, and that it shows. Beyond:
  * Those with the most repeated prefill are shown. */
 #define GV_PREFILL_SHOWN 50u
 
-/* `window_s` is the parameter `prefill_secs` of a request. Without it, it is 0, which stands for
- * the shortest window and the dashboard's number of senders. */
+/* Limit of monitoring, in bytes: The pattern in `prefill_sender`. Beyond: 400 `unsupported_value`.
+ */
+#define GV_PREFILL_PATTERN_BYTES 255u
 
-/** Read the value of that parameter. false: it is the length of no window. */
+struct gv_prefill_query {
+    /* The parameter `prefill_secs`. Without it, it is 0, which stands for the shortest window and
+     * the dashboard's number of senders. */
+    uint32_t window_s;
+    /* The parameter `prefill_sender`, or "". Senders with a name that matches this shell pattern
+     * come first, so that a list that is cut still has them. */
+    char sender[GV_PREFILL_PATTERN_BYTES + 1];
+};
+
+/** Read the value of `prefill_secs`. false: it is the length of no window. */
 bool gv_prefill_parse_window(const char *text, uint32_t *window_s);
 
 /** This node's report. A new reference, or NULL. */
-json_t *gv_prefill_report(uint32_t window_s, uint64_t now_ms);
+json_t *gv_prefill_report(const struct gv_prefill_query *query, uint64_t now_ms);
 
 /** The member "prefill" of an overview, from an array of reports. A new reference, or NULL. */
-json_t *gv_prefill_describe(const json_t *reports, uint32_t window_s);
+json_t *gv_prefill_describe(const json_t *reports, const struct gv_prefill_query *query);
 
 /** The same from this node's report alone, over the shortest window. */
 json_t *gv_prefill_local(uint64_t now_ms);

@@ -3,11 +3,14 @@
  */
 #include "vinectl/ask.h"
 #include "vinectl/overview.h"
+#include "vinectl/request.h"
 #include "vinectl/selection.h"
 #include "vinectl/visible.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #define SENDER_ROWS  20 /* without -o wide or --limit */
 #define ADVICE_LINES 5
@@ -148,6 +151,7 @@ static enum outcome print_prefill(const struct context *context, const struct wi
     json_t *senders = json_object_get(prefill, "senders");
     const json_t *models = json_object_get(prefill, "models");
     size_t count = json_array_size(senders);
+    bool is_cut = flag_of(prefill, "has_more_senders");
     struct selection selection = context->selection;
     struct table table;
     if (selection.limit == 0 && !context->wide && !context->json && context->headers) {
@@ -169,9 +173,15 @@ static enum outcome print_prefill(const struct context *context, const struct wi
         print_predictions(models, context->wide ? SIZE_MAX : ADVICE_LINES);
         print_legend(senders);
         print_line(stdout,
-                   "%zu of %zu senders in the last %s; NEW to UNEXPLAINED are shares of the "
+                   "%zu of %s%zu senders in the last %s; NEW to UNEXPLAINED are shares of the "
                    "COMPUTED tokens",
-                   json_array_size(senders), count, window->words);
+                   json_array_size(senders), is_cut ? "at least " : "",
+                   is_cut ? (size_t)number_of(prefill, "sender_count") : count, window->words);
+    }
+    if (is_valid && is_cut && !context->json) {
+        print_error("the list was cut to %zu senders: first those that --filter finds by name, "
+                    "then those with the most recomputed tokens, whose sums may lack a node's part",
+                    count);
     }
     table_deinit(&table);
     return is_valid ? OUTCOME_OK : OUTCOME_USAGE;
@@ -212,6 +222,40 @@ static size_t count_live_nodes(const json_t *overview)
     return count;
 }
 
+/* A pattern for the names that contain `text`. A new reference, or NULL. */
+static json_t *pattern_containing(const char *text)
+{
+    char *escaped = new_array(2 * strlen(text) + 1, 1);
+    for (char *to = escaped; *text != '\0'; text++) {
+        if (strchr("*?[\\", *text) != NULL) {
+            *to++ = '\\';
+        }
+        *to++ = *text;
+    }
+    json_t *pattern = json_sprintf("*%s*", escaped);
+    free(escaped);
+    return pattern;
+}
+
+/* The pattern of the filter that is likely to name the fewest senders. Nodes keep these when they
+ * cut their lists. A new reference; NULL: no filter looks for a name. */
+static json_t *sought_sender(const struct selection *selection)
+{
+    static const char *const starts[] = {"SENDER=", "KEY=", NULL, "CLIENT=", "MODEL="};
+    for (size_t i = 0; i < sizeof starts / sizeof starts[0]; i++) {
+        for (size_t j = 0; j < selection->filter_count; j++) {
+            const char *filter = selection->filters[j];
+            if (starts[i] == NULL && strchr(filter, '=') == NULL) {
+                return pattern_containing(filter);
+            }
+            if (starts[i] != NULL && strncasecmp(filter, starts[i], strlen(starts[i])) == 0) {
+                return json_string(filter + strlen(starts[i]));
+            }
+        }
+    }
+    return NULL;
+}
+
 enum outcome cache_command(const struct context *context)
 {
     const struct window *window = find_window(context);
@@ -220,7 +264,13 @@ enum outcome cache_command(const struct context *context)
         return OUTCOME_USAGE;
     }
     enum outcome outcome = OUTCOME_OK;
-    json_t *overview = ask_one(context, window->path, gv_slice_of(NULL, 0), &outcome);
+    json_t *sought = sought_sender(&context->selection);
+    char *path =
+        request_path_with(window->path, "prefill_sender",
+                          json_string_length(sought) > 0 ? json_string_value(sought) : NULL);
+    json_t *overview = ask_one(context, path, gv_slice_of(NULL, 0), &outcome);
+    free(path);
+    json_decref(sought);
     json_t *prefill = json_object_get(overview, "prefill");
     size_t counted = number_of(prefill, "node_count");
     if (counted > 0) {

@@ -25,8 +25,9 @@ static void add(const char *tenant, uint64_t cached, uint64_t changed, uint64_t 
 
 static json_t *describe(uint32_t window_s, uint64_t now_ms)
 {
-    json_t *reports = json_pack("[o]", gv_prefill_report(window_s, now_ms));
-    json_t *json = gv_prefill_describe(reports, window_s);
+    const struct gv_prefill_query query = {.window_s = window_s};
+    json_t *reports = json_pack("[o]", gv_prefill_report(&query, now_ms));
+    json_t *json = gv_prefill_describe(reports, &query);
     json_decref(reports);
     return json;
 }
@@ -126,7 +127,7 @@ static void reports_add_up_whatever_else_they_have(void)
         "{\"models\": {\"m\": [2, 1e300, \"x\"]}, \"senders\": {\"a\\nb\\nc\\nd\\ne\\nf\": [-1]}},"
         "{\"models\": {\"m\": [3, 40]}}]",
         0, NULL);
-    json_t *json = gv_prefill_describe(reports, 0);
+    json_t *json = gv_prefill_describe(reports, &(struct gv_prefill_query){.window_s = 0});
     CU_ASSERT_EQUAL(json_integer_value(member(json, "models", 0, "requests")), 5);
     CU_ASSERT_EQUAL(json_integer_value(member(json, "models", 0, "prompt_tokens")), 40);
     CU_ASSERT(json_is_false(member(json, "senders", 1, "is_wasteful")));

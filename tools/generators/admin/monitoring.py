@@ -271,7 +271,7 @@ PROBES = {
     ),
 }
 
-BAD_WINDOW = Refusal(400, "unsupported_value", "`prefill_secs` has another value.")
+BAD_WINDOW = Refusal(400, "unsupported_value", "`prefill_secs` has another value, or `prefill_sender` is too long.")
 HISTORY = {"history": text("`1` adds `history`.", examples=["1"])}
 
 

@@ -20,6 +20,8 @@ PREFILL = record(
     "Why engines computed prompt tokens. Both lists begin with the most tokens that were not new.",
     window_secs=integer(),
     node_count=integer("The nodes whose requests are counted."),
+    sender_count=integer("With `has_more_senders`, a lower bound."),
+    has_more_senders=flag("Whether `senders` was cut."),
     models=array(
         record(**SUMS, hits_with_memory=mapping(number(), "The cache hit rate with so many times the KV memory."))
     ),
@@ -37,4 +39,7 @@ PREFILL = record(
     ),
 )
 
-PREFILL_QUERY = {"prefill_secs": word("60, 600, 3600", "The window of `prefill`, which then lists more senders.")}
+PREFILL_QUERY = {
+    "prefill_secs": word("60, 600, 3600", "The window of `prefill`, which then lists more senders."),
+    "prefill_sender": text("A shell pattern. Senders whose name, key, client or model matches it are listed first."),
+}
