@@ -13,6 +13,7 @@ static void add_pair(struct table *table, const json_t *pair)
     const json_t *reasons = json_object_get(pair, "reasons");
     bool has_left = strcmp(text_of(pair, "model"), text_of(pair, "served_by")) != 0;
     uint64_t prompt_tokens = number_of(pair, "prompt_tokens");
+    uint64_t unreported = number_of(pair, "unreported_tokens");
     char why[256] = "";
     char cached[32] = "-";
     for (size_t i = 0; i < json_array_size(reasons); i++) {
@@ -21,9 +22,10 @@ static void add_pair(struct table *table, const json_t *pair)
         (void)snprintf(why + len, sizeof why - len, "%s%" PRIu64 " %s", i > 0 ? ", " : "",
                        number_of(reason, "requests"), text_of(reason, "reason"));
     }
-    if (prompt_tokens > 0) {
-        (void)snprintf(cached, sizeof cached, "%.0f%%",
-                       100 * (double)number_of(pair, "cached_tokens") / (double)prompt_tokens);
+    if (prompt_tokens > unreported) {
+        (void)snprintf(cached, sizeof cached, "%s%.0f%%", unreported > 0 ? "~" : "",
+                       100 * (double)number_of(pair, "cached_tokens") /
+                           (double)(prompt_tokens - unreported));
     }
     table_text(table, text_of(pair, "model"));
     table_text(table, has_left ? text_of(pair, "served_by") : "no fallback");

@@ -25,14 +25,15 @@ struct figure_text figure(const json_t *json, const char *name, enum unit unit)
     if (!json_is_number(member)) {
         return out;
     }
+    const char *mark = json_object_get(json_object_get(json, "estimated"), name) != NULL ? "~" : "";
     if (unit == UNIT_SHARE && value > 0 && value < 0.01) {
-        snprintf(out.text, sizeof out.text, "<1%%");
+        snprintf(out.text, sizeof out.text, "%s<1%%", mark);
     } else if (unit == UNIT_SHARE) {
-        snprintf(out.text, sizeof out.text, "%.0f%%", 100 * value);
+        snprintf(out.text, sizeof out.text, "%s%.0f%%", mark, 100 * value);
     } else if (unit == UNIT_MS && value >= 1000) {
         snprintf(out.text, sizeof out.text, "%.1fs", value / 1000);
     } else {
-        snprintf(out.text, sizeof out.text, value < 10 ? "%.2g%s" : "%.0f%s", value,
+        snprintf(out.text, sizeof out.text, value < 10 ? "%s%.2g%s" : "%s%.0f%s", mark, value,
                  unit == UNIT_MS ? "ms" : "");
     }
     return out;

@@ -22,7 +22,8 @@ struct figure_text {
     char text[32];
 };
 
-/** A member of `json` for display; "-" if it is not known. */
+/** A member of `json` for display; "-" if it is not known. One that "estimated" names begins with
+ * ~. */
 struct figure_text figure(const json_t *json, const char *name, enum unit unit);
 
 /** Add that to a table, to be sorted by its value. */

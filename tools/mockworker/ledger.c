@@ -25,10 +25,11 @@ static void write_line(const struct job *job, const char *event, uint32_t output
     bool is_broken =
         job->has_broken || job->is_aborted || (job->conn != NULL && job->conn->stopped);
     json_t *line =
-        json_pack("{s:s,s:I,s:s,s:I,s:I,s:b}", "event", event, "job",
+        json_pack("{s:s,s:I,s:s,s:I,s:I,s:I,s:b}", "event", event, "job",
                   (json_int_t)job->ledger_number, "request_id", json_string_value(job->request_id),
                   "prompt_tokens", (json_int_t)job->work.request.prompt_tokens, "output_tokens",
-                  (json_int_t)output_tokens * job->item_count, "broken", is_broken);
+                  (json_int_t)output_tokens * job->item_count, "cached_tokens",
+                  (json_int_t)job->work.request.cached_tokens, "broken", is_broken);
     char *text = json_dumps(line, JSON_COMPACT);
     GV_ASSERT(text != NULL && dprintf(job->worker->mock->ledger, "%s\n", text) > 0);
     free(text);

@@ -30,7 +30,8 @@ enum gv_usage_totals_count {
     GV_USAGE_TOTALS_PROMPT,
     GV_USAGE_TOTALS_CACHED,
     GV_USAGE_TOTALS_OUTPUT,
-    GV_USAGE_TOTALS_ESTIMATED, /* prompt and output tokens that were estimated, not reported */
+    GV_USAGE_TOTALS_ESTIMATED,  /* prompt and output tokens that were estimated, not reported */
+    GV_USAGE_TOTALS_UNREPORTED, /* prompt tokens whose cached part was not reported */
     GV_USAGE_TOTALS_COUNT
 };
 

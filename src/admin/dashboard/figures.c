@@ -9,6 +9,10 @@ static const char *const names[] = {"requests",
                                     "limited",
                                     "input_tokens",
                                     "output_tokens",
+                                    "estimated_input",
+                                    "estimated_output",
+                                    "estimated_queries",
+                                    "estimated_hits",
                                     "cacheable_tokens",
                                     "cached_tokens",
                                     "unreported_tokens",
@@ -87,6 +91,28 @@ static void set_share(json_t *json, const char *name, double part, double whole)
     }
 }
 
+/* Mark the figure `name` if no engine has reported a `part` of the tokens behind it. */
+static void set_estimated(json_t *json, const char *name, double part, double whole)
+{
+    if (part > 0) {
+        json_object_update_missing_new(json, json_pack("{s:{}}", "estimated"));
+        set_share(json_object_get(json, "estimated"), name, part, whole);
+    }
+}
+
+/* An engine may report hits in one API and not in another. The clients of the two differ, so the
+ * reported hits cannot stand for all, and predictions fill the gap. */
+static void set_hit_rate(json_t *json, const double *of)
+{
+    double reported = of[GV_FIGURE_CACHEABLE_TOKENS];
+    if (reported > 0) {
+        set_share(json, "hit_rate", of[GV_FIGURE_CACHED_TOKENS] + of[GV_FIGURE_ESTIMATED_HITS],
+                  reported + of[GV_FIGURE_ESTIMATED_QUERIES]);
+        set_estimated(json, "hit_rate", of[GV_FIGURE_INPUT_TOKENS] - reported,
+                      of[GV_FIGURE_INPUT_TOKENS]);
+    }
+}
+
 json_t *gv_figures_describe(const struct gv_figures *per_second)
 {
     const double *of = per_second->of;
@@ -95,7 +121,11 @@ json_t *gv_figures_describe(const struct gv_figures *per_second)
         json_pack("{s:f, s:f, s:f}", "requests_per_s", of[GV_FIGURE_REQUESTS], "input_tokens_per_s",
                   of[GV_FIGURE_INPUT_TOKENS], "output_tokens_per_s", of[GV_FIGURE_OUTPUT_TOKENS]);
     set_share(json, "failed_share", of[GV_FIGURE_FAILED], of[GV_FIGURE_REQUESTS]);
-    set_share(json, "hit_rate", of[GV_FIGURE_CACHED_TOKENS], of[GV_FIGURE_CACHEABLE_TOKENS]);
+    set_estimated(json, "input_tokens_per_s", of[GV_FIGURE_ESTIMATED_INPUT],
+                  of[GV_FIGURE_INPUT_TOKENS]);
+    set_estimated(json, "output_tokens_per_s", of[GV_FIGURE_ESTIMATED_OUTPUT],
+                  of[GV_FIGURE_OUTPUT_TOKENS]);
+    set_hit_rate(json, of);
     set_share(json, "predicted_hit_rate", of[GV_FIGURE_MATCHED_BLOCKS], of[GV_FIGURE_BLOCKS]);
     double answers = 0;
     for (size_t i = 0; i < GV_WORKER_METRICS_BUCKETS; i++) {

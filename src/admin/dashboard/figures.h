@@ -17,7 +17,11 @@ enum gv_figure {
     GV_FIGURE_LIMITED, /* 429 */
     GV_FIGURE_INPUT_TOKENS,
     GV_FIGURE_OUTPUT_TOKENS,
-    GV_FIGURE_CACHEABLE_TOKENS, /* input tokens reported by engines that also report cached ones */
+    GV_FIGURE_ESTIMATED_INPUT, /* a part of the input tokens */
+    GV_FIGURE_ESTIMATED_OUTPUT,
+    GV_FIGURE_ESTIMATED_QUERIES, /* input tokens whose cached part was only predicted */
+    GV_FIGURE_ESTIMATED_HITS,    /* that part */
+    GV_FIGURE_CACHEABLE_TOKENS,  /* input tokens whose cached part was reported */
     GV_FIGURE_CACHED_TOKENS,
     GV_FIGURE_UNREPORTED_TOKENS, /* input tokens reported by engines that report no cached ones */
     GV_FIGURE_PREDICTED_TOKENS,  /* expected to be cached, of the cacheable ones */

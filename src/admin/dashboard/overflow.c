@@ -84,10 +84,11 @@ static json_t *describe_pair(const char *model, const char *served_by, const jso
                                          gv_fallback_reason_meaning(reason), "requests", count));
         }
     }
-    return json_pack("{s:s, s:s, s:I, s:I, s:I, s:I, s:o}", "model", model, "served_by", served_by,
-                     "requests", requests, "prompt_tokens", count_of(counts, "prompt"),
-                     "cached_tokens", count_of(counts, "cached"), "output_tokens",
-                     count_of(counts, "output"), "reasons", reasons);
+    return json_pack("{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:o}", "model", model, "served_by",
+                     served_by, "requests", requests, "prompt_tokens", count_of(counts, "prompt"),
+                     "cached_tokens", count_of(counts, "cached"), "unreported_tokens",
+                     count_of(counts, "unreported"), "output_tokens", count_of(counts, "output"),
+                     "reasons", reasons);
 }
 
 json_t *gv_overflow_describe(json_t *sums)

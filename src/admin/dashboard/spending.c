@@ -10,9 +10,9 @@
 #define PER_MINUTE  GV_USAGE_TOTALS_COUNT /* the index of one more count */
 #define COUNT_COUNT (GV_USAGE_TOTALS_COUNT + 1)
 
-static const char *const names[COUNT_COUNT] = {"requests",      "limited",       "prompt_tokens",
-                                               "cached_tokens", "output_tokens", "estimated_tokens",
-                                               "tokens_per_min"};
+static const char *const names[COUNT_COUNT] = {
+    "requests",      "limited",          "prompt_tokens",     "cached_tokens",
+    "output_tokens", "estimated_tokens", "unreported_tokens", "tokens_per_min"};
 
 struct spender {
     const char *name; /* borrowed */

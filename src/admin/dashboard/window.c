@@ -36,10 +36,14 @@ static const struct family_rule rules[] = {
     {"gv_worker_requests_total", true, GV_FIGURE_FAILED, 2, "error"},
     {"gv_worker_time_to_first_token_seconds", true, GV_FIGURE_FIRST_TOKEN, 0, ""},
     {"gv_worker_input_tokens_total", true, GV_FIGURE_INPUT_TOKENS, 0, ""},
-    {"gv_worker_input_tokens_total", true, GV_FIGURE_CACHEABLE_TOKENS, 2, "reported"},
+    {"gv_worker_input_tokens_total", true, GV_FIGURE_ESTIMATED_INPUT, 2, "estimated"},
     {"gv_worker_output_tokens_total", true, GV_FIGURE_OUTPUT_TOKENS, 0, ""},
+    {"gv_worker_output_tokens_total", true, GV_FIGURE_ESTIMATED_OUTPUT, 2, "estimated"},
+    {"gv_worker_cache_queries_total", true, GV_FIGURE_CACHEABLE_TOKENS, 2, "reported"},
+    {"gv_worker_cache_queries_total", true, GV_FIGURE_ESTIMATED_QUERIES, 2, "estimated"},
+    {"gv_worker_cache_hits_total", true, GV_FIGURE_CACHED_TOKENS, 2, "reported"},
+    {"gv_worker_cache_hits_total", true, GV_FIGURE_ESTIMATED_HITS, 2, "estimated"},
     {"gv_cached_tokens_predicted_total", true, GV_FIGURE_PREDICTED_TOKENS, 0, ""},
-    {"gv_cached_tokens_reported_total", true, GV_FIGURE_CACHED_TOKENS, 0, ""},
 };
 
 void gv_window_init(struct gv_window *window, uint64_t now_ms)
@@ -100,7 +104,6 @@ static void read_cell(void *owner, const char *const *values, const struct gv_me
         return;
     }
     series->has_metrics = true;
-    series->reports_cached = series->reports_cached || rule->figure == GV_FIGURE_CACHED_TOKENS;
     if (rule->figure != GV_FIGURE_FIRST_TOKEN) {
         series->now.of[rule->figure] += gv_metric_value(cell);
         return;
@@ -174,9 +177,9 @@ static struct gv_figures increase_of(const struct gv_window *window,
         }
         gv_figures_add(&sum, &step, fell ? 0 : 1);
     }
-    if (!series->reports_cached) {
-        sum.of[GV_FIGURE_UNREPORTED_TOKENS] = sum.of[GV_FIGURE_CACHEABLE_TOKENS];
-        sum.of[GV_FIGURE_CACHEABLE_TOKENS] = 0; /* its hit rate is unknown, not 0 */
+    if (series->now.of[GV_FIGURE_CACHEABLE_TOKENS] <= 0) {
+        sum.of[GV_FIGURE_UNREPORTED_TOKENS] =
+            sum.of[GV_FIGURE_INPUT_TOKENS] - sum.of[GV_FIGURE_ESTIMATED_INPUT];
     }
     return sum;
 }

@@ -19,7 +19,6 @@ struct gv_window_series {
     struct gv_figures now;
     struct gv_figures readings[GV_WINDOW_STEPS]; /* a ring buffer */
     bool has_metrics;                            /* at the present reading */
-    bool reports_cached; /* a worker whose engine has ever reported cached tokens */
 };
 
 struct gv_window {

@@ -153,6 +153,7 @@ static void set_sums(json_t *json, const struct gv_prefill_sums *sums, enum gv_p
     json_object_set_new(json, "cached_tokens", json_integer(cached));
     json_object_set_new(json, "computed_tokens", json_integer(computed));
     json_object_set_new(json, "estimated_tokens", rounded(sums->of[GV_PREFILL_SUM_ESTIMATED]));
+    json_object_set_new(json, "predicted_tokens", rounded(sums->of[GV_PREFILL_SUM_PREDICTED]));
     json_object_set_new(json, "evicted_age_secs", rounded(evicted_age_s(sums)));
     json_object_set_new(json, "causes", causes);
     json_object_set_new(json, "cause",

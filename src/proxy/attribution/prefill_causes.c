@@ -19,22 +19,6 @@ void gv_prefill_causes_trace(const struct gv_request *request, struct gv_reserva
     gv_provenance_trace(placement, plan, &query, reservation);
 }
 
-/* SGLang leaves a count of zero out, so an engine that has once reported cached tokens always does.
- * The counts of a continued answer are not those of its last worker. */
-static struct gv_placement_answer answer_of(const struct gv_request *request,
-                                            const struct gv_spent *spent)
-{
-    const struct gv_usage *usage = &request->usage;
-    bool is_counted = usage->found[GV_USAGE_PROMPT] && request->continuation.count == 0;
-    bool has_cached = is_counted && (spent->has_cached ||
-                                     gv_load_reports(request->proxy->placement.load,
-                                                     request->legs[0].reservation.decision.worker,
-                                                     request->plan.kind, false));
-    return (struct gv_placement_answer){.prompt_tokens = spent->prompt_tokens,
-                                        .cached_tokens = spent->cached_tokens,
-                                        .has_cached = has_cached};
-}
-
 static void describe(const struct gv_attribution *attribution, char text[GV_RECOMPUTED_TEXT_BYTES])
 {
     for (enum gv_prefill_cause cause = GV_PREFILL_NEW + 1; cause < GV_PREFILL_CAUSE_COUNT;
@@ -71,7 +55,9 @@ bool gv_prefill_causes_count(const struct gv_request *request,
           request->continuation.count > 0)) {
         return false;
     }
-    const struct gv_placement_answer answer = answer_of(request, &record->spent);
+    const struct gv_placement_answer answer = {.prompt_tokens = record->spent.prompt_tokens,
+                                               .cached_tokens = record->spent.cached_tokens,
+                                               .has_cached = record->spent.has_cached};
     gv_attribute(&request->proxy->placement, plan, &leg->reservation, &answer, attribution);
     struct gv_prefill_sender sender = {
         {[GV_PREFILL_MODEL] = gv_slice_text(strchr(plan->legs[0].key, ':') + 2),

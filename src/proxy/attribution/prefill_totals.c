@@ -229,6 +229,7 @@ static void count(uint64_t sums[GV_PREFILL_SUM_COUNT], const struct series *seri
     bool is_all_new = attribution->cause == GV_PREFILL_NEW;
     sums[GV_PREFILL_SUM_REQUESTS] += 1;
     add(&sums[GV_PREFILL_SUM_CACHED], series->cached, attribution->cached_tokens);
+    sums[GV_PREFILL_SUM_PREDICTED] += attribution->is_estimated ? attribution->cached_tokens : 0;
     for (uint32_t i = 0; i < (is_all_new ? 1 : GV_PREFILL_CAUSE_COUNT); i++) {
         add(&sums[GV_PREFILL_SUM_TOKENS + i], series->tokens[i], tokens[i]);
         sums[GV_PREFILL_SUM_ESTIMATED] += attribution->is_estimated ? tokens[i] : 0;

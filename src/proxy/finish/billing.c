@@ -44,6 +44,17 @@ static bool is_served(const struct gv_request *request, const struct gv_leg *leg
            (outcome == GV_OUTCOME_CLIENT_GONE && is_at_work);
 }
 
+/* SGLang leaves a count of zero out, so an engine that has reported cached tokens in an API means 0
+ * by their absence. That holds only for final counts: vLLM begins a Messages stream with the prompt
+ * tokens, and tells their cached part at the end. */
+static bool implies_no_hit(const struct gv_request *request, const struct gv_spent *spent)
+{
+    const struct gv_leg *first = &request->legs[0];
+    return !spent->is_prompt_estimated && !spent->is_output_estimated &&
+           request->continuation.count == 0 && first->endpoint != NULL &&
+           gv_load_reports(request->proxy->shared->load, first->worker, request->plan.kind, false);
+}
+
 struct gv_spent gv_billing_close(struct gv_request *request, const struct gv_leg *leg,
                                  enum gv_outcome outcome)
 {
@@ -68,5 +79,6 @@ struct gv_spent gv_billing_close(struct gv_request *request, const struct gv_leg
     };
     struct gv_spent spent = gv_spent_of(usage, &spending);
     spent.is_output_estimated |= request->continuation.is_output_estimated;
+    spent.has_cached = spent.has_cached || (is_whole && implies_no_hit(request, &spent));
     return spent;
 }

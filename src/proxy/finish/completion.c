@@ -38,8 +38,12 @@ static void learn(struct gv_request *request, const struct gv_leg *leg,
     uint64_t now_us = request->client->started_us + record->total_us;
     uint64_t pieces = request->plan.stream ? usage->piece_count : 0;
     uint64_t output = usage->found[GV_USAGE_OUTPUT] ? usage->tokens[GV_USAGE_OUTPUT] : pieces;
+    /* Placement takes prompt tokens without cached ones for a miss, but a stream may have ended
+     * between the two counts. */
+    bool has_counts = usage->found[GV_USAGE_CACHED] ||
+                      (record->outcome == GV_OUTCOME_OK && !record->spent.is_output_estimated);
     struct gv_placement_answer answer = {
-        .prompt_tokens = reported(usage, GV_USAGE_PROMPT),
+        .prompt_tokens = has_counts ? reported(usage, GV_USAGE_PROMPT) : 0,
         .cached_tokens = reported(usage, GV_USAGE_CACHED),
         .has_cached = usage->found[GV_USAGE_CACHED],
         .is_timed = leg->upstream.sent_us > 0 && record->outcome == GV_OUTCOME_OK,
@@ -207,6 +211,7 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
     };
     add_names(&record, request->model_plans);
     gv_provider_limits_settle(request, record.spent);
+    gv_leg_metrics_count_tokens(request, leg, &record);
     if (gv_background_follow(request, leg, &record)) {
         record.spent = (struct gv_spent){.prompt_tokens = 0};
     }
@@ -222,7 +227,6 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
     /* The counts of an answer that moved are not those of its last worker. */
     if (leg->endpoint != NULL && prompt_leg->endpoint != NULL && record.status == 200 &&
         leg->reader.has_output && request->continuation.count == 0) {
-        gv_leg_metrics_count_tokens(request, record.predicted_tokens);
         for (uint32_t i = 0; i < request->plan.leg_count; i++) {
             learn(request, &request->legs[i], &record);
         }

@@ -13,7 +13,8 @@ GV_METRIC(requests_family, COUNTER, "gv_fallback_requests_total",
 GV_METRIC(tokens_family, COUNTER, "gv_fallback_tokens_total",
           "Tokens of the requests that a fallback has served in the place of a model.",
           .labels = {"model", "served_by", "kind"},
-          .remark = "`kind` is `prompt`, `cached` (a part of `prompt`) or `output`.");
+          .remark = "`kind` is `prompt`, `output`, or a part of `prompt`: `cached`, or "
+                    "`unreported` if the engine did not say how much was cached.");
 
 /* Clients can invent any number of names that match a pattern, so a label has the pattern. */
 static const char *label_of(const struct gv_model_plans *plans, uint32_t option)
@@ -35,6 +36,8 @@ void gv_fallback_metrics_count(const struct gv_model_plans *plans, const struct 
         gv_metric_add(GV_CELL(tokens_family, model, served_by, "prompt"), spent->prompt_tokens);
         gv_metric_add(GV_CELL(tokens_family, model, served_by, "cached"),
                       spent->has_cached ? spent->cached_tokens : 0);
+        gv_metric_add(GV_CELL(tokens_family, model, served_by, "unreported"),
+                      spent->has_cached ? 0 : spent->prompt_tokens);
         gv_metric_add(GV_CELL(tokens_family, model, served_by, "output"), spent->output_tokens);
     }
 }

@@ -1,11 +1,18 @@
 /* leg_metrics.c - see leg_metrics.h. */
 #include "proxy/telemetry/leg_metrics.h"
 
+static const char *url_of(const struct gv_leg *leg)
+{
+    return leg != NULL ? leg->endpoint->url : GV_WORKER_METRICS_OTHER;
+}
+
+/* Without a leg, it is the series for what belongs to no worker. */
 static struct gv_worker_series *find_series(struct gv_request *request, const struct gv_leg *leg)
 {
-    struct gv_series_pair pair = {.index = leg->worker,
-                                  .url = leg->endpoint->url,
-                                  .key = request->plan.legs[leg - request->legs].key};
+    struct gv_series_pair pair = {.index = leg != NULL ? leg->worker : UINT32_MAX,
+                                  .url = url_of(leg),
+                                  .key = leg != NULL ? request->plan.legs[leg - request->legs].key
+                                                     : ""};
     return gv_series_cache_find(&request->proxy->series, gv_proxy_view(request->proxy), pair);
 }
 
@@ -55,45 +62,54 @@ void gv_leg_metrics_count_times(struct gv_request *request, const struct gv_leg 
     }
 }
 
-static void count_input(const struct gv_request *request, struct gv_worker_series *series,
-                        uint64_t predicted)
+static enum gv_token_source source_of(bool is_estimated)
 {
-    const struct gv_usage *usage = &request->usage;
-    const struct gv_leg *leg = &request->legs[0]; /* the only one, or prefill */
-    if (usage->found[GV_USAGE_PROMPT]) {
-        gv_metric_add(series->input_tokens[GV_TOKENS_REPORTED], usage->tokens[GV_USAGE_PROMPT]);
-    } else {
-        struct gv_load_belief belief = gv_load_belief(request->proxy->shared->load, leg->worker);
-        gv_metric_add(series->input_tokens[GV_TOKENS_ESTIMATED],
-                      (uint64_t)((double)request->plan.text_bytes / belief.bytes_per_token));
-    }
-    if (usage->found[GV_USAGE_CACHED]) {
-        gv_worker_series_add_cached(series, leg->endpoint->url, predicted,
-                                    usage->tokens[GV_USAGE_CACHED]);
+    return is_estimated ? GV_TOKENS_ESTIMATED : GV_TOKENS_REPORTED;
+}
+
+/* A prompt whose hits were neither reported nor predicted has no part in the hit rate. */
+static void count_hits(const struct gv_request *request, const struct gv_leg *leg,
+                       struct gv_worker_series *series, const struct gv_access_record *record)
+{
+    const struct gv_spent *spent = &record->spent;
+    if (spent->has_cached) {
+        gv_metric_add(series->cache_queries[GV_TOKENS_REPORTED], spent->prompt_tokens);
+        gv_metric_add(series->cache_hits[GV_TOKENS_REPORTED], spent->cached_tokens);
+        gv_worker_series_add_cached(series, url_of(leg), record->predicted_tokens,
+                                    spent->cached_tokens);
+    } else if (leg != NULL && leg->reservation.recorded.is_in_trie) {
+        uint64_t hits = gv_placement_predicted(&request->proxy->placement, &request->plan,
+                                               &leg->reservation, spent->prompt_tokens);
+        gv_metric_add(series->cache_queries[GV_TOKENS_ESTIMATED], spent->prompt_tokens);
+        gv_metric_add(series->cache_hits[GV_TOKENS_ESTIMATED],
+                      hits < spent->prompt_tokens ? hits : spent->prompt_tokens);
     }
 }
 
-/* A stream has no counts unless the client asks for them. Engines send about one chunk a token. */
-static void count_output(const struct gv_request *request, struct gv_worker_series *series)
+void gv_leg_metrics_count_tokens(struct gv_request *request, const struct gv_leg *leg,
+                                 const struct gv_access_record *record)
 {
-    const struct gv_usage *usage = &request->usage;
-    if (usage->found[GV_USAGE_OUTPUT]) {
-        gv_metric_add(series->output_tokens[GV_TOKENS_REPORTED], usage->tokens[GV_USAGE_OUTPUT]);
-    } else if (request->plan.stream) {
-        gv_metric_add(series->output_tokens[GV_TOKENS_ESTIMATED], usage->piece_count);
+    const struct gv_spent *spent = &record->spent;
+    const struct gv_leg *first = &request->legs[0]; /* the only one, or prefill */
+    if (record->status != 200 || spent->prompt_tokens + spent->output_tokens == 0) {
+        return;
     }
-}
-
-void gv_leg_metrics_count_tokens(struct gv_request *request, uint64_t predicted)
-{
-    struct gv_worker_series *series = find_series(request, &request->legs[0]);
+    /* A stream that broke and could not resume ends at no worker, or at one that did not serve it.
+     */
+    if (first->endpoint == NULL || leg->endpoint == NULL || !leg->reader.has_output) {
+        first = leg = NULL;
+    }
+    /* The last worker of a response that has moved did only a part of the work. */
+    bool has_moved = request->continuation.count > 0;
+    struct gv_worker_series *series = find_series(request, first);
     if (series != NULL) {
-        count_input(request, series, predicted);
+        gv_metric_add(series->input_tokens[source_of(spent->is_prompt_estimated || has_moved)],
+                      spent->prompt_tokens);
+        count_hits(request, first, series, record);
     }
-    if (request->plan.leg_count == 2) {
-        series = find_series(request, &request->legs[GV_LEG_DECODE]);
-    }
+    series = leg == first ? series : find_series(request, leg);
     if (series != NULL) {
-        count_output(request, series);
+        gv_metric_add(series->output_tokens[source_of(spent->is_output_estimated || has_moved)],
+                      spent->output_tokens);
     }
 }

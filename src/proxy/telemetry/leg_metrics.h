@@ -15,10 +15,10 @@ enum gv_attempt_outcome gv_leg_metrics_outcome(const struct gv_leg *leg);
  */
 void gv_leg_metrics_count(struct gv_request *request, const struct gv_leg *leg);
 
-/** The request was answered with 200: count the tokens of its prompt at the worker that computed
- * it, and those of its answer at the worker that ended it. `predicted` tokens were expected to be
- * cached. */
-void gv_leg_metrics_count_tokens(struct gv_request *request, uint64_t predicted);
+/** If the status was 200, count the request's bill: the prompt at the worker that computed it,
+ * and the output at that of `leg`, which ended the response. */
+void gv_leg_metrics_count_tokens(struct gv_request *request, const struct gv_leg *leg,
+                                 const struct gv_access_record *record);
 
 /** Count the time to the first token and between tokens of a request that `leg` has answered. */
 void gv_leg_metrics_count_times(struct gv_request *request, const struct gv_leg *leg,

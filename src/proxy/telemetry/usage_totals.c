@@ -34,10 +34,11 @@ GV_METRIC(limited_family, COUNTER, "gv_tenant_limited_total",
           .shown = GV_SHOWN_ONCE_USED);
 GV_METRIC(
     tokens_family, COUNTER, "gv_tenant_tokens_total",
-    "Tokens of tenants; cached and estimated ones are parts of those of prompt and output.",
+    "Tokens of tenants; the other kinds are parts of prompt and output.",
     .labels = {"tenant", "model", "kind"}, .shown = GV_SHOWN_ONCE_USED,
     .remark =
-        "`kind` is `prompt`, `output`, `cached` or `estimated`. Here and in "
+        "`kind` is `prompt`, `output`, `cached`, `estimated`, or `unreported`: prompt tokens whose "
+        "cached part the engine did not report. Here and in "
         "`gv_tenant_ended_total` and `gv_tenant_limited_total`, only the first "
         "--tenant-metrics-max pairs of tenant and model have series; later ones are `(other)`.");
 
@@ -46,11 +47,12 @@ static struct table tables[GV_USAGE_TOTALS_TABLE_COUNT];
 
 static void open_cells(struct row *row, const char *tenant, const char *model)
 {
-    static const char *const kinds[GV_USAGE_TOTALS_COUNT] = {[GV_USAGE_TOTALS_PROMPT] = "prompt",
-                                                             [GV_USAGE_TOTALS_CACHED] = "cached",
-                                                             [GV_USAGE_TOTALS_OUTPUT] = "output",
-                                                             [GV_USAGE_TOTALS_ESTIMATED] =
-                                                                 "estimated"};
+    static const char *const kinds[GV_USAGE_TOTALS_COUNT] = {
+        [GV_USAGE_TOTALS_PROMPT] = "prompt",
+        [GV_USAGE_TOTALS_CACHED] = "cached",
+        [GV_USAGE_TOTALS_OUTPUT] = "output",
+        [GV_USAGE_TOTALS_ESTIMATED] = "estimated",
+        [GV_USAGE_TOTALS_UNREPORTED] = "unreported"};
     row->cells[GV_USAGE_TOTALS_REQUESTS] = GV_CELL(ended_family, tenant, model);
     row->cells[GV_USAGE_TOTALS_LIMITED] = GV_CELL(limited_family, tenant, model);
     for (unsigned i = GV_USAGE_TOTALS_PROMPT; i < GV_USAGE_TOTALS_COUNT; i++) {
@@ -158,7 +160,8 @@ void gv_usage_totals_add(const struct gv_usage_totals_request *request, uint32_t
         [GV_USAGE_TOTALS_CACHED] = spent->cached_tokens,
         [GV_USAGE_TOTALS_OUTPUT] = spent->output_tokens,
         [GV_USAGE_TOTALS_ESTIMATED] = (spent->is_prompt_estimated ? spent->prompt_tokens : 0) +
-                                      (spent->is_output_estimated ? spent->output_tokens : 0)};
+                                      (spent->is_output_estimated ? spent->output_tokens : 0),
+        [GV_USAGE_TOTALS_UNREPORTED] = spent->has_cached ? 0 : spent->prompt_tokens};
     struct gv_slice tenant = request->tenant.len > 0 ? shortened(request->tenant)
                                                      : gv_slice_text(GV_USAGE_TOTALS_NO_TENANT);
     struct table *models = &tables[GV_USAGE_TOTALS_MODELS];

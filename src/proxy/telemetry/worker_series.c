@@ -25,13 +25,25 @@ GV_METRIC(
     .remark =
         "Only responses with status 200 count; with PD disaggregation, at the prefill worker. "
         "`source` is `reported` if the response has its `usage` (of a message: with the tokens "
-        "read from and written to the cache), and else `estimated` from the prompt's length.");
+        "read from and written to the cache), and else `estimated` from the prompt's length. If "
+        "the last attempt gave no output, as when a broken stream could not resume, input and "
+        "output count for the worker `other`.");
 GV_METRIC(output_tokens, COUNTER, "gv_worker_output_tokens_total",
           "Tokens that a worker generated, as it reported or else estimated.",
           .labels = {"worker", "model", "source"},
           .remark = "Only responses with status 200 count; with PD disaggregation at the decode "
                     "worker, and after a mid-stream failover at the last worker. `source` is "
-                    "`reported`, or `estimated` from the number of a stream's chunks.");
+                    "`reported`, or `estimated` from the number of a stream's events. Input and "
+                    "output of a response that has failed over are `estimated`.");
+GV_METRIC(cache_queries, COUNTER, "gv_worker_cache_queries_total",
+          "Prompt tokens whose cached part the worker reported, or else the node predicted.",
+          .labels = {"worker", "model", "source"},
+          .remark = "`source` is `reported` or `estimated`. There is no prediction for providers, "
+                    "or with a policy that records no prefixes.");
+GV_METRIC(cache_hits, COUNTER, "gv_worker_cache_hits_total",
+          "The cached part of gv_worker_cache_queries_total.",
+          .labels = {"worker", "model", "source"},
+          .remark = "The ratio of their rates is the cache hit rate.");
 GV_METRIC(
     first_token, HISTOGRAM, "gv_worker_time_to_first_token_seconds",
     "TTFT of a worker: from sending the request to the first body byte of a successful response.",
@@ -56,7 +68,7 @@ _Static_assert(sizeof gv_metric_seconds_bounds / sizeof(double) + 1 == GV_WORKER
                "one bucket for each bound, and one for longer times");
 
 static const struct gv_metric_family *const pair_families[] = {
-    &requests, &input_tokens, &output_tokens, &first_token, &duration};
+    &requests, &input_tokens, &output_tokens, &cache_queries, &cache_hits, &first_token, &duration};
 #define PAIR_FAMILY_COUNT (sizeof pair_families / sizeof pair_families[0])
 
 const char *gv_attempt_outcome_name(enum gv_attempt_outcome outcome)
@@ -83,6 +95,8 @@ static struct gv_worker_series look_up(const char *worker, const char *model)
         values[2] = sources[i];
         series.input_tokens[i] = gv_metric_get(&input_tokens, values);
         series.output_tokens[i] = gv_metric_get(&output_tokens, values);
+        series.cache_queries[i] = gv_metric_get(&cache_queries, values);
+        series.cache_hits[i] = gv_metric_get(&cache_hits, values);
     }
     return series;
 }

@@ -28,6 +28,8 @@ struct gv_worker_series {
     struct gv_metric *requests[GV_ATTEMPT_OUTCOME_COUNT];
     struct gv_metric *input_tokens[GV_TOKEN_SOURCE_COUNT];
     struct gv_metric *output_tokens[GV_TOKEN_SOURCE_COUNT];
+    struct gv_metric *cache_queries[GV_TOKEN_SOURCE_COUNT];
+    struct gv_metric *cache_hits[GV_TOKEN_SOURCE_COUNT];
     struct gv_metric *first_token;
     struct gv_metric *duration;
     /* Token times as clients see them, shared by all workers that have the same first model. */

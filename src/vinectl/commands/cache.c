@@ -8,6 +8,7 @@
 #include "vinectl/visible.h"
 
 #include <inttypes.h>
+#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -31,14 +32,14 @@ static struct figure_text percent(const char *mark, uint64_t part, uint64_t whol
     return out;
 }
 
-static bool is_estimated(const json_t *item)
+static uint64_t unreported_tokens(const json_t *item)
 {
-    return 2 * number_of(item, "estimated_tokens") > number_of(item, "computed_tokens");
+    return number_of(item, "estimated_tokens") + number_of(item, "predicted_tokens");
 }
 
 static struct figure_text cached_share(const json_t *item)
 {
-    return percent(is_estimated(item) ? "~" : "", number_of(item, "cached_tokens"),
+    return percent(unreported_tokens(item) > 0 ? "~" : "", number_of(item, "cached_tokens"),
                    number_of(item, "prompt_tokens"));
 }
 
@@ -48,7 +49,9 @@ static void add_sums(struct table *table, const json_t *item)
     static const char *const groups[] = {"new", "changed", "evicted", "elsewhere", "unexplained"};
     json_t *causes = json_object_get(item, "causes");
     table_number(table, number_of(item, "requests"));
-    table_text(table, cached_share(item).text);
+    table_figure(table, cached_share(item).text,
+                 (double)number_of(item, "cached_tokens") /
+                     fmax((double)number_of(item, "prompt_tokens"), 1));
     table_number(table, number_of(item, "computed_tokens"));
     for (size_t i = 0; i < sizeof groups / sizeof groups[0]; i++) {
         uint64_t tokens = 0;
@@ -134,14 +137,20 @@ static void print_predictions(const json_t *models, size_t count_max)
     }
 }
 
-static void print_legend(const json_t *senders)
+static void print_legend(const json_t *models)
 {
-    for (size_t i = 0; i < json_array_size(senders); i++) {
-        if (is_estimated(json_array_get(senders, i))) {
-            print_line(stdout, "~ is predicted: streams did not ask for usage, or engines do not "
-                               "report cached tokens (see `vinectl doctor`)");
-            return;
-        }
+    uint64_t unreported = 0;
+    uint64_t all = 0;
+    for (size_t i = 0; i < json_array_size(models); i++) {
+        unreported += unreported_tokens(json_array_get(models, i));
+        all += number_of(json_array_get(models, i), "prompt_tokens");
+    }
+    if (unreported > 0) {
+        print_line(stdout,
+                   "~ is predicted for %" PRIu64 " of %" PRIu64
+                   " prompt tokens: streams ended without usage, or engines do not report cached "
+                   "tokens (see `vinectl doctor`)",
+                   unreported, all);
     }
 }
 
@@ -171,7 +180,7 @@ static enum outcome print_prefill(const struct context *context, const struct wi
         putchar('\n');
         print_findings(senders, context->wide ? count : ADVICE_LINES);
         print_predictions(models, context->wide ? SIZE_MAX : ADVICE_LINES);
-        print_legend(senders);
+        print_legend(models);
         print_line(stdout,
                    "%zu of %s%zu senders in the last %s; NEW to UNEXPLAINED are shares of the "
                    "COMPUTED tokens",

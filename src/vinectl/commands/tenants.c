@@ -9,6 +9,7 @@
 #include "vinectl/table.h"
 #include "vinectl/visible.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -35,6 +36,7 @@ static json_t *add_counts(json_t *sums, const json_t *row, const char *column)
     for (size_t i = 0; i < sizeof counts / sizeof counts[0]; i++) {
         add_number(sum, counts[i], number_of(row, counts[i]));
     }
+    add_number(sum, "unreported_tokens", number_of(row, "unreported_tokens"));
     return sum;
 }
 
@@ -226,6 +228,20 @@ static json_t *older_nodes(const struct answers *answers)
     return older;
 }
 
+/* This goes to stderr, so that no script takes it for a row. */
+static void print_unreported(const json_t *tenants)
+{
+    uint64_t tokens = 0;
+    for (size_t i = 0; i < json_array_size(tenants); i++) {
+        tokens += number_of(json_array_get(tenants, i), "unreported_tokens");
+    }
+    if (tokens > 0) {
+        print_error("CACHED is a lower bound: engines did not report the hits of %" PRIu64
+                    " prompt tokens",
+                    tokens);
+    }
+}
+
 static void print_verdict(const struct answers *answers, const json_t *older)
 {
     struct gv_json_list names = gv_json_join(older, SIZE_MAX);
@@ -259,6 +275,9 @@ static enum outcome show(const struct context *context, const struct answers *an
         }
         if (has_providers && context->headers) { /* a script would take its rows for tenants */
             print_providers(providers);
+        }
+        if (context->headers) {
+            print_unreported(json_object_get(sums, "tenants"));
         }
         print_verdict(answers, json_object_get(sums, "older"));
     }

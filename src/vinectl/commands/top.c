@@ -52,6 +52,12 @@ static void print_summary(const json_t *overview)
                figure(traffic, "first_token_p95_ms", UNIT_MS).text,
                figure(traffic, is_predicted ? "predicted_hit_rate" : "hit_rate", UNIT_SHARE).text,
                is_predicted ? " (predicted)" : "");
+    const json_t *estimated = json_object_get(traffic, "estimated");
+    if (json_object_get(estimated, "hit_rate") != NULL) {
+        print_line(stdout,
+                   "~ is an estimate: engines did not report the hits of %s of the prompt tokens",
+                   figure(estimated, "hit_rate", UNIT_SHARE).text);
+    }
     if (json_object_get(traffic, "between_tokens_p50_ms") != NULL) {
         print_line(stdout, "Inter-token latency %s, p95 %s",
                    figure(traffic, "between_tokens_p50_ms", UNIT_MS).text,

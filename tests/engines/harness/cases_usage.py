@@ -13,6 +13,7 @@ from typing import Any
 
 from harness import client, fleets
 from harness.case import Case, Group, chat, expect, words
+from harness.cases_doctor import without
 from harness.cases_vllm import pair
 from harness.engines import MODEL, Setup, vllm
 from harness.fleet import Fleet, mesh
@@ -112,6 +113,24 @@ def the_log_sums_up_to_the_counters(kind: str, fleet: Fleet) -> str:
     return f"{len(lines)} requests: {sums[0]} prompt, {sums[1]} output and {sums[2]} cached tokens in both"
 
 
+def the_hit_rate_is_that_of_the_counters(fleet: Fleet) -> str:
+    source = random.Random(3)
+    with billing(fleet, "--dashboard-window-secs", "3600", "--api-key", "operator") as router:
+        for _ in range(2):
+            messages, text = [{"role": "user", "content": words(400, source)}], words(300, source)
+            for _ in range(7):
+                router.ask(CHAT, {"model": MODEL, "messages": messages, "max_tokens": 1})
+                router.ask("/v1/responses", {"model": MODEL, "input": text, "max_output_tokens": 16, "store": False})
+        router.lines()
+        traffic = json.loads(client.ask(router.port, "/grapevine/v1/overview", key="operator").body)["traffic"]
+    port = fleet.engines[0].port
+    due = client.metric(port, CACHED["vllm"]) / client.metric(port, "vllm:prefix_cache_queries_total")
+    said = f"{traffic['hit_rate']:.1%} in top, {due:.1%} by the engine's counters"
+    expect(abs(traffic["hit_rate"] - due) < 0.05, said)
+    expect("hit_rate" in traffic["estimated"], f"it is not marked as an estimate: {traffic}")
+    return said
+
+
 def comparable(value: Any) -> Any:
     if isinstance(value, dict):
         # A node puts the fingerprint back at the end of its chunk, where vLLM 0.36 has another member behind it.
@@ -141,6 +160,12 @@ def forcing_vllm(setup: Setup) -> Fleet:
     return Fleet(setup, "forcing-vllm", [vllm(setup, "forcing-vllm", "--enable-force-include-usage")], nodes=0)
 
 
+def default_vllm(setup: Setup) -> Fleet:
+    """It reports cached tokens only in Responses."""
+    engine = without("--enable-prompt-tokens-details", vllm(setup, "default-vllm"))
+    return Fleet(setup, "default-vllm", [engine], nodes=0)
+
+
 def same_events(name: str) -> Case:
     return Case(f"{name}_usage_the_client_gets_the_same_events", the_client_gets_the_same_events)
 
@@ -152,6 +177,7 @@ def same_sums(kind: str) -> Case:
 
 GROUPS = [
     Group([same_sums("vllm"), same_events("vllm")], fleets.one_vllm),
+    Group([Case("vllm_usage_the_hit_rate_is_the_engines", the_hit_rate_is_that_of_the_counters)], default_vllm),
     Group([same_sums("sglang"), same_events("sglang")], fleets.one_sglang),
     Group([same_events("llama")], fleets.one_llama),
     Group([same_events("ollama")], fleets.one_ollama),

@@ -9,6 +9,7 @@ SUMS: Members = {
     "cached_tokens": integer(),
     "computed_tokens": integer(),
     "estimated_tokens": integer("Computed tokens of responses that reported no cached ones."),
+    "predicted_tokens": integer("Cached tokens of those responses, as the nodes predicted."),
     "evicted_age_secs": integer("The mean time since evicted tokens were last used."),
     "causes": mapping(integer(), "The computed tokens by their cause."),
     "cause": nullable(text("The main cause other than `new`, if it has a tenth of the computed tokens.")),

@@ -67,6 +67,7 @@ SPENDING: Members = {
     "cached_tokens": integer("A part of `prompt_tokens`."),
     "output_tokens": integer(),
     "estimated_tokens": integer("The part of the tokens that no engine reported."),
+    "unreported_tokens": integer("Prompt tokens whose cached part no engine reported."),
     "tokens_per_min": integer("Of the requests that ended in about the last minute."),
 }
 LIMIT: Members = {

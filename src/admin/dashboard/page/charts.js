@@ -15,6 +15,8 @@ const longest = ({ all_waiting, longest_wait_ms }) => (all_waiting && longest_wa
 const median = ({ most_wait: most, first_token_p50_ms }) =>
   (most ? `${most.queued} of ${most.open} are queued; median of all ${time(first_token_p50_ms)}` : 'median');
 
+const withEstimate = (text, share) => (share ? `${text}; ${percent(share)} estimated` : text);
+
 // `lines` are fields of a point: the second is dotted. The scale reaches `least` at least.
 const CHARTS = [
   { title: 'Time to first token (TTFT)', lines: ['first_token_p50_ms', 'first_token_p95_ms'], format: time, tick: shortTime, least: 10,
@@ -30,9 +32,11 @@ const CHARTS = [
   { title: 'Failed', lines: ['failed_share'], format: percent, least: 0.02, detail: () => 'errors and truncated streams',
     isBad: (point) => point.failed_share >= 0.01 },
   { title: 'Cache hit rate', lines: ['hit_rate'], format: percent, least: 1,
-    detail: (point) => (point.isPredicted ? 'as the nodes predict' : 'of prompt tokens') },
-  { title: 'Input tokens', lines: ['input_tokens_per_s'], format: amount, least: 2, detail: () => 'per second' },
-  { title: 'Output tokens', lines: ['output_tokens_per_s'], format: amount, least: 2, detail: () => 'per second' },
+    detail: (point) => (point.isPredicted ? 'as the nodes predict' : withEstimate('of prompt tokens', point.estimated?.hit_rate)) },
+  { title: 'Input tokens', lines: ['input_tokens_per_s'], format: amount, least: 2,
+    detail: (point) => withEstimate('per second', point.estimated?.input_tokens_per_s) },
+  { title: 'Output tokens', lines: ['output_tokens_per_s'], format: amount, least: 2,
+    detail: (point) => withEstimate('per second', point.estimated?.output_tokens_per_s) },
 ];
 
 let points = []; // oldest first; the last one is the present

@@ -79,10 +79,19 @@ export const showTable = (id, columns, ...rows) => patch(byId(id), [head(columns
 export const filled = (columns, items) =>
   columns.filter(({ value }) => !value || items.some((item) => Number.isFinite(value(item))));
 
+// A column of figures in which those that include estimates begin with ≈.
+const marked = (plain, isEstimate) =>
+  ({ ...plain, cell: (item) => (isEstimate(item) && Number.isFinite(plain.value(item)) ? `≈ ${plain.cell(item)}` : plain.cell(item)) });
+
+// The hit rate of billed tokens. Responses that did not report their hits are no misses.
+export const CACHED_COLUMN = marked(
+  figure('Cached', ({ cached_tokens, prompt_tokens, unreported_tokens = 0 }) => cached_tokens / (prompt_tokens - unreported_tokens), percent),
+  ({ unreported_tokens }) => unreported_tokens > 0);
+
 export const TRAFFIC_COLUMNS = [
   figure('Requests/s', ({ traffic }) => traffic?.requests_per_s, amount),
   figure('Failed', ({ traffic }) => traffic?.failed_share, percent),
-  figure('Cache hit rate', ({ traffic }) => traffic?.hit_rate, percent, 'Hit rate'),
+  marked(figure('Cache hit rate', ({ traffic }) => traffic?.hit_rate, percent, 'Hit rate'), ({ traffic }) => traffic?.estimated?.hit_rate),
   figure('TTFT', ({ traffic }) => traffic?.first_token_p50_ms, time),
   figure('TTFT p95', ({ traffic }) => traffic?.first_token_p95_ms, time, 'p95'),
   figure('ITL', ({ traffic }) => traffic?.between_tokens_p50_ms, time),

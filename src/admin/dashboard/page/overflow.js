@@ -1,6 +1,6 @@
 // What fallbacks have served and why, and the state of the providers.
-import { badge, bar, byId, column, element, figure, filled, note, row, showTable } from './elements.js';
-import { amount, percent, time } from './format.js';
+import { CACHED_COLUMN, badge, bar, byId, column, element, figure, filled, note, row, showTable } from './elements.js';
+import { amount, time } from './format.js';
 
 const hasLeft = ({ model, served_by }) => model !== served_by;
 const tokens = (title, value, format) => figure(title, (pair) => (hasLeft(pair) ? value(pair) : undefined), format);
@@ -13,7 +13,7 @@ const PAIR_COLUMNS = [
   column('text', 'Went to', (pair) => (hasLeft(pair) ? element('bdi', {}, pair.served_by) : 'no fallback')),
   column('text', 'Requests, and why', reasonsOf),
   tokens('Prompt', (pair) => pair.prompt_tokens, amount),
-  tokens('Cached', (pair) => pair.cached_tokens / pair.prompt_tokens, percent),
+  CACHED_COLUMN,
   tokens('Output', (pair) => pair.output_tokens, amount),
 ];
 

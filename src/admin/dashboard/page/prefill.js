@@ -43,7 +43,7 @@ function adviceOf(item) {
   return parts.some(Boolean) ? parts : UNKNOWN;
 }
 
-const mark = (item) => (item.estimated_tokens > 0 ? '≈ ' : '');
+const mark = (item) => (item.estimated_tokens > 0 || item.predicted_tokens > 0 ? '≈ ' : '');
 
 const COLUMNS = [
   column('text', 'Model and sender', (item) => [element('bdi', {}, item.name ?? item.model), ' ',

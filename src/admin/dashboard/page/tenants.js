@@ -1,5 +1,5 @@
 // Who uses the cluster, and under which names of models.
-import { badge, bar, byId, column, element, figure, filled, note, remark, row, showTable } from './elements.js';
+import { CACHED_COLUMN, badge, bar, byId, column, element, figure, filled, note, remark, row, showTable } from './elements.js';
 import { UNKNOWN, amount, naturally, percent, sum, time } from './format.js';
 
 const NAME_ROWS = 50;
@@ -23,7 +23,7 @@ const TENANT_COLUMNS = [
   figure('Requests', (tenant) => tenant.requests, amount),
   figure('Rate limited', (tenant) => tenant.limited, amount),
   tokens('Prompt', 'prompt_tokens'),
-  figure('Cached', (tenant) => tenant.cached_tokens / tenant.prompt_tokens, percent),
+  CACHED_COLUMN,
   tokens('Output', 'output_tokens'),
   figure('Estimated', estimatedShare, percent),
 ];
