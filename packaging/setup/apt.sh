@@ -35,7 +35,7 @@ apt_install() (
     policy=/usr/sbin/policy-rc.d
     mapfile -t packages < <(sort -u <<<"$1")
     say "installing ${packages[*]}"
-    servers=$(grep -oE '^(haproxy|lighttpd|nginx)' <<<"$1" || true)
+    servers=$(grep -oE '^(haproxy|lighttpd|nginx|prometheus)' <<<"$1" || true)
     if [ -n "$servers" ] && ! as_root test -e $policy; then
         trap 'as_root rm -f $policy' EXIT
         printf '#!/bin/sh\nexit 101\n' | as_root tee $policy >/dev/null

@@ -73,7 +73,7 @@ class Node {
     const flags = ['--config', `${this.path}.yaml`, ...inMesh(this.name),
       '--port', this.port, '--prometheus-port', this.adminPort, '--mesh-port', this.meshPort];
     const run = await Run.start(startNode, { command: [this.cluster.program], hasDefaults: true }, flags, `${this.path}.log`);
-    this.runs.push(Object.assign(run, { newAccessLines: follow(accessLog), bills: {}, providerTokens: {} }));
+    this.runs.push(Object.assign(run, { newAccessLines: follow(accessLog), bills: {}, entries: [], providerTokens: {} }));
     run.ended.then((end) => run.endedBy ?? this.cluster.onDeath(new Error(`${this.name} has ended with ${end}`)));
   }
 
@@ -96,10 +96,10 @@ export class Cluster {
   static async create({ program, tools, folder, clients }, random) {
     const cluster = Object.assign(new Cluster(), { program, tools, folder, models: modelsOf(random) });
     cluster.died = new Promise((resolve, reject) => { cluster.onDeath = reject; });
-    for (const [model, { kind, engines }] of Object.entries(cluster.models)) {
+    for (const [model, { kind, engines, hidesHits }] of Object.entries(cluster.models)) {
       writeFileSync(`${folder}/${model}.json`, JSON.stringify(scriptOf(random)));
       const common = ['--model', model, '--kind', kind, '--turns', `${folder}/${model}.json`, '--count-on', '--no-store',
-        '--enable-prompt-token-ids', '--enable-prompt-tokens-details'];
+        '--enable-prompt-token-ids', ...(hidesHits ? [] : ['--enable-prompt-tokens-details'])];
       const timed = ['--decode-ms', '3', '--per-running-ms', '0.2', '--prefill-tps', '20000'];
       for (const [number, { role, flags }] of engines.entries()) {
         const own = { role, flags: [...common, ...timed, '--worker-api-key', WORKER_KEY, ...flags] };

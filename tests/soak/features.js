@@ -3,7 +3,7 @@ import { wordsOf } from './random.js';
 
 // For each model, its kind of engine and the flags of each engine. The engines of `small` have so little memory and so
 // few slots that requests wait in the nodes. The nodes know no engine of `cloud`. `mixed` has a regular engine and a
-// pair, whose protocol is not that of `paired`.
+// pair, whose protocol is not that of `paired`. `large` reports cached tokens only in Responses, as vLLM does by default.
 export const modelsOf = (random) => {
   const pairKind = random.oneOf(['vllm', 'sglang']);
   const mixedKind = pairKind === 'vllm' ? 'sglang' : 'vllm';
@@ -12,7 +12,7 @@ export const modelsOf = (random) => {
   const small = regular('--capacity-tokens', '4096', '--max-running', '1', '--decode-ms', '8');
   return {
     cloud: { kind: 'vllm', engines: [] },
-    large: { kind: 'vllm', engines: [regular(), regular(), regular()] },
+    large: { kind: 'vllm', hidesHits: true, engines: [regular(), regular(), regular()] },
     small: { kind: 'sglang', engines: [small, small] },
     native: { kind: 'sglang', engines: [regular(), regular()] },
     paired: { kind: pairKind, engines: ['prefill', 'prefill', 'decode', 'decode'].map(inPair(pairKind)) },
@@ -113,6 +113,7 @@ export const optionsOf = (models, clientCount) => ({
   drain_settle_secs: 0.2,
   max_tree_size: '256KiB',
   listed_sessions: 32,
+  dashboard_window_secs: 3600, // the audit compares `vinectl top` with all requests of a node
 });
 
 // What a reload may change.

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { parseArgs } from 'node:util';
 import { Soak } from './soak.js';
 
-const CHECKS = ['answers', 'access', 'bills', 'egress', 'recovery', 'views', 'gauges', 'digests', 'memory', 'coverage',
+const CHECKS = ['answers', 'access', 'bills', 'egress', 'recovery', 'views', 'audit', 'gauges', 'digests', 'memory', 'coverage',
   'moves', 'blame', 'programs', 'sanitizers'];
 const SHOWN_FINDINGS = 5; // of each check
 const SHOWN_LINES = 30; // of each finding
@@ -36,6 +36,7 @@ for (const [subject, counts] of Object.entries(soak.counts)) {
 }
 const growth = Object.entries(soak.lastMemory ?? {}).map(([kind, last]) => `${kind} ${soak.firstMemory[kind]} to ${last}`);
 console.log(`  memory after the first and the last round: ${growth.join(', ')}`);
+console.log(`  hit rate: ${soak.hitRate}`);
 console.log(`  bytes inspected at the provider: ${soak.cluster.provider.byteCount}`);
 let failedCount = 0;
 for (const check of CHECKS) {

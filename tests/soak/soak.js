@@ -5,6 +5,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { killAll } from '../e2e/programs.js';
 import { checkLine, needsLine } from './checks/access.js';
 import { judgeAnswer } from './checks/answers.js';
+import { checkEntry, entryOf } from './checks/audit/entries.js';
+import { checkCache, checkMetrics, checkTenants, checkTop, describeHitRate } from './checks/audit/figures.js';
+import { checkGrafana } from './checks/audit/grafana.js';
 import { addToBills, checkBill, checkTallies } from './checks/bills.js';
 import { checkBlame } from './checks/blame.js';
 import { featuresOf, unseenOf } from './checks/coverage.js';
@@ -120,16 +123,16 @@ export class Soak {
       for (const line of run.newAccessLines()) {
         addToBills(run.bills, line);
         const exchange = this.exchanges.get(line.request_id);
-        if (exchange) exchange.lines.push(line);
+        if (exchange) exchange.lines.push({ ...line, pid: run.child.pid });
         else if (line.prompt_tokens > 0 || /^s\d+n\d+$/.test(line.request_id)) this.findings.push({ check: 'access', message: `a line has no request: ${JSON.stringify(line)}` });
       }
     }
-    for (const { name: engine, role, interruptions = [], newLedgerLines } of [...this.cluster.engines, this.cluster.provider.engine]) {
+    for (const { name: engine, url, role, interruptions = [], newLedgerLines } of [...this.cluster.engines, this.cluster.provider.engine]) {
       for (const line of newLedgerLines()) {
         // A node adds a dash and the number of its attempt to the id.
         const jobs = this.exchanges.get(line.request_id.split('-')[0])?.jobs;
         const begun = jobs?.findLast((job) => job.engine === engine && job.job === line.job);
-        if (line.event === 'begin') jobs?.push({ ...line, engine, role, interruptions });
+        if (line.event === 'begin') jobs?.push({ ...line, engine, url, role, interruptions });
         else if (begun) Object.assign(begun, line);
       }
     }
@@ -146,6 +149,7 @@ export class Soak {
     for (const exchange of exchanges) {
       await this.check('access', () => checkLine(exchange), exchange);
       await this.check('bills', () => checkBill(this, exchange), exchange);
+      await this.check('audit', () => checkEntry(exchange), exchange);
       await this.check('moves', () => this.moves.check(exchange), exchange);
       if (isMove(exchange.lines[0])) this.count('moves', exchange.lines[0].model);
       addToDailyCount(exchange);
@@ -158,7 +162,25 @@ export class Soak {
       await this.check('blame', () => checkBlame(node, this.cluster.engines));
     }
     await this.checkSoon('bills', () => checkDailyCount(this.cluster));
+    await this.audit();
     this.exchanges.clear();
+  }
+
+  // Compares the views with all requests that the running nodes have served. A line that was not required may come late.
+  async audit() {
+    const { cluster } = this;
+    const earlier = new Map(cluster.nodes.map(({ run }) => [run, run.entries]));
+    const update = () => {
+      this.readLogs();
+      for (const [run, entries] of earlier) {
+        run.entries = entries.concat([...this.exchanges.values()]
+          .flatMap((exchange) => exchange.lines.filter((line) => line.pid === run.child.pid).map((line) => entryOf(line, exchange))));
+      }
+    };
+    await this.checkSoon('audit', () => { update(); return Promise.all(cluster.nodes.map(checkMetrics)); });
+    await Promise.all([checkTop, checkCache, checkTenants].map((check) => this.checkSoon('audit', () => check(cluster))));
+    await this.check('audit', () => checkGrafana(cluster));
+    this.hitRate = await describeHitRate(cluster);
   }
 
   // Writes down all that is known of a request with a finding.
