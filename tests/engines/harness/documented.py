@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from harness.engines import MODEL
+from harness.engines import IS_NEWEST_VLLM, MODEL
 
 Body = dict[str, Any]
 
@@ -126,7 +126,8 @@ VLLM = [
         {"messages": BEGUN, "continue_final_message": True, "add_generation_prompt": False},
         {"return_token_ids": True},
         {"cache_salt": "salt", "request_id": "mine", "priority": 0},
-        {"echo": True},
+        # This computes prompt log-probabilities, for which the newest vLLM has no CPU kernel here.
+        {"echo": not IS_NEWEST_VLLM},
     ),
     *post(CHATS, CHAT | {"stream": True, "stream_options": {"include_usage": True, "continuous_usage_stats": True}}),
     *post(CHATS, CHAT, {"model": "absent"}, status=404),
