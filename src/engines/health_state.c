@@ -170,6 +170,9 @@ static void fail(struct gv_health_check *check, const struct gv_health_check *le
 
 void gv_health_check_fail(struct gv_health_check *check, const char *reason, enum gv_cause cause)
 {
+    /* A terminated vLLM exits only when its connections have closed, and a probe every second would
+     * keep one open. A new connection also shows whether the engine still listens. */
+    gv_connections_close_idle(check->endpoint);
     check->failure_cause = cause;
     gv_ranks_apply(check, fail, reason);
 }

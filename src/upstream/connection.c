@@ -141,7 +141,11 @@ static enum gv_err parsed_head(void *owner, const struct gv_head *head)
     if (connection->user == NULL) {
         return GV_ECANCELED;
     }
-    connection->keep_alive = head->keep_alive;
+    /* An engine that has closed its port is shutting down, and waits for its old connections. */
+    const struct gv_activity *activity = connection->endpoint->endpoints->activity;
+    bool is_shutting_down = head->status >= 500 && activity != NULL &&
+                            gv_activity_closed_since(activity, connection->endpoint->engine) != 0;
+    connection->keep_alive = head->keep_alive && !is_shutting_down;
     gv_endpoint_note_port(connection->endpoint, true);
     connection->events->on_head(connection->user, head);
     return connection->user == NULL ? GV_ECANCELED : GV_OK;

@@ -19,6 +19,7 @@ static bool reply_odd(struct gv_fake *fake, int fd)
 }
 
 GV_FAKE_REPLY(reply_broken, "HTTP/1.1 500 Broken\r\nContent-Length: 0\r\n\r\n")
+GV_FAKE_REPLY(reply_bad_gateway, "HTTP/1.1 502 Bad\r\nContent-Length: 0\r\n\r\n")
 
 static int send_chat(const char *word, int number)
 {
@@ -78,14 +79,14 @@ static void many_such_errors_open_no_breaker_without_retries(void)
 /* With a single worker there is nothing to compare with, so repeats of one request count once. */
 static void repeats_of_one_request_do_not_open_the_breaker_of_the_only_worker(void)
 {
-    static const gv_fake_fn replies[] = {reply_odd};
+    static const gv_fake_fn replies[] = {reply_bad_gateway};
     start(replies, 1);
     for (int i = 0; i < 10; i++) {
-        CU_ASSERT_EQUAL(send_chat("odd", 1), 500);
+        CU_ASSERT_EQUAL(send_chat("odd", 1), 502);
     }
     CU_ASSERT_EQUAL(gv_rig_breaker(&rig, gv_fakes[0].url), GV_BREAKER_CLOSED);
-    CU_ASSERT_EQUAL(send_chat("odd", 2), 500);
-    CU_ASSERT_EQUAL(send_chat("odd", 3), 500); /* the third different one */
+    CU_ASSERT_EQUAL(send_chat("odd", 2), 502);
+    CU_ASSERT_EQUAL(send_chat("odd", 3), 502); /* the third different one */
     CU_ASSERT_EQUAL(gv_rig_breaker(&rig, gv_fakes[0].url), GV_BREAKER_OPEN);
     gv_rig_stop(&rig);
 }
@@ -146,9 +147,9 @@ static void worker_with_an_open_breaker_serves_when_there_is_no_other(void)
     static const char *const flags[] = {"--cb-timeout-duration-secs", "3600", "--disable-retries",
                                         NULL};
     struct gv_world_node *node = gv_world_start(&world, 1, flags);
-    gv_world_fault(&world.workers[0], "{\"kind\":\"error\",\"status\":500,\"count\":10}");
+    gv_world_fault(&world.workers[0], "{\"kind\":\"error\",\"status\":502,\"count\":10}");
     for (int i = 0; i < 10; i++) {
-        CU_ASSERT_EQUAL(gv_world_chat_seed(node, i, NULL), 500);
+        CU_ASSERT_EQUAL(gv_world_chat_seed(node, i, NULL), 502);
     }
     GV_AWAIT(gv_talk_says(node->port, "/grapevine/v1/workers", "\"breaker\":\"open\""));
     CU_ASSERT_EQUAL(gv_world_chat_seed(node, 10, NULL), 200);

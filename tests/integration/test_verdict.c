@@ -39,13 +39,13 @@ static void abort_of_a_shutdown_is_continued_and_that_of_an_operator_passes(void
 static void busy_engine_keeps_its_breaker_closed_and_a_failing_one_does_not(void)
 {
     const char *const flags[] = {"--disable-retries", NULL};
-    struct gv_world_node *node = begin("vllm", 1, 0, flags);
+    struct gv_world_node *node = begin("vllm", 2, 0, flags);
     struct script script = {.way = WAY_STATUS, .status = 503, .text = BUSY};
     for (int i = 0; i < 30; i++) {
         CU_ASSERT_FALSE(reads_whole(post(node, &script)));
     }
     CU_ASSERT_STRING_EQUAL(logged(node, 29, "outcome"), "refused");
-    CU_ASSERT_EQUAL(answered[0], 30);
+    CU_ASSERT_EQUAL(answered[0] + answered[1], 30);
     CU_ASSERT_FALSE(gv_process_has_said(&node->process, "worker.breaker"));
     script = (struct script){.way = WAY_ERROR, .is_stream = true};
     for (int i = 0; i < 30; i++) {

@@ -27,6 +27,7 @@ static const struct phrase {
     {"maximum allowed length", {GV_VERDICT_TOO_LONG, 400}}, /* SGLang */
     {"model's context length", {GV_VERDICT_TOO_LONG, 400}}, /* SGLang before 1.0 */
     {"available context size", {GV_VERDICT_TOO_LONG, 400}}, /* llama.cpp */
+    {"too large to process", {GV_VERDICT_REJECTED, 500}},   /* llama.cpp: above its batch size */
     {"has never been loaded", {GV_VERDICT_NOT_FOUND, 400}}, /* SGLang: a LoRA adapter */
     {"EngineCore encountered", {GV_VERDICT_STOPPED, 500}},  /* vLLM 0.32 */
     /* vLLM 0.36. The closing quote is part of the phrase, because hosted APIs begin a longer

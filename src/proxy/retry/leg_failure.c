@@ -71,6 +71,32 @@ static bool discount_alike(struct gv_request *request, const struct gv_leg_failu
     return found;
 }
 
+/* Could a retry show whose fault the failure is? Engines respond with 500 to many inputs that they
+ * cannot handle. Without another worker, an open breaker would only shut out the other clients. */
+static bool can_compare(struct gv_request *request, const struct gv_leg *leg, enum gv_cause cause)
+{
+    if (gv_retry_is_charged(&request->retry, cause) && gv_legs_budget(request) == 0) {
+        return false;
+    }
+    if (cause != GV_CAUSE_STATUS || leg->reader.verdict.status != 500 ||
+        leg->endpoint->provider != NULL) {
+        return true;
+    }
+    struct gv_placement_query query = gv_legs_query(request, leg->reservation.leg);
+    query.excluded = &leg->worker;
+    query.excluded_count = 1;
+    query.has_panicked = false;
+    /* The second search finds other sides and models, but only for a request that may be repeated.
+     */
+    struct gv_retry_event others = {
+        .has_another = gv_placement_has_another(&request->proxy->placement,
+                                                gv_proxy_view(request->proxy), &query)};
+    if (!others.has_another) {
+        gv_legs_find_alternatives(request, leg->worker, &others);
+    }
+    return others.has_another;
+}
+
 void gv_leg_failure_report(struct gv_request *request, uint32_t i, enum gv_cause cause)
 {
     struct gv_leg *leg = &request->legs[i];
@@ -101,8 +127,8 @@ void gv_leg_failure_report(struct gv_request *request, uint32_t i, enum gv_cause
     gv_body_remember(request);
     bool is_known = gv_breakers_know_failure(breakers, leg->worker, request->body_fingerprint,
                                              gv_request_now_ms(request));
-    bool can_retry = !gv_retry_is_charged(&request->retry, cause) || gv_legs_budget(request) > 0;
-    latest.is_counted = !discount_alike(request, &latest) && !is_known && can_retry;
+    latest.is_counted =
+        !discount_alike(request, &latest) && !is_known && can_compare(request, leg, cause);
     gv_leg_report(request, leg, latest.is_counted ? GV_BREAKER_FAILED : GV_BREAKER_NEUTRAL);
     if (request->failures.count < GV_REQUEST_FAILURES_MAX) {
         request->failures.list[request->failures.count++] = latest;

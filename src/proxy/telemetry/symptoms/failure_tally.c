@@ -94,7 +94,8 @@ static enum gv_fault fault_of(const struct gv_access_record *record, uint64_t no
     if (is_key_refused(record)) {
         return is_clients_key ? GV_FAULT_CLIENT : GV_FAULT_SERVICE;
     }
-    if (record->status >= 500 && record->status != 501 && record->outcome != GV_OUTCOME_PROBLEM) {
+    if (record->status >= 500 && record->status != 501 && record->outcome != GV_OUTCOME_PROBLEM &&
+        record->outcome != GV_OUTCOME_REJECTED) {
         return GV_FAULT_SERVICE;
     }
     switch (record->outcome) {
