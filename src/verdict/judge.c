@@ -446,7 +446,7 @@ void gv_judge_conclude(const struct gv_judge *judge, bool has_failures, json_t *
 }
 
 json_t *gv_judge_complaint(const struct gv_judge *judge, const json_t *overview, size_t ready_count,
-                           size_t worker_count)
+                           size_t failing_count, size_t worker_count)
 {
     const json_t *alarms = json_object_get(overview, "alarms");
     json_t *own = gv_judge_list(judge, NULL);
@@ -463,7 +463,7 @@ json_t *gv_judge_complaint(const struct gv_judge *judge, const json_t *overview,
         }
     }
     json_decref(own);
-    if (text == NULL && (ready_count < worker_count || worker_count == 0)) {
+    if (text == NULL && (ready_count + failing_count < worker_count || worker_count == 0)) {
         text = json_sprintf("%zu of %zu workers are ready; look at `vinectl workers`", ready_count,
                             worker_count);
     }

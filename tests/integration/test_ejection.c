@@ -226,7 +226,32 @@ static void a_restarted_engine_is_not_reported_as_recovered(void)
     }
 }
 
+/* Only the first node has requests there, so the second one ejects the engine much later. */
+static void status_has_one_count_of_ready_workers_while_nodes_disagree(void)
+{
+    gv_world_init(&world, 2, NULL);
+    gv_world_add_cluster(&world, 2,
+                         FLAGS("--policy", "round_robin", "--health-failure-threshold", "100"));
+    set_stalled(&world.workers[0], true, true);
+    expect_whole(post(world.nodes[0].port, brief));
+    expect_whole(post(world.nodes[0].port, brief));
+    for (int i = 0; i < 2; i++) {
+        char endpoint[64];
+        struct gv_process status;
+        (void)snprintf(endpoint, sizeof endpoint, "--endpoint=http://127.0.0.1:%u",
+                       world.nodes[i].port);
+        CU_ASSERT_EQUAL(gv_process_run(&status, "status", FLAGS("vinectl", endpoint, "status")),
+                        i == 0 ? 1 : 0);
+        CU_ASSERT(gv_process_has_said(&status, " 1/2 "));
+        CU_ASSERT(gv_process_has_said(&status, "1 of 2 workers"));
+        CU_ASSERT_FALSE(gv_process_has_said(&status, "2 of 2 workers"));
+    }
+    set_stalled(&world.workers[0], true, false);
+    gv_world_end(&world);
+}
+
 GV_VIRTUAL_SUITE("integration/ejection",
+                 GV_CASE(status_has_one_count_of_ready_workers_while_nodes_disagree),
                  GV_CASE(either_side_of_a_model_takes_the_traffic_of_the_frozen_one),
                  GV_CASE(a_fallback_takes_the_traffic_of_a_frozen_model_while_it_can),
                  GV_CASE(an_ejected_worker_keeps_the_model_that_no_other_has),

@@ -44,8 +44,9 @@ void gv_judge_conclude(const struct gv_judge *judge, bool has_failures, json_t *
 json_t *gv_judge_list(const struct gv_judge *judge, const json_t *overview);
 
 /** Why `vinectl status` fails, as a new string; NULL if it does not. It is used in probes, so of
- * the `overview` only what is critical counts. `worker_count` leaves out drained workers. */
+ * the `overview` only what is critical counts, which failing workers are not. `worker_count` leaves
+ * out drained workers. */
 json_t *gv_judge_complaint(const struct gv_judge *judge, const json_t *overview, size_t ready_count,
-                           size_t worker_count);
+                           size_t failing_count, size_t worker_count);
 
 #endif

@@ -19,6 +19,7 @@ struct summary {
     bool agree;       /* in state, options and keys */
     uint64_t workers;
     uint64_t workers_ready;
+    uint64_t workers_failing; /* ready at the endpoint, but not at every node */
     uint64_t in_flight;
 };
 
@@ -79,7 +80,35 @@ static void add_pools(const json_t *workers, struct table *table, struct summary
         table_number(table, number_of(counts, "ready"));
         summary->workers += total - number_of(counts, "draining"); /* which is no fault */
         summary->workers_ready += number_of(counts, "ready");
+        summary->workers_failing += number_of(counts, "failing");
     }
+}
+
+static void count_one(json_t *counts, const char *name)
+{
+    json_object_set_new(counts, name, json_integer((json_int_t)number_of(counts, name) + 1));
+}
+
+/* The workers of each pool by state, as a new reference. The table of models comes from the
+ * overview, which is newer than the endpoint's status and has all nodes' opinions. So the other
+ * counts on the screen must come from there too. */
+static json_t *count_workers(const json_t *status, const json_t *overview)
+{
+    const json_t *groups = json_object_get(overview, "groups");
+    if (groups == NULL) {
+        return json_incref(json_object_get(status, "workers"));
+    }
+    json_t *pools = json_pack("{s:{}, s:{}, s:{}}", "regular", "prefill", "decode");
+    for (size_t i = 0; i < json_array_size(groups); i++) {
+        const json_t *group = json_array_get(groups, i);
+        const json_t *workers = json_object_get(group, "workers");
+        json_t *counts = gv_json_child(pools, text_of(group, "pool"));
+        for (size_t k = 0; k < json_array_size(workers); k++) {
+            count_one(counts, "total");
+            count_one(counts, text_of(json_array_get(workers, k), "state"));
+        }
+    }
+    return pools;
 }
 
 /* Ask the nodes, and judge them. Returns whether they hold one state. The answers are then their
@@ -256,11 +285,13 @@ enum outcome status_command(const struct context *context)
     }
     bool has_one_state = judge_nodes(&judge, context, &answers);
     struct summary summary = {.agree = has_one_state && judge.differences.fault_count == 0};
-    print_tables(context, &answers, json_object_get(answers_own(&answers), "workers"), &summary);
     summary.overview = ask_overview(context, &answers);
+    json_t *workers = count_workers(answers_own(&answers), summary.overview);
+    print_tables(context, &answers, workers, &summary);
+    json_decref(workers);
     summary.findings = gv_judge_list(&judge, summary.overview);
-    json_t *complaint =
-        gv_judge_complaint(&judge, summary.overview, summary.workers_ready, summary.workers);
+    json_t *complaint = gv_judge_complaint(&judge, summary.overview, summary.workers_ready,
+                                           summary.workers_failing, summary.workers);
     const char *problem = complaint != NULL ? json_string_value(complaint) : "";
     if (context->json) {
         print_status_json(&answers, &summary, &judge.differences, problem);

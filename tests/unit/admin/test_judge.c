@@ -70,7 +70,7 @@ static void expect(struct scene scene, enum gv_finding_id id, const char *before
     gv_judge_init(&judge, json_object(), json_object_get(overview, "nodes"));
     gv_judge_conclude(&judge, false, overview);
     json_t *list = gv_judge_list(&judge, overview);
-    json_t *complaint = gv_judge_complaint(&judge, overview, 1, 1);
+    json_t *complaint = gv_judge_complaint(&judge, overview, 1, 0, 1);
     CU_ASSERT(json_equal(list, json_object_get(overview, "alarms")));
     CU_ASSERT_EQUAL(json_array_size(list), is_fault && scene.old != 0 ? 2 : 1);
     CU_ASSERT(gv_json_is(json_array_get(list, 0), "kind", gv_catalogue[id].kind));
