@@ -13,58 +13,88 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define BODY_BYTES 4096 /* enough for the longest name of a model, fully escaped */
+static void on_answer(void *owner, const struct gv_http_call_response *response);
+
+/* The caller frees the text. NULL: out of memory. */
+static char *write_body(const struct gv_engine_canary *row, const struct gv_worker *worker,
+                        int rank)
+{
+    json_t *json = json_loads(row->sample->body, 0, NULL);
+    if (worker->model_count > 0) {
+        json_object_set_new(json, "model", json_string(worker->models[0]));
+    }
+    if (rank >= 0 && gv_engine_find(worker->runtime)->takes_rank_field) {
+        json_object_set_new(json, "routed_dp_rank", json_integer(rank));
+        json_object_set_new(json, "data_parallel_rank", json_integer(rank));
+    }
+    char *text = json_dumps(json, JSON_COMPACT);
+    json_decref(json);
+    return text;
+}
+
+/* Send the first canary from `row` on that suits the worker. Returns whether one was sent. */
+static bool send_from(struct gv_health_check *check, const struct gv_worker *worker,
+                      const struct gv_engine_canary *row)
+{
+    struct gv_outlier_check *own = &check->outlier_check;
+    int rank = (int)check->endpoint->uri.dp_rank;
+    while (row->is_for_rank && !(rank >= 0 && check->info.generates_text)) {
+        row += 1;
+    }
+    if (row->sample == NULL) {
+        return false;
+    }
+    char id_header[] = "X-Request-Id=grapevine-canary";
+    char rank_header[48];
+    (void)snprintf(rank_header, sizeof rank_header, "X-Data-Parallel-Rank=%d", rank);
+    char *items[] = {id_header, rank_header};
+    struct gv_config_list headers = {items, rank >= 0 ? 2 : 1};
+    struct gv_http_call_request request =
+        gv_health_check_get(check, worker, row->sample->path,
+                            check->probe->shared->config->worker_freeze_ms, on_answer);
+    request.headers = &headers;
+    char *body = row->sample->body != NULL ? write_body(row, worker, rank) : NULL;
+    if (body != NULL) {
+        request.method = "POST";
+        request.json = gv_slice_text(body);
+    }
+    own->canary_row = row;
+    enum gv_err err =
+        gv_http_call_start(&check->probe->slow_calls, check->endpoint, &request, &own->canary);
+    free(body);
+    return err == GV_OK;
+}
+
+/* Does the engine lack the canary's API? Older versions of vLLM say so with 400, but from a rank of
+ * SGLang that status is the response of its scheduler. */
+static bool is_unsupported(const struct gv_engine_canary *row, uint16_t status)
+{
+    return status == 404 || status == 501 || (status == 400 && !row->is_for_rank);
+}
 
 static void on_answer(void *owner, const struct gv_http_call_response *response)
 {
     struct gv_health_check *check = owner;
     struct gv_outlier_check *own = &check->outlier_check;
+    const struct gv_worker *worker = gv_health_check_worker(check);
+    if (worker != NULL && is_unsupported(own->canary_row, response->status) &&
+        send_from(check, worker, own->canary_row + 1)) {
+        return;
+    }
     own->has_canary_passed = response->cause != GV_CAUSE_TIMEOUT && response->status != 503;
-    if (own->has_canary_passed && response->status != 200) {
+    if (own->has_canary_passed && (response->cause != GV_CAUSE_NONE || response->status >= 500)) {
         check->stall.since_ms = 0; /* the engine has died rather than recovered */
     }
-}
-
-static bool write_completion(const struct gv_worker *worker, struct gv_buf *body)
-{
-    json_t *name = worker->model_count > 0 ? json_string(worker->models[0]) : json_null();
-    char *model = json_dumps(name, JSON_ENCODE_ANY);
-    const struct gv_sample sample = {
-        .model = model, .prompt = gv_slice_text("Hi"), .output_tokens = 1};
-    bool is_written =
-        model != NULL && gv_sample_write(gv_sample_plain_api(), &sample, body) == GV_OK;
-    free(model);
-    json_decref(name);
-    return is_written;
 }
 
 void gv_canary_send(struct gv_health_check *check, const struct gv_worker *worker)
 {
     struct gv_outlier_check *own = &check->outlier_check;
-    const struct gv_engine *kind = gv_engine_find(worker->runtime);
-    uint64_t limit_ms = check->probe->shared->config->worker_freeze_ms;
     uint64_t now_ms = gv_health_check_now_ms(check);
     if (own->canary != NULL || now_ms < own->canary_due_at_ms) {
         return;
     }
-    own->canary_due_at_ms = now_ms + limit_ms / GV_FREEZE_POLLS;
-    char id[] = "X-Request-Id=grapevine-canary";
-    char rank[48];
-    (void)snprintf(rank, sizeof rank, "X-Data-Parallel-Rank=%d", (int)check->endpoint->uri.dp_rank);
-    char *items[] = {id, rank};
-    struct gv_config_list headers = {items, check->endpoint->uri.dp_rank >= 0 ? 2 : 1};
-    const char *path =
-        kind->is_canary_completion ? gv_sample_path(gv_sample_plain_api()) : kind->canary_path;
-    struct gv_http_call_request request =
-        gv_health_check_get(check, worker, path, limit_ms, on_answer);
-    request.headers = &headers;
-    struct gv_buf body;
-    gv_buf_init(&body, GV_MEM_GENERAL, BODY_BYTES);
-    if (kind->is_canary_completion && write_completion(worker, &body)) {
-        request.method = "POST";
-        request.json = gv_buf_slice(&body);
-    }
-    own->has_canary_passed = gv_http_call_start(&check->probe->slow_calls, check->endpoint,
-                                                &request, &own->canary) != GV_OK;
-    gv_buf_deinit(&body);
+    own->canary_due_at_ms =
+        now_ms + check->probe->shared->config->worker_freeze_ms / GV_FREEZE_POLLS;
+    own->has_canary_passed = !send_from(check, worker, gv_engine_find(worker->runtime)->canaries);
 }

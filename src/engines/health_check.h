@@ -104,7 +104,8 @@ struct gv_silence_check {
 
 /* Whether the worker is frozen or slow. */
 struct gv_outlier_check {
-    struct gv_http_call *canary; /* NULL: none in progress */
+    struct gv_http_call *canary;               /* NULL: none in progress */
+    const struct gv_engine_canary *canary_row; /* of the one in progress */
     uint64_t canary_due_at_ms;
     bool has_canary_passed; /* since the last tick */
     struct gv_freeze freeze;

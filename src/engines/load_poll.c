@@ -47,7 +47,9 @@ static uint32_t in_flight(const struct gv_health_check *check, uint32_t index)
 static uint32_t hash_progress(const struct gv_engine_load *load)
 {
     const uint64_t key[2] = {0, 0};
-    const uint64_t figures[] = {load->generated_tokens, load->queried_tokens - load->cached_tokens,
+    /* An embedding model generates nothing, and often has no KV cache. */
+    uint64_t tokens = load->generated_tokens > 0 ? load->generated_tokens : load->prompt_tokens;
+    const uint64_t figures[] = {tokens, load->queried_tokens - load->cached_tokens,
                                 load->used_tokens, (uint64_t)(load->usage * UINT32_MAX),
                                 load->running};
     return (uint32_t)gv_siphash(key, gv_slice_of(figures, sizeof figures)) | 1;
@@ -87,6 +89,7 @@ static void report_sum(struct gv_health_check *check, const struct gv_engine_loa
         sum.running += loads[i].running;
         sum.waiting += loads[i].waiting;
         sum.used_tokens += loads[i].used_tokens;
+        sum.prompt_tokens += loads[i].prompt_tokens;
         sum.generated_tokens += loads[i].generated_tokens;
         /* This worker's requests name no rank, so counters that omit such requests are useless. */
         if (!loads[i].counts_only_named) {

@@ -14,11 +14,6 @@
 /* Other nodes have published their requests long before this time has passed. */
 #define SECOND_REPORT_MS 1000u
 
-static bool has_canary(const struct gv_engine *kind)
-{
-    return kind->is_canary_completion || kind->canary_path != NULL;
-}
-
 /* The check of the worker `distance` places behind `worker` in the view; NULL: that is no peer. */
 static const struct gv_outlier_check *find_peer(const struct gv_health_check *check,
                                                 const struct gv_worker *worker, uint32_t distance)
@@ -56,7 +51,7 @@ static bool is_watched(const struct gv_health_check *check, const struct gv_work
     const struct gv_probe_shared *shared = check->probe->shared;
     const struct gv_freeze *freeze = &check->outlier_check.freeze;
     if (shared->config->worker_freeze_ms == 0 || worker->health.is_off ||
-        !has_canary(gv_engine_find(worker->runtime))) {
+        gv_engine_find(worker->runtime)->canaries == NULL) {
         return false;
     }
     if (freeze->is_frozen) {
@@ -64,6 +59,16 @@ static bool is_watched(const struct gv_health_check *check, const struct gv_work
     }
     return worker->state == GV_WORKER_READY &&
            (freeze->since_ms == 0 || freeze->since_ms >= check->probe->running_since_ms);
+}
+
+/* A worker of a pair runs nothing while its KV cache is full of prompts that await their transfer,
+ * and the canary queues behind the others. Only a running scheduler counts it as waiting, so that
+ * is progress here. A regular worker has no partner to wait for. */
+static uint32_t counters_of(const struct gv_worker *worker, const struct gv_load_report *report)
+{
+    bool may_be_blocked = worker->pool != GV_POOL_REGULAR && report->running == 0;
+    return may_be_blocked && report->progress != 0 ? (report->progress ^ report->waiting << 1) | 1
+                                                   : report->progress;
 }
 
 static void watch_progress(struct gv_health_check *check, const struct gv_worker *worker,
@@ -76,7 +81,7 @@ static void watch_progress(struct gv_health_check *check, const struct gv_worker
     struct gv_freeze_facts facts = {
         .has_requests = load.own_count > 0 || load.remote_count > 0,
         .has_output = gv_outlier_take_tokens(shared->load, worker->index) || own->has_canary_passed,
-        .counters = report->progress,
+        .counters = counters_of(worker, report),
         .polled_at_ms = report->at_ms,
         .prefill_ms = prefill_ms(shared, worker, load.own_bytes + load.remote_bytes)};
     own->has_canary_passed = false;

@@ -450,27 +450,12 @@ static void record_request(struct conn *conn)
     }
 }
 
-static bool is_canary(const struct conn *conn)
+/* A vLLM with a pooling model has only the paths of its task. */
+static bool is_other_task(const struct conn *conn, struct gv_slice path)
 {
-    return conn->request_id != NULL && strcmp(conn->request_id, "grapevine-canary") == 0;
-}
-
-/* A router's canary waits for the prompts ahead of it. It is no job, so that it takes no fault and
- * changes no statistics. */
-static void reply_canary(struct conn *conn)
-{
-    const struct sched *sched = &conn->worker->engine.sched;
-    bool must_wait = conn->worker->is_frozen || conn->worker->is_paused || sched->waiting_count > 0;
-    for (uint32_t i = 0; i < sched->running_count; i++) {
-        must_wait = must_wait || sched->running[i]->made_tokens == 0;
-    }
-    if (must_wait) {
-        conn->state = CONN_DELAYED;
-        conn->resume_at_us = gv_clock_us() + UINT64_C(500000);
-        worker_wake(conn->worker);
-    } else {
-        services_reply_empty(conn);
-    }
+    const char *task = conn->worker->mock->options.task;
+    return task != NULL && (gv_slice_find(path, gv_slice_text("/completions")) != NULL ||
+                            (strcmp(task, "embed") != 0 && gv_slice_is(path, "/v1/embeddings")));
 }
 
 static void start(struct conn *conn)
@@ -479,8 +464,8 @@ static void start(struct conn *conn)
     struct gv_slice path = path_of(conn->target, &query);
     enum gv_api endpoint;
     bool is_known;
-    if (is_canary(conn)) {
-        reply_canary(conn);
+    if (canary_is(conn)) {
+        canary_reply(conn);
     } else if (!is_job(conn, path, &endpoint)) {
         find_route(conn, path, &is_known)->reply(conn);
     } else if (endpoint != GV_API_RESPONSES || !store_takes(conn)) {
@@ -543,7 +528,7 @@ void api_handle(struct conn *conn)
     enum gv_api endpoint;
     bool is_known;
     const struct route *route = find_route(conn, path, &is_known);
-    uint16_t refusal = check_key(conn, path, route);
+    uint16_t refusal = is_other_task(conn, path) ? 404 : check_key(conn, path, route);
     if (refusal != 0) {
         conn_error(conn, refusal, gv_status_reason(refusal));
         return;
@@ -551,8 +536,8 @@ void api_handle(struct conn *conn)
     bool computes = is_job(conn, path, &endpoint);
     /* That is how a router asks vLLM whether it shuts down; it is a probe like /health. */
     bool is_probe = gv_slice_is(gv_buf_slice(&conn->body), "{\"tokens\":[]}");
-    if (is_canary(conn)) {
-        reply_canary(conn);
+    if (canary_is(conn)) {
+        canary_reply(conn);
     } else if ((computes && conn->method == GV_METHOD_POST) ||
                (route != NULL && route->serves && !is_probe)) {
         record_request(conn);

@@ -216,6 +216,23 @@ static void set_speed(struct conn *conn, struct mock_worker *worker)
     reply_done(conn);
 }
 
+static void set_hold(struct conn *conn, struct mock_worker *worker)
+{
+    struct gv_slice body = gv_buf_slice(&conn->body);
+    json_t *json = json_loadb((const char *)body.data, body.len, 0, NULL);
+    uint64_t rank = field(json, "rank", 0);
+    if (rank >= worker->mock->options.dp_size) {
+        conn_error(conn, 400, "it has no such rank; see --dp-size");
+    } else {
+        worker->holds[rank] = json_is_true(json_object_get(json, "frozen")) ? MOCK_HOLD_FROZEN
+                              : json_is_true(json_object_get(json, "full")) ? MOCK_HOLD_FULL
+                                                                            : MOCK_HOLD_NONE;
+        worker_wake(worker);
+        reply_done(conn);
+    }
+    json_decref(json);
+}
+
 void control_handle(struct conn *conn, struct gv_slice path, struct gv_slice query)
 {
     struct mock_worker *worker = find_engine(conn, query);
@@ -242,6 +259,8 @@ void control_handle(struct conn *conn, struct gv_slice path, struct gv_slice que
         lose_events(conn, worker);
     } else if (gv_slice_is(path, "/_mock/speed")) {
         set_speed(conn, worker);
+    } else if (gv_slice_is(path, "/_mock/hold")) {
+        set_hold(conn, worker);
     } else if (gv_slice_is(path, "/_mock/kill")) {
         (void)raise(SIGKILL);
     } else if (gv_slice_is(path, "/_mock/restart")) {

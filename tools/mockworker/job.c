@@ -312,6 +312,11 @@ static void read_rank(struct job *job)
     job->worker->stats.rank_requests[job->rank] += 1;
 }
 
+static bool must_hold(const struct job *job)
+{
+    return job->worker->is_paused || job->worker->holds[job->rank] != MOCK_HOLD_NONE;
+}
+
 void job_start(struct conn *conn, enum gv_api endpoint)
 {
     struct mock_worker *worker = conn->worker;
@@ -338,7 +343,7 @@ void job_start(struct conn *conn, enum gv_api endpoint)
         fail(job, status);
         return;
     }
-    job->is_held = worker->is_paused;
+    job->is_held = must_hold(job);
     if (!job->is_held && !start_work(job)) {
         fail(job, 400);
         return;
@@ -427,7 +432,7 @@ static void run(struct job *job, uint64_t now_us)
         end(job);
         return;
     }
-    if (job->is_held && !job->worker->is_paused) {
+    if (job->is_held && !must_hold(job)) {
         job->is_held = false;
         job->failed = !start_work(job);
     }

@@ -63,14 +63,15 @@ struct sched_load lookups_load(const struct mock_worker *worker, uint32_t rank)
     if (worker->is_frozen) {
         return worker->frozen_loads[rank];
     }
-    struct sched_load load = {.running = 0};
+    bool is_full = worker->holds[rank] == MOCK_HOLD_FULL;
+    struct sched_load load = {.waiting = is_full ? canary_count_waiting(worker, rank) : 0};
     GV_LIST_EACH(&worker->jobs, at, following)
     {
         const struct job *job = GV_CONTAINER(at, struct job, link);
         const struct sched_request *request = &job->work.request;
         if (job->rank == rank) {
             load.running += request->state == SCHED_RUNNING ? 1 : 0;
-            load.waiting += request->state == SCHED_WAITING ? 1 : 0;
+            load.waiting += request->state == SCHED_WAITING || (is_full && job->is_held) ? 1 : 0;
             load.used_tokens += request->computed_tokens;
         }
     }

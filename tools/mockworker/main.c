@@ -146,6 +146,8 @@ static const struct flag flags[] = {
      .on = &given.tells_cached_tokens},
     {"--hide-cached-tokens", "other kinds: do not tell them there, as SGLang does by default",
      .on = &given.hides_cached_tokens},
+    {"--task T", "vllm: embed or classify; such a pooling model has no completions",
+     .text = &given.task},
     {"--dev-mode", "vllm: have /pause, /sleep and the other paths of VLLM_SERVER_DEV_MODE",
      .on = &given.is_dev_mode},
     {"--role R", "regular, prefill or decode (regular)", .u32 = &given.role,

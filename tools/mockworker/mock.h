@@ -86,6 +86,13 @@ enum mock_fault_kind {
     MOCK_FAULT_COUNT
 };
 
+/* Why a rank starts no request. */
+enum mock_hold {
+    MOCK_HOLD_NONE = 0,
+    MOCK_HOLD_FROZEN, /* its scheduler has stopped */
+    MOCK_HOLD_FULL    /* its KV cache awaits transfers; its scheduler still counts what waits */
+};
+
 struct mock_fault {
     enum mock_fault_kind kind;
     uint64_t count; /* requests that it still applies to; UINT64_MAX: all until a reset */
@@ -114,6 +121,7 @@ struct mock_options {
     uint64_t keep_alive_ms;   /* of silence before a comment in a stream; 0: none */
     uint64_t sleep_idle_ms;   /* llama.cpp; 0: it never sleeps */
     bool lacks_slots;
+    const char *task; /* "embed" or "classify" for a pooling model; NULL: it generates too */
     bool lacks_stats;
     bool has_metrics; /* llama.cpp */
     bool hangs_on_sigterm;
@@ -219,6 +227,7 @@ struct mock_worker {
     uint64_t used_at_us;      /* when the model was last needed */
     struct mock_stats stats;
     struct mock_lookups lookups[MOCK_RANKS_MAX]; /* of the jobs that were released */
+    enum mock_hold holds[MOCK_RANKS_MAX];
     bool is_frozen; /* it computes nothing, and reports the following figures of each rank */
     struct sched_load frozen_loads[MOCK_RANKS_MAX];
     struct mock_lookups frozen_lookups[MOCK_RANKS_MAX];
@@ -322,6 +331,12 @@ void operator_end_if_done(struct mock_worker *worker);
 void api_handle(struct conn *conn);
 /** Start a request that a fault has delayed. */
 void api_resume(struct conn *conn);
+
+/** Is this a router's canary? It is no job, so that it takes no fault and changes no statistics. */
+bool canary_is(const struct conn *conn);
+/** Respond to a canary, or delay it while it would wait in the engine. */
+void canary_reply(struct conn *conn);
+uint32_t canary_count_waiting(const struct mock_worker *worker, uint32_t rank);
 
 /* kinds.c: paths that only some kinds of engine have. */
 void kinds_reply_props(struct conn *conn);

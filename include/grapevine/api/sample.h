@@ -1,4 +1,4 @@
-/* sample.h - the smallest request of each API that generates text, to try an engine with. Pure. */
+/* sample.h - the smallest request of each API, to try an engine with. Pure. */
 #ifndef GV_API_SAMPLE_H
 #define GV_API_SAMPLE_H
 
@@ -14,9 +14,6 @@ struct gv_sample {
 /** Is there a sample of `api`? Every API whose streams can be continued has one. */
 bool gv_sample_exists(enum gv_api api);
 
-/** Return the API whose sample needs no chat template, so that base models take it too. */
-enum gv_api gv_sample_plain_api(void);
-
 /** Return the path to which the sample of `api` is sent. */
 const char *gv_sample_path(enum gv_api api);
 
@@ -24,5 +21,14 @@ const char *gv_sample_path(enum gv_api api);
  * exist. Errors: as gv_buf_append(). */
 GV_MUST_USE enum gv_err gv_sample_write(enum gv_api api, const struct gv_sample *sample,
                                         struct gv_buf *out);
+
+/* A request that is always the same, but for its model. */
+struct gv_fixed_sample {
+    const char *path;
+    const char *body; /* a JSON object without the model; NULL: the request is a GET */
+};
+
+/* The least work for a model of each task. They need no chat template. */
+extern const struct gv_fixed_sample gv_sample_completion, gv_sample_embedding, gv_sample_pooling;
 
 #endif

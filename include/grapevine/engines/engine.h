@@ -37,6 +37,7 @@ enum gv_engine_need {
     GV_ENGINE_UNLESS_UNDERSTOOD, /* the answer to the question before it was not understood */
     GV_ENGINE_FOR_MODELS,        /* no model is known yet */
     GV_ENGINE_FOR_RANK_COUNT,    /* one rank's capacity is known, so the ranks must be counted */
+    GV_ENGINE_FOR_CANARY,        /* the worker is a rank, and not known to generate text */
     /* Neither a run id nor an uptime is known yet, and asking will not keep an idle engine
      * awake. */
     GV_ENGINE_FOR_RUN,
@@ -59,6 +60,12 @@ struct gv_engine_question {
 struct gv_engine_load_question {
     const char *path; /* of a GET; NULL ends a list */
     gv_engine_read_loads_fn read;
+};
+
+/* A request to which an engine responds only while it computes (routing/health/freeze.h). */
+struct gv_engine_canary {
+    const struct gv_fixed_sample *sample; /* see api/sample.h; NULL ends a list */
+    bool is_for_rank; /* it is sent only to a rank of an engine that generates text */
 };
 
 /* The flag of an engine's command line that decides whether it has a feature. */
@@ -88,15 +95,14 @@ struct gv_engine {
     struct gv_engine_load_question loads[GV_ENGINE_LOADS_MAX]; /* the first understood is kept */
     const char *slow_paths[GV_ENGINE_SLOW_MAX]; /* paths that wait for the engine's scheduler */
     const char *sleep_path; /* the path that reports whether the engine sleeps, or NULL */
-    /* A path that answers only while the engine computes (routing/health/freeze.h), or NULL. */
-    const char *canary_path;
+    /* The next one is tried if the engine lacks a path. NULL: freezes are not detected. */
+    const struct gv_engine_canary *canaries;
     /* A suffix that requests may omit from a model name, such as ":latest". Letter case is then
      * ignored too. NULL if names must match exactly. */
     const char *default_tag;
-    bool is_canary_completion; /* a completion of one token serves instead of `canary_path` */
-    bool ignores_model_name;   /* it answers a request for a model that it does not have */
-    bool lists_all_models;  /* an empty list in /v1/models means that the engine serves nothing */
-    const char *abort_path; /* of POST {"rid": ...}; NULL: closing the connection aborts */
+    bool ignores_model_name; /* it answers a request for a model that it does not have */
+    bool lists_all_models;   /* an empty list in /v1/models means that the engine serves nothing */
+    const char *abort_path;  /* of POST {"rid": ...}; NULL: closing the connection aborts */
     /* A GET of this path succeeds if an abort may have come from an operator, and fails during a
      * shutdown. NULL if the engine never aborts requests to shut down. */
     const char *abort_check_path;

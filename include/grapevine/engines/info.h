@@ -65,6 +65,7 @@ struct gv_engine_info {
     bool is_cache_off;       /* prefix caching is disabled */
     bool reports_cached;     /* it says that its answers count cached tokens, if there are any */
     uint16_t bootstrap_port; /* where a prefill engine hands over KV caches; 0: unknown */
+    bool generates_text;     /* it says so; asked only for ranks of SGLang */
     bool has_full_attention; /* no layer has a sliding window or a recurrent state */
     uint16_t block_tokens;   /* of a block of the KV cache; 0: unknown */
     struct gv_kv_ports kv_ports[GV_ENGINE_RANKS_MAX]; /* of KV cache events by rank; zeros: none */
@@ -82,6 +83,7 @@ struct gv_engine_load {
     /* Prompt tokens looked up in the cache, and found there, since the engine started. Both are 0
      * if it does not count them. */
     uint64_t queried_tokens, cached_tokens;
+    uint64_t prompt_tokens;    /* since the engine started; 0: unknown */
     uint64_t generated_tokens; /* since the engine started; 0: unknown */
     bool counts_only_named;    /* the two counters omit requests that did not name a rank */
 };

@@ -17,14 +17,14 @@ static const struct {
     [GV_API_MESSAGES] = {USER_MESSAGE, "}],\"max_tokens\":", "}"},
 };
 
+const struct gv_fixed_sample gv_sample_completion = {
+    "/v1/completions", "{\"prompt\":\"Hi\",\"max_tokens\":1,\"temperature\":0}"};
+const struct gv_fixed_sample gv_sample_embedding = {"/v1/embeddings", "{\"input\":\"Hi\"}"};
+const struct gv_fixed_sample gv_sample_pooling = {"/pooling", "{\"input\":\"Hi\"}"};
+
 bool gv_sample_exists(enum gv_api api)
 {
     return forms[api].end != NULL;
-}
-
-enum gv_api gv_sample_plain_api(void)
-{
-    return GV_API_COMPLETIONS;
 }
 
 const char *gv_sample_path(enum gv_api api)

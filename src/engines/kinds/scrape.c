@@ -178,6 +178,9 @@ static void add_value(struct gv_engine_load *load, enum gv_scrape_measure measur
         load->has_usage = true;
         load->usage = value < 1 ? value : 1;
         break;
+    case GV_SCRAPE_PROMPT:
+        load->prompt_tokens = add_tokens(load->prompt_tokens, value);
+        break;
     case GV_SCRAPE_GENERATED:
         load->generated_tokens = add_tokens(load->generated_tokens, value);
         break;

@@ -21,6 +21,7 @@ enum gv_scrape_measure {
     GV_SCRAPE_RUNNING = 0, /* requests */
     GV_SCRAPE_WAITING,     /* requests */
     GV_SCRAPE_USAGE,       /* share of the KV cache in use, 0 to 1 */
+    GV_SCRAPE_PROMPT,      /* prompt tokens */
     GV_SCRAPE_GENERATED,   /* output tokens */
     GV_SCRAPE_QUERIED,     /* prompt tokens that were looked up in the cache */
     GV_SCRAPE_CACHED       /* prompt tokens found in the cache, summed over its tiers */

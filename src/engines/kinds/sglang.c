@@ -7,6 +7,7 @@
 #include "engines/kinds/scrape.h"
 #include "grapevine/engines/engine.h"
 
+#include "grapevine/api/sample.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -207,6 +208,9 @@ bool gv_sglang_read_model_info(struct gv_engine_info *info, struct gv_slice body
     json_t *json = gv_json_parse(body);
     bool is_understood = json_is_object(json);
     read_model(info, json);
+    if (is_understood) {
+        info->generates_text = json_is_true(json_object_get(json, "is_generation"));
+    }
     json_decref(json);
     return is_understood;
 }
@@ -316,8 +320,19 @@ static const struct gv_engine_question questions[] = {
     {"/get_server_info", GV_ENGINE_UNLESS_UNDERSTOOD, gv_sglang_read_server_info},
     {"/model_info", GV_ENGINE_FOR_MODELS, gv_sglang_read_model_info},
     {"/get_model_info", GV_ENGINE_FOR_MODELS, gv_sglang_read_model_info},
+    {"/model_info", GV_ENGINE_FOR_CANARY, gv_sglang_read_model_info},
     {"/metrics", GV_ENGINE_FOR_RUN, read_metrics},
     {NULL, GV_ENGINE_ALWAYS, NULL},
+};
+
+static const struct gv_fixed_sample health_generate = {"/health_generate", NULL};
+
+/* /health_generate passes on the output of any rank, so a rank needs a real request. A decode rank
+ * rejects it for lack of a bootstrap room, but its scheduler does that, which proves as much. */
+static const struct gv_engine_canary canaries[] = {
+    {&gv_sample_completion, true},
+    {&health_generate, false},
+    {NULL, false},
 };
 
 const struct gv_engine gv_engine_sglang = {
@@ -334,7 +349,7 @@ const struct gv_engine gv_engine_sglang = {
               {"/get_load", read_loads},
               {"/metrics", read_load_metrics}},
     .slow_paths = {"/server_info", "/get_server_info"},
-    .canary_path = "/health_generate",
+    .canaries = canaries,
     .ignores_model_name = true,
     .abort_path = "/abort_request",
     .continues_chat = true,

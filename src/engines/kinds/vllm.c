@@ -10,6 +10,7 @@
 #include "engines/kinds/scrape.h"
 #include "grapevine/engines/engine.h"
 
+#include "grapevine/api/sample.h"
 #include <math.h>
 #include <stdio.h>
 
@@ -247,6 +248,7 @@ static uint32_t read_loads(struct gv_slice body, struct gv_engine_load *loads)
         {"vllm:num_requests_waiting", GV_SCRAPE_WAITING},
         {"vllm:kv_cache_usage_perc", GV_SCRAPE_USAGE},
         {"vllm:gpu_cache_usage_perc", GV_SCRAPE_USAGE}, /* in older versions */
+        {"vllm:prompt_tokens_total", GV_SCRAPE_PROMPT},
         {"vllm:generation_tokens_total", GV_SCRAPE_GENERATED},
         {"vllm:prefix_cache_queries_total", GV_SCRAPE_QUERIED},
         {"vllm:prefix_cache_hits_total", GV_SCRAPE_CACHED},
@@ -273,6 +275,14 @@ static const struct gv_engine_question questions[] = {
     {NULL, GV_ENGINE_ALWAYS, NULL},
 };
 
+/* vLLM has only the paths of its model's task. Rerankers and classifiers have /pooling. */
+static const struct gv_engine_canary canaries[] = {
+    {&gv_sample_completion, false},
+    {&gv_sample_embedding, false},
+    {&gv_sample_pooling, false},
+    {NULL, false},
+};
+
 const struct gv_engine gv_engine_vllm = {
     .name = "vllm",
     .takes_stream_options = true,
@@ -291,7 +301,7 @@ const struct gv_engine gv_engine_vllm = {
     .read_metrics = read_metrics,
     .questions = questions,
     .loads = {{"/metrics", read_loads}},
-    .is_canary_completion = true,
+    .canaries = canaries,
     .sleep_path = "/is_sleeping",
     .flags = {.prefix_cache = {.name = "--enable-prefix-caching"},
               .cached_tokens = {.name = "--enable-prompt-tokens-details"},

@@ -1,0 +1,141 @@
+/*
+ * test_canaries.c - the canary tests what a worker really computes: its rank and its task. All
+ * timeouts have their defaults.
+ */
+#include "integration/outlier_fixture.h"
+
+static const struct shape brief = {900, 2, true};
+
+static void a_frozen_rank_stays_ejected_while_its_sibling_serves(void)
+{
+    for (int i = 0; i < 3; i++) {
+        bool is_pair = i == 2;
+        gv_world_init(&world, 0,
+                      FLAGS(TIMED(i == 1 ? "vllm" : "sglang"), "--dp-size", "2", "--pd-timeout-ms",
+                            "300000"));
+        struct gv_world_worker *engine =
+            gv_world_add_worker(&world, is_pair ? "decode" : "regular");
+        if (is_pair) {
+            gv_world_add_worker(&world, "prefill");
+        }
+        long ranks = is_pair ? 4 : 2;
+        for (int k = 0; k < 2; k++) {
+            struct gv_world_node *node =
+                gv_world_add_node(&world, FLAGS("--dp-aware", "--policy", "round_robin",
+                                                "--decode-policy", "round_robin"));
+            GV_AWAIT(gv_world_healthy(node) == ranks);
+        }
+        gv_world_control(engine, "/_mock/hold", "{\"rank\":1,\"frozen\":true}");
+        int fds[] = {post(world.nodes[0].port, brief), post(world.nodes[0].port, brief)};
+        gv_test_outlast_ms(30000);
+        for (int turn = 0; turn < 6; turn++) {
+            CU_ASSERT_EQUAL_FATAL(gv_world_healthy(&world.nodes[turn % 2]), ranks - 1);
+            expect_whole(post(world.nodes[turn % 2].port, brief));
+            gv_test_outlast_ms(2000);
+        }
+        CU_ASSERT_FALSE(gv_process_has_said(&world.nodes[0].process, "on=false"));
+        gv_world_control(engine, "/_mock/hold", "{\"rank\":1}");
+        expect_whole(fds[0]);
+        expect_whole(fds[1]);
+        GV_AWAIT(gv_world_healthy(&world.nodes[1]) == ranks);
+        gv_world_end(&world);
+    }
+}
+
+static int post_input(const struct gv_world_node *node, const char *path)
+{
+    return gv_talk_post_with(
+        node->port, path, "Connection: close\r\n",
+        strcmp(path, "/v1/rerank") == 0
+            ? "{\"model\":\"mock-model\",\"query\":\"q\",\"documents\":[\"d\"]}"
+            : "{\"model\":\"mock-model\",\"input\":\"some text\"}");
+}
+
+static void a_frozen_engine_of_a_pooling_model_is_ejected_and_returns(void)
+{
+    for (int i = 0; i < 2; i++) {
+        const char *path = i == 0 ? "/v1/embeddings" : "/v1/rerank";
+        gv_world_init(&world, 2, FLAGS(TIMED("vllm"), "--task", i == 0 ? "embed" : "classify"));
+        gv_world_add_cluster(&world, 2, IN_TURN);
+        set_speed(&world.workers[i], 0);
+        int fds[] = {post_input(&world.nodes[0], path), post_input(&world.nodes[0], path)};
+        gv_test_outlast_ms(30000);
+        for (int k = 0; k < 2; k++) {
+            CU_ASSERT_EQUAL_FATAL(gv_world_healthy(&world.nodes[k]), 1);
+            expect_whole(fds[k]);
+        }
+        set_speed(&world.workers[i], 100);
+        CU_ASSERT(gv_world_await_ready(&world));
+        end_with_blame_for(&world.workers[i]);
+    }
+}
+
+static atomic_bool is_computing;
+static atomic_int prompt_tokens;
+
+/* A vLLM with a long queue of inputs for an encoder, which has no KV cache. */
+static bool reply_as_encoder(struct gv_fake *fake, int fd)
+{
+    char metrics[160];
+    if (gv_fake_was_sent(fake, "POST /v1/embeddings")) {
+        return gv_fake_never(fake, fd);
+    }
+    if (gv_fake_was_sent(fake, "GET /metrics")) {
+        (void)snprintf(metrics, sizeof metrics,
+                       "vllm:num_requests_running 0\nvllm:num_requests_waiting "
+                       "900\nvllm:prompt_tokens_total %d\n",
+                       atomic_fetch_add(&prompt_tokens, is_computing ? 512 : 0));
+        gv_fake_answer(fd, 200, metrics);
+    } else if (gv_fake_was_sent(fake, "GET /v1/models") || gv_fake_was_sent(fake, "GET /health")) {
+        gv_fake_answer_json(fd, "{\"data\":[{\"id\":\"mock-model\",\"owned_by\":\"vllm\"}]}");
+    } else {
+        gv_fake_answer(fd, 404, "{}");
+    }
+    return true;
+}
+
+static void an_overloaded_embedding_engine_is_not_frozen(void)
+{
+    gv_world_init(&world, 0, NULL);
+    is_computing = true;
+    gv_fake_start(reply_as_encoder);
+    struct gv_world_node *node = gv_world_add_node_for_fakes(&world, 0, NULL);
+    GV_AWAIT(gv_world_healthy(node) == 1);
+    int fd = post_input(node, "/v1/embeddings");
+    gv_test_outlast_ms(35000);
+    CU_ASSERT_FALSE(gv_process_has_said(&node->process, "worker.frozen"));
+    is_computing = false;
+    GV_AWAIT(gv_process_has_said(&node->process, "worker.frozen"));
+    close(fd);
+    gv_world_end(&world);
+}
+
+static void a_full_worker_of_a_pair_is_not_frozen_until_its_scheduler_stops(void)
+{
+    for (int i = 0; i < 2; i++) {
+        gv_world_init(&world, 0, FLAGS(TIMED("vllm"), "--pd-protocol", "vllm"));
+        gv_world_add_worker(&world, "prefill");
+        gv_world_add_worker(&world, "decode");
+        gv_world_add_cluster(&world, 3 - 2 * i, FLAGS("--pd-protocol", "vllm"));
+        struct gv_world_worker *full = &world.workers[i];
+        gv_world_control(full, "/_mock/hold", "{\"full\":true}");
+        int fd = post(world.nodes[0].port, (struct shape){20000, 2, true});
+        gv_test_outlast_ms(60000);
+        for (size_t k = 0; k < world.node_count; k++) {
+            CU_ASSERT_FALSE(has_logged(&world.nodes[k], "worker.frozen", full, true));
+        }
+        set_speed(full, 0);
+        gv_test_outlast_ms(30000);
+        CU_ASSERT(has_logged(&world.nodes[0], "worker.frozen", full, true));
+        gv_world_control(full, "/_mock/hold", "{}");
+        set_speed(full, 100);
+        expect_whole(fd);
+        end_with_blame_for(full);
+    }
+}
+
+GV_VIRTUAL_SUITE("integration/canaries",
+                 GV_CASE(a_frozen_rank_stays_ejected_while_its_sibling_serves),
+                 GV_CASE(a_frozen_engine_of_a_pooling_model_is_ejected_and_returns),
+                 GV_CASE(an_overloaded_embedding_engine_is_not_frozen),
+                 GV_CASE(a_full_worker_of_a_pair_is_not_frozen_until_its_scheduler_stops))
