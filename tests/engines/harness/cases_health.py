@@ -29,16 +29,25 @@ def embed(router: Node, text: str) -> client.Answer:
 
 
 def terminated_engine_exits(fleet: Fleet) -> str:
-    """vLLM overlooks a connection that it accepts as its shutdown begins. Frequent probes make that likely."""
+    """vLLM overlooks a connection that it accepts just as it closes its port. That takes luck, so the nodes have
+    requests throughout, and there are several tries."""
     (engine,) = fleet.engines
     times = []
-    for turn in range(4):
+
+    def keep_asking(router: Node) -> None:
+        deadline = time.monotonic() + 45
+        while engine.is_running() and time.monotonic() < deadline:
+            client.ask(router.port, CHAT, talk(0))
+            time.sleep(0.05)
+
+    for turn in range(5):
         if turn > 0:
             engine.restart()
-        with mesh(fleet.setup, [*as_workers([engine]), "--health-check-interval-secs", "0.1"], nodes=3) as routers:
-            expect_whole([client.ask(one.port, CHAT, talk(0, 4)) for one in routers])
+        with mesh(fleet.setup, as_workers([engine]), nodes=3) as routers, ThreadPoolExecutor(9) as pool:
+            pool.map(keep_asking, routers * 3)
+            wait_for("it has requests", lambda: client.metric(engine.port, "vllm:num_requests_running") > 0, 60)
             engine.terminate()
-            times.append(engine.wait_until_ended(60))
+            times.append(engine.wait_until_ended(40))
     return "ended after " + ", ".join(f"{one:.0f} s" for one in times)
 
 
