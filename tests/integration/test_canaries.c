@@ -33,10 +33,10 @@ static void a_frozen_rank_stays_ejected_while_its_sibling_serves(void)
             expect_whole(post(world.nodes[turn % 2].port, brief));
             gv_test_outlast_ms(2000);
         }
-        CU_ASSERT_FALSE(gv_process_has_said(&world.nodes[0].process, "on=false"));
-        gv_world_control(engine, "/_mock/hold", "{\"rank\":1}");
         expect_whole(fds[0]);
         expect_whole(fds[1]);
+        CU_ASSERT_FALSE(gv_process_has_said(&world.nodes[0].process, "on=false"));
+        gv_world_control(engine, "/_mock/hold", "{\"rank\":1}");
         GV_AWAIT(gv_world_healthy(&world.nodes[1]) == ranks);
         gv_world_end(&world);
     }
@@ -134,8 +134,8 @@ static void a_full_worker_of_a_pair_is_not_frozen_until_its_scheduler_stops(void
     }
 }
 
-GV_VIRTUAL_SUITE("integration/canaries",
-                 GV_CASE(a_frozen_rank_stays_ejected_while_its_sibling_serves),
-                 GV_CASE(a_frozen_engine_of_a_pooling_model_is_ejected_and_returns),
-                 GV_CASE(an_overloaded_embedding_engine_is_not_frozen),
-                 GV_CASE(a_full_worker_of_a_pair_is_not_frozen_until_its_scheduler_stops))
+GV_COARSE_VIRTUAL_SUITE("integration/canaries",
+                        GV_CASE(a_frozen_rank_stays_ejected_while_its_sibling_serves),
+                        GV_CASE(a_frozen_engine_of_a_pooling_model_is_ejected_and_returns),
+                        GV_CASE(an_overloaded_embedding_engine_is_not_frozen),
+                        GV_CASE(a_full_worker_of_a_pair_is_not_frozen_until_its_scheduler_stops))

@@ -78,11 +78,11 @@ static void a_fallback_takes_the_traffic_of_a_frozen_model_while_it_can(void)
     gv_test_outlast_ms(30000);
     expect_whole(post(node->port, brief));
     CU_ASSERT_EQUAL(gv_world_stat(&world.workers[0], "requests"), 1);
+    expect_whole(first);
     gv_process_kill(&spare->process);
     int last = post(node->port, brief);
     gv_test_outlast_ms(5000);
     set_speed(&world.workers[0], 100);
-    expect_whole(first);
     expect_whole(last);
     gv_world_end(&world);
 }
@@ -250,13 +250,13 @@ static void status_has_one_count_of_ready_workers_while_nodes_disagree(void)
     gv_world_end(&world);
 }
 
-GV_VIRTUAL_SUITE("integration/ejection",
-                 GV_CASE(status_has_one_count_of_ready_workers_while_nodes_disagree),
-                 GV_CASE(either_side_of_a_model_takes_the_traffic_of_the_frozen_one),
-                 GV_CASE(a_fallback_takes_the_traffic_of_a_frozen_model_while_it_can),
-                 GV_CASE(an_ejected_worker_keeps_the_model_that_no_other_has),
-                 GV_CASE(requests_wait_for_the_silent_half_of_the_only_pair),
-                 GV_CASE(a_silent_worker_is_no_last_resort_once_health_checks_find_it_down),
-                 GV_CASE(a_refusal_of_the_healthy_worker_sends_nothing_to_the_frozen_one),
-                 GV_CASE(a_recovered_engine_is_reported_as_having_stalled),
-                 GV_CASE(a_restarted_engine_is_not_reported_as_recovered))
+GV_COARSE_VIRTUAL_SUITE("integration/ejection",
+                        GV_CASE(status_has_one_count_of_ready_workers_while_nodes_disagree),
+                        GV_CASE(either_side_of_a_model_takes_the_traffic_of_the_frozen_one),
+                        GV_CASE(a_fallback_takes_the_traffic_of_a_frozen_model_while_it_can),
+                        GV_CASE(an_ejected_worker_keeps_the_model_that_no_other_has),
+                        GV_CASE(requests_wait_for_the_silent_half_of_the_only_pair),
+                        GV_CASE(a_silent_worker_is_no_last_resort_once_health_checks_find_it_down),
+                        GV_CASE(a_refusal_of_the_healthy_worker_sends_nothing_to_the_frozen_one),
+                        GV_CASE(a_recovered_engine_is_reported_as_having_stalled),
+                        GV_CASE(a_restarted_engine_is_not_reported_as_recovered))
