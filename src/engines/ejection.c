@@ -42,9 +42,10 @@ static bool has_substitute(const struct gv_health_check *check, const struct gv_
 }
 
 /* The mark comes before the state, so that no request finds the worker ejected without it. */
-static void eject_silent(struct gv_health_check *check, const struct gv_health_check *leader,
-                         const char *reason)
+static void mark_silent(struct gv_health_check *check, const struct gv_health_check *leader,
+                        const char *text)
 {
+    (void)text;
     struct gv_load_table *load = check->probe->shared->load;
     const struct gv_worker *worker = gv_health_check_worker(check);
     if (worker != NULL && worker->state == GV_WORKER_READY) {
@@ -55,12 +56,12 @@ static void eject_silent(struct gv_health_check *check, const struct gv_health_c
             check->stall.since_ms = leader->silence_check.silence.since_ms;
         }
     }
-    gv_health_check_take_out(check, reason);
 }
 
 void gv_ejection_eject_silent(struct gv_health_check *check, const char *reason)
 {
-    gv_ranks_apply(check, eject_silent, reason);
+    gv_ranks_apply(check, mark_silent, NULL);
+    gv_health_check_take_out(check, reason);
 }
 
 /* Would the worker, which is not ready, be out of service even without its stall? */

@@ -289,7 +289,7 @@ void gv_health_check_refuse(struct gv_health_check *check, const char *reason);
 /** Mark a worker whose engine answers but cannot serve as not ready. Even panic mode skips it. */
 void gv_health_check_withhold(struct gv_health_check *check, const char *reason);
 
-/** Not ready at once; the next probes decide when it is again. */
+/** Not ready at once, with all ranks of the engine; the next probes decide when it is again. */
 void gv_health_check_take_out(struct gv_health_check *check, const char *reason);
 
 /** Mark the check's `worker` as not ready at once if service discovery reports it as unready, or

@@ -190,12 +190,19 @@ void gv_health_check_skip(struct gv_health_check *check)
     gv_ranks_apply(check, skip, NULL);
 }
 
-void gv_health_check_take_out(struct gv_health_check *check, const char *reason)
+static void take_out(struct gv_health_check *check, const struct gv_health_check *leader,
+                     const char *reason)
 {
+    (void)leader;
     check->success_count = 0;
     gv_health_check_set_state(check, GV_WORKER_NOT_READY, reason);
     uint64_t soon_ms = gv_health_check_now_ms(check) + retry_ms(check);
     check->due_at_ms = check->due_at_ms < soon_ms ? check->due_at_ms : soon_ms;
+}
+
+void gv_health_check_take_out(struct gv_health_check *check, const char *reason)
+{
+    gv_ranks_apply(check, take_out, reason);
 }
 
 void gv_health_check_follow_veto(struct gv_health_check *check, const struct gv_worker *worker)
@@ -203,7 +210,7 @@ void gv_health_check_follow_veto(struct gv_health_check *check, const struct gv_
     bool may_serve = worker->state == GV_WORKER_READY || worker->state == GV_WORKER_PENDING;
     const char *veto = may_serve ? find_veto(check, worker) : NULL;
     if (veto != NULL) {
-        gv_health_check_take_out(check, veto);
+        take_out(check, check, veto);
     }
 }
 

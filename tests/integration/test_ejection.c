@@ -145,7 +145,7 @@ static void requests_wait_for_the_silent_half_of_the_only_pair(void)
 static void a_silent_worker_is_no_last_resort_once_health_checks_find_it_down(void)
 {
     for (int is_killed = 0; is_killed < 2; is_killed++) {
-        gv_world_init(&world, 0, NULL);
+        gv_world_init(&world, 0, FLAGS("--pd-timeout-ms", "300000"));
         struct gv_world_worker *sick = gv_world_add_worker(&world, "prefill");
         gv_world_add_worker(&world, "decode");
         struct gv_world_node *node =
@@ -153,6 +153,7 @@ static void a_silent_worker_is_no_last_resort_once_health_checks_find_it_down(vo
         set_stalled(sick, true, true);
         int fd = post(node->port, brief);
         gv_test_outlast_ms(is_killed ? 10000 : 83000);
+        CU_ASSERT(gv_process_has_said(&node->process, "silent for"));
         CU_ASSERT(gv_world_node_is_ready(node));
         if (is_killed) {
             gv_process_kill(&sick->process);
