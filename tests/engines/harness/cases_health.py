@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import collections
 import contextlib
 import os
 import random
 import re
+import select
 import signal
+import socket
 import subprocess
 import time
 from collections.abc import Iterator
@@ -18,7 +21,7 @@ from harness.cases_outliers import core_stopped, is_ejected
 from harness.cases_verdict import CHAT, expect_whole, talk, wait_until_ready
 from harness.engines import MODEL, Engine, Setup, llama, sglang_ranks, vllm
 from harness.fleet import Fleet, as_workers, mesh
-from launcher.cluster import Node
+from launcher.cluster import Node, worker_flags
 from launcher.process import wait_for
 
 IN_TURN = ["--policy", "round_robin"]
@@ -28,27 +31,53 @@ def embed(router: Node, text: str) -> client.Answer:
     return client.ask(router.port, "/v1/embeddings", {"model": MODEL, "input": text})
 
 
+def terminate_with_connection(engine: Engine) -> socket.socket | None:
+    """vLLM overlooks a connection that it accepts just as it closes its port. Connect until then, and return one."""
+    recent: collections.deque[socket.socket] = collections.deque()
+    engine.terminate()
+    with contextlib.suppress(OSError):
+        while True:
+            recent.append(socket.create_connection(("127.0.0.1", engine.port), 5))
+            if len(recent) > 900:
+                recent.popleft().close()
+            time.sleep(0.0005)
+    time.sleep(1)
+    kept = next((one for one in recent if not select.select([one], [], [], 0)[0]), None)
+    for one in recent:
+        if one is not kept:
+            one.close()
+    return kept
+
+
+def hand_over(listener: socket.socket, to_engine: socket.socket) -> bytes:
+    """Relay one connection, refuse all further ones as the engine does, and return what has passed."""
+    with listener:
+        listener.settimeout(60)
+        to_node = listener.accept()[0]
+    passed = b""
+    with to_node, to_engine:
+        while data := (source := select.select([to_node, to_engine], [], [])[0][0]).recv(65536):
+            (to_engine if source is to_node else to_node).sendall(data)
+            passed += data
+    return passed
+
+
 def terminated_engine_exits(fleet: Fleet) -> str:
-    """vLLM overlooks a connection that it accepts just as it closes its port. That takes luck, so the nodes have
-    requests throughout, and there are several tries."""
+    """A node seldom gets the overlooked connection by itself, so it is given one."""
     (engine,) = fleet.engines
-    times = []
-
-    def keep_asking(router: Node) -> None:
-        deadline = time.monotonic() + 45
-        while engine.is_running() and time.monotonic() < deadline:
-            client.ask(router.port, CHAT, talk(0))
-            time.sleep(0.05)
-
-    for turn in range(5):
-        if turn > 0:
-            engine.restart()
-        with mesh(fleet.setup, as_workers([engine]), nodes=3) as routers, ThreadPoolExecutor(9) as pool:
-            pool.map(keep_asking, routers * 3)
-            wait_for("it has requests", lambda: client.metric(engine.port, "vllm:num_requests_running") > 0, 60)
-            engine.terminate()
-            times.append(engine.wait_until_ended(40))
-    return "ended after " + ", ".join(f"{one:.0f} s" for one in times)
+    for _ in range(10):
+        if (overlooked := terminate_with_connection(engine)) is not None:
+            break
+        engine.restart()
+    else:
+        raise LookupError("the engine has overlooked no connection in ten shutdowns")
+    listener = socket.create_server(("127.0.0.1", 0))
+    options = worker_flags([listener.getsockname()[1]])
+    with ThreadPoolExecutor(1) as pool, mesh(fleet.setup, options, wait=False):
+        passed = pool.submit(hand_over, listener, overlooked)
+        seconds = engine.wait_until_ended(40)
+    expect(b"HTTP/1.1 503" in passed.result(), "no probe has got 503")
+    return f"ended {seconds:.0f} s after a probe got 503"
 
 
 def oversized_inputs_affect_nobody_else(fleet: Fleet) -> str:
