@@ -69,6 +69,26 @@ static void timeouts_do_not_carry_a_hang_through_the_fleet(void)
     end_when_idle();
 }
 
+/* A suspended process takes only the beginning of a large body, much as a lost host takes none. */
+static void engines_that_never_got_the_request_do_not_count(void)
+{
+    static char body[8 << 20];
+    (void)snprintf(
+        body, sizeof body, "%-*s}", (int)sizeof body - 2,
+        "{\"model\":\"mock-model\",\"messages\":[{\"role\":\"user\",\"content\":\"talk\"}]");
+    add_engines(VLLM, 4);
+    add_nodes(VLLM, 1, FLAGS("--policy", "passthrough"));
+    for (int i = 0; i < 3; i++) {
+        gv_process_signal(&world.workers[i].process, SIGSTOP);
+    }
+    CU_ASSERT(arrives_whole((struct call){.fd = gv_talk_post(world.nodes[0].port, CHAT, body)}));
+    GV_AWAIT(gv_process_has_said(&world.nodes[0].process, "attempt=4"));
+    for (int i = 0; i < 3; i++) {
+        gv_process_signal(&world.workers[i].process, SIGCONT);
+    }
+    end_when_idle();
+}
+
 static void a_client_that_leaves_ends_both_attempts(void)
 {
     add_engines(VLLM, 2);
@@ -83,4 +103,5 @@ GV_COARSE_VIRTUAL_SUITE("integration/blast_radius",
                         GV_CASE(the_first_engine_to_finish_compiling_wins),
                         GV_CASE(a_request_hangs_two_of_six_engines_even_when_they_exit),
                         GV_CASE(timeouts_do_not_carry_a_hang_through_the_fleet),
+                        GV_CASE(engines_that_never_got_the_request_do_not_count),
                         GV_CASE(a_client_that_leaves_ends_both_attempts))
