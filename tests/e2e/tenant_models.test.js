@@ -127,6 +127,8 @@ test("an engine's other adapters are refused in every field that can choose one"
       assert.deepEqual([(await node.ask(as('tuner'), path, body)).status, reached()], due, `${path} ${JSON.stringify(body)}`);
     }
   }
+  const erased = await node.ask(as('tuner'), '/api/show', { model: 'base', Model: '', name: 'tuned-b' });
+  assert.deepEqual([erased.status, reached()], [404, []]);
 });
 
 test("an engine's error does not tell a tenant of other adapters", async (t) => {

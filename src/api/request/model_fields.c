@@ -52,7 +52,8 @@ bool gv_model_fields_check_json(struct gv_slice body, gv_model_field_fn accepts,
             is_accepted = check_string(check, routed, false);
             routed = value;
         } else if (gv_slice_equal_nocase(name, gv_slice_text("model"))) {
-            is_accepted = check_string(check, value, false);
+            /* An empty one erases the model at Ollama, which then goes by the unchecked "name". */
+            is_accepted = !gv_slice_is(value, "\"\"") && check_string(check, value, false);
         } else if (gv_slice_is(name, "lora_path") ||
                    (gv_slice_is(name, "parameters") && /* of /vertex_generate */
                     gv_splice_find(value, "lora_path", &value))) {
