@@ -10,7 +10,7 @@ import { checkCache, checkMetrics, checkTenants, checkTop, describeHitRate } fro
 import { checkGrafana } from './checks/audit/grafana.js';
 import { addToBills, checkBill, checkTallies } from './checks/bills.js';
 import { checkBlame } from './checks/blame.js';
-import { featuresOf, unseenOf } from './checks/coverage.js';
+import { featuresOf, migrationsOf, unseenOf } from './checks/coverage.js';
 import { addToDailyCount, checkArrivals, checkDailyCount, checkNodeLog } from './checks/egress.js';
 import { Moves, crowdOneEngine, isMove } from './checks/moves.js';
 import { checkAgreement, checkGauges, checkMemory, checkSanitizers, checkWorkers, memoryOf } from './checks/rest.js';
@@ -160,6 +160,7 @@ export class Soak {
       await this.checkSoon('bills', () => { this.readLogs(); return checkTallies(node); });
       await this.check('egress', () => checkNodeLog(node));
       await this.check('blame', () => checkBlame(node, this.cluster.engines));
+      (await migrationsOf(node)).forEach((name) => this.count('features', name));
     }
     await this.checkSoon('bills', () => checkDailyCount(this.cluster));
     await this.audit();

@@ -41,4 +41,8 @@ const FEATURES = {
 
 export const featuresOf = (exchange) => Object.keys(FEATURES).filter((name) => FEATURES[name](exchange, exchange.lines[0] ?? {}));
 
-export const unseenOf = (counts = {}) => Object.keys(FEATURES).filter((name) => !counts[name]);
+// No client can tell that its request had two attempts at once, so the node's counters show which of them has won.
+export const migrationsOf = async (node) => [...(await node.admin('GET', '/metrics'))
+  .matchAll(/^gv_request_migrations_total\{.*outcome="(\w+)"/gm)].map(([, outcome]) => `migration ${outcome}`);
+
+export const unseenOf = (counts = {}) => [...Object.keys(FEATURES), 'migration moved'].filter((name) => !counts[name]);
