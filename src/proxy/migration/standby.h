@@ -19,14 +19,14 @@
 #include "proxy/request/request_internal.h"
 
 /* The pause between two tries to move. It doubles with each return, up to about a minute. */
-#define GV_MOVE_PAUSE_MS 1000U
+#define GV_MOVE_PAUSE_MS 1000u
 /* Limit of responses, in bytes: The output of a draining worker that is buffered while its stream
  * moves. Beyond: That worker is not read until the move has failed. */
-#define GV_STANDBY_BUFFER_BYTES (256U * 1024)
+#define GV_STANDBY_BUFFER_BYTES (256u * 1024)
 /* Limit of responses, in ms: How long a stalled PD pair keeps a request without output that has
  * begun to move. Beyond: That attempt is aborted, because it occupies memory at the healthy worker
  * of the pair, for which the new attempt may be waiting. */
-#define GV_STANDBY_PAIR_MS 20000U
+#define GV_STANDBY_PAIR_MS 20000u
 
 /** Make the current attempt the standby, because of the worker of leg `i`. The caller has set
  * migration.cause, and reports the MOVE next. Returns false if there is no memory. */
