@@ -129,12 +129,11 @@ scenario('one is cut off: requests that wait there come home, and it is used aga
   await until('a request is at the engine of the peer', () => west.engine.users.length > 0);
   east.isCut = west.isCut = true;
   begin(east, 3);
-  await east.every('they have come home', async (node) => {
-    const state = await stateOf(node);
-    return state.state === 'silent' && state.in_flight === 0;
-  });
-  [east, west].forEach(({ engine }) => engine.resume());
+  await east.every('the peer is silent', async (node) => (await stateOf(node)).state === 'silent');
+  east.engine.resume();
   await awaitAll(sent);
+  await east.every('the attempts at the peer are aborted', async (node) => (await stateOf(node)).in_flight === 0);
+  west.engine.resume();
   east.isCut = west.isCut = false;
   await awaitIdle();
   assert.equal((await chat(east.nodes[0], { model: 'cloud', headers: bearer('key-of-acme') })).status, 200);
