@@ -115,7 +115,7 @@ static void report_ranks(struct gv_health_check *check, const struct gv_worker *
     for (const struct gv_worker *at = worker; at < end && gv_ranks_are_siblings(at, worker); at++) {
         uint32_t rank = gv_rank_of(at);
         for (uint32_t i = 0; i < rank_count; i++) {
-            if (loads[i].rank == rank) {
+            if (loads[i].rank == (uint64_t)check->info.first_rank + rank) {
                 uint32_t before = rank < GV_ENGINE_RANKS_MAX ? check->load_poll.in_flight[rank] : 0;
                 report(check, at->index, before, &loads[i]);
             }

@@ -49,13 +49,15 @@ static bool find_address(const struct gv_kv_listener *listener, const struct gv_
     struct gv_kv_ports ports = listener->options.ports;
     struct gv_uri uri;
     bool is_given = gv_kv_ports_of(worker, &ports) || ports.events != 0; /* for rank 0 */
+    struct gv_cache_told told =
+        gv_engine_cache_told(gv_load_cache(listener->options.load, worker->index));
     if (!is_given) {
-        ports = gv_engine_cache_told(gv_load_cache(listener->options.load, worker->index)).ports;
+        ports = told.ports;
     }
     if (ports.events == 0 || gv_uri_parse(gv_slice_text(worker->url), &uri) != GV_OK) {
         return false;
     }
-    uint32_t rank = is_given && uri.dp_rank > 0 ? (uint32_t)uri.dp_rank : 0;
+    uint32_t rank = is_given && uri.dp_rank >= 0 ? told.first_rank + (uint32_t)uri.dp_rank : 0;
     if (ports.events + rank > UINT16_MAX || ports.replay + rank > UINT16_MAX) {
         return false;
     }

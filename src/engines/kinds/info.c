@@ -118,6 +118,7 @@ struct gv_cache_told gv_engine_info_cache(const struct gv_engine_info *info, int
                                  .block_tokens = info->block_tokens,
                                  .has_full_attention = info->has_full_attention,
                                  .rank_count = rank_count,
+                                 .first_rank = info->first_rank,
                                  .bootstrap_port =
                                      pool == GV_POOL_PREFILL ? info->bootstrap_port : 0,
                                  .is_off = info->is_cache_off && pool == GV_POOL_DECODE};

@@ -42,16 +42,20 @@ static bool add_rank(struct ranks *ranks, double number)
     return true;
 }
 
-/* A process that serves only some ranks of a larger engine labels them with their numbers there,
- * but cannot be asked for one of them by that number. Then the result is 0, unknown. */
-static uint32_t rank_count(const struct ranks *ranks)
+/* With --data-parallel-hybrid-lb, a host serves a range of a larger engine's ranks. It reports them
+ * by their numbers in the engine, but a request names one by its place in that range. If the
+ * numbers have gaps, those places are not known, and the count is 0. */
+static void set_ranks(struct gv_engine_info *info, const struct ranks *ranks)
 {
-    for (uint32_t i = 0; i < ranks->count; i++) {
-        if (ranks->numbers[i] >= ranks->count) {
-            return 0;
-        }
+    double first = ranks->numbers[0];
+    double last = first;
+    for (uint32_t i = 1; i < ranks->count; i++) {
+        first = fmin(first, ranks->numbers[i]);
+        last = fmax(last, ranks->numbers[i]);
     }
-    return ranks->count;
+    bool is_range = first >= 0 && last - first < ranks->count && last <= UINT16_MAX;
+    info->dp_size = is_range ? ranks->count : 0;
+    info->first_rank = is_range ? (uint16_t)first : 0;
 }
 
 /*
@@ -186,7 +190,7 @@ static bool read_event_sources(struct gv_engine_info *info, struct gv_slice body
     bool is_understood = json_is_object(json);
     for (unsigned rank = 0; is_understood && rank < GV_ENGINE_RANKS_MAX; rank++) {
         char name[12];
-        (void)snprintf(name, sizeof name, "%u", rank);
+        (void)snprintf(name, sizeof name, "%u", info->first_rank + rank);
         info->kv_ports[rank] = gv_json_kv_ports(json_object_get(json, name));
     }
     json_decref(json);
@@ -228,7 +232,7 @@ static bool read_metrics(struct gv_engine_info *info, struct gv_slice body)
         info->capacity_tokens = tokens;
     }
     if (ranks.count > 0) {
-        info->dp_size = rank_count(&ranks);
+        set_ranks(info, &ranks);
         read_tiers(info, body);
     }
     info->has_more_ranks = ranks.has_more;

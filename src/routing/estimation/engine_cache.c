@@ -274,6 +274,7 @@ void gv_engine_cache_set_told(struct gv_engine_cache *cache, const struct gv_cac
     STORE(cache->farthest, reported->farthest);
     STORE(cache->block_tokens, reported->block_tokens);
     STORE(cache->rank_count, reported->rank_count);
+    STORE(cache->first_rank, reported->first_rank);
     STORE(cache->bootstrap_port, reported->bootstrap_port);
     STORE(cache->is_off, reported->is_off);
     STORE(cache->has_full_attention, reported->has_full_attention);
@@ -289,6 +290,7 @@ struct gv_cache_told gv_engine_cache_told(const struct gv_engine_cache *cache)
         .block_tokens = LOAD(cache->block_tokens),
         .has_full_attention = LOAD(cache->has_full_attention) != 0,
         .rank_count = LOAD(cache->rank_count),
+        .first_rank = (uint16_t)LOAD(cache->first_rank),
         .bootstrap_port = (uint16_t)LOAD(cache->bootstrap_port),
         .is_off = LOAD(cache->is_off) != 0,
     };

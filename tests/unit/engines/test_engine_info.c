@@ -131,13 +131,21 @@ static void vllm_metrics_with_blocks_only_give_them_once(void)
 }
 
 /* One of several processes that serve an engine together: it labels its ranks as all of them do. */
-static void vllm_ranks_that_do_not_begin_at_0_are_not_addressed(void)
+static void vllm_ranks_are_counted_from_the_first_of_their_host(void)
 {
     struct gv_engine_info info = {0};
     CU_ASSERT(read_as("vllm", "/metrics", &info,
                       "vllm:cache_config_info{engine=\"2\",kv_cache_size_tokens=\"50\"} 1.0\n"
                       "vllm:cache_config_info{engine=\"3\",kv_cache_size_tokens=\"50\"} 1.0\n"));
     CU_ASSERT_EQUAL(info.capacity_tokens, 100);
+    CU_ASSERT_EQUAL(info.dp_size, 2);
+    CU_ASSERT(read_as("vllm", "/kv_event_sources", &info,
+                      "{\"2\":{\"publisher\":\"zmq\",\"endpoint\":\"tcp://*:5559\"},"
+                      "\"3\":{\"publisher\":\"zmq\",\"endpoint\":\"tcp://*:5560\"}}"));
+    CU_ASSERT_EQUAL(gv_engine_info_cache(&info, 1, GV_POOL_REGULAR).ports.events, 5560);
+    CU_ASSERT(read_as("vllm", "/metrics", &info,
+                      "vllm:cache_config_info{engine=\"2\",kv_cache_size_tokens=\"50\"} 1.0\n"
+                      "vllm:cache_config_info{engine=\"4\",kv_cache_size_tokens=\"50\"} 1.0\n"));
     CU_ASSERT_EQUAL(info.dp_size, 0);
 }
 
@@ -578,7 +586,7 @@ GV_SUITE("engines/engine_info", GV_CASE(sglang_server_info_gives_capacity_role_a
          GV_CASE(vllm_metrics_give_capacity_and_prompt_tokens),
          GV_CASE(vllm_metrics_give_the_tokens_of_each_rank_once),
          GV_CASE(vllm_metrics_with_blocks_only_give_them_once),
-         GV_CASE(vllm_ranks_that_do_not_begin_at_0_are_not_addressed),
+         GV_CASE(vllm_ranks_are_counted_from_the_first_of_their_host),
          GV_CASE(sglang_capacity_is_that_of_all_ranks),
          GV_CASE(vllm_metrics_give_the_load_of_each_rank),
          GV_CASE(sglang_gives_the_load_of_each_rank_at_the_new_and_the_old_path),

@@ -28,6 +28,7 @@ struct gv_cache_told {
      * state, and resume a prompt only where an earlier one ended. */
     bool has_full_attention;
     uint32_t rank_count;     /* data-parallel ranks that the worker stands for; 0 counts as 1 */
+    uint16_t first_rank;     /* of its host, if the engine spans several */
     uint16_t bootstrap_port; /* where decode workers fetch the KV cache; 0: not reported */
     /* A decode worker reports that prefix caching is off. It is not set for other workers, which
      * may still cache through a KV connector. */
@@ -64,6 +65,7 @@ struct gv_engine_cache {
     /* struct gv_cache_told */
     _Atomic uint32_t ports; /* of its events, and of their replay << 16 */
     _Atomic uint32_t farthest, block_tokens, rank_count, bootstrap_port, is_off, has_full_attention;
+    _Atomic uint32_t first_rank;
     _Atomic uint64_t host_tokens;
     /* struct gv_cache_events */
     _Atomic uint32_t state, watermark, is_backlogged;
