@@ -1,6 +1,7 @@
 /* api.c - see api.h and route.h. */
 #include "api/formats/format.h"
 #include "grapevine/api/path.h"
+#include "grapevine/http/splice.h"
 
 #define DECLARATION(upper, lower) extern const struct gv_api_spec gv_api_##lower;
 #define ROW(upper, lower)         &gv_api_##lower,
@@ -83,11 +84,23 @@ const char *gv_api_default_path(void)
     return gv_api_specs[0]->paths[0].path;
 }
 
+static bool is_alternate(const struct gv_api_spec *spec, const char *engine)
+{
+    return spec->alternate_engine != NULL && strcmp(spec->alternate_engine, engine) == 0;
+}
+
 struct gv_slice gv_api_engine_path(enum gv_api api, const char *engine, struct gv_slice path)
 {
     const struct gv_api_spec *spec = gv_api_get(api);
-    bool is_odd = spec->alternate_engine != NULL && strcmp(spec->alternate_engine, engine) == 0;
-    return is_odd ? gv_slice_text(spec->alternate_path) : path;
+    return is_alternate(spec, engine) ? gv_slice_text(spec->alternate_path) : path;
+}
+
+bool gv_api_rewrites(enum gv_api api, const char *engine, struct gv_slice request)
+{
+    const struct gv_api_spec *spec = gv_api_get(api);
+    struct gv_slice value;
+    return spec->rewrite != NULL && (spec->verbatim_member == NULL || is_alternate(spec, engine) ||
+                                     !gv_splice_find(request, spec->verbatim_member, &value));
 }
 
 const char *gv_api_bare_id(const char *id)

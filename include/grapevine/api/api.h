@@ -75,6 +75,7 @@ struct gv_api_spec {
     const struct gv_stream_format *stream;   /* NULL: streams are relayed, and never continued */
     const struct gv_request_format *request; /* how a continuation is requested; needs `stream` */
     gv_api_rewrite_fn rewrite;               /* NULL: the client gets the engine's body */
+    const char *verbatim_member;             /* see gv_api_rewrites() */
     const struct gv_abort_format *aborted;   /* NULL: no finish reason tells of an abort */
     /* A POST to this path creates an item that the engine stores (stored.h). NULL if the API stores
      * nothing. */
@@ -104,6 +105,11 @@ const char *gv_api_default_path(void);
 
 /** The path at which this kind of engine serves the request that a client sent to `path`. */
 struct gv_slice gv_api_engine_path(enum gv_api api, const char *engine, struct gv_slice path);
+
+/** Is the response of this kind of engine to `request` rewritten? A request with the API's
+ * `verbatim_member` expects it unchanged, except from `alternate_engine`, which ignores that
+ * member. */
+bool gv_api_rewrites(enum gv_api api, const char *engine, struct gv_slice request);
 
 /** Return the request id `id` without the prefixes that vLLM adds itself, such as "chatcmpl-". */
 const char *gv_api_bare_id(const char *id);

@@ -4,6 +4,9 @@
  * SGLang answers with a bare array of scores, but clients expect an object. It gets the items of
  * the engine unchanged and in their order, and honours "top_k" and "return_documents". An answer
  * that is an object already stays as it is.
+ *
+ * A request with "texts" is in the format of Text Embeddings Inference, which llama.cpp takes too.
+ * Its clients expect the array.
  */
 #include "api/formats/openai.h"
 
@@ -129,4 +132,5 @@ const struct gv_api_spec gv_api_rerank = {
     .alternate_engine = "sglang",
     .alternate_path = "/v1/rerank",
     .rewrite = rewrite,
+    .verbatim_member = "texts",
 };

@@ -4,14 +4,17 @@
  * (api/description.h), which may have secrets.
  */
 #include "grapevine/api/description.h"
+#include "grapevine/engines/engine.h"
 #include "proxy/relay/filters/replaced_body.h"
 #include "proxy/request/request_internal.h"
 
 static bool applies(const struct gv_request *request, const struct gv_head *head)
 {
+    const struct gv_engine *kind = request->legs[request->retry.answer_leg].kind;
+    const char *engine = kind != NULL ? kind->name : "";
     return request->client->asks_description ||
-           (gv_api_get(request->client->api)->rewrite != NULL && head->status == 200 &&
-            gv_head_find(head, "content-encoding").data == NULL);
+           (gv_api_rewrites(request->client->api, engine, gv_buf_slice(&request->body)) &&
+            head->status == 200 && gv_head_find(head, "content-encoding").data == NULL);
 }
 
 static enum gv_err on_head(void *state, struct gv_request *request, const struct gv_head **head)
