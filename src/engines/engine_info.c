@@ -127,6 +127,20 @@ static void report_ignored_models(struct gv_health_check *check)
     check->ignored_model_count = count;
 }
 
+static enum gv_err set_models(struct gv_health_check *check, const struct gv_worker *worker)
+{
+    struct gv_registry *registry = check->probe->shared->registry;
+    const struct gv_engine_info *info = &check->info;
+    struct gv_slice url = gv_slice_text(check->url);
+    enum gv_err err = GV_OK;
+    if (info->alias_count != worker->alias_count) {
+        err = gv_registry_set_alias_count(registry, url, info->alias_count);
+    }
+    return err != GV_OK ? err
+                        : gv_registry_set_models(registry, url, (const char *const *)info->models,
+                                                 info->model_count);
+}
+
 /* The first time, everything is written. */
 static void describe(struct gv_health_check *check, const struct gv_worker *worker)
 {
@@ -138,8 +152,7 @@ static void describe(struct gv_health_check *check, const struct gv_worker *work
     add_default_model(check, worker);
     check->probe->listed_count += info->model_count > 0 || worker->model_count > 0 ? 1 : 0;
     if (check->learns_models && info->model_count > 0) {
-        err = gv_registry_set_models(registry, url, (const char *const *)info->models,
-                                     info->model_count);
+        err = set_models(check, worker);
     }
     if (err == GV_OK) {
         err = gv_registry_set_metadata(registry, url, NULL, info->runtime, capacity_of(check));
@@ -152,16 +165,15 @@ static void describe(struct gv_health_check *check, const struct gv_worker *work
 static void update_models(struct gv_health_check *check, const struct gv_worker *worker)
 {
     const struct gv_engine_info *info = &check->info;
-    bool is_same = info->model_count == worker->model_count;
+    bool is_same =
+        info->model_count == worker->model_count && info->alias_count == worker->alias_count;
     for (uint32_t i = 0; i < info->model_count && is_same; i++) {
         is_same = strcmp(info->models[i], worker->models[i]) == 0;
     }
     bool is_unreported =
         info->model_count == 0 || (check->has_ever_listed && check->listing != GV_LISTING_NAMED);
     bool is_first = worker->model_count == 0;
-    if (!check->learns_models || is_unreported || is_same ||
-        gv_registry_set_models(check->probe->shared->registry, gv_slice_text(check->url),
-                               (const char *const *)info->models, info->model_count) != GV_OK) {
+    if (!check->learns_models || is_unreported || is_same || set_models(check, worker) != GV_OK) {
         return;
     }
     check->probe->listed_count += is_first ? 1 : 0;

@@ -42,6 +42,7 @@ enum gv_engine_sleep {
 
 struct gv_engine_info {
     uint32_t model_count;
+    uint32_t alias_count;         /* as in struct gv_worker */
     uint32_t ignored_model_count; /* beyond the limits on their number and on a name */
     char **models;                /* owned, with the names */
     char runtime[16];             /* name of its kind; "": not known yet */

@@ -68,7 +68,7 @@ bool gv_engines_take_any_model(const struct gv_registry_view *view)
         if (worker->state == GV_WORKER_DRAINING) {
             continue;
         }
-        if (worker->model_count != 1 || !gv_engine_find(worker->runtime)->takes_any_model ||
+        if (!gv_worker_has_one_model(worker) || !gv_engine_find(worker->runtime)->takes_any_model ||
             (model != NULL && strcmp(model, worker->models[0]) != 0)) {
             return false;
         }
@@ -170,6 +170,20 @@ static uint32_t longer_context(uint32_t tokens, const json_t *entry)
     return tokens;
 }
 
+/* llama.cpp lists the names of --alias beside the id, which is one of them. */
+static void add_names(struct gv_engine_info *info, const json_t *entry)
+{
+    const json_t *aliases = json_object_get(entry, "aliases");
+    bool is_first = info->model_count == 0;
+    gv_engine_info_add_model(info, json_string_value(json_object_get(entry, "id")));
+    for (size_t i = 0; i < json_array_size(aliases); i++) {
+        gv_engine_info_add_model(info, json_string_value(json_array_get(aliases, i)));
+    }
+    if (is_first && info->model_count > 0) {
+        info->alias_count = info->model_count - 1;
+    }
+}
+
 bool gv_engine_read_models(struct gv_engine_info *info, struct gv_slice body)
 {
     json_t *json = gv_json_parse(body);
@@ -181,7 +195,7 @@ bool gv_engine_read_models(struct gv_engine_info *info, struct gv_slice body)
     json_t *item;
     json_array_foreach(data, i, item)
     {
-        gv_engine_info_add_model(info, json_string_value(json_object_get(item, "id")));
+        add_names(info, item);
         identify_by_owner(info, json_string_value(json_object_get(item, "owned_by")));
         context_tokens = longer_context(context_tokens, item);
     }

@@ -103,7 +103,7 @@ static bool may_hide_model(const struct gv_client *client)
     const struct gv_registry_view *view = gv_proxy_view(client->proxy);
     bool has_choice = false;
     for (uint32_t i = 0; i < view->count && !has_choice; i++) {
-        has_choice = view->workers[i].model_count != 1;
+        has_choice = !gv_worker_has_one_model(&view->workers[i]);
     }
     return has_choice && gv_request_head_has_model_list(client);
 }

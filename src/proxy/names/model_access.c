@@ -68,7 +68,8 @@ bool gv_model_access_allows_default(const struct gv_allowlist *list, const struc
 bool gv_model_access_allows_all(const struct gv_allowlist *list, const struct gv_worker *worker)
 {
     bool allows = gv_model_access_allows_default(list, worker);
-    for (uint32_t i = 1; list->restricts_engines && allows && i < worker->model_count; i++) {
+    for (uint32_t i = 1 + worker->alias_count;
+         list->restricts_engines && allows && i < worker->model_count; i++) {
         allows = gv_allowlist_matches(list, gv_slice_text(worker->models[i]), 0);
     }
     return allows;

@@ -80,14 +80,38 @@ struct named_model {
     bool is_unlisted;       /* no worker lists the name that the request has */
 };
 
-static bool is_listed(const struct gv_registry_view *view, struct gv_slice model)
+static const struct gv_worker *find_listing(const struct gv_registry_view *view,
+                                            struct gv_slice model)
 {
     for (uint32_t i = 0; i < view->count; i++) {
         if (view->workers[i].model_count > 0 && gv_worker_serves(&view->workers[i], model)) {
-            return true;
+            return &view->workers[i];
         }
     }
-    return false;
+    return NULL;
+}
+
+static bool is_listed(const struct gv_registry_view *view, struct gv_slice model)
+{
+    return find_listing(view, model) != NULL;
+}
+
+/* The model that `name`, which `listing` lists, stands for. An engine's alias shares the cached
+ * prefixes and the limits of its model, if both names lead to the same workers. They need not,
+ * because engines of different models may have one name in common. */
+static struct gv_slice resolve_alias(const struct gv_registry_view *view,
+                                     const struct gv_worker *listing, struct gv_slice name)
+{
+    bool is_alias = false;
+    for (uint32_t i = 1; i <= listing->alias_count && i < listing->model_count; i++) {
+        is_alias = is_alias || gv_slice_is(name, listing->models[i]);
+    }
+    struct gv_slice model = is_alias ? gv_slice_text(listing->models[0]) : name;
+    for (uint32_t i = 0; is_alias && i < view->count; i++) {
+        is_alias =
+            gv_worker_serves(&view->workers[i], name) == gv_worker_serves(&view->workers[i], model);
+    }
+    return is_alias ? model : name;
 }
 
 /* Is there a worker whose models are not known, and which may therefore serve any name? Draining
@@ -113,7 +137,7 @@ static bool is_only_model(const struct gv_registry_view *view, const char *model
     for (uint32_t i = 0; i < view->count; i++) {
         const struct gv_worker *worker = &view->workers[i];
         if (worker->state != GV_WORKER_DRAINING &&
-            (worker->model_count != 1 || strcmp(worker->models[0], model) != 0)) {
+            (!gv_worker_has_one_model(worker) || strcmp(worker->models[0], model) != 0)) {
             return false;
         }
     }
@@ -129,8 +153,12 @@ static struct named_model resolve_model(const struct gv_proxy_shared *shared,
                                         const struct gv_registry_view *view, struct gv_slice name)
 {
     struct named_model as_listed = {.routed = name, .hashed = name};
-    if (name.len == 0 || is_listed(view, name) ||
-        gv_providers_find_model(view->providers, name) != NULL) {
+    const struct gv_worker *listing = find_listing(view, name);
+    if (listing != NULL) {
+        name = resolve_alias(view, listing, name);
+        return (struct named_model){.routed = name, .hashed = name};
+    }
+    if (name.len == 0 || gv_providers_find_model(view->providers, name) != NULL) {
         return as_listed;
     }
     const char *listed = gv_engines_find_listed_name(view, name);

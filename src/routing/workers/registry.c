@@ -299,6 +299,7 @@ static void keep_learnt(struct gv_worker *worker, const struct gv_worker *old)
         worker->capacity_tokens = old->capacity_tokens;
     }
     worker->context_tokens = old->context_tokens;
+    worker->alias_count = old->alias_count;
     if (worker->runtime[0] == '\0') {
         memcpy(worker->runtime, old->runtime, sizeof worker->runtime);
     }
@@ -502,6 +503,21 @@ enum gv_err gv_registry_set_context(struct gv_registry *registry, struct gv_slic
     enum gv_err err = begin_change(registry, url, &next, &worker);
     if (err == GV_OK) {
         worker->context_tokens = context_tokens;
+        publish(registry, next);
+    }
+    gv_mutex_unlock(&registry->lock);
+    return err;
+}
+
+enum gv_err gv_registry_set_alias_count(struct gv_registry *registry, struct gv_slice url,
+                                        uint32_t count)
+{
+    struct gv_registry_snapshot *next;
+    struct gv_worker *worker;
+    gv_mutex_lock(&registry->lock);
+    enum gv_err err = begin_change(registry, url, &next, &worker);
+    if (err == GV_OK) {
+        worker->alias_count = count;
         publish(registry, next);
     }
     gv_mutex_unlock(&registry->lock);

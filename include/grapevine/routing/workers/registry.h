@@ -119,6 +119,10 @@ GV_MUST_USE enum gv_err gv_registry_set_metadata(struct gv_registry *registry, s
 GV_MUST_USE enum gv_err gv_registry_set_context(struct gv_registry *registry, struct gv_slice url,
                                                 uint32_t context_tokens);
 
+/** Set a worker's `alias_count`. Errors: GV_ENOTFOUND, GV_ENOMEM. */
+GV_MUST_USE enum gv_err gv_registry_set_alias_count(struct gv_registry *registry,
+                                                    struct gv_slice url, uint32_t count);
+
 /**
  * Replace a worker's models by these `count`, in this order; those beyond GV_WORKER_MODELS_MAX and
  * repeated ones are ignored. The names are copied. If nothing differs there is no new view. Errors:

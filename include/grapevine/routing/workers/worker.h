@@ -93,6 +93,7 @@ struct gv_worker {
 
     char id[40]; /* a UUID derived from the URL, so it is the same on all nodes */
     const struct gv_provider_model *provider; /* borrowed; NULL: an engine. See providers.h. */
+    uint32_t alias_count; /* so many of the models after the first are other names for it */
     enum gv_worker_source source;
     bool by_operator;       /* added over any node's API, so it stays without flags or discovery */
     int32_t bootstrap_port; /* prefill workers; -1: none */
@@ -120,6 +121,12 @@ static inline const char *gv_worker_key(const struct gv_worker *worker)
 static inline const char *gv_worker_first_model(const struct gv_worker *worker)
 {
     return worker != NULL && worker->model_count > 0 ? worker->models[0] : GV_MODEL_UNKNOWN;
+}
+
+/** Does the worker list exactly one model, under however many names? */
+static inline bool gv_worker_has_one_model(const struct gv_worker *worker)
+{
+    return worker->model_count > 0 && worker->model_count <= 1 + worker->alias_count;
 }
 
 /** Is the index of the worker, or that of its engine, one of `indexes`? */
