@@ -241,9 +241,9 @@ enum gv_path_reach gv_path_reach(enum gv_method method, const char *normal)
 
 bool gv_path_is_description(enum gv_method method, const char *normal)
 {
-    static const char *const descriptions[] = {"*server_info",   "*model_info",
-                                               "tokenizer_info", "props",
-                                               "models",         "hicache/storage-backend"};
+    static const char *const descriptions[] = {
+        "*server_info", "*model_info", "tokenizer_info",         "props",
+        "info",         "models",      "hicache/storage-backend"};
     bool is_found = false;
     for (size_t i = 0; i < sizeof descriptions / sizeof descriptions[0] && !is_found; i++) {
         is_found = matches_end(descriptions[i], normal);

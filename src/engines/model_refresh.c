@@ -16,6 +16,7 @@
 #include <string.h>
 
 #define TIMEOUT_MS 2000u /* the answer costs the engine nothing */
+#define REPLACED   "its engine has another model now"
 
 /* Does the engine list models, but no longer the worker's base model? */
 static bool is_replaced(struct gv_health_check *check)
@@ -40,13 +41,29 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
     gv_readiness_read_listing(check, response);
     if (is_replaced(check)) {
         /* The other nodes check the worker when they receive this change of state. */
-        gv_health_check_take_out(check, "its engine has another model now");
+        gv_health_check_take_out(check, REPLACED);
     }
     gv_ranks_apply(check, gv_engine_info_apply_models, NULL);
     if (check->listing != before && check->listing != GV_LISTING_FAILED) {
         /* The worker's kind, state or reason may have to change, which a health check decides. */
         gv_load_suspect(check->probe->shared->load, check->index);
     }
+}
+
+/* The response to the `model_question` of the worker's kind. The health check that follows a change
+ * registers the new model. */
+static void on_model_named(void *owner, const struct gv_http_call_response *response)
+{
+    struct gv_health_check *check = owner;
+    const struct gv_worker *worker = gv_health_check_worker(check);
+    const struct gv_engine_question *question = gv_engine_find(check->info.runtime)->model_question;
+    struct gv_engine_info named = {.model_count = 0};
+    if (worker != NULL && question != NULL && !gv_health_check_is_asking(check) &&
+        response->status == 200 && question->read(&named, response->body) &&
+        named.model_count > 0 && strcmp(named.models[0], gv_worker_first_model(worker)) != 0) {
+        gv_health_check_take_out(check, REPLACED);
+    }
+    gv_engine_info_clear_models(&named);
 }
 
 static bool is_unlisted(const struct gv_registry_view *view, const char *key)
@@ -115,8 +132,11 @@ void gv_model_refresh_tick(struct gv_health_check *check, const struct gv_worker
         probe->calls.count >= GV_HEALTH_CHECK_ACTIVE_MAX || gv_ranks_leader(check) != check) {
         return;
     }
+    const struct gv_engine_question *own = gv_engine_find(worker->runtime)->model_question;
     struct gv_http_call_request request =
-        gv_health_check_get(check, worker, GV_HEALTH_CHECK_MODELS_PATH, TIMEOUT_MS, on_answer);
+        own != NULL ? gv_health_check_get(check, worker, own->path, TIMEOUT_MS, on_model_named)
+                    : gv_health_check_get(check, worker, GV_HEALTH_CHECK_MODELS_PATH, TIMEOUT_MS,
+                                          on_answer);
     check->models_asked_at_ms = now_ms;
     enum gv_err ignored =
         gv_http_call_start(&probe->calls, check->endpoint, &request, &check->models_call);

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from .c_source import x_rows
 from .page import SourceError, Tree, heading, table
 
-ENGINES = ("vLLM", "SGLang", "TensorRT-LLM", "llama.cpp", "Ollama")
+ENGINES = ("vLLM", "SGLang", "TensorRT-LLM", "llama.cpp", "Ollama", "TEI")
 ENGINE_ROUTES = "tests/integration/engine_routes.txt"
 
 

@@ -29,6 +29,7 @@
     X(llamacpp)                                                                                    \
     X(ollama)                                                                                      \
     X(dynamo)                                                                                      \
+    X(tei)                                                                                         \
     X(openai)
 
 /* When a question is asked. */
@@ -92,6 +93,9 @@ struct gv_engine {
     const char *metric_prefix;                  /* of its own metrics; NULL: it has none */
     gv_engine_read_fn read_metrics;             /* NULL without metric_prefix */
     const struct gv_engine_question *questions; /* asked in order, after /v1/models */
+    /* The question that names the model of a kind without /v1/models, or NULL. That name is often a
+     * path, which clients do not know. So such an engine also takes unlisted names. */
+    const struct gv_engine_question *model_question;
     struct gv_engine_load_question loads[GV_ENGINE_LOADS_MAX]; /* the first understood is kept */
     const char *slow_paths[GV_ENGINE_SLOW_MAX]; /* paths that wait for the engine's scheduler */
     const char *sleep_path; /* the path that reports whether the engine sleeps, or NULL */
@@ -140,6 +144,10 @@ struct gv_abilities gv_engine_abilities(const struct gv_engine *engine, bool is_
  * the name; beside other models, the name chooses the worker. */
 bool gv_engines_take_any_model(const struct gv_registry_view *view);
 
+/** The model of the workers whose kind has a `model_question`. The result is borrowed from the
+ * view, or NULL if they have none or several. */
+const char *gv_engines_find_catch_all_model(const struct gv_registry_view *view);
+
 /** Resolve a short model name (see `default_tag`) to the name that a worker lists, such as "llama3"
  * to "llama3:latest". The result is borrowed from the view, or NULL if none matches. */
 const char *gv_engines_find_listed_name(const struct gv_registry_view *view, struct gv_slice name);
@@ -155,7 +163,7 @@ bool gv_engine_question_path(const struct gv_engine_question *question,
 /** May a busy engine take minutes to answer this question? */
 bool gv_engine_is_slow(const struct gv_engine *engine, const struct gv_engine_question *question);
 
-/** Read the models and their context length from /v1/models, which every kind of engine has. */
+/** Read the models and their context length from /v1/models. */
 bool gv_engine_read_models(struct gv_engine_info *info, struct gv_slice body);
 
 /** Read the answer to /metrics of an engine whose kind may be any. */
@@ -169,6 +177,7 @@ GV_ENGINE_LIST(GV_ENGINE_DECLARE)
 bool gv_sglang_read_server_info(struct gv_engine_info *info, struct gv_slice body);
 bool gv_sglang_read_model_info(struct gv_engine_info *info, struct gv_slice body);
 bool gv_vllm_read_version(struct gv_engine_info *info, struct gv_slice body);
+bool gv_tei_read_info(struct gv_engine_info *info, struct gv_slice body);
 bool gv_ollama_read_version(struct gv_engine_info *info, struct gv_slice body);
 
 /* These two count the ranks of a Dynamo frontend, after its metrics have identified it. */

@@ -2,7 +2,7 @@
  * other.c - all other paths of engines: those that they are known to serve, and the members in
  * which their bodies may have a prompt.
  *
- * Sources: the routes of SGLang, vLLM, TensorRT-LLM, llama.cpp and Ollama, which
+ * Sources: the routes of SGLang, vLLM, TensorRT-LLM, llama.cpp, Ollama and TEI, which
  * tests/integration/engine_routes.txt lists. Paths that the router answers itself, or sends to all
  * workers (path.h), are not here.
  */
@@ -26,6 +26,7 @@ static const struct gv_api_path paths[] = {
     {"/v1/tokenize", POST, NOTHING},
     {"/detokenize", POST, NOTHING},
     {"/v1/detokenize", POST, NOTHING},
+    {"/decode", POST, NOTHING},
     {"/apply-template", POST, NOTHING},
     {"/v1/chat/completions/render", POST, NOTHING},
     {"/v1/completions/render", POST, NOTHING},
@@ -45,6 +46,10 @@ static const struct gv_api_path paths[] = {
     {"/encode", POST, PROMPT(any)},
     {"/embedding", POST, PROMPT(any)},
     {"/embeddings", POST, PROMPT(any)},
+    {"/embed", POST, PROMPT(any)},
+    {"/embed_all", POST, PROMPT(any)},
+    {"/embed_sparse", POST, PROMPT(any)},
+    {"/similarity", POST, PROMPT(any)},
     {"/v2/embed", POST, PROMPT(cohere_embed)},
     {"/api/embed", POST, PROMPT(ollama)},
     {"/api/embeddings", POST, PROMPT(ollama)},
@@ -79,6 +84,7 @@ static const struct gv_api_path paths[] = {
     {"/models", GET | NO_QUERY, NOTHING}, /* with ?reload=1, llama.cpp changes its models */
     {"/api/tags", GET, NOTHING},
     {"/api/show", POST, NOTHING},
+    {"/info", GET, NOTHING},
     {"/model_info", GET, NOTHING},
     {"/v1/model_info", GET, NOTHING},
     {"/server_info", GET, NOTHING},

@@ -19,6 +19,7 @@ static const struct gv_engine_question unknown_questions[] = {
     {"/get_server_info", GV_ENGINE_UNLESS_UNDERSTOOD, gv_sglang_read_server_info},
     {"/version", GV_ENGINE_FOR_RUNTIME, gv_vllm_read_version},
     {"/api/version", GV_ENGINE_FOR_RUNTIME, gv_ollama_read_version},
+    {"/info", GV_ENGINE_FOR_MODELS, gv_tei_read_info},
     {"/model_info", GV_ENGINE_FOR_MODELS, gv_sglang_read_model_info},
     {"/get_model_info", GV_ENGINE_FOR_MODELS, gv_sglang_read_model_info},
     {"/metrics", GV_ENGINE_FOR_RUN, gv_engine_read_metrics},
@@ -75,6 +76,22 @@ bool gv_engines_take_any_model(const struct gv_registry_view *view)
         model = worker->models[0];
     }
     return model != NULL;
+}
+
+const char *gv_engines_find_catch_all_model(const struct gv_registry_view *view)
+{
+    const char *model = NULL;
+    for (uint32_t i = 0; i < view->count; i++) {
+        const struct gv_worker *worker = &view->workers[i];
+        if (worker->model_count == 0 || gv_engine_find(worker->runtime)->model_question == NULL) {
+            continue;
+        }
+        if (model != NULL && strcmp(model, worker->models[0]) != 0) {
+            return NULL;
+        }
+        model = worker->models[0];
+    }
+    return model;
 }
 
 static bool is_name_of(const char *listed, struct gv_slice name, const char *tag)

@@ -7,6 +7,7 @@
 #include "grapevine/engines/engine.h"
 
 static const struct gv_engine_question questions[] = {
+    {"/info", GV_ENGINE_FOR_MODELS, gv_tei_read_info}, /* it may have failed in the first check */
     {"/metrics", GV_ENGINE_FOR_RUN, gv_engine_read_metrics},
     {NULL, GV_ENGINE_ALWAYS, NULL},
 };

@@ -150,7 +150,8 @@ static bool is_only_model(const struct gv_registry_view *view, const char *model
  * name for it (--unknown-model). But a name is never taken to mean that one model if it belongs to
  * a model whose workers have recently gone, or if a rule mentions it. */
 static struct named_model resolve_model(const struct gv_proxy_shared *shared,
-                                        const struct gv_registry_view *view, struct gv_slice name)
+                                        const struct gv_registry_view *view,
+                                        const struct gv_api_spec *api, struct gv_slice name)
 {
     struct named_model as_listed = {.routed = name, .hashed = name};
     const struct gv_worker *listing = find_listing(view, name);
@@ -189,8 +190,11 @@ static struct named_model resolve_model(const struct gv_proxy_shared *shared,
         (passes && find_default_model(view, &sole) && is_only_model(view, sole))) {
         return (struct named_model){.routed = gv_slice_of(NULL, 0), .is_unlisted = true};
     }
-    as_listed.is_unlisted = true;
-    return as_listed;
+    /* The engines of a catch-all model do not generate text, and so keep no KV cache. */
+    const char *catch_all =
+        passes && !api->is_cached ? gv_engines_find_catch_all_model(view) : NULL;
+    name = catch_all != NULL ? gv_slice_text(catch_all) : name;
+    return (struct named_model){.routed = name, .hashed = name, .is_unlisted = true};
 }
 
 const struct gv_name_rule *gv_plan_find_rule(const struct gv_proxy_shared *shared,
@@ -337,7 +341,7 @@ enum gv_err gv_plan_make(struct gv_plan *plan, const struct gv_proxy_shared *sha
 {
     const struct gv_api_spec *spec = gv_api_get(api);
     const char *default_model = "";
-    struct named_model model = resolve_model(shared, view, prompt->model);
+    struct named_model model = resolve_model(shared, view, spec, prompt->model);
     bool is_any_model = model.routed.len == 0 && !find_default_model(view, &default_model);
     if (is_any_model) {
         if (!spec->is_model_optional) {
