@@ -404,7 +404,7 @@ static const struct route *find_route(const struct conn *conn, struct gv_slice p
 /* Does this path generate, or at least compute a prompt? */
 static bool is_job(const struct conn *conn, struct gv_slice path, enum gv_api *endpoint)
 {
-    return gv_api_find(path, endpoint) && *endpoint != GV_API_OTHER &&
+    return gv_api_find(path, endpoint) && *endpoint != GV_API_OTHER && *endpoint != GV_API_OLLAMA &&
            (*endpoint != GV_API_GENERATE || dialect_of(conn->worker)->has_generate);
 }
 

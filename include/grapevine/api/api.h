@@ -23,6 +23,7 @@
     X(MESSAGES, messages)                                                                          \
     X(TOKENS, tokens)                                                                              \
     X(INFILL, infill)                                                                              \
+    X(OLLAMA, ollama)                                                                              \
     X(OTHER, other)
 
 enum gv_api {
@@ -64,6 +65,7 @@ struct gv_api_spec {
     bool passes_other_methods; /* methods other than POST are forwarded as opaque requests */
     bool is_cached;            /* an engine keeps the prompt in its KV cache */
     bool is_model_optional;    /* whether a request needs a model depends on its route */
+    bool streams_by_default;   /* a request without "stream" gets a stream */
     enum gv_pair_use pair_use;
     bool takes_rid; /* SGLang accepts "rid" here, the id by which a request can be aborted */
     const char *alternate_engine; /* a kind of engine that needs `alternate_path`, or NULL */

@@ -13,8 +13,6 @@ static const struct gv_api_path paths[] = {
     {"/invocations", POST, TEXT(openai)},
     {"/vertex_generate", POST, TEXT(vertex)},
     {"/cohere/v2/chat", POST, TEXT(cohere_chat)},
-    {"/api/chat", POST, TEXT(ollama)},
-    {"/api/generate", POST, TEXT(ollama)},
     {"/v1/responses/compact", POST, TEXT(responses)},
     /* tokens, templates and parsers */
     {"/v1/messages/count_tokens", POST, NOTHING},
@@ -127,7 +125,7 @@ static const struct gv_api_field fields[] = {
     {GV_SLICE("inputs"), GV_FIELD_MORE},    /* /v2/embed */
     {GV_SLICE("images"), GV_FIELD_MORE},
     {GV_SLICE("image_data"), GV_FIELD_MORE},
-    {GV_SLICE("suffix"), GV_FIELD_MORE}, /* this and the next: /api/generate */
+    {GV_SLICE("suffix"), GV_FIELD_MORE},
     {GV_SLICE("context"), GV_FIELD_MORE},
     {GV_SLICE("state"), GV_FIELD_MORE}, /* this and the next: /v1/decisions */
     {GV_SLICE("questions"), GV_FIELD_PAIRED},

@@ -285,7 +285,9 @@ static enum gv_err on_member(void *owner, struct gv_slice name, struct gv_json_v
     case GV_FIELD_MODEL:
         return read_model(reading, value);
     case GV_FIELD_STREAM:
-        return gv_loose_flag(value, &reading->stream);
+        return reading->spec->streams_by_default && gv_json_kind(value) == GV_JSON_NULL
+                   ? GV_OK
+                   : gv_loose_flag(value, &reading->stream);
     case GV_FIELD_STREAM_OPTIONS:
         return read_stream_options(value, &reading->usage_request);
     case GV_FIELD_MESSAGES:
@@ -570,6 +572,7 @@ enum gv_err gv_prompt_read(struct gv_prompt_reader *reader, enum gv_api api, str
     GV_ASSERT(api >= 0 && api < GV_API_COUNT);
     struct reading reading = {.spec = gv_api_get(api),
                               .reader = reader,
+                              .stream = gv_api_get(api)->streams_by_default,
                               .may_steer = reader->skips_steering,
                               .problem = GV_PROBLEM_BAD_JSON,
                               .messages = {.text = text, .lacks_media = reader->lacks_media}};
