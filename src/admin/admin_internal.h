@@ -34,6 +34,7 @@ struct gv_admin_request {
     struct gv_addr peer;    /* of the client */
     struct gv_slice tenant; /* borrowed; as the data port has found it, like `has_key` */
     bool has_key;
+    bool hides_key; /* engines must not get `authorization` */
     bool is_from_data_port;
     bool accepts_gzip;
 };

@@ -45,9 +45,12 @@ static bool ask(struct gv_fan_out_reply *reply)
             ? gv_config_worker_admin_key(fan_out->parts->shared->config, reply->worker->by_operator)
             : NULL;
     reply->has_admin_key = admin_key != NULL;
+    bool takes_client_key =
+        fan_out->plan.client_key != NULL && gv_worker_key(reply->worker)[0] == '\0';
+    const char *key = takes_client_key ? fan_out->plan.client_key : fan_out->plan.api_key;
     const struct gv_http_call_request request = {
         .worker = reply->worker,
-        .api_key = admin_key != NULL ? admin_key : fan_out->plan.api_key,
+        .api_key = admin_key != NULL ? admin_key : key,
         .method = fan_out->plan.method,
         .path = reply->is_second ? fan_out->plan.second_path : fan_out->plan.path,
         .json = fan_out->plan.body,

@@ -39,11 +39,12 @@ struct gv_fan_out_plan {
     uint32_t pending_max;     /* requests under way at a time; 0: 32 */
     struct gv_fan_out *after; /* nothing is sent until this one has finished; may be NULL */
     void (*finish)(struct gv_fan_out *fan_out, struct gv_response *response);
-    struct gv_slice body; /* JSON, copied; may be empty */
-    bool asks_nodes;      /* the targets are other nodes, numbered by the caller */
-    bool is_admin;        /* the path is one for which engines may want --worker-admin-api-key */
-    const char *api_key;  /* in place of those of the targets, or NULL; may point into `state` */
-    void *state;          /* for `finish`; moved, GV_MEM_GENERAL; may be NULL */
+    struct gv_slice body;   /* JSON, copied; may be empty */
+    bool asks_nodes;        /* the targets are other nodes, numbered by the caller */
+    bool is_admin;          /* the path is one for which engines may want --worker-admin-api-key */
+    const char *api_key;    /* in place of those of the targets, or NULL; may point into `state` */
+    const char *client_key; /* the same, but only for targets without a key */
+    void *state;            /* for `finish`; moved, GV_MEM_GENERAL; may be NULL */
     void (*deinit)(void *state); /* called before `state` is freed; may be NULL */
     json_t *
         notes; /* for `finish`, and shared with other fan-outs; a reference is taken; may be NULL */

@@ -5,6 +5,7 @@
  * tools/reference makes the OpenAPI document from this table. It fails until a new row is described
  * in tools/generators/admin/.
  */
+#include "admin/api/model_lists_api.h"
 #include "admin/api/openapi.h"
 #include "admin/api/providers_api.h"
 #include "admin/api/queue_state.h"
@@ -232,6 +233,10 @@ struct gv_fan_out *gv_routes_handle(const struct gv_admin_parts *parts,
     const struct route *route = find_any_route(request->method, request->path, &is_known);
     if (gv_dashboard_redirect(request, response)) {
         return NULL;
+    }
+    if (request->is_from_data_port &&
+        gv_path_is_model_list(request->method, gv_slice_text(request->path))) {
+        return gv_model_lists_api_get(parts, request, response);
     }
     if (route == NULL) {
         list_methods(request->path, response->allow, sizeof response->allow);

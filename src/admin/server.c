@@ -72,6 +72,7 @@ static void on_call(void *owner, void *message)
                                              .host = call->host,
                                              .tenant = gv_slice_text(call->tenant),
                                              .has_key = call->has_key,
+                                             .hides_key = call->hides_key,
                                              .body = call->body,
                                              .peer = call->peer,
                                              .is_from_data_port = true,

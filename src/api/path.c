@@ -251,6 +251,12 @@ bool gv_path_is_description(enum gv_method method, const char *normal)
     return is_found && method == GV_METHOD_GET;
 }
 
+bool gv_path_is_model_list(enum gv_method method, struct gv_slice path)
+{
+    return (method == GV_METHOD_GET || method == GV_METHOD_HEAD) &&
+           (gv_slice_is(path, "/api/tags") || gv_slice_is(path, "/api/ps"));
+}
+
 /* ---- ids, and the paths that --open-tenant-paths opens ---- */
 
 bool gv_path_is_id(struct gv_slice segment)

@@ -129,6 +129,7 @@ struct gv_engine {
     bool may_hide_cached;      /* it reports 0 cached tokens unless started with an option */
     bool takes_rank_field;     /* it needs the rank in the body, besides the header that all get */
     bool loads_on_demand;      /* a request may load its model, and unload another one */
+    bool has_model_lists;      /* see gv_path_is_model_list() */
     struct gv_engine_flags flags;
 };
 
@@ -147,6 +148,12 @@ bool gv_engines_take_any_model(const struct gv_registry_view *view);
 /** The model of the workers whose kind has a `model_question`. The result is borrowed from the
  * view, or NULL if they have none or several. */
 const char *gv_engines_find_catch_all_model(const struct gv_registry_view *view);
+
+/** Can the worker be asked for Ollama's lists of models now? */
+static inline bool gv_engine_offers_model_lists(const struct gv_worker *worker)
+{
+    return worker->state == GV_WORKER_READY && gv_engine_find(worker->runtime)->has_model_lists;
+}
 
 /** Resolve a short model name (see `default_tag`) to the name that a worker lists, such as "llama3"
  * to "llama3:latest". The result is borrowed from the view, or NULL if none matches. */

@@ -41,6 +41,7 @@ struct gv_local_call {
     struct gv_slice body; /* owned; empty without */
     struct gv_addr peer;  /* the client */
     bool has_key;         /* the proxy has verified the key of a client */
+    bool hides_key;       /* engines must not get `authorization` */
     bool accepts_gzip;
 };
 

@@ -1,6 +1,7 @@
 /* model_fields.c - see model_fields.h. */
 #include "grapevine/api/model_fields.h"
 
+#include "grapevine/api/path.h"
 #include "grapevine/http/escape.h"
 #include "grapevine/http/form.h"
 #include "grapevine/http/splice.h"
@@ -110,8 +111,7 @@ enum gv_err gv_model_fields_copy_name(struct gv_buf *body)
 
 bool gv_model_fields_are_listed_at(struct gv_slice path, bool names_model)
 {
-    return gv_slice_is(path, "/api/tags") || gv_slice_is(path, "/api/ps") ||
-           gv_slice_is(path, "/lora-adapters") ||
+    return gv_path_is_model_list(GV_METHOD_GET, path) || gv_slice_is(path, "/lora-adapters") ||
            (!names_model && gv_model_fields_takes_name(path));
 }
 

@@ -23,6 +23,7 @@ const struct gv_engine gv_engine_ollama = {
     .default_tag = ":latest",
     .loads_on_demand = true,
     .lists_all_models = true,
+    .has_model_lists = true,
     .has_no_default_limit = true,
     .stores_nothing = true,
     .takes_stream_options = true,

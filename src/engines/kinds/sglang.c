@@ -337,6 +337,7 @@ static const struct gv_engine_canary canaries[] = {
 
 const struct gv_engine gv_engine_sglang = {
     .name = "sglang",
+    .has_model_lists = true,
     /* With --stream-response-default-include-usage, SGLang sends token counts unasked. The router
      * cannot detect that setting from an answer. */
     .takes_stream_options = true,

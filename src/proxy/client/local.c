@@ -76,6 +76,7 @@ static struct gv_pending_call *new_pending(struct gv_client *client)
     call->host = copy(gv_head_find(head, "host"));
     call->tenant = copy(gv_tenant_limits_sender(client));
     call->has_key = client->key_name[0] != '\0';
+    call->hides_key = gv_request_head_hides_key(client);
     call->request_id = copy(gv_slice_text(client->request_id));
     call->body = gv_slice_of(copy(gv_buf_slice(&client->body)), client->body.len);
     call->accepts_gzip = gv_coding_accepts_gzip(gv_head_find(head, "accept-encoding"));

@@ -7,6 +7,7 @@
 #include "grapevine/base/assert.h"
 #include "grapevine/config/control.h"
 #include "grapevine/config/tenant_models.h"
+#include "grapevine/engines/engine.h"
 #include "grapevine/http/cors.h"
 #include "grapevine/http/writer.h"
 #include "grapevine/proxy/tenants.h"
@@ -236,6 +237,21 @@ enum gv_steering gv_request_head_steering(const struct gv_client *client)
     return gv_proxy_runs_pairs(client->proxy) ? GV_STEERING_PAIRS : GV_STEERING_NONE;
 }
 
+/* Must the admin API merge this list of models from several workers? With ?model=NAME, a client
+ * asks for the list of one. */
+static bool needs_merged_list(const struct gv_client *client, const struct gv_head *head)
+{
+    if (!gv_path_is_model_list(head->method, head->path) || head->query.len > 0) {
+        return false;
+    }
+    const struct gv_registry_view *view = gv_proxy_view(client->proxy);
+    bool is_offered = false;
+    for (uint32_t i = 0; i < view->count && !is_offered; i++) {
+        is_offered = gv_engine_offers_model_lists(&view->workers[i]);
+    }
+    return is_offered && view->count > 1;
+}
+
 enum gv_problem gv_request_head_judge(struct gv_client *client, const struct gv_head *head)
 {
     client->problem_detail = NULL;
@@ -272,6 +288,11 @@ enum gv_problem gv_request_head_judge(struct gv_client *client, const struct gv_
         client->problem_detail = "a tenant reaches only the paths that are known to be harmless, "
                                  "and those that the router's --open-tenant-paths lists";
         return GV_PROBLEM_FORBIDDEN;
+    }
+    /* This comes after the checks of the key, which are those of an engine's path. */
+    if (client->route == GV_ROUTE_WORKER && needs_merged_list(client, head)) {
+        client->route = GV_ROUTE_LOCAL;
+        client->keeps_body = false;
     }
     if (client->route != GV_ROUTE_WORKER && head->has_content_length &&
         head->content_length > GV_LOCAL_BODY_MAX) {
