@@ -8,6 +8,7 @@
  * and a counter may have caught up, so after these a refused connection still counts as a restart.
  * An engine that falls asleep gives up its KV cache, too.
  */
+#include "engines/adapter_loading.h"
 #include "engines/health_check.h"
 
 #include "grapevine/base/log.h"
@@ -193,6 +194,7 @@ void gv_engine_info_apply_models(struct gv_health_check *check,
     }
     gv_health_check_follow_registration(check, worker);
     if (check->is_described) {
+        gv_adapter_loading_note_engine(check);
         report_ignored_models(check);
         update_models(check, worker);
     }
@@ -282,6 +284,7 @@ static bool is_contradicted(const struct gv_health_check *check, const struct gv
 
 static void update_registry(struct gv_health_check *check, const struct gv_worker *worker)
 {
+    gv_adapter_loading_note_engine(check);
     check_restart(check, worker);
     report_ignored_models(check);
     struct gv_cache_told reported =

@@ -24,6 +24,7 @@
  *     sleep_watch.c   notices between two rounds that an engine has fallen asleep
  *     load_poll.c     asks ready engines for their load
  *     model_refresh.c asks for the models when they may have changed
+ *     adapter_loading.c has engines load the LoRA adapters that requests name
  *     model_entries.c keeps what engines say about their models
  *     silence.c       finds engines that have stopped while requests wait there
  *     outliers.c      finds engines that answer probes, but are frozen or slow
@@ -165,6 +166,8 @@ struct gv_health_check {
     struct gv_http_call *models_call; /* of model_refresh.c; NULL: none in progress */
     uint64_t models_known_at_ms;      /* when the last question was asked that has ended */
     uint64_t models_asked_at_ms;      /* the last time, for any reason */
+    uint64_t models_stale_before_ms;  /* a list from before then is renewed at once */
+    uint64_t no_adapters_until_ms;    /* it is not asked to load one before then */
     struct gv_slow_question slow;
     struct gv_sleep_watch sleep_watch;
     struct gv_load_poll load_poll;
@@ -179,6 +182,14 @@ struct gv_heard {
     uint64_t at_ms;
 };
 
+/* See adapter_loading.h. */
+struct gv_adapter_loading {
+    struct gv_list loads;   /* owned */
+    uint32_t name_count;    /* of the names that those are for */
+    struct gv_map refusals; /* a set of hashes, each of an adapter and a worker */
+    uint64_t refusals_since_ms;
+};
+
 struct gv_probe {
     struct gv_loop *loop;
     const struct gv_probe_shared *shared;
@@ -190,8 +201,9 @@ struct gv_probe {
     struct gv_health_check **by_index;  /* owned: the same checks, in GV_WORKERS_MAX places */
     struct gv_http_calls calls;         /* owned: of health checks and load polls */
     struct gv_http_calls silence_calls; /* owned */
-    struct gv_http_calls slow_calls;    /* owned: at most a slow question and a canary per worker */
+    struct gv_http_calls slow_calls;    /* owned: slow questions, canaries and loads of adapters */
     struct gv_model_entries models;     /* owned */
+    struct gv_adapter_loading adapters;
     const struct gv_registry_view *view; /* a reference */
     uint64_t sweep;                      /* grows by one with each tick */
     uint64_t listed_count;               /* how often a worker's first models became known */

@@ -118,7 +118,9 @@ void gv_model_refresh_tick(struct gv_health_check *check, const struct gv_worker
 {
     struct gv_probe *probe = check->probe;
     uint64_t now_ms = gv_health_check_now_ms(check);
-    bool is_due = has_cause(check, worker);
+    bool is_due = (has_cause(check, worker) &&
+                   now_ms >= check->models_asked_at_ms + GV_ACTIVITY_MODELS_AGE_MS) ||
+                  check->models_asked_at_ms < check->models_stale_before_ms;
     if (!check->learns_models || !check->is_described || check->endpoint == NULL ||
         worker->state != GV_WORKER_READY) {
         return;
@@ -128,8 +130,8 @@ void gv_model_refresh_tick(struct gv_health_check *check, const struct gv_worker
     if (check->models_known_at_ms < probe->models_known_at_ms && gv_ranks_leader(check) == check) {
         probe->models_known_at_ms = check->models_known_at_ms;
     }
-    if (!is_due || is_asking || now_ms < check->models_asked_at_ms + GV_ACTIVITY_MODELS_AGE_MS ||
-        probe->calls.count >= GV_HEALTH_CHECK_ACTIVE_MAX || gv_ranks_leader(check) != check) {
+    if (!is_due || is_asking || probe->calls.count >= GV_HEALTH_CHECK_ACTIVE_MAX ||
+        gv_ranks_leader(check) != check) {
         return;
     }
     const struct gv_engine_question *own = gv_engine_find(worker->runtime)->model_question;

@@ -2,6 +2,7 @@
  * them on every tick, and frees those whose worker is gone. */
 #include "grapevine/engines/probe.h"
 
+#include "engines/adapter_loading.h"
 #include "engines/health_check.h"
 #include "grapevine/base/log.h"
 #include "grapevine/base/mem.h"
@@ -25,6 +26,7 @@ static void free_check(struct gv_health_check *check)
     gv_http_call_cancel(check->load_poll.call);
     gv_http_call_cancel(check->silence_check.call);
     gv_http_call_cancel(check->outlier_check.canary);
+    gv_adapter_loading_cancel(check);
     gv_engine_info_clear_models(&check->info);
     gv_mem_free(GV_MEM_REGISTRY, check);
 }
@@ -127,6 +129,7 @@ static void on_tick(void *owner)
         gv_timer_start(probe->tick, FULL_TICK_MS, TICK_MS);
     }
     gv_model_refresh_end(probe);
+    gv_adapter_loading_tick(probe, now_ms);
     GV_LIST_EACH(&probe->checks, at, following)
     {
         struct gv_health_check *check = GV_CONTAINER(at, struct gv_health_check, link);
@@ -167,6 +170,7 @@ enum gv_err gv_probe_open(struct gv_loop *loop, const struct gv_probe_shared *sh
     gv_http_calls_init(&probe->slow_calls);
     gv_http_calls_init(&probe->silence_calls);
     gv_model_entries_init(&probe->models);
+    gv_adapter_loading_init(&probe->adapters);
     probe->by_index =
         gv_mem_new(GV_MEM_REGISTRY, GV_WORKERS_MAX * sizeof(struct gv_health_check *));
     enum gv_err err = probe->by_index == NULL
@@ -208,6 +212,7 @@ void gv_probe_close(struct gv_probe *probe)
     {
         free_check(GV_CONTAINER(at, struct gv_health_check, link));
     }
+    gv_adapter_loading_deinit(&probe->adapters);
     gv_registry_release(probe->shared->registry, probe->view);
     gv_endpoints_close(probe->endpoints, on_endpoints_closed, probe);
 }

@@ -260,6 +260,9 @@ static void reply_metrics(struct conn *conn)
         err = gv_buf_append_format(&out, "process_start_time_seconds %.3f\n",
                                    (double)worker->started_wall_ms / 1000);
     }
+    if (err == GV_OK && rank_count > 0 && options->resolved_prefix != NULL) {
+        err = gv_buf_append_text(&out, "# TYPE vllm:lora_requests_info gauge\n");
+    }
     if (err == GV_OK) {
         exposition_reply(conn, "text/plain; version=0.0.4; charset=utf-8", gv_buf_slice(&out));
     } else {

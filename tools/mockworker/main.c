@@ -62,6 +62,8 @@ static const struct flag flags[] = {
      .read = read_models, .takes = "1 to 2048 names"},
     {"--strict-model", "answer 404 to other models, also where its kind serves them",
      .on = &given.strict_model},
+    {"--lora-resolver PREFIX", "vllm: load an adapter with such a name when a request names it",
+     .text = &given.resolved_prefix},
     {"--block-tokens N", "tokens per cached block (16)", .u32 = &given.engine.block_tokens,
      .min = 1, .max = 0x1p20},
     {"--bytes-per-token N", "bytes of prompt that are a token (4)",

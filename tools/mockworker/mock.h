@@ -109,6 +109,7 @@ struct mock_options {
     const char *models[MOCK_MODELS_MAX]; /* borrowed; the first is the served model */
     size_t model_count;
     bool strict_model;           /* 404 for a model that is not in the list, in every API */
+    const char *resolved_prefix; /* of the adapters that its LoRA resolver finds, or NULL */
     struct engine_limits engine; /* with --speed applied */
     uint64_t kv_tokens;          /* KV memory; 0: no limit */
     uint64_t reported_tokens;    /* capacity of the KV memory in its metadata; 0: the true one */
@@ -370,6 +371,8 @@ const char *store_chosen_id(const struct mock_worker *worker, const json_t *body
 /* services.c: paths that generate no text. */
 /** The member in which /detokenize has the text. */
 const char *services_text_name(const struct mock_worker *worker);
+/** Has the worker this LoRA adapter? Its resolver loads it if it can. */
+bool services_find_adapter(struct mock_worker *worker, const char *name);
 void services_tokenize(struct conn *conn);
 void services_detokenize(struct conn *conn);
 void services_count_tokens(struct conn *conn);

@@ -221,7 +221,7 @@ static bool lacks_model(struct job *job)
     const char *model = json_string_value(json_object_get(job->body, "model"));
     bool checks = options->strict_model ||
                   (dialect_of(worker)->model_checking_apis & API_BIT(job->endpoint)) != 0;
-    if (model == NULL || !checks || json_object_get(worker->adapters, model) != NULL) {
+    if (model == NULL || services_find_adapter(job->worker, model) || !checks) {
         return false;
     }
     for (size_t i = 0; i < options->model_count; i++) {

@@ -48,8 +48,35 @@ static size_t first_token(struct gv_slice text, size_t *len)
     return token;
 }
 
+bool services_find_adapter(struct mock_worker *worker, const char *name)
+{
+    const char *prefix = worker->mock->options.resolved_prefix;
+    if (prefix != NULL && gv_slice_starts_with(gv_slice_text(name), prefix)) {
+        worker->adapters = worker->adapters != NULL ? worker->adapters : json_object();
+        json_object_set_new(worker->adapters, name, json_string(name));
+    }
+    return json_object_get(worker->adapters, name) != NULL;
+}
+
+static bool names_unknown_model(const struct conn *conn)
+{
+    const struct mock_options *options = &conn->worker->mock->options;
+    json_t *body = body_of(conn);
+    const char *model = model_of(conn, body);
+    bool is_known = services_find_adapter(conn->worker, model);
+    for (size_t i = 0; i < options->model_count && !is_known; i++) {
+        is_known = strcmp(options->models[i], model) == 0;
+    }
+    json_decref(body);
+    return !is_known;
+}
+
 void services_tokenize(struct conn *conn)
 {
+    if (worker_is(conn->worker, MOCK_VLLM) && names_unknown_model(conn)) {
+        conn_error(conn, 404, "The model does not exist.");
+        return;
+    }
     if (turns_apply_to(conn)) {
         token_paths_tokenize(conn);
         return;

@@ -129,7 +129,10 @@ struct gv_engine {
     bool may_hide_cached;      /* it reports 0 cached tokens unless started with an option */
     bool takes_rank_field;     /* it needs the rank in the body, besides the header that all get */
     bool loads_on_demand;      /* a request may load its model, and unload another one */
-    bool has_model_lists;      /* see gv_path_is_model_list() */
+    /* It may load a LoRA adapter when a request names it, also at /tokenize. Other unknown names
+     * are refused. */
+    bool resolves_adapters;
+    bool has_model_lists; /* see gv_path_is_model_list() */
     struct gv_engine_flags flags;
 };
 

@@ -59,4 +59,7 @@ GV_MUST_USE enum gv_err gv_plan_own_model(struct gv_plan *plan);
  * GV_PROBLEM_NONE for GV_PICK_PLACED. */
 enum gv_problem gv_plan_problem(const struct gv_plan *plan, enum gv_pick_result result);
 
+/** May engines load a LoRA adapter because a request names it? */
+bool gv_plan_may_load_adapters(const struct gv_proxy_shared *shared);
+
 #endif

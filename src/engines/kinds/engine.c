@@ -213,6 +213,7 @@ bool gv_engine_read_models(struct gv_engine_info *info, struct gv_slice body)
     json_array_foreach(data, i, item)
     {
         add_names(info, item);
+        info->has_lora = info->has_lora || json_is_string(json_object_get(item, "parent"));
         identify_by_owner(info, json_string_value(json_object_get(item, "owned_by")));
         context_tokens = longer_context(context_tokens, item);
     }

@@ -235,6 +235,9 @@ static bool read_metrics(struct gv_engine_info *info, struct gv_slice body)
         set_ranks(info, &ranks);
         read_tiers(info, body);
     }
+    /* Before the first request, this gauge has only its comment lines. */
+    info->has_lora =
+        info->has_lora || gv_slice_find(body, gv_slice_text("vllm:lora_requests_info")) != NULL;
     info->has_more_ranks = ranks.has_more;
     if (!info->has_sleep_path) {
         info->sleep = is_asleep_by_gauge(body) ? GV_ENGINE_ASLEEP : GV_ENGINE_AWAKE;
@@ -301,6 +304,7 @@ const struct gv_engine gv_engine_vllm = {
     .abort_check_path = "/is_paused",
     .hides_aborts = true,
     .stops_with_its_port = true,
+    .resolves_adapters = true,
     .tokenize_member = "prompt",
     .read_metrics = read_metrics,
     .questions = questions,

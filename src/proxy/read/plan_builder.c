@@ -6,6 +6,7 @@
 #include "grapevine/engines/engine.h"
 #include "grapevine/routing/names/names.h"
 #include "grapevine/routing/workers/departed_models.h"
+#include "grapevine/routing/workers/wanted_models.h"
 #include "proxy/pd/pools.h"
 #include <stdio.h>
 
@@ -131,13 +132,31 @@ static bool has_departed(const struct gv_proxy_shared *shared, struct gv_slice m
     return gv_departed_models_has(gv_registry_departed_models(shared->registry), model);
 }
 
-/* Do all workers serve this one model and no other? */
-static bool is_only_model(const struct gv_registry_view *view, const char *model)
+static bool passes_unknown(const struct gv_proxy_shared *shared)
+{
+    const char *unknown = shared->config->unknown_model;
+    return unknown != NULL && strcmp(unknown, "pass") == 0;
+}
+
+bool gv_plan_may_load_adapters(const struct gv_proxy_shared *shared)
+{
+    return shared->activity != NULL &&
+           gv_wanted_models_is_open(gv_activity_wanted_models(shared->activity)) &&
+           passes_unknown(shared);
+}
+
+/* Do all workers serve this one model and no other? The adapters of an engine that may load more do
+ * not count, since it never takes an unknown name for one of them. */
+static bool is_only_model(const struct gv_proxy_shared *shared, const struct gv_registry_view *view,
+                          const char *model)
 {
     for (uint32_t i = 0; i < view->count; i++) {
         const struct gv_worker *worker = &view->workers[i];
+        bool has_one = gv_worker_has_one_model(worker) ||
+                       (worker->model_count > 0 && gv_plan_may_load_adapters(shared) &&
+                        gv_engine_find(worker->runtime)->resolves_adapters);
         if (worker->state != GV_WORKER_DRAINING &&
-            (!gv_worker_has_one_model(worker) || strcmp(worker->models[0], model) != 0)) {
+            (!has_one || strcmp(worker->models[0], model) != 0)) {
             return false;
         }
     }
@@ -183,11 +202,10 @@ static struct named_model resolve_model(const struct gv_proxy_shared *shared,
     if (has_unknown_models(view)) {
         return as_listed;
     }
-    const char *unknown = shared->config->unknown_model;
-    bool passes = unknown != NULL && strcmp(unknown, "pass") == 0;
+    bool passes = passes_unknown(shared);
     const char *sole;
     if (gv_engines_take_any_model(view) ||
-        (passes && find_default_model(view, &sole) && is_only_model(view, sole))) {
+        (passes && find_default_model(view, &sole) && is_only_model(shared, view, sole))) {
         return (struct named_model){.routed = gv_slice_of(NULL, 0), .is_unlisted = true};
     }
     /* The engines of a catch-all model do not generate text, and so keep no KV cache. */

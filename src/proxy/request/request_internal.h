@@ -98,6 +98,7 @@ struct gv_request_events {
 
 /* See model_wait.h. */
 struct gv_model_wait {
+    uint64_t ticket; /* of its name in wanted_models.h, or 0 */
     uint64_t began_at_ms;
     bool is_running;
     bool is_over;

@@ -4,6 +4,7 @@
 #include "grapevine/base/assert.h"
 #include "grapevine/base/lock.h"
 #include "grapevine/base/mem.h"
+#include "grapevine/routing/workers/wanted_models.h"
 #include <stdatomic.h>
 
 struct cell {
@@ -26,6 +27,7 @@ struct reached {
 };
 
 struct gv_activity {
+    struct gv_wanted_models *wanted; /* owned */
     _Atomic uint64_t model_missed_at_ms;
     _Atomic uint64_t models_listed_at_ms;
     _Atomic uint64_t full_until_ms; /* the maximum of all cells' `full_until_ms` */
@@ -40,6 +42,11 @@ enum gv_err gv_activity_new(struct gv_activity **activity)
     if (made == NULL) {
         return GV_ENOMEM;
     }
+    made->wanted = gv_wanted_models_new();
+    if (made->wanted == NULL) {
+        gv_mem_free(GV_MEM_REGISTRY, made);
+        return GV_ENOMEM;
+    }
     gv_mutex_init(&made->lock);
     *activity = made;
     return GV_OK;
@@ -48,6 +55,7 @@ enum gv_err gv_activity_new(struct gv_activity **activity)
 void gv_activity_free(struct gv_activity *activity)
 {
     if (activity != NULL) {
+        gv_wanted_models_free(activity->wanted);
         gv_mutex_deinit(&activity->lock);
     }
     gv_mem_free(GV_MEM_REGISTRY, activity);
@@ -239,6 +247,11 @@ bool gv_activity_reached_at(struct gv_activity *activity, uint32_t engine, uint3
         *addr = reached.addr;
     }
     return is_known;
+}
+
+struct gv_wanted_models *gv_activity_wanted_models(struct gv_activity *activity)
+{
+    return activity->wanted;
 }
 
 void gv_activity_miss_model(struct gv_activity *activity, uint64_t now_ms)

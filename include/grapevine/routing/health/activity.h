@@ -84,6 +84,9 @@ void gv_activity_reach(struct gv_activity *activity, uint32_t engine, uint32_t n
 bool gv_activity_reached_at(struct gv_activity *activity, uint32_t engine, uint32_t name_hash,
                             struct gv_addr *addr);
 
+/** The names that engines may have to load; see wanted_models.h. Borrowed. */
+struct gv_wanted_models *gv_activity_wanted_models(struct gv_activity *activity);
+
 /** A request named a model that no worker serves. */
 void gv_activity_miss_model(struct gv_activity *activity, uint64_t now_ms);
 /** When that was last; 0: never. */
