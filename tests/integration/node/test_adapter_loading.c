@@ -1,0 +1,184 @@
+/*
+ * test_adapter_loading.c - LoRA adapters that vLLM's resolver loads when a request names them.
+ */
+#include "engines/adapter_loading.h"
+#include "integration/clock.h"
+#include "support/harness.h"
+
+#define VLLM "--kind", "vllm", "--pd-protocol", "vllm", "--strict-model"
+/* Without retries, a request that reaches the wrong engine fails. */
+#define NODE "--health-check-interval-secs", "3600", "--pd-protocol", "vllm", "--disable-retries"
+
+static const char *const resolving[] = {VLLM, "--lora-resolver", "tuned-", NULL};
+
+static int post(size_t node, const char *stem, size_t number)
+{
+    static int count;
+    char body[128];
+    (void)snprintf(body, sizeof body, "{\"model\":\"%s-%zu\",\"max_tokens\":2,\"prompt\":\"%d\"}",
+                   stem, number, count++);
+    return gv_talk_post_with(world.nodes[node % world.node_count].port, "/v1/completions",
+                             "Authorization: Bearer key\r\n", body);
+}
+
+static int status_of(int fd)
+{
+    int status = gv_talk_read_status(fd);
+    close(fd);
+    return status;
+}
+
+static int ask(size_t node, const char *stem, size_t number)
+{
+    return status_of(post(node, stem, number));
+}
+
+static int count_copies(const char *name)
+{
+    int count = 0;
+    for (size_t i = 0; i < world.worker_count; i++) {
+        count += gv_talk_says(world.workers[i].port, "/v1/models", name) ? 1 : 0;
+    }
+    return count;
+}
+
+static void every_adapter_is_served_from_its_first_request(void)
+{
+    static const char *const fleets[][4] = {
+        {"regular", "regular"}, {"prefill", "decode"}, {"regular", "prefill", "decode"}};
+    for (size_t i = 0; i < 2 * (sizeof fleets / sizeof fleets[0]); i++) {
+        bool has_second_model = i % 2 == 1;
+        gv_world_init(&world, has_second_model ? 1 : 0,
+                      ARGS(VLLM, "--model", "second", "--lora-resolver", "other-"));
+        world.worker_flags = resolving;
+        for (const char *const *role = fleets[i / 2]; *role != NULL; role++) {
+            gv_world_add_worker(&world, *role);
+        }
+        gv_world_add_cluster(&world, 3, ARGS(NODE));
+        for (size_t number = 0; number < 4; number++) {
+            for (size_t node = number; node < number + 3; node++) {
+                CU_ASSERT_EQUAL(ask(node, "tuned", number), 200);
+            }
+            CU_ASSERT_EQUAL(ask(number, "other", number), has_second_model ? 200 : 404);
+            CU_ASSERT_EQUAL(ask(number, "missing", number), 404);
+        }
+        gv_world_end(&world);
+    }
+}
+
+static void more_adapters_than_are_loaded_at_a_time_reach_all_ranks(void)
+{
+    int fds[2 * GV_ADAPTER_LOADS_MAX + 1];
+    gv_world_init(&world, 1, ARGS(VLLM, "--model", "second"));
+    world.worker_flags = ARGS(VLLM, "--lora-resolver", "tuned-", "--dp-size", "2");
+    gv_world_add_worker(&world, "regular");
+    struct gv_world_node *node = gv_world_add_node(&world, ARGS(NODE, "--dp-aware"));
+    GV_AWAIT_FATAL(gv_world_healthy(node) == 3);
+    for (size_t i = 0; i < sizeof fds / sizeof fds[0]; i++) {
+        fds[i] = post(0, "tuned", i);
+    }
+    for (size_t i = 0; i < sizeof fds / sizeof fds[0]; i++) {
+        CU_ASSERT_EQUAL(status_of(fds[i]), 200);
+    }
+    struct gv_reply reply = gv_talk_ask(node->port, "GET", "/workers", NULL, NULL);
+    CU_ASSERT_EQUAL(gv_test_count(reply.body, "\"tuned-0\""), 2);
+    gv_world_end(&world);
+}
+
+/* A name that no engine has waits behind all earlier ones, so these have been dealt with. */
+static void ask_and_settle(const char *stem)
+{
+    CU_ASSERT_EQUAL(ask(0, stem, 0), 200);
+    CU_ASSERT_EQUAL(ask(0, "missing", 0), 404);
+}
+
+static void an_adapter_gets_a_second_engine_and_more_only_under_load(void)
+{
+    int fds[4];
+    gv_world_start_with(&world, 3, resolving, ARGS(NODE, "--policy", "round_robin"));
+    for (int i = 0; i < 6; i++) {
+        ask_and_settle("tuned");
+    }
+    CU_ASSERT_EQUAL_FATAL(count_copies("tuned-0"), 2);
+    for (size_t i = 0; i < world.worker_count; i++) {
+        if (gv_talk_says(world.workers[i].port, "/v1/models", "tuned-0")) {
+            gv_world_fault(&world.workers[i], "{\"kind\":\"hang_before_head\",\"count\":2}");
+        }
+    }
+    for (int i = 0; i < 4; i++) {
+        fds[i] = post(0, "tuned", 0);
+    }
+    CU_ASSERT(gv_world_await_sum(&world, "in_flight", 4));
+    GV_AWAIT(ask(0, "tuned", 0) == 200 && count_copies("tuned-0") == 3);
+    for (int i = 0; i < 4; i++) {
+        close(fds[i]);
+    }
+    gv_world_end(&world);
+}
+
+static void an_adapter_outlives_its_only_engine(void)
+{
+    struct gv_world_node *node = gv_world_start_with(&world, 2, resolving, ARGS(NODE));
+    CU_ASSERT_EQUAL(ask(0, "tuned", 0), 200);
+    CU_ASSERT_EQUAL(count_copies("tuned-0"), 1);
+    size_t holder = gv_talk_says(world.workers[0].port, "/v1/models", "tuned-0") ? 0 : 1;
+    CU_ASSERT_EQUAL(gv_world_remove_worker(node, world.workers[holder].url), 202);
+    GV_AWAIT(gv_world_healthy(node) == 1);
+    CU_ASSERT_EQUAL(ask(0, "tuned", 0), 200);
+    gv_world_end(&world);
+}
+
+static void an_engine_without_a_resolver_is_seldom_asked_and_fails_no_request(void)
+{
+    gv_world_init(&world, 2, ARGS(VLLM));
+    gv_world_control(&world.workers[0], "/v1/load_lora_adapter",
+                     "{\"lora_name\":\"pinned-0\",\"lora_path\":\"/a\"}");
+    gv_world_add_ready_node(&world, ARGS(NODE, "--policy", "round_robin"));
+    for (long asked = 1; asked <= 2; asked++) {
+        GV_AWAIT(ask(0, "pinned", 0) == 200 &&
+                 gv_world_stat(&world.workers[1], "requests") >= asked);
+        for (int i = 0; i < 20; i++) {
+            CU_ASSERT_EQUAL(ask(0, "pinned", 0), 200);
+            gv_test_skip_ms(200);
+        }
+        CU_ASSERT_EQUAL(gv_world_stat(&world.workers[1], "requests"), asked);
+        gv_test_skip_ms(GV_ADAPTER_REFUSAL_MS);
+    }
+    gv_world_end(&world);
+}
+
+/* With a second model, an unknown name is not forwarded. */
+static void a_request_waits_for_a_slow_load_up_to_a_limit(void)
+{
+    gv_world_init(&world, 1, ARGS(VLLM, "--model", "second"));
+    world.worker_flags = resolving;
+    struct gv_world_worker *slow = gv_world_add_worker(&world, "regular");
+    gv_world_add_ready_node(&world, ARGS(NODE));
+    gv_world_fault(slow, "{\"kind\":\"slow\",\"ms\":20000,\"count\":1}");
+    CU_ASSERT_EQUAL(ask(0, "tuned", 0), 200);
+    gv_world_fault(slow, "{\"kind\":\"slow\",\"ms\":40000,\"count\":1}");
+    CU_ASSERT_EQUAL(ask(0, "tuned", 1), 404);
+    CU_ASSERT_EQUAL(ask(0, "tuned", 1), 200);
+    gv_world_end(&world);
+}
+
+static void nothing_is_loaded_for_a_name_that_the_node_refuses(void)
+{
+    gv_world_start_with(
+        &world, 1, resolving,
+        ARGS(NODE, "--tenant-api-keys", "acme:key", "--tenant-models", "acme=tuned-1"));
+    gv_world_add_ready_node(&world, ARGS(NODE, "--unknown-model", "refuse"));
+    CU_ASSERT_EQUAL(ask(0, "tuned", 0), 404);
+    CU_ASSERT_EQUAL(ask(1, "tuned", 0), 404);
+    CU_ASSERT_EQUAL(ask(0, "tuned", 1), 200);
+    CU_ASSERT_EQUAL(count_copies("tuned-0"), 0);
+    gv_world_end(&world);
+}
+
+GV_VIRTUAL_SUITE("node/adapter_loading", GV_CASE(every_adapter_is_served_from_its_first_request),
+                 GV_CASE(more_adapters_than_are_loaded_at_a_time_reach_all_ranks),
+                 GV_CASE(an_adapter_gets_a_second_engine_and_more_only_under_load),
+                 GV_CASE(an_adapter_outlives_its_only_engine),
+                 GV_CASE(an_engine_without_a_resolver_is_seldom_asked_and_fails_no_request),
+                 GV_CASE(a_request_waits_for_a_slow_load_up_to_a_limit),
+                 GV_CASE(nothing_is_loaded_for_a_name_that_the_node_refuses))
