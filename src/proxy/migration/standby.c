@@ -9,7 +9,7 @@
 #include "proxy/retry/exclusion.h"
 #include "proxy/retry/leg_events.h"
 
-#define PAUSE_DOUBLINGS_MAX 6U
+#define PAUSE_DOUBLINGS 6u /* of GV_MOVE_PAUSE_MS, after which it stays the same */
 
 GV_METRIC(
     moves_family, COUNTER, "gv_request_migrations_total",
@@ -98,7 +98,7 @@ static struct gv_buf restore(struct gv_request *request)
     migration->stays_until_ms = request->retry.is_move_futile
                                     ? UINT64_MAX
                                     : now_ms + (GV_MOVE_PAUSE_MS << migration->return_count);
-    migration->return_count += migration->return_count < PAUSE_DOUBLINGS_MAX ? 1 : 0;
+    migration->return_count += migration->return_count < PAUSE_DOUBLINGS ? 1 : 0;
     struct gv_buf output = standby->output;
     gv_buf_init(&standby->output, output.kind, output.max_bytes);
     end_move(request, "stayed");
