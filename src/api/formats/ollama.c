@@ -18,7 +18,7 @@ static const struct gv_api_field fields[] = {
 };
 
 const struct gv_api_spec gv_api_ollama = {
-    .name = "ollama",
+    .name = "other", /* the label under which releases up to 0.5.0 count these paths */
     .id_prefix = "req-",
     .paths = paths,
     .fields = fields,
