@@ -138,10 +138,18 @@ static void the_only_model_of_tei_takes_the_names_that_no_worker_lists(void)
 {
     struct gv_fake *tei = add_tei(INFO("\"model_id\":\"/data\""), "[1]");
     add_engine(MODELS("llm", "vllm"));
-    start_cluster(2, ARGS(OFTEN, KEYS, "--tenant-models", "acme=llm*"));
+    start_cluster(2,
+                  ARGS(OFTEN, KEYS, "--tenant-models", "acme=bge", "--model-alias", "small=bge"));
     GV_AWAIT(gv_engine_count(tei, "GET /health") > 5 * NODE_COUNT);
     GV_ASSERT_REPLY(embed(CLIENT, "any"), 200, "[1]");
-    CU_ASSERT_EQUAL(embed(TENANT, "llm-or-any").status, 404);
+    GV_ASSERT_REPLY(embed(CLIENT, "small"), 200, "[1]");
+    GV_ASSERT_REPLY(embed(TENANT, "bge"), 200, "[1]");
+    CU_ASSERT_EQUAL(embed(TENANT, "any").status, 404);
+    for (int i = 0; i < 6; i++) { /* TEI does not make a chat without a model ambiguous */
+        static const char body[] = "{\"messages\":[{\"role\":\"user\",\"content\":\"a\"}]}";
+        CU_ASSERT_EQUAL(ask(CLIENT, CHAT, body).status, 200);
+        CU_ASSERT_EQUAL(ask(TENANT, CHAT, body).status, 404);
+    }
     CU_ASSERT_EQUAL(ask(CLIENT, "/v1/chat/completions", chat_body("any", 9)).status, 404);
     gv_world_end(&world);
 }

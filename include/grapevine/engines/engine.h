@@ -152,6 +152,9 @@ bool gv_engines_take_any_model(const struct gv_registry_view *view);
  * view, or NULL if they have none or several. */
 const char *gv_engines_find_catch_all_model(const struct gv_registry_view *view);
 
+/** The same for all other workers. A prompt that names no model is meant for this one. */
+const char *gv_engines_find_main_model(const struct gv_registry_view *view);
+
 /** Can the worker be asked for Ollama's lists of models now? */
 static inline bool gv_engine_offers_model_lists(const struct gv_worker *worker)
 {

@@ -78,12 +78,13 @@ bool gv_engines_take_any_model(const struct gv_registry_view *view)
     return model != NULL;
 }
 
-const char *gv_engines_find_catch_all_model(const struct gv_registry_view *view)
+static const char *find_only_model(const struct gv_registry_view *view, bool of_catch_all)
 {
     const char *model = NULL;
     for (uint32_t i = 0; i < view->count; i++) {
         const struct gv_worker *worker = &view->workers[i];
-        if (worker->model_count == 0 || gv_engine_find(worker->runtime)->model_question == NULL) {
+        if (worker->model_count == 0 || worker->state == GV_WORKER_DRAINING ||
+            (gv_engine_find(worker->runtime)->model_question != NULL) != of_catch_all) {
             continue;
         }
         if (model != NULL && strcmp(model, worker->models[0]) != 0) {
@@ -92,6 +93,16 @@ const char *gv_engines_find_catch_all_model(const struct gv_registry_view *view)
         model = worker->models[0];
     }
     return model;
+}
+
+const char *gv_engines_find_catch_all_model(const struct gv_registry_view *view)
+{
+    return find_only_model(view, true);
+}
+
+const char *gv_engines_find_main_model(const struct gv_registry_view *view)
+{
+    return find_only_model(view, false);
 }
 
 static bool is_name_of(const char *listed, struct gv_slice name, const char *tag)

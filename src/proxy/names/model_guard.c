@@ -26,12 +26,6 @@ static bool allows_plan(const struct guard *guard, const struct gv_plan *plan)
     if (plan->provider != NULL) {
         return gv_allowlist_has_provider_model(&guard->list, gv_slice_text(plan->provider->name));
     }
-    /* An unknown name that is passed to a model does not open that model. */
-    if (plan->is_unlisted && plan->model.len > 0 &&
-        gv_model_access_is_served(guard->view, plan->model) &&
-        !gv_model_access_allows(&guard->list, guard->view, plan->model)) {
-        return false;
-    }
     struct gv_slice name = plan->whole_name != NULL ? gv_slice_text(plan->whole_name) : plan->model;
     return name.len == 0 || gv_model_access_allows(&guard->list, guard->view, name);
 }

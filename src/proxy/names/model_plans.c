@@ -81,7 +81,7 @@ static enum gv_err make_plan(struct gv_plan *plan, const struct gv_model_plans_i
     }
     enum gv_err err =
         gv_plan_make(plan, input->shared, input->view, input->api, prompt, input->body, problem);
-    if (err != GV_OK || gv_slice_equal(name, plan->model)) {
+    if (err != GV_OK || name.len == 0 || gv_slice_equal(name, plan->model)) {
         return err;
     }
     char text[2 * GV_WORKER_MODEL_MAX];

@@ -186,6 +186,8 @@ static struct named_model resolve_model(const struct gv_proxy_shared *shared,
         return (struct named_model){.routed = gv_slice_text(listed),
                                     .hashed = gv_slice_text(listed)};
     }
+    /* The engines of a catch-all model do not generate text, and so keep no KV cache. */
+    const char *catch_all = !api->is_cached ? gv_engines_find_catch_all_model(view) : NULL;
     for (size_t len = name.len; len > 0; len--) {
         struct gv_slice base = gv_slice_of(name.data, len);
         if (len < name.len && name.data[len] != ':') {
@@ -194,13 +196,17 @@ static struct named_model resolve_model(const struct gv_proxy_shared *shared,
         if (len < name.len && is_listed(view, base)) {
             return (struct named_model){.routed = base, .hashed = name};
         }
-        if (has_departed(shared, base) ||
-            (gv_names_mention(view->names, base) && !has_unknown_models(view))) {
+        if (has_departed(shared, base) || (gv_names_mention(view->names, base) &&
+                                           !has_unknown_models(view) && catch_all == NULL)) {
             return (struct named_model){.routed = base, .hashed = name, .is_unlisted = true};
         }
     }
     if (has_unknown_models(view)) {
         return as_listed;
+    }
+    if (catch_all != NULL) {
+        name = gv_slice_text(catch_all);
+        return (struct named_model){.routed = name, .hashed = name, .is_unlisted = true};
     }
     bool passes = passes_unknown(shared);
     const char *sole;
@@ -208,10 +214,6 @@ static struct named_model resolve_model(const struct gv_proxy_shared *shared,
         (passes && find_default_model(view, &sole) && is_only_model(shared, view, sole))) {
         return (struct named_model){.routed = gv_slice_of(NULL, 0), .is_unlisted = true};
     }
-    /* The engines of a catch-all model do not generate text, and so keep no KV cache. */
-    const char *catch_all =
-        passes && !api->is_cached ? gv_engines_find_catch_all_model(view) : NULL;
-    name = catch_all != NULL ? gv_slice_text(catch_all) : name;
     return (struct named_model){.routed = name, .hashed = name, .is_unlisted = true};
 }
 
@@ -361,6 +363,12 @@ enum gv_err gv_plan_make(struct gv_plan *plan, const struct gv_proxy_shared *sha
     const char *default_model = "";
     struct named_model model = resolve_model(shared, view, spec, prompt->model);
     bool is_any_model = model.routed.len == 0 && !find_default_model(view, &default_model);
+    const char *main_model =
+        is_any_model && prompt->canonical.len > 0 ? gv_engines_find_main_model(view) : NULL;
+    if (main_model != NULL) {
+        model.routed = model.hashed = gv_slice_text(main_model);
+        is_any_model = false;
+    }
     if (is_any_model) {
         if (!spec->is_model_optional) {
             *problem = GV_PROBLEM_MISSING_MODEL;
