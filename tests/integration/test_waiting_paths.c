@@ -9,7 +9,8 @@
 static bool is_named_as_light(const char *path)
 {
     static const char *const words[] = {"_tokens", "tokenize", "template",           "render",
-                                        "parse_",  "/show",    "separate_reasoning", "/ping"};
+                                        "parse_",  "/show",    "separate_reasoning", "/ping",
+                                        "/decode"};
     for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
         if (strstr(path, words[i]) != NULL) {
             return true;

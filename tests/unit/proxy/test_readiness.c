@@ -6,6 +6,7 @@
 #include <string.h>
 
 static bool node_is_ready;
+static const struct gv_worker unready[5] = {{.state = GV_WORKER_PENDING}};
 
 static bool is_ready(void *owner, char reason[GV_PROXY_REASON_BYTES])
 {
@@ -32,13 +33,17 @@ static void node_is_ready_when_its_ready_workers_can_serve_requests(void)
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct gv_config config = {.pd_disaggregation = rows[i].pd ? 1 : 0};
         struct gv_registry_view view = {
-            .count = 5, .ready_count = {rows[i].regular, rows[i].prefill, rows[i].decode}};
+            .count = 5,
+            .workers = unready,
+            .ready_count = {rows[i].regular, rows[i].prefill, rows[i].decode}};
         struct gv_proxy_shared shared = {.config = &config, .events = &events};
+        CU_ASSERT_EQUAL_FATAL(gv_load_new(&shared.load), GV_OK);
         char text[GV_READINESS_BYTES];
         node_is_ready = true;
         CU_ASSERT_EQUAL(gv_readiness_has_workers(&view), rows[i].ready);
         CU_ASSERT_EQUAL(gv_readiness_judge(&shared, &view, false, text), rows[i].ready);
         CU_ASSERT_EQUAL(strstr(text, "\"status\":\"ready\"") != NULL, rows[i].ready);
+        gv_load_free(shared.load);
     }
 }
 
@@ -58,8 +63,9 @@ static void a_request_can_wait_for_the_first_health_check_of_the_only_workers(vo
 static void response_gives_the_reason_when_not_ready(void)
 {
     struct gv_config config = {.pd_disaggregation = 0};
-    struct gv_registry_view view = {.count = 3, .ready_count = {0, 1, 1}};
+    struct gv_registry_view view = {.count = 3, .workers = unready, .ready_count = {0, 1, 1}};
     struct gv_proxy_shared shared = {.config = &config, .events = &events};
+    CU_ASSERT_EQUAL_FATAL(gv_load_new(&shared.load), GV_OK);
     char text[GV_READINESS_BYTES];
     node_is_ready = false;
     CU_ASSERT_FALSE(gv_readiness_judge(&shared, &view, false, text));
@@ -74,6 +80,7 @@ static void response_gives_the_reason_when_not_ready(void)
     CU_ASSERT_FALSE(gv_readiness_judge(&shared, &view, false, text));
     CU_ASSERT_STRING_EQUAL(
         text, "{\"status\":\"not ready\",\"reason\":\"insufficient healthy workers\"}");
+    gv_load_free(shared.load);
 }
 
 GV_SUITE("proxy/readiness", GV_CASE(node_is_ready_when_its_ready_workers_can_serve_requests),
