@@ -37,11 +37,10 @@ def known_paths(tree: Tree) -> Iterator[tuple[str, str, str, str]]:
     """Each path with the name of its API, the methods with which a tenant reaches it, and what it computes."""
     for _constant, api in x_rows(tree, "GV_API_LIST"):
         source = tree.read(f"src/api/formats/{api}.c")
-        name = re.findall(r'\.name = "(\w+)"', source.partition(f"gv_api_spec gv_api_{api} =")[2])[0]
         for path, methods, work in re.findall(r'\{"(/[^"]*)", ([A-Z_| ]+), ([A-Z_]+)', initialiser(source, "paths")):
             methods = methods.replace(" | ANY_MODEL", "")
             shown = methods.replace(" | NO_QUERY", " without a query").replace(" |", ",").replace("NONE", "none")
-            yield path, name, shown, work.removesuffix("_WORK").lower()
+            yield path, api, shown, work.removesuffix("_WORK").lower()
 
 
 def patterns(tree: Tree, reach: str) -> str:
