@@ -141,7 +141,7 @@ describe('an engine that is restarted before the node reads its abort', { concur
     const router = await startNode(t, '--worker-urls', slow.url, ...RARE_PROBES, '--worker-silence-timeout-secs', '0');
     await untilReady(router, 1);
     await until('an engine that is older than the error of its clock', async () =>
-      Date.now() > 1100 + 1000 * /process_start_time_seconds (\S+)/.exec(await (await fetch(`${slow.url}/metrics`)).text())[1]);
+      Date.now() > 1100 + 1000 * /^process_start_time_seconds (\S+)/m.exec(await (await fetch(`${slow.url}/metrics`)).text())[1]);
     const answer = post(router.url + PATHS[api], question(api, more));
     await (more.stream ? answer : until('the request', async () => (await statsOf(slow)).in_flight === 1));
     assert.ok((await post(`${router.url}/workers`, { url: fast.url })).ok);

@@ -33,7 +33,7 @@ export const startEndless = (base) => new Promise((resolve, reject) => {
 const startVersion = (t, folder, ...flags) => startNode(t, { programs: folder }, '--api-key', KEY, '--load-monitor-interval', '1',
   '--health-check-interval-secs', '0.2', ...flags);
 
-const awaitAnswer = (node) =>
+export const awaitAnswer = (node) =>
   until('the node answers', async () => (await ask(node.url, 'POST', '/v1/chat/completions', CHAT)).status === 200);
 
 // The first of two nodes in one mesh, which have both served a request.
