@@ -107,6 +107,26 @@ static void the_first_response_wins_on_every_path(void)
     stop();
 }
 
+static bool stream_when_released(struct gv_fake *fake, int fd)
+{
+    int attempt = note_attempt(fake);
+    char event[100];
+    (void)snprintf(event, sizeof event, "data: {\"attempt\":%d}\n\n", attempt);
+    return await_release(attempt, fd) &&
+           gv_engine_play(fake, fd, (struct gv_script){.events = event});
+}
+
+static void a_stream_whose_events_the_node_does_not_know_can_win(void)
+{
+    begin(stream_when_released);
+    start();
+    for (int winner = 0; winner < 2; winner++) {
+        check_race("/infill", winner);
+        check_race("/v1/audio/speech", winner);
+    }
+    stop();
+}
+
 /* With a time limit, the move leaves the queue by itself, and the client must not get that 429. */
 static void a_move_that_waits_for_room_ends_when_the_engine_responds(void)
 {
@@ -184,5 +204,6 @@ static void output_of_a_draining_engine_is_kept_on_both_sides_of_the_buffer_limi
 }
 
 GV_SUITE("integration/standby", GV_CASE(the_first_response_wins_on_every_path),
+         GV_CASE(a_stream_whose_events_the_node_does_not_know_can_win),
          GV_CASE(a_move_that_waits_for_room_ends_when_the_engine_responds),
          GV_CASE(output_of_a_draining_engine_is_kept_on_both_sides_of_the_buffer_limit))

@@ -96,7 +96,8 @@ static void take_body(struct gv_request *request, uint32_t i, struct gv_slice by
         }
     } else if (i == request->retry.answer_leg) {
         if (request->blast_radius.is_stalled &&
-            !gv_answer_is_keep_alive(request->client->api, bytes)) {
+            !(request->legs[i].reader.form == GV_ANSWER_STREAM &&
+              gv_answer_is_keep_alive(request->client->api, bytes))) {
             gv_blast_radius_note_output(request);
         }
         enum gv_flow flow = gv_filters_data(&request->filters, request, &bytes);
