@@ -313,6 +313,9 @@ void gv_load_believe(struct gv_load_table *table, uint32_t worker, struct gv_loa
     atomic_store_explicit(&cell->is_unsized, estimate.is_unsized, memory_order_relaxed);
     atomic_store_explicit(&cell->is_sized, estimate.is_sized, memory_order_relaxed);
     atomic_store_explicit(&cell->events, (uint8_t)estimate.events, memory_order_relaxed);
+    atomic_store_explicit(&cell->cache_source, estimate.cache_source, memory_order_relaxed);
+    atomic_store_explicit(&cell->batch_source, estimate.batch_source, memory_order_relaxed);
+    atomic_store_explicit(&cell->speed_source, estimate.speed_source, memory_order_relaxed);
     for (int i = 0; i < GV_TIER_COUNT; i++) {
         atomic_store_explicit(&cell->tier_costs[i], estimate.tier_costs[i], memory_order_relaxed);
     }
@@ -399,6 +402,9 @@ struct gv_load_belief gv_load_belief(const struct gv_load_table *table, uint32_t
         .has_prefill_speed = atomic_load_explicit(&cell->has_prefill_speed, memory_order_relaxed),
         .is_unsized = atomic_load_explicit(&cell->is_unsized, memory_order_relaxed),
         .events = (enum gv_events_state)atomic_load_explicit(&cell->events, memory_order_relaxed),
+        .cache_source = atomic_load_explicit(&cell->cache_source, memory_order_relaxed),
+        .batch_source = atomic_load_explicit(&cell->batch_source, memory_order_relaxed),
+        .speed_source = atomic_load_explicit(&cell->speed_source, memory_order_relaxed),
     };
     for (int i = 0; i < GV_TIER_COUNT; i++) {
         belief.tier_costs[i] = atomic_load_explicit(&cell->tier_costs[i], memory_order_relaxed);

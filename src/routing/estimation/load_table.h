@@ -65,6 +65,7 @@ struct cell {
     _Atomic bool is_uncached, is_unsized, is_sized, has_prefill_speed;
     _Atomic uint8_t events; /* enum gv_events_state */
     _Atomic bool is_suspect;
+    _Atomic enum gv_source cache_source, batch_source, speed_source;
     _Atomic uint32_t reporting; /* one bit per kind of request */
     _Atomic double tier_costs[GV_TIER_COUNT];
     /* Outlier detection. */

@@ -12,6 +12,7 @@
 
 #include "grapevine/routing/estimation/engine_cache.h"
 #include "grapevine/routing/estimation/service_time.h"
+#include "grapevine/routing/estimation/source.h"
 #include "grapevine/routing/workers/worker.h"
 
 struct gv_load_table;
@@ -118,6 +119,7 @@ struct gv_load_belief {
     bool is_unsized;         /* no capacity is reported; `trust_permille` refers to the default */
     enum gv_events_state events;      /* at the node that listens to its engine */
     double tier_costs[GV_TIER_COUNT]; /* gv_tier_cost() */
+    enum gv_source cache_source, batch_source, speed_source;
 };
 
 /* What a decision needs to know of all workers at once: arrays with an element for each, which the
