@@ -93,10 +93,10 @@ bool lab_engine_named(const char *name, struct lab_options *options)
 double lab_agents_that_fit(const struct lab_options *options)
 {
     const struct session_source *source = &options->agents.source;
-    double memory = fmax((double)options->engine.memory_tokens, (double)options->host_tokens);
+    double memory = fmax((double)options->engine.memory_tokens, (double)lab_host_tokens(options));
     double shared = (double)source->shape.shared_tokens * source->shape.shared_count *
                     lab_model_count(&options->agents);
     uint32_t prefill = options->pairs.prefill_engines;
     return (prefill > 0 ? prefill : options->engines) * (memory - fmin(shared, memory / 2)) /
-           sessions_measure(source).own_tokens;
+           (sessions_measure(source).own_tokens + lab_checkpoint_tokens(&options->profile));
 }

@@ -12,6 +12,7 @@ static void describe_hardships(const struct lab_options *options, const char *in
         const char *flag;
         double value, usual;
     } flags[] = {{"--host-tokens", (double)options->host_tokens, 0},
+                 {"--block-tokens", options->profile.block_tokens, 0},
                  {"--visitors", agents->visitors_per_s, 0},
                  {"--concurrency", agents->concurrency, 0},
                  {"--questions", agents->questions, 0},
@@ -25,7 +26,11 @@ static void describe_hardships(const struct lab_options *options, const char *in
                  {"--stray-misses", agents->stray_misses, 0},
                  {"--adapters", lab_model_count(agents), 1}};
     char line[DESCRIPTION_BYTES / 2];
-    (void)snprintf(line, sizeof line, "%s%s%s%s",
+    char names[PROFILE_NAMES_BYTES];
+    profile_names(options->profile.members, names);
+    bool has_profile = names[0] != '\0';
+    (void)snprintf(line, sizeof line, "%s%s%s%s%s%s%s", has_profile ? " --profile " : "", names,
+                   has_profile && options->knowledge == LAB_ANSWERS ? " --knowledge answers" : "",
                    options->pairs.dispatch == LAB_CONCURRENT ? " --dispatch concurrent" : "",
                    options->has_raw_prompts ? " --raw" : "", pacings[agents->pacing],
                    options->knowledge == LAB_COUNTERS ? " --knowledge counters" : "");

@@ -468,6 +468,7 @@ void lab_agents_draw(uint64_t seed, struct lab_options *options)
     gv_prng_init(&prng, seed ^ UINT64_C(0x6472617700000000));
     options->trace.seed = seed;
     /* The options may be those of another load. */
+    options->profile = (struct profile){.members = 0};
     options->host_tokens = 0;
     options->told = 1;
     options->knowledge = LAB_ANSWERS;

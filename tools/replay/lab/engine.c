@@ -6,6 +6,7 @@
 struct held {
     struct gv_list link; /* in the lru while no job holds it */
     uint32_t segment;
+    uint32_t depth; /* not 0: this is a checkpoint, behind so many blocks of a text */
     uint32_t count; /* of its leading blocks */
     uint32_t jobs;  /* that hold it */
 };
@@ -13,6 +14,11 @@ struct held {
 static struct gv_slice key_of(const uint32_t *segment)
 {
     return gv_slice_of(segment, sizeof *segment);
+}
+
+static uint64_t checkpoint_key(uint32_t segment, uint32_t depth)
+{
+    return (uint64_t)segment << 32 | depth;
 }
 
 static struct held *find(const struct lab_cache *cache, uint32_t segment)
@@ -40,7 +46,9 @@ static void report(const struct lab_cache *cache, struct lab_cache_change change
 static void drop(struct lab_cache *cache, struct held *held)
 {
     cache->blocks -= held->count;
-    (void)gv_map_take(&cache->segments, key_of(&held->segment));
+    uint64_t key = checkpoint_key(held->segment, held->depth);
+    (void)gv_map_take(&cache->segments,
+                      held->depth > 0 ? gv_slice_of(&key, sizeof key) : key_of(&held->segment));
     gv_list_remove(&held->link);
     gv_mem_free(GV_MEM_GENERAL, held);
 }
@@ -49,6 +57,10 @@ static void trim_blocks(struct lab_cache *cache, uint64_t most)
 {
     while (cache->blocks > most && !gv_list_is_empty(&cache->lru)) {
         struct held *oldest = GV_CONTAINER(gv_list_first(&cache->lru), struct held, link);
+        if (oldest->depth > 0) {
+            drop(cache, oldest);
+            continue;
+        }
         uint64_t over = cache->blocks - most;
         uint32_t left = over < oldest->count ? oldest->count - (uint32_t)over : 0;
         report(cache, (struct lab_cache_change){
@@ -205,6 +217,77 @@ static void lose_history(struct lab_cache *cache, const struct corpus_prompt *pr
     }
 }
 
+/* ---- pages and checkpoints ---- */
+
+uint32_t lab_page_tokens(const struct profile *profile)
+{
+    uint32_t blocks = (profile->block_tokens + LAB_BLOCK_TOKENS - 1) / LAB_BLOCK_TOKENS;
+    return (blocks > 0 ? blocks : 1) * LAB_BLOCK_TOKENS;
+}
+
+uint32_t lab_checkpoint_tokens(const struct profile *profile)
+{
+    return profile_checkpoint_blocks(profile, lab_page_tokens(profile)) * lab_page_tokens(profile);
+}
+
+/* Those of the first `blocks` that are in whole pages. */
+static uint32_t whole_pages(const struct lab_engine *engine, uint64_t blocks)
+{
+    return (uint32_t)(blocks - blocks % (lab_page_tokens(&engine->profile) / LAB_BLOCK_TOKENS));
+}
+
+/* The segment that has the last of the first `depth` blocks. */
+static uint32_t segment_at(const struct corpus *corpus, const struct corpus_prompt *prompt,
+                           uint32_t depth)
+{
+    const uint32_t *segment = &corpus->paths[prompt->path];
+    for (; depth > corpus->segments[*segment].count; segment++) {
+        depth -= corpus->segments[*segment].count;
+    }
+    return *segment;
+}
+
+static struct held *find_checkpoint(const struct lab_cache *cache,
+                                    const struct corpus_prompt *prompt, uint32_t depth)
+{
+    uint64_t key = checkpoint_key(segment_at(cache->corpus, prompt, depth), depth);
+    return gv_map_find(&cache->segments, gv_slice_of(&key, sizeof key));
+}
+
+/* Add a checkpoint, or make it the most recently used item. No job holds one. */
+static void use_checkpoint(struct lab_engine *engine, const struct corpus_prompt *prompt,
+                           uint32_t depth)
+{
+    struct lab_cache *cache = &engine->cache;
+    struct held *held = find_checkpoint(cache, prompt, depth);
+    if (held == NULL) {
+        held = gv_mem_new(GV_MEM_GENERAL, sizeof *held);
+        GV_ASSERT(held != NULL); /* a few bytes of a tool */
+        *held = (struct held){.segment = segment_at(cache->corpus, prompt, depth),
+                              .depth = depth,
+                              .count = lab_checkpoint_tokens(&engine->profile) / LAB_BLOCK_TOKENS};
+        uint64_t key = checkpoint_key(held->segment, depth);
+        GV_ASSERT(gv_map_put(&cache->segments, gv_slice_of(&key, sizeof key), held) == GV_OK);
+        gv_list_init(&held->link);
+        cache->blocks += held->count;
+    }
+    gv_list_remove(&held->link);
+    gv_list_add(&cache->lru, &held->link);
+}
+
+/* How many of a prompt's cached `blocks` the engine need not compute again. */
+static uint32_t resumable(const struct lab_engine *engine, const struct corpus_prompt *prompt,
+                          uint64_t blocks)
+{
+    uint32_t depth = whole_pages(engine, blocks);
+    bool needs_checkpoint = lab_checkpoint_tokens(&engine->profile) > 0;
+    while (needs_checkpoint && depth > 0 &&
+           find_checkpoint(&engine->cache, prompt, depth) == NULL) {
+        depth = whole_pages(engine, depth - 1);
+    }
+    return depth;
+}
+
 /* ---- for the scheduler -------------------------------------------------------------------------
  */
 
@@ -216,8 +299,16 @@ static uint64_t hold(void *cache, struct sched_request *work)
     uint64_t blocks = match(cache, job->prompt, job->prompt->whole_path_count);
     uint64_t offloaded = match(&engine->host, job->prompt, job->prompt->whole_path_count);
     blocks = blocks < known ? blocks : known;
-    offloaded = offloaded < known ? offloaded : known;
+    offloaded = whole_pages(engine, offloaded < known ? offloaded : known);
+    if (lab_checkpoint_tokens(&engine->profile) > 0) {
+        job->checkpoints[0] = whole_pages(engine, blocks);
+        job->checkpoints[1] =
+            whole_pages(engine, known_blocks(job->prompt, work->prompt_tokens - 1));
+        job->checkpoints[2] = whole_pages(engine, known_blocks(job->prompt, work->prompt_tokens));
+    }
+    blocks = resumable(engine, job->prompt, blocks);
     if (offloaded > blocks) {
+        engine->has_loaded = true;
         work->loaded_tokens += (offloaded - blocks) * LAB_BLOCK_TOKENS;
         blocks = offloaded;
     }
@@ -228,7 +319,14 @@ static uint64_t store(void *cache, struct sched_request *work, uint64_t tokens)
 {
     struct lab_job *job = GV_CONTAINER(work, struct lab_job, work);
     struct lab_engine *engine = GV_CONTAINER(cache, struct lab_engine, cache);
-    uint32_t blocks = engine->is_cacheless ? 0 : known_blocks(job->prompt, tokens);
+    uint32_t blocks =
+        engine->is_cacheless ? 0 : whole_pages(engine, known_blocks(job->prompt, tokens));
+    for (size_t i = 0; i < sizeof job->checkpoints / sizeof job->checkpoints[0]; i++) {
+        if (job->checkpoints[i] > 0 && job->checkpoints[i] <= blocks) {
+            use_checkpoint(engine, job->prompt, job->checkpoints[i]);
+            job->checkpoints[i] = 0;
+        }
+    }
     if (engine->host_tokens > 0) {
         add_blocks(&engine->host, job->prompt, blocks, engine->host_tokens / LAB_BLOCK_TOKENS);
     }
@@ -272,11 +370,9 @@ static const struct sched_cache_ops cache_ops = {
 void lab_engine_init(struct lab_engine *engine, const struct corpus *corpus,
                      struct sched_limits limits)
 {
+    *engine = (struct lab_engine){.host_tokens = 0};
     lab_cache_init(&engine->cache, corpus);
     lab_cache_init(&engine->host, corpus);
-    engine->host_tokens = 0;
-    engine->is_cacheless = false;
-    engine->lookups = (struct lab_lookups){.queried_tokens = 0};
     sched_init(&engine->sched, limits, &cache_ops, &engine->cache);
 }
 
@@ -290,6 +386,7 @@ void lab_engine_deinit(struct lab_engine *engine)
 void lab_job_begin(struct lab_job *job)
 {
     job->held_segments = 0;
+    memset(job->checkpoints, 0, sizeof job->checkpoints);
     job->is_counted = false;
     job->work = (struct sched_request){.prompt_tokens = job->prompt->tokens,
                                        .output_tokens = job->prompt->output_tokens};
@@ -353,5 +450,6 @@ struct lab_lookups lab_engine_lookups(struct lab_engine *engine)
 
 uint64_t lab_engine_cached(const struct lab_engine *engine, const struct corpus_prompt *prompt)
 {
-    return lab_cache_find(&engine->cache, prompt);
+    uint64_t blocks = lab_cache_find(&engine->cache, prompt) / LAB_BLOCK_TOKENS;
+    return (uint64_t)resumable(engine, prompt, blocks) * LAB_BLOCK_TOKENS;
 }

@@ -20,6 +20,7 @@
 #define REPLAY_LAB_ENGINE_H
 
 #include "corpus.h"
+#include "mockworker/profile.h"
 #include "mockworker/scheduler.h"
 
 #define LAB_NEVER SCHED_NEVER
@@ -27,9 +28,10 @@
 struct lab_job {
     struct sched_request work;
     const struct corpus_prompt *prompt;
-    uint32_t held_segments; /* leading segments of its text that it holds in the cache */
-    uint32_t number;        /* for the owner's use */
-    bool is_counted;        /* in the engine's lookups */
+    uint32_t held_segments;  /* leading segments of its text that it holds in the cache */
+    uint32_t number;         /* for the owner's use */
+    uint32_t checkpoints[3]; /* depths in blocks at which it has yet to leave one; 0: none */
+    bool is_counted;         /* in the engine's lookups */
 };
 
 /* A segment has `count` blocks in the cache now, and had `before`. */
@@ -65,12 +67,19 @@ struct lab_lookups {
 
 struct lab_engine {
     struct lab_cache cache;
-    struct lab_cache host; /* has copies of what the device has computed */
-    uint64_t host_tokens;  /* its size, which the owner may set; 0: there is none */
-    bool is_cacheless;     /* it shares and keeps no prefix; the owner may set this */
+    struct lab_cache host;  /* has copies of what the device has computed */
+    uint64_t host_tokens;   /* its size, which the owner may set; 0: there is none */
+    bool is_cacheless;      /* it shares and keeps no prefix; the owner may set this */
+    bool has_loaded;        /* a prefix from the host */
+    struct profile profile; /* the owner may set it */
     struct sched sched;
     struct lab_lookups lookups; /* read them with lab_engine_lookups() */
 };
+
+/** The engine's own block, here called a page, is a whole number of the corpus's blocks. */
+uint32_t lab_page_tokens(const struct profile *profile);
+/** The KV memory that a checkpoint takes; 0: the engine needs none. */
+uint32_t lab_checkpoint_tokens(const struct profile *profile);
 
 void lab_cache_init(struct lab_cache *cache, const struct corpus *corpus);
 void lab_cache_deinit(struct lab_cache *cache);

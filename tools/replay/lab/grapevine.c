@@ -17,6 +17,26 @@ void routers_publish(void *owner, const struct gv_operation *operation)
     }
 }
 
+static void read_statement(struct router_node *router, uint32_t engine)
+{
+    struct lab_statement stated = lab_statement_of(&router->grapevine->context, engine);
+    struct gv_cache_told told = {.host_tokens = stated.host_tokens,
+                                 .farthest = stated.has_host ? GV_TIER_HOST : GV_TIER_DEVICE,
+                                 .block_tokens = stated.block_tokens,
+                                 .has_full_attention = stated.has_full_attention};
+    gv_engine_cache_set_told(gv_load_cache(router->placement.load, engine), &told);
+}
+
+static void on_statement(void *state, uint32_t engine)
+{
+    struct grapevine *grapevine = state;
+    for (uint32_t i = 0; i < grapevine->context.contender->routers; i++) {
+        if (is_up(&grapevine->routers[i])) {
+            read_statement(&grapevine->routers[i], engine);
+        }
+    }
+}
+
 static bool put_engine(struct router_node *router, uint32_t engine)
 {
     const struct lab_options *options = router->grapevine->context.options;
@@ -31,12 +51,7 @@ static bool put_engine(struct router_node *router, uint32_t engine)
     worker.capacity_tokens = router->grapevine->told_tokens[engine];
     (void)gv_slice_copy_text(gv_slice_text(world_worker_url(engine)), worker.url,
                              sizeof worker.url);
-    struct gv_cache_told told = {
-        .host_tokens = (uint64_t)((double)options->host_tokens * options->told),
-        .farthest = options->host_tokens > 0 ? GV_TIER_HOST : GV_TIER_DEVICE,
-        .block_tokens = LAB_BLOCK_TOKENS,
-        .has_full_attention = true};
-    gv_engine_cache_set_told(gv_load_cache(router->placement.load, engine), &told);
+    read_statement(router, engine);
     return gv_registry_put(router->placement.registry, &worker) == GV_OK;
 }
 
@@ -336,6 +351,7 @@ const struct lab_router_ops lab_grapevine_ops = {.choose = routers_choose,
                                                  .on_first_token = routers_on_first_token,
                                                  .handle_end = routers_handle_end,
                                                  .on_engine_load = routers_on_engine_load,
+                                                 .on_statement = on_statement,
                                                  .advance = routers_advance,
                                                  .set_engine = routers_set_engine,
                                                  .drain_engine = drain_engine,

@@ -204,7 +204,8 @@ struct lab_options {
     uint32_t routers;
     uint32_t engines;
     struct sched_limits engine;
-    uint64_t host_tokens; /* of each engine's tier in the memory of its host; 0: none */
+    struct profile profile;
+    uint64_t host_tokens; /* of each engine's second tier; read it with lab_host_tokens() */
     double told;          /* engines report so many times their capacity */
     enum lab_knowledge knowledge;
     enum lab_situation situation;
@@ -392,6 +393,8 @@ struct lab_router_ops {
     void (*handle_end)(void *state, const struct lab_progress *answer);
     /** All routers receive the load of an engine, as often as in the product. */
     void (*on_engine_load)(void *state, const struct lab_engine_load *report);
+    /** lab_statement_of() may have changed. Needed only with an external store. */
+    void (*on_statement)(void *state, uint32_t engine);
     /** Advance the time to `now_us`, or only to when a held request may go. Returns how far. */
     uint64_t (*advance)(void *state, uint64_t now_us);
     void (*set_engine)(void *state, uint32_t engine, bool up);
@@ -413,6 +416,14 @@ struct lab_context {
     struct lab_engine *engines; /* also those that start later */
     uint32_t engine_count;
     uint32_t engines_at_first; /* engines below this number run from the beginning */
+};
+
+/* What a node can read from an engine's metrics and settings, beside the size of its KV memory. */
+struct lab_statement {
+    uint32_t block_tokens;
+    uint64_t host_tokens; /* 0: not stated */
+    bool has_host;        /* an external store shows only with its first hit */
+    bool has_full_attention;
 };
 
 static inline uint64_t lab_earlier(uint64_t a, uint64_t b)
@@ -475,6 +486,12 @@ void lab_agents_of_trace(const struct session_library *library, struct lab_optio
 
 /** The same file. Set the engines to a real one: "h100" or "h100-host". False: unknown name. */
 bool lab_engine_named(const char *name, struct lab_options *options);
+
+/** profiles.c. Set what follows from the default flags of an engine of options->profile. */
+void lab_profile_set_defaults(struct lab_options *options);
+/** The size of each engine's host tier or external store; 0: it has none. */
+uint64_t lab_host_tokens(const struct lab_options *options);
+struct lab_statement lab_statement_of(const struct lab_context *context, uint32_t engine);
 
 /** draw.c. Set the sessions, users, engines, routers and times of the load of `seed`. */
 void lab_agents_draw(uint64_t seed, struct lab_options *options);

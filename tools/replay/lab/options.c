@@ -53,7 +53,7 @@ static void read_contenders(const char *list)
 /* Values that the options have in another form. Below 0: not given. */
 static double decode_ms = -1, per_running_ms = -1, per_context_us = -1, prefill_per_s = -1;
 static bool has_cache_tokens;
-static const char *contenders, *engine_name;
+static const char *contenders, *engine_name, *profile_list;
 
 #define SITUATION_NAME(name, text, meaning) text,
 
@@ -203,6 +203,12 @@ static const struct flag flags[] = {
     {"--engine NAME",
      "h100, or h100-host with a host tier: a 30B model on two H100. The next flags change it",
      .text = &engine_name},
+    {"--profile A,...",
+     "its kind, with that engine's default flags, as hybrid,external-store "
+     "(tools/replay/profiles.md)",
+     .text = &profile_list},
+    {"--block-tokens N", "hits are whole blocks of this size, rounded up to a multiple of 64 (64)",
+     .u32 = &given.profile.block_tokens, .min = 1, .max = 32768},
     {"--cache-tokens N", "KV memory, for running requests and cached prefixes (524288)",
      .u64 = &given.engine.memory_tokens, .min = LAB_BLOCK_TOKENS, .on = &has_cache_tokens},
     {"--host-tokens N", "a tier in the host's memory, ten times as fast as prefill (none)",
@@ -293,6 +299,17 @@ static void check_pools(void)
     }
 }
 
+static void read_profile(void)
+{
+    given.profile = (struct profile){.members = 0};
+    if (!profile_add(&given.profile, profile_list)) {
+        char names[PROFILE_NAMES_BYTES];
+        profile_names(UINT32_MAX, names);
+        flags_refuse("--profile takes some of %s; not: %s", names, profile_list);
+    }
+    lab_profile_set_defaults(&given);
+}
+
 /* Set `given` to the load that the flags name, as the other flags change it. */
 static void read_load(void)
 {
@@ -313,6 +330,9 @@ static void read_load(void)
     if (engine_name != NULL && !lab_engine_named(engine_name, &given)) {
         flags_refuse("--engine takes h100 or h100-host; not: %s", engine_name);
     }
+    if (profile_list != NULL) {
+        read_profile();
+    }
     agent_flags.usual_end_s = given.end_s;
     flags_read("replay lab", summary, flags, arguments);
     if (agent_flags.name != NULL) {
@@ -323,7 +343,8 @@ static void read_load(void)
         !has_intensity()) {
         flags_refuse("a search over a generated trace needs --rate, and an open loop");
     }
-    if (given.host_tokens > 0 && (given.knowledge == LAB_EVENTS || given.knowledge == LAB_TRUTH)) {
+    if (lab_host_tokens(&given) > 0 &&
+        (given.knowledge == LAB_EVENTS || given.knowledge == LAB_TRUTH)) {
         flags_refuse("a host tier needs --knowledge answers, counters or told");
     }
     engine->context_us_per_token =

@@ -32,6 +32,9 @@ static void poll_one(struct lab *lab)
                                            .memory_tokens = sched->limits.memory_tokens,
                                            .lookups = lab_engine_lookups(&lab->engines[number]),
                                            .now_us = lab->now_us};
+    if (lab->options->profile.store_times > 0) {
+        lab->ops->on_statement(lab->state, number);
+    }
     lab->ops->on_engine_load(lab->state, &report);
 }
 
@@ -193,7 +196,8 @@ static bool open_lab(struct lab *lab)
         }
         limits.load_us_per_token = limits.prefill_us_per_token / HOST_SPEEDUP;
         lab_engine_init(&lab->engines[i], lab->corpus, limits);
-        lab->engines[i].host_tokens = options->host_tokens;
+        lab->engines[i].host_tokens = lab_host_tokens(options);
+        lab->engines[i].profile = options->profile;
         lab->engines[i].is_cacheless = options->pairs.prefill_engines > 0 &&
                                        i >= options->pairs.prefill_engines &&
                                        options->pairs.dispatch == LAB_CONCURRENT;

@@ -1,0 +1,35 @@
+/*
+ * profile.h - the kinds of engines that mockworker and the simulator (tools/replay/lab) imitate.
+ *
+ * A profile says how an engine differs from vLLM with a dense model. Profiles combine, and none
+ * sets a speed or a memory size. tools/replay/profiles.md has their sources. Pure.
+ */
+#ifndef MOCKWORKER_PROFILE_H
+#define MOCKWORKER_PROFILE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#define PROFILE_NAMES_BYTES 160
+
+/* A member that is 0 makes no difference. */
+struct profile {
+    uint32_t members;       /* a bit for each named profile in this one */
+    uint32_t block_tokens;  /* hits are rounded down to a multiple of this */
+    uint32_t state_blocks;  /* that the state of the recurrent layers takes */
+    uint32_t window_tokens; /* that half of the layers attend to */
+    uint32_t store_times;   /* an external store holds so many times the KV memory */
+};
+
+/** Add the profiles of a list such as "hybrid,ranks". False: a name is unknown. */
+bool profile_add(struct profile *profile, const char *names);
+
+/** The list for a set of `members`; UINT32_MAX gives all names. */
+void profile_names(uint32_t members, char names[PROFILE_NAMES_BYTES]);
+
+/** Layers with a state or a window resume a prompt only at a checkpoint. vLLM keeps one where a
+ * prompt ended, and where one departed from a cached prefix. Returns the blocks of KV memory that a
+ * checkpoint takes; 0: the engine resumes at any block. */
+uint32_t profile_checkpoint_blocks(const struct profile *profile, uint32_t block_tokens);
+
+#endif
