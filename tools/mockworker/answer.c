@@ -277,6 +277,12 @@ static bool finishes_with_last_token(const struct job *job)
             (dialect_of(job->worker)->early_finish_apis & API_BIT(job->endpoint)) != 0);
 }
 
+uint32_t answer_event_end(const struct job *job, uint32_t from, uint32_t to)
+{
+    uint32_t end = from == 0 ? 1 : from + job->worker->mock->options.event_tokens;
+    return end < to ? end : to;
+}
+
 void answer_tokens(struct job *job, uint32_t from, uint32_t to)
 {
     if (job->reply != NULL) {
@@ -294,21 +300,28 @@ void answer_tokens(struct job *job, uint32_t from, uint32_t to)
         put_chunk(&event, job, item, NULL, NULL);
         send_event(job, &event);
     }
-    for (uint32_t token = from; token < to; token++) {
-        bool finishes =
-            token + 1 == job->work.request.output_tokens && finishes_with_last_token(job);
+    struct gv_buf text;
+    gv_buf_init(&text, GV_MEM_BUFFER, MOCK_REPLY_BYTES_MAX);
+    for (uint32_t token = from; token < to;) {
+        gv_buf_clear(&text);
+        for (uint32_t end = answer_event_end(job, token, to); token < end; token++) {
+            PUT(&text, "%s", token_of(job, token).text);
+        }
+        GV_ASSERT(gv_buf_append(&text, gv_slice_of("", 1)) == GV_OK);
+        bool finishes = token == job->work.request.output_tokens && finishes_with_last_token(job);
         for (uint32_t item = 0; item < job->item_count; item++) {
             if (job->endpoint == GV_API_GENERATE) {
                 PUT(&event, "data: ");
-                put_generated(&event, job, item, token + 1);
+                put_generated(&event, job, item, token);
                 PUT(&event, "\n\n");
             } else {
-                put_chunk(&event, job, item, token_of(job, token).text,
+                put_chunk(&event, job, item, (const char *)gv_buf_slice(&text).data,
                           finishes ? finish_reason(job) : NULL);
             }
             send_event(job, &event);
         }
     }
+    gv_buf_deinit(&text);
     gv_buf_deinit(&event);
 }
 

@@ -199,10 +199,15 @@ static enum gv_err write_lookups(const struct mock_worker *worker, uint32_t rank
                                  struct gv_buf *out)
 {
     static const char *const names[] = {"prefix_cache_queries", "prefix_cache_hits",
+                                        "external_prefix_cache_queries",
                                         "external_prefix_cache_hits", "generation_tokens"};
     struct mock_lookups lookups = lookups_of(worker, rank);
-    uint64_t values[] = {lookups.queried_tokens, lookups.device_tokens, lookups.external_tokens,
-                         lookups.generated_tokens};
+    /* A connector is asked for what the device lacks. */
+    bool has_connector =
+        worker->mock->options.engine.host_tokens > 0 || lookups.external_tokens > 0;
+    uint64_t asked = has_connector ? lookups.queried_tokens - lookups.device_tokens : 0;
+    uint64_t values[] = {lookups.queried_tokens, lookups.device_tokens, asked,
+                         lookups.external_tokens, lookups.generated_tokens};
     enum gv_err err = GV_OK;
     for (size_t i = 0; i < sizeof names / sizeof names[0] && err == GV_OK; i++) {
         err = gv_buf_append_format(out, "vllm:%s_total{engine=\"%u\",model_name=\"%s\"} %llu.0\n",
@@ -217,8 +222,26 @@ static enum gv_err write_cache_config(const struct mock_options *options, uint32
                                       struct gv_buf *out)
 {
     uint64_t tokens = reported_tokens(options);
-    uint64_t block_count = tokens / options->engine.block_tokens * options->dp_size;
-    if (options->engine.host_tokens > 0 &&
+    uint32_t block_tokens = options->engine.block_tokens;
+    char labels[96] = "";
+    tokens /= options->profile.rank_count > 0 ? options->dp_size : 1;
+    uint64_t blocks = tokens / block_tokens;
+    uint64_t block_count = blocks * options->dp_size;
+    if (options->engine.checkpoint_blocks > 0) {
+        /* With mixed layers, vLLM states what requests of the full context length can use. */
+        uint64_t context = (uint64_t)context_of(options);
+        uint64_t each = (context - 1) / block_tokens + 1 + options->engine.checkpoint_blocks;
+        double concurrency = (double)blocks / (double)each;
+        char state[16] = "None";
+        if (options->profile.state_blocks > 0) {
+            (void)snprintf(state, sizeof state, "%u", block_tokens);
+        }
+        (void)snprintf(labels, sizeof labels,
+                       "kv_cache_max_concurrency=\"%.15g\",mamba_block_size=\"%s\",", concurrency,
+                       state);
+        tokens = (uint64_t)(concurrency * (double)context);
+    }
+    if (options->engine.host_tokens > 0 && options->profile.store_times == 0 &&
         gv_buf_append_format(
             out,
             "vllm:kv_offload_config_info{cpu_kv_cache_size_tokens=\"%llu\",engine=\"%u\"} 1.0\n",
@@ -228,10 +251,10 @@ static enum gv_err write_cache_config(const struct mock_options *options, uint32
     return gv_buf_append_format(
         out,
         "vllm:cache_config_info{block_size=\"%u\",enable_prefix_caching=\"%s\",engine=\"%u\","
-        "kv_cache_size_tokens=\"%llu\",num_gpu_blocks=\"%llu\"} 1.0\n",
+        "kv_cache_size_tokens=\"%llu\",%snum_gpu_blocks=\"%llu\"} 1.0\n",
         (unsigned)options->engine.block_tokens,
         options->engine.batch.cache_tokens > 0 ? "True" : "False", (unsigned)rank,
-        (unsigned long long)tokens, (unsigned long long)block_count);
+        (unsigned long long)tokens, labels, (unsigned long long)block_count);
 }
 
 static void reply_metrics(struct conn *conn)

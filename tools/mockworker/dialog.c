@@ -176,6 +176,12 @@ static void begin_item_event(struct gv_buf *event, const struct job *job, const 
 #define EVENTS_BEFORE_ITEM 2
 #define EVENTS_BEFORE_TEXT 4
 
+/* The events that carry the first `tokens`. */
+static uint32_t delta_count(const struct job *job, uint32_t tokens)
+{
+    return tokens <= 1 ? tokens : 2 + (tokens - 2) / job->worker->mock->options.event_tokens;
+}
+
 void dialog_begin_response(struct job *job)
 {
     static const char *const types[] = {"response.created", "response.in_progress"};
@@ -205,7 +211,7 @@ static void begin_item(struct job *job, struct gv_buf *event)
 static void end_item(struct job *job, struct gv_buf *event)
 {
     uint32_t made = job->work.request.output_tokens;
-    uint32_t number = EVENTS_BEFORE_TEXT + made;
+    uint32_t number = EVENTS_BEFORE_TEXT + delta_count(job, made);
     begin_item_event(event, job, "response.output_text.done", number, true);
     PUT(event, ",\"logprobs\":[],\"text\":\"");
     answer_put_text(event, 0, made);
@@ -234,7 +240,7 @@ static void end_response(struct job *job, struct gv_buf *event)
                                                                      : "completed");
     begin_event(event, type);
     PUT(event, ",\"sequence_number\":%u,\"response\":",
-        made > 0 ? EVENTS_BEFORE_TEXT + made + 3 : EVENTS_BEFORE_ITEM);
+        made > 0 ? EVENTS_BEFORE_TEXT + delta_count(job, made) + 3 : EVENTS_BEFORE_ITEM);
     dialog_put_whole(event, job);
 }
 
@@ -265,16 +271,16 @@ void dialog_tokens(struct job *job, uint32_t from, uint32_t to)
     } else if (from == 0 && to > 0) {
         begin_item(job, &event);
     }
-    for (uint32_t token = from; token < to; token++) {
+    for (uint32_t token = from; token < to; token = answer_event_end(job, token, to)) {
         if (is_message) {
             begin_event(&event, "content_block_delta");
             PUT(&event, ",\"index\":0,\"delta\":{\"type\":\"text_delta\",\"text\":\"");
         } else {
-            begin_item_event(&event, job, "response.output_text.delta", EVENTS_BEFORE_TEXT + token,
-                             true);
+            begin_item_event(&event, job, "response.output_text.delta",
+                             EVENTS_BEFORE_TEXT + delta_count(job, token), true);
             PUT(&event, ",\"logprobs\":[],\"delta\":\"");
         }
-        answer_put_text(&event, token, token + 1);
+        answer_put_text(&event, token, answer_event_end(job, token, to));
         PUT(&event, "%s", is_message ? "\"}" : "\"");
         send_event(job, &event);
     }

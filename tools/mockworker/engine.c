@@ -6,7 +6,8 @@
 struct engine_block {
     struct gv_list link; /* in the engine's lru, while no job holds it */
     uint64_t hash;
-    uint32_t jobs; /* number of jobs that hold it */
+    uint32_t jobs;      /* number of jobs that hold it */
+    bool is_checkpoint; /* a part of one, which no job holds and no event names */
 };
 
 static struct gv_slice key_of(const uint64_t *hash)
@@ -31,7 +32,7 @@ static void trim_blocks(struct engine *engine, uint64_t most)
         void *held = gv_map_take(&engine->cache, key_of(&block->hash));
         GV_ASSERT(held == block);
         gv_list_remove(&block->link);
-        if (engine->watcher.removed != NULL) {
+        if (engine->watcher.removed != NULL && !block->is_checkpoint) {
             engine->watcher.removed(engine->watcher.owner, block->hash);
         }
         gv_mem_free(GV_MEM_GENERAL, block);
@@ -103,6 +104,49 @@ static uint64_t blocks_of(const struct engine *engine, const struct engine_job *
     return blocks < known ? blocks : known;
 }
 
+/* ---- checkpoints ---- */
+
+/* The parts of a checkpoint are named after the block that it follows. The first is evicted first.
+ */
+static uint64_t checkpoint_hash(const struct engine_job *job, uint64_t depth, uint32_t part)
+{
+    return ~job->blocks[depth - 1] + part;
+}
+
+static void use_checkpoint(struct engine *engine, const struct engine_job *job, uint64_t depth)
+{
+    for (uint32_t part = 0; part < engine->limits.checkpoint_blocks; part++) {
+        uint64_t hash = checkpoint_hash(job, depth, part);
+        struct engine_block *block = gv_map_find(&engine->cache, key_of(&hash));
+        if (block == NULL) {
+            block = gv_mem_new(GV_MEM_GENERAL, sizeof *block);
+            if (block == NULL || gv_map_put(&engine->cache, key_of(&hash), block) != GV_OK) {
+                gv_mem_free(GV_MEM_GENERAL, block);
+                return;
+            }
+            *block = (struct engine_block){.hash = hash, .is_checkpoint = true};
+            gv_list_init(&block->link);
+        }
+        gv_list_remove(&block->link);
+        gv_list_add(&engine->lru, &block->link);
+    }
+}
+
+/* Note where the job will leave checkpoints, and return the last one in its `cached` blocks. */
+static uint64_t resume(const struct engine *engine, struct engine_job *job, uint64_t cached)
+{
+    job->checkpoints[0] = cached;
+    job->checkpoints[1] = blocks_of(engine, job, job->request.prompt_tokens - 1);
+    job->checkpoints[2] = blocks_of(engine, job, job->request.prompt_tokens);
+    for (; cached > 0; cached--) {
+        uint64_t hash = checkpoint_hash(job, cached, 0);
+        if (gv_map_find(&engine->cache, key_of(&hash)) != NULL) {
+            break;
+        }
+    }
+    return cached;
+}
+
 /* ---- for the scheduler -------------------------------------------------------------------------
  */
 
@@ -115,6 +159,9 @@ static uint64_t hold(void *cache, struct sched_request *request)
     while (there < most && gv_map_find(&engine->cache, key_of(&job->blocks[there])) != NULL) {
         there += 1;
     }
+    if (engine->limits.checkpoint_blocks > 0) {
+        there = resume(engine, job, there);
+    }
     while (there < most && host_cache_has(&engine->host, job->blocks[there])) {
         there += 1;
         request->loaded_tokens += engine->limits.block_tokens;
@@ -125,7 +172,14 @@ static uint64_t hold(void *cache, struct sched_request *request)
 static uint64_t store(void *cache, struct sched_request *request, uint64_t tokens)
 {
     struct engine_job *job = GV_CONTAINER(request, struct engine_job, request);
-    return hold_blocks(cache, job, blocks_of(cache, job, tokens));
+    uint64_t blocks = blocks_of(cache, job, tokens);
+    for (size_t i = 0; i < sizeof job->checkpoints / sizeof job->checkpoints[0]; i++) {
+        if (job->checkpoints[i] > 0 && job->checkpoints[i] <= blocks) {
+            use_checkpoint(cache, job, job->checkpoints[i]);
+            job->checkpoints[i] = 0;
+        }
+    }
+    return hold_blocks(cache, job, blocks);
 }
 
 /* Release the deepest block first: it is then evicted before its prefix. */
@@ -224,6 +278,13 @@ enum gv_err engine_job_init(const struct engine *engine, struct engine_job *job,
                                .prompt_blocks =
                                    count == 0 ? 0 : (uint32_t)(prompt_bytes / block_bytes)};
     return GV_OK; /* the list links are zero, so the job may still be moved */
+}
+
+void engine_job_set_rank(struct engine_job *job, uint32_t rank)
+{
+    for (uint32_t i = 0; i < job->block_count; i++) {
+        job->blocks[i] ^= (uint64_t)rank << 32;
+    }
 }
 
 void engine_job_deinit(struct engine_job *job)

@@ -22,15 +22,17 @@ struct engine_limits {
     uint32_t block_tokens;    /* tokens per cached block; at least 1 */
     uint32_t bytes_per_token; /* 0: ENGINE_BYTES_PER_TOKEN */
     struct sched_limits batch;
-    uint64_t host_tokens; /* of the second tier; 0: there is none */
+    uint64_t host_tokens;       /* of the second tier; 0: there is none */
+    uint32_t checkpoint_blocks; /* see profile_checkpoint_blocks() */
 };
 
 struct engine_job {
     struct sched_request request;
-    uint64_t *blocks;       /* owned: one hash per whole block of prompt and answer */
-    uint32_t block_count;   /* 0: it is computed, but not cached */
-    uint32_t prompt_blocks; /* whole ones of the prompt alone */
-    uint32_t held_blocks;   /* leading ones that it holds in the cache */
+    uint64_t *blocks;        /* owned: one hash per whole block of prompt and answer */
+    uint32_t block_count;    /* 0: it is computed, but not cached */
+    uint32_t prompt_blocks;  /* whole ones of the prompt alone */
+    uint32_t held_blocks;    /* leading ones that it holds in the cache */
+    uint64_t checkpoints[3]; /* depths in blocks at which it has yet to leave one; 0: none */
 };
 
 /* What wants to know which blocks the cache has. All NULL: nobody. */
@@ -71,6 +73,9 @@ uint64_t engine_cached_tokens(const struct engine *engine);
 GV_MUST_USE enum gv_err engine_job_init(const struct engine *engine, struct engine_job *job,
                                         struct gv_slice text, size_t prompt_bytes,
                                         uint32_t output_tokens);
+
+/** Let a job that is not submitted share blocks only with the jobs of the same rank. */
+void engine_job_set_rank(struct engine_job *job, uint32_t rank);
 
 /** Free the hashes. The job is not submitted. */
 void engine_job_deinit(struct engine_job *job);

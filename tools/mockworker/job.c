@@ -297,11 +297,25 @@ static bool start_work(struct job *job)
     return true;
 }
 
-/* The data-parallel rank that the request names; 0 if there is none or it is out of range. */
+static uint32_t choose_rank(const struct job *job)
+{
+    struct mock_worker *worker = job->worker;
+    uint32_t requests[MOCK_RANKS_MAX] = {0};
+    GV_LIST_EACH(&worker->jobs, at, following)
+    {
+        const struct job *other = GV_CONTAINER(at, struct job, link);
+        requests[other->rank] += other != job;
+    }
+    return profile_choose_rank(requests, worker->mock->options.dp_size, &worker->rank_turn);
+}
+
+/* The data-parallel rank that the request names. If there is none or it is out of range, the
+ * profile `ranks` chooses one, and other engines take the first. */
 static void read_rank(struct job *job)
 {
     static const char *const names[] = {"data_parallel_rank", "routed_dp_rank"};
-    json_int_t rank = job->conn->rank < MOCK_RANKS_MAX ? (json_int_t)job->conn->rank : 0;
+    json_int_t rank =
+        job->conn->has_rank && job->conn->rank < MOCK_RANKS_MAX ? (json_int_t)job->conn->rank : -1;
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         const json_t *value = json_object_get(job->body, names[i]);
         rank = json_is_integer(value) ? json_integer_value(value) : rank;
@@ -309,6 +323,10 @@ static void read_rank(struct job *job)
     }
     bool known = rank >= 0 && rank < (json_int_t)job->worker->mock->options.dp_size;
     job->rank = known ? (uint32_t)rank : 0;
+    if (job->worker->mock->options.profile.rank_count > 0) {
+        job->rank = known ? job->rank : choose_rank(job);
+        engine_job_set_rank(&job->work, job->rank);
+    }
     job->worker->stats.rank_requests[job->rank] += 1;
 }
 
@@ -426,6 +444,14 @@ static uint64_t keep_alive_at_us(const struct job *job)
     return ms > 0 && has_comments && job->has_begun ? job->sent_at_us + ms * 1000 : ENGINE_NEVER;
 }
 
+/* The tokens that exist, without those that wait for others to fill their event. */
+static uint32_t ready_tokens(const struct job *job, uint64_t now_us)
+{
+    uint32_t made = engine_tokens(&job->worker->engine, &job->work, now_us);
+    bool is_whole = made == 0 || made == job->work.request.output_tokens;
+    return is_whole ? made : made - (made - 1) % job->worker->mock->options.event_tokens;
+}
+
 static void run(struct job *job, uint64_t now_us)
 {
     if (job->is_aborted) {
@@ -444,7 +470,7 @@ static void run(struct job *job, uint64_t now_us)
         conn_stream(job->conn, gv_slice_text(": keep-alive\n\n"));
         conn_stream_flush(job->conn);
     }
-    uint32_t made = engine_tokens(&job->worker->engine, &job->work, now_us);
+    uint32_t made = ready_tokens(job, now_us);
     if (made == 0) {
         return;
     }
@@ -476,7 +502,7 @@ void job_run_all(struct mock_worker *worker, uint64_t now_us)
 
 static uint64_t due_of(const struct mock_worker *worker, const struct job *job, uint64_t now_us)
 {
-    uint32_t made = engine_tokens(&worker->engine, &job->work, now_us);
+    uint32_t made = ready_tokens(job, now_us);
     if (made == 0 || job->rooms_open > 0) {
         return job->failed || job->is_aborted ? 0 : job->deadline_us;
     }

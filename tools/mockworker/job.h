@@ -67,6 +67,8 @@ void answer_begin(struct job *job);
 /** Send the tokens from `from` up to `to` (excluded) as events, one chunk each. With a `from` of 0,
  * what precedes the first token is sent too. */
 void answer_tokens(struct job *job, uint32_t from, uint32_t to);
+/** Where the event ends that begins with token `from`, if there are `to` tokens. */
+uint32_t answer_event_end(const struct job *job, uint32_t from, uint32_t to);
 /** Send the end of the stream, or the whole answer. */
 void answer_end(struct job *job);
 /** End a stream of chunks with the usage, if that is wanted, and [DONE]. */

@@ -14,11 +14,13 @@ static bool is_idle_too_long(const struct mock_worker *worker)
            gv_clock_us() - worker->used_at_us >= idle_us;
 }
 
-/* A slot for each request that can run, with an equal share of the KV memory. */
+/* A slot for each request that can run, with an equal share of the KV memory. By default,
+ * the slots of llama.cpp use it together, and each states all of it. */
 void kinds_reply_props(struct conn *conn)
 {
     const struct mock_options *options = &conn->worker->mock->options;
-    uint64_t share = options->kv_tokens / options->max_running;
+    uint64_t share =
+        options->kv_tokens / (options->profile.llama_slots > 0 ? 1 : options->max_running);
     json_int_t slot_tokens =
         (json_int_t)(options->context_tokens > 0 ? options->context_tokens : share);
     conn_reply_json(conn, 200,

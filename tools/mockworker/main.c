@@ -29,6 +29,7 @@ static struct mock_options given = {
     .max_running = 256,
     .max_queued = MOCK_NO_LIMIT,
     .dp_size = 1,
+    .event_tokens = 1,
     .bootstrap_port = 8998,
     .pd_timeout_ms = 5000,
 };
@@ -40,6 +41,9 @@ static struct mock_options given = {
 static double prefill_tps = 5000, load_tps = 50000, decode_ms = 6.5, per_running_ms = 0.75;
 static double speed = 1;
 static uint32_t pd_protocol;
+static const char *profile_list;
+/* These flags override a profile, wherever they stand. */
+static bool has_kind, has_block_tokens, has_max_running, has_dp_size, has_event_tokens;
 
 /* Cuts the argument in place: argv lives as long as the program. */
 static bool read_models(char *list)
@@ -64,8 +68,14 @@ static const struct flag flags[] = {
      .on = &given.strict_model},
     {"--lora-resolver PREFIX", "vllm: load an adapter with such a name when a request names it",
      .text = &given.resolved_prefix},
+    {"--profile A,...",
+     "be such an engine with its default flags: dense, hybrid, sliding-window, external-store, "
+     "ranks, multi-token (all vllm) or llama; see tools/replay/profiles.md",
+     .text = &profile_list},
+    {"--stream-interval N", "tokens in each event of a stream but the first (1)",
+     .u32 = &given.event_tokens, .on = &has_event_tokens, .min = 1, .max = 0x1p20},
     {"--block-tokens N", "tokens per cached block (16)", .u32 = &given.engine.block_tokens,
-     .min = 1, .max = 0x1p20},
+     .on = &has_block_tokens, .min = 1, .max = 0x1p20},
     {"--bytes-per-token N", "bytes of prompt that are a token (4)",
      .u32 = &given.engine.bytes_per_token, .min = 1, .max = 1024},
     {"--capacity-tokens N", "tokens the prefix cache holds at most; 0: no cache (524288)",
@@ -81,7 +91,7 @@ static const struct flag flags[] = {
     {"--load-tps N", "tokens a second that it loads from there; 0: at once (50000)",
      .real = &load_tps},
     {"--max-running N", "requests that run at once, per rank; others wait (256)",
-     .u32 = &given.max_running, .min = 1, .max = 0x1p20},
+     .u32 = &given.max_running, .on = &has_max_running, .min = 1, .max = 0x1p20},
     {"--max-queued N", "sglang, vllm: requests that may wait; more are refused (no limit)",
      .u32 = &given.max_queued, .min = 1, .max = 0x1p20},
     {"--context-tokens N",
@@ -167,9 +177,10 @@ static const struct flag flags[] = {
      FLAG_NAMES("sglang", "vllm")},
     {"--kind K",
      "whose paths and behaviour it has: sglang, vllm, trtllm, llamacpp, ollama or openai (sglang)",
-     .u32 = &given.kind, FLAG_NAMES("sglang", "vllm", "openai", "trtllm", "llamacpp", "ollama")},
-    {"--dp-size N", "data-parallel ranks it says it has (1)", .u32 = &given.dp_size, .min = 1,
-     .max = MOCK_RANKS_MAX},
+     .u32 = &given.kind, .on = &has_kind,
+     FLAG_NAMES("sglang", "vllm", "openai", "trtllm", "llamacpp", "ollama")},
+    {"--dp-size N", "data-parallel ranks it says it has (1)", .u32 = &given.dp_size,
+     .on = &has_dp_size, .min = 1, .max = MOCK_RANKS_MAX},
     {"--worker-api-key KEY", "demand \"Authorization: Bearer KEY\"", .text = &given.api_key},
     {"--admin-api-key KEY", "sglang: demand this key instead on admin paths; a pause needs one",
      .text = &given.admin_key},
@@ -185,6 +196,29 @@ static const struct flag flags[] = {
              "reach another engine of the same process. SIGTERM acts as on an engine of its kind; "
              "SIGINT ends it at once."},
     {.name = NULL}};
+
+static void set_unless_given(uint32_t *option, bool is_given, uint32_t value)
+{
+    *option = is_given || value == 0 ? *option : value;
+}
+
+static void apply_profile(struct profile *profile)
+{
+    profile_read_flag(profile, profile_list);
+    enum mock_kind kind = profile->llama_slots > 0 ? MOCK_LLAMACPP : MOCK_VLLM;
+    if (has_kind && given.kind != kind) {
+        flags_refuse("--profile %s is another kind of engine; leave out --kind", profile_list);
+    }
+    given.kind = kind;
+    set_unless_given(&given.engine.block_tokens, has_block_tokens, profile->block_tokens);
+    set_unless_given(&given.max_running, has_max_running, profile->llama_slots);
+    set_unless_given(&given.dp_size, has_dp_size, profile->rank_count);
+    set_unless_given(&given.event_tokens, has_event_tokens, profile->event_tokens);
+    given.engine.checkpoint_blocks = profile_checkpoint_blocks(profile, given.engine.block_tokens);
+    if (given.engine.host_tokens == 0) {
+        given.engine.host_tokens = profile->store_times * given.engine.batch.cache_tokens;
+    }
+}
 
 /* The limits of the scheduler, from all options together. */
 static void set_batch(struct sched_limits *batch)
@@ -210,6 +244,9 @@ static struct mock_options options_of(char **argv)
         "mockworker instant|words - engines that follow a script (mockworker instant --help)",
         flags, argv);
     given.vllm = pd_protocol == 1;
+    if (profile_list != NULL) {
+        apply_profile(&given.profile);
+    }
     set_batch(&given.engine.batch);
     if (given.port + given.worker_count - 1 > UINT16_MAX ||
         given.bootstrap_port + given.worker_count - 1 > UINT16_MAX) {

@@ -21,6 +21,7 @@
 #include "grapevine/net/timer.h"
 #include "grapevine/upstream/http_call.h"
 #include "kv_events.h"
+#include "profile.h"
 #include <jansson.h>
 
 #define MOCK_WORKERS_MAX     256
@@ -110,6 +111,8 @@ struct mock_options {
     size_t model_count;
     bool strict_model;           /* 404 for a model that is not in the list, in every API */
     const char *resolved_prefix; /* of the adapters that its LoRA resolver finds, or NULL */
+    struct profile profile;
+    uint32_t event_tokens;       /* in each event of a stream but the first; at least 1 */
     struct engine_limits engine; /* with --speed applied */
     uint64_t kv_tokens;          /* KV memory; 0: no limit */
     uint64_t reported_tokens;    /* capacity of the KV memory in its metadata; 0: the true one */
@@ -214,6 +217,7 @@ struct mock_worker {
     uint16_t bootstrap_port;
     char name[72]; /* "127.0.0.1:9001" */
     struct engine engine;
+    uint32_t rank_turn;          /* for profile_choose_rank() */
     struct kv_events *kv_events; /* owned; NULL: none are published */
     struct gv_list conns;        /* struct conn by `link`, owned by their streams */
     struct gv_list jobs;         /* struct job by `link` */
@@ -260,6 +264,7 @@ struct conn {
     char *authorization;        /* owned; NULL without */
     char *request_id;           /* owned; NULL without */
     uint64_t rank;              /* that the head names; 0 without */
+    bool has_rank;
     enum gv_method method;
     enum conn_state state;
     bool complete; /* the parser has read a whole request */

@@ -1,5 +1,6 @@
 /* profile.c - see profile.h. */
 #include "profile.h"
+#include "common/flags.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -11,6 +12,9 @@ static const struct {
     {"hybrid", {.block_tokens = 1056, .state_blocks = 3}},
     {"sliding-window", {.window_tokens = 128}},
     {"external-store", {.store_times = 4}},
+    {"ranks", {.rank_count = PROFILE_RANKS}},
+    {"multi-token", {.event_tokens = 10}},
+    {"llama", {.llama_slots = 4}},
 };
 
 #define PROFILE_COUNT (sizeof profiles / sizeof profiles[0])
@@ -26,6 +30,9 @@ static void combine(struct profile *profile, const struct profile *other)
     raise_to(&profile->state_blocks, other->state_blocks);
     raise_to(&profile->window_tokens, other->window_tokens);
     raise_to(&profile->store_times, other->store_times);
+    raise_to(&profile->rank_count, other->rank_count);
+    raise_to(&profile->event_tokens, other->event_tokens);
+    raise_to(&profile->llama_slots, other->llama_slots);
 }
 
 static bool add_one(struct profile *profile, const char *name, size_t len)
@@ -68,4 +75,28 @@ void profile_names(uint32_t members, char names[PROFILE_NAMES_BYTES])
 uint32_t profile_checkpoint_blocks(const struct profile *profile, uint32_t block_tokens)
 {
     return profile->state_blocks + (profile->window_tokens + block_tokens - 1) / block_tokens;
+}
+
+uint32_t profile_choose_rank(const uint32_t *requests, uint32_t rank_count, uint32_t *turn)
+{
+    uint32_t best = *turn % rank_count;
+    for (uint32_t i = 1; i < rank_count; i++) {
+        uint32_t rank = (*turn + i) % rank_count;
+        best = requests[rank] < requests[best] ? rank : best;
+    }
+    *turn += 1;
+    return best;
+}
+
+void profile_read_flag(struct profile *profile, const char *names)
+{
+    *profile = (struct profile){.members = 0};
+    if (!profile_add(profile, names)) {
+        char known[PROFILE_NAMES_BYTES];
+        profile_names(UINT32_MAX, known);
+        flags_refuse("--profile takes some of %s; not: %s", known, names);
+    }
+    if (profile->llama_slots > 0 && (profile->rank_count > 0 || profile->store_times > 0)) {
+        flags_refuse("--profile llama goes with neither ranks nor external-store, which it lacks");
+    }
 }

@@ -94,6 +94,9 @@ double lab_agents_that_fit(const struct lab_options *options)
 {
     const struct session_source *source = &options->agents.source;
     double memory = fmax((double)options->engine.memory_tokens, (double)lab_host_tokens(options));
+    if (options->profile.rank_count > 0) {
+        memory /= options->profile.rank_count; /* a session comes to each rank in time */
+    }
     double shared = (double)source->shape.shared_tokens * source->shape.shared_count *
                     lab_model_count(&options->agents);
     uint32_t prefill = options->pairs.prefill_engines;

@@ -5,7 +5,7 @@
 
 static uint64_t cached_at(const struct lab_engine *engine, const struct corpus_prompt *prompt)
 {
-    uint64_t device = lab_cache_find(&engine->cache, prompt);
+    uint64_t device = lab_engine_cached(engine, prompt);
     uint64_t host = lab_cache_find(&engine->host, prompt);
     return device > host ? device : host;
 }

@@ -29,6 +29,8 @@
 #define VARIED_TURNS_MIN   600
 #define VARIED_TURNS_MAX   4000
 
+#define PROFILED_SECONDS_MAX 1800
+
 #define PAIRS_EVERY 8 /* one of so many varied loads has prefill and decode pools */
 
 struct range {
@@ -462,6 +464,47 @@ static void draw_varied(struct gv_prng *prng, struct lab_options *options)
     }
 }
 
+/* ---- loads with engine profiles ---- */
+
+static void draw_profile(struct gv_prng *prng, struct profile *profile)
+{
+    static const char *const models[] = {"dense", "dense", "hybrid", "hybrid", "sliding-window"};
+    static const uint32_t hybrid_blocks[] = {528, 1056, 2096, 4400};
+    if (chance(prng, 0.1)) {
+        GV_ASSERT(profile_add(profile, "llama"));
+        return;
+    }
+    GV_ASSERT(profile_add(profile, models[gv_prng_below(prng, 5)]));
+    if (profile->state_blocks > 0) {
+        profile->block_tokens = hybrid_blocks[gv_prng_below(prng, 4)];
+    }
+    if (chance(prng, 0.3)) {
+        GV_ASSERT(profile_add(profile, "external-store"));
+    }
+    if (chance(prng, 0.15)) {
+        GV_ASSERT(profile_add(profile, "ranks"));
+    }
+}
+
+static void draw_profiled(struct gv_prng *prng, struct lab_options *options)
+{
+    struct frame frame = {.users_max = VARIED_USERS_MAX, .most_s = PROFILED_SECONDS_MAX};
+    draw_profile(prng, &options->profile);
+    options->routers = chance(prng, 0.6) ? 1 : 2 + (uint32_t)gv_prng_below(prng, 2);
+    options->situation = LAB_CALM;
+    frame.is_open = chance(prng, OPEN_SHARE);
+    frame.fill = scale(prng, (struct range){0.5, frame.is_open ? 2 : 4});
+    uint32_t tries = 0;
+    do {
+        options->engines = (uint32_t)round(scale(prng, (struct range){1, 6.4}));
+        begin_load(prng, draw_family(prng), options);
+        draw_engine(prng, options);
+        lab_profile_set_defaults(options);
+    } while (!finish_load(&frame, ++tries, options));
+    options->knowledge = chance(prng, 0.2) ? LAB_ANSWERS : options->knowledge;
+    options->look_ms = (uint32_t)(LAB_LOOK_QUICK_MS * options->end_s / PROFILED_SECONDS_MAX);
+}
+
 void lab_agents_draw(uint64_t seed, struct lab_options *options)
 {
     struct gv_prng prng;
@@ -478,7 +521,9 @@ void lab_agents_draw(uint64_t seed, struct lab_options *options)
     options->pairs.dispatch = LAB_SEQUENTIAL;
     options->fleet.resize_to = 0;
     options->fleet.resize_at_s = 0;
-    if (seed >= LAB_VARIED_SEED) {
+    if (seed >= LAB_PROFILE_SEED) {
+        draw_profiled(&prng, options);
+    } else if (seed >= LAB_VARIED_SEED) {
         draw_varied(&prng, options);
     } else {
         (seed < LAB_HARD_SEED ? draw_usual : draw_hard)(&prng, options);

@@ -81,14 +81,21 @@ void lab_cache_deinit(struct lab_cache *cache)
     gv_map_deinit(&cache->segments);
 }
 
+/* The name under which a rank caches segment `i` of a prompt. */
+static uint32_t item_of(const struct lab_cache *cache, const struct corpus_prompt *prompt,
+                        uint32_t rank, uint32_t i)
+{
+    return cache->corpus->paths[prompt->path + i] + rank * (UINT32_MAX / PROFILE_RANKS);
+}
+
 /* Cached leading blocks among the first `count` segments of the prompt's text. */
 static uint64_t match(const struct lab_cache *cache, const struct corpus_prompt *prompt,
-                      uint32_t count)
+                      uint32_t rank, uint32_t count)
 {
     uint64_t blocks = 0;
     for (uint32_t i = 0; i < count; i++) {
         uint32_t segment = cache->corpus->paths[prompt->path + i];
-        const struct held *held = find(cache, segment);
+        const struct held *held = find(cache, item_of(cache, prompt, rank, i));
         if (held == NULL) {
             break;
         }
@@ -102,7 +109,7 @@ static uint64_t match(const struct lab_cache *cache, const struct corpus_prompt 
 
 uint64_t lab_cache_find(const struct lab_cache *cache, const struct corpus_prompt *prompt)
 {
-    uint64_t blocks = match(cache, prompt, prompt->path_count);
+    uint64_t blocks = match(cache, prompt, 0, prompt->path_count);
     uint64_t most = (prompt->tokens - 1) / LAB_BLOCK_TOKENS; /* the last token is always computed */
     return (blocks < most ? blocks : most) * LAB_BLOCK_TOKENS;
 }
@@ -153,9 +160,9 @@ static uint64_t store_blocks(struct lab_cache *cache, struct lab_job *job, uint3
         uint32_t segment = cache->corpus->paths[prompt->path + i];
         uint32_t count = cache->corpus->segments[segment].count;
         uint32_t wanted = blocks - at < count ? (uint32_t)(blocks - at) : count;
-        const struct held *present = find(cache, segment);
+        const struct held *present = find(cache, item_of(cache, prompt, job->rank, i));
         uint32_t before = present != NULL ? present->count : 0;
-        struct held *held = put(cache, segment, wanted);
+        struct held *held = put(cache, item_of(cache, prompt, job->rank, i), wanted);
         if (held == NULL) {
             break;
         }
@@ -179,8 +186,7 @@ static void release_all(struct lab_cache *cache, struct lab_job *job)
 {
     while (job->held_segments > 0) {
         job->held_segments -= 1;
-        struct held *held =
-            find(cache, cache->corpus->paths[job->prompt->path + job->held_segments]);
+        struct held *held = find(cache, item_of(cache, job->prompt, job->rank, job->held_segments));
         GV_ASSERT(held != NULL && held->jobs > 0);
         held->jobs -= 1;
         if (held->jobs == 0) {
@@ -190,10 +196,10 @@ static void release_all(struct lab_cache *cache, struct lab_job *job)
     }
 }
 
-static void add_blocks(struct lab_cache *cache, const struct corpus_prompt *prompt, uint32_t blocks,
-                       uint64_t max_blocks)
+static void add_blocks(struct lab_cache *cache, const struct corpus_prompt *prompt, uint32_t rank,
+                       uint32_t blocks, uint64_t max_blocks)
 {
-    struct lab_job job = {.prompt = prompt};
+    struct lab_job job = {.prompt = prompt, .rank = rank};
     (void)store_blocks(cache, &job, blocks);
     release_all(cache, &job);
     trim_blocks(cache, max_blocks);
@@ -201,14 +207,14 @@ static void add_blocks(struct lab_cache *cache, const struct corpus_prompt *prom
 
 void lab_cache_add(struct lab_cache *cache, const struct corpus_prompt *prompt, uint64_t max_blocks)
 {
-    add_blocks(cache, prompt, prompt->whole_count, max_blocks);
+    add_blocks(cache, prompt, 0, prompt->whole_count, max_blocks);
 }
 
-static void lose_history(struct lab_cache *cache, const struct corpus_prompt *prompt)
+static void lose_history(struct lab_cache *cache, const struct corpus_prompt *prompt, uint32_t rank)
 {
     uint32_t shared_count = cache->corpus->shared_blocks > 0 ? 1 : 0;
     for (uint32_t i = prompt->path_count; i > shared_count; i--) {
-        struct held *held = find(cache, cache->corpus->paths[prompt->path + i - 1]);
+        struct held *held = find(cache, item_of(cache, prompt, rank, i - 1));
         if (held != NULL && held->jobs == 0) {
             report(cache,
                    (struct lab_cache_change){.segment = held->segment, .before = held->count});
@@ -236,34 +242,33 @@ static uint32_t whole_pages(const struct lab_engine *engine, uint64_t blocks)
     return (uint32_t)(blocks - blocks % (lab_page_tokens(&engine->profile) / LAB_BLOCK_TOKENS));
 }
 
-/* The segment that has the last of the first `depth` blocks. */
-static uint32_t segment_at(const struct corpus *corpus, const struct corpus_prompt *prompt,
-                           uint32_t depth)
+/* The item that has the last of a job's first `depth` blocks. */
+static uint32_t item_at(const struct lab_cache *cache, const struct lab_job *job, uint32_t depth)
 {
-    const uint32_t *segment = &corpus->paths[prompt->path];
-    for (; depth > corpus->segments[*segment].count; segment++) {
-        depth -= corpus->segments[*segment].count;
+    const uint32_t *path = &cache->corpus->paths[job->prompt->path];
+    uint32_t i = 0;
+    for (; depth > cache->corpus->segments[path[i]].count; i++) {
+        depth -= cache->corpus->segments[path[i]].count;
     }
-    return *segment;
+    return item_of(cache, job->prompt, job->rank, i);
 }
 
-static struct held *find_checkpoint(const struct lab_cache *cache,
-                                    const struct corpus_prompt *prompt, uint32_t depth)
+static struct held *find_checkpoint(const struct lab_cache *cache, const struct lab_job *job,
+                                    uint32_t depth)
 {
-    uint64_t key = checkpoint_key(segment_at(cache->corpus, prompt, depth), depth);
+    uint64_t key = checkpoint_key(item_at(cache, job, depth), depth);
     return gv_map_find(&cache->segments, gv_slice_of(&key, sizeof key));
 }
 
 /* Add a checkpoint, or make it the most recently used item. No job holds one. */
-static void use_checkpoint(struct lab_engine *engine, const struct corpus_prompt *prompt,
-                           uint32_t depth)
+static void use_checkpoint(struct lab_engine *engine, const struct lab_job *job, uint32_t depth)
 {
     struct lab_cache *cache = &engine->cache;
-    struct held *held = find_checkpoint(cache, prompt, depth);
+    struct held *held = find_checkpoint(cache, job, depth);
     if (held == NULL) {
         held = gv_mem_new(GV_MEM_GENERAL, sizeof *held);
         GV_ASSERT(held != NULL); /* a few bytes of a tool */
-        *held = (struct held){.segment = segment_at(cache->corpus, prompt, depth),
+        *held = (struct held){.segment = item_at(cache, job, depth),
                               .depth = depth,
                               .count = lab_checkpoint_tokens(&engine->profile) / LAB_BLOCK_TOKENS};
         uint64_t key = checkpoint_key(held->segment, depth);
@@ -276,13 +281,12 @@ static void use_checkpoint(struct lab_engine *engine, const struct corpus_prompt
 }
 
 /* How many of a prompt's cached `blocks` the engine need not compute again. */
-static uint32_t resumable(const struct lab_engine *engine, const struct corpus_prompt *prompt,
+static uint32_t resumable(const struct lab_engine *engine, const struct lab_job *job,
                           uint64_t blocks)
 {
     uint32_t depth = whole_pages(engine, blocks);
     bool needs_checkpoint = lab_checkpoint_tokens(&engine->profile) > 0;
-    while (needs_checkpoint && depth > 0 &&
-           find_checkpoint(&engine->cache, prompt, depth) == NULL) {
+    while (needs_checkpoint && depth > 0 && find_checkpoint(&engine->cache, job, depth) == NULL) {
         depth = whole_pages(engine, depth - 1);
     }
     return depth;
@@ -291,13 +295,27 @@ static uint32_t resumable(const struct lab_engine *engine, const struct corpus_p
 /* ---- for the scheduler -------------------------------------------------------------------------
  */
 
+static void choose_rank(struct lab_engine *engine, struct lab_job *job)
+{
+    uint32_t requests[PROFILE_RANKS] = {0};
+    for (uint32_t i = 0; i < engine->sched.running_count; i++) {
+        requests[GV_CONTAINER(engine->sched.running[i], struct lab_job, work)->rank] += 1;
+    }
+    job->rank = profile_choose_rank(requests, PROFILE_RANKS, &engine->rank_turn);
+    job->has_rank = true;
+}
+
 static uint64_t hold(void *cache, struct sched_request *work)
 {
     struct lab_job *job = GV_CONTAINER(work, struct lab_job, work);
     struct lab_engine *engine = GV_CONTAINER(cache, struct lab_engine, cache);
+    if (engine->profile.rank_count > 0 && !job->has_rank) {
+        choose_rank(engine, job);
+    }
     uint32_t known = known_blocks(job->prompt, work->prompt_tokens + work->made_tokens - 1);
-    uint64_t blocks = match(cache, job->prompt, job->prompt->whole_path_count);
-    uint64_t offloaded = match(&engine->host, job->prompt, job->prompt->whole_path_count);
+    uint64_t blocks = match(cache, job->prompt, job->rank, job->prompt->whole_path_count);
+    uint64_t offloaded =
+        match(&engine->host, job->prompt, job->rank, job->prompt->whole_path_count);
     blocks = blocks < known ? blocks : known;
     offloaded = whole_pages(engine, offloaded < known ? offloaded : known);
     if (lab_checkpoint_tokens(&engine->profile) > 0) {
@@ -306,7 +324,7 @@ static uint64_t hold(void *cache, struct sched_request *work)
             whole_pages(engine, known_blocks(job->prompt, work->prompt_tokens - 1));
         job->checkpoints[2] = whole_pages(engine, known_blocks(job->prompt, work->prompt_tokens));
     }
-    blocks = resumable(engine, job->prompt, blocks);
+    blocks = resumable(engine, job, blocks);
     if (offloaded > blocks) {
         engine->has_loaded = true;
         work->loaded_tokens += (offloaded - blocks) * LAB_BLOCK_TOKENS;
@@ -323,12 +341,13 @@ static uint64_t store(void *cache, struct sched_request *work, uint64_t tokens)
         engine->is_cacheless ? 0 : whole_pages(engine, known_blocks(job->prompt, tokens));
     for (size_t i = 0; i < sizeof job->checkpoints / sizeof job->checkpoints[0]; i++) {
         if (job->checkpoints[i] > 0 && job->checkpoints[i] <= blocks) {
-            use_checkpoint(engine, job->prompt, job->checkpoints[i]);
+            use_checkpoint(engine, job, job->checkpoints[i]);
             job->checkpoints[i] = 0;
         }
     }
     if (engine->host_tokens > 0) {
-        add_blocks(&engine->host, job->prompt, blocks, engine->host_tokens / LAB_BLOCK_TOKENS);
+        add_blocks(&engine->host, job->prompt, job->rank, blocks,
+                   engine->host_tokens / LAB_BLOCK_TOKENS);
     }
     return store_blocks(cache, job, blocks) * LAB_BLOCK_TOKENS;
 }
@@ -387,6 +406,8 @@ void lab_job_begin(struct lab_job *job)
 {
     job->held_segments = 0;
     memset(job->checkpoints, 0, sizeof job->checkpoints);
+    job->rank = 0;
+    job->has_rank = false;
     job->is_counted = false;
     job->work = (struct sched_request){.prompt_tokens = job->prompt->tokens,
                                        .output_tokens = job->prompt->output_tokens};
@@ -436,8 +457,10 @@ void lab_engine_flush(struct lab_engine *engine)
 
 void lab_engine_lose(struct lab_engine *engine, const struct corpus_prompt *prompt)
 {
-    lose_history(&engine->cache, prompt);
-    lose_history(&engine->host, prompt);
+    for (uint32_t rank = 0; rank < PROFILE_RANKS; rank++) {
+        lose_history(&engine->cache, prompt, rank);
+        lose_history(&engine->host, prompt, rank);
+    }
 }
 
 struct lab_lookups lab_engine_lookups(struct lab_engine *engine)
@@ -451,5 +474,6 @@ struct lab_lookups lab_engine_lookups(struct lab_engine *engine)
 uint64_t lab_engine_cached(const struct lab_engine *engine, const struct corpus_prompt *prompt)
 {
     uint64_t blocks = lab_cache_find(&engine->cache, prompt) / LAB_BLOCK_TOKENS;
-    return (uint64_t)resumable(engine, prompt, blocks) * LAB_BLOCK_TOKENS;
+    return (uint64_t)resumable(engine, &(struct lab_job){.prompt = prompt}, blocks) *
+           LAB_BLOCK_TOKENS;
 }

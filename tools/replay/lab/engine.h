@@ -13,6 +13,8 @@
  * An engine may offload to the memory of its host, from which a prefix is loaded faster than it is
  * computed.
  *
+ * Data-parallel ranks share the scheduler and its memory, but not their cached prefixes.
+ *
  * Pure: the time comes in. The owner asks lab_engine_due() and calls lab_engine_step() then. One
  * thread.
  */
@@ -31,7 +33,9 @@ struct lab_job {
     uint32_t held_segments;  /* leading segments of its text that it holds in the cache */
     uint32_t number;         /* for the owner's use */
     uint32_t checkpoints[3]; /* depths in blocks at which it has yet to leave one; 0: none */
-    bool is_counted;         /* in the engine's lookups */
+    uint32_t rank;
+    bool has_rank;
+    bool is_counted; /* in the engine's lookups */
 };
 
 /* A segment has `count` blocks in the cache now, and had `before`. */
@@ -72,6 +76,7 @@ struct lab_engine {
     bool is_cacheless;      /* it shares and keeps no prefix; the owner may set this */
     bool has_loaded;        /* a prefix from the host */
     struct profile profile; /* the owner may set it */
+    uint32_t rank_turn;     /* for profile_choose_rank() */
     struct sched sched;
     struct lab_lookups lookups; /* read them with lab_engine_lookups() */
 };

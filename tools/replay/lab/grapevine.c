@@ -23,6 +23,7 @@ static void read_statement(struct router_node *router, uint32_t engine)
     struct gv_cache_told told = {.host_tokens = stated.host_tokens,
                                  .farthest = stated.has_host ? GV_TIER_HOST : GV_TIER_DEVICE,
                                  .block_tokens = stated.block_tokens,
+                                 .rank_count = stated.rank_count,
                                  .has_full_attention = stated.has_full_attention};
     gv_engine_cache_set_told(gv_load_cache(router->placement.load, engine), &told);
 }

@@ -35,9 +35,10 @@
 #define LAB_ADAPTERS_MAX   16
 #define LAB_FLEETS         4 /* gauge, queue, fixed at the peak of the first, and at its mean */
 #define LAB_WAVE_LOW       0.1
-#define LAB_HARD_SEED      2000  /* from this seed on, drawn loads are harder ones */
-#define LAB_VARIED_SEED    10000 /* and from this one on, small ones of more kinds */
-#define LAB_FRESH_S        180   /* the first minutes of a run, in which the routers know little */
+#define LAB_HARD_SEED      2000   /* from this seed on, drawn loads are harder ones */
+#define LAB_VARIED_SEED    10000  /* and from this one on, small ones of more kinds */
+#define LAB_PROFILE_SEED   100000 /* and from this one on, ones with engine profiles */
+#define LAB_FRESH_S        180    /* the first minutes of a run, in which the routers know little */
 #define LAB_QUESTIONS_MAX  64
 #define LAB_TRIES          5
 #define LAB_USERS_MAX      1000000
@@ -420,9 +421,9 @@ struct lab_context {
 
 /* What a node can read from an engine's metrics and settings, beside the size of its KV memory. */
 struct lab_statement {
-    uint32_t block_tokens;
-    uint64_t host_tokens; /* 0: not stated */
-    bool has_host;        /* an external store shows only with its first hit */
+    uint32_t block_tokens, rank_count, slots; /* 0: not stated */
+    uint64_t host_tokens;                     /* 0: not stated */
+    bool has_host;                            /* an external store shows only with its first hit */
     bool has_full_attention;
 };
 

@@ -179,8 +179,8 @@ static const struct flag flags[] = {
      .text = &regret_seeds},
     {"--judge FIRST-LAST",
      "or the first contender against the second (no admission) and the best of the others, by "
-     "turns, TTFT and the longest wait. Seeds from 2000 on draw harder loads, and from 10000 on "
-     "more varied ones",
+     "turns, TTFT and the longest wait. Seeds from 2000 on draw harder loads, from 10000 on "
+     "more varied ones, and from 100000 on ones with engine profiles",
      .text = &judged_seeds},
     {"--runs N", "of each load, with other requests; the median of each figure counts (1)",
      .u32 = &ranking.run_count, .min = 1, .max = FIGURES_RUNS_MAX},
@@ -299,17 +299,6 @@ static void check_pools(void)
     }
 }
 
-static void read_profile(void)
-{
-    given.profile = (struct profile){.members = 0};
-    if (!profile_add(&given.profile, profile_list)) {
-        char names[PROFILE_NAMES_BYTES];
-        profile_names(UINT32_MAX, names);
-        flags_refuse("--profile takes some of %s; not: %s", names, profile_list);
-    }
-    lab_profile_set_defaults(&given);
-}
-
 /* Set `given` to the load that the flags name, as the other flags change it. */
 static void read_load(void)
 {
@@ -331,7 +320,8 @@ static void read_load(void)
         flags_refuse("--engine takes h100 or h100-host; not: %s", engine_name);
     }
     if (profile_list != NULL) {
-        read_profile();
+        profile_read_flag(&given.profile, profile_list);
+        lab_profile_set_defaults(&given);
     }
     agent_flags.usual_end_s = given.end_s;
     flags_read("replay lab", summary, flags, arguments);
@@ -342,6 +332,10 @@ static void read_load(void)
     if ((saturation_times > 0 || ttft_limit_s > 0) && agent_flags.name == NULL &&
         !has_intensity()) {
         flags_refuse("a search over a generated trace needs --rate, and an open loop");
+    }
+    if (given.profile.rank_count > 0 &&
+        (given.judges_causes || given.knowledge == LAB_EVENTS || given.knowledge == LAB_TRUTH)) {
+        flags_refuse("the profile ranks takes no --causes, or --knowledge events or truth");
     }
     if (lab_host_tokens(&given) > 0 &&
         (given.knowledge == LAB_EVENTS || given.knowledge == LAB_TRUTH)) {

@@ -3,7 +3,12 @@
 
 void lab_profile_set_defaults(struct lab_options *options)
 {
-    options->knowledge = LAB_COUNTERS;
+    uint32_t slots = options->profile.llama_slots;
+    options->knowledge = slots > 0 ? LAB_ANSWERS : LAB_COUNTERS;
+    if (slots > 0) {
+        options->engine.max_running = slots;
+        options->told = slots; /* each slot states the memory that all share */
+    }
 }
 
 uint64_t lab_host_tokens(const struct lab_options *options)
@@ -16,7 +21,11 @@ struct lab_statement lab_statement_of(const struct lab_context *context, uint32_
 {
     const struct lab_options *options = context->options;
     const struct profile *profile = &options->profile;
-    struct lab_statement statement = {.block_tokens = lab_page_tokens(profile),
+    if (profile->llama_slots > 0) {
+        return (struct lab_statement){.slots = options->engine.max_running};
+    }
+    struct lab_statement statement = {.rank_count = profile->rank_count,
+                                      .block_tokens = lab_page_tokens(profile),
                                       .has_full_attention = lab_checkpoint_tokens(profile) == 0};
     if (profile->store_times > 0) {
         statement.has_host = context->engines[engine].has_loaded;

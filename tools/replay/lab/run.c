@@ -23,15 +23,21 @@ static void poll_one(struct lab *lab)
         return;
     }
     struct sched_load load = sched_load(sched, lab->now_us);
-    const struct lab_engine_load report = {.engine = number,
-                                           .running = load.running,
-                                           .waiting = load.waiting + sched->reserved_count +
-                                                      lab->receivers[number].waiting_count,
-                                           .max_running = sched->limits.max_running,
-                                           .used_tokens = load.used_tokens,
-                                           .memory_tokens = sched->limits.memory_tokens,
-                                           .lookups = lab_engine_lookups(&lab->engines[number]),
-                                           .now_us = lab->now_us};
+    struct lab_engine_load report = {.engine = number,
+                                     .running = load.running,
+                                     .waiting = load.waiting + sched->reserved_count +
+                                                lab->receivers[number].waiting_count,
+                                     .max_running = sched->limits.max_running,
+                                     .used_tokens = load.used_tokens,
+                                     .memory_tokens = sched->limits.memory_tokens,
+                                     .lookups = lab_engine_lookups(&lab->engines[number]),
+                                     .now_us = lab->now_us};
+    if (lab->options->profile.llama_slots > 0) {
+        /* Without --metrics, llama.cpp shows only which slots are busy. */
+        report.waiting = 0;
+        report.used_tokens = 0;
+        report.lookups = (struct lab_lookups){.queried_tokens = 0};
+    }
     if (lab->options->profile.store_times > 0) {
         lab->ops->on_statement(lab->state, number);
     }
