@@ -122,20 +122,37 @@ static bool has_mixed_layers(const struct gv_engine_info *info,
            fabs(remainder(concurrency * request_blocks, 1)) > float_error;
 }
 
-/* vLLM sets the label sliding_window only if all layers have a window, so mixed layers are
- * inferred. */
-static void read_attention(struct gv_engine_info *info, const struct gv_scrape_sample *sample)
+/* A label that is missing or "None" leaves the size as it is. */
+static void read_block_tokens(struct gv_engine_info *info, const struct gv_scrape_sample *sample,
+                              const char *label)
 {
-    double number = 0;
-    info->has_full_attention = !has_mixed_layers(info, sample) &&
-                               !gv_scrape_label(sample, "sliding_window", &number) &&
-                               !gv_scrape_label(sample, "mamba_block_size", &number);
-    if (gv_scrape_label(sample, "cache_hit_alignment_tokens", &number) && number <= UINT16_MAX) {
-        info->block_tokens = (uint16_t)number;
+    double tokens = 0;
+    if (gv_scrape_label(sample, label, &tokens) && tokens >= 1 && tokens <= UINT16_MAX) {
+        info->block_tokens = (uint16_t)tokens;
     }
 }
 
-/* Read the block size and the host tier. --kv-offloading-size is in GiB, and can be converted to
+/*
+ * vLLM sets the label sliding_window only if all layers have a window, so mixed layers are
+ * inferred. With decode context parallelism, a block spans `block_size` tokens on each of several
+ * GPUs, and the effective size is their sum.
+ *
+ * Routing needs the step in which hits grow. That is a block, unless --prefix-match-unit makes it
+ * finer. vLLM has a label for the step, but up to 0.36 it is always "None".
+ */
+static void read_attention(struct gv_engine_info *info, const struct gv_scrape_sample *sample)
+{
+    double number = 0;
+    read_block_tokens(info, sample, "block_size");
+    read_block_tokens(info, sample, "effective_attention_block_size");
+    info->has_full_attention = !has_mixed_layers(info, sample) &&
+                               !gv_scrape_label(sample, "sliding_window", &number) &&
+                               !gv_scrape_label(sample, "mamba_block_size", &number);
+    read_block_tokens(info, sample, "prefix_match_unit");
+    read_block_tokens(info, sample, "cache_hit_alignment_tokens");
+}
+
+/* Read the host tier. --kv-offloading-size is in GiB, and can be converted to
  * tokens only if the device's cache was also configured in bytes. With tensor parallelism the
  * result is too large, until the cached tokens in answers correct the estimate. */
 static void read_cache_config(struct gv_engine_info *info, const struct gv_scrape_sample *sample)
@@ -143,10 +160,6 @@ static void read_cache_config(struct gv_engine_info *info, const struct gv_scrap
     double host_gib = 0;
     double device_bytes = 0;
     double tokens = 0;
-    double block_tokens = 0;
-    if (gv_scrape_label(sample, "block_size", &block_tokens) && block_tokens <= UINT16_MAX) {
-        info->block_tokens = (uint16_t)block_tokens;
-    }
     info->is_cache_off = gv_scrape_has_label(sample, "enable_prefix_caching=\"False\"");
     bool offloads = gv_scrape_label(sample, "kv_offloading_size", &host_gib) && host_gib > 0;
     if (offloads && gv_scrape_label(sample, "kv_cache_memory_bytes", &device_bytes) &&

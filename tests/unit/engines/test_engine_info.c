@@ -449,12 +449,24 @@ static void engines_tell_whether_all_layers_have_full_attention(void)
         const char *labels;
         bool is_full;
         uint32_t block_tokens;
-    } rows[] = {{"kv_cache_size_tokens=\"1600\",sliding_window=\"None\",mamba_block_size=\"None\"",
-                 true, 16},
-                {"kv_cache_size_tokens=\"1598\"", true, 16},
-                {"kv_cache_size_tokens=\"1597\",sliding_window=\"None\"", false, 16},
-                {"kv_cache_size_tokens=\"1600\",sliding_window=\"4096\"", false, 16},
-                {"mamba_block_size=\"528\",cache_hit_alignment_tokens=\"528\"", false, 528}};
+    } rows[] = {
+        {"kv_cache_size_tokens=\"1600\",sliding_window=\"None\",mamba_block_size=\"None\"", true,
+         16},
+        {"kv_cache_size_tokens=\"1598\"", true, 16},
+        {"kv_cache_size_tokens=\"1597\",sliding_window=\"None\"", false, 16},
+        {"kv_cache_size_tokens=\"1600\",sliding_window=\"4096\"", false, 16},
+        {"kv_cache_size_tokens=\"12800\",effective_attention_block_size=\"128\","
+         "cache_hit_alignment_tokens=\"None\",prefix_match_unit=\"None\"",
+         true, 128},
+        {"kv_cache_size_tokens=\"6400\",effective_attention_block_size=\"128\"", false, 128},
+        {"effective_attention_block_size=\"None\"", true, 16},
+        {"effective_attention_block_size=\"0\"", true, 16},
+        {"effective_attention_block_size=\"65535\"", false, 65535},
+        {"effective_attention_block_size=\"65536\"", true, 16},
+        {"mamba_block_size=\"528\",effective_attention_block_size=\"528\","
+         "prefix_match_unit=\"48\"",
+         false, 48},
+        {"mamba_block_size=\"528\",cache_hit_alignment_tokens=\"528\"", false, 528}};
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         char text[256];
         (void)snprintf(text, sizeof text,
