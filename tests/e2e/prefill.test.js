@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { startCluster, startEngine, startMember } from './cluster.js';
+import { NEEDS_RELEASES, inMesh, releaseOf, startCluster, startEngine, startMember, startNode } from './cluster.js';
 import { makeFolder } from './files.js';
 import { freePort } from './ports.js';
 import { fail } from './requests.js';
@@ -78,6 +78,32 @@ for (const unit of [700, 3100, 30000]) {
     assert.equal(counted.reduce((a, b) => a + b), models[0].prompt_tokens);
   });
 }
+
+// The last turn has about 2,300 tokens.
+for (const [block, engine] of [[3584, '--kind vllm'], [3584, '--kind vllm --enable-prompt-tokens-details'], [528, '--kind vllm'],
+  [1024, '--kind sglang']]) {
+  test(`what blocks of ${block} tokens leave of a history is not new, and their size is named: ${engine}`, async (t) => {
+    const { nodes } = await startCounting(t, 2, `${engine} --block-tokens ${block}`);
+    const sessions = Object.keys(BODIES).map((path) => ({ tenant: path.split('/')[2], path, unit: 700 }));
+    await play(nodes, sessions);
+    const { senders } = await prefillAfter(nodes[0], TURNS * sessions.length);
+    for (const { causes, cached_tokens: cached, computed_tokens: computed, prompt_tokens: prompt } of senders) {
+      assert.equal(cached % block, 0);
+      assert.equal(causes.new + causes.partial_block, computed);
+      assert.ok(causes.new > 0.15 * prompt && causes.new < 0.25 * prompt, `${causes.new} of ${prompt} tokens are new`);
+    }
+    expectRun(await vinectlAt(nodes[1], 'cache'), 0, /PARTIAL/, new RegExp(`only whole blocks of ${block} tokens\\n +Advice: more KV`));
+  });
+}
+
+test('a node of 0.5.0 adds partial blocks of newer nodes to the new tokens', NEEDS_RELEASES, async (t) => {
+  const { nodes } = await startCounting(t, 1, '--block-tokens 1024');
+  const old = await startNode(t, { programs: releaseOf('0.5.0') }, ...inMesh('old', nodes[0]));
+  await play(nodes, [{ tenant: 'good' }]);
+  const [{ models: [own] }, { models: [its] }] = [await prefillAfter(nodes[0], TURNS), await prefillAfter(old, TURNS)];
+  assert.ok(own.causes.partial_block > 0);
+  assert.deepEqual([its.causes.new, its.cached_tokens, its.predicted_tokens ?? 0], [own.computed_tokens, own.cached_tokens, 0]);
+});
 
 test('a client that applies the chat template itself is recognised', async (t) => {
   const { nodes } = await startCounting(t, 2, LARGE);

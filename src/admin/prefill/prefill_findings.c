@@ -47,11 +47,20 @@ static const struct {
                                 "run `vinectl doctor`; if prefix caching works, look for clients "
                                 "that bypass Grapevine, or a chat template that rewrites earlier "
                                 "turns"},
+    [GV_PREFILL_PARTIAL_BLOCK] =
+        {"the end of each history is computed again, since engines cache only whole blocks",
+         "more KV memory does not help; lower vLLM's --block-size or SGLang's --page-size, or set "
+         "vLLM's --prefix-match-unit for a hybrid model"},
 };
 
 static double tokens_of(const struct gv_prefill_sums *sums, enum gv_prefill_cause cause)
 {
-    return sums->of[GV_PREFILL_SUM_TOKENS + cause];
+    const double *tokens = &sums->of[GV_PREFILL_SUM_TOKENS];
+    double partial = fmin(sums->of[GV_PREFILL_SUM_PARTIAL], tokens[GV_PREFILL_NEW]);
+    if (cause == GV_PREFILL_PARTIAL_BLOCK) {
+        return partial;
+    }
+    return tokens[cause] - (cause == GV_PREFILL_NEW ? partial : 0);
 }
 
 static double total(const double *values, uint32_t count)
@@ -65,7 +74,7 @@ static double total(const double *values, uint32_t count)
 
 double gv_prefill_computed(const struct gv_prefill_sums *sums)
 {
-    return total(&sums->of[GV_PREFILL_SUM_TOKENS], GV_PREFILL_CAUSE_COUNT);
+    return total(&sums->of[GV_PREFILL_SUM_TOKENS], GV_PREFILL_PARTIAL_BLOCK);
 }
 
 static double prompt_of(const struct gv_prefill_sums *sums)
@@ -133,6 +142,10 @@ static json_t *finding_of(const struct gv_prefill_sums *sums, enum gv_prefill_ca
 {
     if (gv_prefill_cause_is_change(cause)) {
         return change_finding(sums, (enum gv_section)(cause - GV_PREFILL_CHANGED_SALT));
+    }
+    if (cause == GV_PREFILL_PARTIAL_BLOCK) {
+        return json_sprintf("%s of %.0f tokens", texts[cause].finding,
+                            ratio(sums->of[GV_PREFILL_SUM_BLOCK_SIZES], tokens_of(sums, cause)));
     }
     return cause == GV_PREFILL_EVICTED ? json_sprintf("%s, which is after %.0f s on average",
                                                       texts[cause].finding, evicted_age_s(sums))

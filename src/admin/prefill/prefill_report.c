@@ -59,7 +59,8 @@ static void add_line(struct gv_map *table, struct gv_slice name, const struct gv
         line->sums.of[i] += sums->of[i];
     }
     line->computed = gv_prefill_computed(&line->sums);
-    line->repeated = line->computed - line->sums.of[GV_PREFILL_SUM_TOKENS + GV_PREFILL_NEW];
+    line->repeated = line->computed - line->sums.of[GV_PREFILL_SUM_TOKENS + GV_PREFILL_NEW] +
+                     line->sums.of[GV_PREFILL_SUM_PARTIAL];
 }
 
 static int compare_lines(const void *left, const void *right)

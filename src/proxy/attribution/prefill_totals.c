@@ -231,12 +231,16 @@ static void count(uint64_t sums[GV_PREFILL_SUM_COUNT], const struct series *seri
     add(&sums[GV_PREFILL_SUM_CACHED], series->cached, attribution->cached_tokens);
     sums[GV_PREFILL_SUM_PREDICTED] += attribution->is_estimated ? attribution->cached_tokens : 0;
     for (uint32_t i = 0; i < (is_all_new ? 1 : GV_PREFILL_CAUSE_COUNT); i++) {
-        add(&sums[GV_PREFILL_SUM_TOKENS + i], series->tokens[i], tokens[i]);
+        uint32_t summed_as = i < GV_PREFILL_PARTIAL_BLOCK ? i : GV_PREFILL_NEW;
+        add(&sums[GV_PREFILL_SUM_TOKENS + summed_as], series->tokens[i], tokens[i]);
         sums[GV_PREFILL_SUM_ESTIMATED] += attribution->is_estimated ? tokens[i] : 0;
     }
     if (is_all_new) {
         return;
     }
+    sums[GV_PREFILL_SUM_PARTIAL] += tokens[GV_PREFILL_PARTIAL_BLOCK];
+    sums[GV_PREFILL_SUM_BLOCK_SIZES] +=
+        tokens[GV_PREFILL_PARTIAL_BLOCK] * attribution->block_tokens;
     add(&sums[GV_PREFILL_SUM_AGES], series->ages, tokens[GV_PREFILL_EVICTED] * attribution->age_s);
     for (uint32_t i = 0; i < GV_LARGER_CACHES; i++) {
         add(&sums[GV_PREFILL_SUM_AVOIDABLE + i], series->avoidable[i],

@@ -199,6 +199,16 @@ void gv_attribute(const struct gv_placement *placement, const struct gv_plan *pl
     struct gv_stretch stretches[STRETCH_COUNT] = {{0}};
     list_stretches(placement, plan, reservation, from, stretches);
     struct division division = {attribution, from, bytes, computed, 0};
+    /* Engines cache whole blocks. The loss is measurable if theirs exceed those of the tries. */
+    attribution->block_tokens =
+        gv_engine_cache_told(gv_load_cache(placement->load, reservation->decision.worker))
+            .block_tokens;
+    if (attribution->block_tokens * GV_LOAD_BYTES_PER_TOKEN > placement->block_bytes &&
+        !plan->skips_cache && from * (double)prompt >= bytes * (double)(cached + 1)) {
+        division.from = bytes * (double)cached / (double)prompt;
+        add(&division,
+            (struct gv_stretch){.end_bytes = (uint32_t)from, .cause = GV_PREFILL_PARTIAL_BLOCK});
+    }
     for (uint32_t i = 0; i < STRETCH_COUNT && from < bytes; i++) {
         if (stretches[i].end_bytes > 0) {
             add_after_wait(&division, stretches[i], reservation->provenance.first_hold);

@@ -30,10 +30,11 @@ uint64_t gv_placement_predicted(const struct gv_placement *placement, const stru
                           gv_load_belief(placement->load, decision->worker).bytes_per_token);
     }
     uint64_t tokens = (uint64_t)(bytes * (double)prompt_tokens / (double)plan->text_bytes);
-    /* Engines cache whole blocks. A match that ends with a block of the trie is rounded already. */
+    /* Engines cache whole blocks. A match in larger blocks of the trie is rounded already. */
     uint32_t block_tokens =
         gv_engine_cache_told(gv_load_cache(placement->load, decision->worker)).block_tokens;
-    bool is_rounded = decision->held_bytes % placement->block_bytes == 0;
+    bool is_rounded = decision->held_bytes % placement->block_bytes == 0 &&
+                      block_tokens * GV_LOAD_BYTES_PER_TOKEN <= placement->block_bytes;
     return is_rounded || block_tokens == 0 ? tokens : tokens - tokens % block_tokens;
 }
 

@@ -43,10 +43,11 @@ static struct figure_text cached_share(const json_t *item)
                    number_of(item, "prompt_tokens"));
 }
 
-/* Add the columns from REQUESTS to UNEXPLAINED. Causes are grouped by how their names begin. */
+/* Add the columns from REQUESTS to PARTIAL. Causes are grouped by how their names begin. */
 static void add_sums(struct table *table, const json_t *item)
 {
-    static const char *const groups[] = {"new", "changed", "evicted", "elsewhere", "unexplained"};
+    static const char *const groups[] = {"new",       "changed",     "evicted",
+                                         "elsewhere", "unexplained", "partial"};
     json_t *causes = json_object_get(item, "causes");
     table_number(table, number_of(item, "requests"));
     table_figure(table, cached_share(item).text,
@@ -68,14 +69,14 @@ static void add_sums(struct table *table, const json_t *item)
 
 #define SUM_COLUMNS                                                                                \
     "#REQUESTS", "#CACHED", "#COMPUTED", "#NEW", "#CHANGED", "#EVICTED", "#ELSEWHERE",             \
-        "#UNEXPLAINED"
+        "#UNEXPLAINED", "#PARTIAL"
 
 static void list_senders(struct table *table, const json_t *senders)
 {
     static const char *const names[] = {"SENDER",    "KEY",   "CLIENT", "MODEL",
                                         SUM_COLUMNS, "CAUSE", NULL};
-    static const char *const optional[] = {"UNEXPLAINED", "ELSEWHERE", "EVICTED", "NEW",
-                                           "REQUESTS",    "CHANGED",   "KEY",     NULL};
+    static const char *const optional[] = {"PARTIAL",  "UNEXPLAINED", "ELSEWHERE", "EVICTED", "NEW",
+                                           "REQUESTS", "CHANGED",     "KEY",       NULL};
     table_init(table, names);
     table->optional = optional;
     for (size_t i = 0; i < json_array_size(senders); i++) {
@@ -182,7 +183,7 @@ static enum outcome print_prefill(const struct context *context, const struct wi
         print_predictions(models, context->wide ? SIZE_MAX : ADVICE_LINES);
         print_legend(models);
         print_line(stdout,
-                   "%zu of %s%zu senders in the last %s; NEW to UNEXPLAINED are shares of the "
+                   "%zu of %s%zu senders in the last %s; NEW to PARTIAL are shares of the "
                    "COMPUTED tokens",
                    json_array_size(senders), is_cut ? "at least " : "",
                    is_cut ? (size_t)number_of(prefill, "sender_count") : count, window->words);

@@ -45,9 +45,13 @@ enum gv_prefill_sum {
     /* For each enum gv_section: the requests that changed it, and their `change_bytes`. */
     GV_PREFILL_SUM_CHANGES = GV_PREFILL_SUM_AVOIDABLE + GV_LARGER_CACHES,
     GV_PREFILL_SUM_OFFSETS = GV_PREFILL_SUM_CHANGES + GV_SECTION_COUNT,
-    GV_PREFILL_SUM_TOKENS = GV_PREFILL_SUM_OFFSETS + GV_SECTION_COUNT, /* for each cause */
+    /* For each cause before PARTIAL_BLOCK. Releases up to 0.5.0 lack that one, so NEW includes it.
+     */
+    GV_PREFILL_SUM_TOKENS = GV_PREFILL_SUM_OFFSETS + GV_SECTION_COUNT,
     /* Cached tokens that the engine has not reported. */
-    GV_PREFILL_SUM_PREDICTED = GV_PREFILL_SUM_TOKENS + GV_PREFILL_CAUSE_COUNT,
+    GV_PREFILL_SUM_PREDICTED = GV_PREFILL_SUM_TOKENS + GV_PREFILL_PARTIAL_BLOCK,
+    GV_PREFILL_SUM_PARTIAL,     /* the tokens of PARTIAL_BLOCK */
+    GV_PREFILL_SUM_BLOCK_SIZES, /* these tokens times the size of their blocks */
     GV_PREFILL_SUM_COUNT
 };
 

@@ -58,6 +58,7 @@ struct gv_attribution {
     enum gv_prefill_cause cause; /* of the most tokens that were not new; NEW: there are none */
     uint32_t age_s;              /* of evicted tokens: the time since their last use */
     uint32_t change_bytes;       /* of changed ones: the change is within so many of its section */
+    uint32_t block_tokens;       /* the size of the engine's blocks; 0: unknown */
     bool is_estimated;           /* `cached_tokens` is the prediction of the tries */
 };
 

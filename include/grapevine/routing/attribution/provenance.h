@@ -19,7 +19,8 @@
     X(FAILURE, "elsewhere_failure")                                                                \
     X(DRAIN, "elsewhere_drain")                                                                    \
     X(SUSPENSION, "elsewhere_suspension")                                                          \
-    X(UNEXPLAINED, "unexplained")
+    X(UNEXPLAINED, "unexplained")                                                                  \
+    X(PARTIAL_BLOCK, "partial_block")
 
 enum gv_prefill_cause {
 #define GV_PREFILL_CAUSE_ENUM(name, text) GV_PREFILL_##name,

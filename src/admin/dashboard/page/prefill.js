@@ -9,6 +9,7 @@ const SENDER_ROWS = 6; // of each model
 // By the beginning of the names of their causes, which is also their class in the style sheet.
 const PARTS = Object.entries({
   new: 'new', changed: 'changed by the client', evicted: 'evicted', elsewhere: 'sent elsewhere', unexplained: 'unexplained',
+  partial: 'in partial blocks',
 });
 
 const partsOf = ({ causes = {} }) => PARTS
