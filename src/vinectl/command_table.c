@@ -98,6 +98,9 @@ static const struct command commands[] = {
      "  workers undrain URL  send it requests again, and wait until it is ready\n"
      "  workers remove URL  drain it, and then remove it\n"
      "  workers wait URL  only wait: --for drained, the default, or --for ready\n"
+     "CACHE-TOKENS, BATCH-LIMIT and TPOT (time per output token of a lone request) are the "
+     "estimates that routing uses, each with its source: default, peers, operator, engine, "
+     "measured or events.\n"
      "URL may be HOST:PORT or a worker's id. Fields: pool=regular|prefill|decode, model=NAME and "
      "label=NAME=VALUE (both repeatable), runtime=KIND, bootstrap-port=PORT, priority=N and cost=N "
      "(both without effect), key-file=FILE.\n"
@@ -159,12 +162,13 @@ static const struct command commands[] = {
      "  SENDER  the tenant, or else the key or kind of client with its address\n"
      "  CACHED  cache hit rate: the share of prompt tokens that engines had cached; ~ marks one "
      "that includes predictions\n"
-     "  COMPUTED  the other prompt tokens; the next five columns are shares of these\n"
+     "  COMPUTED  the other prompt tokens; the next six columns are shares of these\n"
      "  NEW  no worker has had them\n"
      "  CHANGED  the client has changed something before them\n"
      "  EVICTED  a worker had them, and has evicted them for lack of memory\n"
      "  ELSEWHERE  they were lost to load balancing, a failure, a drain, or admission control\n"
      "  UNEXPLAINED  the engine should have had them\n"
+     "  PARTIAL  the engine has had them, but caches only whole blocks\n"
      "  CAUSE  the main cause other than NEW, if it has a tenth of the computed tokens\n",
      true, cache_command},
     {"sessions", "[ID]", "list sessions; show the turns of one, and why each was slow",

@@ -102,6 +102,44 @@ static json_t *tiers_json(struct gv_tier_ends ends, uint64_t capacity,
     return json;
 }
 
+/* A count of 0 is not known. */
+static json_t *count_json(double count)
+{
+    return count >= 1 ? json_integer(llround(count)) : json_null();
+}
+
+/* The size is a multiple of the largest tier that the engine reports. Converting the blocks of the
+ * tries instead would not give the reported number back. */
+static double cache_tokens_of(const struct gv_proxy_shared *shared, const struct gv_worker *worker,
+                              const struct gv_load_belief *belief, uint64_t host_tokens)
+{
+    if (worker->capacity_tokens == 0) {
+        return (double)gv_tries_worker_capacity(shared->tries, worker->index) *
+               shared->config->block_bytes / belief->bytes_per_token;
+    }
+    return fmax((double)worker->capacity_tokens, (double)host_tokens) * belief->trust_permille /
+           GV_TRUST_FULL;
+}
+
+static json_t *estimates_json(const struct gv_proxy_shared *shared, const struct gv_worker *worker,
+                              const struct gv_load_belief *belief, bool has_cache)
+{
+    struct gv_cache_told engine = gv_engine_cache_told(gv_load_cache(shared->load, worker->index));
+    double tokens = has_cache ? cache_tokens_of(shared, worker, belief, engine.host_tokens) : 0;
+    double prefill = 1000 * belief->service.prefill_bytes_per_ms / belief->bytes_per_token;
+    uint32_t limit = gv_load_batch_limit(shared->load, worker->index);
+    json_t *cache =
+        json_pack("{s:I, s:o, s:s}", "tokens", (json_int_t)llround(tokens), "block_tokens",
+                  count_json(engine.block_tokens), "source", gv_source_name(belief->cache_source));
+    json_t *batch =
+        json_pack("{s:o, s:s}", "requests", count_json(limit != GV_LOAD_SLOTS_UNKNOWN ? limit : 0),
+                  "source", gv_source_name(belief->batch_source));
+    json_t *speed = json_pack(
+        "{s:I, s:f, s:s}", "prefill_tokens_per_s", (json_int_t)llround(prefill), "output_token_ms",
+        belief->service.token_ms, "source", gv_source_name(belief->speed_source));
+    return json_pack("{s:o, s:o, s:o}", "cache_size", cache, "batch_limit", batch, "speed", speed);
+}
+
 void gv_cache_state_add(json_t *json, const struct gv_proxy_shared *shared,
                         const struct gv_worker *worker)
 {
@@ -123,4 +161,6 @@ void gv_cache_state_add(json_t *json, const struct gv_proxy_shared *shared,
     if (events.heard_at_ms > 0) {
         json_object_set_new(json, "kv_events", events_json(&events));
     }
+    json_object_set_new(json, "estimates",
+                        estimates_json(shared, worker, &belief, !belief.is_uncached && !is_off));
 }

@@ -78,6 +78,26 @@ static void add_cache_column(struct table *table, const json_t *worker)
     table_text(table, text);
 }
 
+/* "32768 (engine)". A value may be unknown, and nodes up to 0.5.0 send none. */
+static void add_estimate(struct table *table, const json_t *estimate, const char *member,
+                         const char *unit)
+{
+    char text[96] = "-";
+    const json_t *value = json_object_get(estimate, member);
+    if (json_is_number(value)) {
+        snprintf(text, sizeof text, "%.*f%s (%s)", json_is_real(value) ? 1 : 0,
+                 json_number_value(value), unit, text_of(estimate, "source"));
+    }
+    table_figure(table, text, json_number_value(value));
+}
+
+static void add_estimate_columns(struct table *table, const json_t *estimates)
+{
+    add_estimate(table, json_object_get(estimates, "cache_size"), "tokens", "");
+    add_estimate(table, json_object_get(estimates, "batch_limit"), "requests", "");
+    add_estimate(table, json_object_get(estimates, "speed"), "output_token_ms", " ms");
+}
+
 /* "a,b,c", or "a,b,c,+27". A worker that an operator has added needs no node to list it. */
 static void add_listers_column(struct table *table, const json_t *worker)
 {
@@ -153,22 +173,19 @@ static void print_warnings(const json_t *json, size_t avoided)
 
 static void init_table(struct table *table, bool is_wide)
 {
-    static const char *const names[] = {"WORKER",     "POOL",      "MODEL",   "STATE",
-                                        "#IN-FLIGHT", "#QUEUED",   "#BLOCKS", "CACHE",
-                                        "SOURCE",     "LISTED-BY", ">REASON", NULL};
-    static const char *const wide_names[] = {"WORKER",      "POOL",
-                                             "MODEL",       "STATE",
-                                             "#IN-FLIGHT",  "#QUEUED",
-                                             "#BLOCKS",     "CACHE",
-                                             "SOURCE",      "LISTED-BY",
-                                             ">REASON",     "CACHE-REASON",
-                                             "ENGINE",      "#CAPACITY-TOKENS",
-                                             "ENGINE-LOAD", "SAID",
-                                             "#PREFILL/S",  "#CONTEXT",
-                                             NULL};
+    static const char *const names[] = {
+        "WORKER",        "POOL",         "MODEL", "STATE",   "#IN-FLIGHT",
+        "#QUEUED",       "#BLOCKS",      "CACHE", "SOURCE",  "LISTED-BY",
+        "#CACHE-TOKENS", "#BATCH-LIMIT", "#TPOT", ">REASON", NULL};
+    static const char *const wide_names[] = {
+        "WORKER",  "POOL",       "MODEL",        "STATE",     "#IN-FLIGHT",       "#QUEUED",
+        "#BLOCKS", "CACHE",      "SOURCE",       "LISTED-BY", "#CACHE-TOKENS",    "#BATCH-LIMIT",
+        "#TPOT",   ">REASON",    "CACHE-REASON", "ENGINE",    "#CAPACITY-TOKENS", "ENGINE-LOAD",
+        "SAID",    "#PREFILL/S", "#CONTEXT",     NULL};
     table_init(table, is_wide ? wide_names : names);
-    static const char *const optional[] = {"SOURCE",    "QUEUED", "BLOCKS", "CACHE",
-                                           "LISTED-BY", "POOL",   NULL};
+    static const char *const optional[] = {"TPOT",   "BATCH-LIMIT", "CACHE-TOKENS", "SOURCE",
+                                           "QUEUED", "BLOCKS",      "CACHE",        "LISTED-BY",
+                                           "POOL",   NULL};
     table->optional = optional;
 }
 
@@ -198,6 +215,7 @@ static enum outcome list(const struct context *context)
         add_cache_column(&table, worker);
         table_text(&table, text_of(worker, "source"));
         add_listers_column(&table, worker);
+        add_estimate_columns(&table, json_object_get(worker, "estimates"));
         bool is_ready = strcmp(text_of(worker, "status"), "ready") == 0;
         const char *breaker = is_ready ? describe_breaker(worker) : NULL;
         add_reason_column(&table, worker, is_ready, breaker);

@@ -27,6 +27,7 @@ from .notation import (
 
 NODE = text("The name of the responding node.")
 POOL = word("regular, prefill, decode", "The pool of the worker.")
+SOURCE = word("default, peers, operator, engine, measured, events", "Where the estimate comes from.")
 URL = text("The URL of the worker.")
 
 HEALTH = {
@@ -118,6 +119,20 @@ ROUTING: Members = {
     "prefill_bytes_per_s": integer("How fast the engine computes prompts."),
     "prefill_speed_assumed": flag("Whether that speed is a default, since no response has shown it yet."),
     "capacity_assumed": flag("Whether the size of its cache is a default: neither reported nor learnt."),
+    "estimates": record(
+        "The model of the engine that routing uses.",
+        cache_size=record(
+            tokens=integer("What the prefix cache holds, in all tiers."),
+            block_tokens=nullable(integer("The step in which hits grow, if the engine reports it.")),
+            source=SOURCE,
+        ),
+        batch_limit=record(requests=nullable(integer("How many run at once, if a limit is known.")), source=SOURCE),
+        speed=record(
+            prefill_tokens_per_s=integer(),
+            output_token_ms=number("The time per output token of a request that runs alone."),
+            source=SOURCE,
+        ),
+    ),
     "cache_tiers": array(
         record(
             tier=word("device, host, disk"),
