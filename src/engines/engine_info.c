@@ -7,11 +7,16 @@
  * another nonce; a counter of prompt tokens that went back. A nonce may be the same in every run,
  * and a counter may have caught up, so after these a refused connection still counts as a restart.
  * An engine that falls asleep gives up its KV cache, too.
+ *
+ * The next process may have other flags or hardware, so a restart also ends all measurements of the
+ * engine. So does a time in which the node did not check it, unless the runs before and after it
+ * compare as the same.
  */
 #include "engines/adapter_loading.h"
 #include "engines/health_check.h"
 
 #include "grapevine/base/log.h"
+#include "grapevine/routing/estimation/measurements.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -46,16 +51,41 @@ bool gv_probe_is_new_run(const struct gv_engine_run *last, const struct gv_engin
     return has_restarted(last, now, false, 0, &at_ms);
 }
 
+bool gv_probe_can_compare_runs(const struct gv_engine_run *last, const struct gv_engine_run *now)
+{
+    return (last->id[0] != '\0' && now->id[0] != '\0') ||
+           (last->uptime_ms > 0 && now->uptime_ms > 0) ||
+           (last->nonce[0] != '\0' && now->nonce[0] != '\0') ||
+           (last->has_prompt_tokens && now->has_prompt_tokens);
+}
+
 /* A busy engine may leave the question unanswered that tells its run. */
 static bool is_known(const struct gv_engine_run *run)
 {
-    return run->id[0] != '\0' || run->uptime_ms > 0 || run->nonce[0] != '\0' ||
-           run->has_prompt_tokens;
+    return gv_probe_can_compare_runs(run, run);
+}
+
+static void end_measurements(struct gv_health_check *check)
+{
+    check->outlier_check.pace = (struct gv_pace){.count = 0};
+    gv_measurements_reset(check->probe->shared->load, check->index);
+}
+
+void gv_engine_info_follow_watermark(struct gv_health_check *check)
+{
+    uint32_t emptied_at = gv_tries_emptied_at(check->probe->shared->tries, check->index);
+    bool is_news = check->is_described && emptied_at > check->emptied_at;
+    check->emptied_at = emptied_at;
+    if (is_news && is_known(&check->last_run)) {
+        gv_load_suspect(check->probe->shared->load, check->index);
+    } else if (is_news) {
+        end_measurements(check);
+    }
 }
 
 /* If the restart went unseen until now, prefixes that were cached since `at_ms` stay. Everything
  * goes if the engine was seen to be down, or if that moment cannot be right. */
-static void forget_cache(const struct gv_health_check *check, const struct gv_worker *worker,
+static void forget_cache(struct gv_health_check *check, const struct gv_worker *worker,
                          uint64_t at_ms, uint64_t wall_ms)
 {
     const struct gv_probe_shared *shared = check->probe->shared;
@@ -68,6 +98,7 @@ static void forget_cache(const struct gv_health_check *check, const struct gv_wo
     } else {
         gv_tries_note_emptied(shared->tries, check->index, at_ms, wall_ms, &operation);
     }
+    check->emptied_at = gv_tries_emptied_at(shared->tries, check->index);
     check->probe->events->publish(check->probe->owner, &operation);
     /* Event: The engine has restarted or lost its KV cache, so its cached prefixes are
      * forgotten. */
@@ -81,7 +112,7 @@ static void check_restart(struct gv_health_check *check, const struct gv_worker 
     uint64_t at_ms;
     bool is_sleeping = check->info.sleep != GV_ENGINE_AWAKE;
     if (has_restarted(&check->last_run, &check->info.run, check->was_refused, wall_ms, &at_ms)) {
-        check->outlier_check.pace = (struct gv_pace){.count = 0};
+        end_measurements(check);
         forget_cache(check, worker, at_ms, wall_ms);
     } else if (is_sleeping && !check->was_sleeping) {
         forget_cache(check, worker, 0, wall_ms);
@@ -90,9 +121,10 @@ static void check_restart(struct gv_health_check *check, const struct gv_worker 
     check->was_refused = false;
     if (is_known(&check->info.run)) {
         check->last_run = check->info.run;
-        if (check->probe->events->on_run != NULL) {
-            check->probe->events->on_run(check->probe->owner, worker, &check->last_run);
-        }
+    }
+    bool may_yet_report = !is_known(&check->last_run) && check->slow.call != NULL;
+    if (check->probe->events->on_run != NULL && !may_yet_report) {
+        check->probe->events->on_run(check->probe->owner, worker, &check->last_run);
     }
 }
 

@@ -147,6 +147,7 @@ struct gv_health_check {
 
     struct gv_engine_info info;
     struct gv_engine_run last_run; /* at the check before */
+    uint32_t emptied_at;           /* gv_tries_emptied_at(), as last seen */
     bool is_described;             /* the registry has `info` */
     bool was_refused;              /* a connection was, since `info` was last read */
     const char *ready_reason;      /* static; what limits the use of a ready worker, or "" */
@@ -199,6 +200,7 @@ struct gv_probe {
     struct gv_endpoints *endpoints;     /* owned */
     struct gv_list checks;              /* owned */
     struct gv_health_check **by_index;  /* owned: the same checks, in GV_WORKERS_MAX places */
+    bool had_check[GV_WORKERS_MAX];     /* by worker index */
     struct gv_http_calls calls;         /* owned: of health checks and load polls */
     struct gv_http_calls silence_calls; /* owned */
     struct gv_http_calls slow_calls;    /* owned: slow questions, canaries and loads of adapters */
@@ -321,6 +323,11 @@ void gv_health_check_follow_registration(struct gv_health_check *check,
 /** All questions were asked and check->info holds the answers: update the registry, then end the
  * round with gv_health_check_pass(), _withhold(), _refuse() or _retry(). */
 void gv_engine_info_apply(struct gv_health_check *check);
+
+/** When any node has found the engine's cache empty, check at once whether it has restarted, so
+ * that all nodes end their measurements together. One that reports no run is taken to have
+ * restarted. */
+void gv_engine_info_follow_watermark(struct gv_health_check *check);
 
 /** Apply the late answer to a slow question, which is in leader->info: update the registry, or
  * refuse the worker. It does not count as a probe. A gv_rank_fn. */

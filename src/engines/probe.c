@@ -7,6 +7,7 @@
 #include "grapevine/base/log.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/net/timer.h"
+#include "grapevine/routing/estimation/measurements.h"
 #include "grapevine/routing/workers/departed_models.h"
 #include <string.h>
 
@@ -41,6 +42,11 @@ static struct gv_health_check *add_check(struct gv_probe *probe, const struct gv
     check->probe = probe;
     check->ready_reason = "";
     check->index = worker->index;
+    /* A drained worker is not checked, and engines are usually drained for a restart. */
+    if (probe->had_check[worker->index]) {
+        gv_measurements_reset(probe->shared->load, worker->index);
+    }
+    probe->had_check[worker->index] = true;
     gv_breakers_reset(probe->shared->breakers, worker->index);
     gv_pairings_reset(gv_breakers_pairings(probe->shared->breakers), worker->engine);
     if (worker->engine == worker->index) { /* the ranks of an engine share its activity */
@@ -66,6 +72,7 @@ static void tick_check(struct gv_health_check *check, const struct gv_worker *wo
     check->sweep = check->probe->sweep;
     gv_health_check_follow_registration(check, worker);
     gv_health_check_follow_veto(check, worker);
+    gv_engine_info_follow_watermark(check);
     gv_health_check_tick(check);
     worker = gv_health_check_worker(check);
     if (worker != NULL) {

@@ -54,7 +54,7 @@ struct gv_probe_events {
      * call. NULL: workers are not replaced. */
     void (*on_ranks)(void *owner, const struct gv_worker *worker, uint32_t count);
     /** The engine of `worker` has reported its run, before the worker becomes ready and at later
-     * checks. Both are borrowed for the call. May be NULL. */
+     * checks; `run` is all zero if it reports none. Both are borrowed for the call. May be NULL. */
     void (*on_run)(void *owner, const struct gv_worker *worker, const struct gv_engine_run *run);
     /** An engine has lost its cache: send `operation`, borrowed for the call, to the other nodes.
      */
@@ -76,6 +76,9 @@ const char *gv_probe_model_entry(const struct gv_probe *probe, const char *model
 
 /** Do two reports of an engine show that it has restarted between them? Pure. */
 bool gv_probe_is_new_run(const struct gv_engine_run *last, const struct gv_engine_run *now);
+
+/** Do they have a figure in common that could show it? Pure. */
+bool gv_probe_can_compare_runs(const struct gv_engine_run *last, const struct gv_engine_run *now);
 
 /** Stop. No callback comes any more. The loop frees the memory later. NULL is fine. */
 void gv_probe_close(struct gv_probe *probe);

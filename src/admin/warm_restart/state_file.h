@@ -63,6 +63,7 @@ struct gv_known_run {
     char url[GV_WORKER_URL_MAX]; /* an index may pass to another worker */
     struct gv_engine_run run;
     bool is_from_file;
+    bool has_unchecked_measurements; /* from the file; the engine was not checked since */
 };
 
 /* The caller sets the first four fields and zeroes the rest. */

@@ -45,6 +45,7 @@ static void restore_worker(struct reader *reader)
         return;
     }
     known->is_from_file = true;
+    known->has_unchecked_measurements = true;
     known->run = (struct gv_engine_run){.uptime_ms = saved.uptime_ms,
                                         .has_prompt_tokens = saved.prompt_tokens >= 0,
                                         .prompt_tokens = saved.prompt_tokens};

@@ -6,6 +6,7 @@
 #include "grapevine/mesh/state_dir.h"
 #include "grapevine/net/timer.h"
 #include "grapevine/net/work_queue.h"
+#include "grapevine/routing/estimation/measurements.h"
 #include <errno.h>
 #include <sys/stat.h>
 
@@ -139,13 +140,21 @@ bool gv_warm_restart_note_run(struct gv_warm_restart *warm, const struct gv_work
         return false;
     }
     bool has_restarted = known->is_from_file && gv_probe_is_new_run(&known->run, run);
-    known->is_from_file = false;
-    known->run = *run;
+    /* A wrong prefix costs one miss, but wrong measurements last. So only these go in doubt. */
+    if (has_restarted ||
+        (known->has_unchecked_measurements && !gv_probe_can_compare_runs(&known->run, run))) {
+        gv_measurements_reset(warm->file.state.swapper.load, worker->index);
+    }
+    known->has_unchecked_measurements = false;
+    if (gv_probe_can_compare_runs(run, run)) {
+        known->is_from_file = false;
+        known->run = *run;
+    }
     if (!has_restarted) {
         return false;
     }
-    /* Event: The engine has restarted while this node was down, so its prefixes from
-     * `routing.state` are forgotten. */
+    /* Event: The engine has restarted while this node was down, so its prefixes and
+     * measurements from `routing.state` are forgotten. */
     gv_log(GV_LOG_INFO, "routing.outdated", GV_STR("worker", worker->url));
     /* What other nodes have given the new run since then stays. */
     *eviction = (struct gv_operation){.kind = GV_OPERATION_REMOVE,

@@ -165,13 +165,14 @@ void gv_load_note_prediction(struct gv_load_table *table, uint32_t worker, uint6
     add(&cell->cache_accuracy_count, 1);
 }
 
-/* Reduce each sum from index `first` on by 1 / `divisor` of it. An atomic subtraction, unlike a
- * store, keeps a sample that another thread adds meanwhile. */
+/* Reduce each sum from index `first` on by 1 / `divisor` of it. Another thread may add to a sum
+ * or reset it meanwhile. */
 static void reduce(struct cell *cell, int first, uint64_t divisor)
 {
     for (int i = first; i < SUM_COUNT; i++) {
-        atomic_fetch_sub_explicit(&cell->sums[i], load_of(&cell->sums[i]) / divisor,
-                                  memory_order_relaxed);
+        uint64_t sum = load_of(&cell->sums[i]);
+        while (!atomic_compare_exchange_weak(&cell->sums[i], &sum, sum - sum / divisor)) {
+        }
     }
 }
 

@@ -20,7 +20,7 @@ struct field {
     size_t stride; /* from one worker to the next */
     enum type type;
     uint32_t count;
-    double max;
+    double max; /* 0: the field is reset with the others, but not saved */
 };
 
 struct number {
@@ -51,6 +51,9 @@ static const struct field fields[] = {
     {CELL(swap.proven_blocks), U64, 1, SUM_MAX},
     {CELL(swap.mean_load), REAL, 1, COUNT_MAX},
     {CELL(swap.contention), REAL, 1, COUNT_MAX},
+    {CELL(swap.window), U64, 1, 0},
+    {CELL(mean_prefill), REAL, 1, 0},
+    {CELL(firm_limit), U32, 1, 0},
 };
 #define FIELD_COUNT (sizeof fields / sizeof fields[0])
 
@@ -87,6 +90,15 @@ static void set(void *address, enum type type, double value)
     }
 }
 
+void gv_measurements_reset(struct gv_load_table *load, uint32_t worker)
+{
+    for (uint32_t i = 0; i < FIELD_COUNT; i++) {
+        for (struct number at = {.field = i}; at.element < fields[i].count; at.element++) {
+            set(address_of(load, worker, at), fields[i].type, 0);
+        }
+    }
+}
+
 enum gv_err gv_measurements_encode(struct gv_load_table *load, uint32_t worker,
                                    struct gv_buf *bytes)
 {
@@ -96,7 +108,9 @@ enum gv_err gv_measurements_encode(struct gv_load_table *load, uint32_t worker,
         for (struct number at = {.field = i}; err == GV_OK && at.element < fields[i].count;
              at.element++) {
             at.value = get(address_of(load, worker, at), fields[i].type);
-            err = at.value > 0 ? gv_buf_append(bytes, gv_slice_of(&at, sizeof at)) : GV_OK;
+            err = at.value > 0 && fields[i].max > 0
+                      ? gv_buf_append(bytes, gv_slice_of(&at, sizeof at))
+                      : GV_OK;
         }
     }
     return err;

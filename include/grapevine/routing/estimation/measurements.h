@@ -19,4 +19,7 @@ GV_MUST_USE enum gv_err gv_measurements_encode(struct gv_load_table *load, uint3
 void gv_measurements_decode(const struct gv_swapper *swapper, uint32_t worker,
                             struct gv_slice bytes, uint32_t back_s, uint64_t wall_ms);
 
+/** Drop them, because the engine's process has ended or may have. Any thread. */
+void gv_measurements_reset(struct gv_load_table *load, uint32_t worker);
+
 #endif
