@@ -30,6 +30,8 @@ STARTERS: dict[str, Callable[..., Engine]] = {
     "sglang-decode": engines.sglang_decode,
     "sglang-ranks": engines.sglang_ranks,
     "vllm-trained": engines.vllm_trained,
+    "vllm-hybrid": engines.vllm_hybrid,
+    "vllm-store": engines.vllm_store,
     "vllm-reciter": engines.vllm_reciter,
     "sglang-reciter": engines.sglang_reciter,
     "llama": engines.llama,

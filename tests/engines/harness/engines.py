@@ -7,7 +7,8 @@ import json
 import os
 import signal
 import subprocess
-from dataclasses import dataclass
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import IO
 
@@ -31,8 +32,9 @@ PYTHON = {
 }
 VLLM_FOLDER = os.environ.get("GV_VLLM", "vllm")  # in the cache; `run --newest-vllm` sets it
 IS_NEWEST_VLLM = VLLM_FOLDER == "vllm-newest"
+VLLM_ON_CPU = Path(__file__).resolve().parents[1] / "vllm_on_cpu"
 VLLM = PYTHON | {
-    "PYTHONPATH": str(Path(__file__).resolve().parents[1] / "vllm_on_cpu") if IS_NEWEST_VLLM else "",
+    "PYTHONPATH": str(VLLM_ON_CPU) if IS_NEWEST_VLLM else "",
     "VLLM_TARGET_DEVICE": "cpu",
     "VLLM_CPU_KVCACHE_SPACE": "1",
     "VLLM_CPU_OMP_THREADS_BIND": "nobind",
@@ -55,6 +57,7 @@ SGLANG = PYTHON | {
     "MOONCAKE_PROTOCOL": "tcp",
     "MC_FORCE_TCP": "1",
 }
+SGLANG_PACKAGES = "sglang/venv/lib/*/site-packages"  # in the cache
 SGLANG_IMPORTS = ["sglang.srt.entrypoints.http_server", "sglang.srt.models.registry"]
 # Options of sglang(). The host tier is three times as large as the first.
 HICACHE = (
@@ -93,6 +96,7 @@ class Engine(Program):
     ready_path = "/health"
     bootstrap_port = 0  # of an SGLang for prefill
     fork_server: ForkServer | None = None  # for a command with `python -m`
+    sidecar: Program | None = None  # starts and stops with the engine
 
     def __init__(self, name: str, port: int, command: list[str], log: Path, environment: Environment) -> None:
         super().__init__(name, command, log, os.environ | environment)
@@ -103,6 +107,16 @@ class Engine(Program):
         if self.fork_server is None:
             return super().spawn(log)
         return self.fork_server.start(self.command[self.command.index("-m") :], self.environment, log.fileno())
+
+    def start(self) -> None:
+        if self.sidecar:
+            self.sidecar.start()
+        super().start()
+
+    def stop(self, number: signal.Signals = signal.SIGTERM) -> None:
+        super().stop(number)
+        if self.sidecar:
+            self.sidecar.stop(number)
 
     def wait(self) -> None:
         self.wait_until(lambda: responds(self.port, self.ready_path), START_S)
@@ -184,6 +198,49 @@ def vllm_trained(setup: Setup, name: str, *options: str) -> Engine:
     return vllm(setup, name, *options, model=download_trained(setup.cache))
 
 
+def vllm_hybrid(setup: Setup, name: str, *options: str) -> Engine:
+    """It serves the hybrid model, for which it chooses the size of blocks. Its CPU kernels take only bfloat16."""
+    engine = vllm(setup, name, "--dtype", "bfloat16", *options, model=setup.models / "hybrid")
+    add_modules(engine, setup.cache.glob(f"{SGLANG_PACKAGES}/torchvision*"))  # vLLM's Qwen3.5 imports it
+    return engine
+
+
+def add_modules(engine: Engine, modules: Iterable[Path]) -> None:
+    """Let a vLLM import these files and folders. The shared fork server has found them missing, so it gets its own."""
+    folder = engine.log.with_name(f"{engine.name}-packages")
+    folder.mkdir(exist_ok=True)
+    for module in modules:
+        (folder / module.name).symlink_to(module)
+    engine.environment["PYTHONPATH"] = os.pathsep.join(filter(None, [VLLM["PYTHONPATH"], str(folder)]))
+    if shared := engine.fork_server:
+        environment = shared.environment | {"PYTHONPATH": engine.environment["PYTHONPATH"]}
+        engine.fork_server = replace(shared, environment=environment, folder=engine.log.parent, linger_s=0)
+
+
+def vllm_store(setup: Setup, name: str, *options: str) -> Engine:
+    """It also keeps its KV cache in 1 GiB of Mooncake's store, which it borrows from SGLang."""
+    master = next(setup.cache.glob(f"{SGLANG_PACKAGES}/mooncake/mooncake_master"), None)
+    if master is None:
+        raise NotInstalledError("Mooncake is installed with SGLang: run tests/engines/run --install-only")
+    port = free_port()
+    store = {
+        "master_server_address": f"127.0.0.1:{port}",
+        "metadata_server": "P2PHANDSHAKE",
+        "protocol": "tcp",
+        "global_segment_size": "1gb",
+        "local_buffer_size": "64mb",
+    }
+    config = setup.logs / f"{name}.json"
+    config.write_text(json.dumps(store), encoding="utf-8")
+    connector = {"kv_connector": "MooncakeStoreConnector", "kv_connector_module_path": "cpu_store"}
+    own = ("--kv-transfer-config", json.dumps(connector | {"kv_role": "kv_both"}))
+    engine = vllm(setup, name, *own, *options, environment={"MOONCAKE_CONFIG_PATH": str(config), "MC_FORCE_TCP": "1"})
+    add_modules(engine, [VLLM_ON_CPU / "cpu_store.py", *setup.cache.glob(f"{SGLANG_PACKAGES}/mooncake*")])
+    addresses = f"--rpc_address 127.0.0.1 --rpc_port {port} --metrics_host 127.0.0.1 --metrics_port {free_port()}"
+    engine.sidecar = Program("mooncake", [str(master), *addresses.split()], setup.logs / f"{name}-master.log", {})
+    return engine
+
+
 def reciter_options(setup: Setup, template: str, json_parser: str) -> list[str]:
     calls = ["--tool-call-parser", "qwen3_coder" if template == "xml" else json_parser]
     reasoning = [] if template == "thoughtless" else ["--reasoning-parser", "qwen3"]
@@ -199,13 +256,8 @@ def vllm_reciter(setup: Setup, name: str, *options: str, template: str = "plain"
 
 def vllm_seeing(setup: Setup, name: str) -> Engine:
     """The same with images. That needs torchvision, which it borrows from SGLang, whose torch is the same."""
-    borrowed = setup.logs / f"{name}-packages"
-    borrowed.mkdir(exist_ok=True)
-    for folder in setup.cache.glob("sglang/venv/lib/*/site-packages/torchvision*"):
-        (borrowed / folder.name).symlink_to(folder)
     engine = vllm_reciter(setup, name, "--model", str(setup.models / "reciter/seeing"))
-    engine.environment["PYTHONPATH"] = os.pathsep.join(filter(None, [VLLM["PYTHONPATH"], str(borrowed)]))
-    engine.fork_server = None  # its imports have found no torchvision
+    add_modules(engine, setup.cache.glob(f"{SGLANG_PACKAGES}/torchvision*"))
     return engine
 
 

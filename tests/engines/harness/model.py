@@ -180,6 +180,54 @@ def write_sliding(folder: Path, tokenizer: Tokenizer, weights: Weights) -> None:
     )
 
 
+def write_hybrid(folder: Path, tokenizer: Tokenizer, weights: Weights) -> None:
+    """A Qwen3.5 of two layers: one of Gated DeltaNet, and one of full attention.
+
+    vLLM enlarges its blocks until one holds the recurrent state of a layer, which here takes over 500 tokens.
+    """
+    random = np.random.default_rng(3)
+    head, kernel = 128, 4
+    values = HEADS * head
+    convolved = 2 * head + values
+    shapes: dict[str, tuple[int, ...]] = {
+        "0.linear_attn.in_proj_qkv.weight": (convolved, HIDDEN),
+        "0.linear_attn.in_proj_z.weight": (values, HIDDEN),
+        "0.linear_attn.in_proj_a.weight": (HEADS, HIDDEN),
+        "0.linear_attn.in_proj_b.weight": (HEADS, HIDDEN),
+        "0.linear_attn.conv1d.weight": (convolved, 1, kernel),
+        "0.linear_attn.A_log": (HEADS,),
+        "0.linear_attn.dt_bias": (HEADS,),
+        "0.linear_attn.norm.weight": (head,),
+        "0.linear_attn.out_proj.weight": (HIDDEN, values),
+        "1.self_attn.q_proj.weight": (2 * HEADS * HEAD, HIDDEN),  # with the gate of the output
+        "1.self_attn.q_norm.weight": (HEAD,),
+        "1.self_attn.k_norm.weight": (HEAD,),
+    }
+    # Its norms multiply by 1 + weight.
+    own = {
+        name: np.zeros_like(tensor) if "norm" in name else tensor
+        for name, tensor in weights.items()
+        if not re.match(r"model\.layers\.(0\.self_attn|[2-9])", name)
+    }
+    for name, shape in shapes.items():
+        own[f"model.layers.{name}"] = random.normal(0, shape[-1] ** -0.5, shape).astype(np.float32)
+    write_checkpoint(
+        folder,
+        tokenizer,
+        own,
+        architectures=["Qwen3_5ForCausalLM"],
+        model_type="qwen3_5_text",
+        num_hidden_layers=2,
+        layer_types=["linear_attention", "full_attention"],
+        linear_num_key_heads=1,
+        linear_num_value_heads=HEADS,
+        linear_key_head_dim=head,
+        linear_value_head_dim=head,
+        linear_conv_kernel_dim=kernel,
+        mamba_ssm_dtype="float32",
+    )
+
+
 def write_adapter(folder: Path) -> None:
     """A LoRA adapter that changes what the model says."""
     folder.mkdir(parents=True, exist_ok=True)
@@ -288,7 +336,7 @@ def download_trained(cache: Path) -> Path:
 
 
 def write_all(folder: Path, documents: Path) -> None:
-    """Write `folder`/llama, `folder`/sliding, `folder`/adapter and `folder`/tiny.gguf."""
+    """Write `folder`/llama, `folder`/sliding, `folder`/hybrid, `folder`/adapter and `folder`/tiny.gguf."""
     sources = [*documents.rglob("*.md"), *documents.parent.glob("include/**/*.h")]  # docs/ alone is too short
     texts = [path.read_text(encoding="utf-8") for path in sorted(sources)]
     tokenizer = make_tokenizer(texts)
@@ -296,5 +344,6 @@ def write_all(folder: Path, documents: Path) -> None:
     add_passage(tokenizer, weights)
     write_checkpoint(folder / "llama", tokenizer, weights)
     write_sliding(folder / "sliding", tokenizer, weights)
+    write_hybrid(folder / "hybrid", tokenizer, weights)
     write_adapter(folder / "adapter")
     write_gguf(folder / "tiny.gguf", folder / "llama")
