@@ -1,7 +1,7 @@
 /*
  * report.c - prints the results of all contenders as a table or as JSON.
  */
-#include "lab.h"
+#include "figures.h"
 #include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -153,6 +153,8 @@ static json_t *result_json(const struct lab_possible *possible, const struct lab
     json_object_set_new(json, "visible_p99_us", json_integer((json_int_t)result->visible_p99_us));
     json_object_set_new(json, "trouble", json_string(result->violation));
     json_object_set_new(json, "over_time", buckets_json(result));
+    const struct figures figures = figures_of(result);
+    json_object_update_missing_new(json, figures_json(&figures));
     return json;
 }
 

@@ -1,0 +1,109 @@
+"""The statistics of `tools/bench compare`, the release's sources, and the command on short runs."""
+
+import os
+import random
+import subprocess
+import tempfile
+import unittest
+from pathlib import Path
+
+from lib.compare.loads import choose
+from lib.compare.ratios import Pairs, ratio, regressions, t_quantile
+from lib.compare.release import lay_world_over, mirror
+from lib.compare.runs import Figures
+from lib.lab import REPLAY, simulate
+
+
+def load(*gains: float, p99_s: float = 4) -> Pairs:
+    """The seeds differ far more than the sides do."""
+    return [[(Figures(gain * 2**seed, 1, p99_s), Figures(2**seed, 1, 4)) for seed, gain in enumerate(gains)]]
+
+
+class Statistics(unittest.TestCase):
+    def test_the_mean_is_geometric(self) -> None:
+        self.assertEqual(str(ratio(load(1, 2, 4), "turns_per_minute")), "2.00 (0.36-11.19)")
+
+    def test_quantiles_beyond_the_table_are_those_of_student(self) -> None:
+        for degrees, wanted in ((9, 2.262), (10, 2.228), (20, 2.086), (100, 1.984)):
+            self.assertAlmostEqual(t_quantile(degrees), wanted, delta=0.002)
+
+    def test_intervals_cover_the_truth_19_times_in_20_though_loads_share_their_noise(self) -> None:
+        prng = random.Random(1)
+        for seeds in (2, 6, 15):
+            samples = (load(*(0.9 * prng.lognormvariate(0, 0.1) for _ in range(seeds))) * 3 for _ in range(1000))
+            found = [ratio(pairs, "turns_per_minute") for pairs in samples]
+            self.assertAlmostEqual(sum(each.low < 0.9 < each.high for each in found), 950, delta=20)
+
+    def test_a_regression_lies_beyond_both_tolerance_and_noise(self) -> None:
+        for pairs, wanted in (
+            (load(0.951, 0.951), []),
+            (load(0.949, 0.949), ["throughput"]),
+            (load(0.971, 0.971) * 2, []),
+            (load(0.969, 0.969) * 2, ["throughput"]),
+            (load(0.6, 1.2, 0.8), []),
+            (load(0, 0, 0), ["throughput"]),
+            (load(1, 1, p99_s=5.9), []),
+            (load(1.09, 1.09, p99_s=6.1), ["TTFT"]),
+            (load(1.11, 1.11, p99_s=60), []),
+        ):
+            self.assertEqual([text.split()[0] for text in regressions(pairs)], wanted, pairs)
+
+
+class Command(unittest.TestCase):
+    def setUp(self) -> None:
+        scratch = tempfile.TemporaryDirectory()
+        self.addCleanup(scratch.cleanup)
+        self.folder = Path(scratch.name)
+
+    def expect(self, status: int, text: str, *flags: str, baseline: str = "") -> None:
+        """The baseline is the tree's simulator with further flags. It logs its runs."""
+        program = self.folder / "baseline"
+        program.write_text(f'#!/bin/sh\necho >>"{program}.log"\nexec "{REPLAY}" "$@" {baseline}\n')
+        program.chmod(0o755)
+        command = ["tools/bench", "compare", "--short", "--loads", "dense@0.5", "--against", str(program), *flags]
+        environment = os.environ | {"XDG_CACHE_HOME": str(self.folder)}
+        done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+        self.assertIn(text, done.stdout + done.stderr)
+        self.assertEqual(done.returncode, status)
+
+    def test_an_equal_baseline_passes_and_a_better_one_fails(self) -> None:
+        self.expect(0, "No regression against")
+        self.expect(1, "profiles/dense@0.5: throughput 0.", "--seeds", "4", baseline="--pause-s 0.01 --prefill 1e5")
+
+    def test_each_seed_runs_once(self) -> None:
+        self.expect(0, "Seeds 1 to 2")
+        self.expect(0, "Seeds 2 to 3", "--seed", "2")
+        self.assertEqual((self.folder / "baseline.log").read_text(), "\n" * 3)
+
+    def test_overloaded_loads_have_their_own_mean(self) -> None:
+        self.expect(0, "| mean of profiles, overloaded |", "--loads", "dense@")
+
+    def test_mistakes_are_explained(self) -> None:
+        self.expect(1, "needs --seeds 2", "--seeds", "1")
+        self.expect(1, "'agentx' is in none of profiles/dense@0.5", "--loads", "agentx")
+        self.expect(1, "is no program", "--against", str(self.folder))
+
+    def test_a_trace_has_the_same_figures(self) -> None:
+        (self.folder / "conversation").mkdir()
+        (self.folder / "conversation/trace.jsonl").symlink_to(Path("tools/replay/sample/conversation.jsonl").resolve())
+        self.expect(0, "| public/toolagent@0.8 |", "--loads", "toolagent@0.8", "--traces", str(self.folder))
+
+    def test_the_simulator_takes_every_load(self) -> None:
+        for each in choose(("@0.", "drawn"), None):
+            (result,) = simulate(*each.words(1, None), "--seconds", 2, "--warm-up-s", 1, "--contenders", "prefix_cost")
+            self.assertEqual(result["trouble"], "")
+
+    def test_the_release_keeps_its_routers_and_gets_the_engines_of_the_tree(self) -> None:
+        tree, release, built = (self.folder / name for name in ("tree", "release", "built"))
+        lab = "tools/replay/lab"
+        for root, names in ((tree, "engine new router_time router_new"), (release, "engine old router_time")):
+            (root / lab).mkdir(parents=True)
+            for name in names.split():
+                (root / lab / f"{name}.c").write_text(root.name)
+        mirror(release, built)
+        os.utime(built / lab / "router_time.c", (1, 1))
+        lay_world_over(tree, release)
+        mirror(release, built)
+        found = {path.stem: path.read_text() for path in (built / lab).iterdir()}
+        self.assertEqual(found, {"engine": "tree", "new": "tree", "router_time": "release"})
+        self.assertEqual((built / lab / "router_time.c").stat().st_mtime, 1)
