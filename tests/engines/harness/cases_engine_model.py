@@ -1,18 +1,23 @@
-"""Engines whose counters look like thrashing although every history stays cached. No request may wait for memory.
+"""The nodes' model of engines whose responses, as by default, do not report cached tokens.
 
-As by default, their responses do not report cached tokens, and the nodes have no flags.
+With large blocks or an external store, an engine looks overloaded although every history stays cached. No request may
+wait for memory there.
 """
 
 from __future__ import annotations
 
 import asyncio
+import random
 import re
+import signal
+import time
 from dataclasses import replace
 
 from harness import client
-from harness.case import SHORT, Case, Group, expect
+from harness.case import SHORT, Case, Group, chat, expect, words
+from harness.cases_learning import ESTIMATE_S
 from harness.engines import MODEL, Engine, Setup, vllm, vllm_hybrid, vllm_store
-from harness.fleet import Fleet
+from harness.fleet import Fleet, as_workers, mesh
 from lib.overload.client import Client
 from lib.overload.figures import Figures, measure
 from lib.overload.loads import Agents, Writer
@@ -98,6 +103,34 @@ def hits_in_a_store_are_no_evictions(fleet: Fleet) -> str:
     return said
 
 
+def measurements_end_with_the_process(fleet: Fleet) -> str:
+    """While the node is down, the engine restarts with an eighth of its cache, and without cached token counts."""
+    engine = fleet.engines[0]
+    options = [*as_workers(fleet.engines), "--state-dir", str(fleet.setup.logs / "restarted-state")]
+    body = chat([{"role": "user", "content": words(600, random.Random(8))}], 1)
+    sizes = []
+    for flags in ([], [NO_CACHED_TOKENS, "--num-gpu-blocks-override", "1024"]):
+        if flags:
+            engine.stop(signal.SIGKILL)
+            engine.command += flags
+            engine.restart()
+        with mesh(fleet.setup, options) as (router,):
+            for _ in range(50):
+                expect(client.ask(router.port, "/v1/chat/completions", body).status == 200, "a request failed")
+            time.sleep(ESTIMATE_S)
+            worker = router.workers()[0]
+            expect(worker["prefix_caching"] and worker["trust"] == 1, worker["capacity_reason"])
+            expect(("routing.outdated" in router.program.text()) == bool(flags), "the restart was misjudged")
+            sizes.append(worker["capacity_tokens"])
+            router.program.stop()
+    expect(sizes[0] == 8 * sizes[1], f"the caches have {sizes} tokens")
+    return f"{sizes[0]} tokens, then {sizes[1]}"
+
+
+def restarted(setup: Setup) -> Fleet:
+    return Fleet(setup, "reconfigured", [vllm(setup, "vllm-reconfigured")], nodes=0)
+
+
 def hybrid(setup: Setup) -> Fleet:
     return Fleet(setup, "hybrid", [vllm_hybrid(setup, "vllm-hybrid", NO_CACHED_TOKENS)], nodes=1)
 
@@ -116,4 +149,5 @@ GROUPS = [
     Group([Case("vllm_hybrid_model_queues_nothing", partial_blocks_are_no_evictions)], hybrid),
     Group([Case("vllm_large_blocks_queues_nothing", partial_blocks_are_no_evictions)], large_blocks),
     Group([Case("vllm_external_store_queues_nothing", hits_in_a_store_are_no_evictions)], store),
+    Group([Case("vllm_measurements_end_with_the_process", measurements_end_with_the_process)], restarted),
 ]
