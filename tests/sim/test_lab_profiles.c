@@ -23,7 +23,7 @@ static void open_engine(const char *profile)
     lab_profile_set_defaults(&options);
     corpus_open(&corpus, 1, SHARED_TOKENS);
     lab_engine_init(&engine, &corpus, options.engine);
-    engine.profile = options.profile;
+    lab_engine_set_profile(&engine, &options.profile, 1);
     engine.host_tokens = lab_host_tokens(&options);
     now_us = 0;
 }
@@ -128,6 +128,40 @@ static void an_external_store_shows_by_its_hits_and_states_no_size(void)
     close_engine();
 }
 
+static void random_eviction_spares_some_old_histories_and_takes_some_new_ones(void)
+{
+    uint32_t spared = 0, taken = 0;
+    open_engine("random-eviction");
+    for (uint32_t i = 0; i < 10; i++) {
+        spared += cached_after(11) > 0;
+        taken += cached_after(2) < 6528;
+    }
+    CU_ASSERT(spared > 0 && taken > 0);
+    close_engine();
+}
+
+static void a_weight_update_empties_the_cache_once_a_minute(void)
+{
+    static const uint64_t at_s[TURNS] = {0, 58, 60, 119};
+    struct session session;
+    open_engine("weight-updates");
+    add_session(&session, 0);
+    for (uint32_t i = 0; i < TURNS; i++) {
+        now_us = at_s[i] * 1000000;
+        CU_ASSERT_EQUAL(serve(&session.turns[i]) > 0, i % 2 == 1);
+    }
+    close_engine();
+}
+
+static void a_direct_client_adds_misses_to_the_counters(void)
+{
+    open_engine("direct-client");
+    CU_ASSERT_EQUAL(cached_after(0), 6528);
+    CU_ASSERT_EQUAL(lab_engine_lookups(&engine).queried_tokens, 6410 + 7050 + 2 * 4000);
+    CU_ASSERT_EQUAL(lab_engine_lookups(&engine).cached_tokens, 6528);
+    close_engine();
+}
+
 static void a_profile_sets_default_flags_which_others_override(void)
 {
     static const struct {
@@ -157,7 +191,8 @@ static void profiles_run_beside_pools_and_faults(void)
         "--situation worker-churn", "--stray-misses 0.3 --patience-s 5"};
     for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
         CU_ASSERT_EQUAL(lab("--agents coding --seconds 100 --routers 1 --users 20 --json "
-                            "--contenders prefix_cost --profile hybrid,external-store,ranks",
+                            "--contenders prefix_cost --profile hybrid,external-store,ranks,"
+                            "random-eviction,weight-updates,direct-client",
                             others[i]),
                         0);
         CU_ASSERT(printed_number("hit_rate") > 0);
@@ -185,6 +220,9 @@ GV_SUITE("sim/lab_profiles",
          GV_CASE(each_profile_resumes_histories_and_system_prompts_in_its_own_places),
          GV_CASE(checkpoints_take_memory_and_a_history_is_lost_with_its_own),
          GV_CASE(an_external_store_shows_by_its_hits_and_states_no_size),
+         GV_CASE(random_eviction_spares_some_old_histories_and_takes_some_new_ones),
+         GV_CASE(a_weight_update_empties_the_cache_once_a_minute),
+         GV_CASE(a_direct_client_adds_misses_to_the_counters),
          GV_CASE(a_profile_sets_default_flags_which_others_override),
          GV_CASE(profiles_run_beside_pools_and_faults),
          GV_CASE(drawn_loads_combine_profiles_and_mostly_have_default_flags))

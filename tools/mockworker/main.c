@@ -205,6 +205,9 @@ static void set_unless_given(uint32_t *option, bool is_given, uint32_t value)
 static void apply_profile(struct profile *profile)
 {
     profile_read_flag(profile, profile_list);
+    if (profile->evicts_at_random || profile->flush_s > 0 || profile->direct_tokens > 0) {
+        flags_refuse("only `replay lab` simulates --profile %s", profile_list);
+    }
     enum mock_kind kind = profile->llama_slots > 0 ? MOCK_LLAMACPP : MOCK_VLLM;
     if (has_kind && given.kind != kind) {
         flags_refuse("--profile %s is another kind of engine; leave out --kind", profile_list);

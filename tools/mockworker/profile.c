@@ -15,6 +15,9 @@ static const struct {
     {"ranks", {.rank_count = PROFILE_RANKS}},
     {"multi-token", {.event_tokens = 10}},
     {"llama", {.llama_slots = 4}},
+    {"random-eviction", {.evicts_at_random = true}},
+    {"weight-updates", {.flush_s = 60}},
+    {"direct-client", {.direct_tokens = 4000}},
 };
 
 #define PROFILE_COUNT (sizeof profiles / sizeof profiles[0])
@@ -33,6 +36,9 @@ static void combine(struct profile *profile, const struct profile *other)
     raise_to(&profile->rank_count, other->rank_count);
     raise_to(&profile->event_tokens, other->event_tokens);
     raise_to(&profile->llama_slots, other->llama_slots);
+    raise_to(&profile->flush_s, other->flush_s);
+    raise_to(&profile->direct_tokens, other->direct_tokens);
+    profile->evicts_at_random |= other->evicts_at_random;
 }
 
 static bool add_one(struct profile *profile, const char *name, size_t len)

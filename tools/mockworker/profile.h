@@ -23,6 +23,10 @@ struct profile {
     uint32_t rank_count;    /* with a cache each; a request goes to the one that runs the fewest */
     uint32_t event_tokens;  /* in each event of a stream but the first */
     uint32_t llama_slots;   /* the engine is llama.cpp, and runs so many requests at once */
+    /* Only the simulator has the following. */
+    uint32_t flush_s;       /* the cache is emptied at this interval, and no router is told */
+    uint32_t direct_tokens; /* of the unique prompts of a client that bypasses the routers */
+    bool evicts_at_random;
 };
 
 /** Add the profiles of a list such as "hybrid,ranks". False: a name is unknown. */

@@ -3,6 +3,8 @@
  */
 #include "engine.h"
 
+#define DIRECT_OUTPUT_TOKENS 200
+
 struct held {
     struct gv_list link; /* in the lru while no job holds it */
     uint32_t segment;
@@ -53,24 +55,35 @@ static void drop(struct lab_cache *cache, struct held *held)
     gv_mem_free(GV_MEM_GENERAL, held);
 }
 
+static struct held *next_victim(const struct lab_cache *cache)
+{
+    struct gv_list *victim = gv_list_first(&cache->lru);
+    uint64_t seen = 1;
+    for (struct gv_list *at = victim->next; cache->victims != NULL && at != &cache->lru;
+         at = at->next) {
+        victim = gv_prng_below(cache->victims, ++seen) == 0 ? at : victim;
+    }
+    return GV_CONTAINER(victim, struct held, link);
+}
+
 static void trim_blocks(struct lab_cache *cache, uint64_t most)
 {
     while (cache->blocks > most && !gv_list_is_empty(&cache->lru)) {
-        struct held *oldest = GV_CONTAINER(gv_list_first(&cache->lru), struct held, link);
-        if (oldest->depth > 0) {
-            drop(cache, oldest);
+        struct held *victim = next_victim(cache);
+        if (victim->depth > 0) {
+            drop(cache, victim);
             continue;
         }
         uint64_t over = cache->blocks - most;
-        uint32_t left = over < oldest->count ? oldest->count - (uint32_t)over : 0;
+        uint32_t left = over < victim->count ? victim->count - (uint32_t)over : 0;
         report(cache, (struct lab_cache_change){
-                          .segment = oldest->segment, .count = left, .before = oldest->count});
-        if (over < oldest->count) {
-            oldest->count -= (uint32_t)over;
+                          .segment = victim->segment, .count = left, .before = victim->count});
+        if (over < victim->count) {
+            victim->count -= (uint32_t)over;
             cache->blocks -= over;
             return;
         }
-        drop(cache, oldest);
+        drop(cache, victim);
     }
 }
 
@@ -395,8 +408,19 @@ void lab_engine_init(struct lab_engine *engine, const struct corpus *corpus,
     sched_init(&engine->sched, limits, &cache_ops, &engine->cache);
 }
 
+void lab_engine_set_profile(struct lab_engine *engine, const struct profile *profile, uint64_t seed)
+{
+    engine->profile = *profile;
+    gv_prng_init(&engine->prng, seed);
+    engine->cache.victims = engine->host.victims = profile->evicts_at_random ? &engine->prng : NULL;
+    engine->direct_prompt = (struct corpus_prompt){.tokens = profile->direct_tokens,
+                                                   .output_tokens = DIRECT_OUTPUT_TOKENS};
+    engine->direct_job.prompt = &engine->direct_prompt;
+}
+
 void lab_engine_deinit(struct lab_engine *engine)
 {
+    sched_remove(&engine->sched, &engine->direct_job.work, engine->sched.plan_at_us);
     sched_deinit(&engine->sched);
     lab_cache_deinit(&engine->host);
     lab_cache_deinit(&engine->cache);
@@ -413,10 +437,26 @@ void lab_job_begin(struct lab_job *job)
                                        .output_tokens = job->prompt->output_tokens};
 }
 
+void lab_engine_enqueue(struct lab_engine *engine, struct lab_job *job, uint64_t now_us)
+{
+    /* Flushes and the direct client wait for a routed request, so that a run ends with those. */
+    const struct profile *profile = &engine->profile;
+    uint64_t flush_count = profile->flush_s > 0 ? now_us / 1000000 / profile->flush_s : 0;
+    if (flush_count > engine->flush_count) {
+        engine->flush_count = flush_count;
+        lab_engine_flush(engine);
+    }
+    sched_submit(&engine->sched, &job->work, now_us);
+    if (profile->direct_tokens > 0 && engine->direct_job.work.state == SCHED_NEW) {
+        lab_job_begin(&engine->direct_job);
+        sched_submit(&engine->sched, &engine->direct_job.work, now_us);
+    }
+}
+
 void lab_engine_submit(struct lab_engine *engine, struct lab_job *job, uint64_t now_us)
 {
     lab_job_begin(job);
-    sched_submit(&engine->sched, &job->work, now_us);
+    lab_engine_enqueue(engine, job, now_us);
 }
 
 uint64_t lab_engine_due(const struct lab_engine *engine)
@@ -429,6 +469,12 @@ enum sched_event lab_engine_step(struct lab_engine *engine, uint64_t now_us, str
 {
     struct sched_request *work;
     enum sched_event event = sched_take_event(&engine->sched, now_us, &work);
+    while (event != SCHED_NOTHING && work == &engine->direct_job.work) {
+        if (event == SCHED_END) {
+            sched_remove(&engine->sched, work, now_us);
+        }
+        event = sched_take_event(&engine->sched, now_us, &work);
+    }
     if (event != SCHED_NOTHING) {
         *job = GV_CONTAINER(work, struct lab_job, work);
         *at_us = event == SCHED_FIRST ? work->first_at_us : work->last_at_us;

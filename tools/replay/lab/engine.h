@@ -22,6 +22,7 @@
 #define REPLAY_LAB_ENGINE_H
 
 #include "corpus.h"
+#include "grapevine/base/prng.h"
 #include "mockworker/profile.h"
 #include "mockworker/scheduler.h"
 
@@ -61,6 +62,7 @@ struct lab_cache {
     struct gv_list lru;          /* held by no job; used longest ago first */
     uint64_t blocks;             /* all */
     uint64_t held_blocks;        /* of segments that a job holds */
+    struct gv_prng *victims; /* borrowed: draws what is evicted; NULL: the least recently used */
 };
 
 /* Sums over the prompts that an engine has admitted, as vLLM's counters of its prefix cache. */
@@ -75,8 +77,12 @@ struct lab_engine {
     uint64_t host_tokens;   /* its size, which the owner may set; 0: there is none */
     bool is_cacheless;      /* it shares and keeps no prefix; the owner may set this */
     bool has_loaded;        /* a prefix from the host */
-    struct profile profile; /* the owner may set it */
+    struct profile profile; /* see lab_engine_set_profile() */
     uint32_t rank_turn;     /* for profile_choose_rank() */
+    struct gv_prng prng;
+    uint64_t flush_count;               /* intervals of profile.flush_s that have passed */
+    struct corpus_prompt direct_prompt; /* of the client that bypasses the routers */
+    struct lab_job direct_job;
     struct sched sched;
     struct lab_lookups lookups; /* read them with lab_engine_lookups() */
 };
@@ -96,6 +102,9 @@ void lab_cache_add(struct lab_cache *cache, const struct corpus_prompt *prompt,
 
 void lab_engine_init(struct lab_engine *engine, const struct corpus *corpus,
                      struct sched_limits limits);
+/** Call it before the first job. */
+void lab_engine_set_profile(struct lab_engine *engine, const struct profile *profile,
+                            uint64_t seed);
 void lab_engine_deinit(struct lab_engine *engine);
 
 /** Make `job` (prompt set) a new request for the scheduler. lab_engine_submit() does that too. */
@@ -103,6 +112,8 @@ void lab_job_begin(struct lab_job *job);
 
 /** Queue `job` (prompt and number set); it stays where it is until END or lab_engine_remove(). */
 void lab_engine_submit(struct lab_engine *engine, struct lab_job *job, uint64_t now_us);
+/** The same for a job that has had its lab_job_begin(). */
+void lab_engine_enqueue(struct lab_engine *engine, struct lab_job *job, uint64_t now_us);
 
 /** The earliest time at which an event may happen; LAB_NEVER: there is no job. */
 uint64_t lab_engine_due(const struct lab_engine *engine);

@@ -18,7 +18,7 @@ static void begin_prefill(struct lab *lab, struct flight *flight)
     pair->prefill = (struct lab_job){.prompt = flight->job.prompt, .number = flight->job.number};
     lab_job_begin(&pair->prefill);
     pair->prefill.work.output_tokens = 1;
-    sched_submit(&lab->engines[pair->engine].sched, &pair->prefill.work, lab->now_us);
+    lab_engine_enqueue(&lab->engines[pair->engine], &pair->prefill, lab->now_us);
     update_due(lab, pair->engine);
 }
 
@@ -91,7 +91,7 @@ void pairs_on_transferred(struct lab *lab, struct flight *flight)
     pairs_withdraw(lab, flight);
     work->ready_tokens = work->prompt_tokens;
     work->cached_tokens = flight->pair.prefill.work.cached_tokens;
-    sched_submit(&lab->engines[flight->engine].sched, work, lab->now_us);
+    lab_engine_enqueue(&lab->engines[flight->engine], &flight->job, lab->now_us);
     update_due(lab, flight->engine);
 }
 

@@ -203,7 +203,7 @@ static bool open_lab(struct lab *lab)
         limits.load_us_per_token = limits.prefill_us_per_token / HOST_SPEEDUP;
         lab_engine_init(&lab->engines[i], lab->corpus, limits);
         lab->engines[i].host_tokens = lab_host_tokens(options);
-        lab->engines[i].profile = options->profile;
+        lab_engine_set_profile(&lab->engines[i], &options->profile, options->trace.seed + i);
         lab->engines[i].is_cacheless = options->pairs.prefill_engines > 0 &&
                                        i >= options->pairs.prefill_engines &&
                                        options->pairs.dispatch == LAB_CONCURRENT;

@@ -10,6 +10,7 @@ FILLS = (0.5, 1, 2, 4)
 # Simulated routers see no events, so multi-token would repeat dense.
 PROFILES = {
     "profiles": ("dense", "hybrid", "sliding-window", "external-store", "hybrid,external-store", "ranks", "llama"),
+    "surprises": ("random-eviction", "weight-updates", "direct-client"),
 }
 LEVELS = (0.8, 1.2)
 # The intensities at these shares of saturation, which `tools/bench simulate workloads` has found.
