@@ -18,6 +18,8 @@ from harness.case import SHORT, Case, Group, chat, expect, words
 from harness.cases_learning import ESTIMATE_S
 from harness.engines import MODEL, Engine, Setup, vllm, vllm_hybrid, vllm_store
 from harness.fleet import Fleet, as_workers, mesh
+from launcher.cluster import start_engines
+from launcher.process import Processes
 from lib.overload.client import Client
 from lib.overload.figures import Figures, measure
 from lib.overload.loads import Agents, Writer
@@ -94,6 +96,29 @@ def partial_blocks_are_no_evictions(fleet: Fleet) -> str:
     return said
 
 
+def hits_of(port: int, prompt: object) -> float:
+    before = client.metric(port, "vllm:prefix_cache_hits_total")
+    answer = client.ask(port, "/v1/completions", {"model": MODEL, "prompt": prompt, "max_tokens": 2})
+    expect(answer.status == 200, f"status {answer.status}: {answer.body[:300]!r}")
+    return client.metric(port, "vllm:prefix_cache_hits_total") - before
+
+
+def the_mock_has_the_same_hits(fleet: Fleet) -> str:
+    """Three prompts share a prefix, and then the last one grows twice. A letter is a token."""
+    engine = fleet.engines[0]
+    block = stated(engine, "block_size")
+    prompts = ["a" * (block + 50) + letter * 2 * block for letter in "bcd"]
+    prompts += [prompts[-1] + "e" * more for more in (block, block + 100)]
+    real = [hits_of(engine.port, list(prompt.encode())) for prompt in prompts]
+    flags = f"--model {MODEL} --profile hybrid --block-tokens {block} --bytes-per-token 1 --speed 0"
+    with Processes(fleet.setup.logs, fleet.setup.programs, own_sessions=True) as group:
+        (port,) = start_engines(group, *flags.split())
+        mocked = [hits_of(port, prompt) for prompt in prompts]
+    said = f"cached tokens of vLLM: {real}; of mockworker: {mocked}"
+    expect(real == mocked, said)
+    return said
+
+
 def hits_in_a_store_are_no_evictions(fleet: Fleet) -> str:
     """The sessions need three times the device's cache, and the store has room for 32 times."""
     said = expect_no_restriction(fleet, play(fleet, AGENTS), 1, 32)
@@ -146,7 +171,13 @@ def store(setup: Setup) -> Fleet:
 
 
 GROUPS = [
-    Group([Case("vllm_hybrid_model_queues_nothing", partial_blocks_are_no_evictions)], hybrid),
+    Group(
+        [
+            Case("vllm_hybrid_model_queues_nothing", partial_blocks_are_no_evictions),
+            Case("vllm_hybrid_model_hits_as_its_mock", the_mock_has_the_same_hits),
+        ],
+        hybrid,
+    ),
     Group([Case("vllm_large_blocks_queues_nothing", partial_blocks_are_no_evictions)], large_blocks),
     Group([Case("vllm_external_store_queues_nothing", hits_in_a_store_are_no_evictions)], store),
     Group([Case("vllm_measurements_end_with_the_process", measurements_end_with_the_process)], restarted),
