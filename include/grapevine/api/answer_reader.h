@@ -29,6 +29,7 @@
 #ifndef GV_API_ANSWER_READER_H
 #define GV_API_ANSWER_READER_H
 
+#include "grapevine/api/event_tokens.h"
 #include "grapevine/api/verdict.h"
 
 /* The limit is large because the first events of the Responses API repeat the request's tools and
@@ -56,6 +57,7 @@ struct gv_answer_reader {
     uint32_t judged_bytes; /* bytes of `held` that are judged events without output */
     uint32_t whole_bytes;  /* length at which a body that is no stream is judged */
     uint32_t event_count;  /* complete events except keep-alives; the caller may reset it */
+    struct gv_event_tokens tokens;
     struct gv_verdict verdict;
     enum gv_api api;
     enum gv_answer_form form;

@@ -192,11 +192,15 @@ static size_t judge_events(struct gv_answer_reader *reader, struct gv_slice *eve
         /* Ordinary output changes no state once these two flags are set. */
         bool is_token = format->is_token(event, &reader->may_have_usage) && reader->has_output &&
                         reader->is_known;
+        bool had_output = reader->has_output;
         alive_bytes = !is_token && judge_event(reader, event) == GV_ROLE_KEEP_ALIVE ? event.len : 0;
         if (reader->is_holding) {
             break;
         }
         reader->event_count += alive_bytes == 0;
+        if (had_output && alive_bytes == 0) {
+            gv_event_tokens_add(&reader->tokens, reader->api, event);
+        }
         *events = rest;
         if (reader->has_last_event) {
             reader->has_done = is_done(event);

@@ -36,7 +36,7 @@ static void learn(struct gv_request *request, const struct gv_leg *leg,
 {
     const struct gv_usage *usage = &request->usage;
     uint64_t now_us = request->client->started_us + record->total_us;
-    uint64_t pieces = request->plan.stream ? usage->piece_count : 0;
+    uint64_t pieces = request->plan.stream ? usage->piece_count + leg->reader.tokens.further : 0;
     uint64_t output = usage->found[GV_USAGE_OUTPUT] ? usage->tokens[GV_USAGE_OUTPUT] : pieces;
     /* Placement takes prompt tokens without cached ones for a miss, but a stream may have ended
      * between the two counts. */
