@@ -16,6 +16,7 @@
 #include "engines/health_check.h"
 
 #include "grapevine/base/log.h"
+#include "grapevine/routing/estimation/batch_limit.h"
 #include "grapevine/routing/estimation/measurements.h"
 #include <stdio.h>
 #include <string.h>
@@ -67,7 +68,7 @@ static bool is_known(const struct gv_engine_run *run)
 
 static void end_measurements(struct gv_health_check *check)
 {
-    check->outlier_check.pace = (struct gv_pace){.count = 0};
+    check->outlier_check.speed = (struct gv_speed){.slow_ratio = 0};
     gv_measurements_reset(check->probe->shared->load, check->index);
 }
 
@@ -275,6 +276,18 @@ static void update_context(struct gv_health_check *check)
     (void)ignored; /* the next check tries again */
 }
 
+/* An engine states the batch limit of one rank, and the operator that of a whole engine. */
+static void state_batch_limit(const struct gv_health_check *check)
+{
+    const struct gv_probe_shared *shared = check->probe->shared;
+    uint32_t ranks = check->info.dp_size > 1 ? check->info.dp_size : 1;
+    uint32_t workers = check->endpoint->uri.dp_rank >= 0 ? ranks : 1;
+    gv_batch_limit_set_prior(shared->load, check->index, GV_SOURCE_ENGINE,
+                             check->info.batch_limit * (ranks / workers));
+    gv_batch_limit_set_prior(shared->load, check->index, GV_SOURCE_OPERATOR,
+                             (shared->config->scaling_engine_requests + workers - 1) / workers);
+}
+
 /* ---- ranks ---- */
 
 /* With --dp-aware, a worker whose engine has ranks is replaced by one worker for each. Returns
@@ -323,6 +336,7 @@ static void update_registry(struct gv_health_check *check, const struct gv_worke
         gv_engine_info_cache(&check->info, check->endpoint->uri.dp_rank, worker->pool);
     check_bootstrap_port(check, worker, reported.bootstrap_port);
     gv_engine_cache_set_told(gv_load_cache(check->probe->shared->load, worker->index), &reported);
+    state_batch_limit(check);
     if (!check->is_described) {
         describe(check, worker);
     } else {

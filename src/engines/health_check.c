@@ -417,6 +417,7 @@ bool gv_health_check_read(struct gv_health_check *check, gv_engine_read_fn read,
         info->sleep = GV_ENGINE_AWAKE;
         info->has_sleep_path = false;
         info->sleeps_when_idle = false;
+        info->batch_limit = read == gv_engine_read_models ? 0 : info->batch_limit;
         info->prompt_max_tokens = read == gv_engine_read_models ? 0 : info->prompt_max_tokens;
     }
     return is_understood;

@@ -43,9 +43,8 @@
 #include "grapevine/engines/probe.h"
 #include "grapevine/routing/health/freeze.h"
 #include "grapevine/routing/health/outlier.h"
-#include "grapevine/routing/health/pace.h"
-#include "grapevine/routing/health/prompt_wait.h"
 #include "grapevine/routing/health/silence.h"
+#include "grapevine/routing/health/speed.h"
 #include "grapevine/upstream/http_call.h"
 
 #define GV_HEALTH_CHECK_ACTIVE_MAX 128u /* calls in progress; silence.c has as many of its own */
@@ -110,10 +109,8 @@ struct gv_outlier_check {
     uint64_t canary_due_at_ms;
     bool has_canary_passed; /* since the last tick */
     struct gv_freeze freeze;
-    struct gv_prompt_wait prompt_wait;
-    struct gv_pace pace;
-    uint64_t judged_at_ms;     /* when `pace` was last compared */
-    uint64_t foreign_since_ms; /* all reports since this one had foreign requests, or 0 */
+    struct gv_speed speed;
+    uint64_t judged_at_ms; /* when `speed` was last compared */
 };
 
 /* The present or the last time for which the worker was frozen or silent. */

@@ -17,6 +17,7 @@
 
 #include "grapevine/base/map.h"
 #include "grapevine/base/metric.h"
+#include "grapevine/routing/estimation/batch_limit.h"
 #include <string.h>
 
 #define TIMEOUT_MS     5000u
@@ -295,10 +296,25 @@ static bool is_left_to_sleep(const struct gv_health_check *check, uint64_t now_m
            now_ms > last.at_ms + 2 * interval_ms(check);
 }
 
+/* An engine that reports no load must still be able to outgrow the prior of its batch limit. When
+ * all its requests have output, they all run. */
+static void count_streams(const struct gv_health_check *check)
+{
+    struct gv_load_table *table = check->probe->shared->load;
+    struct gv_load load = gv_load_get(table, check->index);
+    struct gv_load_report seen = {.running = in_flight(check, check->index)};
+    struct gv_batch_limit limit = gv_batch_limit_of(table, check->index);
+    if (seen.running > limit.requests && limit.source != GV_SOURCE_ENGINE &&
+        load.own_bytes + load.remote_bytes == 0 && !gv_load_heard(table, check->index, &seen)) {
+        gv_batch_limit_observe(table, check->index, seen.running, false, false);
+    }
+}
+
 void gv_load_poll_tick(struct gv_health_check *check, const struct gv_worker *worker)
 {
     struct gv_load_poll *poll = &check->load_poll;
     uint64_t now_ms = gv_health_check_now_ms(check);
+    count_streams(check);
     if (interval_ms(check) == 0 || poll->call != NULL || !is_polled(check, worker) ||
         check->endpoint == NULL || check->probe->calls.count >= GV_HEALTH_CHECK_ACTIVE_MAX ||
         !(poll->is_hurried || is_due(check, now_ms)) || get_poller(check, worker) != worker ||

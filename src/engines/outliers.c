@@ -7,12 +7,8 @@
 #include "engines/health_check.h"
 
 #include "grapevine/base/log.h"
+#include "grapevine/routing/estimation/batch_limit.h"
 #include "grapevine/routing/estimation/sampling.h"
-
-/* A quarter of the samples may be new after this time. */
-#define JUDGE_INTERVAL_MS (GV_PACE_WINDOW_MS / 4)
-/* Other nodes have published their requests long before this time has passed. */
-#define SECOND_REPORT_MS 1000u
 
 /* The check of the worker `distance` places behind `worker` in the view; NULL: that is no peer. */
 static const struct gv_outlier_check *find_peer(const struct gv_health_check *check,
@@ -111,92 +107,63 @@ static void watch_progress(struct gv_health_check *check, const struct gv_worker
 
 /* ---- slow workers ---- */
 
-/* The counters must explain all the time for which prompts wait. They do not if caches are loaded
- * from a farther tier, or if only some ranks of the worker are busy. */
-static void watch_prompt_wait(struct gv_health_check *check, const struct gv_worker *worker,
-                              const struct gv_load_report *report, uint64_t now_ms)
+static struct gv_speed_facts speed_facts(struct gv_load_table *table,
+                                         const struct gv_worker *worker,
+                                         const struct gv_load_report *report, double slow_ratio)
 {
-    struct gv_load_table *table = check->probe->shared->load;
-    struct gv_outlier_check *own = &check->outlier_check;
     struct gv_cache_told cache = gv_engine_cache_told(gv_load_cache(table, worker->index));
-    if (worker->state != GV_WORKER_READY || cache.farthest != GV_TIER_DEVICE ||
-        cache.rank_count > 1) {
-        own->prompt_wait = (struct gv_prompt_wait){.stepped_at_ms = now_ms};
-        return;
-    }
     struct gv_load load = gv_load_get(table, worker->index);
     struct gv_load_belief estimate = gv_load_belief(table, worker->index);
+    uint32_t requests = load.own_count + load.remote_count;
+    uint64_t watched_bytes = load.own_watched_bytes + load.remote_watched_bytes;
     /* The estimator lowers the speed of a worker that is marked, which must not excuse it. */
-    double bytes_per_ms = estimate.service.prefill_bytes_per_ms * fmax(own->pace.slow_ratio, 1);
-    struct gv_prompt_wait_facts facts = {
-        .has_prompts = load.own_watched_bytes + load.remote_watched_bytes > 0,
-        .context_bytes = (double)(load.own_kv_bytes + load.remote_kv_bytes) /
-                         fmax((double)load.own_count + load.remote_count, 1),
-        .tokens_per_ms = bytes_per_ms / estimate.bytes_per_token,
+    double bytes_per_ms = estimate.service.prefill_bytes_per_ms * fmax(slow_ratio, 1);
+    struct gv_speed_facts facts = {
+        .requests = requests,
+        .batch_limit = gv_batch_limit_of(table, worker->index).requests,
+        .has_prompts = watched_bytes > 0,
+        .has_unstreamed = load.own_bytes + load.remote_bytes > watched_bytes,
         .generates = worker->pool != GV_POOL_PREFILL,
-        .polled_at_ms = report->at_ms,
-        .running = report->running,
-        .prefilled_tokens = report->prefilled_tokens,
-        .generated_tokens = report->generated_tokens};
-    struct gv_pace_span span;
-    if (gv_prompt_wait_step(&own->prompt_wait, &facts, now_ms, &span)) {
-        gv_pace_add_span(&own->pace, &span, now_ms);
-    }
-    if (gv_prompt_wait_wants_poll(&own->prompt_wait, now_ms)) {
-        gv_load_poll_hurry(check, worker, report->at_ms + GV_PROMPT_WAIT_POLL_MS,
-                           GV_PROMPT_WAIT_POLL_MS);
-    }
+        .has_hidden_waits = cache.farthest != GV_TIER_DEVICE || cache.rank_count > 1,
+        .context_tokens = (double)(load.own_kv_bytes + load.remote_kv_bytes) / fmax(requests, 1) /
+                          estimate.bytes_per_token,
+        .tokens_per_ms = bytes_per_ms / estimate.bytes_per_token,
+        .report = *report};
+    gv_outlier_get_responses(table, worker->index, &facts.responses);
+    return facts;
 }
 
-/* Foreign requests void all samples of a worker that is behind. A request that another node has
- * just sent also seems foreign, so the verdict waits for a second report. */
-static bool awaits_second_report(struct gv_health_check *check, const struct gv_worker *worker,
-                                 const struct gv_load_report *report, uint64_t now_ms)
+static void watch_speed(struct gv_health_check *check, const struct gv_worker *worker,
+                        const struct gv_load_report *report, uint64_t now_ms)
 {
-    struct gv_outlier_check *own = &check->outlier_check;
-    if (report->foreign == 0) {
-        own->foreign_since_ms = 0;
-        return false;
-    }
-    if (own->foreign_since_ms == 0) {
-        own->foreign_since_ms = report->at_ms;
-    }
-    uint64_t due_at_ms = own->foreign_since_ms + SECOND_REPORT_MS;
-    if (report->at_ms >= due_at_ms || own->pace.slow_ratio > 0 ||
-        !gv_pace_is_known(&own->pace, now_ms)) {
-        return false;
-    }
-    gv_load_poll_hurry(check, worker, due_at_ms, JUDGE_INTERVAL_MS);
-    return true;
-}
-
-static void watch_pace(struct gv_health_check *check, const struct gv_worker *worker,
-                       const struct gv_load_report *report, uint64_t now_ms)
-{
-    struct gv_outlier_check *own = &check->outlier_check;
-    struct gv_pace_sample sample;
-    if (gv_pace_is_due(&own->pace, now_ms) &&
-        gv_outlier_take_sample(check->probe->shared->load, worker->index, &sample)) {
-        gv_pace_add(&own->pace, &sample, now_ms);
-    }
+    struct gv_load_table *table = check->probe->shared->load;
+    struct gv_speed *speed = &check->outlier_check.speed;
     if (worker->state != GV_WORKER_READY) {
-        own->pace = (struct gv_pace){.count = 0}; /* it may return repaired */
-    }
-    if (awaits_second_report(check, worker, report, now_ms) ||
-        now_ms < own->judged_at_ms + JUDGE_INTERVAL_MS) {
+        *speed = (struct gv_speed){.slow_ratio = 0}; /* it may return repaired */
         return;
     }
-    own->judged_at_ms = now_ms;
-    const struct gv_pace *peers[GV_PACE_PEERS_MAX] = {NULL};
+    struct gv_speed_facts facts = speed_facts(table, worker, report, speed->slow_ratio);
+    bool is_behind = speed->slow_ratio > 0 || speed->doubted_since_ms > 0;
+    if (is_behind && facts.requests > 0 && report->at_ms > 0) {
+        gv_load_poll_hurry(check, worker, report->at_ms + GV_SPEED_POLL_MS, GV_SPEED_POLL_MS);
+    }
+    if (!gv_speed_step(speed, &facts, now_ms) &&
+        now_ms < check->outlier_check.judged_at_ms + GV_SPEED_POLL_MS) {
+        return;
+    }
+    check->outlier_check.judged_at_ms = now_ms;
+    const struct gv_speed *peers[GV_SPEED_PEERS_MAX] = {NULL};
     uint32_t count = 0;
-    uint32_t end = gv_pace_is_known(&own->pace, now_ms) ? check->probe->view->count : 0;
-    for (uint32_t i = 1; i < end && count < GV_PACE_PEERS_MAX; i++) {
+    uint32_t end = gv_speed_is_known(speed, now_ms) ? check->probe->view->count : 0;
+    for (uint32_t i = 1; i < end && count < GV_SPEED_PEERS_MAX; i++) {
         const struct gv_outlier_check *peer = find_peer(check, worker, i);
-        if (peer != NULL && gv_pace_is_peer(&peer->pace, now_ms)) {
-            peers[count++] = &peer->pace;
+        if (peer != NULL && peer->speed.slow_ratio <= 0 &&
+            gv_speed_is_known(&peer->speed, now_ms)) {
+            peers[count++] = &peer->speed;
         }
     }
-    gv_pace_judge(&own->pace, peers, count, report->foreign > 0, now_ms);
+    bool is_avoided = facts.requests == 0 && gv_load_belief(table, worker->index).slowness > 1;
+    gv_speed_judge(speed, peers, count, is_avoided, now_ms);
 }
 
 /* ---- the conclusion ---- */
@@ -231,11 +198,10 @@ void gv_outlier_check_tick(struct gv_health_check *check)
     struct gv_load_report report = {.at_ms = 0};
     (void)gv_load_heard(load, worker->index, &report);
     watch_progress(check, worker, &report, now_ms);
-    watch_prompt_wait(check, worker, &report, now_ms);
-    watch_pace(check, worker, &report, now_ms);
+    watch_speed(check, worker, &report, now_ms);
     struct gv_outlier before = gv_outlier_get(load, worker->index);
     struct gv_outlier after = gv_ejection_judge(check, worker);
-    after.slow_ratio = own->pace.slow_ratio;
+    after.slow_ratio = own->speed.slow_ratio;
     gv_outlier_set(load, worker->index, after);
     log_change(check->url, before, after);
     if (after.is_ejected) {

@@ -4,7 +4,7 @@
  */
 #include "integration/outlier_fixture.h"
 
-#define CLIENTS_MAX 12
+#define CLIENTS_MAX 15
 
 /* Workers 0 and 1 prefill, and 2 and 3 decode. */
 static struct gv_world_node *start_pairs(const char *const *worker_flags)
@@ -227,6 +227,53 @@ static void an_engine_with_an_unbroken_queue_of_prompts_is_named_by_all_nodes(vo
     }
 }
 
+/* The default policy soon avoids the engine, which leaves few samples. llama.cpp has no counters.
+ * The second node sends nothing. */
+static void a_slow_replacement_is_named_by_all_nodes_and_avoided(void)
+{
+    static const char *const kinds[] = {"vllm", "sglang", "llamacpp"};
+    for (int i = 0; i < 3; i++) {
+        struct shape shape = {200, 20, i != 1};
+        gv_world_init(&world, 3,
+                      FLAGS(TIMED(kinds[i]), "--decode-ms", "20", "--per-running-ms", "1",
+                            "--max-running", "16"));
+        gv_world_add_cluster(&world, 2, NULL);
+        struct gv_world_worker *sick = &world.workers[i];
+        keep_busy(world.nodes[0].port, shape, 15, 4000);
+        gv_process_kill(&sick->process);
+        gv_world_launch_worker(
+            sick, FLAGS(TIMED(kinds[i]), "--per-running-ms", "5", "--max-running", "16"));
+        CU_ASSERT(gv_world_await_ready(&world));
+        for (int s = 0; s < 60 && !(has_logged(&world.nodes[0], "worker.slow", sick, true) &&
+                                    has_logged(&world.nodes[1], "worker.slow", sick, true));
+             s += 15) {
+            keep_busy(world.nodes[0].port, shape, 15, 15000);
+        }
+        CU_ASSERT(has_logged(&world.nodes[0], "worker.slow", sick, true));
+        CU_ASSERT(has_logged(&world.nodes[1], "worker.slow", sick, true));
+        CU_ASSERT(gv_world_stat(sick, "requests") < 90);
+        end_with_blame_for(sick);
+    }
+}
+
+/* The streams have no token counts. */
+static void an_engine_with_ten_tokens_in_an_event_gets_its_third(void)
+{
+    for (int i = 0; i < 2; i++) {
+        const char *kind = i == 0 ? "vllm" : "sglang";
+        gv_world_init(&world, 1, FLAGS(TIMED(kind), "--stream-interval", "10"));
+        world.worker_flags = FLAGS(TIMED(kind));
+        gv_world_add_worker(&world, "regular");
+        gv_world_add_worker(&world, "regular");
+        struct gv_world_node *node = gv_world_add_ready_node(&world, NULL);
+        keep_busy(node->port, (struct shape){200, i == 0 ? 100 : 20, true}, 15, 70000);
+        double share = (double)gv_world_stat(&world.workers[0], "requests") /
+                       (double)gv_world_sum(&world, "requests");
+        CU_ASSERT_DOUBLE_EQUAL(share, 1.0 / 3, 0.05);
+        end_with_blame_for(NULL);
+    }
+}
+
 /* Prompts always wait at the first engine, because its batch is full. */
 static void an_engine_with_fewer_slots_is_not_slow(void)
 {
@@ -234,7 +281,7 @@ static void an_engine_with_fewer_slots_is_not_slow(void)
     world.worker_flags = FLAGS(TIMED("vllm"));
     gv_world_add_worker(&world, "regular");
     struct gv_world_node *node = gv_world_add_ready_node(&world, IN_TURN);
-    keep_busy(node->port, (struct shape){8000, 30, true}, CLIENTS_MAX, 70000);
+    keep_busy(node->port, (struct shape){8000, 30, true}, 12, 70000);
     end_with_blame_for(NULL);
 }
 
@@ -288,6 +335,8 @@ GV_VIRTUAL_SUITE("integration/outliers",
                  GV_CASE(an_engine_that_slows_down_is_named_until_it_recovers),
                  GV_CASE(only_the_slow_half_of_a_pair_is_named),
                  GV_CASE(an_engine_with_an_unbroken_queue_of_prompts_is_named_by_all_nodes),
+                 GV_CASE(a_slow_replacement_is_named_by_all_nodes_and_avoided),
+                 GV_CASE(an_engine_with_ten_tokens_in_an_event_gets_its_third),
                  GV_CASE(an_engine_with_fewer_slots_is_not_slow),
                  GV_CASE(an_engine_with_more_prefills_is_not_slow),
                  GV_CASE(all_nodes_notice_another_model_on_the_port_in_22_quiet_seconds))

@@ -3,6 +3,7 @@
  * implementation of its definition: one worker after another, nothing kept and nothing skipped.
  */
 #include "grapevine/base/prng.h"
+#include "grapevine/routing/estimation/batch_limit.h"
 #include "grapevine/routing/fingerprint.h"
 #include "grapevine/routing/policy/policy.h"
 #include "routing/admission/admit.h"
@@ -56,7 +57,7 @@ static void look_at(struct fleet *fleet, const struct gv_policy_request *request
     struct gv_load_report report;
     struct plain *plain = &plains[i];
     *plain = (struct plain){.load = (double)load.own_count + load.remote_count,
-                            .slots = gv_load_batch_limit(fleet->load, index),
+                            .slots = gv_batch_limit_of(fleet->load, index).requests,
                             .kv_bytes = load.own_kv_bytes + load.remote_kv_bytes,
                             .memory_bytes = gv_load_belief(fleet->load, index).memory_bytes,
                             .queued_bytes = (double)(load.own_bytes + load.remote_bytes),

@@ -120,10 +120,10 @@ static void reply_server_info(struct conn *conn)
         json_object_set_new(json, "hicache_ratio",
                             json_real(share(options->engine.host_tokens, options->kv_tokens)));
     }
-    json_object_set_new(json, "internal_states",
-                        json_pack("[{s:I,s:I}]", "max_total_num_tokens",
-                                  (json_int_t)reported_tokens(options), "max_running_requests",
-                                  (json_int_t)options->max_running));
+    json_object_set_new(
+        json, "internal_states",
+        json_pack("[{s:I,s:I}]", "max_total_num_tokens", (json_int_t)reported_tokens(options),
+                  "effective_max_running_requests_per_dp", (json_int_t)options->max_running));
     conn_reply_json(conn, 200, json);
 }
 

@@ -61,6 +61,7 @@ struct gv_engine_info {
     enum gv_pool role; /* meaningful when has_role */
     struct gv_engine_run run;
     uint32_t dp_size;        /* data-parallel ranks; 0: unknown */
+    uint16_t batch_limit;    /* requests that one rank runs at a time; 0: unknown */
     uint16_t first_rank;     /* the number by which it reports the rank that requests call 0 */
     uint64_t host_tokens;    /* of the KV cache in the host's memory, of one rank; 0: unknown */
     enum gv_tier farthest;   /* the last tier of the KV cache that it is known to have */

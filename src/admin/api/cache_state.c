@@ -1,6 +1,7 @@
 /* cache_state.c - see cache_state.h. */
 #include "admin/api/cache_state.h"
 
+#include "grapevine/routing/estimation/batch_limit.h"
 #include <stdio.h>
 
 #define EMPTIED_SHOWN_S 600u /* so long an emptied cache is a part of the reason */
@@ -127,7 +128,7 @@ static json_t *estimates_json(const struct gv_proxy_shared *shared, const struct
     struct gv_cache_told engine = gv_engine_cache_told(gv_load_cache(shared->load, worker->index));
     double tokens = has_cache ? cache_tokens_of(shared, worker, belief, engine.host_tokens) : 0;
     double prefill = 1000 * belief->service.prefill_bytes_per_ms / belief->bytes_per_token;
-    uint32_t limit = gv_load_batch_limit(shared->load, worker->index);
+    uint32_t limit = gv_batch_limit_of(shared->load, worker->index).requests;
     json_t *cache =
         json_pack("{s:I, s:o, s:s}", "tokens", (json_int_t)llround(tokens), "block_tokens",
                   count_json(engine.block_tokens), "source", gv_source_name(belief->cache_source));

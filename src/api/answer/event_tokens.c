@@ -2,10 +2,14 @@
 #include "grapevine/api/event_tokens.h"
 
 #include "grapevine/api/stream_event.h"
-#include <ctype.h>
 
 /* Scripts without spaces have about two characters of three bytes in a token. */
 #define WIDE_TOKEN_BYTES 6u
+
+static bool is_in_word(uint8_t byte)
+{
+    return (byte >= '0' && byte <= '9') || ((byte | 0x20) >= 'a' && (byte | 0x20) <= 'z');
+}
 
 /* Tokenizers split text before a space and behind a word, so no token spans such a boundary. `text`
  * is the inside of a JSON string. */
@@ -19,7 +23,7 @@ static uint32_t count_boundaries(struct gv_slice text)
         uint32_t width = is_unit ? 3 : byte >= 0x80;
         bool begins = width > 0     ? wide_bytes >= WIDE_TOKEN_BYTES
                       : byte == ' ' ? last != ' ' && last != '\\'
-                                    : isalnum(last) && !isalnum(byte);
+                                    : is_in_word(last) && !is_in_word(byte);
         count += begins;
         wide_bytes = (begins ? 0 : wide_bytes) + width;
         last = width > 0 ? 'a' : byte;

@@ -31,6 +31,7 @@ static bool read_props(struct gv_engine_info *info, struct gv_slice body)
     if (is_understood) {
         const json_t *is_sleeping = json_object_get(json, "is_sleeping");
         info->prompt_max_tokens = gv_json_context(settings, "n_ctx");
+        info->batch_limit = slot_count <= UINT16_MAX ? (uint16_t)slot_count : 0;
         info->sleeps_when_idle = is_sleeping != NULL;
         info->sleep = json_is_true(is_sleeping) ? GV_ENGINE_IDLE : GV_ENGINE_AWAKE;
     }

@@ -115,6 +115,14 @@ static void read_tiers(struct gv_engine_info *info, const json_t *json)
     info->farthest = has_storage ? GV_TIER_DISK : GV_TIER_HOST;
 }
 
+/* The option `max_running_requests` is mostly null, and the scheduler may have lowered it. */
+static uint16_t batch_limit_of(const json_t *json)
+{
+    const json_t *state = json_array_get(json_object_get(json, "internal_states"), 0);
+    uint64_t limit = gv_json_uint(state, "effective_max_running_requests_per_dp");
+    return limit <= UINT16_MAX ? (uint16_t)limit : 0;
+}
+
 static bool has_full_attention(const json_t *json)
 {
     const json_t *state = json_array_get(json_object_get(json, "internal_states"), 0);
@@ -186,6 +194,7 @@ bool gv_sglang_read_server_info(struct gv_engine_info *info, struct gv_slice bod
         info->prompt_max_tokens = gv_json_context(json, "max_req_input_len");
         read_capacity(info, json);
         read_tiers(info, json);
+        info->batch_limit = batch_limit_of(json);
         uint64_t page_size = gv_json_uint(json, "page_size");
         info->block_tokens = page_size <= UINT16_MAX ? (uint16_t)page_size : 0;
         info->is_cache_off = json_is_true(json_object_get(json, "disable_radix_cache"));

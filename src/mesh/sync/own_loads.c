@@ -6,6 +6,7 @@
  * this node has in flight at each worker, what the worker's engine reported to this node, and what
  * was learned of prompts and their cost.
  */
+#include "grapevine/routing/estimation/batch_limit.h"
 #include "mesh/mesh_internal.h"
 
 #include "mesh/sync/admission_sync.h"
@@ -165,6 +166,8 @@ static bool publish_load(struct gv_mesh *mesh, uint32_t index, struct gv_now now
     }
     write_measurements(&prompts, trust, &made);
     write_cache(mesh, index, &prompts, &made);
+    struct gv_batch_limit limit = gv_batch_limit_of(mesh->options.load, index);
+    made.load.batch_limit = limit.is_firm ? limit.requests : 0;
     gv_gossip_put_own(mesh->gossip, &record, now);
     return load.own_count > 0;
 }

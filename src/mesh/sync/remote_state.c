@@ -5,6 +5,7 @@
  * a worker's health are kept for gv_mesh_opinions(). Both are dropped when their node is dead or
  * has left.
  */
+#include "grapevine/routing/estimation/batch_limit.h"
 #include "mesh/mesh_internal.h"
 
 #include "mesh/sync/admission_sync.h"
@@ -212,6 +213,7 @@ void gv_mesh_on_load(struct gv_mesh *mesh, const char *node, const struct gv_nod
                                 limit_sum(from->streamed_bytes), limit_sum(from->kv_bytes)},
              measurements_of(from));
     hear_admission(mesh, load, from->admission);
+    gv_batch_limit_adopt(mesh->options.load, load->index, from->batch_limit);
     if (from->report != NULL) {
         forward_report(mesh, load->index, from->report, record->age_ms);
     }

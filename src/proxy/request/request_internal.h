@@ -56,13 +56,11 @@ struct gv_leg {
     struct gv_slice rid;   /* raw JSON: the request id at the engine; empty: none */
     char *dropped;         /* owned: the fields that the last provider did not get; NULL: none */
     /* Owner: relay/ */
-    uint64_t first_byte_us;  /* since the request was sent; 0: none yet */
-    bool has_head;           /* the retry state machine has got the HEAD event for the response */
-    bool is_rejected;        /* a provider has turned down this request, and would do so again */
-    struct gv_head answer;   /* the response head; its slices are valid until the leg ends */
-    uint64_t head_at_ms;     /* when the response head arrived; 0: it has not */
-    uint64_t paced_since_us; /* when the current sample of the worker's pace began; 0: none has */
-    uint32_t paced_events;   /* events since then */
+    uint64_t first_byte_us; /* since the request was sent; 0: none yet */
+    bool has_head;          /* the retry state machine has got the HEAD event for the response */
+    bool is_rejected;       /* a provider has turned down this request, and would do so again */
+    struct gv_head answer;  /* the response head; its slices are valid until the leg ends */
+    uint64_t head_at_ms;    /* when the response head arrived; 0: it has not */
     /* Reads the response, and decides whether it is output or an error. */
     struct gv_answer_reader reader;
     struct gv_abort_check *abort_check; /* owned; NULL: no abort was checked */

@@ -449,14 +449,16 @@ static bool lacks_slot(const struct applicant *applicant)
     for (uint32_t i = 0; i < applicant->request->eligible_count && free <= 1; i++) {
         uint64_t limit = applicant->facts->slots[i];
         uint64_t load = applicant->facts->load[i];
-        if (limit == GV_LOAD_SLOTS_UNKNOWN ||
-            (!queue_status->has_urgent && load < limit + SPARE_SLOTS)) {
+        if (limit == GV_LOAD_SLOTS_UNKNOWN) {
+            continue; /* it is about to get the limit of its peers, if they have one */
+        }
+        if (!queue_status->has_urgent && load < limit + SPARE_SLOTS) {
             return false;
         }
         slots += limit;
         free += limit > load ? limit - load : 0;
     }
-    return free == 0 || (free == 1 && slots > 1);
+    return free <= 1 && slots > free;
 }
 
 /* ---- the decision ---- */

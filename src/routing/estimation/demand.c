@@ -3,6 +3,7 @@
 
 #include "grapevine/base/map.h"
 #include "grapevine/routing/admission/admission.h"
+#include "grapevine/routing/estimation/batch_limit.h"
 #include "grapevine/routing/workers/departed_models.h"
 #include "routing/estimation/demand_parts.h"
 #include "routing/estimation/fallback_load.h"
@@ -156,10 +157,13 @@ static struct reading read_worker(const struct gv_demand_sources *sources,
     }
     uint32_t ranks = gv_engine_cache_told(gv_load_cache(sources->load, worker->index)).rank_count;
     reading.ranks = ranks > 1 ? ranks : 1;
-    /* At a prefill worker, prompts always wait for other prompts. */
-    reading.slots = worker->pool != GV_POOL_PREFILL
-                        ? gv_load_firm_limit(sources->load, worker->index)
-                        : GV_LOAD_SLOTS_UNKNOWN;
+    /* At a prefill worker, prompts always wait for other prompts. SGLang states thousands of slots
+     * by default, which is no size to scale by. */
+    struct gv_batch_limit limit = gv_batch_limit_of(sources->load, worker->index);
+    bool holds = limit.is_firm ||
+                 (limit.source == GV_SOURCE_ENGINE && limit.requests < GV_DEMAND_USUAL_SLOTS);
+    reading.slots =
+        holds && worker->pool != GV_POOL_PREFILL ? limit.requests : GV_LOAD_SLOTS_UNKNOWN;
     reading.mean_sessions = gv_mean_sessions_of(sources->load, worker->index);
     reading.contention = gv_contention_of(sources->load, worker->index);
     /* At a regular worker, only streams show when their prefill ends. */

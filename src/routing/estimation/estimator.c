@@ -2,7 +2,9 @@
 #include "grapevine/routing/estimation/estimator.h"
 
 #include "grapevine/base/mem.h"
+#include "grapevine/routing/estimation/batch_limit.h"
 #include "grapevine/routing/health/outlier.h"
+#include "grapevine/routing/health/speed.h"
 #include <string.h>
 
 /* Estimates are clamped, because engines may report wrong counts. MOST_SHARE is the factor by which
@@ -11,13 +13,10 @@
 #define MOST_BYTES_PER_TOKEN  16.0
 #define MOST_SHARE            (GV_TRUST_MOST / GV_TRUST_FULL)
 
-/* A slow worker may get no request that would show its recovery, so its samples expire this
- * often. */
-#define SLOWNESS_MEMORY_MS 300000u
-
 struct model {
     const char *name; /* borrowed from the view */
     struct gv_load_prompts prompts;
+    uint64_t slots[GV_POOL_COUNT], limited[GV_POOL_COUNT]; /* known batch limits: sum and count */
 };
 
 static struct gv_cache_size add_sizes(struct gv_cache_size a, struct gv_cache_size b)
@@ -150,7 +149,7 @@ static enum gv_events_state events_state(const struct gv_load_prompts *sums)
 /* ---- all workers ---- */
 
 /* Drop this node's samples of a slow worker when it may have been repaired: after a restart or a
- * drain, and every SLOWNESS_MEMORY_MS. Only this node's samples
+ * drain, and every GV_SPEED_MEMORY_MS. Only this node's samples
  * are looked at, because the cluster's estimate changes as soon as other nodes drop theirs. */
 static void forget_slowness(struct gv_estimator *estimator, const struct gv_worker *worker,
                             const struct gv_service_time *kind)
@@ -182,6 +181,7 @@ static void set_service(struct gv_estimator *estimator, const struct gv_load_pro
     gv_load_note_update(estimator->options.load, estimate->worker->index, own_prefill,
                         estimator->updated_at_ms);
     after->service = gv_service_time_own(&kind, &own->service);
+    gv_outlier_set_responses(estimator->options.load, estimate->worker->index, &own->service);
     after->has_prefill_speed = prefill > 0;
     after->slowness = after->service.token_ms / kind.token_ms;
     if (after->slowness != 1 && own_prefill > 0) {
@@ -197,6 +197,11 @@ static void set_service(struct gv_estimator *estimator, const struct gv_load_pro
         after->service.prefill_bytes_per_ms =
             fmin(after->service.prefill_bytes_per_ms, kind.prefill_bytes_per_ms / after->slowness);
     }
+    bool is_measured = own->service.of[GV_SERVICE_ANSWERS] >= GV_ENOUGH_ANSWERS || own_prefill > 0;
+    bool has_peers = model->service.of[GV_SERVICE_ANSWERS] >= GV_ENOUGH_ANSWERS || prefill > 0;
+    after->speed_source = is_measured || lag > 1 ? GV_SOURCE_MEASURED
+                          : has_peers            ? GV_SOURCE_PEERS
+                                                 : GV_SOURCE_DEFAULT;
     forget_slowness(estimator, estimate->worker, &kind);
     for (enum gv_tier tier = GV_TIER_HOST; tier < GV_TIER_COUNT; tier++) {
         after->tier_costs[tier] =
@@ -288,12 +293,21 @@ static void set_all(struct gv_estimator *estimator, const struct gv_registry_vie
     struct model models[GV_ESTIMATOR_MODELS_MAX];
     uint32_t count = 0;
     for (uint32_t i = 0; i < view->count; i++) {
-        struct gv_load_prompts prompts = prompts_of(estimator, view->workers[i].index);
-        gv_estimator_add(&model_of(models, &count, &view->workers[i])->prompts, &prompts);
+        const struct gv_worker *worker = &view->workers[i];
+        struct model *model = model_of(models, &count, worker);
+        struct gv_load_prompts prompts = prompts_of(estimator, worker->index);
+        gv_estimator_add(&model->prompts, &prompts);
+        struct gv_batch_limit limit = gv_batch_limit_of(estimator->options.load, worker->index);
+        model->slots[worker->pool] += limit.is_own ? limit.requests : 0;
+        model->limited[worker->pool] += limit.is_own;
     }
     for (uint32_t i = 0; i < view->count; i++) {
-        set_worker(estimator, &view->workers[i],
-                   &model_of(models, &count, &view->workers[i])->prompts);
+        const struct gv_worker *worker = &view->workers[i];
+        const struct model *model = model_of(models, &count, worker);
+        uint64_t peers = worker->provider == NULL ? model->limited[worker->pool] : 0;
+        gv_batch_limit_set_prior(estimator->options.load, worker->index, GV_SOURCE_PEERS,
+                                 peers > 0 ? (uint32_t)(model->slots[worker->pool] / peers) : 0);
+        set_worker(estimator, worker, &model->prompts);
     }
 }
 
@@ -333,6 +347,6 @@ void gv_estimator_update(struct gv_estimator *estimator, uint64_t now_ms)
     set_all(estimator, view);
     gv_registry_release(registry, view);
     if (now_ms >= estimator->expire_at_ms) {
-        estimator->expire_at_ms = now_ms + SLOWNESS_MEMORY_MS;
+        estimator->expire_at_ms = now_ms + GV_SPEED_MEMORY_MS;
     }
 }

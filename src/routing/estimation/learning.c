@@ -10,8 +10,6 @@
 #include "grapevine/routing/placement/placement.h"
 
 #include "grapevine/routing/estimation/sampling.h"
-#include "grapevine/routing/health/outlier.h"
-#include "grapevine/routing/health/pace.h"
 #include "routing/admission/swap_accounting.h"
 
 /* A hit has at least this share of the recalled part cached, and a miss lacks as much. */
@@ -271,49 +269,6 @@ static void divide_prompt(struct gv_load_served *served, const struct gv_plan *p
     }
 }
 
-/* Give outlier detection a sample from a prefill leg, or from a response that is no stream. Streams
- * are sampled while they run. `missing_bytes` is the most that the engine may have prefilled. */
-static void sample_pace(const struct gv_placement *placement, const struct gv_plan *plan,
-                        const struct gv_reservation *reservation,
-                        const struct gv_load_served *served, double missing_bytes)
-{
-    uint32_t worker = reservation->decision.worker;
-    bool is_prefill = reservation->leg + 1 < plan->leg_count;
-    if (!gv_outlier_wants_sample(placement->load, worker) ||
-        (!is_prefill && (plan->stream || served->tokens < 2))) {
-        return;
-    }
-    struct gv_load now = gv_load_get(placement->load, worker);
-    double others = fmax(served->load, (double)now.own_count + now.remote_count);
-    /* The other requests may have missed the cache as this one has, whatever was predicted. */
-    double prefill_bytes =
-        missing_bytes + fmax((double)served->queued_bytes, others * missing_bytes);
-    double kv_bytes = (double)plan->text_bytes + (double)reservation->beside_kv_bytes;
-    struct gv_pace_sample sample = {.context_bytes = (float)(kv_bytes / (served->load + 1.0))};
-    if (is_prefill) {
-        /* Too large a size would make this worker's peers seem slow, so only certain work counts.
-         */
-        double certain_bytes = (double)served->missing_bytes;
-        if (prefill_bytes > GV_NOISE_FACTOR * certain_bytes || served->first_us == 0) {
-            return;
-        }
-        sample.us = (float)served->first_us;
-        sample.batch = (float)(certain_bytes / (GV_PREFILL_USUAL * GV_SERVICE_USUAL_TOKEN_MS));
-    } else {
-        double prefill_us = 1000 * prefill_bytes / gv_load_prefill_speed(placement->load, worker);
-        double us = (double)served->total_us;
-        sample.us = (float)(us / (double)served->tokens);
-        sample.batch = (float)(others + 1);
-        struct gv_load_report report;
-        uint32_t slots = gv_load_heard(placement->load, worker, &report)
-                             ? gv_load_batch_limit(placement->load, worker)
-                             : 1;
-        sample.is_upper_bound =
-            us > GV_NOISE_FACTOR * (us - prefill_us) || gv_pace_is_distorted(others + 1, slots);
-    }
-    gv_outlier_give_sample(placement->load, worker, &sample);
-}
-
 /* Record the timing of a leg. In a pair, the prefill leg measures the prefill speed, and the decode
  * leg the time per token, but only if it streams. */
 static void learn_speed(const struct gv_placement *placement, const struct gv_plan *plan,
@@ -341,8 +296,6 @@ static void learn_speed(const struct gv_placement *placement, const struct gv_pl
         divide_prompt(&served, plan, decision, given_bytes, answer);
     }
     gv_load_note_served(placement->load, decision->worker, &served);
-    sample_pace(placement, plan, reservation, &served,
-                (double)(answer->has_cached ? served.missing_bytes : plan->text_bytes));
 }
 
 uint32_t gv_placement_learn(const struct gv_placement *placement, const struct gv_plan *plan,

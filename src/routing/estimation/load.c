@@ -4,11 +4,9 @@
 #include "routing/estimation/load_table.h"
 
 #include "grapevine/base/assert.h"
-#include "grapevine/base/decay.h"
 #include "grapevine/base/mem.h"
+#include "grapevine/routing/estimation/batch_limit.h"
 #include <string.h>
-
-#define BATCH_HALF_LIFE 30u /* in reports, which are five minutes by default */
 
 #define USAGE_MASK   UINT64_C(1023)
 #define USAGE_NONE   1023u /* the code for an unknown usage; 1000 means full */
@@ -132,27 +130,6 @@ void gv_load_set_remote(struct gv_load_table *table, uint32_t worker, uint32_t c
     note_dequeued(table, worker, before > bytes ? before - bytes : 0);
 }
 
-/* An engine lets requests wait only when its batch is as large as it can be, because of its own
- * limit or of the space in its KV cache. If none waits, the maximum may be higher than anything
- * seen so far. */
-static void update_slots(struct line *line, struct cell *cell, const struct gv_load_report *report)
-{
-    uint32_t known = atomic_load_explicit(&cell->slots, memory_order_relaxed);
-    bool is_full = report->waiting > 0 && report->running > 0;
-    uint32_t limit = atomic_load_explicit(&line->batch_limit, memory_order_relaxed);
-    /* A report between the end of one request and the start of the next is short by one, so one
-     * more running request raises the limit instead of voiding it. A worker without a limit never
-     * seems full, and would attract the requests of all others. */
-    if ((is_full && report->running == known) || (limit > 0 && report->running == limit + 1)) {
-        atomic_store_explicit(&line->batch_limit, report->running, memory_order_relaxed);
-    } else if (report->running > limit) {
-        atomic_store_explicit(&line->batch_limit, 0, memory_order_relaxed);
-    }
-    if (is_full || (known > 0 && report->running > known)) {
-        atomic_store_explicit(&cell->slots, report->running, memory_order_relaxed);
-    }
-}
-
 /* Would the reported requests wait even if the batch had no limit? They would if two more like the
  * running ones do not fit into memory, or if one prefill takes longer than a slot takes to free up.
  */
@@ -168,29 +145,6 @@ static bool waits_for_prompts(const struct gv_load_table *table, uint32_t worker
     return prefill_ms * running > response_ms ||
            (report->usage_permille <= 1000 &&
             report->usage_permille * (running + 2) > 1000 * running);
-}
-
-/* Call this while `heard_counts` still has the report before. A batch is not full if a larger one
- * has run lately. That record fades, since an engine may restart with a lower limit. */
-static void update_firm_limit(struct gv_load_table *table, uint32_t worker,
-                              const struct gv_load_report *report)
-{
-    _Atomic uint32_t *limit = &cell_at(table, worker)->firm_limit;
-    uint32_t known = atomic_load_explicit(limit, memory_order_relaxed);
-    uint64_t before = load_of(&table->extras[worker].heard_counts);
-    bool stays_full =
-        report->waiting > 0 && (before & UINT32_MAX) > 0 && before >> 32 == report->running;
-    _Atomic float *record = &cell_at(table, worker)->largest_batch;
-    double largest =
-        fmax(report->running, gv_decay_by_count(BATCH_HALF_LIFE) *
-                                  (double)atomic_load_explicit(record, memory_order_relaxed));
-    atomic_store_explicit(record, (float)largest, memory_order_relaxed);
-    if (stays_full && report->running + 0.5 > largest &&
-        !waits_for_prompts(table, worker, report)) {
-        atomic_store_explicit(limit, report->running, memory_order_relaxed);
-    } else if (report->running > known) {
-        atomic_store_explicit(limit, 0, memory_order_relaxed);
-    }
 }
 
 /* Each load record of the polling node has its last report again. The time travels as an age, so
@@ -221,8 +175,8 @@ void gv_load_hear(struct gv_load_table *table, uint32_t worker, const struct gv_
     } while (!atomic_compare_exchange_weak_explicit(&line->heard_at, &before, now,
                                                     memory_order_relaxed, memory_order_relaxed));
     if (!is_copy(table, worker, report)) {
-        update_firm_limit(table, worker, report);
-        update_slots(line, cell, report);
+        gv_batch_limit_observe(table, worker, report->running, report->waiting > 0,
+                               waits_for_prompts(table, worker, report));
     }
     atomic_store_explicit(&table->extras[worker].heard_counts,
                           (uint64_t)report->running << 32 | report->waiting, memory_order_relaxed);
@@ -236,27 +190,6 @@ void gv_load_hear(struct gv_load_table *table, uint32_t worker, const struct gv_
     /* New queries beside the hits of the last report would look like misses. */
     atomic_store_explicit(&cell->swap.queried_tokens, report->queried_tokens, memory_order_release);
     atomic_store_explicit(&cell->swap.reviewed_at, 0, memory_order_relaxed);
-}
-
-uint32_t gv_load_slots(const struct gv_load_table *table, uint32_t worker)
-{
-    GV_ASSERT(worker < GV_WORKERS_MAX);
-    uint32_t slots = atomic_load_explicit(&table->cells[worker].slots, memory_order_relaxed);
-    return slots > 0 ? slots : GV_LOAD_SLOTS_UNKNOWN;
-}
-
-uint32_t gv_load_batch_limit(const struct gv_load_table *table, uint32_t worker)
-{
-    GV_ASSERT(worker < GV_WORKERS_MAX);
-    uint32_t limit = atomic_load_explicit(&table->lines[worker].batch_limit, memory_order_relaxed);
-    return limit > 0 ? limit : GV_LOAD_SLOTS_UNKNOWN;
-}
-
-uint32_t gv_load_firm_limit(const struct gv_load_table *table, uint32_t worker)
-{
-    GV_ASSERT(worker < GV_WORKERS_MAX);
-    uint32_t limit = atomic_load_explicit(&table->cells[worker].firm_limit, memory_order_relaxed);
-    return limit > 0 ? limit : GV_LOAD_SLOTS_UNKNOWN;
 }
 
 bool gv_load_heard(const struct gv_load_table *table, uint32_t worker,
@@ -314,7 +247,6 @@ void gv_load_believe(struct gv_load_table *table, uint32_t worker, struct gv_loa
     atomic_store_explicit(&cell->is_sized, estimate.is_sized, memory_order_relaxed);
     atomic_store_explicit(&cell->events, (uint8_t)estimate.events, memory_order_relaxed);
     atomic_store_explicit(&cell->cache_source, estimate.cache_source, memory_order_relaxed);
-    atomic_store_explicit(&cell->batch_source, estimate.batch_source, memory_order_relaxed);
     atomic_store_explicit(&cell->speed_source, estimate.speed_source, memory_order_relaxed);
     for (int i = 0; i < GV_TIER_COUNT; i++) {
         atomic_store_explicit(&cell->tier_costs[i], estimate.tier_costs[i], memory_order_relaxed);
@@ -403,7 +335,7 @@ struct gv_load_belief gv_load_belief(const struct gv_load_table *table, uint32_t
         .is_unsized = atomic_load_explicit(&cell->is_unsized, memory_order_relaxed),
         .events = (enum gv_events_state)atomic_load_explicit(&cell->events, memory_order_relaxed),
         .cache_source = atomic_load_explicit(&cell->cache_source, memory_order_relaxed),
-        .batch_source = atomic_load_explicit(&cell->batch_source, memory_order_relaxed),
+        .batch_source = gv_batch_limit_of(table, worker).source,
         .speed_source = atomic_load_explicit(&cell->speed_source, memory_order_relaxed),
     };
     for (int i = 0; i < GV_TIER_COUNT; i++) {

@@ -2,6 +2,7 @@
 #include "routing/estimation/load_table.h"
 
 #include "grapevine/base/decay.h"
+#include "grapevine/routing/estimation/batch_limit.h"
 
 #define PROMPT_TOKENS_MAX UINT64_C(100000000)
 /* The wire format has a prefill speed as bytes and time, so a node publishes the bytes that would
@@ -123,7 +124,7 @@ void gv_load_note_served(struct gv_load_table *table, uint32_t worker,
                          const struct gv_load_served *served)
 {
     struct cell *cell = cell_at(table, worker);
-    uint32_t slots = gv_load_slots(table, worker);
+    uint32_t slots = gv_batch_limit_of(table, worker).requests;
     add(&cell->answer_count, 1);
     bool is_timed = served->is_stream ? served->first_us > 0 : served->tokens > 0;
     if (served->tier_bytes[GV_TIER_HOST] + served->tier_bytes[GV_TIER_DISK] == 0 && is_timed) {

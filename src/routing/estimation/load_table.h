@@ -1,7 +1,7 @@
 /*
  * load_table.h - the layout of the load table. Each worker has relaxed atomic counters in three
  * structs. Every decision reads `line` and `line_extra` of all workers, so these are small and
- * dense; `cell` has the rest. Private to the files load*.c and measurements.c.
+ * dense; `cell` has the rest. Private to the files of this folder.
  */
 #ifndef GV_ROUTING_LOAD_TABLE_H
 #define GV_ROUTING_LOAD_TABLE_H
@@ -51,6 +51,14 @@ enum sum {
     SUM_COUNT = SUM_SERVICE + GV_SERVICE_SUM_COUNT
 };
 
+/* See batch_limit.h. */
+struct batch {
+    _Atomic uint32_t limits[GV_SOURCE_MEASURED + 1]; /* by source; 0: it gives none */
+    _Atomic uint32_t last_full; /* the batch of the last report if that had a queue, else 0 */
+    _Atomic uint32_t is_firm, was_firm;
+    _Atomic double largest; /* of the recent batches */
+};
+
 struct cell {
     _Atomic uint64_t heard_tokens;
     _Atomic uint64_t heard_work; /* prefilled tokens << 32 | generated tokens */
@@ -59,17 +67,15 @@ struct cell {
     _Atomic double bytes_per_token; /* 0: GV_LOAD_BYTES_PER_TOKEN */
     _Atomic uint32_t trust_gap;     /* GV_TRUST_FULL - trust_permille */
     _Atomic uint64_t own_watched_bytes, remote_watched_bytes;
-    _Atomic float largest_batch; /* of the recent reports */
-    _Atomic uint32_t firm_limit; /* gv_load_firm_limit(); 0: not known */
-    _Atomic uint32_t slots;      /* 0: unknown */
+    struct batch batch;
     _Atomic bool is_uncached, is_unsized, is_sized, has_prefill_speed;
     _Atomic uint8_t events; /* enum gv_events_state */
     _Atomic bool is_suspect;
-    _Atomic enum gv_source cache_source, batch_source, speed_source;
+    _Atomic enum gv_source cache_source, speed_source;
     _Atomic uint32_t reporting; /* one bit per kind of request */
     _Atomic double tier_costs[GV_TIER_COUNT];
     /* Outlier detection. */
-    _Atomic uint64_t pace_sample; /* 0: none */
+    _Atomic uint64_t responses[GV_SERVICE_SUM_COUNT]; /* the sums of all nodes */
     _Atomic double slow_ratio;
     _Atomic bool has_tokens, is_frozen, is_ejected, is_last_resort;
     _Atomic uint32_t stalled_s;

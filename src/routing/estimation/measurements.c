@@ -30,8 +30,6 @@ struct number {
 
 #define CELL(member)                                                                               \
     offsetof(struct gv_load_table, cells) + offsetof(struct cell, member), sizeof(struct cell)
-#define LINE(member)                                                                               \
-    offsetof(struct gv_load_table, lines) + offsetof(struct line, member), sizeof(struct line)
 
 /* Files name a field by its position here, so new ones go at the end. */
 static const struct field fields[] = {
@@ -40,8 +38,8 @@ static const struct field fields[] = {
     {CELL(peak_prefill), REAL, 1, GV_PREFILL_MOST},
     {CELL(prefill_count), U64, 1, SUM_MAX},
     {CELL(reporting), U32, 1, UINT32_MAX},
-    {CELL(slots), U32, 1, COUNT_MAX},
-    {LINE(batch_limit), U32, 1, COUNT_MAX},
+    {CELL(batch.last_full), U32, 1, COUNT_MAX},
+    {CELL(batch.limits[GV_SOURCE_MEASURED]), U32, 1, COUNT_MAX},
     {CELL(cache.hits), U32, GV_CACHE_CLASSES, COUNT_MAX},
     {CELL(cache.misses), U32, GV_CACHE_CLASSES, COUNT_MAX},
     {CELL(cache.uncached_count), U32, 1, COUNT_MAX},
@@ -53,7 +51,8 @@ static const struct field fields[] = {
     {CELL(swap.contention), REAL, 1, COUNT_MAX},
     {CELL(swap.window), U64, 1, 0},
     {CELL(mean_prefill), REAL, 1, 0},
-    {CELL(firm_limit), U32, 1, 0},
+    {CELL(batch.is_firm), U32, 1, 1},
+    {CELL(batch.largest), REAL, 1, COUNT_MAX},
 };
 #define FIELD_COUNT (sizeof fields / sizeof fields[0])
 

@@ -307,6 +307,7 @@ static void llamacpp_props_give_slots_and_a_nonce_of_the_run(void)
                       "{\"default_generation_settings\":{\"n_ctx\":2048},\"total_slots\":4,"
                       "\"media_marker\":\"<__media_YoNh__>\"}"));
     CU_ASSERT_EQUAL(info.capacity_tokens, 8192);
+    CU_ASSERT_EQUAL(info.batch_limit, 4);
     CU_ASSERT_STRING_EQUAL(info.run.nonce, "<__media_YoNh__>");
     CU_ASSERT_FALSE(read_as("llamacpp", "/props", &info, "{\"total_slots\":4}"));
     CU_ASSERT_FALSE(read_as("llamacpp", "/props", &info, "[]"));

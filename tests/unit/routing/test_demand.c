@@ -1,5 +1,6 @@
 /* test_demand.c - the engines that a demand needs. */
 #include "grapevine/routing/admission/admission.h"
+#include "grapevine/routing/estimation/batch_limit.h"
 #include "grapevine/routing/estimation/demand.h"
 #include "grapevine/routing/workers/departed_models.h"
 #include "support/suite.h"
@@ -59,6 +60,12 @@ static void show_slots(uint32_t worker, uint32_t slots)
         gv_load_hear(sources.load, worker,
                      &(struct gv_load_report){.at_ms = at_ms, .running = slots, .waiting = 1});
     }
+}
+
+static uint32_t firm_limit(uint32_t worker)
+{
+    struct gv_batch_limit limit = gv_batch_limit_of(sources.load, worker);
+    return limit.is_firm ? limit.requests : GV_LOAD_SLOTS_UNKNOWN;
 }
 
 static void set_crowd_ms(uint32_t worker, double crowd_ms)
@@ -202,7 +209,7 @@ static void requests_that_wait_for_a_prefill_or_for_memory_show_no_batch_limit(v
             gv_load_hear(sources.load, worker, &report);
         }
         pass(1000);
-        CU_ASSERT_EQUAL(gv_load_firm_limit(sources.load, worker), rows[i].limit);
+        CU_ASSERT_EQUAL(firm_limit(worker), rows[i].limit);
         CU_ASSERT_EQUAL(need_of(GV_POOL_REGULAR, "m").parts[GV_DEMAND_REQUESTS] > 1, i == 0);
         end();
     }
@@ -217,14 +224,14 @@ static void neither_a_copied_report_nor_a_batch_below_a_recent_one_shows_a_limit
         for (report.at_ms = 1; report.at_ms <= 3; report.at_ms++) {
             gv_load_hear(sources.load, worker, &report);
         }
-        CU_ASSERT_EQUAL(gv_load_batch_limit(sources.load, worker), GV_LOAD_SLOTS_UNKNOWN);
+        CU_ASSERT_EQUAL(gv_batch_limit_of(sources.load, worker).requests, GV_LOAD_SLOTS_UNKNOWN);
         report.running = running;
         for (int i = 0; i < 32; i++, report.at_ms++) {
-            CU_ASSERT(i > 10 || gv_load_firm_limit(sources.load, worker) == GV_LOAD_SLOTS_UNKNOWN);
+            CU_ASSERT(i > 10 || firm_limit(worker) == GV_LOAD_SLOTS_UNKNOWN);
             report.progress += 2;
             gv_load_hear(sources.load, worker, &report);
         }
-        CU_ASSERT_EQUAL(gv_load_firm_limit(sources.load, worker), running);
+        CU_ASSERT_EQUAL(firm_limit(worker), running);
         end();
     }
 }

@@ -139,44 +139,6 @@ static void token_times_are_recorded_with_the_batch_size(void)
     gv_load_free(table);
 }
 
-static void the_batch_size_limit_is_known_once_requests_wait(void)
-{
-    struct gv_load_table *table = new_table();
-    struct gv_load_report report = {.at_ms = 1, .running = 9};
-    gv_load_hear(table, 1, &report);
-    CU_ASSERT_EQUAL(gv_load_slots(table, 1), GV_LOAD_SLOTS_UNKNOWN); /* the limit may be higher */
-    report = (struct gv_load_report){.at_ms = 2, .running = 16, .waiting = 3};
-    gv_load_hear(table, 1, &report);
-    CU_ASSERT_EQUAL(gv_load_slots(table, 1), 16);
-    report = (struct gv_load_report){.at_ms = 3, .running = 5};
-    gv_load_hear(table, 1, &report);
-    CU_ASSERT_EQUAL(gv_load_slots(table, 1), 16);
-    report =
-        (struct gv_load_report){.at_ms = 4, .running = 7, .waiting = 1}; /* its KV cache is full */
-    gv_load_hear(table, 1, &report);
-    CU_ASSERT_EQUAL(gv_load_slots(table, 1), 7);
-    report = (struct gv_load_report){.at_ms = 5, .running = 12};
-    gv_load_hear(table, 1, &report);
-    CU_ASSERT_EQUAL(gv_load_slots(table, 1), 12);
-    gv_load_free(table);
-}
-
-static void a_certain_limit_needs_two_reports_and_survives_an_error_of_one(void)
-{
-    static const struct {
-        uint32_t running, waiting, limit;
-    } reports[] = {{3, 1, GV_LOAD_SLOTS_UNKNOWN}, {3, 2, 3}, {4, 0, 4}, {1, 0, 4}, {3, 1, 4},
-                   {6, 0, GV_LOAD_SLOTS_UNKNOWN}};
-    struct gv_load_table *table = new_table();
-    for (uint32_t i = 0; i < sizeof reports / sizeof reports[0]; i++) {
-        struct gv_load_report report = {
-            .at_ms = i + 1, .running = reports[i].running, .waiting = reports[i].waiting};
-        gv_load_hear(table, 1, &report);
-        CU_ASSERT_EQUAL(gv_load_batch_limit(table, 1), reports[i].limit);
-    }
-    gv_load_free(table);
-}
-
 static void a_failed_connection_is_reported_once(void)
 {
     struct gv_load_table *table = new_table();
@@ -211,7 +173,5 @@ GV_SUITE("routing/load", GV_CASE(the_newest_report_of_an_engine_is_kept),
          GV_CASE(a_sample_of_prefill_is_a_lower_bound_of_the_speed),
          GV_CASE(only_requests_that_found_no_queue_lower_the_prefill_speed),
          GV_CASE(token_times_are_recorded_with_the_batch_size),
-         GV_CASE(the_batch_size_limit_is_known_once_requests_wait),
-         GV_CASE(a_certain_limit_needs_two_reports_and_survives_an_error_of_one),
          GV_CASE(a_failed_connection_is_reported_once),
          GV_CASE(trimming_keeps_the_workers_below_the_end_and_the_table_usable))

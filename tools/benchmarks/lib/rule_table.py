@@ -70,7 +70,7 @@ SPEED = [
            "a node whose requests wait takes over the speed that others have measured"),
     constant("speed/tier", ESTIMATION + "cache_tiers.c", "TIER_COST_USUAL", "1.0", HOST,
              "the cost of loading from a tier until it is measured"),
-    constant("speed/second-chance", ESTIMATION + "estimator.c", "SLOWNESS_MEMORY_MS", "1000u", SLOW,
+    constant("speed/second-chance", HEADERS + "health/speed.h", "GV_SPEED_MEMORY_MS", "1000u", SLOW,
              "how long a slow worker is avoided before it is tried again"),
 ]
 

@@ -1,6 +1,7 @@
 /*
  * grapevine.c - creates our routers, and starts and stops them and their engines. See routers.h.
  */
+#include "grapevine/routing/estimation/batch_limit.h"
 #include "routers.h"
 
 #define SETTLE_MS 3000 /* for the routers to find each other, before the trace begins */
@@ -26,6 +27,9 @@ static void read_statement(struct router_node *router, uint32_t engine)
                                  .rank_count = stated.rank_count,
                                  .has_full_attention = stated.has_full_attention};
     gv_engine_cache_set_told(gv_load_cache(router->placement.load, engine), &told);
+    gv_batch_limit_set_prior(router->placement.load, engine, GV_SOURCE_ENGINE, stated.slots);
+    gv_batch_limit_set_prior(router->placement.load, engine, GV_SOURCE_OPERATOR,
+                             router->grapevine->context.options->demand.engine_requests);
 }
 
 static void on_statement(void *state, uint32_t engine)

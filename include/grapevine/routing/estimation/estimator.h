@@ -14,6 +14,7 @@
  * Decode speed. The time between two tokens is a linear function of the batch size, fitted by least
  * squares (service_time.h). A worker gets its own speed only if it clearly differs from its
  * model's. A slow worker may get no request that would show its recovery, so its samples expire.
+ * A recent slowdown shows sooner in its spans (speed.h). For its batch limit, see batch_limit.h.
  *
  * Size of the cache. Engines evict the least recently used blocks, and the tries know the stack
  * distance of a prompt: the blocks that the worker was given since. So one number says what an

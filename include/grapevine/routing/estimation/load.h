@@ -126,7 +126,7 @@ struct gv_load_belief {
  * caller owns. */
 struct gv_load_survey {
     uint32_t *load;  /* requests in flight, also those that did not come from this cluster */
-    uint32_t *slots; /* gv_load_batch_limit() */
+    uint32_t *slots; /* see batch_limit.h */
     uint32_t *usage_permille; /* from a fresh report, else GV_LOAD_USAGE_UNKNOWN */
     uint64_t *queued_bytes;   /* uncached prompt bytes that wait for prefill */
     uint64_t *kv_bytes; /* KV memory that requests hold, by the nodes' count or a fresh report */
@@ -177,21 +177,6 @@ void gv_load_hear(struct gv_load_table *table, uint32_t worker,
  * whether it is stale. */
 bool gv_load_heard(const struct gv_load_table *table, uint32_t worker,
                    struct gv_load_report *report);
-
-/** The engine's maximum batch size: how many requests ran when the engine last reported waiting
- * ones. GV_LOAD_SLOTS_UNKNOWN: it has never had any waiting. Any thread. */
-uint32_t gv_load_slots(const struct gv_load_table *table, uint32_t worker);
-
-/** Like gv_load_slots(), but GV_LOAD_SLOTS_UNKNOWN until the limit is confirmed: two reports had
- * waiting requests and the same number of running ones, and no later report exceeded that by more
- * than one. A single report is not enough, because requests also wait during a burst of
- * prefills. */
-uint32_t gv_load_batch_limit(const struct gv_load_table *table, uint32_t worker);
-
-/** The engine's configured batch limit, which would also hold under another load. It is
- * GV_LOAD_SLOTS_UNKNOWN until two reports in a row have shown a queue that nothing else explains.
- */
-uint32_t gv_load_firm_limit(const struct gv_load_table *table, uint32_t worker);
 
 /** Record that a prompt of `bytes` has `tokens`, as counted by the engine. */
 void gv_load_note_prompt(struct gv_load_table *table, uint32_t worker, uint64_t bytes,

@@ -1,7 +1,7 @@
 /*
  * outlier.h - outlier detection: what this node has concluded from a worker's recent progress.
  *
- * A worker that passes its health checks may still be frozen (freeze.h) or slow (pace.h). The data
+ * A worker that passes its health checks may still be frozen (freeze.h) or slow (speed.h). The data
  * loops leave their observations here, and the health check (engines/outliers.c) takes them and
  * stores its conclusion. Every view that calls an engine frozen or slow reads that conclusion.
  *
@@ -17,7 +17,7 @@
 #include <stdint.h>
 
 struct gv_load_table;
-struct gv_pace_sample;
+struct gv_service_sums;
 
 struct gv_outlier {
     bool is_frozen;
@@ -37,13 +37,10 @@ void gv_outlier_note_tokens(struct gv_load_table *table, uint32_t worker);
 /** Has that happened since the last call? */
 bool gv_outlier_take_tokens(struct gv_load_table *table, uint32_t worker);
 
-/** Is there room for a sample? A worker holds one, so few requests pay for a measurement. */
-bool gv_outlier_wants_sample(const struct gv_load_table *table, uint32_t worker);
-/** Leave a sample, or drop it if there is no room. Its numbers are rounded to within 1 %. */
-void gv_outlier_give_sample(struct gv_load_table *table, uint32_t worker,
-                            const struct gv_pace_sample *sample);
-/** Take the sample. Returns false if there is none. */
-bool gv_outlier_take_sample(struct gv_load_table *table, uint32_t worker,
-                            struct gv_pace_sample *sample);
+/** The sums over the worker's responses at all nodes. The estimator sets them. */
+void gv_outlier_set_responses(struct gv_load_table *table, uint32_t worker,
+                              const struct gv_service_sums *sums);
+void gv_outlier_get_responses(struct gv_load_table *table, uint32_t worker,
+                              struct gv_service_sums *sums);
 
 #endif

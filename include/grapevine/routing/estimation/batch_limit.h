@@ -1,0 +1,44 @@
+/*
+ * batch_limit.h - how many requests an engine runs at a time.
+ *
+ * The prior is what the engine states, else the operator, else the mean of the workers of its model
+ * and pool. It is doubled until it holds the largest recent batch, so a prior that is too low never
+ * hides what the engine can run.
+ *
+ * Two reports in a row with the same batch and a queue measure the limit, until a larger batch
+ * refutes it. The measurement is *firm* if neither memory nor prefills explain the queue, so that
+ * it would also hold under another load. All nodes get the same reports, and one that joins later
+ * adopts their firm limits.
+ *
+ * Atomics in the load table, by worker index. Any thread.
+ */
+#ifndef GV_ROUTING_BATCH_LIMIT_H
+#define GV_ROUTING_BATCH_LIMIT_H
+
+#include "grapevine/routing/estimation/source.h"
+#include <stdbool.h>
+#include <stdint.h>
+
+struct gv_load_table;
+
+struct gv_batch_limit {
+    uint32_t requests; /* GV_LOAD_SLOTS_UNKNOWN with GV_SOURCE_DEFAULT */
+    enum gv_source source;
+    bool is_firm;
+    bool is_own; /* it was stated for this worker or measured there, so peers may start from it */
+};
+
+struct gv_batch_limit gv_batch_limit_of(const struct gv_load_table *table, uint32_t worker);
+
+/** Set what `source` says: the peers, the operator or the engine. 0: it says nothing. */
+void gv_batch_limit_set_prior(struct gv_load_table *table, uint32_t worker, enum gv_source source,
+                              uint32_t requests);
+
+/** Take another node's firm limit, unless this node has ever had one of its own. */
+void gv_batch_limit_adopt(struct gv_load_table *table, uint32_t worker, uint32_t requests);
+
+/** Learn from a new report. `is_explained`: its queue would be there without a batch limit too. */
+void gv_batch_limit_observe(struct gv_load_table *table, uint32_t worker, uint32_t running,
+                            bool has_queue, bool is_explained);
+
+#endif

@@ -1,0 +1,67 @@
+/* batch_limit.c - see batch_limit.h. */
+#include "grapevine/routing/estimation/batch_limit.h"
+
+#include "grapevine/base/decay.h"
+#include "routing/estimation/load_table.h"
+
+#define BATCH_HALF_LIFE 30u /* in reports, which are five minutes by default */
+
+struct gv_batch_limit gv_batch_limit_of(const struct gv_load_table *table, uint32_t worker)
+{
+    GV_ASSERT(worker < GV_WORKERS_MAX);
+    const struct batch *batch = &table->cells[worker].batch;
+    for (enum gv_source source = GV_SOURCE_MEASURED; source != GV_SOURCE_DEFAULT; source--) {
+        uint32_t limit = batch->limits[source];
+        if (limit > 0 && (source == GV_SOURCE_MEASURED || limit >= batch->largest)) {
+            return (struct gv_batch_limit){limit, source, batch->is_firm > 0,
+                                           source != GV_SOURCE_PEERS};
+        }
+        if (limit > 0) {
+            double doubled = fmin(limit * exp2(ceil(log2(batch->largest / limit))), INT32_MAX);
+            return (struct gv_batch_limit){(uint32_t)doubled, GV_SOURCE_MEASURED, false, false};
+        }
+    }
+    return (struct gv_batch_limit){.requests = GV_LOAD_SLOTS_UNKNOWN};
+}
+
+/* Decisions read a copy of the result. If two threads race, the estimator's next call mends it. */
+void gv_batch_limit_set_prior(struct gv_load_table *table, uint32_t worker, enum gv_source source,
+                              uint32_t requests)
+{
+    cell_at(table, worker)->batch.limits[source] = requests;
+    line_at(table, worker)->batch_limit = gv_batch_limit_of(table, worker).requests;
+}
+
+static void measure(struct gv_load_table *table, uint32_t worker, uint32_t requests, bool is_firm)
+{
+    struct batch *batch = &cell_at(table, worker)->batch;
+    batch->is_firm = is_firm;
+    batch->was_firm = batch->was_firm || is_firm;
+    gv_batch_limit_set_prior(table, worker, GV_SOURCE_MEASURED, requests);
+}
+
+void gv_batch_limit_adopt(struct gv_load_table *table, uint32_t worker, uint32_t requests)
+{
+    const struct batch *batch = &cell_at(table, worker)->batch;
+    if (requests > 0 && requests >= batch->largest && !batch->was_firm) {
+        measure(table, worker, requests, true);
+    }
+}
+
+void gv_batch_limit_observe(struct gv_load_table *table, uint32_t worker, uint32_t running,
+                            bool has_queue, bool is_explained)
+{
+    struct batch *batch = &cell_at(table, worker)->batch;
+    uint32_t limit = batch->limits[GV_SOURCE_MEASURED];
+    uint32_t full = has_queue ? running : 0;
+    bool stays_full = atomic_exchange(&batch->last_full, full) == full && full > 0;
+    batch->largest = fmax(running, batch->largest * gv_decay_by_count(BATCH_HALF_LIFE));
+    bool is_firm = stays_full && running + 0.5 > batch->largest && !is_explained;
+    /* A report between the end of one request and the start of the next is short by one, so one
+     * more running request raises the limit instead of refuting it. */
+    if (is_firm || (stays_full && !batch->is_firm) || (limit > 0 && running == limit + 1)) {
+        measure(table, worker, running, is_firm);
+    } else {
+        measure(table, worker, running > limit ? 0 : limit, running <= limit && batch->is_firm);
+    }
+}

@@ -1,0 +1,94 @@
+/* test_batch_limit.c - an engine's batch limit, from its prior and its reports. */
+#include "grapevine/routing/estimation/batch_limit.h"
+#include "grapevine/routing/estimation/load.h"
+#include "support/suite.h"
+
+static struct gv_load_table *table;
+
+static void hear(uint32_t running, uint32_t waiting, uint32_t usage_permille)
+{
+    static uint64_t at_ms;
+    struct gv_load_report report = {
+        .at_ms = ++at_ms, .running = running, .waiting = waiting, .usage_permille = usage_permille};
+    gv_load_hear(table, 0, &report);
+}
+
+static bool is_limit(uint32_t requests, enum gv_source source)
+{
+    return gv_batch_limit_of(table, 0).requests == requests &&
+           gv_load_belief(table, 0).batch_source == source;
+}
+
+static void a_limit_needs_two_reports_and_survives_an_error_of_one(void)
+{
+    static const struct {
+        uint32_t running, waiting, limit;
+    } reports[] = {{3, 1, GV_LOAD_SLOTS_UNKNOWN}, {3, 2, 3}, {4, 0, 4}, {1, 0, 4}, {3, 1, 4},
+                   {6, 0, GV_LOAD_SLOTS_UNKNOWN}};
+    CU_ASSERT_FATAL(gv_load_new(&table) == GV_OK);
+    for (size_t i = 0; i < sizeof reports / sizeof reports[0]; i++) {
+        hear(reports[i].running, reports[i].waiting, 0);
+        CU_ASSERT_EQUAL(gv_batch_limit_of(table, 0).requests, reports[i].limit);
+    }
+    gv_load_free(table);
+}
+
+static void the_engine_outranks_the_operator_who_outranks_the_peers(void)
+{
+    CU_ASSERT_FATAL(gv_load_new(&table) == GV_OK);
+    CU_ASSERT(is_limit(GV_LOAD_SLOTS_UNKNOWN, GV_SOURCE_DEFAULT));
+    for (enum gv_source source = GV_SOURCE_PEERS; source <= GV_SOURCE_ENGINE; source++) {
+        gv_batch_limit_set_prior(table, 0, source, 10 + source);
+        CU_ASSERT(is_limit(10 + source, source));
+        CU_ASSERT_EQUAL(gv_batch_limit_of(table, 0).is_own, source != GV_SOURCE_PEERS);
+    }
+    gv_load_free(table);
+}
+
+/* The engine gets only two requests more than the limit, as under admission control. */
+static void reports_correct_any_prior_in_both_directions(void)
+{
+    CU_ASSERT_FATAL(gv_load_new(&table) == GV_OK);
+    for (uint32_t i = 0; i < 27; i++) {
+        for (uint32_t slots = 1; slots <= 256; slots += 17) {
+            gv_load_reset(table, 0);
+            gv_batch_limit_set_prior(table, 0, GV_SOURCE_PEERS + i % 3, 1u << i / 3);
+            for (int poll = 0; poll < 9; poll++) {
+                uint32_t sent = gv_batch_limit_of(table, 0).requests + 2;
+                uint32_t running = sent < slots ? sent : slots;
+                hear(running, sent - running, 0);
+            }
+            CU_ASSERT(is_limit(slots, GV_SOURCE_MEASURED) && gv_batch_limit_of(table, 0).is_firm);
+        }
+    }
+    gv_load_free(table);
+}
+
+static void full_memory_limits_the_batch_only_until_a_larger_one_runs(void)
+{
+    CU_ASSERT_FATAL(gv_load_new(&table) == GV_OK);
+    gv_batch_limit_set_prior(table, 0, GV_SOURCE_ENGINE, 4096);
+    hear(7, 1, 950);
+    hear(7, 1, 950);
+    CU_ASSERT(is_limit(7, GV_SOURCE_MEASURED) && !gv_batch_limit_of(table, 0).is_firm);
+    hear(12, 0, 500);
+    CU_ASSERT(is_limit(4096, GV_SOURCE_ENGINE));
+    gv_load_free(table);
+}
+
+static void the_limit_of_another_node_is_adopted_once_unless_it_is_refuted(void)
+{
+    CU_ASSERT_FATAL(gv_load_new(&table) == GV_OK);
+    hear(8, 0, 0);
+    for (uint32_t limit = 7; limit <= 9; limit++) {
+        gv_batch_limit_adopt(table, 0, limit);
+        CU_ASSERT_EQUAL(is_limit(8, GV_SOURCE_MEASURED), limit >= 8);
+    }
+    gv_load_free(table);
+}
+
+GV_SUITE("routing/batch_limit", GV_CASE(a_limit_needs_two_reports_and_survives_an_error_of_one),
+         GV_CASE(the_engine_outranks_the_operator_who_outranks_the_peers),
+         GV_CASE(reports_correct_any_prior_in_both_directions),
+         GV_CASE(full_memory_limits_the_batch_only_until_a_larger_one_runs),
+         GV_CASE(the_limit_of_another_node_is_adopted_once_unless_it_is_refuted))
