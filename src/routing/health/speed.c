@@ -8,7 +8,8 @@
  * for this many requests. On a GPU it is far more, which favours the worker with the larger batch.
  * If it is only half as many, the error is still below GV_SPEED_SLOW_RATIO. */
 #define FIXED_WORK 4.0
-#define JITTER_MS  1.0 /* the resolution of event loops' timers */
+#define JITTER_MS  1.0                        /* the resolution of event loops' timers */
+#define MEAN_MS    (GV_SPEED_WINDOW_MS / 4.0) /* the time constant of the moving average */
 
 bool gv_speed_is_known(const struct gv_speed *speed, uint64_t now_ms)
 {
@@ -68,8 +69,7 @@ static double added(const struct gv_speed_meter *meter, const struct gv_speed_fa
 static void record(struct gv_speed *speed, struct gv_speed_span span, uint64_t now_ms)
 {
     struct gv_speed_span *mean = &speed->mean;
-    double weight =
-        gv_speed_is_known(speed, now_ms) ? 1 - exp(-speed->meter.busy_ms / GV_SPEED_POLL_MS) : 1;
+    double weight = gv_speed_is_known(speed, now_ms) ? 1 - exp(-speed->meter.busy_ms / MEAN_MS) : 1;
     mean->step_ms += weight * (span.step_ms - mean->step_ms);
     mean->batch += weight * (span.batch - mean->batch);
     mean->context_tokens += weight * (span.context_tokens - mean->context_tokens);
