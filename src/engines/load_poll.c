@@ -74,8 +74,7 @@ static void report(struct gv_health_check *check, uint32_t index, uint32_t in_fl
         .is_own = true,
         .prefilled_tokens = (uint32_t)(load->queried_tokens - load->cached_tokens),
         .generated_tokens = (uint32_t)load->generated_tokens,
-        .queried_tokens = load->queried_tokens,
-        .cached_tokens = load->cached_tokens,
+        .queried_tokens = (uint32_t)load->queried_tokens,
     };
     gv_load_hear(check->probe->shared->load, index, &result);
 }

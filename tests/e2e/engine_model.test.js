@@ -106,7 +106,7 @@ describe('measurements end with the process of their engine', { concurrency: 4 }
       const { batch_limit: limit, speed } = (await workerOf(node)).estimates;
       return limit.requests === 2 && speed.output_token_ms !== fresh.speed.output_token_ms;
     });
-    expectRun(await vinectlAt(node, 'workers'), 0, /CACHE-TOKENS +BATCH-LIMIT +TPOT/, / 524288 \(\w+\) +2 \(\w+\) +[\d.]+ ms \(\w+\)/);
+    expectRun(await vinectlAt(node, 'workers'), 0, /CACHE-TOKENS +BATCH-LIMIT +TPOT/, / 524288 \(engine\) +2 \(measured\) +[\d.]+ ms \(measured\)/);
     expectRun(await vinectlAt(node, 'workers', 'drain', engine.url), 0);
     await restart(t, engine, VLLM);
     expectRun(await vinectlAt(node, 'workers', 'undrain', engine.url), 0);

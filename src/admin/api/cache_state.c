@@ -60,6 +60,9 @@ static void set_reason(json_t *json, const struct gv_load_belief *belief, bool i
         reason = "the engine's KV cache events say what it holds";
     } else if (belief->is_uncached) {
         reason = "no response has cached tokens, though prompts were sent again";
+    } else if (belief->cache_source == GV_SOURCE_PEERS) {
+        source = "told";
+        reason = "the engine reports no capacity; that of its model's other workers applies";
     } else if (belief->is_unsized && belief->trust_permille != GV_TRUST_FULL) {
         reason = "the engine reports no capacity; responses show how much it holds";
     } else if (belief->is_unsized) {
@@ -67,9 +70,9 @@ static void set_reason(json_t *json, const struct gv_load_belief *belief, bool i
         reason =
             "the engine reports no capacity, and responses show none yet; --max-tree-size applies";
     } else if (belief->trust_permille < GV_TRUST_FULL) {
-        reason = "responses have fewer cached tokens than the reported capacity has room for";
+        reason = "the engine keeps fewer tokens than the reported capacity has room for";
     } else if (belief->trust_permille > GV_TRUST_FULL) {
-        reason = "responses have more cached tokens than the reported capacity has room for";
+        reason = "the engine keeps more tokens than the reported capacity has room for";
     } else {
         source = "told";
         reason = "nothing contradicts what the engine reports";
@@ -129,9 +132,10 @@ static json_t *estimates_json(const struct gv_proxy_shared *shared, const struct
     double tokens = has_cache ? cache_tokens_of(shared, worker, belief, engine.host_tokens) : 0;
     double prefill = 1000 * belief->service.prefill_bytes_per_ms / belief->bytes_per_token;
     uint32_t limit = gv_batch_limit_of(shared->load, worker->index).requests;
+    enum gv_source source = belief->is_uncached ? GV_SOURCE_MEASURED : belief->cache_source;
     json_t *cache =
         json_pack("{s:I, s:o, s:s}", "tokens", (json_int_t)llround(tokens), "block_tokens",
-                  count_json(engine.block_tokens), "source", gv_source_name(belief->cache_source));
+                  count_json(engine.block_tokens), "source", gv_source_name(source));
     json_t *batch =
         json_pack("{s:o, s:s}", "requests", count_json(limit != GV_LOAD_SLOTS_UNKNOWN ? limit : 0),
                   "source", gv_source_name(belief->batch_source));

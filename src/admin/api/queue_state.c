@@ -117,13 +117,6 @@ double gv_queue_state_working_share(const struct gv_proxy_shared *shared,
     return find_working_set(shared, worker->index, &set) ? set.share : 0;
 }
 
-double gv_queue_state_limit_share(const struct gv_proxy_shared *shared,
-                                  const struct gv_worker *worker)
-{
-    struct working_set set;
-    return find_working_set(shared, worker->index, &set) ? set.limit_share : 1;
-}
-
 /* ---- queues ---- */
 
 static uint64_t total_of(const uint32_t counts[GV_PRIORITY_COUNT])
@@ -252,7 +245,7 @@ GV_METRIC(
     .remark =
         "Suspended sessions do not count. It is absent while the size of the cache is unknown.");
 GV_METRIC(limit_family, GAUGE, "gv_worker_working_set_limit_ratio",
-          "The share of its cache above which a worker's sessions are suspended.",
+          "The share of its estimated cache above which a worker's sessions are suspended.",
           .labels = {"worker"});
 GV_METRIC(horizon_family, GAUGE, "gv_worker_horizon_seconds",
           "For how long a prefix is worth keeping at a worker; 0: most prompts never return.",

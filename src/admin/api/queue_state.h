@@ -26,10 +26,6 @@ void gv_queue_state_add_worker(json_t *json, const struct gv_proxy_shared *share
 double gv_queue_state_working_share(const struct gv_proxy_shared *shared,
                                     const struct gv_worker *worker);
 
-/** Its limit as such a share, which misses lower; 1 if the size is not known. */
-double gv_queue_state_limit_share(const struct gv_proxy_shared *shared,
-                                  const struct gv_worker *worker);
-
 /** GET /grapevine/v1/queues. */
 void gv_queue_state_get(const struct gv_admin_parts *parts, const struct gv_admin_request *request,
                         struct gv_response *response);

@@ -118,19 +118,23 @@ static double expected_wait_ms(const struct gv_service_time *service, const stru
            (double)(load->own_bytes + load->remote_bytes) / service->prefill_bytes_per_ms;
 }
 
-/* The limit falls only when histories miss, so a low one shows by itself that the cache is short.
- * Reuse cannot confirm that, because a low limit also shortens the horizon in which it counts. */
+/* The estimate of the size falls only when histories miss, so a low one shows by itself that the
+ * cache is short. Reuse cannot confirm that, because the horizon in which it counts falls too. */
 static bool is_cache_short(const struct gv_proxy_shared *shared, const struct gv_worker *worker,
                            const struct gv_load_belief *belief)
 {
-    if (gv_queue_state_limit_share(shared, worker) <= GV_SATURATION_TRUST) {
+    bool has_reuse = gv_swap_has_reuse(shared->load, worker->index);
+    if (has_reuse && (belief->is_uncached || gv_load_is_cache_off(shared->load, worker->index))) {
         return true;
     }
-    if (!gv_swap_has_reuse(shared->load, worker->index)) {
+    if (!gv_swap_is_size_binding(shared->load, worker->index)) {
         return false;
     }
-    return belief->is_uncached || gv_load_is_cache_off(shared->load, worker->index) ||
-           (!belief->is_unsized && belief->trust_permille <= GV_TRUST_FULL * GV_SATURATION_TRUST) ||
+    if (!belief->is_unsized && belief->trust_permille <= GV_TRUST_FULL * GV_SATURATION_TRUST) {
+        return true;
+    }
+    /* The cache may be larger than the engine says, so an overflow counts only with misses. */
+    return has_reuse && gv_contention_of(shared->load, worker->index) > 0 &&
            gv_queue_state_working_share(shared, worker) >= GV_SATURATION_OVERFLOW;
 }
 

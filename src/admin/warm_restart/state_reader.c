@@ -39,7 +39,7 @@ static void restore_worker(struct reader *reader)
     reader->workers[saved.index] = index + 1;
     gv_measurements_decode(&file->state.swapper, index,
                            gv_slice_of(reader->content + used, reader->frame.bytes - used),
-                           reader->back_s, file->wall_ms);
+                           file->wall_ms);
     struct gv_known_run *known = gv_state_file_run(file, index, url);
     if (known == NULL) {
         return;

@@ -101,6 +101,8 @@ static bool load_is_minor(const void *before, const void *value)
     return load->requests == sent->requests && is_same_report &&
            limit->fell_at == sent_limit->fell_at &&
            limit->limit_blocks == sent_limit->limit_blocks &&
+           limit->backoff_until == sent_limit->backoff_until &&
+           limit->sample_total == sent_limit->sample_total &&
            limit->correction_blocks == sent_limit->correction_blocks &&
            decode->responses >= sent_decode->responses &&
            is_within_5_percent(sent->queued_bytes, load->queued_bytes) &&

@@ -9,19 +9,27 @@
 #include "grapevine/gossip/records.h"
 #include "grapevine/routing/admission/admission.h"
 
-/** Fill in `part` and return it, or NULL if it is empty. */
-static inline Mesh__Admission *gv_admission_sync_write(const struct gv_swap_record *swap,
+/** Fill in `part` and return it, or NULL if it is empty. It borrows from `swap`. */
+static inline Mesh__Admission *gv_admission_sync_write(struct gv_swap_record *swap,
                                                        Mesh__Admission *part)
 {
     mesh__admission__init(part);
-    part->fell_at = (uint32_t)(swap->window >> 32);
-    part->limit_blocks = (uint32_t)swap->window;
+    part->backoff_until = swap->backoff_until;
+    if (swap->samples.count > 0) {
+        part->n_samples = swap->samples.count;
+        part->samples = swap->samples.samples;
+    }
+    part->sample_total = swap->samples.total;
     part->correction_blocks = swap->correction;
     part->sent_blocks = swap->traffic[GV_TRAFFIC_SENT];
     part->computed_blocks = swap->traffic[GV_TRAFFIC_COMPUTED];
     part->reused_blocks = swap->traffic[GV_TRAFFIC_REUSED];
     part->contested_blocks = swap->traffic[GV_TRAFFIC_CONTESTED];
     part->cycle_seconds = swap->traffic[GV_TRAFFIC_CYCLES];
+    part->within_blocks = swap->traffic[GV_TRAFFIC_WITHIN];
+    part->within_missed_blocks = swap->traffic[GV_TRAFFIC_WITHIN_MISSED];
+    part->beyond_blocks = swap->traffic[GV_TRAFFIC_BEYOND];
+    part->beyond_missed_blocks = swap->traffic[GV_TRAFFIC_BEYOND_MISSED];
     return gv_record_part(part);
 }
 
@@ -29,13 +37,26 @@ static inline Mesh__Admission *gv_admission_sync_write(const struct gv_swap_reco
 static inline struct gv_swap_record gv_admission_sync_read(const Mesh__Admission *given)
 {
     const Mesh__Admission *part = gv_record_or_zeros(given);
-    return (struct gv_swap_record){.window = (uint64_t)part->fell_at << 32 | part->limit_blocks,
-                                   .correction = part->correction_blocks,
-                                   .traffic = {[GV_TRAFFIC_SENT] = part->sent_blocks,
-                                               [GV_TRAFFIC_COMPUTED] = part->computed_blocks,
-                                               [GV_TRAFFIC_REUSED] = part->reused_blocks,
-                                               [GV_TRAFFIC_CONTESTED] = part->contested_blocks,
-                                               [GV_TRAFFIC_CYCLES] = part->cycle_seconds}};
+    struct gv_cache_news samples = {.total = part->sample_total};
+    for (; samples.count < part->n_samples && samples.count < GV_CACHE_NEWS_SLOTS;
+         samples.count++) {
+        samples.samples[samples.count] = part->samples[samples.count];
+    }
+    return (struct gv_swap_record){
+        .backoff_until = part->backoff_until,
+        .fell_at = part->fell_at,
+        .limit = part->limit_blocks,
+        .samples = samples,
+        .correction = part->correction_blocks,
+        .traffic = {[GV_TRAFFIC_SENT] = part->sent_blocks,
+                    [GV_TRAFFIC_COMPUTED] = part->computed_blocks,
+                    [GV_TRAFFIC_REUSED] = part->reused_blocks,
+                    [GV_TRAFFIC_CONTESTED] = part->contested_blocks,
+                    [GV_TRAFFIC_CYCLES] = part->cycle_seconds,
+                    [GV_TRAFFIC_WITHIN] = part->within_blocks,
+                    [GV_TRAFFIC_WITHIN_MISSED] = part->within_missed_blocks,
+                    [GV_TRAFFIC_BEYOND] = part->beyond_blocks,
+                    [GV_TRAFFIC_BEYOND_MISSED] = part->beyond_missed_blocks}};
 }
 
 #endif

@@ -49,6 +49,7 @@ static void write_report(const struct gv_load_report *from, uint64_t now_ms,
     report->usage_permille = report->has_usage ? from->usage_permille : 0;
     report->used_tokens = from->used_tokens;
     report->progress = from->progress;
+    report->queried_tokens = from->queried_tokens;
     report->prefilled_tokens = from->prefilled_tokens;
     report->generated_tokens = from->generated_tokens;
 }
@@ -109,6 +110,26 @@ static bool has_measured(const struct gv_published_load *since, const struct gv_
            now->service.of[GV_SERVICE_US] != since->service_us;
 }
 
+/* Call gv_swap_review(), and log a backoff that it shows. */
+static bool review_admission(struct gv_mesh *mesh, uint32_t index, uint64_t wall_ms,
+                             struct gv_swap_record *record)
+{
+    const struct gv_swapper swapper = gv_mesh_swapper(mesh);
+    bool was_backing_off = record->backoff_until != 0;
+    bool has_changed = gv_swap_review(&swapper, index, wall_ms, record);
+    char url[GV_WORKER_URL_MAX];
+    if (record->backoff_until != 0 && !was_backing_off &&
+        gv_registry_url(mesh->options.registry, index, url)) {
+        /* Event: Admission control queues nothing for this worker's memory for `seconds`, because
+         * that has not helped. */
+        gv_log(GV_LOG_WARN, "admission.backoff", GV_STR("worker", url),
+               GV_UINT("seconds", record->backoff_until - gv_tries_now(swapper.tries, wall_ms)),
+               GV_STR("reason", "queueing did not reduce the cache misses, so their cause is not "
+                                "the size of the cache; see vinectl cache"));
+    }
+    return has_changed;
+}
+
 /* Publish one worker's load when it has changed. true: this node has requests in flight there. */
 static bool publish_load(struct gv_mesh *mesh, uint32_t index, struct gv_now now)
 {
@@ -122,9 +143,8 @@ static bool publish_load(struct gv_mesh *mesh, uint32_t index, struct gv_now now
     uint32_t trust = trust_to_publish(mesh, index);
     uint32_t cache_digest = mesh->estimator.digests[index];
     char url[GV_WORKER_URL_MAX];
-    const struct gv_swapper swapper = gv_mesh_swapper(mesh);
     struct gv_swap_record swap = published->swap;
-    bool is_same = !gv_swap_review(&swapper, index, now.wall_ms, &swap) &&
+    bool is_same = !review_admission(mesh, index, now.wall_ms, &swap) &&
                    load.own_count == published->count && load.own_bytes == published->bytes &&
                    load.own_watched_bytes == published->watched_bytes &&
                    load.own_kv_bytes == published->kv_bytes &&
@@ -179,12 +199,11 @@ void gv_own_loads_publish(struct gv_mesh *mesh)
     struct gv_now now = gv_mesh_now();
     own->compared_at_ms = now.now_ms;
     own->is_busy = false;
-    const struct gv_swapper swapper = gv_mesh_swapper(mesh);
     for (uint32_t i = 0; i < end; i++) {
         if (mesh->enabled) {
             own->is_busy = publish_load(mesh, i, now) || own->is_busy;
         } else { /* Nobody reads the loads, so the rounds keep their idle pace. */
-            (void)gv_swap_review(&swapper, i, now.wall_ms, &own->published[i].swap);
+            (void)review_admission(mesh, i, now.wall_ms, &own->published[i].swap);
         }
     }
 }

@@ -115,6 +115,7 @@ static void forward_report(struct gv_mesh *mesh, uint32_t index, const Mesh__Eng
                                     .usage_permille =
                                         has_usage ? from->usage_permille : GV_LOAD_USAGE_UNKNOWN,
                                     .progress = from->progress,
+                                    .queried_tokens = from->queried_tokens,
                                     .prefilled_tokens = from->prefilled_tokens,
                                     .generated_tokens = from->generated_tokens,
                                     .used_tokens = from->used_tokens};

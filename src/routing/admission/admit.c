@@ -5,8 +5,8 @@
 #include "grapevine/routing/admission/queues.h"
 #include "grapevine/routing/estimation/sampling.h"
 #include "grapevine/routing/sessions/outline.h"
+#include "routing/admission/admission_internal.h"
 #include "routing/admission/partition.h"
-#include "routing/admission/window.h"
 #include <math.h>
 
 /* A short request never waits for memory or for other prefills. It is short if what it adds to the
@@ -150,7 +150,7 @@ static void find_history(struct applicant *applicant)
     history->is_expected = distance <= set->limit && (!queue_status->is_suspended || is_back);
 }
 
-/* Correct the facts for a suspended session whose history lies beyond the window's limit. The tries
+/* Correct the facts for a suspended session whose history lies beyond the limit. The tries
  * may assume a larger cache and still list the history, but the engine has evicted it, so its
  * prefill must count as load. */
 static void discount_history(const struct applicant *applicant, struct gv_policy_facts *facts)
@@ -205,19 +205,11 @@ static bool is_contended(const struct applicant *applicant)
     return is_mean_above(applicant, gv_contention_of, 1);
 }
 
-/* Misses take long to show behind a whole cache of queued prefills, but a session that returns
- * there is certain to have one. */
-static bool is_flooded(const struct applicant *applicant)
-{
-    return applicant->history.is_counted &&
-           applicant->facts->queued_bytes[applicant->home] >
-               applicant->home_set.limit * applicant->swapper.block_bytes;
-}
-
 /* Should requests wait to protect the histories at this worker? */
 static bool is_worth_keeping(const struct applicant *applicant, uint32_t place)
 {
     return applicant->is_contended &&
+           gv_swap_backoff_until(applicant->swapper.load, applicant->facts->index[place]) == 0 &&
            !gv_load_is_uncached(applicant->swapper.load, applicant->facts->index[place]);
 }
 
@@ -248,15 +240,13 @@ static bool is_within_limit(struct gv_working_set set)
     return set.blocks <= set.limit;
 }
 
-/* Does the history owe its place in the cache to requests that wait? A wait for prefill counts only
- * when it is longer than the horizon, because short ones come and go at any load. */
+/* Does the history owe its place in the cache to requests that wait? */
 static bool is_protected(const struct applicant *applicant)
 {
     const struct gv_queue_status *queue_status = &applicant->request->queue_status;
     return applicant->history.is_counted &&
            (queue_status->position == GV_POSITION_BEHIND || queue_status->is_overflowing) &&
-           (applicant->is_contended || queue_status->first_reason == GV_HOLD_MEMORY ||
-            (has_long_queue(applicant) && !is_within_limit(applicant->home_set)));
+           (applicant->is_contended || queue_status->first_reason == GV_HOLD_MEMORY);
 }
 
 /* Find the session's home and history, and whether it may go there whoever waits. */
@@ -271,8 +261,11 @@ static void find_session(struct applicant *applicant, struct gv_policy_facts *fa
                 : is_contended(applicant);
         find_history(applicant);
         discount_history(applicant, facts);
-        applicant->is_contended = applicant->is_contended || is_flooded(applicant);
         applicant->history.is_protected = is_protected(applicant);
+    }
+    if (applicant->is_partitioned &&
+        !gv_partition_turns_alternate(applicant->policy, applicant->request, facts)) {
+        applicant->home_set.limit /= GV_PARTITION_SIDES;
     }
     applicant->is_member = applicant->history.is_expected &&
                            (!is_worth_keeping(applicant, applicant->home) ||
@@ -360,8 +353,8 @@ static enum gv_hold_reason reason_at(const struct applicant *applicant, uint32_t
     if (place == applicant->home && applicant->is_member) {
         return GV_HOLD_NONE;
     }
-    uint64_t limit = gv_window_of(&applicant->swapper, applicant->facts->index[place],
-                                  applicant->request->wall_ms)
+    uint64_t limit = gv_working_set_bounds(&applicant->swapper, applicant->facts->index[place],
+                                           applicant->request->wall_ms)
                          .limit;
     double needed = needed_blocks(applicant, place);
     double speed = gv_load_prefill_speed(applicant->swapper.load, applicant->facts->index[place]);

@@ -2,10 +2,12 @@
  * contention.c - measures whether sessions compete for a worker's cache; see admission.h.
  *
  * The contested blocks of all nodes flow into a leaky bucket. Misses that cost the engine little of
- * its time drain away, and so do short bursts. Only thrashing fills the bucket.
+ * its time drain away, and so do short bursts. Only thrashing fills the bucket. While it
+ * is full, one trial after another checks that the limit of the working set prevents misses.
  */
-#include "routing/admission/window.h"
+#include "routing/admission/admission_internal.h"
 
+#include "grapevine/base/decay.h"
 #include <math.h>
 
 /* The bucket drains at this share of the engine's prefill speed. Swapping costs about as much. */
@@ -13,22 +15,97 @@
 /* Requests wait above a contention of 1. The rest carries admission over a gap in the queue. */
 #define CONTENTION_MAX 2.0
 
-void gv_contention_update(const struct gv_swapper *swapper, uint32_t worker, uint64_t added_blocks,
-                          uint64_t wall_ms)
+/* A trial lasts until histories of this many times the limit have returned. It fails if they miss
+ * more than FAILED_SHARE as often as those beyond the limit. */
+#define TRIAL_LIMITS 8.0
+#define FAILED_SHARE 0.75
+/* The first backoff lasts this many times as long as its trial, so that trials cost little. */
+#define BACKOFF_TRIALS 8.0
+/* Limit of models: Seconds for which admission control backs off from a worker.
+ * Beyond: Queueing for memory is tried again if the engine still misses. */
+#define BACKOFF_MAX_S 3600u
+
+uint32_t gv_swap_backoff_until(struct gv_load_table *load, uint32_t worker)
+{
+    return atomic_load(&gv_load_swap_state(load, worker)->backoff_until);
+}
+
+void gv_contention_back_off(const struct gv_swapper *swapper, uint32_t worker, uint32_t until,
+                            uint64_t wall_ms)
 {
     struct gv_swap_state *state = gv_load_swap_state(swapper->load, worker);
-    double limit = (double)gv_window_of(swapper, worker, wall_ms).limit;
+    uint32_t known = gv_swap_backoff_until(swapper->load, worker);
+    uint32_t now = gv_tries_now(swapper->tries, wall_ms);
+    if (until > known && until > now && until - now <= 2 * BACKOFF_MAX_S) {
+        state->trial.failures += known == 0;
+        atomic_store(&state->backoff_until, until);
+    }
+}
+
+static void run_trial(const struct gv_swapper *swapper, uint32_t worker,
+                      const uint64_t added[GV_TRAFFIC_COUNT], uint64_t wall_ms)
+{
+    struct gv_swap_trial *trial = &gv_load_swap_state(swapper->load, worker)->trial;
+    uint32_t now = gv_tries_now(swapper->tries, wall_ms);
+    double limit = (double)gv_working_set_bounds(swapper, worker, wall_ms).limit;
+    double kept = gv_decay_by_volume(trial->beyond, TRIAL_LIMITS * limit);
+    trial->beyond = gv_decay(trial->beyond, kept, (double)added[GV_TRAFFIC_BEYOND]);
+    trial->beyond_missed =
+        gv_decay(trial->beyond_missed, kept, (double)added[GV_TRAFFIC_BEYOND_MISSED]);
+    trial->within += (double)added[GV_TRAFFIC_WITHIN];
+    trial->within_missed += (double)added[GV_TRAFFIC_WITHIN_MISSED];
+    /* A limit that has fallen so far could pass where the last one would have failed. */
+    bool is_void = gv_swap_backoff_until(swapper->load, worker) != 0 ||
+                   gv_contention_of(swapper->load, worker) <= 1 || trial->began_at == 0 ||
+                   limit < FAILED_SHARE * trial->limit;
+    if (!is_void) {
+        if (trial->within <= TRIAL_LIMITS * limit) {
+            return;
+        }
+        /* The queue forms before thrashing is at its worst, so two caches of misses are added. */
+        double without = (trial->beyond_missed + 2 * limit) / (trial->beyond + 2 * limit);
+        if (trial->within_missed > FAILED_SHARE * without * trial->within) {
+            double backoff_s = BACKOFF_TRIALS * (now - trial->began_at + 1) * exp2(trial->failures);
+            gv_contention_back_off(swapper, worker, now + (uint32_t)fmin(backoff_s, BACKOFF_MAX_S),
+                                   wall_ms);
+        } else {
+            trial->failures = 0;
+        }
+    }
+    trial->within = trial->within_missed = 0;
+    trial->limit = limit;
+    trial->began_at = now;
+}
+
+void gv_contention_update(const struct gv_swapper *swapper, uint32_t worker,
+                          const uint64_t added[GV_TRAFFIC_COUNT], uint64_t wall_ms)
+{
+    struct gv_swap_state *state = gv_load_swap_state(swapper->load, worker);
+    double limit = (double)gv_working_set_bounds(swapper, worker, wall_ms).limit;
     double passed_ms = fmax((double)wall_ms - (double)state->averaged_at_ms, 0);
     double drained = TOLERATED_SHARE * passed_ms * gv_load_prefill_speed(swapper->load, worker) /
                      swapper->block_bytes;
-    double level = fmax(gv_contention_of(swapper->load, worker) - drained / limit, 0);
-    atomic_store_explicit(&state->contention,
-                          fmin(level + (double)added_blocks / limit, CONTENTION_MAX),
-                          memory_order_relaxed);
+    double level = gv_contention_of(swapper->load, worker);
+    /* The misses that have lowered the limit since the last call are a larger share of it now. */
+    level *= level <= 1 ? fmax(state->trial.limit / limit, 1) : 1;
+    level = fmax(level - drained / limit, 0) + (double)added[GV_TRAFFIC_CONTESTED] / limit;
+    run_trial(swapper, worker, added, wall_ms);
+    if (gv_tries_now(swapper->tries, wall_ms) < gv_swap_backoff_until(swapper->load, worker)) {
+        level = 0;
+    } else {
+        atomic_store(&state->backoff_until, 0);
+    }
+    atomic_store_explicit(&state->contention, fmin(level, CONTENTION_MAX), memory_order_relaxed);
 }
 
 double gv_contention_of(struct gv_load_table *load, uint32_t worker)
 {
     return atomic_load_explicit(&gv_load_swap_state(load, worker)->contention,
                                 memory_order_relaxed);
+}
+
+bool gv_swap_is_size_binding(struct gv_load_table *load, uint32_t worker)
+{
+    return gv_swap_backoff_until(load, worker) == 0 &&
+           (!gv_load_belief(load, worker).is_unbounded || gv_contention_of(load, worker) > 1);
 }

@@ -24,17 +24,17 @@ static void note_missed_turn(const struct gv_policy *policy,
                              const struct gv_policy_facts *facts)
 {
     const struct gv_swapper swapper = {policy->tries, policy->load, policy->options.block_bytes};
-    struct gv_working_set window = gv_window_of(&swapper, facts->index[0], request->wall_ms);
+    struct gv_working_set bounds =
+        gv_working_set_bounds(&swapper, facts->index[0], request->wall_ms);
     atomic_store_explicit(&gv_load_swap_state(policy->load, facts->index[0])->split_until,
-                          gv_tries_now(policy->tries, request->wall_ms) + window.horizon_s,
+                          gv_tries_now(policy->tries, request->wall_ms) + bounds.horizon_s,
                           memory_order_relaxed);
 }
 
-/* Do the turns of sessions alternate between the sides? If most requests belong to no session,
- * their shared prefixes are worth more than an agreement. */
-static bool do_turns_alternate(const struct gv_policy *policy,
-                               const struct gv_policy_request *request,
-                               const struct gv_policy_facts *facts)
+/* If most requests belong to no session, their shared prefixes are worth more than an agreement. */
+bool gv_partition_turns_alternate(const struct gv_policy *policy,
+                                  const struct gv_policy_request *request,
+                                  const struct gv_policy_facts *facts)
 {
     uint32_t now = gv_tries_now(policy->tries, request->wall_ms);
     bool has_missed = false;
@@ -88,7 +88,7 @@ bool gv_partition_applies(const struct gv_policy *policy, const struct gv_policy
     if (!request->dry && has_missed_turn(request, facts)) {
         note_missed_turn(policy, request, facts);
     }
-    return do_turns_alternate(policy, request, facts) ||
+    return gv_partition_turns_alternate(policy, request, facts) ||
            (request->queue_status.position != GV_POSITION_ALONE &&
             gv_partition_is_contended(policy, request, facts) &&
             has_foreign_load(policy, request, facts));

@@ -9,7 +9,7 @@
  *   pass requests that wait for other workers.
  * - If a side has missed the last turn of a session, the other side has admitted the session.
  * - Under contention, each side has half of the room for new sessions, and half of the swap share.
- * - A side cannot see all of a working set, so misses may lower its window without a floor.
+ * - If clients keep their side, each side sees only its own sessions, and has half of the limit.
  *
  * The rules balance worse than the policy does, so a node that has merely crashed must not start
  * them. They need evidence that the lost node still serves: turns of sessions that this side has
@@ -27,6 +27,11 @@
 /** Do these rules apply to the request? Unless it is a dry run, its evidence is kept. */
 bool gv_partition_applies(const struct gv_policy *policy, const struct gv_policy_request *request,
                           const struct gv_policy_facts *facts);
+
+/** Do the turns of sessions alternate between the sides, so that each side knows all sessions? */
+bool gv_partition_turns_alternate(const struct gv_policy *policy,
+                                  const struct gv_policy_request *request,
+                                  const struct gv_policy_facts *facts);
 
 /** Does any worker thrash? That is enough while these rules keep sessions from moving. */
 bool gv_partition_is_contended(const struct gv_policy *policy,

@@ -1,8 +1,7 @@
 /* swap_accounting.c - see swap_accounting.h. */
 #include "routing/admission/swap_accounting.h"
 
-#include "grapevine/routing/fingerprint.h"
-#include "routing/admission/window.h"
+#include "routing/admission/admission_internal.h"
 
 static void add_traffic(struct gv_swap_state *state, enum gv_traffic kind, uint64_t blocks)
 {
@@ -13,37 +12,30 @@ static void add_traffic(struct gv_swap_state *state, enum gv_traffic kind, uint6
 
 /* The shorter the pause, the more it pays to keep a history, and at the horizon nothing. The
  * weights average 1 between these ends. */
-static void add_contested(const struct gv_swapper *swapper,
-                          const struct gv_session_history *history, uint64_t blocks)
+static uint64_t weigh(const struct gv_swapper *swapper, const struct gv_session_history *history,
+                      uint64_t blocks)
 {
-    if (blocks > 0) {
-        double horizon_s = gv_window_of(swapper, history->worker, 0).horizon_s;
-        double worth = fmax(1 - history->pause_s / (horizon_s + 1), 0);
-        double weight = 3 * worth * worth;
-        add_traffic(gv_load_swap_state(swapper->load, history->worker), GV_TRAFFIC_CONTESTED,
-                    (uint64_t)(weight * (double)blocks));
-    }
+    double horizon_s = gv_working_set_bounds(swapper, history->worker, 0).horizon_s;
+    double worth = fmax(1 - history->pause_s / (horizon_s + 1), 0);
+    return (uint64_t)(3 * worth * worth * (double)blocks);
 }
 
-/* The blocks that a wait keeps cached. A document counts for less, so that hits on shared prefixes
- * do not keep a queue alive. */
-static uint64_t kept_blocks(const struct gv_session_history *history)
+/* Count a history that a wait keeps cached. A document counts for less, so that hits on shared
+ * prefixes do not keep a queue alive. */
+static void add_kept(const struct gv_swapper *swapper, const struct gv_session_history *history)
 {
-    return history->is_document ? history->blocks / 3 : history->blocks;
+    add_traffic(
+        gv_load_swap_state(swapper->load, history->worker), GV_TRAFFIC_CONTESTED,
+        weigh(swapper, history, history->is_document ? history->blocks / 3 : history->blocks));
 }
 
 void gv_swap_note_decision(const struct gv_placement *placement,
                            const struct gv_queue_status *queue_status,
-                           const struct gv_decision *decision, uint64_t wall_ms)
+                           const struct gv_decision *decision)
 {
     const struct gv_swapper swapper = gv_placement_swapper(placement);
     const struct gv_hold *hold = &decision->hold;
     const struct gv_session_history *history = &hold->history;
-    if (hold->is_partitioned) {
-        gv_window_split(&swapper, decision->worker);
-    } else if (queue_status->position != GV_POSITION_EXEMPT && !queue_status->has_lost_node) {
-        gv_window_heal(&swapper, decision->worker, wall_ms);
-    }
     bool is_out = hold->reason == GV_HOLD_NONE ? decision->worker != history->worker
                                                : hold->reason != GV_HOLD_SLOTS;
     if (history->is_counted && is_out != queue_status->is_suspended) {
@@ -55,7 +47,7 @@ void gv_swap_note_decision(const struct gv_placement *placement,
         if (hold->reason != GV_HOLD_NONE) {
             struct gv_swap_state *state = gv_load_swap_state(placement->load, history->worker);
             add_traffic(state, GV_TRAFFIC_REUSED, history->blocks);
-            add_contested(&swapper, history, kept_blocks(history));
+            add_kept(&swapper, history);
         }
     }
 }
@@ -66,7 +58,7 @@ static bool expects_history(const struct gv_decision *decision)
 }
 
 /* A cautious estimate of the prompt blocks that the engine has cached. The rest is expected
- * prefill, with which miss_counters.c compares the engine's counters. */
+ * prefill, with which outcomes.c compares the engine's counters. */
 static uint64_t surely_cached_blocks(const struct gv_plan *plan, const struct gv_decision *decision,
                                      uint32_t block_bytes)
 {
@@ -139,7 +131,9 @@ void gv_swap_note_sent(const struct gv_placement *placement, const struct gv_pla
     add_traffic(state, GV_TRAFFIC_CYCLES, reservation->leg == 0 ? decision->hold.cycle_s : 0);
     add_traffic(state, GV_TRAFFIC_COMPUTED, blocks > cached ? blocks - cached : 0);
     add_traffic(state, GV_TRAFFIC_REUSED, expects_history(decision) ? history->blocks : 0);
-    add_contested(&swapper, history, history->is_protected ? kept_blocks(history) : 0);
+    if (history->is_protected) {
+        add_kept(&swapper, history);
+    }
     reservation->sent_stamp = gv_tries_now(placement->tries, reservation->wall_ms);
     gv_working_set_exclude(&swapper, decision->worker, reservation->sent_stamp,
                            (int64_t)(reservation->kv_bytes / placement->block_bytes));
@@ -160,35 +154,6 @@ void gv_swap_note_ended(const struct gv_placement *placement,
     }
 }
 
-/* Was the worker given this prompt a short while ago, but for its last block? That continues no
- * session, but shows as well what the cache holds. The latest prompt may not be computed yet. */
-static bool is_repeated(const struct gv_plan *plan, const struct gv_decision *decision)
-{
-    const struct gv_session_history *history = &decision->hold.history;
-    return history->blocks == 0 && history->worker == decision->worker &&
-           history->recall.upto + 1 >= plan->legs[0].count && history->recall.newer > 0 &&
-           history->recall.newer < history->pressure_blocks;
-}
-
-/* Is eviction the only explanation for a miss? It is not if the request bypasses the cache, if the
- * chat template may render the history differently now, or if another rank may have got the
- * request. Also, only an engine with full attention can resume in the middle of an earlier prompt,
- * and a short history can be lost in the rounding to the engine's pages. */
-static bool could_hit(const struct gv_placement *placement, const struct gv_plan *plan,
-                      const struct gv_reservation *reservation, double tokens_per_block)
-{
-    const struct gv_session_history *history = &reservation->decision.hold.history;
-    struct gv_cache_told engine =
-        gv_engine_cache_told(gv_load_cache(placement->load, history->worker));
-    const struct gv_plan_leg *leg = &plan->legs[0];
-    bool is_whole =
-        history->recall.upto + 1 >= (leg->asked_count > 0 ? leg->asked_count : leg->count);
-    return !plan->skips_cache && !plan->ends_round && engine.rank_count <= 1 &&
-           (is_whole || engine.has_full_attention) &&
-           (1 - GV_HIT_SHARE) * (history->recall.upto - history->recall.from) * tokens_per_block >
-               engine.block_tokens + tokens_per_block;
-}
-
 /* Has another request used the recalled prefix since this one was sent? */
 static bool was_shared(const struct gv_swapper *swapper, const struct gv_plan_leg *leg,
                        const struct gv_reservation *reservation)
@@ -200,43 +165,49 @@ static bool was_shared(const struct gv_swapper *swapper, const struct gv_plan_le
            now.upto == history->recall.upto && now.stamp > reservation->sent_stamp;
 }
 
-/* The blocks of a history that were computed again because its worker was overfull. If the response
- * does not report cached tokens, the history's stack distance decides. For a document it replaces
- * the pressure, which lacks the documents of running requests. Such a prefix must also have had no
- * other reader. */
-static uint64_t evicted_blocks(const struct gv_swapper *swapper, const struct gv_plan *plan,
-                               const struct gv_reservation *reservation,
-                               const struct gv_placement_answer *reported)
+/* Would a miss be due to an overfull worker? The limit may be too high, so any pressure counts that
+ * no hits have proven. For a document the stack distance replaces the pressure, which lacks the
+ * documents of running requests. It must also have had no other reader. */
+static bool is_contested(const struct gv_swapper *swapper, const struct gv_plan *plan,
+                         const struct gv_reservation *reservation)
 {
     const struct gv_session_history *history = &reservation->decision.hold.history;
-    const struct gv_tries_recall *recall = &history->recall;
-    if (history->is_document ? history->worker != reservation->decision.worker
-                             : !history->is_counted) {
-        return 0;
+    uint64_t limit = gv_working_set_bounds(swapper, history->worker, 0).limit;
+    if (!history->is_document) {
+        uint64_t proven = gv_engine_cache_proven(gv_load_cache(swapper->load, history->worker));
+        return history->is_counted && history->pressure_blocks > (proven < limit ? proven : limit);
     }
-    double lost = recall->upto - recall->from;
-    if (reported != NULL) {
-        double share = (double)reported->cached_tokens / (double)reported->prompt_tokens;
-        lost = fmin(lost, recall->upto - share * plan->legs[0].count);
+    const char *key = history->shares_cache ? NULL : plan->legs[0].key;
+    return gv_tries_blocks_since(swapper->tries, key, history->worker, history->recall.stamp) >
+               limit &&
+           !was_shared(swapper, &plan->legs[0], reservation);
+}
+
+static void weigh_outcome(const struct gv_swapper *swapper, const struct gv_plan *plan,
+                          const struct gv_reservation *reservation,
+                          const struct gv_placement_answer *answer,
+                          struct gv_cache_outcome *outcome)
+{
+    const struct gv_decision *decision = &reservation->decision;
+    const struct gv_session_history *history = &decision->hold.history;
+    double cached = (double)answer->cached_tokens / fmax((double)answer->prompt_tokens, 1) *
+                    plan->legs[0].count;
+    double lost = outcome->blocks - fmax(cached - outcome->shared, 0);
+    if (lost >= 1 && is_contested(swapper, plan, reservation)) {
+        outcome->contested = (uint32_t)weigh(swapper, history, (uint64_t)lost);
     }
-    uint64_t limit = gv_window_of(swapper, history->worker, 0).limit;
-    if (lost < 1 || (!history->is_document && history->pressure_blocks <= limit)) {
-        return 0;
-    }
-    if (reported == NULL || history->is_document) {
-        const char *key = history->shares_cache ? NULL : plan->legs[reservation->leg].key;
-        uint64_t distance =
-            gv_tries_blocks_since(swapper->tries, key, history->worker, recall->stamp);
-        lost = fmin(lost, (double)distance - (double)limit);
-    }
-    return lost < 1 || (history->is_document && was_shared(swapper, &plan->legs[0], reservation))
-               ? 0
-               : (uint64_t)lost;
+    bool is_over =
+        history->pressure_blocks > gv_working_set_bounds(swapper, history->worker, 0).limit;
+    bool has_returned = history->is_counted && !decision->hold.is_partitioned;
+    outcome->is_within = has_returned && !is_over;
+    outcome->is_beyond = has_returned && is_over && !history->is_protected;
+    outcome->is_predicted =
+        surely_cached_blocks(plan, decision, swapper->block_bytes) > outcome->shared;
 }
 
 void gv_swap_note_answer(const struct gv_placement *placement, const struct gv_plan *plan,
                          const struct gv_reservation *reservation,
-                         const struct gv_placement_answer *answer)
+                         const struct gv_placement_answer *answer, struct gv_cache_outcome *outcome)
 {
     const struct gv_swapper swapper = gv_placement_swapper(placement);
     const struct gv_session_history *history = &reservation->decision.hold.history;
@@ -247,44 +218,15 @@ void gv_swap_note_answer(const struct gv_placement *placement, const struct gv_p
     if (!reservation->recorded.is_in_trie || reservation->recorded.emptied_at != emptied_at) {
         return;
     }
-    struct gv_slice key = gv_slice_text(plan->legs[reservation->leg].key);
-    atomic_store_explicit(&gv_load_swap_state(placement->load, worker)->key_hash,
-                          (uint32_t)gv_fingerprint_rendezvous(0, key), memory_order_relaxed);
-    bool is_reported = answer->prompt_tokens > 0 &&
-                       gv_load_reports(placement->load, worker, plan->kind, answer->has_cached);
-    add_contested(&swapper, history,
-                  evicted_blocks(&swapper, plan, reservation, is_reported ? answer : NULL));
+    if (history->worker == worker) {
+        weigh_outcome(&swapper, plan, reservation, answer, outcome);
+    }
     struct gv_operation operation;
-    uint32_t slack_s = gv_window_of(&swapper, worker, wall_ms).slack_s;
+    uint32_t slack_s = gv_working_set_bounds(&swapper, worker, wall_ms).slack_s;
     if (plan->leg_count == 1 &&
         gv_tries_now(placement->tries, wall_ms) > reservation->sent_stamp + slack_s &&
         gv_tries_renew(placement->tries, leg->key, leg->chain, leg->count, worker, wall_ms, slack_s,
                        &operation)) {
         placement->publish(placement->owner, &operation);
-    }
-    bool is_expected =
-        expects_history(&reservation->decision) || is_repeated(plan, &reservation->decision);
-    bool is_beyond_horizon =
-        history->blocks > 0 && history->worker == worker && !history->is_counted;
-    if (!is_reported || !(is_expected || is_beyond_horizon)) {
-        return;
-    }
-    double tokens_per_block =
-        (double)answer->prompt_tokens * placement->block_bytes / (double)plan->text_bytes;
-    double least =
-        (history->recall.from + GV_HIT_SHARE * (history->recall.upto - history->recall.from)) *
-        tokens_per_block;
-    struct gv_window_sample sample = {.worker = worker,
-                                      .pressure_blocks = history->pressure_blocks,
-                                      .since_stamp = history->recall.stamp,
-                                      .is_hit = (double)answer->cached_tokens >= least,
-                                      .is_beyond_horizon = is_beyond_horizon};
-    /* A history beyond the limit was likely to be evicted, so its miss says nothing about the
-     * limit. */
-    bool was_beyond_limit =
-        history->pressure_blocks > gv_window_of(&swapper, worker, wall_ms).limit;
-    if (sample.is_hit || (is_expected && !was_beyond_limit &&
-                          could_hit(placement, plan, reservation, tokens_per_block))) {
-        gv_window_note(&swapper, &sample, wall_ms);
     }
 }

@@ -8,11 +8,12 @@
  * suspended ones that the tries still count. It keeps the latter in a ring of slots by stamp, from
  * which they drop out together with the blocks in the tries.
  */
-#include "routing/admission/window.h"
+#include "routing/admission/admission_internal.h"
 
 #include "grapevine/base/decay.h"
 #include "grapevine/routing/admission/queues.h"
 #include "grapevine/routing/estimation/sampling.h"
+#include "routing/estimation/cache/outcomes.h"
 #include <string.h>
 
 /* gv_swap_has_reuse() looks at a worker's latest traffic, as many blocks as RECENT_LIMITS times its
@@ -21,6 +22,35 @@
 #define RECENT_LIMITS      4.0
 
 #define REMOTE_BLOCKS_MAX (INT64_C(1) << 40) /* larger counts are ignored, so no sum overflows */
+
+/* The horizon, as a share of the time that the engine needs to prefill as many blocks as the
+ * limit. */
+#define HORIZON_SHARE 0.5
+#define HORIZON_MAX_S 86400.0
+/* A pause is measured from the history's stamp. Renewing that at the end of a response costs an
+ * operation, so it is left out while the error is at most this share of the horizon. */
+#define SLACK_SHARE (1.0 / 3)
+
+struct gv_working_set gv_working_set_bounds(const struct gv_swapper *swapper, uint32_t worker,
+                                            uint64_t wall_ms)
+{
+    /* Only a queue hides the hits beyond the estimate, so only then is there a reason to probe. */
+    struct gv_working_set set = {
+        .limit = gv_engine_cache_usable(gv_load_cache(swapper->load, worker),
+                                        gv_tries_worker_capacity(swapper->tries, worker),
+                                        gv_contention_of(swapper->load, worker) > 1)};
+    double fill_ms =
+        (double)set.limit * swapper->block_bytes / gv_load_prefill_speed(swapper->load, worker);
+    uint32_t now = gv_tries_now(swapper->tries, wall_ms);
+    /* Stamps are whole seconds, so a horizon of one covers pauses of up to two. An engine that
+     * fills its cache in less time would wait for sessions that it can as well compute again. */
+    double horizon_s = HORIZON_SHARE * fill_ms / 1000;
+    set.horizon_s = horizon_s < 1 ? 0 : (uint32_t)fmin(horizon_s + 0.5, HORIZON_MAX_S);
+    set.slack_s =
+        (uint32_t)fmin(SLACK_SHARE * set.horizon_s, gv_tries_touch_interval_s(swapper->tries));
+    set.oldest_stamp = now > set.horizon_s ? now - set.horizon_s : 0;
+    return set;
+}
 
 static uint32_t stamp_of(uint64_t slot)
 {
@@ -61,7 +91,7 @@ struct gv_working_set gv_working_set_of(const struct gv_swapper *swapper, const 
                                         uint32_t worker, uint64_t wall_ms)
 {
     const struct gv_swap_state *state = gv_load_swap_state(swapper->load, worker);
-    struct gv_working_set set = gv_window_of(swapper, worker, wall_ms);
+    struct gv_working_set set = gv_working_set_bounds(swapper, worker, wall_ms);
     struct gv_load load = gv_load_get(swapper->load, worker);
     double most = most_running_blocks(swapper, worker, (double)load.own_count + load.remote_count);
     int64_t running = (int64_t)fmin(
@@ -101,7 +131,7 @@ void gv_working_set_exclude(const struct gv_swapper *swapper, uint32_t worker, u
                             int64_t blocks)
 {
     struct gv_swap_state *state = gv_load_swap_state(swapper->load, worker);
-    uint32_t horizon_s = gv_window_of(swapper, worker, 0).horizon_s;
+    uint32_t horizon_s = gv_working_set_bounds(swapper, worker, 0).horizon_s;
     uint32_t shift = 0;
     while ((GV_SWAP_SLOTS - 1) << shift < horizon_s) {
         shift += 1;
@@ -125,19 +155,15 @@ bool gv_swap_has_reuse(struct gv_load_table *load, uint32_t worker)
                                  memory_order_relaxed);
 }
 
-static void review_reuse(struct gv_swap_state *state, const uint64_t traffic[GV_TRAFFIC_COUNT],
+static void review_reuse(struct gv_swap_state *state, const uint64_t added[GV_TRAFFIC_COUNT],
                          uint64_t limit)
 {
-    const uint64_t *before = state->reviewed_traffic;
     double recent_blocks = RECENT_LIMITS * (double)limit;
-    double computed = state->recent_computed +
-                      (double)(traffic[GV_TRAFFIC_COMPUTED] - before[GV_TRAFFIC_COMPUTED]);
-    double reused =
-        state->recent_reused + (double)(traffic[GV_TRAFFIC_REUSED] - before[GV_TRAFFIC_REUSED]);
+    double computed = state->recent_computed + (double)added[GV_TRAFFIC_COMPUTED];
+    double reused = state->recent_reused + (double)added[GV_TRAFFIC_REUSED];
     double factor = gv_decay_by_volume(computed + reused, recent_blocks);
     state->recent_computed = gv_decay(computed, factor, 0);
     state->recent_reused = gv_decay(reused, factor, 0);
-    memcpy(state->reviewed_traffic, traffic, sizeof state->reviewed_traffic);
     atomic_store_explicit(&state->lacks_reuse,
                           state->recent_computed > COMPUTED_SHARE_MAX * recent_blocks,
                           memory_order_relaxed);
@@ -184,21 +210,20 @@ bool gv_swap_review(const struct gv_swapper *swapper, uint32_t worker, uint64_t 
     }
     atomic_store_explicit(&state->reviewed_at, now, memory_order_relaxed);
     const struct gv_swap_record before = *record;
-    uint64_t traffic[GV_TRAFFIC_COUNT];
+    struct gv_working_set set = gv_working_set_bounds(swapper, worker, wall_ms);
+    gv_outcomes_settle(swapper, worker);
+    uint64_t added[GV_TRAFFIC_COUNT];
     for (int i = 0; i < GV_TRAFFIC_COUNT; i++) {
         record->traffic[i] = atomic_load_explicit(&state->own_traffic[i], memory_order_relaxed);
-        traffic[i] = record->traffic[i] + state->remote_traffic[i];
+        added[i] = record->traffic[i] + state->remote_traffic[i] - state->reviewed_traffic[i];
+        state->reviewed_traffic[i] += added[i];
     }
-    gv_window_read_counters(swapper, worker, traffic, wall_ms);
-    struct gv_working_set set = gv_window_of(swapper, worker, wall_ms);
-    gv_contention_update(
-        swapper, worker,
-        traffic[GV_TRAFFIC_CONTESTED] - state->reviewed_traffic[GV_TRAFFIC_CONTESTED], wall_ms);
-    review_load(swapper, worker,
-                traffic[GV_TRAFFIC_CYCLES] - state->reviewed_traffic[GV_TRAFFIC_CYCLES], wall_ms);
+    gv_contention_update(swapper, worker, added, wall_ms);
+    review_load(swapper, worker, added[GV_TRAFFIC_CYCLES], wall_ms);
     state->averaged_at_ms = wall_ms;
-    review_reuse(state, traffic, set.limit);
-    record->window = atomic_load_explicit(&state->window, memory_order_relaxed);
+    review_reuse(state, added, set.limit);
+    gv_engine_cache_write_news(gv_load_cache(swapper->load, worker), &record->samples);
+    record->backoff_until = gv_swap_backoff_until(swapper->load, worker);
     record->correction = own_correction(swapper, worker, set.oldest_stamp);
     return memcmp(&before, record, sizeof before) != 0;
 }
@@ -212,7 +237,17 @@ void gv_swap_apply_record(const struct gv_swapper *swapper, uint32_t worker,
     if (received.correction > REMOTE_BLOCKS_MAX || received.correction < -REMOTE_BLOCKS_MAX) {
         received.correction = 0;
     }
-    gv_window_merge(swapper, worker, received.window, wall_ms);
+    struct gv_engine_cache *cache = gv_load_cache(swapper->load, worker);
+    if (received.samples.total != known->samples.total) {
+        gv_engine_cache_read_news(cache, &received.samples);
+    }
+    if (received.fell_at > known->fell_at && received.limit < known->limit) {
+        gv_engine_cache_add(cache, received.limit, true);
+    }
+    /* A repeated backoff must not return after the engine's restart has ended it here. */
+    if (received.backoff_until != known->backoff_until) {
+        gv_contention_back_off(swapper, worker, received.backoff_until, wall_ms);
+    }
     atomic_fetch_add_explicit(&state->remote_correction, received.correction - known->correction,
                               memory_order_relaxed);
     /* Traffic counts from the start of a node, which may be days ago. So its first record only sets

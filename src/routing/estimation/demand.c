@@ -176,14 +176,16 @@ static struct reading read_worker(const struct gv_demand_sources *sources,
     bool receives = worker->pool == GV_POOL_DECODE;
     reading.backlog_bytes = receives ? 0 : reading.backlog_bytes;
     if (gv_load_is_sized(sources->load, worker->index) &&
+        gv_swap_is_size_binding(sources->load, worker->index) &&
         (!receives || reading.mean_sessions > gv_mean_load_of(sources->load, worker->index) / 2)) {
         reading.cache_bytes =
             (double)gv_tries_worker_capacity(sources->tries, worker->index) * options->block_bytes;
         const struct gv_swapper swapper = {sources->tries, sources->load, options->block_bytes};
         bool has_reuse = reading.contention > 1 || gv_swap_has_reuse(sources->load, worker->index);
         reading.horizon_ms =
-            has_reuse ? 1000 * gv_window_of(&swapper, worker->index, sources->wall_ms).horizon_s
-                      : 0;
+            has_reuse
+                ? 1000 * gv_working_set_bounds(&swapper, worker->index, sources->wall_ms).horizon_s
+                : 0;
         bool has_tier =
             gv_engine_cache_told(gv_load_cache(sources->load, worker->index)).farthest !=
             GV_TIER_DEVICE;

@@ -17,6 +17,7 @@ struct model {
     const char *name; /* borrowed from the view */
     struct gv_load_prompts prompts;
     uint64_t slots[GV_POOL_COUNT], limited[GV_POOL_COUNT]; /* known batch limits: sum and count */
+    uint64_t blocks[GV_POOL_COUNT], sized[GV_POOL_COUNT];  /* likewise the sizes of caches */
 };
 
 static struct gv_cache_size add_sizes(struct gv_cache_size a, struct gv_cache_size b)
@@ -74,10 +75,10 @@ static double bytes_per_token(double bytes, double tokens)
     return gv_round_to_level(fmin(fmax(ratio, LEAST_BYTES_PER_TOKEN), MOST_BYTES_PER_TOKEN));
 }
 
-/* Are two sizes within one class of the histogram, so that samples cannot distinguish them? */
+/* Are two sizes so near that samples cannot distinguish them? */
 static bool is_same_size(double a, double b)
 {
-    return fabs(round(GV_LEVELS * log2(a / b))) * GV_CACHE_CLASSES_PER_DOUBLING <= GV_LEVELS;
+    return fabs(round(GV_LEVELS * log2(a / b))) <= GV_CACHE_SAME_LEVELS;
 }
 
 /* ---- the size of a cache ---- */
@@ -231,7 +232,7 @@ static uint64_t capacity_of(struct gv_cache_size sum, uint64_t prior,
 
 /* Set the capacity and the tiers of a worker in the tries, and add them to `estimate`. */
 static void set_cache(struct gv_estimator *estimator, const struct gv_load_prompts *sums,
-                      const struct gv_load_prompts *model, struct gv_estimate *estimate)
+                      const struct model *model, struct gv_estimate *estimate)
 {
     const struct gv_estimator_options *options = &estimator->options;
     uint32_t index = estimate->worker->index;
@@ -241,7 +242,8 @@ static void set_cache(struct gv_estimator *estimator, const struct gv_load_promp
     struct gv_cache_told engine = gv_engine_cache_told(cache);
     uint64_t limit = options->max_tree_bytes / options->block_bytes;
     double blocks_per_token =
-        fill_bytes_per_token(model->cache_fill, after->bytes_per_token) / options->block_bytes;
+        fill_bytes_per_token(model->prompts.cache_fill, after->bytes_per_token) /
+        options->block_bytes;
     uint64_t device = blocks_of(device_tokens, blocks_per_token, limit);
     uint64_t host = blocks_of(engine.host_tokens, blocks_per_token, limit);
     uint64_t prior = device == 0 ? limit : host > device ? host : device;
@@ -253,14 +255,29 @@ static void set_cache(struct gv_estimator *estimator, const struct gv_load_promp
         digest_of(own, cache, sums->cache_fill.tokens - options->remote[index].cache_fill.tokens);
     struct gv_cache_size sum = add_sizes(own, sums->cache_size);
     uint64_t capacity = capacity_of(sum, prior, after);
+    after->cache_source = after->events == GV_EVENTS_DECISIVE ? GV_SOURCE_EVENTS
+                          : capacity != prior                 ? GV_SOURCE_MEASURED
+                          : device > 0                        ? GV_SOURCE_ENGINE
+                                                              : GV_SOURCE_DEFAULT;
+    after->is_unbounded = capacity > prior && after->cache_source == GV_SOURCE_MEASURED &&
+                          !gv_engine_cache_evicts(cache);
+    enum gv_pool pool = estimate->worker->pool;
+    if (after->cache_source == GV_SOURCE_DEFAULT && model->sized[pool] > 0 &&
+        estimate->worker->provider == NULL) {
+        uint64_t mean = model->blocks[pool] / model->sized[pool];
+        capacity = (uint64_t)fmin(fmax((double)mean, (double)gv_engine_cache_proven(cache)),
+                                  (double)prior);
+        after->cache_source = GV_SOURCE_PEERS;
+    }
     bool is_default = device == 0 && capacity == prior;
     estimate->reported_blocks = prior;
     after->trust_permille = (uint32_t)((double)capacity * GV_TRUST_FULL / (double)prior + 0.5);
     after->is_uncached = gv_cache_size_is_off(sum);
     /* The memory is only corrected upwards. A cache that seems smaller than reported may just be
-     * shared with running requests, which can use all of it. */
-    after->memory_bytes = (uint64_t)((double)device_tokens * after->bytes_per_token *
-                                     fmax((double)after->trust_permille / GV_TRUST_FULL, 1));
+     * shared with running requests, which can use all of it. They cannot use a farther tier. */
+    double excess = engine.farthest == GV_TIER_DEVICE ? (double)capacity / (double)prior : 1;
+    after->memory_bytes =
+        (uint64_t)((double)device_tokens * after->bytes_per_token * fmax(excess, 1));
     after->is_sized = !is_default && !after->is_uncached;
     uint32_t listeners = sums->listeners[GV_EVENTS_DECISIVE];
     gv_tries_set_capacity(options->tries, index, is_default ? 0 : capacity);
@@ -271,16 +288,17 @@ static void set_cache(struct gv_estimator *estimator, const struct gv_load_promp
 }
 
 static void set_worker(struct gv_estimator *estimator, const struct gv_worker *worker,
-                       const struct gv_load_prompts *model)
+                       const struct model *model)
 {
     const struct gv_estimator_options *options = &estimator->options;
     struct gv_load_prompts own = prompts_of(estimator, worker->index);
     struct gv_estimate estimate = {
         .worker = worker,
         .before = gv_load_belief(options->load, worker->index),
-        .after = {.bytes_per_token = bytes_per_token((double)model->bytes, (double)model->tokens),
+        .after = {.bytes_per_token =
+                      bytes_per_token((double)model->prompts.bytes, (double)model->prompts.tokens),
                   .events = events_state(&own)}};
-    set_service(estimator, &own, model, &estimate);
+    set_service(estimator, &own, &model->prompts, &estimate);
     set_cache(estimator, &own, model, &estimate);
     gv_load_believe(options->load, worker->index, estimate.after);
     if (options->on_estimate != NULL) {
@@ -300,6 +318,11 @@ static void set_all(struct gv_estimator *estimator, const struct gv_registry_vie
         struct gv_batch_limit limit = gv_batch_limit_of(estimator->options.load, worker->index);
         model->slots[worker->pool] += limit.is_own ? limit.requests : 0;
         model->limited[worker->pool] += limit.is_own;
+        if (gv_load_belief(estimator->options.load, worker->index).cache_source > GV_SOURCE_PEERS) {
+            model->blocks[worker->pool] +=
+                gv_tries_worker_capacity(estimator->options.tries, worker->index);
+            model->sized[worker->pool] += 1;
+        }
     }
     for (uint32_t i = 0; i < view->count; i++) {
         const struct gv_worker *worker = &view->workers[i];
@@ -307,7 +330,7 @@ static void set_all(struct gv_estimator *estimator, const struct gv_registry_vie
         uint64_t peers = worker->provider == NULL ? model->limited[worker->pool] : 0;
         gv_batch_limit_set_prior(estimator->options.load, worker->index, GV_SOURCE_PEERS,
                                  peers > 0 ? (uint32_t)(model->slots[worker->pool] / peers) : 0);
-        set_worker(estimator, worker, &model->prompts);
+        set_worker(estimator, worker, model);
     }
 }
 

@@ -38,12 +38,6 @@ uint64_t gv_placement_predicted(const struct gv_placement *placement, const stru
 
 /* ---- the cache ---- */
 
-enum finding {
-    FOUND_UNCLEAR = 0,
-    FOUND_HIT,
-    FOUND_MISS
-};
-
 /* One answer with its context. The members of type double are in tokens. `from` and `upto` bound
  * the recalled part, and are estimated from bytes. */
 struct observation {
@@ -52,14 +46,16 @@ struct observation {
     const struct gv_reservation *reservation;
     const struct gv_plan_leg *leg;
     struct gv_cache_told engine;
-    uint64_t capacity; /* blocks */
-    uint64_t queued;   /* blocks that waited for prefill when the request was sent */
+    uint64_t capacity;  /* blocks */
+    uint64_t queued;    /* blocks that waited for prefill when the request was sent */
+    uint64_t in_flight; /* blocks that other requests held then */
+    uint32_t emptied_at;
     double prompt, cached;
     double block; /* tokens in one block of the tries */
     double from, upto;
 };
 
-static enum finding classify(const struct observation *seen)
+static enum gv_cache_finding classify(const struct observation *seen)
 {
     double page = seen->engine.block_tokens;
     page = page > 0 && seen->engine.has_full_attention ? page : fmax(page, PAGE_TOKENS_USUAL);
@@ -68,35 +64,41 @@ static enum finding classify(const struct observation *seen)
     double begin = seen->from + seen->block;
     double end = seen->upto - page;
     if (seen->cached <= 0 && end >= PAGE_TOKENS_USUAL) {
-        return FOUND_MISS;
+        return GV_FOUND_MISS;
     }
     if (end - begin < PAGE_TOKENS_USUAL) {
-        return FOUND_UNCLEAR;
+        return GV_FOUND_UNCLEAR;
     }
     double share = (seen->cached - begin) / (end - begin);
     if (share < NEARLY_ALL) {
-        return share <= 1 - NEARLY_ALL ? FOUND_MISS : FOUND_UNCLEAR;
+        return share <= 1 - NEARLY_ALL ? GV_FOUND_MISS : GV_FOUND_UNCLEAR;
     }
     /* If the chat template drops text, such as earlier reasoning, all estimated positions are too
      * low, and a cached system prompt alone could look like a hit. So a hit must also exceed the
      * shared prefix at the usual bytes per token. */
     double shared = (seen->reservation->recall.from + 1.0) * seen->placement->block_bytes;
     bool is_beyond = seen->cached >= shared / GV_LOAD_BYTES_PER_TOKEN + PAGE_TOKENS_USUAL;
-    return seen->plan->answered_bytes == 0 || is_beyond ? FOUND_HIT : FOUND_UNCLEAR;
+    return seen->plan->answered_bytes == 0 || is_beyond ? GV_FOUND_HIT : GV_FOUND_UNCLEAR;
+}
+
+/* With several ranks behind one worker, a prompt may have gone to another rank. In a partition, the
+ * tries lack prompts, so the cache would seem smaller than it is. */
+static bool is_distance_known(const struct observation *seen)
+{
+    return seen->engine.rank_count <= 1 && !seen->plan->skips_cache &&
+           !seen->reservation->decision.hold.is_partitioned &&
+           seen->reservation->recall.stamp > seen->emptied_at;
 }
 
 /* Is eviction the only explanation if the engine lacks the recalled part? Every engine can reuse
  * the whole of an earlier prompt, if the chat template renders it as before. To reuse only its
  * beginning takes full attention, and a prompt without answers, which a template may render in two
  * ways. If no answer to the earlier prompt is known, it may still have been queued at the engine.
- * With several ranks behind one worker, it may have gone to another rank. */
+ */
 static bool is_expected(const struct observation *seen)
 {
     const struct gv_plan_leg *leg = seen->leg;
     const struct gv_tries_recall *recall = &seen->reservation->recall;
-    if (seen->engine.rank_count > 1 || seen->plan->skips_cache) {
-        return false;
-    }
     if (seen->plan->answered_bytes == 0 || recall->upto == leg->count) {
         return (recall->upto == leg->count || seen->engine.has_full_attention) &&
                recall->newer >= seen->queued;
@@ -106,19 +108,32 @@ static bool is_expected(const struct observation *seen)
            (recall->upto == leg->asked_count || recall->upto + 1 == leg->asked_count);
 }
 
+/* Was the worker given this prompt before, but for its last block, while others wait there? That is
+ * all that an overload of single prompts shows. Eviction is then the likely cause of a miss, unless
+ * hits have reached as far, but it is too uncertain to prove a flush. */
+static bool is_repeated(const struct observation *seen)
+{
+    const struct gv_tries_recall *recall = &seen->reservation->recall;
+    uint32_t worker = seen->reservation->decision.worker;
+    return seen->plan->answered_bytes == 0 && recall->upto + 1 >= seen->leg->count &&
+           recall->newer < seen->queued &&
+           recall->newer > gv_engine_cache_proven(gv_load_cache(seen->placement->load, worker));
+}
+
 /* Record what the request has added to the tries and to the engine's cache (struct gv_cache_fill).
  * A reused part moves back to the front of the LRU order, so it counts by the share of the cache
  * that it had moved through. A recalled part that the engine missed counts as reused too: the ratio
  * must not depend on the cache's size, and some engines store no second copy. */
-static void note_fill(const struct observation *seen, enum finding finding, uint64_t output_tokens)
+static void note_fill(const struct observation *seen, enum gv_cache_finding finding,
+                      uint64_t output_tokens)
 {
     const struct gv_tries_recall *recall = &seen->reservation->recall;
     const struct gv_plan *plan = seen->plan;
     double surplus = seen->cached - seen->upto;
     /* In a later turn the engine's count is better than the tries': the engine has also cached its
      * last answer, and lacks what the template has changed. */
-    bool is_turn =
-        plan->answered_bytes > 0 && recall->upto > 0 && (finding != FOUND_MISS || plan->ends_round);
+    bool is_turn = plan->answered_bytes > 0 && recall->upto > 0 &&
+                   (finding != GV_FOUND_MISS || plan->ends_round);
     /* Up to one block more than recalled is the template's common beginning. A larger surplus is a
      * prompt that the tries have forgotten, and counts as new. */
     bool is_beginning = surplus > 0 && surplus <= seen->block;
@@ -134,41 +149,87 @@ static void note_fill(const struct observation *seen, enum finding finding, uint
                                .tokens = (uint64_t)tokens + 1});
 }
 
+/* The tokens that a hit would reuse. Engines cache only whole pages, which have thousands of tokens
+ * for a hybrid model. */
+static double reusable(const struct observation *seen)
+{
+    double page = fmax(seen->engine.block_tokens, 1);
+    return floor(seen->upto / page) * page;
+}
+
+/* Without a count of cached tokens, only an early first token decides; see outcomes.h. */
+static enum gv_cache_finding classify_by_time(const struct observation *seen,
+                                              const struct gv_placement_answer *answer)
+{
+    double saved = reusable(seen) - seen->from;
+    if (saved <= (1 - NEARLY_ALL) * (seen->prompt - seen->from)) {
+        return GV_FOUND_UNCLEAR; /* A hit would be lost in the prefill of the rest. */
+    }
+    struct gv_load_belief estimate =
+        gv_load_belief(seen->placement->load, seen->reservation->decision.worker);
+    double prefilled = (double)answer->first_us / 1000 * estimate.service.prefill_bytes_per_ms /
+                       seen->placement->block_bytes * seen->block;
+    bool is_early = answer->is_timed && answer->first_us > 0 && estimate.has_prefill_speed &&
+                    prefilled < (1 - NEARLY_ALL) * saved;
+    return is_early ? GV_FOUND_HIT : GV_FOUND_OPEN;
+}
+
+/* The lower bound of the stack distance leaves out prompts with the same stamp, which may be older,
+ * and queued ones, which the engine may not have computed. The upper bound includes running
+ * requests, which take room in the cache even if their stamps are older. */
+static struct gv_cache_outcome outcome_of(const struct observation *seen,
+                                          enum gv_cache_finding finding)
+{
+    const struct gv_reservation *reservation = seen->reservation;
+    const struct gv_tries_recall *recall = &reservation->recall;
+    double own = recall->upto - recall->from;
+    double others = fmax((double)(recall->newer + recall->beside), (double)seen->in_flight);
+    double hit_share = finding == GV_FOUND_HIT && seen->cached > 0
+                           ? fmin((seen->cached - seen->from) / (seen->upto - seen->from), 1)
+                           : NEARLY_ALL;
+    double blocks = round(reusable(seen) / seen->block);
+    /* Of an unclear outcome, only a reported count says that anything was lost. */
+    double shared =
+        fmin(finding == GV_FOUND_UNCLEAR && seen->cached <= 0 ? blocks : recall->from, blocks);
+    return (struct gv_cache_outcome){
+        .blocks = (uint32_t)(blocks - shared),
+        .shared = (uint32_t)shared,
+        .hit_distance = (uint32_t)(fmax((double)recall->newer - (double)seen->queued, 0) +
+                                   ceil(own * hit_share)),
+        .miss_distance = (uint32_t)(others + ceil(own * (1 - NEARLY_ALL))),
+        .is_expected = is_distance_known(seen) && (is_expected(seen) || is_repeated(seen))};
+}
+
 /* Record a hit or a miss with its stack distance. Returns 0, or the number of misses that together
  * prove a flush of the cache. */
-static uint32_t note_sample(const struct observation *seen, enum finding finding)
+static uint32_t note_sample(const struct observation *seen, const struct gv_cache_outcome *outcome,
+                            enum gv_cache_finding finding)
 {
     const struct gv_placement *placement = seen->placement;
     const struct gv_reservation *reservation = seen->reservation;
     const struct gv_tries_recall *recall = &reservation->recall;
     uint32_t worker = reservation->decision.worker;
     struct gv_engine_cache *cache = gv_load_cache(placement->load, worker);
-    double own = recall->upto - recall->from;
-    struct gv_cache_sample sample = {.given_at = recall->stamp,
+    struct gv_cache_sample sample = {.distance = outcome->hit_distance,
+                                     .given_at = recall->stamp,
                                      .sent_at = gv_stamp_from_wall_ms(reservation->wall_ms),
-                                     .emptied_at = gv_tries_emptied_at(placement->tries, worker)};
-    if (finding == FOUND_HIT) {
-        /* A hit is recorded with a lower bound of its distance. That leaves out prompts with the
-         * same stamp, which may be older, and queued ones, which the engine may not have
-         * computed. */
-        double share = fmin((seen->cached - seen->from) / (seen->upto - seen->from), 1);
-        sample.distance =
-            (uint64_t)(fmax((double)recall->newer - (double)seen->queued, 0) + ceil(own * share));
+                                     .emptied_at = seen->emptied_at};
+    if (finding == GV_FOUND_HIT) {
         gv_engine_cache_note_hit(cache, &sample);
+    }
+    if (finding != GV_FOUND_MISS || !outcome->is_expected) {
         return 0;
     }
-    if (recall->stamp <= sample.emptied_at || !is_expected(seen)) {
+    if (!is_expected(seen)) {
+        gv_engine_cache_add(cache, outcome->miss_distance, true);
         return 0;
     }
-    /* Running requests take room in the cache even if their stamps are older. It is not known how
-     * far they overlap with the newer prompts. The estimate of the size assumes full overlap
-     * (`distance`), and the detection of flushes none (plus `distance_error`). */
+    /* It is not known how far running requests overlap with the newer prompts. The estimate of the
+     * size assumes full overlap, and the detection of flushes none. */
     struct gv_load_belief estimate = gv_load_belief(placement->load, worker);
     uint64_t others = recall->newer + recall->beside;
-    uint64_t in_flight = reservation->beside_kv_bytes / placement->block_bytes;
-    sample.distance =
-        (others > in_flight ? others : in_flight) + (uint64_t)ceil(own * (1 - NEARLY_ALL));
-    sample.distance_error = others < in_flight ? others : in_flight;
+    sample.distance = outcome->miss_distance;
+    sample.distance_error = others < seen->in_flight ? others : seen->in_flight;
     sample.capacity = seen->capacity;
     sample.is_reported = !estimate.is_unsized;
     sample.has_events = estimate.events == GV_EVENTS_DECISIVE;
@@ -182,7 +243,10 @@ static struct observation observe(const struct gv_placement *placement, const st
                                   const struct gv_placement_answer *answer)
 {
     uint32_t worker = reservation->decision.worker;
-    double prompt = (double)answer->prompt_tokens;
+    double prompt =
+        answer->prompt_tokens > 0
+            ? (double)answer->prompt_tokens
+            : (double)plan->text_bytes / gv_load_bytes_per_token(placement->load, worker);
     double block = placement->block_bytes * prompt / (double)plan->text_bytes;
     return (struct observation){
         .placement = placement,
@@ -192,6 +256,8 @@ static struct observation observe(const struct gv_placement *placement, const st
         .engine = gv_engine_cache_told(gv_load_cache(placement->load, worker)),
         .capacity = gv_tries_worker_capacity(placement->tries, worker),
         .queued = reservation->decision.queued_bytes / placement->block_bytes,
+        .in_flight = reservation->beside_kv_bytes / placement->block_bytes,
+        .emptied_at = gv_tries_emptied_at(placement->tries, worker),
         .prompt = prompt,
         .cached = (double)answer->cached_tokens,
         .block = block,
@@ -211,31 +277,32 @@ static uint32_t learn_cache(const struct gv_placement *placement, const struct g
                             const struct gv_placement_answer *answer)
 {
     uint32_t worker = reservation->decision.worker;
-    if (answer->prompt_tokens == 0 || plan->text_bytes == 0) {
-        return 0;
-    }
     gv_load_note_prompt(placement->load, worker, plan->text_bytes, answer->prompt_tokens);
-    if (!gv_load_reports(placement->load, worker, plan->kind, answer->has_cached)) {
-        return 0;
-    }
-    if (reservation->is_checkable) {
+    bool is_reported = answer->prompt_tokens > 0 &&
+                       gv_load_reports(placement->load, worker, plan->kind, answer->has_cached);
+    if (is_reported && reservation->is_checkable) {
         gv_load_note_prediction(
             placement->load, worker,
             gv_placement_predicted(placement, plan, reservation, answer->prompt_tokens),
             answer->cached_tokens);
     }
-    /* In a partition, the tries lack prompts, so the cache would seem smaller than it is. */
-    if (!reservation->recorded.is_in_trie || !is_plausible(answer) ||
-        reservation->decision.hold.is_partitioned) {
+    if (!reservation->recorded.is_in_trie || !is_plausible(answer)) {
         return 0;
     }
     struct observation seen = observe(placement, plan, reservation, answer);
-    enum finding finding = reservation->recall.upto > 0 ? classify(&seen) : FOUND_UNCLEAR;
+    enum gv_cache_finding finding = reservation->recall.upto == 0 ? GV_FOUND_UNCLEAR
+                                    : is_reported                 ? classify(&seen)
+                                                                  : classify_by_time(&seen, answer);
     if (answer->cached_tokens > 0) {
         gv_engine_cache_note_caching(gv_load_cache(placement->load, worker));
     }
-    note_fill(&seen, finding, plan->leg_count == 1 ? answer->output_tokens : 0);
-    uint32_t count = finding != FOUND_UNCLEAR ? note_sample(&seen, finding) : 0;
+    if (is_reported && !reservation->decision.hold.is_partitioned) {
+        note_fill(&seen, finding, plan->leg_count == 1 ? answer->output_tokens : 0);
+    }
+    struct gv_cache_outcome outcome = outcome_of(&seen, finding);
+    gv_swap_note_answer(placement, plan, reservation, answer, &outcome);
+    gv_outcomes_add(placement->load, worker, seen.leg->count, &outcome, finding);
+    uint32_t count = note_sample(&seen, &outcome, finding);
     if (count > 0) {
         struct gv_operation operation;
         gv_tries_forget(placement->tries, "*", worker, GV_WATERMARK_RESTARTED, reservation->wall_ms,
@@ -305,11 +372,9 @@ uint32_t gv_placement_learn(const struct gv_placement *placement, const struct g
     if (!plan->records || plan->batch_size > 0 || plan->provider != NULL) {
         return 0;
     }
-    uint32_t lost_count =
-        reservation->leg == 0 ? learn_cache(placement, plan, reservation, answer) : 0;
+    uint32_t lost_count = reservation->leg == 0 && plan->text_bytes > 0
+                              ? learn_cache(placement, plan, reservation, answer)
+                              : 0;
     learn_speed(placement, plan, reservation, answer);
-    if (reservation->leg == 0) {
-        gv_swap_note_answer(placement, plan, reservation, answer);
-    }
     return lost_count;
 }

@@ -186,9 +186,9 @@ void gv_load_hear(struct gv_load_table *table, uint32_t worker, const struct gv_
                           memory_order_relaxed);
     atomic_store_explicit(&cell->heard_tokens, report->used_tokens, memory_order_relaxed);
     atomic_store_explicit(&line->heard_foreign, report->foreign, memory_order_relaxed);
-    atomic_store_explicit(&cell->swap.cached_tokens, report->cached_tokens, memory_order_relaxed);
-    /* New queries beside the hits of the last report would look like misses. */
-    atomic_store_explicit(&cell->swap.queried_tokens, report->queried_tokens, memory_order_release);
+    uint64_t lookups = (uint64_t)report->queried_tokens << 32 | report->prefilled_tokens;
+    atomic_store_explicit(&cell->heard_lookups, report->queried_tokens > 0 ? lookups : 0,
+                          memory_order_relaxed);
     atomic_store_explicit(&cell->swap.reviewed_at, 0, memory_order_relaxed);
 }
 
@@ -216,6 +216,7 @@ bool gv_load_heard(const struct gv_load_table *table, uint32_t worker,
         .progress = atomic_load_explicit(&cell->heard_progress, memory_order_relaxed),
         .prefilled_tokens = (uint32_t)(work >> 32),
         .generated_tokens = (uint32_t)(work & UINT32_MAX),
+        .queried_tokens = (uint32_t)(load_of(&cell->heard_lookups) >> 32),
         .used_tokens = atomic_load_explicit(&cell->heard_tokens, memory_order_relaxed),
     };
     return true;
@@ -244,6 +245,7 @@ void gv_load_believe(struct gv_load_table *table, uint32_t worker, struct gv_loa
     atomic_store_explicit(&cell->has_prefill_speed, estimate.has_prefill_speed,
                           memory_order_relaxed);
     atomic_store_explicit(&cell->is_unsized, estimate.is_unsized, memory_order_relaxed);
+    atomic_store_explicit(&cell->is_unbounded, estimate.is_unbounded, memory_order_relaxed);
     atomic_store_explicit(&cell->is_sized, estimate.is_sized, memory_order_relaxed);
     atomic_store_explicit(&cell->events, (uint8_t)estimate.events, memory_order_relaxed);
     atomic_store_explicit(&cell->cache_source, estimate.cache_source, memory_order_relaxed);
@@ -292,16 +294,6 @@ struct gv_swap_state *gv_load_swap_state(struct gv_load_table *table, uint32_t w
     return &cell_at(table, worker)->swap;
 }
 
-uint32_t gv_load_count_miss(struct gv_load_table *table, uint32_t key_hash, bool is_miss)
-{
-    _Atomic uint32_t *count = &table->miss_counts[key_hash % MISS_COUNT_SLOTS];
-    if (!is_miss) {
-        atomic_store_explicit(count, 0, memory_order_relaxed);
-        return 0;
-    }
-    return atomic_fetch_add_explicit(count, 1, memory_order_relaxed) + 1;
-}
-
 bool gv_load_is_sized(const struct gv_load_table *table, uint32_t worker)
 {
     GV_ASSERT(worker < GV_WORKERS_MAX);
@@ -332,6 +324,7 @@ struct gv_load_belief gv_load_belief(const struct gv_load_table *table, uint32_t
             GV_TRUST_FULL - atomic_load_explicit(&cell->trust_gap, memory_order_relaxed),
         .is_uncached = atomic_load_explicit(&cell->is_uncached, memory_order_relaxed),
         .has_prefill_speed = atomic_load_explicit(&cell->has_prefill_speed, memory_order_relaxed),
+        .is_unbounded = atomic_load_explicit(&cell->is_unbounded, memory_order_relaxed),
         .is_unsized = atomic_load_explicit(&cell->is_unsized, memory_order_relaxed),
         .events = (enum gv_events_state)atomic_load_explicit(&cell->events, memory_order_relaxed),
         .cache_source = atomic_load_explicit(&cell->cache_source, memory_order_relaxed),
@@ -439,11 +432,6 @@ bool gv_load_reports(struct gv_load_table *table, uint32_t worker, uint32_t kind
         known = atomic_fetch_or_explicit(&cell->reporting, bit, memory_order_relaxed) | bit;
     }
     return (known & bit) != 0;
-}
-
-bool gv_load_has_reported(struct gv_load_table *table, uint32_t worker)
-{
-    return atomic_load_explicit(&cell_at(table, worker)->reporting, memory_order_relaxed) != 0;
 }
 
 void gv_load_suspect(struct gv_load_table *table, uint32_t worker)

@@ -9,6 +9,7 @@
 #include "grapevine/base/assert.h"
 #include "grapevine/routing/admission/admission.h"
 #include "grapevine/routing/estimation/load.h"
+#include "routing/estimation/cache/outcome_batch.h"
 #include <stdatomic.h>
 
 /* Every access is relaxed: each number is correct by itself, and a decision may use one that is a
@@ -68,7 +69,7 @@ struct cell {
     _Atomic uint32_t trust_gap;     /* GV_TRUST_FULL - trust_permille */
     _Atomic uint64_t own_watched_bytes, remote_watched_bytes;
     struct batch batch;
-    _Atomic bool is_uncached, is_unsized, is_sized, has_prefill_speed;
+    _Atomic bool is_uncached, is_unsized, is_unbounded, is_sized, has_prefill_speed;
     _Atomic uint8_t events; /* enum gv_events_state */
     _Atomic bool is_suspect;
     _Atomic enum gv_source cache_source, speed_source;
@@ -90,19 +91,17 @@ struct cell {
     _Atomic uint64_t cache_accuracy_count;
     _Atomic uint64_t cache_accuracy_predicted;
     _Atomic uint64_t cache_accuracy_reported;
+    _Atomic uint64_t heard_lookups; /* queried tokens << 32 | prefilled tokens; 0: unknown */
+    struct gv_outcomes outcomes;
     struct gv_swap_state swap;
     struct gv_engine_cache cache;
 };
 
-/* Two keys that fall on one slot count their misses together. */
-#define MISS_COUNT_SLOTS 1024u
-
-/* All arrays but `miss_counts` are by worker index. */
+/* All arrays are by worker index. */
 struct gv_load_table {
     struct line lines[GV_WORKERS_MAX];
     struct line_extra extras[GV_WORKERS_MAX];
     struct cell cells[GV_WORKERS_MAX];
-    _Atomic uint32_t miss_counts[MISS_COUNT_SLOTS];
     _Atomic uint64_t own_total;
 };
 

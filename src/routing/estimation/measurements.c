@@ -1,8 +1,7 @@
-/* measurements.c - see measurements.h. The bytes are the window, and then a struct number for each
- * number that is not 0. */
+/* measurements.c - see measurements.h. The bytes are 64 bits that only version 0.5.0 has set, and
+ * then a struct number for each number that is not 0. */
 #include "grapevine/routing/estimation/measurements.h"
 
-#include "routing/admission/window.h"
 #include "routing/estimation/load_table.h"
 #include <stddef.h>
 
@@ -31,6 +30,12 @@ struct number {
 #define CELL(member)                                                                               \
     offsetof(struct gv_load_table, cells) + offsetof(struct cell, member), sizeof(struct cell)
 
+/* The positions of the hits, which the misses follow. In version 0.5.0 a class had several levels.
+ */
+#define COARSE_HITS   7u
+#define HITS          20u
+#define COARSE_LEVELS 4u
+
 /* Files name a field by its position here, so new ones go at the end. */
 static const struct field fields[] = {
     {CELL(sums), U64, SUM_COUNT, SUM_MAX},
@@ -40,19 +45,25 @@ static const struct field fields[] = {
     {CELL(reporting), U32, 1, UINT32_MAX},
     {CELL(batch.last_full), U32, 1, COUNT_MAX},
     {CELL(batch.limits[GV_SOURCE_MEASURED]), U32, 1, COUNT_MAX},
-    {CELL(cache.hits), U32, GV_CACHE_CLASSES, COUNT_MAX},
-    {CELL(cache.misses), U32, GV_CACHE_CLASSES, COUNT_MAX},
+    [COARSE_HITS] = {.count = 0},
+    [COARSE_HITS + 1] = {.count = 0},
     {CELL(cache.uncached_count), U32, 1, COUNT_MAX},
     {CELL(cache.emptied_at), U32, 1, UINT32_MAX},
     {CELL(cache.deepest_hit), U64, 1, SUM_MAX},
-    {CELL(swap.overrun_blocks), U64, 1, SUM_MAX},
-    {CELL(swap.proven_blocks), U64, 1, SUM_MAX},
+    {.count = 0}, /* this and the next are retired */
+    {.count = 0},
     {CELL(swap.mean_load), REAL, 1, COUNT_MAX},
     {CELL(swap.contention), REAL, 1, COUNT_MAX},
-    {CELL(swap.window), U64, 1, 0},
+    {CELL(swap.backoff_until), U32, 1, 0},
     {CELL(mean_prefill), REAL, 1, 0},
     {CELL(batch.is_firm), U32, 1, 1},
     {CELL(batch.largest), REAL, 1, COUNT_MAX},
+    [HITS] = {CELL(cache.hits), U32, GV_CACHE_CLASSES, COUNT_MAX},
+    {CELL(cache.misses), U32, GV_CACHE_CLASSES, COUNT_MAX},
+    {CELL(cache.run_count), U32, 1, 0},
+    {CELL(cache.surprises), U32, 1, 0},
+    {CELL(swap.trial.failures), U32, 1, 0},
+    {CELL(outcomes.lookups), U64, 1, 0},
 };
 #define FIELD_COUNT (sizeof fields / sizeof fields[0])
 
@@ -101,7 +112,7 @@ void gv_measurements_reset(struct gv_load_table *load, uint32_t worker)
 enum gv_err gv_measurements_encode(struct gv_load_table *load, uint32_t worker,
                                    struct gv_buf *bytes)
 {
-    uint64_t window = load_of(&cell_at(load, worker)->swap.window);
+    uint64_t window = 0;
     enum gv_err err = gv_buf_append(bytes, gv_slice_of(&window, sizeof window));
     for (uint32_t i = 0; i < FIELD_COUNT; i++) {
         for (struct number at = {.field = i}; err == GV_OK && at.element < fields[i].count;
@@ -116,7 +127,7 @@ enum gv_err gv_measurements_encode(struct gv_load_table *load, uint32_t worker,
 }
 
 void gv_measurements_decode(const struct gv_swapper *swapper, uint32_t worker,
-                            struct gv_slice bytes, uint32_t back_s, uint64_t wall_ms)
+                            struct gv_slice bytes, uint64_t wall_ms)
 {
     uint64_t window = 0;
     struct number number;
@@ -124,10 +135,15 @@ void gv_measurements_decode(const struct gv_swapper *swapper, uint32_t worker,
         return;
     }
     memcpy(&window, bytes.data, sizeof window);
-    uint64_t back = (uint64_t)back_s << 32;
-    gv_window_merge(swapper, worker, window > back ? window - back : window & UINT32_MAX, wall_ms);
+    if (window >> 32 != 0) { /* The stamp of a miss, and the limit in blocks that it has left. */
+        gv_engine_cache_add(gv_load_cache(swapper->load, worker), window & UINT32_MAX, true);
+    }
     for (size_t at = sizeof window; at + sizeof number <= bytes.len; at += sizeof number) {
         memcpy(&number, bytes.data + at, sizeof number);
+        if (number.field == COARSE_HITS || number.field == COARSE_HITS + 1) {
+            number.field += HITS - COARSE_HITS;
+            number.element = number.element * COARSE_LEVELS + COARSE_LEVELS / 2;
+        }
         if (number.field < FIELD_COUNT && number.element < fields[number.field].count &&
             number.value > 0 && number.value <= fields[number.field].max) {
             set(address_of(swapper->load, worker, number), fields[number.field].type, number.value);

@@ -6,6 +6,8 @@
 #include "grapevine/routing/sessions/sessions.h"
 #include "grapevine/routing/workers/providers.h"
 
+#define HIT_SHARE 0.5 /* a worker has a history if it has this share of it */
+
 const char *gv_fallback_reason_name(enum gv_fallback_reason reason)
 {
 #define REASON_NAME(name, text, meaning) text,
@@ -196,7 +198,7 @@ static bool has_cache(const struct gv_fallback_request *request, const struct gv
            (gv_tries_recall(request->placement->tries, leg->key, leg->chain, leg->count,
                             plan->provider->worker.index, &recall) &&
             (recall.upto >= plan->opening_bytes / request->placement->block_bytes ||
-             recall.upto >= GV_HIT_SHARE * plan->session.blocks));
+             recall.upto >= HIT_SHARE * plan->session.blocks));
 }
 
 /* Does a session with a warm cache at its fallback stay there? At a provider it does. But it stays

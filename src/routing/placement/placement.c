@@ -165,7 +165,7 @@ static bool reserve(const struct gv_placement *placement, const struct gv_placem
     reservation->uncached_bytes =
         gv_placement_uncached_bytes(query->plan, query->leg, &reservation->decision);
     reservation->has_load = true;
-    gv_swap_note_decision(placement, &query->queue_status, &reservation->decision, query->wall_ms);
+    gv_swap_note_decision(placement, &query->queue_status, &reservation->decision);
     gv_load_take(placement->load, worker, reservation->uncached_bytes);
     bool shows_prefill = query->plan->stream || query->plan->leg_count > 1;
     if (shows_prefill && reservation->uncached_bytes > 0) {
@@ -203,7 +203,7 @@ struct gv_pick gv_placement_pick(const struct gv_placement *placement,
             pick.result = decide(&unhealthy, decision);
         }
         if (!query->dry && pick.result == GV_PICK_HELD) {
-            gv_swap_note_decision(placement, &query->queue_status, decision, query->wall_ms);
+            gv_swap_note_decision(placement, &query->queue_status, decision);
         }
         if (pick.result != GV_PICK_PLACED) {
             return pick;
@@ -291,6 +291,13 @@ void gv_placement_record(const struct gv_placement *placement, const struct gv_p
     } else if (plan->records && leg->count > 0) {
         (void)gv_tries_recall(placement->tries, leg->key, leg->chain, leg->count, worker->index,
                               &reservation->recall);
+    }
+    if (reservation->recall.upto > 0 && worker->model_count > 1) {
+        /* Adapters have a trie each, but push each other's prompts out of one cache. */
+        uint32_t since = reservation->recall.stamp + 1;
+        uint64_t own = gv_tries_blocks_since(placement->tries, leg->key, worker->index, since);
+        uint64_t all = gv_tries_blocks_since(placement->tries, NULL, worker->index, since);
+        reservation->recall.newer += all > own ? all - own : 0;
     }
     if (reservation->kv_bytes == 0) { /* the decode leg of a pair may be recorded twice */
         gv_swap_note_sent(placement, plan, reservation);

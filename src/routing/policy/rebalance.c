@@ -89,9 +89,9 @@ static bool is_crowded(const struct move *move)
 {
     const struct gv_policy_request *request = move->request;
     uint32_t worker = move->facts->index[move->home];
-    struct gv_working_set window = gv_window_of(&move->swapper, worker, request->wall_ms);
-    uint32_t since = (uint32_t)fmin(window.oldest_stamp, request->session.stamp);
-    double most = GV_FILLED_SHARE * (double)window.limit;
+    struct gv_working_set bounds = gv_working_set_bounds(&move->swapper, worker, request->wall_ms);
+    uint32_t since = (uint32_t)fmin(bounds.oldest_stamp, request->session.stamp);
+    double most = GV_FILLED_SHARE * (double)bounds.limit;
     return (double)gv_tries_blocks_since(move->swapper.tries,
                                          gv_policy_cache_key(request, move->home), worker,
                                          since) > most &&

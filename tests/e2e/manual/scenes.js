@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { stop } from '../programs.js';
 import { longChat } from '../queues.js';
-import { chat } from '../requests.js';
+import { addWorker, chat } from '../requests.js';
 import { until } from '../until.js';
 import { metricsOf, read } from '../views.js';
 import { ROOT } from './commands.js';
@@ -69,8 +69,8 @@ const FAULTS = {
   },
 
   // Each prompt is repeated at once: misses of older prompts would only show that the cache is small.
+  // The engine with a cache is added last, since it would get every request if it seemed faster.
   async 'no-cache'(stage) {
-    await stage.startEngines(1, ...DEMO_ENGINE);
     await stage.startEngines(1, ...DEMO_ENGINE, '--capacity-tokens', '0');
     const [node] = await stage.startNodes(1);
     let prompts = 0;
@@ -79,6 +79,10 @@ const FAULTS = {
       for (let i = 0; i < 8; i++) await chat(node, { content });
       return (await read(node, 'workers')).workers.some((worker) => worker.prefix_caching === false);
     });
+    const [engine] = await stage.startEngines(1, ...DEMO_ENGINE);
+    await addWorker(node, engine);
+    await until('its cache is known', async () =>
+      (await read(node, 'workers')).workers.some((worker) => worker.url === engine.url && worker.horizon_ms >= 0));
   },
 
   async 'other-key'(stage) {

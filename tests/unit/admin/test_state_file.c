@@ -132,11 +132,11 @@ static void contention_and_the_measured_size_and_speed_outlast_the_downtime(void
         (void)gv_engine_cache_note_miss(gv_load_cache(load, 0),
                                         &(struct gv_cache_sample){.distance = 1000 * i});
     }
-    gv_load_swap_state(load, 0)->window = (uint64_t)NOW << 32 | 777;
     gv_load_swap_state(load, 0)->contention = 1.5;
     struct gv_load_prompts sums = gv_load_own_prompts(load, 0);
     struct gv_cache_size size = gv_engine_cache_size(gv_load_cache(load, 0), 800, true);
-    CU_ASSERT(sums.prefill_bytes > 0 && size.weight > 0);
+    uint64_t limit = gv_engine_cache_usable(gv_load_cache(load, 0), 80000, true);
+    CU_ASSERT(limit < 8000 && sums.prefill_bytes > 0 && size.weight > 0);
 
     struct gv_state_file *after = state_node_new(TABLE_BYTES);
     (void)state_node_worker(after, WORKERS);
@@ -146,8 +146,8 @@ static void contention_and_the_measured_size_and_speed_outlast_the_downtime(void
     (void)gv_swap_review(&after->state.swapper, 1, after->wall_ms, &(struct gv_swap_record){0});
     struct gv_load_prompts restored = gv_load_own_prompts(load, 1);
     CU_ASSERT_DOUBLE_EQUAL(gv_contention_of(load, 1), 1.5, 0);
-    CU_ASSERT_EQUAL(gv_window_of(&after->state.swapper, 1, after->wall_ms).limit, 777);
     CU_ASSERT_EQUAL(gv_engine_cache_size(gv_load_cache(load, 1), 800, true).level, size.level);
+    CU_ASSERT_EQUAL(gv_engine_cache_usable(gv_load_cache(load, 1), 80000, true), limit);
     CU_ASSERT(restored.tokens == sums.tokens && restored.prefill_bytes == sums.prefill_bytes);
     CU_ASSERT_EQUAL(memcmp(&restored.service, &sums.service, sizeof sums.service), 0);
     state_node_free(after);

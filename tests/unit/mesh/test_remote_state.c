@@ -73,9 +73,12 @@ static void false_loads_cannot_hide_the_loads_of_other_nodes(void)
     close_records();
 }
 
-static void say_admission(const char *node, uint64_t window, int64_t correction, uint64_t blocks)
+static void say_admission(const char *node, uint32_t backoff_until, int64_t correction,
+                          uint64_t blocks)
 {
-    struct gv_swap_record swap = {window, correction, {blocks, blocks, blocks}};
+    struct gv_swap_record swap = {.backoff_until = backoff_until,
+                                  .correction = correction,
+                                  .traffic = {blocks, blocks, blocks}};
     Mesh__Admission admission;
     Mesh__Load load = MESH__LOAD__INIT;
     load.admission = gv_admission_sync_write(&swap, &admission);
@@ -125,19 +128,16 @@ static void traffic_counts_from_the_first_record_of_each_node_on(void)
     close_records();
 }
 
-static void the_window_that_fell_last_holds_and_outlasts_its_node(void)
+static void the_latest_backoff_holds_and_outlasts_its_node(void)
 {
-    uint64_t stamp = gv_stamp_from_wall_ms(gv_mesh_now().wall_ms);
+    uint32_t stamp = gv_stamp_from_wall_ms(gv_mesh_now().wall_ms);
     begin();
-    say_admission("a", (stamp - 1) << 32 | 800, 0, 0);
-    CU_ASSERT_EQUAL(working_set().limit, 800);
-    say_admission("b", stamp << 32 | 600, 0, 0);
-    say_admission("a", (stamp - 1) << 32 | 900, 0, 0);
-    CU_ASSERT_EQUAL(working_set().limit, 600);
-    say_admission("liar", UINT64_MAX, 0, 0);
-    say_admission("liar", (stamp + 1) << 32, 0, 0);
+    say_admission("a", stamp + 800, 0, 0);
+    say_admission("b", stamp + 1000, 0, 0);
+    say_admission("a", stamp + 900, 0, 0);
+    say_admission("liar", UINT32_MAX, 0, 0);
     hear("b", GV_KIND_LOAD, WORKER, NULL);
-    CU_ASSERT_EQUAL(working_set().limit, 600);
+    CU_ASSERT_EQUAL(gv_swap_backoff_until(mesh.options.load, index_of(WORKER)), stamp + 1000);
     close_records();
 }
 
@@ -266,7 +266,7 @@ static void tenant_demands_are_limited_per_node_and_removed_with_it(void)
 GV_SUITE("mesh/remote_state", GV_CASE(tenant_demands_are_limited_per_node_and_removed_with_it),
          GV_CASE(corrections_are_added_over_nodes_and_leave_with_them),
          GV_CASE(traffic_counts_from_the_first_record_of_each_node_on),
-         GV_CASE(the_window_that_fell_last_holds_and_outlasts_its_node),
+         GV_CASE(the_latest_backoff_holds_and_outlasts_its_node),
          GV_CASE(a_node_withdraws_its_opinion_of_a_removed_worker),
          GV_CASE(false_loads_cannot_hide_the_loads_of_other_nodes),
          GV_CASE(a_withdrawn_opinion_is_removed), GV_CASE(opinions_of_a_worker_are_removed_with_it))

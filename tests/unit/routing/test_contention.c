@@ -5,7 +5,7 @@ static struct turn turns[64];
 
 static void review_after(uint64_t ms)
 {
-    struct gv_swap_record record = {.window = 0};
+    struct gv_swap_record record = {.correction = 0};
     node.now_ms += ms;
     (void)gv_swap_review(&swapper, 0, wall_ms(), &record);
 }
@@ -50,7 +50,8 @@ static void only_the_misses_of_quick_returns_to_an_overfull_worker_start_swappin
     CU_ASSERT_EQUAL(contention_after(2 * LIMIT, 1, SESSION), 0);
 }
 
-/* While each question waits at the engine, other prompts evict its document. */
+/* While each question waits at the engine, other prompts evict its document. Only a response with
+ * cached tokens confirms that here. */
 static void documents_are_protected_unless_others_read_them_too(void)
 {
     for (int kind = 0; kind < 4; kind++) {
@@ -64,7 +65,7 @@ static void documents_are_protected_unless_others_read_them_too(void)
             give(0, is_shared ? i : 200 + i, SESSION);
             answer(&turns[0], 0, kind / 2);
         }
-        CU_ASSERT_EQUAL(gv_contention_of(swapper.load, 0) > 1, !is_shared);
+        CU_ASSERT_EQUAL(gv_contention_of(swapper.load, 0) > 1, !is_shared && kind / 2);
         close_node(&node);
     }
 }
@@ -105,15 +106,14 @@ static void one_thrashing_worker_of_three_makes_nobody_wait(void)
     close_node(&node);
 }
 
-static void a_session_that_returns_behind_a_whole_cache_of_prefills_is_suspended_at_once(void)
+static void a_whole_cache_of_queued_prefills_is_no_evidence_of_misses(void)
 {
     for (uint32_t excess = 0; excess <= 1; excess++) {
         begin_calm(1);
         give(0, 1, SESSION);
         CU_ASSERT_EQUAL(arrive(prepare(&turns[0], 2, LIMIT + excess, 0), alone), GV_HOLD_NONE);
         CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, alone), GV_HOLD_NONE);
-        CU_ASSERT_EQUAL(reason_of(1, SESSION + 1, SESSION, alone),
-                        excess ? GV_HOLD_MEMORY : GV_HOLD_NONE);
+        CU_ASSERT_EQUAL(reason_of(1, SESSION + 1, SESSION, alone), GV_HOLD_NONE);
         answer(&turns[0], 0, false);
         close_node(&node);
     }
@@ -270,7 +270,7 @@ GV_SUITE("routing/contention",
          GV_CASE(a_document_is_suspended_like_a_history_but_a_system_prompt_is_not),
          GV_CASE(the_contested_blocks_of_other_nodes_count),
          GV_CASE(one_thrashing_worker_of_three_makes_nobody_wait),
-         GV_CASE(a_session_that_returns_behind_a_whole_cache_of_prefills_is_suspended_at_once),
+         GV_CASE(a_whole_cache_of_queued_prefills_is_no_evidence_of_misses),
          GV_CASE(a_long_pause_gives_way_only_while_the_queue_is_short),
          GV_CASE(shared_prefixes_count_once_in_any_order),
          GV_CASE(overlapping_turns_count_their_history_once),

@@ -9,7 +9,7 @@
 #define BLOCK_TOKENS 64
 
 static struct gv_estimator estimator;
-static struct gv_load_prompts remote; /* of the only worker, whose index is 0 */
+static struct gv_load_prompts remote[2]; /* by worker index */
 static struct gv_estimate last;
 static uint64_t now_ms;
 
@@ -22,12 +22,12 @@ static void begin(void)
 {
     struct gv_tries_limits limits = {.max_bytes = 1 << 20, .max_keys = 8, .worker_blocks = 1};
     struct gv_worker worker = {.url = "http://10.1.1.1", .capacity_tokens = TOLD * BLOCK_TOKENS};
-    struct gv_estimator_options options = {.remote = &remote,
+    struct gv_estimator_options options = {.remote = remote,
                                            .max_tree_bytes = UINT32_MAX,
                                            .block_bytes = 4 * BLOCK_TOKENS,
                                            .on_estimate = on_estimate,
                                            .owner = &last};
-    remote = (struct gv_load_prompts){.bytes = 0};
+    remote[0] = (struct gv_load_prompts){.bytes = 0};
     CU_ASSERT_FATAL(gv_registry_new(&options.registry) == GV_OK &&
                     gv_registry_put(options.registry, &worker) == GV_OK &&
                     gv_load_new(&options.load) == GV_OK &&
@@ -66,14 +66,14 @@ static void the_estimate_of_other_nodes_counts_within_bounds(void)
     gv_engine_cache_set_told(gv_load_cache(estimator.options.load, 0),
                              &(struct gv_cache_told){.farthest = GV_TIER_HOST});
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        remote.cache_size = gv_cache_size_of(rows[i].estimate, 10);
+        remote[0].cache_size = gv_cache_size_of(rows[i].estimate, 10);
         CU_ASSERT_EQUAL(capacity_after(GV_ESTIMATOR_INTERVAL_MS), rows[i].capacity);
         CU_ASSERT_EQUAL(gv_tries_tiers(estimator.options.tries, 0).blocks[0], rows[i].device_end);
         CU_ASSERT_EQUAL(last.after.trust_permille, rows[i].trust_permille);
         CU_ASSERT_EQUAL(last.before.trust_permille, rows[i > 0 ? i - 1 : 0].trust_permille);
         CU_ASSERT_EQUAL(last.reported_blocks, TOLD);
     }
-    remote.cache_size = (struct gv_cache_size){.off_weight = 40};
+    remote[0].cache_size = (struct gv_cache_size){.off_weight = 40};
     CU_ASSERT_EQUAL(capacity_after(GV_ESTIMATOR_INTERVAL_MS), TOLD);
     CU_ASSERT(!last.before.is_uncached && gv_load_belief(estimator.options.load, 0).is_uncached);
     end();
@@ -84,7 +84,7 @@ static void events_outweigh_answers_from_the_next_interval_on(void)
     struct gv_cache_events events = {
         .state = GV_EVENTS_DECISIVE, .watermark = 1, .tokens = {TOLD / 4 * BLOCK_TOKENS}};
     begin();
-    remote.cache_size = gv_cache_size_of(2 * TOLD, 200);
+    remote[0].cache_size = gv_cache_size_of(2 * TOLD, 200);
     CU_ASSERT_EQUAL(capacity_after(0), 2 * TOLD);
     uint32_t digest = estimator.digests[0];
     gv_engine_cache_set_events(gv_load_cache(estimator.options.load, 0), &events);
@@ -100,7 +100,7 @@ static void events_outweigh_answers_from_the_next_interval_on(void)
 static void tokens_that_are_no_prompt_lower_the_capacity_but_not_the_trust(void)
 {
     begin();
-    remote.cache_fill = (struct gv_cache_fill){.bytes = 2000000, .tokens = 1000000};
+    remote[0].cache_fill = (struct gv_cache_fill){.bytes = 2000000, .tokens = 1000000};
     CU_ASSERT_EQUAL(capacity_after(0), TOLD / 2);
     CU_ASSERT_EQUAL(last.after.trust_permille, GV_TRUST_FULL);
     end();
@@ -113,16 +113,36 @@ static void answers_say_nothing_while_another_node_hears_decisive_events(void)
         (void)gv_engine_cache_note_miss(gv_load_cache(estimator.options.load, 0),
                                         &(struct gv_cache_sample){.is_uncached = true});
     }
-    remote.listeners[GV_EVENTS_DECISIVE] = 1;
+    remote[0].listeners[GV_EVENTS_DECISIVE] = 1;
     (void)capacity_after(0);
     CU_ASSERT_FALSE(last.after.is_uncached);
-    remote.listeners[GV_EVENTS_DECISIVE] = 0;
+    remote[0].listeners[GV_EVENTS_DECISIVE] = 0;
     (void)capacity_after(GV_ESTIMATOR_INTERVAL_MS);
     CU_ASSERT_TRUE(last.after.is_uncached);
     end();
 }
 
-GV_SUITE("routing/estimator", GV_CASE(the_estimate_of_other_nodes_counts_within_bounds),
+static void an_engine_that_states_no_size_has_that_of_its_peers_until_it_is_measured(void)
+{
+    begin();
+    (void)capacity_after(0);
+    CU_ASSERT_EQUAL(last.after.cache_source, GV_SOURCE_ENGINE);
+    CU_ASSERT_EQUAL(
+        gv_registry_put(estimator.options.registry, &(struct gv_worker){.url = "http://10.1.1.2"}),
+        GV_OK);
+    (void)capacity_after(0);
+    CU_ASSERT_EQUAL(last.after.cache_source, GV_SOURCE_PEERS);
+    CU_ASSERT_EQUAL(gv_tries_worker_capacity(estimator.options.tries, 1), TOLD);
+    remote[1].cache_size = gv_cache_size_of(TOLD / 4, 100);
+    CU_ASSERT_EQUAL(capacity_after(GV_ESTIMATOR_INTERVAL_MS), TOLD);
+    CU_ASSERT_EQUAL(last.after.cache_source, GV_SOURCE_MEASURED);
+    CU_ASSERT_EQUAL(gv_tries_worker_capacity(estimator.options.tries, 1), TOLD / 4);
+    end();
+}
+
+GV_SUITE("routing/estimator",
+         GV_CASE(an_engine_that_states_no_size_has_that_of_its_peers_until_it_is_measured),
+         GV_CASE(the_estimate_of_other_nodes_counts_within_bounds),
          GV_CASE(events_outweigh_answers_from_the_next_interval_on),
          GV_CASE(tokens_that_are_no_prompt_lower_the_capacity_but_not_the_trust),
          GV_CASE(answers_say_nothing_while_another_node_hears_decisive_events))

@@ -278,7 +278,7 @@ static void either_leg_of_a_pair_waits_for_memory_where_its_pool_thrashes(void)
 
 static void nothing_waits_for_memory_where_prompts_do_not_return_or_are_not_cached(void)
 {
-    struct gv_swap_record record = {.window = 0};
+    struct gv_swap_record record = {.correction = 0};
     begin_with("prefix_cost", 1, "m");
     set_contention(0, 0);
     for (uint32_t i = 1; i <= 30; i++) {

@@ -68,7 +68,7 @@ SPEED = [
     change("speed/adopt", ESTIMATION + "load_sums.c",
            "atomic_load_explicit(&cell->mean_prefill, memory_order_relaxed)", "0", SPEEDS,
            "a node whose requests wait takes over the speed that others have measured"),
-    constant("speed/tier", ESTIMATION + "cache_tiers.c", "TIER_COST_USUAL", "1.0", HOST,
+    constant("speed/tier", ESTIMATION + "cache/cache_tiers.c", "TIER_COST_USUAL", "1.0", HOST,
              "the cost of loading from a tier until it is measured"),
     constant("speed/second-chance", HEADERS + "health/speed.h", "GV_SPEED_MEMORY_MS", "1000u", SLOW,
              "how long a slow worker is avoided before it is tried again"),
@@ -90,17 +90,18 @@ SAMPLING = [
 ]
 
 SIZE = [
-    constant("size/classes", HEADERS + "estimation/engine_cache.h", "GV_CACHE_CLASSES_PER_DOUBLING", "1u", WRONG,
-             "the resolution of the histogram of stack distances"),
-    constant("size/outlier", ESTIMATION + "engine_cache.c", "SAMPLE_WEIGHT_MAX", "12.0", HONEST,
+    constant("size/same", HEADERS + "estimation/engine_cache.h", "GV_CACHE_SAME_LEVELS", "0u", HONEST,
+             "a reported size stands if the samples are near it"),
+    constant("size/outlier", ESTIMATION + "cache/engine_cache.c", "SAMPLE_WEIGHT_MAX", "12.0", HONEST,
              "no single sample decides"),
-    constant("size/conclusive", ESTIMATION + "engine_cache.c", "CONCLUSIVE_WEIGHT", "4.0", HONEST,
+    constant("size/conclusive", ESTIMATION + "cache/engine_cache.c", "CONCLUSIVE_WEIGHT", "4.0", HONEST,
              "the threshold of both likelihood-ratio tests"),
     constant("size/nearly-all", ESTIMATION + "learning.c", "NEARLY_ALL", "0.5", PARTIAL,
              "a partial hit is no sample"),
     constant("size/page", ESTIMATION + "learning.c", "PAGE_TOKENS_USUAL", "1.0", FLUSH,
              "a part of a prompt that is shorter than a page is no sample"),
-    change("size/expected", ESTIMATION + "learning.c", "|| !is_expected(seen)", "", HONEST,
+    change("size/expected", ESTIMATION + "learning.c", "(is_expected(seen) || is_repeated(seen))",
+           "(true || is_repeated(seen))", HONEST,
            "a miss that a window, a recurrent state or a template explains is no sample"),
     change("size/system-prompt", ESTIMATION + "learning.c", "|| is_beyond", "|| true", TEMPLATES,
            "a shared system prompt alone is no hit"),
@@ -114,13 +115,13 @@ SIZE = [
 ]
 
 FLUSHES = [
-    change("flush/detector", ESTIMATION + "engine_cache.c", "|| miss->has_events", "|| true", FLUSH,
+    change("flush/detector", ESTIMATION + "cache/engine_cache.c", "|| miss->has_events", "|| true", FLUSH,
            "a run of misses that eviction does not explain empties the worker's entries"),
-    constant("flush/sure", ESTIMATION + "engine_cache.c", "SURE_PART", "1", BOASTS,
+    constant("flush/sure", ESTIMATION + "cache/engine_cache.c", "SURE_PART", "1", BOASTS,
              "the part of a reported capacity that needs no proof"),
     change("flush/in-flight", ESTIMATION + "learning.c", "reservation->beside_kv_bytes /", "0 /", CROWDED,
            "requests in flight may have evicted a prompt"),
-    change("flush/strays", ESTIMATION + "engine_cache.c", "strays > 0", "false", STRAYS,
+    change("flush/strays", ESTIMATION + "cache/engine_cache.c", "strays > 0", "false", STRAYS,
            "an engine that often misses needs a longer run"),
 ]
 
@@ -161,9 +162,10 @@ PLACEMENT = [
 ]
 
 ADMISSION = "src/routing/admission/"
-ADMIT, WINDOW = ADMISSION + "admit.c", ADMISSION + "window.c"
+ADMIT = ADMISSION + "admit.c"
+CACHE = ESTIMATION + "cache/engine_cache.c"
 QUEUES = ADMISSION + "queue/"
-MISS_COUNTERS = ADMISSION + "miss_counters.c"
+OUTCOMES = ESTIMATION + "cache/outcomes.c"
 TRADE = ("turns_per_minute", "longest_wait_s")
 ON = "--routers 1 --contenders prefix_cost"
 TRACE = f"--agents DIR/agentic/trace.jsonl --half test --engine h100 --engines 1 --seconds 3600 {ON}"
@@ -174,11 +176,12 @@ TWO = range(5101, 5103)
 OVERLOAD = Lab("H100", H100, TRADE, TWO)
 PAUSING = Lab("long pauses", f"{TRACE} --pause-max-s 600 --users 30", TRADE, TWO)
 ADAPTERS = Lab("adapters", f"{H100} --adapters 3", TRADE, TWO)
-BOASTING = Lab("small engines, counters", f"{SMALL} --told 4 --knowledge counters", TRADE, THREE)
-TOO_LARGE = Lab("reports too much", f"{SMALL} --told 4", TRADE, THREE)
 COUNTERS = Lab("counters", f"{H100} --knowledge counters --told 4", TRADE, TWO)
-MISSING = Lab("often misses", f"{SMALL} --users 20 --stray-misses 0.3", TRADE, range(5101, 5121))
-STRAY_COUNTS = Lab("counts strays", f"{SMALL} --users 20 --stray-misses 0.03 --knowledge counters", TRADE, THREE)
+COUNTED = f"{SMALL} --knowledge counters --seconds 600 --warm-up-s 200"
+HOPELESS = Lab("mostly misses", f"{COUNTED} --users 20 --stray-misses 0.85", TRADE, THREE)
+MISSING_OVERLOAD = Lab("often misses", f"{COUNTED} --stray-misses 0.3", TRADE, THREE)
+SHRINKING = Lab("cache shrinks", f"{COUNTED} --situation foreign", TRADE, THREE)
+UNSTREAMED = Lab("reports a fifth, no streams", f"{COUNTED} --told 0.2 --unstreamed 1", TRADE, THREE)
 DOCUMENTS = Lab("documents", f"{SMALL} --users 80 --answer-tokens 1500 --turns 1 --seconds 600", TRADE, THREE)
 QUICK = Lab("quick engines", f"{SMALL} --users 480 --cache-tokens 400000 --prefill 24000", TRADE, TWO)
 MANY = Lab("many sessions", f"{SMALL} --engines 1 --cache-tokens 1500000 --users 200 --seconds 1200", TRADE, TWO)
@@ -197,8 +200,6 @@ DRAWN = Lab("harder drawn loads", "--agents drawn --contenders prefix_cost", ("t
 OVERLAPPING = Lab("overlapping turns", "--trace agents --engines 4 --routers 3 --rate 14 --requests 4000 "
                   "--sweep-ms 1000 --contenders prefix_cost", ("first_token_ms_p99",), range(5101, 5121))
 ONSET = Lab("first minutes", f"{SMALL} --users 36 --seconds 150 --warm-up-s 50", TRADE, range(5101, 5110))
-SLOW_START = Lab("engine on a CPU", f"{SMALL} --engines 1 --users 15 --shared-tokens 30 --first-tokens 950 "
-                 "--growth-tokens 15 --answer-tokens 8 --cache-tokens 5632 --prefill 200 --decode-ms 100", TRADE, THREE)
 QUICK_FILL = Lab("cache fills in 5.5 s", f"--agents coding {ON} --engines 1 --fill 2 --cache-tokens 16384 "
                  "--prefill 3000 --shared-tokens 200 --first-tokens 1024~0.2 --growth-tokens 34 --answer-tokens 4 "
                  "--turns 8-16 --pause-s 1.1-2.2 --ramp-s 8 --seconds 90 --warm-up-s 30", TRADE, THREE)
@@ -206,6 +207,10 @@ SLOW_BOASTING = Lab("slow engines report too much", "--agents coding --routers 3
                     "--told 4 --cache-tokens 32768 --prefill 1700 --decode-ms 80 --first-tokens 3000-5000 "
                     "--growth-tokens 200 --answer-tokens 8 --turns 8-16 --pause-s 1-3 --seconds 180 --warm-up-s 60",
                     TRADE, range(5101, 5121))
+LONG_BOASTING = Lab("long sessions at those engines", f"{SLOW_BOASTING.flags} --turns 12-28", TRADE, range(5101, 5121))
+BURST = Lab("burst behind a host tier", f"--agents coding {ON} --engine h100-host --engines 1 --knowledge counters "
+            "--unstreamed 1 --first-tokens 50000~0.5 --answer-tokens 200 --pause-s 10 --users 100 --ramp-s 200 "
+            "--look-ms 100 --seconds 1200 --warm-up-s 400", TRADE, range(5101, 5107))
 TOO_SMALL = Lab("reports half, counters", f"{SMALL} --told 0.5 --knowledge counters", TRADE, THREE)
 CROWD = Lab("long pauses, 4 times", f"{TRACE} --pause-max-s 600 --users 71", TRADE, THREE)
 REPLAYED = Lab("replayed agents", "--trace agents --requests 3000 --rate 30 --engines 8 --cache-tokens 131072 "
@@ -224,8 +229,10 @@ SWAPPING = [
            OVERLOAD, "long requests count, and suspended sessions do not"),
     change("swap/answer-end", ADMISSION + "swap_accounting.c", "plan->leg_count == 1", "false", OVERLOAD,
            "a pause counts from the end of the answer"),
-    constant("swap/horizon", WINDOW, "HORIZON_SHARE", "2.0", PAUSING, "a session that pauses for long is not kept"),
-    constant("swap/slack", WINDOW, "SLACK_SHARE", "100.0", QUICK_FILL, "pauses are measured finely in a short horizon"),
+    constant("swap/horizon", ADMISSION + "working_set.c", "HORIZON_SHARE", "2.0", PAUSING,
+             "a session that pauses for long is not kept"),
+    constant("swap/slack", ADMISSION + "working_set.c", "SLACK_SHARE", "100.0", QUICK_FILL,
+             "pauses are measured finely in a short horizon"),
     change("swap/discount", ADMIT, "discount_history(applicant, facts);", "", COUNTERS,
            "a suspended history beyond the limit counts as prefill"),
     change("swap/back", ADMIT, "|| is_back", "|| (is_back && false)", REPLAYED,
@@ -250,10 +257,16 @@ SWAPPING = [
            "a miss after a short pause counts more"),
     change("contention/active", ADMIT, "!has_long_queue(applicant)", "false", BRINK,
            "while the queue is short, sessions that pause for long give way"),
-    change("contention/flood", ADMIT, "is_flooded(applicant);", "(is_flooded(applicant) && false);", SLOW_START,
-           "a return behind a whole cache of prefills needs no further evidence"),
-    change("contention/fall", WINDOW, "is_unproven ? fall : 0", "0 * fall", SLOW_BOASTING,
-           "a limit that was too high has hidden evictions"),
+    change("contention/unproven", ADMISSION + "swap_accounting.c", "proven < limit ?", "false ?", SLOW_BOASTING,
+           "misses count before the estimate of the size has fallen"),
+    constant("backoff/failed", ADMISSION + "contention.c", "FAILED_SHARE", "100.0", HOPELESS,
+             "a limit that prevents no misses is taken back"),
+    constant("backoff/trial", ADMISSION + "contention.c", "TRIAL_LIMITS", "0.5", MISSING_OVERLOAD,
+             "a few misses do not end the queue"),
+    constant("backoff/length", ADMISSION + "contention.c", "BACKOFF_TRIALS", "0.1", HOPELESS,
+             "failed trials are rare"),
+    change("partition/half", ADMIT, "home_set.limit /= GV_PARTITION_SIDES", "home_set.limit /= 1", STICKY_SPLIT,
+           "a side that sees only its own sessions has half of the limit"),
     change("partition/missed", ADMISSION + "partition.c", "!request->dry &&", "false &&", CALM_SPLIT,
            "the sides of a partition agree on a worker before it thrashes"),
     constant("partition/foreign", HEADERS + "estimation/load.h", "GV_LOAD_FOREIGN_SHARE", "2.0", STICKY_SPLIT,
@@ -265,28 +278,18 @@ SWAPPING = [
              "a burst of room delays the next swap"),
     change("rotation/adapters", ADMIT, "request->queue_status.queues != NULL", "false", ADAPTERS,
            "adapters divide the share of their engine"),
-    change("window/fall", WINDOW, "pressure >= PLAUSIBLE_SHARE * size", "size < 0", TOO_LARGE,
-           "misses lower the limit"),
-    change("window/rise", WINDOW, "wider > window", "false", TOO_SMALL, "hits raise it"),
-    change("window/shown", ADMISSION + "swap_accounting.c", "&& !history->is_counted;", "&& false;", MISSING,
-           "a hit beyond the horizon lifts it at once"),
-    constant("window/step", WINDOW, "STEP", "0.15", OVERLOAD, "of both"),
-    constant("window/slow-rise", WINDOW, "RISE_PER_HORIZON", "1.0", COUNTERS, "it rises slowly after a fall"),
-    constant("window/thrashing", WINDOW, "THRASHING_STEP", "0.03", BOASTING, "a larger step for misses in a row"),
-    constant("window/row", WINDOW, "MISSES_IN_A_ROW", "1u", STRAY_COUNTS, "a single miss is no thrashing"),
-    constant("window/key-row", WINDOW, "KEY_MISSES_IN_A_ROW", "1000u", SLOW_BOASTING,
-             "misses in a row at several workers count too"),
-    constant("window/plausible", WINDOW, "PLAUSIBLE_SHARE", "0.0", MISSING,
-             "misses in a cache with room do not empty the window"),
-    constant("window/hit", HEADERS + "admission/admission.h", "GV_HIT_SHARE", "0.0", TOO_LARGE,
-             "of a history, for a hit"),
-    change("window/counters", MISS_COUNTERS, "reused > 0 && to->cached_tokens > 0", "false", COUNTERS,
-           "the engine's counters tell of misses"),
-    change("window/extend", MISS_COUNTERS, "sample.is_hit && cached", "false && cached", COUNTERS,
-           "an interval without a miss lasts until it shows the hits"),
-    constant("window/tolerance", MISS_COUNTERS, "TOLERANCE", "0.8", STRAY_COUNTS,
-             "tokens and bytes need not agree"),
-    constant("window/lost", MISS_COUNTERS, "LOST_SHARE", "0.9", COUNTERS, "of the histories, for a miss"),
+    constant("limit/usable", CACHE, "USABLE_SHARE", "0.8", NEARLY_FITTING, "sessions fill nearly all of the cache"),
+    constant("limit/probe", CACHE, "PROBE_FACTOR", "1.0", TOO_SMALL, "they probe a size that is unconfirmed"),
+    constant("limit/earned", CACHE, "PROBE_HITS", "1.0", LONG_BOASTING, "in small steps after misses"),
+    constant("limit/prior-hits", CACHE, "PRIOR_HITS", "0.0", SLOW_BOASTING, "the first misses are no stray ones"),
+    constant("limit/shrunk", CACHE, "SHRUNK_SURPRISES", "100000u", SHRINKING, "old hits do not outvote new misses"),
+    change("outcome/early", ESTIMATION + "learning.c", "return is_early ?", "return is_early && false ?", COUNTERS,
+           "an early first token is a hit"),
+    change("outcome/surplus", OUTCOMES, "!at->is_predicted ||", "true ||", BURST,
+           "a burst of new prompts is no eviction"),
+    constant("outcome/thrashing", OUTCOMES, "THRASHING_SHARE", "0.0", MISSING_OVERLOAD,
+             "a small loss says nothing about the size"),
+    constant("outcome/doubtful", OUTCOMES, "DOUBTFUL_OUTCOMES", "1000u", UNSTREAMED, "counters show hits too"),
 ]
 
 QUEUE = [

@@ -94,7 +94,7 @@ WORKING_SET: Members = {
         )
     ),
     "working_set_share": Maybe(number("The working set as a share of the cache.")),
-    "working_set_limit_share": Maybe(number("The share of the cache above which sessions are suspended.")),
+    "working_set_limit_share": Maybe(number("The share of the estimated cache above which sessions are suspended.")),
     "horizon_ms": Maybe(integer("For how long a prefix is worth keeping; 0 if most prompts never return.")),
 }
 

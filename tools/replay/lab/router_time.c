@@ -69,12 +69,12 @@ void routers_on_engine_load(void *state, const struct lab_engine_load *polled)
         .foreign = all > ours ? all - ours : 0,
         .usage_permille = (uint32_t)(polled->used_tokens * 1000 / polled->memory_tokens),
         .used_tokens = polled->used_tokens};
+    if (grapevine->context.options->knowledge != LAB_TOLD) {
+        report.queried_tokens = (uint32_t)polled->lookups.queried_tokens;
+        report.prefilled_tokens = report.queried_tokens - (uint32_t)polled->lookups.cached_tokens;
+    }
     struct gv_load_report own = report;
     own.is_own = true;
-    if (grapevine->context.options->knowledge != LAB_TOLD) {
-        own.queried_tokens = polled->lookups.queried_tokens;
-        own.cached_tokens = polled->lookups.cached_tokens;
-    }
     for (uint32_t i = 0; i < grapevine->context.contender->routers; i++) {
         const struct router_node *router = &grapevine->routers[i];
         if (is_up(router)) {

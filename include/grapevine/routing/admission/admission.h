@@ -20,14 +20,14 @@
  * limit: a session that pauses for longer is cheaper to compute again than to keep. The tries
  * say which blocks a worker was given and when, under all of its models.
  *
- * Contention (contention.c). Swapping makes requests wait, so it needs evidence that it pays.
- * A history is contested if its session returns within the horizon, and it was evicted, or was kept
- * only because others wait. Sessions are swapped while contested histories exceed a small share of
- * what the engines can prefill, by a whole cache in sum. Prompts that never return are never
- * contested, and shared prefixes count for little. Without contention, a request waits only while
- * every engine has a backlog of prefills, where it would have waited too. That keeps new sessions
- * from piling up, unless turns overlap: a wait does not slow down clients that do not await
- * responses, so then it is left out.
+ * Contention (contention.c). Swapping makes requests wait, so it needs evidence that it pays. A
+ * history is contested if its session returns within the horizon and the engine confirms that it
+ * was evicted (outcomes.h), or if it was kept only because others wait. Sessions are swapped while
+ * contested histories exceed a small share of what the engines can prefill, by a whole cache in
+ * sum. Prompts that never return are never contested, and shared prefixes count for little. Without
+ * contention, a request waits only while every engine has a backlog of prefills, where it would
+ * have waited too. That keeps new sessions from piling up, unless turns overlap: a wait does not
+ * slow down clients that do not await responses, so then it is left out.
  *
  * Swapping (admit.c). A request whose history is in the working set goes at once, unless the set
  * exceeds its limit. Then it is suspended: its history no longer counts, and it joins the queue. So
@@ -42,22 +42,24 @@
  *
  *      wait = prefill time of all sessions in the queue / share
  *
- * Window (window.c). The limit is a congestion window. It starts just below the estimated size of
- * the cache (estimator.h), falls when the engine misses a history that it should have had, and
- * rises while it hits them with a full working set. Misses are seen in the cached tokens that
- * answers report, or else in the engine's counters (miss_counters.c).
+ * Limit and backoff (contention.c). The limit follows from the estimated size of the cache
+ * (estimator.h). If histories miss nearly as often within the limit as beyond it, the size is not
+ * the cause. Then nothing is queued for the worker's memory for a time, which doubles with each
+ * such failure.
  *
  * Order (queues.h). All nodes serve one queue for each key, by class, tenant and arrival.
  * partition.h says what they do when they cannot reach each other.
  *
  * tools/replay/rules.md lists the tuned constants, each with what it gains in simulation.
  *
- * All nodes compute the same working sets and limits: they have the same tries, and each sends a
- * struct gv_swap_record with its loads. Pure: times are arguments. Any thread, unless noted.
+ * All nodes compute nearly the same working sets and limits: they have the same tries, and each
+ * sends a struct gv_swap_record with its loads. Pure: times are arguments. Any thread, unless
+ * noted.
  */
 #ifndef GV_ROUTING_ADMISSION_H
 #define GV_ROUTING_ADMISSION_H
 
+#include "grapevine/routing/estimation/engine_cache.h"
 #include "grapevine/routing/trie_set/tries.h"
 #include <stdatomic.h>
 
@@ -84,27 +86,27 @@ enum gv_traffic {
     GV_TRAFFIC_REUSED,   /* the blocks of histories whose session returned while they were cached */
     GV_TRAFFIC_CONTESTED, /* those of histories that were evicted early, or kept by a wait */
     GV_TRAFFIC_CYCLES,    /* no blocks, but the sum of gv_hold.cycle_s */
+    GV_TRAFFIC_WITHIN,    /* those of histories that returned to a working set within its limit */
+    GV_TRAFFIC_WITHIN_MISSED, /* those of them that the engine has computed again */
+    GV_TRAFFIC_BEYOND, /* those that returned to a larger one, while nothing was queued for them */
+    GV_TRAFFIC_BEYOND_MISSED, /* and those of them that were computed again */
     GV_TRAFFIC_COUNT
 };
 
-/* The engine's counters and the cluster's own, at one poll of the engine. */
-struct gv_swap_poll {
-    uint64_t queried_tokens, cached_tokens; /* as in struct gv_load_report */
-    uint64_t traffic[GV_TRAFFIC_COUNT];     /* blocks, summed over all nodes */
-    uint64_t queued_blocks;                 /* blocks that still waited for their prefill */
-    uint64_t wall_ms;
+/* The check of contention.c that queueing for memory reduces the misses. */
+struct gv_swap_trial {
+    double within, within_missed; /* traffic since `began_at` */
+    double beyond, beyond_missed; /* decaying sums of traffic */
+    double limit;                 /* at `began_at` */
+    uint32_t began_at;            /* a stamp */
+    _Atomic uint32_t failures;    /* trials in a row that ended in a backoff */
 };
 
 /* The admission state of one worker at this node. It lives in the load table and starts as zeros.
- * "Pressure" is defined at gv_session_history.pressure_blocks. */
+ */
 struct gv_swap_state {
-    _Atomic uint64_t window;         /* stamp of the last fall << 32 | limit in blocks */
-    _Atomic uint32_t miss_count;     /* consecutive misses that this node has seen */
-    _Atomic uint32_t key_hash;       /* of its last response's key, for gv_load_count_miss() */
-    _Atomic uint64_t overrun_blocks; /* pressure at which the engine last thrashed; 0: never */
-    _Atomic uint64_t proven_blocks;  /* highest pressure at which the engine still had a hit */
-    _Atomic uint64_t whole_limit;    /* the limit before the present partition; 0: there is none */
-    _Atomic uint32_t reviewed_at;    /* stamp of the last gv_swap_review(); 0: another is due */
+    _Atomic uint32_t backoff_until; /* gv_swap_backoff_until() */
+    _Atomic uint32_t reviewed_at;   /* stamp of the last gv_swap_review(); 0: another is due */
     _Atomic uint64_t excluded[GV_SWAP_SLOTS]; /* a ring of stamp << 32 | blocks; working_set.c */
     _Atomic int64_t remote_correction;        /* sum of other nodes' gv_swap_record.correction */
     /* The ids of the sessions whose history a running request of this node counts; 0: free. */
@@ -112,17 +114,15 @@ struct gv_swap_state {
     _Atomic uint32_t split_until; /* the stamp up to which a missed turn shows a partition */
     _Atomic double overlap;       /* the share of recent requests that overlapped an earlier turn */
     _Atomic uint64_t own_traffic[GV_TRAFFIC_COUNT];
-    _Atomic uint64_t queried_tokens, cached_tokens; /* of this node's last poll */
-    _Atomic bool lacks_reuse;                       /* see gv_swap_has_reuse() */
-    _Atomic double mean_load;                       /* gv_mean_load_of() */
-    _Atomic double mean_sessions;                   /* gv_mean_sessions_of() */
-    _Atomic double contention;                      /* gv_contention_of() */
+    _Atomic bool lacks_reuse;     /* see gv_swap_has_reuse() */
+    _Atomic double mean_load;     /* gv_mean_load_of() */
+    _Atomic double mean_sessions; /* gv_mean_sessions_of() */
+    _Atomic double contention;    /* gv_contention_of() */
     /* Only the thread of gv_swap_review() uses the rest. */
     uint64_t remote_traffic[GV_TRAFFIC_COUNT], reviewed_traffic[GV_TRAFFIC_COUNT];
     double recent_computed, recent_reused; /* decaying sums of the traffic, in blocks */
     uint64_t averaged_at_ms;               /* when `mean_load` and `contention` were last updated */
-    struct gv_swap_poll poll; /* the poll that began the current interval of miss_counters.c */
-    uint64_t seen_tokens;     /* `queried_tokens` at the last review */
+    struct gv_swap_trial trial;
 };
 
 /* The context of the functions below: the tries know the histories, and the load table holds each
@@ -177,40 +177,33 @@ double gv_overlap_of(struct gv_load_table *load, uint32_t worker);
  * the limit. */
 double gv_contention_of(struct gv_load_table *load, uint32_t worker);
 
-/* ---- the window ---- */
+/** The stamp until which nothing is queued for the worker's memory, because that has not reduced
+ * its misses; 0: there is no such backoff. */
+uint32_t gv_swap_backoff_until(struct gv_load_table *load, uint32_t worker);
+
+/** Is the estimated size of the cache a reason to add engines? It is not during a backoff, or while
+ * it is only a lower bound. */
+bool gv_swap_is_size_binding(struct gv_load_table *load, uint32_t worker);
 
 /** Like gv_working_set_of(), but cheaper: only the limit and the horizon are set, and `blocks` is
  * 0. */
-struct gv_working_set gv_window_of(const struct gv_swapper *swapper, uint32_t worker,
-                                   uint64_t wall_ms);
-
-#define GV_HIT_SHARE 0.5 /* a request is a hit if this share of its history was cached */
-
-/* A hit on a history, or a miss on one that was expected to be cached. gv_window_note() adjusts the
- * worker's limit by it. */
-struct gv_window_sample {
-    uint32_t worker;
-    uint64_t pressure_blocks; /* as in struct gv_session_history, when the request was sent */
-    uint32_t since_stamp;     /* when the history was last used before this request */
-    bool is_hit;
-    bool is_beyond_horizon; /* so all of the pressure came after the history, and was cached too */
-};
-
-void gv_window_note(const struct gv_swapper *swapper, const struct gv_window_sample *sample,
-                    uint64_t wall_ms);
+struct gv_working_set gv_working_set_bounds(const struct gv_swapper *swapper, uint32_t worker,
+                                            uint64_t wall_ms);
 
 /* ---- between nodes; one thread ---- */
 
 /* A node's part of a worker's admission state, as it is sent to the other nodes. */
 struct gv_swap_record {
-    uint64_t window;    /* as in struct gv_swap_state */
+    uint32_t backoff_until;
+    uint32_t fell_at; /* Nodes up to 0.5.0 send no samples, but when misses last lowered ... */
+    uint64_t limit;   /* ... their limit, and that limit in blocks. */
+    struct gv_cache_news samples;
     int64_t correction; /* blocks of the node's running requests, less those it has excluded */
     uint64_t traffic[GV_TRAFFIC_COUNT]; /* blocks, since the node started */
 };
 
-/** Do the periodic work for a worker: look for misses in the engine's counters if they are new, and
- * update this node's `record`. Call it at least once a second, and soon after any request. Returns
- * whether the record has changed. */
+/** Do the periodic work for a worker, and update this node's `record`. Call it at least once a
+ * second, and soon after any request. Returns whether the record has changed. */
 bool gv_swap_review(const struct gv_swapper *swapper, uint32_t worker, uint64_t wall_ms,
                     struct gv_swap_record *record);
 

@@ -12,11 +12,9 @@
 #include "grapevine/routing/workers/kv_ports.h"
 #include <stdatomic.h>
 
-/* The histogram of stack distances has logarithmic buckets, called classes: this many for each of
- * the 32 doublings of a distance. */
-#define GV_CACHE_CLASSES_PER_DOUBLING 4u
-#define GV_CACHE_CLASSES              (32 * GV_CACHE_CLASSES_PER_DOUBLING)
-#define GV_CACHE_RUN_MAX              16u /* the longest run of misses that a flush may explain */
+/* The histogram of stack distances has logarithmic buckets, called classes: one for each level. */
+#define GV_CACHE_CLASSES (32u * GV_LEVELS)
+#define GV_CACHE_RUN_MAX 16u /* the longest run of misses that a flush may explain */
 
 /* What an engine tells of the cache of a worker, beside the capacity of its device. */
 struct gv_cache_told {
@@ -53,7 +51,22 @@ struct gv_cache_events {
     bool is_backlogged; /* the watermark is not applied, because requests wait long at the engine */
 };
 
+#define GV_CACHE_NEWS_SLOTS 32u
+
+/* The latest samples of one node. Other nodes add them to their own histograms, so each concludes
+ * from the responses of the whole cluster. A sample that is lost on the way does no harm. */
+struct gv_cache_news {
+    uint32_t total; /* of all samples that the node has taken; it wraps around */
+    uint32_t count;
+    uint32_t samples[GV_CACHE_NEWS_SLOTS]; /* class << 1 | is_miss */
+};
+
 struct gv_engine_cache {
+    _Atomic uint32_t news[GV_CACHE_NEWS_SLOTS], news_total; /* a ring of gv_cache_news.samples */
+    _Atomic uint32_t fresh_count; /* samples of all nodes since the histogram last aged */
+    _Atomic uint32_t surprises; /* recent misses where the cache should hold, less twice the hits */
+    /* The confidence interval of the size, and how far sessions may probe it; 0: no bound. */
+    _Atomic uint64_t least_blocks, most_blocks, probe_blocks;
     _Atomic uint32_t hits[GV_CACHE_CLASSES], misses[GV_CACHE_CLASSES]; /* by stack distance */
     _Atomic uint32_t uncached_count; /* consecutive recently sent prompts with no cached token */
     _Atomic uint32_t emptied_at;     /* gv_tries_emptied_at() of the last sample */
@@ -95,13 +108,34 @@ void gv_engine_cache_note_hit(struct gv_engine_cache *cache, const struct gv_cac
 uint32_t gv_engine_cache_note_miss(struct gv_engine_cache *cache,
                                    const struct gv_cache_sample *miss);
 
+/** Add a sample to the histogram and to this node's news, without looking for a flush. */
+void gv_engine_cache_add(struct gv_engine_cache *cache, uint64_t distance, bool is_miss);
+
+/** Replace `news` by the samples that this node has taken since, if there are any. */
+void gv_engine_cache_write_news(const struct gv_engine_cache *cache, struct gv_cache_news *news);
+/** Add the samples of another node, whose numbers are not trusted. */
+void gv_engine_cache_read_news(struct gv_engine_cache *cache, const struct gv_cache_news *news);
+
+/** The blocks that the cache surely holds, by its hits. */
+uint64_t gv_engine_cache_proven(const struct gv_engine_cache *cache);
+
+/** Have misses shown where the cache ends? Otherwise it may be larger than its estimate. */
+bool gv_engine_cache_evicts(const struct gv_engine_cache *cache);
+
+/** The blocks that sessions may fill of a cache whose estimated size is `capacity`. They exceed it
+ * only if `probes`. */
+uint64_t gv_engine_cache_usable(const struct gv_engine_cache *cache, uint64_t capacity,
+                                bool probes);
+
 /** Record an answer with any cached token, which shows that prefix caching is on. */
 void gv_engine_cache_note_caching(struct gv_engine_cache *cache);
 
 /* ---- the size ---- */
 
-#define GV_CACHE_LEVEL_MAX (GV_LEVELS * 48)
-#define GV_CACHE_SURE      65536 /* the weight of an estimate from events */
+/* Sizes that are this many levels apart, a fifth, count as equal: stack distances are inexact. */
+#define GV_CACHE_SAME_LEVELS 4u
+#define GV_CACHE_LEVEL_MAX   (GV_LEVELS * 48)
+#define GV_CACHE_SURE        65536 /* the weight of an estimate from events */
 
 /* An estimate, or the sum of several. */
 struct gv_cache_size {

@@ -20,22 +20,26 @@
  * distance of a prompt: the blocks that the worker was given since. So one number says what an
  * engine still has. It is the worker's capacity in the tries, and comes from the best of these:
  *
- * 1. The reported capacity, or without one --max-tree-size. Tokens are converted to blocks by the
- *    ratio of what requests added to tries and cache.
- * 2. Hits and misses, as a histogram by stack distance (engine_cache.h). A miss may have many
- *    causes, but only eviction makes all prompts beyond some distance miss. The most likely
- *    distance of that kind replaces the reported capacity if it passes a likelihood-ratio test
- *    against it.
+ * 1. The reported capacity, or else that of the model's other workers, or --max-tree-size. Tokens
+ *    are converted to blocks by the ratio of what requests added to tries and cache.
+ * 2. The hits and misses of all nodes, by cached tokens or else by TTFT and counters (outcomes.h),
+ *    as a histogram by stack distance (engine_cache.h). A miss may have many causes, but only
+ *    eviction makes all prompts beyond some distance miss. The most likely distance of that kind
+ *    replaces the reported capacity if it passes a likelihood-ratio test against it.
  * 3. KV cache events (src/kvevents), which outweigh all samples.
+ *
+ * Admission keeps stack distances below the size, so no hit could show that it is too low. Unless
+ * misses have confirmed the reported size, sessions may therefore fill more than hits have proven,
+ * up to the distance at which misses begin.
  *
  * While two nodes differ the smaller size wins, because a watermark that one raises holds on all.
  *
- * Emptied caches. A miss at a distance at which the engine usually hits suggests that its cache was
- * flushed. Such misses are kept out of the histogram while one flush would explain the whole run of
- * them. A hit on an older prompt refutes that, and the misses count for the size. If the run first
- * grows too long for stray misses, by the same test, the tries of all nodes forget what the worker
- * held. If many recently sent prompts in a row come back without any cached token, prefix caching
- * is taken to be off.
+ * Emptied caches. A reported miss at a distance at which the engine usually hits suggests that its
+ * cache was flushed. Such misses are kept out of the histogram while one flush would explain the
+ * whole run of them. A hit on an older prompt refutes that, and the misses count for the size. If
+ * the run first grows too long for stray misses, by the same test, the tries of all nodes forget
+ * what the worker held. If many recently sent prompts in a row come back without any cached token,
+ * prefix caching is taken to be off.
  *
  * tools/replay/rules.md has each rule and constant with what it gains.
  *

@@ -52,11 +52,7 @@ struct gv_load_report {
     /* The tokens that have missed its cache, and those that it has generated. The counters wrap
      * around; 0: unknown. */
     uint32_t prefilled_tokens, generated_tokens;
-    /* The engine's counters since its start: tokens of prompts that it has looked up, and those
-     * that it has found in any tier of its cache. Both 0: it has no such counters. They are not
-     * sent to other nodes. Their difference, the misses, shrinks only with a restart. Each alone
-     * may fall back a little, since SGLang's newest batch counts as cached until it is computed. */
-    uint64_t queried_tokens, cached_tokens;
+    uint32_t queried_tokens; /* likewise, the prompt tokens that it has looked up in its cache */
 };
 
 #define GV_LOAD_SLOTS_UNKNOWN UINT32_MAX
@@ -119,6 +115,7 @@ struct gv_load_belief {
     bool is_unsized;         /* no capacity is reported; `trust_permille` refers to the default */
     enum gv_events_state events;      /* at the node that listens to its engine */
     double tier_costs[GV_TIER_COUNT]; /* gv_tier_cost() */
+    bool is_unbounded; /* hits show more than the reported cache, and no miss shows its end */
     enum gv_source cache_source, batch_source, speed_source;
 };
 
@@ -221,8 +218,6 @@ double gv_load_prefill_speed(struct gv_load_table *table, uint32_t worker);
 bool gv_load_is_uncached(const struct gv_load_table *table, uint32_t worker);
 /** The worker's admission state (admission.h), borrowed. Any thread. */
 struct gv_swap_state *gv_load_swap_state(struct gv_load_table *table, uint32_t worker);
-/** Count a hit or a miss at any worker of a key. Returns its misses in a row. Any thread. */
-uint32_t gv_load_count_miss(struct gv_load_table *table, uint32_t key_hash, bool is_miss);
 
 /** What is known of the worker's KV cache. Any thread. */
 struct gv_engine_cache *gv_load_cache(struct gv_load_table *table, uint32_t worker);
@@ -236,9 +231,6 @@ bool gv_load_is_cache_off(struct gv_load_table *table, uint32_t worker);
  * records that it just did; from then on a response without a report means 0. Any thread. */
 bool gv_load_reports(struct gv_load_table *table, uint32_t worker, uint32_t kind,
                      bool has_reported);
-
-/** Has any answer of the worker reported a count of cached tokens? */
-bool gv_load_has_reported(struct gv_load_table *table, uint32_t worker);
 
 /** A connection to the worker failed, so its health should be checked soon. */
 void gv_load_suspect(struct gv_load_table *table, uint32_t worker);

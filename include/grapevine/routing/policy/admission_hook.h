@@ -68,7 +68,7 @@ struct gv_session_history {
     bool is_document;  /* it belongs to no session, and stands in for a history; see admit.c */
     bool is_protected; /* it stays cached because other requests wait */
     bool is_counted;   /* it was used within the horizon, so the working set includes it */
-    bool is_expected;  /* it should be cached, so a miss shows that the limit is too high */
+    bool is_expected;  /* it should be cached */
 };
 
 /* What admission has decided about a request. */

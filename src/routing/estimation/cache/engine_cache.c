@@ -6,6 +6,16 @@
  * samples. */
 #define SAMPLE_WEIGHT_MAX 4.0
 #define CONCLUSIVE_WEIGHT 12.0
+/* Misses without eviction are taken to be rare, as if this many hits had come before any sample. */
+#define PRIOR_HITS 32.0
+/* So many surprises show that the cache has shrunk, which voids the hits so far. */
+#define SHRUNK_SURPRISES 8u
+/* Sessions may fill this share of the estimated size. Where the size is unconfirmed, they probe it
+ * in steps of PROBE_FACTOR: a step up from the hits, or half a step down from the misses. */
+#define USABLE_SHARE 0.97
+#define PROBE_FACTOR 1.5
+/* A probe that fails is costly. Towards known misses, a whole step needs so many hits. */
+#define PROBE_HITS 256.0
 /* An engine is assumed to hold at least 1 / SURE_PART of its capacity, if it reports one, even
  * before hits prove that. */
 #define SURE_PART 8
@@ -19,8 +29,12 @@
 
 static uint32_t class_of(double blocks)
 {
-    return (uint32_t)fmin(GV_CACHE_CLASSES_PER_DOUBLING * log2(fmax(blocks, 1)),
-                          GV_CACHE_CLASSES - 1);
+    return (uint32_t)fmin(GV_LEVELS * log2(fmax(blocks, 1)), GV_CACHE_CLASSES - 1);
+}
+
+static double blocks_at(double class)
+{
+    return exp2(class / GV_LEVELS);
 }
 
 static double sum_of(const _Atomic uint32_t *counts, uint32_t from, uint32_t end)
@@ -34,12 +48,62 @@ static double sum_of(const _Atomic uint32_t *counts, uint32_t from, uint32_t end
 
 /* ---- samples ---- */
 
+static void count_sample(struct gv_engine_cache *cache, uint32_t sample)
+{
+    uint32_t class = sample >> 1;
+    bool is_miss = sample & 1;
+    if (class >= GV_CACHE_CLASSES) {
+        return;
+    }
+    COUNT((is_miss ? cache->misses : cache->hits)[class]);
+    COUNT(cache->fresh_count);
+    uint32_t surprises = LOAD(cache->surprises);
+    if (!is_miss) {
+        STORE(cache->surprises, surprises > 2 ? surprises - 2 : 0);
+    } else if (blocks_at(class) < (double)LOAD(cache->least_blocks)) {
+        COUNT(cache->surprises);
+    }
+}
+
+static void add_class(struct gv_engine_cache *cache, uint32_t class, bool is_miss)
+{
+    count_sample(cache, class << 1 | is_miss);
+    /* The total is released last, so that no reader takes the slot's old content for a sample. */
+    uint32_t total = LOAD(cache->news_total);
+    STORE(cache->news[total % GV_CACHE_NEWS_SLOTS], class << 1 | is_miss);
+    (void)atomic_compare_exchange_strong(&cache->news_total, &total, total + 1);
+}
+
+void gv_engine_cache_add(struct gv_engine_cache *cache, uint64_t distance, bool is_miss)
+{
+    add_class(cache, class_of((double)distance), is_miss);
+}
+
+void gv_engine_cache_write_news(const struct gv_engine_cache *cache, struct gv_cache_news *news)
+{
+    uint32_t total = atomic_load(&cache->news_total);
+    uint32_t count = (uint32_t)fmin(fmin(total - news->total, total), GV_CACHE_NEWS_SLOTS);
+    if (count > 0) {
+        *news = (struct gv_cache_news){.total = total, .count = count};
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        news->samples[i] = LOAD(cache->news[(total - count + i) % GV_CACHE_NEWS_SLOTS]);
+    }
+}
+
+void gv_engine_cache_read_news(struct gv_engine_cache *cache, const struct gv_cache_news *news)
+{
+    for (uint32_t i = 0; i < news->count && i < GV_CACHE_NEWS_SLOTS; i++) {
+        count_sample(cache, news->samples[i]);
+    }
+}
+
 /* End the run of misses as not caused by a flush: move them into the histogram. */
 static void release_run(struct gv_engine_cache *cache)
 {
     uint32_t count = atomic_exchange_explicit(&cache->run_count, 0, memory_order_relaxed);
     for (uint32_t i = 0; i < count && i < GV_CACHE_RUN_MAX; i++) {
-        COUNT(cache->misses[LOAD(cache->run[i])]);
+        add_class(cache, LOAD(cache->run[i]), true);
     }
 }
 
@@ -59,7 +123,7 @@ static void note_flush(struct gv_engine_cache *cache, uint32_t emptied_at)
 void gv_engine_cache_note_hit(struct gv_engine_cache *cache, const struct gv_cache_sample *hit)
 {
     note_flush(cache, hit->emptied_at);
-    COUNT(cache->hits[class_of((double)hit->distance)]);
+    gv_engine_cache_add(cache, hit->distance, false);
     if (hit->distance > LOAD(cache->deepest_hit)) {
         STORE(cache->deepest_hit, hit->distance);
     }
@@ -109,7 +173,7 @@ uint32_t gv_engine_cache_note_miss(struct gv_engine_cache *cache,
     proven = fmax(proven, deepest > 0 && miss->emptied_at == 0 ? (double)sure : 0);
     bool may_be_full = (double)(miss->distance + miss->distance_error) > least_capacity;
     if ((double)miss->distance > proven || may_be_full || miss->has_events) {
-        COUNT(cache->misses[class_of((double)miss->distance)]);
+        gv_engine_cache_add(cache, miss->distance, true);
         return 0;
     }
     uint32_t count = add_to_run(cache, miss);
@@ -132,48 +196,106 @@ void gv_engine_cache_note_caching(struct gv_engine_cache *cache)
 
 /* ---- the size ---- */
 
-/* Halve the counts of each class that has more than GV_ENOUGH_ANSWERS. Classes age separately, so
- * that rare distances keep their samples. While caching is off all counts are cleared, because
- * those misses say nothing about the size. */
-static void halve_full_classes(struct gv_engine_cache *cache, bool is_off)
+/* Halve the counts of a full class, and now and then of all. Rare distances keep a last sample.
+ * While caching is off all counts are cleared, because those misses say nothing about the size. */
+static void age(struct gv_engine_cache *cache, bool is_off)
 {
+    bool has_shrunk = LOAD(cache->surprises) >= SHRUNK_SURPRISES;
+    bool is_due = LOAD(cache->fresh_count) >= GV_HALF_LIFE_ANSWERS;
+    if (is_due || has_shrunk) {
+        STORE(cache->fresh_count, 0);
+        STORE(cache->surprises, 0);
+    }
     for (uint32_t i = 0; i < GV_CACHE_CLASSES; i++) {
-        if (is_off || LOAD(cache->hits[i]) + LOAD(cache->misses[i]) > GV_ENOUGH_ANSWERS) {
-            STORE(cache->hits[i], is_off ? 0 : LOAD(cache->hits[i]) / 2);
-            STORE(cache->misses[i], is_off ? 0 : LOAD(cache->misses[i]) / 2);
+        uint32_t hits = LOAD(cache->hits[i]);
+        uint32_t misses = LOAD(cache->misses[i]);
+        if (is_off || has_shrunk || is_due || hits + misses > GV_ENOUGH_ANSWERS) {
+            STORE(cache->hits[i], is_off || has_shrunk ? 0 : (hits + (hits > misses)) / 2);
+            STORE(cache->misses[i], is_off ? 0 : (misses + 1) / 2);
         }
     }
 }
 
-/* Find the class of distances in which the cache ends, by maximum likelihood. Each candidate gets a
- * weight of evidence against it. A hit beyond it weighs SAMPLE_WEIGHT_MAX. Misses before it are
- * explained as random, with one rate of at most 1/2 at all distances. Returns `prior` unless the
- * best candidate beats it and its two neighbours by CONCLUSIVE_WEIGHT. */
-static uint32_t find_end(const struct gv_engine_cache *cache, uint32_t prior)
+/* For each class, weigh the evidence against the cache ending there, and return the lowest weight.
+ * A hit beyond the end weighs SAMPLE_WEIGHT_MAX. Misses before it are explained as random, with one
+ * rate of at most 1/2 at all distances. */
+static double weigh_ends(const struct gv_engine_cache *cache, double weights[GV_CACHE_CLASSES])
 {
     double all_hits = sum_of(cache->hits, 0, UINT32_MAX);
+    /* Without any hit, a small cache cannot be distinguished from one that is off. */
+    bool may_be_off = all_hits <= 0 && LOAD(cache->uncached_count) > 0;
     double hits = 0;
     double misses = 0;
     double within = 0;
     double lowest = INFINITY;
-    double near_prior = INFINITY;
-    uint32_t best = prior;
     for (uint32_t end = 0; end < GV_CACHE_CLASSES; end++) {
         double before = hits + misses;
         hits += LOAD(cache->hits[end]);
-        misses += end > 0 ? LOAD(cache->misses[end - 1]) : 0;
+        misses += end > 0 && !may_be_off ? LOAD(cache->misses[end - 1]) : 0;
         if (misses > 0 && hits + misses > before) {
-            double share = misses / (fmax(hits, misses) + misses);
-            within = -misses * log(share) - hits * log(1 - share);
+            double share = misses / (fmax(hits + PRIOR_HITS, misses) + misses);
+            within = -misses * log(share) - (hits + PRIOR_HITS) * log(1 - share);
         }
-        double weight = within + (all_hits - hits) * SAMPLE_WEIGHT_MAX;
-        best = weight < lowest || (weight == lowest && end <= prior) ? end : best;
-        lowest = fmin(lowest, weight);
-        near_prior = end + 1 >= prior && end <= prior + 1 ? fmin(near_prior, weight) : near_prior;
+        weights[end] = within + (all_hits - hits) * SAMPLE_WEIGHT_MAX;
+        lowest = weights[end] < lowest ? weights[end] : lowest;
     }
-    /* Without any hit, a small cache cannot be distinguished from one that is off. */
-    bool may_be_off = all_hits <= 0 && LOAD(cache->uncached_count) > 0;
-    return !may_be_off && near_prior - lowest >= CONCLUSIVE_WEIGHT ? best : prior;
+    return lowest;
+}
+
+struct interval {
+    uint32_t first, last;
+};
+
+/* The classes from the first to the last whose weight is at most `bound`, as one must be. */
+static struct interval interval_of(const double weights[GV_CACHE_CLASSES], double bound)
+{
+    struct interval ends = {0, GV_CACHE_CLASSES - 1};
+    while (weights[ends.first] > bound) {
+        ends.first += 1;
+    }
+    while (weights[ends.last] > bound) {
+        ends.last -= 1;
+    }
+    return ends;
+}
+
+/* The first class of `range` up to which the misses conclusively outnumber the hits, or its last.
+ */
+static uint32_t find_misses(const struct gv_engine_cache *cache, struct interval range)
+{
+    for (double excess = 0; range.first < range.last; range.first++) {
+        excess += (double)LOAD(cache->misses[range.first]) - LOAD(cache->hits[range.first]);
+        if (excess * SAMPLE_WEIGHT_MAX >= CONCLUSIVE_WEIGHT) {
+            break;
+        }
+    }
+    return range.first;
+}
+
+/* Find the class in which the cache ends, by maximum likelihood, and store the bounds. Returns
+ * `prior` unless the samples conclusively rule out all sizes near it. */
+static uint32_t find_end(struct gv_engine_cache *cache, uint32_t prior)
+{
+    double weights[GV_CACHE_CLASSES];
+    double lowest = weigh_ends(cache, weights);
+    struct interval likely = interval_of(weights, lowest);
+    struct interval possible = interval_of(weights, nextafter(lowest + CONCLUSIVE_WEIGHT, 0));
+    bool is_confirmed = possible.first <= prior && prior <= possible.last &&
+                        blocks_at(likely.last) <= PROBE_FACTOR * blocks_at(prior);
+    uint32_t most = is_confirmed
+                        ? possible.last
+                        : find_misses(cache, (struct interval){likely.last, possible.last});
+    double earned =
+        possible.last < GV_CACHE_CLASSES - 1 ? sum_of(cache->hits, 0, UINT32_MAX) / PROBE_HITS : 1;
+    double step = pow(PROBE_FACTOR, fmin(earned, 1));
+    STORE(cache->least_blocks, (uint64_t)blocks_at(possible.first));
+    STORE(cache->most_blocks, possible.last < GV_CACHE_CLASSES - 1 ? (uint64_t)blocks_at(most) : 0);
+    STORE(cache->probe_blocks, is_confirmed ? 0 : (uint64_t)(step * blocks_at(possible.first)));
+    /* A size that is far too low would make the tries forget the prompts that could refute it. */
+    uint32_t smaller = (uint32_t)fmax(likely.last, class_of(blocks_at(most) / PROBE_FACTOR));
+    return possible.first > prior + GV_CACHE_SAME_LEVELS  ? likely.first
+           : possible.last + GV_CACHE_SAME_LEVELS < prior ? smaller
+                                                          : prior;
 }
 
 struct gv_cache_size gv_cache_size_of(uint64_t blocks, uint64_t weight)
@@ -186,13 +308,13 @@ struct gv_cache_size gv_engine_cache_size(struct gv_engine_cache *cache, uint64_
                                           bool is_reported)
 {
     uint32_t uncached_count = LOAD(cache->uncached_count);
-    halve_full_classes(cache, uncached_count >= GV_ENOUGH_ANSWERS);
+    age(cache, uncached_count >= GV_ENOUGH_ANSWERS);
     if (uncached_count >= GV_ENOUGH_ANSWERS) {
         return (struct gv_cache_size){.off_weight = uncached_count};
     }
     uint32_t end = find_end(cache, class_of((double)prior));
     bool is_prior = end == class_of((double)prior);
-    double blocks = is_prior ? (double)prior : exp2((end + 0.5) / GV_CACHE_CLASSES_PER_DOUBLING);
+    double blocks = is_prior ? (double)prior : blocks_at(end + 0.5);
     /* The weight is the number of samples behind the estimate. If the prior stands, only samples
      * near it have confirmed it. A prior that is just the default gets no weight. */
     uint32_t from = class_of(blocks / GV_NOISE_FACTOR);
@@ -238,6 +360,26 @@ uint64_t gv_cache_size_blocks(struct gv_cache_size sum, uint64_t prior)
     double blocks = exp2((double)level / GV_LEVELS);
     bool is_prior = level == gv_cache_size_of(prior, 1).level || blocks >= 1e15;
     return is_prior ? prior : (uint64_t)(blocks + 0.5);
+}
+
+uint64_t gv_engine_cache_proven(const struct gv_engine_cache *cache)
+{
+    return LOAD(cache->least_blocks);
+}
+
+bool gv_engine_cache_evicts(const struct gv_engine_cache *cache)
+{
+    return LOAD(cache->most_blocks) > 0;
+}
+
+uint64_t gv_engine_cache_usable(const struct gv_engine_cache *cache, uint64_t capacity, bool probes)
+{
+    double most = (double)LOAD(cache->most_blocks);
+    double probe = (double)LOAD(cache->probe_blocks);
+    double usable = USABLE_SHARE * (double)capacity;
+    double safe = most > 0 && probe > 0 ? fmin(usable, most / sqrt(PROBE_FACTOR)) : usable;
+    double blocks = fmax(safe, probes ? probe : fmin(probe, usable));
+    return (uint64_t)fmax(most > 0 ? fmin(blocks, most) : blocks, 1);
 }
 
 /* ---- what the engine says ---- */

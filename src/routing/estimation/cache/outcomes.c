@@ -1,0 +1,124 @@
+/* outcomes.c - see outcomes.h. */
+#include "routing/estimation/cache/outcomes.h"
+
+#include "routing/estimation/load_table.h"
+#include <stdlib.h>
+
+/* If this share of the open outcomes was lost, the engine thrashes. A smaller loss
+ * may have any cause and may have met any request, so it says nothing about the size. */
+#define THRASHING_SHARE 0.75
+/* A false hit misleads the estimate more than a false miss. So hits are inferred only behind twice
+ * the loss, and so many outcomes more. */
+#define DOUBTFUL_OUTCOMES 2u
+
+static void count_traffic(struct cell *cell, const struct gv_cache_outcome *outcome, bool is_miss)
+{
+    _Atomic uint64_t *traffic = cell->swap.own_traffic;
+    uint32_t blocks = outcome->is_within || outcome->is_beyond ? outcome->blocks : 0;
+    atomic_fetch_add(&traffic[outcome->is_within ? GV_TRAFFIC_WITHIN : GV_TRAFFIC_BEYOND], blocks);
+    if (is_miss) {
+        atomic_fetch_add(
+            &traffic[outcome->is_within ? GV_TRAFFIC_WITHIN_MISSED : GV_TRAFFIC_BEYOND_MISSED],
+            blocks);
+        atomic_fetch_add(&traffic[GV_TRAFFIC_CONTESTED], outcome->contested);
+    }
+}
+
+void gv_outcomes_add(struct gv_load_table *load, uint32_t worker, uint32_t prompt_blocks,
+                     const struct gv_cache_outcome *outcome, enum gv_cache_finding finding)
+{
+    struct cell *cell = cell_at(load, worker);
+    struct gv_outcome_batch *batch = &cell->outcomes.batch;
+    bool is_computed = finding == GV_FOUND_MISS || finding == GV_FOUND_UNCLEAR;
+    if (finding != GV_FOUND_OPEN) {
+        count_traffic(cell, outcome, is_computed);
+    }
+    if (atomic_flag_test_and_set(&cell->outcomes.is_busy)) {
+        return;
+    }
+    batch->prompt_blocks += prompt_blocks;
+    batch->new_blocks +=
+        (double)prompt_blocks - outcome->shared - (is_computed ? 0 : outcome->blocks);
+    if (finding == GV_FOUND_OPEN) {
+        batch->open_blocks += outcome->blocks;
+        batch->open[batch->count++ % GV_CACHE_NEWS_SLOTS] = *outcome;
+    }
+    atomic_flag_clear(&cell->outcomes.is_busy);
+}
+
+static int longest_first(const void *a, const void *b)
+{
+    uint32_t left = ((const struct gv_cache_outcome *)a)->miss_distance;
+    uint32_t right = ((const struct gv_cache_outcome *)b)->miss_distance;
+    return (left < right) - (left > right);
+}
+
+/* The counters show that `lost_share` of the open blocks was lost; see gv_outcomes.surplus_blocks.
+ */
+static void settle_batch(struct cell *cell, double lost_share, double surplus)
+{
+    struct gv_cache_outcome *open = cell->outcomes.batch.open;
+    uint32_t count = (uint32_t)fmin(cell->outcomes.batch.count, GV_CACHE_NEWS_SLOTS);
+    double lost = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        lost += lost_share * open[i].blocks;
+    }
+    qsort(open, count, sizeof open[0], longest_first);
+    double deeper = 0;
+    uint32_t doubtful = 0;
+    for (const struct gv_cache_outcome *at = open; at < open + count; at++) {
+        double half = at->blocks / 2.0;
+        bool is_miss = deeper + half < lost && (!at->is_predicted || half < surplus);
+        surplus -= is_miss && at->is_predicted ? at->blocks : 0;
+        count_traffic(cell, at, is_miss);
+        if (is_miss && at->is_expected && lost_share > THRASHING_SHARE) {
+            gv_engine_cache_add(&cell->cache, at->miss_distance, true);
+        } else if (deeper >= 2 * lost && ++doubtful > DOUBTFUL_OUTCOMES) {
+            gv_engine_cache_add(&cell->cache, at->hit_distance, false);
+        }
+        deeper += at->blocks;
+    }
+}
+
+static void read_counters(const struct gv_swapper *swapper, uint32_t worker, uint64_t lookups)
+{
+    struct cell *cell = cell_at(swapper->load, worker);
+    struct gv_outcomes *outcomes = &cell->outcomes;
+    const struct gv_outcome_batch *batch = &outcomes->batch;
+    uint64_t before = load_of(&outcomes->lookups);
+    uint32_t queried = (uint32_t)((lookups >> 32) - (before >> 32));
+    uint32_t prefilled = (uint32_t)(lookups - before);
+    uint64_t computed = cell->swap.reviewed_traffic[GV_TRAFFIC_COMPUTED];
+    double surplus = -(double)INFINITY;
+    /* Counters that fall belong to a restarted engine. */
+    if (before != 0 && lookups != 0 && queried <= INT32_MAX && prefilled <= INT32_MAX) {
+        double share = fmin(prefilled / fmax(queried, 1), 1);
+        double lost_share =
+            (share * batch->prompt_blocks - batch->new_blocks) / fmax(batch->open_blocks, 1);
+        if (batch->count > 0 && batch->count <= DOUBTFUL_OUTCOMES && lost_share < 0.5) {
+            return; /* Only a larger batch can show a hit. */
+        }
+        surplus = outcomes->surplus_blocks - (double)(computed - outcomes->computed_blocks) +
+                  prefilled * gv_load_bytes_per_token(swapper->load, worker) / swapper->block_bytes;
+        settle_batch(cell, lost_share, surplus);
+    }
+    /* The engine lags by its queue at most. A surplus fades, but may belong to later responses. */
+    struct gv_load load = gv_load_get(swapper->load, worker);
+    double queued = (double)(load.own_bytes + load.remote_bytes) / swapper->block_bytes;
+    outcomes->surplus_blocks = fmax(fmin(surplus, surplus / 2), -queued);
+    outcomes->computed_blocks = computed;
+    outcomes->batch = (struct gv_outcome_batch){.count = 0};
+    atomic_store(&outcomes->lookups, lookups);
+}
+
+void gv_outcomes_settle(const struct gv_swapper *swapper, uint32_t worker)
+{
+    struct cell *cell = cell_at(swapper->load, worker);
+    uint64_t lookups = load_of(&cell->heard_lookups);
+    if (lookups != cell->outcomes.seen_lookups &&
+        !atomic_flag_test_and_set(&cell->outcomes.is_busy)) {
+        cell->outcomes.seen_lookups = lookups;
+        read_counters(swapper, worker, lookups);
+        atomic_flag_clear(&cell->outcomes.is_busy);
+    }
+}

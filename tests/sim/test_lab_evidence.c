@@ -1,0 +1,77 @@
+/* test_lab_evidence.c - admission yields to what engines show, also with their default flags, which
+ * leave cached tokens out of responses. Single runs scatter, so each figure sums several seeds. */
+#include "sim/lab_command.h"
+#include "support/suite.h"
+
+#define SEEDS    3
+#define OFF      "--contenders prefix_cost/off"
+#define REPORTED "--knowledge answers"
+
+static double turns(const char *load, const char *change)
+{
+    double sum = 0;
+    for (int seed = 1; seed <= SEEDS; seed++) {
+        char flags[512];
+        (void)snprintf(flags, sizeof flags,
+                       "--agents coding --routers 1 --knowledge counters --seconds 600 "
+                       "--warm-up-s 200 --contenders prefix_cost --json --seed %d %s",
+                       seed, load);
+        CU_ASSERT_EQUAL(lab(flags, change), 0);
+        sum += printed_number("turns_per_minute");
+    }
+    return sum;
+}
+
+/* The throughput under `load`, as a share of that with the flags `other` added. */
+static double share(const char *load, const char *other)
+{
+    double ratio = turns(load, "") / turns(load, other);
+    printf("\n    %s: %.2f of the turns with %s ", load, ratio, other);
+    return ratio;
+}
+
+static void sessions_that_fit_an_understated_cache_are_not_kept_out(void)
+{
+    CU_ASSERT(share("--told 0.4 --fill 0.7", OFF) >= 0.95);
+    CU_ASSERT(share("--told 0.4 --fill 0.7", REPORTED) >= 0.9);
+}
+
+static void counters_correct_a_wrong_size_as_well_as_reported_tokens(void)
+{
+    CU_ASSERT(share("--told 0.2 --fill 2", REPORTED) >= 0.9);
+    CU_ASSERT(share("--told 0.2 --fill 2 --unstreamed 1", REPORTED) >= 0.9);
+    CU_ASSERT(share("--told 4 --fill 2 --routers 3 --look-ms 100", REPORTED) >= 0.9);
+}
+
+static void misses_that_no_wait_prevents_cost_no_throughput(void)
+{
+    CU_ASSERT(share("--users 20 --stray-misses 0.3", OFF) >= 0.95);
+    CU_ASSERT(share("--users 20 --stray-misses 0.85", OFF) >= 0.95);
+}
+
+static void a_cache_that_shrinks_is_still_protected(void)
+{
+    CU_ASSERT(share("--fill 2 --situation foreign", OFF) >= 2);
+}
+
+static void no_profile_loses_where_sessions_fit_and_each_gains_where_they_do_not(void)
+{
+    static const char *const profiles[] = {"dense --block-tokens 2096", "hybrid", "sliding-window",
+                                           "external-store", "llama"};
+    for (size_t i = 0; i < sizeof profiles / sizeof profiles[0]; i++) {
+        for (int is_overloaded = 0; is_overloaded < 2; is_overloaded++) {
+            char load[128];
+            (void)snprintf(load, sizeof load, "--look-ms 100 --profile %s --fill %s%s", profiles[i],
+                           is_overloaded ? "4" : "0.5",
+                           strcmp(profiles[i], "llama") == 0 ? " " REPORTED : "");
+            CU_ASSERT(share(load, OFF) >= (is_overloaded ? 2 : 0.95));
+        }
+    }
+}
+
+GV_SUITE("sim/lab_evidence",
+         GV_STATISTICAL_CASE(sessions_that_fit_an_understated_cache_are_not_kept_out),
+         GV_STATISTICAL_CASE(counters_correct_a_wrong_size_as_well_as_reported_tokens),
+         GV_STATISTICAL_CASE(misses_that_no_wait_prevents_cost_no_throughput),
+         GV_CASE(a_cache_that_shrinks_is_still_protected),
+         GV_STATISTICAL_CASE(no_profile_loses_where_sessions_fit_and_each_gains_where_they_do_not))
