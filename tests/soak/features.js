@@ -10,9 +10,11 @@ export const modelsOf = (random) => {
   const inPair = (kind) => (role) => ({ role, flags: ['--role', role, '--pd-protocol', kind, '--pd-timeout-ms', '2000'] });
   const regular = (...flags) => ({ role: 'regular', flags });
   const small = regular('--capacity-tokens', '4096', '--max-running', '1', '--decode-ms', '8');
+  const hybrid = regular('--profile', 'hybrid', '--block-tokens', '256'); // few prompts here would fill a larger block
+  const withStore = regular('--profile', 'external-store', '--capacity-tokens', '32768');
   return {
     cloud: { kind: 'vllm', engines: [] },
-    large: { kind: 'vllm', hidesHits: true, engines: [regular(), regular(), regular()] },
+    large: { kind: 'vllm', hidesHits: true, engines: [regular(), hybrid, withStore] },
     small: { kind: 'sglang', engines: [small, small] },
     native: { kind: 'sglang', engines: [regular(), regular()] },
     paired: { kind: pairKind, engines: ['prefill', 'prefill', 'decode', 'decode'].map(inPair(pairKind)) },
