@@ -24,7 +24,8 @@
 #define NEVER        UINT32_MAX
 
 /* The lengths of the lists of numbers. */
-#define TRAFFIC_COUNT 5
+#define TRAFFIC_COUNT 9
+#define TRIAL_COUNT   4 /* the last of them, which are left out while they are 0 */
 #define SERVICE_COUNT 6
 #define TIERS_COUNT   9
 #define CLASS_COUNT   4
@@ -97,6 +98,7 @@ static void read_report(const Legacy__EngineReport *old, Mesh__EngineReport *rep
     report->used_tokens = old->used_tokens;
     report->progress = old->progress;
     report->prefilled_tokens = old->prefilled_tokens;
+    report->queried_tokens = old->queried_tokens;
     report->generated_tokens = old->generated_tokens;
 }
 
@@ -110,6 +112,14 @@ static void read_admission(const Legacy__Load *old, Mesh__Admission *admission)
     admission->reused_blocks = item(old->traffic, old->n_traffic, 2);
     admission->contested_blocks = item(old->traffic, old->n_traffic, 3);
     admission->cycle_seconds = item(old->traffic, old->n_traffic, 4);
+    admission->within_blocks = item(old->traffic, old->n_traffic, 5);
+    admission->within_missed_blocks = item(old->traffic, old->n_traffic, 6);
+    admission->beyond_blocks = item(old->traffic, old->n_traffic, 7);
+    admission->beyond_missed_blocks = item(old->traffic, old->n_traffic, 8);
+    admission->backoff_until = old->backoff_until;
+    admission->n_samples = old->n_samples;
+    admission->samples = old->samples;
+    admission->sample_total = old->sample_total;
 }
 
 static Mesh__CacheEstimate__Tier *read_tier(const Legacy__Learned *old, size_t number,
@@ -177,6 +187,7 @@ static bool read_worker_load(const struct reading *reading, const Legacy__Load *
     load.kv_bytes = old->kv_bytes;
     load.prompt_bytes = old->prompt_bytes;
     load.prompt_tokens = old->prompt_tokens;
+    load.batch_limit = old->batch_limit;
     read_admission(old, &admission);
     load.admission = gv_record_part(&admission);
     if (old->report != NULL) {
@@ -344,6 +355,7 @@ static void write_report(const Mesh__EngineReport *report, uint64_t record_age_m
     old->used_tokens = report->used_tokens;
     old->progress = report->progress;
     old->prefilled_tokens = report->prefilled_tokens;
+    old->queried_tokens = report->queried_tokens;
     old->generated_tokens = report->generated_tokens;
 }
 
@@ -388,9 +400,11 @@ static void write_worker_load(const struct gv_node_record *record, struct old_lo
 {
     const Mesh__Load *load = record->load;
     const Mesh__Admission *admission = gv_record_or_zeros(load->admission);
-    const uint64_t traffic[] = {admission->sent_blocks, admission->computed_blocks,
-                                admission->reused_blocks, admission->contested_blocks,
-                                admission->cycle_seconds};
+    const uint64_t traffic[] = {admission->sent_blocks,          admission->computed_blocks,
+                                admission->reused_blocks,        admission->contested_blocks,
+                                admission->cycle_seconds,        admission->within_blocks,
+                                admission->within_missed_blocks, admission->beyond_blocks,
+                                admission->beyond_missed_blocks};
     old->load.count = load->requests;
     old->load.bytes = load->queued_bytes;
     old->load.watched_bytes = load->streamed_bytes;
@@ -399,8 +413,15 @@ static void write_worker_load(const struct gv_node_record *record, struct old_lo
     old->load.prompt_tokens = load->prompt_tokens;
     old->load.window = (uint64_t)admission->fell_at << 32 | admission->limit_blocks;
     old->load.correction_blocks = admission->correction_blocks;
+    old->load.backoff_until = admission->backoff_until;
+    old->load.n_samples = admission->n_samples;
+    old->load.samples = admission->samples;
+    old->load.sample_total = admission->sample_total;
+    old->load.batch_limit = load->batch_limit;
     old->load.traffic = memcpy(old->traffic, traffic, sizeof traffic);
-    old->load.n_traffic = admission->sent_blocks > 0 ? TRAFFIC_COUNT : 0;
+    bool has_trial = admission->within_blocks > 0 || admission->beyond_blocks > 0;
+    old->load.n_traffic =
+        admission->sent_blocks > 0 ? TRAFFIC_COUNT - (has_trial ? 0 : TRIAL_COUNT) : 0;
     if (load->report != NULL) {
         write_report(load->report, record->age_ms, &old->report);
         old->load.report = &old->report;
