@@ -59,6 +59,7 @@ function(gv_suite group file timeout)
   if(${group}.${name} IN_LIST slow_suites)
     list(APPEND labels slow)
     set(cost 3)
+    math(EXPR timeout "${timeout} * 2") # They all start together, and share the cores.
   elseif(group MATCHES "integration|model|sim")
     set(cost 2)
   endif()

@@ -120,7 +120,7 @@ static void eight_routers_do_as_well_as_one(void)
         double hit_rates[2] = {0, 0};
         for (uint64_t seed = 1; seed <= 4; seed++) {
             static struct bench bench;
-            bench_open_seed(&bench, traces[i], 2500, 13, 100000, seed);
+            bench_open_seed(&bench, traces[i], 4000, 13, 100000, seed);
             CU_ASSERT(bench.possible.pooled < bench.possible.infinite);
             struct lab_result one = run(&bench, "prefix_cost/off@1");
             struct lab_result eight = run(&bench, "prefix_cost/off");
