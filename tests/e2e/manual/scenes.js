@@ -82,7 +82,7 @@ const FAULTS = {
     const [engine] = await stage.startEngines(1, ...DEMO_ENGINE);
     await addWorker(node, engine);
     await until('its cache is known', async () =>
-      (await read(node, 'workers')).workers.some((worker) => worker.url === engine.url && worker.state === 'ready' &&
+      (await read(node, 'workers')).workers.some((worker) => worker.url === engine.url && worker.status === 'ready' &&
         worker.estimates.cache_size.source === 'engine'));
   },
 
