@@ -117,6 +117,9 @@ static bool open_router(struct grapevine *grapevine, uint32_t number)
 
 static void close_router(struct router_node *router)
 {
+    if (router->grapevine == NULL) {
+        return; /* Clearing the megabytes of unused routers would take longer than a short run. */
+    }
     for (size_t i = 0; is_up(router) && i < router->grapevine->request_count; i++) {
         struct routed *request = router->grapevine->requests[i];
         if (request->query.router == router->number) {
