@@ -10,6 +10,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <glob.h>
+#include <gnu/lib-names.h>
 #include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -23,22 +24,29 @@
 #include <unistd.h>
 
 #define NS_PER_S       1000000000
-#define LOOK_US        2000 /* between two looks at the threads */
+#define LOOK_US        2300 /* between two looks at the threads */
 #define SKIP_MS        20   /* a timer fires up to this much late */
 #define COARSE_SKIP_MS 100  /* one tick of a node */
 #define OFFSETS_FD     200  /* inherited: the shared `offsets` */
 #define JUMP_FD        201  /* inherited: an eventfd that is written after each jump */
 #define JUMP_EVENT     UINT64_MAX
+#define MAX_THREADS    500 /* their files fit the usual limit; with more, nothing is skipped */
+
+#define STAT_NAME_FIELD    2 /* as proc(5) numbers them */
+#define STAT_THREADS_FIELD 20
 
 static struct {
     _Atomic int64_t skipped_ms, error_ms;
 } unshared, *offsets = &unshared;
 static bool is_wrong;
 static __typeof__(epoll_pwait) *next_epoll_pwait;
+static __typeof__(clock_gettime) *libc_clock_gettime;
 
 __attribute__((constructor)) static void attach(void)
 {
     *(void **)&next_epoll_pwait = dlsym(RTLD_NEXT, "epoll_pwait");
+    /* The C library needs no system call for the time. RTLD_NEXT could find a sanitizer instead. */
+    *(void **)&libc_clock_gettime = dlsym(dlopen(LIBC_SO, RTLD_LAZY), "clock_gettime");
     is_wrong = getenv(GV_TEST_WRONG_CLOCK) != NULL;
     if (getenv("GV_TEST_SHARED_CLOCK") != NULL) {
         offsets = mmap(NULL, sizeof *offsets, PROT_READ | PROT_WRITE, MAP_SHARED, OFFSETS_FD, 0);
@@ -47,7 +55,9 @@ __attribute__((constructor)) static void attach(void)
 
 int clock_gettime(clockid_t clock, struct timespec *now)
 {
-    int failed = (int)syscall(SYS_clock_gettime, clock, now);
+    /* Other libraries may read the time before attach() has run. */
+    int failed = libc_clock_gettime != NULL ? libc_clock_gettime(clock, now)
+                                            : (int)syscall(SYS_clock_gettime, clock, now);
     bool is_cpu_time =
         clock < 0 || clock == CLOCK_PROCESS_CPUTIME_ID || clock == CLOCK_THREAD_CPUTIME_ID;
     if (failed == 0 && !is_cpu_time) {
@@ -95,42 +105,103 @@ void gv_test_set_clock_error_ms(int64_t ms)
     offsets->error_ms = ms;
 }
 
-static bool read_text(const char *path, char *text, size_t size)
+/* The threads of the test program and its descendants. Their files in /proc stay open, because
+ * finding them for every look takes as much CPU time as the programs under test. */
+struct watch {
+    pid_t test;
+    bool is_complete;
+    size_t count;
+    struct watched_thread {
+        int stat_fd, children_fd;
+        size_t count_in_process;
+        char children[1024]; /* their ids when the threads were listed */
+    } threads[MAX_THREADS];
+};
+
+/* The bare system call saves the checks that a sanitizer adds to pread(). */
+static bool read_text(int fd, char *text, size_t size)
 {
-    int fd = open(path, O_RDONLY);
-    ssize_t len = read(fd, text, size - 1);
-    close(fd);
+    long len = syscall(SYS_pread64, fd, text, size - 1, 0L);
     text[len > 0 ? len : 0] = '\0';
-    return len > 0;
+    return len >= 0;
 }
 
-/* Is no thread of the process running, or waiting for a core or a disk? */
-static bool sleeps(long pid)
+static bool add_threads(struct watch *watch, long pid)
 {
-    char text[64];
-    glob_t threads = {0};
-    (void)snprintf(text, sizeof text, "/proc/%ld/task/*/stat", pid);
-    bool all = glob(text, GLOB_NOSORT, NULL, &threads) == 0;
-    for (size_t i = 0; all && i < threads.gl_pathc; i++) {
-        all = read_text(threads.gl_pathv[i], text, sizeof text) && strstr(text, ") R") == NULL &&
-              strstr(text, ") D") == NULL;
+    char pattern[64];
+    glob_t paths = {0};
+    (void)snprintf(pattern, sizeof pattern, "/proc/%ld/task/*", pid);
+    bool all = glob(pattern, GLOB_NOSORT, NULL, &paths) == 0 &&
+               watch->count + paths.gl_pathc <= MAX_THREADS;
+    for (size_t i = 0; all && i < paths.gl_pathc; i++) {
+        struct watched_thread *thread = &watch->threads[watch->count++];
+        int folder = open(paths.gl_pathv[i], O_PATH);
+        thread->stat_fd = openat(folder, "stat", O_RDONLY);
+        thread->children_fd = openat(folder, "children", O_RDONLY);
+        thread->count_in_process = paths.gl_pathc;
+        close(folder);
+        all = read_text(thread->children_fd, thread->children, sizeof thread->children);
     }
-    globfree(&threads);
+    globfree(&paths);
     return all;
 }
 
-/* On a kernel that lists no children, nothing is skipped. */
-static bool sleeps_with_children(pid_t parent)
+/* On a kernel that lists no children, this fails, and nothing is skipped. */
+static bool list_threads(struct watch *watch)
 {
-    char path[64];
-    char children[1024];
-    (void)snprintf(path, sizeof path, "/proc/%d/task/%d/children", parent, parent);
-    bool all = read_text(path, children, sizeof children) && sleeps(parent);
-    char *rest = children;
-    for (long pid; all && (pid = strtol(rest, &rest, 10)) != 0;) {
-        all = pid == getpid() || sleeps(pid);
+    for (size_t i = 0; i < watch->count; i++) {
+        close(watch->threads[i].stat_fd);
+        close(watch->threads[i].children_fd);
+    }
+    watch->count = 0;
+    bool all = add_threads(watch, watch->test);
+    for (size_t i = 0; i < watch->count; i++) {
+        char *rest = watch->threads[i].children;
+        for (long pid; all && (pid = strtol(rest, &rest, 10)) != 0;) {
+            all = pid == getpid() || add_threads(watch, pid);
+        }
     }
     return all;
+}
+
+static bool has_same_children(const struct watched_thread *thread)
+{
+    char children[sizeof thread->children];
+    return read_text(thread->children_fd, children, sizeof children) &&
+           strcmp(children, thread->children) == 0;
+}
+
+/* The letter of the thread's state, or 0 if it has ended or its process has other threads now. */
+static int state_of(const struct watched_thread *thread)
+{
+    char text[512];
+    const char *name_end =
+        read_text(thread->stat_fd, text, sizeof text) ? strrchr(text, ')') : NULL;
+    if (name_end == NULL) {
+        return 0;
+    }
+    const char *at = name_end;
+    for (int field = STAT_NAME_FIELD; field < STAT_THREADS_FIELD && *at != '\0'; at++) {
+        field += *at == ' ';
+    }
+    return strtoul(at, NULL, 10) == thread->count_in_process ? name_end[2] : 0;
+}
+
+/* Is no thread running, or waiting for a core or a disk? */
+static bool all_sleep(struct watch *watch)
+{
+    watch->is_complete = watch->is_complete || list_threads(watch);
+    for (size_t i = 0; watch->is_complete && i < watch->count; i++) {
+        int state = state_of(&watch->threads[i]);
+        if (state == 'R' || state == 'D') {
+            return false;
+        }
+        watch->is_complete = state != 0;
+    }
+    for (size_t i = 0; watch->is_complete && i < watch->count; i++) {
+        watch->is_complete = has_same_children(&watch->threads[i]);
+    }
+    return watch->is_complete;
 }
 
 static void add_to_variable(const char *name, const char *item)
@@ -163,8 +234,10 @@ static void skip_idle_time(uint64_t step_ms)
     if (has_other_preload || fork() != 0) {
         return;
     }
+    static struct watch watch;
+    watch.test = test;
     for (; getppid() == test; usleep(LOOK_US)) {
-        if (sleeps_with_children(test)) {
+        if (all_sleep(&watch)) {
             gv_test_skip_ms(step_ms);
         }
     }

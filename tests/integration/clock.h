@@ -11,8 +11,7 @@
 #include <stdint.h>
 
 /* A suite that mostly waits for timers. Time is skipped only while all threads of the test program
- * and its children sleep, so a thread that waits for a core does not miss more deadlines.
- * Grandchildren are not watched, so this does not fit loadgen, which starts its own router. */
+ * and its descendants sleep, so a thread that waits for a core does not miss more deadlines. */
 #define GV_VIRTUAL_SUITE(...) GV_PREPARED_SUITE(gv_test_skip_idle_time, __VA_ARGS__)
 void gv_test_skip_idle_time(void);
 
