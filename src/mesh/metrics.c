@@ -8,7 +8,7 @@
 /* One family for each counter: gv_mesh_<name>_total. */
 #define COUNTER_FAMILY(field, text)                                                                \
     GV_METRIC(field##_counter, COUNTER, "gv_mesh_" #field "_total", (text),                        \
-              .shown = GV_SHOWN_WITH_MESH);
+              .shown = GV_SHOWN_WITH_MESH, GV_METRIC_SLOTS(1));
 GV_GOSSIP_COUNTER_LIST(COUNTER_FAMILY)
 GV_MESH_COUNTER_LIST(COUNTER_FAMILY)
 
@@ -27,11 +27,16 @@ static void set(const struct gv_metric_family *family, uint64_t value)
     gv_metric_set(gv_metric_get(family, NULL), (double)value);
 }
 
+static void set_counter(const struct gv_metric_family *family, uint64_t value)
+{
+    gv_metric_set(GV_CELL_AT(*family, 0, NULL), (double)value);
+}
+
 void gv_mesh_metrics_refresh(struct gv_mesh *mesh)
 {
     const struct gv_mesh_view *now = gv_view_last(mesh);
-#define SET_GOSSIP(field, text) set(&field##_counter, now->gossip.field);
-#define SET_OWN(field, text)    set(&field##_counter, now->mesh.field);
+#define SET_GOSSIP(field, text) set_counter(&field##_counter, now->gossip.field);
+#define SET_OWN(field, text)    set_counter(&field##_counter, now->mesh.field);
     GV_GOSSIP_COUNTER_LIST(SET_GOSSIP)
     GV_MESH_COUNTER_LIST(SET_OWN)
     for (unsigned i = 0; i < GV_MEMBER_STATUS_COUNT; i++) {
