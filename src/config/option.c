@@ -40,12 +40,14 @@ const struct gv_option *gv_option_find(struct gv_slice name)
     size_t count = 0;
     const struct gv_option *table = gv_option_table(&count);
     for (size_t i = 0; i < count; i++) {
-        if (gv_option_is_name(name, table[i].name, strlen(table[i].name))) {
+        /* Comparing nodes looks up each of their options, so most rows must be rejected quickly. */
+        if (name.len > 0 && (char)name.data[0] == table[i].name[0] &&
+            gv_option_is_name(name, table[i].name, strlen(table[i].name))) {
             return &table[i];
         }
-        const char *at = table[i].aliases == NULL ? "" : table[i].aliases;
+        const char *at = table[i].aliases;
         struct gv_slice alias;
-        while (gv_option_next_word(&at, &alias)) {
+        while (at != NULL && gv_option_next_word(&at, &alias)) {
             if (gv_option_is_name(name, (const char *)alias.data, alias.len)) {
                 return &table[i];
             }
