@@ -181,26 +181,20 @@ static void set_service(struct gv_estimator *estimator, const struct gv_load_pro
         gv_service_time_of(&model->service, prefill > 0 ? prefill : GV_PREFILL_USUAL);
     gv_load_note_update(estimator->options.load, estimate->worker->index, own_prefill,
                         estimator->updated_at_ms);
-    after->service = gv_service_time_own(&kind, &own->service);
     gv_outlier_set_responses(estimator->options.load, estimate->worker->index, &own->service);
     after->has_prefill_speed = prefill > 0;
-    after->slowness = after->service.token_ms / kind.token_ms;
-    if (after->slowness != 1 && own_prefill > 0) {
-        after->service.prefill_bytes_per_ms = own_prefill;
-    }
-    /* The sums take hundreds of responses to show that a worker has slowed down. */
-    double lag = gv_outlier_get(estimator->options.load, estimate->worker->index).slow_ratio /
-                 after->slowness;
-    if (lag > 1) {
-        after->slowness *= lag;
-        after->service.token_ms *= lag;
-        after->service.crowd_ms *= lag;
-        after->service.prefill_bytes_per_ms =
-            fmin(after->service.prefill_bytes_per_ms, kind.prefill_bytes_per_ms / after->slowness);
-    }
+    double recent = gv_outlier_get(estimator->options.load, estimate->worker->index).slow_ratio;
+    after->slowness = gv_service_slowness(&kind, &own->service, recent);
+    /* A worker's own prefill speed is a maximum, which does not show a recent slowdown. */
+    bool has_own = own_prefill > 0 && after->slowness != 1 && after->slowness > recent;
+    after->service = (struct gv_service_time){
+        .prefill_bytes_per_ms = has_own ? own_prefill : kind.prefill_bytes_per_ms / after->slowness,
+        .token_ms = kind.token_ms * after->slowness,
+        .crowd_ms = kind.crowd_ms * after->slowness,
+        .answer_tokens = kind.answer_tokens};
     bool is_measured = own->service.of[GV_SERVICE_ANSWERS] >= GV_ENOUGH_ANSWERS || own_prefill > 0;
     bool has_peers = model->service.of[GV_SERVICE_ANSWERS] >= GV_ENOUGH_ANSWERS || prefill > 0;
-    after->speed_source = is_measured || lag > 1 ? GV_SOURCE_MEASURED
+    after->speed_source = is_measured || recent > 0 ? GV_SOURCE_MEASURED
                           : has_peers            ? GV_SOURCE_PEERS
                                                  : GV_SOURCE_DEFAULT;
     forget_slowness(estimator, estimate->worker, &kind);

@@ -83,17 +83,10 @@ bool gv_service_seems_slow(const struct gv_service_time *kind, const struct gv_s
     return times_as_long(kind, own) > GV_NOISE_FACTOR;
 }
 
-struct gv_service_time gv_service_time_own(const struct gv_service_time *kind,
-                                           const struct gv_service_sums *own)
+double gv_service_slowness(const struct gv_service_time *kind, const struct gv_service_sums *own,
+                           double recent_ratio)
 {
-    struct gv_service_time time = *kind;
     double times = own->of[GV_SERVICE_ANSWERS] < GV_ENOUGH_ANSWERS ? 1 : times_as_long(kind, own);
-    if (times <= GV_NOISE_FACTOR && times >= 1 / GV_NOISE_FACTOR) {
-        return time;
-    }
-    times = gv_round_to_level(times);
-    time.token_ms *= times;
-    time.crowd_ms *= times;
-    time.prefill_bytes_per_ms /= times;
-    return time;
+    bool differs = times > GV_NOISE_FACTOR || times < 1 / GV_NOISE_FACTOR;
+    return fmax(differs ? gv_round_to_level(times) : 1, recent_ratio);
 }

@@ -102,18 +102,16 @@ static void a_worker_has_its_own_speed_only_if_it_clearly_differs(void)
     }
     struct gv_service_time time = gv_service_time_of(&kind, 32);
     for (int i = 0; i < 8; i++) {
-        struct gv_service_time one = gv_service_time_own(&time, &own[i]);
-        CU_ASSERT_EQUAL(one.token_ms, time.token_ms);
-        CU_ASSERT_EQUAL(one.prefill_bytes_per_ms, 32);
+        CU_ASSERT_EQUAL(gv_service_slowness(&time, &own[i], 0), 1);
+        CU_ASSERT_EQUAL(gv_service_slowness(&time, &own[i], 3), 3);
     }
     struct gv_service_sums slow = {.of = {0}};
     for (uint32_t i = 0; i < GV_ENOUGH_ANSWERS; i++) {
-        CU_ASSERT_EQUAL(gv_service_time_own(&time, &slow).token_ms, time.token_ms);
+        CU_ASSERT_EQUAL(gv_service_slowness(&time, &slow, 0), 1);
         note(&slow, 200, i, 16, 1);
     }
-    struct gv_service_time other = gv_service_time_own(&time, &slow);
-    CU_ASSERT_DOUBLE_EQUAL(other.token_ms / time.token_ms, 2, 0.15);
-    CU_ASSERT_DOUBLE_EQUAL(other.prefill_bytes_per_ms, 16, 1);
+    CU_ASSERT_DOUBLE_EQUAL(gv_service_slowness(&time, &slow, 0), 2, 0.15);
+    CU_ASSERT_DOUBLE_EQUAL(gv_service_slowness(&time, &slow, 1.5), 2, 0.15);
 }
 
 GV_SUITE("routing/service_time", GV_CASE(without_samples_an_engine_has_default_speed),
