@@ -44,7 +44,7 @@ static struct admission admission_of(const struct gv_proxy_shared *shared)
     for (uint32_t i = 0; i < view->count; i++) {
         if (view->workers[i].state == GV_WORKER_READY) {
             admission.ready_count += 1;
-            admission.unsized_count += !gv_load_is_sized(shared->load, view->workers[i].index);
+            admission.unsized_count += !gv_load_belief(shared->load, view->workers[i].index).is_sized;
         }
     }
     gv_registry_release(shared->registry, view);
@@ -81,7 +81,7 @@ static bool find_working_set(const struct gv_proxy_shared *shared, uint32_t work
                              struct working_set *set)
 {
     uint64_t capacity = gv_tries_worker_capacity(shared->tries, worker);
-    if (!gv_load_is_sized(shared->load, worker) || capacity == 0) {
+    if (!gv_load_belief(shared->load, worker).is_sized || capacity == 0) {
         return false;
     }
     const struct gv_swapper swapper = {shared->tries, shared->load, shared->config->block_bytes};
@@ -293,7 +293,7 @@ static bool is_sized(const void *owner, const char *const *values)
 {
     const struct sizes *sizes = owner;
     const struct gv_worker *worker = gv_registry_find(sizes->view, gv_slice_text(values[0]));
-    return worker != NULL && gv_load_is_sized(sizes->load, worker->index);
+    return worker != NULL && gv_load_belief(sizes->load, worker->index).is_sized;
 }
 
 static void copy_working_sets(const struct gv_proxy_shared *shared)

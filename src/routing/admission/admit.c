@@ -210,7 +210,7 @@ static bool is_worth_keeping(const struct applicant *applicant, uint32_t place)
 {
     return applicant->is_contended &&
            gv_swap_backoff_until(applicant->swapper.load, applicant->facts->index[place]) == 0 &&
-           !gv_load_is_uncached(applicant->swapper.load, applicant->facts->index[place]);
+           !gv_load_belief(applicant->swapper.load, applicant->facts->index[place]).is_uncached;
 }
 
 /* A fallback keeps the queue short whatever the overload is, so its use counts as a long queue. */

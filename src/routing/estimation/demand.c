@@ -175,7 +175,7 @@ static struct reading read_worker(const struct gv_demand_sources *sources,
      * prefill. */
     bool receives = worker->pool == GV_POOL_DECODE;
     reading.backlog_bytes = receives ? 0 : reading.backlog_bytes;
-    if (gv_load_is_sized(sources->load, worker->index) &&
+    if (gv_load_belief(sources->load, worker->index).is_sized &&
         gv_swap_is_size_binding(sources->load, worker->index) &&
         (!receives || reading.mean_sessions > gv_mean_load_of(sources->load, worker->index) / 2)) {
         reading.cache_bytes =
@@ -191,7 +191,7 @@ static struct reading read_worker(const struct gv_demand_sources *sources,
             GV_TIER_DEVICE;
         reading.cache_tokens =
             has_tier ? 0
-                     : reading.cache_bytes / gv_load_bytes_per_token(sources->load, worker->index);
+                     : reading.cache_bytes / gv_load_belief(sources->load, worker->index).bytes_per_token;
     }
     return reading;
 }

@@ -246,7 +246,7 @@ static struct observation observe(const struct gv_placement *placement, const st
     double prompt =
         answer->prompt_tokens > 0
             ? (double)answer->prompt_tokens
-            : (double)plan->text_bytes / gv_load_bytes_per_token(placement->load, worker);
+            : (double)plan->text_bytes / gv_load_belief(placement->load, worker).bytes_per_token;
     double block = placement->block_bytes * prompt / (double)plan->text_bytes;
     return (struct observation){
         .placement = placement,

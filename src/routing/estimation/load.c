@@ -10,8 +10,7 @@
 
 #define USAGE_MASK   UINT64_C(1023)
 #define USAGE_NONE   1023u /* the code for an unknown usage; 1000 means full */
-#define OWN_BIT      UINT64_C(1024)
-#define MOMENT_SHIFT 11u
+#define MOMENT_SHIFT 10u
 
 #define FETCH_AHEAD 12u /* lines that gv_load_survey() prefetches */
 
@@ -152,10 +151,9 @@ static bool waits_for_prompts(const struct gv_load_table *table, uint32_t worker
 static bool is_copy(const struct gv_load_table *table, uint32_t worker,
                     const struct gv_load_report *report)
 {
-    return !report->is_own && report->progress != 0 &&
-           report->progress ==
-               atomic_load_explicit(&table->cells[worker].heard_progress, memory_order_relaxed) &&
-           report->waiting == (load_of(&table->extras[worker].heard_counts) & UINT32_MAX);
+    struct gv_load_report last;
+    return !report->is_own && report->progress != 0 && gv_load_heard(table, worker, &last) &&
+           report->progress == last.progress && report->waiting == last.waiting;
 }
 
 /* The mesh thread and the health check may both store a report. If two have the same time, their
@@ -165,8 +163,7 @@ void gv_load_hear(struct gv_load_table *table, uint32_t worker, const struct gv_
     struct line *line = line_at(table, worker);
     struct cell *cell = cell_at(table, worker);
     uint32_t usage = report->usage_permille <= 1000 ? report->usage_permille : USAGE_NONE;
-    uint64_t own = report->is_own ? OWN_BIT : 0;
-    uint64_t now = report->at_ms << MOMENT_SHIFT | own | usage;
+    uint64_t now = report->at_ms << MOMENT_SHIFT | usage;
     uint64_t before = atomic_load_explicit(&line->heard_at, memory_order_relaxed);
     do {
         if (before >> MOMENT_SHIFT >= report->at_ms) {
@@ -178,13 +175,8 @@ void gv_load_hear(struct gv_load_table *table, uint32_t worker, const struct gv_
         gv_batch_limit_observe(table, worker, report->running, report->waiting > 0,
                                waits_for_prompts(table, worker, report));
     }
-    atomic_store_explicit(&table->extras[worker].heard_counts,
-                          (uint64_t)report->running << 32 | report->waiting, memory_order_relaxed);
-    atomic_store_explicit(&cell->heard_progress, report->progress, memory_order_relaxed);
-    atomic_store_explicit(&cell->heard_work,
-                          (uint64_t)report->prefilled_tokens << 32 | report->generated_tokens,
-                          memory_order_relaxed);
-    atomic_store_explicit(&cell->heard_tokens, report->used_tokens, memory_order_relaxed);
+    GV_PUBLISH(cell->report, report);
+    atomic_store_explicit(&table->extras[worker].heard_running, report->running, memory_order_relaxed);
     atomic_store_explicit(&line->heard_foreign, report->foreign, memory_order_relaxed);
     uint64_t lookups = (uint64_t)report->queried_tokens << 32 | report->prefilled_tokens;
     atomic_store_explicit(&cell->heard_lookups, report->queried_tokens > 0 ? lookups : 0,
@@ -196,37 +188,19 @@ bool gv_load_heard(const struct gv_load_table *table, uint32_t worker,
                    struct gv_load_report *report)
 {
     GV_ASSERT(worker < GV_WORKERS_MAX);
-    const struct line *line = &table->lines[worker];
-    const struct cell *cell = &table->cells[worker];
-    uint64_t at = atomic_load_explicit(&line->heard_at, memory_order_relaxed);
-    if (at == 0) {
-        return false;
+    struct gv_load_report last;
+    GV_READ_PUBLISHED(table->cells[worker].report, &last);
+    last.usage_permille = last.usage_permille <= 1000 ? last.usage_permille : GV_LOAD_USAGE_UNKNOWN;
+    if (last.at_ms > 0) {
+        *report = last;
     }
-    uint64_t counts =
-        atomic_load_explicit(&table->extras[worker].heard_counts, memory_order_relaxed);
-    uint64_t work = load_of(&cell->heard_work);
-    uint32_t usage = (uint32_t)(at & USAGE_MASK);
-    *report = (struct gv_load_report){
-        .at_ms = at >> MOMENT_SHIFT,
-        .is_own = (at & OWN_BIT) != 0,
-        .running = (uint32_t)(counts >> 32),
-        .waiting = (uint32_t)(counts & UINT32_MAX),
-        .foreign = atomic_load_explicit(&line->heard_foreign, memory_order_relaxed),
-        .usage_permille = usage == USAGE_NONE ? GV_LOAD_USAGE_UNKNOWN : usage,
-        .progress = atomic_load_explicit(&cell->heard_progress, memory_order_relaxed),
-        .prefilled_tokens = (uint32_t)(work >> 32),
-        .generated_tokens = (uint32_t)(work & UINT32_MAX),
-        .queried_tokens = (uint32_t)(load_of(&cell->heard_lookups) >> 32),
-        .used_tokens = atomic_load_explicit(&cell->heard_tokens, memory_order_relaxed),
-    };
-    return true;
+    return last.at_ms > 0;
 }
 
 void gv_load_believe(struct gv_load_table *table, uint32_t worker, struct gv_load_belief estimate)
 {
     GV_ASSERT(estimate.trust_permille <= GV_TRUST_MOST);
     struct line *line = line_at(table, worker);
-    struct cell *cell = cell_at(table, worker);
     const struct gv_service_time *service = &estimate.service;
     atomic_store_explicit(&line->token_ms, service->token_ms, memory_order_relaxed);
     atomic_store_explicit(&line->crowd_ms, service->crowd_ms, memory_order_relaxed);
@@ -237,22 +211,8 @@ void gv_load_believe(struct gv_load_table *table, uint32_t worker, struct gv_loa
                           memory_order_release);
     atomic_store_explicit(&table->extras[worker].memory_bytes, estimate.memory_bytes,
                           memory_order_relaxed);
-    atomic_store_explicit(&cell->slowness, estimate.slowness, memory_order_relaxed);
-    atomic_store_explicit(&cell->bytes_per_token, estimate.bytes_per_token, memory_order_relaxed);
-    atomic_store_explicit(&cell->trust_gap, GV_TRUST_FULL - estimate.trust_permille,
-                          memory_order_relaxed);
-    atomic_store_explicit(&cell->is_uncached, estimate.is_uncached, memory_order_relaxed);
-    atomic_store_explicit(&cell->has_prefill_speed, estimate.has_prefill_speed,
-                          memory_order_relaxed);
-    atomic_store_explicit(&cell->is_unsized, estimate.is_unsized, memory_order_relaxed);
-    atomic_store_explicit(&cell->is_unbounded, estimate.is_unbounded, memory_order_relaxed);
-    atomic_store_explicit(&cell->is_sized, estimate.is_sized, memory_order_relaxed);
-    atomic_store_explicit(&cell->events, (uint8_t)estimate.events, memory_order_relaxed);
-    atomic_store_explicit(&cell->cache_source, estimate.cache_source, memory_order_relaxed);
-    atomic_store_explicit(&cell->speed_source, estimate.speed_source, memory_order_relaxed);
-    for (int i = 0; i < GV_TIER_COUNT; i++) {
-        atomic_store_explicit(&cell->tier_costs[i], estimate.tier_costs[i], memory_order_relaxed);
-    }
+    estimate.trust_permille ^= GV_TRUST_FULL; /* so that zeroed memory reads as full trust */
+    GV_PUBLISH(cell_at(table, worker)->estimate, &estimate);
 }
 
 /* The speeds of a worker of which nothing is known yet. */
@@ -278,15 +238,8 @@ double gv_load_prefill_speed(struct gv_load_table *table, uint32_t worker)
 {
     double speed =
         atomic_load_explicit(&line_at(table, worker)->prefill_speed, memory_order_relaxed);
-    uint32_t ranks =
-        atomic_load_explicit(&cell_at(table, worker)->cache.rank_count, memory_order_relaxed);
+    uint32_t ranks = gv_engine_cache_told(gv_load_cache(table, worker)).rank_count;
     return (speed > 0 ? speed : GV_PREFILL_USUAL) * (ranks > 1 ? ranks : 1);
-}
-
-bool gv_load_is_uncached(const struct gv_load_table *table, uint32_t worker)
-{
-    GV_ASSERT(worker < GV_WORKERS_MAX);
-    return atomic_load_explicit(&table->cells[worker].is_uncached, memory_order_relaxed);
 }
 
 struct gv_swap_state *gv_load_swap_state(struct gv_load_table *table, uint32_t worker)
@@ -294,47 +247,17 @@ struct gv_swap_state *gv_load_swap_state(struct gv_load_table *table, uint32_t w
     return &cell_at(table, worker)->swap;
 }
 
-bool gv_load_is_sized(const struct gv_load_table *table, uint32_t worker)
-{
-    GV_ASSERT(worker < GV_WORKERS_MAX);
-    return atomic_load_explicit(&table->cells[worker].is_sized, memory_order_relaxed);
-}
-
-double gv_load_bytes_per_token(const struct gv_load_table *table, uint32_t worker)
-{
-    GV_ASSERT(worker < GV_WORKERS_MAX);
-    double bytes =
-        atomic_load_explicit(&table->cells[worker].bytes_per_token, memory_order_relaxed);
-    return bytes > 0 ? bytes : GV_LOAD_BYTES_PER_TOKEN;
-}
-
 struct gv_load_belief gv_load_belief(const struct gv_load_table *table, uint32_t worker)
 {
     GV_ASSERT(worker < GV_WORKERS_MAX);
-    const struct cell *cell = &table->cells[worker];
-    struct gv_service_time service = service_of(table, worker);
-    double slowness = atomic_load_explicit(&cell->slowness, memory_order_relaxed);
-    struct gv_load_belief belief = {
-        .service = service.prefill_bytes_per_ms > 0 ? service : usual_service(),
-        .slowness = slowness > 0 ? slowness : 1,
-        .is_sized = gv_load_is_sized(table, worker),
-        .memory_bytes = load_of(&table->extras[worker].memory_bytes),
-        .bytes_per_token = gv_load_bytes_per_token(table, worker),
-        .trust_permille =
-            GV_TRUST_FULL - atomic_load_explicit(&cell->trust_gap, memory_order_relaxed),
-        .is_uncached = atomic_load_explicit(&cell->is_uncached, memory_order_relaxed),
-        .has_prefill_speed = atomic_load_explicit(&cell->has_prefill_speed, memory_order_relaxed),
-        .is_unbounded = atomic_load_explicit(&cell->is_unbounded, memory_order_relaxed),
-        .is_unsized = atomic_load_explicit(&cell->is_unsized, memory_order_relaxed),
-        .events = (enum gv_events_state)atomic_load_explicit(&cell->events, memory_order_relaxed),
-        .cache_source = atomic_load_explicit(&cell->cache_source, memory_order_relaxed),
-        .batch_source = gv_batch_limit_of(table, worker).source,
-        .speed_source = atomic_load_explicit(&cell->speed_source, memory_order_relaxed),
-    };
-    for (int i = 0; i < GV_TIER_COUNT; i++) {
-        belief.tier_costs[i] = atomic_load_explicit(&cell->tier_costs[i], memory_order_relaxed);
-    }
-    return belief;
+    struct gv_load_belief known;
+    GV_READ_PUBLISHED(table->cells[worker].estimate, &known);
+    known.service = known.service.prefill_bytes_per_ms > 0 ? known.service : usual_service();
+    known.slowness = known.slowness > 0 ? known.slowness : 1;
+    known.bytes_per_token = known.bytes_per_token > 0 ? known.bytes_per_token : GV_LOAD_BYTES_PER_TOKEN;
+    known.trust_permille ^= GV_TRUST_FULL;
+    known.batch_source = gv_batch_limit_of(table, worker).source;
+    return known;
 }
 
 /* ---- the survey ---- */
@@ -381,7 +304,7 @@ static void survey_memory(const struct line_extra *extra, uint32_t i,
     uint64_t memory = load_of(&extra->memory_bytes);
     if (survey->usage_permille[i] != GV_LOAD_USAGE_UNKNOWN) {
         uint64_t reported = memory * survey->usage_permille[i] / 1000;
-        uint64_t running = load_of(&extra->heard_counts) >> 32;
+        uint64_t running = load_of(&extra->heard_running);
         if (reported > used && survey->load[i] < running) {
             reported = reported / running * survey->load[i];
         }
@@ -419,7 +342,7 @@ struct gv_engine_cache *gv_load_cache(struct gv_load_table *table, uint32_t work
 
 bool gv_load_is_cache_off(struct gv_load_table *table, uint32_t worker)
 {
-    return atomic_load_explicit(&cell_at(table, worker)->cache.is_off, memory_order_relaxed) != 0;
+    return gv_engine_cache_told(gv_load_cache(table, worker)).is_off;
 }
 
 bool gv_load_reports(struct gv_load_table *table, uint32_t worker, uint32_t kind, bool has_reported)

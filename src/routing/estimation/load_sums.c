@@ -88,7 +88,7 @@ static void record_prefill(struct cell *cell, const struct gv_load_served *serve
     bool is_lone = served->is_stream && served->queued_bytes == 0;
     add(&cell->prefill_count, sample <= 0 ? 0 : is_lone ? GV_ENOUGH_ANSWERS : 1);
     if (load_of(&cell->prefill_count) < GV_ENOUGH_ANSWERS &&
-        atomic_load_explicit(&cell->cache.rank_count, memory_order_relaxed) <= 1 &&
+        gv_engine_cache_told(&cell->cache).rank_count <= 1 &&
         is_mostly_prefill(own + ahead, iterations)) {
         sample = fmax(sample, (own + ahead) / (us / 1000 + (double)served->backlog_ms));
     }

@@ -9,10 +9,11 @@
 #include "grapevine/base/assert.h"
 #include "grapevine/routing/admission/admission.h"
 #include "grapevine/routing/estimation/load.h"
+#include "grapevine/routing/health/outlier.h"
 #include "routing/estimation/cache/outcome_batch.h"
 #include <stdatomic.h>
 
-/* Every access is relaxed: each number is correct by itself, and a decision may use one that is a
+/* Counters are relaxed: each number is correct by itself, and a decision may use one that is a
  * microsecond old. */
 
 /* What every decision reads of every worker: one cache line. */
@@ -21,8 +22,7 @@ struct line {
     _Atomic uint64_t remote_bytes;
     _Atomic uint32_t own_count;
     _Atomic uint32_t remote_count;
-    _Atomic uint64_t heard_at; /* time in ms << MOMENT_SHIFT | is_own | usage: one word, so they
-                                  belong together */
+    _Atomic uint64_t heard_at; /* time in ms << MOMENT_SHIFT | usage, which belong together */
     _Atomic uint32_t heard_foreign;
     _Atomic uint32_t batch_limit; /* 0: unknown */
     _Atomic double prefill_speed; /* 0: no conclusion yet; nor for the other speeds */
@@ -37,7 +37,7 @@ struct line_extra {
     _Atomic uint64_t own_kv_bytes;
     _Atomic uint64_t remote_kv_bytes;
     _Atomic uint64_t memory_bytes; /* 0: unknown */
-    _Atomic uint64_t heard_counts; /* running << 32 | waiting */
+    _Atomic uint64_t heard_running;
 };
 
 /* Indexes into cell.sums. All sums are halved at the same time, which keeps their ratios. */
@@ -61,25 +61,16 @@ struct batch {
 };
 
 struct cell {
-    _Atomic uint64_t heard_tokens;
-    _Atomic uint64_t heard_work; /* prefilled tokens << 32 | generated tokens */
-    _Atomic uint32_t heard_progress;
-    _Atomic double slowness;        /* 0: not estimated yet, which reads as 1 */
-    _Atomic double bytes_per_token; /* 0: GV_LOAD_BYTES_PER_TOKEN */
-    _Atomic uint32_t trust_gap;     /* GV_TRUST_FULL - trust_permille */
+    GV_PUBLISHED(struct gv_load_report) report;
+    GV_PUBLISHED(struct gv_load_belief) estimate;
     _Atomic uint64_t own_watched_bytes, remote_watched_bytes;
     struct batch batch;
-    _Atomic bool is_uncached, is_unsized, is_unbounded, is_sized, has_prefill_speed;
-    _Atomic uint8_t events; /* enum gv_events_state */
     _Atomic bool is_suspect;
-    _Atomic enum gv_source cache_source, speed_source;
     _Atomic uint32_t reporting; /* one bit per kind of request */
-    _Atomic double tier_costs[GV_TIER_COUNT];
     /* Outlier detection. */
-    _Atomic uint64_t responses[GV_SERVICE_SUM_COUNT]; /* the sums of all nodes */
-    _Atomic double slow_ratio;
-    _Atomic bool has_tokens, is_frozen, is_ejected, is_last_resort;
-    _Atomic uint32_t stalled_s;
+    GV_PUBLISHED(struct gv_service_sums) responses; /* the sums of all nodes */
+    GV_PUBLISHED(struct gv_outlier) outlier;
+    _Atomic bool has_tokens;
     /* Sums over completed requests. */
     _Atomic uint64_t sums[SUM_COUNT];
     _Atomic uint64_t answer_count;   /* answers since `sums` were last halved */

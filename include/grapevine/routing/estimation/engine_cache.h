@@ -7,6 +7,7 @@
 #ifndef GV_ROUTING_ENGINE_CACHE_H
 #define GV_ROUTING_ENGINE_CACHE_H
 
+#include "grapevine/base/published.h"
 #include "grapevine/routing/estimation/cache_tiers.h"
 #include "grapevine/routing/estimation/sampling.h"
 #include "grapevine/routing/workers/kv_ports.h"
@@ -44,7 +45,7 @@ enum gv_events_state {
 
 /* What the KV cache events of an engine say. Only the node that listens to it has this. */
 struct gv_cache_events {
-    enum gv_events_state state;
+    enum gv_events_state state; /* first, because it tells readers whether to trust the rest */
     uint64_t heard_at_ms; /* the last events, of this process's monotonic clock; 0: none */
     uint32_t watermark;   /* a stamp: what was last used before has been dropped; 0: nothing yet */
     uint64_t tokens[GV_TIER_COUNT]; /* held in each tier and in no nearer one */
@@ -75,15 +76,8 @@ struct gv_engine_cache {
      * the stamps `flushed_after` and `flushed_before` would explain them all. `run` has their
      * classes, and `missed_at` is when the first of them was sent. */
     _Atomic uint32_t run[GV_CACHE_RUN_MAX], run_count, flushed_after, flushed_before, missed_at;
-    /* struct gv_cache_told */
-    _Atomic uint32_t ports; /* of its events, and of their replay << 16 */
-    _Atomic uint32_t farthest, block_tokens, rank_count, bootstrap_port, is_off, has_full_attention;
-    _Atomic uint32_t first_rank;
-    _Atomic uint64_t host_tokens;
-    /* struct gv_cache_events */
-    _Atomic uint32_t state, watermark, is_backlogged;
-    _Atomic uint64_t heard_at_ms;
-    _Atomic uint64_t tokens[GV_TIER_COUNT];
+    GV_PUBLISHED(struct gv_cache_told) reported;
+    GV_PUBLISHED(struct gv_cache_events) events;
 };
 
 /* A hit or a miss on a prompt that the engine was given before. Sizes and distances are in blocks,

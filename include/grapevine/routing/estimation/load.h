@@ -111,7 +111,7 @@ struct gv_load_belief {
     uint32_t trust_permille; /* 1000 x the estimated size of its cache / the reported one */
     bool has_prefill_speed;  /* that of `service` was measured; else it is assumed */
     bool is_uncached;        /* prefix caching is disabled in its engine */
-    bool is_sized;           /* see gv_load_is_sized() */
+    bool is_sized;           /* it caches, and its engine or samples give the size */
     bool is_unsized;         /* no capacity is reported; `trust_permille` refers to the default */
     enum gv_events_state events;      /* at the node that listens to its engine */
     double tier_costs[GV_TIER_COUNT]; /* gv_tier_cost() */
@@ -207,15 +207,8 @@ void gv_load_believe(struct gv_load_table *table, uint32_t worker, struct gv_loa
  * cache. Any thread. */
 struct gv_load_belief gv_load_belief(const struct gv_load_table *table, uint32_t worker);
 
-/** Is the size of the worker's cache known, from its engine or from samples? false if the engine
- * caches nothing. */
-bool gv_load_is_sized(const struct gv_load_table *table, uint32_t worker);
-double gv_load_bytes_per_token(const struct gv_load_table *table, uint32_t worker);
-
 /** The prefill speed of all ranks of a worker together, in bytes per ms. */
 double gv_load_prefill_speed(struct gv_load_table *table, uint32_t worker);
-/** Have answers shown that the worker's engine caches nothing? */
-bool gv_load_is_uncached(const struct gv_load_table *table, uint32_t worker);
 /** The worker's admission state (admission.h), borrowed. Any thread. */
 struct gv_swap_state *gv_load_swap_state(struct gv_load_table *table, uint32_t worker);
 

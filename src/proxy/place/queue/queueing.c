@@ -82,7 +82,7 @@ static void charge_prompt(struct gv_request *request)
     double bytes = (double)(request->plan.text_bytes - decision->held_bytes);
     if (bytes > 0) {
         struct gv_load_table *load = request->proxy->shared->load;
-        charge(request, (uint64_t)(bytes / gv_load_bytes_per_token(load, decision->worker)));
+        charge(request, (uint64_t)(bytes / gv_load_belief(load, decision->worker).bytes_per_token));
     }
 }
 

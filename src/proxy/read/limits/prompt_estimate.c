@@ -9,7 +9,7 @@ static double bytes_per_token(const struct gv_request *request)
 {
     const struct gv_load_table *load = request->proxy->shared->load;
     if (request->legs[0].endpoint != NULL) {
-        return gv_load_bytes_per_token(load, request->legs[0].worker);
+        return gv_load_belief(load, request->legs[0].worker).bytes_per_token;
     }
     const struct gv_registry_view *view = gv_proxy_view(request->proxy);
     struct gv_slice model = request->plan.model;
@@ -17,7 +17,7 @@ static double bytes_per_token(const struct gv_request *request)
         const struct gv_worker *worker = &view->workers[i];
         if (worker->state == GV_WORKER_READY &&
             (model.len == 0 || gv_worker_serves(worker, model))) {
-            return gv_load_bytes_per_token(load, worker->index);
+            return gv_load_belief(load, worker->index).bytes_per_token;
         }
     }
     return GV_LOAD_BYTES_PER_TOKEN;

@@ -39,11 +39,11 @@ static double blocks_at(double class)
 
 static double sum_of(const _Atomic uint32_t *counts, uint32_t from, uint32_t end)
 {
-    double sum = 0;
+    uint64_t sum = 0;
     for (uint32_t i = from; i < end && i < GV_CACHE_CLASSES; i++) {
         sum += LOAD(counts[i]);
     }
-    return sum;
+    return (double)sum;
 }
 
 /* ---- samples ---- */
@@ -386,60 +386,30 @@ uint64_t gv_engine_cache_usable(const struct gv_engine_cache *cache, uint64_t ca
 
 void gv_engine_cache_set_events(struct gv_engine_cache *cache, const struct gv_cache_events *events)
 {
-    STORE(cache->is_backlogged, events->is_backlogged);
-    STORE(cache->watermark, events->watermark);
-    for (int i = 0; i < GV_TIER_COUNT; i++) {
-        STORE(cache->tokens[i], events->tokens[i]);
-    }
-    STORE(cache->heard_at_ms, events->heard_at_ms);
-    /* The state is released last, because it tells readers whether to trust the numbers. */
-    atomic_store_explicit(&cache->state, events->state, memory_order_release);
+    GV_PUBLISH(cache->events, events);
 }
 
 struct gv_cache_events gv_engine_cache_events(const struct gv_engine_cache *cache)
 {
-    uint32_t state = atomic_load_explicit(&cache->state, memory_order_acquire);
-    struct gv_cache_events events = {.state = (enum gv_events_state)state,
-                                     .is_backlogged = LOAD(cache->is_backlogged) != 0,
-                                     .heard_at_ms = LOAD(cache->heard_at_ms),
-                                     .watermark = LOAD(cache->watermark)};
-    for (int i = 0; i < GV_TIER_COUNT; i++) {
-        events.tokens[i] = LOAD(cache->tokens[i]);
-    }
+    struct gv_cache_events events;
+    GV_READ_PUBLISHED(cache->events, &events);
     return events;
 }
 
 void gv_engine_cache_set_told(struct gv_engine_cache *cache, const struct gv_cache_told *reported)
 {
-    STORE(cache->ports, reported->ports.events | (uint32_t)reported->ports.replay << 16);
-    STORE(cache->host_tokens, reported->host_tokens);
-    STORE(cache->farthest, reported->farthest);
-    STORE(cache->block_tokens, reported->block_tokens);
-    STORE(cache->rank_count, reported->rank_count);
-    STORE(cache->first_rank, reported->first_rank);
-    STORE(cache->bootstrap_port, reported->bootstrap_port);
-    STORE(cache->is_off, reported->is_off);
-    STORE(cache->has_full_attention, reported->has_full_attention);
+    GV_PUBLISH(cache->reported, reported);
 }
 
 struct gv_cache_told gv_engine_cache_told(const struct gv_engine_cache *cache)
 {
-    uint32_t ports = LOAD(cache->ports);
-    return (struct gv_cache_told){
-        .ports = {.events = (uint16_t)ports, .replay = (uint16_t)(ports >> 16)},
-        .host_tokens = LOAD(cache->host_tokens),
-        .farthest = (enum gv_tier)LOAD(cache->farthest),
-        .block_tokens = LOAD(cache->block_tokens),
-        .has_full_attention = LOAD(cache->has_full_attention) != 0,
-        .rank_count = LOAD(cache->rank_count),
-        .first_rank = (uint16_t)LOAD(cache->first_rank),
-        .bootstrap_port = (uint16_t)LOAD(cache->bootstrap_port),
-        .is_off = LOAD(cache->is_off) != 0,
-    };
+    struct gv_cache_told reported;
+    GV_READ_PUBLISHED(cache->reported, &reported);
+    return reported;
 }
 
 int32_t gv_engine_cache_bootstrap_port(const struct gv_engine_cache *cache, int32_t given)
 {
-    uint32_t reported = LOAD(cache->bootstrap_port);
+    uint32_t reported = gv_engine_cache_told(cache).bootstrap_port;
     return given > 0 || reported == 0 ? given : (int32_t)reported;
 }

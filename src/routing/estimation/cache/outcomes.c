@@ -99,7 +99,7 @@ static void read_counters(const struct gv_swapper *swapper, uint32_t worker, uin
             return; /* Only a larger batch can show a hit. */
         }
         surplus = outcomes->surplus_blocks - (double)(computed - outcomes->computed_blocks) +
-                  prefilled * gv_load_bytes_per_token(swapper->load, worker) / swapper->block_bytes;
+                  prefilled * gv_load_belief(swapper->load, worker).bytes_per_token / swapper->block_bytes;
         settle_batch(cell, lost_share, surplus);
     }
     /* The engine lags by its queue at most. A surplus fades, but may belong to later responses. */
