@@ -305,7 +305,7 @@ static void count_streams(const struct gv_health_check *check)
     struct gv_batch_limit limit = gv_batch_limit_of(table, check->index);
     if (seen.running > limit.requests && limit.source != GV_SOURCE_ENGINE &&
         load.own_bytes + load.remote_bytes == 0 && !gv_load_heard(table, check->index, &seen)) {
-        gv_batch_limit_observe(table, check->index, seen.running, false, false);
+        gv_batch_limit_observe(table, check->index, seen.running, 0, false);
     }
 }
 

@@ -5,6 +5,7 @@
 #include "routing/estimation/load_table.h"
 
 #define BATCH_HALF_LIFE 30u /* in reports, which are five minutes by default */
+#define FIRM_WAITING    4u  /* in a run of reports; fewer may all have awaited only the next step */
 
 struct gv_batch_limit gv_batch_limit_of(const struct gv_load_table *table, uint32_t worker)
 {
@@ -49,19 +50,24 @@ void gv_batch_limit_adopt(struct gv_load_table *table, uint32_t worker, uint32_t
 }
 
 void gv_batch_limit_observe(struct gv_load_table *table, uint32_t worker, uint32_t running,
-                            bool has_queue, bool is_explained)
+                            uint32_t waiting, bool is_explained)
 {
     struct batch *batch = &cell_at(table, worker)->batch;
     uint32_t limit = batch->limits[GV_SOURCE_MEASURED];
-    uint32_t full = has_queue ? running : 0;
+    uint32_t full = waiting > 0 ? running : 0;
     bool stays_full = atomic_exchange(&batch->last_full, full) == full && full > 0;
     batch->largest = fmax(running, batch->largest * gv_decay_by_count(BATCH_HALF_LIFE));
-    bool is_firm = stays_full && running + 0.5 > batch->largest && !is_explained;
+    batch->waited = waiting + (stays_full ? batch->waited : 0);
+    bool is_capped = stays_full && running + 0.5 > batch->largest && !is_explained;
+    bool is_firm = is_capped && batch->waited >= FIRM_WAITING;
+    bool is_tentative = !batch->is_firm && (is_capped || (stays_full && is_explained));
+    bool has_lapsed = !batch->is_firm && running == limit && waiting == 0 && !is_explained;
     /* A report between the end of one request and the start of the next is short by one, so one
      * more running request raises the limit instead of refuting it. */
-    if (is_firm || (stays_full && !batch->is_firm) || (limit > 0 && running == limit + 1)) {
+    if (is_firm || is_tentative || (limit > 0 && running == limit + 1)) {
         measure(table, worker, running, is_firm);
-    } else {
-        measure(table, worker, running > limit ? 0 : limit, running <= limit && batch->is_firm);
+    } else if (running > limit || has_lapsed) {
+        measure(table, worker, 0, false);
     }
+    line_at(table, worker)->batch_limit = gv_batch_limit_of(table, worker).requests;
 }

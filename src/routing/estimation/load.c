@@ -72,7 +72,7 @@ static void note_dequeued(struct gv_load_table *table, uint32_t worker, uint64_t
     }
 }
 
-static void drop_bytes(struct gv_load_table *table, uint32_t worker, uint64_t bytes)
+void gv_load_first_byte(struct gv_load_table *table, uint32_t worker, uint64_t bytes)
 {
     uint64_t before =
         atomic_fetch_sub_explicit(&line_at(table, worker)->own_bytes, bytes, memory_order_relaxed);
@@ -85,15 +85,10 @@ uint64_t gv_load_dequeued_bytes(struct gv_load_table *table, uint32_t worker)
     return load_of(&cell_at(table, worker)->dequeued_bytes);
 }
 
-void gv_load_first_byte(struct gv_load_table *table, uint32_t worker, uint64_t bytes)
-{
-    drop_bytes(table, worker, bytes);
-}
-
 void gv_load_give(struct gv_load_table *table, uint32_t worker, uint64_t bytes)
 {
     struct line *line = line_at(table, worker);
-    drop_bytes(table, worker, bytes);
+    gv_load_first_byte(table, worker, bytes);
     uint32_t before = atomic_fetch_sub_explicit(&line->own_count, 1, memory_order_release);
     GV_ASSERT(before >= 1); /* a request ends only once */
     atomic_fetch_sub_explicit(&table->own_total, 1, memory_order_relaxed);
@@ -172,11 +167,12 @@ void gv_load_hear(struct gv_load_table *table, uint32_t worker, const struct gv_
     } while (!atomic_compare_exchange_weak_explicit(&line->heard_at, &before, now,
                                                     memory_order_relaxed, memory_order_relaxed));
     if (!is_copy(table, worker, report)) {
-        gv_batch_limit_observe(table, worker, report->running, report->waiting > 0,
+        gv_batch_limit_observe(table, worker, report->running, report->waiting,
                                waits_for_prompts(table, worker, report));
     }
     GV_PUBLISH(cell->report, report);
-    atomic_store_explicit(&table->extras[worker].heard_running, report->running, memory_order_relaxed);
+    atomic_store_explicit(&table->extras[worker].heard_running, report->running,
+                          memory_order_relaxed);
     atomic_store_explicit(&line->heard_foreign, report->foreign, memory_order_relaxed);
     uint64_t lookups = (uint64_t)report->queried_tokens << 32 | report->prefilled_tokens;
     atomic_store_explicit(&cell->heard_lookups, report->queried_tokens > 0 ? lookups : 0,
@@ -254,7 +250,8 @@ struct gv_load_belief gv_load_belief(const struct gv_load_table *table, uint32_t
     GV_READ_PUBLISHED(table->cells[worker].estimate, &known);
     known.service = known.service.prefill_bytes_per_ms > 0 ? known.service : usual_service();
     known.slowness = known.slowness > 0 ? known.slowness : 1;
-    known.bytes_per_token = known.bytes_per_token > 0 ? known.bytes_per_token : GV_LOAD_BYTES_PER_TOKEN;
+    known.bytes_per_token =
+        known.bytes_per_token > 0 ? known.bytes_per_token : GV_LOAD_BYTES_PER_TOKEN;
     known.trust_permille ^= GV_TRUST_FULL;
     known.batch_source = gv_batch_limit_of(table, worker).source;
     return known;

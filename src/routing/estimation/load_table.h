@@ -56,6 +56,7 @@ enum sum {
 struct batch {
     _Atomic uint32_t limits[GV_SOURCE_MEASURED + 1]; /* by source; 0: it gives none */
     _Atomic uint32_t last_full; /* the batch of the last report if that had a queue, else 0 */
+    _Atomic uint64_t waited;    /* the sum of the queues in the last reports with that batch */
     _Atomic uint32_t is_firm, was_firm;
     _Atomic double largest; /* of the recent batches */
 };

@@ -87,7 +87,30 @@ static void the_limit_of_another_node_is_adopted_once_unless_it_is_refuted(void)
     gv_load_free(table);
 }
 
+/* Routing keeps a worker within its limit, so no larger batch would refute a false one. */
+static void a_queue_that_two_reports_show_by_chance_leaves_no_limit(void)
+{
+    CU_ASSERT_FATAL(gv_load_new(&table) == GV_OK);
+    for (uint32_t batch = 1; batch < 200; batch += 1 + batch / 2) {
+        for (uint32_t waiting = 1; waiting <= 3; waiting++) {
+            for (uint32_t earlier = batch; earlier <= 2 * batch; earlier += batch) {
+                gv_load_reset(table, 0);
+                gv_batch_limit_set_prior(table, 0, GV_SOURCE_ENGINE, 512);
+                hear(earlier, 0, 0);
+                hear(batch, 1, 0);
+                hear(batch, waiting, 0);
+                CU_ASSERT_EQUAL(is_limit(batch, GV_SOURCE_MEASURED), earlier == batch);
+                hear(batch, 0, 0);
+                CU_ASSERT(earlier == batch && waiting == 3 ? is_limit(batch, GV_SOURCE_MEASURED)
+                                                           : is_limit(512, GV_SOURCE_ENGINE));
+            }
+        }
+    }
+    gv_load_free(table);
+}
+
 GV_SUITE("routing/batch_limit", GV_CASE(a_limit_needs_two_reports_and_survives_an_error_of_one),
+         GV_CASE(a_queue_that_two_reports_show_by_chance_leaves_no_limit),
          GV_CASE(the_engine_outranks_the_operator_who_outranks_the_peers),
          GV_CASE(reports_correct_any_prior_in_both_directions),
          GV_CASE(full_memory_limits_the_batch_only_until_a_larger_one_runs),

@@ -58,7 +58,7 @@ static void show_slots(uint32_t worker, uint32_t slots)
 {
     for (uint64_t at_ms = 1; at_ms <= 2; at_ms++) {
         gv_load_hear(sources.load, worker,
-                     &(struct gv_load_report){.at_ms = at_ms, .running = slots, .waiting = 1});
+                     &(struct gv_load_report){.at_ms = at_ms, .running = slots, .waiting = 2});
     }
 }
 

@@ -6,9 +6,14 @@
  * hides what the engine can run.
  *
  * Two reports in a row with the same batch and a queue measure the limit, until a larger batch
- * refutes it. The measurement is *firm* if neither memory nor prefills explain the queue, so that
- * it would also hold under another load. All nodes get the same reports, and one that joins later
- * adopts their firm limits.
+ * refutes it. The measurement is *firm* if neither memory, prefills nor chance explain the queue,
+ * so that it would also hold under another load. All nodes get the same reports, and one that joins
+ * later adopts their firm limits.
+ *
+ * Every new request waits for the engine's next step, so two reports can show a queue by chance.
+ * Routing would then keep the batch within the false limit, and nothing would refute it. So an
+ * unexplained queue counts only at the largest recent batch, and a limit that is not firm lapses
+ * when the engine runs at it without a queue.
  *
  * Atomics in the load table, by worker index. Any thread.
  */
@@ -39,6 +44,6 @@ void gv_batch_limit_adopt(struct gv_load_table *table, uint32_t worker, uint32_t
 
 /** Learn from a new report. `is_explained`: its queue would be there without a batch limit too. */
 void gv_batch_limit_observe(struct gv_load_table *table, uint32_t worker, uint32_t running,
-                            bool has_queue, bool is_explained);
+                            uint32_t waiting, bool is_explained);
 
 #endif
