@@ -54,6 +54,28 @@ static void a_cache_that_shrinks_is_still_protected(void)
     CU_ASSERT(share("--fill 2 --situation foreign", OFF) >= 2);
 }
 
+/* The engine needs over a minute for the first prompts, which arrive before its speed is known. */
+static void a_cold_burst_is_not_computed_twice_and_costs_nothing_if_it_fits(void)
+{
+    static const char *const kinds[] = {"", REPORTED, "--unstreamed 1", "--routers 3"};
+    for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
+        for (int fits = 0; fits < 2; fits++) {
+            char load[320];
+            (void)snprintf(load, sizeof load,
+                           "--engines 1 --users 15 --shared-tokens 30 --first-tokens 950 "
+                           "--growth-tokens 15 --answer-tokens 8 --prefill 200 --decode-ms 100 "
+                           "--seconds 240 --warm-up-s 80 --look-ms 100 --cache-tokens %s %s",
+                           fits ? "28160 --told 0.2" : "5632", kinds[i]);
+            CU_ASSERT(share(load, OFF) >= (fits ? 0.95 : 3.3));
+        }
+    }
+}
+
+static void counters_confirm_an_honest_size_as_soon_as_thrashing_begins(void)
+{
+    CU_ASSERT(share("--users 36 --seconds 150 --warm-up-s 50", REPORTED) >= 0.95);
+}
+
 static void no_profile_loses_where_sessions_fit_and_each_gains_where_they_do_not(void)
 {
     static const char *const profiles[] = {"dense --block-tokens 2096", "hybrid", "sliding-window",
@@ -73,5 +95,7 @@ GV_SUITE("sim/lab_evidence",
          GV_STATISTICAL_CASE(sessions_that_fit_an_understated_cache_are_not_kept_out),
          GV_STATISTICAL_CASE(counters_correct_a_wrong_size_as_well_as_reported_tokens),
          GV_STATISTICAL_CASE(misses_that_no_wait_prevents_cost_no_throughput),
+         GV_STATISTICAL_CASE(a_cold_burst_is_not_computed_twice_and_costs_nothing_if_it_fits),
+         GV_STATISTICAL_CASE(counters_confirm_an_honest_size_as_soon_as_thrashing_begins),
          GV_CASE(a_cache_that_shrinks_is_still_protected),
          GV_STATISTICAL_CASE(no_profile_loses_where_sessions_fit_and_each_gains_where_they_do_not))

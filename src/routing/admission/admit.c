@@ -81,6 +81,13 @@ static bool is_system_prompt(const struct applicant *applicant)
             request->count - recall->upto >= GV_OUTLINE_LONG_BLOCKS);
 }
 
+static uint32_t waited_s(const struct gv_policy_request *request)
+{
+    uint64_t since_ms = request->queue_status.since_ms;
+    return since_ms > 0 ? gv_stamp_from_wall_ms(request->wall_ms) - gv_stamp_from_wall_ms(since_ms)
+                        : 0;
+}
+
 /* The least time for which the recalled blocks were idle. The end of a short response renews no
  * stamp, so a stamp from the start of the last turn may be older than the pause. The legs of a
  * pair renew none at all, so their slack does not shrink with the horizon. */
@@ -93,6 +100,8 @@ static uint32_t pause_of(const struct applicant *applicant)
                            ? applicant->home_set.slack_s
                            : gv_tries_touch_interval_s(applicant->swapper.tries);
     ended += ended == session->stamp ? slack_s : 0;
+    /* A session that waits only for prefills would otherwise have waited in the engine. */
+    ended += applicant->is_contended ? 0 : waited_s(applicant->request);
     return now > ended ? now - ended : 0;
 }
 
@@ -104,12 +113,8 @@ static uint32_t cycle_of(const struct applicant *applicant)
     if (request->session.turns == 0 || applicant->policy->tries == NULL) {
         return 0;
     }
-    uint64_t since_ms = request->queue_status.since_ms;
-    uint32_t waited_s =
-        since_ms > 0 ? gv_stamp_from_wall_ms(request->wall_ms) - gv_stamp_from_wall_ms(since_ms)
-                     : 0;
-    uint32_t cycle_s = gv_tries_now(applicant->policy->tries, request->wall_ms) - waited_s -
-                       request->session.stamp;
+    uint32_t cycle_s = gv_tries_now(applicant->policy->tries, request->wall_ms) -
+                       waited_s(request) - request->session.stamp;
     return cycle_s <= GV_CYCLE_MAX_S ? cycle_s : 0;
 }
 
@@ -249,6 +254,17 @@ static bool is_protected(const struct applicant *applicant)
            (applicant->is_contended || queue_status->first_reason == GV_HOLD_MEMORY);
 }
 
+/* Has a burst queued more prefill at the session's home than the horizon, and than is_prefilling()
+ * lets through? Then the session waits here at no cost, and not in the engine, from where it could
+ * not be taken back once the first miss shows thrashing. */
+static bool is_flooded(const struct applicant *applicant)
+{
+    double speed = gv_load_prefill_speed(applicant->swapper.load, applicant->history.worker);
+    return (double)applicant->facts->queued_bytes[applicant->home] >
+           fmax(applicant->home_set.horizon_s * 1000.0 * speed,
+                BACKLOG_MS * speed + 2 * (double)applicant->request->prompt_bytes);
+}
+
 /* Find the session's home and history, and whether it may go there whoever waits. */
 static void find_session(struct applicant *applicant, struct gv_policy_facts *facts, uint32_t place)
 {
@@ -267,9 +283,10 @@ static void find_session(struct applicant *applicant, struct gv_policy_facts *fa
         !gv_partition_turns_alternate(applicant->policy, applicant->request, facts)) {
         applicant->home_set.limit /= GV_PARTITION_SIDES;
     }
-    applicant->is_member = applicant->history.is_expected &&
-                           (!is_worth_keeping(applicant, applicant->home) ||
-                            is_within_limit(protected_at(applicant, applicant->home)));
+    applicant->is_member =
+        applicant->history.is_expected &&
+        (!(is_worth_keeping(applicant, applicant->home) || is_flooded(applicant)) ||
+         is_within_limit(protected_at(applicant, applicant->home)));
 }
 
 /* Leave only the worker open that the other side of a partition would choose too, and make it the
@@ -360,10 +377,7 @@ static enum gv_hold_reason reason_at(const struct applicant *applicant, uint32_t
     double speed = gv_load_prefill_speed(applicant->swapper.load, applicant->facts->index[place]);
     double short_blocks =
         fmin(SHORT_SHARE * (double)limit, SHORT_MS * speed / applicant->swapper.block_bytes);
-    if (needed <= short_blocks) {
-        return GV_HOLD_NONE;
-    }
-    if (replaces_history(applicant, place)) {
+    if (needed <= short_blocks || replaces_history(applicant, place)) {
         return GV_HOLD_NONE;
     }
     if (applicant->request->queue_status.position == GV_POSITION_BEHIND &&

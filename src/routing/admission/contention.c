@@ -86,8 +86,6 @@ void gv_contention_update(const struct gv_swapper *swapper, uint32_t worker,
     double drained = TOLERATED_SHARE * passed_ms * gv_load_prefill_speed(swapper->load, worker) /
                      swapper->block_bytes;
     double level = gv_contention_of(swapper->load, worker);
-    /* The misses that have lowered the limit since the last call are a larger share of it now. */
-    level *= level <= 1 ? fmax(state->trial.limit / limit, 1) : 1;
     level = fmax(level - drained / limit, 0) + (double)added[GV_TRAFFIC_CONTESTED] / limit;
     run_trial(swapper, worker, added, wall_ms);
     if (gv_tries_now(swapper->tries, wall_ms) < gv_swap_backoff_until(swapper->load, worker)) {

@@ -42,13 +42,14 @@ void gv_swap_note_decision(const struct gv_placement *placement,
         int64_t blocks = history->blocks;
         gv_working_set_exclude(&swapper, history->worker, history->recall.stamp,
                                is_out ? blocks : -blocks);
-        /* A session that is suspended did return in time, so it counts like a hit. Otherwise many
-         * suspensions would end admission just when it is needed. */
-        if (hold->reason != GV_HOLD_NONE) {
-            struct gv_swap_state *state = gv_load_swap_state(placement->load, history->worker);
-            add_traffic(state, GV_TRAFFIC_REUSED, history->blocks);
+        /* A session that is suspended for memory did return in time, so it counts like a hit.
+         * Otherwise many suspensions would end admission just when it is needed. */
+        if (hold->reason == GV_HOLD_MEMORY ||
+            (hold->reason != GV_HOLD_NONE && history->is_protected)) {
             add_kept(&swapper, history);
         }
+        add_traffic(gv_load_swap_state(placement->load, history->worker), GV_TRAFFIC_REUSED,
+                    hold->reason != GV_HOLD_NONE ? history->blocks : 0);
     }
 }
 
@@ -165,17 +166,16 @@ static bool was_shared(const struct gv_swapper *swapper, const struct gv_plan_le
            now.upto == history->recall.upto && now.stamp > reservation->sent_stamp;
 }
 
-/* Would a miss be due to an overfull worker? The limit may be too high, so any pressure counts that
- * no hits have proven. For a document the stack distance replaces the pressure, which lacks the
- * documents of running requests. It must also have had no other reader. */
+/* Would a miss be due to other sessions? For a document the stack distance replaces the
+ * pressure, which lacks the documents of running requests. It must also have had no other reader.
+ */
 static bool is_contested(const struct gv_swapper *swapper, const struct gv_plan *plan,
-                         const struct gv_reservation *reservation)
+                         const struct gv_reservation *reservation, uint64_t limit)
 {
     const struct gv_session_history *history = &reservation->decision.hold.history;
-    uint64_t limit = gv_working_set_bounds(swapper, history->worker, 0).limit;
     if (!history->is_document) {
-        uint64_t proven = gv_engine_cache_proven(gv_load_cache(swapper->load, history->worker));
-        return history->is_counted && history->pressure_blocks > (proven < limit ? proven : limit);
+        return history->blocks > 0 && history->recall.upto <= limit &&
+               history->pressure_blocks > limit;
     }
     const char *key = history->shares_cache ? NULL : plan->legs[0].key;
     return gv_tries_blocks_since(swapper->tries, key, history->worker, history->recall.stamp) >
@@ -193,14 +193,21 @@ static void weigh_outcome(const struct gv_swapper *swapper, const struct gv_plan
     double cached = (double)answer->cached_tokens / fmax((double)answer->prompt_tokens, 1) *
                     plan->legs[0].count;
     double lost = outcome->blocks - fmax(cached - outcome->shared, 0);
-    if (lost >= 1 && is_contested(swapper, plan, reservation)) {
+    struct gv_working_set set = gv_working_set_bounds(swapper, history->worker, 0);
+    double excess = (double)history->pressure_blocks - (double)set.limit;
+    /* A session that returns quickly stands for all that exceeds the limit, whose outcomes are
+     * still queued in the engine. Overlapping turns inflate that excess. */
+    bool is_typical = outcome->blocks > 0 && !history->is_document &&
+                      4 * history->pause_s < set.horizon_s &&
+                      gv_overlap_of(swapper->load, history->worker) < 1 / GV_OVERLAP_TURNS;
+    outcome->weight = (uint32_t)fmax(outcome->blocks, is_typical ? excess : 0);
+    if (lost >= 1 && is_contested(swapper, plan, reservation, set.limit)) {
+        lost *= (double)outcome->weight / outcome->blocks;
         outcome->contested = (uint32_t)weigh(swapper, history, (uint64_t)lost);
     }
-    bool is_over =
-        history->pressure_blocks > gv_working_set_bounds(swapper, history->worker, 0).limit;
     bool has_returned = history->is_counted && !decision->hold.is_partitioned;
-    outcome->is_within = has_returned && !is_over;
-    outcome->is_beyond = has_returned && is_over && !history->is_protected;
+    outcome->is_within = has_returned && excess <= 0;
+    outcome->is_beyond = has_returned && excess > 0 && !history->is_protected;
     outcome->is_predicted =
         surely_cached_blocks(plan, decision, swapper->block_bytes) > outcome->shared;
 }

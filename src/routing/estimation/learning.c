@@ -176,14 +176,20 @@ static enum gv_cache_finding classify_by_time(const struct observation *seen,
 
 /* The lower bound of the stack distance leaves out prompts with the same stamp, which may be older,
  * and queued ones, which the engine may not have computed. The upper bound includes running
- * requests, which take room in the cache even if their stamps are older. */
+ * requests, which take room in the cache even if their stamps are older. The working set shows how
+ * far they add to the newer prompts. */
 static struct gv_cache_outcome outcome_of(const struct observation *seen,
                                           enum gv_cache_finding finding)
 {
     const struct gv_reservation *reservation = seen->reservation;
     const struct gv_tries_recall *recall = &reservation->recall;
     double own = recall->upto - recall->from;
-    double others = fmax((double)(recall->newer + recall->beside), (double)seen->in_flight);
+    const struct gv_session_history *history = &reservation->decision.hold.history;
+    double newer = (double)(recall->newer + recall->beside), running = (double)seen->in_flight;
+    double others = fmax(newer, running);
+    if (history->is_counted && history->worker == reservation->decision.worker) {
+        others = fmax(others, fmin((double)history->pressure_blocks - own, newer + running));
+    }
     double hit_share = finding == GV_FOUND_HIT && seen->cached > 0
                            ? fmin((seen->cached - seen->from) / (seen->upto - seen->from), 1)
                            : NEARLY_ALL;

@@ -211,6 +211,9 @@ LONG_BOASTING = Lab("long sessions at those engines", f"{SLOW_BOASTING.flags} --
 BURST = Lab("burst behind a host tier", f"--agents coding {ON} --engine h100-host --engines 1 --knowledge counters "
             "--unstreamed 1 --first-tokens 50000~0.5 --answer-tokens 200 --pause-s 10 --users 100 --ramp-s 200 "
             "--look-ms 100 --seconds 1200 --warm-up-s 400", TRADE, range(5101, 5107))
+COLD_TIER = Lab("first hour with a host tier", f"{TRACE} --engine h100-host --pause-max-s 10 --users 120", TRADE, THREE)
+COLD_BURST = Lab("cold burst", f"--agents coding {ON} --engines 1 --users 15 --shared-tokens 30 --first-tokens 950 "
+                 "--growth-tokens 15 --answer-tokens 8 --cache-tokens 5632 --prefill 200 --decode-ms 100", TRADE, THREE)
 TOO_SMALL = Lab("reports half, counters", f"{SMALL} --told 0.5 --knowledge counters", TRADE, THREE)
 CROWD = Lab("long pauses, 4 times", f"{TRACE} --pause-max-s 600 --users 71", TRADE, THREE)
 REPLAYED = Lab("replayed agents", "--trace agents --requests 3000 --rate 30 --engines 8 --cache-tokens 131072 "
@@ -257,8 +260,10 @@ SWAPPING = [
            "a miss after a short pause counts more"),
     change("contention/active", ADMIT, "!has_long_queue(applicant)", "false", BRINK,
            "while the queue is short, sessions that pause for long give way"),
-    change("contention/unproven", ADMISSION + "swap_accounting.c", "proven < limit ?", "false ?", SLOW_BOASTING,
-           "misses count before the estimate of the size has fallen"),
+    change("contention/excess", ADMISSION + "swap_accounting.c", "is_typical ?", "is_typical && false ?", COLD_TIER,
+           "a quick return stands for all that exceeds the limit"),
+    change("contention/flood", ADMIT, "|| is_flooded(applicant)", "|| (false && is_flooded(applicant))", COLD_BURST,
+           "sessions wait out a burst of prefills in the node"),
     constant("backoff/failed", ADMISSION + "contention.c", "FAILED_SHARE", "100.0", HOPELESS,
              "a limit that prevents no misses is taken back"),
     constant("backoff/trial", ADMISSION + "contention.c", "TRIAL_LIMITS", "0.5", MISSING_OVERLOAD,

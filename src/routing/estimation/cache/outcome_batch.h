@@ -10,9 +10,10 @@ struct gv_cache_outcome {
     uint32_t shared;                      /* before those, which other prompts keep cached */
     uint32_t hit_distance, miss_distance; /* a lower and an upper bound of their stack distance */
     uint32_t contested;                   /* what a miss adds to GV_TRAFFIC_CONTESTED */
-    bool is_expected;                     /* eviction would be the cause of a miss */
-    bool is_predicted;                    /* GV_TRAFFIC_COMPUTED has counted on a hit */
-    bool is_within, is_beyond;            /* it counts as that kind of enum gv_traffic */
+    uint32_t weight;           /* what it adds to the traffic within or beyond the limit */
+    bool is_expected;          /* eviction would be the cause of a miss */
+    bool is_predicted;         /* GV_TRAFFIC_COMPUTED has counted on a hit */
+    bool is_within, is_beyond; /* it counts as that kind of enum gv_traffic */
 };
 
 /* This node's responses from one worker since its counters were last compared with them. */

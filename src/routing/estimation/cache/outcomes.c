@@ -4,8 +4,9 @@
 #include "routing/estimation/load_table.h"
 #include <stdlib.h>
 
-/* If this share of the open outcomes was lost, the engine thrashes. A smaller loss
- * may have any cause and may have met any request, so it says nothing about the size. */
+/* If this share of the open outcomes was lost, the engine thrashes. A smaller loss may have any
+ * cause, so it says nothing about the size. But a third of it confirms a size that sessions exceed.
+ * Otherwise the limit would probe upward just when thrashing begins. */
 #define THRASHING_SHARE 0.75
 /* A false hit misleads the estimate more than a false miss. So hits are inferred only behind twice
  * the loss, and so many outcomes more. */
@@ -14,7 +15,7 @@
 static void count_traffic(struct cell *cell, const struct gv_cache_outcome *outcome, bool is_miss)
 {
     _Atomic uint64_t *traffic = cell->swap.own_traffic;
-    uint32_t blocks = outcome->is_within || outcome->is_beyond ? outcome->blocks : 0;
+    uint32_t blocks = outcome->is_within || outcome->is_beyond ? outcome->weight : 0;
     atomic_fetch_add(&traffic[outcome->is_within ? GV_TRAFFIC_WITHIN : GV_TRAFFIC_BEYOND], blocks);
     if (is_miss) {
         atomic_fetch_add(
@@ -71,7 +72,8 @@ static void settle_batch(struct cell *cell, double lost_share, double surplus)
         bool is_miss = deeper + half < lost && (!at->is_predicted || half < surplus);
         surplus -= is_miss && at->is_predicted ? at->blocks : 0;
         count_traffic(cell, at, is_miss);
-        if (is_miss && at->is_expected && lost_share > THRASHING_SHARE) {
+        bool confirms = at->is_beyond && !gv_engine_cache_evicts(&cell->cache);
+        if (is_miss && at->is_expected && lost_share > THRASHING_SHARE / (confirms ? 3 : 1)) {
             gv_engine_cache_add(&cell->cache, at->miss_distance, true);
         } else if (deeper >= 2 * lost && ++doubtful > DOUBTFUL_OUTCOMES) {
             gv_engine_cache_add(&cell->cache, at->hit_distance, false);
@@ -99,7 +101,8 @@ static void read_counters(const struct gv_swapper *swapper, uint32_t worker, uin
             return; /* Only a larger batch can show a hit. */
         }
         surplus = outcomes->surplus_blocks - (double)(computed - outcomes->computed_blocks) +
-                  prefilled * gv_load_belief(swapper->load, worker).bytes_per_token / swapper->block_bytes;
+                  prefilled * gv_load_belief(swapper->load, worker).bytes_per_token /
+                      swapper->block_bytes;
         settle_batch(cell, lost_share, surplus);
     }
     /* The engine lags by its queue at most. A surplus fades, but may belong to later responses. */
