@@ -13,18 +13,19 @@
 #include <string.h>
 
 /* The memory for one `type`, whose size must be a multiple of a word. */
-#define GV_PUBLISHED(type) \
-    union { \
-        _Atomic uint64_t words[sizeof(type) / sizeof(uint64_t)]; \
-        type unused; /* lets the compiler check the arguments of the macros below */ \
-        _Static_assert(sizeof(type) % sizeof(uint64_t) == 0, "it must have whole words"); \
+#define GV_PUBLISHED(type)                                                                         \
+    union {                                                                                        \
+        _Atomic uint64_t words[sizeof(type) / sizeof(uint64_t)];                                   \
+        type unused; /* lets the compiler check the arguments of the macros below */               \
+        _Static_assert(sizeof(type) % sizeof(uint64_t) == 0, "it must have whole words");          \
     }
 
 /* `value` points to a struct of the published type. */
-#define GV_PUBLISH(to, value) \
+#define GV_PUBLISH(to, value)                                                                      \
     gv_published_store((to).words, 1 ? (value) : &(to).unused, sizeof(to) / sizeof(uint64_t))
-#define GV_READ_PUBLISHED(from, value) \
-    gv_published_load((from).words, value, sizeof *(1 ? (value) : &(from).unused) / sizeof(uint64_t))
+#define GV_READ_PUBLISHED(from, value)                                                             \
+    gv_published_load((from).words, value,                                                         \
+                      sizeof *(1 ? (value) : &(from).unused) / sizeof(uint64_t))
 
 static inline void gv_published_store(_Atomic uint64_t *words, const void *value, size_t count)
 {

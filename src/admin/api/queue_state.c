@@ -44,7 +44,8 @@ static struct admission admission_of(const struct gv_proxy_shared *shared)
     for (uint32_t i = 0; i < view->count; i++) {
         if (view->workers[i].state == GV_WORKER_READY) {
             admission.ready_count += 1;
-            admission.unsized_count += !gv_load_belief(shared->load, view->workers[i].index).is_sized;
+            admission.unsized_count +=
+                !gv_load_belief(shared->load, view->workers[i].index).is_sized;
         }
     }
     gv_registry_release(shared->registry, view);

@@ -297,7 +297,7 @@ static void pin_session(struct applicant *applicant, struct gv_policy_facts *fac
     if (!applicant->history.is_expected) {
         bool ran_elsewhere = !request->queue_status.is_suspended &&
                              request->asked_count > facts->depth[applicant->home] + 1;
-        uint32_t place = gv_partition_place(request);
+        uint32_t place = gv_policy_heaviest(request, facts, request->opening, INFINITY);
         applicant->history.blocks = place == applicant->home ? applicant->history.blocks : 0;
         applicant->home = place;
         applicant->home_set = working_set_at(applicant, place);

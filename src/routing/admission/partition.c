@@ -93,17 +93,3 @@ bool gv_partition_applies(const struct gv_policy *policy, const struct gv_policy
             gv_partition_is_contended(policy, request, facts) &&
             has_foreign_load(policy, request, facts));
 }
-
-uint32_t gv_partition_place(const struct gv_policy_request *request)
-{
-    uint32_t best = 0;
-    uint64_t best_weight = 0;
-    for (uint32_t i = 0; i < request->eligible_count; i++) {
-        uint64_t weight = gv_policy_weight(request, i, request->opening);
-        if (weight > best_weight) {
-            best = i;
-            best_weight = weight;
-        }
-    }
-    return best;
-}

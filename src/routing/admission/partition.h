@@ -38,7 +38,4 @@ bool gv_partition_is_contended(const struct gv_policy *policy,
                                const struct gv_policy_request *request,
                                const struct gv_policy_facts *facts);
 
-/** The place of the worker that both sides choose for the request's session. */
-uint32_t gv_partition_place(const struct gv_policy_request *request);
-
 #endif

@@ -155,8 +155,9 @@ static struct reading read_worker(const struct gv_demand_sources *sources,
         reading.running = report.running;
         reading.waiting = report.waiting < reading.load ? report.waiting : reading.load;
     }
-    uint32_t ranks = gv_engine_cache_told(gv_load_cache(sources->load, worker->index)).rank_count;
-    reading.ranks = ranks > 1 ? ranks : 1;
+    struct gv_cache_told cache = gv_engine_cache_told(gv_load_cache(sources->load, worker->index));
+    struct gv_load_belief estimate = gv_load_belief(sources->load, worker->index);
+    reading.ranks = cache.rank_count > 1 ? cache.rank_count : 1;
     /* At a prefill worker, prompts always wait for other prompts. SGLang states thousands of slots
      * by default, which is no size to scale by. */
     struct gv_batch_limit limit = gv_batch_limit_of(sources->load, worker->index);
@@ -175,8 +176,7 @@ static struct reading read_worker(const struct gv_demand_sources *sources,
      * prefill. */
     bool receives = worker->pool == GV_POOL_DECODE;
     reading.backlog_bytes = receives ? 0 : reading.backlog_bytes;
-    if (gv_load_belief(sources->load, worker->index).is_sized &&
-        gv_swap_is_size_binding(sources->load, worker->index) &&
+    if (estimate.is_sized && gv_swap_is_size_binding(sources->load, worker->index) &&
         (!receives || reading.mean_sessions > gv_mean_load_of(sources->load, worker->index) / 2)) {
         reading.cache_bytes =
             (double)gv_tries_worker_capacity(sources->tries, worker->index) * options->block_bytes;
@@ -186,12 +186,8 @@ static struct reading read_worker(const struct gv_demand_sources *sources,
             has_reuse
                 ? 1000 * gv_working_set_bounds(&swapper, worker->index, sources->wall_ms).horizon_s
                 : 0;
-        bool has_tier =
-            gv_engine_cache_told(gv_load_cache(sources->load, worker->index)).farthest !=
-            GV_TIER_DEVICE;
         reading.cache_tokens =
-            has_tier ? 0
-                     : reading.cache_bytes / gv_load_belief(sources->load, worker->index).bytes_per_token;
+            cache.farthest != GV_TIER_DEVICE ? 0 : reading.cache_bytes / estimate.bytes_per_token;
     }
     return reading;
 }

@@ -195,8 +195,8 @@ static void set_service(struct gv_estimator *estimator, const struct gv_load_pro
     bool is_measured = own->service.of[GV_SERVICE_ANSWERS] >= GV_ENOUGH_ANSWERS || own_prefill > 0;
     bool has_peers = model->service.of[GV_SERVICE_ANSWERS] >= GV_ENOUGH_ANSWERS || prefill > 0;
     after->speed_source = is_measured || recent > 0 ? GV_SOURCE_MEASURED
-                          : has_peers            ? GV_SOURCE_PEERS
-                                                 : GV_SOURCE_DEFAULT;
+                          : has_peers               ? GV_SOURCE_PEERS
+                                                    : GV_SOURCE_DEFAULT;
     forget_slowness(estimator, estimate->worker, &kind);
     for (enum gv_tier tier = GV_TIER_HOST; tier < GV_TIER_COUNT; tier++) {
         after->tier_costs[tier] =

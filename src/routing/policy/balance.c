@@ -71,6 +71,12 @@ uint32_t gv_policy_rendezvous(const struct gv_policy *policy,
     if (request->routing_key != 0 && limit < policy->row->key_load_limit_min) {
         limit = policy->row->key_load_limit_min;
     }
+    return gv_policy_heaviest(request, facts, seed, limit);
+}
+
+uint32_t gv_policy_heaviest(const struct gv_policy_request *request,
+                            const struct gv_policy_facts *facts, uint64_t seed, double limit)
+{
     uint32_t best = GV_POLICY_NONE;
     uint64_t best_weight = 0;
     for (uint32_t i = 0; i < request->eligible_count; i++) {

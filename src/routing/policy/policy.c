@@ -27,12 +27,6 @@ static const char *const assignments[GV_ASSIGN_COUNT] = {
     [GV_ASSIGN_MIN_GROUP] = "min_group",
 };
 
-const char *gv_assignment_name(enum gv_assignment assignment)
-{
-    GV_ASSERT(assignment < GV_ASSIGN_COUNT);
-    return assignments[assignment];
-}
-
 bool gv_assignment_parse(const char *name, enum gv_assignment *assignment)
 {
     for (unsigned i = 0; i < GV_ASSIGN_COUNT; i++) {
@@ -93,11 +87,6 @@ void gv_policy_tune(struct gv_policy *policy, double cache_threshold,
                           memory_order_relaxed);
     atomic_store_explicit(&policy->balance_rel_threshold, balance_rel_threshold,
                           memory_order_relaxed);
-}
-
-const char *gv_policy_name(const struct gv_policy *policy)
-{
-    return policy->row->name;
 }
 
 bool gv_policy_uses_prefix(const struct gv_policy *policy)

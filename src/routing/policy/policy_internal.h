@@ -151,6 +151,10 @@ uint32_t gv_policy_rebalance(const struct gv_policy *policy,
 /* The rendezvous weight of the worker at `place` for `seed`: equal on all nodes. */
 uint64_t gv_policy_weight(const struct gv_policy_request *request, uint32_t place, uint64_t seed);
 
+/* The place with the highest such weight among those whose load is at most `limit`. */
+uint32_t gv_policy_heaviest(const struct gv_policy_request *request,
+                            const struct gv_policy_facts *facts, uint64_t seed, double limit);
+
 /*
  * The seed for rendezvous hashing by prompt: the first block that no eligible worker holds. If all
  * blocks are held it is the last block; without a prompt it is random.

@@ -8,7 +8,9 @@ static void a_policy_is_created_by_its_name(void)
     struct gv_policy *policy = NULL;
     for (const char *const *name = gv_policy_names(); *name != NULL; name++) {
         CU_ASSERT_EQUAL_FATAL(gv_policy_new(*name, default_options, NULL, NULL, &policy), GV_OK);
-        CU_ASSERT_STRING_EQUAL(gv_policy_name(policy), *name);
+        struct gv_decision decision = {.candidates = NULL};
+        gv_policy_decide(policy, &(struct gv_policy_request){.eligible_count = 0}, &decision);
+        CU_ASSERT_STRING_EQUAL(decision.policy, *name);
         bool by_trie = strcmp(*name, "consistent_hashing") == 0 ||
                        strcmp(*name, "cache_aware") == 0 || strcmp(*name, "prefix_cost") == 0 ||
                        strcmp(*name, "manual") == 0;
@@ -360,9 +362,10 @@ static void targets_and_assigned_keys_go_to_overloaded_workers_too(void)
 
 static void assignment_modes_are_parsed_by_name(void)
 {
+    static const char *const names[GV_ASSIGN_COUNT] = {"random", "min_load", "min_group"};
     for (unsigned i = 0; i < GV_ASSIGN_COUNT; i++) {
         enum gv_assignment found = GV_ASSIGN_COUNT;
-        CU_ASSERT(gv_assignment_parse(gv_assignment_name((enum gv_assignment)i), &found));
+        CU_ASSERT(gv_assignment_parse(names[i], &found));
         CU_ASSERT_EQUAL(found, i);
     }
     enum gv_assignment kept = GV_ASSIGN_MIN_LOAD;

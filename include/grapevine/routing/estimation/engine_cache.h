@@ -46,8 +46,8 @@ enum gv_events_state {
 /* What the KV cache events of an engine say. Only the node that listens to it has this. */
 struct gv_cache_events {
     enum gv_events_state state; /* first, because it tells readers whether to trust the rest */
-    uint64_t heard_at_ms; /* the last events, of this process's monotonic clock; 0: none */
-    uint32_t watermark;   /* a stamp: what was last used before has been dropped; 0: nothing yet */
+    uint64_t heard_at_ms;       /* the last events, of this process's monotonic clock; 0: none */
+    uint32_t watermark; /* a stamp: what was last used before has been dropped; 0: nothing yet */
     uint64_t tokens[GV_TIER_COUNT]; /* held in each tier and in no nearer one */
     bool is_backlogged; /* the watermark is not applied, because requests wait long at the engine */
 };

@@ -61,9 +61,9 @@ void gv_service_add(struct gv_service_sums *sums, const struct gv_service_sums *
 struct gv_service_time gv_service_time_of(const struct gv_service_sums *kind,
                                           double prefill_bytes_per_ms);
 
-/** How many times as long as its `kind` a worker takes: 1 unless its `own` responses clearly differ.
- * These sums need hundreds of responses to show a slowdown, so the `recent_ratio` from its counters
- * (speed.h; 0: none) is a lower bound. */
+/** How many times as long as its `kind` a worker takes: 1 unless its `own` responses clearly
+ * differ. These sums need hundreds of responses to show a slowdown, so the `recent_ratio` from its
+ * counters (speed.h; 0: none) is a lower bound. */
 double gv_service_slowness(const struct gv_service_time *kind, const struct gv_service_sums *own,
                            double recent_ratio);
 

@@ -101,8 +101,6 @@ void gv_policy_forget_key(struct gv_policy *policy, uint64_t routing_key);
 void gv_policy_tune(struct gv_policy *policy, double cache_threshold,
                     uint32_t balance_abs_threshold, double balance_rel_threshold);
 
-const char *gv_policy_name(const struct gv_policy *policy);
-
 /** Does the policy use fingerprints? If not, the caller need not hash the prompt. */
 bool gv_policy_uses_prefix(const struct gv_policy *policy);
 
@@ -130,8 +128,7 @@ bool gv_policy_key_entry(const struct gv_policy *policy, uint64_t routing_key, u
 /** The names of all policies, NULL-terminated, for --help and checks. */
 const char *const *gv_policy_names(void);
 
-/** "min_load" for GV_ASSIGN_MIN_LOAD; and back: false when unknown. */
-const char *gv_assignment_name(enum gv_assignment assignment);
+/** Parse a name such as "min_load". Returns false if it is unknown. */
 bool gv_assignment_parse(const char *name, enum gv_assignment *assignment);
 
 #endif
