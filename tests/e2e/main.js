@@ -10,9 +10,11 @@ const FILES_AT_ONCE = Number(process.env.GV_E2E_JOBS ?? Math.min(2 * availablePa
 const FILE_TIMEOUT_MS = 900_000;
 // These take longest and start first, so that none of them runs alone at the end.
 const LONGEST = ['incidents.test.js', 'restart.test.js', 'vinectl.test.js', 'dashboard.test.js', 'manual.test.js',
-  'container.test.js', 'busy_upgrade.test.js', 'rollback.test.js', 'relays.test.js', 'overflow.test.js', 'joining.test.js',
+  'container.test.js', 'busy_upgrade.test.js', 'rollback.test.js', 'overflow.test.js', 'joining.test.js',
   'test_openapi.py', 'test_sdks.py', 'releases.test.js', 'prefill.test.js', 'promises.test.js', 'tenant_models.test.js',
   'lists.test.js', 'peers.test.js'];
+// These run one at a time after the others, because dozens of nodes need the cores to answer each other's probes in time.
+const ALONE = ['relays.test.js'];
 const ONLY_TLS = ['tls.test.js'];
 const ALSO_TLS = ['sdk.test.js', 'http2.test.js', 'h2spec.test.js'];
 
@@ -72,13 +74,14 @@ const files = [...new Set([...LONGEST, ...readdirSync('.').filter((name) => /\.t
 const jobs = files.flatMap((file) =>
   (ALSO_TLS.includes(file) ? [false, true] : [ONLY_TLS.includes(file)]).map((isTls) => ({ file, isTls })));
 
-const jobCount = jobs.length;
 let doneCount = 0;
-await Promise.all(Array.from({ length: FILES_AT_ONCE }, async () => {
-  while (jobs.length > 0) {
-    await runJob(jobs.shift());
-    console.log(`${++doneCount}/${jobCount} files`);
+const runJobs = (queue, atOnce) => Promise.all(Array.from({ length: atOnce }, async () => {
+  while (queue.length > 0) {
+    await runJob(queue.shift());
+    console.log(`${++doneCount}/${jobs.length} files`);
   }
 }));
+await runJobs(jobs.filter(({ file }) => !ALONE.includes(file)), FILES_AT_ONCE);
+await runJobs(jobs.filter(({ file }) => ALONE.includes(file)), 1);
 console.log(`e2e: ${total.passed} passed, ${total.failed} failed`);
 process.exitCode = total.failed === 0 && total.passed > 0 ? 0 : 1;
