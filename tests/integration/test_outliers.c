@@ -146,13 +146,16 @@ static void a_pause_is_no_freeze(void)
 
 /* ---- slow ---- */
 
-/* Let `count` clients send one request after the other for `ms`. */
-static void keep_busy(uint16_t port, struct shape shape, int count, uint64_t ms)
+/* Let `count` clients send one request after the other for `ms`. They start `gap_ms` apart. */
+static void run_clients(uint16_t port, struct shape shape, int count, uint64_t gap_ms, uint64_t ms)
 {
     static char ignored[65536];
     int fds[CLIENTS_MAX];
     for (int i = 0; i < count; i++) {
         fds[i] = post(port, shape);
+        if (gap_ms > 0) {
+            gv_test_outlast_ms(gap_ms);
+        }
     }
     for (uint64_t end_ms = gv_test_now_ms() + ms; gv_test_now_ms() < end_ms;
          gv_test_outlast_ms(200)) {
@@ -166,6 +169,11 @@ static void keep_busy(uint16_t port, struct shape shape, int count, uint64_t ms)
     for (int i = 0; i < count; i++) {
         close(fds[i]);
     }
+}
+
+static void keep_busy(uint16_t port, struct shape shape, int count, uint64_t ms)
+{
+    run_clients(port, shape, count, 0, ms);
 }
 
 static void expect_named_within_a_minute(struct gv_world_worker *sick, struct shape shape,
@@ -256,7 +264,8 @@ static void a_slow_replacement_is_named_by_all_nodes_and_avoided(void)
     }
 }
 
-/* The streams have no token counts. */
+/* The streams have no token counts. Clients in lockstep could send their bursts in time with the
+ * load polls, which would look like a full batch. */
 static void an_engine_with_ten_tokens_in_an_event_gets_its_third(void)
 {
     for (int i = 0; i < 2; i++) {
@@ -266,9 +275,11 @@ static void an_engine_with_ten_tokens_in_an_event_gets_its_third(void)
         gv_world_add_worker(&world, "regular");
         gv_world_add_worker(&world, "regular");
         struct gv_world_node *node = gv_world_add_ready_node(&world, NULL);
-        keep_busy(node->port, (struct shape){200, i == 0 ? 100 : 20, true}, 15, 70000);
+        run_clients(node->port, (struct shape){200, i == 0 ? 100 : 20, true}, 15, 200, 70000);
         double share = (double)gv_world_stat(&world.workers[0], "requests") /
                        (double)gv_world_sum(&world, "requests");
+        printf("\n    %s: share %.3f, %s ", kind, share,
+               gv_talk_ask(node->port, "GET", WORKERS, NULL, NULL).body);
         CU_ASSERT_DOUBLE_EQUAL(share, 1.0 / 3, 0.05);
         end_with_blame_for(NULL);
     }
