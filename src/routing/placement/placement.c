@@ -5,7 +5,7 @@
 #include "grapevine/routing/sessions/sessions.h"
 #include "routing/admission/admit.h"
 #include "routing/admission/swap_accounting.h"
-#include "routing/placement/eligibility.h"
+#include "routing/filter/eligibility.h"
 #include "routing/placement/recording.h"
 
 #define PICKS_MAX 8u /* for one leg, when other loops take the trial requests of breakers */
@@ -31,61 +31,13 @@ static struct gv_policy *policy_of(const struct gv_placement *placement, enum gv
 
 /* ---- pick ---- */
 
-static uint32_t rank_by_caller(const struct gv_eligibility *search, const struct gv_worker *worker)
-{
-    return search->query->rank(search->query->owner, worker);
-}
-
-/* An engine rejects a request that omits media which it has never seen. So the worker of the last
- * turn ranks first whatever its load, and then those that were given most of the prompt. */
-static uint32_t rank_by_media(const struct gv_eligibility *search, const struct gv_worker *worker)
-{
-    const struct gv_plan *plan = search->query->plan;
-    const struct gv_plan_leg *leg = &plan->legs[search->query->leg];
-    if (plan->session.turns > 0 && plan->session.worker == worker->index) {
-        return 0;
-    }
-    struct gv_tries_recall recall;
-    bool is_known =
-        leg->count > 0 && gv_tries_recall(search->placement->tries, leg->key, leg->chain,
-                                          leg->count, worker->index, &recall);
-    return UINT32_MAX - (is_known ? recall.upto : 0);
-}
-
-/* Keep the eligible workers of the lowest rank. Returns their number. */
-static uint32_t keep_preferred(const struct gv_eligibility *search, uint32_t count,
-                               uint32_t (*rank_of)(const struct gv_eligibility *,
-                                                   const struct gv_worker *))
-{
-    const struct gv_worker **eligible = search->placement->eligible;
-    uint32_t lowest = UINT32_MAX;
-    uint32_t kept = 0;
-    for (uint32_t i = 0; i < count; i++) {
-        uint32_t rank = rank_of(search, eligible[i]);
-        if (rank < lowest) {
-            lowest = rank;
-            kept = 0;
-        }
-        if (rank == lowest) {
-            eligible[kept++] = eligible[i];
-        }
-    }
-    return kept;
-}
-
 /* Let the policy choose among the eligible workers. */
 static enum gv_pick_result decide(const struct gv_eligibility *search, struct gv_decision *decision)
 {
     const struct gv_placement *placement = search->placement;
     const struct gv_placement_query *query = search->query;
     const struct gv_plan_leg *leg = &query->plan->legs[query->leg];
-    uint32_t count = gv_eligibility_gather(search);
-    if (query->rank != NULL && !gv_eligibility_is_targeted(search)) {
-        count = keep_preferred(search, count, rank_by_caller);
-    }
-    if (query->plan->omits_media && !gv_eligibility_is_targeted(search)) {
-        count = keep_preferred(search, count, rank_by_media);
-    }
+    uint32_t count = gv_eligibility_candidates(search);
     struct gv_policy_request request = {
         .key = leg->key,
         .pool = leg->pool,

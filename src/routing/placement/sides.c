@@ -3,7 +3,7 @@
 
 #include "grapevine/base/assert.h"
 #include "grapevine/routing/sessions/sessions.h"
-#include "routing/placement/eligibility.h"
+#include "routing/filter/eligibility.h"
 #include "routing/policy/policy_internal.h"
 #include <math.h>
 

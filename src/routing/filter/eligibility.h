@@ -31,6 +31,9 @@ bool gv_eligibility_is_targeted(const struct gv_eligibility *search);
  * whose context seems too short while another's is longer. */
 uint32_t gv_eligibility_gather(const struct gv_eligibility *search);
 
+/** The same, but only those among which the policy chooses. */
+uint32_t gv_eligibility_candidates(const struct gv_eligibility *search);
+
 /** Would a pick find a worker that has not failed this request? */
 bool gv_eligibility_has_another(const struct gv_eligibility *search);
 
