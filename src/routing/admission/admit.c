@@ -155,22 +155,13 @@ static void find_history(struct applicant *applicant)
     history->is_expected = distance <= set->limit && (!queue_status->is_suspended || is_back);
 }
 
-/* Correct the facts for a suspended session whose history lies beyond the limit. The tries
- * may assume a larger cache and still list the history, but the engine has evicted it, so its
- * prefill must count as load. */
-static void discount_history(const struct applicant *applicant, struct gv_policy_facts *facts)
+/* Does the history of a suspended session lie beyond the limit? The tries may assume a larger cache
+ * and still list it, but the engine has evicted it, so its prefill must count as load. */
+static bool is_evicted(const struct applicant *applicant)
 {
     const struct gv_session_history *history = &applicant->history;
-    uint32_t home = applicant->home;
-    uint64_t kept = (uint64_t)history->recall.from * applicant->swapper.block_bytes;
-    if (applicant->request->queue_status.is_suspended && history->blocks > 0 &&
-        !history->is_counted && history->pressure_blocks > applicant->home_set.limit &&
-        kept < facts->held_bytes[home]) {
-        facts->depth[home] = history->recall.from;
-        facts->held_bytes[home] = kept;
-        facts->saved_bytes[home] =
-            kept < facts->saved_bytes[home] ? kept : facts->saved_bytes[home];
-    }
+    return applicant->request->queue_status.is_suspended && history->blocks > 0 &&
+           !history->is_counted && history->pressure_blocks > applicant->home_set.limit;
 }
 
 /* Has the session just run at this worker, with a history that its client has since replaced, as by
@@ -266,7 +257,8 @@ static bool is_flooded(const struct applicant *applicant)
 }
 
 /* Find the session's home and history, and whether it may go there whoever waits. */
-static void find_session(struct applicant *applicant, struct gv_policy_facts *facts, uint32_t place)
+static void find_session(struct applicant *applicant, const struct gv_policy_facts *facts,
+                         uint32_t place)
 {
     applicant->home = find_home(applicant, place);
     applicant->home_set = working_set_at(applicant, applicant->home);
@@ -276,7 +268,7 @@ static void find_session(struct applicant *applicant, struct gv_policy_facts *fa
                 ? gv_partition_is_contended(applicant->policy, applicant->request, facts)
                 : is_contended(applicant);
         find_history(applicant);
-        discount_history(applicant, facts);
+        applicant->history.is_evicted = is_evicted(applicant);
         applicant->history.is_protected = is_protected(applicant);
     }
     if (applicant->is_partitioned &&
@@ -291,7 +283,8 @@ static void find_session(struct applicant *applicant, struct gv_policy_facts *fa
 
 /* Leave only the worker open that the other side of a partition would choose too, and make it the
  * session's home. */
-static void pin_session(struct applicant *applicant, struct gv_policy_facts *facts)
+static void pin_session(struct applicant *applicant, const struct gv_policy_facts *facts,
+                        bool *is_open)
 {
     const struct gv_policy_request *request = applicant->request;
     if (!applicant->history.is_expected) {
@@ -304,9 +297,8 @@ static void pin_session(struct applicant *applicant, struct gv_policy_facts *fac
         applicant->is_member = ran_elsewhere && is_within_limit(applicant->home_set);
     }
     for (uint32_t i = 0; i < request->eligible_count; i++) {
-        facts->is_full[i] = i != applicant->home;
+        is_open[i] = i == applicant->home;
     }
-    facts->any_full = true;
 }
 
 /* ---- room ---- */
@@ -394,16 +386,15 @@ static enum gv_hold_reason reason_at(const struct applicant *applicant, uint32_t
     return is_prefilling(applicant, place, short_blocks) ? GV_HOLD_PREFILL : GV_HOLD_NONE;
 }
 
-/* Mark the workers at which the request would wait as full, so that the policy chooses another. For
+/* Close the workers at which the request would wait, so that the policy chooses another. For
  * a session in a working set, only its home stays open. A worker is also closed if it would need
  * much more memory than the `chosen` one: copies of large system prompts would crowd the sessions
- * out. Returns false, and marks nothing, if no worker is open. */
-static bool keep_open_workers(const struct applicant *applicant, struct gv_policy_facts *facts,
-                              uint32_t chosen)
+ * out. Returns false if no worker is open. */
+static bool keep_open_workers(const struct applicant *applicant, bool *is_open, uint32_t chosen)
 {
     double most_blocks = GV_NOISE_FACTOR * needed_blocks(applicant, chosen);
     uint32_t count = applicant->request->eligible_count;
-    uint32_t *is_open = facts->scratch[0];
+    const struct gv_policy_facts *facts = applicant->facts;
     bool any = false;
     for (uint32_t i = 0; i < count; i++) {
         is_open[i] = applicant->is_member
@@ -412,10 +403,6 @@ static bool keep_open_workers(const struct applicant *applicant, struct gv_polic
                                reason_at(applicant, i) == GV_HOLD_NONE;
         any = any || is_open[i];
     }
-    for (uint32_t i = 0; any && i < count; i++) {
-        facts->is_full[i] = !is_open[i];
-    }
-    facts->any_full = facts->any_full || any;
     return any;
 }
 
@@ -426,7 +413,7 @@ static bool keep_open_workers(const struct applicant *applicant, struct gv_polic
 static bool keeps_choice(const struct applicant *applicant, uint32_t place)
 {
     const struct gv_session_history *history = &applicant->history;
-    bool is_cached = place == applicant->home && history->blocks > 0 &&
+    bool is_cached = place == applicant->home && history->blocks > 0 && !history->is_evicted &&
                      applicant->facts->held_bytes[place] >
                          (uint64_t)history->recall.from * applicant->swapper.block_bytes;
     if (applicant->is_contended && !is_cached) {
@@ -501,7 +488,8 @@ static uint32_t cost_ms(const struct applicant *applicant, uint32_t place)
 }
 
 bool gv_admission_decide(const struct gv_policy *policy, const struct gv_policy_request *request,
-                         struct gv_policy_facts *facts, uint32_t place, struct gv_hold *hold)
+                         const struct gv_policy_facts *facts, uint32_t place, bool *is_open,
+                         struct gv_hold *hold)
 {
     const struct gv_queue_status *queue_status = &request->queue_status;
     struct applicant applicant = {
@@ -526,7 +514,7 @@ bool gv_admission_decide(const struct gv_policy *policy, const struct gv_policy_
         return false;
     }
     if (applicant.is_partitioned) {
-        pin_session(&applicant, facts);
+        pin_session(&applicant, facts, is_open);
         place = applicant.home;
     }
     hold->reason = queue_status->yields_slots && lacks_slot(&applicant)
@@ -539,7 +527,7 @@ bool gv_admission_decide(const struct gv_policy *policy, const struct gv_policy_
         !applicant.is_partitioned && hold->reason != GV_HOLD_NONE && hold->reason != GV_HOLD_SLOTS;
     bool stays = lacks_room && keeps_choice(&applicant, place);
     bool must_move = lacks_room && !stays && policy->row->seeks_cache &&
-                     keep_open_workers(&applicant, facts, place);
+                     keep_open_workers(&applicant, is_open, place);
     hold->reason = stays || must_move ? GV_HOLD_NONE : hold->reason;
     if (queue_status->position == GV_POSITION_FIRST &&
         (queue_status->yields_slots || !applicant.is_member)) {

@@ -12,6 +12,7 @@
  * cache hits is asked to choose again. Any other has its own reasons for a worker, so the request
  * waits for that one. No shared state changes here; swap_accounting.h applies the result. */
 bool gv_admission_decide(const struct gv_policy *policy, const struct gv_policy_request *request,
-                         struct gv_policy_facts *facts, uint32_t place, struct gv_hold *hold);
+                         const struct gv_policy_facts *facts, uint32_t place, bool *is_open,
+                         struct gv_hold *hold);
 
 #endif

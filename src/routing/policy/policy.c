@@ -187,8 +187,13 @@ static uint32_t choose_admitted(struct gv_policy *policy, const struct gv_policy
                                 struct gv_hold *hold)
 {
     uint32_t place = choose(policy, request, memory, rule);
+    bool *is_open = memory->kept.is_full;
     if (place != GV_POLICY_NONE && request->admit != NULL &&
-        request->admit(policy, request, &memory->all, place, hold)) {
+        request->admit(policy, request, &memory->all, place, is_open, hold)) {
+        for (uint32_t i = 0; i < request->eligible_count; i++) {
+            memory->all.is_full[i] = !is_open[i];
+        }
+        memory->all.any_full = true;
         place = choose(policy, request, memory, rule);
     }
     return place;
@@ -248,6 +253,13 @@ void gv_policy_decide(struct gv_policy *policy, const struct gv_policy_request *
     list_candidates(request, facts, decision);
     if (place != GV_POLICY_NONE) {
         GV_ASSERT(place < count && rule != GV_RULE_NONE);
+        const struct gv_session_history *history = &decision->hold.history;
+        uint64_t kept_bytes = (uint64_t)history->recall.from * policy->options.block_bytes;
+        if (history->is_evicted && history->worker == facts->index[place] &&
+            kept_bytes < facts->held_bytes[place]) {
+            facts->depth[place] = history->recall.from;
+            facts->held_bytes[place] = kept_bytes;
+        }
         decision->rule = rule;
         decision->worker = request->eligible[place]->index;
         decision->depth = facts->depth[place];

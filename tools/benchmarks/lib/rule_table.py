@@ -236,7 +236,7 @@ SWAPPING = [
              "a session that pauses for long is not kept"),
     constant("swap/slack", ADMISSION + "working_set.c", "SLACK_SHARE", "100.0", QUICK_FILL,
              "pauses are measured finely in a short horizon"),
-    change("swap/discount", ADMIT, "discount_history(applicant, facts);", "", COUNTERS,
+    change("swap/discount", ADMIT, "= is_evicted(applicant)", "= is_evicted(applicant) && false", COUNTERS,
            "a suspended history beyond the limit counts as prefill"),
     change("swap/back", ADMIT, "|| is_back", "|| (is_back && false)", REPLAYED,
            "one request of a session brings back its others"),

@@ -69,6 +69,7 @@ struct gv_session_history {
     bool is_protected; /* it stays cached because other requests wait */
     bool is_counted;   /* it was used within the horizon, so the working set includes it */
     bool is_expected;  /* it should be cached */
+    bool is_evicted;   /* the tries may list it, but only recall.from blocks count as cached */
 };
 
 /* What admission has decided about a request. */
@@ -88,9 +89,11 @@ struct gv_policy_request;
 /**
  * Decide whether the request may go now to the worker that the policy has chosen, which is
  * request->eligible[place], and write the result to `*hold`. Returns true if it may go only to
- * other workers. All but those are then marked in facts->is_full, and the policy chooses again.
+ * other workers. It has then set `is_open` for every candidate, to true for at least one, and the
+ * policy takes the best of those.
  */
 typedef bool (*gv_admit_fn)(const struct gv_policy *policy, const struct gv_policy_request *request,
-                            struct gv_policy_facts *facts, uint32_t place, struct gv_hold *hold);
+                            const struct gv_policy_facts *facts, uint32_t place, bool *is_open,
+                            struct gv_hold *hold);
 
 #endif
