@@ -37,7 +37,7 @@ static void count(const char *outcome)
 static uint32_t in_flight(const struct gv_health_check *check, uint32_t index)
 {
     struct gv_load load = gv_load_get(check->probe->shared->load, index);
-    uint64_t sum = (uint64_t)load.own_count + load.remote_count;
+    uint64_t sum = gv_load_sequences(load);
     return sum < UINT32_MAX ? (uint32_t)sum : UINT32_MAX;
 }
 

@@ -129,6 +129,7 @@ static struct gv_speed_facts speed_facts(struct gv_load_table *table,
                           estimate.bytes_per_token,
         .tokens_per_ms = bytes_per_ms / estimate.bytes_per_token,
         .report = *report};
+    facts.report.foreign = gv_load_reported_surplus(load, report);
     gv_outlier_get_responses(table, worker->index, &facts.responses);
     return facts;
 }

@@ -214,7 +214,7 @@ void gv_rounds_close(struct gv_mesh *mesh);
  */
 
 struct gv_published_load {
-    uint32_t count;
+    uint32_t count, extra_sequences;
     uint64_t bytes, watched_bytes, kv_bytes;
     uint64_t report_ms; /* the report's at_ms */
     uint32_t trust;     /* permille; 0: not sent */

@@ -44,6 +44,15 @@ export const APIS = {
     bodyOf: (random) => ({ prompt: promptOf(random), max_tokens: random.between(2, 60), stream: random.chance(0.7) }),
     saidIn: (events) => ({ text: events.map((event) => event.choices?.[0]?.text ?? '').join('') }),
   },
+  batches: {
+    weight: 1,
+    path: '/v1/completions',
+    names: ['large', 'small', 'alias'],
+    bodyOf: (random) => ({
+      ...random.oneOf([{ prompt: promptOf(random), n: 8 }, { prompt: Array.from({ length: 4 }, () => promptOf(random)) }]),
+      max_tokens: random.between(2, 20),
+    }),
+  },
   // Each event repeats the text so far, so a long stream fills the buffers of a slow client.
   generate: {
     weight: 1,

@@ -70,10 +70,17 @@ struct sched_load lookups_load(const struct mock_worker *worker, uint32_t rank)
         const struct job *job = GV_CONTAINER(at, struct job, link);
         const struct sched_request *request = &job->work.request;
         if (job->rank == rank) {
-            load.running += request->state == SCHED_RUNNING ? 1 : 0;
-            load.waiting += request->state == SCHED_WAITING || (is_full && job->is_held) ? 1 : 0;
+            uint32_t sequences = 1 + request->extra_sequences;
+            load.running += request->state == SCHED_RUNNING ? sequences : 0;
+            load.waiting +=
+                request->state == SCHED_WAITING || (is_full && job->is_held) ? sequences : 0;
             load.used_tokens += request->computed_tokens;
         }
+    }
+    uint32_t slots = worker->engine.sched.limits.max_running;
+    if (load.running > slots) {
+        load.waiting += load.running - slots;
+        load.running = slots;
     }
     if (worker->mock->options.dp_size == 1) {
         load.used_tokens = sched_load(&worker->engine.sched, gv_clock_us()).used_tokens;

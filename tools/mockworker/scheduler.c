@@ -16,6 +16,7 @@ struct iteration {
     uint64_t tokens;         /* decoded ones included */
     uint64_t loaded_tokens;  /* from the host */
     uint64_t context_tokens; /* of the requests that decode */
+    uint32_t sequences;      /* of the running requests */
     bool has_preempted;
 };
 
@@ -68,12 +69,13 @@ static void preempt_last(struct sched *sched, struct iteration *iteration)
 {
     struct sched_request *last = sched->running[--sched->running_count];
     iteration->private_tokens -= private_tokens(last);
+    iteration->sequences -= 1 + last->extra_sequences;
     iteration->has_preempted = true;
     free_memory(sched, last);
     last->state = SCHED_WAITING;
     last->preemptions += 1;
     gv_list_add(sched->queue.next, &last->link); /* before the first one */
-    sched->waiting_count += 1;
+    sched->waiting_count += 1 + last->extra_sequences;
     sched->preemption_count += 1;
 }
 
@@ -146,9 +148,10 @@ static bool admit(struct sched *sched, struct iteration *iteration, struct sched
     request->is_admitted = true;
     request->ready_tokens = 0; /* gone when it is preempted */
     gv_list_remove(&request->link);
-    sched->waiting_count -= 1;
+    sched->waiting_count -= 1 + request->extra_sequences;
     request->state = SCHED_RUNNING;
     add_running(sched, request);
+    iteration->sequences += 1 + request->extra_sequences;
     iteration->loaded_tokens += request->loaded_tokens;
     iteration->private_tokens += private_tokens(request);
     assign_tokens(iteration, request, (uint32_t)min_u64(missing(request), iteration->budget));
@@ -158,7 +161,7 @@ static bool admit(struct sched *sched, struct iteration *iteration, struct sched
 static void admit_waiting(struct sched *sched, struct iteration *iteration)
 {
     while (!iteration->has_preempted && iteration->budget > 0 && !gv_list_is_empty(&sched->queue) &&
-           sched->running_count < sched->limits.max_running) {
+           iteration->sequences < sched->limits.max_running) {
         struct gv_list *first = gv_list_first(&sched->queue);
         if (!admit(sched, iteration, GV_CONTAINER(first, struct sched_request, link))) {
             return;
@@ -207,6 +210,7 @@ static void plan(struct sched *sched, uint64_t at_us)
                                   .private_tokens = sched->reserved_tokens};
     for (uint32_t i = 0; i < sched->running_count; i++) {
         sched->running[i]->chunk_tokens = 0;
+        iteration.sequences += 1 + sched->running[i]->extra_sequences;
         iteration.private_tokens += private_tokens(sched->running[i]);
     }
     trim(sched, iteration.private_tokens);
@@ -221,7 +225,7 @@ static void plan(struct sched *sched, uint64_t at_us)
         return;
     }
     GV_ASSERT(iteration.tokens > 0);
-    double step_us = limits->step_us + limits->per_running_us * sched->running_count +
+    double step_us = limits->step_us + limits->per_running_us * iteration.sequences +
                      limits->prefill_us_per_token * (double)iteration.prompt_tokens +
                      limits->context_us_per_token * (double)iteration.context_tokens +
                      limits->load_us_per_token * (double)iteration.loaded_tokens;
@@ -348,7 +352,7 @@ void sched_submit(struct sched *sched, struct sched_request *request, uint64_t n
     gv_list_init(&request->event);
     request->state = SCHED_WAITING;
     gv_list_add(&sched->queue, &request->link);
-    sched->waiting_count += 1;
+    sched->waiting_count += 1 + request->extra_sequences;
     if (sched->plan_count == 0) {
         plan(sched, now_us);
         sched_advance(sched, now_us);
@@ -426,7 +430,7 @@ void sched_remove(struct sched *sched, struct sched_request *request, uint64_t n
         take_running(sched, request, now_us);
     } else if (request->state == SCHED_WAITING) {
         gv_list_remove(&request->link);
-        sched->waiting_count -= 1;
+        sched->waiting_count -= 1 + request->extra_sequences;
     }
     gv_list_remove(&request->event);
     request->has_first_event = false;
@@ -522,6 +526,10 @@ struct sched_load sched_load(const struct sched *sched, uint64_t now_us)
                               .used_tokens =
                                   sched->ops->held(sched->cache) + sched->reserved_tokens};
     for (uint32_t i = 0; i < sched->running_count; i++) {
+        uint32_t extra = sched->running[i]->extra_sequences;
+        uint32_t started = (uint32_t)min_u64(extra, sched->limits.max_running - load.running);
+        load.running += started;
+        load.waiting += extra - started;
         load.used_tokens += private_tokens(sched->running[i]) +
                             passed_count(sched, now_us) * sched->running[i]->chunk_tokens;
     }

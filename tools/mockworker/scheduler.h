@@ -60,6 +60,7 @@ struct sched_request {
     uint32_t output_tokens; /* to be made; at least 1 */
     uint64_t ready_tokens;  /* of the prompt, if another engine has computed and sent them; then
                                cached_tokens must be what that engine had cached. Else 0 */
+    uint32_t extra_sequences; /* beyond the first; they take slots and time, and end together */
     /* The fields below belong to the scheduler. */
     enum sched_state state;
     uint64_t computed_tokens; /* of prompt and answer, in memory */

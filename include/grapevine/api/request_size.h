@@ -18,6 +18,10 @@
  * bytes. At this rate, an image of 1.3 MB costs GV_MEDIA_TOKENS. */
 #define GV_UPLOAD_BYTES_PER_TOKEN (32000u / GV_SOUND_TOKENS_PER_S)
 
+/* Limit of routing: Sequences that one request counts as, by its prompts, `n` and `best_of`.
+ * Beyond: It is forwarded, and counts as this many. */
+#define GV_SEQUENCES_MAX 4096u
+
 struct gv_input_size {
     uint64_t text_bytes; /* the caller converts these to tokens */
     uint64_t tokens;     /* in addition to the text: token ids, and the estimate for media */
@@ -25,8 +29,10 @@ struct gv_input_size {
 
 struct gv_request_size {
     struct gv_input_size input; /* the sum over all prompts */
-    uint32_t answer_count; /* prompts times samples per prompt ("n"); 0: the body is not JSON */
-    uint32_t max_tokens;   /* the largest limit on output tokens in the request; 0: none */
+    uint32_t answer_count;   /* prompts times samples per prompt ("n"); 0: the body is not JSON */
+    uint32_t max_tokens;     /* the largest limit on output tokens in the request; 0: none */
+    uint32_t prompt_count;   /* of a batch, or the documents that are paired with a query */
+    uint32_t sequence_count; /* that the engine runs, also those that it does not return */
 };
 
 /** Add the size of `raw`, the JSON value of the member `name`, to `*size`. Returns how many inputs

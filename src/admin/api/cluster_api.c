@@ -337,6 +337,7 @@ void gv_cluster_api_workers(const struct gv_admin_parts *parts,
             json_object_set_new(json, "source", json_string(gv_worker_origin_name(worker)));
             json_object_set_new(json, "in_flight", number(load.own_count + load.remote_count));
             json_object_set_new(json, "in_flight_here", number(load.own_count));
+            json_object_set_new(json, "sequences", number(gv_load_sequences(load)));
             json_object_set_new(json, "queued_bytes", number(load.own_bytes + load.remote_bytes));
             json_object_set_new(json, "kv_bytes", number(load.own_kv_bytes + load.remote_kv_bytes));
             json_object_set_new(json, "slowness",

@@ -150,7 +150,7 @@ static void add_worker(struct model *model, const struct gv_proxy_shared *shared
     uint64_t stale_ms = shared->config->load_monitor_interval_ms * GV_LOAD_STALE_INTERVALS;
     if (gv_load_heard(shared->load, worker->index, &report) && now_ms <= report.at_ms + stale_ms) {
         /* The routers' count is newer than the report: a burst that has ended waits no more. */
-        held += report.foreign;
+        held += gv_load_reported_surplus(load, &report);
         waiting = held > report.running ? held - report.running : 0;
         waiting = waiting < report.waiting ? waiting : report.waiting;
         held = waiting > 0 ? waiting + report.running : held;

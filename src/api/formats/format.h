@@ -49,6 +49,7 @@ enum gv_field_use {
     GV_FIELD_PAIRED,    /* like MORE, but the prompt is computed again with each item */
     GV_FIELD_BACKGROUND,
     GV_FIELD_N,
+    GV_FIELD_SEQUENCES, /* for each prompt, such as "best_of"; it counts only as load */
     GV_FIELD_MAX_TOKENS,
     GV_FIELD_SAMPLING, /* an object with "n" and the limit of tokens */
     GV_FIELD_LOGPROBS,

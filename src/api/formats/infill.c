@@ -8,13 +8,10 @@
 static const struct gv_api_path paths[] = {{"/infill", POST | ANY_MODEL, TEXT(llamacpp)}, {0}};
 
 static const struct gv_api_field fields[] = {
-    {GV_SLICE("input_extra"), GV_FIELD_DOCUMENTS},
-    {GV_SLICE("input_prefix"), GV_FIELD_PREFIX},
-    {GV_SLICE("prompt"), GV_FIELD_PROMPT},
-    {GV_SLICE("input_suffix"), GV_FIELD_SUFFIX},
-    {GV_SLICE("stream"), GV_FIELD_STREAM},
-    {GV_SLICE("n_predict"), GV_FIELD_MAX_TOKENS},
-    {.field = GV_FIELD_NONE},
+    {GV_SLICE("input_extra"), GV_FIELD_DOCUMENTS}, {GV_SLICE("input_prefix"), GV_FIELD_PREFIX},
+    {GV_SLICE("prompt"), GV_FIELD_PROMPT},         {GV_SLICE("input_suffix"), GV_FIELD_SUFFIX},
+    {GV_SLICE("stream"), GV_FIELD_STREAM},         {GV_SLICE("n"), GV_FIELD_SEQUENCES},
+    {GV_SLICE("n_predict"), GV_FIELD_MAX_TOKENS},  {.field = GV_FIELD_NONE},
 };
 
 const struct gv_api_spec gv_api_infill = {

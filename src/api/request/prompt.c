@@ -131,13 +131,6 @@ static enum gv_err read_logprobs(struct reading *reading, struct gv_json_value *
     return err;
 }
 
-static enum gv_err read_max_tokens(struct reading *reading, struct gv_json_value *value)
-{
-    enum gv_err err = gv_loose_count(value, &reading->max_tokens);
-    gv_sizing_note(&reading->sizing.max_tokens, reading->max_tokens);
-    return err;
-}
-
 static enum gv_err read_samples(struct reading *reading, struct gv_json_value *value, uint32_t *n)
 {
     enum gv_err err = gv_loose_count(value, n);
@@ -153,7 +146,7 @@ static enum gv_err on_sampling_member(void *owner, struct gv_slice name,
     uint32_t n;
     if (gv_slice_is(name, "max_new_tokens") || gv_slice_is(name, "max_tokens") ||
         gv_slice_is(name, "num_predict")) {
-        return read_max_tokens(reading, value);
+        return gv_sizing_read_limit(&reading->sizing, value, &reading->max_tokens);
     }
     if (gv_slice_is(name, "sampling_params") && reading->spec->is_opaque && !reading->is_nested &&
         gv_json_kind(value) == GV_JSON_OBJECT) {
@@ -162,6 +155,9 @@ static enum gv_err on_sampling_member(void *owner, struct gv_slice name,
     }
     if (gv_slice_is(name, "prompt_logprobs")) {
         reading->extras.prompt_logprobs = gv_json_kind(value) != GV_JSON_NULL;
+    }
+    if (gv_slice_is(name, "best_of")) {
+        return gv_sizing_read_sequences(&reading->sizing, value);
     }
     return gv_slice_is(name, "n") ? read_samples(reading, value, &n) : GV_OK;
 }
@@ -240,6 +236,8 @@ static const struct gv_api_field common_fields[] = {
     {GV_SLICE("bootstrap_host"), GV_FIELD_ROUTER},
     {GV_SLICE("bootstrap_port"), GV_FIELD_ROUTER},
     {GV_SLICE("bootstrap_room"), GV_FIELD_ROUTER},
+    {GV_SLICE("best_of"), GV_FIELD_SEQUENCES},
+    {GV_SLICE("n_cmpl"), GV_FIELD_SEQUENCES},
     {GV_SLICE("echo"), GV_FIELD_ECHO},
     {GV_SLICE("prompt_logprobs"), GV_FIELD_PROMPT_LOGPROBS},
     {GV_SLICE("use_beam_search"), GV_FIELD_BEAMS},
@@ -311,6 +309,8 @@ static enum gv_err on_member(void *owner, struct gv_slice name, struct gv_json_v
                                                     : on_sampling(reading, value);
     case GV_FIELD_N:
         return read_samples(reading, value, &reading->n);
+    case GV_FIELD_SEQUENCES:
+        return gv_sizing_read_sequences(&reading->sizing, value);
     case GV_FIELD_MORE:
     case GV_FIELD_PAIRED:
         return gv_sizing_read(&reading->sizing, name, value, field == GV_FIELD_PAIRED);
@@ -333,7 +333,7 @@ static enum gv_err on_member(void *owner, struct gv_slice name, struct gv_json_v
     case GV_FIELD_HIDDEN_STATES:
         return gv_loose_flags(value, &reading->extras.hidden_states);
     case GV_FIELD_MAX_TOKENS:
-        return read_max_tokens(reading, value);
+        return gv_sizing_read_limit(&reading->sizing, value, &reading->max_tokens);
     default:
         return gv_message_value(value, &reading->raw[field]);
     }

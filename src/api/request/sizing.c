@@ -1,6 +1,8 @@
 /* sizing.c - see sizing.h. */
 #include "api/request/sizing.h"
 
+#include "api/request/loose_value.h"
+
 void gv_sizing_add_prompt(struct gv_sizing *sizing, enum gv_tag tag, struct gv_slice raw,
                           size_t text_bytes)
 {
@@ -38,6 +40,22 @@ enum gv_err gv_sizing_read(struct gv_sizing *sizing, struct gv_slice name,
     return GV_OK;
 }
 
+enum gv_err gv_sizing_read_limit(struct gv_sizing *sizing, struct gv_json_value *value,
+                                 uint32_t *tokens)
+{
+    enum gv_err err = gv_loose_count(value, tokens);
+    gv_sizing_note(&sizing->max_tokens, *tokens);
+    return err;
+}
+
+enum gv_err gv_sizing_read_sequences(struct gv_sizing *sizing, struct gv_json_value *value)
+{
+    uint32_t count = 0;
+    enum gv_err err = gv_loose_count(value, &count);
+    gv_sizing_note(&sizing->sequence_count, count);
+    return err;
+}
+
 struct gv_request_size gv_sizing_total(const struct gv_sizing *sizing,
                                        const struct gv_messages *messages, size_t added_bytes)
 {
@@ -50,10 +68,17 @@ struct gv_request_size gv_sizing_total(const struct gv_sizing *sizing,
     uint64_t times = prompt_count <= 1 && sizing->paired_count > 1 ? sizing->paired_count : 1;
     uint64_t answer_count = (prompt_count > 0 ? prompt_count : 1) *
                             (sizing->sample_count > 0 ? sizing->sample_count : 1);
+    uint32_t inputs = prompt_count > 0 ? (uint32_t)prompt_count : 1;
+    uint32_t each = sizing->sample_count > 0 ? sizing->sample_count : 1;
+    gv_sizing_note(&inputs, sizing->paired_count);
+    gv_sizing_note(&each, sizing->sequence_count);
     return (struct gv_request_size){
         .input = {text_bytes * times + sizing->paired.text_bytes,
                   tokens * times + sizing->paired.tokens},
         .answer_count = answer_count < UINT32_MAX ? (uint32_t)answer_count : UINT32_MAX,
         .max_tokens = sizing->max_tokens,
+        .prompt_count = inputs,
+        .sequence_count =
+            (uint64_t)inputs * each < GV_SEQUENCES_MAX ? inputs * each : GV_SEQUENCES_MAX,
     };
 }

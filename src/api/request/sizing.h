@@ -13,8 +13,9 @@ struct gv_sizing {
     struct gv_input_size paired;  /* items, such as documents, each computed with the prompt */
     uint32_t prompt_count;
     uint32_t paired_count;
-    uint32_t sample_count; /* the largest "n" */
-    uint32_t max_tokens;   /* the largest limit on output tokens */
+    uint32_t sample_count;   /* the largest "n" */
+    uint32_t sequence_count; /* the largest GV_FIELD_SEQUENCES */
+    uint32_t max_tokens;     /* the largest limit on output tokens */
 };
 
 /** Keep the largest of several values for one option, since engines differ in which they use. */
@@ -39,5 +40,12 @@ GV_MUST_USE enum gv_err gv_sizing_read(struct gv_sizing *sizing, struct gv_slice
  * already counted by gv_sizing_add_prompt(), and are not counted twice. */
 struct gv_request_size gv_sizing_total(const struct gv_sizing *sizing,
                                        const struct gv_messages *messages, size_t added_bytes);
+
+/** Read a limit of output tokens, which is also stored in `*tokens`. */
+GV_MUST_USE enum gv_err gv_sizing_read_limit(struct gv_sizing *sizing, struct gv_json_value *value,
+                                             uint32_t *tokens);
+/** Read the value of a GV_FIELD_SEQUENCES. */
+GV_MUST_USE enum gv_err gv_sizing_read_sequences(struct gv_sizing *sizing,
+                                                 struct gv_json_value *value);
 
 #endif

@@ -188,6 +188,7 @@ static bool read_worker_load(const struct reading *reading, const Legacy__Load *
     load.prompt_bytes = old->prompt_bytes;
     load.prompt_tokens = old->prompt_tokens;
     load.batch_limit = old->batch_limit;
+    load.extra_sequences = old->extra_sequences;
     read_admission(old, &admission);
     load.admission = gv_record_part(&admission);
     if (old->report != NULL) {
@@ -418,6 +419,7 @@ static void write_worker_load(const struct gv_node_record *record, struct old_lo
     old->load.samples = admission->samples;
     old->load.sample_total = admission->sample_total;
     old->load.batch_limit = load->batch_limit;
+    old->load.extra_sequences = load->extra_sequences;
     old->load.traffic = memcpy(old->traffic, traffic, sizeof traffic);
     bool has_trial = admission->within_blocks > 0 || admission->beyond_blocks > 0;
     old->load.n_traffic =

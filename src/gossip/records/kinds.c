@@ -98,8 +98,8 @@ static bool load_is_minor(const void *before, const void *value)
     bool is_same_report = sent->report != NULL && load->report != NULL
                               ? sent->report->serial == load->report->serial
                               : sent->report == load->report;
-    return load->requests == sent->requests && is_same_report &&
-           limit->fell_at == sent_limit->fell_at &&
+    return load->requests == sent->requests && load->extra_sequences == sent->extra_sequences &&
+           is_same_report && limit->fell_at == sent_limit->fell_at &&
            limit->limit_blocks == sent_limit->limit_blocks &&
            limit->backoff_until == sent_limit->backoff_until &&
            limit->sample_total == sent_limit->sample_total &&

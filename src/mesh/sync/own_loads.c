@@ -148,6 +148,7 @@ static bool publish_load(struct gv_mesh *mesh, uint32_t index, struct gv_now now
                    load.own_count == published->count && load.own_bytes == published->bytes &&
                    load.own_watched_bytes == published->watched_bytes &&
                    load.own_kv_bytes == published->kv_bytes &&
+                   load.own_extra_sequences == published->extra_sequences &&
                    report.at_ms == published->report_ms && trust == published->trust &&
                    cache_digest == published->cache_digest && !has_measured(published, &prompts);
     if (is_same || !gv_registry_url(mesh->options.registry, index, url)) {
@@ -162,6 +163,7 @@ static bool publish_load(struct gv_mesh *mesh, uint32_t index, struct gv_now now
     /* The serial is kept to one byte on the wire. */
     uint32_t serial = (published->report_serial + (report.at_ms != published->report_ms)) % 128;
     *published = (struct gv_published_load){load.own_count,
+                                            load.own_extra_sequences,
                                             load.own_bytes,
                                             load.own_watched_bytes,
                                             load.own_kv_bytes,
@@ -175,6 +177,7 @@ static bool publish_load(struct gv_mesh *mesh, uint32_t index, struct gv_now now
                                             swap};
     mesh__load__init(&made.load);
     made.load.requests = load.own_count;
+    made.load.extra_sequences = load.own_extra_sequences;
     made.load.queued_bytes = load.own_bytes;
     made.load.streamed_bytes = load.own_watched_bytes;
     made.load.kv_bytes = load.own_kv_bytes;

@@ -20,7 +20,7 @@
 #define BELIEVED_SUM_MAX   (UINT64_C(1) << 48)
 
 struct in_flight {
-    uint32_t count;
+    uint32_t count, extra_sequences;
     uint64_t bytes, watched_bytes, kv_bytes;
 };
 
@@ -71,6 +71,15 @@ static uint64_t limit_sum(uint64_t value)
     return value < BELIEVED_SUM_MAX ? value : BELIEVED_SUM_MAX;
 }
 
+/* Nodes up to 0.5.0 report extra sequences as foreign, which would count them twice. */
+static uint32_t foreign_of(const Mesh__EngineReport *report, struct gv_load load)
+{
+    uint64_t all = (uint64_t)report->running + report->waiting;
+    uint64_t unknown = all > gv_load_sequences(load) ? all - gv_load_sequences(load) : 0;
+    return load.extra_sequences > 0 && unknown < report->foreign ? (uint32_t)unknown
+                                                                 : report->foreign;
+}
+
 /* Only this thread writes the sums in the load table. Differences may wrap, as in add_prompts(). */
 static void add_load(struct gv_mesh *mesh, struct remote_load *load, struct in_flight now,
                      struct gv_load_prompts prompts)
@@ -83,6 +92,8 @@ static void add_load(struct gv_mesh *mesh, struct remote_load *load, struct in_f
     gv_load_set_remote_parts(mesh->options.load, load->index,
                              sum.remote_watched_bytes + now.watched_bytes - before->watched_bytes,
                              sum.remote_kv_bytes + now.kv_bytes - before->kv_bytes);
+    gv_load_add_sequences(mesh->options.load, load->index,
+                          (int32_t)now.extra_sequences - (int32_t)before->extra_sequences, false);
     add_prompts(&mesh->remote_state.prompts[load->index], &prompts, &load->prompts);
     load->in_flight = now;
     load->prompts = prompts;
@@ -108,17 +119,17 @@ static void forward_report(struct gv_mesh *mesh, uint32_t index, const Mesh__Eng
 {
     uint64_t now_ms = gv_mesh_now().now_ms, age_ms = record_age_ms + from->age_ms;
     bool has_usage = from->has_usage && from->usage_permille <= 1000;
-    struct gv_load_report report = {.at_ms = now_ms > age_ms ? now_ms - age_ms : 1,
-                                    .running = from->running,
-                                    .waiting = from->waiting,
-                                    .foreign = from->foreign,
-                                    .usage_permille =
-                                        has_usage ? from->usage_permille : GV_LOAD_USAGE_UNKNOWN,
-                                    .progress = from->progress,
-                                    .queried_tokens = from->queried_tokens,
-                                    .prefilled_tokens = from->prefilled_tokens,
-                                    .generated_tokens = from->generated_tokens,
-                                    .used_tokens = from->used_tokens};
+    struct gv_load_report report = {
+        .at_ms = now_ms > age_ms ? now_ms - age_ms : 1,
+        .running = from->running,
+        .waiting = from->waiting,
+        .foreign = foreign_of(from, gv_load_get(mesh->options.load, index)),
+        .usage_permille = has_usage ? from->usage_permille : GV_LOAD_USAGE_UNKNOWN,
+        .progress = from->progress,
+        .queried_tokens = from->queried_tokens,
+        .prefilled_tokens = from->prefilled_tokens,
+        .generated_tokens = from->generated_tokens,
+        .used_tokens = from->used_tokens};
     gv_load_hear(mesh->options.load, index, &report);
 }
 
@@ -209,8 +220,10 @@ void gv_mesh_on_load(struct gv_mesh *mesh, const char *node, const struct gv_nod
         return;
     }
     uint32_t count = from->requests < BELIEVED_COUNT_MAX ? from->requests : BELIEVED_COUNT_MAX;
+    uint32_t extra =
+        from->extra_sequences < BELIEVED_COUNT_MAX ? from->extra_sequences : BELIEVED_COUNT_MAX;
     add_load(mesh, load,
-             (struct in_flight){count, limit_sum(from->queued_bytes),
+             (struct in_flight){count, extra, limit_sum(from->queued_bytes),
                                 limit_sum(from->streamed_bytes), limit_sum(from->kv_bytes)},
              measurements_of(from));
     hear_admission(mesh, load, from->admission);

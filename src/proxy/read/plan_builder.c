@@ -354,6 +354,18 @@ enum gv_err gv_plan_own_model(struct gv_plan *plan)
     return GV_OK;
 }
 
+static void plan_work(struct gv_plan *plan, const struct gv_prompt *prompt)
+{
+    const struct gv_request_size *size = &prompt->size;
+    uint64_t bytes =
+        size->input.text_bytes + size->input.tokens * (uint64_t)GV_LOAD_BYTES_PER_TOKEN;
+    plan->batch_size = prompt->batch_size;
+    plan->text_bytes = prompt->canonical.len;
+    plan->extra_sequences = size->sequence_count > 1 ? size->sequence_count - 1 : 0;
+    plan->extra_bytes =
+        size->prompt_count > 1 && bytes > plan->text_bytes ? bytes - plan->text_bytes : 0;
+}
+
 enum gv_err gv_plan_make(struct gv_plan *plan, const struct gv_proxy_shared *shared,
                          const struct gv_registry_view *view, enum gv_api api,
                          const struct gv_prompt *prompt, struct gv_slice body,
@@ -382,8 +394,7 @@ enum gv_err gv_plan_make(struct gv_plan *plan, const struct gv_proxy_shared *sha
     plan->is_unlisted = model.is_unlisted;
     plan->stream = prompt->stream;
     plan->records = prompt->records;
-    plan->batch_size = prompt->batch_size;
-    plan->text_bytes = prompt->canonical.len;
+    plan_work(plan, prompt);
     plan->answered_bytes = prompt->answered_bytes;
     plan->opening_bytes = prompt->opening_bytes;
     plan->skips_cache = prompt->extras.prompt_logprobs || (prompt->extras.echo && prompt->logprobs);

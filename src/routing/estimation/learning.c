@@ -355,7 +355,7 @@ static void learn_speed(const struct gv_placement *placement, const struct gv_pl
         return;
     }
     struct gv_load_served served = {
-        .load = decision->load,
+        .load = decision->sequences,
         .queued_bytes = decision->queued_bytes,
         .overtaken_bytes = reservation->overtaken_bytes,
         .backlog_ms = reservation->backlog_ms,

@@ -106,6 +106,14 @@ void gv_load_add_kv_bytes(struct gv_load_table *table, uint32_t worker, int64_t 
                               memory_order_relaxed);
 }
 
+void gv_load_add_sequences(struct gv_load_table *table, uint32_t worker, int32_t count, bool is_own)
+{
+    if (count != 0) {
+        extra_at(table, worker)->extra_sequences += (uint32_t)count;
+        extra_at(table, worker)->own_extra_sequences += is_own ? (uint32_t)count : 0;
+    }
+}
+
 void gv_load_set_remote_parts(struct gv_load_table *table, uint32_t worker, uint64_t watched_bytes,
                               uint64_t kv_bytes)
 {
@@ -270,15 +278,15 @@ static bool is_equal(const struct gv_service_time *a, const struct gv_service_ti
            a->crowd_ms == b->crowd_ms && a->answer_tokens == b->answer_tokens;
 }
 
-static void survey_load(const struct line *line, uint64_t oldest_ms, uint32_t i,
-                        const struct gv_load_survey *survey)
+static void survey_load(const struct line *line, const struct line_extra *extra, uint64_t oldest_ms,
+                        uint32_t i, const struct gv_load_survey *survey)
 {
     uint64_t count = (uint64_t)atomic_load_explicit(&line->own_count, memory_order_relaxed) +
                      atomic_load_explicit(&line->remote_count, memory_order_relaxed);
     uint64_t heard_at = atomic_load_explicit(&line->heard_at, memory_order_relaxed);
     uint32_t slots = atomic_load_explicit(&line->batch_limit, memory_order_relaxed);
     uint32_t usage = USAGE_NONE;
-    count = capped(count);
+    count += atomic_load_explicit(&extra->extra_sequences, memory_order_relaxed);
     if (heard_at != 0 && heard_at >> MOMENT_SHIFT >= oldest_ms) {
         count += atomic_load_explicit(&line->heard_foreign, memory_order_relaxed);
         usage = (uint32_t)(heard_at & USAGE_MASK);
@@ -319,7 +327,7 @@ void gv_load_survey(const struct gv_load_table *table, const uint32_t *workers, 
     for (uint32_t i = 0; i < count; i++) {
         GV_ASSERT(workers[i] < GV_WORKERS_MAX);
         __builtin_prefetch(&table->lines[workers[i + FETCH_AHEAD < count ? i + FETCH_AHEAD : i]]);
-        survey_load(&table->lines[workers[i]], oldest_ms, i, survey);
+        survey_load(&table->lines[workers[i]], &table->extras[workers[i]], oldest_ms, i, survey);
         survey_memory(&table->extras[workers[i]], i, survey);
         /* Engines of one kind are equally fast: most workers share the speeds of the one before. */
         struct gv_service_time own = service_of(table, workers[i]);
@@ -379,6 +387,8 @@ struct gv_load gv_load_get(const struct gv_load_table *table, uint32_t worker)
         .remote_watched_bytes = load_of(&table->cells[worker].remote_watched_bytes),
         .own_kv_bytes = load_of(&table->extras[worker].own_kv_bytes),
         .remote_kv_bytes = load_of(&table->extras[worker].remote_kv_bytes),
+        .extra_sequences = table->extras[worker].extra_sequences,
+        .own_extra_sequences = table->extras[worker].own_extra_sequences,
     };
 }
 

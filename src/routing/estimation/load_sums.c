@@ -144,7 +144,7 @@ void gv_load_note_served(struct gv_load_table *table, uint32_t worker,
     /* The other requests in the batch: the average of the load at the start and now, and at most
      * the maximum batch size minus this one. */
     struct gv_load now = gv_load_get(table, worker);
-    uint64_t beside = ((uint64_t)served->load + now.own_count + now.remote_count) / 2;
+    uint64_t beside = (served->load + gv_load_sequences(now)) / 2;
     struct gv_service_sums one = {.of = {0}};
     gv_service_note(&one, served->tokens - 1, served->total_us - prefill_us,
                     beside < slots ? (uint32_t)beside : slots - 1);

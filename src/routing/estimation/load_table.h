@@ -38,6 +38,7 @@ struct line_extra {
     _Atomic uint64_t remote_kv_bytes;
     _Atomic uint64_t memory_bytes; /* 0: unknown */
     _Atomic uint64_t heard_running;
+    _Atomic uint32_t extra_sequences, own_extra_sequences;
 };
 
 /* Indexes into cell.sums. All sums are halved at the same time, which keeps their ratios. */

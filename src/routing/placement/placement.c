@@ -48,6 +48,8 @@ static enum gv_pick_result decide(const struct gv_eligibility *search, struct gv
         .answered_bytes = query->plan->answered_bytes,
         .opening_bytes = query->plan->opening_bytes,
         .prompt_bytes = query->plan->text_bytes,
+        .extra_bytes = query->plan->extra_bytes,
+        .extra_sequences = query->plan->extra_sequences,
         .opening = leg->outline.position / GV_OUTLINE_POSITIONS,
         .system_bytes = leg->outline.ends[GV_SECTION_SYSTEM],
         .session = query->plan->session,
@@ -119,6 +121,8 @@ static bool reserve(const struct gv_placement *placement, const struct gv_placem
     reservation->has_load = true;
     gv_swap_note_decision(placement, &query->queue_status, &reservation->decision);
     gv_load_take(placement->load, worker, reservation->uncached_bytes);
+    reservation->extra_sequences = query->plan->extra_sequences;
+    gv_load_add_sequences(placement->load, worker, (int32_t)reservation->extra_sequences, true);
     bool shows_prefill = query->plan->stream || query->plan->leg_count > 1;
     if (shows_prefill && reservation->uncached_bytes > 0) {
         reservation->watched_bytes = reservation->uncached_bytes;
@@ -185,7 +189,9 @@ bool gv_placement_keeps_waiting(const struct gv_placement *placement, struct gv_
 uint64_t gv_placement_uncached_bytes(const struct gv_plan *plan, uint32_t leg,
                                      const struct gv_decision *decision)
 {
-    return plan->legs[leg].pool == GV_POOL_DECODE ? 0 : plan->text_bytes - decision->held_bytes;
+    return plan->legs[leg].pool == GV_POOL_DECODE
+               ? 0
+               : plan->text_bytes + plan->extra_bytes - decision->held_bytes;
 }
 
 /* ---- record ---- */
@@ -333,6 +339,8 @@ struct gv_breaker_turn gv_placement_finish(const struct gv_placement *placement,
         note_overtaken(placement, reservation);
         reservation->has_load = false;
         gv_swap_note_ended(placement, reservation);
+        gv_load_add_sequences(placement->load, reservation->decision.worker,
+                              -(int32_t)reservation->extra_sequences, true);
         gv_load_give(placement->load, reservation->decision.worker, reservation->uncached_bytes);
     }
     return gv_placement_report(placement, reservation, outcome, now_ms);

@@ -199,7 +199,15 @@ static uint32_t choose_admitted(struct gv_policy *policy, const struct gv_policy
     return place;
 }
 
-static void list_candidates(const struct gv_policy_request *request,
+/* Policies count sequences, but users are shown requests. */
+static uint32_t requests_at(const struct gv_policy *policy, const struct gv_policy_facts *facts,
+                            uint32_t candidate)
+{
+    uint32_t extra = gv_load_get(policy->load, facts->index[candidate]).extra_sequences;
+    return facts->load[candidate] > extra ? facts->load[candidate] - extra : 0;
+}
+
+static void list_candidates(const struct gv_policy *policy, const struct gv_policy_request *request,
                             const struct gv_policy_facts *facts, struct gv_decision *decision)
 {
     for (uint32_t i = 0; decision->candidates != NULL && i < request->eligible_count &&
@@ -207,7 +215,7 @@ static void list_candidates(const struct gv_policy_request *request,
          i++) {
         decision->candidates[i] = (struct gv_candidate){.worker = facts->index[i],
                                                         .depth = facts->depth[i],
-                                                        .load = facts->load[i],
+                                                        .load = requests_at(policy, facts, i),
                                                         .score = facts->score[i]};
         decision->candidate_count += 1;
     }
@@ -250,7 +258,7 @@ void gv_policy_decide(struct gv_policy *policy, const struct gv_policy_request *
     const struct gv_policy_facts *facts = &memory.all;
     enum gv_rule rule = GV_RULE_NONE;
     uint32_t place = choose_admitted(policy, request, &memory, &rule, &decision->hold);
-    list_candidates(request, facts, decision);
+    list_candidates(policy, request, facts, decision);
     if (place != GV_POLICY_NONE) {
         GV_ASSERT(place < count && rule != GV_RULE_NONE);
         const struct gv_session_history *history = &decision->hold.history;
@@ -265,11 +273,14 @@ void gv_policy_decide(struct gv_policy *policy, const struct gv_policy_request *
         decision->depth = facts->depth[place];
         decision->held_bytes = facts->held_bytes[place];
         gv_facts_tier_bytes(&memory, place, policy->options.block_bytes, decision->tier_bytes);
-        decision->load = facts->load[place];
+        decision->load = requests_at(policy, facts, place);
+        decision->sequences = facts->load[place];
         decision->queued_bytes = facts->queued_bytes[place];
         decision->answer_bytes =
             (uint64_t)(gv_policy_answer_tokens(request, facts->service[place]) *
-                       GV_LOAD_BYTES_PER_TOKEN);
+                       GV_LOAD_BYTES_PER_TOKEN) *
+                (1 + request->extra_sequences) +
+            request->extra_bytes;
     }
     gv_scratch_give(&policy->scratch, block);
 }

@@ -14,6 +14,8 @@ export const samplesOf = async (node) => [...(await node.admin('GET', '/metrics'
 export const checkGauges = async (node) => {
   const busy = (await samplesOf(node)).filter(({ name, value }) => IDLE_GAUGES.includes(name) && value !== 0);
   assert.deepEqual(busy.map(({ line }) => line), [], `gauges of ${node.name}`);
+  const { workers } = await node.admin('GET', '/grapevine/v1/workers');
+  assert.deepEqual(workers.filter(({ sequences }) => sequences > 0), [], `sequences at ${node.name}`);
 };
 
 export const checkWorkers = async (node) => {

@@ -81,5 +81,29 @@ static void the_largest_limit_of_an_answer_counts(void)
         8);
 }
 
-GV_SUITE("api/request_size", GV_CASE(all_prompts_of_a_body_count_and_media_by_their_cost),
+static void sequences_are_prompts_times_samples_up_to_a_limit(void)
+{
+    static const struct {
+        const char *path, *body;
+        uint32_t count;
+    } rows[] = {
+        {"/v1/completions", "{\"prompt\":[1,2,3],\"n\":0,\"best_of\":null}", 1},
+        {"/v1/completions", "{\"prompt\":[\"a\",\"b\"],\"n\":2,\"best_of\":5}", 10},
+        {"/completion", "{\"prompt\":\"a\",\"n_cmpl\":3}", 3},
+        {"/infill", "{\"prompt\":\"a\",\"n\":3}", 3},
+        {"/generate", "{\"text\":[\"a\",\"b\"],\"sampling_params\":{\"best_of\":4}}", 8},
+        {"/v1/chat/completions/batch", "{\"messages\":[" CHAT "," CHAT "]}", 2},
+        {"/v1/embeddings", "{\"input\":[\"a\",\"b\"]}", 2},
+        {"/v1/rerank", "{\"query\":\"q\",\"documents\":[\"a\",\"b\",\"c\"]}", 3},
+        {"/v1/completions", "{\"prompt\":\"a\",\"n\":4095}", GV_SEQUENCES_MAX - 1},
+        {"/v1/completions", "{\"prompt\":\"a\",\"n\":4097}", GV_SEQUENCES_MAX},
+        {"/v1/completions", "{\"prompt\":[\"a\",\"b\"],\"n\":2147483648}", GV_SEQUENCES_MAX},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        CU_ASSERT_EQUAL(size_of(rows[i].path, rows[i].body).sequence_count, rows[i].count);
+    }
+}
+
+GV_SUITE("api/request_size", GV_CASE(sequences_are_prompts_times_samples_up_to_a_limit),
+         GV_CASE(all_prompts_of_a_body_count_and_media_by_their_cost),
          GV_CASE(the_largest_limit_of_an_answer_counts))

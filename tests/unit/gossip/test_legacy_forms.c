@@ -375,6 +375,8 @@ static void a_load_has_its_old_form(void)
     report = (Mesh__EngineReport){BASE(engine_report), .serial = 1, .running = 8};
     load = (Mesh__Load){BASE(load), .report = &report};
     check_node_form(GV_KIND_LOAD, URL, &load, "4a120801120e0a08687474703a2f2f7722021008");
+    load = (Mesh__Load){BASE(load), .extra_sequences = 63};
+    check_node_form(GV_KIND_LOAD, URL, &load, "4a110801120d0a08687474703a2f2f7788013f");
     end();
 }
 

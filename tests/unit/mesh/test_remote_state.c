@@ -263,7 +263,28 @@ static void tenant_demands_are_limited_per_node_and_removed_with_it(void)
     close_records();
 }
 
-GV_SUITE("mesh/remote_state", GV_CASE(tenant_demands_are_limited_per_node_and_removed_with_it),
+static void sequences_that_an_old_node_reports_as_foreign_count_once(void)
+{
+    Mesh__Load batch = MESH__LOAD__INIT, polled = MESH__LOAD__INIT;
+    Mesh__EngineReport report = MESH__ENGINE_REPORT__INIT;
+    struct gv_load_report stored = {.foreign = 0};
+    batch.requests = 1;
+    batch.extra_sequences = 63;
+    report.running = 66;
+    report.foreign = 65;
+    polled.report = &report;
+    begin();
+    hear("new", GV_KIND_LOAD, WORKER, &batch);
+    hear("old", GV_KIND_LOAD, WORKER, &polled);
+    CU_ASSERT_EQUAL(gv_load_sequences(heard()), 64);
+    CU_ASSERT(gv_load_heard(mesh.options.load, index_of(WORKER), &stored) && stored.foreign == 2);
+    hear("new", GV_KIND_LOAD, WORKER, NULL);
+    CU_ASSERT_EQUAL(gv_load_sequences(heard()), 0);
+    close_records();
+}
+
+GV_SUITE("mesh/remote_state", GV_CASE(sequences_that_an_old_node_reports_as_foreign_count_once),
+         GV_CASE(tenant_demands_are_limited_per_node_and_removed_with_it),
          GV_CASE(corrections_are_added_over_nodes_and_leave_with_them),
          GV_CASE(traffic_counts_from_the_first_record_of_each_node_on),
          GV_CASE(the_latest_backoff_holds_and_outlasts_its_node),

@@ -103,6 +103,7 @@ ROUTING: Members = {
     "in_flight": integer("The requests of all nodes at the worker."),
     "in_flight_here": integer("Those of this node."),
     "queued_bytes": integer("Uncached bytes of the prompts that wait there for their first token."),
+    "sequences": integer("Of the requests of all nodes; `n` or a batch of prompts makes several of one request."),
     "kv_bytes": integer("What the running requests of all nodes hold; a prefix that they share counts once."),
     "slowness": number("Its time per token over that of its model's workers; 1 is no clear difference."),
     "slow_ratio": number("Its recent time for the same work over that of its peers; 0 unless it is slow."),

@@ -31,7 +31,16 @@ struct gv_load {
     /* KV memory that the requests hold until they end, in bytes of prompt. */
     uint64_t own_kv_bytes;
     uint64_t remote_kv_bytes;
+    /* Sequences beyond the first of each request, as with `n` or a batch of prompts. */
+    uint32_t extra_sequences; /* of all nodes */
+    uint32_t own_extra_sequences;
 };
+
+/** The sequences of all nodes. They are what an engine reports as its requests. */
+static inline uint64_t gv_load_sequences(struct gv_load load)
+{
+    return (uint64_t)load.own_count + load.remote_count + load.extra_sequences;
+}
 
 #define GV_LOAD_USAGE_UNKNOWN   UINT32_MAX
 #define GV_LOAD_STALE_INTERVALS 3 /* a report older than this many polls is stale */
@@ -54,6 +63,18 @@ struct gv_load_report {
     uint32_t prefilled_tokens, generated_tokens;
     uint32_t queried_tokens; /* likewise, the prompt tokens that it has looked up in its cache */
 };
+
+/** The reported sequences beyond one for each request of the cluster. Only the engine knows how
+ * many of a request's sequences have ended. */
+static inline uint32_t gv_load_reported_surplus(struct gv_load load,
+                                                const struct gv_load_report *report)
+{
+    uint64_t all = (uint64_t)report->running + report->waiting;
+    uint64_t known = (uint64_t)load.own_count + load.remote_count + report->foreign;
+    uint64_t extra = all > known ? all - known : 0;
+    return report->foreign +
+           (extra < load.extra_sequences ? (uint32_t)extra : load.extra_sequences);
+}
 
 #define GV_LOAD_SLOTS_UNKNOWN UINT32_MAX
 
@@ -122,7 +143,7 @@ struct gv_load_belief {
 /* What a decision needs to know of all workers at once: arrays with an element for each, which the
  * caller owns. */
 struct gv_load_survey {
-    uint32_t *load;  /* requests in flight, also those that did not come from this cluster */
+    uint32_t *load;  /* sequences in flight, also those that did not come from this cluster */
     uint32_t *slots; /* see batch_limit.h */
     uint32_t *usage_permille; /* from a fresh report, else GV_LOAD_USAGE_UNKNOWN */
     uint64_t *queued_bytes;   /* uncached prompt bytes that wait for prefill */
@@ -158,6 +179,9 @@ uint64_t gv_load_dequeued_bytes(struct gv_load_table *table, uint32_t worker);
 void gv_load_watch_bytes(struct gv_load_table *table, uint32_t worker, int64_t bytes);
 /** Change gv_load.own_kv_bytes by `bytes`, which is negative to take back what was added. */
 void gv_load_add_kv_bytes(struct gv_load_table *table, uint32_t worker, int64_t bytes);
+/** Change gv_load.extra_sequences by `count`, for this node or for another. */
+void gv_load_add_sequences(struct gv_load_table *table, uint32_t worker, int32_t count,
+                           bool is_own);
 
 /** Set the sums over all other nodes. Mesh thread. */
 void gv_load_set_remote(struct gv_load_table *table, uint32_t worker, uint32_t count,

@@ -73,11 +73,13 @@ struct gv_plan {
     bool ends_round;  /* the chat template may now render earlier answers differently */
     bool omits_media; /* it names media that only the engines of earlier turns have */
     bool records;     /* the engine will keep the KV cache of this prompt */
-    uint32_t batch_size;     /* 0: a single prompt */
-    uint64_t text_bytes;     /* of the canonical prompt */
-    uint64_t answered_bytes; /* of it, up to the end of the last answer in it; 0: there is none */
-    uint64_t opening_bytes;  /* bytes of the prompt before its first answer; 0: not known */
-    uint32_t max_tokens;     /* of the response; 0: not limited by the request */
+    uint32_t batch_size;      /* 0: a single prompt */
+    uint32_t extra_sequences; /* that the engine runs for it, beyond the first */
+    uint64_t extra_bytes;     /* of a batch's other prompts, which count as uncached */
+    uint64_t text_bytes;      /* of the canonical prompt */
+    uint64_t answered_bytes;  /* of it, up to the end of the last answer in it; 0: there is none */
+    uint64_t opening_bytes;   /* bytes of the prompt before its first answer; 0: not known */
+    uint32_t max_tokens;      /* of the response; 0: not limited by the request */
     uint32_t min_context_tokens; /* workers with a shorter or unknown context are not eligible */
     const struct gv_provider_model *provider; /* borrowed; NULL: engines serve the model */
     struct gv_session session;

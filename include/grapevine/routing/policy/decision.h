@@ -53,8 +53,9 @@ struct gv_decision {
     uint32_t block_count;  /* blocks of the prompt */
     uint64_t held_bytes;   /* prompt bytes that its KV cache should hold */
     uint32_t load;         /* requests in flight there, without this one */
+    uint32_t sequences;    /* of these requests */
     uint64_t queued_bytes; /* uncached prompt bytes that were queued there */
-    uint64_t answer_bytes; /* KV memory that its answer is expected to take, in bytes of prompt */
+    uint64_t answer_bytes; /* expected KV memory of its responses and a batch's other prompts */
     uint64_t tier_bytes[GV_TIER_COUNT]; /* held_bytes by where they should be */
     struct gv_hold hold;                /* unless its reason is NONE, the request must wait */
     uint32_t eligible_count;
