@@ -41,7 +41,7 @@ static uint32_t draw(struct fleet *fleet, uint32_t below)
 /* ---- the plain implementation ---- */
 
 struct plain {
-    double load, slots, queued_bytes, held_bytes, score, recompute_ms;
+    double load, slots, queued_bytes, held_bytes, score, prefill_ms;
     uint64_t kv_bytes, memory_bytes;
     uint32_t depth, usage;
     bool is_full; /* or left out for another reason */
@@ -157,14 +157,14 @@ static void set_score(const struct gv_policy_request *request, struct plain *pla
     double prefill_ms = ((double)request->prompt_bytes - prefix->bytes) * byte_ms + copy_ms;
     double delayed = 1 + running + prefix->mean_load;
     double compute_ms = prefill_ms * delayed + (surplus > 0 ? 0 : 24 * copy_ms);
-    plain->recompute_ms = prefill_ms * (delayed + 24);
+    plain->prefill_ms = prefill_ms;
     plain->score = wait_ms + decode_ms + compute_ms + plain->queued_bytes * (6 * byte_ms);
     double kv_bytes = (double)plain->kv_bytes;
     double excess = kv_bytes + (double)request->prompt_bytes - plain->held_bytes + 4 * tokens -
                     (double)plain->memory_bytes;
     if (excess > 0 && plain->memory_bytes > 0 && kv_bytes > 0 && plain->load > 0) {
         double ahead = ceil(fmin(excess / kv_bytes, 1) * plain->load);
-        plain->score += fmax(ahead * turnover_ms - wait_ms, 0) + plain->recompute_ms;
+        plain->score += fmax(ahead * turnover_ms - wait_ms, 0) + prefill_ms * (delayed + 24);
     }
 }
 
@@ -186,15 +186,14 @@ static double near_ms(uint32_t i)
 }
 
 /* Leave out the workers that are outside the sample and hold no more than its best. */
-static void leave_sample(const struct fleet *fleet, uint64_t seed)
+static void leave_sample(const struct fleet *fleet, uint64_t seed, double mean_load)
 {
     uint32_t open[WORKERS_MAX];
     uint32_t count = 0;
-    double sum = 0;
+    double least_load = INFINITY;
     for (uint32_t i = 0; i < fleet->count; i++) {
         if (!plains[i].is_full) {
             open[count++] = i;
-            sum += plains[i].score;
         }
     }
     uint32_t step = count / 8;
@@ -205,8 +204,9 @@ static void leave_sample(const struct fleet *fleet, uint64_t seed)
     for (uint32_t i = 0; i < count; i++) {
         bool is_sampled = i % step == (seed >> 1) % step;
         best = is_sampled && plains[open[i]].score < plains[best].score ? open[i] : best;
+        least_load = is_sampled ? fmin(least_load, plains[open[i]].load) : least_load;
     }
-    for (uint32_t i = 0; i < count && plains[best].score <= sum / count + near_ms(best); i++) {
+    for (uint32_t i = 0; i < count && least_load <= mean_load + 1; i++) {
         plains[open[i]].is_full =
             i % step != (seed >> 1) % step && plains[open[i]].held_bytes <= plains[best].held_bytes;
     }
@@ -214,8 +214,6 @@ static void leave_sample(const struct fleet *fleet, uint64_t seed)
 
 static void add_evictions(struct fleet *fleet, const struct gv_policy_request *request)
 {
-    uint32_t lowest = find_lowest(fleet);
-    double limit = plains[lowest].score + 0.2 * plains[lowest].recompute_ms + near_ms(lowest);
     uint32_t places[WORKERS_MAX];
     uint32_t indexes[WORKERS_MAX];
     uint32_t ages_s[WORKERS_MAX];
@@ -224,7 +222,7 @@ static void add_evictions(struct fleet *fleet, const struct gv_policy_request *r
     uint32_t youngest_s = GV_TRIES_NO_EVICTION;
     bool any_half_empty = false;
     for (uint32_t i = 0; i < fleet->count; i++) {
-        if (!plains[i].is_full && plains[i].score <= limit) {
+        if (!plains[i].is_full) {
             uint32_t own = request->count - plains[i].depth;
             missing = own < missing ? own : missing;
             places[count] = i;
@@ -239,11 +237,11 @@ static void add_evictions(struct fleet *fleet, const struct gv_policy_request *r
                                gv_tries_worker_blocks(fleet->tries, KEY, indexes[i]) <
                                    gv_tries_worker_capacity(fleet->tries, indexes[i]) / 2);
     }
-    for (uint32_t i = 0; i < count && count >= 2; i++) {
+    for (uint32_t i = 0; i < count; i++) {
         if (ages_s[i] != GV_TRIES_NO_EVICTION) {
             double youth = ((double)youngest_s + 1) / ((double)ages_s[i] + 1);
             plains[places[i]].score +=
-                0.2 * (any_half_empty ? 1 : youth) * plains[places[i]].recompute_ms;
+                6 * (any_half_empty ? 1 : youth) * plains[places[i]].prefill_ms;
         }
     }
 }
@@ -261,7 +259,7 @@ static uint32_t choose_plainly(struct fleet *fleet, const struct gv_policy_reque
         set_score(request, &plains[i], &prefix);
     }
     uint64_t seed = request->chain[deepest < request->count ? deepest : request->count - 1];
-    leave_sample(fleet, seed);
+    leave_sample(fleet, seed, prefix.mean_load);
     add_evictions(fleet, request);
     uint32_t lowest = find_lowest(fleet);
     uint32_t best = lowest;
@@ -372,13 +370,17 @@ static void compare(struct fleet *fleet, uint32_t number)
                                         .now_ms = 10000};
     struct gv_decision decision = {.candidates = candidates, .candidate_room = WORKERS_MAX};
     gv_policy_decide(fleet->policy, &request, &decision);
+    struct gv_decision unlisted = {.candidates = NULL};
+    gv_policy_decide(fleet->policy, &request, &unlisted);
+    CU_ASSERT_EQUAL(unlisted.worker, decision.worker);
     uint32_t expected = choose_plainly(fleet, &request);
     CU_ASSERT_EQUAL(decision.worker, fleet->eligible[expected]->index);
     CU_ASSERT_EQUAL(decision.load, (uint32_t)plains[expected].load);
     CU_ASSERT_EQUAL(decision.held_bytes, (uint64_t)plains[expected].held_bytes);
     uint32_t same_count = 0;
     for (uint32_t i = 0; i < decision.candidate_count; i++) {
-        same_count += candidates[i].score == plains[i].score ? 1 : 0;
+        /* The costs are added in another order, which rounds differently. */
+        same_count += fabs(candidates[i].score / plains[i].score - 1) < 1e-12 ? 1 : 0;
     }
     CU_ASSERT_EQUAL(same_count, fleet->count);
     gv_load_take(fleet->load, decision.worker, 500);

@@ -59,11 +59,15 @@ static json_t *leg_json(const struct gv_explain *explain, const struct gv_explai
     json_t *candidates = json_array();
     for (uint32_t i = 0; i < decision->candidate_count; i++) {
         const struct gv_candidate *candidate = &decision->candidates[i];
+        json_t *costs = json_object();
+        for (uint32_t cost = 0; cost < candidate->cost_count; cost++) {
+            json_object_set_new(costs, gv_cost_name(cost), json_real(candidate->costs[cost]));
+        }
         json_array_append_new(candidates,
-                              json_pack("{s:s, s:i, s:i, s:f}", "worker",
+                              json_pack("{s:s, s:i, s:i, s:f, s:o}", "worker",
                                         url_of(explain, candidate->worker), "depth",
                                         (int)candidate->depth, "load", (int)candidate->load,
-                                        "score", candidate->score));
+                                        "score", candidate->score, "costs", costs));
     }
     return json_pack("{s:s, s:s, s:s, s:s, s:s, s:s, s:i, s:i, s:i, s:i, s:b, s:o, s:o}", "pool",
                      gv_pool_name(leg->pool), "key", leg->key, "worker", leg->worker, "policy",

@@ -2,10 +2,10 @@
 #include "grapevine/routing/placement/sides.h"
 
 #include "grapevine/base/assert.h"
+#include "grapevine/routing/estimation/batch_limit.h"
 #include "grapevine/routing/sessions/sessions.h"
 #include "routing/filter/eligibility.h"
-#include "routing/policy/policy_internal.h"
-#include <math.h>
+#include "routing/score/cost.h"
 
 /* A side has cached clearly more of a prompt if its lead is at least 1 / PREFIX_PART of it. */
 #define PREFIX_PART 4
@@ -77,6 +77,7 @@ enum gv_side_state gv_sides_other_state(const struct gv_placement *placement,
 struct trial {
     bool is_placed;      /* every leg would get a worker at once */
     uint64_t held_bytes; /* the most that one of these workers has cached of the prompt */
+    const struct gv_worker *worker; /* that would generate the response; may be NULL */
 };
 
 static struct trial try_side(const struct gv_side_request *request, const struct gv_plan *side,
@@ -91,6 +92,7 @@ static struct trial try_side(const struct gv_side_request *request, const struct
         struct gv_reservation none = {.has_load = false};
         struct gv_pick pick = gv_placement_pick(request->placement, request->view, &query, &none);
         trial.is_placed = trial.is_placed && pick.result == GV_PICK_PLACED && !none.panics;
+        trial.worker = pick.worker;
         if (none.decision.held_bytes > trial.held_bytes) {
             trial.held_bytes = none.decision.held_bytes;
         }
@@ -106,9 +108,10 @@ static struct trial try_without_queue(const struct gv_side_request *request,
 
 /* The eligible workers of a side. */
 struct survey {
-    double load;    /* requests of all nodes per worker, in the busier pool */
-    uint32_t count; /* the workers that generate responses */
-    bool is_short;  /* in some pool, no worker's context seems long enough */
+    double load;         /* sequences of all nodes per worker, in the busier pool */
+    double queued_bytes; /* per worker, of prompts that are known to wait for prefill */
+    uint32_t count;      /* the workers that generate responses */
+    bool is_short;       /* in some pool, no worker's context seems long enough */
 };
 
 static struct survey survey_side(const struct gv_side_request *request, const struct gv_plan *side)
@@ -123,7 +126,9 @@ static struct survey survey_side(const struct gv_side_request *request, const st
         survey.count = gv_eligibility_gather(&search);
         for (uint32_t i = 0; i < survey.count; i++) {
             struct gv_load load = gv_load_get(placement->load, placement->eligible[i]->index);
-            sum += (uint64_t)load.own_count + load.remote_count;
+            sum += gv_load_sequences(load);
+            survey.queued_bytes +=
+                (double)(load.own_watched_bytes + load.remote_watched_bytes) / survey.count;
         }
         if (survey.count == 0) { /* a breaker has opened since the state was found */
             return (struct survey){.load = INFINITY};
@@ -200,6 +205,61 @@ static bool is_within(const struct contest *contest, enum side side, double fact
     return contest->surveys[side].load <= factor * contest->surveys[opposite(side)].load + slack;
 }
 
+/* Price each side as one worker with its mean load. Both get the same speeds, or a side that has
+ * not been measured yet might never get a request. A faster side shows in its lower load. */
+static enum gv_side_reason compare_costs(const struct contest *contest,
+                                         const struct gv_policy *policy, enum side *side)
+{
+    const struct gv_plan *plan = contest->sides[REGULAR];
+    const struct survey *surveys = contest->surveys;
+    const struct trial trials[] = {try_without_queue(contest->request, plan),
+                                   try_without_queue(contest->request, contest->sides[PAIRED])};
+    if (trials[REGULAR].worker == NULL || trials[PAIRED].worker == NULL) {
+        *side = trials[REGULAR].worker == NULL ? PAIRED : REGULAR;
+        return GV_SIDE_NO_WORKER;
+    }
+    enum side holder = trials[REGULAR].held_bytes > trials[PAIRED].held_bytes ? REGULAR : PAIRED;
+    const struct gv_service_time service =
+        gv_load_belief(policy->load, trials[REGULAR].worker->index).service;
+    const struct gv_policy_request request = {.key = plan->legs[0].key,
+                                              .chain = plan->legs[0].chain,
+                                              .count = plan->legs[0].count,
+                                              .prompt_bytes = plan->text_bytes,
+                                              .extra_bytes = plan->extra_bytes,
+                                              .extra_sequences = plan->extra_sequences,
+                                              .session = plan->session,
+                                              .max_tokens = plan->max_tokens};
+    const struct gv_cost_job job = {
+        .policy = policy, .request = &request, .known_bytes = (double)trials[holder].held_bytes};
+    /* A copy of the prefix is shared by the requests that its side has too many. */
+    double excess =
+        surveys[holder].count *
+        (surveys[holder].load - gv_policy_load_bound(policy) * surveys[opposite(holder)].load);
+    double scores[2];
+    struct gv_offer offers[2];
+    for (int i = REGULAR; i <= PAIRED; i++) {
+        offers[i] = (struct gv_offer){
+            .worker = trials[i].worker,
+            .service = &service,
+            .load = surveys[i].load,
+            .slots = gv_batch_limit_of(policy->load, trials[i].worker->index).requests,
+            .saved_bytes = (double)trials[i].held_bytes,
+            .queued_bytes = surveys[i].queued_bytes,
+            .sharers = excess > 1 ? 1 + excess : 0};
+        scores[i] = gv_score(&job, &offers[i], NULL);
+    }
+    *side = scores[REGULAR] < scores[PAIRED] ? REGULAR : PAIRED;
+    if (trials[*side].held_bytes > trials[opposite(*side)].held_bytes) {
+        return GV_SIDE_PREFIX;
+    }
+    offers[*side].load += 1; /* a smaller lead may be a late report */
+    if (scores[opposite(*side)] >= gv_score(&job, &offers[*side], NULL)) {
+        return GV_SIDE_LOAD;
+    }
+    *side = draw_by_prompt(contest);
+    return GV_SIDE_HASH;
+}
+
 static enum gv_side_reason decide(const struct contest *contest, enum side *side)
 {
     const struct gv_placement *placement = contest->request->placement;
@@ -223,8 +283,11 @@ static enum gv_side_reason decide(const struct contest *contest, enum side *side
         is_within(contest, *side, 2, GV_SIDES_SESSION_SLACK)) {
         return GV_SIDE_SESSION;
     }
+    if (policy->row == &gv_policy_prefix_cost) {
+        return compare_costs(contest, policy, side);
+    }
     if (find_cache(contest, policy, side) &&
-        is_within(contest, *side, fmax(policy->options.load_bound, 1), 1)) {
+        is_within(contest, *side, gv_policy_load_bound(policy), 1)) {
         return GV_SIDE_PREFIX;
     }
     if (fabs(surveys[REGULAR].load - surveys[PAIRED].load) >= 1) {

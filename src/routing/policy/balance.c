@@ -4,14 +4,18 @@
 #include "grapevine/routing/fingerprint.h"
 #include "routing/policy/policy_internal.h"
 
-double gv_policy_cache_threshold(const struct gv_policy *policy)
+void gv_best_consider(struct gv_best *best, uint32_t candidate, double measure, uint32_t load)
 {
-    return atomic_load_explicit(&policy->cache_threshold, memory_order_relaxed);
-}
-
-uint64_t gv_policy_weight(const struct gv_policy_request *request, uint32_t place, uint64_t seed)
-{
-    return gv_fingerprint_rendezvous(seed, gv_slice_text(request->eligible[place]->url));
+    double lead = measure != best->measure ? best->measure - measure : (double)best->load - load;
+    lead = best->candidate == GV_POLICY_NONE ? 1 : lead;
+    if (lead < 0) {
+        return;
+    }
+    const char *url = best->request->eligible[candidate]->url;
+    uint64_t weight = gv_fingerprint_rendezvous(best->seed, gv_slice_text(url));
+    if (lead > 0 || weight > best->weight) {
+        *best = (struct gv_best){best->request, candidate, load, measure, best->seed, weight};
+    }
 }
 
 uint64_t gv_policy_seed(const struct gv_policy_request *request,
@@ -58,8 +62,7 @@ double gv_policy_load_limit(const struct gv_policy *policy, const struct gv_poli
         lowest = load < lowest ? load : lowest;
         sum += load;
     }
-    double bound = policy->options.load_bound > 1.0 ? policy->options.load_bound : 1.0;
-    double limit = bound * (double)sum / (double)request->eligible_count;
+    double limit = gv_policy_load_bound(policy) * (double)sum / (double)request->eligible_count;
     return limit > (double)lowest ? limit : (double)lowest; /* whatever the rounding */
 }
 
@@ -77,18 +80,12 @@ uint32_t gv_policy_rendezvous(const struct gv_policy *policy,
 uint32_t gv_policy_heaviest(const struct gv_policy_request *request,
                             const struct gv_policy_facts *facts, uint64_t seed, double limit)
 {
-    uint32_t best = GV_POLICY_NONE;
-    uint64_t best_weight = 0;
+    struct gv_best best = gv_best_of(request, seed);
     for (uint32_t i = 0; i < request->eligible_count; i++) {
-        if ((double)facts->load[i] > limit) {
-            continue;
-        }
-        uint64_t weight = gv_policy_weight(request, i, seed);
-        if (best == GV_POLICY_NONE || weight > best_weight) {
-            best = i;
-            best_weight = weight;
+        if (facts->load[i] <= limit) {
+            gv_best_consider(&best, i, 0, 0);
         }
     }
-    GV_ASSERT(best < request->eligible_count);
-    return best;
+    GV_ASSERT(best.candidate != GV_POLICY_NONE);
+    return best.candidate;
 }

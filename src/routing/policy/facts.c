@@ -1,74 +1,34 @@
-/* facts.c - see facts.h. */
-#include "routing/policy/facts.h"
+/* facts.c - collects what is known of the candidates, before a policy chooses among them. */
+#include "routing/policy/policy_internal.h"
+#include <math.h>
 
-#include "grapevine/base/assert.h"
-#include <string.h>
-
-/* ---- memory ---- */
-
-#define NUMBER_ARRAYS 5 /* of uint32_t in a set of facts, without the scratch arrays */
-#define WIDE_ARRAYS   7 /* of 8 bytes */
-#define BYTES_PER_WORKER                                                                           \
-    (2 * (NUMBER_ARRAYS * sizeof(uint32_t) + WIDE_ARRAYS * sizeof(uint64_t) + sizeof(bool)) +      \
-     sizeof(const struct gv_worker *) + (1 + GV_POLICY_SCRATCH_COUNT) * sizeof(uint32_t) +         \
-     sizeof(struct gv_service_time) + GV_TIER_DISK * sizeof(uint32_t))
 #define ROOM_STEP 64u /* arrays for a multiple of this begin at the same offset in a cache line */
 
-static uint32_t room_for(uint32_t count)
-{
-    return (count + ROOM_STEP - 1) / ROOM_STEP * ROOM_STEP;
-}
+/* clang-format off */
+#define ARRAYS(X) \
+    X(held_bytes) X(saved_bytes) X(queued_bytes) X(kv_bytes) X(memory_bytes) X(service) X(score) \
+    X(index) X(depth) X(load) X(slots) X(usage_permille) X(is_full) X(is_open) \
+    X(scratch[0]) X(scratch[1]) X(scratch[2]) X(speeds) X(subset) \
+    X(tier_depths[GV_TIER_DEVICE]) X(tier_depths[GV_TIER_HOST])
+/* clang-format on */
+#define MEASURE(array) bytes += room * sizeof *facts->array;
+#define PLACE(array)                                                                               \
+    facts->array = (void *)((uint8_t *)facts->block + bytes);                                      \
+    MEASURE(array)
 
-size_t gv_facts_bytes(uint32_t count)
+/* Put all arrays into one block of scratch memory. */
+static bool allocate(struct gv_policy *policy, struct gv_policy_facts *facts, size_t count)
 {
-    return room_for(count) * BYTES_PER_WORKER;
-}
-
-static void *take(uint8_t **at, size_t bytes)
-{
-    void *array = *at;
-    *at += bytes;
-    return array;
-}
-
-static void lay_out_set(struct gv_policy_facts *facts, uint8_t **at, size_t room)
-{
-    facts->held_bytes = take(at, room * sizeof *facts->held_bytes);
-    facts->saved_bytes = take(at, room * sizeof *facts->saved_bytes);
-    facts->queued_bytes = take(at, room * sizeof *facts->queued_bytes);
-    facts->kv_bytes = take(at, room * sizeof *facts->kv_bytes);
-    facts->memory_bytes = take(at, room * sizeof *facts->memory_bytes);
-    facts->service = take(at, room * sizeof *facts->service);
-    facts->score = take(at, room * sizeof *facts->score);
-    facts->index = take(at, room * sizeof *facts->index);
-    facts->depth = take(at, room * sizeof *facts->depth);
-    facts->load = take(at, room * sizeof *facts->load);
-    facts->slots = take(at, room * sizeof *facts->slots);
-    facts->usage_permille = take(at, room * sizeof *facts->usage_permille);
-    facts->is_full = take(at, room * sizeof *facts->is_full);
-}
-
-void gv_facts_lay_out(struct gv_facts_memory *memory, void *block, uint32_t count)
-{
-    size_t room = room_for(count);
-    uint8_t *at = block;
-    *memory = (struct gv_facts_memory){.kept_count = 0};
-    lay_out_set(&memory->all, &at, room);
-    for (uint32_t i = 0; i < GV_POLICY_SCRATCH_COUNT; i++) {
-        memory->all.scratch[i] = take(&at, room * sizeof(uint32_t));
-        memory->kept.scratch[i] = memory->all.scratch[i];
+    size_t room = (count + ROOM_STEP - 1) / ROOM_STEP * ROOM_STEP;
+    size_t bytes = 0;
+    ARRAYS(MEASURE)
+    *facts = (struct gv_policy_facts){.block = gv_scratch_take(&policy->scratch, bytes)};
+    if (facts->block != NULL) {
+        bytes = 0;
+        ARRAYS(PLACE)
     }
-    lay_out_set(&memory->kept, &at, room);
-    memory->kept_workers = take(&at, room * sizeof *memory->kept_workers);
-    memory->kept_places = take(&at, room * sizeof *memory->kept_places);
-    memory->speeds = take(&at, room * sizeof *memory->speeds);
-    for (int tier = 0; tier < GV_TIER_DISK; tier++) {
-        memory->tier_depths[tier] = take(&at, room * sizeof(uint32_t));
-    }
-    GV_ASSERT(at == (uint8_t *)block + gv_facts_bytes(count));
+    return facts->block != NULL;
 }
-
-/* ---- facts ---- */
 
 static struct gv_tries_query query_of(const struct gv_policy_request *request,
                                       const struct gv_policy_facts *facts)
@@ -114,15 +74,16 @@ static void add_held(const struct gv_policy *policy, const struct gv_policy_requ
     }
 }
 
-void gv_facts_tier_bytes(const struct gv_facts_memory *memory, uint32_t place, uint32_t block_bytes,
+void gv_facts_tier_bytes(const struct gv_policy *policy, const struct gv_policy_facts *facts,
+                         uint32_t candidate, uint32_t depth, uint64_t held_bytes,
                          uint64_t bytes[GV_TIER_COUNT])
 {
-    uint64_t left = memory->all.held_bytes[place];
+    uint64_t left = held_bytes;
     for (int tier = GV_TIER_DISK; tier > GV_TIER_DEVICE; tier--) {
-        uint32_t nearer = memory->has_tiers ? memory->tier_depths[tier - 1][place] : UINT32_MAX;
-        uint64_t nearer_bytes = (uint64_t)nearer * block_bytes;
+        uint32_t nearer = facts->has_tiers ? facts->tier_depths[tier - 1][candidate] : UINT32_MAX;
+        uint64_t nearer_bytes = (uint64_t)nearer * policy->options.block_bytes;
         /* What is held behind the last matched block, an answer, is in the tier of that block. */
-        bool has_any = nearer < memory->all.depth[place] && nearer_bytes < left;
+        bool has_any = nearer < depth && nearer_bytes < left;
         bytes[tier] = has_any ? left - nearer_bytes : 0;
         left -= bytes[tier];
     }
@@ -131,60 +92,67 @@ void gv_facts_tier_bytes(const struct gv_facts_memory *memory, uint32_t place, u
 
 /* Find what each worker would have to load, and subtract the cost of that from what it holds. */
 static void add_saved(const struct gv_policy *policy, const struct gv_policy_request *request,
-                      const struct gv_facts_memory *memory)
+                      const struct gv_policy_facts *facts)
 {
-    const struct gv_policy_facts *facts = &memory->all;
     struct gv_tries_query query = query_of(request, facts);
     for (enum gv_tier tier = GV_TIER_DEVICE; tier < GV_TIER_DISK; tier++) {
-        (void)gv_tries_match_tier(policy->tries, &query, tier, memory->tier_depths[tier]);
+        (void)gv_tries_match_tier(policy->tries, &query, tier, facts->tier_depths[tier]);
     }
     for (uint32_t i = 0; i < request->eligible_count; i++) {
         facts->saved_bytes[i] = facts->held_bytes[i];
-        if (memory->tier_depths[GV_TIER_DEVICE][i] >= facts->depth[i]) {
+        if (facts->tier_depths[GV_TIER_DEVICE][i] >= facts->depth[i]) {
             continue;
         }
         uint64_t bytes[GV_TIER_COUNT];
         struct gv_load_belief belief = gv_load_belief(policy->load, facts->index[i]);
-        gv_facts_tier_bytes(memory, i, policy->options.block_bytes, bytes);
+        gv_facts_tier_bytes(policy, facts, i, facts->depth[i], facts->held_bytes[i], bytes);
         for (int tier = GV_TIER_HOST; tier < GV_TIER_COUNT; tier++) {
             facts->saved_bytes[i] -= (uint64_t)((double)bytes[tier] * belief.tier_costs[tier]);
         }
     }
 }
 
-/*
- * Mark the workers whose KV cache is full: above usage_most, or more than usage_spread above the
- * emptiest one. A worker without a fresh report is neither full nor the emptiest. If all are full
- * the mark would exclude every worker, so none gets it. Returns whether any has it.
- */
-static bool mark_full(const struct gv_policy_options *options, const struct gv_policy_facts *facts,
-                      uint32_t count)
+/* Mark as full the candidates in facts->scratch[0], unless that would leave none. */
+static void mark_full(struct gv_policy_facts *facts, uint32_t count)
+{
+    uint32_t full_count = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        full_count += facts->is_full[i] || facts->scratch[0][i];
+    }
+    for (uint32_t i = 0; full_count < count && i < count; i++) {
+        facts->is_full[i] = facts->is_full[i] || facts->scratch[0][i];
+        facts->any_full = full_count > 0;
+    }
+}
+
+/* A KV cache is full above usage_most, or more than usage_spread above the emptiest one. A worker
+ * without a fresh report is neither full nor the emptiest. */
+static void mark_full_caches(const struct gv_policy_options *options, struct gv_policy_facts *facts,
+                             uint32_t count)
 {
     const uint32_t *usages = facts->usage_permille;
     uint32_t lowest = GV_LOAD_USAGE_UNKNOWN;
-    memset(facts->is_full, 0, count * sizeof *facts->is_full);
-    if (options->usage_spread >= 1 && options->usage_most >= 1) {
-        return false;
-    }
     for (uint32_t i = 0; i < count; i++) {
         lowest = usages[i] < lowest ? usages[i] : lowest;
     }
-    if (lowest == GV_LOAD_USAGE_UNKNOWN) {
-        return false;
-    }
-    double spread_limit =
-        options->usage_spread < 1 ? lowest + options->usage_spread * 1000 : (double)UINT32_MAX;
-    double most_limit = options->usage_most < 1 ? options->usage_most * 1000 : (double)UINT32_MAX;
-    uint32_t full_count = 0;
+    double limit = fmin(lowest + options->usage_spread * 1000, options->usage_most * 1000);
     for (uint32_t i = 0; i < count; i++) {
-        facts->is_full[i] = usages[i] != GV_LOAD_USAGE_UNKNOWN &&
-                            (usages[i] > spread_limit || usages[i] > most_limit);
-        full_count += facts->is_full[i] ? 1 : 0;
+        facts->scratch[0][i] = usages[i] != GV_LOAD_USAGE_UNKNOWN && usages[i] > limit;
     }
-    if (full_count == count) {
-        memset(facts->is_full, 0, count * sizeof *facts->is_full);
+    mark_full(facts, count);
+}
+
+/* An engine that has reported a long queue counts as full too, so every policy avoids it. */
+static void mark_long_queues(const struct gv_policy *policy, struct gv_policy_facts *facts,
+                             uint32_t count, uint64_t oldest_ms)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        struct gv_load_report report;
+        facts->scratch[0][i] = gv_load_heard(policy->load, facts->index[i], &report) &&
+                               report.at_ms >= oldest_ms &&
+                               report.waiting >= policy->options.waiting_most;
     }
-    return full_count > 0 && full_count < count;
+    mark_full(facts, count);
 }
 
 static bool is_cacheless(const struct gv_policy *policy, const struct gv_policy_request *request)
@@ -196,11 +164,13 @@ static bool is_cacheless(const struct gv_policy *policy, const struct gv_policy_
     return is_off;
 }
 
-void gv_facts_collect(const struct gv_policy *policy, const struct gv_policy_request *request,
-                      struct gv_facts_memory *memory)
+bool gv_facts_collect(struct gv_policy *policy, const struct gv_policy_request *request,
+                      struct gv_policy_facts *facts)
 {
-    struct gv_policy_facts *facts = &memory->all;
     uint32_t count = request->eligible_count;
+    if (!allocate(policy, facts, count)) {
+        return false;
+    }
     const struct gv_load_survey survey = {.load = facts->load,
                                           .slots = facts->slots,
                                           .usage_permille = facts->usage_permille,
@@ -208,7 +178,7 @@ void gv_facts_collect(const struct gv_policy *policy, const struct gv_policy_req
                                           .kv_bytes = facts->kv_bytes,
                                           .memory_bytes = facts->memory_bytes,
                                           .service = facts->service,
-                                          .speeds = memory->speeds};
+                                          .speeds = facts->speeds};
     uint64_t stale_ms = policy->options.report_stale_ms;
     uint64_t oldest_ms = request->now_ms > stale_ms ? request->now_ms - stale_ms : 0;
     oldest_ms = stale_ms > 0 ? oldest_ms : UINT64_MAX;
@@ -219,48 +189,23 @@ void gv_facts_collect(const struct gv_policy *policy, const struct gv_policy_req
     facts->is_cacheless = policy->row->seeks_cache && is_cacheless(policy, request);
     if (policy->row->uses_trie && request->count > 0 && !facts->is_cacheless) {
         add_held(policy, request, facts);
-        memory->has_tiers = request->held == NULL && gv_tries_have_tiers(policy->tries);
+        facts->has_tiers = request->held == NULL && gv_tries_have_tiers(policy->tries);
     } else {
         memset(facts->depth, 0, count * sizeof *facts->depth);
         memset(facts->held_bytes, 0, count * sizeof *facts->held_bytes);
     }
-    if (memory->has_tiers) {
-        add_saved(policy, request, memory);
+    if (facts->has_tiers) {
+        add_saved(policy, request, facts);
     } else {
         facts->saved_bytes = facts->held_bytes;
     }
     memset(facts->score, 0, count * sizeof *facts->score);
-    facts->any_full = mark_full(&policy->options, facts, count);
-    facts->any_full = gv_policy_mark_waiting(policy, request, facts);
-}
-
-void gv_facts_keep(struct gv_facts_memory *memory, const struct gv_policy_request *request,
-                   uint64_t load_limit)
-{
-    const struct gv_policy_facts *all = &memory->all;
-    const struct gv_policy_facts *kept = &memory->kept;
-    uint32_t count = 0;
-    for (uint32_t i = 0; i < request->eligible_count; i++) {
-        if (!gv_policy_has_room(all, i, load_limit)) {
-            continue;
-        }
-        memory->kept_workers[count] = request->eligible[i];
-        memory->kept_places[count] = i;
-        kept->index[count] = all->index[i];
-        kept->depth[count] = all->depth[i];
-        kept->load[count] = all->load[i];
-        kept->slots[count] = all->slots[i];
-        kept->usage_permille[count] = all->usage_permille[i];
-        kept->held_bytes[count] = all->held_bytes[i];
-        kept->saved_bytes[count] = all->saved_bytes[i];
-        kept->queued_bytes[count] = all->queued_bytes[i];
-        kept->kv_bytes[count] = all->kv_bytes[i];
-        kept->memory_bytes[count] = all->memory_bytes[i];
-        kept->service[count] = all->service[i];
-        kept->score[count] = all->score[i];
-        kept->is_full[count] = false;
-        count += 1;
+    memset(facts->is_full, 0, count * sizeof *facts->is_full);
+    if (policy->options.usage_spread < 1 || policy->options.usage_most < 1) {
+        mark_full_caches(&policy->options, facts, count);
     }
-    memory->kept_count = count;
-    memory->kept.any_full = false;
+    if (policy->options.waiting_most > 0) {
+        mark_long_queues(policy, facts, count, oldest_ms);
+    }
+    return true;
 }

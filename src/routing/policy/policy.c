@@ -1,12 +1,12 @@
 /*
  * policy.c - the table of policies, and the steps of a decision that all of them share: collect the
- * facts about each eligible worker (facts.h), leave out the overloaded ones, let the policy choose.
+ * facts about each eligible worker (facts.c), leave out the overloaded ones, let the policy choose.
  */
 #include "grapevine/routing/policy/policy.h"
 
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
-#include "routing/policy/facts.h"
+#include "routing/policy/policy_internal.h"
 
 #define POLICY_ROW(name) &gv_policy_##name,
 static const struct gv_policy_row *const rows[] = {GV_POLICY_LIST(POLICY_ROW)};
@@ -112,24 +112,31 @@ bool gv_policy_obeys_target(const struct gv_policy *policy)
  */
 static uint32_t choose_without_overloaded(struct gv_policy *policy,
                                           const struct gv_policy_request *request,
-                                          struct gv_facts_memory *memory, uint64_t load_limit)
+                                          const struct gv_policy_facts *facts, uint64_t load_limit)
 {
-    gv_facts_keep(memory, request, load_limit);
-    uint32_t count = memory->kept_count;
-    GV_ASSERT(count > 0);
-    uint32_t place = 0;
-    if (count > 1 || policy->row->is_always_asked) {
-        struct gv_policy_request kept_request = *request;
-        kept_request.eligible = memory->kept_workers;
-        kept_request.eligible_count = count;
-        enum gv_rule rule; /* replaced by GV_RULE_BALANCE */
-        place = policy->row->choose(policy, &kept_request, &memory->kept, &rule);
-        GV_ASSERT(place < count);
+    uint32_t *candidates = facts->scratch[0];
+    struct gv_policy_request narrowed = *request;
+    narrowed.eligible = facts->subset;
+    narrowed.eligible_count = 0;
+    narrowed.held = NULL;
+    for (uint32_t i = 0; i < request->eligible_count; i++) {
+        if (gv_policy_has_room(facts, i, load_limit)) {
+            facts->subset[narrowed.eligible_count] = request->eligible[i];
+            candidates[narrowed.eligible_count++] = i;
+        }
     }
-    for (uint32_t i = 0; i < count; i++) {
-        memory->all.score[memory->kept_places[i]] = memory->kept.score[i];
+    struct gv_policy_facts rest;
+    if (narrowed.eligible_count == 1 || !gv_facts_collect(policy, &narrowed, &rest)) {
+        return candidates[0];
     }
-    return memory->kept_places[place];
+    enum gv_rule rule; /* replaced by GV_RULE_BALANCE */
+    uint32_t chosen = policy->row->choose(policy, &narrowed, &rest, &rule);
+    GV_ASSERT(chosen < narrowed.eligible_count);
+    for (uint32_t i = 0; i < narrowed.eligible_count; i++) {
+        facts->score[candidates[i]] = rest.score[i];
+    }
+    gv_scratch_give(&policy->scratch, rest.block);
+    return candidates[chosen];
 }
 
 /* Choose the worker with the fewest requests among those that are not full. A hash of the whole
@@ -138,26 +145,17 @@ static uint32_t choose_by_load(const struct gv_policy_request *request,
                                const struct gv_policy_facts *facts)
 {
     uint64_t seed = request->count > 0 ? request->chain[request->count - 1] : request->random;
-    uint32_t best = GV_POLICY_NONE;
-    uint64_t best_weight = 0;
+    struct gv_best best = gv_best_of(request, seed);
     for (uint32_t i = 0; i < request->eligible_count; i++) {
         facts->score[i] = facts->load[i];
-        if (facts->is_full[i] || (best != GV_POLICY_NONE && facts->load[i] > facts->load[best])) {
-            continue;
-        }
-        uint64_t weight = gv_policy_weight(request, i, seed);
-        if (best == GV_POLICY_NONE || facts->load[i] < facts->load[best] || weight > best_weight) {
-            best = i;
-            best_weight = weight;
-        }
+        gv_best_consider(&best, i, facts->is_full[i], facts->load[i]);
     }
-    return best;
+    return best.candidate;
 }
 
 static uint32_t choose(struct gv_policy *policy, const struct gv_policy_request *request,
-                       struct gv_facts_memory *memory, enum gv_rule *rule)
+                       const struct gv_policy_facts *facts, enum gv_rule *rule)
 {
-    const struct gv_policy_facts *facts = &memory->all;
     const struct gv_policy_row *row = policy->row;
     bool has_target = row->obeys_target && request->target.len > 0;
     if (request->eligible_count == 1 && !row->is_always_asked && !has_target) {
@@ -172,7 +170,7 @@ static uint32_t choose(struct gv_policy *policy, const struct gv_policy_request 
     if (!row->sees_overloaded && !has_target &&
         gv_policy_is_uneven(policy, request, facts, &load_limit)) {
         *rule = GV_RULE_BALANCE;
-        return choose_without_overloaded(policy, request, memory, load_limit);
+        return choose_without_overloaded(policy, request, facts, load_limit);
     }
     uint32_t place = row->choose(policy, request, facts, rule);
     if (request->eligible_count == 1 && !has_target) {
@@ -183,20 +181,21 @@ static uint32_t choose(struct gv_policy *policy, const struct gv_policy_request 
 
 /* Choose a worker, and choose again if admission allows the request only at other workers. */
 static uint32_t choose_admitted(struct gv_policy *policy, const struct gv_policy_request *request,
-                                struct gv_facts_memory *memory, enum gv_rule *rule,
+                                const struct gv_policy_facts *facts, enum gv_rule *rule,
                                 struct gv_hold *hold)
 {
-    uint32_t place = choose(policy, request, memory, rule);
-    bool *is_open = memory->kept.is_full;
-    if (place != GV_POLICY_NONE && request->admit != NULL &&
-        request->admit(policy, request, &memory->all, place, is_open, hold)) {
-        for (uint32_t i = 0; i < request->eligible_count; i++) {
-            memory->all.is_full[i] = !is_open[i];
-        }
-        memory->all.any_full = true;
-        place = choose(policy, request, memory, rule);
+    uint32_t chosen = choose(policy, request, facts, rule);
+    if (chosen == GV_POLICY_NONE || request->admit == NULL ||
+        !request->admit(policy, request, facts, chosen, facts->is_open, hold)) {
+        return chosen;
     }
-    return place;
+    struct gv_policy_facts admitted = *facts;
+    admitted.is_full = facts->is_open;
+    admitted.any_full = true;
+    for (uint32_t i = 0; i < request->eligible_count; i++) {
+        admitted.is_full[i] = !facts->is_open[i];
+    }
+    return choose(policy, request, &admitted, rule);
 }
 
 /* Policies count sequences, but users are shown requests. */
@@ -207,18 +206,23 @@ static uint32_t requests_at(const struct gv_policy *policy, const struct gv_poli
     return facts->load[candidate] > extra ? facts->load[candidate] - extra : 0;
 }
 
-static void list_candidates(const struct gv_policy *policy, const struct gv_policy_request *request,
-                            const struct gv_policy_facts *facts, struct gv_decision *decision)
+static void describe_choice(const struct gv_policy *policy, const struct gv_policy_request *request,
+                            const struct gv_policy_facts *facts, uint32_t chosen,
+                            struct gv_decision *decision)
 {
-    for (uint32_t i = 0; decision->candidates != NULL && i < request->eligible_count &&
-                         i < decision->candidate_room;
-         i++) {
-        decision->candidates[i] = (struct gv_candidate){.worker = facts->index[i],
-                                                        .depth = facts->depth[i],
-                                                        .load = requests_at(policy, facts, i),
-                                                        .score = facts->score[i]};
-        decision->candidate_count += 1;
-    }
+    const struct gv_session_history *history = &decision->hold.history;
+    uint64_t kept_bytes = (uint64_t)history->recall.from * policy->options.block_bytes;
+    bool is_evicted = history->is_evicted && history->worker == facts->index[chosen] &&
+                      kept_bytes < facts->held_bytes[chosen];
+    decision->worker = facts->index[chosen];
+    decision->depth = is_evicted ? history->recall.from : facts->depth[chosen];
+    decision->held_bytes = is_evicted ? kept_bytes : facts->held_bytes[chosen];
+    gv_facts_tier_bytes(policy, facts, chosen, decision->depth, decision->held_bytes,
+                        decision->tier_bytes);
+    decision->load = requests_at(policy, facts, chosen);
+    decision->sequences = facts->load[chosen];
+    decision->queued_bytes = facts->queued_bytes[chosen];
+    decision->answer_bytes = gv_policy_added_bytes(request, facts->service[chosen]);
 }
 
 /* Without memory for the facts any worker will do, except for a request that names one. */
@@ -247,40 +251,27 @@ void gv_policy_decide(struct gv_policy *policy, const struct gv_policy_request *
     if (count == 0) {
         return;
     }
-    void *block = gv_scratch_take(&policy->scratch, gv_facts_bytes(count));
-    if (block == NULL) {
+    struct gv_policy_facts facts;
+    if (!gv_facts_collect(policy, request, &facts)) {
         decide_blindly(policy, request, decision);
         return;
     }
-    struct gv_facts_memory memory;
-    gv_facts_lay_out(&memory, block, count);
-    gv_facts_collect(policy, request, &memory);
-    const struct gv_policy_facts *facts = &memory.all;
-    enum gv_rule rule = GV_RULE_NONE;
-    uint32_t place = choose_admitted(policy, request, &memory, &rule, &decision->hold);
-    list_candidates(policy, request, facts, decision);
-    if (place != GV_POLICY_NONE) {
-        GV_ASSERT(place < count && rule != GV_RULE_NONE);
-        const struct gv_session_history *history = &decision->hold.history;
-        uint64_t kept_bytes = (uint64_t)history->recall.from * policy->options.block_bytes;
-        if (history->is_evicted && history->worker == facts->index[place] &&
-            kept_bytes < facts->held_bytes[place]) {
-            facts->depth[place] = history->recall.from;
-            facts->held_bytes[place] = kept_bytes;
-        }
-        decision->rule = rule;
-        decision->worker = request->eligible[place]->index;
-        decision->depth = facts->depth[place];
-        decision->held_bytes = facts->held_bytes[place];
-        gv_facts_tier_bytes(&memory, place, policy->options.block_bytes, decision->tier_bytes);
-        decision->load = requests_at(policy, facts, place);
-        decision->sequences = facts->load[place];
-        decision->queued_bytes = facts->queued_bytes[place];
-        decision->answer_bytes =
-            (uint64_t)(gv_policy_answer_tokens(request, facts->service[place]) *
-                       GV_LOAD_BYTES_PER_TOKEN) *
-                (1 + request->extra_sequences) +
-            request->extra_bytes;
+    facts.listed = decision->candidates;
+    for (uint32_t i = 0; facts.listed != NULL && i < count && i < decision->candidate_room; i++) {
+        facts.listed[facts.listed_count++] =
+            (struct gv_candidate){.worker = facts.index[i],
+                                  .depth = facts.depth[i],
+                                  .load = requests_at(policy, &facts, i)};
     }
-    gv_scratch_give(&policy->scratch, block);
+    enum gv_rule rule = GV_RULE_NONE;
+    uint32_t chosen = choose_admitted(policy, request, &facts, &rule, &decision->hold);
+    for (uint32_t i = 0; i < facts.listed_count; i++) {
+        facts.listed[decision->candidate_count++].score = facts.score[i];
+    }
+    if (chosen != GV_POLICY_NONE) {
+        GV_ASSERT(chosen < count && rule != GV_RULE_NONE);
+        decision->rule = rule;
+        describe_choice(policy, request, &facts, chosen, decision);
+    }
+    gv_scratch_give(&policy->scratch, facts.block);
 }

@@ -48,8 +48,8 @@
 struct gv_policy_facts {
     uint32_t *index;          /* in this process */
     uint32_t *depth;          /* leading blocks of the prompt in its cache; 0 unless uses_trie */
-    uint32_t *load;           /* requests in flight */
-    uint32_t *slots;          /* requests that its engine runs at a time; GV_LOAD_SLOTS_UNKNOWN */
+    uint32_t *load;           /* sequences in flight */
+    uint32_t *slots;          /* sequences that its engine runs at a time; GV_LOAD_SLOTS_UNKNOWN */
     uint32_t *usage_permille; /* of its KV cache; GV_LOAD_USAGE_UNKNOWN */
     uint64_t *held_bytes;     /* of the prompt that its KV cache should hold */
     uint64_t *saved_bytes;    /* the same, less what could be computed while they are loaded */
@@ -57,15 +57,33 @@ struct gv_policy_facts {
     uint64_t *kv_bytes;       /* KV memory that its requests hold, in bytes of prompt */
     uint64_t *memory_bytes;   /* all its KV memory, in the same unit; 0: unknown */
     const struct gv_service_time **service; /* how fast its engine is */
-    double *score; /* 0; a policy that has a measure of its own stores it here, for `explain`; lower
-                      is better */
-    bool *is_full; /* its KV cache is nearly full, and that of another eligible worker is not */
-    bool is_cacheless;           /* no eligible worker keeps a prefix, so only their loads differ */
-    bool any_full;               /* some workers are full; never all */
-    struct gv_tries_ghost ghost; /* only for policies that see all workers */
-    /* For the policy's own use: arrays of eligible_count numbers, not initialised. */
-    uint32_t *scratch[GV_POLICY_SCRATCH_COUNT];
+    bool *is_full;     /* its KV cache is nearly full, and that of another eligible worker is not */
+    bool is_cacheless; /* no eligible worker keeps a prefix, so only their loads differ */
+    bool any_full;     /* some workers are full; never all */
+    struct gv_tries_ghost ghost;         /* only for policies that see all workers */
+    bool has_tiers;                      /* tier_depths is filled */
+    uint32_t *tier_depths[GV_TIER_DISK]; /* leading blocks in each tier or a nearer one */
+    struct gv_service_time *speeds;      /* `service` points here */
+    void *block;                         /* owned: the memory of all arrays */
+
+    /* The rest is no fact, but room for the steps of a decision to write to. */
+    double *score;               /* 0, or the policy's own measure for `explain`; lower is better */
+    struct gv_candidate *listed; /* the first candidates, if the caller wants their costs */
+    uint32_t listed_count;
+    bool *is_open; /* see gv_admit_fn */
+    const struct gv_worker **subset;
+    uint32_t *scratch[GV_POLICY_SCRATCH_COUNT]; /* not initialised */
 };
+
+/* Collect the facts about request->eligible. The caller gives facts->block back to policy->scratch.
+ * Returns false if memory is lacking. */
+bool gv_facts_collect(struct gv_policy *policy, const struct gv_policy_request *request,
+                      struct gv_policy_facts *facts);
+
+/* Divide by tier the `held_bytes` of the first `depth` blocks at a candidate. */
+void gv_facts_tier_bytes(const struct gv_policy *policy, const struct gv_policy_facts *facts,
+                         uint32_t candidate, uint32_t depth, uint64_t held_bytes,
+                         uint64_t bytes[GV_TIER_COUNT]);
 
 struct gv_policy_row {
     const char *name;
@@ -118,6 +136,20 @@ static inline double gv_policy_answer_tokens(const struct gv_policy_request *req
     return request->max_tokens > 0 && request->max_tokens < usual ? request->max_tokens : usual;
 }
 
+/* The KV memory that a request takes beside its prompt: responses, and a batch's other prompts. */
+static inline uint64_t gv_policy_added_bytes(const struct gv_policy_request *request,
+                                             const struct gv_service_time *service)
+{
+    double each = gv_policy_answer_tokens(request, service) * GV_LOAD_BYTES_PER_TOKEN;
+    return (uint64_t)each * (1 + request->extra_sequences) + request->extra_bytes;
+}
+
+/* The factor by which loads may differ and still count as even. */
+static inline double gv_policy_load_bound(const struct gv_policy *policy)
+{
+    return policy->options.load_bound > 1 ? policy->options.load_bound : 1;
+}
+
 /* The key under which to count a worker's blocks; NULL for all keys. LoRA adapters have keys of
  * their own, but share the cache of their engine. */
 static inline const char *gv_policy_cache_key(const struct gv_policy_request *request,
@@ -140,18 +172,26 @@ static inline bool gv_policy_is_history(const struct gv_policy *policy,
                                       : has_response && blocks >= request->count;
 }
 
-/* The place to which the request's session should move from `home`, which is best for this request
- * alone; `home` if it should stay. See rebalance.c. */
-uint32_t gv_policy_rebalance(const struct gv_policy *policy,
-                             const struct gv_policy_request *request,
-                             const struct gv_policy_facts *facts, uint32_t home);
-
 /* ---- hashing ---- */
 
-/* The rendezvous weight of the worker at `place` for `seed`: equal on all nodes. */
-uint64_t gv_policy_weight(const struct gv_policy_request *request, uint32_t place, uint64_t seed);
+/* A search for the candidate with the lowest measure, and among those with the lowest load. The
+ * highest rendezvous weight for `seed` breaks ties, so that all nodes agree. */
+struct gv_best {
+    const struct gv_policy_request *request;
+    uint32_t candidate; /* GV_POLICY_NONE until one is considered */
+    uint32_t load;
+    double measure;
+    uint64_t seed, weight;
+};
 
-/* The place with the highest such weight among those whose load is at most `limit`. */
+static inline struct gv_best gv_best_of(const struct gv_policy_request *request, uint64_t seed)
+{
+    return (struct gv_best){.request = request, .candidate = GV_POLICY_NONE, .seed = seed};
+}
+
+void gv_best_consider(struct gv_best *best, uint32_t candidate, double measure, uint32_t load);
+
+/* The place with the highest rendezvous weight among those whose load is at most `limit`. */
 uint32_t gv_policy_heaviest(const struct gv_policy_request *request,
                             const struct gv_policy_facts *facts, uint64_t seed, double limit);
 
@@ -192,20 +232,12 @@ double gv_policy_load_limit(const struct gv_policy *policy, const struct gv_poli
 bool gv_policy_is_uneven(const struct gv_policy *policy, const struct gv_policy_request *request,
                          const struct gv_policy_facts *facts, uint64_t *load_limit);
 
-/** waiting.c: mark workers whose engines report long queues as full, too. Returns whether any
- * worker is full then; never all. */
-bool gv_policy_mark_waiting(const struct gv_policy *policy, const struct gv_policy_request *request,
-                            const struct gv_policy_facts *facts);
-
 /* Is the worker at `place` neither full nor above `load_limit`? */
 static inline bool gv_policy_has_room(const struct gv_policy_facts *facts, uint32_t place,
                                       uint64_t load_limit)
 {
     return facts->load[place] <= load_limit && !facts->is_full[place];
 }
-
-/* cache_aware: the share of the prompt that a worker must hold to be chosen for its prefix. */
-double gv_policy_cache_threshold(const struct gv_policy *policy);
 
 #define GV_POLICY_DECLARE(name) extern const struct gv_policy_row gv_policy_##name;
 GV_POLICY_LIST(GV_POLICY_DECLARE)

@@ -55,6 +55,23 @@ static bool differs(const json_t *candidate, const json_t *first)
            number_of(candidate, "load") != number_of(first, "load");
 }
 
+/* The costs that are not zero, as "prefill=0.8 decode=5120.0". Nodes up to 0.5.0 send none. */
+static void add_costs(struct table *table, const json_t *candidate)
+{
+    char text[512] = "";
+    const char *name;
+    json_t *cost;
+    json_object_foreach(json_object_get(candidate, "costs"), name, cost)
+    {
+        size_t len = strlen(text);
+        if (json_number_value(cost) != 0) {
+            snprintf(text + len, sizeof text - len, "%s%s=%.1f", len > 0 ? " " : "", name,
+                     json_number_value(cost));
+        }
+    }
+    table_text(table, text);
+}
+
 static void add_candidate(struct table *table, const char *node, const json_t *leg,
                           const json_t *candidate, const char *mark)
 {
@@ -73,6 +90,7 @@ static void add_candidate(struct table *table, const char *node, const json_t *l
     table_text(table, score);
     table_text(table, chosen ? text_of(leg, "rule") : "");
     table_text(table, mark);
+    add_costs(table, candidate);
 }
 
 static size_t shown_count(const struct context *context)
@@ -89,7 +107,7 @@ static bool print_candidates(const struct context *context, const struct answers
                              const json_t *first)
 {
     static const char *const names[] = {"NODE",   "KEY",    "CANDIDATE", "#DEPTH", "#LOAD",
-                                        "#SCORE", "CHOSEN", "DIFFERS",   NULL};
+                                        "#SCORE", "CHOSEN", "DIFFERS",   ">COSTS", NULL};
     struct table table;
     table_init(&table, names);
     static const char *const optional[] = {"KEY", NULL};

@@ -62,6 +62,7 @@ static void any_node_shows_the_whole_cluster_with_a_verdict(void)
     CU_ASSERT_EQUAL(run(port, ARGS("explain", path)), 0);
     CU_ASSERT_TRUE(said("healthy: all 3 nodes that responded choose http://"));
     CU_ASSERT_PTR_NOT_NULL(strstr(all, "SCORE"));
+    CU_ASSERT_PTR_NOT_NULL(strstr(all, "decode="));
     CU_ASSERT_EQUAL(run(port, ARGS("explain", "--all-nodes", path)),
                     0); /* the same, given explicitly */
     CU_ASSERT_TRUE(said("healthy: all 3 nodes that responded choose http://"));

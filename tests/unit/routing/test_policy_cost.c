@@ -49,6 +49,11 @@ static double score_at(struct fixture *fixture, struct gv_policy_request request
     request.eligible = fixture->eligible;
     request.eligible_count = fixture->count;
     gv_policy_decide(fixture->policy, &request, &decision);
+    double sum = 0;
+    for (uint32_t i = 0; i < candidates[worker].cost_count; i++) {
+        sum += candidates[worker].costs[i];
+    }
+    CU_ASSERT_DOUBLE_EQUAL(sum, candidates[worker].score, 1e-6);
     return candidates[worker].score;
 }
 
@@ -487,7 +492,21 @@ static void prefix_cost_is_equal_on_all_nodes(void)
     fixture_free(&here);
 }
 
-GV_SUITE("routing/policy cost", GV_CASE(queued_prefill_is_weighed_against_uncached_blocks),
+static void a_batch_is_priced_by_its_sequences_and_prompts(void)
+{
+    struct fixture fixture = fixture_of("prefix_cost", 2);
+    struct gv_policy_request batch = whole_path;
+    pace(&fixture, 10, 1, 16);
+    batch.extra_sequences = 15;
+    batch.extra_bytes = 80 * BLOCK;
+    CU_ASSERT_DOUBLE_EQUAL(score_at(&fixture, batch, 0), 16 * 1000 + 100 * BLOCK_MS, 1e-6);
+    batch.extra_sequences = 16; /* the last one waits for a slot */
+    CU_ASSERT_DOUBLE_EQUAL(score_at(&fixture, batch, 0), 17 * 1000 + 100 * BLOCK_MS + 62.5, 1e-6);
+    fixture_free(&fixture);
+}
+
+GV_SUITE("routing/policy cost", GV_CASE(a_batch_is_priced_by_its_sequences_and_prompts),
+         GV_CASE(queued_prefill_is_weighed_against_uncached_blocks),
          GV_CASE(among_equal_prefixes_the_shortest_prefill_queue_wins),
          GV_CASE(every_cached_block_lowers_the_score),
          GV_CASE(a_larger_batch_delays_this_request_and_the_running_ones),

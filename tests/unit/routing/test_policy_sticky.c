@@ -226,10 +226,12 @@ static void a_full_table_evicts_the_least_recently_used_key(void)
     fixture_free(&fixture);
 }
 
-static void many_more_keys_than_the_table_holds_allocate_nothing(void)
+static void many_more_keys_than_the_table_holds_take_no_more_memory(void)
 {
     struct fixture fixture = fixture_with("manual", 8, manual_options(GV_ASSIGN_MIN_GROUP, 64));
-    CU_ASSERT_TRUE(ask_at(&fixture, 1, 0).worker < 8); /* allocates the scratch memory */
+    for (uint64_t key = 1; key <= 500; key++) {
+        CU_ASSERT_TRUE(ask_at(&fixture, key, 0).worker < 8);
+    }
     size_t before = gv_mem_used(GV_MEM_GENERAL);
     for (uint64_t i = 0; i < 10000; i++) {
         uint64_t key = 1 + gv_prng_next(&fixture.prng) % 500;
@@ -406,7 +408,7 @@ GV_SUITE("routing/policy sticky", GV_CASE(a_key_does_not_follow_an_index_to_anot
          GV_CASE(a_key_has_a_second_worker_while_its_first_is_unavailable),
          GV_CASE(a_key_stores_its_two_latest_workers), GV_CASE(a_key_expires_after_its_idle_time),
          GV_CASE(a_full_table_evicts_the_least_recently_used_key),
-         GV_CASE(many_more_keys_than_the_table_holds_allocate_nothing),
+         GV_CASE(many_more_keys_than_the_table_holds_take_no_more_memory),
          GV_CASE(min_group_gives_each_worker_the_same_number_of_keys),
          GV_CASE(random_assignments_are_equal_on_all_nodes), GV_CASE(a_dry_run_stores_no_key),
          GV_CASE(a_key_is_stored_even_with_a_single_worker),

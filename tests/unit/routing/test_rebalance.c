@@ -7,6 +7,7 @@ struct situation {
     uint32_t turns_here;
     uint32_t queued_blocks; /* at worker 1 */
     bool is_slow;           /* worker 0 has a third of the speed */
+    bool has_flat_fit;      /* the samples show hardly any cost of a larger batch */
     bool has_old_copy;      /* the session was at worker 1 until its last turn */
 };
 
@@ -26,7 +27,7 @@ static bool moves(struct situation given)
         double slowness = given.is_slow && i == 0 ? 3 : 1;
         struct gv_load_belief belief = gv_load_belief(swapper.load, i);
         belief.service = (struct gv_service_time){BLOCK_BYTES / BLOCK_MS / slowness, 10 * slowness,
-                                                  slowness, 100};
+                                                  given.has_flat_fit ? 0.001 : slowness, 100};
         gv_load_believe(swapper.load, i, belief);
         give(i, 11 + i, given.blocks[i]);
         gv_load_set_remote(swapper.load, i, given.load[i],
@@ -76,7 +77,7 @@ static void a_session_leaves_a_nearly_full_cache_for_a_much_emptier_one(void)
         moves((struct situation){.blocks = {FILLED - SESSION + 1, 500}, .turns_here = 1}));
     CU_ASSERT_FALSE(moves((struct situation){.blocks = {FILLED - SESSION, 500}, .turns_here = 1}));
     CU_ASSERT_FALSE(
-        moves((struct situation){.blocks = {FILLED - SESSION + 1, 600}, .turns_here = 1}));
+        moves((struct situation){.blocks = {FILLED - SESSION + 1, 630}, .turns_here = 1}));
 }
 
 static void the_copy_that_a_session_has_left_behind_does_not_draw_it_back(void)
@@ -87,7 +88,18 @@ static void the_copy_that_a_session_has_left_behind_does_not_draw_it_back(void)
     CU_ASSERT_FALSE(moves(returned));
 }
 
-GV_SUITE("routing/rebalance", GV_CASE(a_lasting_session_leaves_a_worker_that_stays_busy),
+static void a_session_moves_to_an_idle_worker_although_a_steady_load_shows_no_gain(void)
+{
+    struct situation steady = busy;
+    steady.has_flat_fit = true;
+    CU_ASSERT_TRUE(moves(steady));
+    steady.load[0] = 0; /* its clients pause at the same time */
+    CU_ASSERT_TRUE(moves(steady));
+}
+
+GV_SUITE("routing/rebalance",
+         GV_CASE(a_session_moves_to_an_idle_worker_although_a_steady_load_shows_no_gain),
+         GV_CASE(a_lasting_session_leaves_a_worker_that_stays_busy),
          GV_CASE(a_session_leaves_a_slow_worker_if_there_is_room),
          GV_CASE(a_session_leaves_a_nearly_full_cache_for_a_much_emptier_one),
          GV_CASE(the_copy_that_a_session_has_left_behind_does_not_draw_it_back))

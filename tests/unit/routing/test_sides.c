@@ -94,7 +94,7 @@ static void a_pair_is_as_busy_as_its_busier_pool(void)
 static void a_cached_prefix_draws_a_prompt_unless_it_is_short_or_its_side_is_busy(void)
 {
     struct gv_operation operation;
-    open_sides("prefix_cost", 1);
+    open_sides("cache_aware", 1);
     for (uint32_t blocks = BLOCKS / 4 - 1; blocks <= BLOCKS / 4; blocks++) {
         CU_ASSERT_TRUE(gv_tries_record(node.placement.tries, other.legs[0].key, node.chain, blocks,
                                        node.view->workers[1].index, WALL_MS, &operation));
@@ -173,7 +173,26 @@ static void a_request_leaves_a_side_that_fails_it_or_has_no_worker(void)
     close_node(&node);
 }
 
-GV_SUITE("routing/sides", GV_CASE(idle_sides_share_new_prompts_by_their_numbers_of_workers),
+static void the_default_policy_weighs_a_prefix_against_sequences_and_queued_prefill(void)
+{
+    struct gv_operation operation;
+    open_sides("prefix_cost", 1);
+    uint32_t prefill = node.view->workers[1].index;
+    CU_ASSERT_TRUE(gv_tries_record(node.placement.tries, other.legs[0].key, node.chain, BLOCKS / 2,
+                                   prefill, WALL_MS, &operation));
+    set_load(2, 1);
+    CU_ASSERT_TRUE(is_paired(GV_SIDE_PREFIX));
+    gv_load_watch_bytes(node.placement.load, prefill, 1000000);
+    CU_ASSERT_FALSE(is_paired(GV_SIDE_LOAD));
+    gv_load_watch_bytes(node.placement.load, prefill, -1000000);
+    gv_load_add_sequences(node.placement.load, node.view->workers[2].index, 3, false);
+    CU_ASSERT_FALSE(is_paired(GV_SIDE_LOAD));
+    close_node(&node);
+}
+
+GV_SUITE("routing/sides",
+         GV_CASE(the_default_policy_weighs_a_prefix_against_sequences_and_queued_prefill),
+         GV_CASE(idle_sides_share_new_prompts_by_their_numbers_of_workers),
          GV_CASE(a_pair_is_as_busy_as_its_busier_pool),
          GV_CASE(a_cached_prefix_draws_a_prompt_unless_it_is_short_or_its_side_is_busy),
          GV_CASE(a_session_leaves_its_side_only_for_a_much_idler_one),

@@ -125,39 +125,39 @@ FLUSHES = [
            "an engine that often misses needs a longer run"),
 ]
 
-PREFIX_COST = "src/routing/policy/kinds/prefix_cost.c"
-REBALANCE = "src/routing/policy/rebalance.c"
+SCORE = "src/routing/score/"
 UNEVEN_PROMPTS = Lab("uneven prompts", f"{UNEVEN} --users 1 --visitors 2.5 --turns 1", ("ttft_s_p99",), THREE)
 ADDED = Lab("added engines", f"{UNEVEN} --users 40 --turns 2000 --growth-tokens 20 --pause-s 0 --slots 12 "
             "--cache-tokens 1000000 --engines 2 --resize-to 4 --routers 1", ("turns_per_minute", "moves_back"), THREE)
 LIGHT = Lab("light traffic", f"--agents coding {PLAIN} --users 24 --concurrency 1 --pause-s 0 --shared-tokens 7500 "
             "--first-tokens 1000 --growth-tokens 1000 --turns 12", ("hit_rate",), THREE)
-STEADY = Lab("steady fleet", f"--agents DIR/agentic/trace.jsonl --half test --engine h100 --users 45 {PLAIN}@1",
-             ("turns_per_minute", "moves"), THREE)
+STEADY = Lab("steady sessions", f"--agents coding {PLAIN}@1 --engines 1 --resize-to 2 --users 16 --shared-tokens 0 "
+             "--first-tokens 10000 --growth-tokens 10 --answer-tokens 100 --pause-s 0.5 --turns 2000 "
+             "--cache-tokens 1000000 --seconds 150 --warm-up-s 75", ("turns_per_minute",), THREE)
 DECODING = Lab("decode engines", f"--agents coding {PLAIN} --engines 4 --prefill-engines 2 --users 43 --routers 1 "
                "--shared-tokens 0 --first-tokens 500 --growth-tokens 1900-2900 --answer-tokens 140 --turns 39~0.8 "
                "--cache-tokens 2000000 --prefill 30000", ("turns_per_minute", "ttft_s_p99"), THREE)
 PLACEMENT = [
-    change("move/time", REBALANCE, "= saves_time(&move)", "= saves_time(&move) && false", ADDED,
+    change("move/time", SCORE + "move.c", "return pays &&", "return pays && false &&", ADDED,
            "a session moves to where its turns are quicker"),
-    change("move/memory", REBALANCE, "= is_crowded(&move)", "= is_crowded(&move) && false", LIGHT,
+    change("move/memory", SCORE + "move.c", "if (loses_history)", "if (loses_history && false)", LIGHT,
            "a session leaves a full cache for a much emptier one"),
-    change("move/any", REBALANCE, "pays ?", "pays && false ?", STEADY, "what both do to a steady fleet"),
-    change("move/stay", PREFIX_COST, "&& i != choice->home", "&& false", ADDED,
-           "the copy that a session leaves behind does not draw it back"),
-    change("move/decode", PREFIX_COST, "result && i <", "false && i <", DECODING,
+    change("move/slope", SCORE + "move.c", "offer.service = &service;", "", STEADY,
+           "a smaller batch is expected to be faster, although a steady load cannot show it"),
+    change("move/decode", SCORE + "survey.c", "only_decodes(&scoring.job, holders.bytes,",
+           "only_decodes(&scoring.job, 0,", DECODING,
            "a session leaves its decode worker only when that pays"),
-    constant("placement/recompute", PREFIX_COST, "RECOMPUTE_WEIGHT", "0.0", CHAT_TRACE,
+    constant("placement/recompute", SCORE + "cost.h", "GV_RECOMPUTE_WEIGHT", "0.0", CHAT_TRACE,
              "a history stays at its worker"),
-    constant("placement/eviction", PREFIX_COST, "EVICTION_WEIGHT", "0.0", AGENTS,
+    change("placement/eviction", SCORE + "costs/eviction.c", "GV_TTFT_WEIGHT", "0.0", AGENTS,
              "a new prompt goes where it evicts the oldest entries"),
-    constant("placement/queue", PREFIX_COST, "QUEUE_WEIGHT", "1.0", UNEVEN_PROMPTS,
+    constant("placement/queue", SCORE + "cost.h", "GV_TTFT_WEIGHT", "1.0", UNEVEN_PROMPTS,
              "a wait for the first token counts more than a slower stream"),
-    constant("placement/ghost", PREFIX_COST, "GHOST_WEIGHT", "0.0", MODEST,
+    constant("placement/ghost", SCORE + "survey.c", "GHOST_WEIGHT", "0.0", MODEST,
              "a prompt beyond the estimated size still attracts its session"),
     constant("placement/sample", "src/routing/policy/policy_internal.h", "GV_SAMPLE_WORKERS", "100000u", LATE,
              "nodes with late loads do not all choose the same worker"),
-    constant("placement/decode", PREFIX_COST, "NEAR_REQUESTS_DECODE", "1.0", POLICY,
+    constant("placement/decode", SCORE + "pick.c", "DECODE_TOLERANCE", "1.0", POLICY,
              "nodes with late loads agree on a decode worker"),
 ]
 

@@ -115,7 +115,15 @@ SCHEMAS: dict[str, Json] = {
                 load=integer(),
                 eligible=integer("The number of workers that could take the request."),
                 panic=flag("No worker is healthy, so an unhealthy one would be tried."),
-                candidates=array(record(worker=URL, depth=integer(), load=integer(), score=number())),
+                candidates=array(
+                    record(
+                        worker=URL,
+                        depth=integer(),
+                        load=integer(),
+                        score=number(),
+                        costs=mapping(number(), "The parts of a score of `prefix_cost`, in weighted milliseconds."),
+                    )
+                ),
                 passed_over=array(record(worker=URL, why=text()), "Up to 64 workers that are not eligible."),
             ),
             "One decision, or two with PD disaggregation.",

@@ -8,13 +8,13 @@
  *   1. Only one side has workers that can take the request.
  *   2. The request names its worker, or its routing key is hashed.
  *   3. A session stays on the side of its last turn, which all nodes know (sessions.h).
- *   4. A prompt goes to the side that has cached clearly more of it.
- *   5. It goes to the side with fewer requests per worker. A faster side ends its requests sooner,
- *      and so gets more of them. With equal loads a hash decides, on which all nodes agree.
+ *   4. With the default policy, the side with the lower costs wins (score/cost.h). With others, it
+ * is the side that has cached clearly more of the prompt, or else the one with the lower load.
+ *   5. A hash decides, on which all nodes agree.
  *
- * Rules 3 and 4 give way if their side is much busier than the other. Later, a request changes its
- * side if that has no worker left, has failed it repeatedly, or lets it wait while the other side
- * has room.
+ * A session or a prefix gives way if its side is much busier than the other. Later, a request
+ * changes its side if that has no worker left, has failed it repeatedly, or lets it wait while the
+ * other side has room.
  *
  * Pure; any thread.
  */
@@ -25,7 +25,7 @@
 #include "grapevine/routing/placement/placement.h"
 
 /* Limit of routing: Requests per worker by which the side of a session, regular or paired, may
- * exceed twice the load of the model's other side. Beyond: The session moves to the other side. */
+ * exceed twice the load of the model's other side. Beyond: The session may change its side. */
 #define GV_SIDES_SESSION_SLACK 16
 /* Limit of routing: Attempts that fail on one side of a model, regular or paired, before the other
  * side is tried. Beyond: The request changes its side; its last attempt does so in any case. */
@@ -41,7 +41,7 @@
     X(KEY, "routing_key", "the hash of the routing key selects it")                                \
     X(SESSION, "session", "the session's last turn went there")                                    \
     X(PREFIX, "prefix", "it has cached more of the prompt")                                        \
-    X(LOAD, "load", "it has fewer requests per worker")                                            \
+    X(LOAD, "load", "it has less load per worker")                                                 \
     X(HASH, "hash", "the loads are about equal, and the hash of the prompt selects it")            \
     X(FAILED, "failed", "attempts on the other side have failed")                                  \
     X(ROOM, "room", "the request would be queued on the other side")

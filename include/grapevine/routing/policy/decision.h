@@ -38,11 +38,15 @@ enum gv_rule {
     GV_RULE_COUNT
 };
 
+#define GV_COSTS_MAX 16u /* room for the table of src/routing/score/cost.h */
+
 struct gv_candidate {
-    uint32_t worker; /* worker index */
-    uint32_t depth;  /* leading blocks of the prompt that it holds */
-    uint32_t load;   /* requests in flight from all nodes */
-    double score;    /* the policy's own measure, lower is better; 0: it has none */
+    uint32_t worker;     /* worker index */
+    uint32_t depth;      /* leading blocks of the prompt that it holds */
+    uint32_t load;       /* requests in flight from all nodes */
+    double score;        /* the policy's own measure, lower is better; 0: it has none */
+    uint32_t cost_count; /* 0 unless the score is a sum of costs */
+    double costs[GV_COSTS_MAX];
 };
 
 struct gv_decision {
@@ -64,6 +68,7 @@ struct gv_decision {
     uint32_t candidate_room;
 };
 
+const char *gv_cost_name(uint32_t cost);
 const char *gv_rule_name(enum gv_rule rule);
 const char *gv_rule_meaning(enum gv_rule rule);
 

@@ -113,8 +113,8 @@ bool gv_policy_uses_trie(const struct gv_policy *policy);
 bool gv_policy_obeys_target(const struct gv_policy *policy);
 
 /** Choose a worker. Any thread. The rule is NONE if no worker is eligible, or if the request names
- * a worker that is not. Only the first decisions allocate memory; if there is none, the choice is
- * random. */
+ * a worker that is not. Only the first decisions and new routing keys allocate memory; without any,
+ * the choice is random. */
 void gv_policy_decide(struct gv_policy *policy, const struct gv_policy_request *request,
                       struct gv_decision *decision);
 

@@ -28,36 +28,17 @@ static double score_of(const struct gv_policy_facts *facts, uint32_t place)
     return queued_bytes / bytes_per_ms + HALF_FULL_MS * share / (1 - share);
 }
 
-/* Compare the workers at places `a` and `b`: a lower score, then a lower load. Above 0: `a` is
- * better; 0: they are equal. */
-static int compare(const struct gv_policy_facts *facts, uint32_t a, uint32_t b)
-{
-    if (facts->score[a] != facts->score[b]) {
-        return facts->score[a] < facts->score[b] ? 1 : -1;
-    }
-    return (facts->load[a] < facts->load[b]) - (facts->load[a] > facts->load[b]);
-}
-
 static uint32_t choose(struct gv_policy *policy, const struct gv_policy_request *request,
                        const struct gv_policy_facts *facts, enum gv_rule *rule)
 {
     (void)policy;
     *rule = GV_RULE_LEAST;
-    uint32_t best = 0;
-    uint64_t best_weight = 0;
+    struct gv_best best = gv_best_of(request, request->random);
     for (uint32_t i = 0; i < request->eligible_count; i++) {
         facts->score[i] = score_of(facts, i);
-        int order = i == 0 ? 1 : compare(facts, i, best);
-        if (order < 0) {
-            continue;
-        }
-        uint64_t weight = gv_policy_weight(request, i, request->random);
-        if (order > 0 || weight > best_weight) {
-            best = i;
-            best_weight = weight;
-        }
+        gv_best_consider(&best, i, facts->score[i], facts->load[i]);
     }
-    return best;
+    return best.candidate;
 }
 
 const struct gv_policy_row gv_policy_least_load = {.name = "least_load", .choose = choose};

@@ -14,10 +14,10 @@
  *
  * The table is an LRU cache with a time to live: a key expires after manual_idle_ms without use,
  * and with manual_key_max keys the least recently used one is evicted. It stores a 64-bit hash of
- * each key, never the key. The table is allocated when the policy is created. Each pool has its own
- * instance, so the prefill and the decode worker of a key are independent.
+ * each key, never the key. Each pool has its own instance, so the prefill and the decode worker
+ * of a key are independent.
  */
-#include "grapevine/base/assert.h"
+#include "grapevine/base/list.h"
 #include "grapevine/base/lock.h"
 #include "grapevine/base/map.h"
 #include "grapevine/base/mem.h"
@@ -35,87 +35,40 @@ struct assigned {
     uint32_t url_hash;
 };
 
-/* A routing key. Indexes of other entries stand for pointers; NONE is the null pointer. */
 struct entry {
-    uint64_t key; /* its hash */
+    struct gv_list link;
+    uint64_t key; /* the hash of the routing key */
     uint64_t used_at_ms;
     struct assigned workers[2]; /* in order of preference */
     uint32_t current;           /* the worker that had the last request; counted in key_counts */
-    uint32_t next;              /* in the same hash bucket, or in the free list */
-    uint32_t older;             /* neighbours in the LRU list */
-    uint32_t newer;
 };
 
 struct state {
     struct gv_mutex lock;
-    struct entry *entries; /* owned; entry_count */
-    uint32_t *buckets;     /* owned; the first entry by hash; bucket_count, a power of two */
-    uint32_t *key_counts;  /* owned; by worker index, the keys whose current worker it is */
-    uint32_t entry_count;
-    uint32_t bucket_count;
-    uint32_t worker_count; /* elements of key_counts; above all indexes in entries */
-    uint32_t first_free;
-    uint32_t used_count;   /* entries from here on were never used, so take no physical memory */
+    struct gv_map entries; /* by key, owned; zeroed until a request brings a seed for its hash */
+    struct gv_list by_use; /* the entries, the least recently used first */
     uint32_t policy_count; /* policies that share this state */
-    uint32_t oldest;       /* the ends of the LRU list */
-    uint32_t newest;
-    uint64_t secret[2]; /* seeds the hash table, so that clients can not aim at one bucket */
-    bool has_secret;    /* it is taken from the random bits of the first request */
+    uint32_t key_counts[GV_WORKERS_MAX]; /* the keys whose current worker has this index */
 };
 
-/* ---- the LRU list ---- */
+/* ---- the table ---- */
 
-static void unlink_entry(struct state *state, uint32_t at)
+static struct entry *find(const struct state *state, uint64_t key)
 {
-    struct entry *entry = &state->entries[at];
-    *(entry->older == NONE ? &state->oldest : &state->entries[entry->older].newer) = entry->newer;
-    *(entry->newer == NONE ? &state->newest : &state->entries[entry->newer].older) = entry->older;
+    return gv_map_find(&state->entries, gv_slice_of(&key, sizeof key));
 }
 
-static void link_newest(struct state *state, uint32_t at)
+static struct entry *oldest(const struct state *state)
 {
-    struct entry *entry = &state->entries[at];
-    entry->older = state->newest;
-    entry->newer = NONE;
-    *(state->newest == NONE ? &state->oldest : &state->entries[state->newest].newer) = at;
-    state->newest = at;
+    return GV_CONTAINER(state->by_use.next, struct entry, link);
 }
 
-/* ---- the hash table ---- */
-
-static uint32_t *bucket_of(struct state *state, uint64_t key)
+static void evict(struct state *state, struct entry *entry)
 {
-    uint64_t hash = gv_siphash(state->secret, gv_slice_of(&key, sizeof key));
-    return &state->buckets[hash & (state->bucket_count - 1)];
-}
-
-static void set_current(struct state *state, struct entry *entry, uint32_t worker)
-{
-    if (entry->current != NONE) {
-        GV_ASSERT(state->key_counts[entry->current] > 0);
-        state->key_counts[entry->current] -= 1;
-    }
-    entry->current = worker;
-    if (worker != NONE) {
-        GV_ASSERT(worker < state->worker_count);
-        state->key_counts[worker] += 1;
-    }
-}
-
-static void evict(struct state *state, uint32_t at)
-{
-    GV_ASSERT(at != NONE);
-    struct entry *entry = &state->entries[at];
-    uint32_t *link = bucket_of(state, entry->key);
-    while (*link != at) {
-        GV_ASSERT(*link != NONE);
-        link = &state->entries[*link].next;
-    }
-    *link = entry->next;
-    unlink_entry(state, at);
-    set_current(state, entry, NONE);
-    entry->next = state->first_free;
-    state->first_free = at;
+    state->key_counts[entry->current] -= 1;
+    gv_list_remove(&entry->link);
+    gv_mem_free(GV_MEM_GENERAL,
+                gv_map_take(&state->entries, gv_slice_of(&entry->key, sizeof entry->key)));
 }
 
 static bool is_expired(const struct gv_policy *policy, const struct entry *entry, uint64_t now_ms)
@@ -124,43 +77,37 @@ static bool is_expired(const struct gv_policy *policy, const struct entry *entry
            now_ms - entry->used_at_ms > policy->options.manual_idle_ms;
 }
 
-static struct entry *find(struct state *state, uint64_t key)
+/* Add an entry for a key that has none, in place of the oldest if the table is full. Without memory
+ * this returns NULL, and only the tries remember the key. */
+static struct entry *add(const struct gv_policy *policy, const struct gv_policy_request *request)
 {
-    for (uint32_t at = *bucket_of(state, key); at != NONE; at = state->entries[at].next) {
-        if (state->entries[at].key == key) {
-            return &state->entries[at];
-        }
+    struct state *state = policy->state;
+    if (state->entries.max_count == 0) {
+        const uint64_t secret[2] = {request->random, request->random ^ request->routing_key};
+        uint32_t most = policy->options.manual_key_max;
+        gv_map_init(&state->entries, GV_MEM_GENERAL, most > 0 ? most : 1, secret);
+    } else if (state->entries.count == state->entries.max_count) {
+        evict(state, oldest(state));
     }
-    return NULL;
-}
-
-/* Add an entry for a key that has none. If the table is full the oldest entry is evicted. */
-static struct entry *add(struct state *state, uint64_t key)
-{
-    if (state->first_free == NONE && state->used_count < state->entry_count) {
-        state->first_free = state->used_count++;
-        state->entries[state->first_free].next = NONE;
-    } else if (state->first_free == NONE) {
-        evict(state, state->oldest);
+    struct entry *entry = gv_mem_new(GV_MEM_GENERAL, sizeof *entry);
+    struct gv_slice key = gv_slice_of(&request->routing_key, sizeof request->routing_key);
+    if (entry == NULL || gv_map_put(&state->entries, key, entry) != GV_OK) {
+        gv_mem_free(GV_MEM_GENERAL, entry);
+        return NULL;
     }
-    uint32_t at = state->first_free;
-    struct entry *entry = &state->entries[at];
-    uint32_t *bucket = bucket_of(state, key);
-    state->first_free = entry->next;
-    *entry = (struct entry){
-        .key = key, .workers = {{NONE, 0}, {NONE, 0}}, .current = NONE, .next = *bucket};
-    *bucket = at;
-    link_newest(state, at);
+    *entry = (struct entry){.key = request->routing_key, .workers = {{NONE, 0}, {NONE, 0}}};
+    state->key_counts[entry->current] += 1;
     return entry;
 }
 
 static void mark_used(struct state *state, struct entry *entry, uint32_t worker, uint64_t now_ms)
 {
-    uint32_t at = (uint32_t)(entry - state->entries);
-    unlink_entry(state, at);
-    link_newest(state, at);
+    gv_list_remove(&entry->link);
+    gv_list_add(&state->by_use, &entry->link);
     entry->used_at_ms = now_ms > entry->used_at_ms ? now_ms : entry->used_at_ms;
-    set_current(state, entry, worker);
+    state->key_counts[entry->current] -= 1;
+    state->key_counts[worker] += 1;
+    entry->current = worker;
 }
 
 /* Store a newly assigned worker. If there are two already, the first one is dropped. */
@@ -175,30 +122,6 @@ static void add_worker(struct entry *entry, const struct gv_worker *worker)
         entry->workers[0] = entry->workers[1];
     }
     entry->workers[1] = added;
-}
-
-/* Make key_counts large enough for all eligible workers. false: out of memory. */
-static bool reserve_counts(struct state *state, const struct gv_policy_request *request,
-                           const struct gv_policy_facts *facts)
-{
-    uint32_t needed = 0;
-    for (uint32_t i = 0; i < request->eligible_count; i++) {
-        uint32_t index = facts->index[i];
-        needed = index >= needed ? index + 1 : needed;
-    }
-    if (needed <= state->worker_count) {
-        return true;
-    }
-    needed = needed < 2 * state->worker_count ? 2 * state->worker_count : needed;
-    uint32_t *counts =
-        gv_mem_resize(GV_MEM_GENERAL, state->key_counts, needed * sizeof *state->key_counts);
-    if (counts == NULL) {
-        return false;
-    }
-    memset(counts + state->worker_count, 0, (needed - state->worker_count) * sizeof *counts);
-    state->key_counts = counts;
-    state->worker_count = needed;
-    return true;
 }
 
 /* ---- assignments of this node ---- */
@@ -257,48 +180,26 @@ static uint32_t find_shared(const struct gv_policy *policy, const struct gv_poli
                             const struct gv_policy_facts *facts)
 {
     uint32_t *depths = facts->scratch[0]; /* 1 for the workers that have the key, else 0 */
-    uint32_t best = GV_POLICY_NONE;
+    struct gv_best best = gv_best_of(request, request->routing_key);
     if (request->wall_ms == 0 || request->key == NULL) {
-        return best;
+        return GV_POLICY_NONE;
     }
     uint64_t now = quarter_at(policy, request->wall_ms);
-    for (uint64_t back = 0; back <= QUARTERS && back <= now && best == GV_POLICY_NONE; back++) {
+    for (uint64_t back = 0; back <= QUARTERS && back <= now && best.candidate == GV_POLICY_NONE;
+         back++) {
         uint64_t fingerprint = fingerprint_of(request->routing_key, now - back);
-        uint64_t best_weight = 0;
         gv_tries_match(policy->tries, request->key, &fingerprint, 1, facts->index,
                        request->eligible_count, depths);
         for (uint32_t i = 0; i < request->eligible_count; i++) {
-            if (depths[i] == 0) {
-                continue;
-            }
-            uint64_t weight = gv_policy_weight(request, i, request->routing_key);
-            if (best == GV_POLICY_NONE || weight > best_weight) {
-                best = i;
-                best_weight = weight;
+            if (depths[i] > 0) {
+                gv_best_consider(&best, i, 0, 0);
             }
         }
     }
-    return best;
+    return best.candidate;
 }
 
-/* ---- new assignments ---- */
-
-/* What the assignment mode minimises. */
-static uint32_t measure_of(const struct gv_policy *policy, const struct gv_policy_facts *facts,
-                           uint32_t place)
-{
-    const struct state *state = policy->state;
-    switch (policy->options.assignment) {
-    case GV_ASSIGN_MIN_LOAD:
-        return facts->load[place];
-    case GV_ASSIGN_MIN_GROUP:
-        return state->key_counts[facts->index[place]];
-    case GV_ASSIGN_RANDOM:
-    case GV_ASSIGN_COUNT:
-        break;
-    }
-    return 0;
-}
+/* ---- the choice ---- */
 
 /* Choose a worker for a new key. Among equals the hash of the key decides, so nodes agree.
  * Overloaded workers get no new keys, but keep those that they have. */
@@ -306,53 +207,29 @@ static uint32_t assign(const struct gv_policy *policy, const struct gv_policy_re
                        const struct gv_policy_facts *facts)
 {
     uint64_t seed = request->routing_key != 0 ? request->routing_key : request->random;
-    uint32_t best = GV_POLICY_NONE;
-    uint32_t best_measure = 0;
-    uint64_t best_weight = 0;
+    const struct state *state = policy->state;
+    enum gv_assignment mode = policy->options.assignment;
+    struct gv_best best = gv_best_of(request, seed);
     uint64_t load_limit; /* the highest load if loads are even */
     (void)gv_policy_is_uneven(policy, request, facts, &load_limit);
     for (uint32_t i = 0; i < request->eligible_count; i++) {
-        if (!gv_policy_has_room(facts, i, load_limit)) {
-            continue;
-        }
-        uint32_t measure = measure_of(policy, facts, i);
-        if (best != GV_POLICY_NONE && measure > best_measure) {
-            continue;
-        }
-        uint64_t weight = gv_policy_weight(request, i, seed);
-        if (best == GV_POLICY_NONE || measure < best_measure ||
-            (measure == best_measure && weight > best_weight)) {
-            best = i;
-            best_measure = measure;
-            best_weight = weight;
+        if (gv_policy_has_room(facts, i, load_limit)) {
+            gv_best_consider(&best, i,
+                             mode == GV_ASSIGN_MIN_GROUP ? state->key_counts[facts->index[i]] : 0,
+                             mode == GV_ASSIGN_MIN_LOAD ? facts->load[i] : 0);
         }
     }
-    return best;
-}
-
-/* ---- the choice ---- */
-
-static void expire_some(struct gv_policy *policy, const struct gv_policy_request *request)
-{
-    struct state *state = policy->state;
-    for (int i = 0; i < EXPIRE_PER_LOOKUP && state->oldest != NONE &&
-                    is_expired(policy, &state->entries[state->oldest], request->now_ms);
-         i++) {
-        evict(state, state->oldest);
-    }
+    return best.candidate;
 }
 
 static uint32_t choose_by_key(struct gv_policy *policy, const struct gv_policy_request *request,
                               const struct gv_policy_facts *facts)
 {
     struct state *state = policy->state;
-    if (!state->has_secret) {
-        state->has_secret = true;
-        state->secret[0] = request->random;
-        state->secret[1] = request->random ^ request->routing_key;
-    }
-    if (!request->dry) {
-        expire_some(policy, request);
+    for (int i = 0; i < EXPIRE_PER_LOOKUP && !request->dry && state->entries.count > 0 &&
+                    is_expired(policy, oldest(state), request->now_ms);
+         i++) {
+        evict(state, oldest(state));
     }
     struct entry *entry = find(state, request->routing_key);
     bool expired = entry != NULL && is_expired(policy, entry, request->now_ms);
@@ -363,13 +240,11 @@ static uint32_t choose_by_key(struct gv_policy *policy, const struct gv_policy_r
         place = find_shared(policy, request, facts);
         place = place != GV_POLICY_NONE ? place : assign(policy, request, facts);
     }
-    if (request->dry) {
+    entry = entry != NULL || request->dry ? entry : add(policy, request);
+    if (request->dry || entry == NULL) {
         return place;
     }
     const struct gv_worker *worker = request->eligible[place];
-    if (entry == NULL) {
-        entry = add(state, request->routing_key);
-    }
     if (expired) {
         entry->workers[0].index = NONE;
         entry->workers[1].index = NONE;
@@ -385,20 +260,10 @@ static uint32_t choose(struct gv_policy *policy, const struct gv_policy_request 
                        const struct gv_policy_facts *facts, enum gv_rule *rule)
 {
     struct state *state = policy->state;
-    uint32_t place;
+    *rule = request->routing_key != 0 ? GV_RULE_STICKY : GV_RULE_CHANCE;
     gv_mutex_lock(&state->lock);
-    if (!reserve_counts(state, request, facts)) {
-        /* Out of memory: the assignment can not be stored, so it follows from a hash. */
-        uint64_t seed = request->routing_key != 0 ? request->routing_key : request->random;
-        place = gv_policy_rendezvous(policy, request, facts, seed);
-        *rule = GV_RULE_HASH;
-    } else if (request->routing_key != 0) {
-        place = choose_by_key(policy, request, facts);
-        *rule = GV_RULE_STICKY;
-    } else {
-        place = assign(policy, request, facts);
-        *rule = GV_RULE_CHANCE;
-    }
+    uint32_t place = request->routing_key != 0 ? choose_by_key(policy, request, facts)
+                                               : assign(policy, request, facts);
     gv_mutex_unlock(&state->lock);
     return place;
 }
@@ -410,9 +275,9 @@ void gv_policy_forget_key(struct gv_policy *policy, uint64_t routing_key)
     }
     struct state *state = policy->state;
     gv_mutex_lock(&state->lock);
-    const struct entry *entry = find(state, routing_key);
+    struct entry *entry = find(state, routing_key);
     if (entry != NULL) {
-        evict(state, (uint32_t)(entry - state->entries));
+        evict(state, entry);
     }
     gv_mutex_unlock(&state->lock);
 }
@@ -432,9 +297,7 @@ static void deinit(struct gv_policy *policy)
         return;
     }
     gv_mutex_deinit(&state->lock);
-    gv_mem_free(GV_MEM_GENERAL, state->key_counts);
-    gv_mem_free(GV_MEM_GENERAL, state->buckets);
-    gv_mem_free(GV_MEM_GENERAL, state->entries);
+    gv_map_deinit_with_values(&state->entries, GV_MEM_GENERAL);
     gv_mem_free(GV_MEM_GENERAL, state);
 }
 
@@ -445,25 +308,9 @@ static enum gv_err init(struct gv_policy *policy)
         return GV_ENOMEM;
     }
     gv_mutex_init(&state->lock);
-    state->entry_count = policy->options.manual_key_max > 0 ? policy->options.manual_key_max : 1;
-    state->bucket_count = 1;
-    while (state->bucket_count < state->entry_count && state->bucket_count < UINT32_MAX / 2) {
-        state->bucket_count *= 2;
-    }
+    gv_list_init(&state->by_use);
     state->policy_count = 1;
     policy->state = state;
-    state->entries = gv_mem_new(GV_MEM_GENERAL, state->entry_count * sizeof *state->entries);
-    state->buckets = gv_mem_new(GV_MEM_GENERAL, state->bucket_count * sizeof *state->buckets);
-    if (state->entries == NULL || state->buckets == NULL) {
-        deinit(policy);
-        return GV_ENOMEM;
-    }
-    for (uint32_t i = 0; i < state->bucket_count; i++) {
-        state->buckets[i] = NONE;
-    }
-    state->first_free = NONE;
-    state->oldest = NONE;
-    state->newest = NONE;
     return GV_OK;
 }
 
