@@ -211,9 +211,7 @@ static enum gv_err open_sync(struct gv_mesh *mesh)
         err = gv_tenant_limit_sync_open(mesh);
     }
     if (err == GV_OK) {
-        err = gv_capacity_open(mesh);
-    }
-    if (err == GV_OK) {
+        gv_capacity_open(mesh);
         err = gv_own_loads_open(mesh);
     }
     if (err == GV_OK) {
@@ -336,7 +334,6 @@ void gv_mesh_close(struct gv_mesh *mesh)
     gv_saved_state_close(mesh);
     gv_reclaim_free(mesh);
     gv_own_loads_free(mesh);
-    gv_estimator_deinit(&mesh->estimator);
     gv_tenant_limit_sync_free(mesh);
     gv_remote_state_free(mesh);
     gv_worker_records_free(mesh);

@@ -406,8 +406,8 @@ void gv_remote_state_remove_indexes(struct gv_mesh *mesh, const bool *is_gone, u
 /* ---- sync/capacity.c ---------------------------------------------------------------------------
  */
 
-/** Make mesh->estimator; after gv_remote_state_open(). Errors: GV_ENOMEM. */
-GV_MUST_USE enum gv_err gv_capacity_open(struct gv_mesh *mesh);
+/** Make mesh->estimator; after gv_remote_state_open(). */
+void gv_capacity_open(struct gv_mesh *mesh);
 
 /* ---- sync/tenant_limit_sync.c
  * -------------------------------------------------------------------------

@@ -46,12 +46,11 @@ static void open_node(struct node *node, struct gv_registry *registry, struct gv
                                            .remote = &node->remote,
                                            .max_tree_bytes = tree_bytes,
                                            .block_bytes = BLOCK_BYTES};
-    CU_ASSERT_EQUAL_FATAL(gv_estimator_init(&node->estimator, options), GV_OK);
+    node->estimator = (struct gv_estimator){.options = options};
 }
 
 static void close_node(struct node *node)
 {
-    gv_estimator_deinit(&node->estimator);
     gv_policy_free(node->policies[GV_POOL_REGULAR]);
     gv_breakers_free(node->placement.breakers);
     gv_load_free(node->placement.load);

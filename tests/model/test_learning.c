@@ -84,9 +84,8 @@ static void estimate(void)
         node->remote = (struct gv_load_prompts){.bytes = 0};
         for (uint32_t other = 0; other < run.setting.node_count; other++) {
             struct gv_load_prompts sums = gv_load_own_prompts(run.nodes[other].placement.load, 0);
-            sums.cache_size = run.nodes[other].estimator.sizes[0];
             if (other != i) {
-                gv_estimator_add(&node->remote, &sums);
+                gv_load_prompts_add(&node->remote, &sums, 1);
             }
         }
         gv_estimator_update(&node->estimator, now_ms());

@@ -110,7 +110,7 @@ static void gossip(void)
         for (uint32_t step = 1; step < run.node_count; step++) {
             struct gv_load_table *table = run.nodes[(i + step) % run.node_count].placement.load;
             struct gv_load_prompts sums = gv_load_own_prompts(table, 0);
-            gv_estimator_add(&node->remote, &sums);
+            gv_load_prompts_add(&node->remote, &sums, 1);
             others.own_count += gv_load_get(table, 0).own_count;
             others.own_bytes += gv_load_get(table, 0).own_bytes;
         }

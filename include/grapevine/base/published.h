@@ -9,6 +9,7 @@
 #define GV_BASE_PUBLISHED_H
 
 #include <stdatomic.h>
+#include <stddef.h>
 #include <stdint.h>
 #include <string.h>
 
@@ -26,6 +27,10 @@
 #define GV_READ_PUBLISHED(from, value)                                                             \
     gv_published_load((from).words, value,                                                         \
                       sizeof *(1 ? (value) : &(from).unused) / sizeof(uint64_t))
+/* Read only the members before `member`, which must begin a word. */
+#define GV_READ_PUBLISHED_UNTIL(from, value, member)                                               \
+    gv_published_load((from).words, value,                                                         \
+                      offsetof(__typeof__((from).unused), member) / sizeof(uint64_t))
 
 static inline void gv_published_store(_Atomic uint64_t *words, const void *value, size_t count)
 {

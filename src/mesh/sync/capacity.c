@@ -31,7 +31,7 @@ static void on_estimate(void *owner, const struct gv_estimate *estimate)
     }
 }
 
-enum gv_err gv_capacity_open(struct gv_mesh *mesh)
+void gv_capacity_open(struct gv_mesh *mesh)
 {
     struct gv_estimator_options options = {.registry = mesh->options.registry,
                                            .tries = mesh->options.tries,
@@ -40,5 +40,5 @@ enum gv_err gv_capacity_open(struct gv_mesh *mesh)
                                            .max_tree_bytes = mesh->options.config->max_tree_bytes,
                                            .block_bytes = mesh->options.config->block_bytes,
                                            .on_estimate = on_estimate};
-    return gv_estimator_init(&mesh->estimator, options);
+    mesh->estimator = (struct gv_estimator){.options = options};
 }

@@ -57,7 +57,7 @@ static void write_report(const struct gv_load_report *from, uint64_t now_ms,
 static void write_cache(const struct gv_mesh *mesh, uint32_t index,
                         const struct gv_load_prompts *prompts, struct load_record *to)
 {
-    struct gv_cache_size size = mesh->estimator.sizes[index];
+    struct gv_cache_size size = prompts->cache_size;
     Mesh__CacheEstimate *cache = &to->cache;
     for (size_t i = 0; i < GV_TIER_COUNT; i++) {
         mesh__cache_estimate__tier__init(&to->tiers[i]);
@@ -68,7 +68,6 @@ static void write_cache(const struct gv_mesh *mesh, uint32_t index,
     mesh__cache_estimate__init(cache);
     cache->weight = (uint32_t)(size.weight + size.off_weight);
     cache->level = size.weight > 0 ? (uint32_t)(size.level / size.weight) : 0;
-    cache->is_open = size.open_count > 0;
     cache->fill_bytes = prompts->cache_fill.bytes;
     cache->fill_tokens = prompts->cache_fill.tokens;
     cache->events =
@@ -141,7 +140,7 @@ static bool publish_load(struct gv_mesh *mesh, uint32_t index, struct gv_now now
     }
     struct gv_published_load *published = &mesh->own_loads.published[index];
     uint32_t trust = trust_to_publish(mesh, index);
-    uint32_t cache_digest = mesh->estimator.digests[index];
+    uint32_t cache_digest = gv_load_cache(mesh->options.load, index)->digest;
     char url[GV_WORKER_URL_MAX];
     struct gv_swap_record swap = published->swap;
     bool is_same = !review_admission(mesh, index, now.wall_ms, &swap) &&

@@ -82,7 +82,6 @@ static void give_back(struct gv_mesh *mesh, uint32_t index, struct gv_now now)
     }
     gv_tries_set_capacity(mesh->options.tries, index, 0);
     gv_load_reset(mesh->options.load, index);
-    mesh->estimator.sizes[index] = (struct gv_cache_size){.weight = 0};
     mesh->own_loads.published[index] = (struct gv_published_load){.count = 0};
     mesh->reclaim.idle_since_ms[index] = 0;
     gv_remote_state_remove_worker(mesh, gv_slice_text(url));

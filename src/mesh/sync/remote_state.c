@@ -39,33 +39,6 @@ static struct gv_slice pair(char text[PAIR_BYTES], const char *node, struct gv_s
     return gv_slice_of(text, (size_t)len);
 }
 
-/* Unsigned differences may wrap; the sums are right again after the addition. */
-static void add_prompts(struct gv_load_prompts *sum, const struct gv_load_prompts *now,
-                        const struct gv_load_prompts *before)
-{
-    sum->bytes += now->bytes - before->bytes;
-    sum->tokens += now->tokens - before->tokens;
-    sum->prefill_bytes += now->prefill_bytes - before->prefill_bytes;
-    sum->prefill_us += now->prefill_us - before->prefill_us;
-    for (int i = 0; i < GV_SERVICE_SUM_COUNT; i++) {
-        sum->service.of[i] += now->service.of[i] - before->service.of[i];
-    }
-    for (int i = 0; i < GV_TIER_COUNT; i++) {
-        sum->tiers[i].loaded_bytes += now->tiers[i].loaded_bytes - before->tiers[i].loaded_bytes;
-        sum->tiers[i].loaded_us += now->tiers[i].loaded_us - before->tiers[i].loaded_us;
-        sum->tiers[i].held_tokens += now->tiers[i].held_tokens - before->tiers[i].held_tokens;
-    }
-    for (int i = 0; i < GV_EVENTS_STATE_COUNT; i++) {
-        sum->listeners[i] += now->listeners[i] - before->listeners[i];
-    }
-    sum->cache_size.weight += now->cache_size.weight - before->cache_size.weight;
-    sum->cache_size.level += now->cache_size.level - before->cache_size.level;
-    sum->cache_size.off_weight += now->cache_size.off_weight - before->cache_size.off_weight;
-    sum->cache_size.open_count += now->cache_size.open_count - before->cache_size.open_count;
-    sum->cache_fill.bytes += now->cache_fill.bytes - before->cache_fill.bytes;
-    sum->cache_fill.tokens += now->cache_fill.tokens - before->cache_fill.tokens;
-}
-
 static uint64_t limit_sum(uint64_t value)
 {
     return value < BELIEVED_SUM_MAX ? value : BELIEVED_SUM_MAX;
@@ -80,7 +53,8 @@ static uint32_t foreign_of(const Mesh__EngineReport *report, struct gv_load load
                                                                  : report->foreign;
 }
 
-/* Only this thread writes the sums in the load table. Differences may wrap, as in add_prompts(). */
+/* Only this thread writes the sums in the load table. Unsigned differences may wrap; the sums are
+ * right again after the addition. */
 static void add_load(struct gv_mesh *mesh, struct remote_load *load, struct in_flight now,
                      struct gv_load_prompts prompts)
 {
@@ -94,7 +68,8 @@ static void add_load(struct gv_mesh *mesh, struct remote_load *load, struct in_f
                              sum.remote_kv_bytes + now.kv_bytes - before->kv_bytes);
     gv_load_add_sequences(mesh->options.load, load->index,
                           (int32_t)now.extra_sequences - (int32_t)before->extra_sequences, false);
-    add_prompts(&mesh->remote_state.prompts[load->index], &prompts, &load->prompts);
+    gv_load_prompts_add(&mesh->remote_state.prompts[load->index], &load->prompts, -1);
+    gv_load_prompts_add(&mesh->remote_state.prompts[load->index], &prompts, 1);
     load->in_flight = now;
     load->prompts = prompts;
 }
@@ -161,9 +136,7 @@ static struct gv_cache_size size_of(const Mesh__CacheEstimate *cache)
     }
     uint64_t weight = cache->weight < GV_CACHE_SURE ? cache->weight : GV_CACHE_SURE;
     uint64_t level = cache->level < GV_CACHE_LEVEL_MAX ? cache->level : GV_CACHE_LEVEL_MAX;
-    return level > 0 ? (struct gv_cache_size){.weight = weight,
-                                              .level = weight * level,
-                                              .open_count = cache->is_open != 0}
+    return level > 0 ? (struct gv_cache_size){.weight = weight, .level = weight * level}
                      : (struct gv_cache_size){.off_weight = weight};
 }
 

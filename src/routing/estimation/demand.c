@@ -6,7 +6,6 @@
 #include "grapevine/routing/estimation/batch_limit.h"
 #include "grapevine/routing/workers/departed_models.h"
 #include "routing/estimation/demand_parts.h"
-#include "routing/estimation/fallback_load.h"
 #include <math.h>
 
 #define BUCKETS 10u /* time buckets into which the averaging window is divided */
@@ -42,18 +41,6 @@ struct row {
 struct gv_demand {
     struct gv_map rows; /* by key; owned */
     uint64_t sampled_at_ms;
-};
-
-/* What is read once of a worker, for all its models. */
-struct reading {
-    uint32_t load, slots, usage_permille, ranks, running, waiting;
-    uint64_t queued_bytes, kv_bytes, memory_bytes;
-    struct gv_service_time service;
-    double cache_bytes;  /* 0: unknown */
-    double cache_tokens; /* 0: unknown, or it has a cache in host memory */
-    double backlog_bytes;
-    double mean_sessions, contention;
-    uint32_t horizon_ms;
 };
 
 const char *gv_demand_part_name(enum gv_demand_part part)
@@ -133,73 +120,14 @@ const struct gv_need *gv_demand_next(const struct gv_demand *demand, size_t *cur
 
 /* ---- workers ---- */
 
-static struct reading read_worker(const struct gv_demand_sources *sources,
-                                  const struct gv_demand_options *options,
-                                  const struct gv_worker *worker)
-{
-    struct reading reading = {.load = 0};
-    const struct gv_service_time *service;
-    const struct gv_load_survey survey = {.load = &reading.load,
-                                          .slots = &reading.slots,
-                                          .usage_permille = &reading.usage_permille,
-                                          .queued_bytes = &reading.queued_bytes,
-                                          .kv_bytes = &reading.kv_bytes,
-                                          .memory_bytes = &reading.memory_bytes,
-                                          .service = &service,
-                                          .speeds = &reading.service};
-    uint64_t stale_ms = options->report_stale_ms;
-    uint64_t oldest_ms = sources->now_ms > stale_ms ? sources->now_ms - stale_ms : 0;
-    gv_load_survey(sources->load, &worker->index, 1, oldest_ms, &survey);
-    struct gv_load_report report;
-    if (gv_load_heard(sources->load, worker->index, &report) && report.at_ms >= oldest_ms) {
-        reading.running = report.running;
-        reading.waiting = report.waiting < reading.load ? report.waiting : reading.load;
-    }
-    struct gv_cache_told cache = gv_engine_cache_told(gv_load_cache(sources->load, worker->index));
-    struct gv_load_belief estimate = gv_load_belief(sources->load, worker->index);
-    reading.ranks = cache.rank_count > 1 ? cache.rank_count : 1;
-    /* At a prefill worker, prompts always wait for other prompts. SGLang states thousands of slots
-     * by default, which is no size to scale by. */
-    struct gv_batch_limit limit = gv_batch_limit_of(sources->load, worker->index);
-    bool holds = limit.is_firm ||
-                 (limit.source == GV_SOURCE_ENGINE && limit.requests < GV_DEMAND_USUAL_SLOTS);
-    reading.slots =
-        holds && worker->pool != GV_POOL_PREFILL ? limit.requests : GV_LOAD_SLOTS_UNKNOWN;
-    reading.mean_sessions = gv_mean_sessions_of(sources->load, worker->index);
-    reading.contention = gv_contention_of(sources->load, worker->index);
-    /* At a regular worker, only streams show when their prefill ends. */
-    struct gv_load load = gv_load_get(sources->load, worker->index);
-    reading.backlog_bytes = (double)(worker->pool == GV_POOL_PREFILL
-                                         ? reading.queued_bytes
-                                         : load.own_watched_bytes + load.remote_watched_bytes);
-    /* A decode worker receives KV caches, and needs its prefix cache only if most turns skip
-     * prefill. */
-    bool receives = worker->pool == GV_POOL_DECODE;
-    reading.backlog_bytes = receives ? 0 : reading.backlog_bytes;
-    if (estimate.is_sized && gv_swap_is_size_binding(sources->load, worker->index) &&
-        (!receives || reading.mean_sessions > gv_mean_load_of(sources->load, worker->index) / 2)) {
-        reading.cache_bytes =
-            (double)gv_tries_worker_capacity(sources->tries, worker->index) * options->block_bytes;
-        const struct gv_swapper swapper = {sources->tries, sources->load, options->block_bytes};
-        bool has_reuse = reading.contention > 1 || gv_swap_has_reuse(sources->load, worker->index);
-        reading.horizon_ms =
-            has_reuse
-                ? 1000 * gv_working_set_bounds(&swapper, worker->index, sources->wall_ms).horizon_s
-                : 0;
-        reading.cache_tokens =
-            cache.farthest != GV_TIER_DEVICE ? 0 : reading.cache_bytes / estimate.bytes_per_token;
-    }
-    return reading;
-}
-
 static void add_limit(struct limit *limit, double value)
 {
     limit->sum += value;
     limit->count += value > 0;
 }
 
-static void add_limits(struct sample *sample, const struct gv_worker *worker,
-                       const struct reading *reading)
+static void add_slots(struct sample *sample, const struct gv_worker *worker, uint32_t slots,
+                      uint32_t running)
 {
     sample->engines += sample->workers == 0 || sample->last_engine != worker->engine;
     sample->last_engine = worker->engine;
@@ -209,47 +137,76 @@ static void add_limits(struct sample *sample, const struct gv_worker *worker,
             sample->ready_engines == 0 || sample->last_ready_engine != worker->engine;
         sample->last_ready_engine = worker->engine;
     }
-    if (reading->slots != GV_LOAD_SLOTS_UNKNOWN) {
-        add_limit(&sample->slots, reading->slots);
+    if (slots != GV_LOAD_SLOTS_UNKNOWN) {
+        add_limit(&sample->slots, slots);
     } else {
-        sample->unlimited_running = fmax(sample->unlimited_running, reading->running);
+        sample->unlimited_running = fmax(sample->unlimited_running, running);
     }
-    sample->horizon_ms = (uint32_t)fmax(sample->horizon_ms, reading->horizon_ms);
-    add_limit(&sample->memory_bytes, (double)reading->memory_bytes);
-    sample->contention += reading->contention;
-    add_limit(&sample->cache_tokens, reading->cache_tokens);
-    add_limit(&sample->cache_bytes, reading->cache_bytes);
-    add_limit(&sample->prefill_speed, reading->service.prefill_bytes_per_ms * reading->ranks);
 }
 
 /* Add a worker's load to the sample of one model, to which `share` of it belongs (0 to 1). */
-static void add_load(struct sample *sample, enum gv_pool pool, const struct reading *reading,
+static void add_load(struct sample *sample, const struct gv_demand_sources *sources,
+                     const struct gv_demand_options *options, const struct gv_worker *worker,
                      double share)
 {
-    sample->requests += share * reading->load;
-    sample->mean_sessions += share * reading->mean_sessions;
-    sample->engine_waiting += share * reading->waiting;
-    sample->kv_bytes += share * (double)reading->kv_bytes;
-    sample->backlog_bytes += share * reading->backlog_bytes;
-    if (reading->usage_permille != GV_LOAD_USAGE_UNKNOWN && reading->load > 0) {
-        sample->usage += share * reading->usage_permille / 1000;
+    uint32_t requests, slots, usage_permille;
+    uint64_t queued_bytes, kv_bytes, memory_bytes;
+    struct gv_service_time speed;
+    const struct gv_service_time *service;
+    const struct gv_load_survey survey = {.load = &requests,
+                                          .slots = &slots,
+                                          .usage_permille = &usage_permille,
+                                          .queued_bytes = &queued_bytes,
+                                          .kv_bytes = &kv_bytes,
+                                          .memory_bytes = &memory_bytes,
+                                          .service = &service,
+                                          .speeds = &speed};
+    uint64_t stale_ms = options->report_stale_ms;
+    uint64_t oldest_ms = sources->now_ms > stale_ms ? sources->now_ms - stale_ms : 0;
+    gv_load_survey(sources->load, &worker->index, 1, oldest_ms, &survey);
+    struct gv_load_report report;
+    if (!gv_load_heard(sources->load, worker->index, &report) || report.at_ms < oldest_ms) {
+        report = (struct gv_load_report){.at_ms = 0};
+    }
+    double ranks =
+        fmax(gv_engine_cache_told(gv_load_cache(sources->load, worker->index)).rank_count, 1);
+    /* At a prefill worker, prompts always wait for other prompts. SGLang states thousands of slots
+     * by default, which is no size to scale by. */
+    struct gv_batch_limit limit = gv_batch_limit_of(sources->load, worker->index);
+    bool holds = limit.is_firm ||
+                 (limit.source == GV_SOURCE_ENGINE && limit.requests < GV_DEMAND_USUAL_SLOTS);
+    slots = holds && worker->pool != GV_POOL_PREFILL ? limit.requests : GV_LOAD_SLOTS_UNKNOWN;
+    add_slots(sample, worker, slots, report.running);
+    add_limit(&sample->memory_bytes, (double)memory_bytes);
+    add_limit(&sample->prefill_speed, speed.prefill_bytes_per_ms * ranks);
+    /* At a regular worker, only streams show when their prefill ends. */
+    struct gv_load load = gv_load_get(sources->load, worker->index);
+    uint64_t backlog_bytes = worker->pool == GV_POOL_PREFILL ? queued_bytes
+                             : worker->pool == GV_POOL_DECODE
+                                 ? 0
+                                 : load.own_watched_bytes + load.remote_watched_bytes;
+    sample->requests += share * requests;
+    sample->engine_waiting += share * fmin(report.waiting, requests);
+    sample->kv_bytes += share * (double)kv_bytes;
+    sample->backlog_bytes += share * (double)backlog_bytes;
+    if (usage_permille != GV_LOAD_USAGE_UNKNOWN && requests > 0) {
+        sample->usage += share * usage_permille / 1000;
     }
     /* Estimate whether the worker is prefilling now, from 0 to 1. Averaged over the samples, that
      * is the share of its time that it spends on prefill. */
-    double work_ms = reading->backlog_bytes / reading->service.prefill_bytes_per_ms;
+    double work_ms = (double)backlog_bytes / speed.prefill_bytes_per_ms;
     double prefilling = 0;
     if (work_ms > 0) {
-        prefilling = work_ms / (work_ms + FIRST_TOKEN_ITERATIONS * reading->service.token_ms) *
-                     fmin((double)reading->load / reading->ranks, 1);
+        prefilling = work_ms / (work_ms + FIRST_TOKEN_ITERATIONS * speed.token_ms) *
+                     fmin(requests / ranks, 1);
     }
     sample->prefilling += share * prefilling;
-    if (pool != GV_POOL_PREFILL && reading->load > 0) {
-        double batch = fmin(reading->load, reading->slots) / reading->ranks;
-        double others_ms = reading->service.crowd_ms * fmax(batch - 1, 0);
-        double decoding = others_ms > 0 ? others_ms / (others_ms + reading->service.token_ms) : 0;
+    if (worker->pool != GV_POOL_PREFILL && requests > 0) {
+        double others_ms = speed.crowd_ms * fmax(fmin(requests, slots) / ranks - 1, 0);
+        double decoding = others_ms > 0 ? others_ms / (others_ms + speed.token_ms) : 0;
         double crowding = share * (prefilling + (1 - prefilling) * decoding);
         sample->crowding += crowding;
-        sample->crowded_requests += crowding * reading->load;
+        sample->crowded_requests += crowding * requests;
     }
 }
 
@@ -262,6 +219,38 @@ static double given_blocks(const struct gv_demand_sources *sources, const struct
                : 0;
 }
 
+/* Add a worker's sessions and its prefix cache; `share` is as in add_load(). */
+static void add_cache(struct row *row, const struct gv_demand_sources *sources,
+                      const struct gv_demand_options *options, const struct gv_worker *worker,
+                      double share)
+{
+    struct sample *sample = &row->sample;
+    struct gv_load_table *load = sources->load;
+    uint32_t index = worker->index;
+    struct gv_load_belief estimate = gv_load_belief(load, index);
+    double sessions = gv_mean_sessions_of(load, index);
+    sample->mean_sessions += share * sessions;
+    sample->contention += gv_contention_of(load, index);
+    /* A decode worker receives KV caches, and needs its prefix cache only if most turns skip
+     * prefill. */
+    if (!estimate.is_sized || !gv_swap_is_size_binding(load, index) ||
+        (worker->pool == GV_POOL_DECODE && sessions <= gv_mean_load_of(load, index) / 2)) {
+        return;
+    }
+    double bytes = (double)gv_tries_worker_capacity(sources->tries, index) * options->block_bytes;
+    add_limit(&sample->cache_bytes, bytes);
+    if (gv_engine_cache_told(gv_load_cache(load, index)).farthest == GV_TIER_DEVICE) {
+        add_limit(&sample->cache_tokens, bytes / estimate.bytes_per_token);
+    }
+    if (gv_contention_of(load, index) > 1 || gv_swap_has_reuse(load, index)) {
+        const struct gv_swapper swapper = {sources->tries, load, options->block_bytes};
+        uint32_t span_ms =
+            1000 * gv_working_set_bounds(&swapper, index, sources->wall_ms).horizon_s;
+        sample->horizon_ms = (uint32_t)fmax(sample->horizon_ms, span_ms);
+        sample->working_bytes += given_blocks(sources, row, worker, span_ms) * options->block_bytes;
+    }
+}
+
 static void add_worker(struct gv_demand *demand, const struct gv_demand_sources *sources,
                        const struct gv_demand_options *options, const struct gv_worker *worker)
 {
@@ -269,9 +258,9 @@ static void add_worker(struct gv_demand *demand, const struct gv_demand_sources 
     const char *const *models = worker->model_count > 0 ? worker->models : unknown;
     uint32_t count = worker->model_count > 0 ? worker->model_count : 1;
     bool serves = worker->state == GV_WORKER_READY || worker->state == GV_WORKER_DRAINING;
-    struct reading reading = read_worker(sources, options, worker);
+    bool is_busy = gv_load_sequences(gv_load_get(sources->load, worker->index)) > 0;
     double all_blocks = 0;
-    for (uint32_t i = 0; count > 1 && reading.load > 0 && i < count; i++) {
+    for (uint32_t i = 0; count > 1 && is_busy && i < count; i++) {
         all_blocks +=
             given_blocks(sources, open_row(demand, worker->pool, models[i]), worker, SHARE_MS);
     }
@@ -280,14 +269,12 @@ static void add_worker(struct gv_demand *demand, const struct gv_demand_sources 
         if (row == NULL || !serves) {
             continue;
         }
-        struct sample *sample = &row->sample;
-        add_limits(sample, worker, &reading);
-        add_load(sample, worker->pool, &reading,
-                 all_blocks > 0 ? given_blocks(sources, row, worker, SHARE_MS) / all_blocks
-                                : 1.0 / count);
-        sample->working_bytes +=
-            given_blocks(sources, row, worker, reading.horizon_ms) * options->block_bytes;
-        sample->is_active = sample->is_active || given_blocks(sources, row, worker, RECENT_MS) > 0;
+        double share = all_blocks > 0 ? given_blocks(sources, row, worker, SHARE_MS) / all_blocks
+                                      : 1.0 / count;
+        add_load(&row->sample, sources, options, worker, share);
+        add_cache(row, sources, options, worker, share);
+        row->sample.is_active =
+            row->sample.is_active || given_blocks(sources, row, worker, RECENT_MS) > 0;
     }
 }
 

@@ -58,4 +58,15 @@ void gv_demand_find_parts(const struct sample *sample, const struct habits *habi
                           const struct gv_demand_options *options,
                           double parts[GV_DEMAND_PART_COUNT]);
 
+/* The load at a model's fallbacks, from all nodes. It includes requests that have asked for a
+ * fallback by its own name. */
+struct gv_fallback_load {
+    double requests; /* in flight */
+    double kv_bytes; /* of these */
+    double blocks;   /* of the prompts that were sent within `span_ms` */
+};
+
+struct gv_fallback_load gv_fallback_load_of(const struct gv_demand_sources *sources,
+                                            const char *model, uint32_t span_ms);
+
 #endif

@@ -1,10 +1,9 @@
 /* estimator.c - see estimator.h. */
 #include "grapevine/routing/estimation/estimator.h"
 
-#include "grapevine/base/mem.h"
 #include "grapevine/routing/estimation/batch_limit.h"
-#include "grapevine/routing/health/outlier.h"
 #include "grapevine/routing/health/speed.h"
+#include "routing/estimation/load_table.h"
 #include <string.h>
 
 /* Estimates are clamped, because engines may report wrong counts. MOST_SHARE is the factor by which
@@ -20,37 +19,11 @@ struct model {
     uint64_t blocks[GV_POOL_COUNT], sized[GV_POOL_COUNT];  /* likewise the sizes of caches */
 };
 
-static struct gv_cache_size add_sizes(struct gv_cache_size a, struct gv_cache_size b)
-{
-    return (struct gv_cache_size){a.weight + b.weight, a.level + b.level,
-                                  a.off_weight + b.off_weight, a.open_count + b.open_count};
-}
-
-void gv_estimator_add(struct gv_load_prompts *sum, const struct gv_load_prompts *more)
-{
-    sum->bytes += more->bytes;
-    sum->tokens += more->tokens;
-    sum->prefill_bytes += more->prefill_bytes;
-    sum->prefill_us += more->prefill_us;
-    sum->cache_size = add_sizes(sum->cache_size, more->cache_size);
-    sum->cache_fill.bytes += more->cache_fill.bytes;
-    sum->cache_fill.tokens += more->cache_fill.tokens;
-    gv_service_add(&sum->service, &more->service);
-    for (int i = 0; i < GV_TIER_COUNT; i++) {
-        sum->tiers[i].loaded_bytes += more->tiers[i].loaded_bytes;
-        sum->tiers[i].loaded_us += more->tiers[i].loaded_us;
-        sum->tiers[i].held_tokens += more->tiers[i].held_tokens;
-    }
-    for (int i = 0; i < GV_EVENTS_STATE_COUNT; i++) {
-        sum->listeners[i] += more->listeners[i];
-    }
-}
-
-/* A worker's sums over all nodes. `cache_size` lacks this node's part, which set_cache() adds. */
+/* A worker's sums over all nodes. */
 static struct gv_load_prompts prompts_of(struct gv_estimator *estimator, uint32_t index)
 {
     struct gv_load_prompts sum = gv_load_own_prompts(estimator->options.load, index);
-    gv_estimator_add(&sum, &estimator->options.remote[index]);
+    gv_load_prompts_add(&sum, &estimator->options.remote[index], 1);
     return sum;
 }
 
@@ -124,13 +97,13 @@ static struct gv_cache_size estimate_size(struct gv_estimator *estimator,
 }
 
 /* A hash of what this node knows of a cache, with sizes rounded to levels; 0: it knows nothing. */
-static uint32_t digest_of(struct gv_cache_size size, const struct gv_engine_cache *cache,
-                          uint64_t fill_tokens)
+static uint32_t digest_of(const struct gv_engine_cache *cache, uint64_t fill_tokens)
 {
     struct gv_cache_events events = gv_engine_cache_events(cache);
+    struct gv_cache_size size = cache->own_size;
     uint64_t digest = size.weight > 0 ? size.level / size.weight + 1 : size.off_weight > 0;
-    digest = (2 * digest + size.open_count) * (GV_CACHE_LEVEL_MAX + 1) +
-             gv_cache_size_of(fill_tokens, fill_tokens > 0).level;
+    digest =
+        digest * (GV_CACHE_LEVEL_MAX + 1) + gv_cache_size_of(fill_tokens, fill_tokens > 0).level;
     for (int i = 0; i < GV_TIER_COUNT && events.state == GV_EVENTS_DECISIVE; i++) {
         digest = digest * (GV_CACHE_LEVEL_MAX + 1) + gv_cache_size_of(events.tokens[i], 1).level;
     }
@@ -149,41 +122,22 @@ static enum gv_events_state events_state(const struct gv_load_prompts *sums)
 
 /* ---- all workers ---- */
 
-/* Drop this node's samples of a slow worker when it may have been repaired: after a restart or a
- * drain, and every GV_SPEED_MEMORY_MS. Only this node's samples
- * are looked at, because the cluster's estimate changes as soon as other nodes drop theirs. */
-static void forget_slowness(struct gv_estimator *estimator, const struct gv_worker *worker,
-                            const struct gv_service_time *kind)
-{
-    const struct gv_estimator_options *options = &estimator->options;
-    uint64_t incarnation =
-        worker->ready_since_ms + gv_tries_emptied_at(options->tries, worker->index);
-    bool is_due = incarnation != estimator->incarnations[worker->index] ||
-                  estimator->updated_at_ms >= estimator->expire_at_ms;
-    estimator->incarnations[worker->index] = incarnation;
-    if (!is_due) {
-        return;
-    }
-    struct gv_load_prompts here = gv_load_own_prompts(options->load, worker->index);
-    if (gv_service_seems_slow(kind, &here.service)) {
-        gv_load_forget_service(options->load, worker->index);
-    }
-}
-
 /* Workers of a model are taken to be equally fast, until the answers of one show otherwise. */
 static void set_service(struct gv_estimator *estimator, const struct gv_load_prompts *own,
                         const struct gv_load_prompts *model, struct gv_estimate *estimate)
 {
     struct gv_load_belief *after = &estimate->after;
+    struct gv_load_table *load = estimator->options.load;
+    uint32_t index = estimate->worker->index;
     double prefill = gv_prefill_speed(model->prefill_bytes, model->prefill_us);
     double own_prefill = gv_prefill_speed(own->prefill_bytes, own->prefill_us);
     struct gv_service_time kind =
         gv_service_time_of(&model->service, prefill > 0 ? prefill : GV_PREFILL_USUAL);
-    gv_load_note_update(estimator->options.load, estimate->worker->index, own_prefill,
-                        estimator->updated_at_ms);
-    gv_outlier_set_responses(estimator->options.load, estimate->worker->index, &own->service);
+    cell_at(load, index)->mean_prefill = own_prefill;
+    GV_PUBLISH(cell_at(load, index)->responses, &own->service);
+    (void)gv_load_backlog_ms(load, index, estimator->updated_at_ms); /* also between requests */
     after->has_prefill_speed = prefill > 0;
-    double recent = gv_outlier_get(estimator->options.load, estimate->worker->index).slow_ratio;
+    double recent = gv_outlier_get(load, index).slow_ratio;
     after->slowness = gv_service_slowness(&kind, &own->service, recent);
     /* A worker's own prefill speed is a maximum, which does not show a recent slowdown. */
     bool has_own = own_prefill > 0 && after->slowness != 1 && after->slowness > recent;
@@ -197,7 +151,14 @@ static void set_service(struct gv_estimator *estimator, const struct gv_load_pro
     after->speed_source = is_measured || recent > 0 ? GV_SOURCE_MEASURED
                           : has_peers               ? GV_SOURCE_PEERS
                                                     : GV_SOURCE_DEFAULT;
-    forget_slowness(estimator, estimate->worker, &kind);
+    /* A slow worker may have been repaired. Only this node's samples are looked at, because the
+     * cluster's estimate changes as soon as other nodes drop theirs. */
+    if (estimator->updated_at_ms >= estimator->expire_at_ms) {
+        struct gv_load_prompts here = gv_load_own_prompts(load, index);
+        if (gv_service_seems_slow(&kind, &here.service)) {
+            gv_load_forget_service(load, index);
+        }
+    }
     for (enum gv_tier tier = GV_TIER_HOST; tier < GV_TIER_COUNT; tier++) {
         after->tier_costs[tier] =
             gv_tier_cost(tier, &model->tiers[tier], after->service.prefill_bytes_per_ms);
@@ -243,11 +204,9 @@ static void set_cache(struct gv_estimator *estimator, const struct gv_load_promp
     uint64_t prior = device == 0 ? limit : host > device ? host : device;
     prior = prior == 0 ? 1 : prior;
     after->is_unsized = device == 0;
-    struct gv_cache_size own = estimate_size(estimator, estimate, prior, blocks_per_token);
-    estimator->sizes[index] = own;
-    estimator->digests[index] =
-        digest_of(own, cache, sums->cache_fill.tokens - options->remote[index].cache_fill.tokens);
-    struct gv_cache_size sum = add_sizes(own, sums->cache_size);
+    cache->own_size = estimate_size(estimator, estimate, prior, blocks_per_token);
+    cache->digest = digest_of(cache, cell_at(options->load, index)->sums[SUM_FILL_TOKENS]);
+    struct gv_cache_size sum = prompts_of(estimator, index).cache_size;
     uint64_t capacity = capacity_of(sum, prior, after);
     after->cache_source = after->events == GV_EVENTS_DECISIVE ? GV_SOURCE_EVENTS
                           : capacity != prior                 ? GV_SOURCE_MEASURED
@@ -273,9 +232,8 @@ static void set_cache(struct gv_estimator *estimator, const struct gv_load_promp
     after->memory_bytes =
         (uint64_t)((double)device_tokens * after->bytes_per_token * fmax(excess, 1));
     after->is_sized = !is_default && !after->is_uncached;
-    uint32_t listeners = sums->listeners[GV_EVENTS_DECISIVE];
+    double listeners = (double)sums->listeners[GV_EVENTS_DECISIVE];
     gv_tries_set_capacity(options->tries, index, is_default ? 0 : capacity);
-    gv_tries_widen_ghosts(options->tries, index, sum.open_count > 0);
     gv_tries_set_tiers(options->tries, index,
                        listeners > 0 ? gv_tier_ends_heard(sums->tiers, blocks_per_token / listeners)
                                      : gv_tier_ends_told(device, host, capacity, engine.farthest));
@@ -308,7 +266,7 @@ static void set_all(struct gv_estimator *estimator, const struct gv_registry_vie
         const struct gv_worker *worker = &view->workers[i];
         struct model *model = model_of(models, &count, worker);
         struct gv_load_prompts prompts = prompts_of(estimator, worker->index);
-        gv_estimator_add(&model->prompts, &prompts);
+        gv_load_prompts_add(&model->prompts, &prompts, 1);
         struct gv_batch_limit limit = gv_batch_limit_of(estimator->options.load, worker->index);
         model->slots[worker->pool] += limit.is_own ? limit.requests : 0;
         model->limited[worker->pool] += limit.is_own;
@@ -328,33 +286,11 @@ static void set_all(struct gv_estimator *estimator, const struct gv_registry_vie
     }
 }
 
-enum gv_err gv_estimator_init(struct gv_estimator *estimator, struct gv_estimator_options options)
-{
-    *estimator = (struct gv_estimator){
-        .options = options,
-        .sizes = gv_mem_new(GV_MEM_GOSSIP, GV_WORKERS_MAX * sizeof estimator->sizes[0]),
-        .digests = gv_mem_new(GV_MEM_GOSSIP, GV_WORKERS_MAX * sizeof estimator->digests[0]),
-        .incarnations =
-            gv_mem_new(GV_MEM_GOSSIP, GV_WORKERS_MAX * sizeof estimator->incarnations[0]),
-        .registry_version = UINT64_MAX}; /* forces the first update */
-    return estimator->sizes != NULL && estimator->digests != NULL && estimator->incarnations != NULL
-               ? GV_OK
-               : GV_ENOMEM;
-}
-
-void gv_estimator_deinit(struct gv_estimator *estimator)
-{
-    gv_mem_free(GV_MEM_GOSSIP, estimator->sizes);
-    gv_mem_free(GV_MEM_GOSSIP, estimator->digests);
-    gv_mem_free(GV_MEM_GOSSIP, estimator->incarnations);
-    *estimator = (struct gv_estimator){.sizes = NULL};
-}
-
 void gv_estimator_update(struct gv_estimator *estimator, uint64_t now_ms)
 {
     struct gv_registry *registry = estimator->options.registry;
     uint64_t version = gv_registry_version(registry);
-    if (version == estimator->registry_version &&
+    if (estimator->expire_at_ms > 0 && version == estimator->registry_version &&
         now_ms < estimator->updated_at_ms + GV_ESTIMATOR_INTERVAL_MS) {
         return;
     }

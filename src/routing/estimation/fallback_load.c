@@ -1,5 +1,6 @@
-/* fallback_load.c - see fallback_load.h. */
-#include "routing/estimation/fallback_load.h"
+/* fallback_load.c - the load at the fallbacks of a model, from which demand.c estimates what the
+ * requests that have left the model would need at its own engines. */
+#include "routing/estimation/demand_parts.h"
 
 #include "grapevine/routing/names/names.h"
 #include <string.h>

@@ -11,9 +11,8 @@
 
 #include "grapevine/routing/estimation/sampling.h"
 #include "routing/admission/swap_accounting.h"
+#include "routing/estimation/cache/outcomes.h"
 
-/* A hit has at least this share of the recalled part cached, and a miss lacks as much. */
-#define NEARLY_ALL 0.75
 /* The page size in tokens that is assumed if an engine reports none, and the smallest assumed for
  * one without full attention. It is also the tolerance for positions in a prompt. */
 #define PAGE_TOKENS_USUAL 64.0
@@ -41,11 +40,13 @@ uint64_t gv_placement_predicted(const struct gv_placement *placement, const stru
 /* One answer with its context. The members of type double are in tokens. `from` and `upto` bound
  * the recalled part, and are estimated from bytes. */
 struct observation {
-    const struct gv_placement *placement; /* all four pointers are borrowed */
+    const struct gv_placement *placement; /* all pointers are borrowed */
     const struct gv_plan *plan;
     const struct gv_reservation *reservation;
     const struct gv_plan_leg *leg;
+    struct gv_engine_cache *cache;
     struct gv_cache_told engine;
+    struct gv_load_belief estimate;
     uint64_t capacity;  /* blocks */
     uint64_t queued;    /* blocks that waited for prefill when the request was sent */
     uint64_t in_flight; /* blocks that other requests held then */
@@ -114,10 +115,8 @@ static bool is_expected(const struct observation *seen)
 static bool is_repeated(const struct observation *seen)
 {
     const struct gv_tries_recall *recall = &seen->reservation->recall;
-    uint32_t worker = seen->reservation->decision.worker;
     return seen->plan->answered_bytes == 0 && recall->upto + 1 >= seen->leg->count &&
-           recall->newer < seen->queued &&
-           recall->newer > gv_engine_cache_proven(gv_load_cache(seen->placement->load, worker));
+           recall->newer < seen->queued && recall->newer > gv_engine_cache_proven(seen->cache);
 }
 
 /* Record what the request has added to the tries and to the engine's cache (struct gv_cache_fill).
@@ -129,16 +128,12 @@ static void note_fill(const struct observation *seen, enum gv_cache_finding find
 {
     const struct gv_tries_recall *recall = &seen->reservation->recall;
     const struct gv_plan *plan = seen->plan;
-    double surplus = seen->cached - seen->upto;
     /* In a later turn the engine's count is better than the tries': the engine has also cached its
      * last answer, and lacks what the template has changed. */
     bool is_turn = plan->answered_bytes > 0 && recall->upto > 0 &&
                    (finding != GV_FOUND_MISS || plan->ends_round);
-    /* Up to one block more than recalled is the template's common beginning. A larger surplus is a
-     * prompt that the tries have forgotten, and counts as new. */
-    bool is_beginning = surplus > 0 && surplus <= seen->block;
     double page = fmax(seen->engine.block_tokens, 1);
-    double known = floor((is_turn || is_beginning ? seen->cached : seen->upto) / page) * page;
+    double known = floor((is_turn ? seen->cached : seen->upto) / page) * page;
     double stored = floor((seen->prompt + (double)output_tokens) / page) * page;
     double passed = fmin((double)recall->newer / (double)(seen->capacity + 1), 1);
     double blocks = seen->leg->count - recall->upto + passed * (recall->upto - recall->from);
@@ -165,11 +160,10 @@ static enum gv_cache_finding classify_by_time(const struct observation *seen,
     if (saved <= (1 - NEARLY_ALL) * (seen->prompt - seen->from)) {
         return GV_FOUND_UNCLEAR; /* A hit would be lost in the prefill of the rest. */
     }
-    struct gv_load_belief estimate =
-        gv_load_belief(seen->placement->load, seen->reservation->decision.worker);
-    double prefilled = (double)answer->first_us / 1000 * estimate.service.prefill_bytes_per_ms /
-                       seen->placement->block_bytes * seen->block;
-    bool is_early = answer->is_timed && answer->first_us > 0 && estimate.has_prefill_speed &&
+    double prefilled = (double)answer->first_us / 1000 *
+                       seen->estimate.service.prefill_bytes_per_ms / seen->placement->block_bytes *
+                       seen->block;
+    bool is_early = answer->is_timed && answer->first_us > 0 && seen->estimate.has_prefill_speed &&
                     prefilled < (1 - NEARLY_ALL) * saved;
     return is_early ? GV_FOUND_HIT : GV_FOUND_OPEN;
 }
@@ -211,37 +205,26 @@ static struct gv_cache_outcome outcome_of(const struct observation *seen,
 static uint32_t note_sample(const struct observation *seen, const struct gv_cache_outcome *outcome,
                             enum gv_cache_finding finding)
 {
-    const struct gv_placement *placement = seen->placement;
-    const struct gv_reservation *reservation = seen->reservation;
-    const struct gv_tries_recall *recall = &reservation->recall;
-    uint32_t worker = reservation->decision.worker;
-    struct gv_engine_cache *cache = gv_load_cache(placement->load, worker);
-    struct gv_cache_sample sample = {.distance = outcome->hit_distance,
-                                     .given_at = recall->stamp,
-                                     .sent_at = gv_stamp_from_wall_ms(reservation->wall_ms),
-                                     .emptied_at = seen->emptied_at};
+    const struct gv_tries_recall *recall = &seen->reservation->recall;
+    const struct gv_cache_sample sample = {
+        .distance = finding == GV_FOUND_HIT ? outcome->hit_distance : outcome->miss_distance,
+        .capacity = seen->capacity,
+        .given_at = recall->stamp,
+        .sent_at = gv_stamp_from_wall_ms(seen->reservation->wall_ms),
+        .emptied_at = seen->emptied_at,
+        .is_reported = !seen->estimate.is_unsized,
+        .has_events = seen->estimate.events == GV_EVENTS_DECISIVE,
+        .is_latest = outcome->miss_distance <= recall->upto,
+        .is_uncached = seen->cached <= 0};
     if (finding == GV_FOUND_HIT) {
-        gv_engine_cache_note_hit(cache, &sample);
+        gv_engine_cache_note_hit(seen->cache, &sample);
+    } else if (finding == GV_FOUND_MISS && outcome->is_expected) {
+        if (is_expected(seen)) {
+            return gv_engine_cache_note_miss(seen->cache, &sample);
+        }
+        gv_engine_cache_add(seen->cache, sample.distance, true);
     }
-    if (finding != GV_FOUND_MISS || !outcome->is_expected) {
-        return 0;
-    }
-    if (!is_expected(seen)) {
-        gv_engine_cache_add(cache, outcome->miss_distance, true);
-        return 0;
-    }
-    /* It is not known how far running requests overlap with the newer prompts. The estimate of the
-     * size assumes full overlap, and the detection of flushes none. */
-    struct gv_load_belief estimate = gv_load_belief(placement->load, worker);
-    uint64_t others = recall->newer + recall->beside;
-    sample.distance = outcome->miss_distance;
-    sample.distance_error = others < seen->in_flight ? others : seen->in_flight;
-    sample.capacity = seen->capacity;
-    sample.is_reported = !estimate.is_unsized;
-    sample.has_events = estimate.events == GV_EVENTS_DECISIVE;
-    sample.is_latest = sample.distance <= recall->upto;
-    sample.is_uncached = seen->cached <= 0;
-    return gv_engine_cache_note_miss(cache, &sample);
+    return 0;
 }
 
 static struct observation observe(const struct gv_placement *placement, const struct gv_plan *plan,
@@ -249,16 +232,17 @@ static struct observation observe(const struct gv_placement *placement, const st
                                   const struct gv_placement_answer *answer)
 {
     uint32_t worker = reservation->decision.worker;
-    double prompt =
-        answer->prompt_tokens > 0
-            ? (double)answer->prompt_tokens
-            : (double)plan->text_bytes / gv_load_belief(placement->load, worker).bytes_per_token;
+    struct gv_load_belief estimate = gv_load_belief(placement->load, worker);
+    double prompt = answer->prompt_tokens > 0 ? (double)answer->prompt_tokens
+                                              : (double)plan->text_bytes / estimate.bytes_per_token;
     double block = placement->block_bytes * prompt / (double)plan->text_bytes;
     return (struct observation){
         .placement = placement,
         .plan = plan,
         .reservation = reservation,
         .leg = &plan->legs[reservation->leg],
+        .cache = gv_load_cache(placement->load, worker),
+        .estimate = estimate,
         .engine = gv_engine_cache_told(gv_load_cache(placement->load, worker)),
         .capacity = gv_tries_worker_capacity(placement->tries, worker),
         .queued = reservation->decision.queued_bytes / placement->block_bytes,
@@ -300,7 +284,7 @@ static uint32_t learn_cache(const struct gv_placement *placement, const struct g
                                     : is_reported                 ? classify(&seen)
                                                                   : classify_by_time(&seen, answer);
     if (answer->cached_tokens > 0) {
-        gv_engine_cache_note_caching(gv_load_cache(placement->load, worker));
+        gv_engine_cache_note_caching(seen.cache);
     }
     if (is_reported && !reservation->decision.hold.is_partitioned) {
         note_fill(&seen, finding, plan->leg_count == 1 ? answer->output_tokens : 0);

@@ -19,22 +19,15 @@ void gv_outlier_set(struct gv_load_table *table, uint32_t worker, struct gv_outl
 void gv_outlier_note_tokens(struct gv_load_table *table, uint32_t worker)
 {
     _Atomic bool *has_tokens = &cell_at(table, worker)->has_tokens;
-    if (!atomic_load_explicit(has_tokens, memory_order_relaxed)) {
-        atomic_store_explicit(has_tokens, true, memory_order_relaxed);
+    if (!*has_tokens) {
+        *has_tokens = true;
     }
 }
 
 bool gv_outlier_take_tokens(struct gv_load_table *table, uint32_t worker)
 {
     _Atomic bool *has_tokens = &cell_at(table, worker)->has_tokens;
-    return atomic_load_explicit(has_tokens, memory_order_relaxed) &&
-           atomic_exchange_explicit(has_tokens, false, memory_order_relaxed);
-}
-
-void gv_outlier_set_responses(struct gv_load_table *table, uint32_t worker,
-                              const struct gv_service_sums *sums)
-{
-    GV_PUBLISH(cell_at(table, worker)->responses, sums);
+    return *has_tokens && atomic_exchange(has_tokens, false);
 }
 
 void gv_outlier_get_responses(struct gv_load_table *table, uint32_t worker,

@@ -9,42 +9,30 @@
  * be computed in this time. It is long because nodes of version 0.3.0 ignore less than 64 KiB. */
 #define PUBLISHED_PREFILL_MS 100000
 
-static void add(_Atomic uint64_t *sum, uint64_t more)
-{
-    atomic_fetch_add_explicit(sum, more, memory_order_relaxed);
-}
-
 void gv_load_note_prompt(struct gv_load_table *table, uint32_t worker, uint64_t bytes,
                          uint64_t tokens)
 {
     if (bytes > 0 && tokens > 0 && tokens <= PROMPT_TOKENS_MAX) {
-        add(&cell_at(table, worker)->sums[SUM_PROMPT_BYTES], bytes);
-        add(&cell_at(table, worker)->sums[SUM_PROMPT_TOKENS], tokens);
+        cell_at(table, worker)->sums[SUM_PROMPT_BYTES] += bytes;
+        cell_at(table, worker)->sums[SUM_PROMPT_TOKENS] += tokens;
     }
 }
 
 void gv_load_note_fill(struct gv_load_table *table, uint32_t worker, struct gv_cache_fill fill)
 {
-    add(&cell_at(table, worker)->sums[SUM_FILL_BYTES], fill.bytes);
-    add(&cell_at(table, worker)->sums[SUM_FILL_TOKENS], fill.tokens);
+    cell_at(table, worker)->sums[SUM_FILL_BYTES] += fill.bytes;
+    cell_at(table, worker)->sums[SUM_FILL_TOKENS] += fill.tokens;
 }
 
 uint64_t gv_load_backlog_ms(struct gv_load_table *table, uint32_t worker, uint64_t now_ms)
 {
     const struct line *line = line_at(table, worker);
     _Atomic uint64_t *empty_at_ms = &cell_at(table, worker)->empty_at_ms;
-    if (load_of(&line->own_bytes) + load_of(&line->remote_bytes) == 0) {
-        atomic_store_explicit(empty_at_ms, now_ms, memory_order_relaxed);
+    if (line->own_bytes + line->remote_bytes == 0) {
+        *empty_at_ms = now_ms;
     }
-    uint64_t since_ms = load_of(empty_at_ms);
+    uint64_t since_ms = *empty_at_ms;
     return now_ms > since_ms ? now_ms - since_ms : 0;
-}
-
-void gv_load_note_update(struct gv_load_table *table, uint32_t worker, double prefill,
-                         uint64_t now_ms)
-{
-    atomic_store_explicit(&cell_at(table, worker)->mean_prefill, prefill, memory_order_relaxed);
-    (void)gv_load_backlog_ms(table, worker, now_ms);
 }
 
 /* Would a typical engine need longer to prefill `bytes` than for `iterations` decode steps and one
@@ -86,18 +74,18 @@ static void record_prefill(struct cell *cell, const struct gv_load_served *serve
     double iterations = served->is_stream ? 1 : (double)served->tokens;
     double sample = is_mostly_prefill(own, iterations) ? own * 1000 / us : 0;
     bool is_lone = served->is_stream && served->queued_bytes == 0;
-    add(&cell->prefill_count, sample <= 0 ? 0 : is_lone ? GV_ENOUGH_ANSWERS : 1);
-    if (load_of(&cell->prefill_count) < GV_ENOUGH_ANSWERS &&
+    cell->prefill_count += sample <= 0 ? 0 : is_lone ? GV_ENOUGH_ANSWERS : 1;
+    if (cell->prefill_count < GV_ENOUGH_ANSWERS &&
         gv_engine_cache_told(&cell->cache).rank_count <= 1 &&
         is_mostly_prefill(own + ahead, iterations)) {
         sample = fmax(sample, (own + ahead) / (us / 1000 + (double)served->backlog_ms));
     }
     sample = fmin(sample, GV_PREFILL_MOST);
-    double peak = atomic_load_explicit(&cell->peak_prefill, memory_order_relaxed);
+    double peak = cell->peak_prefill;
     peak = served->queued_bytes == 0 && sample > 0
                ? gv_decay(peak, gv_decay_by_count(GV_HALF_LIFE_ANSWERS), 0)
-               : fmax(peak, atomic_load_explicit(&cell->mean_prefill, memory_order_relaxed));
-    atomic_store_explicit(&cell->peak_prefill, fmax(peak, sample), memory_order_relaxed);
+               : fmax(peak, cell->mean_prefill);
+    cell->peak_prefill = fmax(peak, sample);
 }
 
 /* Measure how fast the farthest tier of a prompt loads: the time to the first byte, without one
@@ -116,8 +104,8 @@ static void record_loading(struct cell *cell, const struct gv_load_served *serve
     }
     double rest_ms = rest_bytes / belief.service.prefill_bytes_per_ms + belief.service.token_ms;
     double us = (double)served->first_us - rest_ms * 1000;
-    add(&cell->sums[SUM_LOADED_BYTES + tier], bytes);
-    add(&cell->sums[SUM_LOADED_US + tier], (uint64_t)fmax(us, 0));
+    cell->sums[SUM_LOADED_BYTES + tier] += bytes;
+    cell->sums[SUM_LOADED_US + tier] += (uint64_t)fmax(us, 0);
 }
 
 void gv_load_note_served(struct gv_load_table *table, uint32_t worker,
@@ -125,7 +113,7 @@ void gv_load_note_served(struct gv_load_table *table, uint32_t worker,
 {
     struct cell *cell = cell_at(table, worker);
     uint32_t slots = gv_batch_limit_of(table, worker).requests;
-    add(&cell->answer_count, 1);
+    cell->answer_count += 1;
     bool is_timed = served->is_stream ? served->first_us > 0 : served->tokens > 0;
     if (served->tier_bytes[GV_TIER_HOST] + served->tier_bytes[GV_TIER_DISK] == 0 && is_timed) {
         record_prefill(cell, served);
@@ -149,7 +137,7 @@ void gv_load_note_served(struct gv_load_table *table, uint32_t worker,
     gv_service_note(&one, served->tokens - 1, served->total_us - prefill_us,
                     beside < slots ? (uint32_t)beside : slots - 1);
     for (int i = 0; i < GV_SERVICE_SUM_COUNT; i++) {
-        add(&cell->sums[SUM_SERVICE + i], one.of[i]);
+        cell->sums[SUM_SERVICE + i] += one.of[i];
     }
 }
 
@@ -161,9 +149,9 @@ void gv_load_note_prediction(struct gv_load_table *table, uint32_t worker, uint6
     }
     struct cell *cell = cell_at(table, worker);
     /* The count is capped, so that a surplus here cannot hide a wrong prediction elsewhere. */
-    add(&cell->cache_accuracy_reported, reported < predicted ? reported : predicted);
-    add(&cell->cache_accuracy_predicted, predicted);
-    add(&cell->cache_accuracy_count, 1);
+    cell->cache_accuracy_reported += reported < predicted ? reported : predicted;
+    cell->cache_accuracy_predicted += predicted;
+    cell->cache_accuracy_count += 1;
 }
 
 /* Reduce each sum from index `first` on by 1 / `divisor` of it. Another thread may add to a sum
@@ -171,7 +159,7 @@ void gv_load_note_prediction(struct gv_load_table *table, uint32_t worker, uint6
 static void reduce(struct cell *cell, int first, uint64_t divisor)
 {
     for (int i = first; i < SUM_COUNT; i++) {
-        uint64_t sum = load_of(&cell->sums[i]);
+        uint64_t sum = cell->sums[i];
         while (!atomic_compare_exchange_weak(&cell->sums[i], &sum, sum - sum / divisor)) {
         }
     }
@@ -186,31 +174,44 @@ struct gv_load_prompts gv_load_own_prompts(struct gv_load_table *table, uint32_t
 {
     struct cell *cell = cell_at(table, worker);
     const _Atomic uint64_t *sums = cell->sums;
-    if (load_of(&cell->answer_count) >= GV_HALF_LIFE_ANSWERS) {
-        atomic_store_explicit(&cell->answer_count, 0, memory_order_relaxed);
+    if (cell->answer_count >= GV_HALF_LIFE_ANSWERS) {
+        cell->answer_count = 0;
         reduce(cell, 0, 2);
     }
-    double peak = atomic_load_explicit(&cell->peak_prefill, memory_order_relaxed);
+    double peak = cell->peak_prefill;
     struct gv_load_prompts prompts = {
-        .bytes = load_of(&sums[SUM_PROMPT_BYTES]),
-        .tokens = load_of(&sums[SUM_PROMPT_TOKENS]),
+        .bytes = sums[SUM_PROMPT_BYTES],
+        .tokens = sums[SUM_PROMPT_TOKENS],
         .prefill_bytes = (uint64_t)(peak * PUBLISHED_PREFILL_MS),
         .prefill_us = peak > 0 ? PUBLISHED_PREFILL_MS * UINT64_C(1000) : 0,
-        .cache_accuracy = {.count = load_of(&cell->cache_accuracy_count),
-                           .predicted = load_of(&cell->cache_accuracy_predicted),
-                           .reported = load_of(&cell->cache_accuracy_reported)},
-        .cache_fill = {load_of(&sums[SUM_FILL_BYTES]), load_of(&sums[SUM_FILL_TOKENS])},
+        .cache_accuracy = {.count = cell->cache_accuracy_count,
+                           .predicted = cell->cache_accuracy_predicted,
+                           .reported = cell->cache_accuracy_reported},
+        .cache_size = cell->cache.own_size,
+        .cache_fill = {sums[SUM_FILL_BYTES], sums[SUM_FILL_TOKENS]},
     };
     struct gv_cache_events events = gv_engine_cache_events(&cell->cache);
     prompts.listeners[events.state] = 1;
     for (int i = 0; i < GV_TIER_COUNT; i++) {
         prompts.tiers[i] = (struct gv_tier_sums){
-            .loaded_bytes = load_of(&sums[SUM_LOADED_BYTES + i]),
-            .loaded_us = load_of(&sums[SUM_LOADED_US + i]),
+            .loaded_bytes = sums[SUM_LOADED_BYTES + i],
+            .loaded_us = sums[SUM_LOADED_US + i],
             .held_tokens = events.state == GV_EVENTS_DECISIVE ? events.tokens[i] : 0};
     }
     for (int i = 0; i < GV_SERVICE_SUM_COUNT; i++) {
-        prompts.service.of[i] = load_of(&sums[SUM_SERVICE + i]);
+        prompts.service.of[i] = sums[SUM_SERVICE + i];
     }
     return prompts;
+}
+
+void gv_load_prompts_add(struct gv_load_prompts *sum, const struct gv_load_prompts *more, int sign)
+{
+    union {
+        struct gv_load_prompts prompts;
+        uint64_t words[sizeof *sum / sizeof(uint64_t)];
+    } to = {*sum}, from = {*more};
+    for (size_t i = 0; i < sizeof to.words / sizeof to.words[0]; i++) {
+        to.words[i] += (uint64_t)sign * from.words[i];
+    }
+    *sum = to.prompts;
 }

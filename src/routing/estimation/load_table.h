@@ -1,7 +1,7 @@
 /*
- * load_table.h - the layout of the load table. Each worker has relaxed atomic counters in three
- * structs. Every decision reads `line` and `line_extra` of all workers, so these are small and
- * dense; `cell` has the rest. Private to the files of this folder.
+ * load_table.h - the layout of the load table. Every decision reads the `line` of all workers, so
+ * lines are dense; a worker's `cell` has the rest. Each number is correct by itself, but two may be
+ * from different moments. Private to the files of this folder.
  */
 #ifndef GV_ROUTING_LOAD_TABLE_H
 #define GV_ROUTING_LOAD_TABLE_H
@@ -10,35 +10,17 @@
 #include "grapevine/routing/admission/admission.h"
 #include "grapevine/routing/estimation/load.h"
 #include "grapevine/routing/health/outlier.h"
-#include "routing/estimation/cache/outcome_batch.h"
+#include "routing/estimation/cache/outcomes.h"
 #include <stdatomic.h>
 
-/* Counters are relaxed: each number is correct by itself, and a decision may use one that is a
- * microsecond old. */
-
-/* What every decision reads of every worker: one cache line. */
 struct line {
-    _Atomic uint64_t own_bytes;
-    _Atomic uint64_t remote_bytes;
-    _Atomic uint32_t own_count;
-    _Atomic uint32_t remote_count;
-    _Atomic uint64_t heard_at; /* time in ms << MOMENT_SHIFT | usage, which belong together */
-    _Atomic uint32_t heard_foreign;
-    _Atomic uint32_t batch_limit; /* 0: unknown */
-    _Atomic double prefill_speed; /* 0: no conclusion yet; nor for the other speeds */
-    _Atomic double token_ms;
-    _Atomic double crowd_ms;
-};
-_Static_assert(sizeof(struct line) == 64, "a decision reads one cache line per worker");
-
-/* The fields that every decision reads, but that do not fit into the cache line of struct line. */
-struct line_extra {
-    _Atomic double answer_tokens;
-    _Atomic uint64_t own_kv_bytes;
-    _Atomic uint64_t remote_kv_bytes;
-    _Atomic uint64_t memory_bytes; /* 0: unknown */
-    _Atomic uint64_t heard_running;
+    _Atomic uint32_t own_count, remote_count; /* these and the next as in struct gv_load */
     _Atomic uint32_t extra_sequences, own_extra_sequences;
+    _Atomic uint64_t own_bytes, remote_bytes;
+    _Atomic uint64_t own_kv_bytes, remote_kv_bytes;
+    _Atomic uint32_t batch_limit; /* 0: unknown */
+    GV_PUBLISHED(struct gv_load_report) report;
+    GV_PUBLISHED(struct gv_load_belief) estimate;
 };
 
 /* Indexes into cell.sums. All sums are halved at the same time, which keeps their ratios. */
@@ -63,8 +45,6 @@ struct batch {
 };
 
 struct cell {
-    GV_PUBLISHED(struct gv_load_report) report;
-    GV_PUBLISHED(struct gv_load_belief) estimate;
     _Atomic uint64_t own_watched_bytes, remote_watched_bytes;
     struct batch batch;
     _Atomic bool is_suspect;
@@ -84,7 +64,6 @@ struct cell {
     _Atomic uint64_t cache_accuracy_count;
     _Atomic uint64_t cache_accuracy_predicted;
     _Atomic uint64_t cache_accuracy_reported;
-    _Atomic uint64_t heard_lookups; /* queried tokens << 32 | prefilled tokens; 0: unknown */
     struct gv_outcomes outcomes;
     struct gv_swap_state swap;
     struct gv_engine_cache cache;
@@ -93,7 +72,6 @@ struct cell {
 /* All arrays are by worker index. */
 struct gv_load_table {
     struct line lines[GV_WORKERS_MAX];
-    struct line_extra extras[GV_WORKERS_MAX];
     struct cell cells[GV_WORKERS_MAX];
     _Atomic uint64_t own_total;
 };
@@ -104,21 +82,10 @@ static inline struct line *line_at(struct gv_load_table *table, uint32_t worker)
     return &table->lines[worker];
 }
 
-static inline struct line_extra *extra_at(struct gv_load_table *table, uint32_t worker)
-{
-    GV_ASSERT(worker < GV_WORKERS_MAX);
-    return &table->extras[worker];
-}
-
 static inline struct cell *cell_at(struct gv_load_table *table, uint32_t worker)
 {
     GV_ASSERT(worker < GV_WORKERS_MAX);
     return &table->cells[worker];
-}
-
-static inline uint64_t load_of(const _Atomic uint64_t *value)
-{
-    return atomic_load_explicit(value, memory_order_relaxed);
 }
 
 #endif

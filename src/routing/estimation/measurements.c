@@ -15,8 +15,7 @@ enum type {
 };
 
 struct field {
-    size_t offset; /* in struct gv_load_table, for worker 0 */
-    size_t stride; /* from one worker to the next */
+    size_t offset; /* in struct cell */
     enum type type;
     uint32_t count;
     double max; /* 0: the field is reset with the others, but not saved */
@@ -27,8 +26,7 @@ struct number {
     double value;
 };
 
-#define CELL(member)                                                                               \
-    offsetof(struct gv_load_table, cells) + offsetof(struct cell, member), sizeof(struct cell)
+#define CELL(member) offsetof(struct cell, member)
 
 /* The positions of the hits, which the misses follow. In version 0.5.0 a class had several levels.
  */
@@ -71,18 +69,14 @@ static void *address_of(struct gv_load_table *load, uint32_t worker, struct numb
 {
     const struct field *field = &fields[number.field];
     size_t bytes = field->type == U32 ? sizeof(uint32_t) : sizeof(uint64_t);
-    return (char *)load + field->offset + worker * field->stride + number.element * bytes;
+    return (char *)cell_at(load, worker) + field->offset + number.element * bytes;
 }
 
 static double get(void *address, enum type type)
 {
-    if (type == REAL) {
-        return atomic_load_explicit((_Atomic double *)address, memory_order_relaxed);
-    }
-    if (type == U32) {
-        return atomic_load_explicit((_Atomic uint32_t *)address, memory_order_relaxed);
-    }
-    return (double)load_of(address);
+    return type == REAL  ? *(_Atomic double *)address
+           : type == U32 ? *(_Atomic uint32_t *)address
+                         : (double)*(_Atomic uint64_t *)address;
 }
 
 static void set(void *address, enum type type, double value)

@@ -7,6 +7,12 @@
  * the default without samples, and sets the lower bound of the fitted slope. */
 #define CROWD_USUAL 0.02
 
+const struct gv_service_time gv_service_usual = {.prefill_bytes_per_ms = GV_PREFILL_USUAL,
+                                                 .token_ms = GV_SERVICE_USUAL_TOKEN_MS,
+                                                 .crowd_ms =
+                                                     GV_SERVICE_USUAL_TOKEN_MS * CROWD_USUAL,
+                                                 .answer_tokens = GV_SERVICE_USUAL_ANSWER_TOKENS};
+
 double gv_prefill_speed(uint64_t bytes, uint64_t us)
 {
     if (bytes == 0 || us == 0) {
@@ -30,22 +36,11 @@ void gv_service_note(struct gv_service_sums *sums, uint64_t tokens, uint64_t us,
     sums->of[GV_SERVICE_BESIDE_US] += us * beside;
 }
 
-void gv_service_add(struct gv_service_sums *sums, const struct gv_service_sums *more)
-{
-    for (int i = 0; i < GV_SERVICE_SUM_COUNT; i++) {
-        sums->of[i] += more->of[i];
-    }
-}
-
 struct gv_service_time gv_service_time_of(const struct gv_service_sums *kind,
                                           double prefill_bytes_per_ms)
 {
-    struct gv_service_time time = {
-        .prefill_bytes_per_ms = prefill_bytes_per_ms,
-        .token_ms = GV_SERVICE_USUAL_TOKEN_MS,
-        .crowd_ms = GV_SERVICE_USUAL_TOKEN_MS * CROWD_USUAL,
-        .answer_tokens = GV_SERVICE_USUAL_ANSWER_TOKENS,
-    };
+    struct gv_service_time time = gv_service_usual;
+    time.prefill_bytes_per_ms = prefill_bytes_per_ms;
     double tokens = (double)kind->of[GV_SERVICE_TOKENS];
     double answers = (double)kind->of[GV_SERVICE_ANSWERS];
     if (kind->of[GV_SERVICE_ANSWERS] < GV_ENOUGH_ANSWERS || kind->of[GV_SERVICE_US] == 0 ||

@@ -76,7 +76,6 @@ struct gv_tries {
     _Atomic uint32_t trie_count;
     _Atomic uint64_t removal_count; /* tries removed so far; cached lookups are valid for one */
     _Atomic uint64_t capacity_changes;
-    _Atomic uint64_t wide_ghosts[GV_WORKERS_MAX / 64]; /* one bit per worker index */
     _Atomic uint32_t withdrawals;
     _Atomic bool are_withdrawals_suspended;
     struct gv_keyed_trie *free_keyed; /* owned; a list; guarded by `lock` */

@@ -103,24 +103,11 @@ uint32_t gv_tries_evict(struct gv_tries *tries, uint32_t worker, uint32_t stamp,
     return sweep.made;
 }
 
-void gv_tries_widen_ghosts(struct gv_tries *tries, uint32_t worker, bool is_wide)
-{
-    GV_ASSERT(worker < GV_WORKERS_MAX);
-    _Atomic uint64_t *word = &tries->wide_ghosts[worker / 64];
-    uint64_t bit = UINT64_C(1) << worker % 64;
-    if (((atomic_load_explicit(word, memory_order_relaxed) & bit) != 0) != is_wide) {
-        atomic_fetch_xor_explicit(word, bit, memory_order_relaxed);
-        gv_tries_note_capacity_change(tries);
-    }
-}
-
 /* The blocks that a worker may have in this trie, ghosts included. */
 static uint64_t allowed_blocks(const struct gv_tries *tries, bool is_retired, uint32_t worker)
 {
     uint64_t capacity = gv_tries_capacity(tries, worker);
-    uint64_t wide = atomic_load_explicit(&tries->wide_ghosts[worker / 64], memory_order_relaxed);
-    uint64_t percent = (uint64_t)tries->limits.ghost_percent *
-                       ((wide >> worker % 64 & 1) != 0 ? GV_TRIES_WIDE_GHOSTS : 1);
+    uint64_t percent = tries->limits.ghost_percent;
     uint64_t ghosts = capacity / 100 * percent + capacity % 100 * percent / 100;
     uint64_t allowed = capacity + ghosts < capacity ? UINT64_MAX : capacity + ghosts;
     return is_retired ? 0 : allowed;

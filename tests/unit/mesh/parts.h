@@ -49,14 +49,13 @@ static inline void close_records(void)
 static inline void open_parts(const struct gv_config *config, struct gv_tries_limits limits)
 {
     open_records_with(config, limits);
-    CU_ASSERT_EQUAL_FATAL(gv_capacity_open(&mesh), GV_OK);
+    gv_capacity_open(&mesh);
     CU_ASSERT_EQUAL_FATAL(gv_own_loads_open(&mesh), GV_OK);
 }
 
 static inline void close_parts(void)
 {
     gv_own_loads_free(&mesh);
-    gv_estimator_deinit(&mesh.estimator);
     close_records();
 }
 

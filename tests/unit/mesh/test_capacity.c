@@ -2,6 +2,7 @@
  * test_capacity.c - a worker's share of a trie: the reported capacity in tokens, times the bytes
  * per token that all nodes have seen. All nodes must compute the same number.
  */
+#include "grapevine/routing/estimation/measurements.h"
 #include "parts.h"
 
 #include <stdio.h>
@@ -113,26 +114,9 @@ static void let_samples_fade(void)
     (void)share(0);
 }
 
-static void set_state(enum gv_worker_state state, uint64_t wall_ms)
-{
-    CU_ASSERT_EQUAL(
-        gv_registry_set_state(mesh.options.registry, gv_slice_text(WORKER), state, "", wall_ms),
-        GV_OK);
-}
-
 static void restart(void)
 {
-    set_state(GV_WORKER_NOT_READY, 2000);
-    set_state(GV_WORKER_READY, 3000);
-    (void)share(0);
-}
-
-/* The engine was back before any health check failed. */
-static void restart_quickly(void)
-{
-    struct gv_operation operation;
-    gv_tries_forget(mesh.options.tries, "*", index_of(WORKER), GV_WATERMARK_RESTARTED,
-                    gv_mesh_now().wall_ms, &operation);
+    gv_measurements_reset(mesh.options.load, index_of(WORKER));
     (void)share(0);
 }
 
@@ -141,7 +125,6 @@ static void check_second_chance(void (*chance)(void), uint32_t slow_count)
     begin();
     uint32_t slow = put(WORKER, "m", 0);
     uint32_t usual = put(OTHER, "m", 0);
-    set_state(GV_WORKER_READY, 1000);
     (void)share(slow);
     answer(slow, slow_count, 50000);
     answer(usual, 4000, 10000);
@@ -167,7 +150,6 @@ static void a_worker_that_was_slow_is_tried_again(void)
     for (uint32_t count = GV_ENOUGH_ANSWERS; count <= 512; count *= 4) {
         check_second_chance(let_samples_fade, count);
         check_second_chance(restart, count);
-        check_second_chance(restart_quickly, count);
     }
 }
 
@@ -181,7 +163,7 @@ static void a_few_slow_answers_are_dropped_and_usual_ones_are_kept(void)
         answer(put(OTHER, "m", 0), 1000, 10000);
         (void)share(index);
         answer(index, 5, token_us);
-        restart();
+        let_samples_fade();
         CU_ASSERT_EQUAL(
             gv_load_own_prompts(mesh.options.load, index).service.of[GV_SERVICE_ANSWERS],
             token_us == 10000 ? 5 : 0);

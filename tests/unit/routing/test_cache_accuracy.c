@@ -101,10 +101,6 @@ static void misses_that_no_single_flush_explains_are_strays(void)
         CU_ASSERT_EQUAL(miss_given_at(100, seen.sent_at - 1), 0);
         CU_ASSERT_EQUAL(counted_misses(), i);
     }
-    begin(900);
-    CU_ASSERT_EQUAL(miss(100) + miss(100), 0);
-    hit(10, NOW - 50);
-    CU_ASSERT_EQUAL(miss_given_at(100, NOW - 49), 0);
 }
 
 /* The cache may be smaller than reported, which must not look like a flush again and again. */

@@ -112,16 +112,15 @@ static void misses_at_all_depths_are_no_sign_of_eviction(void)
 }
 
 /* It has a prompt that alone is longer than what it reports. */
-static void cache_is_open_ended_until_a_miss_shows_where_it_ends(void)
+static void cache_is_open_ended_until_misses_show_where_it_ends(void)
 {
     begin();
-    CU_ASSERT_EQUAL(size_now().open_count, 0);
     note(5, 2 * TOLD, true);
     CU_ASSERT_TRUE(is_near(estimate(), 2 * TOLD));
-    CU_ASSERT_EQUAL(size_now().open_count, 1);
-    note(1, 3 * TOLD, false);
+    CU_ASSERT_FALSE(gv_engine_cache_evicts(&cache));
+    note(4, 3 * TOLD, false);
     CU_ASSERT_TRUE(is_near(estimate(), 2 * TOLD));
-    CU_ASSERT_EQUAL(size_now().open_count, 0);
+    CU_ASSERT_TRUE(gv_engine_cache_evicts(&cache));
 }
 
 static void without_a_report_only_a_found_end_is_an_estimate(void)
@@ -147,23 +146,6 @@ static void the_estimate_follows_an_engine_that_changes(void)
         (void)estimate();
     }
     CU_ASSERT_TRUE(is_near(estimate(), TOLD));
-}
-
-static void misses_that_running_requests_may_have_caused_show_no_flush(void)
-{
-    for (uint64_t distance_error = 0; distance_error <= TOLD / 4; distance_error += TOLD / 8) {
-        const struct gv_cache_sample miss = {.distance = TOLD / 2,
-                                             .distance_error = distance_error,
-                                             .capacity = TOLD,
-                                             .is_reported = true};
-        uint32_t shown = 0;
-        begin();
-        note(1, TOLD / 2, true);
-        for (int i = 0; i < 3; i++) {
-            shown += gv_engine_cache_note_miss(&cache, &miss);
-        }
-        CU_ASSERT_EQUAL(shown, distance_error > TOLD / 8 ? 0 : 3);
-    }
 }
 
 static void note_uncached(uint64_t depth)
@@ -273,10 +255,9 @@ GV_SUITE("routing/engine_cache", GV_CASE(an_engine_that_holds_what_it_reports_ke
          GV_CASE(an_engine_that_holds_four_times_as_much_is_found_out),
          GV_CASE(a_single_miss_or_hit_changes_nothing),
          GV_CASE(misses_at_all_depths_are_no_sign_of_eviction),
-         GV_CASE(cache_is_open_ended_until_a_miss_shows_where_it_ends),
+         GV_CASE(cache_is_open_ended_until_misses_show_where_it_ends),
          GV_CASE(without_a_report_only_a_found_end_is_an_estimate),
          GV_CASE(the_estimate_follows_an_engine_that_changes),
-         GV_CASE(misses_that_running_requests_may_have_caused_show_no_flush),
          GV_CASE(an_engine_that_never_has_anything_caches_nothing),
          GV_CASE(a_cache_that_is_too_small_is_not_disabled),
          GV_CASE(misses_alone_bound_the_size_of_an_engine_that_reports_too_much),

@@ -31,8 +31,8 @@ static void begin(void)
     CU_ASSERT_FATAL(gv_registry_new(&options.registry) == GV_OK &&
                     gv_registry_put(options.registry, &worker) == GV_OK &&
                     gv_load_new(&options.load) == GV_OK &&
-                    gv_tries_new(limits, &options.tries) == GV_OK &&
-                    gv_estimator_init(&estimator, options) == GV_OK);
+                    gv_tries_new(limits, &options.tries) == GV_OK);
+    estimator = (struct gv_estimator){.options = options};
 }
 
 static void end(void)
@@ -40,7 +40,6 @@ static void end(void)
     gv_tries_free(estimator.options.tries);
     gv_load_free(estimator.options.load);
     gv_registry_free(estimator.options.registry);
-    gv_estimator_deinit(&estimator);
 }
 
 static uint64_t capacity_after(uint64_t wait_ms)
@@ -86,13 +85,14 @@ static void events_outweigh_answers_from_the_next_interval_on(void)
     begin();
     remote[0].cache_size = gv_cache_size_of(2 * TOLD, 200);
     CU_ASSERT_EQUAL(capacity_after(0), 2 * TOLD);
-    uint32_t digest = estimator.digests[0];
+    uint32_t digest = gv_load_cache(estimator.options.load, 0)->digest;
     gv_engine_cache_set_events(gv_load_cache(estimator.options.load, 0), &events);
     CU_ASSERT_EQUAL(capacity_after(GV_ESTIMATOR_INTERVAL_MS - 1), 2 * TOLD);
     CU_ASSERT_EQUAL(capacity_after(1), TOLD / 4);
     CU_ASSERT_EQUAL(last.after.events, GV_EVENTS_DECISIVE);
-    CU_ASSERT_EQUAL(estimator.sizes[0].weight, GV_CACHE_SURE);
-    CU_ASSERT_NOT_EQUAL(estimator.digests[0], digest);
+    CU_ASSERT_EQUAL(gv_load_own_prompts(estimator.options.load, 0).cache_size.weight,
+                    GV_CACHE_SURE);
+    CU_ASSERT_NOT_EQUAL(gv_load_cache(estimator.options.load, 0)->digest, digest);
     end();
 }
 

@@ -98,7 +98,9 @@ static void a_worker_has_its_own_speed_only_if_it_clearly_differs(void)
         note(&own[i % 8], 200, (uint32_t)gv_prng_below(&prng, 30), 8 * noise, 0.5 * noise);
     }
     for (int i = 0; i < 8; i++) {
-        gv_service_add(&kind, &own[i]);
+        for (int sum = 0; sum < GV_SERVICE_SUM_COUNT; sum++) {
+            kind.of[sum] += own[i].of[sum];
+        }
     }
     struct gv_service_time time = gv_service_time_of(&kind, 32);
     for (int i = 0; i < 8; i++) {

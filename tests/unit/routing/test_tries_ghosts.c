@@ -113,21 +113,6 @@ static void an_engine_that_drops_blocks_evicts_what_is_older(void)
     gv_tries_free(tries);
 }
 
-static void wide_ghosts_are_five_times_as_many(void)
-{
-    struct gv_tries *tries = filled();
-    struct gv_operation made[4];
-    gv_tries_set_capacity(tries, 1, 50);
-    gv_tries_widen_ghosts(tries, 1, true);
-    (void)gv_tries_sweep(tries, WALL(1060), made, 4);
-    CU_ASSERT_EQUAL(gv_tries_live_blocks(tries, KEY, 1), 50 + 50 * GV_TRIES_WIDE_GHOSTS);
-    CU_ASSERT_EQUAL(gv_tries_worker_blocks(tries, KEY, 1), 50);
-    gv_tries_widen_ghosts(tries, 1, false);
-    (void)gv_tries_sweep(tries, WALL(1060), made, 4);
-    CU_ASSERT_EQUAL(gv_tries_live_blocks(tries, KEY, 1), 100);
-    gv_tries_free(tries);
-}
-
 static void a_prompt_that_is_withdrawn_within_the_least_age_has_pushed_nothing_out(void)
 {
     static uint64_t chain[1000];
@@ -169,5 +154,4 @@ GV_SUITE("routing/tries ghosts", GV_CASE(what_exceeds_the_capacity_is_remembered
          GV_CASE(a_ghost_that_is_given_again_lives),
          GV_CASE(an_engine_that_drops_blocks_evicts_what_is_older),
          GV_CASE(the_oldest_part_of_a_prompt_is_recalled),
-         GV_CASE(wide_ghosts_are_five_times_as_many),
          GV_CASE(a_prompt_that_is_withdrawn_within_the_least_age_has_pushed_nothing_out))

@@ -66,7 +66,7 @@ SPEED = [
     change("speed/backlog", ESTIMATION + "load_sums.c", "+ (double)served->backlog_ms", "", SPEEDS,
            "they count from the time at which the queue was last empty"),
     change("speed/adopt", ESTIMATION + "load_sums.c",
-           "atomic_load_explicit(&cell->mean_prefill, memory_order_relaxed)", "0", SPEEDS,
+           "cell->mean_prefill", "0", SPEEDS,
            "a node whose requests wait takes over the speed that others have measured"),
     constant("speed/tier", ESTIMATION + "cache/cache_tiers.c", "TIER_COST_USUAL", "1.0", HOST,
              "the cost of loading from a tier until it is measured"),
@@ -96,7 +96,7 @@ SIZE = [
              "no single sample decides"),
     constant("size/conclusive", ESTIMATION + "cache/engine_cache.c", "CONCLUSIVE_WEIGHT", "4.0", HONEST,
              "the threshold of both likelihood-ratio tests"),
-    constant("size/nearly-all", ESTIMATION + "learning.c", "NEARLY_ALL", "0.5", PARTIAL,
+    constant("size/nearly-all", ESTIMATION + "cache/outcomes.h", "NEARLY_ALL", "0.5", PARTIAL,
              "a partial hit is no sample"),
     constant("size/page", ESTIMATION + "learning.c", "PAGE_TOKENS_USUAL", "1.0", FLUSH,
              "a part of a prompt that is shorter than a page is no sample"),
@@ -110,8 +110,6 @@ SIZE = [
     change("size/fill-again", ESTIMATION + "learning.c",
            "fmin((double)recall->newer / (double)(seen->capacity + 1), 1)", "0", HONEST,
            "a prefix that is used again fills the cache for longer"),
-    change("size/ghosts", ESTIMATION + "estimator.c", "sum.open_count > 0", "false", MODEST,
-           "the tries remember more while no miss shows where the cache ends"),
 ]
 
 FLUSHES = [
@@ -208,9 +206,8 @@ SLOW_BOASTING = Lab("slow engines report too much", "--agents coding --routers 3
                     "--growth-tokens 200 --answer-tokens 8 --turns 8-16 --pause-s 1-3 --seconds 180 --warm-up-s 60",
                     TRADE, range(5101, 5121))
 LONG_BOASTING = Lab("long sessions at those engines", f"{SLOW_BOASTING.flags} --turns 12-28", TRADE, range(5101, 5121))
-BURST = Lab("burst behind a host tier", f"--agents coding {ON} --engine h100-host --engines 1 --knowledge counters "
-            "--unstreamed 1 --first-tokens 50000~0.5 --answer-tokens 200 --pause-s 10 --users 100 --ramp-s 200 "
-            "--look-ms 100 --seconds 1200 --warm-up-s 400", TRADE, range(5101, 5107))
+STORE = Lab("external store", "--agents coding --contenders prefix_cost --engines 3 --routers 2 --seconds 600 "
+            "--warm-up-s 200 --look-ms 100 --profile external-store --fill 2", TRADE, THREE)
 COLD_TIER = Lab("first hour with a host tier", f"{TRACE} --engine h100-host --pause-max-s 10 --users 120", TRADE, THREE)
 COLD_BURST = Lab("cold burst", f"--agents coding {ON} --engines 1 --users 15 --shared-tokens 30 --first-tokens 950 "
                  "--growth-tokens 15 --answer-tokens 8 --cache-tokens 5632 --prefill 200 --decode-ms 100", TRADE, THREE)
@@ -286,13 +283,14 @@ SWAPPING = [
     constant("limit/usable", CACHE, "USABLE_SHARE", "0.8", NEARLY_FITTING, "sessions fill nearly all of the cache"),
     constant("limit/probe", CACHE, "PROBE_FACTOR", "1.0", TOO_SMALL, "they probe a size that is unconfirmed"),
     constant("limit/earned", CACHE, "PROBE_HITS", "1.0", LONG_BOASTING, "in small steps after misses"),
-    constant("limit/prior-hits", CACHE, "PRIOR_HITS", "0.0", SLOW_BOASTING, "the first misses are no stray ones"),
+    change("limit/prior-hits", CACHE, "hits + GV_ENOUGH_ANSWERS;", "hits;", SLOW_BOASTING,
+           "the first misses are no stray ones"),
     constant("limit/shrunk", CACHE, "SHRUNK_SURPRISES", "100000u", SHRINKING, "old hits do not outvote new misses"),
     change("outcome/early", ESTIMATION + "learning.c", "return is_early ?", "return is_early && false ?", COUNTERS,
            "an early first token is a hit"),
-    change("outcome/surplus", OUTCOMES, "!at->is_predicted ||", "true ||", BURST,
+    change("outcome/surplus", OUTCOMES, "!at->is_predicted ||", "true ||", STORE,
            "a burst of new prompts is no eviction"),
-    constant("outcome/thrashing", OUTCOMES, "THRASHING_SHARE", "0.0", MISSING_OVERLOAD,
+    change("outcome/thrashing", OUTCOMES, "lost_share > (", "lost_share > 0 * (", MISSING_OVERLOAD,
              "a small loss says nothing about the size"),
     constant("outcome/doubtful", OUTCOMES, "DOUBTFUL_OUTCOMES", "1000u", UNSTREAMED, "counters show hits too"),
 ]

@@ -112,7 +112,8 @@ static bool open_router(struct grapevine *grapevine, uint32_t number)
                                              .max_tree_bytes =
                                                  options->tries.worker_blocks * LAB_BLOCK_BYTES,
                                              .block_bytes = LAB_BLOCK_BYTES};
-    return gv_estimator_init(&router->estimator, estimator) == GV_OK;
+    router->estimator = (struct gv_estimator){.options = estimator};
+    return true;
 }
 
 static void close_router(struct router_node *router)
@@ -132,7 +133,6 @@ static void close_router(struct router_node *router)
         router->grapevine->world->nodes[router->number].queues = NULL;
     }
     gv_queues_free(router->queues);
-    gv_estimator_deinit(&router->estimator);
     gv_policy_free(router->policy);
     gv_policy_free(router->policies[GV_POOL_DECODE]);
     gv_breakers_free(router->placement.breakers);

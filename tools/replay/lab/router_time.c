@@ -180,10 +180,9 @@ static void share_measurements(struct grapevine *grapevine, uint32_t engine)
             continue;
         }
         struct gv_load_prompts own = gv_load_own_prompts(router->placement.load, engine);
-        own.cache_size = router->estimator.sizes[engine];
         for (uint32_t other = 0; other < count; other++) {
             if (other != i) {
-                gv_estimator_add(&grapevine->routers[other].remote[engine], &own);
+                gv_load_prompts_add(&grapevine->routers[other].remote[engine], &own, 1);
             }
         }
     }

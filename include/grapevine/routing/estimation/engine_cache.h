@@ -2,7 +2,8 @@
  * engine_cache.h - what one node knows of an engine's cache: what the engine reports, what its KV
  * cache events say, and its hits and misses by stack distance. estimator.h explains the estimates.
  *
- * struct gv_engine_cache consists of relaxed atomics, for any thread. The rest is pure.
+ * struct gv_engine_cache is for any thread. Two at once may lose a sample, which changes no
+ * estimate by much. The rest is pure.
  */
 #ifndef GV_ROUTING_ENGINE_CACHE_H
 #define GV_ROUTING_ENGINE_CACHE_H
@@ -62,6 +63,13 @@ struct gv_cache_news {
     uint32_t samples[GV_CACHE_NEWS_SLOTS]; /* class << 1 | is_miss */
 };
 
+/* An estimate, or the sum of several. */
+struct gv_cache_size {
+    uint64_t weight;     /* number of answers that it is based on; 0: nothing is known */
+    uint64_t level;      /* weight x GV_LEVELS x log2(blocks) */
+    uint64_t off_weight; /* number of answers that suggest that prefix caching is off */
+};
+
 struct gv_engine_cache {
     _Atomic uint32_t news[GV_CACHE_NEWS_SLOTS], news_total; /* a ring of gv_cache_news.samples */
     _Atomic uint32_t fresh_count; /* samples of all nodes since the histogram last aged */
@@ -73,26 +81,28 @@ struct gv_engine_cache {
     _Atomic uint32_t emptied_at;     /* gv_tries_emptied_at() of the last sample */
     _Atomic uint64_t deepest_hit;    /* the greatest stack distance of a hit since `emptied_at` */
     /* A run of misses that are kept out of the histogram, because one flush of the cache between
-     * the stamps `flushed_after` and `flushed_before` would explain them all. `run` has their
+     * the stamps `flushed_after` and `missed_at` would explain them all. `run` has their
      * classes, and `missed_at` is when the first of them was sent. */
-    _Atomic uint32_t run[GV_CACHE_RUN_MAX], run_count, flushed_after, flushed_before, missed_at;
+    _Atomic uint32_t run[GV_CACHE_RUN_MAX], run_count, flushed_after, missed_at;
     GV_PUBLISHED(struct gv_cache_told) reported;
     GV_PUBLISHED(struct gv_cache_events) events;
+    /* Only the estimator's thread uses these. */
+    struct gv_cache_size own_size; /* this node's estimate */
+    uint32_t digest;               /* it changes when other nodes should be told */
 };
 
 /* A hit or a miss on a prompt that the engine was given before. Sizes and distances are in blocks,
  * and times are stamps. */
 struct gv_cache_sample {
-    uint64_t distance;       /* LRU stack distance; a hit needs a cache at least this large */
-    uint64_t capacity;       /* the current estimate of the cache's size */
-    uint64_t distance_error; /* the true distance of a miss may be larger by this much */
-    uint32_t given_at;       /* when the engine was last given the prompt */
-    uint32_t sent_at;        /* when this request was sent */
-    uint32_t emptied_at;     /* gv_tries_emptied_at() */
-    bool is_reported;        /* the engine reports a capacity */
-    bool has_events;         /* KV cache events are complete, and would report a flush */
-    bool is_latest;          /* the engine was given no other prompt since `given_at` */
-    bool is_uncached;        /* the answer has no cached token at all */
+    uint64_t distance;   /* LRU stack distance; a hit needs a cache at least this large */
+    uint64_t capacity;   /* the current estimate of the cache's size */
+    uint32_t given_at;   /* when the engine was last given the prompt */
+    uint32_t sent_at;    /* when this request was sent */
+    uint32_t emptied_at; /* gv_tries_emptied_at() */
+    bool is_reported;    /* the engine reports a capacity */
+    bool has_events;     /* KV cache events are complete, and would report a flush */
+    bool is_latest;      /* the engine was given no other prompt since `given_at` */
+    bool is_uncached;    /* the answer has no cached token at all */
 };
 
 void gv_engine_cache_note_hit(struct gv_engine_cache *cache, const struct gv_cache_sample *hit);
@@ -130,14 +140,6 @@ void gv_engine_cache_note_caching(struct gv_engine_cache *cache);
 #define GV_CACHE_SAME_LEVELS 4u
 #define GV_CACHE_LEVEL_MAX   (GV_LEVELS * 48)
 #define GV_CACHE_SURE        65536 /* the weight of an estimate from events */
-
-/* An estimate, or the sum of several. */
-struct gv_cache_size {
-    uint64_t weight;     /* number of answers that it is based on; 0: nothing is known */
-    uint64_t level;      /* weight x GV_LEVELS x log2(blocks) */
-    uint64_t off_weight; /* number of answers that suggest that prefix caching is off */
-    uint64_t open_count; /* nodes that saw only hits near their estimate, so it may be too low */
-};
 
 /** Estimate the size from this node's samples. `prior` is the reported capacity in blocks if
  * `is_reported`, or else a default. Only one thread may call this. */

@@ -74,27 +74,16 @@ struct gv_estimator_options {
     void *owner;
 };
 
+/* To begin, set `options` and leave the rest zeroed. */
 struct gv_estimator {
     struct gv_estimator_options options;
-    struct gv_cache_size *sizes; /* owned; this node's estimates, by worker index */
-    uint32_t *digests;           /* owned; each changes when other nodes should be told */
-    uint64_t *incarnations;      /* owned; changes when a worker becomes ready or loses its cache */
-    uint64_t registry_version;   /* the version that the last update saw */
+    uint64_t registry_version; /* the version that the last update saw */
     uint64_t updated_at_ms;
-    uint64_t expire_at_ms; /* when the samples of slow workers next expire */
+    uint64_t expire_at_ms; /* when the samples of slow workers next expire; 0: no update yet */
 };
-
-/** gv_estimator_deinit() must follow, also after an error. Errors: GV_ENOMEM. */
-GV_MUST_USE enum gv_err gv_estimator_init(struct gv_estimator *estimator,
-                                          struct gv_estimator_options options);
-/** Free the estimator's arrays. Harmless when repeated, and on a zeroed struct. */
-void gv_estimator_deinit(struct gv_estimator *estimator);
 
 /** Set every worker's capacity and tiers in the tries, and its estimates in the load table. Does so
  * once in GV_ESTIMATOR_INTERVAL_MS and when the registry has changed; may be called more often. */
 void gv_estimator_update(struct gv_estimator *estimator, uint64_t now_ms);
-
-/** Add `more` to `sum`, except for `cache_accuracy`, on which no estimate depends. */
-void gv_estimator_add(struct gv_load_prompts *sum, const struct gv_load_prompts *more);
 
 #endif

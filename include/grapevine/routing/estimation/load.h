@@ -5,7 +5,7 @@
  * and the engine's own figures. Speed and cache: sums over the responses that pass through the
  * router, and what follows from them.
  *
- * Arrays of relaxed atomics by worker index. Any thread.
+ * Arrays of atomics by worker index. Any thread.
  */
 #ifndef GV_ROUTING_LOAD_H
 #define GV_ROUTING_LOAD_H
@@ -48,7 +48,8 @@ static inline uint64_t gv_load_sequences(struct gv_load load)
  * the engines report. Probes and cancelled requests are unknown too. */
 #define GV_LOAD_FOREIGN_SHARE 0.125
 
-/* An engine's own figures, from the last poll by any node. */
+/* An engine's own figures, from the last poll by any node. A survey reads those before
+ * `used_tokens`. */
 struct gv_load_report {
     uint64_t at_ms; /* time of the poll, of this process's monotonic clock; above 0 */
     uint32_t running;
@@ -58,10 +59,10 @@ struct gv_load_report {
     uint64_t used_tokens;    /* tokens in its KV cache; 0: unknown */
     uint32_t progress;       /* a hash of the figures that move while it computes; 0: unknown */
     bool is_own;             /* this node did the poll */
-    /* The tokens that have missed its cache, and those that it has generated. The counters wrap
-     * around; 0: unknown. */
-    uint32_t prefilled_tokens, generated_tokens;
-    uint32_t queried_tokens; /* likewise, the prompt tokens that it has looked up in its cache */
+    /* The prompt tokens that it has looked up in its cache, and those that have missed. They share
+     * a word, so both are from one poll. The counters wrap around; 0: unknown. */
+    uint32_t queried_tokens, prefilled_tokens;
+    uint32_t generated_tokens;
 };
 
 /** The reported sequences beyond one for each request of the cluster. Only the engine knows how
@@ -94,18 +95,19 @@ struct gv_cache_fill {
     uint64_t bytes, tokens;
 };
 
-/* Sums over the responses of a worker. Those of several nodes can be added. */
+/* Sums over the responses of a worker. Every member consists of uint64_t, which
+ * gv_load_prompts_add() adds one by one. */
 struct gv_load_prompts {
     uint64_t bytes; /* prompts with a known number of tokens: their bytes ... */
     uint64_t tokens;
     uint64_t prefill_bytes; /* divided by `prefill_us`, the prefill speed */
     uint64_t prefill_us;    /* 0: the speed is not measured yet */
     struct gv_cache_accuracy cache_accuracy;
-    struct gv_cache_size cache_size; /* of other nodes' estimates */
+    struct gv_cache_size cache_size;
     struct gv_cache_fill cache_fill;
     struct gv_service_sums service;
     struct gv_tier_sums tiers[GV_TIER_COUNT];
-    uint32_t listeners[GV_EVENTS_STATE_COUNT]; /* nodes by the state of the engine's events there */
+    uint64_t listeners[GV_EVENTS_STATE_COUNT]; /* nodes by the state of the engine's events there */
 };
 
 /* The measurements of one response. */
@@ -123,12 +125,12 @@ struct gv_load_served {
 };
 
 /* What the cluster concludes from the sums of all nodes. Except for updates in transit it is the
- * same on all nodes. */
+ * same on all nodes. A survey reads the members before `slowness`. */
 struct gv_load_belief {
     struct gv_service_time service;
+    uint64_t memory_bytes;  /* its KV memory for running requests, in bytes of prompt; 0: unknown */
     double slowness;        /* its time per token, with congestion, / that of its model's workers */
     double bytes_per_token; /* average of the prompts of its model */
-    uint64_t memory_bytes;  /* its KV memory for running requests, in bytes of prompt; 0: unknown */
     uint32_t trust_permille; /* 1000 x the estimated size of its cache / the reported one */
     bool has_prefill_speed;  /* that of `service` was measured; else it is assumed */
     bool is_uncached;        /* prefix caching is disabled in its engine */
@@ -206,11 +208,6 @@ void gv_load_note_fill(struct gv_load_table *table, uint32_t worker, struct gv_c
 /** The time since a call of this function last found no prefill queued at the worker. `now_ms` is
  * of the monotonic clock. */
 uint64_t gv_load_backlog_ms(struct gv_load_table *table, uint32_t worker, uint64_t now_ms);
-/** The estimator calls this at each update. It stores the worker's `prefill` speed by all nodes'
- * samples, in bytes per ms (0: unknown), and keeps gv_load_backlog_ms() current between
- * requests. */
-void gv_load_note_update(struct gv_load_table *table, uint32_t worker, double prefill,
-                         uint64_t now_ms);
 /** Record the measurements of a response: they determine the engine's speed. */
 void gv_load_note_served(struct gv_load_table *table, uint32_t worker,
                          const struct gv_load_served *served);
@@ -221,6 +218,8 @@ void gv_load_note_prediction(struct gv_load_table *table, uint32_t worker, uint6
 /** Get the sums that this node has recorded. All but the counts of predictions are
  * halved after GV_HALF_LIFE_ANSWERS. Only one thread may call this. */
 struct gv_load_prompts gv_load_own_prompts(struct gv_load_table *table, uint32_t worker);
+/** Add `more` to `sum` if `sign` is 1, or take it out again if it is -1. */
+void gv_load_prompts_add(struct gv_load_prompts *sum, const struct gv_load_prompts *more, int sign);
 /** Drop this node's samples of a worker's time per token. Only the thread that calls
  * gv_load_own_prompts() may call this. */
 void gv_load_forget_service(struct gv_load_table *table, uint32_t worker);

@@ -38,6 +38,7 @@ struct gv_service_time {
 #define GV_PREFILL_USUAL               32.0 /* bytes per ms: 8,000 tokens of 4 bytes per second */
 #define GV_SERVICE_USUAL_TOKEN_MS      20.0
 #define GV_SERVICE_USUAL_ANSWER_TOKENS 256.0
+extern const struct gv_service_time gv_service_usual;
 
 /* Of one response; a larger value is an error. */
 #define GV_SERVICE_TOKENS_MAX (UINT32_C(1) << 20)
@@ -52,9 +53,6 @@ double gv_prefill_speed(uint64_t bytes, uint64_t us);
 /** Add a response: `tokens` after the first one took `us`, with `beside` other requests in the
  * batch. Values out of range are ignored. */
 void gv_service_note(struct gv_service_sums *sums, uint64_t tokens, uint64_t us, uint32_t beside);
-
-/** sums += more. */
-void gv_service_add(struct gv_service_sums *sums, const struct gv_service_sums *more);
 
 /** Fit the decode times to `kind`, the sums of all workers that serve one model.
  * `prefill_bytes_per_ms` is copied into the result. */

@@ -8,7 +8,7 @@
  * A worker has *stalled* while it is frozen or silent (silence.h). Most stalls end, as when the
  * engine has compiled a kernel. So it loses only the requests that something else can serve.
  *
- * Relaxed atomics in the load table, by worker index. Any thread.
+ * Atomics in the load table, by worker index. Any thread.
  */
 #ifndef GV_ROUTING_OUTLIER_H
 #define GV_ROUTING_OUTLIER_H
@@ -38,8 +38,6 @@ void gv_outlier_note_tokens(struct gv_load_table *table, uint32_t worker);
 bool gv_outlier_take_tokens(struct gv_load_table *table, uint32_t worker);
 
 /** The sums over the worker's responses at all nodes. The estimator sets them. */
-void gv_outlier_set_responses(struct gv_load_table *table, uint32_t worker,
-                              const struct gv_service_sums *sums);
 void gv_outlier_get_responses(struct gv_load_table *table, uint32_t worker,
                               struct gv_service_sums *sums);
 

@@ -184,11 +184,6 @@ bool gv_tries_correct_clock(struct gv_tries *tries, uint64_t wall_ms);
 
 /** Set a worker's capacity in blocks per key; 0: the default in the limits. */
 void gv_tries_set_capacity(struct gv_tries *tries, uint32_t worker, uint64_t blocks);
-/** Let a worker have GV_TRIES_WIDE_GHOSTS times as many ghosts, or the usual number again. Only a
- * hit on a ghost can show that a cache is larger than estimated, so more are kept while that is
- * suspected. Only one thread may call this. */
-#define GV_TRIES_WIDE_GHOSTS 5u
-void gv_tries_widen_ghosts(struct gv_tries *tries, uint32_t worker, bool is_wide);
 /** The capacity that applies, including the default. Any thread. */
 uint64_t gv_tries_worker_capacity(const struct gv_tries *tries, uint32_t worker);
 

@@ -6,8 +6,6 @@
  * samples. */
 #define SAMPLE_WEIGHT_MAX 4.0
 #define CONCLUSIVE_WEIGHT 12.0
-/* Misses without eviction are taken to be rare, as if this many hits had come before any sample. */
-#define PRIOR_HITS 32.0
 /* So many surprises show that the cache has shrunk, which voids the hits so far. */
 #define SHRUNK_SURPRISES 8u
 /* Sessions may fill this share of the estimated size. Where the size is unconfirmed, they probe it
@@ -21,11 +19,6 @@
 #define SURE_PART 8
 /* The live blocks in the tries can raise a size from KV cache events by at most this factor. */
 #define LIVE_EXCESS_MAX 2
-
-/* Two threads at once may lose a sample, which changes no estimate by much. */
-#define LOAD(value)      atomic_load_explicit(&(value), memory_order_relaxed)
-#define STORE(value, to) atomic_store_explicit(&(value), to, memory_order_relaxed)
-#define COUNT(value)     atomic_fetch_add_explicit(&(value), 1, memory_order_relaxed)
 
 static uint32_t class_of(double blocks)
 {
@@ -41,7 +34,7 @@ static double sum_of(const _Atomic uint32_t *counts, uint32_t from, uint32_t end
 {
     uint64_t sum = 0;
     for (uint32_t i = from; i < end && i < GV_CACHE_CLASSES; i++) {
-        sum += LOAD(counts[i]);
+        sum += counts[i];
     }
     return (double)sum;
 }
@@ -55,13 +48,13 @@ static void count_sample(struct gv_engine_cache *cache, uint32_t sample)
     if (class >= GV_CACHE_CLASSES) {
         return;
     }
-    COUNT((is_miss ? cache->misses : cache->hits)[class]);
-    COUNT(cache->fresh_count);
-    uint32_t surprises = LOAD(cache->surprises);
+    (is_miss ? cache->misses : cache->hits)[class]++;
+    cache->fresh_count++;
+    uint32_t surprises = cache->surprises;
     if (!is_miss) {
-        STORE(cache->surprises, surprises > 2 ? surprises - 2 : 0);
-    } else if (blocks_at(class) < (double)LOAD(cache->least_blocks)) {
-        COUNT(cache->surprises);
+        cache->surprises = surprises > 2 ? surprises - 2 : 0;
+    } else if (blocks_at(class) < (double)cache->least_blocks) {
+        cache->surprises++;
     }
 }
 
@@ -69,8 +62,8 @@ static void add_class(struct gv_engine_cache *cache, uint32_t class, bool is_mis
 {
     count_sample(cache, class << 1 | is_miss);
     /* The total is released last, so that no reader takes the slot's old content for a sample. */
-    uint32_t total = LOAD(cache->news_total);
-    STORE(cache->news[total % GV_CACHE_NEWS_SLOTS], class << 1 | is_miss);
+    uint32_t total = cache->news_total;
+    cache->news[total % GV_CACHE_NEWS_SLOTS] = class << 1 | is_miss;
     (void)atomic_compare_exchange_strong(&cache->news_total, &total, total + 1);
 }
 
@@ -87,7 +80,7 @@ void gv_engine_cache_write_news(const struct gv_engine_cache *cache, struct gv_c
         *news = (struct gv_cache_news){.total = total, .count = count};
     }
     for (uint32_t i = 0; i < count; i++) {
-        news->samples[i] = LOAD(cache->news[(total - count + i) % GV_CACHE_NEWS_SLOTS]);
+        news->samples[i] = cache->news[(total - count + i) % GV_CACHE_NEWS_SLOTS];
     }
 }
 
@@ -98,12 +91,14 @@ void gv_engine_cache_read_news(struct gv_engine_cache *cache, const struct gv_ca
     }
 }
 
+/* ---- flushes ---- */
+
 /* End the run of misses as not caused by a flush: move them into the histogram. */
 static void release_run(struct gv_engine_cache *cache)
 {
-    uint32_t count = atomic_exchange_explicit(&cache->run_count, 0, memory_order_relaxed);
+    uint32_t count = atomic_exchange(&cache->run_count, 0);
     for (uint32_t i = 0; i < count && i < GV_CACHE_RUN_MAX; i++) {
-        add_class(cache, LOAD(cache->run[i]), true);
+        add_class(cache, cache->run[i], true);
     }
 }
 
@@ -111,47 +106,41 @@ static void release_run(struct gv_engine_cache *cache)
  * misses. Drop it, and forget how deep the hits reached. */
 static void note_flush(struct gv_engine_cache *cache, uint32_t emptied_at)
 {
-    if (LOAD(cache->emptied_at) != emptied_at) {
-        STORE(cache->emptied_at, emptied_at);
-        STORE(cache->run_count, 0);
-        STORE(cache->deepest_hit, 0);
+    if (cache->emptied_at != emptied_at) {
+        cache->emptied_at = emptied_at;
+        cache->run_count = 0;
+        cache->deepest_hit = 0;
     }
 }
 
-/* A hit after a run of misses shows that no flush came after its prompt was given. That narrows the
- * time of the suspected flush, or rules it out. */
+/* A hit after a run of misses, on an older prompt than one of theirs, rules out a flush. */
 void gv_engine_cache_note_hit(struct gv_engine_cache *cache, const struct gv_cache_sample *hit)
 {
     note_flush(cache, hit->emptied_at);
     gv_engine_cache_add(cache, hit->distance, false);
-    if (hit->distance > LOAD(cache->deepest_hit)) {
-        STORE(cache->deepest_hit, hit->distance);
+    if (hit->distance > cache->deepest_hit) {
+        cache->deepest_hit = hit->distance;
     }
-    if (LOAD(cache->run_count) > 0 && hit->sent_at >= LOAD(cache->missed_at) &&
-        hit->given_at < LOAD(cache->flushed_before)) {
-        STORE(cache->flushed_before, hit->given_at);
-        if (hit->given_at < LOAD(cache->flushed_after)) {
-            release_run(cache);
-        }
+    if (cache->run_count > 0 && hit->sent_at >= cache->missed_at &&
+        hit->given_at < cache->flushed_after) {
+        release_run(cache);
     }
 }
 
-/* Add a miss to the run, and narrow the time in which the flush must have happened. A miss that
- * does not fit that time starts a new run. Returns the length of the run. */
+/* A prompt that was given after the first miss is lost for another reason, so it starts a new run.
+ * Returns the length of the run. */
 static uint32_t add_to_run(struct gv_engine_cache *cache, const struct gv_cache_sample *miss)
 {
-    if (miss->given_at > LOAD(cache->flushed_before) ||
-        LOAD(cache->run_count) >= GV_CACHE_RUN_MAX) {
+    if (miss->given_at > cache->missed_at || cache->run_count >= GV_CACHE_RUN_MAX) {
         release_run(cache);
     }
-    uint32_t at = COUNT(cache->run_count);
-    STORE(cache->run[at % GV_CACHE_RUN_MAX], class_of((double)miss->distance));
+    uint32_t at = cache->run_count++;
+    cache->run[at % GV_CACHE_RUN_MAX] = class_of((double)miss->distance);
     if (at == 0) {
-        STORE(cache->missed_at, miss->sent_at);
-        STORE(cache->flushed_before, miss->sent_at);
+        cache->missed_at = miss->sent_at;
     }
-    if (at == 0 || miss->given_at > LOAD(cache->flushed_after)) {
-        STORE(cache->flushed_after, miss->given_at);
+    if (at == 0 || miss->given_at > cache->flushed_after) {
+        cache->flushed_after = miss->given_at;
     }
     return at + 1;
 }
@@ -162,17 +151,15 @@ uint32_t gv_engine_cache_note_miss(struct gv_engine_cache *cache,
     note_flush(cache, miss->emptied_at);
     uint64_t sure = miss->is_reported ? miss->capacity / SURE_PART : 0;
     if (miss->is_uncached && (miss->distance <= sure || miss->is_latest)) {
-        COUNT(cache->uncached_count);
+        cache->uncached_count++;
     }
     /* `proven` is the distance up to which eviction cannot explain a miss, so that it suggests a
      * flush. After one flush only hits count as proof. Otherwise a cache that is much smaller than
      * reported would seem to be flushed again and again. */
-    uint64_t deepest = LOAD(cache->deepest_hit);
-    double least_capacity = (double)miss->capacity / GV_NOISE_FACTOR;
-    double proven = fmin((double)deepest, least_capacity);
+    uint64_t deepest = cache->deepest_hit;
+    double proven = fmin((double)deepest, (double)miss->capacity / GV_NOISE_FACTOR);
     proven = fmax(proven, deepest > 0 && miss->emptied_at == 0 ? (double)sure : 0);
-    bool may_be_full = (double)(miss->distance + miss->distance_error) > least_capacity;
-    if ((double)miss->distance > proven || may_be_full || miss->has_events) {
+    if ((double)miss->distance > proven || miss->has_events) {
         gv_engine_cache_add(cache, miss->distance, true);
         return 0;
     }
@@ -189,8 +176,8 @@ uint32_t gv_engine_cache_note_miss(struct gv_engine_cache *cache,
 
 void gv_engine_cache_note_caching(struct gv_engine_cache *cache)
 {
-    if (LOAD(cache->uncached_count) > 0) {
-        STORE(cache->uncached_count, 0);
+    if (cache->uncached_count > 0) {
+        cache->uncached_count = 0;
     }
 }
 
@@ -200,41 +187,43 @@ void gv_engine_cache_note_caching(struct gv_engine_cache *cache)
  * While caching is off all counts are cleared, because those misses say nothing about the size. */
 static void age(struct gv_engine_cache *cache, bool is_off)
 {
-    bool has_shrunk = LOAD(cache->surprises) >= SHRUNK_SURPRISES;
-    bool is_due = LOAD(cache->fresh_count) >= GV_HALF_LIFE_ANSWERS;
+    bool has_shrunk = cache->surprises >= SHRUNK_SURPRISES;
+    bool is_due = cache->fresh_count >= GV_HALF_LIFE_ANSWERS;
     if (is_due || has_shrunk) {
-        STORE(cache->fresh_count, 0);
-        STORE(cache->surprises, 0);
+        cache->fresh_count = 0;
+        cache->surprises = 0;
     }
     for (uint32_t i = 0; i < GV_CACHE_CLASSES; i++) {
-        uint32_t hits = LOAD(cache->hits[i]);
-        uint32_t misses = LOAD(cache->misses[i]);
-        if (is_off || has_shrunk || is_due || hits + misses > GV_ENOUGH_ANSWERS) {
-            STORE(cache->hits[i], is_off || has_shrunk ? 0 : (hits + (hits > misses)) / 2);
-            STORE(cache->misses[i], is_off ? 0 : (misses + 1) / 2);
+        uint32_t hits = cache->hits[i];
+        uint32_t misses = cache->misses[i];
+        if (hits + misses > (is_off || has_shrunk || is_due ? 0 : GV_ENOUGH_ANSWERS)) {
+            cache->hits[i] = is_off || has_shrunk ? 0 : (hits + (hits > misses)) / 2;
+            cache->misses[i] = is_off ? 0 : (misses + 1) / 2;
         }
     }
 }
 
 /* For each class, weigh the evidence against the cache ending there, and return the lowest weight.
  * A hit beyond the end weighs SAMPLE_WEIGHT_MAX. Misses before it are explained as random, with one
- * rate of at most 1/2 at all distances. */
+ * rate of at most 1/2 at all distances. They are taken to be rare, as if GV_ENOUGH_ANSWERS hits had
+ * come before any sample. */
 static double weigh_ends(const struct gv_engine_cache *cache, double weights[GV_CACHE_CLASSES])
 {
     double all_hits = sum_of(cache->hits, 0, UINT32_MAX);
     /* Without any hit, a small cache cannot be distinguished from one that is off. */
-    bool may_be_off = all_hits <= 0 && LOAD(cache->uncached_count) > 0;
+    bool may_be_off = all_hits <= 0 && cache->uncached_count > 0;
     double hits = 0;
     double misses = 0;
     double within = 0;
     double lowest = INFINITY;
     for (uint32_t end = 0; end < GV_CACHE_CLASSES; end++) {
         double before = hits + misses;
-        hits += LOAD(cache->hits[end]);
-        misses += end > 0 && !may_be_off ? LOAD(cache->misses[end - 1]) : 0;
+        hits += cache->hits[end];
+        misses += end > 0 && !may_be_off ? cache->misses[end - 1] : 0;
         if (misses > 0 && hits + misses > before) {
-            double share = misses / (fmax(hits + PRIOR_HITS, misses) + misses);
-            within = -misses * log(share) - (hits + PRIOR_HITS) * log(1 - share);
+            double found = hits + GV_ENOUGH_ANSWERS;
+            double share = misses / (fmax(found, misses) + misses);
+            within = -misses * log(share) - found * log(1 - share);
         }
         weights[end] = within + (all_hits - hits) * SAMPLE_WEIGHT_MAX;
         lowest = weights[end] < lowest ? weights[end] : lowest;
@@ -264,7 +253,7 @@ static struct interval interval_of(const double weights[GV_CACHE_CLASSES], doubl
 static uint32_t find_misses(const struct gv_engine_cache *cache, struct interval range)
 {
     for (double excess = 0; range.first < range.last; range.first++) {
-        excess += (double)LOAD(cache->misses[range.first]) - LOAD(cache->hits[range.first]);
+        excess += (double)cache->misses[range.first] - cache->hits[range.first];
         if (excess * SAMPLE_WEIGHT_MAX >= CONCLUSIVE_WEIGHT) {
             break;
         }
@@ -288,13 +277,11 @@ static uint32_t find_end(struct gv_engine_cache *cache, uint32_t prior)
     double earned =
         possible.last < GV_CACHE_CLASSES - 1 ? sum_of(cache->hits, 0, UINT32_MAX) / PROBE_HITS : 1;
     double step = pow(PROBE_FACTOR, fmin(earned, 1));
-    STORE(cache->least_blocks, (uint64_t)blocks_at(possible.first));
-    STORE(cache->most_blocks, possible.last < GV_CACHE_CLASSES - 1 ? (uint64_t)blocks_at(most) : 0);
-    STORE(cache->probe_blocks, is_confirmed ? 0 : (uint64_t)(step * blocks_at(possible.first)));
-    /* A size that is far too low would make the tries forget the prompts that could refute it. */
-    uint32_t smaller = (uint32_t)fmax(likely.last, class_of(blocks_at(most) / PROBE_FACTOR));
+    cache->least_blocks = (uint64_t)blocks_at(possible.first);
+    cache->most_blocks = possible.last < GV_CACHE_CLASSES - 1 ? (uint64_t)blocks_at(most) : 0;
+    cache->probe_blocks = is_confirmed ? 0 : (uint64_t)(step * blocks_at(possible.first));
     return possible.first > prior + GV_CACHE_SAME_LEVELS  ? likely.first
-           : possible.last + GV_CACHE_SAME_LEVELS < prior ? smaller
+           : possible.last + GV_CACHE_SAME_LEVELS < prior ? likely.last
                                                           : prior;
 }
 
@@ -307,7 +294,7 @@ struct gv_cache_size gv_cache_size_of(uint64_t blocks, uint64_t weight)
 struct gv_cache_size gv_engine_cache_size(struct gv_engine_cache *cache, uint64_t prior,
                                           bool is_reported)
 {
-    uint32_t uncached_count = LOAD(cache->uncached_count);
+    uint32_t uncached_count = cache->uncached_count;
     age(cache, uncached_count >= GV_ENOUGH_ANSWERS);
     if (uncached_count >= GV_ENOUGH_ANSWERS) {
         return (struct gv_cache_size){.off_weight = uncached_count};
@@ -323,10 +310,7 @@ struct gv_cache_size gv_engine_cache_size(struct gv_engine_cache *cache, uint64_
     double all = sum_of(cache->hits, 0, UINT32_MAX) + sum_of(cache->misses, 0, UINT32_MAX);
     double weight = is_prior ? sum_of(cache->hits, from, end + 1) + near_misses : all;
     bool is_default = is_prior && !is_reported;
-    struct gv_cache_size size =
-        gv_cache_size_of((uint64_t)blocks, is_default ? 0 : (uint64_t)weight);
-    size.open_count = !is_default && sum_of(cache->hits, from, UINT32_MAX) > 0 && near_misses <= 0;
-    return size;
+    return gv_cache_size_of((uint64_t)blocks, is_default ? 0 : (uint64_t)weight);
 }
 
 /* A cache that drops blocks is full. The watermark has evicted these from the tries, so the size
@@ -364,18 +348,18 @@ uint64_t gv_cache_size_blocks(struct gv_cache_size sum, uint64_t prior)
 
 uint64_t gv_engine_cache_proven(const struct gv_engine_cache *cache)
 {
-    return LOAD(cache->least_blocks);
+    return cache->least_blocks;
 }
 
 bool gv_engine_cache_evicts(const struct gv_engine_cache *cache)
 {
-    return LOAD(cache->most_blocks) > 0;
+    return cache->most_blocks > 0;
 }
 
 uint64_t gv_engine_cache_usable(const struct gv_engine_cache *cache, uint64_t capacity, bool probes)
 {
-    double most = (double)LOAD(cache->most_blocks);
-    double probe = (double)LOAD(cache->probe_blocks);
+    double most = (double)cache->most_blocks;
+    double probe = (double)cache->probe_blocks;
     double usable = USABLE_SHARE * (double)capacity;
     double safe = most > 0 && probe > 0 ? fmin(usable, most / sqrt(PROBE_FACTOR)) : usable;
     double blocks = fmax(safe, probes ? probe : fmin(probe, usable));

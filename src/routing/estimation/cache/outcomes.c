@@ -4,10 +4,6 @@
 #include "routing/estimation/load_table.h"
 #include <stdlib.h>
 
-/* If this share of the open outcomes was lost, the engine thrashes. A smaller loss may have any
- * cause, so it says nothing about the size. But a third of it confirms a size that sessions exceed.
- * Otherwise the limit would probe upward just when thrashing begins. */
-#define THRASHING_SHARE 0.75
 /* A false hit misleads the estimate more than a false miss. So hits are inferred only behind twice
  * the loss, and so many outcomes more. */
 #define DOUBTFUL_OUTCOMES 2u
@@ -72,8 +68,11 @@ static void settle_batch(struct cell *cell, double lost_share, double surplus)
         bool is_miss = deeper + half < lost && (!at->is_predicted || half < surplus);
         surplus -= is_miss && at->is_predicted ? at->blocks : 0;
         count_traffic(cell, at, is_miss);
+        /* If nearly all was lost, the engine thrashes. A smaller loss may have any cause. But more
+         * than nearly nothing confirms a size that sessions exceed. Otherwise the limit would probe
+         * upward just when thrashing begins. */
         bool confirms = at->is_beyond && !gv_engine_cache_evicts(&cell->cache);
-        if (is_miss && at->is_expected && lost_share > THRASHING_SHARE / (confirms ? 3 : 1)) {
+        if (is_miss && at->is_expected && lost_share > (confirms ? 1 - NEARLY_ALL : NEARLY_ALL)) {
             gv_engine_cache_add(&cell->cache, at->miss_distance, true);
         } else if (deeper >= 2 * lost && ++doubtful > DOUBTFUL_OUTCOMES) {
             gv_engine_cache_add(&cell->cache, at->hit_distance, false);
@@ -87,7 +86,7 @@ static void read_counters(const struct gv_swapper *swapper, uint32_t worker, uin
     struct cell *cell = cell_at(swapper->load, worker);
     struct gv_outcomes *outcomes = &cell->outcomes;
     const struct gv_outcome_batch *batch = &outcomes->batch;
-    uint64_t before = load_of(&outcomes->lookups);
+    uint64_t before = outcomes->lookups;
     uint32_t queried = (uint32_t)((lookups >> 32) - (before >> 32));
     uint32_t prefilled = (uint32_t)(lookups - before);
     uint64_t computed = cell->swap.reviewed_traffic[GV_TRAFFIC_COMPUTED];
@@ -117,7 +116,10 @@ static void read_counters(const struct gv_swapper *swapper, uint32_t worker, uin
 void gv_outcomes_settle(const struct gv_swapper *swapper, uint32_t worker)
 {
     struct cell *cell = cell_at(swapper->load, worker);
-    uint64_t lookups = load_of(&cell->heard_lookups);
+    struct gv_load_report report;
+    bool has_counters = gv_load_heard(swapper->load, worker, &report) && report.queried_tokens > 0;
+    uint64_t lookups =
+        has_counters ? (uint64_t)report.queried_tokens << 32 | report.prefilled_tokens : 0;
     if (lookups != cell->outcomes.seen_lookups &&
         !atomic_flag_test_and_set(&cell->outcomes.is_busy)) {
         cell->outcomes.seen_lookups = lookups;
