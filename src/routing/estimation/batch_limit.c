@@ -49,6 +49,18 @@ void gv_batch_limit_adopt(struct gv_load_table *table, uint32_t worker, uint32_t
     }
 }
 
+void gv_batch_limit_note_output(struct gv_load_table *table, uint32_t worker)
+{
+    const struct line *line = line_at(table, worker);
+    struct batch *batch = &cell_at(table, worker)->batch;
+    uint64_t full = batch->last_full;
+    /* Another node's count may still include a request that has ended. */
+    if (full > 0 && line->own_bytes + line->remote_bytes == 0 &&
+        line->own_count + line->remote_count > full + (line->remote_count > 0)) {
+        batch->last_full = 0;
+    }
+}
+
 void gv_batch_limit_observe(struct gv_load_table *table, uint32_t worker, uint32_t running,
                             uint32_t waiting, bool is_explained)
 {

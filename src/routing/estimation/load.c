@@ -56,6 +56,7 @@ static void note_dequeued(struct gv_load_table *table, uint32_t worker, uint64_t
 {
     if (bytes > 0) {
         cell_at(table, worker)->dequeued_bytes += bytes;
+        gv_batch_limit_note_output(table, worker);
     }
 }
 

@@ -109,7 +109,46 @@ static void a_queue_that_two_reports_show_by_chance_leaves_no_limit(void)
     gv_load_free(table);
 }
 
-GV_SUITE("routing/batch_limit", GV_CASE(a_limit_needs_two_reports_and_survives_an_error_of_one),
+/* Every poll finds `waiting` requests just sent, of this node or another. They get their first
+ * tokens beside the running ones, or only after as many of those have ended if `is_full`. */
+static void poll_in_lockstep(uint32_t running, uint32_t waiting, bool is_remote, bool is_full)
+{
+    uint32_t streams = running + (is_full ? 0 : waiting);
+    for (uint32_t i = 0; i < streams && !is_remote; i++) {
+        gv_load_take(table, 0, i == 0 ? 100 : 0);
+    }
+    gv_load_set_remote(table, 0, is_remote ? running + waiting : 0, is_remote ? 100 : 0);
+    hear(running, waiting, 0);
+    if (is_remote) { /* The end of one request may not be known yet. */
+        gv_load_set_remote(table, 0, streams + is_full, 0);
+        return;
+    }
+    gv_load_first_byte(table, 0, 100);
+    for (uint32_t i = 0; i < streams; i++) {
+        gv_load_give(table, 0, 0);
+    }
+}
+
+static void streams_refute_a_queue_that_every_poll_finds_in_lockstep(void)
+{
+    CU_ASSERT_FATAL(gv_load_new(&table) == GV_OK);
+    for (uint32_t running = 1; running < 200; running += 1 + running / 2) {
+        for (uint32_t i = 0; i < 16; i++) {
+            bool is_remote = i & 1, is_full = i & 2;
+            gv_load_reset(table, 0);
+            for (int poll = 0; poll < 6; poll++) {
+                poll_in_lockstep(running, 1 + is_remote + i / 4, is_remote, is_full);
+            }
+            struct gv_batch_limit limit = gv_batch_limit_of(table, 0);
+            CU_ASSERT_EQUAL(limit.requests, is_full ? running : GV_LOAD_SLOTS_UNKNOWN);
+            CU_ASSERT_EQUAL(limit.is_firm, is_full);
+        }
+    }
+    gv_load_free(table);
+}
+
+GV_SUITE("routing/batch_limit", GV_CASE(streams_refute_a_queue_that_every_poll_finds_in_lockstep),
+         GV_CASE(a_limit_needs_two_reports_and_survives_an_error_of_one),
          GV_CASE(a_queue_that_two_reports_show_by_chance_leaves_no_limit),
          GV_CASE(the_engine_outranks_the_operator_who_outranks_the_peers),
          GV_CASE(reports_correct_any_prior_in_both_directions),

@@ -10,10 +10,12 @@
  * so that it would also hold under another load. All nodes get the same reports, and one that joins
  * later adopts their firm limits.
  *
- * Every new request waits for the engine's next step, so two reports can show a queue by chance.
- * Routing would then keep the batch within the false limit, and nothing would refute it. So an
- * unexplained queue counts only at the largest recent batch, and a limit that is not firm lapses
- * when the engine runs at it without a queue.
+ * Every new request waits for the engine's next step, so reports can show a queue by chance, and
+ * always do if clients are in lockstep with the polls. Routing would keep the batch within the
+ * false limit. So a report's queue is refuted as soon as more streams have output than it had
+ * running. Other responses do not show that. Therefore an unexplained queue counts only at the
+ * largest recent batch, and a limit that is not firm lapses when the engine runs at it without a
+ * queue.
  *
  * Atomics in the load table, by worker index. Any thread.
  */
@@ -41,6 +43,9 @@ void gv_batch_limit_set_prior(struct gv_load_table *table, uint32_t worker, enum
 
 /** Take another node's firm limit, unless this node has ever had one of its own. */
 void gv_batch_limit_adopt(struct gv_load_table *table, uint32_t worker, uint32_t requests);
+
+/** A request has got its first output. If none is left without, they all run at once. */
+void gv_batch_limit_note_output(struct gv_load_table *table, uint32_t worker);
 
 /** Learn from a new report. `is_explained`: its queue would be there without a batch limit too. */
 void gv_batch_limit_observe(struct gv_load_table *table, uint32_t worker, uint32_t running,
