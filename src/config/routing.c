@@ -2,6 +2,7 @@
 #include "grapevine/config/routing.h"
 
 #include "grapevine/base/assert.h"
+#include "grapevine/config/reload.h"
 
 /* Limit of routing: Routing keys that the policy `manual` remembers for a pool, in 12 MiB. Beyond:
  * The least recently used one is forgotten. */
@@ -40,6 +41,8 @@ struct gv_policy_options gv_config_policy_options(const struct gv_config *config
 
 struct gv_tries_limits gv_config_tries_limits(const struct gv_config *config)
 {
+    const struct gv_option *sessions = gv_option_find(gv_slice_text("session-memory-bytes"));
+    bool is_set = strcmp(gv_option_source(sessions, config), "default") != 0;
     return (struct gv_tries_limits){.max_bytes = config->trie_memory_bytes,
                                     .touch_interval_s = TOUCH_INTERVAL_S,
                                     .max_keys = TRIES_MAX,
@@ -50,6 +53,7 @@ struct gv_tries_limits gv_config_tries_limits(const struct gv_config *config)
                                     .sweep_blocks = SWEEP_BLOCKS,
                                     .sightings_bytes = config->prefill_history_bytes,
                                     .sessions_bytes = config->session_memory_bytes,
+                                    .sessions_max_bytes = is_set ? 0 : (size_t)sessions->most,
                                     .block_bytes = config->block_bytes};
 }
 

@@ -122,6 +122,8 @@ static struct gv_tries_limits tries_limits(const struct gv_config *config)
         fit_default(config, "prefill-history-bytes", limits.sightings_bytes, HISTORY_MEMORY_PARTS);
     limits.sessions_bytes =
         fit_default(config, "session-memory-bytes", limits.sessions_bytes, HISTORY_MEMORY_PARTS);
+    limits.sessions_max_bytes = fit_default(config, "session-memory-bytes",
+                                            limits.sessions_max_bytes, HISTORY_MEMORY_PARTS);
     return limits;
 }
 

@@ -4,10 +4,11 @@ import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { NEEDS_RELEASES, inMesh, releaseOf, startCluster, startEngine, startMember, startNode } from './cluster.js';
 import { makeFolder } from './files.js';
+import { stop } from './programs.js';
 import { fail, send } from './requests.js';
 import { BODIES, HABITS, dialogOf, prose, rendered } from './sessions.js';
 import { until } from './until.js';
-import { awaitMembers, awaitWorkers, read } from './views.js';
+import { awaitMembers, awaitWorkers, read, sumOf } from './views.js';
 import { vinectlAt } from './vinectl.js';
 
 const CHAT = '/v1/chat/completions';
@@ -179,6 +180,38 @@ test('a node that joins late learns a session from its next turn elsewhere', asy
     await awaitGossip();
   }
   expectSessions(results);
+});
+
+test('sessions outlast an upgrade from 0.5.0 and a restart, and keep their engines after a rollback', NEEDS_RELEASES, async (t) => {
+  const { nodes, all, ask } = await start(t, { count: 1 });
+  const flags = [...all, '--state-dir', makeFolder(), '--drain-settle-secs', '0'];
+  const old = { programs: releaseOf('0.5.0') };
+  const growing = [agent(CHAT, 'none'), ...RAW.map(([path, write], i) => (turn) => [path, write(prose(`saved ${i}`, 5000 + 300 * turn))])];
+  const makers = [...growing, ...['timeFirst', 'slidingWindow', 'clearedResults'].map((habit) => agent(CHAT, habit)),
+    ...[0, 1].map((i) => withHeaders(agent(CHAT, 'summaryWithHeader', i), { 'x-session-id': `${i}` }))];
+  const results = makers.map(() => []);
+  const restart = async (version, ...more) => {
+    await stop(nodes[0]);
+    nodes[0] = await startNode(t, version, ...flags, ...more);
+    await awaitWorkers(nodes[0], 3);
+  };
+  const sendTurns = async (...turns) => {
+    for (const turn of turns) for (const [i, make] of makers.entries()) results[i].push(await ask(0, ...make(turn)));
+  };
+  await restart(old);
+  await sendTurns(0, 1, 2, 3);
+  await restart({});
+  assert.equal(await sumOf(nodes[0], 'gv_session_records{kind="session"}'), makers.length);
+  await sendTurns(4, 5);
+  await restart({}, '--session-memory-bytes', '1MiB');
+  await sendTurns(6);
+  expectOwnIds(results);
+  assert.deepEqual(results.map((turns) => turns[6].turns), results.map(() => 6));
+  const before = await read(nodes[0], 'trees');
+  await restart(old);
+  assert.equal((await read(nodes[0], 'trees')).trees[0].blocks, before.trees[0].blocks);
+  await sendTurns(7);
+  growing.forEach((_, i) => assert.equal(results[i][7].worker, results[i][6].worker));
 });
 
 test('under a policy without tries, a node knows the sessions that it serves', async (t) => {

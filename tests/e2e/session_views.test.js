@@ -239,6 +239,9 @@ test('the metric does not count a session at several nodes once routing has forg
     }));
     return gaugesOf(nodes);
   }, (gauges) => gauges.provider === 0, 300);
+  const [kept, evicted] = await Promise.all(['gv_session_records', 'gv_session_evictions_total'].map((name) =>
+    sumOf(nodes[0], `${name}{kind="session"}`)));
+  assert.ok(evicted > 0 && kept + evicted === count + 1, `${kept} and ${evicted} of ${count + 1}`);
 });
 
 test('names that clients choose stay text, and no prompt or session header is shown', async (t) => {

@@ -1,4 +1,5 @@
 /* test_lab_identity.c - routers find the true sessions, and that takes little gossip. */
+#include "sim/lab_command.h"
 #include "sim/lab_fixture.h"
 
 static void use_coding(uint32_t users, uint64_t seed)
@@ -48,7 +49,19 @@ static void sessions_add_less_than_a_tenth_to_the_gossip(void)
               with.mesh_bytes < without.mesh_bytes * 11 / 10);
 }
 
+static void fifty_thousand_sessions_outlast_pauses_of_a_minute(void)
+{
+    CU_ASSERT_EQUAL(
+        lab("--agents coding --engines 64 --engine h100 --users 50000 --pause-s 60 "
+            "--shared-tokens 100 --first-tokens 300 --growth-tokens 50 --answer-tokens 2",
+            "--seconds 150 --ramp-s 60 --routers 1 --contenders prefix_cost --json"),
+        0);
+    CU_ASSERT(printed_number("turns_per_minute") > 45000 &&
+              printed_number("right_sessions") >= 0.98);
+}
+
 GV_SUITE("sim/lab_identity", GV_CASE(turns_get_their_session_with_and_without_overload),
          GV_CASE(turns_that_overlap_get_their_session),
          GV_CASE(raw_turns_that_wait_behind_each_other_get_their_session),
+         GV_CASE(fifty_thousand_sessions_outlast_pauses_of_a_minute),
          GV_CASE(sessions_add_less_than_a_tenth_to_the_gossip))

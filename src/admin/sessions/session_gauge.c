@@ -10,6 +10,18 @@ GV_METRIC(sessions_family, GAUGE, "gv_sessions",
           .labels = {"state"},
           .remark = "`state` is `running`, `queued`, `provider` or `idle`. One node's part of the "
                     "last two [can be negative](../monitor/slow-sessions.md#session-metrics).");
+GV_METRIC(
+    records_family, GAUGE, "gv_session_records",
+    "Records in this node's table of the cluster's sessions, by kind.", .labels = {"kind"},
+    .remark =
+        "`kind` is [`session`, `first_turn` or `superseded`](../features/sessions.md#memory-use).");
+GV_METRIC(evictions_family, COUNTER, "gv_session_evictions_total",
+          "Records that were evicted from the full session table, by kind.", .labels = {"kind"});
+GV_METRIC(evicted_age_family, GAUGE, "gv_session_eviction_age_seconds",
+          "Age of the turn that was last evicted from the session table, by kind.",
+          .labels = {"kind"},
+          .remark = "A session that pauses for longer gets a new id. The series appears with the "
+                    "first eviction.");
 
 struct tally {
     const struct gv_tries *tries;        /* borrowed */
@@ -47,8 +59,23 @@ static void count_session(void *owner, const struct gv_turn_view *view)
     }
 }
 
+static void update_table(struct gv_sessions_stats stats)
+{
+    static const char *const names[GV_RECORD_KINDS] = {[GV_RECORD_SUPERSEDED] = "superseded",
+                                                       [GV_RECORD_FIRST_TURN] = "first_turn",
+                                                       [GV_RECORD_SESSION] = "session"};
+    for (uint32_t kind = 0; kind < GV_RECORD_KINDS; kind++) {
+        gv_metric_set(GV_CELL(records_family, names[kind]), stats.records[kind]);
+        gv_metric_set(GV_CELL(evictions_family, names[kind]), (double)stats.evictions[kind]);
+        if (stats.evictions[kind] > 0) {
+            gv_metric_set(GV_CELL(evicted_age_family, names[kind]), stats.evicted_age_s[kind]);
+        }
+    }
+}
+
 void gv_session_gauge_update(const struct gv_proxy_shared *shared)
 {
+    update_table(gv_sessions_stats(gv_tries_sessions(shared->tries)));
     if (shared->turn_log == NULL) {
         return;
     }

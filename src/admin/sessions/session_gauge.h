@@ -12,6 +12,7 @@
 
 #include "grapevine/proxy/proxy.h"
 
+/** This also copies the metrics of the session table. */
 void gv_session_gauge_update(const struct gv_proxy_shared *shared);
 
 #endif

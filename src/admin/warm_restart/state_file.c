@@ -9,8 +9,7 @@
 #include <errno.h>
 
 _Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "numbers are copied as they are");
-_Static_assert(sizeof(struct gv_state_header) == 40 && sizeof(struct gv_state_worker) == 152 &&
-                   sizeof(struct gv_saved_turn) == 52,
+_Static_assert(sizeof(struct gv_state_header) == 40 && sizeof(struct gv_state_worker) == 152,
                "another layout needs another version");
 
 struct writer {
@@ -173,16 +172,15 @@ static void put_tries(struct writer *writer, const struct gv_routing_state *stat
 
 static void put_turns(struct writer *writer, struct gv_turn_table *sessions)
 {
-    uint32_t count = gv_saved_turns_slot_count(sessions);
-    for (uint32_t slot = 0; is_open(writer) && slot < count; slot++) {
-        struct gv_saved_turn turn;
-        if (gv_saved_turns_get(sessions, slot, &turn)) {
-            note_result(writer, gv_buf_append(&writer->content, gv_slice_of(&turn, sizeof turn)));
+    uint8_t turn[GV_SAVED_TURN_BYTES];
+    for (uint32_t at = 0;
+         sessions != NULL && is_open(writer) && gv_saved_turns_get(sessions, at, turn); at++) {
+        if (writer->content.len + sizeof turn > GV_STATE_RECORD_BYTES_MAX) {
+            put_content(writer, GV_STATE_TURNS_V2);
         }
-        if (slot + 1 == count || writer->content.len + sizeof turn > GV_STATE_RECORD_BYTES_MAX) {
-            put_content(writer, GV_STATE_TURNS);
-        }
+        note_result(writer, gv_buf_append(&writer->content, gv_slice_of(turn, sizeof turn)));
     }
+    put_content(writer, GV_STATE_TURNS_V2);
 }
 
 bool gv_state_file_write(void *owner, int fd)
@@ -195,8 +193,7 @@ bool gv_state_file_write(void *owner, int fd)
                                            .version = GV_STATE_FILE_VERSION,
                                            .block_bytes = file->state.swapper.block_bytes,
                                            .key_id = file->state.key_id,
-                                           .stamp = gv_stamp_from_wall_ms(file->wall_ms),
-                                           .turn_slot_count = gv_saved_turns_slot_count(sessions)};
+                                           .stamp = gv_stamp_from_wall_ms(file->wall_ms)};
     gv_buf_init(&writer.content, GV_MEM_GENERAL, GV_STATE_FILE_BYTES_MAX);
     put(&writer, GV_STATE_HEADER, gv_slice_of(&header, sizeof header));
     put_workers(&writer, gv_buf_slice(&file->workers));

@@ -28,8 +28,9 @@ enum gv_state_kind {
     GV_STATE_WORKER,   /* struct gv_state_worker, its URL, and its measurements (measurements.h) */
     GV_STATE_SPENDING, /* struct gv_state_spending */
     GV_STATE_CHUNK,    /* a message of the mesh's snapshot (gossip/chunk.h) */
-    GV_STATE_TURNS,    /* an array of struct gv_saved_turn; these follow all chunks */
-    GV_STATE_END       /* empty */
+    GV_STATE_TURNS_V1, /* sessions as 0.5.0 wrote them (saved_turns.h); only read */
+    GV_STATE_END,      /* empty */
+    GV_STATE_TURNS_V2  /* an array of the records of saved_turns.h */
 };
 
 struct gv_state_frame {
@@ -42,8 +43,8 @@ struct gv_state_header {
     char magic[sizeof GV_STATE_FILE_MAGIC];
     uint32_t version, block_bytes;
     uint64_t key_id;
-    uint32_t stamp; /* when the writing began */
-    uint32_t turn_slot_count;
+    uint32_t stamp;           /* when the writing began */
+    uint32_t turn_slot_count; /* only 0.5.0 uses it */
 };
 
 struct gv_state_worker {

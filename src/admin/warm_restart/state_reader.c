@@ -5,7 +5,8 @@
 #include "grapevine/routing/estimation/measurements.h"
 #include "grapevine/routing/sessions/saved_turns.h"
 
-#define DAMAGED "it is incomplete or damaged"
+#define DAMAGED   "it is incomplete or damaged"
+#define NO_MEMORY "out of memory"
 
 struct reader {
     struct gv_state_file *file; /* borrowed, as the next */
@@ -14,8 +15,8 @@ struct reader {
     struct gv_state_frame frame;
     uint32_t age_s;
     uint32_t back_s; /* by how much the file lies in the future; its stamps are lowered by that */
-    bool has_turns;
-    uint32_t workers[GV_WORKERS_MAX]; /* as for gv_saved_turns_put() */
+    struct gv_buf turns;              /* owned: the records of sessions so far */
+    uint32_t workers[GV_WORKERS_MAX]; /* as for gv_saved_turns_restore() */
     uint8_t content[GV_STATE_RECORD_BYTES_MAX];
 };
 
@@ -88,26 +89,9 @@ static void restore_operation(void *owner, struct gv_operation *operation)
     }
 }
 
-/* The chunks have left guesses of where prompts end. The saved turns replace them, if they fit. */
-static void restore_turns(struct reader *reader)
+static const char *restore_record(struct reader *reader)
 {
-    struct gv_turn_table *sessions = gv_tries_sessions(reader->file->state.swapper.tries);
-    struct gv_saved_turn turn;
-    if (reader->header.turn_slot_count != gv_saved_turns_slot_count(sessions)) {
-        return;
-    }
-    if (!reader->has_turns) {
-        reader->has_turns = true;
-        gv_saved_turns_clear(sessions);
-    }
-    for (size_t at = 0; at + sizeof turn <= reader->frame.bytes; at += sizeof turn) {
-        memcpy(&turn, reader->content + at, sizeof turn);
-        gv_saved_turns_put(sessions, &turn, reader->workers, reader->back_s);
-    }
-}
-
-static bool restore_record(struct reader *reader)
-{
+    struct gv_slice content = gv_slice_of(reader->content, reader->frame.bytes);
     const struct gv_operation_sink sink = {reader->file->state.registry, restore_operation, reader};
     switch (reader->frame.kind) {
     case GV_STATE_WORKER:
@@ -117,15 +101,20 @@ static bool restore_record(struct reader *reader)
         restore_spending(reader);
         break;
     case GV_STATE_CHUNK:
-        return gv_operations_decode(sink, gv_slice_of(reader->content, reader->frame.bytes)) ==
-               GV_OK;
-    case GV_STATE_TURNS:
-        restore_turns(reader);
+        return gv_operations_decode(sink, content) == GV_OK ? NULL : DAMAGED;
+    case GV_STATE_TURNS_V1:
+        return gv_saved_turns_migrate(content, &reader->turns) == GV_OK ? NULL : NO_MEMORY;
+    case GV_STATE_TURNS_V2:
+        return gv_buf_append(&reader->turns, content) == GV_OK ? NULL : NO_MEMORY;
+    case GV_STATE_END:
+        /* The chunks have left guesses of where prompts end. The saved records replace them. */
+        gv_saved_turns_restore(gv_tries_sessions(reader->file->state.swapper.tries), &reader->turns,
+                               reader->workers, reader->back_s);
         break;
     default: /* a number from the file, not an enum */
         break;
     }
-    return true;
+    return NULL;
 }
 
 /* ---- the file ---- */
@@ -171,7 +160,8 @@ static const char *read_all(struct reader *reader, bool restores)
 {
     const char *why = read_header(reader);
     while (why == NULL && reader->frame.kind != GV_STATE_END) {
-        why = read_record(reader) && (!restores || restore_record(reader)) ? NULL : DAMAGED;
+        why = read_record(reader) ? NULL : DAMAGED;
+        why = why == NULL && restores ? restore_record(reader) : why;
     }
     return why;
 }
@@ -183,15 +173,17 @@ const char *gv_state_file_read(struct gv_state_file *file, FILE *stream)
     }
     struct reader *reader = gv_mem_new(GV_MEM_GENERAL, sizeof *reader);
     if (reader == NULL) {
-        return "out of memory";
+        return NO_MEMORY;
     }
     reader->file = file;
     reader->stream = stream;
+    gv_buf_init(&reader->turns, GV_MEM_GENERAL, (size_t)2 * GV_STATE_FILE_BYTES_MAX);
     const char *why = read_all(reader, false);
     if (why == NULL) {
         file->newest_stamp = reader->header.stamp - reader->back_s;
         why = read_all(reader, true);
     }
+    gv_buf_deinit(&reader->turns);
     gv_mem_free(GV_MEM_GENERAL, reader);
     return why;
 }

@@ -2,7 +2,7 @@
 #include "routing/sessions/turn_table.h"
 
 struct search {
-    struct gv_turn_table *sessions; /* all pointers are borrowed */
+    struct gv_turn_table *sessions; /* locked; all pointers are borrowed */
     const struct gv_session_query *query;
     const struct gv_plan_leg *leg; /* the one whose fingerprints are tried */
     uint32_t position;             /* of the request */
@@ -16,22 +16,28 @@ typedef bool rule_fn(struct search *search);
 
 /* ---- lookups ---- */
 
+static bool read_turn(const struct gv_turn_table *sessions, enum gv_turn_index index,
+                      uint32_t first, uint32_t second, struct gv_turn *turn)
+{
+    const struct gv_turn_record *record =
+        first != 0 ? gv_turn_table_find(sessions, index, gv_turn_key(index, first, second)) : NULL;
+    if (record != NULL) {
+        *turn = record->turn;
+    }
+    return record != NULL;
+}
+
 static void find_latest(struct search *search)
 {
-    union gv_turn_entry entry;
-    uint64_t key = gv_turn_key(GV_BY_ID, search->earlier.id, 0);
-    search->latest =
-        gv_turn_table_read(search->sessions, key, &entry) ? entry.turn : search->earlier;
+    search->latest = search->earlier;
+    (void)read_turn(search->sessions, GV_BY_ID, search->earlier.id, 0, &search->latest);
 }
 
 static bool find(struct search *search, enum gv_turn_index index, uint32_t first, uint32_t second)
 {
-    union gv_turn_entry entry;
-    if (first == 0 ||
-        !gv_turn_table_read(search->sessions, gv_turn_key(index, first, second), &entry)) {
+    if (!read_turn(search->sessions, index, first, second, &search->earlier)) {
         return false;
     }
-    search->earlier = entry.turn;
     find_latest(search);
     return true;
 }
@@ -126,51 +132,51 @@ static bool keeps_opening(struct search *search)
              gv_turn_blocks(search->sessions, search->query->text_bytes) >= moved));
 }
 
-static bool read_lengths(const struct search *search, enum gv_turn_index index, uint32_t blocks,
-                         union gv_turn_entry *entry)
+static uint32_t read_lengths(const struct search *search, enum gv_turn_index index, uint32_t blocks,
+                             uint32_t *lengths)
 {
     uint64_t fingerprint = blocks > 0 ? search->leg->chain[blocks - 1] : 0;
-    return gv_turn_table_read(search->sessions, gv_turn_key(index, fingerprint, 0), entry);
+    return gv_turn_table_lengths(search->sessions, gv_turn_key(index, fingerprint, 0), lengths);
 }
 
 /* Does the prompt extend an earlier one of `bytes`? Without the text, only whole blocks can be
  * compared. Another question may differ within the last one, so a whole block must follow it. */
-static bool find_length(struct search *search, uint32_t bytes)
+static bool find_tail(struct search *search, uint32_t bytes)
 {
-    const struct gv_session_query *query = search->query;
-    if (query->end_at != NULL) {
-        return find_end(search, query->end_at(query->owner, search->leg, bytes), bytes);
-    }
     uint32_t blocks = gv_turn_blocks(search->sessions, bytes);
     return blocks > 1 && blocks + 1 < search->leg->count &&
-           find(search, GV_BY_TAIL, (uint32_t)search->leg->chain[blocks - 2], query->sender.tenant);
+           find(search, GV_BY_TAIL, (uint32_t)search->leg->chain[blocks - 2],
+                search->query->sender.tenant);
 }
 
-/* The longest of `found` and those `lengths` at which an earlier prompt equals this one. */
-static uint32_t try_lengths(struct search *search, const uint32_t *lengths, uint32_t found)
-{
-    const struct gv_session_query *query = search->query;
-    for (uint32_t i = 0; i < GV_SESSION_ENDS_MAX && lengths[i] != 0; i++) {
-        uint32_t bytes = lengths[i];
-        if (bytes > found && (uint64_t)bytes + GV_SESSION_GROWTH_BYTES_MIN <= query->text_bytes &&
-            find_length(search, bytes)) {
-            found = bytes;
-        }
-    }
-    return found;
-}
-
+/* Find the longest earlier prompt that this one extends, of those that end behind an anchor. */
 static bool find_end_behind(struct search *search, uint32_t anchored)
 {
-    union gv_turn_entry entry;
-    if (!read_lengths(search, GV_BY_ANCHOR, anchored, &entry)) {
+    const struct gv_session_query *query = search->query;
+    uint32_t lengths[(1 + GV_ANCHOR_BLOCKS) * GV_SESSION_ENDS_MAX];
+    uint32_t ends[sizeof lengths / sizeof *lengths];
+    uint32_t count = read_lengths(search, GV_BY_ANCHOR, anchored, lengths);
+    if (count == 0) {
         return false;
     }
-    uint32_t found = try_lengths(search, entry.lengths, 0);
-    uint32_t upto = entry.lengths[GV_SESSION_ENDS_MAX - 1] != 0 ? anchored + GV_ANCHOR_BLOCKS : 0;
-    for (uint32_t blocks = anchored; blocks < upto && blocks < search->leg->count; blocks++) {
-        if (read_lengths(search, GV_BY_BLOCK, blocks, &entry)) {
-            found = try_lengths(search, entry.lengths, found);
+    for (uint32_t at = anchored; at < anchored + GV_ANCHOR_BLOCKS && at < search->leg->count;
+         at++) {
+        count += read_lengths(search, GV_BY_BLOCK, at, lengths + count);
+    }
+    gv_mutex_unlock(&search->sessions->lock); /* other threads need not wait for the hashing */
+    for (uint32_t i = 0; i < count; i++) {
+        bool grows = (uint64_t)lengths[i] + GV_SESSION_GROWTH_BYTES_MIN <= query->text_bytes;
+        lengths[i] = grows ? lengths[i] : 0;
+        ends[i] = lengths[i] > 0 && query->end_at != NULL
+                      ? query->end_at(query->owner, search->leg, lengths[i])
+                      : 0;
+    }
+    gv_mutex_lock(&search->sessions->lock);
+    uint32_t found = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        if (lengths[i] > found && (query->end_at != NULL ? find_end(search, ends[i], lengths[i])
+                                                         : find_tail(search, lengths[i]))) {
+            found = lengths[i];
         }
     }
     return found > 0;
@@ -257,6 +263,17 @@ static bool find_earlier_turn(struct search *search)
     }
     return (has_history && (holds(search, keeps_last_message) || holds(search, keeps_opening))) ||
            holds(search, extends_prompt) || holds(search, keeps_name);
+}
+
+static bool holds_in_table(struct search *search, rule_fn *rule)
+{
+    if (search->sessions == NULL) {
+        return false;
+    }
+    gv_mutex_lock(&search->sessions->lock);
+    bool is_found = rule(search);
+    gv_mutex_unlock(&search->sessions->lock);
+    return is_found;
 }
 
 /* ---- the result ---- */
@@ -346,7 +363,7 @@ struct gv_session gv_sessions_identify(struct gv_turn_table *sessions,
                                 gv_turn_position(&query->legs[0]->outline, query->sender.tenant)};
     struct gv_session session = {.id = gv_turn_first_id(own_end(&search), query->sender.name),
                                  .sender = query->sender};
-    if (sessions == NULL || !find_earlier_turn(&search)) {
+    if (!holds_in_table(&search, find_earlier_turn)) {
         return session;
     }
     if (search.link != GV_LINK_REPEATS || search.earlier.number > 0) {
@@ -367,22 +384,24 @@ void gv_sessions_catch_up(struct gv_turn_table *sessions, struct gv_plan *plan)
                             .leg = leg,
                             .position = gv_turn_position(&leg->outline, query.sender.tenant)};
     bool is_raw = leg->outline.position == 0 && leg->outline.history_bytes == 0;
-    if (sessions != NULL && plan->session.turns == 0 &&
-        (is_raw ? extends_prompt(&search) : extends_history(&search))) {
+    if (plan->session.turns == 0 &&
+        holds_in_table(&search, is_raw ? extends_prompt : extends_history)) {
         continue_session(&search, &plan->session);
     }
 }
 
 struct gv_session gv_sessions_latest(struct gv_turn_table *sessions, uint32_t id)
 {
-    union gv_turn_entry entry;
-    if (sessions == NULL || !gv_turn_table_read(sessions, gv_turn_key(GV_BY_ID, id, 0), &entry)) {
-        return (struct gv_session){.id = 0};
+    struct gv_turn turn = {.id = 0};
+    if (sessions != NULL) {
+        gv_mutex_lock(&sessions->lock);
+        (void)read_turn(sessions, GV_BY_ID, id, 0, &turn);
+        gv_mutex_unlock(&sessions->lock);
     }
-    return (struct gv_session){.id = id,
-                               .turns = entry.turn.number + 1U,
-                               .worker = entry.turn.worker,
-                               .stamp = entry.turn.stamp};
+    return (struct gv_session){.id = turn.id,
+                               .turns = turn.id != 0 ? turn.number + 1U : 0,
+                               .worker = turn.worker,
+                               .stamp = turn.stamp};
 }
 
 bool gv_session_was_at(const struct gv_session *session, const struct gv_plan_leg *leg)

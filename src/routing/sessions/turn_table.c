@@ -2,198 +2,317 @@
 #include "routing/sessions/turn_table.h"
 
 #include "grapevine/base/mem.h"
-#include "grapevine/routing/sessions/saved_turns.h"
-#include <stdatomic.h>
 
-#define WAYS    4u
-#define IS_TURN 1u /* the bit of a stored tag that tells a turn from a list of lengths */
-
-/* The tags lie apart from the entries, so that a miss reads little memory. */
-struct gv_turn_set {
-    _Atomic uint32_t tags[WAYS]; /* written under the lock; 0: the way is free */
-    uint32_t stamps[WAYS];
-    uint8_t numbers[WAYS]; /* the highest gv_turn.number that has used the entry; it saturates */
+/* The index uses linear probing, so slots with one tag stay in the order of their insertion. */
+struct gv_turn_slot {
+    uint32_t tag; /* 0: the slot is free */
+    unsigned entry : 28, index : 4;
 };
 
-struct gv_turn_table *gv_sessions_new(size_t bytes, uint32_t block_bytes)
+/* A record has fewer keys than this, and usually half as many. */
+#define SLOTS_PER_RECORD ((size_t)GV_BY_TAIL)
+
+_Static_assert(sizeof(struct gv_turn_entry) + SLOTS_PER_RECORD * sizeof(struct gv_turn_slot) ==
+                   GV_SESSION_RECORD_BYTES,
+               "the manual has this size");
+
+/* ---- the index ---- */
+
+static size_t home_of(const struct gv_turn_table *table, uint32_t tag)
 {
-    const size_t set_bytes = sizeof(struct gv_turn_set) + WAYS * sizeof(union gv_turn_entry);
-    size_t count = bytes > set_bytes ? bytes / set_bytes : 1;
-    struct gv_turn_table *sessions =
-        gv_mem_new(GV_MEM_GENERAL, sizeof *sessions + count * set_bytes);
-    if (sessions != NULL) {
-        sessions->sets = (void *)(sessions + 1);
-        sessions->entries = (void *)(sessions->sets + count);
-        sessions->set_count = (uint32_t)count;
-        sessions->block_bytes = block_bytes;
-        gv_mutex_init(&sessions->lock);
+    return (uint32_t)(tag * table->multiplier) * (table->room * SLOTS_PER_RECORD) >> 32;
+}
+
+static size_t after(const struct gv_turn_table *table, size_t at)
+{
+    return at + 1 < table->room * SLOTS_PER_RECORD ? at + 1 : 0;
+}
+
+static void insert_slot(struct gv_turn_table *table, struct gv_turn_slot slot)
+{
+    size_t at = home_of(table, slot.tag);
+    while (table->slots[at].tag != 0) {
+        at = after(table, at);
     }
-    return sessions;
+    table->slots[at] = slot;
+}
+
+/* Later slots move up, unless that would put them before their home. */
+static void remove_slot(struct gv_turn_table *table, size_t gap)
+{
+    struct gv_turn_slot *slots = table->slots;
+    table->entries[slots[gap].entry].record.keys &= (uint16_t)~GV_KEY_BIT(slots[gap].index);
+    for (size_t at = after(table, gap); slots[at].tag != 0; at = after(table, at)) {
+        if (at - home_of(table, slots[at].tag) >= at - gap) {
+            slots[gap] = slots[at];
+            gap = at;
+        }
+    }
+    slots[gap].tag = 0;
+}
+
+/* The next record with `key`, from the slot `*at` on, which becomes its slot. Files of 0.5.0 do not
+ * tell GV_BY_LAST from GV_BY_TAIL, so only their tags do. */
+static struct gv_turn_record *probe(const struct gv_turn_table *table, enum gv_turn_index index,
+                                    uint64_t key, size_t *at)
+{
+    for (; table->slots[*at].tag != 0; *at = after(table, *at)) {
+        struct gv_turn_slot slot = table->slots[*at];
+        if (slot.tag != gv_turn_tag(key) ||
+            (slot.index == GV_BY_ANCHOR) != (index == GV_BY_ANCHOR)) {
+            continue;
+        }
+        struct gv_turn_record *record = &table->entries[slot.entry].record;
+        if (gv_turn_key_of(record, slot.index) ==
+            ((GV_KEY_BIT(index) & GV_KEYS_TAGGED) != 0 ? slot.tag : key)) {
+            return record;
+        }
+    }
+    return NULL;
+}
+
+const struct gv_turn_record *gv_turn_table_find(const struct gv_turn_table *table,
+                                                enum gv_turn_index index, uint64_t key)
+{
+    size_t at = home_of(table, gv_turn_tag(key));
+    return probe(table, index, key, &at);
+}
+
+uint32_t gv_turn_table_lengths(const struct gv_turn_table *table, uint64_t key,
+                               uint32_t lengths[GV_SESSION_ENDS_MAX])
+{
+    const struct gv_turn_record *record = NULL;
+    uint32_t count = 0;
+    for (size_t at = home_of(table, gv_turn_tag(key));
+         count < GV_SESSION_ENDS_MAX && (record = probe(table, GV_BY_ANCHOR, key, &at)) != NULL;
+         at = after(table, at)) {
+        lengths[count++] = record->bytes;
+    }
+    return count;
+}
+
+/* ---- memory ---- */
+
+bool gv_turn_table_grow(struct gv_turn_table *table, size_t room)
+{
+    struct gv_turn_entry *old = table->entries;
+    const struct gv_turn_slot *old_slots = table->slots;
+    size_t old_slot_count = table->room * SLOTS_PER_RECORD;
+    room = room < table->max_room ? room : table->max_room;
+    size_t bytes = GV_RECORD_KINDS * sizeof *old + room * GV_SESSION_RECORD_BYTES;
+    struct gv_turn_entry *entries = room > table->room ? gv_mem_new(GV_MEM_GENERAL, bytes) : NULL;
+    if (entries == NULL) {
+        return false;
+    }
+    for (uint32_t i = 0; i < GV_RECORD_KINDS + table->count; i++) {
+        entries[i] = old != NULL ? old[i] : (struct gv_turn_entry){.older = i, .newer = i};
+    }
+    table->entries = entries;
+    table->slots = (void *)(entries + GV_RECORD_KINDS + room);
+    table->room = (uint32_t)room;
+    for (size_t at = 0; at < old_slot_count; at++) {
+        if (old_slots[at].tag != 0) {
+            insert_slot(table, old_slots[at]);
+        }
+    }
+    gv_mem_free(GV_MEM_GENERAL, old);
+    return true;
+}
+
+struct gv_turn_table *gv_sessions_new(size_t bytes, size_t max_bytes, uint32_t block_bytes)
+{
+    struct gv_turn_table *table = gv_mem_new(GV_MEM_GENERAL, sizeof *table);
+    if (table == NULL) {
+        return NULL;
+    }
+    gv_mutex_init(&table->lock);
+    table->block_bytes = block_bytes;
+    table->max_room = (max_bytes > bytes ? max_bytes : bytes) / GV_SESSION_RECORD_BYTES;
+    /* Without a key ring, clients can compute tags. They must not know which ones are adjacent. */
+    table->multiplier = gv_turn_tag(gv_turn_key(GV_BY_ID, (uintptr_t)table, 0));
+    if (!gv_turn_table_grow(table, bytes / GV_SESSION_RECORD_BYTES)) {
+        gv_sessions_free(table);
+        return NULL;
+    }
+    return table;
 }
 
 void gv_sessions_free(struct gv_turn_table *sessions)
 {
     if (sessions != NULL) {
         gv_mutex_deinit(&sessions->lock);
+        gv_mem_free(GV_MEM_GENERAL, sessions->entries);
         gv_mem_free(GV_MEM_GENERAL, sessions);
     }
 }
 
-/* The high half of a key chooses the set, and the low half is the tag. */
-static size_t set_of(const struct gv_turn_table *sessions, uint64_t key)
+struct gv_sessions_stats gv_sessions_stats(struct gv_turn_table *sessions)
 {
-    return (key >> 32) * sessions->set_count >> 32;
-}
-
-static uint32_t tag_of(uint64_t key)
-{
-    return (uint32_t)key | IS_TURN;
-}
-
-static bool has_key(const struct gv_turn_set *set, size_t way, uint64_t key)
-{
-    return (atomic_load_explicit(&set->tags[way], memory_order_relaxed) | IS_TURN) == tag_of(key);
-}
-
-/* First ways lie together, so a table with few entries touches only a part of its pages. */
-static union gv_turn_entry *entry_at(const struct gv_turn_table *sessions, size_t set, size_t way)
-{
-    return &sessions->entries[way * sessions->set_count + set];
-}
-
-bool gv_turn_table_read(struct gv_turn_table *sessions, uint64_t key, union gv_turn_entry *entry)
-{
-    size_t at = set_of(sessions, key);
-    const struct gv_turn_set *set = &sessions->sets[at];
-#pragma GCC unroll 4
-    for (size_t way = 0; way < WAYS; way++) {
-        if (has_key(set, way, key)) {
-            gv_mutex_lock(&sessions->lock);
-            bool is_found = has_key(set, way, key);
-            *entry = *entry_at(sessions, at, way);
-            gv_mutex_unlock(&sessions->lock);
-            return is_found;
-        }
+    struct gv_sessions_stats stats = {.records = {0}};
+    if (sessions != NULL) {
+        gv_mutex_lock(&sessions->lock);
+        stats = sessions->stats;
+        gv_mutex_unlock(&sessions->lock);
     }
-    return false;
+    return stats;
 }
 
-/* The way of a full set that a first turn takes. Most first turns are never continued, and a flood
- * of them must not push out sessions that pause. So an entry's age is divided by its turns. The
- * newest entry of a first turn is spared, so that long sessions cannot keep new ones out. */
-static size_t way_for_first_turn(const struct gv_turn_set *set, uint32_t now)
+/* ---- eviction ---- */
+
+static void enlist(struct gv_turn_table *table, uint32_t at)
 {
-    size_t spared = WAYS;
-    for (size_t way = 0; way < WAYS; way++) {
-        if (set->numbers[way] == 0 && (spared == WAYS || set->stamps[way] >= set->stamps[spared])) {
-            spared = way;
+    struct gv_turn_entry *entries = table->entries;
+    struct gv_turn_record *record = &entries[at].record;
+    record->kind = record->turn.number > 0 ? GV_RECORD_SESSION : GV_RECORD_FIRST_TURN;
+    record->kind = (record->keys & GV_KEY_BIT(GV_BY_ID)) != 0 ? record->kind : GV_RECORD_SUPERSEDED;
+    entries[at].newer = record->kind;
+    entries[at].older = entries[record->kind].older;
+    entries[entries[at].older].newer = at;
+    entries[record->kind].older = at;
+    table->stats.records[record->kind] += 1;
+}
+
+static void delist(struct gv_turn_table *table, uint32_t at)
+{
+    const struct gv_turn_entry *entry = &table->entries[at];
+    table->entries[entry->older].newer = entry->newer;
+    table->entries[entry->newer].older = entry->older;
+    table->stats.records[entry->record.kind] -= 1;
+}
+
+/* Take an entry out of its list and the index, and return it. */
+static uint32_t vacate(struct gv_turn_table *table, uint32_t entry)
+{
+    const struct gv_turn_record *record = &table->entries[entry].record;
+    delist(table, entry);
+    while (record->keys != 0) {
+        enum gv_turn_index index = (enum gv_turn_index)__builtin_ctz(record->keys);
+        size_t at = home_of(table, gv_turn_tag(gv_turn_key_of(record, index)));
+        while (table->slots[at].entry != entry) {
+            at = after(table, at);
         }
+        remove_slot(table, at);
     }
-    size_t chosen = 0;
-    double most = 0;
-    for (size_t way = 0; way < WAYS; way++) {
-        uint32_t age = now > set->stamps[way] ? now - set->stamps[way] : 0;
-        double age_per_turn = (age + 1.0) / (set->numbers[way] + 1);
-        if (way != spared && age_per_turn > most) {
-            most = age_per_turn;
-            chosen = way;
-        }
-    }
-    return chosen;
+    return entry;
 }
 
-union gv_turn_entry *gv_turn_table_add(struct gv_turn_table *sessions, uint64_t key,
-                                       const struct gv_turn *turn, bool is_list)
+void gv_turn_table_clear(struct gv_turn_table *table)
 {
-    size_t at = set_of(sessions, key);
-    struct gv_turn_set *set = &sessions->sets[at];
-    uint32_t stamp = turn->stamp;
-    uint8_t number = turn->number < UINT8_MAX ? (uint8_t)turn->number : UINT8_MAX;
-    size_t oldest = 0;
-    for (size_t way = 0; way < WAYS; way++) {
-        if (has_key(set, way, key)) {
-            set->stamps[way] = stamp > set->stamps[way] ? stamp : set->stamps[way];
-            set->numbers[way] = number > set->numbers[way] ? number : set->numbers[way];
-            return entry_at(sessions, at, way);
-        }
-        oldest = set->stamps[way] < set->stamps[oldest] ? way : oldest;
+    while (table->count > 0) {
+        (void)vacate(table, GV_RECORD_KINDS + --table->count);
     }
-    size_t way = number == 0 && set->numbers[oldest] > 0 ? way_for_first_turn(set, stamp) : oldest;
-    atomic_store_explicit(&set->tags[way], tag_of(key) - (is_list ? IS_TURN : 0),
-                          memory_order_relaxed);
-    set->stamps[way] = stamp;
-    set->numbers[way] = number;
-    return memset(entry_at(sessions, at, way), 0, sizeof(union gv_turn_entry));
 }
 
-/* ---- saved_turns.h ---- */
-
-_Static_assert(sizeof(union gv_turn_entry) == sizeof((struct gv_saved_turn){0}.entry),
-               "an entry is saved as it is");
-
-uint32_t gv_saved_turns_slot_count(const struct gv_turn_table *sessions)
+/* In a full table, the first kind that has its equal share gives up its oldest record. The table
+ * grows instead if that would forget a session, and if the fleet can serve more of them. */
+static uint32_t take_entry(struct gv_turn_table *table, uint32_t now)
 {
-    return sessions != NULL ? sessions->set_count * WAYS : 0;
+    if (table->count < table->room) {
+        return GV_RECORD_KINDS + table->count++;
+    }
+    uint32_t kind = 0;
+    while (kind < GV_RECORD_SESSION && table->stats.records[kind] * GV_RECORD_KINDS < table->room) {
+        kind += 1;
+    }
+    if (kind != GV_RECORD_SUPERSEDED &&
+        table->room / GV_RECORD_KINDS < table->worker_count * GV_SESSIONS_PER_WORKER &&
+        gv_turn_table_grow(table, (size_t)table->room * 2)) {
+        return GV_RECORD_KINDS + table->count++;
+    }
+    uint32_t oldest = table->entries[kind].newer;
+    uint32_t stamp = table->entries[oldest].record.turn.stamp;
+    table->stats.evictions[kind] += 1;
+    table->stats.evicted_age_s[kind] = now > stamp ? now - stamp : 0;
+    return vacate(table, oldest);
 }
 
-bool gv_saved_turns_get(struct gv_turn_table *sessions, uint32_t slot, struct gv_saved_turn *saved)
+/* ---- adding ---- */
+
+/* Operations of different nodes arrive in any order. */
+static bool is_newer(const struct gv_turn *turn, const struct gv_turn *known)
 {
-    const struct gv_turn_set *set = &sessions->sets[slot / WAYS];
-    size_t way = slot % WAYS;
-    if (atomic_load_explicit(&set->tags[way], memory_order_relaxed) == 0) {
+    return turn->stamp > known->stamp || (turn->stamp == known->stamp &&
+                                          (turn->id != known->id || turn->number >= known->number));
+}
+
+/* Free the key of `record`, unless its holder has the better claim. A repeated first prompt does
+ * not take the id from a conversation, nor does a side question take its name. */
+static bool free_key(struct gv_turn_table *table, const struct gv_turn_record *record,
+                     enum gv_turn_index index, uint64_t key)
+{
+    size_t at = home_of(table, gv_turn_tag(key));
+    const struct gv_turn_record *holder = probe(table, index, key, &at);
+    if (holder == NULL) {
+        return true;
+    }
+    bool is_aside = record->turn.number == 0 && holder->turn.number > 0;
+    if (!is_newer(&record->turn, &holder->turn) ||
+        (is_aside && (index == GV_BY_ID || index == GV_BY_NAME))) {
         return false;
     }
-    gv_mutex_lock(&sessions->lock);
-    *saved =
-        (struct gv_saved_turn){.slot = slot,
-                               .tag = atomic_load_explicit(&set->tags[way], memory_order_relaxed),
-                               .stamp = set->stamps[way],
-                               .number = set->numbers[way]};
-    memcpy(saved->entry, entry_at(sessions, slot / WAYS, way), sizeof saved->entry);
-    gv_mutex_unlock(&sessions->lock);
+    uint32_t entry = table->slots[at].entry;
+    remove_slot(table, at);
+    if (index == GV_BY_ID) {
+        delist(table, entry);
+        enlist(table, entry);
+    }
     return true;
 }
 
-static void set_slot(struct gv_turn_table *sessions, const struct gv_saved_turn *saved)
+/* The same for a list, which has each length once, and drops its oldest one when it is full. A
+ * length goes with its record, so a session does not leave it to a first turn. */
+static bool free_length(struct gv_turn_table *table, const struct gv_turn_record *record)
 {
-    struct gv_turn_set *set = &sessions->sets[saved->slot / WAYS];
-    size_t way = saved->slot % WAYS;
-    gv_mutex_lock(&sessions->lock);
-    atomic_store_explicit(&set->tags[way], saved->tag, memory_order_relaxed);
-    set->stamps[way] = saved->stamp;
-    set->numbers[way] = (uint8_t)saved->number;
-    memcpy(entry_at(sessions, saved->slot / WAYS, way), saved->entry, sizeof saved->entry);
-    gv_mutex_unlock(&sessions->lock);
-}
-
-/* Free slots are not written, so that their pages do not become resident. */
-void gv_saved_turns_clear(struct gv_turn_table *sessions)
-{
-    struct gv_saved_turn saved;
-    for (uint32_t slot = 0; slot < gv_saved_turns_slot_count(sessions); slot++) {
-        if (gv_saved_turns_get(sessions, slot, &saved)) {
-            set_slot(sessions, &(struct gv_saved_turn){.slot = slot});
+    const struct gv_turn_record *holder = NULL;
+    size_t oldest = 0;
+    uint32_t count = 0;
+    for (size_t at = home_of(table, record->anchor_tag);
+         (holder = probe(table, GV_BY_ANCHOR, record->anchor_tag, &at)) != NULL;
+         at = after(table, at)) {
+        bool is_equal = holder->bytes == record->bytes;
+        if (is_equal && holder->kind == GV_RECORD_SESSION && record->turn.number == 0) {
+            return false;
+        }
+        oldest = count++ == 0 ? at : oldest;
+        if (is_equal || count == GV_SESSION_ENDS_MAX) {
+            remove_slot(table, is_equal ? at : oldest);
+            break;
         }
     }
+    return true;
 }
 
-void gv_saved_turns_put(struct gv_turn_table *sessions, const struct gv_saved_turn *saved,
-                        const uint32_t *workers, uint32_t back_s)
+void gv_turn_table_add(struct gv_turn_table *table, struct gv_turn_record record,
+                       const struct gv_turn_record *same)
 {
-    struct gv_saved_turn moved = *saved;
-    if (saved->slot >= gv_saved_turns_slot_count(sessions) || saved->stamp <= back_s) {
-        return;
+    if (record.turn.worker >= table->worker_count) {
+        table->worker_count = record.turn.worker + 1U;
     }
-    if ((saved->tag & IS_TURN) != 0) {
-        struct gv_turn turn;
-        memcpy(&turn, saved->entry, sizeof turn);
-        if (turn.worker >= GV_WORKERS_MAX || workers[turn.worker] == 0 || turn.stamp <= back_s) {
-            return;
+    uint32_t entry = 0;
+    if (same == NULL || same->turn.id != record.turn.id || same->turn.number > record.turn.number ||
+        !is_newer(&record.turn, &same->turn)) {
+        entry = take_entry(table, record.turn.stamp);
+    } else {
+        /* An operation that only touches a prompt says less about it than the first one. */
+        record.last_tag = record.last_tag != 0 ? record.last_tag : same->last_tag;
+        record.tail_tag = record.tail_tag != 0 ? record.tail_tag : same->tail_tag;
+        record.anchor_tag = record.bytes != 0 ? record.anchor_tag : same->anchor_tag;
+        record.bytes = record.bytes != 0 ? record.bytes : same->bytes;
+        record.keys |= same->keys;
+        entry = vacate(table, (uint32_t)((const struct gv_turn_entry *)same - table->entries));
+    }
+    struct gv_turn_record *added = &table->entries[entry].record;
+    *added = record;
+    added->keys = 0;
+    for (uint32_t keys = record.keys; keys != 0; keys &= keys - 1) {
+        enum gv_turn_index index = (enum gv_turn_index)__builtin_ctz(keys);
+        uint64_t key = gv_turn_key_of(added, index);
+        if (key != 0 && (index == GV_BY_ANCHOR ? free_length(table, added)
+                                               : free_key(table, added, index, key))) {
+            insert_slot(table,
+                        (struct gv_turn_slot){gv_turn_tag(key), entry & 0xfffffff, index & 0xf});
+            added->keys |= GV_KEY_BIT(index);
         }
-        turn.worker = (uint16_t)(workers[turn.worker] - 1);
-        turn.stamp -= back_s;
-        memcpy(moved.entry, &turn, sizeof turn);
     }
-    moved.stamp -= back_s;
-    set_slot(sessions, &moved);
+    enlist(table, entry);
 }

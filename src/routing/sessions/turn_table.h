@@ -1,8 +1,9 @@
 /*
- * turn_table.h - the memory of sessions.h: recent turns, each under several keys.
+ * turn_table.h - the memory of sessions.h: its records, and an index that leads from several keys
+ * to each of them.
  *
- * The table is set-associative, and old entries of a set are replaced. Most lookups miss, and
- * those take no lock. Private to sessions/. Any thread.
+ * A key belongs to the newest record that has it. So when a turn takes its session's id, the former
+ * record is superseded, and keeps only the keys of its own prompt. Private to sessions/.
  */
 #ifndef GV_ROUTING_TURN_TABLE_H
 #define GV_ROUTING_TURN_TABLE_H
@@ -22,8 +23,7 @@ enum gv_turn_flag {
 
 _Static_assert(GV_TURN_REJECTIONS << GV_SESSION_REJECTERS_MAX == UINT8_MAX + 1, "they fill a byte");
 
-/* Hashes include the tenant, and are 0 if they are not known. Files have this layout; see
- * saved_turns.h. */
+/* Hashes include the tenant, and are 0 if they are not known. */
 struct gv_turn {
     uint32_t id, stamp;
     uint32_t end, position, digests; /* as in struct gv_outline */
@@ -36,12 +36,17 @@ struct gv_turn {
     uint8_t branch, flags;
 };
 
-union gv_turn_entry {
+/* Files have this layout; see saved_turns.h. */
+struct gv_turn_record {
     struct gv_turn turn;
-    uint32_t lengths[GV_SESSION_ENDS_MAX]; /* in bytes, the newest first; 0 ends the list */
+    /* gv_turn_tag() of the keys that do not follow from the turn; 0: it has no such key. */
+    uint32_t last_tag, tail_tag, anchor_tag;
+    uint32_t bytes; /* of the prompt; 0: not known */
+    uint16_t keys;  /* GV_KEY_BIT() of each index that leads to it */
+    uint16_t kind;  /* enum gv_turn_kind */
 };
 
-/* What the two numbers of a key are. */
+/* What the two numbers of a key are. Files depend on these values. */
 enum gv_turn_index {
     GV_BY_ID = 1,   /* the id: the latest turn of a session */
     GV_BY_END,      /* the end and the blocks of a prompt */
@@ -52,17 +57,29 @@ enum gv_turn_index {
     GV_BY_NAME,     /* the name and the digests */
     /* These two have a fingerprint, and lead to the lengths of the prompts that end behind it. */
     GV_BY_ANCHOR, /* up to the next anchor */
-    GV_BY_BLOCK,  /* within one block; used once the list of the anchor is full */
+    GV_BY_BLOCK,  /* within one block; the `anchor_tag` if the list of the anchor is full */
     GV_BY_TAIL /* a prompt without messages: the fingerprint before its last block, and the tenant
                 */
 };
 
+#define GV_KEY_BIT(index) ((uint16_t)(1U << (index)))
+#define GV_KEYS_TAGGED    (GV_KEY_BIT(GV_BY_LAST) | GV_KEY_BIT(GV_BY_ANCHOR) | GV_KEY_BIT(GV_BY_TAIL))
+
+struct gv_turn_entry {
+    struct gv_turn_record record;
+    uint32_t older, newer; /* its neighbours in the circular list of its kind */
+};
+
 struct gv_turn_table {
-    struct gv_turn_set *sets;     /* behind this struct, as the next */
-    union gv_turn_entry *entries; /* guarded by `lock` */
-    uint32_t set_count;
     uint32_t block_bytes;
-    struct gv_mutex lock;
+    struct gv_mutex lock;          /* guards the rest; callers of gv_turn_table_*() hold it */
+    struct gv_turn_entry *entries; /* owned: the head of each kind's list, and then the records */
+    struct gv_turn_slot *slots;    /* the index, behind the entries */
+    size_t max_room;
+    uint32_t count, room;  /* in records */
+    uint32_t worker_count; /* the highest index that a turn has gone to, plus 1 */
+    uint32_t multiplier;   /* spreads tags over the slots */
+    struct gv_sessions_stats stats;
 };
 
 /* The multiplier is that of Fibonacci hashing. */
@@ -71,6 +88,38 @@ static inline uint64_t gv_turn_key(enum gv_turn_index index, uint64_t first, uin
     const uint64_t golden = UINT64_C(0x9e3779b97f4a7c15);
     uint64_t key = (first + ((uint64_t)second << 32) + index * golden) * golden;
     return key ^ key >> 32;
+}
+
+static inline uint32_t gv_turn_tag(uint64_t key)
+{
+    return (uint32_t)key | 1U;
+}
+
+/** The key of `record` in `index`, or only its tag for GV_KEYS_TAGGED; 0: it has none. */
+static inline uint64_t gv_turn_key_of(const struct gv_turn_record *record, unsigned index)
+{
+    const struct gv_turn *turn = &record->turn;
+    switch (index) {
+    case GV_BY_ID:
+        return gv_turn_key(index, turn->id, 0);
+    case GV_BY_END:
+    case GV_BY_BARE_END:
+        return gv_turn_key(index, turn->end, turn->blocks);
+    case GV_BY_OWN_END:
+        return gv_turn_key(index, turn->end, turn->name);
+    case GV_BY_POSITION:
+        return turn->position != 0 ? gv_turn_key(index, turn->position, 0) : 0;
+    case GV_BY_NAME:
+        return turn->name != 0 ? gv_turn_key(index, turn->name, turn->digests) : 0;
+    case GV_BY_LAST:
+        return record->last_tag;
+    case GV_BY_ANCHOR:
+        return record->anchor_tag;
+    case GV_BY_TAIL:
+        return record->tail_tag;
+    default: /* a number from a file, not an enum */
+        return 0;
+    }
 }
 
 /** The id of a session that begins with the prompt `end`. It is never 0. */
@@ -101,12 +150,22 @@ static inline uint32_t gv_turn_position(const struct gv_outline *outline, uint32
     return outline->position != 0 ? outline->position + tenant * GV_OUTLINE_POSITIONS : 0;
 }
 
-/** Copy the entry of `key`, if there is one. The caller does not hold the lock. */
-bool gv_turn_table_read(struct gv_turn_table *sessions, uint64_t key, union gv_turn_entry *entry);
+/** The record of `key`, or NULL. It is valid until the table changes. */
+const struct gv_turn_record *gv_turn_table_find(const struct gv_turn_table *table,
+                                                enum gv_turn_index index, uint64_t key);
 
-/** The entry of `key`, which is all zero if it is new, and counts as used by `turn`. The caller
- * holds the lock, and may use the entry until the next call. With `is_list` it has `lengths`. */
-union gv_turn_entry *gv_turn_table_add(struct gv_turn_table *sessions, uint64_t key,
-                                       const struct gv_turn *turn, bool is_list);
+/** Copy the lengths under a key of GV_BY_ANCHOR or GV_BY_BLOCK, and return their number. */
+uint32_t gv_turn_table_lengths(const struct gv_turn_table *table, uint64_t key,
+                               uint32_t lengths[GV_SESSION_ENDS_MAX]);
+
+/** Add `record` under those of its keys that no newer one has. `same` is the table's record of the
+ * same prompt, or NULL. It is replaced if `record` is another attempt of that turn. */
+void gv_turn_table_add(struct gv_turn_table *table, struct gv_turn_record record,
+                       const struct gv_turn_record *same);
+
+/** Make room for so many records, or as many as are allowed. false: nothing has changed. */
+bool gv_turn_table_grow(struct gv_turn_table *table, size_t room);
+
+void gv_turn_table_clear(struct gv_turn_table *table);
 
 #endif

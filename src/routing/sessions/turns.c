@@ -19,96 +19,70 @@ struct sent {
 
 /* ---- the table ---- */
 
-/* Operations of different nodes arrive in any order. */
-static void replace(struct gv_turn *known, const struct gv_turn *turn)
+static const struct gv_turn_record *holder_of(const struct gv_turn_table *sessions,
+                                              const struct gv_turn_record *record,
+                                              enum gv_turn_index index)
 {
-    if (turn->stamp > known->stamp ||
-        (turn->stamp == known->stamp && (turn->id != known->id || turn->number >= known->number))) {
-        *known = *turn;
+    return gv_turn_table_find(sessions, index, gv_turn_key_of(record, index));
+}
+
+static uint32_t tag_of(enum gv_turn_index index, uint32_t first, uint32_t second)
+{
+    return first != 0 ? gv_turn_tag(gv_turn_key(index, first, second)) : 0;
+}
+
+/* Complete `turn` from the latest one of its session. */
+static void follow(struct gv_turn *turn, const struct gv_turn *latest)
+{
+    uint32_t step = (uint32_t)turn->number - latest->number;
+    if (turn->position == 0 && latest->position != 0) {
+        turn->position = latest->position + step;
+    }
+    turn->name = turn->name != 0 ? turn->name : latest->name;
+    if (turn->worker == latest->worker && turn->number >= latest->number) {
+        turn->turns_here = gv_turn_saturate((uint64_t)latest->turns_here + step);
     }
 }
 
-static struct gv_turn *entry_of(struct gv_turn_table *sessions, const struct gv_turn *turn,
-                                enum gv_turn_index index, uint32_t first, uint32_t second)
+/* The key of the list that gets the prompt's length. */
+static uint64_t choose_list(const struct gv_turn_table *sessions, const struct sent *sent)
 {
-    return &gv_turn_table_add(sessions, gv_turn_key(index, first, second), turn, false)->turn;
-}
-
-static void put(struct gv_turn_table *sessions, const struct gv_turn *turn,
-                enum gv_turn_index index, uint32_t first, uint32_t second)
-{
-    if (first != 0) {
-        replace(entry_of(sessions, turn, index, first, second), turn);
+    uint32_t lengths[GV_SESSION_ENDS_MAX];
+    uint64_t key = gv_turn_key(GV_BY_ANCHOR, sent->anchor, 0);
+    uint32_t count = gv_turn_table_lengths(sessions, key, lengths);
+    bool fits = count < GV_SESSION_ENDS_MAX;
+    for (uint32_t i = 0; i < count; i++) {
+        fits = fits || lengths[i] == sent->bytes;
     }
-}
-
-/* Complete `turn` from the latest one of its session, and make it the latest. */
-static void follow_latest(struct gv_turn_table *sessions, struct gv_turn *turn)
-{
-    struct gv_turn *latest = entry_of(sessions, turn, GV_BY_ID, turn->id, 0);
-    turn->turns_here = 1;
-    if (latest->id != 0 && turn->number > 0) {
-        uint32_t step = (uint32_t)turn->number - latest->number;
-        if (turn->position == 0 && latest->position != 0) {
-            turn->position = latest->position + step;
-        }
-        turn->name = turn->name != 0 ? turn->name : latest->name;
-        if (turn->worker == latest->worker && turn->number >= latest->number) {
-            turn->turns_here = gv_turn_saturate((uint64_t)latest->turns_here + step);
-        }
-    }
-    if (turn->number > 0 || latest->number == 0) {
-        replace(latest, turn);
-    }
-}
-
-/* Returns whether the list has the length now. */
-static bool add_length(struct gv_turn_table *sessions, const struct sent *sent, uint64_t key,
-                       bool may_drop)
-{
-    uint32_t *lengths = gv_turn_table_add(sessions, key, &sent->turn, true)->lengths;
-    uint32_t count = 0;
-    for (; count < GV_SESSION_ENDS_MAX && lengths[count] != 0; count++) {
-        if (lengths[count] == sent->bytes) {
-            return true;
-        }
-    }
-    if (count == GV_SESSION_ENDS_MAX && !may_drop) {
-        return false;
-    }
-    memmove(lengths + 1, lengths, (GV_SESSION_ENDS_MAX - 1) * sizeof *lengths);
-    lengths[0] = sent->bytes;
-    return true;
+    return fits ? key : gv_turn_key(GV_BY_BLOCK, sent->block, 0);
 }
 
 /* Returns whether the turn, or its worker, is new to the table. */
-static bool enter(struct gv_turn_table *sessions, struct sent *sent)
+static bool enter(struct gv_turn_table *sessions, const struct sent *sent)
 {
-    struct gv_turn *turn = &sent->turn;
+    struct gv_turn_record record = {
+        .turn = sent->turn, .last_tag = tag_of(GV_BY_LAST, sent->last, 0), .bytes = sent->bytes};
+    struct gv_turn *turn = &record.turn;
     gv_mutex_lock(&sessions->lock);
-    follow_latest(sessions, turn);
-    struct gv_turn *known = entry_of(sessions, turn, GV_BY_END, turn->end, turn->blocks);
-    if (known->id != 0 && turn->name != 0 && known->name != turn->name) {
-        known = entry_of(sessions, turn, GV_BY_OWN_END, turn->end, turn->name);
+    const struct gv_turn_record *latest = holder_of(sessions, &record, GV_BY_ID);
+    if (latest != NULL && turn->number > 0) {
+        follow(turn, &latest->turn);
     }
-    bool is_new = known->id != turn->id || (turn->number > 0 && known->worker != turn->worker);
-    replace(known, turn);
-    put(sessions, turn, GV_BY_LAST, sent->last, 0);
-    put(sessions, turn, GV_BY_POSITION, turn->position, 0);
-    if (turn->name != 0) {
-        /* A side question does not take the name from a conversation. */
-        known = entry_of(sessions, turn, GV_BY_NAME, turn->name, turn->digests);
-        if (turn->number > 0 || known->number == 0) {
-            replace(known, turn);
-        }
+    enum gv_turn_index by_end = GV_BY_END;
+    const struct gv_turn_record *same = holder_of(sessions, &record, by_end);
+    if (same != NULL && turn->name != 0 && same->turn.name != turn->name) {
+        by_end = GV_BY_OWN_END;
+        same = holder_of(sessions, &record, by_end);
     }
-    if (sent->bytes > 0 &&
-        !add_length(sessions, sent, gv_turn_key(GV_BY_ANCHOR, sent->anchor, 0), false)) {
-        (void)add_length(sessions, sent, gv_turn_key(GV_BY_BLOCK, sent->block, 0), true);
-    }
+    bool is_new = same == NULL || same->turn.id != turn->id ||
+                  (turn->number > 0 && same->turn.worker != turn->worker);
+    record.anchor_tag = sent->bytes > 0 ? gv_turn_tag(choose_list(sessions, sent)) : 0;
     if (sent->bytes > 0 && sent->last != 0 && turn->position == 0) {
-        put(sessions, turn, GV_BY_TAIL, (uint32_t)sent->block, sent->tenant);
+        record.tail_tag = tag_of(GV_BY_TAIL, (uint32_t)sent->block, sent->tenant);
     }
+    record.keys = GV_KEY_BIT(GV_BY_ID) | GV_KEY_BIT(by_end) | GV_KEY_BIT(GV_BY_POSITION) |
+                  GV_KEY_BIT(GV_BY_NAME) | GV_KEYS_TAGGED;
+    gv_turn_table_add(sessions, record, same);
     gv_mutex_unlock(&sessions->lock);
     return is_new;
 }
@@ -168,6 +142,7 @@ bool gv_sessions_add_turn(struct gv_turn_table *sessions, const struct gv_plan *
                                  .end = leg->outline.end ^ tenant,
                                  .name = session->sender.name,
                                  .number = gv_turn_saturate(session->turns),
+                                 .turns_here = 1,
                                  .blocks = gv_turn_blocks(sessions, plan->text_bytes),
                                  .worker = (uint16_t)worker,
                                  .key = gv_turn_hash_key(leg->key),
@@ -199,11 +174,13 @@ static void enter_bare(struct gv_turn_table *sessions, const struct gv_operation
         return;
     }
     turn->id = gv_turn_first_id(turn->end, sent->last);
-    turn->turns_here = 1;
     turn->flags = GV_TURN_OVERFLOW; /* it may have been one */
+    const struct gv_turn_record record = {.turn = *turn,
+                                          .last_tag = tag_of(GV_BY_LAST, sent->last, 0),
+                                          .keys =
+                                              GV_KEY_BIT(GV_BY_BARE_END) | GV_KEY_BIT(GV_BY_LAST)};
     gv_mutex_lock(&sessions->lock);
-    put(sessions, turn, GV_BY_BARE_END, turn->end, turn->blocks);
-    put(sessions, turn, GV_BY_LAST, sent->last, 0);
+    gv_turn_table_add(sessions, record, holder_of(sessions, &record, GV_BY_BARE_END));
     gv_mutex_unlock(&sessions->lock);
 }
 
@@ -218,6 +195,7 @@ void gv_sessions_apply(struct gv_turn_table *sessions, const struct gv_operation
     struct sent sent = {.turn = {.stamp = operation->stamp,
                                  .end = (uint32_t)operation->fingerprints[operation->count - 1],
                                  .digests = marks->digests,
+                                 .turns_here = 1,
                                  .blocks = gv_turn_saturate(blocks),
                                  .worker = (uint16_t)operation->worker,
                                  .key = gv_turn_hash_key(operation->key)},

@@ -47,7 +47,8 @@ enum gv_err gv_tries_new(struct gv_tries_limits limits, struct gv_tries **tries)
         err = made->sightings != NULL ? GV_OK : GV_ENOMEM;
     }
     if (err == GV_OK && limits.sessions_bytes > 0) {
-        made->sessions = gv_sessions_new(limits.sessions_bytes, limits.block_bytes);
+        made->sessions =
+            gv_sessions_new(limits.sessions_bytes, limits.sessions_max_bytes, limits.block_bytes);
         err = made->sessions != NULL ? GV_OK : GV_ENOMEM;
     }
     if (err != GV_OK) {

@@ -100,7 +100,7 @@ static void prompts_and_sessions_return_under_other_indexes_and_another_clock(vo
     }
 }
 
-static void a_peers_eviction_wins_and_a_table_of_another_size_keeps_the_prompts(void)
+static void a_peers_eviction_wins_and_a_table_of_another_size_keeps_the_sessions(void)
 {
     struct gv_state_file *node = state_node_new((size_t)TABLE_BYTES * 2);
     restart(node_with(6, 8), node);
@@ -111,6 +111,8 @@ static void a_peers_eviction_wins_and_a_table_of_another_size_keeps_the_prompts(
     CU_ASSERT_EQUAL(gv_tries_apply(node->state.swapper.tries, &eviction, STATE_WALL_MS), GV_OK);
     for (uint32_t id = 1; id <= 6; id++) {
         CU_ASSERT_EQUAL(holds(node, id, 8), id % WORKERS != 0);
+        CU_ASSERT_EQUAL(gv_sessions_latest(gv_tries_sessions(node->state.swapper.tries), id).id,
+                        id);
     }
     state_node_free(node);
 }
@@ -212,7 +214,7 @@ static void a_full_disk_is_an_error(void)
 
 GV_SUITE("admin/state_file",
          GV_CASE(prompts_and_sessions_return_under_other_indexes_and_another_clock),
-         GV_CASE(a_peers_eviction_wins_and_a_table_of_another_size_keeps_the_prompts),
+         GV_CASE(a_peers_eviction_wins_and_a_table_of_another_size_keeps_the_sessions),
          GV_CASE(contention_and_the_measured_size_and_speed_outlast_the_downtime),
          GV_CASE(a_file_that_is_cut_or_changed_anywhere_changes_nothing),
          GV_CASE(a_foreign_stale_or_too_large_file_is_skipped),

@@ -1,4 +1,5 @@
 /* test_identity.c - the sessions of raw prompts at two nodes, and the note between them. */
+#include "grapevine/base/mem.h"
 #include "grapevine/base/prng.h"
 #include "grapevine/routing/sessions/sessions.h"
 #include "routing/sessions/turn_note.h"
@@ -17,12 +18,17 @@ static struct {
     bool has_waited; /* the request has arrived before any earlier turn was known */
 } world;
 
-static void open_world(size_t bytes)
+static void open_growing_world(size_t bytes, size_t max_bytes)
 {
     memset(&world, 0, sizeof world);
     gv_fingerprint_secret_init(&world.secret, world.text);
-    world.nodes[0] = gv_sessions_new(bytes, BLOCK_BYTES);
-    world.nodes[1] = gv_sessions_new(bytes, BLOCK_BYTES);
+    world.nodes[0] = gv_sessions_new(bytes, max_bytes, BLOCK_BYTES);
+    world.nodes[1] = gv_sessions_new(bytes, max_bytes, BLOCK_BYTES);
+}
+
+static void open_world(size_t bytes)
+{
+    open_growing_world(bytes, 0);
 }
 
 static void close_world(void)
@@ -202,17 +208,56 @@ static uint32_t play(uint32_t first_seed, uint32_t count, uint32_t from, uint32_
     return found;
 }
 
-/* The smaller flood leaves nothing of a first turn, as the case above shows. */
-static void long_sessions_outlast_a_flood_of_single_requests_but_not_for_ever(void)
+static void pausing_sessions_outlast_any_flood_of_single_requests_and_of_turns(void)
 {
-    for (uint32_t count = 40000 / 8; count <= 100000; count *= 20) {
-        open_world(MIB / 8);
-        (void)play(0, 20, 0, 30);
-        (void)play(100, count, 0, 0);
-        uint32_t found = play(0, 20, 31, 31);
-        CU_ASSERT(count < 100000 ? found >= 16 : found == 0);
+    open_world((size_t)900 * GV_SESSION_RECORD_BYTES);
+    (void)play(0, 270, 0, 1);
+    (void)play(1000, 20000, 0, 0);
+    (void)play(500, 30, 0, 150);
+    CU_ASSERT_EQUAL(play(0, 270, 2, 2), 270);
+    for (uint32_t i = 0; i < 2; i++) {
+        struct gv_sessions_stats stats = gv_sessions_stats(world.nodes[i]);
+        CU_ASSERT(stats.records[GV_RECORD_SESSION] == 300 &&
+                  stats.evictions[GV_RECORD_SESSION] == 0);
+        CU_ASSERT_EQUAL(stats.records[GV_RECORD_FIRST_TURN] + stats.evictions[GV_RECORD_FIRST_TURN],
+                        20000);
+    }
+    close_world();
+}
+
+static void table_grows_with_the_fleet_up_to_its_memory(void)
+{
+    const size_t worker_bytes =
+        (size_t)GV_SESSIONS_PER_WORKER * GV_RECORD_KINDS * GV_SESSION_RECORD_BYTES;
+    for (uint32_t workers = 1; workers <= 8; workers *= 2) {
+        uint32_t limit = GV_SESSIONS_PER_WORKER * (workers < 4 ? workers : 4);
+        open_growing_world(worker_bytes / 4, worker_bytes * 4);
+        world.worker = workers - 1;
+        (void)play(limit + 1, 3 * limit, 0, 0);
+        CU_ASSERT_EQUAL(play(0, limit - 1, 0, 2), limit - 1);
+        CU_ASSERT_EQUAL(gv_sessions_stats(world.nodes[0]).evictions[GV_RECORD_SESSION], 0);
+        (void)play(4 * limit + 1, limit, 0, 1);
+        (void)play(5 * limit + 1, 2 * limit, 0, 0);
+        struct gv_sessions_stats stats = gv_sessions_stats(world.nodes[0]);
+        CU_ASSERT_DOUBLE_EQUAL(stats.records[GV_RECORD_SESSION], limit, 2);
+        CU_ASSERT(stats.evictions[GV_RECORD_SESSION] > 0 &&
+                  stats.evicted_age_s[GV_RECORD_SESSION] > limit);
+        CU_ASSERT_EQUAL(play(0, 10, 3, 3), 0);
         close_world();
     }
+}
+
+static void turns_and_retries_do_not_grow_the_table(void)
+{
+    open_growing_world(MIB / 16, MIB);
+    size_t bytes = gv_mem_used(GV_MEM_GENERAL);
+    for (uint32_t i = 0; i < 10; i++) {
+        (void)play(0, 50, 0, 0);
+    }
+    CU_ASSERT_EQUAL(gv_sessions_stats(world.nodes[0]).records[GV_RECORD_SUPERSEDED], 0);
+    CU_ASSERT_EQUAL(play(0, 50, 1, 100), 50);
+    CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_GENERAL), bytes);
+    close_world();
 }
 
 static void new_sessions_begin_in_a_table_full_of_long_ones(void)
@@ -286,7 +331,9 @@ GV_SUITE("routing/identity", GV_CASE(next_turn_adds_the_least_growth_to_a_prompt
          GV_CASE(two_lines_that_both_go_on_become_two_sessions),
          GV_CASE(block_remembers_the_newest_ends),
          GV_CASE(mebibyte_outlasts_two_thousand_requests_and_then_forgets),
-         GV_CASE(long_sessions_outlast_a_flood_of_single_requests_but_not_for_ever),
+         GV_CASE(pausing_sessions_outlast_any_flood_of_single_requests_and_of_turns),
+         GV_CASE(table_grows_with_the_fleet_up_to_its_memory),
+         GV_CASE(turns_and_retries_do_not_grow_the_table),
          GV_CASE(new_sessions_begin_in_a_table_full_of_long_ones),
          GV_CASE(repeated_prompt_adds_no_turn_and_knows_its_model_if_it_has_responses),
          GV_CASE(note_of_version_1_has_fixed_bytes_and_is_read_only_whole),

@@ -12,8 +12,8 @@
  * Only one request continues a first prompt. For all others that prompt is a shared prefix. If a
  * session forks later and both branches go on, the younger branch becomes a session of its own.
  *
- * The table has a fixed size, and holds only keyed hashes and counts. Losing an entry costs only
- * accuracy. Pure; any thread. A table of NULL is empty and stays so.
+ * A session has one record, which describes its latest turn in keyed hashes and counts. Losing it
+ * costs only accuracy. Pure; any thread. A table of NULL is empty and stays so.
  */
 #ifndef GV_ROUTING_SESSIONS_H
 #define GV_ROUTING_SESSIONS_H
@@ -28,12 +28,37 @@
  * same prefix. Beyond: A session of raw prompts that began with an older one is recognised a turn
  * later. */
 #define GV_SESSION_ENDS_MAX 8u
+/* Limit of routing: Sessions for each worker, and as many first turns, up to which the session
+ * table grows unless `--session-memory-bytes` is set. Beyond: The session that has paused longest
+ * may be evicted, and then gets a new id. */
+#define GV_SESSIONS_PER_WORKER  1024u
+#define GV_SESSION_RECORD_BYTES 144u /* with its part of the index */
+
+/* Each kind is sure of a third of the table, and may use what the others leave. So neither single
+ * prompts nor the turns of busy sessions push out a session that pauses. */
+enum gv_turn_kind {
+    /* A former record of a session, at which a retry or a fork may begin. A prompt whose session is
+     * not known counts as one too. */
+    GV_RECORD_SUPERSEDED = 0,
+    GV_RECORD_FIRST_TURN, /* of a session that has no other turn; most never get one */
+    GV_RECORD_SESSION,
+    GV_RECORD_KINDS
+};
+
+struct gv_sessions_stats {
+    uint32_t records[GV_RECORD_KINDS];
+    uint32_t evicted_age_s[GV_RECORD_KINDS]; /* of the turn that was evicted last */
+    uint64_t evictions[GV_RECORD_KINDS];
+};
 
 struct gv_turn_table;
 
-/** Make a table of about `bytes`. NULL: out of memory. */
-struct gv_turn_table *gv_sessions_new(size_t bytes, uint32_t block_bytes);
+/** Make a table of `bytes`, which may grow to `max_bytes` if that is more. Both are at most 4 GiB.
+ * NULL: out of memory. */
+struct gv_turn_table *gv_sessions_new(size_t bytes, size_t max_bytes, uint32_t block_bytes);
 void gv_sessions_free(struct gv_turn_table *sessions);
+
+struct gv_sessions_stats gv_sessions_stats(struct gv_turn_table *sessions);
 
 /* All pointers are borrowed. */
 struct gv_session_query {

@@ -31,7 +31,8 @@ struct gv_tries_limits {
                                limit */
     size_t sightings_bytes; /* for sightings.h, beside `max_bytes`; 0: none are kept */
     size_t sessions_bytes;  /* the same for sessions.h */
-    uint32_t block_bytes;   /* needed only with `sessions_bytes` */
+    size_t sessions_max_bytes; /* to which that table may grow */
+    uint32_t block_bytes;      /* needed only with `sessions_bytes` */
 };
 
 GV_MUST_USE enum gv_err gv_tries_new(struct gv_tries_limits limits, struct gv_tries **tries);
