@@ -29,7 +29,7 @@
 #define WORLD_NODES_MAX   1000
 #define WORLD_SMALL       64 /* up to this many nodes, every node has all others as seeds */
 #define WORLD_WORKERS     8  /* without a workload */
-#define WORLD_WORKERS_MAX 1024
+#define WORLD_WORKERS_MAX 2048
 #define WORLD_TRACE_LINES 240
 #define WORLD_LINE_BYTES  160
 

@@ -130,7 +130,7 @@ static void submit(struct lab *lab, struct flight *flight)
         return;
     }
     lab_engine_submit(engine, &flight->job, lab->now_us);
-    lab->due_us[flight->engine] = lab_engine_due(engine);
+    run_note_due(lab, flight->engine);
 }
 
 /* Give the request to a router. */
@@ -234,7 +234,7 @@ static void withdraw(struct lab *lab, struct flight *flight, bool is_given_up)
     pairs_withdraw(lab, flight);
     lab_engine_remove(engine, &flight->job, lab->now_us);
     pairs_offer_room(lab, flight->engine);
-    lab->due_us[flight->engine] = lab_engine_due(engine);
+    run_note_due(lab, flight->engine);
     tally_running(lab, flight->engine, -1);
     if (lab->router_up[flight->router]) {
         lab->ops->handle_end(lab->state, &answer);
@@ -362,7 +362,7 @@ void flights_run_engine(struct lab *lab, uint32_t number)
     struct lab_job *job;
     uint64_t at_us;
     enum sched_event event = lab_engine_step(engine, lab->now_us, &job, &at_us);
-    lab->due_us[number] = lab_engine_due(engine);
+    run_note_due(lab, number);
     if (number < lab->options->pairs.prefill_engines) {
         if (event == SCHED_END) {
             pairs_on_prefilled(lab, lab->flights[job->number]);

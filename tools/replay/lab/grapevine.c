@@ -83,8 +83,10 @@ static bool open_router(struct grapevine *grapevine, uint32_t number)
     policy.hash_blocks = context->contender->hash_blocks;
     policy.assignment = context->contender->assignment;
     policy.report_stale_ms = options->poll_ms * GV_LOAD_STALE_INTERVALS;
-    if (gv_registry_new(&placement->registry) != GV_OK || gv_load_new(&placement->load) != GV_OK ||
-        gv_queues_new(&router->queues) != GV_OK ||
+    router->received =
+        gv_mem_new(GV_MEM_GENERAL, worker_count_of(context) * sizeof *router->received);
+    if (router->received == NULL || gv_registry_new(&placement->registry) != GV_OK ||
+        gv_load_new(&placement->load) != GV_OK || gv_queues_new(&router->queues) != GV_OK ||
         gv_breakers_new(options->breakers, &placement->breakers) != GV_OK ||
         gv_policy_new(context->contender->policy, policy, placement->tries, placement->load,
                       &router->policy) != GV_OK ||
@@ -141,6 +143,7 @@ static void close_router(struct router_node *router)
         gv_registry_free(router->placement.registry);
     }
     gv_providers_free(router->providers);
+    gv_mem_free(GV_MEM_GENERAL, router->received);
     *router = (struct router_node){.grapevine = NULL};
 }
 

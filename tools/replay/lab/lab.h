@@ -27,7 +27,8 @@
 #include "sessions.h"
 
 #define LAB_ROUTERS_MAX    16
-#define LAB_ENGINES_MAX    480 /* 240, and their replacements */
+#define LAB_FLEET_MAX      1000                /* engines at one time */
+#define LAB_ENGINES_MAX    (2 * LAB_FLEET_MAX) /* with their replacements */
 #define LAB_CONTENDERS_MAX 32
 #define LAB_BUCKETS        60 /* of time, in plots */
 #define LAB_NAME_BYTES     40

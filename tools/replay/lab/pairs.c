@@ -8,7 +8,7 @@ static bool is_sequential(const struct lab *lab)
 
 static void update_due(struct lab *lab, uint32_t engine)
 {
-    lab->due_us[engine] = lab_engine_due(&lab->engines[engine]);
+    run_note_due(lab, engine);
 }
 
 static void begin_prefill(struct lab *lab, struct flight *flight)

@@ -73,8 +73,8 @@ struct router_node {
     struct gv_providers *providers; /* owned; NULL: there is none */
     struct gv_estimator estimator;
     struct gv_load_prompts remote[LAB_ENGINES_MAX]; /* what the other routers have measured */
-    struct received received[LAB_ENGINES_MAX];
-    bool changed[LAB_ENGINES_MAX]; /* own load since the last publish_loads() */
+    struct received *received;                      /* owned; by worker */
+    bool changed[LAB_ENGINES_MAX];                  /* own load since the last publish_loads() */
     bool any_changed;
     struct gv_swap_record swaps[LAB_ENGINES_MAX]; /* of the last publish_loads() */
     uint64_t sweep_at_ms;                         /* of its wall clock */

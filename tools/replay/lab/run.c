@@ -101,7 +101,7 @@ static void inject(struct lab *lab, const struct fault *fault)
         return;
     case FAULT_ENGINE_STALL:
         lab_engine_stall(&lab->engines[fault->target], lab->now_us, lab->now_us + STALL_US);
-        lab->due_us[fault->target] = lab_engine_due(&lab->engines[fault->target]);
+        run_note_due(lab, fault->target);
         return;
     case FAULT_ROUTER_UP:
         lab->router_up[fault->target] = true;
@@ -123,24 +123,24 @@ static void inject(struct lab *lab, const struct fault *fault)
 /* ---- time ---------------------------------------------------------------------------------------
  */
 
-static uint32_t next_engine(const struct lab *lab, uint64_t *at_us)
+void run_note_due(struct lab *lab, uint32_t number)
 {
-    uint32_t number = LAB_NONE;
-    *at_us = LAB_NEVER;
-    for (uint32_t i = 0; i < lab->engine_count; i++) {
-        if (lab->due_us[i] < *at_us) {
-            *at_us = lab->due_us[i];
-            number = i;
-        }
+    uint32_t at = lab->engine_count + number;
+    lab->due[at] = (struct engine_due){lab_engine_due(&lab->engines[number]), number};
+    for (; at > 1; at /= 2) {
+        struct engine_due own = lab->due[at];
+        struct engine_due other = lab->due[at ^ 1];
+        bool is_first =
+            own.at_us != other.at_us ? own.at_us < other.at_us : own.engine < other.engine;
+        lab->due[at / 2] = is_first ? own : other;
     }
-    return number;
 }
 
 /* Handle the next event. False: there is none, or the time is over. */
 static bool step(struct lab *lab)
 {
-    uint64_t engine_at_us;
-    uint32_t engine = next_engine(lab, &engine_at_us);
+    uint64_t engine_at_us = lab->due[1].at_us;
+    uint32_t engine = lab->due[1].engine;
     uint64_t client_at_us = lab->clients->due(lab->clients);
     uint64_t fault_at_us =
         lab->fault_at < lab->faults.count ? lab->faults.list[lab->fault_at].at_us : LAB_NEVER;
@@ -208,7 +208,7 @@ static bool open_lab(struct lab *lab)
                                        i >= options->pairs.prefill_engines &&
                                        options->pairs.dispatch == LAB_CONCURRENT;
         gv_list_init(&lab->receivers[i].waiting);
-        lab->due_us[i] = LAB_NEVER;
+        lab->due[i].at_us = lab->due[lab->engine_count + i].at_us = LAB_NEVER;
         lab->sums[i].up = i < options->engines;
         lab->sums[i].is_steady = i < options->engines;
     }

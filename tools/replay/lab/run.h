@@ -49,6 +49,11 @@ struct engine_totals {
     bool is_steady; /* it has run from the beginning */
 };
 
+struct engine_due {
+    uint64_t at_us;
+    uint32_t engine;
+};
+
 struct lab {
     const struct lab_options *options;
     const struct corpus *corpus;
@@ -56,7 +61,9 @@ struct lab {
     struct lab_result *result;
     struct lab_clients *clients; /* owned */
     struct lab_engine *engines;  /* owned */
-    uint64_t due_us[LAB_ENGINES_MAX];
+    /* A tournament tree of the engines' next events. Its root is element 1, and its leaves begin at
+     * `engine_count`. */
+    struct engine_due due[2 * LAB_ENGINES_MAX];
     struct engine_totals sums[LAB_ENGINES_MAX];
     struct pair_receiver receivers[LAB_ENGINES_MAX];
     uint32_t engine_count;
@@ -88,6 +95,8 @@ struct lab {
 /* run.c */
 void run_start_engine(struct lab *lab, uint32_t number);
 void run_end_engine(struct lab *lab, uint32_t number);
+/** The time of the engine's next event may have changed. */
+void run_note_due(struct lab *lab, uint32_t number);
 
 /* flights.c */
 /** The next request of the clients arrives. */
