@@ -4,14 +4,13 @@
 #include "grapevine/routing/health/breaker.h"
 
 #include "grapevine/base/assert.h"
+#include "grapevine/base/sm.h"
 #include <string.h>
 
-/* Which state may follow which: one row per state, one bit per successor. */
-#define TO(state) (1u << (state))
-static const unsigned allowed[] = {
-    [GV_BREAKER_CLOSED] = TO(GV_BREAKER_OPEN),
-    [GV_BREAKER_OPEN] = TO(GV_BREAKER_TRIAL),
-    [GV_BREAKER_TRIAL] = TO(GV_BREAKER_CLOSED) | TO(GV_BREAKER_OPEN),
+static const struct gv_sm_state states[] = {
+    [GV_BREAKER_CLOSED] = {"closed", GV_SM_TO(GV_BREAKER_OPEN)},
+    [GV_BREAKER_OPEN] = {"open", GV_SM_TO(GV_BREAKER_TRIAL)},
+    [GV_BREAKER_TRIAL] = {"trial", GV_SM_TO(GV_BREAKER_CLOSED) | GV_SM_TO(GV_BREAKER_OPEN)},
 };
 
 static uint64_t count_failures(const struct gv_breaker *breaker)
@@ -41,7 +40,7 @@ static void forget_failures(struct gv_breaker *breaker)
 
 static void move(struct gv_breaker *breaker, enum gv_breaker_state next)
 {
-    GV_ASSERT(allowed[breaker->state] & TO(next));
+    GV_ASSERT(states[breaker->state].next & GV_SM_TO(next));
     breaker->state = next;
     breaker->epoch += 1;
     breaker->good_count = 0;
@@ -55,16 +54,10 @@ static void advance_window(struct gv_breaker *breaker, uint64_t now_ms)
 {
     uint64_t width_ms = breaker->limits.window_ms / GV_BREAKER_SLICES;
     uint64_t slice = now_ms / (width_ms < 1 ? 1 : width_ms);
-    if (slice >= breaker->slice + GV_BREAKER_SLICES) {
-        forget_failures(breaker);
+    for (uint64_t i = 1; i <= GV_BREAKER_SLICES && breaker->slice + i <= slice; i++) {
+        breaker->failure_counts[(breaker->slice + i) % GV_BREAKER_SLICES] = 0;
     }
-    while (breaker->slice < slice && slice - breaker->slice < GV_BREAKER_SLICES) {
-        breaker->slice += 1;
-        breaker->failure_counts[breaker->slice % GV_BREAKER_SLICES] = 0;
-    }
-    if (breaker->slice < slice) {
-        breaker->slice = slice;
-    }
+    breaker->slice = slice > breaker->slice ? slice : breaker->slice;
 }
 
 static bool has_cooled(const struct gv_breaker *breaker, uint64_t now_ms)
@@ -82,15 +75,7 @@ void gv_breaker_init(struct gv_breaker *breaker, struct gv_breaker_limits limits
 bool gv_breaker_can_admit(const struct gv_breaker *breaker, uint64_t now_ms)
 {
     check(breaker);
-    switch (breaker->state) {
-    case GV_BREAKER_CLOSED:
-        return true;
-    case GV_BREAKER_OPEN:
-        return has_cooled(breaker, now_ms);
-    case GV_BREAKER_TRIAL:
-        return !breaker->trial_out;
-    }
-    return false;
+    return breaker->state == GV_BREAKER_OPEN ? has_cooled(breaker, now_ms) : !breaker->trial_out;
 }
 
 static enum gv_err admit(struct gv_breaker *breaker, bool can, uint32_t *epoch)
@@ -118,50 +103,16 @@ enum gv_err gv_breaker_admit_early(struct gv_breaker *breaker, uint64_t now_ms, 
     return admit(breaker, can, epoch);
 }
 
-static void trip(struct gv_breaker *breaker, uint64_t now_ms)
+static void count_failure(struct gv_breaker *breaker, uint64_t now_ms)
 {
-    breaker->opened_from = breaker->state;
-    move(breaker, GV_BREAKER_OPEN);
-    breaker->opened_at_ms = now_ms;
-}
-
-static void count_trial_outcome(struct gv_breaker *breaker, enum gv_breaker_outcome outcome,
-                                uint64_t now_ms)
-{
-    breaker->trial_out = false;
-    switch (outcome) {
-    case GV_BREAKER_GOOD:
-        if (breaker->good_count + 1 == breaker->limits.close_count) {
-            move(breaker, GV_BREAKER_CLOSED);
-        } else {
-            breaker->good_count += 1;
-        }
-        return;
-    case GV_BREAKER_NEUTRAL:
-        return;
-    case GV_BREAKER_FAILED:
-        trip(breaker, now_ms);
-        return;
-    }
-}
-
-static void count_outcome(struct gv_breaker *breaker, enum gv_breaker_outcome outcome,
-                          uint64_t now_ms)
-{
-    switch (outcome) {
-    case GV_BREAKER_GOOD:
-        forget_failures(breaker);
-        return;
-    case GV_BREAKER_NEUTRAL:
-        return;
-    case GV_BREAKER_FAILED:
-        advance_window(breaker, now_ms);
-        if (count_failures(breaker) + 1 == breaker->limits.trip_count) {
-            trip(breaker, now_ms);
-        } else {
-            breaker->failure_counts[breaker->slice % GV_BREAKER_SLICES] += 1;
-        }
-        return;
+    advance_window(breaker, now_ms);
+    if (breaker->state == GV_BREAKER_TRIAL ||
+        count_failures(breaker) + 1 == breaker->limits.trip_count) {
+        breaker->opened_from = breaker->state;
+        move(breaker, GV_BREAKER_OPEN);
+        breaker->opened_at_ms = now_ms;
+    } else {
+        breaker->failure_counts[breaker->slice % GV_BREAKER_SLICES] += 1;
     }
 }
 
@@ -173,10 +124,13 @@ void gv_breaker_report(struct gv_breaker *breaker, uint32_t epoch, enum gv_break
         return;
     }
     GV_ASSERT(breaker->state != GV_BREAKER_OPEN); /* no request is admitted while open */
-    if (breaker->state == GV_BREAKER_TRIAL) {
-        count_trial_outcome(breaker, outcome, now_ms);
-    } else {
-        count_outcome(breaker, outcome, now_ms);
+    breaker->trial_out = false;
+    if (outcome == GV_BREAKER_FAILED) {
+        count_failure(breaker, now_ms);
+    } else if (outcome == GV_BREAKER_GOOD && breaker->state == GV_BREAKER_CLOSED) {
+        forget_failures(breaker);
+    } else if (outcome == GV_BREAKER_GOOD && ++breaker->good_count == breaker->limits.close_count) {
+        move(breaker, GV_BREAKER_CLOSED);
     }
     check(breaker);
 }
@@ -184,18 +138,10 @@ void gv_breaker_report(struct gv_breaker *breaker, uint32_t epoch, enum gv_break
 void gv_breaker_hear_failure(struct gv_breaker *breaker, uint64_t now_ms)
 {
     check(breaker);
-    switch (breaker->state) {
-    case GV_BREAKER_CLOSED:
-        count_outcome(breaker, GV_BREAKER_FAILED, now_ms);
-        break;
-    case GV_BREAKER_OPEN:
+    if (breaker->state == GV_BREAKER_OPEN) {
         breaker->opened_at_ms = now_ms > breaker->opened_at_ms ? now_ms : breaker->opened_at_ms;
-        break;
-    case GV_BREAKER_TRIAL:
-        if (!breaker->trial_out) {
-            trip(breaker, now_ms);
-        }
-        break;
+    } else if (!breaker->trial_out) {
+        count_failure(breaker, now_ms);
     }
     check(breaker);
 }
@@ -236,13 +182,5 @@ bool gv_breaker_remembers(const struct gv_breaker *breaker)
 
 const char *gv_breaker_state_name(enum gv_breaker_state state)
 {
-    switch (state) {
-    case GV_BREAKER_CLOSED:
-        return "closed";
-    case GV_BREAKER_OPEN:
-        return "open";
-    case GV_BREAKER_TRIAL:
-        return "trial";
-    }
-    return "?";
+    return states[state].name;
 }

@@ -23,11 +23,6 @@
 #define FAILURE_S_MASK UINT64_C(0xffffff)
 #define WORKER_SPREAD  UINT64_C(0x9e3779b97f4a7c15)
 
-struct cell {
-    struct gv_breaker breaker;
-    bool is_open_for_use; /* `breaker` has been initialised */
-};
-
 struct gv_breakers {
     struct gv_breaker_limits limits;
     struct gv_pairings *pairings; /* owned */
@@ -36,7 +31,7 @@ struct gv_breakers {
     _Atomic uint64_t words[GV_WORKERS_MAX];     /* written with the lock held; every decision reads
                                                    those of all workers, so they are dense */
     _Atomic uint64_t handovers[GV_WORKERS_MAX]; /* struct gv_handovers: epoch << 32 | count */
-    struct cell cells[GV_WORKERS_MAX];
+    struct gv_breaker breakers[GV_WORKERS_MAX]; /* zeros until first used */
 };
 
 enum gv_err gv_breakers_new(struct gv_breaker_limits limits, struct gv_breakers **breakers)
@@ -81,24 +76,22 @@ static enum gv_breaker_state state_in(uint64_t word)
     return (enum gv_breaker_state)(word & STATE_MASK);
 }
 
-static struct cell *lock(struct gv_breakers *breakers, uint32_t worker)
+static struct gv_breaker *lock(struct gv_breakers *breakers, uint32_t worker)
 {
-    struct cell *cell = &breakers->cells[worker];
+    GV_ASSERT(worker < GV_WORKERS_MAX);
+    struct gv_breaker *breaker = &breakers->breakers[worker];
     gv_mutex_lock(&breakers->locks[worker % LOCK_COUNT]);
-    if (!cell->is_open_for_use) {
-        gv_breaker_init(&cell->breaker, breakers->limits);
-        cell->is_open_for_use = true;
+    if (breaker->limits.trip_count == 0) {
+        gv_breaker_init(breaker, breakers->limits);
     }
-    return cell;
+    return breaker;
 }
 
-/* Publish the breaker's new state and release the lock. `from`: the state before. */
-static struct gv_breaker_turn unlock(struct gv_breakers *breakers, uint32_t worker,
-                                     enum gv_breaker_state from)
+/* Publish the breaker's new state and release the lock. The word still has the state before. */
+static struct gv_breaker_turn unlock(struct gv_breakers *breakers, uint32_t worker)
 {
-    struct cell *cell = &breakers->cells[worker];
-    const struct gv_breaker *breaker = &cell->breaker;
-    struct gv_breaker_turn turn = {from, breaker->state};
+    const struct gv_breaker *breaker = &breakers->breakers[worker];
+    struct gv_breaker_turn turn = {gv_breakers_state(breakers, worker), breaker->state};
     uint64_t word = (uint64_t)breaker->epoch << EPOCH_SHIFT | (uint64_t)breaker->state |
                     (gv_breaker_remembers(breaker) ? TAINTED_BIT : 0);
     atomic_store_explicit(&breakers->words[worker], word, memory_order_release);
@@ -108,13 +101,12 @@ static struct gv_breaker_turn unlock(struct gv_breakers *breakers, uint32_t work
 
 void gv_breakers_reset(struct gv_breakers *breakers, uint32_t worker)
 {
-    struct cell *cell = lock(breakers, worker);
-    enum gv_breaker_state from = cell->breaker.state;
-    uint32_t epoch = cell->breaker.epoch;
-    gv_breaker_init(&cell->breaker, breakers->limits);
-    cell->breaker.epoch = epoch + 1;
+    struct gv_breaker *breaker = lock(breakers, worker);
+    uint32_t epoch = breaker->epoch;
+    gv_breaker_init(breaker, breakers->limits);
+    breaker->epoch = epoch + 1;
     (void)gv_breakers_note_handover(breakers, worker, GV_BREAKER_GOOD);
-    (void)unlock(breakers, worker, from);
+    (void)unlock(breakers, worker);
 }
 
 bool gv_breakers_can_admit(struct gv_breakers *breakers, uint32_t worker, uint64_t now_ms)
@@ -122,9 +114,8 @@ bool gv_breakers_can_admit(struct gv_breakers *breakers, uint32_t worker, uint64
     if (state_in(word_at(breakers, worker)) == GV_BREAKER_CLOSED) {
         return true;
     }
-    struct cell *cell = lock(breakers, worker);
-    bool can = gv_breaker_can_admit(&cell->breaker, now_ms);
-    (void)unlock(breakers, worker, cell->breaker.state);
+    bool can = gv_breaker_can_admit(lock(breakers, worker), now_ms);
+    (void)unlock(breakers, worker);
     return can;
 }
 
@@ -137,10 +128,8 @@ enum gv_err gv_breakers_admit(struct gv_breakers *breakers, uint32_t worker, uin
         *turn = (struct gv_breaker_turn){GV_BREAKER_CLOSED, GV_BREAKER_CLOSED};
         return GV_OK;
     }
-    struct cell *cell = lock(breakers, worker);
-    enum gv_breaker_state from = cell->breaker.state;
-    enum gv_err err = gv_breaker_admit(&cell->breaker, now_ms, epoch);
-    *turn = unlock(breakers, worker, from);
+    enum gv_err err = gv_breaker_admit(lock(breakers, worker), now_ms, epoch);
+    *turn = unlock(breakers, worker);
     return err;
 }
 
@@ -152,40 +141,29 @@ struct gv_breaker_turn gv_breakers_report(struct gv_breakers *breakers, uint32_t
     if (outcome != GV_BREAKER_FAILED && (word & (STATE_MASK | TAINTED_BIT)) == 0) {
         return (struct gv_breaker_turn){GV_BREAKER_CLOSED, GV_BREAKER_CLOSED};
     }
-    struct cell *cell = lock(breakers, worker);
-    enum gv_breaker_state from = cell->breaker.state;
-    gv_breaker_report(&cell->breaker, epoch, outcome, now_ms);
-    return unlock(breakers, worker, from);
+    gv_breaker_report(lock(breakers, worker), epoch, outcome, now_ms);
+    return unlock(breakers, worker);
 }
 
 struct gv_breaker_turn gv_breakers_hear_failure(struct gv_breakers *breakers, uint32_t worker,
                                                 uint64_t now_ms)
 {
-    GV_ASSERT(worker < GV_WORKERS_MAX);
-    struct cell *cell = lock(breakers, worker);
-    enum gv_breaker_state from = cell->breaker.state;
-    gv_breaker_hear_failure(&cell->breaker, now_ms);
-    return unlock(breakers, worker, from);
+    gv_breaker_hear_failure(lock(breakers, worker), now_ms);
+    return unlock(breakers, worker);
 }
 
 struct gv_breaker_turn gv_breakers_excuse(struct gv_breakers *breakers, uint32_t worker,
                                           uint32_t epoch)
 {
-    GV_ASSERT(worker < GV_WORKERS_MAX);
-    struct cell *cell = lock(breakers, worker);
-    enum gv_breaker_state from = cell->breaker.state;
-    gv_breaker_excuse(&cell->breaker, epoch);
-    return unlock(breakers, worker, from);
+    gv_breaker_excuse(lock(breakers, worker), epoch);
+    return unlock(breakers, worker);
 }
 
 enum gv_err gv_breakers_admit_early(struct gv_breakers *breakers, uint32_t worker, uint64_t now_ms,
                                     uint32_t *epoch, struct gv_breaker_turn *turn)
 {
-    GV_ASSERT(worker < GV_WORKERS_MAX);
-    struct cell *cell = lock(breakers, worker);
-    enum gv_breaker_state from = cell->breaker.state;
-    enum gv_err err = gv_breaker_admit_early(&cell->breaker, now_ms, epoch);
-    *turn = unlock(breakers, worker, from);
+    enum gv_err err = gv_breaker_admit_early(lock(breakers, worker), now_ms, epoch);
+    *turn = unlock(breakers, worker);
     return err;
 }
 
