@@ -6,7 +6,7 @@
  * are unknown, and may have changed in a restart. So if there are other engines, the worker stays
  * not ready until the list arrives. Some engines never deliver it. After LISTING_PATIENCE_MS they
  * are used like engines without that path: for the models that no other worker lists
- * (routing/filter/eligibility.c).
+ * (routing/filter/filters.c).
  */
 #include "engines/health_check.h"
 
