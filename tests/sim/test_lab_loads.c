@@ -5,6 +5,7 @@
 #include "replay/lab/description.h"
 #include "replay/lab/figures.h"
 #include "replay/lab/routers.h"
+#include "sim/lab_command.h"
 #include "sim/lab_fixture.h"
 
 static struct session_shape *const shape = &options.agents.source.shape;
@@ -194,7 +195,21 @@ static void varied_loads_have_each_kind_and_leave_nothing_behind(void)
     }
 }
 
-GV_SUITE("sim/lab_loads", GV_CASE(pacing_decides_whether_a_turn_waits_for_the_response),
+static void a_thousand_engines_serve_and_one_more_is_refused(void)
+{
+    const char *load = "--agents coding --users 2000 --seconds 3 --warm-up-s 0 --ramp-s 1 "
+                       "--routers 2 --contenders round_robin --json --first-tokens 500";
+    CU_ASSERT_EQUAL(lab(load, "--engines 1000"), 0);
+    json_t *json = json_loads(printed, JSON_DISABLE_EOF_CHECK, NULL);
+    for (size_t i = 0; i < 1000; i++) {
+        CU_ASSERT(json_number_value(json_array_get(json_object_get(json, "engine_shares"), i)) > 0);
+    }
+    json_decref(json);
+    CU_ASSERT(lab(load, "--engines 1001") != 0 && strstr(printed, "takes 1 to 1000") != NULL);
+}
+
+GV_SUITE("sim/lab_loads", GV_CASE(a_thousand_engines_serve_and_one_more_is_refused),
+         GV_CASE(pacing_decides_whether_a_turn_waits_for_the_response),
          GV_CASE(sessions_whose_turns_overlap_end_when_their_client_gives_up),
          GV_CASE(no_more_requests_are_open_than_the_concurrency),
          GV_CASE(repeated_questions_are_computed_once),
