@@ -211,8 +211,8 @@ static void ask_models(struct gv_health_check *check)
 /* Has the engine sent anything of an answer to a client since the probe was sent? */
 static bool is_serving(const struct gv_health_check *check)
 {
-    return gv_activity_served_at(check->probe->shared->activity, check->endpoint->engine) >
-           check->probed_at_ms;
+    return gv_activity_last(check->probe->shared->activity, GV_ACTIVITY_SERVED,
+                            check->endpoint->engine) > check->probed_at_ms;
 }
 
 static void refuse(struct gv_health_check *check, const struct gv_health_check *leader,

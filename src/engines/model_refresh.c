@@ -101,7 +101,7 @@ void gv_model_refresh_begin(struct gv_probe *probe, const struct gv_registry_vie
 static bool has_cause(const struct gv_health_check *check, const struct gv_worker *worker)
 {
     struct gv_activity *activity = check->probe->shared->activity;
-    uint64_t refused_at_ms = gv_activity_model_refused_at(activity, worker->engine);
+    uint64_t refused_at_ms = gv_activity_last(activity, GV_ACTIVITY_REFUSED_MODEL, worker->engine);
     if (worker->model_count == 0) {
         gv_activity_miss_model(activity, refused_at_ms);
     }

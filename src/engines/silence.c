@@ -65,7 +65,8 @@ static void declare_silent(struct gv_health_check *check, uint64_t now_ms)
              "silent for %.1f s: requests wait there, and probes get no response",
              (double)(now_ms - silence->since_ms) / 1000);
     gv_ejection_eject_silent(check, reason);
-    gv_activity_silence(check->probe->shared->activity, check->endpoint->engine, now_ms);
+    gv_activity_note(check->probe->shared->activity, GV_ACTIVITY_FOUND_SILENT,
+                     check->endpoint->engine, now_ms);
 }
 
 void gv_silence_checks_begin(struct gv_probe *probe, const struct gv_registry_view *view,
@@ -80,7 +81,7 @@ void gv_silence_checks_begin(struct gv_probe *probe, const struct gv_registry_vi
     probe->heard[1] = probe->heard[0];
     for (uint32_t i = 0; i < view->count; i++) {
         struct gv_heard one = {.engine = view->workers[i].engine};
-        one.at_ms = gv_activity_heard_at(activity, one.engine);
+        one.at_ms = gv_activity_last(activity, GV_ACTIVITY_HEARD, one.engine);
         if (one.engine != probe->heard[0].engine && one.at_ms > probe->heard[0].at_ms) {
             probe->heard[1] = probe->heard[0];
             probe->heard[0] = one;
@@ -101,7 +102,8 @@ void gv_silence_check_tick(struct gv_health_check *check, const struct gv_worker
     uint64_t now_ms = gv_health_check_now_ms(check);
     uint32_t engine = check->endpoint->engine;
     struct gv_silence_facts facts = {.running_since_ms = probe->running_since_ms,
-                                     .heard_at_ms = gv_activity_heard_at(activity, engine)};
+                                     .heard_at_ms =
+                                         gv_activity_last(activity, GV_ACTIVITY_HEARD, engine)};
     facts.is_awaited = gv_activity_is_awaited(activity, engine, now_ms, &facts.awaited_since_ms) &&
                        !gv_activity_is_silent(activity, engine);
     facts.other_heard_at_ms = probe->heard[probe->heard[0].engine == engine ? 1 : 0].at_ms;

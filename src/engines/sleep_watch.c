@@ -48,9 +48,10 @@ void gv_sleep_watch_tick(struct gv_health_check *check, const struct gv_worker *
     if (!check->info.has_sleep_path || worker->state != GV_WORKER_READY) {
         return;
     }
-    bool is_quiet = gv_activity_is_awaited(activity, worker->engine, now_ms, &since_ms) &&
-                    now_ms >= since_ms + QUIET_MS &&
-                    now_ms >= gv_activity_served_at(activity, worker->engine) + QUIET_MS;
+    bool is_quiet =
+        gv_activity_is_awaited(activity, worker->engine, now_ms, &since_ms) &&
+        now_ms >= since_ms + QUIET_MS &&
+        now_ms >= gv_activity_last(activity, GV_ACTIVITY_SERVED, worker->engine) + QUIET_MS;
     if ((is_quiet || gv_activity_is_full(activity, worker->index, now_ms)) &&
         now_ms >= check->sleep_watch.asked_at_ms + QUIET_MS &&
         check->probe->calls.count < GV_HEALTH_CHECK_ACTIVE_MAX && gv_ranks_leader(check) == check) {

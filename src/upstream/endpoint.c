@@ -430,7 +430,7 @@ uint64_t gv_endpoint_now_ms(const struct gv_endpoint *endpoint)
 void gv_endpoint_note_activity(const struct gv_endpoint *endpoint)
 {
     if (endpoint->endpoints->activity != NULL) {
-        gv_activity_hear(endpoint->endpoints->activity, endpoint->engine,
+        gv_activity_note(endpoint->endpoints->activity, GV_ACTIVITY_HEARD, endpoint->engine,
                          gv_endpoint_now_ms(endpoint));
     }
 }
@@ -441,10 +441,10 @@ bool gv_endpoint_check_silence(const struct gv_endpoint *endpoint)
     uint64_t limit_ms = endpoint->endpoints->config->worker_silence_ms;
     uint64_t now_ms = gv_endpoint_now_ms(endpoint);
     if (limit_ms == 0 || gv_activity_is_silent(activity, endpoint->engine) ||
-        now_ms < gv_activity_heard_at(activity, endpoint->engine) + limit_ms) {
+        now_ms < gv_activity_last(activity, GV_ACTIVITY_HEARD, endpoint->engine) + limit_ms) {
         return false;
     }
-    gv_activity_silence(activity, endpoint->engine, now_ms);
+    gv_activity_note(activity, GV_ACTIVITY_FOUND_SILENT, endpoint->engine, now_ms);
     return true;
 }
 

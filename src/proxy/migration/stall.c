@@ -51,7 +51,8 @@ static bool awaits_ping(struct gv_request *request, const struct gv_leg *leg, ui
     struct gv_proxy *proxy = request->proxy;
     struct gv_endpoint *endpoint = leg->endpoint;
     uint64_t half_ms = leg->upstream.limits.idle_ms / 2;
-    uint64_t alive_at_ms = gv_activity_heard_at(proxy->shared->activity, endpoint->engine);
+    uint64_t alive_at_ms =
+        gv_activity_last(proxy->shared->activity, GV_ACTIVITY_HEARD, endpoint->engine);
     if (half_ms == 0 || now_ms < alive_at_ms + half_ms) {
         return false;
     }
@@ -78,7 +79,8 @@ static bool is_idle_but_alive(const struct gv_request *request, const struct gv_
      * is pinged (awaits_ping()) or probed (silence.h) before they end. */
     uint64_t fresh_ms =
         idle_ms > shared->config->worker_silence_ms ? idle_ms : shared->config->worker_silence_ms;
-    uint64_t alive_at_ms = gv_activity_heard_at(shared->activity, leg->endpoint->engine);
+    uint64_t alive_at_ms =
+        gv_activity_last(shared->activity, GV_ACTIVITY_HEARD, leg->endpoint->engine);
     bool is_alive = alive_at_ms > since_ms + GV_ACTIVITY_TICK_MS && now_ms < alive_at_ms + fresh_ms;
     return idle_ms > 0 && now_ms >= since_ms + idle_ms && is_alive;
 }
@@ -103,7 +105,7 @@ static bool serves_nobody(const struct gv_request *request, uint32_t engine)
     uint64_t now_ms = gv_request_now_ms(request);
     uint64_t since_ms;
     return gv_activity_is_awaited(shared->activity, engine, now_ms, &since_ms) &&
-           now_ms >= gv_activity_served_at(shared->activity, engine) +
+           now_ms >= gv_activity_last(shared->activity, GV_ACTIVITY_SERVED, engine) +
                          shared->config->stream_idle_timeout_ms / 2;
 }
 

@@ -57,8 +57,8 @@ void gv_blast_radius_note_timeout(struct gv_request *request, uint32_t i)
     /* A worker of a pair also times out if its partner or the KV transfer fails (blame.h). */
     bool is_handover = request->handover != NULL && request->handover->blame.is_judged;
     if (was_sent && !is_handover &&
-        gv_activity_served_at(request->proxy->shared->activity, leg->endpoint->engine) <
-            (since_ms + gv_request_now_ms(request)) / 2) {
+        gv_activity_last(request->proxy->shared->activity, GV_ACTIVITY_SERVED,
+                         leg->endpoint->engine) < (since_ms + gv_request_now_ms(request)) / 2) {
         gv_blast_radius_note_stall(request, i);
     }
 }

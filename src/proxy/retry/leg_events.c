@@ -133,7 +133,8 @@ static void read_error(struct gv_request *request, const struct gv_leg *leg,
     } else if (verdict.kind == GV_VERDICT_NOT_FOUND && is_for_model) {
         event->is_unfit = !request->plan.is_unlisted;
         if (request->plan.model.len > 0) { /* the engine may have unloaded an adapter */
-            gv_activity_refuse_model(activity, leg->endpoint->engine, gv_request_now_ms(request));
+            gv_activity_note(activity, GV_ACTIVITY_REFUSED_MODEL, leg->endpoint->engine,
+                             gv_request_now_ms(request));
         }
     } else if (verdict.kind == GV_VERDICT_TOO_LONG && is_for_model && worker != NULL) {
         event->is_unfit = true;
@@ -211,7 +212,8 @@ static bool is_tried_in_vain(const struct gv_request *request, const struct gv_l
     uint64_t limit_ms = shared->config->worker_silence_ms;
     return leg->reservation.panics && limit_ms > 0 && leg->upstream.phase == GV_UPSTREAM_WAITING &&
            now_ms >= leg->upstream.since_ms + limit_ms &&
-           gv_activity_heard_at(shared->activity, leg->endpoint->engine) <= leg->upstream.since_ms;
+           gv_activity_last(shared->activity, GV_ACTIVITY_HEARD, leg->endpoint->engine) <=
+               leg->upstream.since_ms;
 }
 
 bool gv_leg_events_find_silence(struct gv_request *request, uint64_t now_ms,

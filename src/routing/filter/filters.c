@@ -107,7 +107,7 @@ static bool may_try(const struct gv_activity *activity, const struct gv_worker *
     if (!gv_activity_is_awaited(activity, worker->engine, now_ms, &since_ms)) {
         return true;
     }
-    uint64_t heard_at_ms = gv_activity_heard_at(activity, worker->engine);
+    uint64_t heard_at_ms = gv_activity_last(activity, GV_ACTIVITY_HEARD, worker->engine);
     uint64_t last_ms = heard_at_ms > since_ms ? heard_at_ms : since_ms;
     return now_ms <= last_ms + RESPONSIVE_MS;
 }

@@ -8,14 +8,11 @@
 #include <stdatomic.h>
 
 struct cell {
-    _Atomic uint64_t heard_at_ms;
-    _Atomic uint64_t served_at_ms;
+    _Atomic uint64_t last_ms[GV_ACTIVITY_EVENT_COUNT];
     _Atomic uint64_t closed_since_ms;
     _Atomic uint64_t awaited_at_ms;    /* the last call of gv_activity_await() */
     _Atomic uint64_t awaited_since_ms; /* since then there was no pause between calls */
-    _Atomic uint64_t silent_at_ms; /* the engine is silent while this is later than heard_at_ms */
-    _Atomic uint64_t model_refused_at_ms;
-    _Atomic uint64_t full_until_ms; /* of the worker with this index, not of its engine */
+    _Atomic uint64_t full_until_ms;    /* of the worker with this index, not of its engine */
     _Atomic bool was_ready;
     _Atomic bool is_withheld;
     _Atomic bool is_paused;
@@ -84,27 +81,28 @@ static void store_if_later(_Atomic uint64_t *at_ms, uint64_t now_ms)
 void gv_activity_reset(struct gv_activity *activity, uint32_t engine)
 {
     struct cell *cell = cell_at(activity, engine);
-    atomic_store_explicit(&cell->heard_at_ms, 0, memory_order_relaxed);
-    atomic_store_explicit(&cell->served_at_ms, 0, memory_order_relaxed);
     atomic_store_explicit(&cell->closed_since_ms, 0, memory_order_relaxed);
     atomic_store_explicit(&cell->awaited_at_ms, 0, memory_order_relaxed);
     atomic_store_explicit(&cell->awaited_since_ms, 0, memory_order_relaxed);
-    atomic_store_explicit(&cell->silent_at_ms, 0, memory_order_relaxed);
-    atomic_store_explicit(&cell->model_refused_at_ms, 0, memory_order_relaxed);
     atomic_store_explicit(&cell->was_ready, false, memory_order_relaxed);
     atomic_store_explicit(&cell->is_withheld, false, memory_order_relaxed);
     atomic_store_explicit(&cell->is_paused, false, memory_order_relaxed);
+    for (uint32_t i = 0; i < GV_ACTIVITY_EVENT_COUNT; i++) {
+        atomic_store_explicit(&cell->last_ms[i], 0, memory_order_relaxed);
+    }
 }
 
-void gv_activity_hear(struct gv_activity *activity, uint32_t engine, uint64_t now_ms)
+void gv_activity_note(struct gv_activity *activity, enum gv_activity_event event, uint32_t engine,
+                      uint64_t now_ms)
 {
-    store_if_later(&cell_at(activity, engine)->heard_at_ms, now_ms);
+    store_if_later(&cell_at(activity, engine)->last_ms[event], now_ms);
 }
 
-uint64_t gv_activity_heard_at(const struct gv_activity *activity, uint32_t engine)
+uint64_t gv_activity_last(const struct gv_activity *activity, enum gv_activity_event event,
+                          uint32_t engine)
 {
     GV_ASSERT(engine < GV_WORKERS_MAX);
-    return load_ms(&activity->cells[engine].heard_at_ms);
+    return load_ms(&activity->cells[engine].last_ms[event]);
 }
 
 void gv_activity_note_port(struct gv_activity *activity, uint32_t engine, bool is_open,
@@ -120,17 +118,6 @@ uint64_t gv_activity_closed_since(const struct gv_activity *activity, uint32_t e
 {
     GV_ASSERT(engine < GV_WORKERS_MAX);
     return load_ms(&activity->cells[engine].closed_since_ms);
-}
-
-void gv_activity_serve(struct gv_activity *activity, uint32_t engine, uint64_t now_ms)
-{
-    store_if_later(&cell_at(activity, engine)->served_at_ms, now_ms);
-}
-
-uint64_t gv_activity_served_at(const struct gv_activity *activity, uint32_t engine)
-{
-    GV_ASSERT(engine < GV_WORKERS_MAX);
-    return load_ms(&activity->cells[engine].served_at_ms);
 }
 
 void gv_activity_refuse(struct gv_activity *activity, uint32_t worker, uint64_t now_ms)
@@ -214,16 +201,10 @@ bool gv_activity_is_awaited(const struct gv_activity *activity, uint32_t engine,
     return is_fresh(at_ms, now_ms);
 }
 
-void gv_activity_silence(struct gv_activity *activity, uint32_t engine, uint64_t now_ms)
-{
-    store_if_later(&cell_at(activity, engine)->silent_at_ms, now_ms);
-}
-
 bool gv_activity_is_silent(const struct gv_activity *activity, uint32_t engine)
 {
-    GV_ASSERT(engine < GV_WORKERS_MAX);
-    const struct cell *cell = &activity->cells[engine];
-    return load_ms(&cell->silent_at_ms) > load_ms(&cell->heard_at_ms);
+    return gv_activity_last(activity, GV_ACTIVITY_FOUND_SILENT, engine) >
+           gv_activity_last(activity, GV_ACTIVITY_HEARD, engine);
 }
 
 void gv_activity_reach(struct gv_activity *activity, uint32_t engine, uint32_t name_hash,
@@ -273,15 +254,4 @@ void gv_activity_list_models(struct gv_activity *activity, uint64_t at_ms)
 uint64_t gv_activity_models_listed_at(const struct gv_activity *activity)
 {
     return atomic_load_explicit(&activity->models_listed_at_ms, memory_order_acquire);
-}
-
-void gv_activity_refuse_model(struct gv_activity *activity, uint32_t engine, uint64_t now_ms)
-{
-    store_if_later(&cell_at(activity, engine)->model_refused_at_ms, now_ms);
-}
-
-uint64_t gv_activity_model_refused_at(const struct gv_activity *activity, uint32_t engine)
-{
-    GV_ASSERT(engine < GV_WORKERS_MAX);
-    return load_ms(&activity->cells[engine].model_refused_at_ms);
 }

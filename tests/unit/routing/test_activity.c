@@ -15,21 +15,21 @@ static void an_engine_is_silent_until_it_sends_something(void)
 {
     struct gv_activity *activity = make();
     CU_ASSERT_FALSE(gv_activity_is_silent(activity, 7));
-    gv_activity_hear(activity, 7, 100);
-    gv_activity_hear(activity, 7, 90); /* a loop with a slightly older time */
-    CU_ASSERT_EQUAL(gv_activity_heard_at(activity, 7), 100);
-    gv_activity_silence(activity, 7, 200);
+    gv_activity_note(activity, GV_ACTIVITY_HEARD, 7, 100);
+    gv_activity_note(activity, GV_ACTIVITY_HEARD, 7, 90); /* a loop with a slightly older time */
+    CU_ASSERT_EQUAL(gv_activity_last(activity, GV_ACTIVITY_HEARD, 7), 100);
+    gv_activity_note(activity, GV_ACTIVITY_FOUND_SILENT, 7, 200);
     CU_ASSERT_TRUE(gv_activity_is_silent(activity, 7));
     CU_ASSERT_FALSE(gv_activity_is_silent(activity, GV_WORKERS_MAX - 1));
-    gv_activity_hear(activity, 7, 200);
+    gv_activity_note(activity, GV_ACTIVITY_HEARD, 7, 200);
     CU_ASSERT_FALSE(gv_activity_is_silent(activity, 7));
-    gv_activity_serve(activity, 7, 300);
-    CU_ASSERT_EQUAL(gv_activity_served_at(activity, 7), 300);
-    CU_ASSERT_EQUAL(gv_activity_heard_at(activity, 7), 200);
-    gv_activity_silence(activity, 7, 400);
+    gv_activity_note(activity, GV_ACTIVITY_SERVED, 7, 300);
+    CU_ASSERT_EQUAL(gv_activity_last(activity, GV_ACTIVITY_SERVED, 7), 300);
+    CU_ASSERT_EQUAL(gv_activity_last(activity, GV_ACTIVITY_HEARD, 7), 200);
+    gv_activity_note(activity, GV_ACTIVITY_FOUND_SILENT, 7, 400);
     gv_activity_reset(activity, 7); /* a new engine has this index */
     CU_ASSERT_FALSE(gv_activity_is_silent(activity, 7));
-    CU_ASSERT_EQUAL(gv_activity_served_at(activity, 7), 0);
+    CU_ASSERT_EQUAL(gv_activity_last(activity, GV_ACTIVITY_SERVED, 7), 0);
     gv_activity_free(activity);
 }
 

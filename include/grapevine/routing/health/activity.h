@@ -25,22 +25,27 @@ void gv_activity_free(struct gv_activity *activity);
 /** Forget everything about the engine with this index, which a new engine has now. */
 void gv_activity_reset(struct gv_activity *activity, uint32_t engine);
 
-/** Bytes arrived from the engine, or its host refused a connection. Either shows that it is not
- * silent. */
-void gv_activity_hear(struct gv_activity *activity, uint32_t engine, uint64_t now_ms);
-/** When that was last; 0: never. */
-uint64_t gv_activity_heard_at(const struct gv_activity *activity, uint32_t engine);
+enum gv_activity_event {
+    /* Bytes arrived from the engine, or its host refused a connection. Either shows that it is not
+     * silent. */
+    GV_ACTIVITY_HEARD = 0,
+    GV_ACTIVITY_SERVED,        /* bytes of a response to a client's request arrived */
+    GV_ACTIVITY_FOUND_SILENT,  /* by the health check */
+    GV_ACTIVITY_REFUSED_MODEL, /* one that it listed, so it is asked for its models again soon */
+    GV_ACTIVITY_EVENT_COUNT
+};
+
+void gv_activity_note(struct gv_activity *activity, enum gv_activity_event event, uint32_t engine,
+                      uint64_t now_ms);
+/** When the event last happened at the engine; 0: never. */
+uint64_t gv_activity_last(const struct gv_activity *activity, enum gv_activity_event event,
+                          uint32_t engine);
 
 /** Record that the engine has begun a response (`is_open`), or has refused a connection. */
 void gv_activity_note_port(struct gv_activity *activity, uint32_t engine, bool is_open,
                            uint64_t now_ms);
 /** When the engine first refused a connection after its last response; 0: it has refused none. */
 uint64_t gv_activity_closed_since(const struct gv_activity *activity, uint32_t engine);
-
-/** Bytes of a response to a client's request arrived from the engine. */
-void gv_activity_serve(struct gv_activity *activity, uint32_t engine, uint64_t now_ms);
-/** When that was last; 0: never. */
-uint64_t gv_activity_served_at(const struct gv_activity *activity, uint32_t engine);
 
 /** Record that a worker has refused a request because it is full. This takes the index of a worker,
  * not of an engine. */
@@ -72,8 +77,7 @@ void gv_activity_await(struct gv_activity *activity, uint32_t engine, uint64_t n
 bool gv_activity_is_awaited(const struct gv_activity *activity, uint32_t engine, uint64_t now_ms,
                             uint64_t *since_ms);
 
-/** The health check found the engine silent. It stays silent until anything arrives from it. */
-void gv_activity_silence(struct gv_activity *activity, uint32_t engine, uint64_t now_ms);
+/** An engine that was found silent stays so until anything arrives from it. */
 bool gv_activity_is_silent(const struct gv_activity *activity, uint32_t engine);
 
 /** A loop has connected to the engine at `addr`. `name_hash` stands for its host name and port. */
@@ -101,10 +105,5 @@ uint64_t gv_activity_model_missed_at(const struct gv_activity *activity);
 void gv_activity_list_models(struct gv_activity *activity, uint64_t at_ms);
 /** The last such time; 0: the engines are not asked. */
 uint64_t gv_activity_models_listed_at(const struct gv_activity *activity);
-
-/** The engine has refused a model that it listed. It is asked for its models again soon. */
-void gv_activity_refuse_model(struct gv_activity *activity, uint32_t engine, uint64_t now_ms);
-/** When that was last; 0: never. */
-uint64_t gv_activity_model_refused_at(const struct gv_activity *activity, uint32_t engine);
 
 #endif
