@@ -1,6 +1,7 @@
 /* test_identity.c - the sessions of raw prompts at two nodes, and the note between them. */
 #include "grapevine/base/mem.h"
 #include "grapevine/base/prng.h"
+#include "grapevine/routing/sessions/saved_turns.h"
 #include "grapevine/routing/sessions/sessions.h"
 #include "routing/sessions/turn_note.h"
 #include "support/suite.h"
@@ -323,6 +324,32 @@ static void random_notes_are_harmless(void)
     close_world();
 }
 
+/* Most numbers are small, so that keys collide. The turns afterwards evict what was restored. */
+static void random_saved_records_of_either_version_are_harmless(void)
+{
+    static const uint32_t workers[GV_WORKERS_MAX] = {1, 2, 3};
+    uint16_t words[20000];
+    for (uint32_t seed = 0; seed < 20; seed++) {
+        struct gv_prng prng;
+        struct gv_buf saved;
+        gv_prng_init(&prng, seed);
+        for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
+            words[i] = (uint16_t)gv_prng_below(&prng, i % 5 == 0 ? 65536 : 2);
+        }
+        struct gv_slice bytes = gv_slice_of(words, sizeof words);
+        open_world(MIB / 64);
+        gv_buf_init(&saved, GV_MEM_GENERAL, MIB);
+        CU_ASSERT_EQUAL(
+            seed % 2 ? gv_saved_turns_migrate(bytes, &saved) : gv_buf_append(&saved, bytes), GV_OK);
+        gv_saved_turns_restore(world.nodes[0], &saved, workers, 0);
+        gv_buf_deinit(&saved);
+        for (uint32_t first = 0; first < 200; first += 10) {
+            CU_ASSERT_EQUAL(play(first, 10, 0, 2), 10);
+        }
+        close_world();
+    }
+}
+
 GV_SUITE("routing/identity", GV_CASE(next_turn_adds_the_least_growth_to_a_prompt_of_any_length),
          GV_CASE(waiting_prompt_finds_the_earlier_turn_of_its_own_tenant),
          GV_CASE(session_knows_its_worker_and_the_turns_there),
@@ -337,4 +364,5 @@ GV_SUITE("routing/identity", GV_CASE(next_turn_adds_the_least_growth_to_a_prompt
          GV_CASE(new_sessions_begin_in_a_table_full_of_long_ones),
          GV_CASE(repeated_prompt_adds_no_turn_and_knows_its_model_if_it_has_responses),
          GV_CASE(note_of_version_1_has_fixed_bytes_and_is_read_only_whole),
+         GV_CASE(random_saved_records_of_either_version_are_harmless),
          GV_CASE(random_notes_are_harmless))
