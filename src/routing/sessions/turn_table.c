@@ -95,27 +95,32 @@ uint32_t gv_turn_table_lengths(const struct gv_turn_table *table, uint64_t key,
 
 bool gv_turn_table_grow(struct gv_turn_table *table, size_t room)
 {
-    struct gv_turn_entry *old = table->entries;
-    const struct gv_turn_slot *old_slots = table->slots;
+    struct gv_turn_slot *old_slots = table->slots;
     size_t old_slot_count = table->room * SLOTS_PER_RECORD;
     room = room < table->max_room ? room : table->max_room;
-    size_t bytes = GV_RECORD_KINDS * sizeof *old + room * GV_SESSION_RECORD_BYTES;
-    struct gv_turn_entry *entries = room > table->room ? gv_mem_new(GV_MEM_GENERAL, bytes) : NULL;
+    size_t index_bytes = room * SLOTS_PER_RECORD * sizeof *old_slots;
+    struct gv_turn_slot *slots =
+        room > table->room ? gv_mem_new(GV_MEM_GENERAL, index_bytes) : NULL;
+    struct gv_turn_entry *entries = slots != NULL
+                                        ? gv_mem_resize(GV_MEM_GENERAL, table->entries,
+                                                        (GV_RECORD_KINDS + room) * sizeof *entries)
+                                        : NULL;
     if (entries == NULL) {
+        gv_mem_free(GV_MEM_GENERAL, slots);
         return false;
     }
-    for (uint32_t i = 0; i < GV_RECORD_KINDS + table->count; i++) {
-        entries[i] = old != NULL ? old[i] : (struct gv_turn_entry){.older = i, .newer = i};
+    if (table->count > 0) {
+        memset(slots, 0, index_bytes); /* a page that is read first would fault twice */
     }
     table->entries = entries;
-    table->slots = (void *)(entries + GV_RECORD_KINDS + room);
+    table->slots = slots;
     table->room = (uint32_t)room;
     for (size_t at = 0; at < old_slot_count; at++) {
         if (old_slots[at].tag != 0) {
             insert_slot(table, old_slots[at]);
         }
     }
-    gv_mem_free(GV_MEM_GENERAL, old);
+    gv_mem_free(GV_MEM_GENERAL, old_slots);
     return true;
 }
 
@@ -134,6 +139,9 @@ struct gv_turn_table *gv_sessions_new(size_t bytes, size_t max_bytes, uint32_t b
         gv_sessions_free(table);
         return NULL;
     }
+    for (uint32_t kind = 0; kind < GV_RECORD_KINDS; kind++) {
+        table->entries[kind] = (struct gv_turn_entry){.older = kind, .newer = kind};
+    }
     return table;
 }
 
@@ -142,6 +150,7 @@ void gv_sessions_free(struct gv_turn_table *sessions)
     if (sessions != NULL) {
         gv_mutex_deinit(&sessions->lock);
         gv_mem_free(GV_MEM_GENERAL, sessions->entries);
+        gv_mem_free(GV_MEM_GENERAL, sessions->slots);
         gv_mem_free(GV_MEM_GENERAL, sessions);
     }
 }

@@ -74,7 +74,7 @@ struct gv_turn_table {
     uint32_t block_bytes;
     struct gv_mutex lock;          /* guards the rest; callers of gv_turn_table_*() hold it */
     struct gv_turn_entry *entries; /* owned: the head of each kind's list, and then the records */
-    struct gv_turn_slot *slots;    /* the index, behind the entries */
+    struct gv_turn_slot *slots;    /* owned: the index */
     size_t max_room;
     uint32_t count, room;  /* in records */
     uint32_t worker_count; /* the highest index that a turn has gone to, plus 1 */
