@@ -223,7 +223,7 @@ static void explain_names_the_worker_of_a_request_while_breakers_are_open(void)
     gv_rig_start(&rig);
     for (uint32_t open = 0; open < GV_POOL_COUNT; open++) {
         bool panics = open + 1 == GV_POOL_COUNT;
-        (void)gv_breakers_hear_failure(rig.breakers, open, gv_clock_us() / 1000);
+        (void)gv_breakers_note_host_failure(rig.breakers, open, gv_clock_us() / 1000);
         CU_ASSERT_EQUAL_FATAL(gv_breakers_state(rig.breakers, open), GV_BREAKER_OPEN);
         for (uint32_t i = 0; i < (panics ? 1 : 20); i++) {
             char body[64];

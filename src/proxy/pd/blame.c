@@ -41,7 +41,7 @@ static void count_failures(struct gv_request *request, const struct gv_blame_fai
         return;
     }
     for (uint32_t i = 0; i < weight && gv_breakers_state(breakers, index) != GV_BREAKER_OPEN; i++) {
-        (void)gv_breakers_hear_failure(breakers, index, gv_request_now_ms(request));
+        (void)gv_breakers_note_host_failure(breakers, index, gv_request_now_ms(request));
     }
     /* Event: A request with PD disaggregation has failed, and the failure counts against
      * `worker`. */

@@ -61,7 +61,7 @@ void gv_leg_report_ranks(struct gv_request *request, const struct gv_leg *leg)
     for (uint32_t i = 0; i < view->count; i++) {
         const struct gv_worker *rank = &view->workers[i];
         if (rank->engine == worker->engine && rank->index != worker->index) {
-            struct gv_breaker_turn turn = gv_breakers_hear_failure(
+            struct gv_breaker_turn turn = gv_breakers_note_host_failure(
                 request->proxy->shared->breakers, rank->index, gv_request_now_ms(request));
             log_turn(rank->url, turn);
         }

@@ -146,10 +146,10 @@ void gv_leg_failure_revise(struct gv_request *request, uint32_t i)
             failure->worker != request->legs[i].worker && endpoint != NULL &&
             gv_breakers_state(breakers, failure->worker) != GV_BREAKER_OPEN) {
             failure->is_counted = true;
-            log_turn(
-                endpoint->url,
-                gv_breakers_hear_failure(breakers, failure->worker, gv_request_now_ms(request)),
-                "another worker serves the request");
+            log_turn(endpoint->url,
+                     gv_breakers_note_host_failure(breakers, failure->worker,
+                                                   gv_request_now_ms(request)),
+                     "another worker serves the request");
         }
     }
 }

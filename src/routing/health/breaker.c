@@ -135,7 +135,7 @@ void gv_breaker_report(struct gv_breaker *breaker, uint32_t epoch, enum gv_break
     check(breaker);
 }
 
-void gv_breaker_hear_failure(struct gv_breaker *breaker, uint64_t now_ms)
+void gv_breaker_note_host_failure(struct gv_breaker *breaker, uint64_t now_ms)
 {
     check(breaker);
     if (breaker->state == GV_BREAKER_OPEN) {

@@ -145,10 +145,10 @@ struct gv_breaker_turn gv_breakers_report(struct gv_breakers *breakers, uint32_t
     return unlock(breakers, worker);
 }
 
-struct gv_breaker_turn gv_breakers_hear_failure(struct gv_breakers *breakers, uint32_t worker,
-                                                uint64_t now_ms)
+struct gv_breaker_turn gv_breakers_note_host_failure(struct gv_breakers *breakers, uint32_t worker,
+                                                     uint64_t now_ms)
 {
-    gv_breaker_hear_failure(lock(breakers, worker), now_ms);
+    gv_breaker_note_host_failure(lock(breakers, worker), now_ms);
     return unlock(breakers, worker);
 }
 

@@ -168,15 +168,15 @@ static void close_count_successful_trials_in_a_row_close_the_breaker(void)
 static void a_reported_failure_counts_while_closed_and_restarts_the_cooldown_while_open(void)
 {
     struct gv_breaker breaker = breaker_of_three();
-    gv_breaker_hear_failure(&breaker, 5);
-    gv_breaker_hear_failure(&breaker, 5);
+    gv_breaker_note_host_failure(&breaker, 5);
+    gv_breaker_note_host_failure(&breaker, 5);
     CU_ASSERT_EQUAL(breaker.state, GV_BREAKER_CLOSED);
-    gv_breaker_hear_failure(&breaker, 5);
+    gv_breaker_note_host_failure(&breaker, 5);
     CU_ASSERT_EQUAL(breaker.state, GV_BREAKER_OPEN);
-    gv_breaker_hear_failure(&breaker, 800);
+    gv_breaker_note_host_failure(&breaker, 800);
     CU_ASSERT_FALSE(gv_breaker_can_admit(&breaker, 1799));
     CU_ASSERT_TRUE(gv_breaker_can_admit(&breaker, 1800));
-    gv_breaker_hear_failure(&breaker, 400); /* a loop with a slightly older time */
+    gv_breaker_note_host_failure(&breaker, 400); /* a loop with a slightly older time */
     CU_ASSERT_TRUE(gv_breaker_can_admit(&breaker, 1800));
 }
 
@@ -186,11 +186,11 @@ static void a_reported_failure_does_not_end_a_trial_in_flight(void)
     breaker.limits.close_count = 2;
     uint32_t epoch = 0;
     CU_ASSERT_EQUAL_FATAL(gv_breaker_admit(&breaker, 1005, &epoch), GV_OK);
-    gv_breaker_hear_failure(&breaker, 1006);
+    gv_breaker_note_host_failure(&breaker, 1006);
     CU_ASSERT_EQUAL(breaker.state, GV_BREAKER_TRIAL);
     gv_breaker_report(&breaker, epoch, GV_BREAKER_GOOD, 1007);
     CU_ASSERT_EQUAL(breaker.state, GV_BREAKER_TRIAL);
-    gv_breaker_hear_failure(&breaker, 1008); /* between two trial requests */
+    gv_breaker_note_host_failure(&breaker, 1008); /* between two trial requests */
     CU_ASSERT_EQUAL(breaker.state, GV_BREAKER_OPEN);
 }
 

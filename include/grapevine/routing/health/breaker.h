@@ -88,7 +88,7 @@ void gv_breaker_report(struct gv_breaker *breaker, uint32_t epoch, enum gv_break
  * counts as a failure of the current epoch while CLOSED, restarts the cooldown while OPEN, and ends
  * a TRIAL that has no request in flight.
  */
-void gv_breaker_hear_failure(struct gv_breaker *breaker, uint64_t now_ms);
+void gv_breaker_note_host_failure(struct gv_breaker *breaker, uint64_t now_ms);
 
 /**
  * Take back a failure that was reported in `epoch`: the request was the cause, not the worker. If

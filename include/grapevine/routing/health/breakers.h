@@ -52,9 +52,9 @@ struct gv_breaker_turn gv_breakers_report(struct gv_breakers *breakers, uint32_t
                                           uint32_t epoch, enum gv_breaker_outcome outcome,
                                           uint64_t now_ms);
 
-/** Like gv_breaker_hear_failure(). */
-struct gv_breaker_turn gv_breakers_hear_failure(struct gv_breakers *breakers, uint32_t worker,
-                                                uint64_t now_ms);
+/** Like gv_breaker_note_host_failure(). */
+struct gv_breaker_turn gv_breakers_note_host_failure(struct gv_breakers *breakers, uint32_t worker,
+                                                     uint64_t now_ms);
 
 /** Like gv_breaker_excuse(). */
 struct gv_breaker_turn gv_breakers_excuse(struct gv_breakers *breakers, uint32_t worker,
