@@ -9,6 +9,7 @@
  * and its working set grows at once on all nodes, so no herd forms.
  */
 #include "grapevine/routing/admission/admission.h"
+#include "grapevine/routing/estimation/sampling.h"
 #include "routing/score/scoring.h"
 
 /* Sessions follow the prefill leg of a pair, so at a decode worker with the history all turns
@@ -95,53 +96,41 @@ static bool is_crowded(const struct gv_swapper *swapper, const struct gv_policy_
            (double)working_set_at(swapper, request, home).blocks > most;
 }
 
-/* Would the target have room, and still the smaller working set for its speed? A copy of the
- * history that the session once left there is no part of that set. */
-static bool evens_out(const struct gv_scoring *scoring, const struct gv_swapper *swapper,
-                      uint32_t home, uint32_t target)
+/* The target's working set after the move. A copy of the history that the session once left there
+ * is no part of it now. */
+static struct gv_working_set working_set_after(const struct gv_scoring *scoring,
+                                               const struct gv_swapper *swapper, uint32_t home,
+                                               uint32_t target)
 {
     const struct gv_policy_request *request = scoring->job.request;
-    const struct gv_policy_facts *facts = scoring->facts;
     struct gv_tries_recall recall = {.from = 0};
     (void)gv_tries_recall(swapper->tries, request->key, request->chain, request->count,
-                          facts->index[home], &recall);
-    struct gv_working_set from = working_set_at(swapper, request, home);
-    struct gv_working_set to = working_set_at(swapper, request, target);
-    double blocks = (double)to.blocks + request->count - fmin(recall.from, facts->depth[target]);
-    /* A full cache is compared by its size instead, since speed does not keep a history. */
-    double ratio = (double)from.blocks > GV_FILLED_SHARE * (double)from.limit
-                       ? (double)to.limit / (double)from.limit
-                       : 0;
-    ratio = fmax(ratio, facts->service[home]->token_ms / facts->service[target]->token_ms);
-    return blocks <= GV_FILLED_SHARE * (double)to.limit &&
-           blocks * gv_policy_load_bound(scoring->job.policy) < (double)from.blocks * ratio;
+                          scoring->facts->index[home], &recall);
+    struct gv_working_set set = working_set_at(swapper, request, target);
+    set.blocks += request->count - (uint32_t)fmin(recall.from, scoring->facts->depth[target]);
+    return set;
 }
 
 /* A steady load does not show how much faster a smaller batch would be. So a move assumes at least
  * the usual gain, and then provides the samples that were lacking. */
 static double score_turn(const struct gv_cost_job *job, struct gv_offer offer)
 {
-    struct gv_service_time usual = gv_service_time_of(&(struct gv_service_sums){.of = {0}}, 0);
     struct gv_service_time service = *offer.service;
-    service.crowd_ms = fmax(service.crowd_ms, service.token_ms * usual.crowd_ms / usual.token_ms);
+    service.crowd_ms = fmax(service.crowd_ms, service.token_ms * gv_service_usual.crowd_ms /
+                                                  gv_service_usual.token_ms);
     offer.service = &service;
     return gv_score(job, &offer, NULL);
 }
 
 /* Later turns find the mean loads, less the session's own request. The mean is slow to show earlier
- * movers, so the target's present load counts too. A crowded cache loses the history at each turn.
- */
-static bool is_cheaper(const struct gv_scoring *scoring, struct gv_offer from, struct gv_offer to,
-                       bool loses_history)
+ * movers, so the target's present load counts too. */
+static bool is_cheaper(const struct gv_scoring *scoring, struct gv_offer from, struct gv_offer to)
 {
     struct gv_cost_job job = scoring->job;
     job.mean_load = 0; /* the copy delays only what runs at the target */
     from.load = fmax(gv_mean_load_of(job.policy->load, from.worker->index) - 1, 0);
     to.load = fmax(to.load, gv_mean_load_of(job.policy->load, to.worker->index)) *
               gv_policy_load_bound(job.policy);
-    if (loses_history) {
-        from.saved_bytes = from.sharers = 0;
-    }
     return score_turn(&job, to) < score_turn(&job, from);
 }
 
@@ -155,8 +144,20 @@ uint32_t gv_scoring_move(const struct gv_scoring *scoring, uint32_t home)
     if (target == home) {
         return home;
     }
-    bool pays =
-        is_cheaper(scoring, later_offer(scoring, home, turns), later_offer(scoring, target, turns),
-                   is_crowded(&swapper, job->request, home));
-    return pays && evens_out(scoring, &swapper, home, target) ? target : home;
+    struct gv_offer from = later_offer(scoring, home, turns);
+    struct gv_offer to = later_offer(scoring, target, turns);
+    bool saves_time = is_cheaper(scoring, from, to);
+    from.saved_bytes = from.sharers = 0; /* a crowded cache loses the history at each turn */
+    bool saves_history = is_crowded(&swapper, job->request, home) && is_cheaper(scoring, from, to);
+    if (!saves_time && !saves_history) {
+        return home;
+    }
+    struct gv_working_set after = working_set_after(scoring, &swapper, home, target);
+    double blocks = (double)after.blocks;
+    double even_blocks = (double)working_set_at(&swapper, job->request, home).blocks *
+                         from.service->token_ms / to.service->token_ms;
+    bool evens_out = blocks * gv_policy_load_bound(policy) < even_blocks &&
+                     blocks <= GV_FILLED_SHARE * (double)after.limit;
+    bool has_much_room = blocks * GV_NOISE_FACTOR < (double)after.limit;
+    return (saves_time && evens_out) || (saves_history && has_much_room) ? target : home;
 }

@@ -77,7 +77,7 @@ static void a_session_leaves_a_nearly_full_cache_for_a_much_emptier_one(void)
         moves((struct situation){.blocks = {FILLED - SESSION + 1, 500}, .turns_here = 1}));
     CU_ASSERT_FALSE(moves((struct situation){.blocks = {FILLED - SESSION, 500}, .turns_here = 1}));
     CU_ASSERT_FALSE(
-        moves((struct situation){.blocks = {FILLED - SESSION + 1, 630}, .turns_here = 1}));
+        moves((struct situation){.blocks = {FILLED - SESSION + 1, 600}, .turns_here = 1}));
 }
 
 static void the_copy_that_a_session_has_left_behind_does_not_draw_it_back(void)

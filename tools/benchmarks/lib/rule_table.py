@@ -136,9 +136,9 @@ DECODING = Lab("decode engines", f"--agents coding {PLAIN} --engines 4 --prefill
                "--shared-tokens 0 --first-tokens 500 --growth-tokens 1900-2900 --answer-tokens 140 --turns 39~0.8 "
                "--cache-tokens 2000000 --prefill 30000", ("turns_per_minute", "ttft_s_p99"), THREE)
 PLACEMENT = [
-    change("move/time", SCORE + "move.c", "return pays &&", "return pays && false &&", ADDED,
+    change("move/time", SCORE + "move.c", "saves_time = ", "saves_time = false && ", ADDED,
            "a session moves to where its turns are quicker"),
-    change("move/memory", SCORE + "move.c", "if (loses_history)", "if (loses_history && false)", LIGHT,
+    change("move/memory", SCORE + "move.c", "saves_history = ", "saves_history = false && ", LIGHT,
            "a session leaves a full cache for a much emptier one"),
     change("move/slope", SCORE + "move.c", "offer.service = &service;", "", STEADY,
            "a smaller batch is expected to be faster, although a steady load cannot show it"),
