@@ -43,6 +43,7 @@ static inline void gv_published_store(_Atomic uint64_t *words, const void *value
 
 static inline void gv_published_load(const _Atomic uint64_t *words, void *value, size_t count)
 {
+#pragma GCC unroll 8 /* so that the words stay in registers */
     for (size_t i = 0; i < count; i++) {
         uint64_t word = atomic_load_explicit(&words[i], memory_order_acquire);
         memcpy((char *)value + i * sizeof word, &word, sizeof word);

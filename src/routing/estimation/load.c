@@ -238,7 +238,8 @@ void gv_load_survey(const struct gv_load_table *table, const uint32_t *workers, 
         GV_READ_PUBLISHED_UNTIL(line->report, &report, used_tokens);
         GV_READ_PUBLISHED_UNTIL(line->estimate, &estimate, slowness);
         if (report.at_ms == 0 || report.at_ms < oldest_ms) {
-            report = (struct gv_load_report){.usage_permille = GV_LOAD_USAGE_UNKNOWN};
+            report.foreign = 0;
+            report.usage_permille = GV_LOAD_USAGE_UNKNOWN;
         }
         uint64_t load =
             (uint64_t)line->own_count + line->remote_count + line->extra_sequences + report.foreign;
@@ -250,11 +251,11 @@ void gv_load_survey(const struct gv_load_table *table, const uint32_t *workers, 
         survey->kv_bytes[i] = kv_bytes_of(line, &report, estimate.memory_bytes, load);
         survey->memory_bytes[i] = estimate.memory_bytes;
         /* Engines of one kind are equally fast: most workers share the speeds of the one before. */
-        const struct gv_service_time *own =
-            estimate.service.prefill_bytes_per_ms > 0 ? &estimate.service : &gv_service_usual;
-        if (i == 0 || !is_equal(speeds, own)) {
+        struct gv_service_time own =
+            estimate.service.prefill_bytes_per_ms > 0 ? estimate.service : gv_service_usual;
+        if (i == 0 || !is_equal(speeds, &own)) {
             speeds += i == 0 ? 0 : 1;
-            *speeds = *own;
+            *speeds = own;
         }
         survey->service[i] = speeds;
     }

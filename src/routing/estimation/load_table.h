@@ -10,7 +10,7 @@
 #include "grapevine/routing/admission/admission.h"
 #include "grapevine/routing/estimation/load.h"
 #include "grapevine/routing/health/outlier.h"
-#include "routing/estimation/cache/outcomes.h"
+#include "routing/estimation/cache/outcome_batch.h"
 #include <stdatomic.h>
 
 struct line {

@@ -88,7 +88,7 @@ struct gv_engine_cache {
     GV_PUBLISHED(struct gv_cache_events) events;
     /* Only the estimator's thread uses these. */
     struct gv_cache_size own_size; /* this node's estimate */
-    uint32_t digest;               /* it changes when other nodes should be told */
+    uint32_t digest;               /* it changes when there is something to publish */
 };
 
 /* A hit or a miss on a prompt that the engine was given before. Sizes and distances are in blocks,
