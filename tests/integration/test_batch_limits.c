@@ -83,17 +83,23 @@ static void a_chat_overtakes_the_first_job_if_the_operator_or_the_engine_states_
     }
 }
 
+static struct gv_world_worker *add_engine(const struct gv_world_node *node)
+{
+    char body[128];
+    struct gv_world_worker *added = gv_world_add_worker(&world, "regular");
+    (void)snprintf(body, sizeof body, "{\"url\":\"%s\"}", added->url);
+    CU_ASSERT_EQUAL(gv_talk_status(node->port, "POST", "/workers", NULL, body), 202);
+    return added;
+}
+
 static void neither_a_new_engine_nor_a_new_node_flushes_the_queue(void)
 {
     struct gv_world_node *node = gv_world_start_with(&world, 4, FLAGS(FOUR_SLOTS("vllm")), NULL);
     begin_job(node, 1000);
     gv_test_outlast_ms(25000); /* two polls */
     cancel_job();
-    char body[128];
-    struct gv_world_worker *added = gv_world_add_worker(&world, "regular");
-    (void)snprintf(body, sizeof body, "{\"url\":\"%s\"}", added->url);
     begin_job(node, 35);
-    CU_ASSERT_EQUAL(gv_talk_status(node->port, "POST", "/workers", NULL, body), 202);
+    struct gv_world_worker *added = add_engine(node);
     GV_AWAIT(gv_world_stat(added, "requests") >= 4);
     gv_test_outlast_ms(500);
     expect_overtaking(node, 20);
@@ -101,6 +107,22 @@ static void neither_a_new_engine_nor_a_new_node_flushes_the_queue(void)
     gv_test_outlast_ms(3000);
     begin_job(node, 35);
     expect_overtaking(node, 20);
+    gv_world_end(&world);
+}
+
+static void an_engine_that_arrives_later_gets_its_part_of_ordinary_requests(void)
+{
+    struct gv_world_node *node = gv_world_start_with(&world, 1, FLAGS(FOUR_SLOTS("vllm")), NULL);
+    for (int i = 0; i < JOB_REQUESTS; i++) {
+        job[i] = send_chat(node->port, "default", "", 200);
+        gv_test_outlast_ms(i == JOB_REQUESTS / 4 ? 25000 : 0); /* two polls show the limit */
+    }
+    gv_test_outlast_ms(1000);
+    CU_ASSERT(gv_world_sum(&world, "in_flight") <= JOB_REQUESTS / 4);
+    struct gv_world_worker *added = add_engine(node);
+    gv_test_outlast_ms(15000);
+    CU_ASSERT(gv_world_stat(added, "requests") >= 12);
+    cancel_job();
     gv_world_end(&world);
 }
 
@@ -126,4 +148,5 @@ GV_VIRTUAL_SUITE(
     "integration/batch_limits", GV_CASE(two_clients_with_one_system_prompt_use_both_single_slots),
     GV_CASE(a_chat_overtakes_the_first_job_if_the_operator_or_the_engine_states_the_limit),
     GV_CASE(neither_a_new_engine_nor_a_new_node_flushes_the_queue),
+    GV_CASE(an_engine_that_arrives_later_gets_its_part_of_ordinary_requests),
     GV_CASE(an_engine_outgrows_a_low_prior_with_or_without_polls))

@@ -24,8 +24,8 @@
 #define NEVER        UINT32_MAX
 
 /* The lengths of the lists of numbers. */
-#define TRAFFIC_COUNT 9
-#define TRIAL_COUNT   4 /* the last of them, which are left out while they are 0 */
+#define TRAFFIC_COUNT 11
+#define NEWER_COUNT   6 /* the last of them, which are left out while they are 0 */
 #define SERVICE_COUNT 6
 #define TIERS_COUNT   9
 #define CLASS_COUNT   4
@@ -116,6 +116,8 @@ static void read_admission(const Legacy__Load *old, Mesh__Admission *admission)
     admission->within_missed_blocks = item(old->traffic, old->n_traffic, 6);
     admission->beyond_blocks = item(old->traffic, old->n_traffic, 7);
     admission->beyond_missed_blocks = item(old->traffic, old->n_traffic, 8);
+    admission->idle_block_seconds = item(old->traffic, old->n_traffic, 9);
+    admission->passed_blocks = item(old->traffic, old->n_traffic, 10);
     admission->backoff_until = old->backoff_until;
     admission->n_samples = old->n_samples;
     admission->samples = old->samples;
@@ -405,7 +407,8 @@ static void write_worker_load(const struct gv_node_record *record, struct old_lo
                                 admission->reused_blocks,        admission->contested_blocks,
                                 admission->cycle_seconds,        admission->within_blocks,
                                 admission->within_missed_blocks, admission->beyond_blocks,
-                                admission->beyond_missed_blocks};
+                                admission->beyond_missed_blocks, admission->idle_block_seconds,
+                                admission->passed_blocks};
     old->load.count = load->requests;
     old->load.bytes = load->queued_bytes;
     old->load.watched_bytes = load->streamed_bytes;
@@ -421,9 +424,10 @@ static void write_worker_load(const struct gv_node_record *record, struct old_lo
     old->load.batch_limit = load->batch_limit;
     old->load.extra_sequences = load->extra_sequences;
     old->load.traffic = memcpy(old->traffic, traffic, sizeof traffic);
-    bool has_trial = admission->within_blocks > 0 || admission->beyond_blocks > 0;
+    bool has_newer = admission->idle_block_seconds > 0 || admission->passed_blocks > 0 ||
+                     admission->within_blocks > 0 || admission->beyond_blocks > 0;
     old->load.n_traffic =
-        admission->sent_blocks > 0 ? TRAFFIC_COUNT - (has_trial ? 0 : TRIAL_COUNT) : 0;
+        admission->sent_blocks > 0 ? TRAFFIC_COUNT - (has_newer ? 0 : NEWER_COUNT) : 0;
     if (load->report != NULL) {
         write_report(load->report, record->age_ms, &old->report);
         old->load.report = &old->report;

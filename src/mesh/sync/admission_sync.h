@@ -30,6 +30,8 @@ static inline Mesh__Admission *gv_admission_sync_write(struct gv_swap_record *sw
     part->within_missed_blocks = swap->traffic[GV_TRAFFIC_WITHIN_MISSED];
     part->beyond_blocks = swap->traffic[GV_TRAFFIC_BEYOND];
     part->beyond_missed_blocks = swap->traffic[GV_TRAFFIC_BEYOND_MISSED];
+    part->idle_block_seconds = swap->traffic[GV_TRAFFIC_IDLE];
+    part->passed_blocks = swap->traffic[GV_TRAFFIC_PASSED];
     return gv_record_part(part);
 }
 
@@ -56,7 +58,9 @@ static inline struct gv_swap_record gv_admission_sync_read(const Mesh__Admission
                     [GV_TRAFFIC_WITHIN] = part->within_blocks,
                     [GV_TRAFFIC_WITHIN_MISSED] = part->within_missed_blocks,
                     [GV_TRAFFIC_BEYOND] = part->beyond_blocks,
-                    [GV_TRAFFIC_BEYOND_MISSED] = part->beyond_missed_blocks}};
+                    [GV_TRAFFIC_BEYOND_MISSED] = part->beyond_missed_blocks,
+                    [GV_TRAFFIC_IDLE] = part->idle_block_seconds,
+                    [GV_TRAFFIC_PASSED] = part->passed_blocks}};
 }
 
 #endif

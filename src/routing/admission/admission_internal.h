@@ -9,10 +9,19 @@
 #include "grapevine/routing/admission/admission.h"
 #include "grapevine/routing/estimation/load.h"
 
-/** The blocks of `set` without the sessions that have paused for over half of the horizon. In
- * working_set.c. */
-uint64_t gv_working_set_active(const struct gv_swapper *swapper, const char *key, uint32_t worker,
-                               struct gv_working_set set);
+/* An engine may lose this share of its time to misses before sessions are swapped, since swapping
+ * costs about as much. Short requests may take as much without room. */
+#define GV_TOLERATED_SHARE 0.15
+/* A session that is idle for this many times the mean pause has probably ended. */
+#define GV_RETENTION_PAUSES 2.0
+
+/** The blocks that this node adds to what the tries show of a working set. In working_set.c. */
+int64_t gv_working_set_correction(const struct gv_swapper *swapper, uint32_t worker,
+                                  uint32_t oldest_stamp);
+
+/** The time in which the engine loads all its device memory from its host tier; INFINITY: it has
+ * none. In working_set.c. */
+double gv_working_set_load_ms(const struct gv_swapper *swapper, uint32_t worker);
 
 /** Update the contention with the traffic that all nodes have `added` since the last call. Called
  * by gv_swap_review(); in contention.c. */

@@ -12,7 +12,7 @@
  * cache hits is asked to choose again. Any other has its own reasons for a worker, so the request
  * waits for that one. No shared state changes here; swap_accounting.h applies the result. */
 bool gv_admission_decide(const struct gv_policy *policy, const struct gv_policy_request *request,
-                         const struct gv_policy_facts *facts, uint32_t place, bool *is_open,
+                         const struct gv_policy_facts *facts, uint32_t chosen, bool *is_open,
                          struct gv_hold *hold);
 
 #endif

@@ -10,13 +10,11 @@
 #include "grapevine/base/decay.h"
 #include <math.h>
 
-/* The bucket drains at this share of the engine's prefill speed. Swapping costs about as much. */
-#define TOLERATED_SHARE 0.15
 /* Requests wait above a contention of 1. The rest carries admission over a gap in the queue. */
 #define CONTENTION_MAX 2.0
 
-/* A trial lasts until histories of this many times the limit have returned. It fails if they miss
- * more than FAILED_SHARE as often as those beyond the limit. */
+/* A trial lasts until histories of this many times the limit have returned. It fails if the later
+ * half miss more than FAILED_SHARE as often as those beyond the limit. */
 #define TRIAL_LIMITS 8.0
 #define FAILED_SHARE 0.75
 /* The first backoff lasts this many times as long as its trial, so that trials cost little. */
@@ -53,7 +51,10 @@ static void run_trial(const struct gv_swapper *swapper, uint32_t worker,
     trial->beyond_missed =
         gv_decay(trial->beyond_missed, kept, (double)added[GV_TRAFFIC_BEYOND_MISSED]);
     trial->within += (double)added[GV_TRAFFIC_WITHIN];
-    trial->within_missed += (double)added[GV_TRAFFIC_WITHIN_MISSED];
+    /* Outcomes arrive late, so those of the first half may be due to an earlier limit. */
+    double judged = fmax(trial->within - TRIAL_LIMITS / 2 * limit, 0);
+    trial->within_missed += (double)added[GV_TRAFFIC_WITHIN_MISSED] *
+                            fmin(judged / fmax((double)added[GV_TRAFFIC_WITHIN], 1), 1);
     /* A limit that has fallen so far could pass where the last one would have failed. */
     bool is_void = gv_swap_backoff_until(swapper->load, worker) != 0 ||
                    gv_contention_of(swapper->load, worker) <= 1 || trial->began_at == 0 ||
@@ -64,7 +65,7 @@ static void run_trial(const struct gv_swapper *swapper, uint32_t worker,
         }
         /* The queue forms before thrashing is at its worst, so two caches of misses are added. */
         double without = (trial->beyond_missed + 2 * limit) / (trial->beyond + 2 * limit);
-        if (trial->within_missed > FAILED_SHARE * without * trial->within) {
+        if (trial->within_missed > FAILED_SHARE * without * judged) {
             double backoff_s = BACKOFF_TRIALS * (now - trial->began_at + 1) * exp2(trial->failures);
             gv_contention_back_off(swapper, worker, now + (uint32_t)fmin(backoff_s, BACKOFF_MAX_S),
                                    wall_ms);
@@ -83,7 +84,7 @@ void gv_contention_update(const struct gv_swapper *swapper, uint32_t worker,
     struct gv_swap_state *state = gv_load_swap_state(swapper->load, worker);
     double limit = (double)gv_working_set_bounds(swapper, worker, wall_ms).limit;
     double passed_ms = fmax((double)wall_ms - (double)state->averaged_at_ms, 0);
-    double drained = TOLERATED_SHARE * passed_ms * gv_load_prefill_speed(swapper->load, worker) /
+    double drained = GV_TOLERATED_SHARE * passed_ms * gv_load_prefill_speed(swapper->load, worker) /
                      swapper->block_bytes;
     double level = gv_contention_of(swapper->load, worker);
     level = fmax(level - drained / limit, 0) + (double)added[GV_TRAFFIC_CONTESTED] / limit;

@@ -1,8 +1,6 @@
 /* partition.c - see partition.h. */
 #include "routing/admission/partition.h"
 
-#include "grapevine/routing/admission/admission.h"
-
 /* Has a node that this one cannot reach served the turn before this request? Old nodes publish no
  * turns, so the tries must lack it too. */
 static bool has_missed_turn(const struct gv_policy_request *request,
@@ -19,77 +17,66 @@ static bool has_missed_turn(const struct gv_policy_request *request,
 
 /* Remember a missed turn for one horizon, because first turns cannot show the partition. The first
  * worker's state stands for its pool. */
-static void note_missed_turn(const struct gv_policy *policy,
-                             const struct gv_policy_request *request,
-                             const struct gv_policy_facts *facts)
+static void note_missed_turn(const struct gv_applicant *applicant, uint32_t now)
 {
-    const struct gv_swapper swapper = {policy->tries, policy->load, policy->options.block_bytes};
-    struct gv_working_set bounds =
-        gv_working_set_bounds(&swapper, facts->index[0], request->wall_ms);
-    atomic_store_explicit(&gv_load_swap_state(policy->load, facts->index[0])->split_until,
-                          gv_tries_now(policy->tries, request->wall_ms) + bounds.horizon_s,
-                          memory_order_relaxed);
+    uint32_t worker = applicant->facts->index[0];
+    atomic_store(&gv_load_swap_state(applicant->swapper.load, worker)->split_until,
+                 now + gv_working_set_bounds(&applicant->swapper, worker, 0).horizon_s);
 }
 
-/* If most requests belong to no session, their shared prefixes are worth more than an agreement. */
-bool gv_partition_turns_alternate(const struct gv_policy *policy,
-                                  const struct gv_policy_request *request,
-                                  const struct gv_policy_facts *facts)
+uint32_t gv_partition_detect(struct gv_applicant *applicant)
 {
+    const struct gv_policy *policy = applicant->policy;
+    const struct gv_policy_request *request = applicant->request;
+    if (!applicant->queue->has_lost_node || !policy->row->seeks_cache || !policy->row->uses_trie ||
+        applicant->facts->is_cacheless || request->opening == 0) {
+        return 1;
+    }
     uint32_t now = gv_tries_now(policy->tries, request->wall_ms);
+    if (!request->dry && has_missed_turn(request, applicant->facts)) {
+        note_missed_turn(applicant, now);
+    }
     bool has_missed = false;
-    double sessions = 0;
-    double requests = 0;
+    bool thrashes = false;
+    double session_lead = 0;
+    double foreign_excess = 0;
     for (uint32_t i = 0; i < request->eligible_count; i++) {
-        const struct gv_swap_state *state = gv_load_swap_state(policy->load, facts->index[i]);
-        has_missed =
-            has_missed || atomic_load_explicit(&state->split_until, memory_order_relaxed) >= now;
-        sessions += gv_mean_sessions_of(policy->load, facts->index[i]);
-        requests += gv_mean_load_of(policy->load, facts->index[i]);
+        uint32_t worker = applicant->facts->index[i];
+        struct gv_load_report report = {.at_ms = 0};
+        (void)gv_load_heard(policy->load, worker, &report);
+        has_missed |= atomic_load(&gv_load_swap_state(policy->load, worker)->split_until) >= now;
+        thrashes |= gv_contention_of(policy->load, worker) > 1;
+        session_lead +=
+            2 * gv_mean_sessions_of(policy->load, worker) - gv_mean_load_of(policy->load, worker);
+        foreign_excess +=
+            report.foreign - GV_LOAD_FOREIGN_SHARE * ((double)report.running + report.waiting);
     }
-    return has_missed && 2 * sessions > requests;
+    /* If most requests belong to no session, their shared prefixes are worth more than an
+     * agreement. */
+    bool turns_alternate = has_missed && session_lead > 0;
+    applicant->is_partitioned =
+        turns_alternate ||
+        (applicant->queue->position != GV_POSITION_ALONE && thrashes && foreign_excess > 0);
+    applicant->is_contended = applicant->is_partitioned && thrashes;
+    return turns_alternate ? 1 : gv_partition_sides(applicant);
 }
 
-static bool has_foreign_load(const struct gv_policy *policy,
-                             const struct gv_policy_request *request,
-                             const struct gv_policy_facts *facts)
+uint32_t gv_partition_pin(struct gv_applicant *applicant, bool *is_open)
 {
-    double foreign = 0;
-    double all = 0;
+    const struct gv_policy_request *request = applicant->request;
+    if (!applicant->history.is_expected) {
+        bool ran_elsewhere = !applicant->queue->is_suspended &&
+                             request->asked_count > applicant->facts->depth[applicant->home] + 1;
+        uint32_t hashed = gv_policy_heaviest(request, applicant->facts, request->opening, INFINITY);
+        struct gv_working_set set = gv_applicant_working_set(applicant, hashed);
+        applicant->history.blocks = hashed == applicant->home ? applicant->history.blocks : 0;
+        applicant->is_member =
+            (ran_elsewhere || (applicant->is_member && hashed == applicant->home)) &&
+            set.blocks <= set.limit;
+        applicant->home = hashed;
+    }
     for (uint32_t i = 0; i < request->eligible_count; i++) {
-        struct gv_load_report report;
-        if (gv_load_heard(policy->load, facts->index[i], &report)) {
-            foreign += report.foreign;
-            all += (double)report.running + report.waiting;
-        }
+        is_open[i] = i == applicant->home;
     }
-    return foreign > GV_LOAD_FOREIGN_SHARE * all;
-}
-
-bool gv_partition_is_contended(const struct gv_policy *policy,
-                               const struct gv_policy_request *request,
-                               const struct gv_policy_facts *facts)
-{
-    for (uint32_t i = 0; i < request->eligible_count; i++) {
-        if (gv_contention_of(policy->load, facts->index[i]) > 1) {
-            return true;
-        }
-    }
-    return false;
-}
-
-bool gv_partition_applies(const struct gv_policy *policy, const struct gv_policy_request *request,
-                          const struct gv_policy_facts *facts)
-{
-    if (!request->queue_status.has_lost_node || !policy->row->seeks_cache ||
-        !policy->row->uses_trie || facts->is_cacheless || request->opening == 0) {
-        return false;
-    }
-    if (!request->dry && has_missed_turn(request, facts)) {
-        note_missed_turn(policy, request, facts);
-    }
-    return gv_partition_turns_alternate(policy, request, facts) ||
-           (request->queue_status.position != GV_POSITION_ALONE &&
-            gv_partition_is_contended(policy, request, facts) &&
-            has_foreign_load(policy, request, facts));
+    return applicant->home;
 }

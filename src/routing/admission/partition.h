@@ -20,22 +20,21 @@
 #ifndef GV_ROUTING_PARTITION_H
 #define GV_ROUTING_PARTITION_H
 
-#include "routing/policy/policy_internal.h"
+#include "routing/admission/applicant.h"
 
-#define GV_PARTITION_SIDES 2u
+/** Set applicant->is_partitioned if these rules apply. Sessions cannot move then, so one worker
+ * that thrashes sets `is_contended`. Returns the number of sides that divide the limit of a working
+ * set. Unless the request is a dry run, its evidence is kept. */
+uint32_t gv_partition_detect(struct gv_applicant *applicant);
 
-/** Do these rules apply to the request? Unless it is a dry run, its evidence is kept. */
-bool gv_partition_applies(const struct gv_policy *policy, const struct gv_policy_request *request,
-                          const struct gv_policy_facts *facts);
+/** Open only the candidate that the other side would choose too, make it the session's home, and
+ * return it. */
+uint32_t gv_partition_pin(struct gv_applicant *applicant, bool *is_open);
 
-/** Do the turns of sessions alternate between the sides, so that each side knows all sessions? */
-bool gv_partition_turns_alternate(const struct gv_policy *policy,
-                                  const struct gv_policy_request *request,
-                                  const struct gv_policy_facts *facts);
-
-/** Does any worker thrash? That is enough while these rules keep sessions from moving. */
-bool gv_partition_is_contended(const struct gv_policy *policy,
-                               const struct gv_policy_request *request,
-                               const struct gv_policy_facts *facts);
+/** The sides that divide the room for new sessions, and the swap share. */
+static inline uint32_t gv_partition_sides(const struct gv_applicant *applicant)
+{
+    return applicant->is_partitioned ? 2 : 1;
+}
 
 #endif

@@ -3,6 +3,9 @@
 
 #include "routing/admission/admission_internal.h"
 
+/* A confirmed miss counts this many times, since more are on their way when it becomes known. */
+#define MISS_WEIGHT 2.0
+
 static void add_traffic(struct gv_swap_state *state, enum gv_traffic kind, uint64_t blocks)
 {
     if (blocks > 0) {
@@ -10,23 +13,18 @@ static void add_traffic(struct gv_swap_state *state, enum gv_traffic kind, uint6
     }
 }
 
-/* The shorter the pause, the more it pays to keep a history, and at the horizon nothing. The
- * weights average 1 between these ends. */
-static uint64_t weigh(const struct gv_swapper *swapper, const struct gv_session_history *history,
-                      uint64_t blocks)
-{
-    double horizon_s = gv_working_set_bounds(swapper, history->worker, 0).horizon_s;
-    double worth = fmax(1 - history->pause_s / (horizon_s + 1), 0);
-    return (uint64_t)(3 * worth * worth * (double)blocks);
-}
-
 /* Count a history that a wait keeps cached. A document counts for less, so that hits on shared
  * prefixes do not keep a queue alive. */
 static void add_kept(const struct gv_swapper *swapper, const struct gv_session_history *history)
 {
-    add_traffic(
-        gv_load_swap_state(swapper->load, history->worker), GV_TRAFFIC_CONTESTED,
-        weigh(swapper, history, history->is_document ? history->blocks / 3 : history->blocks));
+    add_traffic(gv_load_swap_state(swapper->load, history->worker), GV_TRAFFIC_CONTESTED,
+                history->is_document ? history->blocks / 3 : history->blocks);
+}
+
+static void add_reused(struct gv_swap_state *state, const struct gv_session_history *history)
+{
+    add_traffic(state, GV_TRAFFIC_REUSED, history->blocks);
+    add_traffic(state, GV_TRAFFIC_IDLE, (uint64_t)history->blocks * history->idle_s);
 }
 
 void gv_swap_note_decision(const struct gv_placement *placement,
@@ -48,8 +46,9 @@ void gv_swap_note_decision(const struct gv_placement *placement,
             (hold->reason != GV_HOLD_NONE && history->is_protected)) {
             add_kept(&swapper, history);
         }
-        add_traffic(gv_load_swap_state(placement->load, history->worker), GV_TRAFFIC_REUSED,
-                    hold->reason != GV_HOLD_NONE ? history->blocks : 0);
+        if (hold->reason != GV_HOLD_NONE) {
+            add_reused(gv_load_swap_state(placement->load, history->worker), history);
+        }
     }
 }
 
@@ -131,7 +130,10 @@ void gv_swap_note_sent(const struct gv_placement *placement, const struct gv_pla
     add_traffic(state, GV_TRAFFIC_SENT, blocks);
     add_traffic(state, GV_TRAFFIC_CYCLES, reservation->leg == 0 ? decision->hold.cycle_s : 0);
     add_traffic(state, GV_TRAFFIC_COMPUTED, blocks > cached ? blocks - cached : 0);
-    add_traffic(state, GV_TRAFFIC_REUSED, expects_history(decision) ? history->blocks : 0);
+    add_traffic(state, GV_TRAFFIC_PASSED, decision->hold.passing_blocks);
+    if (expects_history(decision)) {
+        add_reused(state, history);
+    }
     if (history->is_protected) {
         add_kept(&swapper, history);
     }
@@ -201,12 +203,15 @@ static void weigh_outcome(const struct gv_swapper *swapper, const struct gv_plan
                       4 * history->pause_s < set.horizon_s &&
                       gv_overlap_of(swapper->load, history->worker) < 1 / GV_OVERLAP_TURNS;
     outcome->weight = (uint32_t)fmax(outcome->blocks, is_typical ? excess : 0);
-    if (lost >= 1 && is_contested(swapper, plan, reservation, set.limit)) {
-        lost *= (double)outcome->weight / outcome->blocks;
-        outcome->contested = (uint32_t)weigh(swapper, history, (uint64_t)lost);
+    if (lost >= 1 && history->pause_s <= set.horizon_s &&
+        is_contested(swapper, plan, reservation, set.limit)) {
+        outcome->contested = (uint32_t)(MISS_WEIGHT * lost * outcome->weight / outcome->blocks);
     }
     bool has_returned = history->is_counted && !decision->hold.is_partitioned;
-    outcome->is_within = has_returned && excess <= 0;
+    /* A miss during a probe beyond the estimated size refutes the probe, and not the queue. */
+    outcome->is_within =
+        has_returned && excess <= 0 &&
+        history->pressure_blocks <= gv_tries_worker_capacity(swapper->tries, history->worker);
     outcome->is_beyond = has_returned && excess > 0 && !history->is_protected;
     outcome->is_predicted =
         surely_cached_blocks(plan, decision, swapper->block_bytes) > outcome->shared;

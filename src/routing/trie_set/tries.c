@@ -202,6 +202,23 @@ uint64_t gv_tries_blocks_since(struct gv_tries *tries, const char *key, uint32_t
     return blocks;
 }
 
+uint32_t gv_tries_grain_s(struct gv_tries *tries, uint32_t worker, uint32_t stamp)
+{
+    uint32_t shift = 0;
+    for (uint32_t i = 0; i < gv_tries_trie_count(tries); i++) {
+        struct gv_keyed_trie *keyed = gv_tries_at(tries, i);
+        if (keyed == NULL) {
+            continue;
+        }
+        gv_rwlock_read(&keyed->lock);
+        const struct gv_watermark *row =
+            gv_watermarks_find(gv_trie_watermarks(gv_keyed_trie_get(keyed)), worker);
+        shift = row != NULL && row->newest >= stamp && row->shift > shift ? row->shift : shift;
+        gv_rwlock_unlock(&keyed->lock);
+    }
+    return 1U << shift;
+}
+
 uint64_t gv_tries_blocks_within(struct gv_tries *tries, const char *key, uint32_t worker,
                                 uint32_t span_ms, uint64_t wall_ms)
 {

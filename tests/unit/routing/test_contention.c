@@ -45,7 +45,6 @@ static double contention_after(uint32_t blocks, uint32_t pause_s, uint32_t cache
 static void only_the_misses_of_quick_returns_to_an_overfull_worker_start_swapping(void)
 {
     CU_ASSERT(contention_after(2 * LIMIT, 1, 0) > 1);
-    CU_ASSERT(contention_after(2 * LIMIT, HORIZON_S / 2, 0) < 1);
     CU_ASSERT_EQUAL(contention_after(2 * LIMIT, HORIZON_S + 1, 0), 0);
     CU_ASSERT_EQUAL(contention_after(2 * LIMIT, 1, SESSION), 0);
 }
@@ -57,7 +56,7 @@ static void documents_are_protected_unless_others_read_them_too(void)
     for (int kind = 0; kind < 4; kind++) {
         bool is_shared = kind % 2;
         begin_calm(1);
-        for (uint32_t i = 1; i <= 6; i++) {
+        for (uint32_t i = 1; i <= 20; i++) {
             give(0, i, SESSION);
             (void)arrive(prepare(&turns[0], i, SESSION + 5, 0), exempt);
             review_after(6000);
@@ -119,24 +118,44 @@ static void a_whole_cache_of_queued_prefills_is_no_evidence_of_misses(void)
     }
 }
 
-static void a_long_pause_gives_way_only_while_the_queue_is_short(void)
+static void an_idle_session_counts_for_twice_the_mean_pause_up_to_the_horizon(void)
 {
-    struct gv_queue_status queue_status = first;
-    begin_with("prefix_cost", 1, "m");
-    set_speed(0, 5 * BLOCK_MS);
-    uint64_t horizon_ms = set_of(0).horizon_s * UINT64_C(1000);
-    give(0, 1, LIMIT);
-    node.now_ms += horizon_ms / 2;
-    CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, queue_status), GV_HOLD_MEMORY);
-    node.now_ms += horizon_ms / 4;
-    queue_status.longest_wait_ms = horizon_ms;
-    CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, queue_status), GV_HOLD_NONE);
-    queue_status.is_overflowing = true;
-    CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, queue_status), GV_HOLD_MEMORY);
-    queue_status.is_overflowing = false;
-    queue_status.longest_wait_ms += 1;
-    CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, queue_status), GV_HOLD_MEMORY);
-    close_node(&node);
+    for (uint32_t pause_s = 1; pause_s <= HORIZON_S; pause_s++) {
+        begin_calm(1);
+        give(0, 1, SESSION);
+        for (uint32_t i = 0; i < 12; i++) {
+            set_contention(0, 2);
+            review_after(pause_s * UINT64_C(1000));
+            (void)arrive(prepare(&turns[0], 1, SESSION + i + 1, SESSION + i), exempt);
+            answer(&turns[0], SESSION + i, true);
+        }
+        node.now_ms += (uint64_t)fmin(2 * pause_s + 1, HORIZON_S) * 1000;
+        CU_ASSERT_EQUAL(set_of(0).blocks, SESSION + 12);
+        node.now_ms += 1000;
+        CU_ASSERT_EQUAL(set_of(0).blocks, 0);
+        close_node(&node);
+    }
+}
+
+/* Each load offers more prefill than the engine has time for. */
+static void short_requests_of_any_size_get_a_bounded_share(void)
+{
+    for (uint32_t blocks = 5; blocks < SHORT; blocks += 3) {
+        const uint32_t count = 3000;
+        const uint32_t gap_ms = 100;
+        double passed_ms = 0;
+        begin_calm(1);
+        for (uint32_t i = 1; i <= count; i++) {
+            if (arrive(prepare(&turns[0], i, blocks, 0), behind) == GV_HOLD_NONE) {
+                answer(&turns[0], 0, false);
+                passed_ms += blocks * BLOCK_MS;
+            }
+            review_after(gap_ms);
+            CU_ASSERT_EQUAL(reason_of(count + 1, 2, 0, behind), GV_HOLD_NONE);
+        }
+        CU_ASSERT(passed_ms > 0.01 * count * gap_ms && passed_ms <= 0.15 * count * gap_ms);
+        close_node(&node);
+    }
 }
 
 static void shared_prefixes_count_once_in_any_order(void)
@@ -271,7 +290,8 @@ GV_SUITE("routing/contention",
          GV_CASE(the_contested_blocks_of_other_nodes_count),
          GV_CASE(one_thrashing_worker_of_three_makes_nobody_wait),
          GV_CASE(a_whole_cache_of_queued_prefills_is_no_evidence_of_misses),
-         GV_CASE(a_long_pause_gives_way_only_while_the_queue_is_short),
+         GV_CASE(an_idle_session_counts_for_twice_the_mean_pause_up_to_the_horizon),
+         GV_CASE(short_requests_of_any_size_get_a_bounded_share),
          GV_CASE(shared_prefixes_count_once_in_any_order),
          GV_CASE(overlapping_turns_count_their_history_once),
          GV_CASE(a_few_overlapping_turns_among_single_prompts_leave_the_wait),

@@ -159,7 +159,7 @@ static void while_the_queues_are_suspended_every_request_is_exempt(void)
     end(waiters, 2);
 }
 
-static void clients_without_a_tenant_wait_for_slots_once_a_tenant_does(void)
+static void other_clients_learn_that_a_tenant_waits_for_slots(void)
 {
     struct waiter waiters[] = {waiter_of(1, GV_PRIORITY_DEFAULT), waiter_of(0, GV_PRIORITY_DEFAULT),
                                waiter_of(0, GV_PRIORITY_INTERACTIVE)};
@@ -168,7 +168,8 @@ static void clients_without_a_tenant_wait_for_slots_once_a_tenant_does(void)
     CU_ASSERT(status_of(&waiters[0]).yields_slots && !status_of(&waiters[1]).yields_slots);
     CU_ASSERT_EQUAL(
         gv_queues_hold(queues, KEY, &waiters[0].queued, GV_HOLD_SLOTS, wall_ms, &again_ms), GV_OK);
-    CU_ASSERT(status_of(&waiters[1]).yields_slots && !status_of(&waiters[2]).yields_slots);
+    CU_ASSERT(status_of(&waiters[1]).has_slot_queue && !status_of(&waiters[1]).is_urgent);
+    CU_ASSERT(status_of(&waiters[2]).is_urgent && status_of(&waiters[2]).length == 1);
     CU_ASSERT_FALSE(status_of(&waiters[0]).has_urgent);
     gv_queues_charge(queues, KEY, &waiters[2].queued.sender, 100);
     (void)advance(GV_NOTICE_RENEW_MS);
@@ -402,7 +403,7 @@ GV_SUITE("routing/queues", GV_CASE(the_expected_wait_is_what_is_ahead_over_the_r
          GV_CASE(service_fades_and_counts_only_while_there_is_a_queue),
          GV_CASE(only_a_request_that_needs_a_slot_may_pass_the_first),
          GV_CASE(while_the_queues_are_suspended_every_request_is_exempt),
-         GV_CASE(clients_without_a_tenant_wait_for_slots_once_a_tenant_does),
+         GV_CASE(other_clients_learn_that_a_tenant_waits_for_slots),
          GV_CASE(credit_is_earned_by_waiting_and_spent_by_a_release),
          GV_CASE(releases_with_room_run_up_debt_to_a_quarter_of_the_longest_wait),
          GV_CASE(urgent_requests_go_at_once_and_pay_afterwards),

@@ -57,15 +57,9 @@ static void sessions_leave_the_set_after_the_horizon_and_then_any_size_fits(void
 {
     begin_filled(1, CAPACITY);
     CU_ASSERT_EQUAL(set_of(0).horizon_s, HORIZON_S);
-    struct gv_queue_status in_long_queue = first;
-    in_long_queue.longest_wait_ms = (HORIZON_S + 1) * UINT64_C(1000);
     for (uint32_t idle_s = 1; idle_s <= HORIZON_S + 1; idle_s++) {
-        CU_ASSERT_EQUAL(reason_of(NEW_SESSION, 2 * CAPACITY, 0, in_long_queue),
-                        idle_s <= HORIZON_S ? GV_HOLD_MEMORY : GV_HOLD_NONE);
-        /* While the queue is short, they give way sooner. */
         CU_ASSERT_EQUAL(reason_of(NEW_SESSION, 2 * CAPACITY, 0, first),
-                        idle_s <= HORIZON_S / 2 + set_of(0).slack_s ? GV_HOLD_MEMORY
-                                                                    : GV_HOLD_NONE);
+                        idle_s <= HORIZON_S ? GV_HOLD_MEMORY : GV_HOLD_NONE);
         node.now_ms += 1000;
     }
     close_node(&node);
@@ -149,20 +143,7 @@ static void a_waiting_request_is_a_member_once_another_has_brought_its_session_b
     }
 }
 
-static void room_anywhere_lets_a_suspended_session_return_to_its_cached_history(void)
-{
-    begin_with("prefix_cost", 2, "m");
-    give(0, 1, SESSION);
-    give(0, 11, LIMIT - SESSION);
-    CU_ASSERT_EQUAL(pick_as(prepare(&turns[0], 1, SESSION + 1, SESSION), first, true),
-                    GV_HOLD_NONE);
-    CU_ASSERT_EQUAL(turns[0].reservation.decision.worker, 0);
-    give(1, 12, LIMIT);
-    CU_ASSERT_EQUAL(reason_of(1, SESSION + 1, SESSION, first), GV_HOLD_MEMORY);
-    close_node(&node);
-}
-
-static void room_anywhere_lets_a_session_stay_at_its_overfull_worker(void)
+static void a_session_leaves_its_overfull_worker_for_one_with_room(void)
 {
     begin_with("prefix_cost", 2, "m");
     give(0, 1, SESSION);
@@ -170,7 +151,7 @@ static void room_anywhere_lets_a_session_stay_at_its_overfull_worker(void)
     give(1, 12, FILLED - SESSION - 1);
     CU_ASSERT_EQUAL(pick_as(prepare(&turns[0], 1, SESSION + 1, SESSION), alone, true),
                     GV_HOLD_NONE);
-    CU_ASSERT_EQUAL(turns[0].reservation.decision.worker, 0);
+    CU_ASSERT_EQUAL(turns[0].reservation.decision.worker, 1);
     give(1, 13, 1);
     CU_ASSERT_EQUAL(reason_of(1, SESSION + 1, SESSION, alone), GV_HOLD_MEMORY);
     close_node(&node);
@@ -333,6 +314,12 @@ static void tenants_wait_for_slots_and_leave_one_to_urgent_requests(void)
         CU_ASSERT_EQUAL(reason_of(NEW_SESSION, 1, 0, polite),
                         load < 2 * slots - 1 ? GV_HOLD_NONE : GV_HOLD_SLOTS);
     }
+    struct gv_queue_status other = {
+        .position = GV_POSITION_BEHIND, .first_reason = GV_HOLD_SLOTS, .has_slot_queue = true};
+    CU_ASSERT_EQUAL(reason_of(NEW_SESSION, 1, 0, other), GV_HOLD_SLOTS);
+    CU_ASSERT_EQUAL(reason_of(1, SESSION + 1, SESSION, other), GV_HOLD_NONE); /* it is protected */
+    other.is_urgent = true;
+    CU_ASSERT_EQUAL(reason_of(NEW_SESSION, 1, 0, other), GV_HOLD_NONE);
     /* Urgent requests may keep all slots taken for ever. */
     tenant.position = GV_POSITION_FIRST;
     set_speed(0, 1); /* so the slot costs more than the prefill */
@@ -353,8 +340,7 @@ GV_SUITE("routing/swapping", GV_CASE(a_new_session_needs_room_for_all_of_itself)
          GV_CASE(a_suspended_session_counts_no_more_until_it_comes_back),
          GV_CASE(a_session_that_moves_leaves_the_set_of_its_old_worker),
          GV_CASE(a_waiting_request_is_a_member_once_another_has_brought_its_session_back),
-         GV_CASE(room_anywhere_lets_a_session_stay_at_its_overfull_worker),
-         GV_CASE(room_anywhere_lets_a_suspended_session_return_to_its_cached_history),
+         GV_CASE(a_session_leaves_its_overfull_worker_for_one_with_room),
          GV_CASE(a_request_counts_once_while_it_runs_and_for_a_horizon_after_its_end),
          GV_CASE(a_history_behind_the_horizon_goes_while_the_cache_may_have_it),
          GV_CASE(a_session_that_has_edited_its_history_is_no_newcomer),

@@ -161,6 +161,9 @@ PLACEMENT = [
 
 ADMISSION = "src/routing/admission/"
 ADMIT = ADMISSION + "admit.c"
+APPLICANT = ADMISSION + "applicant.c"
+BUDGETS = ADMISSION + "budgets.c"
+SHARED = ADMISSION + "admission_internal.h"
 CACHE = ESTIMATION + "cache/engine_cache.c"
 QUEUES = ADMISSION + "queue/"
 OUTCOMES = ESTIMATION + "cache/outcomes.c"
@@ -221,12 +224,16 @@ SLOTS = Lab("full slots", f"{QUESTIONS} --users 100 --tenants 1x1,3x1 --seconds 
             "--contenders prefix_cost", TRADE, TWO)
 
 SWAPPING = [
-    change("swap/suspend", ADMIT, "set.blocks <= set.limit;", "true;", OVERLOAD,
+    change("swap/suspend", APPLICANT, "limit / sides;", "1e9 * limit / sides;", OVERLOAD,
            "a session that returns to a set above its limit is suspended"),
     constant("swap/filled", HEADERS + "admission/admission.h", "GV_FILLED_SHARE", "1.0", OVERLOAD,
              "new sessions leave room for growth"),
-    change("swap/running", ADMISSION + "working_set.c", "own_correction(swapper, worker, set.oldest_stamp) +", "",
-           OVERLOAD, "long requests count, and suspended sessions do not"),
+    change("swap/running", ADMISSION + "working_set.c", "(double)correction", "0.0 * (double)correction", OVERLOAD,
+           "long requests count, and suspended sessions do not"),
+    constant("swap/retention", SHARED, "GV_RETENTION_PAUSES", "1000.0", ENDING, "ended sessions soon free their room"),
+    change("swap/tier", APPLICANT, "device <= 0", "true", TIERED,
+           "sessions that exceed a host tier wait in the node, and not in the engine"),
+    constant("swap/copy", ADMIT, "COPY_FACTOR", "99.0", GROUPED, "sessions stay with their system prompts"),
     change("swap/answer-end", ADMISSION + "swap_accounting.c", "plan->leg_count == 1", "false", OVERLOAD,
            "a pause counts from the end of the answer"),
     constant("swap/horizon", ADMISSION + "working_set.c", "HORIZON_SHARE", "2.0", PAUSING,
@@ -237,11 +244,8 @@ SWAPPING = [
            "a suspended history beyond the limit counts as prefill"),
     change("swap/back", ADMIT, "|| is_back", "|| (is_back && false)", REPLAYED,
            "one request of a session brings back its others"),
-    change("swap/return", ADMIT, "&& !is_cached", "&& (!is_cached || true)", DRAWN,
-           "room anywhere lets a session use its cached history"),
     constant("swap/short", ADMIT, "SHORT_MS", "0.0", WITH_CHATS, "short requests do not wait"),
     change("swap/short-time", ADMIT, "SHORT_MS * speed", "1e9 * speed", MANY, "no session is short in a large cache"),
-    constant("swap/short-size", ADMIT, "SHORT_SHARE", "1.0", QUICK, "nor is it at a quick engine"),
     change("swap/pace", ADMIT, "? GV_HOLD_PREFILL : GV_HOLD_NONE", "? GV_HOLD_NONE : GV_HOLD_NONE", URGENT,
            "an engine gets one long prompt at a time"),
     constant("swap/backlog", ADMIT, "BACKLOG_MS", "1e9", URGENT, "long prompts queue where they can be overtaken"),
@@ -255,8 +259,6 @@ SWAPPING = [
              "swapping outlasts a gap in the queue"),
     change("contention/pause", ADMISSION + "swap_accounting.c", "3 * worth * worth", "(1 + 0 * worth)", ONSET,
            "a miss after a short pause counts more"),
-    change("contention/active", ADMIT, "!has_long_queue(applicant)", "false", BRINK,
-           "while the queue is short, sessions that pause for long give way"),
     change("contention/excess", ADMISSION + "swap_accounting.c", "is_typical ?", "is_typical && false ?", COLD_TIER,
            "a quick return stands for all that exceeds the limit"),
     change("contention/flood", ADMIT, "|| is_flooded(applicant)", "|| (false && is_flooded(applicant))", COLD_BURST,

@@ -1,56 +1,47 @@
 /*
- * admission.h - when does a request go to an engine? The whole design, and the state that it needs.
+ * admission.h - when does a request go to an engine? docs/internals/scheduler.md has the overview.
  *
- * A session (session.h) is one conversation of a client, and its history is the part of its prompt
- * that its earlier turns have sent. An agent's history lies in an engine's KV cache while the agent
- * runs a tool. When the histories outgrow the cache, each is evicted just before its next turn, and
- * the engine does little but compute them again. Operating systems cure such thrashing with a
- * medium-term scheduler that swaps whole processes out (Denning, 1968). The cluster does the same
- * with sessions:
+ * An agent's history lies in an engine's KV cache while the agent runs a tool. When the histories
+ * outgrow the cache, each is evicted just before its next turn, and the engine does little but
+ * compute them again. Operating systems cure such thrashing with a medium-term scheduler that swaps
+ * whole processes out (Denning, 1968). The cluster does the same with sessions (session.h):
  *
- *                    there is room, or its credit covers its prefill
+ *                 the budgets have room, or its credit covers its prefill
  *      new ---> QUEUE ----------------------------------------------> WORKING SET ---> idle for
- *                 ^                                                     |    ^         a horizon
+ *                 ^                                                     |    ^         a retention
  *                 +------- it returns while the set exceeds its limit --+    |
  *                                                     otherwise it goes at once
  *
- * Working set (working_set.c). The working set of a worker consists of the prompt blocks of the
- * requests that run there, and of those that have ended there within the horizon. It has a limit,
- * in blocks. The horizon is half of the time in which the engine prefills as many blocks as the
- * limit: a session that pauses for longer is cheaper to compute again than to keep. The tries
- * say which blocks a worker was given and when, under all of its models.
+ * Budgets (budgets.c). A request needs a batch slot, KV memory and prefill time. A member of a
+ * working set has the latter two already. Short requests may go without them, in a bounded share of
+ * the engine's time.
+ *
+ * Working set (working_set.c). It consists of the prompt blocks of the requests that run at a
+ * worker, and of those that have ended there within the retention. No client says that a session
+ * has ended, so where the limit applies, the retention is twice the mean pause of those that
+ * return. It is at most the horizon, which is half of the time in which the engine prefills its
+ * cache: a session that pauses for longer is cheaper to compute again than to keep. The limit of
+ * the set follows from the estimated size of the cache (estimator.h).
  *
  * Contention (contention.c). Swapping makes requests wait, so it needs evidence that it pays. A
  * history is contested if its session returns within the horizon and the engine confirms that it
- * was evicted (outcomes.h), or if it was kept only because others wait. Sessions are swapped while
+ * was evicted (outcomes.h), or if it was kept only because others wait. The limit applies while
  * contested histories exceed a small share of what the engines can prefill, by a whole cache in
- * sum. Prompts that never return are never contested, and shared prefixes count for little. Without
- * contention, a request waits only while every engine has a backlog of prefills, where it would
- * have waited too. That keeps new sessions from piling up, unless turns overlap: a wait does not
- * slow down clients that do not await responses, so then it is left out.
+ * sum. If histories then miss nearly as often within the limit as beyond it, the size is not the
+ * cause, and admission backs off from that worker.
  *
- * Swapping (admit.c). A request whose history is in the working set goes at once, unless the set
- * exceeds its limit. Then it is suspended: its history no longer counts, and it joins the queue. So
- * the cluster chooses the victim, and the engine's LRU order follows by itself. Any other request
- * needs room for all of itself, well below the limit so that sessions can grow, unless it is short.
+ * Suspension (applicant.c). A session that returns to a set above its limit no longer counts, and
+ * joins the queue. So the cluster chooses the victim, and the engine's LRU order follows by itself.
  *
  * Rotation (admit.c, fair_queue.c). Sessions that never end never leave room. So the queue earns
  * credit as time passes, and its first request goes without room when its prefill is a certain
- * share (--swap-share) of the engines' time since the last one went. The next session that returns
- * is then suspended in its place. With this share an operator trades throughput against waiting
- * time. Half of it applies at first, and all of it once waits are minutes long:
+ * share (--swap-share) of the engines' time since the last one went. With this share an operator
+ * trades throughput against waiting time:
  *
  *      wait = prefill time of all sessions in the queue / share
  *
- * Limit and backoff (contention.c). The limit follows from the estimated size of the cache
- * (estimator.h). If histories miss nearly as often within the limit as beyond it, the size is not
- * the cause. Then nothing is queued for the worker's memory for a time, which doubles with each
- * such failure.
- *
  * Order (queues.h). All nodes serve one queue for each key, by class, tenant and arrival.
  * partition.h says what they do when they cannot reach each other.
- *
- * tools/replay/rules.md lists the tuned constants, each with what it gains in simulation.
  *
  * All nodes compute nearly the same working sets and limits: they have the same tries, and each
  * sends a struct gv_swap_record with its loads. Pure: times are arguments. Any thread, unless
@@ -65,7 +56,7 @@
 
 struct gv_load_table;
 
-#define GV_SWAP_SLOTS 16u /* time slots that cover a horizon; see gv_swap_state.excluded */
+#define GV_SWAP_SLOTS 16u /* time slots that cover a retention; see gv_swap_state.excluded */
 /* Places for the sessions that run at one worker. If two sessions fall on one place, the
  * overlapping turns of the second each count its history. */
 #define GV_RUNNING_SESSION_SLOTS 64u
@@ -90,6 +81,8 @@ enum gv_traffic {
     GV_TRAFFIC_WITHIN_MISSED, /* those of them that the engine has computed again */
     GV_TRAFFIC_BEYOND, /* those that returned to a larger one, while nothing was queued for them */
     GV_TRAFFIC_BEYOND_MISSED, /* and those of them that were computed again */
+    GV_TRAFFIC_IDLE,          /* the reused blocks, times the seconds since their last use */
+    GV_TRAFFIC_PASSED,        /* the blocks of short requests that went without room */
     GV_TRAFFIC_COUNT
 };
 
@@ -117,11 +110,14 @@ struct gv_swap_state {
     _Atomic bool lacks_reuse;     /* see gv_swap_has_reuse() */
     _Atomic double mean_load;     /* gv_mean_load_of() */
     _Atomic double mean_sessions; /* gv_mean_sessions_of() */
-    _Atomic double contention;    /* gv_contention_of() */
+    _Atomic double passing_share; /* gv_passing_share_of() */
+    /* A session that is idle for longer has probably ended; 0: unknown. And gv_tries_grain_s(). */
+    _Atomic uint32_t return_s, grain_s;
+    _Atomic double contention; /* gv_contention_of() */
     /* Only the thread of gv_swap_review() uses the rest. */
     uint64_t remote_traffic[GV_TRAFFIC_COUNT], reviewed_traffic[GV_TRAFFIC_COUNT];
-    double recent_computed, recent_reused; /* decaying sums of the traffic, in blocks */
-    uint64_t averaged_at_ms;               /* when `mean_load` and `contention` were last updated */
+    double recent_computed, recent_reused, recent_idle; /* decaying sums of the traffic */
+    uint64_t averaged_at_ms; /* when `mean_load` and `contention` were last updated */
     struct gv_swap_trial trial;
 };
 
@@ -143,8 +139,9 @@ struct gv_working_set {
     uint64_t blocks;
     uint64_t limit; /* blocks */
     uint32_t horizon_s;
+    uint32_t retention_s;  /* an idle session counts for so long; at most the horizon */
     uint32_t slack_s;      /* a response that takes at most so long renews no stamp when it ends */
-    uint32_t oldest_stamp; /* blocks with an older stamp are beyond the horizon */
+    uint32_t oldest_stamp; /* blocks with an older stamp are beyond the retention */
 };
 
 /** Measure the working set of a worker. If the worker has one model, pass its `key`, which saves a
@@ -168,6 +165,9 @@ double gv_mean_load_of(struct gv_load_table *load, uint32_t worker);
 /** Likewise, the sessions that are between two turns at the worker, without those that wait in a
  * node. */
 double gv_mean_sessions_of(struct gv_load_table *load, uint32_t worker);
+
+/** Likewise, the share of the worker's time that short requests have taken without room. */
+double gv_passing_share_of(struct gv_load_table *load, uint32_t worker);
 
 /** The share of this node's recent turns at the worker that arrived while their session had an
  * earlier turn running there. */

@@ -44,12 +44,15 @@ struct gv_queue_status {
     struct gv_queues *queues; /* borrowed; may be NULL unless the position is FIRST */
     enum gv_position position;
     enum gv_hold_reason first_reason; /* why the head of the queue waits; NONE: it is empty */
-    uint64_t longest_wait_ms;         /* of the key's oldest request, if this one is FIRST or new */
-    uint64_t since_ms;                /* wall clock when the request began to wait; 0: it has not */
+    uint32_t length;          /* the requests that wait at all nodes; 0 if `keeps_waiting` */
+    uint64_t longest_wait_ms; /* of the key's oldest request, if this one is FIRST or new */
+    uint64_t since_ms;        /* wall clock when the request began to wait; 0: it has not */
     uint64_t credit_ms;  /* if FIRST: the credit that the queue has earned; see gv_hold.cost_ms */
     bool is_suspended;   /* it waits, and not only for a slot, so it is in no working set */
     bool is_overflowing; /* requests have waited lately, and a fallback serves some */
     bool yields_slots;   /* it waits here while all batches are full, so others can overtake it */
+    bool has_slot_queue; /* it or the head of the queue waits for a slot */
+    bool is_urgent;      /* it is above the default class */
     bool has_urgent;     /* requests above the default class have been served lately */
     bool has_lost_node;  /* see gv_queues_set_lost_node() */
     bool keeps_waiting;  /* it waits and its turn has not come, so placement can be skipped */
@@ -60,14 +63,15 @@ struct gv_session_history {
     uint32_t worker;
     struct gv_tries_recall recall; /* zeros: the prompt is unknown, or was not looked up */
     uint32_t blocks;  /* the blocks of `recall` that no other session shares; 0: a new session */
-    uint32_t pause_s; /* since these were last used */
+    uint32_t idle_s;  /* since their stamp, up to the horizon */
+    uint32_t pause_s; /* the least time for which the client has paused */
     /* The pressure: how many blocks the cache must hold to still have this history. It is the size
      * of the working set, or the history's LRU stack distance if that is larger. */
     uint64_t pressure_blocks;
     bool shares_cache; /* the worker serves other models from the same cache */
-    bool is_document;  /* it belongs to no session, and stands in for a history; see admit.c */
+    bool is_document;  /* it belongs to no session, and stands in for a history; see applicant.c */
     bool is_protected; /* it stays cached because other requests wait */
-    bool is_counted;   /* it was used within the horizon, so the working set includes it */
+    bool is_counted;   /* it was used within the retention, so the working set includes it */
     bool is_expected;  /* it should be cached */
     bool is_evicted;   /* the tries may list it, but only recall.from blocks count as cached */
 };
@@ -75,10 +79,11 @@ struct gv_session_history {
 /* What admission has decided about a request. */
 struct gv_hold {
     enum gv_hold_reason reason; /* why it must wait; NONE: it may be sent now */
-    uint32_t cost_ms;    /* the credit that the head of a queue spends when it goes; otherwise 0 */
-    bool is_forced;      /* no worker has room, but the credit covers `cost_ms`, so it goes */
-    bool is_partitioned; /* the rules of partition.h have applied */
-    uint32_t cycle_s;    /* from the session's last turn until this one arrived */
+    uint32_t cost_ms; /* the credit that the head of a queue spends when it goes; otherwise 0 */
+    bool is_forced;   /* no worker has room, but the credit covers `cost_ms`, so it goes */
+    uint32_t passing_blocks; /* what it takes of the share of short requests, to go without room */
+    bool is_partitioned;     /* the rules of partition.h have applied */
+    uint32_t cycle_s;        /* from the session's last turn until this one arrived */
     struct gv_session_history history;
 };
 

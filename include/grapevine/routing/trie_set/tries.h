@@ -256,6 +256,8 @@ uint64_t gv_tries_blocks_within(struct gv_tries *tries, const char *key, uint32_
  * is NULL, all keys count. */
 uint64_t gv_tries_blocks_since(struct gv_tries *tries, const char *key, uint32_t worker,
                                uint32_t stamp);
+/** That count is exact for multiples of this power of two, from `stamp` on. It visits all keys. */
+uint32_t gv_tries_grain_s(struct gv_tries *tries, uint32_t worker, uint32_t stamp);
 /** The age up to which gv_tries_record() does not refresh a stamp. */
 uint32_t gv_tries_touch_interval_s(const struct gv_tries *tries);
 /** The stamp that a prompt would get now: the time of the hybrid logical clock, which follows the

@@ -184,6 +184,7 @@ struct gv_queue_status gv_queues_status(struct gv_queues *queues, const char *ke
         return (struct gv_queue_status){.position = GV_POSITION_EXEMPT};
     }
     struct gv_queue_status status = {.position = GV_POSITION_ALONE,
+                                     .is_urgent = request->sender.priority < GV_PRIORITY_DEFAULT,
                                      .yields_slots = yields_slots(&request->sender)};
     status.has_lost_node = atomic_load_explicit(&queues->has_lost_node, memory_order_relaxed);
     if (!has_any(queues)) {
@@ -210,11 +211,10 @@ struct gv_queue_status gv_queues_status(struct gv_queues *queues, const char *ke
         /* So may one that waits for a certain worker; see partition.h. */
         may_pass = may_pass || (status.has_lost_node && queue->is_partitioned);
         status.keeps_waiting = is_waiting && !is_first && !may_pass;
-        /* While requests wait for slots, clients without a tenant wait too. Otherwise they would
-         * take every slot that becomes free. */
-        status.yields_slots |=
-            request->sender.priority == GV_PRIORITY_DEFAULT &&
-            (status.first_reason == GV_HOLD_SLOTS || request->reason == GV_HOLD_SLOTS);
+        status.length =
+            status.keeps_waiting ? 0 : (uint32_t)fmin(gv_fair_queue_length(queue), UINT32_MAX);
+        status.has_slot_queue =
+            status.first_reason == GV_HOLD_SLOTS || request->reason == GV_HOLD_SLOTS;
     }
     status.is_overflowing = queue != NULL && !status.keeps_waiting && has_diverted(queues, key);
     status.has_urgent = queue != NULL && queue->flows.has_urgent;

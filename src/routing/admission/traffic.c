@@ -1,0 +1,157 @@
+/*
+ * traffic.c - what follows from the traffic that all nodes send to a worker, and the records in
+ * which they exchange it; see admission.h.
+ */
+#include "routing/admission/admission_internal.h"
+
+#include "grapevine/base/decay.h"
+#include "grapevine/routing/admission/queues.h"
+#include "routing/estimation/cache/outcomes.h"
+#include <string.h>
+
+/* gv_swap_has_reuse() looks at a worker's latest traffic, as many blocks as RECENT_LIMITS times its
+ * limit. It is false if more than COMPUTED_SHARE_MAX of them needed prefill in any case. */
+#define COMPUTED_SHARE_MAX 0.67
+#define RECENT_LIMITS      4.0
+
+#define REMOTE_BLOCKS_MAX (INT64_C(1) << 40) /* larger counts are ignored, so no sum overflows */
+
+bool gv_swap_has_reuse(struct gv_load_table *load, uint32_t worker)
+{
+    return !atomic_load_explicit(&gv_load_swap_state(load, worker)->lacks_reuse,
+                                 memory_order_relaxed);
+}
+
+static void review_reuse(struct gv_swap_state *state, const uint64_t added[GV_TRAFFIC_COUNT],
+                         uint64_t limit)
+{
+    double recent_blocks = RECENT_LIMITS * (double)limit;
+    double computed = state->recent_computed + (double)added[GV_TRAFFIC_COMPUTED];
+    double reused = state->recent_reused + (double)added[GV_TRAFFIC_REUSED];
+    double factor = gv_decay_by_volume(computed + reused, recent_blocks);
+    state->recent_computed = gv_decay(computed, factor, 0);
+    state->recent_reused = gv_decay(reused, factor, 0);
+    state->recent_idle = gv_decay(state->recent_idle + (double)added[GV_TRAFFIC_IDLE], factor, 0);
+    atomic_store_explicit(&state->lacks_reuse,
+                          state->recent_computed > COMPUTED_SHARE_MAX * recent_blocks,
+                          memory_order_relaxed);
+}
+
+/* Ended sessions take the room of others only where admission limits the working set. */
+static void review_retention(const struct gv_swapper *swapper, uint32_t worker,
+                             struct gv_working_set set)
+{
+    struct gv_swap_state *state = gv_load_swap_state(swapper->load, worker);
+    double return_s = 0;
+    if (state->recent_reused > (double)set.limit &&
+        (state->contention > 1 || isfinite(gv_working_set_load_ms(swapper, worker)))) {
+        return_s = GV_RETENTION_PAUSES * state->recent_idle / state->recent_reused + 1;
+        state->grain_s = gv_tries_grain_s(swapper->tries, worker, set.oldest_stamp);
+    }
+    /* A change that is finer than the ring of exclusions would only make its width flicker. */
+    if (fabs(return_s - state->return_s) > return_s * 2 / GV_SWAP_SLOTS) {
+        state->return_s = (uint32_t)fmin(return_s, set.horizon_s);
+    }
+}
+
+double gv_mean_load_of(struct gv_load_table *load, uint32_t worker)
+{
+    return atomic_load_explicit(&gv_load_swap_state(load, worker)->mean_load, memory_order_relaxed);
+}
+
+double gv_mean_sessions_of(struct gv_load_table *load, uint32_t worker)
+{
+    return atomic_load_explicit(&gv_load_swap_state(load, worker)->mean_sessions,
+                                memory_order_relaxed);
+}
+
+double gv_passing_share_of(struct gv_load_table *load, uint32_t worker)
+{
+    return atomic_load(&gv_load_swap_state(load, worker)->passing_share);
+}
+
+double gv_overlap_of(struct gv_load_table *load, uint32_t worker)
+{
+    return atomic_load_explicit(&gv_load_swap_state(load, worker)->overlap, memory_order_relaxed);
+}
+
+/* By Little's law, the seconds of the cycles that end in each second are the number of sessions. */
+static void review_load(const struct gv_swapper *swapper, uint32_t worker,
+                        const uint64_t added[GV_TRAFFIC_COUNT], uint64_t wall_ms)
+{
+    struct gv_swap_state *state = gv_load_swap_state(swapper->load, worker);
+    struct gv_load load = gv_load_get(swapper->load, worker);
+    double factor = gv_decay_by_time(state->averaged_at_ms, wall_ms, GV_QUEUE_PERIOD_MS);
+    double mean = gv_decay(gv_mean_load_of(swapper->load, worker), factor,
+                           (1 - factor) * ((double)load.own_count + load.remote_count));
+    atomic_store_explicit(&state->mean_load, mean, memory_order_relaxed);
+    double sessions = gv_decay(gv_mean_sessions_of(swapper->load, worker), factor,
+                               (double)added[GV_TRAFFIC_CYCLES] * 1000 / GV_QUEUE_PERIOD_MS);
+    atomic_store_explicit(&state->mean_sessions, sessions, memory_order_relaxed);
+    double passed_ms = (double)added[GV_TRAFFIC_PASSED] * swapper->block_bytes /
+                       gv_load_prefill_speed(swapper->load, worker);
+    atomic_store(&state->passing_share,
+                 gv_decay(state->passing_share, factor, passed_ms / GV_QUEUE_PERIOD_MS));
+}
+
+bool gv_swap_review(const struct gv_swapper *swapper, uint32_t worker, uint64_t wall_ms,
+                    struct gv_swap_record *record)
+{
+    struct gv_swap_state *state = gv_load_swap_state(swapper->load, worker);
+    uint32_t now = gv_stamp_from_wall_ms(wall_ms);
+    if (atomic_load_explicit(&state->reviewed_at, memory_order_relaxed) == now) {
+        return false;
+    }
+    atomic_store_explicit(&state->reviewed_at, now, memory_order_relaxed);
+    const struct gv_swap_record before = *record;
+    struct gv_working_set set = gv_working_set_bounds(swapper, worker, wall_ms);
+    gv_outcomes_settle(swapper, worker);
+    uint64_t added[GV_TRAFFIC_COUNT];
+    for (int i = 0; i < GV_TRAFFIC_COUNT; i++) {
+        record->traffic[i] = atomic_load_explicit(&state->own_traffic[i], memory_order_relaxed);
+        added[i] = record->traffic[i] + state->remote_traffic[i] - state->reviewed_traffic[i];
+        state->reviewed_traffic[i] += added[i];
+    }
+    gv_contention_update(swapper, worker, added, wall_ms);
+    review_load(swapper, worker, added, wall_ms);
+    review_reuse(state, added, set.limit);
+    if (gv_stamp_from_wall_ms(state->averaged_at_ms) != now) {
+        review_retention(swapper, worker, set);
+    }
+    state->averaged_at_ms = wall_ms;
+    gv_engine_cache_write_news(gv_load_cache(swapper->load, worker), &record->samples);
+    record->backoff_until = gv_swap_backoff_until(swapper->load, worker);
+    record->correction = gv_working_set_correction(swapper, worker, set.oldest_stamp);
+    return memcmp(&before, record, sizeof before) != 0;
+}
+
+void gv_swap_apply_record(const struct gv_swapper *swapper, uint32_t worker,
+                          const struct gv_swap_record *record, struct gv_swap_record *known,
+                          uint64_t wall_ms)
+{
+    struct gv_swap_state *state = gv_load_swap_state(swapper->load, worker);
+    struct gv_swap_record received = *record;
+    if (received.correction > REMOTE_BLOCKS_MAX || received.correction < -REMOTE_BLOCKS_MAX) {
+        received.correction = 0;
+    }
+    struct gv_engine_cache *cache = gv_load_cache(swapper->load, worker);
+    if (received.samples.total != known->samples.total) {
+        gv_engine_cache_read_news(cache, &received.samples);
+    }
+    if (received.fell_at > known->fell_at && received.limit < known->limit) {
+        gv_engine_cache_add(cache, received.limit, true);
+    }
+    /* A repeated backoff must not return after the engine's restart has ended it here. */
+    if (received.backoff_until != known->backoff_until) {
+        gv_contention_back_off(swapper, worker, received.backoff_until, wall_ms);
+    }
+    atomic_fetch_add_explicit(&state->remote_correction, received.correction - known->correction,
+                              memory_order_relaxed);
+    /* Traffic counts from the start of a node, which may be days ago. So its first record only sets
+     * the baseline. */
+    for (int i = 0; i < GV_TRAFFIC_COUNT && known->traffic[GV_TRAFFIC_SENT] > 0; i++) {
+        uint64_t added = received.traffic[i] - known->traffic[i];
+        state->remote_traffic[i] += added <= REMOTE_BLOCKS_MAX ? added : 0;
+    }
+    *known = received;
+}
