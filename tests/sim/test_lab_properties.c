@@ -162,7 +162,7 @@ static void chats_of_9000_tokens_finish_more_turns_than_those_of_14000(void)
 static void the_shortest_requests_still_pass_a_queue_of_short_ones(void)
 {
     CU_ASSERT_EQUAL_FATAL(lab("--agents coding --engines 1 --routers 2 --fill 3 --first-tokens "
-                              "2500 --growth-tokens 20 "
+                              "1000 --growth-tokens 10 "
                               "--chats 1 --look-ms 100 --contenders prefix_cost",
                               "--json"),
                           0);

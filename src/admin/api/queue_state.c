@@ -240,7 +240,7 @@ GV_METRIC(
     .remark = "`reason` is `memory`, `prefill`, `slots` or `turn`, as in `gv_queue_holds_total`.");
 GV_METRIC(
     working_set_family, GAUGE, "gv_worker_working_set_ratio",
-    "Working set of a worker (what runs there or has ended within its horizon), as a share of its "
+    "Working set of a worker (what runs there or has ended recently), as a share of its "
     "cache.",
     .labels = {"worker"},
     .remark =

@@ -64,7 +64,8 @@ double gv_applicant_bytes(const struct gv_applicant *applicant, uint32_t candida
     double shared = candidate == applicant->home && applicant->history.blocks > 0
                         ? (double)applicant->history.recall.from * applicant->swapper.block_bytes
                         : (double)applicant->facts->held_bytes[candidate];
-    return fmax((double)applicant->request->prompt_bytes - shared, 0);
+    return fmax((double)applicant->request->prompt_bytes - shared, 0) +
+           (double)applicant->request->extra_bytes;
 }
 
 bool gv_applicant_mean_exceeds(const struct gv_applicant *applicant,

@@ -83,7 +83,7 @@ static void review_load(const struct gv_swapper *swapper, uint32_t worker,
     struct gv_load load = gv_load_get(swapper->load, worker);
     double factor = gv_decay_by_time(state->averaged_at_ms, wall_ms, GV_QUEUE_PERIOD_MS);
     double mean = gv_decay(gv_mean_load_of(swapper->load, worker), factor,
-                           (1 - factor) * ((double)load.own_count + load.remote_count));
+                           (1 - factor) * (double)gv_load_sequences(load));
     atomic_store_explicit(&state->mean_load, mean, memory_order_relaxed);
     double sessions = gv_decay(gv_mean_sessions_of(swapper->load, worker), factor,
                                (double)added[GV_TRAFFIC_CYCLES] * 1000 / GV_QUEUE_PERIOD_MS);

@@ -98,7 +98,7 @@ struct gv_working_set gv_working_set_of(const struct gv_swapper *swapper, const 
     const struct gv_swap_state *state = gv_load_swap_state(swapper->load, worker);
     struct gv_working_set set = gv_working_set_bounds(swapper, worker, wall_ms);
     struct gv_load load = gv_load_get(swapper->load, worker);
-    double most = most_running_blocks(swapper, worker, (double)load.own_count + load.remote_count);
+    double most = most_running_blocks(swapper, worker, (double)gv_load_sequences(load));
     int64_t running = (int64_t)fmin(
         (double)(load.own_kv_bytes + load.remote_kv_bytes) / swapper->block_bytes, most);
     int64_t correction = gv_working_set_correction(swapper, worker, set.oldest_stamp) +

@@ -184,23 +184,23 @@ MISSING_OVERLOAD = Lab("often misses", f"{COUNTED} --stray-misses 0.3", TRADE, T
 SHRINKING = Lab("cache shrinks", f"{COUNTED} --situation foreign", TRADE, THREE)
 UNSTREAMED = Lab("reports a fifth, no streams", f"{COUNTED} --told 0.2 --unstreamed 1", TRADE, THREE)
 DOCUMENTS = Lab("documents", f"{SMALL} --users 80 --answer-tokens 1500 --turns 1 --seconds 600", TRADE, THREE)
-QUICK = Lab("quick engines", f"{SMALL} --users 480 --cache-tokens 400000 --prefill 24000", TRADE, TWO)
-MANY = Lab("many sessions", f"{SMALL} --engines 1 --cache-tokens 1500000 --users 200 --seconds 1200", TRADE, TWO)
+ENDING = Lab("sessions of 50,000", f"--agents coding {ON} --engine h100 --engines 1 --fill 2 --first-tokens 50000 "
+             "--growth-tokens 100 --pause-s 2-8 --look-ms 100 --seconds 1200 --warm-up-s 600", TRADE, TWO)
+TIERED = Lab("twice a host tier", f"{SMALL} --engines 1 --cache-tokens 200000 --host-tokens 600000 --users 90 "
+             "--look-ms 100 --seconds 1500 --warm-up-s 800", TRADE, TWO)
+SHORT_CHATS = Lab("short sessions", f"{SMALL} --engines 1 --users 150 --first-tokens 800 --growth-tokens 8", TRADE, TWO)
+GROUPED = Lab("large system prompts", f"{SMALL} --users 90 --cache-tokens 50000 --shared-count 8 --shared-tokens 14000 "
+              "--first-tokens 400~0.9 --growth-tokens 140~1 --pause-s 8~1.6 --prefill 5000 --seconds 600", TRADE, TWO)
 WITH_CHATS = Lab("chats", f"{SMALL} --chats 1", ("chat_first_token_s_p50",), THREE)
 URGENT = Lab("urgent documents", f"{SMALL} --users 40 --turns 1 --cache-tokens 2000000 --chats 0.2 --interactive",
              ("chat_first_token_s_p50",), THREE)
 UNEVEN_PAUSES = Lab("uneven pauses", f"{SMALL} --users 45 --pause-s 8~1.2 --seconds 600", TRADE, THREE)
 NEARLY_FITTING = Lab("small engines", f"{SMALL} --users 40", TRADE, THREE)
-BRINK = Lab("just below thrashing", f"{TRACE} --engines 4 --pause-max-s 600 --users 110",
-            ("turns_per_minute", "ttft_s_p99"), THREE)
 SPLIT = Lab("partition", f"{SMALL} --routers 3 --situation partition --seconds 600 --warm-up-s 200", TRADE, THREE)
 CALM_SPLIT = Lab("partition with room", f"{SPLIT.flags} --users 24", TRADE, THREE)
 STICKY_SPLIT = Lab("clients keep their side", f"{SPLIT.flags} --routers 2 --tenants 1@0,1@1", TRADE, THREE)
-DRAWN = Lab("harder drawn loads", "--agents drawn --contenders prefix_cost", ("turns_per_minute", "ttft_s_p99"),
-            range(3000, 3050))
 OVERLAPPING = Lab("overlapping turns", "--trace agents --engines 4 --routers 3 --rate 14 --requests 4000 "
                   "--sweep-ms 1000 --contenders prefix_cost", ("first_token_ms_p99",), range(5101, 5121))
-ONSET = Lab("first minutes", f"{SMALL} --users 36 --seconds 150 --warm-up-s 50", TRADE, range(5101, 5110))
 QUICK_FILL = Lab("cache fills in 5.5 s", f"--agents coding {ON} --engines 1 --fill 2 --cache-tokens 16384 "
                  "--prefill 3000 --shared-tokens 200 --first-tokens 1024~0.2 --growth-tokens 34 --answer-tokens 4 "
                  "--turns 8-16 --pause-s 1.1-2.2 --ramp-s 8 --seconds 90 --warm-up-s 30", TRADE, THREE)
@@ -240,28 +240,30 @@ SWAPPING = [
              "a session that pauses for long is not kept"),
     constant("swap/slack", ADMISSION + "working_set.c", "SLACK_SHARE", "100.0", QUICK_FILL,
              "pauses are measured finely in a short horizon"),
-    change("swap/discount", ADMIT, "= is_evicted(applicant)", "= is_evicted(applicant) && false", COUNTERS,
+    change("swap/discount", APPLICANT, "&& !history->is_counted", "&& false", ADAPTERS,
            "a suspended history beyond the limit counts as prefill"),
-    change("swap/back", ADMIT, "|| is_back", "|| (is_back && false)", REPLAYED,
+    change("swap/back", APPLICANT, "|| is_back", "|| (is_back && false)", REPLAYED,
            "one request of a session brings back its others"),
-    constant("swap/short", ADMIT, "SHORT_MS", "0.0", WITH_CHATS, "short requests do not wait"),
-    change("swap/short-time", ADMIT, "SHORT_MS * speed", "1e9 * speed", MANY, "no session is short in a large cache"),
-    change("swap/pace", ADMIT, "? GV_HOLD_PREFILL : GV_HOLD_NONE", "? GV_HOLD_NONE : GV_HOLD_NONE", URGENT,
+    constant("swap/short", BUDGETS, "SHORT_MS", "0.0", WITH_CHATS, "short requests do not wait"),
+    change("swap/short-share", BUDGETS, "1 - used", "1 - 0 * used", SHORT_CHATS, "but only within their share"),
+    constant("swap/short-size", BUDGETS, "SHORT_SHARE", "1.0", QUICK_FILL, "no large part of a small cache is short"),
+    change("swap/pace", BUDGETS, "takes_turns ?", "takes_turns && false ?", URGENT,
            "an engine gets one long prompt at a time"),
-    constant("swap/backlog", ADMIT, "BACKLOG_MS", "1e9", URGENT, "long prompts queue where they can be overtaken"),
+    constant("swap/backlog", ADMISSION + "applicant.h", "GV_SOON_MS", "1e9", URGENT,
+             "long prompts queue where they can be overtaken"),
     constant("swap/overlap", HEADERS + "admission/admission.h", "GV_OVERLAP_TURNS", "1.0", OVERLAPPING,
              "clients that do not await responses do not wait for prefill"),
     change("contention/evidence", ADMIT, "gv_contention_of, 1)", "gv_contention_of, -1)", DOCUMENTS,
            "nothing waits for memory where sessions do not thrash"),
-    constant("contention/tolerated", ADMISSION + "contention.c", "TOLERATED_SHARE", "0.0", UNEVEN_PAUSES,
+    constant("contention/tolerated", SHARED, "GV_TOLERATED_SHARE", "0.0", UNEVEN_PAUSES,
              "a few misses are cheaper than swapping"),
     constant("contention/hold", ADMISSION + "contention.c", "CONTENTION_MAX", "1.01", NEARLY_FITTING,
              "swapping outlasts a gap in the queue"),
-    change("contention/pause", ADMISSION + "swap_accounting.c", "3 * worth * worth", "(1 + 0 * worth)", ONSET,
-           "a miss after a short pause counts more"),
+    constant("contention/miss", ADMISSION + "swap_accounting.c", "MISS_WEIGHT", "1.0", LONG_BOASTING,
+             "a confirmed miss stands for those that are on their way"),
     change("contention/excess", ADMISSION + "swap_accounting.c", "is_typical ?", "is_typical && false ?", COLD_TIER,
            "a quick return stands for all that exceeds the limit"),
-    change("contention/flood", ADMIT, "|| is_flooded(applicant)", "|| (false && is_flooded(applicant))", COLD_BURST,
+    change("contention/flood", APPLICANT, "is_flooded(applicant)", "false && is_flooded(applicant)", COLD_BURST,
            "sessions wait out a burst of prefills in the node"),
     constant("backoff/failed", ADMISSION + "contention.c", "FAILED_SHARE", "100.0", HOPELESS,
              "a limit that prevents no misses is taken back"),
@@ -269,18 +271,18 @@ SWAPPING = [
              "a few misses do not end the queue"),
     constant("backoff/length", ADMISSION + "contention.c", "BACKOFF_TRIALS", "0.1", HOPELESS,
              "failed trials are rare"),
-    change("partition/half", ADMIT, "home_set.limit /= GV_PARTITION_SIDES", "home_set.limit /= 1", STICKY_SPLIT,
+    change("partition/half", ADMISSION + "partition.c", "turns_alternate ?", "true ?", STICKY_SPLIT,
            "a side that sees only its own sessions has half of the limit"),
     change("partition/missed", ADMISSION + "partition.c", "!request->dry &&", "false &&", CALM_SPLIT,
            "the sides of a partition agree on a worker before it thrashes"),
     constant("partition/foreign", HEADERS + "estimation/load.h", "GV_LOAD_FOREIGN_SHARE", "2.0", STICKY_SPLIT,
              "the sides of a partition share the engines"),
-    change("rotation/share", ADMIT, "queue_status->credit_ms >= hold->cost_ms", "false", OVERLOAD,
+    change("rotation/share", ADMIT, "queue.credit_ms >= hold->cost_ms", "false", OVERLOAD,
            "the first request goes without room on its credit"),
     constant("rotation/ramp", ADMIT, "FULL_SHARE_MS", "1.0", NEARLY_FITTING, "half the share while waits are short"),
     constant("rotation/debt", QUEUES + "fair_queue.c", "DEBT_SHARE", "0.0", CROWD,
              "a burst of room delays the next swap"),
-    change("rotation/adapters", ADMIT, "request->queue_status.queues != NULL", "false", ADAPTERS,
+    change("rotation/adapters", ADMIT, "queue->queues != NULL", "false", ADAPTERS,
            "adapters divide the share of their engine"),
     constant("limit/usable", CACHE, "USABLE_SHARE", "0.8", NEARLY_FITTING, "sessions fill nearly all of the cache"),
     constant("limit/probe", CACHE, "PROBE_FACTOR", "1.0", TOO_SMALL, "they probe a size that is unconfirmed"),
@@ -301,7 +303,7 @@ QUEUE = [
     constant("queue/again", QUEUES + "queues.c", "AGAIN_MS", "50u", SLOTS, "the first request looks again so soon"),
     constant("queue/grain", QUEUES + "fair_queue.h", "GRAIN_MS", "0u", SLOTS,
              "the order between nodes is exact only up to this time"),
-    constant("queue/spare", ADMIT, "SPARE_SLOTS", "0u", SLOTS, "an engine never lacks work"),
+    constant("queue/spare", BUDGETS, "SPARE_SLOTS", "0u", SLOTS, "an engine never lacks work"),
 ]
 # fmt: on
 

@@ -89,7 +89,7 @@ WORKER: Members = {
 WORKING_SET: Members = {
     "working_set_blocks": Maybe(
         integer(
-            """What runs at the worker or has ended within the horizon, without suspended sessions. This and the
+            """What runs at the worker or has ended recently, without suspended sessions. This and the
             next three are absent while the size of its cache is unknown."""
         )
     ),
