@@ -56,6 +56,8 @@ static uint32_t find_target(const struct gv_scoring *scoring, uint32_t home, uin
                 (scoring->job.known_bytes - offer.saved_bytes) / 2) {
             continue;
         }
+        /* The copy is left out, or a full cache with the system prompt would hide an empty one. */
+        offer.saved_bytes = scoring->job.known_bytes;
         double score = gv_score(&scoring->job, &offer, NULL);
         if (score < lowest) {
             lowest = score;
