@@ -78,6 +78,16 @@ static void run_trial(const struct gv_swapper *swapper, uint32_t worker,
     trial->began_at = now;
 }
 
+/* Have misses just lowered the limit to below the working set? They did not count as contested
+ * while the cache seemed large enough. */
+static bool has_shrunk(const struct gv_swapper *swapper, uint32_t worker, double limit,
+                       uint64_t wall_ms)
+{
+    return limit < FAILED_SHARE * gv_load_swap_state(swapper->load, worker)->trial.limit &&
+           gv_engine_cache_evicts(gv_load_cache(swapper->load, worker)) &&
+           (double)gv_working_set_of(swapper, NULL, worker, wall_ms).blocks > limit;
+}
+
 void gv_contention_update(const struct gv_swapper *swapper, uint32_t worker,
                           const uint64_t added[GV_TRAFFIC_COUNT], uint64_t wall_ms)
 {
@@ -88,6 +98,7 @@ void gv_contention_update(const struct gv_swapper *swapper, uint32_t worker,
                      swapper->block_bytes;
     double level = gv_contention_of(swapper->load, worker);
     level = fmax(level - drained / limit, 0) + (double)added[GV_TRAFFIC_CONTESTED] / limit;
+    level = has_shrunk(swapper, worker, limit, wall_ms) ? CONTENTION_MAX : level;
     run_trial(swapper, worker, added, wall_ms);
     if (gv_tries_now(swapper->tries, wall_ms) < gv_swap_backoff_until(swapper->load, worker)) {
         level = 0;

@@ -4,7 +4,7 @@
 #include "routing/admission/admission_internal.h"
 
 /* A confirmed miss counts this many times, since more are on their way when it becomes known. */
-#define MISS_WEIGHT 2.0
+#define MISS_WEIGHT 3.0
 
 static void add_traffic(struct gv_swap_state *state, enum gv_traffic kind, uint64_t blocks)
 {

@@ -261,6 +261,8 @@ SWAPPING = [
              "swapping outlasts a gap in the queue"),
     constant("contention/miss", ADMISSION + "swap_accounting.c", "MISS_WEIGHT", "1.0", LONG_BOASTING,
              "a confirmed miss stands for those that are on their way"),
+    change("contention/shrunk", ADMISSION + "contention.c", "? CONTENTION_MAX :", "? level :", LONG_BOASTING,
+           "the misses that have corrected a size also show thrashing"),
     change("contention/excess", ADMISSION + "swap_accounting.c", "is_typical ?", "is_typical && false ?", COLD_TIER,
            "a quick return stands for all that exceeds the limit"),
     change("contention/flood", APPLICANT, "is_flooded(applicant)", "false && is_flooded(applicant)", COLD_BURST,
