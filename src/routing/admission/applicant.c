@@ -27,9 +27,9 @@ static double saturating_blocks(const struct gv_applicant *applicant, uint32_t c
                                             : device * (1 + 1000.0 * retention_s / load_ms);
 }
 
-/* Once the sessions exceed even the host tier, some must wait in any case, and the others should
- * not queue in the engine. A limit in proportion to the share of sessions that are admitted shrinks
- * while that is so, and grows again when all would fit. */
+/* Once the sessions exceed even the reported host tier, some must wait in any case, and the others
+ * should not queue in the engine. A limit in proportion to the share of sessions that are admitted
+ * shrinks while that is so, and grows again when all would fit. */
 static double tier_limit(const struct gv_applicant *applicant, uint32_t candidate,
                          struct gv_working_set set)
 {
@@ -37,8 +37,9 @@ static double tier_limit(const struct gv_applicant *applicant, uint32_t candidat
     struct gv_load_table *load = applicant->swapper.load;
     uint32_t worker = applicant->facts->index[candidate];
     double device = (double)gv_tries_tiers(applicant->swapper.tries, worker).blocks[GV_TIER_DEVICE];
-    if (applicant->queue->length == 0 || device <= 0 || set.retention_s == set.horizon_s ||
-        !gv_swap_is_size_binding(load, worker)) {
+    bool is_sized = device > 0 && gv_swap_is_size_binding(load, worker) &&
+                    gv_engine_cache_told(gv_load_cache(load, worker)).host_tokens > 0;
+    if (applicant->queue->length == 0 || set.retention_s == set.horizon_s || !is_sized) {
         return INFINITY;
     }
     double sessions = gv_mean_sessions_of(load, worker) + 1;

@@ -163,7 +163,11 @@ enum gv_hold_reason gv_budgets_check(const struct gv_applicant *applicant, uint3
 bool gv_budgets_let_pass(const struct gv_applicant *applicant, uint32_t candidate)
 {
     double used = gv_passing_share_of(applicant->swapper.load, applicant->facts->index[candidate]);
+    /* Where they evict no session, it pays to serve them first, in all the time that the queue
+     * leaves. */
+    double share = fmax(applicant->is_contended ? 0 : 1 - applicant->policy->options.swap_share,
+                        GV_TOLERATED_SHARE);
     return !applicant->queue->is_suspended &&
            gv_applicant_bytes(applicant, candidate) <=
-               short_bytes(applicant, candidate) * (1 - used / GV_TOLERATED_SHARE);
+               short_bytes(applicant, candidate) * (1 - used / share);
 }

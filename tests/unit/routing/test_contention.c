@@ -150,6 +150,7 @@ static void short_requests_of_any_size_get_a_bounded_share(void)
                 answer(&turns[0], 0, false);
                 passed_ms += blocks * BLOCK_MS;
             }
+            set_contention(0, 2);
             review_after(gap_ms);
             CU_ASSERT_EQUAL(reason_of(count + 1, 2, 0, behind), GV_HOLD_NONE);
         }

@@ -231,7 +231,7 @@ SWAPPING = [
     change("swap/running", ADMISSION + "working_set.c", "(double)correction", "0.0 * (double)correction", OVERLOAD,
            "long requests count, and suspended sessions do not"),
     constant("swap/retention", SHARED, "GV_RETENTION_PAUSES", "1000.0", ENDING, "ended sessions soon free their room"),
-    change("swap/tier", APPLICANT, "device <= 0", "true", TIERED,
+    change("swap/tier", APPLICANT, "device > 0", "false", TIERED,
            "sessions that exceed a host tier wait in the node, and not in the engine"),
     constant("swap/copy", ADMIT, "COPY_FACTOR", "99.0", GROUPED, "sessions stay with their system prompts"),
     change("swap/answer-end", ADMISSION + "swap_accounting.c", "plan->leg_count == 1", "false", OVERLOAD,
