@@ -158,16 +158,15 @@ enum gv_hold_reason gv_budgets_check(const struct gv_applicant *applicant, uint3
     return GV_HOLD_NONE;
 }
 
-/* The size that counts as short falls as the share is used up. So no size is a threshold at which
- * the throughput jumps, and the shortest requests are the last to be queued. */
+/* The size that counts as short falls as the share is used up, slowly at first. So no size is a
+ * threshold at which the throughput jumps, and the shortest requests are the last to be queued. */
 bool gv_budgets_let_pass(const struct gv_applicant *applicant, uint32_t candidate)
 {
-    double used = gv_passing_share_of(applicant->swapper.load, applicant->facts->index[candidate]);
+    double size = gv_applicant_bytes(applicant, candidate) / short_bytes(applicant, candidate);
     /* Where they evict no session, it pays to serve them first, in all the time that the queue
      * leaves. */
     double share = fmax(applicant->is_contended ? 0 : 1 - applicant->policy->options.swap_share,
                         GV_TOLERATED_SHARE);
     return !applicant->queue->is_suspended &&
-           gv_applicant_bytes(applicant, candidate) <=
-               short_bytes(applicant, candidate) * (1 - used / share);
+           !gv_applicant_mean_exceeds(applicant, gv_passing_share_of, share * (1 - size * size));
 }

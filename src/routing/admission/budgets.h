@@ -12,7 +12,7 @@
 enum gv_hold_reason gv_budgets_check(const struct gv_applicant *applicant, uint32_t candidate);
 
 /** May the request pass the queue without KV memory and prefill time, in the share that short
- * requests have of the candidate's time? */
+ * requests have of all candidates' time? */
 bool gv_budgets_let_pass(const struct gv_applicant *applicant, uint32_t candidate);
 
 #endif

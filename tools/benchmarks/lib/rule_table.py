@@ -245,7 +245,7 @@ SWAPPING = [
     change("swap/back", APPLICANT, "|| is_back", "|| (is_back && false)", REPLAYED,
            "one request of a session brings back its others"),
     constant("swap/short", BUDGETS, "SHORT_MS", "0.0", WITH_CHATS, "short requests do not wait"),
-    change("swap/short-share", BUDGETS, "1 - used", "1 - 0 * used", SHORT_CHATS, "but only within their share"),
+    change("swap/short-share", BUDGETS, "share * (1", "1e9 * share * (1", SHORT_CHATS, "but only within their share"),
     constant("swap/short-size", BUDGETS, "SHORT_SHARE", "1.0", QUICK_FILL, "no large part of a small cache is short"),
     change("swap/pace", BUDGETS, "takes_turns ?", "takes_turns && false ?", URGENT,
            "an engine gets one long prompt at a time"),
