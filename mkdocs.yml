@@ -106,6 +106,7 @@ nav:
   - Internals:
       - Architecture: ../ARCHITECTURE.md
       - Contributing: ../CONTRIBUTING.md
+      - The scheduler: internals/scheduler.md
       - Layers, locks and glossary: internals/design.md
       - Mesh protocol: internals/protocol.md
       - x86-64 and arm64: internals/processors.md

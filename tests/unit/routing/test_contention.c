@@ -154,7 +154,9 @@ static void short_requests_of_any_size_get_a_bounded_share(void)
             review_after(gap_ms);
             CU_ASSERT_EQUAL(reason_of(count + 1, 2, 0, behind), GV_HOLD_NONE);
         }
-        CU_ASSERT(passed_ms > 0.01 * count * gap_ms && passed_ms <= 0.15 * count * gap_ms);
+        /* The share is a mean over a minute, so that of one minute is there at the start. */
+        CU_ASSERT(passed_ms > 0.01 * count * gap_ms &&
+                  passed_ms <= 0.15 * (count * gap_ms + 60000));
         close_node(&node);
     }
 }

@@ -208,6 +208,7 @@ SLOW_BOASTING = Lab("slow engines report too much", "--agents coding --routers 3
                     "--told 4 --cache-tokens 32768 --prefill 1700 --decode-ms 80 --first-tokens 3000-5000 "
                     "--growth-tokens 200 --answer-tokens 8 --turns 8-16 --pause-s 1-3 --seconds 180 --warm-up-s 60",
                     TRADE, range(5101, 5121))
+SLOW_ONSET = Lab("slow engines, true size", f"{SLOW_BOASTING.flags} --turns 12-28 --told 1", TRADE, range(5101, 5121))
 LONG_BOASTING = Lab("long sessions at those engines", f"{SLOW_BOASTING.flags} --turns 12-28", TRADE, range(5101, 5121))
 STORE = Lab("external store", "--agents coding --contenders prefix_cost --engines 3 --routers 2 --seconds 600 "
             "--warm-up-s 200 --look-ms 100 --profile external-store --fill 2", TRADE, THREE)
@@ -259,7 +260,7 @@ SWAPPING = [
              "a few misses are cheaper than swapping"),
     constant("contention/hold", ADMISSION + "contention.c", "CONTENTION_MAX", "1.01", NEARLY_FITTING,
              "swapping outlasts a gap in the queue"),
-    constant("contention/miss", ADMISSION + "swap_accounting.c", "MISS_WEIGHT", "1.0", LONG_BOASTING,
+    constant("contention/miss", ADMISSION + "swap_accounting.c", "MISS_WEIGHT", "1.0", SLOW_ONSET,
              "a confirmed miss stands for those that are on their way"),
     change("contention/shrunk", ADMISSION + "contention.c", "? CONTENTION_MAX :", "? level :", LONG_BOASTING,
            "the misses that have corrected a size also show thrashing"),
