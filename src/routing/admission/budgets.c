@@ -29,14 +29,18 @@ static double short_bytes(const struct gv_applicant *applicant, uint32_t candida
 
 /* ---- batch slots, in sequences ---- */
 
-/* Has the engine itself shown that its batch limit makes requests wait? */
+/* Has the engine itself shown that its batch limit makes requests wait? A burst of prompts can look
+ * like that too, and is left to the prefill budget. */
 static bool is_batch_full(const struct gv_applicant *applicant, uint32_t candidate)
 {
     uint32_t worker = applicant->facts->index[candidate];
     struct gv_load_report report;
     return applicant->facts->load[candidate] > applicant->facts->slots[candidate] &&
+           (double)applicant->facts->queued_bytes[candidate] <=
+               GV_SOON_MS * gv_applicant_speed(applicant, candidate) &&
            gv_batch_limit_of(applicant->swapper.load, worker).is_firm &&
-           gv_load_heard(applicant->swapper.load, worker, &report) && report.waiting > 0;
+           gv_load_heard(applicant->swapper.load, worker, &report) && report.waiting > 0 &&
+           report.running >= applicant->facts->slots[candidate];
 }
 
 /* The sequences that may wait in an engine. It serves them in the order of arrival, so they are few
