@@ -39,7 +39,7 @@ static inline int send_turn(size_t index, size_t turn)
 {
     static char prompt[PROMPT_MAX];
     /* The sizes differ, so that prompts end anywhere in an engine's block. */
-    size_t bytes = sessions.first_bytes + (index + turn) * sessions.growth_bytes;
+    size_t bytes = sessions.first_bytes + (index % 40 + turn) * sessions.growth_bytes;
     gv_world_prompt(prompt, bytes < PROMPT_MAX ? bytes : PROMPT_MAX, (int)index);
     struct gv_world_node *node = &world.nodes[(index + turn) % world.node_count];
     if (sessions.response_tokens == 0) {

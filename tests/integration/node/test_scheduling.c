@@ -11,18 +11,20 @@ static long play(int seconds)
     return gv_world_sum(&world, "requests") - before;
 }
 
-/* Both sizes need 1.5 times the cache. The smaller one takes under half a second to prefill. */
+/* Both sizes need 1.5 times the cache. The smaller one takes under half a second to prefill. An
+ * engine that thrashes finishes about 60 of the longer turns, and 100 of the shorter ones. */
 static void short_chats_finish_as_many_turns_as_longer_ones(void)
 {
-    static const size_t tokens[] = {1400, 900};
+    static const size_t tokens[] = {1500, 750};
+    static const size_t counts[] = {70, 120};
     long turns[2];
     for (size_t i = 0; i < 2; i++) {
         (void)gv_world_start_with(&world, 1,
                                   ARGS("--kind", "vllm", "--speed", "1", "--prefill-tps", "3500",
-                                       "--capacity-tokens", "90000"),
+                                       "--capacity-tokens", "80000"),
                                   NULL);
-        begin_sessions(108000 / tokens[i], tokens[i], 5000);
-        sessions.growth_bytes = 16;
+        begin_sessions(counts[i], tokens[i], 5000);
+        sessions.growth_bytes = 32;
         (void)play(120);
         turns[i] = play(30);
         end_sessions();
