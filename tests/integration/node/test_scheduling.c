@@ -11,8 +11,7 @@ static long play(int seconds)
     return gv_world_sum(&world, "requests") - before;
 }
 
-/* Both sizes need 1.5 times the cache. The smaller one takes under half a second to prefill. An
- * engine that thrashes finishes about 60 of the longer turns, and 100 of the shorter ones. */
+/* Both sizes need 1.5 times the cache. Only the smaller one counts as short. */
 static void short_chats_finish_as_many_turns_as_longer_ones(void)
 {
     static const size_t tokens[] = {1500, 750};
