@@ -37,14 +37,17 @@ static void review_reuse(struct gv_swap_state *state, const uint64_t added[GV_TR
                           memory_order_relaxed);
 }
 
-/* Ended sessions take the room of others only where admission limits the working set. */
+/* Ended sessions take the room of others only where admission limits the working set. Until misses
+ * show where the cache ends, they are a margin for a limit that probes too far. */
 static void review_retention(const struct gv_swapper *swapper, uint32_t worker,
                              struct gv_working_set set)
 {
     struct gv_swap_state *state = gv_load_swap_state(swapper->load, worker);
+    bool is_limited =
+        state->contention > 1 && gv_engine_cache_evicts(gv_load_cache(swapper->load, worker));
     double return_s = 0;
     if (state->recent_reused > (double)set.limit &&
-        (state->contention > 1 || isfinite(gv_working_set_load_ms(swapper, worker)))) {
+        (is_limited || isfinite(gv_working_set_load_ms(swapper, worker)))) {
         return_s = GV_RETENTION_PAUSES * state->recent_idle / state->recent_reused + 1;
         state->grain_s = gv_tries_grain_s(swapper->tries, worker, set.oldest_stamp);
     }

@@ -122,6 +122,7 @@ static void an_idle_session_counts_for_twice_the_mean_pause_up_to_the_horizon(vo
 {
     for (uint32_t pause_s = 1; pause_s <= HORIZON_S; pause_s++) {
         begin_calm(1);
+        gv_load_cache(swapper.load, 0)->most_blocks = CAPACITY;
         give(0, 1, SESSION);
         for (uint32_t i = 0; i < 12; i++) {
             set_contention(0, 2);
