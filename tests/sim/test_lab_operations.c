@@ -87,10 +87,17 @@ static void a_queue_of_prompts_is_no_lack_of_slots_in_a_prefill_pool(void)
 
 /* ---- partitions ---- */
 
+/* The share that a partition keeps scatters between 0.5 and 0.8 with the seed alone. */
 static double rate_of(const char *load, const char *last)
 {
-    CU_ASSERT_EQUAL_FATAL(lab(load, last), 0);
-    return printed_number("turns_per_minute");
+    double sum = 0;
+    for (int seed = 1; seed <= 3; seed++) {
+        char flags[256];
+        (void)snprintf(flags, sizeof flags, "%s --seed %d", load, seed);
+        CU_ASSERT_EQUAL_FATAL(lab(flags, last), 0);
+        sum += printed_number("turns_per_minute");
+    }
+    return sum;
 }
 
 /* The partition lasts for the middle third of the run. Without the rules for it, a quarter of the
