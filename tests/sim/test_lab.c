@@ -110,8 +110,9 @@ static void three_routers_spread_the_trace_of_the_demo_as_one_does(void)
 
 /* The caches are too small for everything that is repeated. Small changes move the mean latency of
  * one run by a tenth, and its hit rate by 1.4 % (standard deviation, "turns"), so several seeds are
- * averaged. This is about shared tries and loads. "turns" fills the engines, and whether a queue
- * forms there would outweigh both; test_lab_admission.c compares routers with admission. */
+ * averaged, and that trace is longer. This is about shared tries and loads. "turns" fills the
+ * engines, and whether a queue forms there would outweigh both; test_lab_admission.c compares
+ * routers with admission. */
 static void eight_routers_do_as_well_as_one(void)
 {
     static const char *const traces[] = {"turns", "root", "chats"};
@@ -120,7 +121,7 @@ static void eight_routers_do_as_well_as_one(void)
         double hit_rates[2] = {0, 0};
         for (uint64_t seed = 1; seed <= 4; seed++) {
             static struct bench bench;
-            bench_open_seed(&bench, traces[i], 4000, 13, 100000, seed);
+            bench_open_seed(&bench, traces[i], i == 0 ? 8000 : 4000, 13, 100000, seed);
             CU_ASSERT(bench.possible.pooled < bench.possible.infinite);
             struct lab_result one = run(&bench, "prefix_cost/off@1");
             struct lab_result eight = run(&bench, "prefix_cost/off");
