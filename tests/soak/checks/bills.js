@@ -14,8 +14,8 @@ const checkCount = (what, billed, isEstimate, least, most = least) => {
     `${billed} ${what} tokens are billed${isEstimate ? ' as an estimate' : ''}, and ${least} to ${most} are due`);
 };
 
-const limitOf = ({ max_tokens, max_output_tokens, sampling_params }) =>
-  max_tokens ?? max_output_tokens ?? sampling_params?.max_new_tokens ?? 0;
+const limitOf = ({ max_tokens, max_output_tokens, sampling_params, n = 1, prompt }) =>
+  (max_tokens ?? max_output_tokens ?? sampling_params?.max_new_tokens ?? 0) * n * (Array.isArray(prompt) ? prompt.length : 1);
 
 const isEstimated = (line, part) => [part, 'both'].includes(line.estimated);
 
