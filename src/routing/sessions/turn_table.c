@@ -3,69 +3,86 @@
 
 #include "grapevine/base/mem.h"
 
-/* The index uses linear probing, so slots with one tag stay in the order of their insertion. */
-struct gv_turn_slot {
-    uint32_t tag; /* 0: the slot is free */
-    unsigned entry : 28, index : 4;
-};
-
-/* A record has fewer keys than this, and usually half as many. */
-#define SLOTS_PER_RECORD ((size_t)GV_BY_TAIL)
-
-_Static_assert(sizeof(struct gv_turn_entry) + SLOTS_PER_RECORD * sizeof(struct gv_turn_slot) ==
-                   GV_SESSION_RECORD_BYTES,
-               "the manual has this size");
+_Static_assert(sizeof(struct gv_turn_entry) == GV_SESSION_RECORD_BYTES, "the manual has this size");
 
 /* ---- the index ---- */
 
-static size_t home_of(const struct gv_turn_table *table, uint32_t tag)
+static uint32_t highest_bit(uint32_t number)
 {
-    return (uint32_t)(tag * table->multiplier) * (table->room * SLOTS_PER_RECORD) >> 32;
+    return 1U << (31 - __builtin_clz(number));
 }
 
-static size_t after(const struct gv_turn_table *table, size_t at)
+/* A key whose entry does not exist yet is in the one that will be split for it. */
+static struct gv_turn_link *bucket_of(const struct gv_turn_table *table, uint64_t key)
 {
-    return at + 1 < table->room * SLOTS_PER_RECORD ? at + 1 : 0;
+    uint32_t tag = gv_turn_tag(key);
+    uint32_t end = GV_RECORD_KINDS + table->count;
+    uint32_t half = highest_bit(end);
+    uint32_t entry = (uint32_t)(tag * table->multiplier >> 32) & (2 * half - 1);
+    return &table->entries[entry < end ? entry : entry - half]
+                .buckets[(uint64_t)tag * GV_TURN_INDEXES >> 32];
 }
 
-static void insert_slot(struct gv_turn_table *table, struct gv_turn_slot slot)
+static struct gv_turn_record *record_of(const struct gv_turn_table *table, struct gv_turn_link link)
 {
-    size_t at = home_of(table, slot.tag);
-    while (table->slots[at].tag != 0) {
-        at = after(table, at);
-    }
-    table->slots[at] = slot;
+    return &table->entries[link.entry].record;
 }
 
-/* Later slots move up, unless that would put them before their home. */
-static void remove_slot(struct gv_turn_table *table, size_t gap)
+static struct gv_turn_link *after(const struct gv_turn_table *table, struct gv_turn_link link)
 {
-    struct gv_turn_slot *slots = table->slots;
-    table->entries[slots[gap].entry].record.keys &= (uint16_t)~GV_KEY_BIT(slots[gap].index);
-    for (size_t at = after(table, gap); slots[at].tag != 0; at = after(table, at)) {
-        if (at - home_of(table, slots[at].tag) >= at - gap) {
-            slots[gap] = slots[at];
-            gap = at;
+    return &table->entries[link.entry].next[link.index - GV_BY_ID];
+}
+
+/* Find the bucket of each key of `record`, and return the GV_KEY_BIT() of those that exist. Buckets
+ * and chains are rarely in the processor's cache, so all are prefetched together. */
+static uint32_t find_buckets(const struct gv_turn_table *table, const struct gv_turn_record *record,
+                             struct gv_turn_link *buckets[GV_BY_ID + GV_TURN_INDEXES])
+{
+    uint32_t found = 0;
+    for (uint32_t keys = record->keys; keys != 0; keys &= keys - 1) {
+        unsigned index = (unsigned)__builtin_ctz(keys);
+        uint64_t key = gv_turn_key_of(record, index);
+        if (key != 0) {
+            buckets[index] = bucket_of(table, key);
+            __builtin_prefetch(buckets[index]);
+            found |= GV_KEY_BIT(index);
         }
     }
-    slots[gap].tag = 0;
+    for (uint32_t keys = found; keys != 0; keys &= keys - 1) {
+        const struct gv_turn_entry *first = &table->entries[buckets[__builtin_ctz(keys)]->entry];
+        __builtin_prefetch(first);
+        __builtin_prefetch(&first->next[GV_TURN_INDEXES - 1]);
+    }
+    return found;
 }
 
-/* The next record with `key`, from the slot `*at` on, which becomes its slot. Files of 0.5.0 do not
- * tell GV_BY_LAST from GV_BY_TAIL, so only their tags do. */
-static struct gv_turn_record *probe(const struct gv_turn_table *table, enum gv_turn_index index,
-                                    uint64_t key, size_t *at)
+/* Equal keys stay in the order of their insertion. */
+static void append_key(struct gv_turn_table *table, struct gv_turn_link link,
+                       struct gv_turn_link *at)
 {
-    for (; table->slots[*at].tag != 0; *at = after(table, *at)) {
-        struct gv_turn_slot slot = table->slots[*at];
-        if (slot.tag != gv_turn_tag(key) ||
-            (slot.index == GV_BY_ANCHOR) != (index == GV_BY_ANCHOR)) {
-            continue;
-        }
-        struct gv_turn_record *record = &table->entries[slot.entry].record;
-        if (gv_turn_key_of(record, slot.index) ==
-            ((GV_KEY_BIT(index) & GV_KEYS_TAGGED) != 0 ? slot.tag : key)) {
-            return record;
+    while (at->entry != 0) {
+        at = after(table, *at);
+    }
+    *at = link;
+    *after(table, link) = (struct gv_turn_link){.entry = 0};
+}
+
+static void remove_key(struct gv_turn_table *table, struct gv_turn_link *at)
+{
+    record_of(table, *at)->keys &= (uint16_t)~GV_KEY_BIT(at->index);
+    *at = *after(table, *at);
+}
+
+/* The first link to `key` from `at` on, or NULL. Files of 0.5.0 do not tell GV_BY_LAST from
+ * GV_BY_TAIL, so only their tags do. */
+static struct gv_turn_link *probe(const struct gv_turn_table *table, enum gv_turn_index index,
+                                  uint64_t key, struct gv_turn_link *at)
+{
+    for (; at->entry != 0; at = after(table, *at)) {
+        if ((at->index == GV_BY_ANCHOR) == (index == GV_BY_ANCHOR) &&
+            gv_turn_key_of(record_of(table, *at), at->index) ==
+                ((GV_KEY_BIT(index) & GV_KEYS_TAGGED) != 0 ? gv_turn_tag(key) : key)) {
+            return at;
         }
     }
     return NULL;
@@ -74,54 +91,64 @@ static struct gv_turn_record *probe(const struct gv_turn_table *table, enum gv_t
 const struct gv_turn_record *gv_turn_table_find(const struct gv_turn_table *table,
                                                 enum gv_turn_index index, uint64_t key)
 {
-    size_t at = home_of(table, gv_turn_tag(key));
-    return probe(table, index, key, &at);
+    const struct gv_turn_link *at = probe(table, index, key, bucket_of(table, key));
+    return at != NULL ? record_of(table, *at) : NULL;
 }
 
 uint32_t gv_turn_table_lengths(const struct gv_turn_table *table, uint64_t key,
                                uint32_t lengths[GV_SESSION_ENDS_MAX])
 {
-    const struct gv_turn_record *record = NULL;
     uint32_t count = 0;
-    for (size_t at = home_of(table, gv_turn_tag(key));
-         count < GV_SESSION_ENDS_MAX && (record = probe(table, GV_BY_ANCHOR, key, &at)) != NULL;
-         at = after(table, at)) {
-        lengths[count++] = record->bytes;
+    for (struct gv_turn_link *at = bucket_of(table, key);
+         count < GV_SESSION_ENDS_MAX && (at = probe(table, GV_BY_ANCHOR, key, at)) != NULL;
+         at = after(table, *at)) {
+        lengths[count++] = record_of(table, *at)->bytes;
     }
     return count;
 }
 
-/* ---- memory ---- */
-
-bool gv_turn_table_grow(struct gv_turn_table *table, size_t room)
+/* Begin to use one more entry, whose buckets take over about half the keys of one older entry's. */
+static uint32_t append_entry(struct gv_turn_table *table)
 {
-    struct gv_turn_slot *old_slots = table->slots;
-    size_t old_slot_count = table->room * SLOTS_PER_RECORD;
-    room = room < table->max_room ? room : table->max_room;
-    size_t index_bytes = room * SLOTS_PER_RECORD * sizeof *old_slots;
-    struct gv_turn_slot *slots =
-        room > table->room ? gv_mem_new(GV_MEM_GENERAL, index_bytes) : NULL;
-    struct gv_turn_entry *entries = slots != NULL
-                                        ? gv_mem_resize(GV_MEM_GENERAL, table->entries,
-                                                        (GV_RECORD_KINDS + room) * sizeof *entries)
-                                        : NULL;
-    if (entries == NULL) {
-        gv_mem_free(GV_MEM_GENERAL, slots);
-        return false;
-    }
-    if (table->count > 0) {
-        memset(slots, 0, index_bytes); /* a page that is read first would fault twice */
-    }
-    table->entries = entries;
-    table->slots = slots;
-    table->room = (uint32_t)room;
-    for (size_t at = 0; at < old_slot_count; at++) {
-        if (old_slots[at].tag != 0) {
-            insert_slot(table, old_slots[at]);
+    uint32_t entry = GV_RECORD_KINDS + table->count++;
+    struct gv_turn_link *split = table->entries[entry - highest_bit(entry)].buckets;
+    table->entries[entry] = (struct gv_turn_entry){.older = 0};
+    for (uint32_t i = 0; i < GV_TURN_INDEXES; i++) {
+        struct gv_turn_link link = split[i];
+        split[i] = (struct gv_turn_link){.entry = 0};
+        while (link.entry != 0) {
+            struct gv_turn_link next = *after(table, link);
+            uint64_t key = gv_turn_key_of(record_of(table, link), link.index);
+            append_key(table, link, bucket_of(table, key));
+            link = next;
         }
     }
-    gv_mem_free(GV_MEM_GENERAL, old_slots);
-    return true;
+    return entry;
+}
+
+/* ---- memory ---- */
+
+/* The allocator remaps the pages of a large block, so nothing is copied. */
+bool gv_turn_table_grow(struct gv_turn_table *table, size_t room)
+{
+    room = room < table->max_room ? room : table->max_room;
+    size_t bytes = (GV_RECORD_KINDS + room) * sizeof *table->entries;
+    struct gv_turn_entry *entries =
+        room > table->room ? gv_mem_resize(GV_MEM_GENERAL, table->entries, bytes) : NULL;
+    if (entries != NULL) {
+        table->entries = entries;
+        table->room = (uint32_t)room;
+    }
+    return entries != NULL;
+}
+
+void gv_turn_table_clear(struct gv_turn_table *table)
+{
+    table->count = 0;
+    for (uint32_t kind = 0; kind < GV_RECORD_KINDS; kind++) {
+        table->entries[kind] = (struct gv_turn_entry){.older = kind, .newer = kind};
+        table->stats.records[kind] = 0;
+    }
 }
 
 struct gv_turn_table *gv_sessions_new(size_t bytes, size_t max_bytes, uint32_t block_bytes)
@@ -133,15 +160,13 @@ struct gv_turn_table *gv_sessions_new(size_t bytes, size_t max_bytes, uint32_t b
     gv_mutex_init(&table->lock);
     table->block_bytes = block_bytes;
     table->max_room = (max_bytes > bytes ? max_bytes : bytes) / GV_SESSION_RECORD_BYTES;
-    /* Without a key ring, clients can compute tags. They must not know which ones are adjacent. */
-    table->multiplier = gv_turn_tag(gv_turn_key(GV_BY_ID, (uintptr_t)table, 0));
+    /* Without a key ring, clients can compute tags. They must not know which ones collide. */
+    table->multiplier = gv_turn_key(GV_BY_ID, (uintptr_t)table, 0) | 1;
     if (!gv_turn_table_grow(table, bytes / GV_SESSION_RECORD_BYTES)) {
         gv_sessions_free(table);
         return NULL;
     }
-    for (uint32_t kind = 0; kind < GV_RECORD_KINDS; kind++) {
-        table->entries[kind] = (struct gv_turn_entry){.older = kind, .newer = kind};
-    }
+    gv_turn_table_clear(table);
     return table;
 }
 
@@ -150,7 +175,6 @@ void gv_sessions_free(struct gv_turn_table *sessions)
     if (sessions != NULL) {
         gv_mutex_deinit(&sessions->lock);
         gv_mem_free(GV_MEM_GENERAL, sessions->entries);
-        gv_mem_free(GV_MEM_GENERAL, sessions->slots);
         gv_mem_free(GV_MEM_GENERAL, sessions);
     }
 }
@@ -194,22 +218,15 @@ static uint32_t vacate(struct gv_turn_table *table, uint32_t entry)
 {
     const struct gv_turn_record *record = &table->entries[entry].record;
     delist(table, entry);
-    while (record->keys != 0) {
-        enum gv_turn_index index = (enum gv_turn_index)__builtin_ctz(record->keys);
-        size_t at = home_of(table, gv_turn_tag(gv_turn_key_of(record, index)));
-        while (table->slots[at].entry != entry) {
-            at = after(table, at);
+    struct gv_turn_link *buckets[GV_BY_ID + GV_TURN_INDEXES];
+    for (uint32_t keys = find_buckets(table, record, buckets); keys != 0; keys &= keys - 1) {
+        struct gv_turn_link *at = buckets[__builtin_ctz(keys)];
+        while (at->entry != entry) {
+            at = after(table, *at);
         }
-        remove_slot(table, at);
+        remove_key(table, at);
     }
     return entry;
-}
-
-void gv_turn_table_clear(struct gv_turn_table *table)
-{
-    while (table->count > 0) {
-        (void)vacate(table, GV_RECORD_KINDS + --table->count);
-    }
 }
 
 /* In a full table, the first kind that has its equal share gives up its oldest record. The table
@@ -217,7 +234,7 @@ void gv_turn_table_clear(struct gv_turn_table *table)
 static uint32_t take_entry(struct gv_turn_table *table, uint32_t now)
 {
     if (table->count < table->room) {
-        return GV_RECORD_KINDS + table->count++;
+        return append_entry(table);
     }
     uint32_t kind = 0;
     while (kind < GV_RECORD_SESSION && table->stats.records[kind] * GV_RECORD_KINDS < table->room) {
@@ -226,7 +243,7 @@ static uint32_t take_entry(struct gv_turn_table *table, uint32_t now)
     if (kind != GV_RECORD_SUPERSEDED &&
         table->room / GV_RECORD_KINDS < table->worker_count * GV_SESSIONS_PER_WORKER &&
         gv_turn_table_grow(table, (size_t)table->room * 2)) {
-        return GV_RECORD_KINDS + table->count++;
+        return append_entry(table);
     }
     uint32_t oldest = table->entries[kind].newer;
     uint32_t stamp = table->entries[oldest].record.turn.stamp;
@@ -247,20 +264,20 @@ static bool is_newer(const struct gv_turn *turn, const struct gv_turn *known)
 /* Free the key of `record`, unless its holder has the better claim. A repeated first prompt does
  * not take the id from a conversation, nor does a side question take its name. */
 static bool free_key(struct gv_turn_table *table, const struct gv_turn_record *record,
-                     enum gv_turn_index index, uint64_t key)
+                     enum gv_turn_index index, struct gv_turn_link *bucket)
 {
-    size_t at = home_of(table, gv_turn_tag(key));
-    const struct gv_turn_record *holder = probe(table, index, key, &at);
-    if (holder == NULL) {
+    struct gv_turn_link *at = probe(table, index, gv_turn_key_of(record, index), bucket);
+    if (at == NULL) {
         return true;
     }
+    const struct gv_turn_record *holder = record_of(table, *at);
     bool is_aside = record->turn.number == 0 && holder->turn.number > 0;
     if (!is_newer(&record->turn, &holder->turn) ||
         (is_aside && (index == GV_BY_ID || index == GV_BY_NAME))) {
         return false;
     }
-    uint32_t entry = table->slots[at].entry;
-    remove_slot(table, at);
+    uint32_t entry = at->entry;
+    remove_key(table, at);
     if (index == GV_BY_ID) {
         delist(table, entry);
         enlist(table, entry);
@@ -270,21 +287,22 @@ static bool free_key(struct gv_turn_table *table, const struct gv_turn_record *r
 
 /* The same for a list, which has each length once, and drops its oldest one when it is full. A
  * length goes with its record, so a session does not leave it to a first turn. */
-static bool free_length(struct gv_turn_table *table, const struct gv_turn_record *record)
+static bool free_length(struct gv_turn_table *table, const struct gv_turn_record *record,
+                        struct gv_turn_link *bucket)
 {
-    const struct gv_turn_record *holder = NULL;
-    size_t oldest = 0;
+    struct gv_turn_link *oldest = NULL;
     uint32_t count = 0;
-    for (size_t at = home_of(table, record->anchor_tag);
-         (holder = probe(table, GV_BY_ANCHOR, record->anchor_tag, &at)) != NULL;
-         at = after(table, at)) {
+    for (struct gv_turn_link *at = bucket;
+         (at = probe(table, GV_BY_ANCHOR, record->anchor_tag, at)) != NULL;
+         at = after(table, *at)) {
+        const struct gv_turn_record *holder = record_of(table, *at);
         bool is_equal = holder->bytes == record->bytes;
         if (is_equal && holder->kind == GV_RECORD_SESSION && record->turn.number == 0) {
             return false;
         }
         oldest = count++ == 0 ? at : oldest;
         if (is_equal || count == GV_SESSION_ENDS_MAX) {
-            remove_slot(table, is_equal ? at : oldest);
+            remove_key(table, is_equal ? at : oldest);
             break;
         }
     }
@@ -313,13 +331,13 @@ void gv_turn_table_add(struct gv_turn_table *table, struct gv_turn_record record
     struct gv_turn_record *added = &table->entries[entry].record;
     *added = record;
     added->keys = 0;
-    for (uint32_t keys = record.keys; keys != 0; keys &= keys - 1) {
+    struct gv_turn_link *buckets[GV_BY_ID + GV_TURN_INDEXES];
+    for (uint32_t keys = find_buckets(table, &record, buckets); keys != 0; keys &= keys - 1) {
         enum gv_turn_index index = (enum gv_turn_index)__builtin_ctz(keys);
-        uint64_t key = gv_turn_key_of(added, index);
-        if (key != 0 && (index == GV_BY_ANCHOR ? free_length(table, added)
-                                               : free_key(table, added, index, key))) {
-            insert_slot(table,
-                        (struct gv_turn_slot){gv_turn_tag(key), entry & 0xfffffff, index & 0xf});
+        struct gv_turn_link *bucket = buckets[index];
+        if (index == GV_BY_ANCHOR ? free_length(table, added, bucket)
+                                  : free_key(table, added, index, bucket)) {
+            append_key(table, (struct gv_turn_link){entry & 0xfffffff, index & 0xf}, bucket);
             added->keys |= GV_KEY_BIT(index);
         }
     }

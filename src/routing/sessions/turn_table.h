@@ -3,7 +3,10 @@
  * to each of them.
  *
  * A key belongs to the newest record that has it. So when a turn takes its session's id, the former
- * record is superseded, and keeps only the keys of its own prompt. Private to sessions/.
+ * record is superseded, and keeps only the keys of its own prompt.
+ *
+ * The index is a chained hash table that gains a few buckets with each record (Litwin's linear
+ * hashing), so routing never waits for all keys to be rehashed. Private to sessions/.
  */
 #ifndef GV_ROUTING_TURN_TABLE_H
 #define GV_ROUTING_TURN_TABLE_H
@@ -65,8 +68,17 @@ enum gv_turn_index {
 #define GV_KEY_BIT(index) ((uint16_t)(1U << (index)))
 #define GV_KEYS_TAGGED    (GV_KEY_BIT(GV_BY_LAST) | GV_KEY_BIT(GV_BY_ANCHOR) | GV_KEY_BIT(GV_BY_TAIL))
 
+#define GV_TURN_INDEXES ((uint32_t)GV_BY_TAIL)
+
+/* Leads to one key of a record. An entry of 0 ends the chain. */
+struct gv_turn_link {
+    unsigned entry : 28, index : 4;
+};
+
 struct gv_turn_entry {
     struct gv_turn_record record;
+    struct gv_turn_link next[GV_TURN_INDEXES]; /* what follows each of its keys in their chains */
+    struct gv_turn_link buckets[GV_TURN_INDEXES]; /* a part of the index, for keys of any record */
     uint32_t older, newer; /* its neighbours in the circular list of its kind */
 };
 
@@ -74,11 +86,10 @@ struct gv_turn_table {
     uint32_t block_bytes;
     struct gv_mutex lock;          /* guards the rest; callers of gv_turn_table_*() hold it */
     struct gv_turn_entry *entries; /* owned: the head of each kind's list, and then the records */
-    struct gv_turn_slot *slots;    /* owned: the index */
     size_t max_room;
     uint32_t count, room;  /* in records */
     uint32_t worker_count; /* the highest index that a turn has gone to, plus 1 */
-    uint32_t multiplier;   /* spreads tags over the slots */
+    uint64_t multiplier;   /* spreads tags over the entries */
     struct gv_sessions_stats stats;
 };
 

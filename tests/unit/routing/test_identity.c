@@ -4,6 +4,7 @@
 #include "grapevine/routing/sessions/saved_turns.h"
 #include "grapevine/routing/sessions/sessions.h"
 #include "routing/sessions/turn_note.h"
+#include "routing/sessions/turn_table.h"
 #include "support/suite.h"
 
 #define BLOCK_BYTES 64u
@@ -248,6 +249,29 @@ static void table_grows_with_the_fleet_up_to_its_memory(void)
     }
 }
 
+/* Routing waits for the table's lock, so the work of one turn must not grow with the table. */
+static void turn_that_doubles_the_table_changes_few_entries_and_loses_no_session(void)
+{
+    static struct gv_turn_entry before[16384];
+    uint32_t sent = 0;
+    open_growing_world(1024 * sizeof *before, 2 * sizeof before);
+    world.worker = 63;
+    const struct gv_turn_table *table = world.nodes[0];
+    for (uint32_t room = 1024; room <= sizeof before / sizeof *before; room *= 2) {
+        sent += play(sent, room - sent, 0, 0);
+        CU_ASSERT_FATAL(table->room == room && table->count == room);
+        memcpy(before, table->entries, room * sizeof *before);
+        sent += play(sent, 1, 0, 0);
+        uint32_t changed = 0;
+        for (uint32_t i = 0; i < room; i++) {
+            changed += memcmp(&before[i], &table->entries[i], sizeof *before) != 0;
+        }
+        CU_ASSERT(table->room == 2 * room && changed < 100);
+    }
+    CU_ASSERT_EQUAL(play(0, sent, 1, 1), sent);
+    close_world();
+}
+
 static void turns_and_retries_do_not_grow_the_table(void)
 {
     open_growing_world(MIB / 16, MIB);
@@ -360,6 +384,7 @@ GV_SUITE("routing/identity", GV_CASE(next_turn_adds_the_least_growth_to_a_prompt
          GV_CASE(mebibyte_outlasts_two_thousand_requests_and_then_forgets),
          GV_CASE(pausing_sessions_outlast_any_flood_of_single_requests_and_of_turns),
          GV_CASE(table_grows_with_the_fleet_up_to_its_memory),
+         GV_CASE(turn_that_doubles_the_table_changes_few_entries_and_loses_no_session),
          GV_CASE(turns_and_retries_do_not_grow_the_table),
          GV_CASE(new_sessions_begin_in_a_table_full_of_long_ones),
          GV_CASE(repeated_prompt_adds_no_turn_and_knows_its_model_if_it_has_responses),
