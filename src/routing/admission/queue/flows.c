@@ -12,11 +12,7 @@ void gv_flows_init(struct gv_flows *flows, struct gv_fair_queue *queue)
 
 void gv_flows_deinit(struct gv_flows *flows)
 {
-    size_t cursor = 0;
-    for (void *flow; (flow = gv_map_next_value(&flows->by_id, &cursor)) != NULL;) {
-        gv_mem_free(GV_MEM_REQUEST, flow);
-    }
-    gv_map_deinit(&flows->by_id);
+    gv_map_deinit_with_values(&flows->by_id, GV_MEM_REQUEST);
 }
 
 struct gv_queue_flow *gv_flows_find(const struct gv_flows *flows, uint64_t id)

@@ -29,10 +29,7 @@ void gv_kept_places_init(struct gv_kept_places *places)
 
 void gv_kept_places_deinit(struct gv_kept_places *places)
 {
-    while (places->by_id.count > 0) {
-        drop(places, oldest(places));
-    }
-    gv_map_deinit(&places->by_id);
+    gv_map_deinit_with_values(&places->by_id, GV_MEM_REQUEST);
 }
 
 /* The class is part of the id. Otherwise a client could wait in a low class, and use that time to
