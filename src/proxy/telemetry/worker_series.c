@@ -159,18 +159,10 @@ static struct gv_worker_series series_of(const struct gv_registry_view *view,
     return series;
 }
 
-struct gv_worker_series *gv_series_cache_find(struct gv_series_cache *cache,
-                                              const struct gv_registry_view *view,
-                                              struct gv_series_pair pair)
+static struct gv_worker_series *find_or_add(struct gv_series_cache *cache,
+                                            const struct gv_registry_view *view,
+                                            struct gv_series_pair pair)
 {
-    uint64_t drop_count = gv_metric_drop_count();
-    if (cache->view_version != view->version || cache->drop_count != drop_count ||
-        cache->by_pair.count == CACHED_PAIRS_MAX) {
-        gv_series_cache_deinit(cache);
-        gv_series_cache_init(cache, cache->pairs_max);
-        cache->view_version = view->version;
-        cache->drop_count = drop_count;
-    }
     char bytes[sizeof pair.index + GV_KEY_MAX];
     size_t key_len = strnlen(pair.key, GV_KEY_MAX);
     memcpy(bytes, &pair.index, sizeof pair.index);
@@ -187,6 +179,27 @@ struct gv_worker_series *gv_series_cache_find(struct gv_series_cache *cache,
     }
     *series = series_of(view, pair, cache->pairs_max);
     return series;
+}
+
+struct gv_worker_series *gv_series_cache_find(struct gv_series_cache *cache,
+                                              const struct gv_registry_view *view,
+                                              struct gv_series_pair pair)
+{
+    uint64_t drop_count = gv_metric_drop_count();
+    if (cache->view_version != view->version || cache->drop_count != drop_count ||
+        cache->by_pair.count == CACHED_PAIRS_MAX) {
+        gv_series_cache_deinit(cache);
+        gv_series_cache_init(cache, cache->pairs_max);
+        cache->view_version = view->version;
+        cache->drop_count = drop_count;
+    }
+    if (cache->last == NULL || cache->last_index != pair.index ||
+        strcmp(cache->last_key, pair.key) != 0) {
+        cache->last = find_or_add(cache, view, pair);
+        cache->last_index = pair.index;
+        (void)gv_slice_copy_text(gv_slice_text(pair.key), cache->last_key, sizeof cache->last_key);
+    }
+    return cache->last;
 }
 
 void gv_worker_series_add_cached(struct gv_worker_series *series, const char *url,

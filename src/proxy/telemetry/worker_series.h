@@ -44,6 +44,10 @@ struct gv_series_cache {
     uint32_t pairs_max;    /* in the process; further ones share one series */
     uint64_t view_version; /* of the registry when the cache was emptied */
     uint64_t drop_count;   /* gv_metric_drop_count() then */
+    /* A request that ends asks for its pair several times, so the last one is found unhashed. */
+    struct gv_worker_series *last; /* borrowed from by_pair; NULL: none */
+    uint32_t last_index;
+    char last_key[GV_KEY_MAX];
 };
 
 /* Where an attempt went. */
