@@ -187,7 +187,7 @@ static bool is_contested(const struct gv_swapper *swapper, const struct gv_plan 
 
 static void weigh_outcome(const struct gv_swapper *swapper, const struct gv_plan *plan,
                           const struct gv_reservation *reservation,
-                          const struct gv_placement_answer *answer,
+                          const struct gv_placement_answer *answer, struct gv_working_set set,
                           struct gv_cache_outcome *outcome)
 {
     const struct gv_decision *decision = &reservation->decision;
@@ -195,7 +195,6 @@ static void weigh_outcome(const struct gv_swapper *swapper, const struct gv_plan
     double cached = (double)answer->cached_tokens / fmax((double)answer->prompt_tokens, 1) *
                     plan->legs[0].count;
     double lost = outcome->blocks - fmax(cached - outcome->shared, 0);
-    struct gv_working_set set = gv_working_set_bounds(swapper, history->worker, 0);
     double excess = (double)history->pressure_blocks - (double)set.limit;
     /* A session that returns quickly stands for all that exceeds the limit, whose outcomes are
      * still queued in the engine. Overlapping turns inflate that excess. */
@@ -230,15 +229,15 @@ void gv_swap_note_answer(const struct gv_placement *placement, const struct gv_p
     if (!reservation->recorded.is_in_trie || reservation->recorded.emptied_at != emptied_at) {
         return;
     }
+    struct gv_working_set set = gv_working_set_bounds(&swapper, worker, wall_ms);
     if (history->worker == worker) {
-        weigh_outcome(&swapper, plan, reservation, answer, outcome);
+        weigh_outcome(&swapper, plan, reservation, answer, set, outcome);
     }
     struct gv_operation operation;
-    uint32_t slack_s = gv_working_set_bounds(&swapper, worker, wall_ms).slack_s;
     if (plan->leg_count == 1 &&
-        gv_tries_now(placement->tries, wall_ms) > reservation->sent_stamp + slack_s &&
-        gv_tries_renew(placement->tries, leg->key, leg->chain, leg->count, worker, wall_ms, slack_s,
-                       &operation)) {
+        gv_tries_now(placement->tries, wall_ms) > reservation->sent_stamp + set.slack_s &&
+        gv_tries_renew(placement->tries, leg->key, leg->chain, leg->count, worker, wall_ms,
+                       set.slack_s, &operation)) {
         placement->publish(placement->owner, &operation);
     }
 }
