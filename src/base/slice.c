@@ -14,6 +14,10 @@ static uint8_t lower(uint8_t byte)
 
 bool gv_slice_equal_letters(const uint8_t *a, const uint8_t *b, size_t len)
 {
+    /* Equal names usually have the same case too. An empty slice may have no data. */
+    if (len == 0 || memcmp(a, b, len) == 0) {
+        return true;
+    }
     for (size_t i = 0; i < len; i++) {
         if (a[i] != b[i] && lower(a[i]) != lower(b[i])) {
             return false;
