@@ -64,17 +64,14 @@ static inline bool match_token(struct scanner *scanner, uint8_t c)
     return match(scanner, c);
 }
 
-/* The high bits of those of the eight bytes that have a special meaning in a string: a quote, a
- * backslash or a control character. Bytes above the lowest of them may be marked wrongly. */
+typedef uint8_t eight_bytes __attribute__((vector_size(8)));
+
+/* Mark those of the eight bytes that have a special meaning in a string: a quote, a backslash or a
+ * control character. */
 static uint64_t mark_special(uint64_t word)
 {
-    const uint64_t ones = UINT64_C(0x0101010101010101);
-    const uint64_t high_bits = UINT64_C(0x8080808080808080);
-    uint64_t quote = word ^ (ones * '"');
-    uint64_t slash = word ^ (ones * '\\');
-    return (((quote - ones) & ~quote) | ((slash - ones) & ~slash) |
-            ((word - ones * 0x20) & ~word)) &
-           high_bits;
+    eight_bytes bytes = (eight_bytes)word;
+    return (uint64_t)((bytes == '"') | (bytes == '\\') | (bytes < 0x20));
 }
 
 static bool skip_escape(struct scanner *scanner)
@@ -115,7 +112,7 @@ static const uint8_t *find_special(const uint8_t *at, const uint8_t *end)
 }
 
 /* Skip a string; `*inside` is the text between its quotes. */
-static bool skip_string(struct scanner *scanner, struct gv_slice *inside)
+static inline bool skip_string(struct scanner *scanner, struct gv_slice *inside)
 {
     if (!match_token(scanner, '"')) {
         return false;

@@ -138,6 +138,21 @@ static void values_of_all_types_are_copied_unchanged(void)
             "\xc3\xa4 and \\\" in it\"}");
 }
 
+static void each_byte_is_judged_alike_anywhere_in_a_string(void)
+{
+    for (int byte = 0; byte < 256; byte++) {
+        for (size_t at = 0; at < 19; at++) {
+            uint8_t body[] = "{\"a\":\"xxxxxxxxxxxxxxxxxxx\"}";
+            body[strlen("{\"a\":\"") + at] = (uint8_t)byte;
+            struct gv_buf out;
+            gv_buf_init(&out, GV_MEM_BUFFER, 4096);
+            CU_ASSERT_EQUAL(gv_splice(gv_slice_of(body, sizeof body - 1), TWO, 2, &out),
+                            byte < 0x20 || byte == '"' || byte == '\\' ? GV_EINVAL : GV_OK);
+            gv_buf_deinit(&out);
+        }
+    }
+}
+
 static void the_limit_on_nesting_is_exact(void)
 {
     for (size_t depth = 1023; depth <= 1025; depth++) {
@@ -292,4 +307,5 @@ GV_SUITE("http/splice", GV_CASE(members_are_taken_out_and_leave_the_others_in_pl
          GV_CASE(names_with_escapes_are_recognised),
          GV_CASE(anything_but_one_json_object_is_rejected),
          GV_CASE(values_of_all_types_are_copied_unchanged), GV_CASE(the_limit_on_nesting_is_exact),
+         GV_CASE(each_byte_is_judged_alike_anywhere_in_a_string),
          GV_CASE(output_that_does_not_fit_is_removed))
