@@ -8,9 +8,10 @@
 
 #define EMBEDDING_COUNT 8 /* dimensions of an embedding */
 
+/* Each is one word, since real tokenizers split off punctuation, and nodes count it so. */
 static const char *const token_texts[] = {" the", " vine",  " climbs", " along", " a",      " wall",
                                           " and", " bears", " its",    " fruit", " late",   " in",
-                                          " the", " warm",  " light",  " of",    " autumn."};
+                                          " the", " warm",  " light",  " of",    " evening"};
 
 static const char *token_text(uint32_t index)
 {
