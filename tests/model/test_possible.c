@@ -4,6 +4,8 @@
  */
 #include "replay/replay.h"
 #include "support/suite.h"
+#include <stdio.h>
+#include <stdlib.h>
 
 /* Four requests of 4 blocks of 512 tokens: a, a, b (whose first 2 blocks are those of a), a. */
 static struct run runs[] = {{100, 4}, {100, 4}, {100, 2}, {200, 2}, {100, 4}};
@@ -45,5 +47,26 @@ static void with_chosen_workers_a_prefix_counts_only_at_its_worker(void)
     }
 }
 
-GV_SUITE("model/possible", GV_CASE(one_cache_has_all_earlier_blocks_or_as_many_as_fit),
+/* The sums were calculated from the file, apart from replay. */
+static void cut_prompts_count_only_their_first_blocks(void)
+{
+    char path[4096];
+    (void)snprintf(path, sizeof path, "%s/tools/replay/sample/conversation.jsonl",
+                   getenv("GV_SOURCE"));
+    const struct options options = {
+        .trace_file = path, .request_max = SIZE_MAX, .speed = 1, .prompt_max = 16384};
+    struct trace sample;
+    struct possible possible;
+    CU_ASSERT_TRUE_FATAL(trace_read(&sample, &options));
+    CU_ASSERT_TRUE(possible_count(&sample, &options, &possible));
+    uint64_t blocks = 0;
+    for (size_t i = 0; i < sample.run_count; i++) {
+        blocks += sample.runs[i].count;
+    }
+    CU_ASSERT(possible.tokens == 8906834 && blocks == 17735);
+    trace_free(&sample);
+}
+
+GV_SUITE("model/possible", GV_CASE(cut_prompts_count_only_their_first_blocks),
+         GV_CASE(one_cache_has_all_earlier_blocks_or_as_many_as_fit),
          GV_CASE(with_chosen_workers_a_prefix_counts_only_at_its_worker))

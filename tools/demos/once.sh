@@ -3,9 +3,10 @@
 # The contenders are named three, one and turns. They run at the same time, so a busy machine slows them alike.
 
 # Time runs 25 times as fast, and a token of the trace is one byte of text, a quarter of an engine's
-# token. The caches together hold half as much again as all that is said: what is lost is then lost by
-# routing, not by the luck of one eviction (the trace has single prompts of 1 % of all its tokens).
+# token. The caches hold all that is said, so what is lost is lost by routing. Prompts are cut, because the
+# longest would each make 4 % of all hits, and the timing of a single decision could then tip the comparison.
 speed=25
+prompt_tokens=16384
 pool_tokens=16800000 # of the trace, in all caches
 pool_size=4
 [ "$pd" = no ] || pool_size=2 # prefill engines have the caches, and decode engines give the answers
@@ -14,7 +15,8 @@ pool_size=4
 # and tests/sim/test_lab.c has the comparison with learning.
 output_tokens=1
 [ "$pd" = no ] || output_tokens=32
-trace=(--trace tools/replay/sample/conversation.jsonl --bytes-per-token 1 --output-max "$output_tokens" -o json)
+trace=(--trace tools/replay/sample/conversation.jsonl --bytes-per-token 1 --prompt-max "$prompt_tokens"
+    --output-max "$output_tokens" -o json)
 verdict=0
 
 # --- starting ---

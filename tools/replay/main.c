@@ -61,6 +61,8 @@ static const struct flag flags[] = {
     {"--api-key KEY", "sent as Authorization: Bearer", .text = &options.api_key},
     {"--bytes-per-token X", "length of a token's text; smaller scales the work down (4)",
      .real = &options.bytes_per_token, .min = 1e-9},
+    {"--prompt-max N", "cut longer prompts to so many tokens; not for text (0: none)",
+     .u32 = &options.prompt_max},
     {"--output-max N", "output tokens asked for at most (4096)", .u32 = &options.output_max,
      .min = 1},
     {"--concurrency-max N", "in flight at most (4096)", .u32 = &options.concurrency_max, .min = 1},

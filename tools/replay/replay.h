@@ -60,6 +60,7 @@ struct options {
     uint32_t concurrency_max;
     uint64_t seed;
     double bytes_per_token;
+    uint32_t prompt_max; /* longer prompts are cut to so many tokens; 0: none is */
     uint32_t output_max; /* tokens asked for at most */
     const char *model;
     const char *api_key; /* NULL: none */

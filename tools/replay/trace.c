@@ -185,6 +185,18 @@ static bool read_text(const json_t *line, struct request *request)
     return request->text != NULL;
 }
 
+/* Keep the first `tokens` of the prompt, and the blocks that hold them. */
+static void cut_prompt(struct trace *trace, struct request *request, uint64_t tokens)
+{
+    uint64_t blocks = (tokens + trace->block_tokens - 1) / trace->block_tokens;
+    request->prompt_tokens = tokens;
+    for (size_t i = 0; i < request->run_count; i++) {
+        struct run *run = &trace->runs[request->first_run + i];
+        run->count = run->count < blocks ? run->count : blocks;
+        blocks -= run->count;
+    }
+}
+
 static bool read_line(struct reader *reader, const json_t *line)
 {
     struct trace *trace = reader->trace;
@@ -212,6 +224,10 @@ static bool read_line(struct reader *reader, const json_t *line)
         trace->block_tokens = AGENTIC_BLOCK;
         good = read_text(line, request);
         break;
+    }
+    uint32_t most = reader->options->prompt_max;
+    if (good && most > 0 && request->text == NULL && request->prompt_tokens > most) {
+        cut_prompt(trace, request, most);
     }
     trace->request_count += good ? 1 : 0;
     return good;
