@@ -181,7 +181,7 @@ static struct gv_cache_outcome outcome_of(const struct observation *seen,
     const struct gv_session_history *history = &reservation->decision.hold.history;
     double newer = (double)(recall->newer + recall->beside), running = (double)seen->in_flight;
     double others = fmax(newer, running);
-    if (history->is_counted && history->worker == reservation->decision.worker) {
+    if (history->worker == reservation->decision.worker) {
         others = fmax(others, fmin((double)history->pressure_blocks - own, newer + running));
     }
     double hit_share = finding == GV_FOUND_HIT && seen->cached > 0
