@@ -91,7 +91,32 @@ static void no_profile_loses_where_sessions_fit_and_each_gains_where_they_do_not
     }
 }
 
+/* The stated memory is evicted within each of these pauses, and the store is not. */
+static void a_store_of_unknown_size_is_found_also_behind_long_pauses(void)
+{
+    CU_ASSERT(share("--look-ms 100 --profile external-store --fill 2 --pause-s 8", OFF) >= 2);
+    CU_ASSERT(share("--look-ms 100 --profile external-store --fill 2 --pause-s 6-18", OFF) >= 2);
+}
+
+static void sessions_that_exceed_a_store_do_not_queue_in_the_engine(void)
+{
+    static const char *const loads[] = {"--fill 1", "--fill 2 --seed 2", "--fill 4 --seed 3",
+                                        "--fill 2 --pause-s 0.2 --seed 4"};
+    for (size_t i = 0; i < sizeof loads / sizeof loads[0]; i++) {
+        CU_ASSERT_EQUAL_FATAL(
+            lab("--agents coding --contenders prefix_cost --engines 3 --routers 2 "
+                "--seconds 600 --warm-up-s 200 --look-ms 100 --json "
+                "--profile external-store",
+                loads[i]),
+            0);
+        printf("%.2f s ", printed_number("ttft_s_p50"));
+        CU_ASSERT(printed_number("ttft_s_p50") < 1.5 && printed_number("turns_per_minute") > 550);
+    }
+}
+
 GV_SUITE("sim/lab_evidence",
+         GV_STATISTICAL_CASE(a_store_of_unknown_size_is_found_also_behind_long_pauses),
+         GV_STATISTICAL_CASE(sessions_that_exceed_a_store_do_not_queue_in_the_engine),
          GV_STATISTICAL_CASE(sessions_that_fit_an_understated_cache_are_not_kept_out),
          GV_STATISTICAL_CASE(counters_correct_a_wrong_size_as_well_as_reported_tokens),
          GV_STATISTICAL_CASE(misses_that_no_wait_prevents_cost_no_throughput),

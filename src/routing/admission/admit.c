@@ -24,12 +24,13 @@ static bool waits_in_vain(const struct gv_applicant *applicant)
 }
 
 /* Mark the candidates that have room, and return whether there are any. Under contention, a member
- * may only stay. */
+ * may only stay. Otherwise the marks are not used, so the search ends at the first. */
 static bool find_room(const struct gv_applicant *applicant, uint32_t chosen, bool *is_open)
 {
     double most_bytes = COPY_FACTOR * gv_applicant_bytes(applicant, chosen);
     bool has_any = false;
-    for (uint32_t i = 0; i < applicant->request->eligible_count; i++) {
+    for (uint32_t i = 0;
+         i < applicant->request->eligible_count && (applicant->is_contended || !has_any); i++) {
         bool is_allowed = applicant->is_member ? i == applicant->home
                                                : !applicant->facts->is_full[i] &&
                                                      gv_applicant_bytes(applicant, i) <= most_bytes;

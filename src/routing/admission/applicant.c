@@ -14,20 +14,21 @@ struct gv_working_set gv_applicant_working_set(const struct gv_applicant *applic
 
 /* The working set that saturates an engine with a host tier. If a turn and its pause are over
  * before the engine could load its device memory once, that is the device memory, and loads only
- * cost time. Otherwise it is also what the engine can load while sessions pause. */
+ * cost time. Otherwise running requests may fill it, and the sessions that pause come on top, with
+ * a margin since their number varies. More would only queue in the engine. */
 static double saturating_blocks(const struct gv_applicant *applicant, uint32_t candidate,
-                                double device, uint32_t retention_s)
+                                double device)
 {
     const struct gv_service_time *service = applicant->facts->service[candidate];
-    double load_ms =
-        gv_working_set_load_ms(&applicant->swapper, applicant->facts->index[candidate]);
-    double pause_ms = 1000 * (retention_s - 0.5) / GV_RETENTION_PAUSES;
-    double response_ms = service->answer_tokens * service->token_ms;
-    return pause_ms + response_ms < load_ms ? device
-                                            : device * (1 + 1000.0 * retention_s / load_ms);
+    uint32_t worker = applicant->facts->index[candidate];
+    const struct gv_swap_state *state = gv_load_swap_state(applicant->swapper.load, worker);
+    double cycle_ms = 1000 * state->mean_pause_s + service->answer_tokens * service->token_ms;
+    return cycle_ms < gv_working_set_load_ms(&applicant->swapper, worker)
+               ? device
+               : device + GV_NOISE_FACTOR * state->mean_idle;
 }
 
-/* Once the sessions exceed even the reported host tier, some must wait in any case, and the others
+/* Once the sessions exceed even the host tier, some must wait in any case, and the others
  * should not queue in the engine. A limit in proportion to the share of sessions that are admitted
  * shrinks while that is so, and grows again when all would fit. */
 static double tier_limit(const struct gv_applicant *applicant, uint32_t candidate,
@@ -37,16 +38,14 @@ static double tier_limit(const struct gv_applicant *applicant, uint32_t candidat
     struct gv_load_table *load = applicant->swapper.load;
     uint32_t worker = applicant->facts->index[candidate];
     double device = (double)gv_tries_tiers(applicant->swapper.tries, worker).blocks[GV_TIER_DEVICE];
-    bool is_sized = device > 0 && gv_swap_is_size_binding(load, worker) &&
-                    gv_engine_cache_told(gv_load_cache(load, worker)).host_tokens > 0;
+    bool is_sized = device > 0 && gv_swap_is_size_binding(load, worker);
     if (applicant->queue->length == 0 || set.retention_s == set.horizon_s || !is_sized) {
         return INFINITY;
     }
     double sessions = gv_mean_sessions_of(load, worker) + 1;
     double share =
         sessions / (sessions + (double)applicant->queue->length / request->eligible_count);
-    return fmax(share * (double)set.limit,
-                saturating_blocks(applicant, candidate, device, set.retention_s));
+    return fmax(share * (double)set.limit, saturating_blocks(applicant, candidate, device));
 }
 
 double gv_applicant_limit(const struct gv_applicant *applicant, uint32_t candidate,
@@ -200,7 +199,12 @@ static void find_history(struct gv_applicant *applicant)
     const struct gv_queue_status *queue = applicant->queue;
     bool is_back =
         queue->since_ms > 0 && history->recall.stamp > gv_stamp_from_wall_ms(queue->since_ms);
-    history->is_expected = distance <= set->limit && (!queue->is_suspended || is_back);
+    /* Until misses show where the cache ends, it may be larger than stated, as with an external
+     * store. Only a session that is let in can prove that. */
+    bool may_be_cached =
+        distance <= set->limit ||
+        !gv_engine_cache_evicts(gv_load_cache(applicant->swapper.load, history->worker));
+    history->is_expected = may_be_cached && (!queue->is_suspended || is_back);
     /* The tries may assume a larger cache, as they do for each adapter. */
     history->is_evicted =
         queue->is_suspended && !history->is_counted && history->pressure_blocks > set->limit;

@@ -49,7 +49,8 @@ static void review_retention(const struct gv_swapper *swapper, uint32_t worker,
     double return_s = 0;
     if (state->recent_reused > (double)set.limit &&
         (is_limited || isfinite(gv_working_set_load_ms(swapper, worker)))) {
-        return_s = GV_RETENTION_PAUSES * state->recent_idle / state->recent_reused + 1;
+        state->mean_pause_s = state->recent_idle / state->recent_reused;
+        return_s = GV_RETENTION_PAUSES * state->mean_pause_s + 1;
         state->grain_s = gv_tries_grain_s(swapper->tries, worker, set.oldest_stamp);
     }
     /* A change that is finer than the ring of exclusions would only make its width flicker. */
@@ -92,6 +93,8 @@ static void review_load(const struct gv_swapper *swapper, uint32_t worker,
     double sessions = gv_decay(gv_mean_sessions_of(swapper->load, worker), factor,
                                (double)added[GV_TRAFFIC_CYCLES] * 1000 / GV_QUEUE_PERIOD_MS);
     atomic_store_explicit(&state->mean_sessions, sessions, memory_order_relaxed);
+    double idle = (double)added[GV_TRAFFIC_IDLE] * 1000 / GV_QUEUE_PERIOD_MS;
+    atomic_store(&state->mean_idle, gv_decay(state->mean_idle, factor, idle));
     double passed_ms = (double)added[GV_TRAFFIC_PASSED] * swapper->block_bytes /
                        gv_load_prefill_speed(swapper->load, worker);
     atomic_store(&state->passing_share,

@@ -212,6 +212,7 @@ SLOW_ONSET = Lab("slow engines, true size", f"{SLOW_BOASTING.flags} --turns 12-2
 LONG_BOASTING = Lab("long sessions at those engines", f"{SLOW_BOASTING.flags} --turns 12-28", TRADE, range(5101, 5121))
 STORE = Lab("external store", "--agents coding --contenders prefix_cost --engines 3 --routers 2 --seconds 600 "
             "--warm-up-s 200 --look-ms 100 --profile external-store --fill 2", TRADE, THREE)
+PAUSING_STORE = Lab("external store, long pauses", f"{STORE.flags} --pause-s 6-18", TRADE, THREE)
 COLD_TIER = Lab("first hour with a host tier", f"{TRACE} --engine h100-host --pause-max-s 10 --users 120", TRADE, THREE)
 COLD_BURST = Lab("cold burst", f"--agents coding {ON} --engines 1 --users 15 --shared-tokens 30 --first-tokens 950 "
                  "--growth-tokens 15 --answer-tokens 8 --cache-tokens 5632 --prefill 200 --decode-ms 100", TRADE, THREE)
@@ -234,6 +235,8 @@ SWAPPING = [
     constant("swap/retention", SHARED, "GV_RETENTION_PAUSES", "1000.0", ENDING, "ended sessions soon free their room"),
     change("swap/tier", APPLICANT, "device > 0", "false", TIERED,
            "sessions that exceed a host tier wait in the node, and not in the engine"),
+    change("swap/unsized", APPLICANT, "may_be_cached &&", "may_be_cached && distance <= set->limit &&", PAUSING_STORE,
+           "any history may be cached until misses show a size"),
     constant("swap/copy", ADMIT, "COPY_FACTOR", "99.0", GROUPED, "sessions stay with their system prompts"),
     change("swap/answer-end", ADMISSION + "swap_accounting.c", "plan->leg_count == 1", "false", OVERLOAD,
            "a pause counts from the end of the answer"),

@@ -110,6 +110,8 @@ struct gv_swap_state {
     _Atomic bool lacks_reuse;     /* see gv_swap_has_reuse() */
     _Atomic double mean_load;     /* gv_mean_load_of() */
     _Atomic double mean_sessions; /* gv_mean_sessions_of() */
+    _Atomic double mean_idle;     /* the blocks of the sessions that pause, likewise averaged */
+    _Atomic double mean_pause_s;  /* weighted by those blocks */
     _Atomic double passing_share; /* gv_passing_share_of() */
     /* A session that is idle for longer has probably ended; 0: unknown. And gv_tries_grain_s(). */
     _Atomic uint32_t return_s, grain_s;
