@@ -1,12 +1,14 @@
 /*
- * cost.h - the table of costs, which prices a placement, a move, and a side of a model.
+ * cost.h - the table of costs, which prices a placement, a move, and the choice between regular
+ * and PD workers.
  *
  * A cost says how much a request would add to the latency of all requests together if a worker got
  * it. The unit is a weighted millisecond: an estimated time, multiplied by the sequences that it
  * delays or by one of the weights below. The score of a worker is the sum of its costs.
  *
  * To add a cost, define gv_cost_NAME() in costs/NAME.c, and add X(NAME) to the table. A cost
- * changes nothing, and reads only what all nodes know, so that they agree. Any thread.
+ * changes nothing, and reads only what all nodes know, so that they agree: the job, the offer, and
+ * the worker's URL, models and labels (routing/workers/labels.h). It may run on any thread.
  */
 #ifndef GV_ROUTING_COST_H
 #define GV_ROUTING_COST_H
@@ -38,12 +40,14 @@ struct gv_cost_job {
     bool only_decodes;            /* the worker receives the KV cache, and computes no prefill */
 };
 
-/* A worker in the state in which the request would find it; see struct gv_policy_facts. */
+/* A worker in the state in which the request would find it. Sizes are in bytes of prompt. */
 struct gv_offer {
     const struct gv_worker *worker;
     const struct gv_service_time *service;
-    double load, slots; /* in sequences */
-    double saved_bytes, queued_bytes, kv_bytes, memory_bytes;
+    double load, slots;            /* in sequences */
+    double saved_bytes;            /* the prefill that its cache saves this request */
+    double queued_bytes;           /* the prefill that is queued there */
+    double kv_bytes, memory_bytes; /* its KV memory: in use, and all; 0: unknown */
     double eviction_risk; /* 0 if the prompt evicts nothing, up to 1 for the youngest entries */
     double sharers; /* the requests or later turns that share a one-time cost; 0: none is known */
 };
