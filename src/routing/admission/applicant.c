@@ -200,10 +200,10 @@ static void find_history(struct gv_applicant *applicant)
     bool is_back =
         queue->since_ms > 0 && history->recall.stamp > gv_stamp_from_wall_ms(queue->since_ms);
     /* Until misses show where the cache ends, it may be larger than stated, as with an external
-     * store. Only a session that is let in can prove that. */
+     * store. Only a session that is let in can prove that, and not during a partition. */
+    const struct gv_engine_cache *cache = gv_load_cache(applicant->swapper.load, history->worker);
     bool may_be_cached =
-        distance <= set->limit ||
-        !gv_engine_cache_evicts(gv_load_cache(applicant->swapper.load, history->worker));
+        distance <= set->limit || (!gv_engine_cache_evicts(cache) && !applicant->is_partitioned);
     history->is_expected = may_be_cached && (!queue->is_suspended || is_back);
     /* The tries may assume a larger cache, as they do for each adapter. */
     history->is_evicted =
