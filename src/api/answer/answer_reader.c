@@ -199,7 +199,7 @@ static size_t judge_events(struct gv_answer_reader *reader, struct gv_slice *eve
         }
         reader->event_count += alive_bytes == 0;
         if (had_output && alive_bytes == 0) {
-            gv_event_tokens_add(&reader->tokens, reader->api, event);
+            gv_event_tokens_add(&reader->tokens, reader->api, event, is_token);
         }
         *events = rest;
         if (reader->has_last_event) {
