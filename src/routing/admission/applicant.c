@@ -23,7 +23,10 @@ static double saturating_blocks(const struct gv_applicant *applicant, uint32_t c
     uint32_t worker = applicant->facts->index[candidate];
     const struct gv_swap_state *state = gv_load_swap_state(applicant->swapper.load, worker);
     double cycle_ms = 1000 * state->mean_pause_s + service->answer_tokens * service->token_ms;
-    return cycle_ms < gv_working_set_load_ms(&applicant->swapper, worker)
+    /* The load time of a store of unknown size is too uncertain to give up its hits. */
+    bool is_stated =
+        gv_engine_cache_told(gv_load_cache(applicant->swapper.load, worker)).host_tokens > 0;
+    return is_stated && cycle_ms < gv_working_set_load_ms(&applicant->swapper, worker)
                ? device
                : device + GV_NOISE_FACTOR * state->mean_idle;
 }

@@ -179,6 +179,8 @@ static void a_history_behind_the_horizon_goes_while_the_cache_may_have_it(void)
     for (uint32_t excess = 0; excess <= 1; excess++) {
         begin_filled(1, LIMIT + excess);
         node.now_ms += HORIZON_S * UINT64_C(1000);
+        CU_ASSERT_EQUAL(reason_of(1, SESSION + 1, SESSION, behind), GV_HOLD_NONE);
+        gv_load_cache(swapper.load, 0)->most_blocks = CAPACITY; /* Misses confirm the size. */
         CU_ASSERT_EQUAL(reason_of(1, SESSION + 1, SESSION, behind),
                         excess ? GV_HOLD_TURN : GV_HOLD_NONE);
         close_node(&node);
