@@ -6,6 +6,7 @@
 #define GV_ROUTING_DECISION_H
 
 #include "grapevine/routing/estimation/cache_tiers.h"
+#include "grapevine/routing/estimation/stores.h"
 #include "grapevine/routing/policy/admission_hook.h"
 #include "grapevine/routing/workers/worker.h"
 
@@ -47,6 +48,7 @@ struct gv_candidate {
     double score;        /* the policy's own measure, lower is better; 0: it has none */
     uint32_t cost_count; /* 0 unless the score is a sum of costs */
     double costs[GV_COSTS_MAX];
+    uint64_t loaded_bytes; /* behind `depth`, that it would load from a shared store or a peer */
 };
 
 struct gv_decision {
@@ -61,7 +63,8 @@ struct gv_decision {
     uint64_t queued_bytes; /* uncached prompt bytes that were queued there */
     uint64_t answer_bytes; /* expected KV memory of its responses and a batch's other prompts */
     uint64_t tier_bytes[GV_TIER_COUNT]; /* held_bytes by where they should be */
-    struct gv_hold hold;                /* unless its reason is NONE, the request must wait */
+    struct gv_transfer transfer;
+    struct gv_hold hold; /* unless its reason is NONE, the request must wait */
     uint32_t eligible_count;
     uint32_t candidate_count;        /* filled in, at most candidate_room */
     struct gv_candidate *candidates; /* borrowed from the caller; NULL: not wanted */

@@ -13,6 +13,7 @@
 #define GV_LABEL_OWNER     "grapevine/owner"     /* a node whose source lists the worker */
 #define GV_LABEL_HOST      "grapevine/host"    /* for Host and TLS, where the URL has an address */
 #define GV_LABEL_UNREADY   "grapevine/unready" /* "true": discovery reports it as not ready */
+#define GV_LABEL_KV_STORE  "kv_store"          /* the name of its shared KV store, or "off" */
 
 /* The sources of service discovery. When two list one URL, the first counts. The numbers are bits
  * in messages of the mesh. */
