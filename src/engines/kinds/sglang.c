@@ -95,7 +95,8 @@ static void read_tiers(struct gv_engine_info *info, const json_t *json)
 {
     info->farthest = GV_TIER_DEVICE;
     info->host_tokens = 0;
-    if (json_is_true(json_object_get(json, "enable_lmcache"))) {
+    info->has_store = json_is_true(json_object_get(json, "enable_lmcache"));
+    if (info->has_store) {
         info->farthest = GV_TIER_HOST;
     }
     if (!json_is_true(json_object_get(json, "enable_hierarchical_cache"))) {
@@ -112,6 +113,7 @@ static void read_tiers(struct gv_engine_info *info, const json_t *json)
     double tokens = ratio * (double)info->capacity_tokens / (info->dp_size > 1 ? info->dp_size : 1);
     bool has_storage = json_is_string(json_object_get(json, "hicache_storage_backend"));
     info->host_tokens = tokens > 0 && tokens <= GV_ENGINE_TOKENS_MAX ? (uint64_t)tokens : 0;
+    info->has_store = info->has_store || has_storage;
     info->farthest = has_storage ? GV_TIER_DISK : GV_TIER_HOST;
 }
 

@@ -173,12 +173,13 @@ static void read_cache_config(struct gv_engine_info *info, const struct gv_scrap
 }
 
 /* Since vLLM 0.33, each rank reports the size of its host tier after its first step. Other
- * connectors from --kv-transfer-config can be detected only by their cache hits. */
+ * connectors from --kv-transfer-config can be detected only by their lookups and hits. */
 static void read_tiers(struct gv_engine_info *info, struct gv_slice text)
 {
     struct gv_scrape_sample sample;
     double host_tokens = 0;
     info->has_connector_hits = false;
+    info->has_store = false;
     while (gv_scrape_next(&text, &sample)) {
         if (gv_slice_is(sample.name, "vllm:cache_config_info")) {
             read_cache_config(info, &sample);
@@ -186,6 +187,9 @@ static void read_tiers(struct gv_engine_info *info, struct gv_slice text)
         } else if (gv_slice_is(sample.name, "vllm:external_prefix_cache_hits_total") &&
                    sample.value > 0) {
             info->has_connector_hits = true;
+        } else if (gv_slice_is(sample.name, "vllm:external_prefix_cache_queries_total") &&
+                   sample.value > 0) {
+            info->has_store = true;
         } else if (gv_slice_is(sample.name, "vllm:kv_offload_config_info")) {
             (void)gv_scrape_label(&sample, "cpu_kv_cache_size_tokens", &host_tokens);
         }

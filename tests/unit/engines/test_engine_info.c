@@ -379,6 +379,9 @@ static void sglang_tells_its_tiers_by_ratio_or_by_size(void)
     CU_ASSERT_EQUAL(told_by("sglang", "/server_info", -1, size).host_tokens, 9313);
     CU_ASSERT_EQUAL(told_by("sglang", "/server_info", -1, size).farthest, GV_TIER_DISK);
     CU_ASSERT_EQUAL(told_by("sglang", "/server_info", -1, off).host_tokens, 0);
+    CU_ASSERT(told_by("sglang", "/server_info", -1, size).has_store);
+    CU_ASSERT(told_by("sglang", "/server_info", -1, "{\"enable_lmcache\":true}").has_store);
+    CU_ASSERT_FALSE(told_by("sglang", "/server_info", -1, ratio).has_store);
 }
 
 static void vllm_tells_that_it_offloads_and_sometimes_how_much(void)
@@ -398,6 +401,11 @@ static void vllm_tells_that_it_offloads_and_sometimes_how_much(void)
     CU_ASSERT_EQUAL(told_by("vllm", "/metrics", -1, off).farthest, GV_TIER_DEVICE);
     CU_ASSERT_EQUAL(told_by("vllm", "/metrics", -1, connector).farthest, GV_TIER_HOST);
     CU_ASSERT_EQUAL(told_by("vllm", "/metrics", -1, connector).block_tokens, 32);
+#define LOOKUPS                                                                                    \
+    "vllm:cache_config_info{kv_cache_size_tokens=\"1000\"} "                                       \
+    "1\nvllm:external_prefix_cache_queries_total "
+    CU_ASSERT(told_by("vllm", "/metrics", -1, LOOKUPS "9.0\n").has_store);
+    CU_ASSERT_FALSE(told_by("vllm", "/metrics", -1, LOOKUPS "0.0\n").has_store);
 }
 
 static void vllm_tells_the_tokens_of_its_host_tier_for_each_rank(void)
