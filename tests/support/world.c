@@ -460,7 +460,8 @@ long gv_world_sum(struct gv_world *world, const char *name)
 {
     long sum = 0;
     for (size_t i = 0; i < world->worker_count; i++) {
-        sum += world->workers[i].process.pid == 0 ? 0 : gv_world_stat(&world->workers[i], name);
+        struct gv_world_worker *worker = &world->workers[i];
+        sum += worker->process.pid != 0 || worker->is_guest ? gv_world_stat(worker, name) : 0;
     }
     return sum;
 }

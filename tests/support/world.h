@@ -19,6 +19,7 @@ struct gv_world_worker {
     uint16_t bootstrap_port; /* of prefill workers */
     char url[64];
     char role[12];
+    bool is_guest; /* it runs in the process of an earlier engine */
 };
 
 struct gv_world_node {
@@ -47,6 +48,11 @@ void gv_world_launch_worker(struct gv_world_worker *worker, const char *const *f
 
 /** Start an engine of `role` ("regular", "prefill" or "decode") that answers without delay. */
 struct gv_world_worker *gv_world_add_worker(struct gv_world *world, const char *role);
+
+/** Start `count` regular engines in one process, as --shared-store-tokens needs. Returns the first,
+ * which has the process. gv_world_order() restarts one of them. */
+struct gv_world_worker *gv_world_add_workers(struct gv_world *world, int count,
+                                             const char *const *flags);
 
 /** Start an engine again on its port after its process has ended. Its cache is empty. */
 void gv_world_restart_worker(struct gv_world *world, struct gv_world_worker *worker);

@@ -120,6 +120,9 @@ static void reply_server_info(struct conn *conn)
         json_object_set_new(json, "hicache_ratio",
                             json_real(share(options->engine.host_tokens, options->kv_tokens)));
     }
+    if (options->shared_store_tokens > 0) {
+        json_object_set_new(json, "hicache_storage_backend", json_string("file"));
+    }
     json_object_set_new(
         json, "internal_states",
         json_pack("[{s:I,s:I}]", "max_total_num_tokens", (json_int_t)reported_tokens(options),
@@ -203,8 +206,8 @@ static enum gv_err write_lookups(const struct mock_worker *worker, uint32_t rank
                                         "external_prefix_cache_hits", "generation_tokens"};
     struct mock_lookups lookups = lookups_of(worker, rank);
     /* A connector is asked for what the device lacks. */
-    bool has_connector =
-        worker->mock->options.engine.host_tokens > 0 || lookups.external_tokens > 0;
+    bool has_connector = worker->mock->options.engine.host_tokens > 0 ||
+                         worker->engine.shared != NULL || lookups.external_tokens > 0;
     uint64_t asked = has_connector ? lookups.queried_tokens - lookups.device_tokens : 0;
     uint64_t values[] = {lookups.queried_tokens, lookups.device_tokens, asked,
                          lookups.external_tokens, lookups.generated_tokens};

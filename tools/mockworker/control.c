@@ -6,6 +6,7 @@
  *    POST /_mock/reset                                           no faults, counters at zero
  *    POST /_mock/restart                                         behave like a restarted engine
  *    POST /_mock/speed {"percent":20}                            slow down; 0 freezes the engine
+ *    POST /_mock/store {"failed":true}                           the shared KV store; see README.md
  *    POST /_mock/kill                                            the process dies of SIGKILL
  *    POST /_mock/lose-events {"count":3,"replay":true}           the next three batches of KV cache
  *                                                                events are lost; can they be had
@@ -147,6 +148,9 @@ static json_t *stats_of(const struct mock_worker *worker)
         "stored_requests", (json_int_t)stats->stored_requests, "rank_requests", ranks, "faults",
         faults, "last_request", last);
     json_object_set_new(json, "hangs", json_integer((json_int_t)stats->hangs));
+    json_object_set_new(json, "loaded_tokens", json_integer((json_int_t)stats->loaded_tokens));
+    json_object_set_new(json, "computed_tokens",
+                        json_integer((json_int_t)(stats->prompt_tokens - stats->cached_tokens)));
     if (worker->kv_events != NULL) {
         json_object_set_new(json, "kv_events_port",
                             json_integer(kv_events_port(worker->kv_events)));
@@ -216,6 +220,20 @@ static void set_speed(struct conn *conn, struct mock_worker *worker)
     reply_done(conn);
 }
 
+static void set_store(struct conn *conn, struct shared_store *store)
+{
+    if (store == NULL) {
+        conn_error(conn, 409, "it has no shared store; start it with --shared-store-tokens");
+        return;
+    }
+    struct gv_slice body = gv_buf_slice(&conn->body);
+    json_t *json = json_loadb((const char *)body.data, body.len, 0, NULL);
+    store->has_failed = json_is_true(json_object_get(json, "failed"));
+    store->delay_us_per_token = (double)field(json, "delay_us_per_token", 0);
+    json_decref(json);
+    reply_done(conn);
+}
+
 static void set_hold(struct conn *conn, struct mock_worker *worker)
 {
     struct gv_slice body = gv_buf_slice(&conn->body);
@@ -259,6 +277,8 @@ void control_handle(struct conn *conn, struct gv_slice path, struct gv_slice que
         lose_events(conn, worker);
     } else if (gv_slice_is(path, "/_mock/speed")) {
         set_speed(conn, worker);
+    } else if (gv_slice_is(path, "/_mock/store")) {
+        set_store(conn, worker->engine.shared);
     } else if (gv_slice_is(path, "/_mock/hold")) {
         set_hold(conn, worker);
     } else if (gv_slice_is(path, "/_mock/kill")) {

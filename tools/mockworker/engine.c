@@ -147,6 +147,48 @@ static uint64_t resume(const struct engine *engine, struct engine_job *job, uint
     return cached;
 }
 
+/* ---- the shared store ---- */
+
+static bool reaches_store(const struct engine *engine)
+{
+    return engine->shared != NULL && !engine->shared->has_failed;
+}
+
+/* Load the blocks from `first` on, and return where they end. */
+static uint64_t load_shared(const struct engine *engine, struct engine_job *job, uint64_t first,
+                            uint64_t most)
+{
+    uint64_t end = first;
+    while (end < most && reaches_store(engine) &&
+           host_cache_has(&engine->shared->blocks, job->blocks[end] ^ job->store_key)) {
+        end += 1;
+    }
+    uint64_t tokens = (end - first) * engine->limits.block_tokens;
+    job->request.loaded_tokens += tokens;
+    job->request.load_delay_us =
+        tokens > 0 ? engine->shared->delay_us_per_token * (double)tokens : 0;
+    if (!job->request.is_admitted) {
+        job->store_tokens += tokens; /* an attempt that lacked memory has left them on the device */
+    }
+    return end;
+}
+
+/* The deepest block is written first, so that it is evicted before its prefix. */
+static void write_shared(const struct engine *engine, const struct engine_job *job, uint64_t count)
+{
+    if (!reaches_store(engine)) {
+        return;
+    }
+    struct shared_store *shared = engine->shared;
+    for (; count > 0; count--) {
+        (void)host_cache_use(&shared->blocks, job->blocks[count - 1] ^ job->store_key);
+    }
+    uint64_t hash;
+    while (host_cache_drop(&shared->blocks, shared->capacity_tokens / engine->limits.block_tokens,
+                           &hash)) {
+    }
+}
+
 /* ---- for the scheduler -------------------------------------------------------------------------
  */
 
@@ -166,7 +208,11 @@ static uint64_t hold(void *cache, struct sched_request *request)
         there += 1;
         request->loaded_tokens += engine->limits.block_tokens;
     }
-    return hold_blocks(engine, job, there);
+    uint64_t held = hold_blocks(engine, job, load_shared(engine, job, there, most));
+    if (!request->is_admitted && job->store_tokens > held) {
+        job->store_tokens = held;
+    }
+    return held;
 }
 
 static uint64_t store(void *cache, struct sched_request *request, uint64_t tokens)
@@ -179,6 +225,9 @@ static uint64_t store(void *cache, struct sched_request *request, uint64_t token
             job->checkpoints[i] = 0;
         }
     }
+    if (job->held_blocks < job->prompt_blocks && blocks >= job->prompt_blocks) {
+        write_shared(cache, job, blocks);
+    }
     return hold_blocks(cache, job, blocks);
 }
 
@@ -187,6 +236,7 @@ static void release(void *cache, struct sched_request *request)
 {
     struct engine *engine = cache;
     struct engine_job *job = GV_CONTAINER(request, struct engine_job, request);
+    write_shared(engine, job, job->held_blocks);
     while (job->held_blocks > 0) {
         job->held_blocks -= 1;
         struct engine_block *block =
@@ -285,6 +335,7 @@ void engine_job_set_rank(struct engine_job *job, uint32_t rank)
     for (uint32_t i = 0; i < job->block_count; i++) {
         job->blocks[i] ^= (uint64_t)rank << 32;
     }
+    job->store_key ^= (uint64_t)rank << 32; /* all ranks share the store */
 }
 
 void engine_job_deinit(struct engine_job *job)

@@ -26,6 +26,14 @@ struct engine_limits {
     uint32_t checkpoint_blocks; /* see profile_checkpoint_blocks() */
 };
 
+/* A store that several engines write their blocks to, and load them from. */
+struct shared_store {
+    struct host_cache blocks;
+    uint64_t capacity_tokens;
+    bool has_failed;           /* nothing is found or written, but its blocks stay */
+    double delay_us_per_token; /* added to the time that a load from the host takes */
+};
+
 struct engine_job {
     struct sched_request request;
     uint64_t *blocks;        /* owned: one hash per whole block of prompt and answer */
@@ -33,6 +41,8 @@ struct engine_job {
     uint32_t prompt_blocks;  /* whole ones of the prompt alone */
     uint32_t held_blocks;    /* leading ones that it holds in the cache */
     uint64_t checkpoints[3]; /* depths in blocks at which it has yet to leave one; 0: none */
+    uint64_t store_key;      /* turns the hashes of its blocks into those of the shared store */
+    uint64_t store_tokens;   /* the part of request.cached_tokens that came from that store */
 };
 
 /* What wants to know which blocks the cache has. All NULL: nobody. */
@@ -50,6 +60,7 @@ struct engine {
     struct gv_list lru;   /* blocks that no job holds, used longest ago first */
     uint64_t held_blocks; /* that a job holds */
     struct host_cache host;
+    struct shared_store *shared; /* borrowed; NULL: none */
     struct sched sched;
 };
 

@@ -173,6 +173,15 @@ static enum gv_err read_unsalted(struct job *job, struct gv_prompt *prompt, uint
                                 &mock->prompt, prompt, &problem);
 }
 
+/* The keys of real stores have the model and the adapter. The salt is in the blocks' hashes. */
+static uint64_t store_key_of(const struct job *job)
+{
+    const char *adapter = json_string_value(json_object_get(job->body, "lora_path"));
+    uint64_t key[2] = {0, 1};
+    key[0] = gv_siphash(key, gv_slice_text(job->model_json != NULL ? job->model_json : ""));
+    return gv_siphash(key, gv_slice_text(adapter != NULL ? adapter : ""));
+}
+
 /* Parse the request. Errors: GV_EINVAL if the body is not valid for the endpoint; job->error says
  * why.
  */
@@ -213,6 +222,7 @@ static enum gv_err read_request(struct job *job)
     for (uint32_t i = 0; i < job->work.block_count; i++) {
         job->work.blocks[i] ^= salt_hash;
     }
+    job->work.store_key = store_key_of(job);
     if (err == GV_OK && !prompt.records) {
         job->work.block_count = 0; /* computed, but not cached */
         job->work.prompt_blocks = 0;
@@ -426,6 +436,7 @@ static void count(struct job *job)
     struct mock_stats *stats = &job->worker->stats;
     stats->prompt_tokens += job->work.request.prompt_tokens;
     stats->cached_tokens += job->work.request.cached_tokens;
+    stats->loaded_tokens += job->is_prefilled ? 0 : job->work.store_tokens;
     stats->output_tokens += job->work.request.output_tokens;
 }
 

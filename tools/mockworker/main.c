@@ -88,7 +88,10 @@ static const struct flag flags[] = {
      .u64 = &given.reported_tokens, .min = 1, .max = 0x1p40},
     {"--host-tokens N", "tokens that it keeps in the host's memory, as a second tier (0)",
      .u64 = &given.engine.host_tokens, .max = 0x1p40},
-    {"--load-tps N", "tokens a second that it loads from there; 0: at once (50000)",
+    {"--shared-store-tokens N",
+     "sglang, vllm: tokens of a KV store that all engines of the process share (0)",
+     .u64 = &given.shared_store_tokens, .max = 0x1p40},
+    {"--load-tps N", "tokens a second that it loads from either; 0: at once (50000)",
      .real = &load_tps},
     {"--max-running N", "requests that run at once, per rank; others wait (256)",
      .u32 = &given.max_running, .on = &has_max_running, .min = 1, .max = 0x1p20},
@@ -251,12 +254,20 @@ static struct mock_options options_of(char **argv)
         apply_profile(&given.profile);
     }
     set_batch(&given.engine.batch);
+    if (given.shared_store_tokens > 0 && given.kind == MOCK_SGLANG &&
+        given.engine.host_tokens == 0) {
+        /* HiCache reaches its storage through the host tier, by default of twice the size. */
+        given.engine.host_tokens = 2 * given.engine.batch.cache_tokens;
+    }
     if (given.port + given.worker_count - 1 > UINT16_MAX ||
         given.bootstrap_port + given.worker_count - 1 > UINT16_MAX) {
         flags_refuse("ports would run past 65535 with --count");
     }
     if (given.max_queued != MOCK_NO_LIMIT && given.kind != MOCK_SGLANG && given.kind != MOCK_VLLM) {
         flags_refuse("only the kinds sglang and vllm have --max-queued");
+    }
+    if (given.shared_store_tokens > 0 && given.kind != MOCK_SGLANG && given.kind != MOCK_VLLM) {
+        flags_refuse("only the kinds sglang and vllm have --shared-store-tokens");
     }
     if ((given.tls_cert == NULL) != (given.tls_key == NULL) ||
         (given.tls_client_ca != NULL && given.tls_cert == NULL)) {
@@ -401,6 +412,8 @@ int main(int argc, char **argv)
     (void)gv_raise_file_limit();
     gv_buf_init(&mock.prompt, GV_MEM_BUFFER, 2 * (size_t)MOCK_BODY_BYTES_MAX);
     gv_buf_init(&mock.history_prefix, GV_MEM_BUFFER, 256);
+    host_cache_init(&mock.shared_store.blocks);
+    mock.shared_store.capacity_tokens = mock.options.shared_store_tokens;
     mock.workers = gv_mem_new(GV_MEM_GENERAL, mock.options.worker_count * sizeof *mock.workers);
     enum gv_err err = mock.workers == NULL ? GV_ENOMEM : open_all(&mock);
     if (err == GV_OK) {
@@ -421,6 +434,7 @@ int main(int argc, char **argv)
         worker_deinit(&mock.workers[i]);
     }
     turns_deinit(&mock.turns);
+    host_cache_deinit(&mock.shared_store.blocks);
     gv_prompt_reader_free(mock.reader);
     gv_buf_deinit(&mock.prompt);
     gv_buf_deinit(&mock.history_prefix);

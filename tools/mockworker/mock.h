@@ -112,11 +112,12 @@ struct mock_options {
     bool strict_model;           /* 404 for a model that is not in the list, in every API */
     const char *resolved_prefix; /* of the adapters that its LoRA resolver finds, or NULL */
     struct profile profile;
-    uint32_t event_tokens;       /* in each event of a stream but the first; at least 1 */
-    struct engine_limits engine; /* with --speed applied */
-    uint64_t kv_tokens;          /* KV memory; 0: no limit */
-    uint64_t reported_tokens;    /* capacity of the KV memory in its metadata; 0: the true one */
-    uint32_t output_tokens;      /* if the request has no limit */
+    uint32_t event_tokens;        /* in each event of a stream but the first; at least 1 */
+    struct engine_limits engine;  /* with --speed applied */
+    uint64_t kv_tokens;           /* KV memory; 0: no limit */
+    uint64_t shared_store_tokens; /* 0: the engines share no KV store */
+    uint64_t reported_tokens;     /* capacity of the KV memory in its metadata; 0: the true one */
+    uint32_t output_tokens;       /* if the request has no limit */
     uint32_t output_tokens_max;
     uint32_t max_running;     /* requests at once, per rank */
     uint32_t max_queued;      /* requests that may wait, or MOCK_NO_LIMIT */
@@ -176,6 +177,7 @@ struct mock {
     struct gv_buf history_prefix; /* owned: what precedes an earlier answer in a canonical prompt */
     struct mock_worker *workers;  /* owned; options.worker_count of them */
     struct turns turns;
+    struct shared_store shared_store;
     uint64_t next_id;      /* of requests */
     int ledger;            /* the file of --ledger, open until the process ends; -1: none */
     uint64_t ledger_count; /* jobs in it */
@@ -189,6 +191,7 @@ struct mock_stats {
     uint64_t in_flight;
     uint64_t prompt_tokens;
     uint64_t cached_tokens;
+    uint64_t loaded_tokens; /* the part of them that came from the shared store */
     uint64_t output_tokens;
     uint64_t health_requests;
     uint64_t connections;     /* accepted */

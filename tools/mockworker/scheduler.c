@@ -15,6 +15,7 @@ struct iteration {
     uint64_t prompt_tokens;  /* in this iteration */
     uint64_t tokens;         /* decoded ones included */
     uint64_t loaded_tokens;  /* from the host */
+    double load_delay_us;
     uint64_t context_tokens; /* of the requests that decode */
     uint32_t sequences;      /* of the running requests */
     bool has_preempted;
@@ -153,6 +154,7 @@ static bool admit(struct sched *sched, struct iteration *iteration, struct sched
     add_running(sched, request);
     iteration->sequences += 1 + request->extra_sequences;
     iteration->loaded_tokens += request->loaded_tokens;
+    iteration->load_delay_us += request->load_delay_us;
     iteration->private_tokens += private_tokens(request);
     assign_tokens(iteration, request, (uint32_t)min_u64(missing(request), iteration->budget));
     return true;
@@ -228,7 +230,8 @@ static void plan(struct sched *sched, uint64_t at_us)
     double step_us = limits->step_us + limits->per_running_us * iteration.sequences +
                      limits->prefill_us_per_token * (double)iteration.prompt_tokens +
                      limits->context_us_per_token * (double)iteration.context_tokens +
-                     limits->load_us_per_token * (double)iteration.loaded_tokens;
+                     limits->load_us_per_token * (double)iteration.loaded_tokens +
+                     iteration.load_delay_us;
     sched->plan_at_us = at_us > sched->stalled_until_us ? at_us : sched->stalled_until_us;
     sched->plan_step_us = (uint64_t)(step_us + 0.5);
     sched->plan_count = equal_count(sched, &iteration);

@@ -67,6 +67,7 @@ struct sched_request {
     uint64_t held_tokens;     /* of these in the prefix cache, shared with other requests */
     uint64_t cached_tokens;   /* found when it was first admitted; below prompt_tokens */
     uint64_t loaded_tokens; /* from the host, by the last sched_cache_ops.hold(), which adds them */
+    double load_delay_us;   /* what a slow store adds to their time; hold() sets it */
     uint32_t made_tokens;   /* of the answer, before the iterations under way */
     uint32_t chunk_tokens;  /* computed in each iteration under way */
     uint32_t preemptions;

@@ -74,6 +74,7 @@ enum gv_err worker_open(struct mock_worker *worker, uint32_t index)
 {
     const struct mock_options *options = &worker->mock->options;
     engine_init(&worker->engine, options->engine);
+    worker->engine.shared = options->shared_store_tokens > 0 ? &worker->mock->shared_store : NULL;
     gv_list_init(&worker->conns);
     gv_list_init(&worker->jobs);
     gv_list_init(&worker->rooms);

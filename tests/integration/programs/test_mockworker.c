@@ -83,6 +83,45 @@ static void a_repeated_prompt_is_cached_until_a_flush(void)
     CU_ASSERT_EQUAL(gv_process_stop(&engines.process), 0);
 }
 
+/* How many tokens of a completion with these `members` an engine loads from the shared store. */
+static long loaded_by(uint16_t port, const char *members)
+{
+    char body[512];
+    (void)snprintf(body, sizeof body, "{%s,\"prompt\":\"" LONG_PROMPT "\"}", members);
+    long before = stat_of(port, "loaded_tokens");
+    CU_ASSERT_EQUAL(gv_talk_status(port, "POST", "/v1/completions", NULL, body), 200);
+    return stat_of(port, "loaded_tokens") - before;
+}
+
+static void a_shared_store_outlives_engines_and_keeps_models_and_salts_apart(void)
+{
+    static const char plain[] = "\"model\":\"m\"";
+    static const struct {
+        const char *store, *members;
+        long loaded;
+    } rows[] = {{"{}", plain, 32},
+                {"{\"failed\":true}", plain, 0},
+                {"{\"delay_us_per_token\":10}", plain, 32},
+                {"{}", "\"model\":\"n\"", 0},
+                {"{}", "\"model\":\"m\",\"cache_salt\":\"a\"", 0},
+                {"{}", "\"model\":\"m\",\"cache_salt\":\"a\"", 32},
+                {"{}", plain, 0}}; /* the two others have evicted it */
+    for (int is_vllm = 0; is_vllm < 2; is_vllm++) {
+        struct engines engines;
+        start(&engines, ARGS("--speed", "0", "--count", "2", "--model", "m,n", "--kind",
+                             is_vllm ? "vllm" : "sglang", "--shared-store-tokens", "64"));
+        CU_ASSERT_EQUAL(loaded_by(engines.ports[0], plain), 0);
+        uint16_t port = engines.ports[1];
+        for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+            CU_ASSERT_EQUAL(gv_talk_status(port, "POST", "/_mock/restart", NULL, NULL), 200);
+            CU_ASSERT_EQUAL(gv_talk_status(port, "POST", "/_mock/store", NULL, rows[i].store), 200);
+            CU_ASSERT_EQUAL(loaded_by(port, rows[i].members), rows[i].loaded);
+        }
+        CU_ASSERT_EQUAL(stat_of(port, "computed_tokens"), stat_of(port, "prompt_tokens") - 3 * 32);
+        CU_ASSERT(gv_process_end(&engines.process));
+    }
+}
+
 static void hidden_cached_tokens_are_counted_until_a_restart(void)
 {
     struct engines engines;
@@ -445,6 +484,7 @@ static void a_prompt_may_hold_a_nul(void)
 }
 
 GV_SUITE("mockworker", GV_CASE(a_repeated_prompt_is_cached_until_a_flush),
+         GV_CASE(a_shared_store_outlives_engines_and_keeps_models_and_salts_apart),
          GV_CASE(hidden_cached_tokens_are_counted_until_a_restart),
          GV_CASE(a_stream_has_chunks_then_usage_then_done),
          GV_CASE(every_endpoint_of_an_engine_answers),
