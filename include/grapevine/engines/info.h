@@ -66,7 +66,7 @@ struct gv_engine_info {
     uint64_t host_tokens;    /* of the KV cache in the host's memory, of one rank; 0: unknown */
     enum gv_tier farthest;   /* the last tier of the KV cache that it is known to have */
     bool has_connector_hits; /* it has taken prefixes from a store, or from a prefill engine */
-    bool has_store;          /* it looks prefixes up in a KV connector or a storage backend */
+    bool has_store;          /* it looks prefixes up in a KV connector or HiCache storage */
     bool is_cache_off;       /* prefix caching is disabled */
     bool reports_cached;     /* it says that its answers count cached tokens, if there are any */
     uint16_t bootstrap_port; /* where a prefill engine hands over KV caches; 0: unknown */

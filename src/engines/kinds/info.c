@@ -122,9 +122,8 @@ struct gv_cache_told gv_engine_info_cache(const struct gv_engine_info *info, int
                                  .first_rank = info->first_rank,
                                  .bootstrap_port =
                                      pool == GV_POOL_PREFILL ? info->bootstrap_port : 0,
+                                 .has_store = info->has_store && pool != GV_POOL_DECODE,
                                  .is_off = info->is_cache_off && pool == GV_POOL_DECODE};
-    /* A decode worker gets its prompts from a prefill worker, whatever a store holds. */
-    told.has_store = info->has_store && pool != GV_POOL_DECODE;
     if (told.farthest == GV_TIER_DEVICE && info->has_connector_hits && pool != GV_POOL_DECODE) {
         told.farthest = GV_TIER_HOST;
     }

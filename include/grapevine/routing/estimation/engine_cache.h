@@ -33,7 +33,7 @@ struct gv_cache_told {
     /* A decode worker reports that prefix caching is off. It is not set for other workers, which
      * may still cache through a KV connector. */
     bool is_off;
-    bool has_store;     /* it has a KV connector or a storage backend, which others may share */
+    bool has_store;     /* it has a KV connector or HiCache storage, which others may share */
     uint16_t peer_port; /* where its peers pull prefixes; 0: it takes no part in pulls */
 };
 
