@@ -83,6 +83,7 @@ nav:
       - Routing and load balancing: features/routing.md
       - Session tracking: features/sessions.md
       - KV cache tracking: features/kv-cache.md
+      - Sharing KV caches: features/kv-sharing.md
       - Admission control: features/admission-control.md
       - Retries and circuit breakers: features/retries.md
       - Mid-stream failover: features/failover.md
