@@ -119,6 +119,7 @@ static void read_admission(const Legacy__Load *old, Mesh__Admission *admission)
     admission->idle_block_seconds = item(old->traffic, old->n_traffic, 9);
     admission->passed_blocks = item(old->traffic, old->n_traffic, 10);
     admission->backoff_until = old->backoff_until;
+    admission->store_reading = old->store_reading;
     admission->n_samples = old->n_samples;
     admission->samples = old->samples;
     admission->sample_total = old->sample_total;
@@ -418,6 +419,7 @@ static void write_worker_load(const struct gv_node_record *record, struct old_lo
     old->load.window = (uint64_t)admission->fell_at << 32 | admission->limit_blocks;
     old->load.correction_blocks = admission->correction_blocks;
     old->load.backoff_until = admission->backoff_until;
+    old->load.store_reading = admission->store_reading;
     old->load.n_samples = admission->n_samples;
     old->load.samples = admission->samples;
     old->load.sample_total = admission->sample_total;

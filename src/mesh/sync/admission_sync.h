@@ -20,6 +20,7 @@ static inline Mesh__Admission *gv_admission_sync_write(struct gv_swap_record *sw
         part->samples = swap->samples.samples;
     }
     part->sample_total = swap->samples.total;
+    part->store_reading = swap->store_reading;
     part->correction_blocks = swap->correction;
     part->sent_blocks = swap->traffic[GV_TRAFFIC_SENT];
     part->computed_blocks = swap->traffic[GV_TRAFFIC_COMPUTED];
@@ -49,6 +50,7 @@ static inline struct gv_swap_record gv_admission_sync_read(const Mesh__Admission
         .fell_at = part->fell_at,
         .limit = part->limit_blocks,
         .samples = samples,
+        .store_reading = part->store_reading,
         .correction = part->correction_blocks,
         .traffic = {[GV_TRAFFIC_SENT] = part->sent_blocks,
                     [GV_TRAFFIC_COMPUTED] = part->computed_blocks,

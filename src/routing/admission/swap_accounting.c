@@ -67,7 +67,7 @@ static uint64_t surely_cached_blocks(const struct gv_plan *plan, const struct gv
         return 0;
     }
     if (history->blocks == 0 || history->worker != decision->worker) {
-        return decision->held_bytes / block_bytes;
+        return (decision->held_bytes + gv_transfer_loaded_bytes(&decision->transfer)) / block_bytes;
     }
     return history->is_expected && history->is_counted ? history->recall.upto
                                                        : history->recall.from;

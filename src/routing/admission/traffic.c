@@ -7,6 +7,7 @@
 #include "grapevine/base/decay.h"
 #include "grapevine/routing/admission/queues.h"
 #include "routing/estimation/cache/outcomes.h"
+#include "routing/estimation/cache/store_table.h"
 #include <string.h>
 
 /* gv_swap_has_reuse() looks at a worker's latest traffic, as many blocks as RECENT_LIMITS times its
@@ -127,6 +128,7 @@ bool gv_swap_review(const struct gv_swapper *swapper, uint32_t worker, uint64_t 
     }
     state->averaged_at_ms = wall_ms;
     gv_engine_cache_write_news(gv_load_cache(swapper->load, worker), &record->samples);
+    record->store_reading = gv_store_own_reading(swapper->load, worker);
     record->backoff_until = gv_swap_backoff_until(swapper->load, worker);
     record->correction = gv_working_set_correction(swapper, worker, set.oldest_stamp);
     return memcmp(&before, record, sizeof before) != 0;
@@ -144,6 +146,9 @@ void gv_swap_apply_record(const struct gv_swapper *swapper, uint32_t worker,
     struct gv_engine_cache *cache = gv_load_cache(swapper->load, worker);
     if (received.samples.total != known->samples.total) {
         gv_engine_cache_read_news(cache, &received.samples);
+    }
+    if (received.store_reading != known->store_reading) {
+        gv_store_hear(swapper->load, worker, received.store_reading, wall_ms);
     }
     if (received.fell_at > known->fell_at && received.limit < known->limit) {
         gv_engine_cache_add(cache, received.limit, true);

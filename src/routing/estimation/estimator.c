@@ -17,6 +17,7 @@ struct model {
     struct gv_load_prompts prompts;
     uint64_t slots[GV_POOL_COUNT], limited[GV_POOL_COUNT]; /* known batch limits: sum and count */
     uint64_t blocks[GV_POOL_COUNT], sized[GV_POOL_COUNT];  /* likewise the sizes of caches */
+    bool has_store[GV_POOL_COUNT];
 };
 
 /* A worker's sums over all nodes. */
@@ -270,6 +271,8 @@ static void set_all(struct gv_estimator *estimator, const struct gv_registry_vie
         struct gv_batch_limit limit = gv_batch_limit_of(estimator->options.load, worker->index);
         model->slots[worker->pool] += limit.is_own ? limit.requests : 0;
         model->limited[worker->pool] += limit.is_own;
+        model->has_store[worker->pool] |=
+            gv_engine_cache_told(gv_load_cache(estimator->options.load, worker->index)).has_store;
         if (gv_load_belief(estimator->options.load, worker->index).cache_source > GV_SOURCE_PEERS) {
             model->blocks[worker->pool] +=
                 gv_tries_worker_capacity(estimator->options.tries, worker->index);
@@ -282,6 +285,8 @@ static void set_all(struct gv_estimator *estimator, const struct gv_registry_vie
         uint64_t peers = worker->provider == NULL ? model->limited[worker->pool] : 0;
         gv_batch_limit_set_prior(estimator->options.load, worker->index, GV_SOURCE_PEERS,
                                  peers > 0 ? (uint32_t)(model->slots[worker->pool] / peers) : 0);
+        gv_store_join(estimator->options.load, worker, model->has_store[worker->pool],
+                      estimator->updated_at_ms);
         set_worker(estimator, worker, model);
     }
 }

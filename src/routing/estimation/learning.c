@@ -12,6 +12,7 @@
 #include "grapevine/routing/estimation/sampling.h"
 #include "routing/admission/swap_accounting.h"
 #include "routing/estimation/cache/outcomes.h"
+#include "routing/estimation/cache/transfers.h"
 
 /* The page size in tokens that is assumed if an engine reports none, and the smallest assumed for
  * one without full attention. It is also the tolerance for positions in a prompt. */
@@ -21,7 +22,7 @@ uint64_t gv_placement_predicted(const struct gv_placement *placement, const stru
                                 const struct gv_reservation *reservation, uint64_t prompt_tokens)
 {
     const struct gv_decision *decision = &reservation->decision;
-    double bytes = (double)decision->held_bytes;
+    double bytes = (double)(decision->held_bytes + gv_transfer_loaded_bytes(&decision->transfer));
     if (prompt_tokens == 0 || plan->text_bytes == 0) {
         return (uint64_t)(bytes /
                           gv_load_belief(placement->load, decision->worker).bytes_per_token);
@@ -30,7 +31,7 @@ uint64_t gv_placement_predicted(const struct gv_placement *placement, const stru
     /* Engines cache whole blocks. A match in larger blocks of the trie is rounded already. */
     uint32_t block_tokens =
         gv_engine_cache_told(gv_load_cache(placement->load, decision->worker)).block_tokens;
-    bool is_rounded = decision->held_bytes % placement->block_bytes == 0 &&
+    bool is_rounded = (uint64_t)bytes % placement->block_bytes == 0 &&
                       block_tokens * GV_LOAD_BYTES_PER_TOKEN <= placement->block_bytes;
     return is_rounded || block_tokens == 0 ? tokens : tokens - tokens % block_tokens;
 }
@@ -177,6 +178,12 @@ static struct gv_cache_outcome outcome_of(const struct observation *seen,
 {
     const struct gv_reservation *reservation = seen->reservation;
     const struct gv_tries_recall *recall = &reservation->recall;
+    uint64_t loaded = gv_transfer_loaded_bytes(&reservation->decision.transfer);
+    if (loaded > 0) {
+        uint64_t bytes = reservation->decision.held_bytes + loaded;
+        return (struct gv_cache_outcome){.shared =
+                                             (uint32_t)(bytes / seen->placement->block_bytes)};
+    }
     double own = recall->upto - recall->from;
     const struct gv_session_history *history = &reservation->decision.hold.history;
     double newer = (double)(recall->newer + recall->beside), running = (double)seen->in_flight;
@@ -283,10 +290,13 @@ static uint32_t learn_cache(const struct gv_placement *placement, const struct g
     enum gv_cache_finding finding = reservation->recall.upto == 0 ? GV_FOUND_UNCLEAR
                                     : is_reported                 ? classify(&seen)
                                                                   : classify_by_time(&seen, answer);
+    gv_transfers_learn(placement, plan, reservation, answer, is_reported);
+    bool has_loaded = gv_transfer_loaded_bytes(&reservation->decision.transfer) > 0;
+    finding = has_loaded ? GV_FOUND_UNCLEAR : finding; /* The store hides the worker's own cache. */
     if (answer->cached_tokens > 0) {
         gv_engine_cache_note_caching(seen.cache);
     }
-    if (is_reported && !reservation->decision.hold.is_partitioned) {
+    if (is_reported && !has_loaded && !reservation->decision.hold.is_partitioned) {
         note_fill(&seen, finding, plan->leg_count == 1 ? answer->output_tokens : 0);
     }
     struct gv_cache_outcome outcome = outcome_of(&seen, finding);
@@ -313,7 +323,8 @@ static void divide_prompt(struct gv_load_served *served, const struct gv_plan *p
                           const struct gv_placement_answer *answer)
 {
     double cached =
-        fmax((double)given_bytes, fmax((double)plan->answered_bytes, (double)decision->held_bytes));
+        fmax((double)given_bytes, fmax((double)plan->answered_bytes,
+                                       (double)(decision->held_bytes + decision->transfer.bytes)));
     if (answer->has_cached && answer->prompt_tokens > 0 && is_plausible(answer)) {
         cached = (double)plan->text_bytes * (double)answer->cached_tokens /
                  (double)answer->prompt_tokens;
@@ -351,6 +362,7 @@ static void learn_speed(const struct gv_placement *placement, const struct gv_pl
     uint64_t given_bytes = (uint64_t)reservation->recall.upto * placement->block_bytes;
     if (computes) {
         divide_prompt(&served, plan, decision, given_bytes, answer);
+        served.has_transfer = gv_transfer_loaded_bytes(&decision->transfer) > 0;
     }
     gv_load_note_served(placement->load, decision->worker, &served);
 }

@@ -114,7 +114,8 @@ void gv_load_note_served(struct gv_load_table *table, uint32_t worker,
     struct cell *cell = cell_at(table, worker);
     uint32_t slots = gv_batch_limit_of(table, worker).requests;
     cell->answer_count += 1;
-    bool is_timed = served->is_stream ? served->first_us > 0 : served->tokens > 0;
+    bool is_timed =
+        !served->has_transfer && (served->is_stream ? served->first_us > 0 : served->tokens > 0);
     if (served->tier_bytes[GV_TIER_HOST] + served->tier_bytes[GV_TIER_DISK] == 0 && is_timed) {
         record_prefill(cell, served);
     } else if (is_timed && served->is_stream && served->load < slots) {

@@ -11,6 +11,7 @@
 #include "grapevine/routing/estimation/load.h"
 #include "grapevine/routing/health/outlier.h"
 #include "routing/estimation/cache/outcome_batch.h"
+#include "routing/estimation/cache/store_table.h"
 #include <stdatomic.h>
 
 struct line {
@@ -19,6 +20,7 @@ struct line {
     _Atomic uint64_t own_bytes, remote_bytes;
     _Atomic uint64_t own_kv_bytes, remote_kv_bytes;
     _Atomic uint32_t batch_limit; /* 0: unknown */
+    _Atomic uint32_t store;       /* gv_store_number() */
     GV_PUBLISHED(struct gv_load_report) report;
     GV_PUBLISHED(struct gv_load_belief) estimate;
 };
@@ -64,6 +66,8 @@ struct cell {
     _Atomic uint64_t cache_accuracy_count;
     _Atomic uint64_t cache_accuracy_predicted;
     _Atomic uint64_t cache_accuracy_reported;
+    _Atomic uint64_t own_store_reading;
+    _Atomic uint64_t store_reading; /* to be saved, or known before the worker's store is */
     struct gv_outcomes outcomes;
     struct gv_swap_state swap;
     struct gv_engine_cache cache;
@@ -74,6 +78,7 @@ struct gv_load_table {
     struct line lines[GV_WORKERS_MAX];
     struct cell cells[GV_WORKERS_MAX];
     _Atomic uint64_t own_total;
+    struct gv_store_table stores;
 };
 
 static inline struct line *line_at(struct gv_load_table *table, uint32_t worker)

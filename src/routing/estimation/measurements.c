@@ -62,6 +62,7 @@ static const struct field fields[] = {
     {CELL(cache.surprises), U32, 1, 0},
     {CELL(swap.trial.failures), U32, 1, 0},
     {CELL(outcomes.lookups), U64, 1, 0},
+    {CELL(store_reading), U64, 1, 0x1p52},
 };
 #define FIELD_COUNT (sizeof fields / sizeof fields[0])
 

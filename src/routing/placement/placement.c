@@ -31,6 +31,16 @@ static struct gv_policy *policy_of(const struct gv_placement *placement, enum gv
 
 /* ---- pick ---- */
 
+static bool is_live(const void *owner, uint32_t index)
+{
+    const struct gv_eligibility *search = owner;
+    const struct gv_worker *worker = gv_registry_find_index(search->view, index);
+    return worker != NULL &&
+           (worker->state == GV_WORKER_READY || worker->state == GV_WORKER_DRAINING) &&
+           !gv_worker_is_among(worker, search->query->excluded, search->query->excluded_count) &&
+           gv_breakers_state(search->placement->breakers, index) == GV_BREAKER_CLOSED;
+}
+
 /* Let the policy choose among the eligible workers. */
 static enum gv_pick_result decide(const struct gv_eligibility *search, struct gv_decision *decision)
 {
@@ -59,6 +69,8 @@ static enum gv_pick_result decide(const struct gv_eligibility *search, struct gv
         .max_tokens = query->plan->max_tokens,
         .eligible = placement->eligible,
         .eligible_count = count,
+        .is_live = is_live,
+        .owner = search,
         .target = gv_eligibility_is_targeted(search) ? query->target : gv_slice_of(NULL, 0),
         .routing_key = hash_of(placement, query->routing_key),
         .client = hash_of(placement, query->client),
@@ -189,9 +201,11 @@ bool gv_placement_keeps_waiting(const struct gv_placement *placement, struct gv_
 uint64_t gv_placement_uncached_bytes(const struct gv_plan *plan, uint32_t leg,
                                      const struct gv_decision *decision)
 {
+    const struct gv_transfer *transfer = &decision->transfer;
+    double saved = (double)gv_transfer_loaded_bytes(transfer) * (1 - transfer->store.cost);
     return plan->legs[leg].pool == GV_POOL_DECODE
                ? 0
-               : plan->text_bytes + plan->extra_bytes - decision->held_bytes;
+               : plan->text_bytes + plan->extra_bytes - decision->held_bytes - (uint64_t)saved;
 }
 
 /* ---- record ---- */

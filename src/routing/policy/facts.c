@@ -9,7 +9,7 @@
     X(held_bytes) X(saved_bytes) X(queued_bytes) X(kv_bytes) X(memory_bytes) X(service) X(score) \
     X(index) X(depth) X(load) X(slots) X(usage_permille) X(is_full) X(is_open) \
     X(scratch[0]) X(scratch[1]) X(scratch[2]) X(speeds) X(subset) \
-    X(tier_depths[GV_TIER_DEVICE]) X(tier_depths[GV_TIER_HOST])
+    X(tier_depths[GV_TIER_DEVICE]) X(tier_depths[GV_TIER_HOST]) X(stored_bytes) X(source)
 /* clang-format on */
 #define MEASURE(array) bytes += room * sizeof *facts->array;
 #define PLACE(array)                                                                               \
@@ -189,6 +189,7 @@ bool gv_facts_collect(struct gv_policy *policy, const struct gv_policy_request *
     facts->is_cacheless = policy->row->seeks_cache && is_cacheless(policy, request);
     if (policy->row->uses_trie && request->count > 0 && !facts->is_cacheless) {
         add_held(policy, request, facts);
+        gv_facts_add_stored(policy, request, facts);
         facts->has_tiers = request->held == NULL && gv_tries_have_tiers(policy->tries);
     } else {
         memset(facts->depth, 0, count * sizeof *facts->depth);

@@ -219,6 +219,7 @@ static void describe_choice(const struct gv_policy *policy, const struct gv_poli
     decision->held_bytes = is_evicted ? kept_bytes : facts->held_bytes[chosen];
     gv_facts_tier_bytes(policy, facts, chosen, decision->depth, decision->held_bytes,
                         decision->tier_bytes);
+    decision->transfer = gv_facts_transfer(policy, request, facts, chosen);
     decision->load = requests_at(policy, facts, chosen);
     decision->sequences = facts->load[chosen];
     decision->queued_bytes = facts->queued_bytes[chosen];
@@ -258,9 +259,11 @@ void gv_policy_decide(struct gv_policy *policy, const struct gv_policy_request *
     }
     facts.listed = decision->candidates;
     for (uint32_t i = 0; facts.listed != NULL && i < count && i < decision->candidate_room; i++) {
+        struct gv_transfer transfer = gv_facts_transfer(policy, request, &facts, i);
         facts.listed[facts.listed_count++] =
             (struct gv_candidate){.worker = facts.index[i],
                                   .depth = facts.depth[i],
+                                  .loaded_bytes = gv_transfer_loaded_bytes(&transfer),
                                   .load = requests_at(policy, &facts, i)};
     }
     enum gv_rule rule = GV_RULE_NONE;

@@ -63,8 +63,11 @@ struct gv_policy_facts {
     struct gv_tries_ghost ghost;         /* only for policies that see all workers */
     bool has_tiers;                      /* tier_depths is filled */
     uint32_t *tier_depths[GV_TIER_DISK]; /* leading blocks in each tier or a nearer one */
-    struct gv_service_time *speeds;      /* `service` points here */
-    void *block;                         /* owned: the memory of all arrays */
+    bool has_stores;                     /* the next two are filled */
+    uint64_t *stored_bytes;         /* the longest prefix that a member of its store has computed */
+    uint32_t *source;               /* that member's worker index */
+    struct gv_service_time *speeds; /* `service` points here */
+    void *block;                    /* owned: the memory of all arrays */
 
     /* The rest is no fact, but room for the steps of a decision to write to. */
     double *score;               /* 0, or the policy's own measure for `explain`; lower is better */
@@ -79,6 +82,15 @@ struct gv_policy_facts {
  * Returns false if memory is lacking. */
 bool gv_facts_collect(struct gv_policy *policy, const struct gv_policy_request *request,
                       struct gv_policy_facts *facts);
+
+/* Fill stored_bytes and source, after held_bytes. */
+void gv_facts_add_stored(const struct gv_policy *policy, const struct gv_policy_request *request,
+                         struct gv_policy_facts *facts);
+
+/* What a candidate could load from another member of its store. */
+struct gv_transfer gv_facts_transfer(const struct gv_policy *policy,
+                                     const struct gv_policy_request *request,
+                                     const struct gv_policy_facts *facts, uint32_t candidate);
 
 /* Divide by tier the `held_bytes` of the first `depth` blocks at a candidate. */
 void gv_facts_tier_bytes(const struct gv_policy *policy, const struct gv_policy_facts *facts,

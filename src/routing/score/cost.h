@@ -35,7 +35,7 @@ struct gv_cost_job {
     const struct gv_policy *policy; /* with the load table, the tries and the options */
     const struct gv_policy_request *request;
     double mean_load;   /* sequences per candidate */
-    double known_bytes; /* the longest prefix of the prompt that any candidate has cached */
+    double known_bytes; /* the longest prefix of the prompt that any candidate has or can load */
     const struct gv_worker *home; /* has the session's last turn and its history; NULL: none */
     bool only_decodes;            /* the worker receives the KV cache, and computes no prefill */
 };
@@ -46,6 +46,7 @@ struct gv_offer {
     const struct gv_service_time *service;
     double load, slots;            /* in sequences */
     double saved_bytes;            /* the prefill that its cache saves this request */
+    double store_bytes;            /* the further prefill that a load from its shared store saves */
     double queued_bytes;           /* the prefill that is queued there */
     double kv_bytes, memory_bytes; /* its KV memory: in use, and all; 0: unknown */
     double eviction_risk; /* 0 if the prompt evicts nothing, up to 1 for the youngest entries */
@@ -88,8 +89,9 @@ static inline double gv_offer_usual_tokens(const struct gv_cost_job *job,
 static inline double gv_offer_prefill_ms(const struct gv_cost_job *job,
                                          const struct gv_offer *offer)
 {
-    double bytes = (double)(job->request->prompt_bytes + job->request->extra_bytes) -
-                   job->known_bytes + gv_offer_share(offer, job->known_bytes - offer->saved_bytes);
+    double bytes =
+        (double)(job->request->prompt_bytes + job->request->extra_bytes) - job->known_bytes +
+        gv_offer_share(offer, job->known_bytes - offer->saved_bytes - offer->store_bytes);
     return job->only_decodes ? 0 : bytes / offer->service->prefill_bytes_per_ms;
 }
 

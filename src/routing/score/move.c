@@ -58,6 +58,7 @@ static uint32_t find_target(const struct gv_scoring *scoring, uint32_t home, uin
         }
         /* The copy is left out, or a full cache with the system prompt would hide an empty one. */
         offer.saved_bytes = scoring->job.known_bytes;
+        offer.store_bytes = 0;
         double score = gv_score(&scoring->job, &offer, NULL);
         if (score < lowest) {
             lowest = score;

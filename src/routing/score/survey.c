@@ -17,10 +17,27 @@ static double saved_bytes(const struct gv_scoring *scoring, uint32_t candidate)
     return saved + GHOST_WEIGHT * fmax(given - (double)facts->held_bytes[candidate], 0);
 }
 
+/* The share of a prefill that a load from the candidate's store saves. */
+static double store_saving(const struct gv_scoring *scoring, uint32_t candidate)
+{
+    struct gv_store store =
+        gv_store_of(scoring->job.policy->load, scoring->facts->index[candidate]);
+    return gv_store_works(store) ? 1 - store.cost : 0;
+}
+
+static void add_store(const struct gv_scoring *scoring, uint32_t candidate, struct gv_offer *offer)
+{
+    const struct gv_policy_facts *facts = scoring->facts;
+    double saving = store_saving(scoring, candidate);
+    double stored = (double)facts->stored_bytes[candidate];
+    double ghost = offer->saved_bytes - (double)facts->saved_bytes[candidate];
+    offer->store_bytes = fmax(saving * (stored - (double)facts->held_bytes[candidate]) - ghost, 0);
+}
+
 struct gv_offer gv_scoring_offer(const struct gv_scoring *scoring, uint32_t candidate)
 {
     const struct gv_policy_facts *facts = scoring->facts;
-    return (struct gv_offer){.worker = scoring->job.request->eligible[candidate],
+    struct gv_offer offer = {.worker = scoring->job.request->eligible[candidate],
                              .service = facts->service[candidate],
                              .load = facts->load[candidate],
                              .slots = facts->slots[candidate],
@@ -30,6 +47,10 @@ struct gv_offer gv_scoring_offer(const struct gv_scoring *scoring, uint32_t cand
                              .memory_bytes = (double)facts->memory_bytes[candidate],
                              .sharers = facts->load[candidate] == 0 ? scoring->idle_sharers
                                                                     : scoring->busy_sharers};
+    if (facts->has_stores) {
+        add_store(scoring, candidate, &offer);
+    }
+    return offer;
 }
 
 /* The candidates that hold the longest prefix of the prompt. */
@@ -114,9 +135,15 @@ struct gv_scoring gv_scoring_survey(const struct gv_policy *policy,
     double ghost_bytes = facts->ghost.depth > 0 ? saved_bytes(&scoring, facts->ghost.place) : 0;
     scoring.job.mean_load = (double)load_sum / request->eligible_count;
     scoring.job.known_bytes = fmax(ghost_bytes, (double)holders.bytes);
+    for (uint32_t i = 0; facts->has_stores && i < request->eligible_count; i++) {
+        if ((double)facts->stored_bytes[i] > scoring.job.known_bytes &&
+            store_saving(&scoring, i) > 0) {
+            scoring.job.known_bytes = (double)facts->stored_bytes[i];
+        }
+    }
     scoring.job.only_decodes =
         only_decodes(&scoring.job, holders.bytes, facts->depth[holders.least_busy]);
-    if (ghost_bytes <= (double)holders.bytes) {
+    if (scoring.job.known_bytes <= (double)holders.bytes) {
         count_sharers(&scoring, &holders, any_idle);
     }
     return scoring;

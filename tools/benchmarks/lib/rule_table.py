@@ -68,7 +68,7 @@ SPEED = [
     change("speed/adopt", ESTIMATION + "load_sums.c",
            "cell->mean_prefill", "0", SPEEDS,
            "a node whose requests wait takes over the speed that others have measured"),
-    constant("speed/tier", ESTIMATION + "cache/cache_tiers.c", "TIER_COST_USUAL", "1.0", HOST,
+    constant("speed/tier", HEADERS + "estimation/cache_tiers.h", "GV_TIER_COST_USUAL", "1.0", HOST,
              "the cost of loading from a tier until it is measured"),
     constant("speed/second-chance", HEADERS + "health/speed.h", "GV_SPEED_MEMORY_MS", "1000u", SLOW,
              "how long a slow worker is avoided before it is tried again"),

@@ -200,7 +200,8 @@ struct gv_swap_record {
     uint32_t fell_at; /* Nodes up to 0.5.0 send no samples, but when misses last lowered ... */
     uint64_t limit;   /* ... their limit, and that limit in blocks. */
     struct gv_cache_news samples;
-    int64_t correction; /* blocks of the node's running requests, less those it has excluded */
+    uint64_t store_reading; /* see store_table.h */
+    int64_t correction;     /* blocks of the node's running requests, less those it has excluded */
     uint64_t traffic[GV_TRAFFIC_COUNT]; /* blocks, since the node started */
 };
 

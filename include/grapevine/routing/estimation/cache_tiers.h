@@ -28,6 +28,10 @@ struct gv_tier_sums {
     uint64_t held_tokens;  /* in it and in no nearer tier, by KV cache events */
 };
 
+/* The default of gv_tier_cost(), for each step away from the device. It is optimistic on purpose: a
+ * tier that requests avoid would never be measured. */
+#define GV_TIER_COST_USUAL 0.125
+
 /** The time to load a prefix from `tier`, as a share of the time to compute it: 0 to 1. Until it is
  * measured, it is that of a typical engine. */
 double gv_tier_cost(enum gv_tier tier, const struct gv_tier_sums *sums,

@@ -122,6 +122,7 @@ struct gv_load_served {
     uint64_t total_us;        /* time to the last byte */
     uint64_t tokens; /* tokens in the response; 0: unknown, or the client was slow to read it */
     uint64_t tier_bytes[GV_TIER_COUNT]; /* cached bytes of its prompt, by where they were */
+    bool has_transfer;                  /* its TTFT includes a load from another worker's cache */
 };
 
 /* What the cluster concludes from the sums of all nodes. Except for updates in transit it is the

@@ -68,6 +68,10 @@ struct gv_policy_request {
     uint32_t max_tokens;  /* limit for the answer; 0: not given */
     const struct gv_worker *const *eligible; /* sorted by url */
     uint32_t eligible_count;
+    /* Can a worker that is not eligible, such as a draining one, still serve a pull? May be NULL.
+     */
+    bool (*is_live)(const void *owner, uint32_t worker);
+    const void *owner;
     struct gv_slice target; /* X-SMG-Target-Worker, or empty */
     uint64_t routing_key;   /* hash of X-SMG-Routing-Key, the same on all nodes; 0: none */
     uint64_t client;        /* hash that identifies the client, the same on all nodes; 0: none */

@@ -4,8 +4,8 @@
  *
  * This is a set-associative table of fixed size, in which the oldest entry of a set is replaced. It
  * is filled from the operations on the tries, so all nodes have nearly the same one. Of a prompt it
- * keeps the last fingerprint, and a sample of the others. Only attribution.h reads it, and no
- * decision depends on it.
+ * keeps the last fingerprint, and a sample of the others. attribution.h reads it, and so do
+ * decisions where a shared store outlives an engine's cache.
  *
  * Pure. Any thread, without a lock. A table of NULL is empty and stays so.
  */

@@ -4,10 +4,6 @@
 #include "grapevine/base/assert.h"
 #include "grapevine/routing/estimation/sampling.h"
 
-/* The default of gv_tier_cost(), for each step away from the device. It is optimistic on purpose: a
- * tier that requests avoid would never be measured. */
-#define TIER_COST_USUAL 0.125
-
 const char *gv_tier_name(enum gv_tier tier)
 {
     static const char *const names[GV_TIER_COUNT] = {"device", "host", "disk"};
@@ -20,7 +16,7 @@ double gv_tier_cost(enum gv_tier tier, const struct gv_tier_sums *sums, double p
     GV_ASSERT(tier < GV_TIER_COUNT && prefill_bytes_per_ms > 0);
     if (tier == GV_TIER_DEVICE ||
         (double)sums->loaded_bytes < GV_ENOUGH_TOKENS * GV_LOAD_BYTES_PER_TOKEN) {
-        return TIER_COST_USUAL * (double)tier;
+        return GV_TIER_COST_USUAL * (double)tier;
     }
     double compute_us = (double)sums->loaded_bytes * 1000 / prefill_bytes_per_ms;
     return gv_round_to_level(fmin((double)sums->loaded_us / compute_us, 1));
