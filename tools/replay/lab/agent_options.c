@@ -81,8 +81,12 @@ static void apply_resize(struct lab_options *options)
 {
     struct lab_fleet *fleet = &options->fleet;
     enum lab_situation situation = options->situation;
-    if (fleet->resize_to == 0) {
+    if (fleet->resize_to == 0 && fleet->roll_s <= 0) {
         return;
+    }
+    if (fleet->roll_s > 0 &&
+        (fleet->resize_to > 0 || options->pairs.prefill_engines > 0 || options->engines < 2)) {
+        flags_refuse("--roll-s needs two engines, and takes no --resize-to or --prefill-engines");
     }
     fleet->resize_at_s = fleet->resize_at_s > 0 ? fleet->resize_at_s : options->agents.warm_up_s;
     if (fleet->resize_at_s >= options->end_s) {

@@ -343,6 +343,17 @@ static uint64_t hold(void *cache, struct sched_request *work)
         work->loaded_tokens += (offloaded - blocks) * LAB_BLOCK_TOKENS;
         blocks = offloaded;
     }
+    if (engine->store != NULL && !engine->store->has_failed) {
+        uint64_t stored =
+            match(&engine->store->cache, job->prompt, 0, job->prompt->whole_path_count);
+        stored = whole_pages(engine, stored < known ? stored : known);
+        if (stored > blocks) {
+            engine->has_loaded = true;
+            work->loaded_tokens +=
+                (uint64_t)((double)(stored - blocks) * LAB_BLOCK_TOKENS * engine->store->slowness);
+            blocks = stored;
+        }
+    }
     return store_blocks(cache, job, (uint32_t)blocks) * LAB_BLOCK_TOKENS;
 }
 
@@ -357,6 +368,10 @@ static uint64_t store(void *cache, struct sched_request *work, uint64_t tokens)
             use_checkpoint(engine, job, job->checkpoints[i]);
             job->checkpoints[i] = 0;
         }
+    }
+    if (engine->store != NULL && !engine->store->has_failed) {
+        add_blocks(&engine->store->cache, job->prompt, 0, blocks,
+                   engine->store->tokens / LAB_BLOCK_TOKENS);
     }
     if (engine->host_tokens > 0) {
         add_blocks(&engine->host, job->prompt, job->rank, blocks,
@@ -506,6 +521,9 @@ void lab_engine_lose(struct lab_engine *engine, const struct corpus_prompt *prom
     for (uint32_t rank = 0; rank < PROFILE_RANKS; rank++) {
         lose_history(&engine->cache, prompt, rank);
         lose_history(&engine->host, prompt, rank);
+    }
+    if (engine->store != NULL) {
+        lose_history(&engine->store->cache, prompt, 0);
     }
 }
 

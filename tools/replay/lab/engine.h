@@ -71,7 +71,16 @@ struct lab_lookups {
     uint64_t cached_tokens; /* in any tier */
 };
 
+/* A KV store that all engines write to, and that outlives them. */
+struct lab_store {
+    struct lab_cache cache;
+    uint64_t tokens;
+    double slowness; /* the time of a load, as a multiple of one from the host */
+    bool has_failed;
+};
+
 struct lab_engine {
+    struct lab_store *store; /* borrowed, and set by the owner; NULL: there is none */
     struct lab_cache cache;
     struct lab_cache host;  /* has copies of what the device has computed */
     uint64_t host_tokens;   /* its size, which the owner may set; 0: there is none */

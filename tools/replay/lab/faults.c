@@ -46,6 +46,11 @@ void faults_plan(struct fault_plan *plan, enum lab_situation situation, uint32_t
         add(plan, third_us, FAULT_PARTITION, 0);
         add(plan, 2 * third_us, FAULT_PARTITION_END, 0);
         return;
+    case LAB_STORE_FAILS:
+    case LAB_STORE_SLOWS:
+        add(plan, third_us, situation == LAB_STORE_FAILS ? FAULT_STORE_DOWN : FAULT_STORE_SLOW, 0);
+        add(plan, 2 * third_us, FAULT_STORE_UP, 0);
+        return;
     case LAB_FOREIGN:
         for (uint32_t i = 0; i < engines; i++) {
             add(plan, third_us, FAULT_ENGINE_SHARED, i);

@@ -21,6 +21,9 @@ enum fault_kind {
     FAULT_ROUTER_UP,
     FAULT_ROUTER_DOWN,
     FAULT_ROUTERS_FRESH, /* all restart at once */
+    FAULT_STORE_DOWN,
+    FAULT_STORE_SLOW,
+    FAULT_STORE_UP,
     FAULT_PARTITION,
     FAULT_PARTITION_END
 };

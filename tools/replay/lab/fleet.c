@@ -9,7 +9,9 @@ void fleet_begin(struct lab *lab)
 {
     struct fleet *fleet = &lab->fleet;
     const struct lab_fleet *plan = &lab->options->fleet;
-    fleet->due_us = plan->kind != LAB_FLEET_NONE || plan->resize_to > 0 ? TICK_US : LAB_NEVER;
+    fleet->due_us = plan->kind != LAB_FLEET_NONE || plan->resize_to > 0 || plan->roll_s > 0
+                        ? TICK_US
+                        : LAB_NEVER;
     fleet->replicas = lab->options->engines;
     fleet->next_number = fleet->replicas;
     fleet->wishes[0] = fleet->replicas;
@@ -116,6 +118,13 @@ void fleet_tick(struct lab *lab)
         fleet->is_resized = true;
         scale(lab, plan->resize_to, 0);
         moves_on_resize(lab);
+    }
+    if (plan->roll_s > 0 && fleet->rolled_count < lab->options->engines &&
+        (double)lab->now_us >= (plan->resize_at_s + fleet->rolled_count * plan->roll_s) * 1e6) {
+        lab->ops->drain_engine(lab->state, fleet->rolled_count);
+        fleet->states[fleet->rolled_count++] = FLEET_DRAINING;
+        fleet->replicas -= 1;
+        scale(lab, lab->options->engines, plan->roll_s / 2);
     }
     uint32_t count = advance_engines(lab);
     result->engine_s += count * (double)TICK_US / 1e6;

@@ -1,6 +1,6 @@
 /*
  * fleet.h - engines that an autoscaler starts and stops during a run (--fleet), or an operator
- * at a given time (--resize-to).
+ * at a given time (--resize-to, --roll-s).
  *
  * The autoscaler acts as Kubernetes' horizontal pod autoscaler does on the metric of a KEDA
  * ScaledObject with the chart's defaults. The metric is what the product's
@@ -37,6 +37,7 @@ struct fleet {
     uint32_t next_number;
     int direction; /* of the last change */
     bool is_resized;
+    uint32_t rolled_count;
     uint64_t tick_count;
     uint64_t due_us; /* LAB_NEVER: the run has no fleet */
 };

@@ -23,9 +23,13 @@ static void read_statement(struct router_node *router, uint32_t engine)
     struct lab_statement stated = lab_statement_of(&router->grapevine->context, engine);
     struct gv_cache_told told = {.host_tokens = stated.host_tokens,
                                  .farthest = stated.has_host ? GV_TIER_HOST : GV_TIER_DEVICE,
+                                 .has_store = stated.has_store,
                                  .block_tokens = stated.block_tokens,
                                  .rank_count = stated.rank_count,
                                  .has_full_attention = stated.has_full_attention};
+    if (stated.has_store && stated.host_tokens > 0) {
+        told.farthest = GV_TIER_DISK;
+    }
     gv_engine_cache_set_told(gv_load_cache(router->placement.load, engine), &told);
     gv_batch_limit_set_prior(router->placement.load, engine, GV_SOURCE_ENGINE, stated.slots);
     gv_batch_limit_set_prior(router->placement.load, engine, GV_SOURCE_OPERATOR,
@@ -56,6 +60,10 @@ static bool put_engine(struct router_node *router, uint32_t engine)
     worker.capacity_tokens = router->grapevine->told_tokens[engine];
     (void)gv_slice_copy_text(gv_slice_text(world_worker_url(engine)), worker.url,
                              sizeof worker.url);
+    if (options->store_label != NULL) {
+        (void)snprintf(worker.labels, sizeof worker.labels, "{\"kv_store\":\"%s\"}",
+                       options->store_label);
+    }
     read_statement(router, engine);
     return gv_registry_put(router->placement.registry, &worker) == GV_OK;
 }
@@ -288,7 +296,7 @@ static struct world_options world_options(struct grapevine *grapevine)
                                                   .worker_count = worker_count_of(context),
                                                   .limits = options->tries,
                                                   .load_changed = routers_on_load};
-    if (!options->judges_causes) {
+    if (!options->judges_causes && !lab_statement_of(context, 0).has_store) {
         grapevine->workload.limits.sightings_bytes = 0;
     }
     return (struct world_options){.node_count = context->contender->routers,

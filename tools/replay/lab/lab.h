@@ -67,7 +67,9 @@
     X(RESTART, "restart", "half the engines lose their caches in the middle, unnoticed")           \
     X(FOREIGN, "foreign", "others use half of each cache in the middle third")                     \
     X(SLOW, "slow", "half the engines compute at half speed")                                      \
-    X(FRESH_ROUTERS, "fresh-routers", "all routers restart, knowing nothing, after a third")
+    X(FRESH_ROUTERS, "fresh-routers", "all routers restart, knowing nothing, after a third")       \
+    X(STORE_FAILS, "store-fails", "the shared store is down for the middle third")                 \
+    X(STORE_SLOWS, "store-slows", "the shared store is as slow as prefill for the middle third")
 
 enum lab_situation {
 #define LAB_SITUATION_ENUM(name, text, meaning) LAB_##name,
@@ -152,6 +154,7 @@ struct lab_fleet {
     double start_s;     /* from the order of an engine until it is ready */
     uint32_t resize_to; /* without an autoscaler: the engines from `resize_at_s` on; 0: no change */
     double resize_at_s;
+    double roll_s; /* from then on, one engine is replaced in each such time; 0: none is */
 };
 
 struct lab_fleet_result {
@@ -207,8 +210,11 @@ struct lab_options {
     uint32_t engines;
     struct sched_limits engine;
     struct profile profile;
-    uint64_t host_tokens; /* of each engine's second tier; read it with lab_host_tokens() */
-    double told;          /* engines report so many times their capacity */
+    uint64_t host_tokens;    /* of each engine's second tier; read it with lab_host_tokens() */
+    uint64_t store_tokens;   /* of a store that all engines share; 0: there is none */
+    double store_cost;       /* of a load from it, as a share of a prefill; 0: as from the host */
+    const char *store_label; /* the workers' `kv_store`; may be NULL */
+    double told;             /* engines report so many times their capacity */
     enum lab_knowledge knowledge;
     enum lab_situation situation;
     double end_s;      /* no request is sent later; 0: no limit */
@@ -280,6 +286,8 @@ struct lab_window {
 struct lab_moves {
     uint64_t count, back_count;
     double added_share; /* of the turns, as a multiple of an even share; below 0: not measured */
+    double early_share; /* the same in round MOVES_EARLY_ROUND */
+    uint64_t recomputed_tokens; /* of prompts that an earlier turn has sent */
 };
 
 /* Chats count only in `requests`, `retries`, `failed`, `preemptions`, `turns` and `buckets`. */
@@ -425,6 +433,7 @@ struct lab_statement {
     uint32_t block_tokens, rank_count, slots; /* 0: not stated */
     uint64_t host_tokens;                     /* 0: not stated */
     bool has_host;                            /* an external store shows only with its first hit */
+    bool has_store;
     bool has_full_attention;
 };
 

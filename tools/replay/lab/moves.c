@@ -37,6 +37,10 @@ static void sample_share(struct lab *lab, uint32_t engine)
     uint32_t after = lab->options->fleet.resize_to;
     uint32_t pool = after - lab->options->pairs.prefill_engines;
     uint64_t round = moves->turns++ / moves->round_turns;
+    if (round + 1 == MOVES_EARLY_ROUND && engine >= before) {
+        lab->result->moves.early_share +=
+            (double)pool / (after - before) / (double)moves->round_turns;
+    }
     if (round < MOVES_ROUND - MOVES_ROUNDS_AROUND || round >= MOVES_ROUND + MOVES_ROUNDS_AROUND) {
         return;
     }

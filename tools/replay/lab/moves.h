@@ -15,6 +15,7 @@
 #include "lab.h"
 
 #define MOVES_ROUND         20
+#define MOVES_EARLY_ROUND   5
 #define MOVES_ROUNDS_AROUND 5
 
 struct moves {

@@ -147,6 +147,8 @@ static const struct flag flags[] = {
      .u32 = &given.fleet.resize_to, .max = LAB_FLEET_MAX},
     {"--resize-at-s N", "at this time (the end of the warm-up)", .real = &given.fleet.resize_at_s,
      .min = 1e-3, .max = 1e6},
+    {"--roll-s N", "or from then on, each engine in turn is drained, and replaced within this time",
+     .real = &given.fleet.roll_s, .min = 1, .max = 1e6},
     {"--fleet N",
      "compare autoscalers that begin with --engines and may have N, and fixed fleets, under the "
      "first contender",
@@ -213,6 +215,13 @@ static const struct flag flags[] = {
      .u64 = &given.engine.memory_tokens, .min = LAB_BLOCK_TOKENS, .on = &has_cache_tokens},
     {"--host-tokens N", "a tier in the host's memory, ten times as fast as prefill (none)",
      .u64 = &given.host_tokens, .max = 0x1p40},
+    {"--shared-store-tokens N", "a KV store that all engines share, and that outlives them (none)",
+     .u64 = &given.store_tokens, .max = 0x1p40},
+    {"--store-cost X", "a load from it takes this share of the time of a prefill (0.1)",
+     .real = &given.store_cost, .min = 1e-3, .max = 100},
+    {"--store-label NAME",
+     "the workers' label kv_store; with \"off\", routers ignore the sharing (none)",
+     .text = &given.store_label},
     {"--told X", "an engine reports X times as much; 0: no size (1)", .real = &given.told,
      .max = 100},
     {"--slots N", "requests that it runs at once (256)", .u32 = &given.engine.max_running, .min = 1,
@@ -239,7 +248,8 @@ static const struct flag flags[] = {
      "assignment of manual; only prefix_cost has admission, unless it is /off (a usual choice)",
      .text = &contenders},
     {"--situation S",
-     "calm, worker-churn, router-churn, partition, stall, restart, foreign, slow, fresh-routers",
+     "calm, worker-churn, router-churn, partition, stall, restart, foreign, slow, fresh-routers, "
+     "store-fails, store-slows",
      .u32 = &given.situation,
      .names = (const char *const[]){LAB_SITUATION_LIST(SITUATION_NAME) NULL}},
     {"--knowledge K",
@@ -337,7 +347,7 @@ static void read_load(void)
         (given.judges_causes || given.knowledge == LAB_EVENTS || given.knowledge == LAB_TRUTH)) {
         flags_refuse("the profile ranks takes no --causes, or --knowledge events or truth");
     }
-    if (lab_host_tokens(&given) > 0 &&
+    if (lab_host_tokens(&given) + given.store_tokens > 0 &&
         (given.knowledge == LAB_EVENTS || given.knowledge == LAB_TRUTH)) {
         flags_refuse("a host tier needs --knowledge answers, counters or told");
     }
@@ -471,8 +481,8 @@ static void check_combination(void)
     if (saturation_times > 0 && rankings > 0 && draws_loads()) {
         flags_refuse("--saturation needs one load, but each seed draws another");
     }
-    if (given.fleet.resize_to > 0 && given.trace.trace_file != NULL) {
-        flags_refuse("--resize-to needs --agents");
+    if ((given.fleet.resize_to > 0 || given.fleet.roll_s > 0) && given.trace.trace_file != NULL) {
+        flags_refuse("--roll-s or --resize-to needs --agents");
     }
     if (given.fleet.most > 0 && (agent_flags.name == NULL || given.situation != LAB_CALM)) {
         flags_refuse("--fleet needs --agents, and takes no --situation");

@@ -27,7 +27,8 @@ struct lab_statement lab_statement_of(const struct lab_context *context, uint32_
     struct lab_statement statement = {.rank_count = profile->rank_count,
                                       .block_tokens = lab_page_tokens(profile),
                                       .has_full_attention = lab_checkpoint_tokens(profile) == 0};
-    if (profile->store_times > 0) {
+    statement.has_store = profile->store_times > 0 || options->store_tokens > 0;
+    if (profile->store_times > 0 || (statement.has_store && options->host_tokens == 0)) {
         statement.has_host = context->engines[engine].has_loaded;
     } else {
         statement.has_host = options->host_tokens > 0;

@@ -201,6 +201,11 @@ static void print_json(const struct lab_options *options, const struct lab_resul
         json_object_set_new(json, "causes", causes_json(&result->causes));
     }
     json_object_set_new(json, "right_sessions", json_real(result->right_sessions));
+    json_object_set_new(json, "recomputed_tokens",
+                        json_integer((json_int_t)result->moves.recomputed_tokens));
+    if (options->fleet.resize_to > options->engines) {
+        json_object_set_new(json, "early_added_share", json_real(result->moves.early_share));
+    }
     add_lists(options, result, json);
     const struct figures figures = figures_of(result);
     json_object_update_new(json, figures_json(&figures));

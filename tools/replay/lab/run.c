@@ -38,7 +38,7 @@ static void poll_one(struct lab *lab)
         report.used_tokens = 0;
         report.lookups = (struct lab_lookups){.queried_tokens = 0};
     }
-    if (lab->options->profile.store_times > 0) {
+    if (lab->options->profile.store_times > 0 || lab->store.tokens > 0) {
         lab->ops->on_statement(lab->state, number);
     }
     lab->ops->on_engine_load(lab->state, &report);
@@ -80,6 +80,13 @@ static void restart_routers(struct lab *lab)
     }
 }
 
+static void set_store(struct lab *lab, enum fault_kind state)
+{
+    double cost = state == FAULT_STORE_SLOW ? 1 : lab->options->store_cost;
+    lab->store.slowness = cost > 0 ? cost * HOST_SPEEDUP : 1;
+    lab->store.has_failed = state == FAULT_STORE_DOWN;
+}
+
 static void inject(struct lab *lab, const struct fault *fault)
 {
     switch (fault->kind) {
@@ -112,6 +119,11 @@ static void inject(struct lab *lab, const struct fault *fault)
         return;
     case FAULT_ROUTERS_FRESH:
         restart_routers(lab);
+        return;
+    case FAULT_STORE_DOWN:
+    case FAULT_STORE_SLOW:
+    case FAULT_STORE_UP:
+        set_store(lab, fault->kind);
         return;
     case FAULT_PARTITION:
     case FAULT_PARTITION_END:
@@ -185,6 +197,8 @@ static bool open_lab(struct lab *lab)
     uint32_t later = options->situation == LAB_WORKER_CHURN ? options->engines / 3 : 0;
     if (options->fleet.kind > LAB_FLEET_FIXED) {
         later = options->fleet.most * FLEET_NUMBERS_SPARE;
+    } else if (options->fleet.roll_s > 0) {
+        later = options->engines;
     }
     lab->engine_count = (uint32_t)lab_earlier(lab_most_engines(options) + later, LAB_ENGINES_MAX);
     fleet_begin(lab);
@@ -203,6 +217,10 @@ static bool open_lab(struct lab *lab)
         limits.load_us_per_token = limits.prefill_us_per_token / HOST_SPEEDUP;
         lab_engine_init(&lab->engines[i], lab->corpus, limits);
         lab->engines[i].host_tokens = lab_host_tokens(options);
+        lab->engines[i].store = lab->store.tokens > 0 && (options->pairs.prefill_engines == 0 ||
+                                                          i < options->pairs.prefill_engines)
+                                    ? &lab->store
+                                    : NULL;
         lab_engine_set_profile(&lab->engines[i], &options->profile, options->trace.seed + i);
         lab->engines[i].is_cacheless = options->pairs.prefill_engines > 0 &&
                                        i >= options->pairs.prefill_engines &&
@@ -249,6 +267,7 @@ static void free_lab(struct lab *lab)
     if (lab->clients != NULL) {
         lab->clients->free_clients(lab->clients);
     }
+    lab_cache_deinit(&lab->store.cache);
     moves_deinit(lab);
     lab_provider_deinit(&lab->provider);
     queue_deinit(&lab->client_timers);
@@ -269,6 +288,9 @@ static struct lab *new_lab(const struct lab_options *options, const struct corpu
         lab->corpus = corpus;
         lab->contender = contender;
         lab->result = result;
+        lab_cache_init(&lab->store.cache, corpus);
+        lab->store.tokens = options->store_tokens;
+        set_store(lab, FAULT_STORE_UP);
         moves_init(lab);
         lab_provider_init(&lab->provider);
     }

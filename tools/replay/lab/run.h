@@ -67,6 +67,7 @@ struct lab {
     struct engine_totals sums[LAB_ENGINES_MAX];
     struct pair_receiver receivers[LAB_ENGINES_MAX];
     uint32_t engine_count;
+    struct lab_store store;
     struct fleet fleet;
     struct moves moves;
     struct lab_provider provider;

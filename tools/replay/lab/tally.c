@@ -83,6 +83,10 @@ void tally_first_token(struct lab *lab, const struct flight *flight, uint64_t at
     }
     result->prompt_tokens += tokens;
     result->cached_tokens += cached_tokens;
+    const struct corpus_prompt *previous = flight->job.prompt->previous;
+    uint64_t resent = previous != NULL ? lab_earlier(previous->tokens, tokens) : 0;
+    resent -= resent % lab_page_tokens(&lab->options->profile);
+    result->moves.recomputed_tokens += resent > cached_tokens ? resent - cached_tokens : 0;
     result->predicted_tokens += flight->predicted_tokens;
     result->overpredicted_tokens +=
         flight->predicted_tokens > cached_tokens ? flight->predicted_tokens - cached_tokens : 0;
