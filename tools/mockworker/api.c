@@ -106,6 +106,10 @@ static void reply_server_info(struct conn *conn)
     json_object_set_new(json, "disable_radix_cache",
                         json_boolean(options->engine.batch.cache_tokens == 0));
     json_object_set_new(json, "enable_cache_report", json_boolean(!options->hides_cached_tokens));
+    if (options->engine.batch.adapter_slots > 0) {
+        json_object_set_new(json, "max_device_loras",
+                            json_integer(options->engine.batch.adapter_slots));
+    }
     json_object_set_new(json, "start_time_ms", json_integer((json_int_t)worker->started_wall_ms));
     json_object_set_new(json, "generation", json_integer((json_int_t)worker->generation));
     if (options->role == MOCK_PREFILL) {
@@ -289,6 +293,7 @@ static void reply_metrics(struct conn *conn)
     if (err == GV_OK && rank_count > 0 && options->resolved_prefix != NULL) {
         err = gv_buf_append_text(&out, "# TYPE vllm:lora_requests_info gauge\n");
     }
+    err = err == GV_OK && rank_count > 0 ? adapters_write_gauge(worker, &out) : err;
     if (err == GV_OK) {
         exposition_reply(conn, "text/plain; version=0.0.4; charset=utf-8", gv_buf_slice(&out));
     } else {
@@ -356,6 +361,7 @@ static const struct route routes[] = {
     {"/", GET, kinds_reply_root, SGLANG | LLAMACPP | OLLAMA, false},
     {"/health", GET, reply_health, ALL & ~OLLAMA, false},
     {"/api/version", GET, reply_health, OLLAMA, false},
+    {"/api/ps", GET, adapters_reply_loaded, OLLAMA, false},
     {"/api/tags", GET, kinds_reply_tags, SGLANG | OLLAMA, false},
     {"/health_generate", GET, reply_health, SGLANG, false},
     {"/v1/models", GET, reply_models, ALL, false},

@@ -147,6 +147,8 @@ static json_t *stats_of(const struct mock_worker *worker)
         (json_int_t)worker->engine.sched.preemption_count, "aborts", (json_int_t)stats->aborts,
         "stored_requests", (json_int_t)stats->stored_requests, "rank_requests", ranks, "faults",
         faults, "last_request", last);
+    json_object_set_new(json, "adapter_loads",
+                        json_integer((json_int_t)worker->engine.sched.adapter_load_count));
     json_object_set_new(json, "hangs", json_integer((json_int_t)stats->hangs));
     json_object_set_new(json, "loaded_tokens", json_integer((json_int_t)stats->loaded_tokens));
     json_object_set_new(json, "computed_tokens",

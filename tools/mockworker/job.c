@@ -217,10 +217,11 @@ static enum gv_err read_request(struct job *job)
     job->item_count = prompt.batch_size == 0 ? 1 : prompt.batch_size;
     job->include_usage = is_true(json_object_get(job->body, "stream_options"), "include_usage");
     err = reply_is_wanted(job) ? open_reply(job, &prompt) : init_work(job, &prompt);
+    job->work.request.adapter = adapters_needed_by(job->worker, job->body);
     job->work.request.extra_sequences =
         prompt.size.sequence_count > 1 ? prompt.size.sequence_count - 1 : 0;
     for (uint32_t i = 0; i < job->work.block_count; i++) {
-        job->work.blocks[i] ^= salt_hash;
+        job->work.blocks[i] ^= salt_hash ^ job->work.request.adapter;
     }
     job->work.store_key = store_key_of(job);
     if (err == GV_OK && !prompt.records) {

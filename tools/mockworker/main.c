@@ -43,6 +43,7 @@ static double speed = 1;
 static uint32_t pd_protocol;
 static const char *profile_list;
 /* These flags override a profile, wherever they stand. */
+static double lora_load_ms = 200;
 static bool has_kind, has_block_tokens, has_max_running, has_dp_size, has_event_tokens;
 
 /* Cuts the argument in place: argv lives as long as the program. */
@@ -66,6 +67,14 @@ static const struct flag flags[] = {
      .read = read_models, .takes = "1 to 2048 names"},
     {"--strict-model", "answer 404 to other models, also where its kind serves them",
      .on = &given.strict_model},
+    {"--adapters N", "list the LoRA adapters lora-0 to lora-(N-1) (0)", .u32 = &given.adapter_count,
+     .max = MOCK_MODELS_MAX},
+    {"--max-loras N", "adapters, or models of ollama, that are loaded at a time (0: all)",
+     .u32 = &given.engine.batch.adapter_slots, .max = SCHED_ADAPTERS_MAX - 1},
+    {"--max-cpu-loras N", "adapters that are kept in the host's memory (as many)",
+     .u32 = &given.engine.batch.host_adapters, .max = SCHED_ADAPTERS_MAX - 1},
+    {"--lora-load-ms X", "a load from disk stops the engine for so long (200)",
+     .real = &lora_load_ms},
     {"--lora-resolver PREFIX", "vllm: load an adapter with such a name when a request names it",
      .text = &given.resolved_prefix},
     {"--profile A,...",
@@ -232,6 +241,7 @@ static void set_batch(struct sched_limits *batch)
     if (speed > 0) {
         batch->prefill_us_per_token = prefill_tps > 0 ? 1e6 / prefill_tps / speed : 0;
         batch->load_us_per_token = load_tps > 0 ? 1e6 / load_tps / speed : 0;
+        batch->adapter_load_us = lora_load_ms * 1000 / speed;
         batch->step_us = decode_ms * 1000 / speed;
         batch->per_running_us = per_running_ms * 1000 / speed;
     }
@@ -239,6 +249,7 @@ static void set_batch(struct sched_limits *batch)
         given.kv_tokens = batch->cache_tokens;
     }
     batch->memory_tokens = given.kv_tokens == 0 ? UINT64_MAX / 2 : given.kv_tokens;
+    batch->keeps_order = given.kind == MOCK_OLLAMA;
     batch->max_running = given.max_running * given.dp_size;
 }
 

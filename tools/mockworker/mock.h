@@ -110,6 +110,7 @@ struct mock_options {
     const char *models[MOCK_MODELS_MAX]; /* borrowed; the first is the served model */
     size_t model_count;
     bool strict_model;           /* 404 for a model that is not in the list, in every API */
+    uint32_t adapter_count;      /* that it lists from the start */
     const char *resolved_prefix; /* of the adapters that its LoRA resolver finds, or NULL */
     struct profile profile;
     uint32_t event_tokens;        /* in each event of a stream but the first; at least 1 */
@@ -244,7 +245,7 @@ struct mock_worker {
     char *last_head;         /* owned: JSON text of the last serving request; NULL: none */
     struct gv_buf last_body; /* owned */
     json_t *responses;       /* owned: what /v1/responses has stored, by id; NULL: nothing */
-    json_t *adapters;        /* owned: paths of LoRA adapters by name; NULL: none was loaded */
+    json_t *adapters;        /* owned: paths of LoRA adapters by name */
 };
 
 enum conn_state {
@@ -390,6 +391,14 @@ void services_pool(struct conn *conn);
 void services_embed(struct conn *conn);
 void services_transcribe(struct conn *conn);
 void services_change_adapters(struct conn *conn);
+
+/** adapters.c. List the adapters of the command line, with none in a slot. */
+void adapters_reset(struct mock_worker *worker);
+/** The sched_request.adapter of a request. */
+uint32_t adapters_needed_by(const struct mock_worker *worker, const json_t *body);
+GV_MUST_USE enum gv_err adapters_write_gauge(const struct mock_worker *worker, struct gv_buf *out);
+void adapters_reply_loaded(struct conn *conn);
+
 void services_reply_empty(struct conn *conn);
 
 /* control.c: the control API, /_mock/. */

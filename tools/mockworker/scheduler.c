@@ -7,6 +7,9 @@
  */
 #include "scheduler.h"
 #include "grapevine/base/mem.h"
+#include <string.h>
+
+#define HOST_LOAD_SHARE 0.1 /* of the time that an adapter takes from disk */
 
 /* An iteration while it is planned. */
 struct iteration {
@@ -18,6 +21,8 @@ struct iteration {
     double load_delay_us;
     uint64_t context_tokens; /* of the requests that decode */
     uint32_t sequences;      /* of the running requests */
+    double adapter_us;       /* to load adapters */
+    uint32_t adapter_count;  /* of the running requests; they lead sched.adapters */
     bool has_preempted;
 };
 
@@ -61,6 +66,44 @@ static void free_memory(struct sched *sched, struct sched_request *request)
     request->held_tokens = 0;
     request->computed_tokens = 0;
     request->chunk_tokens = 0;
+}
+
+/* ---- adapters ---- */
+
+/* Its place in sched->adapters, or the last place if it is not there. */
+static uint32_t place_of(const struct sched *sched, uint32_t adapter)
+{
+    uint32_t place = 0;
+    while (place < SCHED_ADAPTERS_MAX - 1 && sched->adapters[place] != adapter) {
+        place += 1;
+    }
+    return place;
+}
+
+static bool needs_slot(const struct sched *sched, const struct iteration *iteration,
+                       const struct sched_request *request)
+{
+    return sched->limits.adapter_slots > 0 && request->adapter != 0 &&
+           place_of(sched, request->adapter) >= iteration->adapter_count;
+}
+
+static void use_adapter(struct sched *sched, struct iteration *iteration,
+                        struct sched_request *request)
+{
+    if (!needs_slot(sched, iteration, request)) {
+        return;
+    }
+    const struct sched_limits *limits = &sched->limits;
+    uint32_t place = place_of(sched, request->adapter);
+    if (place >= limits->adapter_slots) {
+        iteration->adapter_us +=
+            limits->adapter_load_us * (place < limits->host_adapters ? HOST_LOAD_SHARE : 1);
+        request->adapter_loads += 1;
+        sched->adapter_load_count += 1;
+    }
+    memmove(sched->adapters + 1, sched->adapters, place * sizeof *sched->adapters);
+    sched->adapters[0] = request->adapter;
+    iteration->adapter_count += 1;
 }
 
 /* ---- planning ----------------------------------------------------------------------------------
@@ -152,6 +195,7 @@ static bool admit(struct sched *sched, struct iteration *iteration, struct sched
     sched->waiting_count -= 1 + request->extra_sequences;
     request->state = SCHED_RUNNING;
     add_running(sched, request);
+    use_adapter(sched, iteration, request);
     iteration->sequences += 1 + request->extra_sequences;
     iteration->loaded_tokens += request->loaded_tokens;
     iteration->load_delay_us += request->load_delay_us;
@@ -162,10 +206,14 @@ static bool admit(struct sched *sched, struct iteration *iteration, struct sched
 
 static void admit_waiting(struct sched *sched, struct iteration *iteration)
 {
-    while (!iteration->has_preempted && iteration->budget > 0 && !gv_list_is_empty(&sched->queue) &&
+    struct gv_list *next = sched->queue.next;
+    while (!iteration->has_preempted && iteration->budget > 0 && next != &sched->queue &&
            iteration->sequences < sched->limits.max_running) {
-        struct gv_list *first = gv_list_first(&sched->queue);
-        if (!admit(sched, iteration, GV_CONTAINER(first, struct sched_request, link))) {
+        struct sched_request *request = GV_CONTAINER(next, struct sched_request, link);
+        bool is_blocked = iteration->adapter_count == sched->limits.adapter_slots &&
+                          needs_slot(sched, iteration, request);
+        next = next->next;
+        if (is_blocked ? sched->limits.keeps_order : !admit(sched, iteration, request)) {
             return;
         }
     }
@@ -175,7 +223,7 @@ static void admit_waiting(struct sched *sched, struct iteration *iteration)
  * memory is full. */
 static uint64_t equal_count(const struct sched *sched, const struct iteration *iteration)
 {
-    uint64_t count = iteration->loaded_tokens > 0 ? 1 : UINT64_MAX;
+    uint64_t count = iteration->adapter_us > 0 || iteration->loaded_tokens > 0 ? 1 : UINT64_MAX;
     for (uint32_t i = 0; i < sched->running_count; i++) {
         const struct sched_request *request = sched->running[i];
         uint64_t wanted = missing(request);
@@ -212,6 +260,7 @@ static void plan(struct sched *sched, uint64_t at_us)
                                   .private_tokens = sched->reserved_tokens};
     for (uint32_t i = 0; i < sched->running_count; i++) {
         sched->running[i]->chunk_tokens = 0;
+        use_adapter(sched, &iteration, sched->running[i]);
         iteration.sequences += 1 + sched->running[i]->extra_sequences;
         iteration.private_tokens += private_tokens(sched->running[i]);
     }
@@ -233,7 +282,7 @@ static void plan(struct sched *sched, uint64_t at_us)
                      limits->load_us_per_token * (double)iteration.loaded_tokens +
                      iteration.load_delay_us;
     sched->plan_at_us = at_us > sched->stalled_until_us ? at_us : sched->stalled_until_us;
-    sched->plan_step_us = (uint64_t)(step_us + 0.5);
+    sched->plan_step_us = (uint64_t)(step_us + iteration.adapter_us + 0.5);
     sched->plan_count = equal_count(sched, &iteration);
 }
 

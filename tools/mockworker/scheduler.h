@@ -19,6 +19,11 @@
  *                   ^                                   |
  *                   +------------- preempted -----------+
  *
+ * A batch has at most `adapter_slots` LoRA adapters. A request for another one is passed over until
+ * one of them has no running request. The least recently used adapter is then replaced, and the
+ * whole batch waits for that. vLLM keeps a second LRU list in the host's memory, by default of the
+ * same size, from which a load is assumed to take a tenth of the time.
+ *
  * This is the model of an engine for all simulations: mockworker answers real requests by it
  * (engine.h), and tools/replay/lab runs hundreds of them in virtual time. Several equal iterations
  * are computed in one step, which makes that fast.
@@ -31,7 +36,8 @@
 #include "grapevine/base/list.h"
 #include <stdint.h>
 
-#define SCHED_NEVER UINT64_MAX
+#define SCHED_NEVER        UINT64_MAX
+#define SCHED_ADAPTERS_MAX 256 /* on the device and the host */
 
 struct sched_limits {
     double step_us;              /* fixed part of an iteration's duration */
@@ -44,6 +50,10 @@ struct sched_limits {
     bool prefill_first;          /* SGLang: no request decodes while a prompt can be computed */
     double load_us_per_token;    /* added for each token that the cache loads from the host */
     double context_us_per_token; /* added for each token that decoding requests attend to */
+    uint32_t adapter_slots;      /* 0: adapters take neither a slot nor time */
+    uint32_t host_adapters;      /* kept in the host's memory, with those in the slots */
+    double adapter_load_us;      /* added for each adapter that is read from disk */
+    bool keeps_order;            /* Ollama: no request passes one that waits for a slot */
 };
 
 enum sched_state {
@@ -61,7 +71,9 @@ struct sched_request {
     uint64_t ready_tokens;  /* of the prompt, if another engine has computed and sent them; then
                                cached_tokens must be what that engine had cached. Else 0 */
     uint32_t extra_sequences; /* beyond the first; they take slots and time, and end together */
+    uint32_t adapter;         /* 0: it needs no slot */
     /* The fields below belong to the scheduler. */
+    uint32_t adapter_loads;
     enum sched_state state;
     uint64_t computed_tokens; /* of prompt and answer, in memory */
     uint64_t held_tokens;     /* of these in the prefix cache, shared with other requests */
@@ -108,6 +120,8 @@ struct sched {
     uint64_t plan_at_us, plan_step_us, plan_count;
     uint64_t busy_us; /* in iterations that are over */
     uint64_t preemption_count;
+    uint32_t adapters[SCHED_ADAPTERS_MAX]; /* the most recently used first; 0 ends them */
+    uint64_t adapter_load_count;
 };
 
 enum sched_event {

@@ -52,7 +52,6 @@ bool services_find_adapter(struct mock_worker *worker, const char *name)
 {
     const char *prefix = worker->mock->options.resolved_prefix;
     if (prefix != NULL && gv_slice_starts_with(gv_slice_text(name), prefix)) {
-        worker->adapters = worker->adapters != NULL ? worker->adapters : json_object();
         json_object_set_new(worker->adapters, name, json_string(name));
     }
     return json_object_get(worker->adapters, name) != NULL;
@@ -235,9 +234,6 @@ void services_change_adapters(struct conn *conn)
     const char *path = json_string_value(json_object_get(body, "lora_path"));
     bool loads = strstr(conn->target, "unload") == NULL;
     char text[256];
-    if (worker->adapters == NULL) {
-        worker->adapters = json_object();
-    }
     if (name == NULL || (loads && path == NULL)) {
         reply_adapters(conn, "Both 'lora_name' and 'lora_path' must be provided.", "");
     } else if (loads == (json_object_get(worker->adapters, name) != NULL)) {

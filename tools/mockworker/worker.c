@@ -75,6 +75,7 @@ enum gv_err worker_open(struct mock_worker *worker, uint32_t index)
     const struct mock_options *options = &worker->mock->options;
     engine_init(&worker->engine, options->engine);
     worker->engine.shared = options->shared_store_tokens > 0 ? &worker->mock->shared_store : NULL;
+    adapters_reset(worker);
     gv_list_init(&worker->conns);
     gv_list_init(&worker->jobs);
     gv_list_init(&worker->rooms);
@@ -173,8 +174,7 @@ void worker_restart(struct mock_worker *worker)
     engine_flush(&worker->engine);
     memset(worker->lookups, 0, sizeof worker->lookups);
     store_clear(worker);
-    json_decref(worker->adapters);
-    worker->adapters = NULL;
+    adapters_reset(worker);
     kv_events_restart(worker->kv_events);
     worker->started_wall_ms = gv_clock_wall_ms();
     worker->generation += 1;

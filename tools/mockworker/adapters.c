@@ -1,0 +1,111 @@
+/*
+ * adapters.c - LoRA adapters and Ollama's models that share an engine's slots (scheduler.h): which
+ * one a request needs, and what each kind of engine reports of them.
+ */
+#include "job.h"
+#include <stdio.h>
+
+static uint32_t number_of(const char *name)
+{
+    static const uint64_t key[2] = {0, 0};
+    return (uint32_t)gv_siphash(key, gv_slice_text(name)) | 1;
+}
+
+static uint32_t number_of_listed(const struct mock_worker *worker, const char *model)
+{
+    json_t *name = kinds_listed_name(worker, model);
+    uint32_t number = number_of(json_string_value(name));
+    json_decref(name);
+    return number;
+}
+
+void adapters_reset(struct mock_worker *worker)
+{
+    json_decref(worker->adapters);
+    worker->adapters = json_object();
+    for (uint32_t i = 0; i < worker->mock->options.adapter_count; i++) {
+        char name[20];
+        (void)snprintf(name, sizeof name, "lora-%u", i);
+        json_object_set_new(worker->adapters, name, json_string(name));
+    }
+    memset(worker->engine.sched.adapters, 0, sizeof worker->engine.sched.adapters);
+}
+
+/* SGLang's base model takes a slot, and vLLM's does not. */
+uint32_t adapters_needed_by(const struct mock_worker *worker, const json_t *body)
+{
+    const char *model = json_string_value(json_object_get(body, "model"));
+    const char *path = json_string_value(json_object_get(body, "lora_path"));
+    model = model != NULL ? model : "";
+    if (worker->engine.sched.limits.adapter_slots == 0) {
+        return 0;
+    }
+    if (worker_is(worker, MOCK_SGLANG)) {
+        const char *colon = strchr(model, ':');
+        return number_of(colon != NULL ? colon + 1 : path != NULL ? path : "");
+    }
+    bool needs_slot =
+        worker_is(worker, MOCK_OLLAMA) || json_object_get(worker->adapters, model) != NULL;
+    return needs_slot ? number_of_listed(worker, model) : 0;
+}
+
+static bool has_requests(const struct sched *sched, uint32_t adapter)
+{
+    bool has_any = false;
+    for (uint32_t i = 0; i < sched->running_count; i++) {
+        has_any |= sched->running[i]->adapter == adapter;
+    }
+    for (struct gv_list *at = sched->queue.next; at != &sched->queue; at = at->next) {
+        has_any |= GV_CONTAINER(at, struct sched_request, link)->adapter == adapter;
+    }
+    return has_any;
+}
+
+static enum gv_err write_label(const struct mock_worker *worker, const char *label,
+                               struct gv_buf *out)
+{
+    enum gv_err err = gv_buf_append_format(out, ",%s=\"", label);
+    const char *name, *separator = "";
+    json_t *path;
+    json_object_foreach(worker->adapters, name, path)
+    {
+        if (err == GV_OK && has_requests(&worker->engine.sched, number_of(name))) {
+            err = gv_buf_append_format(out, "%s%s", separator, name);
+            separator = ",";
+        }
+    }
+    return err == GV_OK ? gv_buf_append_text(out, "\"") : err;
+}
+
+/* vLLM has no sample before its first step. Both labels list all adapters that have requests. */
+enum gv_err adapters_write_gauge(const struct mock_worker *worker, struct gv_buf *out)
+{
+    uint32_t slots = worker->engine.sched.limits.adapter_slots;
+    if (slots == 0 || !worker_is(worker, MOCK_VLLM) || worker->stats.requests == 0) {
+        return GV_OK;
+    }
+    enum gv_err err = gv_buf_append_format(out, "vllm:lora_requests_info{max_lora=\"%u\"", slots);
+    err = err == GV_OK ? write_label(worker, "running_lora_adapters", out) : err;
+    err = err == GV_OK ? write_label(worker, "waiting_lora_adapters", out) : err;
+    return err == GV_OK ? gv_buf_append_format(out, "} %.3f\n", (double)gv_clock_wall_ms() / 1000)
+                        : err;
+}
+
+void adapters_reply_loaded(struct conn *conn)
+{
+    const struct mock_options *options = &conn->worker->mock->options;
+    const struct sched *sched = &conn->worker->engine.sched;
+    json_t *models = json_array();
+    for (size_t i = 0; i < options->model_count; i++) {
+        bool is_loaded = sched->limits.adapter_slots == 0;
+        for (uint32_t slot = 0; slot < sched->limits.adapter_slots; slot++) {
+            is_loaded |=
+                sched->adapters[slot] == number_of_listed(conn->worker, options->models[i]);
+        }
+        if (is_loaded) {
+            json_t *name = kinds_listed_name(conn->worker, options->models[i]);
+            json_array_append_new(models, json_pack("{s:O,s:o}", "name", name, "model", name));
+        }
+    }
+    conn_reply_json(conn, 200, json_pack("{s:o}", "models", models));
+}
