@@ -69,6 +69,9 @@ static bool is_known(const struct gv_engine_run *run)
 static void end_measurements(struct gv_health_check *check)
 {
     check->outlier_check.speed = (struct gv_speed){.slow_ratio = 0};
+    const struct gv_residency_report empty = {.at_ms = gv_health_check_now_ms(check),
+                                              .is_complete = true};
+    gv_residency_report(check->probe->shared->load, check->index, &empty);
     gv_measurements_reset(check->probe->shared->load, check->index);
 }
 
@@ -216,6 +219,15 @@ static void update_models(struct gv_health_check *check, const struct gv_worker 
            GV_STR("first", info->models[0]), GV_UINT("count", info->model_count));
 }
 
+static void set_up_residency(const struct gv_health_check *check)
+{
+    if (check->listing == GV_LISTING_NAMED) {
+        struct gv_residency_setup setup =
+            gv_engine_residency(gv_engine_find(check->info.runtime), &check->info);
+        gv_residency_set_up(check->probe->shared->load, check->index, &setup);
+    }
+}
+
 void gv_engine_info_apply_models(struct gv_health_check *check,
                                  const struct gv_health_check *leader, const char *text)
 {
@@ -228,6 +240,7 @@ void gv_engine_info_apply_models(struct gv_health_check *check,
     gv_health_check_follow_registration(check, worker);
     if (check->is_described) {
         gv_adapter_loading_note_engine(check);
+        set_up_residency(check);
         report_ignored_models(check);
         update_models(check, worker);
     }
@@ -337,6 +350,7 @@ static void update_registry(struct gv_health_check *check, const struct gv_worke
     check_bootstrap_port(check, worker, reported.bootstrap_port);
     gv_engine_cache_set_told(gv_load_cache(check->probe->shared->load, worker->index), &reported);
     state_batch_limit(check);
+    set_up_residency(check);
     if (!check->is_described) {
         describe(check, worker);
     } else {

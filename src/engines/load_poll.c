@@ -5,6 +5,7 @@
  * another node received comes through the mesh and postpones this node's next poll. So the node
  * that is due first polls, and another one takes over when it is gone. An engine with ranks is
  * polled once for all of them, by the check of its first ready rank.
+ * Ollama reports no load, so each node asks it for its loaded models instead.
  *
  * Requests that an engine has beyond those of the cluster came from elsewhere: they are "foreign".
  * Since requests begin and end during a poll, the larger of the cluster's counts before and after
@@ -123,6 +124,24 @@ static void report_ranks(struct gv_health_check *check, const struct gv_worker *
     }
 }
 
+/* Ranks have equally many slots, but the engine does not say which rank has an adapter. */
+static void on_residency(void *owner, const struct gv_http_call_response *response)
+{
+    struct gv_health_check *check = owner;
+    const struct gv_engine *engine = check->load_poll.engine;
+    const struct gv_worker *worker = gv_health_check_worker(check);
+    struct gv_residency_report result = {.at_ms = check->load_poll.asked_at_ms};
+    if (worker == NULL || response->cause != GV_CAUSE_NONE || response->status != 200 ||
+        engine->read_residency == NULL || !engine->read_residency(response->body, &result)) {
+        return;
+    }
+    result.loaded.count = check->info.dp_size > 1 ? 0 : result.loaded.count;
+    const struct gv_worker *end = check->probe->view->workers + check->probe->view->count;
+    for (const struct gv_worker *at = worker; at < end && at->engine == worker->engine; at++) {
+        gv_residency_report(check->probe->shared->load, at->index, &result);
+    }
+}
+
 /* ---- polls ---- */
 
 static void ask(struct gv_health_check *check, const struct gv_worker *worker);
@@ -173,6 +192,7 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
         return;
     }
     count("good");
+    on_residency(check, response);
     if (loads[0].seems_asleep) {
         gv_load_suspect(check->probe->shared->load, check->index);
     }
@@ -331,5 +351,12 @@ void gv_load_poll_tick(struct gv_health_check *check, const struct gv_worker *wo
     }
     if (get_question(poll) != NULL) {
         ask(check, worker);
+    } else if (poll->engine->residency_path != NULL &&
+               (worker->model_count > 1 || check->info.model_count > 1)) {
+        struct gv_http_call_request request = gv_health_check_get(
+            check, worker, poll->engine->residency_path, TIMEOUT_MS, on_residency);
+        enum gv_err ignored =
+            gv_http_call_start(&check->probe->calls, check->endpoint, &request, &poll->call);
+        (void)ignored; /* the next round tries again */
     }
 }

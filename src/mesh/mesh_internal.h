@@ -222,6 +222,7 @@ struct gv_published_load {
     uint32_t cache_digest;                            /* of what is known of its cache */
     uint64_t prompt_bytes, prefill_bytes, service_us; /* these change with each measurement */
     struct gv_swap_record swap;
+    uint32_t residency_version;
 };
 
 struct gv_own_loads {

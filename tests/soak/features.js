@@ -9,6 +9,7 @@ export const modelsOf = (random) => {
   const mixedKind = pairKind === 'vllm' ? 'sglang' : 'vllm';
   const inPair = (kind) => (role) => ({ role, flags: ['--role', role, '--pd-protocol', kind, '--pd-timeout-ms', '2000'] });
   const regular = (...flags) => ({ role: 'regular', flags });
+  const withAdapters = regular('--adapters', '4', '--max-loras', '3', '--lora-load-ms', '10');
   const small = regular('--capacity-tokens', '4096', '--max-running', '1', '--decode-ms', '8');
   const hybrid = regular('--profile', 'hybrid', '--block-tokens', '256'); // few prompts here would fill a larger block
   const withStore = regular('--profile', 'external-store', '--capacity-tokens', '32768');
@@ -16,7 +17,7 @@ export const modelsOf = (random) => {
     cloud: { kind: 'vllm', engines: [] },
     large: { kind: 'vllm', hidesHits: true, engines: [regular(), hybrid, withStore] },
     small: { kind: 'sglang', engines: [small, small] },
-    native: { kind: 'sglang', engines: [regular(), regular()] },
+    native: { kind: 'sglang', engines: [withAdapters, withAdapters] },
     paired: { kind: pairKind, engines: ['prefill', 'prefill', 'decode', 'decode'].map(inPair(pairKind)) },
     mixed: { kind: mixedKind, engines: [regular(), ...['prefill', 'decode'].map(inPair(mixedKind))] },
   };

@@ -126,6 +126,7 @@ export const requestOf = (seed, number, fixed = {}) => {
   request.name ??= names ? random.oneOf(names) : random.nameIn(NAMES);
   request.path = path;
   request.body = { ...bodyOf(random, seed), ...request.members, model: request.name };
+  if (request.api === 'generate' && request.caller === 'acme') request.body.lora_path = `lora-${number % 4}`;
   if (!CALLERS[request.caller].mayLeave) request.body = markedPrivate(request.body);
   request.text = (random.chance(0.005) ? ' '.repeat(LARGE_BODY_BYTES) : '') + JSON.stringify(request.body);
   request.headers = {

@@ -49,6 +49,7 @@ struct gv_prompt_ends {
 struct gv_prompt {
     struct gv_slice model; /* empty when there is none. Borrowed from the body or, when its escapes
                               had to be decoded, from the reader until its next use */
+    struct gv_slice adapter;  /* SGLang's "lora_path"; empty: none. Borrowed from the body */
     struct gv_slice previous; /* id of a stored response that the engine continues; empty: none.
                                  Borrowed from the body */
     bool stream;              /* the response is to be streamed */

@@ -97,6 +97,10 @@ struct gv_engine {
      * path, which clients do not know. So such an engine also takes unlisted names. */
     const struct gv_engine_question *model_question;
     struct gv_engine_load_question loads[GV_ENGINE_LOADS_MAX]; /* the first understood is kept */
+    /* Reads the loaded adapters or models from the response to a poll, and returns whether it has
+     * them. NULL if this kind never names them. */
+    bool (*read_residency)(struct gv_slice body, struct gv_residency_report *report);
+    const char *residency_path;                 /* polled for that if the kind has no `loads` */
     const char *slow_paths[GV_ENGINE_SLOW_MAX]; /* paths that wait for the engine's scheduler */
     const char *sleep_path; /* the path that reports whether the engine sleeps, or NULL */
     /* The next one is tried if the engine lacks a path. NULL: freezes are not detected. */
@@ -132,6 +136,7 @@ struct gv_engine {
     /* It may load a LoRA adapter when a request names it, also at /tokenize. Other unknown names
      * are refused. */
     bool resolves_adapters;
+    bool base_takes_slot; /* requests without an adapter take one of the adapters' slots */
     bool has_model_lists; /* see gv_path_is_model_list() */
     struct gv_engine_flags flags;
 };
@@ -178,6 +183,10 @@ bool gv_engine_is_slow(const struct gv_engine *engine, const struct gv_engine_qu
 
 /** Read the models and their context length from /v1/models. */
 bool gv_engine_read_models(struct gv_engine_info *info, struct gv_slice body);
+
+/** Which of its models share the slots of an engine of this kind. */
+struct gv_residency_setup gv_engine_residency(const struct gv_engine *engine,
+                                              const struct gv_engine_info *info);
 
 /** Read the answer to /metrics of an engine whose kind may be any. */
 bool gv_engine_read_metrics(struct gv_engine_info *info, struct gv_slice body);

@@ -10,6 +10,7 @@
 #define GV_ENGINES_HEALTH_INFO_H
 
 #include "grapevine/routing/estimation/engine_cache.h"
+#include "grapevine/routing/estimation/residency.h"
 #include <jansson.h>
 
 #define GV_ENGINE_RUN_ID_BYTES 64
@@ -42,11 +43,14 @@ enum gv_engine_sleep {
 
 struct gv_engine_info {
     uint32_t model_count;
-    uint32_t alias_count;         /* as in struct gv_worker */
-    uint32_t ignored_model_count; /* beyond the limits on their number and on a name */
-    char **models;                /* owned, with the names */
-    char runtime[16];             /* name of its kind; "": not known yet */
-    uint64_t capacity_tokens;     /* of the KV cache, over all ranks; 0: unknown */
+    uint32_t alias_count;            /* as in struct gv_worker */
+    uint32_t ignored_model_count;    /* beyond the limits on their number and on a name */
+    char **models;                   /* owned, with the names */
+    struct gv_model_set base_models; /* those of `models` that are no LoRA adapters */
+    uint32_t adapter_count;          /* the others */
+    uint32_t adapter_slots;          /* that one rank has loaded at a time; 0: unknown */
+    char runtime[16];                /* name of its kind; "": not known yet */
+    uint64_t capacity_tokens;        /* of the KV cache, over all ranks; 0: unknown */
     uint64_t rank_tokens;     /* one rank's KV cache, if another answer counts the ranks; else 0 */
     uint32_t namespace_count; /* Dynamo namespaces whose ranks are counted; 0: count all ranks */
     uint64_t namespaces[GV_ENGINE_NAMESPACES_MAX]; /* hashes of those namespaces' names */

@@ -530,6 +530,7 @@ static void set_prompt(const struct reading *reading, struct gv_slice body,
     bool has_opening = reading->messages.opening_bytes > 0 && opening <= text->len;
     *prompt = (struct gv_prompt){
         .model = model_of(reading, body),
+        .adapter = in_body(reading, reading->raw[GV_FIELD_LORA], body),
         .previous = in_body(reading, reading->raw[GV_FIELD_PREVIOUS], body),
         .stream = reading->stream,
         .records = reading->spec->is_cached && reading->raw[GV_FIELD_PREVIOUS].len == 0,

@@ -212,6 +212,31 @@ static void add_names(struct gv_engine_info *info, const json_t *entry)
     }
 }
 
+static void classify(struct gv_engine_info *info, const json_t *entry)
+{
+    const char *name = json_string_value(json_object_get(entry, "id"));
+    if (json_is_string(json_object_get(entry, "parent"))) {
+        info->has_lora = true;
+        info->adapter_count += 1;
+    } else if (name != NULL) {
+        gv_model_set_add(&info->base_models, gv_model_hash(gv_slice_text(name)));
+    }
+}
+
+struct gv_residency_setup gv_engine_residency(const struct gv_engine *engine,
+                                              const struct gv_engine_info *info)
+{
+    struct gv_residency_setup setup = {.model_count = info->adapter_count + engine->base_takes_slot,
+                                       .slots = info->adapter_slots};
+    if (engine->loads_on_demand) {
+        setup =
+            (struct gv_residency_setup){.model_count = info->model_count, .shows_evictions = true};
+    } else if (!engine->base_takes_slot) {
+        setup.base = info->base_models;
+    }
+    return setup;
+}
+
 bool gv_engine_read_models(struct gv_engine_info *info, struct gv_slice body)
 {
     json_t *json = gv_json_parse(body);
@@ -224,7 +249,7 @@ bool gv_engine_read_models(struct gv_engine_info *info, struct gv_slice body)
     json_array_foreach(data, i, item)
     {
         add_names(info, item);
-        info->has_lora = info->has_lora || json_is_string(json_object_get(item, "parent"));
+        classify(info, item);
         identify_by_owner(info, json_string_value(json_object_get(item, "owned_by")));
         context_tokens = longer_context(context_tokens, item);
     }

@@ -89,7 +89,7 @@ bool gv_scrape_has_label(const struct gv_scrape_sample *sample, const char *labe
     return false;
 }
 
-bool gv_scrape_label(const struct gv_scrape_sample *sample, const char *name, double *value)
+bool gv_scrape_text(const struct gv_scrape_sample *sample, const char *name, struct gv_slice *text)
 {
     struct gv_slice labels = sample->labels;
     size_t name_len = strlen(name);
@@ -102,9 +102,16 @@ bool gv_scrape_label(const struct gv_scrape_sample *sample, const char *name, do
         const uint8_t *from = labels.data + i + name_len + 2;
         size_t left = labels.len - i - name_len - 2;
         const uint8_t *end = left == 0 ? NULL : memchr(from, '"', left);
-        return end != NULL && read_number(gv_slice_of(from, (size_t)(end - from)), value);
+        *text = gv_slice_of(from, end != NULL ? (size_t)(end - from) : 0);
+        return end != NULL;
     }
     return false;
+}
+
+bool gv_scrape_label(const struct gv_scrape_sample *sample, const char *name, double *value)
+{
+    struct gv_slice text;
+    return gv_scrape_text(sample, name, &text) && read_number(text, value);
 }
 
 /* ---- what tells restarts ---- */

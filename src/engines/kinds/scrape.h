@@ -36,6 +36,9 @@ struct gv_scrape_gauge {
  * is none left. */
 bool gv_scrape_next(struct gv_slice *text, struct gv_scrape_sample *sample);
 
+/** The text of label `name`, up to its first quote; false: it is missing. */
+bool gv_scrape_text(const struct gv_scrape_sample *sample, const char *name, struct gv_slice *text);
+
 /** The number in label `name`; false: it is missing or no number. */
 bool gv_scrape_label(const struct gv_scrape_sample *sample, const char *name, double *value);
 

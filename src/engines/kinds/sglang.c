@@ -125,6 +125,14 @@ static uint16_t batch_limit_of(const json_t *json)
     return limit <= UINT16_MAX ? (uint16_t)limit : 0;
 }
 
+/* The option has the second name in older versions. SGLang never says what is in the slots. */
+static uint32_t adapter_slots_of(const json_t *json)
+{
+    uint64_t slots = gv_json_uint(json, "max_device_loras");
+    slots = slots > 0 ? slots : gv_json_uint(json, "max_loras_per_batch");
+    return slots <= UINT32_MAX ? (uint32_t)slots : 0;
+}
+
 static bool has_full_attention(const json_t *json)
 {
     const json_t *state = json_array_get(json_object_get(json, "internal_states"), 0);
@@ -197,6 +205,7 @@ bool gv_sglang_read_server_info(struct gv_engine_info *info, struct gv_slice bod
         read_capacity(info, json);
         read_tiers(info, json);
         info->batch_limit = batch_limit_of(json);
+        info->adapter_slots = adapter_slots_of(json);
         uint64_t page_size = gv_json_uint(json, "page_size");
         info->block_tokens = page_size <= UINT16_MAX ? (uint16_t)page_size : 0;
         info->is_cache_off = json_is_true(json_object_get(json, "disable_radix_cache"));
@@ -363,6 +372,7 @@ const struct gv_engine gv_engine_sglang = {
     .slow_paths = {"/server_info", "/get_server_info"},
     .canaries = canaries,
     .ignores_model_name = true,
+    .base_takes_slot = true,
     .abort_path = "/abort_request",
     .continues_chat = true,
     .takes_raw_answer = true,

@@ -14,6 +14,8 @@
 #include <math.h>
 #include <stdio.h>
 
+#define LORA_GAUGE "vllm:lora_requests_info"
+
 bool gv_vllm_read_version(struct gv_engine_info *info, struct gv_slice body)
 {
     return gv_engine_info_read_version(info, body, "vllm");
@@ -240,6 +242,32 @@ static bool is_asleep_by_gauge(struct gv_slice text)
     return false;
 }
 
+/* vLLM keeps a sample for each set of adapters that has ever had requests, with the time as its
+ * value. The "running" ones include those that wait for a slot, but are loaded soon after. */
+static bool read_residency(struct gv_slice body, struct gv_residency_report *report)
+{
+    struct gv_scrape_sample sample, newest = {.value = 0};
+    bool has_gauge = gv_slice_find(body, gv_slice_text(LORA_GAUGE)) != NULL;
+    while (has_gauge && gv_scrape_next(&body, &sample)) {
+        if (gv_slice_is(sample.name, LORA_GAUGE) && sample.value >= newest.value) {
+            newest = sample;
+        }
+    }
+    double slots = 0;
+    struct gv_slice names = {.len = 0};
+    (void)gv_scrape_label(&newest, "max_lora", &slots);
+    (void)gv_scrape_text(&newest, "running_lora_adapters", &names);
+    for (size_t from = 0, at = 1; at <= names.len; at++) {
+        if (at == names.len || names.data[at] == ',') {
+            gv_model_set_add(&report->loaded,
+                             gv_model_hash(gv_slice_of(names.data + from, at - from)));
+            from = at + 1;
+        }
+    }
+    report->slots = (uint32_t)fmin(slots, UINT32_MAX);
+    return report->slots > 0;
+}
+
 static bool read_metrics(struct gv_engine_info *info, struct gv_slice body)
 {
     struct ranks ranks = {.count = 0};
@@ -253,8 +281,9 @@ static bool read_metrics(struct gv_engine_info *info, struct gv_slice body)
         read_tiers(info, body);
     }
     /* Before the first request, this gauge has only its comment lines. */
-    info->has_lora =
-        info->has_lora || gv_slice_find(body, gv_slice_text("vllm:lora_requests_info")) != NULL;
+    info->has_lora = info->has_lora || gv_slice_find(body, gv_slice_text(LORA_GAUGE)) != NULL;
+    struct gv_residency_report residency = {.slots = 0};
+    info->adapter_slots = read_residency(body, &residency) ? residency.slots : 0;
     info->has_more_ranks = ranks.has_more;
     if (!info->has_sleep_path) {
         info->sleep = is_asleep_by_gauge(body) ? GV_ENGINE_ASLEEP : GV_ENGINE_AWAKE;
@@ -326,6 +355,7 @@ const struct gv_engine gv_engine_vllm = {
     .read_metrics = read_metrics,
     .questions = questions,
     .loads = {{"/metrics", read_loads}},
+    .read_residency = read_residency,
     .canaries = canaries,
     .sleep_path = "/is_sleeping",
     .flags = {.prefix_cache = {.name = "--enable-prefix-caching"},

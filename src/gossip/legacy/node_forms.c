@@ -188,6 +188,7 @@ static bool read_worker_load(const struct reading *reading, const Legacy__Load *
     load.queued_bytes = old->bytes;
     load.streamed_bytes = old->watched_bytes;
     load.kv_bytes = old->kv_bytes;
+    load.residency = old->residency;
     load.prompt_bytes = old->prompt_bytes;
     load.prompt_tokens = old->prompt_tokens;
     load.batch_limit = old->batch_limit;
@@ -420,6 +421,7 @@ static void write_worker_load(const struct gv_node_record *record, struct old_lo
     old->load.correction_blocks = admission->correction_blocks;
     old->load.backoff_until = admission->backoff_until;
     old->load.store_reading = admission->store_reading;
+    old->load.residency = load->residency;
     old->load.n_samples = admission->n_samples;
     old->load.samples = admission->samples;
     old->load.sample_total = admission->sample_total;

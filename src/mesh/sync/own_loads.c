@@ -10,6 +10,7 @@
 #include "mesh/mesh_internal.h"
 
 #include "mesh/sync/admission_sync.h"
+#include "mesh/sync/residency_sync.h"
 
 /* What nodes of earlier versions evict by, if this node decides for them: a share of at most all.
  * 0: not to be sent. Full trust is what they assume, so it is only sent to replace a lower one. */
@@ -34,6 +35,7 @@ struct load_record {
     Mesh__CacheEstimate cache;
     Mesh__CacheEstimate__Tier tiers[GV_TIER_COUNT];
     Mesh__Predictions predictions;
+    struct gv_residency_part residency;
 };
 
 static void write_report(const struct gv_load_report *from, uint64_t now_ms,
@@ -141,24 +143,23 @@ static bool publish_load(struct gv_mesh *mesh, uint32_t index, struct gv_now now
     struct gv_published_load *published = &mesh->own_loads.published[index];
     uint32_t trust = trust_to_publish(mesh, index);
     uint32_t cache_digest = gv_load_cache(mesh->options.load, index)->digest;
+    uint32_t residency = gv_residency_version(mesh->options.load, index);
     char url[GV_WORKER_URL_MAX];
     struct gv_swap_record swap = published->swap;
-    bool is_same = !review_admission(mesh, index, now.wall_ms, &swap) &&
-                   load.own_count == published->count && load.own_bytes == published->bytes &&
-                   load.own_watched_bytes == published->watched_bytes &&
-                   load.own_kv_bytes == published->kv_bytes &&
-                   load.own_extra_sequences == published->extra_sequences &&
-                   report.at_ms == published->report_ms && trust == published->trust &&
-                   cache_digest == published->cache_digest && !has_measured(published, &prompts);
+    bool is_major = trust != published->trust || cache_digest != published->cache_digest ||
+                    residency != published->residency_version;
+    bool is_same =
+        !review_admission(mesh, index, now.wall_ms, &swap) && load.own_count == published->count &&
+        load.own_bytes == published->bytes && load.own_watched_bytes == published->watched_bytes &&
+        load.own_kv_bytes == published->kv_bytes &&
+        load.own_extra_sequences == published->extra_sequences &&
+        report.at_ms == published->report_ms && !is_major && !has_measured(published, &prompts);
     if (is_same || !gv_registry_url(mesh->options.registry, index, url)) {
         return load.own_count > 0;
     }
     struct load_record made;
-    struct gv_node_record record = {.kind = GV_KIND_LOAD,
-                                    .key = gv_slice_text(url),
-                                    .load = &made.load,
-                                    .is_major = trust != published->trust ||
-                                                cache_digest != published->cache_digest};
+    struct gv_node_record record = {
+        .kind = GV_KIND_LOAD, .key = gv_slice_text(url), .load = &made.load, .is_major = is_major};
     /* The serial is kept to one byte on the wire. */
     uint32_t serial = (published->report_serial + (report.at_ms != published->report_ms)) % 128;
     *published = (struct gv_published_load){load.own_count,
@@ -173,7 +174,8 @@ static bool publish_load(struct gv_mesh *mesh, uint32_t index, struct gv_now now
                                             prompts.bytes,
                                             prompts.prefill_bytes,
                                             prompts.service.of[GV_SERVICE_US],
-                                            swap};
+                                            swap,
+                                            residency};
     mesh__load__init(&made.load);
     made.load.requests = load.own_count;
     made.load.extra_sequences = load.own_extra_sequences;
@@ -181,6 +183,8 @@ static bool publish_load(struct gv_mesh *mesh, uint32_t index, struct gv_now now
     made.load.streamed_bytes = load.own_watched_bytes;
     made.load.kv_bytes = load.own_kv_bytes;
     made.load.admission = gv_admission_sync_write(&swap, &made.admission);
+    made.load.residency =
+        gv_residency_sync_write(mesh->options.load, index, now.now_ms, &made.residency);
     if (report.at_ms > 0) {
         write_report(&report, now.now_ms, &made.report);
         made.report.serial = serial;

@@ -9,6 +9,7 @@
 #include "mesh/mesh_internal.h"
 
 #include "mesh/sync/admission_sync.h"
+#include "mesh/sync/residency_sync.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -30,6 +31,7 @@ struct remote_load {
     struct in_flight in_flight;
     struct gv_load_prompts prompts;
     struct gv_swap_record swap;
+    struct gv_residency_record *residency; /* owned; NULL: it has none */
 };
 
 static struct gv_slice pair(char text[PAIR_BYTES], const char *node, struct gv_slice url)
@@ -86,6 +88,7 @@ static void drop_load(struct gv_mesh *mesh, struct gv_slice key, struct remote_l
 {
     add_load(mesh, load, (struct in_flight){.count = 0}, (struct gv_load_prompts){.bytes = 0});
     hear_admission(mesh, load, NULL);
+    gv_residency_receive(mesh->options.load, load->index, NULL, &load->residency);
     gv_mem_free(GV_MEM_GOSSIP, gv_map_take(&mesh->remote_state.loads, key));
 }
 
@@ -200,6 +203,9 @@ void gv_mesh_on_load(struct gv_mesh *mesh, const char *node, const struct gv_nod
                                 limit_sum(from->streamed_bytes), limit_sum(from->kv_bytes)},
              measurements_of(from));
     hear_admission(mesh, load, from->admission);
+    uint64_t now_ms = from->residency != NULL ? gv_mesh_now().now_ms : 0;
+    gv_residency_sync_read(mesh->options.load, load->index, from->residency,
+                           now_ms > record->age_ms ? now_ms - record->age_ms : 0, &load->residency);
     gv_batch_limit_adopt(mesh->options.load, load->index, from->batch_limit);
     if (from->report != NULL) {
         forward_report(mesh, load->index, from->report, record->age_ms);
@@ -366,6 +372,11 @@ void gv_remote_state_free(struct gv_mesh *mesh)
     }
     remote_state->is_open = false;
     gv_mutex_deinit(&remote_state->opinions_lock);
+    struct gv_slice key;
+    void *load;
+    for (size_t at = 0; gv_map_next(&remote_state->loads, &at, &key, &load);) {
+        gv_mem_free(GV_MEM_REGISTRY, ((struct remote_load *)load)->residency);
+    }
     gv_map_deinit_with_values(&remote_state->loads, GV_MEM_GOSSIP);
     gv_map_deinit_with_values(&remote_state->opinions, GV_MEM_GOSSIP);
     gv_mem_free(GV_MEM_GOSSIP, remote_state->prompts);

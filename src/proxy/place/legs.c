@@ -435,11 +435,15 @@ static enum gv_problem pick_legs(struct gv_request *request, struct choice *choi
 static void record_leg(struct gv_request *request, uint32_t i, const struct gv_worker *worker)
 {
     const struct gv_plan *plan = &request->plan;
-    struct gv_plan without_prompt;
+    struct gv_plan reduced;
     if (i == GV_LEG_DECODE && gv_handover_is_sequential(request)) {
-        without_prompt = *plan;
-        without_prompt.records = false;
-        plan = &without_prompt;
+        reduced = *plan;
+        reduced.records = false;
+        plan = &reduced;
+    } else if (request->route->work == GV_WORK_NONE) { /* it loads no adapter */
+        reduced = *plan;
+        reduced.loaded_model = 0;
+        plan = &reduced;
     }
     gv_placement_record(&request->proxy->placement, plan, worker, gv_legs_routing_key(request),
                         &request->legs[i].reservation);

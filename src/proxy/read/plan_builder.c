@@ -354,6 +354,18 @@ enum gv_err gv_plan_own_model(struct gv_plan *plan)
     return GV_OK;
 }
 
+/* As in SGLang, the adapter of "base:adapter" takes precedence over "lora_path". */
+static uint32_t loaded_model_of(struct named_model model, const struct gv_prompt *prompt)
+{
+    size_t base_len = model.routed.len + 1;
+    if (model.hashed.len > base_len) {
+        return gv_model_hash(
+            gv_slice_of(model.hashed.data + base_len, model.hashed.len - base_len));
+    }
+    struct gv_slice name = prompt->adapter.len > 0 ? prompt->adapter : model.routed;
+    return name.len > 0 ? gv_model_hash(name) : 0;
+}
+
 static void plan_work(struct gv_plan *plan, const struct gv_prompt *prompt)
 {
     const struct gv_request_size *size = &prompt->size;
@@ -416,6 +428,7 @@ enum gv_err gv_plan_make(struct gv_plan *plan, const struct gv_proxy_shared *sha
             gv_slice_text(is_awaited ? find_awaited_model(shared, awaited) : default_model);
         model.hashed = model.routed;
     }
+    plan->loaded_model = loaded_model_of(model, prompt);
     err = plan_legs(plan->legs, plan->leg_count, plan->provider != NULL, shared, model, prompt);
     if (err == GV_OK && plan->other != NULL) {
         err = plan_legs(plan->other->legs, plan->other->leg_count, false, shared, model, prompt);

@@ -24,6 +24,7 @@ enum gv_err gv_load_new(struct gv_load_table **table)
 
 void gv_load_free(struct gv_load_table *table)
 {
+    gv_residency_free(table);
     gv_mem_free_pages(GV_MEM_REGISTRY, table, table_bytes());
 }
 
@@ -35,6 +36,7 @@ void gv_load_reset(struct gv_load_table *table, uint32_t worker)
     GV_ASSERT(line->own_count == 0);
     memset((void *)line, 0, sizeof *line); /* nobody uses it now */
     memset((void *)cell_at(table, worker), 0, sizeof(struct cell));
+    gv_residency_reset(table, worker);
 }
 
 void gv_load_trim(struct gv_load_table *table, uint32_t end)

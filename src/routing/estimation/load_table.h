@@ -79,7 +79,13 @@ struct gv_load_table {
     struct cell cells[GV_WORKERS_MAX];
     _Atomic uint64_t own_total;
     struct gv_store_table stores;
+    struct residents *_Atomic residents[GV_WORKERS_MAX]; /* owned; NULL until they are needed */
+    _Atomic bool has_residents;
 };
+
+/* residency.c */
+void gv_residency_reset(struct gv_load_table *table, uint32_t worker);
+void gv_residency_free(struct gv_load_table *table);
 
 static inline struct line *line_at(struct gv_load_table *table, uint32_t worker)
 {

@@ -2,6 +2,7 @@
 #include "grapevine/routing/placement/placement.h"
 
 #include "grapevine/base/assert.h"
+#include "grapevine/routing/estimation/residency.h"
 #include "grapevine/routing/sessions/sessions.h"
 #include "routing/admission/admit.h"
 #include "routing/admission/swap_accounting.h"
@@ -60,6 +61,7 @@ static enum gv_pick_result decide(const struct gv_eligibility *search, struct gv
         .prompt_bytes = query->plan->text_bytes,
         .extra_bytes = query->plan->extra_bytes,
         .extra_sequences = query->plan->extra_sequences,
+        .loaded_model = query->plan->loaded_model,
         .opening = leg->outline.position / GV_OUTLINE_POSITIONS,
         .system_bytes = leg->outline.ends[GV_SECTION_SYSTEM],
         .session = query->plan->session,
@@ -275,6 +277,10 @@ void gv_placement_record(const struct gv_placement *placement, const struct gv_p
         gv_swap_note_sent(placement, plan, reservation);
         watch_skipped_prefill(placement, plan, reservation);
     }
+    if (reservation->loaded_model == 0 &&
+        gv_residency_take(placement->load, worker->index, plan->loaded_model)) {
+        reservation->loaded_model = plan->loaded_model;
+    }
     reservation->is_unrecorded =
         worker->model_count == 0 && !gv_tries_has_key(placement->tries, leg->key);
     if (!reservation->is_unrecorded) {
@@ -348,6 +354,11 @@ struct gv_breaker_turn gv_placement_finish(const struct gv_placement *placement,
                                            struct gv_reservation *reservation,
                                            enum gv_breaker_outcome outcome, uint64_t now_ms)
 {
+    if (reservation->loaded_model != 0) {
+        gv_residency_give(placement->load, reservation->decision.worker, reservation->loaded_model,
+                          reservation->has_output ? now_ms : 0);
+        reservation->loaded_model = 0;
+    }
     if (reservation->has_load) {
         gv_placement_first_event(placement, reservation);
         note_overtaken(placement, reservation);

@@ -229,16 +229,22 @@ static enum gv_side_reason compare_costs(const struct contest *contest,
                                               .extra_sequences = plan->extra_sequences,
                                               .session = plan->session,
                                               .max_tokens = plan->max_tokens};
-    const struct gv_cost_job job = {
-        .policy = policy, .request = &request, .known_bytes = (double)trials[holder].held_bytes};
+    const struct gv_cost_job job = {.policy = policy,
+                                    .request = &request,
+                                    .known_bytes = (double)trials[holder].held_bytes,
+                                    .evicted_age_ms = INFINITY};
     /* A copy of the prefix is shared by the requests that its side has too many. */
     double excess =
         surveys[holder].count *
         (surveys[holder].load - gv_policy_load_bound(policy) * surveys[opposite(holder)].load);
     double scores[2];
     struct gv_offer offers[2];
+    struct gv_residency residencies[2];
     for (int i = REGULAR; i <= PAIRED; i++) {
+        residencies[i] = gv_residency_of(policy->load, trials[i].worker->index, plan->loaded_model,
+                                         contest->request->query.now_ms);
         offers[i] = (struct gv_offer){
+            .residency = &residencies[i],
             .worker = trials[i].worker,
             .service = &service,
             .load = surveys[i].load,

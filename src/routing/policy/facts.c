@@ -8,7 +8,7 @@
 #define ARRAYS(X) \
     X(held_bytes) X(saved_bytes) X(queued_bytes) X(kv_bytes) X(memory_bytes) X(service) X(score) \
     X(index) X(depth) X(load) X(slots) X(usage_permille) X(is_full) X(is_open) \
-    X(scratch[0]) X(scratch[1]) X(scratch[2]) X(speeds) X(subset) \
+    X(scratch[0]) X(scratch[1]) X(scratch[2]) X(speeds) X(subset) X(residency) \
     X(tier_depths[GV_TIER_DEVICE]) X(tier_depths[GV_TIER_HOST]) X(stored_bytes) X(source)
 /* clang-format on */
 #define MEASURE(array) bytes += room * sizeof *facts->array;
@@ -164,6 +164,19 @@ static bool is_cacheless(const struct gv_policy *policy, const struct gv_policy_
     return is_off;
 }
 
+static void add_residency(const struct gv_policy *policy, const struct gv_policy_request *request,
+                          struct gv_policy_facts *facts)
+{
+    bool is_used = policy->row->uses_residency && gv_residency_is_used(policy->load);
+    bool is_swapped = false;
+    for (uint32_t i = 0; is_used && i < request->eligible_count; i++) {
+        facts->residency[i] =
+            gv_residency_of(policy->load, facts->index[i], request->loaded_model, request->now_ms);
+        is_swapped |= facts->residency[i].state != GV_RESIDENT_ALWAYS;
+    }
+    facts->residency = is_swapped ? facts->residency : NULL;
+}
+
 bool gv_facts_collect(struct gv_policy *policy, const struct gv_policy_request *request,
                       struct gv_policy_facts *facts)
 {
@@ -186,6 +199,7 @@ bool gv_facts_collect(struct gv_policy *policy, const struct gv_policy_request *
         facts->index[i] = request->eligible[i]->index;
     }
     gv_load_survey(policy->load, facts->index, count, oldest_ms, &survey);
+    add_residency(policy, request, facts);
     facts->is_cacheless = policy->row->seeks_cache && is_cacheless(policy, request);
     if (policy->row->uses_trie && request->count > 0 && !facts->is_cacheless) {
         add_held(policy, request, facts);

@@ -162,7 +162,7 @@ static uint32_t choose(struct gv_policy *policy, const struct gv_policy_request 
         *rule = GV_RULE_ONLY;
         return 0;
     }
-    if (facts->is_cacheless) {
+    if (facts->is_cacheless && facts->residency == NULL) {
         *rule = GV_RULE_LEAST;
         return choose_by_load(request, facts);
     }

@@ -12,6 +12,7 @@
 #ifndef GV_ROUTING_POLICY_INTERNAL_H
 #define GV_ROUTING_POLICY_INTERNAL_H
 
+#include "grapevine/routing/estimation/residency.h"
 #include "grapevine/routing/policy/policy.h"
 #include "routing/scratch.h"
 #include <stdatomic.h>
@@ -57,6 +58,7 @@ struct gv_policy_facts {
     uint64_t *kv_bytes;       /* KV memory that its requests hold, in bytes of prompt */
     uint64_t *memory_bytes;   /* all its KV memory, in the same unit; 0: unknown */
     const struct gv_service_time **service; /* how fast its engine is */
+    struct gv_residency *residency; /* of the adapter or model; NULL: no candidate swaps it */
     bool *is_full;     /* its KV cache is nearly full, and that of another eligible worker is not */
     bool is_cacheless; /* no eligible worker keeps a prefix, so only their loads differ */
     bool any_full;     /* some workers are full; never all */
@@ -101,10 +103,11 @@ struct gv_policy_row {
     const char *name;
 
     /* What the policy looks at. */
-    bool uses_prefix;  /* fingerprints: the caller must hash the prompt */
-    bool uses_trie;    /* what workers hold: the caller must record decisions in the tries */
-    bool seeks_cache;  /* it chooses for cache hits; where no worker has a cache, load decides */
-    bool obeys_target; /* request->target; choose() then runs even with one eligible worker */
+    bool uses_prefix;    /* fingerprints: the caller must hash the prompt */
+    bool uses_trie;      /* what workers hold: the caller must record decisions in the tries */
+    bool seeks_cache;    /* it chooses for cache hits; where no worker has a cache, load decides */
+    bool uses_residency; /* which adapters or models are loaded */
+    bool obeys_target;   /* request->target; choose() then runs even with one eligible worker */
     uint32_t key_load_limit_min; /* up to this load, a routing key never leaves its worker */
 
     /* When it is called, and with which workers. */

@@ -23,7 +23,9 @@
     X(prefill)                                                                                     \
     X(decode)                                                                                      \
     X(affinity)                                                                                    \
-    X(eviction)
+    X(eviction)                                                                                    \
+    X(model_load)                                                                                  \
+    X(model_slot)
 
 /* A client sees nothing before its first token, so that wait counts more than a slower stream. */
 #define GV_TTFT_WEIGHT 6.0
@@ -37,7 +39,9 @@ struct gv_cost_job {
     double mean_load;   /* sequences per candidate */
     double known_bytes; /* the longest prefix of the prompt that any candidate has or can load */
     const struct gv_worker *home; /* has the session's last turn and its history; NULL: none */
-    bool only_decodes;            /* the worker receives the KV cache, and computes no prefill */
+    const struct gv_residency *main_copy; /* of the adapter or model: the busiest; NULL: none */
+    double evicted_age_ms;                /* since any candidate used a model that it has evicted */
+    bool only_decodes; /* the worker receives the KV cache, and computes no prefill */
 };
 
 /* A worker in the state in which the request would find it. Sizes are in bytes of prompt. */
@@ -51,6 +55,7 @@ struct gv_offer {
     double kv_bytes, memory_bytes; /* its KV memory: in use, and all; 0: unknown */
     double eviction_risk; /* 0 if the prompt evicts nothing, up to 1 for the youngest entries */
     double sharers; /* the requests or later turns that share a one-time cost; 0: none is known */
+    const struct gv_residency *residency; /* NULL: the adapter or model is always loaded */
 };
 
 #define GV_COST_DECLARE(name)                                                                      \

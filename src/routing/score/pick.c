@@ -21,12 +21,23 @@ static double score(const struct gv_scoring *scoring, uint32_t candidate, double
     return facts->score[candidate];
 }
 
+/* Does the adapter or model cost less at candidate `a` than at `b`, whatever their loads are? */
+static bool suits_model_better(const struct gv_scoring *scoring, uint32_t a, uint32_t b)
+{
+    const struct gv_residency *copies = scoring->facts->residency;
+    if (copies != NULL && copies[b].state == GV_RESIDENT_NOW) {
+        return a != b && &copies[a] == scoring->job.main_copy &&
+               isfinite(scoring->job.evicted_age_ms);
+    }
+    return copies != NULL && copies[a].state < copies[b].state;
+}
+
 /*
  * The loads of other nodes arrive late, and a large fleet gets many requests in that time. If all
  * nodes took the best worker, they would queue there. So a prompt chooses from a sample that its
  * hash selects (Mitzenmacher, "How useful is old information?", 2000), and from the workers that
- * hold more of it than the best of the sample. If the whole sample is busier than the mean, all
- * workers stay on the list.
+ * hold more of it than the best of the sample, or have its adapter. If the whole sample is busier
+ * than the mean, all workers stay on the list.
  */
 static void keep_sample(const struct gv_scoring *scoring, struct shortlist *list, uint64_t seed)
 {
@@ -48,6 +59,7 @@ static void keep_sample(const struct gv_scoring *scoring, struct shortlist *list
     for (uint32_t i = 0; i < list->count; i++) {
         uint32_t candidate = list->candidates[i];
         if (i == next || is_busier || facts->held_bytes[candidate] > facts->held_bytes[best] ||
+            suits_model_better(scoring, candidate, best) ||
             (candidate == facts->ghost.place && facts->ghost.depth > 0)) {
             list->candidates[kept++] = candidate;
         }
@@ -112,7 +124,7 @@ uint32_t gv_scoring_pick(const struct gv_scoring *scoring)
     /* Loads are estimates but cached prefixes are known, so one that holds less is no equal. */
     for (uint32_t i = 0; i < list.count; i++) {
         uint32_t candidate = list.candidates[i];
-        if (facts->score[candidate] <= limit &&
+        if (facts->score[candidate] <= limit && !suits_model_better(scoring, lowest, candidate) &&
             (only_decodes || facts->held_bytes[candidate] >= facts->held_bytes[lowest])) {
             gv_best_consider(&best, candidate, 0, 0);
         }

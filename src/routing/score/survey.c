@@ -47,6 +47,7 @@ struct gv_offer gv_scoring_offer(const struct gv_scoring *scoring, uint32_t cand
                              .memory_bytes = (double)facts->memory_bytes[candidate],
                              .sharers = facts->load[candidate] == 0 ? scoring->idle_sharers
                                                                     : scoring->busy_sharers};
+    offer.residency = facts->residency != NULL ? &facts->residency[candidate] : NULL;
     if (facts->has_stores) {
         add_store(scoring, candidate, &offer);
     }
@@ -108,6 +109,22 @@ static void count_sharers(struct gv_scoring *scoring, const struct holders *hold
     }
 }
 
+/* The main copy of the adapter or model has the most requests, or else was used last. */
+static void survey_models(struct gv_cost_job *job, const struct gv_policy_facts *facts)
+{
+    job->evicted_age_ms = INFINITY;
+    for (uint32_t i = 0; facts->residency != NULL && i < job->request->eligible_count; i++) {
+        const struct gv_residency *copy = &facts->residency[i], *best = job->main_copy;
+        if (copy->state != GV_RESIDENT_ALWAYS) {
+            job->evicted_age_ms = fmin(job->evicted_age_ms, copy->evicted_age_ms);
+        }
+        if (copy->state == GV_RESIDENT_NOW &&
+            (best == NULL || copy->requests > best->requests || copy->age_ms < best->age_ms)) {
+            job->main_copy = copy;
+        }
+    }
+}
+
 struct gv_scoring gv_scoring_survey(const struct gv_policy *policy,
                                     const struct gv_policy_request *request,
                                     const struct gv_policy_facts *facts)
@@ -133,6 +150,7 @@ struct gv_scoring gv_scoring_survey(const struct gv_policy *policy,
         }
     }
     double ghost_bytes = facts->ghost.depth > 0 ? saved_bytes(&scoring, facts->ghost.place) : 0;
+    survey_models(&scoring.job, facts);
     scoring.job.mean_load = (double)load_sum / request->eligible_count;
     scoring.job.known_bytes = fmax(ghost_bytes, (double)holders.bytes);
     for (uint32_t i = 0; facts->has_stores && i < request->eligible_count; i++) {

@@ -82,7 +82,8 @@ def adapters_are_loaded_when_named(fleet: Fleet) -> str:
     responses = [ask(number, ADAPTERS[0]) for number in range(10, 40)]
     expect(all(response.status == 200 for response in responses), "a request fails while its adapter spreads")
     shares = collections.Counter(response.worker for response in responses)
-    expect(len(shares) == len(fleet.engines), f"the adapter stays on one engine: {shares}")
+    lists = [client.ask(engine.port, "/v1/models").body.decode() for engine in fleet.engines]
+    expect(all(ADAPTERS[0] in listed for listed in lists), "the adapter has no second engine for failover")
     expect("worker.adapter_loaded" in fleet.log(), "no node has logged a load")
     return f"{len(ADAPTERS)} adapters; requests for the first by engine: {sorted(shares.values())}"
 

@@ -22,6 +22,19 @@ static uint32_t read_loads_as(const char *runtime, uint32_t question, const char
     return gv_engine_find(runtime)->loads[question].read(gv_slice_text(answer), loads);
 }
 
+static void the_newest_sample_of_vllm_has_its_adapters(void)
+{
+    static const char text[] =
+        "vllm:lora_requests_info{max_lora=\"4\",running_lora_adapters=\"\"} 1.7e+09\n"
+        "vllm:lora_requests_info{max_lora=\"4\",running_lora_adapters=\"a,bc\"} 1.9e+09\n"
+        "vllm:lora_requests_info{max_lora=\"4\",running_lora_adapters=\"d\"} 1.8e+09\n";
+    struct gv_residency_report report = {.slots = 0};
+    CU_ASSERT_FALSE(gv_engine_vllm.read_residency(gv_slice_of(text, 30), &report));
+    CU_ASSERT(gv_engine_vllm.read_residency(gv_slice_text(text), &report));
+    CU_ASSERT(report.slots == 4 && report.loaded.count == 2 && !report.is_complete);
+    CU_ASSERT_EQUAL(report.loaded.models[1], gv_model_hash(gv_slice_text("bc")));
+}
+
 static void sglang_server_info_gives_capacity_role_and_run(void)
 {
     struct gv_engine_info info = {0};
@@ -600,7 +613,8 @@ static void a_path_names_the_only_model_if_it_fits(void)
     CU_ASSERT_FALSE(writes_path(name, path));
 }
 
-GV_SUITE("engines/engine_info", GV_CASE(sglang_server_info_gives_capacity_role_and_run),
+GV_SUITE("engines/engine_info", GV_CASE(the_newest_sample_of_vllm_has_its_adapters),
+         GV_CASE(sglang_server_info_gives_capacity_role_and_run),
          GV_CASE(answers_that_are_not_understood_change_nothing),
          GV_CASE(process_start_time_in_metrics_identifies_the_run),
          GV_CASE(start_time_beyond_the_limit_is_ignored),

@@ -79,12 +79,21 @@ static size_t draw_under_way(struct agents *agents, struct client *client)
     return gv_prng_below(&client->prng, agents->drawn.count);
 }
 
+static uint32_t draw_adapter(const struct lab_agents *load, struct gv_prng *prng)
+{
+    uint32_t adapter;
+    do {
+        adapter = (uint32_t)gv_prng_below(prng, lab_model_count(load));
+    } while (load->adapter_skew > 0 && gv_prng_unit(prng) >= pow(adapter + 1, -load->adapter_skew));
+    return adapter;
+}
+
 static void draw_traits(const struct lab_agents *load, struct client *client)
 {
     struct gv_prng copy = client->prng;
     gv_prng_init(&client->traits, gv_prng_next(&copy));
     client->is_unstreamed = gv_prng_unit(&client->traits) < load->unstreamed;
-    client->adapter = (uint32_t)gv_prng_below(&client->traits, lab_model_count(load));
+    client->adapter = draw_adapter(load, &client->traits);
 }
 
 /* An engine computes a system prompt anew for each adapter. */

@@ -27,6 +27,13 @@ static void describe_hardships(const struct lab_options *options, const char *in
                  {"--patience-s", agents->patience_s, 0},
                  {"--tries", agents->tries, 0},
                  {"--stray-misses", agents->stray_misses, 0},
+                 {"--adapter-skew", agents->adapter_skew, 0},
+                 {"--idle-adapters", agents->idle_adapters, 0},
+                 {"--max-loras", options->engine.adapter_slots, 0},
+                 {"--max-cpu-loras", options->engine.host_adapters, 0},
+                 {"--lora-load-ms",
+                  options->engine.adapter_slots > 0 ? options->engine.adapter_load_us / 1000 : -1,
+                  -1},
                  {"--adapters", lab_model_count(agents), 1}};
     char line[DESCRIPTION_BYTES / 2];
     char names[PROFILE_NAMES_BYTES];

@@ -449,6 +449,7 @@ void lab_job_begin(struct lab_job *job)
     job->has_rank = false;
     job->is_counted = false;
     job->work = (struct sched_request){.prompt_tokens = job->prompt->tokens,
+                                       .adapter = job->adapter,
                                        .output_tokens = job->prompt->output_tokens};
 }
 

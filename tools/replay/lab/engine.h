@@ -34,6 +34,7 @@ struct lab_job {
     uint32_t held_segments;  /* leading segments of its text that it holds in the cache */
     uint32_t number;         /* for the owner's use */
     uint32_t checkpoints[3]; /* depths in blocks at which it has yet to leave one; 0: none */
+    uint32_t adapter;        /* as in struct sched_request */
     uint32_t rank;
     bool has_rank;
     bool is_counted; /* in the engine's lookups */

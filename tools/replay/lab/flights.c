@@ -177,6 +177,7 @@ void flights_arrive(struct lab *lab)
     flight->in_use = true;
     flight->timeouts = 0;
     flight->job.prompt = flight->turn.prompt;
+    flight->job.adapter = 1 + flight->turn.adapter;
     flight->arrived_us = lab->now_us;
     tally_arrival(lab);
     causes_on_arrival(lab, flight);

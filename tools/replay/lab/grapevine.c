@@ -34,6 +34,13 @@ static void read_statement(struct router_node *router, uint32_t engine)
     gv_batch_limit_set_prior(router->placement.load, engine, GV_SOURCE_ENGINE, stated.slots);
     gv_batch_limit_set_prior(router->placement.load, engine, GV_SOURCE_OPERATOR,
                              router->grapevine->context.options->demand.engine_requests);
+    const struct lab_options *options = router->grapevine->context.options;
+    const struct gv_residency_setup setup = {.model_count = lab_model_count(&options->agents) +
+                                                            options->agents.idle_adapters,
+                                             .slots = options->engine.adapter_slots};
+    if (setup.slots > 0) {
+        gv_residency_set_up(router->placement.load, engine, &setup);
+    }
 }
 
 static void on_statement(void *state, uint32_t engine)
@@ -141,6 +148,12 @@ static void close_router(struct router_node *router)
     }
     if (is_up(router)) {
         router->grapevine->world->nodes[router->number].queues = NULL;
+    }
+    for (uint32_t i = 0;
+         router->received != NULL && i < worker_count_of(&router->grapevine->context); i++) {
+        for (uint32_t other = 0; other < LAB_ROUTERS_MAX; other++) {
+            gv_mem_free(GV_MEM_REGISTRY, router->received[i].residencies[other]);
+        }
     }
     gv_queues_free(router->queues);
     gv_policy_free(router->policy);

@@ -33,7 +33,7 @@
 #define LAB_BUCKETS        60 /* of time, in plots */
 #define LAB_NAME_BYTES     40
 #define LAB_TENANTS_MAX    8
-#define LAB_ADAPTERS_MAX   16
+#define LAB_ADAPTERS_MAX   256
 #define LAB_FLEETS         4 /* gauge, queue, fixed at the peak of the first, and at its mean */
 #define LAB_WAVE_LOW       0.1
 #define LAB_HARD_SEED      2000   /* from this seed on, drawn loads are harder ones */
@@ -136,6 +136,8 @@ struct lab_agents {
     double patience_s;     /* until a client that has received nothing gives up a try; 0: never */
     uint32_t tries;        /* of a request, after which its session fails; 0: LAB_TRIES */
     uint32_t adapters;     /* model names that all engines serve; 0: one */
+    double adapter_skew;   /* the exponent of their Zipf distribution; 0: all are equally popular */
+    uint32_t idle_adapters; /* that engines list besides, and nobody uses */
 };
 
 struct lab_router_ops;
@@ -298,6 +300,7 @@ struct lab_result {
     uint64_t predicted_tokens;     /* cached, as the routers thought when they chose */
     uint64_t overpredicted_tokens; /* thought to be cached, and were not */
     uint64_t preemptions;
+    uint64_t adapter_loads;
     uint64_t transfers, transferred_tokens; /* of KV caches, from prefill to decode engines */
     uint64_t emptied;        /* times that a router took a cache for emptied, also in the warm-up */
     struct gv_hist first_us; /* from its arrival to the first token, */

@@ -52,6 +52,7 @@ static void read_contenders(const char *list)
 
 /* Values that the options have in another form. Below 0: not given. */
 static double decode_ms = -1, per_running_ms = -1, per_context_us = -1, prefill_per_s = -1;
+static double lora_load_ms = 200;
 static bool has_cache_tokens;
 static const char *contenders, *engine_name, *profile_list;
 
@@ -133,6 +134,16 @@ static const struct flag flags[] = {
      .real = &given.agents.stray_misses, .max = 1},
     {"--adapters N", "sessions are spread over so many models, which share each engine's cache (1)",
      .u32 = &given.agents.adapters, .min = 1, .max = LAB_ADAPTERS_MAX},
+    {"--adapter-skew X", "their popularity falls with this power of their rank (0)",
+     .real = &given.agents.adapter_skew, .max = 10},
+    {"--idle-adapters N", "that engines list besides, and nobody uses (0)",
+     .u32 = &given.agents.idle_adapters, .max = LAB_ADAPTERS_MAX},
+    {"--max-loras N", "adapters that an engine has loaded (0: all, and at no cost)",
+     .u32 = &given.engine.adapter_slots, .max = SCHED_ADAPTERS_MAX - 1},
+    {"--max-cpu-loras N", "and that it keeps in the host's memory (as many)",
+     .u32 = &given.engine.host_adapters, .max = SCHED_ADAPTERS_MAX - 1},
+    {"--lora-load-ms X", "for which a load from disk stops an engine (200)", .real = &lora_load_ms,
+     .max = 1e6},
     {"--chats R", "short questions a second beside the sessions (0)",
      .real = &given.agents.chats_per_s, .max = 1e5},
     {"--chat-tokens N", "of their prompts", .u32 = &given.agents.chat_tokens, .min = 1, .max = 4e6},
@@ -357,6 +368,7 @@ static void read_load(void)
     engine->cache_tokens = (uint64_t)(memory_times * (double)engine->cache_tokens);
     engine->memory_tokens = (uint64_t)(memory_times * (double)engine->memory_tokens);
     given.host_tokens = (uint64_t)(memory_times * (double)given.host_tokens);
+    engine->adapter_load_us = 1000 * lora_load_ms;
     engine->step_us = decode_ms < 0 ? engine->step_us : 1000 * decode_ms;
     engine->per_running_us = per_running_ms < 0 ? engine->per_running_us : 1000 * per_running_ms;
     engine->prefill_us_per_token =

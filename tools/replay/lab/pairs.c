@@ -15,7 +15,8 @@ static void begin_prefill(struct lab *lab, struct flight *flight)
 {
     struct pair *pair = &flight->pair;
     pair->stage = PAIR_PREFILLING;
-    pair->prefill = (struct lab_job){.prompt = flight->job.prompt, .number = flight->job.number};
+    pair->prefill = (struct lab_job){
+        .prompt = flight->job.prompt, .number = flight->job.number, .adapter = flight->job.adapter};
     lab_job_begin(&pair->prefill);
     pair->prefill.work.output_tokens = 1;
     lab_engine_enqueue(&lab->engines[pair->engine], &pair->prefill, lab->now_us);

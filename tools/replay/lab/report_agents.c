@@ -194,6 +194,9 @@ static void print_json(const struct lab_options *options, const struct lab_resul
                                                (json_int_t)result->transfers, "transferred_tokens",
                                                (json_int_t)result->transferred_tokens));
     }
+    if (options->engine.adapter_slots > 0) {
+        json_object_set_new(json, "adapter_loads", json_integer((json_int_t)result->adapter_loads));
+    }
     if (options->reads_gauge) {
         json_object_set_new(json, "gauge", gauges_json(result));
     }

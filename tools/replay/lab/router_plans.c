@@ -52,6 +52,7 @@ void routers_make_plan(struct routed *routed)
         .opening_bytes = is_raw ? prompt->tokens * BYTES_PER_TOKEN : opening_bytes_of(prompt),
         .leg_count = 1,
         .legs = {{.pool = GV_POOL_REGULAR, .key = key_of(routed)}}};
+    routed->plan.loaded_model = gv_model_hash(routed->plan.model);
     if (!gv_policy_uses_prefix(grapevine->routers[routed->query.router].policy) ||
         prompt->block_count == 0) {
         return;

@@ -5,11 +5,17 @@
 #include "routers.h"
 
 #include "mesh/sync/admission_sync.h"
+#include "mesh/sync/residency_sync.h"
 
 #define CATCH_UP_SWEEPS 20
 #define NOTICE_US       1000 /* a request that a notice wakes looks again within this time */
 #define BEHIND_MS       400 /* between the looks of a request that is not the first, as in the proxy */
 #define BEHIND_LOOKS    20 /* of the first request for one of the others, under --look-ms */
+
+static uint64_t now_ms_of(const struct grapevine *grapevine)
+{
+    return ms_of(grapevine->world->now_us - grapevine->start_us);
+}
 
 void routers_on_load(void *owner, uint32_t node, uint32_t about, uint32_t worker,
                      const Mesh__Load *load)
@@ -28,6 +34,8 @@ void routers_on_load(void *owner, uint32_t node, uint32_t about, uint32_t worker
     struct gv_swap_record record = gv_admission_sync_read(load->admission);
     gv_swap_apply_record(&swapper, worker, &record, &received->admissions[about],
                          world_now(grapevine->world, node).wall_ms);
+    gv_residency_sync_read(router->placement.load, worker, load->residency, now_ms_of(grapevine),
+                           &received->residencies[about]);
     uint32_t count = 0;
     uint64_t bytes = 0, watched_bytes = 0, kv_bytes = 0;
     for (uint32_t i = 0; i < LAB_ROUTERS_MAX; i++) {
@@ -110,8 +118,13 @@ static void publish_loads(struct grapevine *grapevine, uint32_t number)
         value.streamed_bytes = load.own_watched_bytes;
         value.kv_bytes = load.own_kv_bytes;
         value.admission = gv_admission_sync_write(swap, &admission);
-        struct gv_node_record record = {
-            .kind = GV_KIND_LOAD, .key = gv_slice_text(world_worker_url(i)), .load = &value};
+        struct gv_residency_part residency;
+        value.residency =
+            gv_residency_sync_write(router->placement.load, i, now_ms_of(grapevine), &residency);
+        struct gv_node_record record = {.kind = GV_KIND_LOAD,
+                                        .key = gv_slice_text(world_worker_url(i)),
+                                        .load = &value,
+                                        .is_major = value.residency != NULL};
         gv_gossip_put_own(node->engine, &record, world_now(grapevine->world, number));
     }
     if (has_news) {

@@ -19,6 +19,7 @@
 
 #include "grapevine/routing/admission/queues.h"
 #include "grapevine/routing/estimation/estimator.h"
+#include "grapevine/routing/estimation/residency.h"
 #include "grapevine/routing/names/fallback.h"
 #include "grapevine/routing/placement/placement.h"
 #include "knowledge.h"
@@ -36,6 +37,7 @@ struct received {
     uint32_t count[LAB_ROUTERS_MAX];
     uint64_t bytes[LAB_ROUTERS_MAX], watched_bytes[LAB_ROUTERS_MAX], kv_bytes[LAB_ROUTERS_MAX];
     struct gv_swap_record admissions[LAB_ROUTERS_MAX];
+    struct gv_residency_record *residencies[LAB_ROUTERS_MAX]; /* owned */
 };
 
 /* What a router keeps of a request. */

@@ -104,6 +104,9 @@ void tally_last_token(struct lab *lab, const struct flight *flight, uint64_t at_
         return;
     }
     result->preemptions += flight->job.work.preemptions;
+    result->adapter_loads +=
+        flight->job.work.adapter_loads +
+        (flight->pair.engine != LAB_NONE ? flight->pair.prefill.work.adapter_loads : 0);
     served->tokens += (uint64_t)GV_QUEUE_OUTPUT_WEIGHT * flight->job.work.output_tokens;
     if (!flight->turn.is_chat) {
         served->turns += 1;

@@ -125,6 +125,7 @@ struct gv_reservation {
     uint32_t sent_stamp;      /* the stamp that gv_working_set_exclude() got for `kv_bytes` */
     uint32_t counted_session; /* its entry in gv_swap_state.running_sessions; 0: it has none */
     uint32_t extra_sequences; /* its part of gv_load.own_extra_sequences */
+    uint32_t loaded_model;    /* that gv_residency_take() has counted; 0: none */
     uint32_t leg;
     uint32_t epoch;     /* of the breaker */
     bool is_admitted;   /* the breaker waits for a report */

@@ -60,13 +60,14 @@ struct gv_plan {
     struct gv_slice model; /* as workers list it; empty: any worker will do. Borrowed from the body
                               or `model_text` */
     char *model_text;      /* owned: a copy of the name; NULL: there is none */
-    char *whole_name;  /* owned: the requested name, as with an adapter; NULL: it equals `model` */
-    uint32_t kind;     /* the kind of request, for gv_load_reports() */
-    uint32_t holder;   /* index of an engine */
-    bool has_holder;   /* the request refers to a response that only engine `holder` stores */
-    bool is_unlisted;  /* the request names a model that no worker lists */
-    bool lacks_side;   /* neither regular workers nor pairs serve the model, in any state */
-    bool has_fallback; /* another model may take the request if it has to wait */
+    char *whole_name; /* owned: the requested name, as with an adapter; NULL: it equals `model` */
+    uint32_t kind;    /* the kind of request, for gv_load_reports() */
+    uint32_t loaded_model; /* the adapter or model that must be loaded (residency.h); 0: none */
+    uint32_t holder;       /* index of an engine */
+    bool has_holder;       /* the request refers to a response that only engine `holder` stores */
+    bool is_unlisted;      /* the request names a model that no worker lists */
+    bool lacks_side;       /* neither regular workers nor pairs serve the model, in any state */
+    bool has_fallback;     /* another model may take the request if it has to wait */
     bool stream;
     bool skips_cache; /* it wants log-probabilities of the prompt, for which engines compute all of
                          it */

@@ -60,8 +60,9 @@ struct gv_policy_request {
     uint32_t opening;        /* a hash that all turns of a conversation share; 0: not known */
     uint64_t system_bytes;   /* prompt bytes up to the end of the system prompt; 0: not known */
     uint64_t prompt_bytes;
-    uint64_t extra_bytes; /* as in struct gv_plan, like the next */
+    uint64_t extra_bytes; /* as in struct gv_plan, like the next two */
     uint32_t extra_sequences;
+    uint32_t loaded_model;
     struct gv_session session;
     const uint32_t *held; /* leading blocks that each eligible worker holds, for a simulation that
                              knows them; NULL: as the tries say */

@@ -16,6 +16,7 @@ const struct gv_policy_row gv_policy_prefix_cost = {
     .uses_prefix = true,
     .seeks_cache = true,
     .uses_trie = true,
+    .uses_residency = true,
     .sees_overloaded = true, /* load is part of the score; only full workers are left out */
     .choose = choose,
 };
