@@ -81,6 +81,7 @@ nav:
       - Slow sessions: monitor/slow-sessions.md
   - Features:
       - Routing and load balancing: features/routing.md
+      - LoRA adapter and model affinity: features/adapters.md
       - Session tracking: features/sessions.md
       - KV cache tracking: features/kv-cache.md
       - Sharing KV caches: features/kv-sharing.md

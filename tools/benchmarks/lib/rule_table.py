@@ -135,7 +135,20 @@ STEADY = Lab("steady sessions", f"--agents coding {PLAIN}@1 --engines 1 --resize
 DECODING = Lab("decode engines", f"--agents coding {PLAIN} --engines 4 --prefill-engines 2 --users 43 --routers 1 "
                "--shared-tokens 0 --first-tokens 500 --growth-tokens 1900-2900 --answer-tokens 140 --turns 39~0.8 "
                "--cache-tokens 2000000 --prefill 30000", ("turns_per_minute", "ttft_s_p99"), THREE)
+LORA = (f"--agents coding {PLAIN} --engines 8 --decode-ms 15 --per-running-ms 0.3 --shared-tokens 0 --turns 1 "
+        "--first-tokens 200-800 --answer-tokens 50-200 --users 1 --visitors 12 --adapters 64")
+LOADS = ("adapter_loads", "ttft_s_p99")
+MANY_ADAPTERS = Lab("64 adapters", f"{LORA} --adapter-skew 1 --max-loras 8", LOADS, THREE)
+HOT_ADAPTER = Lab("hot adapter", f"{LORA} --adapter-skew 2 --max-loras 1", LOADS, THREE)
+RARE_ADAPTERS = Lab("rare adapters", f"{LORA} --adapter-skew 3 --max-loras 1", ("adapter_loads", "turn_s_mean"), THREE)
+MODEL_LOAD = SCORE + "costs/model_load.c"
 PLACEMENT = [
+    constant("adapter/load", MODEL_LOAD, "LOAD_MS", "0.0", MANY_ADAPTERS, "an adapter stays where it is loaded"),
+    constant("adapter/eviction", MODEL_LOAD, "EVICTION_LOADS", "0.0", MANY_ADAPTERS, "a load prefers a free slot"),
+    constant("adapter/age", MODEL_LOAD, "RETURN_MS", "1e12", RARE_ADAPTERS, "or else that of a long idle adapter"),
+    change("adapter/copy", MODEL_LOAD, "job->evicted_age_ms", "HUGE_VAL", MANY_ADAPTERS, "spare copies age out"),
+    change("adapter/slot", SCORE + "costs/model_slot.c", "GV_TTFT_WEIGHT", "0.0", HOT_ADAPTER,
+           "a request avoids the wait for a slot"),
     change("move/time", SCORE + "move.c", "saves_time = ", "saves_time = false && ", ADDED,
            "a session moves to where its turns are quicker"),
     change("move/memory", SCORE + "move.c", "saves_history = ", "saves_history = false && ", LIGHT,
