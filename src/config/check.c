@@ -142,6 +142,15 @@ static void check_kv_events(struct gv_loading *loading)
     }
 }
 
+static void check_kv_pulls(struct gv_loading *loading)
+{
+    const char *text = loading->config->kv_pulls;
+    if (!gv_kv_pulls_parse(gv_slice_text(text), &(uint16_t){0})) {
+        gv_config_error(loading,
+                        "--kv-pulls: '%s' is neither off nor a port (1 to 65535), e.g. 5710", text);
+    }
+}
+
 static void check_policies(struct gv_loading *loading)
 {
     const struct gv_config *config = loading->config;
@@ -541,6 +550,7 @@ void gv_config_check(struct gv_loading *loading)
     check_workers(loading);
     check_policies(loading);
     check_kv_events(loading);
+    check_kv_pulls(loading);
     gv_config_check_roles(loading);
     check_times(loading);
     check_mesh(loading);

@@ -277,6 +277,26 @@ static void check_bootstrap_port(const struct gv_health_check *check,
     }
 }
 
+/* Each rank has a port of its own, so a worker that stands for several cannot be named. */
+static void set_peer_port(const struct gv_health_check *check, const struct gv_worker *worker,
+                          struct gv_cache_told *reported)
+{
+    const struct gv_probe_shared *shared = check->probe->shared;
+    int32_t rank = check->endpoint->uri.dp_rank;
+    if (check->info.has_peer_tier && reported->rank_count == 1) {
+        reported->peer_port =
+            gv_kv_pulls_port(worker, shared->config->kv_pulls,
+                             reported->first_rank + (rank > 0 ? (uint32_t)rank : 0));
+    }
+    if (reported->peer_port !=
+        gv_engine_cache_told(gv_load_cache(shared->load, worker->index)).peer_port) {
+        /* Event: With --kv-pulls, peers pull prefixes from the worker at this port. With port 0
+         * they no longer do. */
+        gv_log(GV_LOG_INFO, "worker.kv_pulls", GV_STR("worker", check->url),
+               GV_UINT("port", reported->peer_port));
+    }
+}
+
 static void update_context(struct gv_health_check *check)
 {
     const struct gv_worker *worker = gv_health_check_worker(check);
@@ -348,6 +368,7 @@ static void update_registry(struct gv_health_check *check, const struct gv_worke
     struct gv_cache_told reported =
         gv_engine_info_cache(&check->info, check->endpoint->uri.dp_rank, worker->pool);
     check_bootstrap_port(check, worker, reported.bootstrap_port);
+    set_peer_port(check, worker, &reported);
     gv_engine_cache_set_told(gv_load_cache(check->probe->shared->load, worker->index), &reported);
     state_batch_limit(check);
     set_up_residency(check);

@@ -67,7 +67,8 @@ struct gv_api_spec {
     bool is_model_optional;    /* whether a request needs a model depends on its route */
     bool streams_by_default;   /* a request without "stream" gets a stream */
     enum gv_pair_use pair_use;
-    bool takes_rid; /* SGLang accepts "rid" here, the id by which a request can be aborted */
+    bool takes_rid;       /* SGLang accepts "rid" here, the id by which a request can be aborted */
+    bool takes_kv_source; /* vLLM accepts a peer to pull from here; see pull.h */
     const char *alternate_engine; /* a kind of engine that needs `alternate_path`, or NULL */
     const char *alternate_path;
 

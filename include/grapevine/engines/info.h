@@ -73,6 +73,7 @@ struct gv_engine_info {
     bool has_store;          /* it looks prefixes up in a KV connector or HiCache storage */
     bool is_cache_off;       /* prefix caching is disabled */
     bool reports_cached;     /* it says that its answers count cached tokens, if there are any */
+    bool has_peer_tier;      /* it can pull prefixes from other engines, and serve them */
     uint16_t bootstrap_port; /* where a prefill engine hands over KV caches; 0: unknown */
     bool generates_text;     /* it says so; asked only for ranks of SGLang */
     bool has_full_attention; /* no layer has a sliding window or a recurrent state */

@@ -210,6 +210,10 @@ static const char *read_labels(const json_t *spec, struct gv_worker *worker)
     if (events != NULL && !gv_kv_ports_parse(gv_slice_text(events), &(struct gv_kv_ports){0})) {
         return "label '" GV_KV_PORTS_LABEL "' must be PORT, PORT/REPLAY_PORT or off";
     }
+    const char *pulls = json_string_value(json_object_get(given, GV_KV_PULLS_LABEL));
+    if (pulls != NULL && !gv_kv_pulls_parse(gv_slice_text(pulls), &(uint16_t){0})) {
+        return "label '" GV_KV_PULLS_LABEL "' must be PORT or off";
+    }
     json_t *labels = json_loads(worker->labels[0] != '\0' ? worker->labels : "{}", 0, NULL);
     const char *name;
     json_t *value;

@@ -75,6 +75,7 @@ const struct gv_api_spec gv_api_completions = {
     .fields = fields,
     .is_cached = true,
     .pair_use = GV_PAIR_USE_BOTH,
+    .takes_kv_source = true,
     .takes_rid = true,
     .answer = &gv_openai_answer,
     .stream = &stream,

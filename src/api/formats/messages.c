@@ -90,6 +90,7 @@ const struct gv_api_spec gv_api_messages = {
     .fields = fields,
     .is_cached = true,
     .pair_use = GV_PAIR_USE_BOTH,
+    .takes_kv_source = true,
     .answer = &answer,
     .stream = &gv_messages_stream,
     .request = &gv_messages_request,

@@ -142,6 +142,7 @@ const struct gv_api_spec gv_api_responses = {
     .fields = fields,
     .is_cached = true,
     .pair_use = GV_PAIR_USE_BOTH,
+    .takes_kv_source = true,
     .requires_cached = true,
     .answer = &answer,
     .stream = &gv_responses_stream,

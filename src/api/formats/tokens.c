@@ -23,5 +23,6 @@ const struct gv_api_spec gv_api_tokens = {
     .is_cached = true,
     .is_model_optional = true,
     .pair_use = GV_PAIR_USE_BOTH,
+    .takes_kv_source = true,
     .aborted = &gv_aborted_tokens,
 };

@@ -180,6 +180,7 @@ static void read_tiers(struct gv_engine_info *info, struct gv_slice text)
 {
     struct gv_scrape_sample sample;
     double host_tokens = 0;
+    info->has_peer_tier = false;
     info->has_connector_hits = false;
     info->has_store = false;
     while (gv_scrape_next(&text, &sample)) {
@@ -194,6 +195,8 @@ static void read_tiers(struct gv_engine_info *info, struct gv_slice text)
             info->has_store = true;
         } else if (gv_slice_is(sample.name, "vllm:kv_offload_config_info")) {
             (void)gv_scrape_label(&sample, "cpu_kv_cache_size_tokens", &host_tokens);
+            /* A tier is labelled with its position and type, as in tier="1:p2p". */
+            info->has_peer_tier |= gv_slice_find(sample.labels, gv_slice_text(":p2p\"")) != NULL;
         }
     }
     if (host_tokens >= 1 && host_tokens <= GV_ENGINE_TOKENS_MAX) {

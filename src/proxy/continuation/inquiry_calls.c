@@ -6,6 +6,7 @@
 #include "proxy/place/legs.h"
 #include "proxy/retry/leg_events.h"
 #include "proxy/send/forwarded_head.h"
+#include "proxy/send/pulling.h"
 #include "proxy/send/sending.h"
 
 #define STATUS_UNFIT         422u /* the status that is reported for a worker with no working method */
@@ -32,6 +33,10 @@ static enum gv_err send_question(struct gv_request *request)
     struct gv_buf head;
     enum gv_err err =
         worker != NULL ? gv_endpoint_get(request->proxy->endpoints, worker, &endpoint) : GV_ECLOSED;
+    /* A question at the client's path has the prompt, which the engine would compute. */
+    if (err == GV_OK && resumption->question.path == NULL && request->plan.leg_count == 1) {
+        err = gv_pulling_write(request, &resumption->body);
+    }
     if (err != GV_OK) {
         return err;
     }

@@ -17,6 +17,7 @@
 #include "proxy/relay/leg_answer.h"
 #include "proxy/retry/blast_radius.h"
 #include "proxy/send/abort.h"
+#include "proxy/send/pulling.h"
 #include "proxy/send/sending.h"
 #include "proxy/telemetry/leg_metrics.h"
 #include "proxy/telemetry/trace.h"
@@ -471,6 +472,9 @@ enum gv_problem gv_legs_choose(struct gv_request *request,
         gv_sessions_catch_up(gv_tries_sessions(proxy->placement.tries), &request->plan);
     }
     enum gv_problem problem = pick_legs(request, &choice);
+    if (problem == GV_PROBLEM_NONE) {
+        gv_pulling_choose(request, &request->legs[0].reservation.decision);
+    }
     enum gv_err err = problem == GV_PROBLEM_NONE ? gv_sending_write(request) : GV_OK;
     if (err != GV_OK) {
         problem = err == GV_ENOMEM ? GV_PROBLEM_OVERLOADED : GV_PROBLEM_BAD_FIELD;

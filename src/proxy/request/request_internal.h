@@ -16,6 +16,7 @@
 
 #include "grapevine/api/answer_reader.h"
 #include "grapevine/api/usage.h"
+#include "grapevine/routing/placement/pulls.h"
 #include "grapevine/upstream/upstream.h"
 #include "proxy/continuation/continuation.h"
 #include "proxy/place/queue/aborting.h"
@@ -49,12 +50,13 @@ struct gv_leg {
     struct gv_reservation reservation;
     /* Owner: send/ */
     struct gv_upstream upstream;
-    struct gv_buf head;    /* owned: the head of the upstream request */
-    struct gv_buf added;   /* owned: the fields added to the client's body, or a whole new body */
-    struct gv_slice front; /* the beginning of the body, when fields are added; sent with `head` */
-    struct gv_slice body;  /* what follows; both are borrowed from buffers of the request */
-    struct gv_slice rid;   /* raw JSON: the request id at the engine; empty: none */
-    char *dropped;         /* owned: the fields that the last provider did not get; NULL: none */
+    struct gv_buf head;     /* owned: the head of the upstream request */
+    struct gv_buf added;    /* owned: the fields added to the client's body, or a whole new body */
+    struct gv_slice front;  /* the beginning of the body, when fields are added; sent with `head` */
+    struct gv_slice body;   /* what follows; both are borrowed from buffers of the request */
+    struct gv_slice rid;    /* raw JSON: the request id at the engine; empty: none */
+    struct gv_kv_pull pull; /* only of the first leg */
+    char *dropped;          /* owned: the fields that the last provider did not get; NULL: none */
     /* Owner: relay/ */
     uint64_t first_byte_us; /* since the request was sent; 0: none yet */
     bool has_head;          /* the retry state machine has got the HEAD event for the response */

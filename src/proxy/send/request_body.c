@@ -2,6 +2,7 @@
 #include "proxy/send/request_body.h"
 
 #include "grapevine/api/pair.h"
+#include "grapevine/api/pull.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/engines/engine.h"
@@ -9,6 +10,7 @@
 #include "proxy/pd/handover.h"
 #include "proxy/pd/mooncake.h"
 #include "proxy/send/provider_fields.h"
+#include "proxy/send/pulling.h"
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -104,6 +106,19 @@ static enum gv_err join(struct gv_request *request, struct gv_leg *leg, struct g
 
 /* ---- one worker ---- */
 
+static enum gv_err make_pulling(struct gv_request *request, struct gv_leg *leg)
+{
+    bool needs_copy = gv_kv_pull_has_params(leg->body);
+    gv_buf_clear(&leg->added);
+    enum gv_err err = gv_buf_append(&leg->added, needs_copy ? leg->body : gv_slice_text("{}"));
+    err = err == GV_OK ? gv_pulling_write(request, &leg->added) : err;
+    if (err != GV_OK || gv_splice_is_empty(gv_buf_slice(&leg->added))) {
+        return err;
+    }
+    leg->body = gv_buf_slice(&leg->added);
+    return needs_copy ? GV_OK : put_in_front(request, leg, &leg->added);
+}
+
 static enum gv_err make_single(struct gv_request *request, const struct gv_worker *worker)
 {
     struct gv_leg *leg = &request->legs[0];
@@ -115,6 +130,9 @@ static enum gv_err make_single(struct gv_request *request, const struct gv_worke
     }
     if (gv_api_get(request->client->api)->is_opaque) {
         return GV_OK; /* its fields are not known; it need not even be JSON */
+    }
+    if (gv_kv_pull_has_source(leg->pull)) {
+        return make_pulling(request, leg); /* vLLM takes none of the fields below */
     }
     if (engine->takes_rank_field) {
         /* New versions of SGLang read the first name and old versions the second. Each ignores the
@@ -208,6 +226,7 @@ static enum gv_err make_prefill(struct gv_request *request)
                                    gv_buf_slice(&params), &leg->added);
     }
     gv_buf_deinit(&params);
+    err = err == GV_OK ? gv_pulling_write(request, &leg->added) : err;
     return err == GV_OK ? put_in_front(request, leg, &leg->added) : err;
 }
 

@@ -2,9 +2,10 @@
  * request_body.h - the bodies of the upstream requests of one attempt.
  *
  * Most are the client's body, byte for byte. Fields are added where a worker needs them: the
- * bootstrap fields of a prefill/decode request (pair.h), and the data-parallel rank of an engine,
- * in the fields that its kind understands. Where fields are added anyway, or --abort-requests is
- * set, an engine that can abort by request id also gets one, unless the client has set it.
+ * bootstrap fields of a prefill/decode request (pair.h), the source of a pull (pulling.h), and the
+ * data-parallel rank of an engine, in the fields that its kind understands. Where fields are added
+ * anyway, or --abort-requests is set, an engine that can abort by request id also gets one, unless
+ * the client has set it.
  *
  * One thread.
  */

@@ -14,6 +14,8 @@
 #include "routing/estimation/cache/store_table.h"
 #include <stdatomic.h>
 
+#define CONTACT_WORDS 4u
+
 struct line {
     _Atomic uint32_t own_count, remote_count; /* these and the next as in struct gv_load */
     _Atomic uint32_t extra_sequences, own_extra_sequences;
@@ -68,6 +70,7 @@ struct cell {
     _Atomic uint64_t cache_accuracy_reported;
     _Atomic uint64_t own_store_reading;
     _Atomic uint64_t store_reading; /* to be saved, or known before the worker's store is */
+    _Atomic uint64_t contacts[CONTACT_WORDS]; /* its peers in pulls: a bit each, by index */
     struct gv_outcomes outcomes;
     struct gv_swap_state swap;
     struct gv_engine_cache cache;

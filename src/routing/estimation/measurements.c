@@ -63,6 +63,7 @@ static const struct field fields[] = {
     {CELL(swap.trial.failures), U32, 1, 0},
     {CELL(outcomes.lookups), U64, 1, 0},
     {CELL(store_reading), U64, 1, 0x1p52},
+    {CELL(contacts), U64, CONTACT_WORDS, 0},
 };
 #define FIELD_COUNT (sizeof fields / sizeof fields[0])
 

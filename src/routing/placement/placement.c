@@ -32,12 +32,14 @@ static struct gv_policy *policy_of(const struct gv_placement *placement, enum gv
 
 /* ---- pick ---- */
 
-static bool is_live(const void *owner, uint32_t index)
+/* The tries forget a removed worker at once, though it keeps its cache while it drains. */
+static bool is_live(const void *owner, uint32_t index, bool is_forgotten)
 {
     const struct gv_eligibility *search = owner;
     const struct gv_worker *worker = gv_registry_find_index(search->view, index);
     return worker != NULL &&
-           (worker->state == GV_WORKER_READY || worker->state == GV_WORKER_DRAINING) &&
+           ((worker->state == GV_WORKER_READY && !is_forgotten) ||
+            worker->state == GV_WORKER_DRAINING) &&
            !gv_worker_is_among(worker, search->query->excluded, search->query->excluded_count) &&
            gv_breakers_state(search->placement->breakers, index) == GV_BREAKER_CLOSED;
 }

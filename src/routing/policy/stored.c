@@ -33,12 +33,10 @@ static struct holder find_sighting(const struct gv_policy *policy,
     uint32_t depth = 0;
     gv_tries_match(tries, request->key, chain, chain == request->chain ? request->count : count,
                    &seen.worker, 1, &depth);
-    bool is_available = depth >= count;
-    if (gv_store_of(policy->load, seen.worker).kind == GV_STORE_PEERS) {
-        is_available = is_available && request->is_live != NULL &&
-                       request->is_live(request->owner, seen.worker);
-    } else {
-        is_available |= seen.stamp <= gv_tries_emptied_at(tries, seen.worker);
+    bool is_available = depth >= count || seen.stamp <= gv_tries_emptied_at(tries, seen.worker);
+    if (is_available && gv_store_of(policy->load, seen.worker).kind == GV_STORE_PEERS) {
+        is_available = request->is_live != NULL &&
+                       request->is_live(request->owner, seen.worker, depth < count);
     }
     bytes = depth > count ? bytes_of(policy, request, depth) : bytes;
     return (struct holder){is_available ? bytes : 0, seen.worker};

@@ -28,3 +28,23 @@ bool gv_kv_ports_of(const struct gv_worker *worker, struct gv_kv_ports *ports)
 {
     return gv_kv_ports_parse(gv_worker_label(worker, GV_KV_PORTS_LABEL), ports);
 }
+
+bool gv_kv_pulls_parse(struct gv_slice text, uint16_t *port)
+{
+    if (gv_slice_is(text, "off")) {
+        *port = 0;
+        return true;
+    }
+    return gv_addr_parse_port(text, port);
+}
+
+uint16_t gv_kv_pulls_port(const struct gv_worker *worker, const char *option, uint32_t rank)
+{
+    uint16_t port = 0;
+    if (option == NULL || !gv_addr_parse_port(gv_slice_text(option), &port) ||
+        worker->pool == GV_POOL_DECODE || worker->provider != NULL) {
+        return 0;
+    }
+    (void)gv_kv_pulls_parse(gv_worker_label(worker, GV_KV_PULLS_LABEL), &port);
+    return port > 0 && port + rank <= UINT16_MAX ? (uint16_t)(port + rank) : 0;
+}

@@ -71,7 +71,7 @@ struct gv_policy_request {
     uint32_t eligible_count;
     /* Can a worker that is not eligible, such as a draining one, still serve a pull? May be NULL.
      */
-    bool (*is_live)(const void *owner, uint32_t worker);
+    bool (*is_live)(const void *owner, uint32_t worker, bool is_forgotten);
     const void *owner;
     struct gv_slice target; /* X-SMG-Target-Worker, or empty */
     uint64_t routing_key;   /* hash of X-SMG-Routing-Key, the same on all nodes; 0: none */

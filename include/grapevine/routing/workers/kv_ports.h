@@ -1,8 +1,8 @@
 /*
- * kv_ports.h - the ports at which an engine publishes KV cache events.
+ * kv_ports.h - the ports at which an engine publishes KV cache events, and serves pulls.
  *
- * Written "5557", or "5557/5558" with the port of its replay socket. Data-parallel rank n has both
- * ports n higher. Pure.
+ * Those of events are written "5557", or "5557/5558" with the port of its replay socket.
+ * Data-parallel rank n has both ports n higher. Pure.
  */
 #ifndef GV_ROUTING_KV_PORTS_H
 #define GV_ROUTING_KV_PORTS_H
@@ -22,5 +22,14 @@ bool gv_kv_ports_parse(struct gv_slice text, struct gv_kv_ports *ports);
 /** Get the ports from the worker's label of that name. false: it has none, or one that is no port.
  */
 bool gv_kv_ports_of(const struct gv_worker *worker, struct gv_kv_ports *ports);
+
+#define GV_KV_PULLS_LABEL "kv_pulls"
+
+/** Parse "5710", or "off" for 0. false: it is neither, and `*port` is unchanged. */
+bool gv_kv_pulls_parse(struct gv_slice text, uint16_t *port);
+
+/** The port at which peers pull from this rank of a worker, by --kv-pulls (`option`, may be NULL)
+ * and the worker's label. 0: it takes no part in pulls. */
+uint16_t gv_kv_pulls_port(const struct gv_worker *worker, const char *option, uint32_t rank);
 
 #endif

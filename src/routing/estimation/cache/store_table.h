@@ -8,6 +8,7 @@
 /* A reading is a cost with its time in one word, so the larger of two is the later; 0: none. */
 struct gv_store_row {
     _Atomic uint64_t reading;
+    _Atomic uint64_t trial_at_ms; /* see GV_PULLS_TRIAL_MS */
     _Atomic uint32_t kind;
     uint64_t hash, seen_at_ms; /* only for the estimator's thread */
 };
