@@ -248,6 +248,11 @@ static enum gv_err write_cache_config(const struct mock_options *options, uint32
                        state);
         tokens = (uint64_t)(concurrency * (double)context);
     }
+    const char *peer_tier = "vllm:kv_offload_config_info{tier=\"1:p2p\",engine=";
+    if (options->peer_port > 0 &&
+        gv_buf_append_format(out, "%s\"%u\"} 1.0\n", peer_tier, (unsigned)rank) != GV_OK) {
+        return GV_ENOMEM;
+    }
     if (options->engine.host_tokens > 0 && options->profile.store_times == 0 &&
         gv_buf_append_format(
             out,

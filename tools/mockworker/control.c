@@ -153,6 +153,7 @@ static json_t *stats_of(const struct mock_worker *worker)
     json_object_set_new(json, "loaded_tokens", json_integer((json_int_t)stats->loaded_tokens));
     json_object_set_new(json, "computed_tokens",
                         json_integer((json_int_t)(stats->prompt_tokens - stats->cached_tokens)));
+    json_object_set_new(json, "pulled_tokens", json_integer((json_int_t)stats->pulled_tokens));
     if (worker->kv_events != NULL) {
         json_object_set_new(json, "kv_events_port",
                             json_integer(kv_events_port(worker->kv_events)));

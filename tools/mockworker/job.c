@@ -247,6 +247,7 @@ static void submit(struct job *job)
         job->worker->stats.hangs += 1;
         worker_set_speed(job->worker, 0);
     }
+    pull_prefix(job);
     engine_submit(&job->worker->engine, &job->work, gv_clock_us());
     worker_wake(job->worker);
 }

@@ -89,6 +89,9 @@ void dialog_begin_response(struct job *job);
 void dialog_tokens(struct job *job, uint32_t from, uint32_t to);
 void dialog_end_stream(struct job *job, struct gv_buf *event);
 
+/* pull.c: copy the blocks that the job lacks from the peer that its request names. */
+void pull_prefix(struct job *job);
+
 /* ---- lookups.c ---- */
 
 /** Add a job that is being released to the counters of its worker. */

@@ -183,6 +183,10 @@ static const struct flag flags[] = {
      "publish KV cache events on port N and replay them on N+1, the next engine on N+2 ...; 0: the "
      "kernel chooses (none are published)",
      .on = &given.has_kv_events, .u16 = &given.kv_events_port, .max = UINT16_MAX - 1},
+    {"--peer-port N",
+     "vllm: the engines pull prefixes from each other; requests name the first by port N, the next "
+     "rank or engine by N+1 ... (they do not)",
+     .u16 = &given.peer_port},
     {"--pd-timeout-ms N", "how long a leg waits for its other leg (5000)",
      .u64 = &given.pd_timeout_ms, .min = 1, .max = 3600000},
     {"--pd-protocol P", "sglang (rooms) or vllm (kv_transfer_params) (sglang)", .u32 = &pd_protocol,
@@ -279,6 +283,9 @@ static struct mock_options options_of(char **argv)
     }
     if (given.shared_store_tokens > 0 && given.kind != MOCK_SGLANG && given.kind != MOCK_VLLM) {
         flags_refuse("only the kinds sglang and vllm have --shared-store-tokens");
+    }
+    if (given.peer_port > 0 && (given.kind != MOCK_VLLM || given.engine.host_tokens == 0)) {
+        flags_refuse("--peer-port needs --kind vllm and --host-tokens");
     }
     if ((given.tls_cert == NULL) != (given.tls_key == NULL) ||
         (given.tls_client_ca != NULL && given.tls_cert == NULL)) {

@@ -148,6 +148,7 @@ struct mock_options {
     enum mock_kind kind;
     uint32_t dp_size;        /* data-parallel ranks in its metadata */
     uint16_t bootstrap_port; /* of the first worker; 0: the kernel chooses */
+    uint16_t peer_port;      /* of the first worker's first rank; 0: the engines do not pull */
     bool has_kv_events;
     uint16_t kv_events_port; /* of the first worker, two for each; 0: the kernel chooses */
     uint64_t pd_timeout_ms;
@@ -194,6 +195,7 @@ struct mock_stats {
     uint64_t cached_tokens;
     uint64_t loaded_tokens; /* the part of them that came from the shared store */
     uint64_t output_tokens;
+    uint64_t pulled_tokens; /* from peers */
     uint64_t health_requests;
     uint64_t connections;     /* accepted */
     uint64_t aborts;          /* requests to /abort_request */
@@ -228,12 +230,13 @@ struct mock_worker {
     struct gv_list rooms;        /* struct room by `link`: announced by prefill requests */
     struct mock_fault faults[MOCK_FAULTS_MAX];
     size_t fault_count;
-    uint64_t refuse_until_us; /* ENGINE_NEVER: until reset */
-    bool is_paused;           /* new jobs are held */
-    bool is_asleep;           /* it was paused by /sleep */
-    bool is_stopping;         /* after SIGTERM */
-    char weight_version[64];  /* of the last update; "": there was none */
-    uint64_t used_at_us;      /* when the model was last needed */
+    uint64_t refuse_until_us;            /* ENGINE_NEVER: until reset */
+    bool is_paused;                      /* new jobs are held */
+    bool is_asleep;                      /* it was paused by /sleep */
+    bool is_stopping;                    /* after SIGTERM */
+    char weight_version[64];             /* of the last update; "": there was none */
+    uint64_t used_at_us;                 /* when the model was last needed */
+    bool is_connected[MOCK_WORKERS_MAX]; /* for pulls, since its start */
     struct mock_stats stats;
     struct mock_lookups lookups[MOCK_RANKS_MAX]; /* of the jobs that were released */
     enum mock_hold holds[MOCK_RANKS_MAX];

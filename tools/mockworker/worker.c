@@ -173,6 +173,7 @@ void worker_restart(struct mock_worker *worker)
     worker_set_speed(worker, 100);
     engine_flush(&worker->engine);
     memset(worker->lookups, 0, sizeof worker->lookups);
+    memset(worker->is_connected, 0, sizeof worker->is_connected);
     store_clear(worker);
     adapters_reset(worker);
     kv_events_restart(worker->kv_events);

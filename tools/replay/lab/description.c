@@ -19,6 +19,7 @@ static void describe_hardships(const struct lab_options *options, const char *in
                  {"--resize-to", options->fleet.resize_to, 0},
                  {"--resize-at-s", options->fleet.resize_at_s, 0},
                  {"--roll-s", options->fleet.roll_s, 0},
+                 {"--drain-s", options->fleet.drain_s, 0},
                  {"--shared-store-tokens", (double)options->store_tokens, 0},
                  {"--store-cost", options->store_cost, 0},
                  {"--prefill-engines", options->pairs.prefill_engines, 0},
@@ -39,10 +40,11 @@ static void describe_hardships(const struct lab_options *options, const char *in
     char names[PROFILE_NAMES_BYTES];
     profile_names(options->profile.members, names);
     bool has_profile = names[0] != '\0';
-    (void)snprintf(line, sizeof line, "%s%s%s%s%s%s%s", has_profile ? " --profile " : "", names,
+    (void)snprintf(line, sizeof line, "%s%s%s%s%s%s%s%s", has_profile ? " --profile " : "", names,
                    has_profile && options->knowledge == LAB_ANSWERS ? " --knowledge answers" : "",
                    options->pairs.dispatch == LAB_CONCURRENT ? " --dispatch concurrent" : "",
-                   options->has_raw_prompts ? " --raw" : "", pacings[agents->pacing],
+                   options->has_pulls ? " --pulls" : "", options->has_raw_prompts ? " --raw" : "",
+                   pacings[agents->pacing],
                    options->knowledge == LAB_COUNTERS ? " --knowledge counters" : "");
     for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++) {
         size_t len = strlen(line);

@@ -343,14 +343,15 @@ static uint64_t hold(void *cache, struct sched_request *work)
         work->loaded_tokens += (offloaded - blocks) * LAB_BLOCK_TOKENS;
         blocks = offloaded;
     }
-    if (engine->store != NULL && !engine->store->has_failed) {
-        uint64_t stored =
-            match(&engine->store->cache, job->prompt, 0, job->prompt->whole_path_count);
+    const struct lab_store *shared = job->peer != NULL ? engine->link : engine->store;
+    if (shared != NULL && !shared->has_failed) {
+        uint64_t stored = match(job->peer != NULL ? &job->peer->host : &shared->cache, job->prompt,
+                                0, job->prompt->whole_path_count);
         stored = whole_pages(engine, stored < known ? stored : known);
         if (stored > blocks) {
             engine->has_loaded = true;
             work->loaded_tokens +=
-                (uint64_t)((double)(stored - blocks) * LAB_BLOCK_TOKENS * engine->store->slowness);
+                (uint64_t)((double)(stored - blocks) * LAB_BLOCK_TOKENS * shared->slowness);
             blocks = stored;
         }
     }

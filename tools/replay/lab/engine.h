@@ -30,6 +30,7 @@
 
 struct lab_job {
     struct sched_request work;
+    const struct lab_engine *peer; /* from whose host tier it pulls; may be NULL */
     const struct corpus_prompt *prompt;
     uint32_t held_segments;  /* leading segments of its text that it holds in the cache */
     uint32_t number;         /* for the owner's use */
@@ -81,7 +82,8 @@ struct lab_store {
 };
 
 struct lab_engine {
-    struct lab_store *store; /* borrowed, and set by the owner; NULL: there is none */
+    const struct lab_store *link; /* borrowed: has the speed and the failure of pulls */
+    struct lab_store *store;      /* borrowed, and set by the owner; NULL: there is none */
     struct lab_cache cache;
     struct lab_cache host;  /* has copies of what the device has computed */
     uint64_t host_tokens;   /* its size, which the owner may set; 0: there is none */

@@ -97,8 +97,12 @@ static uint32_t advance_engines(struct lab *lab)
             fleet->states[i] = FLEET_READY;
             run_start_engine(lab, i);
         } else if (fleet->states[i] == FLEET_DRAINING && lab->sums[i].running == 0) {
-            fleet->states[i] = FLEET_ABSENT;
-            run_end_engine(lab, i);
+            fleet->idle_us[i] += TICK_US;
+            if ((double)fleet->idle_us[i] > lab->options->fleet.drain_s * 1e6) {
+                fleet->idle_us[i] = 0;
+                fleet->states[i] = FLEET_ABSENT;
+                run_end_engine(lab, i);
+            }
         }
         count += fleet->states[i] != FLEET_ABSENT;
     }

@@ -32,8 +32,9 @@ struct fleet {
     enum fleet_state states[LAB_ENGINES_MAX];
     uint64_t ready_at_us[LAB_ENGINES_MAX];
     uint32_t wishes[FLEET_STABLE_SYNCS];
-    uint32_t replicas; /* starting or ready */
-    uint32_t scraped;  /* the metric */
+    uint32_t replicas;                 /* starting or ready */
+    uint32_t scraped;                  /* the metric */
+    uint64_t idle_us[LAB_ENGINES_MAX]; /* while draining */
     uint32_t next_number;
     int direction; /* of the last change */
     bool is_resized;

@@ -91,6 +91,19 @@ static void end_at_provider(struct lab *lab, struct flight *flight)
     end_flight(lab, flight);
 }
 
+/* As in vLLM, the first request between two engines only connects them. */
+static const struct lab_engine *find_peer(struct lab *lab, const struct flight *flight)
+{
+    uint32_t own = flight->pair.engine != LAB_NONE ? flight->pair.engine : flight->engine;
+    uint32_t peer = lab->ops->pull_source(lab->state, flight->job.number);
+    if (peer == LAB_NONE || !lab->sums[peer].up) {
+        return NULL;
+    }
+    bool was_connected = lab->is_connected[own][peer] && lab->is_connected[peer][own];
+    lab->is_connected[own][peer] = lab->is_connected[peer][own] = true;
+    return was_connected ? &lab->engines[peer] : NULL;
+}
+
 /* The router has chosen flight->engine, or found none. */
 static void submit(struct lab *lab, struct flight *flight)
 {
@@ -115,6 +128,7 @@ static void submit(struct lab *lab, struct flight *flight)
     flight->pair.engine = lab->options->pairs.prefill_engines > 0
                               ? lab->ops->prefill_engine(lab->state, flight->job.number)
                               : LAB_NONE;
+    flight->job.peer = lab->options->has_pulls ? find_peer(lab, flight) : NULL;
     if (!flight->turn.is_chat) {
         moves_on_turn(lab, flight);
     }

@@ -30,6 +30,7 @@ static void read_statement(struct router_node *router, uint32_t engine)
     if (stated.has_store && stated.host_tokens > 0) {
         told.farthest = GV_TIER_DISK;
     }
+    told.peer_port = router->grapevine->context.options->has_pulls ? 1 : 0;
     gv_engine_cache_set_told(gv_load_cache(router->placement.load, engine), &told);
     gv_batch_limit_set_prior(router->placement.load, engine, GV_SOURCE_ENGINE, stated.slots);
     gv_batch_limit_set_prior(router->placement.load, engine, GV_SOURCE_OPERATOR,
@@ -309,7 +310,7 @@ static struct world_options world_options(struct grapevine *grapevine)
                                                   .worker_count = worker_count_of(context),
                                                   .limits = options->tries,
                                                   .load_changed = routers_on_load};
-    if (!options->judges_causes && !lab_statement_of(context, 0).has_store) {
+    if (!options->judges_causes && !options->has_pulls && !lab_statement_of(context, 0).has_store) {
         grapevine->workload.limits.sightings_bytes = 0;
     }
     return (struct world_options){.node_count = context->contender->routers,
@@ -380,6 +381,7 @@ const struct lab_router_ops lab_grapevine_ops = {.choose = routers_choose,
                                                  .drop_held = routers_drop_held,
                                                  .prefill_engine = routers_prefill_engine,
                                                  .on_prefilled = routers_on_prefilled,
+                                                 .pull_source = routers_pull_source,
                                                  .on_first_token = routers_on_first_token,
                                                  .handle_end = routers_handle_end,
                                                  .on_engine_load = routers_on_engine_load,

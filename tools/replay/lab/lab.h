@@ -156,7 +156,8 @@ struct lab_fleet {
     double start_s;     /* from the order of an engine until it is ready */
     uint32_t resize_to; /* without an autoscaler: the engines from `resize_at_s` on; 0: no change */
     double resize_at_s;
-    double roll_s; /* from then on, one engine is replaced in each such time; 0: none is */
+    double drain_s; /* a drained engine runs on for so long after its last request */
+    double roll_s;  /* from then on, one engine is replaced in each such time; 0: none is */
 };
 
 struct lab_fleet_result {
@@ -217,6 +218,7 @@ struct lab_options {
     double store_cost;       /* of a load from it, as a share of a prefill; 0: as from the host */
     const char *store_label; /* the workers' `kv_store`; may be NULL */
     double told;             /* engines report so many times their capacity */
+    bool has_pulls;          /* engines pull from each other's second tier, at `store_cost` */
     enum lab_knowledge knowledge;
     enum lab_situation situation;
     double end_s;      /* no request is sent later; 0: no limit */
@@ -400,6 +402,8 @@ struct lab_router_ops {
     uint32_t (*prefill_engine)(void *state, uint32_t number);
     /** That engine has responded. */
     void (*on_prefilled)(void *state, uint32_t number, uint64_t now_us);
+    /** With pulls: the engine that the request names, or LAB_NONE. */
+    uint32_t (*pull_source)(void *state, uint32_t number);
     /** The first token exists. Called once, unless the request breaks before. */
     void (*on_first_token)(void *state, const struct lab_progress *answer);
     /** The request has ended. Called once, unless its router stopped. */

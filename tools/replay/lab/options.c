@@ -160,6 +160,8 @@ static const struct flag flags[] = {
      .min = 1e-3, .max = 1e6},
     {"--roll-s N", "or from then on, each engine in turn is drained, and replaced within this time",
      .real = &given.fleet.roll_s, .min = 1, .max = 1e6},
+    {"--drain-s N", "a drained engine runs on for this time after its last request (0)",
+     .real = &given.fleet.drain_s, .max = 1e6},
     {"--fleet N",
      "compare autoscalers that begin with --engines and may have N, and fixed fleets, under the "
      "first contender",
@@ -233,6 +235,8 @@ static const struct flag flags[] = {
     {"--store-label NAME",
      "the workers' label kv_store; with \"off\", routers ignore the sharing (none)",
      .text = &given.store_label},
+    {"--pulls", "engines instead pull from each other's host tier, at --store-cost",
+     .on = &given.has_pulls},
     {"--told X", "an engine reports X times as much; 0: no size (1)", .real = &given.told,
      .max = 100},
     {"--slots N", "requests that it runs at once (256)", .u32 = &given.engine.max_running, .min = 1,
@@ -495,6 +499,10 @@ static void check_combination(void)
     }
     if ((given.fleet.resize_to > 0 || given.fleet.roll_s > 0) && given.trace.trace_file != NULL) {
         flags_refuse("--roll-s or --resize-to needs --agents");
+    }
+    if (given.has_pulls &&
+        (given.host_tokens == 0 || given.store_tokens > 0 || given.profile.rank_count > 0)) {
+        flags_refuse("--pulls needs --host-tokens, and takes no shared store or profile ranks");
     }
     if (given.fleet.most > 0 && (agent_flags.name == NULL || given.situation != LAB_CALM)) {
         flags_refuse("--fleet needs --agents, and takes no --situation");

@@ -17,6 +17,8 @@ static void begin_prefill(struct lab *lab, struct flight *flight)
     pair->stage = PAIR_PREFILLING;
     pair->prefill = (struct lab_job){
         .prompt = flight->job.prompt, .number = flight->job.number, .adapter = flight->job.adapter};
+    pair->prefill.peer = flight->job.peer;
+    flight->job.peer = NULL;
     lab_job_begin(&pair->prefill);
     pair->prefill.work.output_tokens = 1;
     lab_engine_enqueue(&lab->engines[pair->engine], &pair->prefill, lab->now_us);

@@ -1,6 +1,7 @@
 /*
  * router_requests.c - a router places a request and learns from its answer. See routers.h.
  */
+#include "grapevine/routing/placement/pulls.h"
 #include "grapevine/routing/placement/skipping.h"
 #include "grapevine/routing/sessions/sessions.h"
 #include "routers.h"
@@ -99,6 +100,22 @@ static enum gv_pick_result pick_legs(const struct attempt *attempt)
     return GV_PICK_PLACED;
 }
 
+static uint32_t choose_pull_source(const struct attempt *attempt)
+{
+    const struct gv_placement *placement = &attempt->router->placement;
+    struct gv_decision *decision = &attempt->routed->reservation.decision;
+    if (gv_store_of(placement->load, decision->worker).kind != GV_STORE_PEERS) {
+        return LAB_NONE;
+    }
+    struct gv_kv_pull pull = gv_pulls_choose(placement, attempt->view, &attempt->query, decision);
+    return gv_kv_pull_has_source(pull) ? pull.source : LAB_NONE;
+}
+
+uint32_t routers_pull_source(void *state, uint32_t number)
+{
+    return routed_of(state, number)->pull_source;
+}
+
 /* With sequential dispatch, the decode worker has the prompt only after prefill. */
 static void record_legs(const struct attempt *attempt)
 {
@@ -159,6 +176,7 @@ uint32_t routers_place(struct routed *routed, struct gv_queue_status queue_statu
                                     query};
     enum gv_pick_result result = pick_legs(&attempt);
     if (result == GV_PICK_PLACED) {
+        routed->pull_source = choose_pull_source(&attempt);
         record_legs(&attempt);
     }
     gv_registry_release(placement->registry, attempt.view);

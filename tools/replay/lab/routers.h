@@ -55,6 +55,7 @@ struct routed {
     struct gv_reservation decode;      /* of the second */
     struct gv_hold hold;   /* of the leg that must wait, or else of that with the highest cost */
     uint64_t prefilled_us; /* from sending the first of two legs to its response */
+    uint32_t pull_source;  /* an engine, or LAB_NONE */
     struct lab_pending pending;
     /* With a provider: */
     struct gv_planned_model options[2]; /* their plans borrow `chains`; `plan` is a copy of one */
@@ -163,6 +164,7 @@ uint32_t routers_choose(void *state, const struct lab_query *query, uint64_t *by
 uint32_t routers_place(struct routed *routed, struct gv_queue_status queue_status);
 uint32_t routers_prefill_engine(void *state, uint32_t number);
 void routers_on_prefilled(void *state, uint32_t number, uint64_t now_us);
+uint32_t routers_pull_source(void *state, uint32_t number);
 void routers_drop_held(void *state, uint32_t number);
 void routers_on_first_token(void *state, const struct lab_progress *answer);
 void routers_handle_end(void *state, const struct lab_progress *end);

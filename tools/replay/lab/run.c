@@ -57,6 +57,7 @@ void run_end_engine(struct lab *lab, uint32_t number)
     lab->ops->set_engine(lab->state, number, false);
     flights_fail_over(lab, number, LAB_NONE);
     lab_engine_flush(&lab->engines[number]);
+    memset(lab->is_connected[number], 0, sizeof lab->is_connected[number]);
 }
 
 static void end_router(struct lab *lab, uint32_t router)
@@ -217,6 +218,7 @@ static bool open_lab(struct lab *lab)
         limits.load_us_per_token = limits.prefill_us_per_token / HOST_SPEEDUP;
         lab_engine_init(&lab->engines[i], lab->corpus, limits);
         lab->engines[i].host_tokens = lab_host_tokens(options);
+        lab->engines[i].link = &lab->store;
         lab->engines[i].store = lab->store.tokens > 0 && (options->pairs.prefill_engines == 0 ||
                                                           i < options->pairs.prefill_engines)
                                     ? &lab->store

@@ -68,6 +68,7 @@ struct lab {
     struct pair_receiver receivers[LAB_ENGINES_MAX];
     uint32_t engine_count;
     struct lab_store store;
+    bool is_connected[LAB_ENGINES_MAX][LAB_ENGINES_MAX]; /* for pulls, if both engines say so */
     struct fleet fleet;
     struct moves moves;
     struct lab_provider provider;
