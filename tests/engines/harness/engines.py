@@ -5,6 +5,7 @@ from __future__ import annotations
 import ctypes.util
 import json
 import os
+import re
 import signal
 import subprocess
 from collections.abc import Iterable
@@ -95,6 +96,7 @@ class Engine(Program):
     kind = ""
     ready_path = "/health"
     bootstrap_port = 0  # of an SGLang for prefill
+    peer_port = 0  # of a vLLM from which others pull prefixes
     fork_server: ForkServer | None = None  # for a command with `python -m`
     sidecar: Program | None = None  # starts and stops with the engine
 
@@ -115,6 +117,9 @@ class Engine(Program):
 
     def stop(self, number: signal.Signals = signal.SIGTERM) -> None:
         super().stop(number)
+        if self.peer_port and self.log.exists():  # a killed vLLM leaves its host tier in memory
+            for path in re.findall(r"/dev/shm/vllm_offload_[\w-]+\.mmap", self.text()):
+                Path(path).unlink(missing_ok=True)
         if self.sidecar:
             self.sidecar.stop(number)
 
@@ -238,6 +243,24 @@ def vllm_store(setup: Setup, name: str, *options: str) -> Engine:
     add_modules(engine, [VLLM_ON_CPU / "cpu_store.py", *setup.cache.glob(f"{SGLANG_PACKAGES}/mooncake*")])
     addresses = f"--rpc_address 127.0.0.1 --rpc_port {port} --metrics_host 127.0.0.1 --metrics_port {free_port()}"
     engine.sidecar = Program("mooncake", [str(master), *addresses.split()], setup.logs / f"{name}-master.log", {})
+    return engine
+
+
+def vllm_peer(setup: Setup, name: str, *options: str) -> Engine:
+    """It offloads its KV cache to 128 MiB of host memory, from which peers pull with NIXL over TCP."""
+    if not IS_NEWEST_VLLM:
+        raise NotInstalledError("pulls from a peer need --newest-vllm")
+    tiers = {"spec_name": "TieringOffloadingSpec", "cpu_bytes_to_use": 2**27, "secondary_tiers": [{"type": "p2p"}]}
+    tiers["offload_prompt_only"] = False
+    connector = {"kv_connector": "OffloadingConnector", "kv_connector_module_path": "cpu_offload", "kv_role": "kv_both"}
+    config = json.dumps(connector | {"kv_connector_extra_config": tiers})
+    port = free_port()
+    nixl = {"PYTHONPATH": f"{VLLM_ON_CPU}:{setup.cache / 'nixl'}", "UCX_TLS": "tcp", "UCX_NET_DEVICES": "lo"}
+    address = {"VLLM_P2P_SIDE_CHANNEL_HOST": "127.0.0.1", "VLLM_P2P_SIDE_CHANNEL_PORT": str(port)}
+    engine = vllm(setup, name, "--kv-transfer-config", config, *options, environment=nixl | address)
+    engine.peer_port = port
+    if shared := engine.fork_server:
+        engine.fork_server = replace(shared, environment=shared.environment | nixl)
     return engine
 
 
