@@ -318,6 +318,15 @@ SWAPPING = [
     constant("outcome/doubtful", OUTCOMES, "DOUBTFUL_OUTCOMES", "1000u", UNSTREAMED, "counters show hits too"),
 ]
 
+PEERS = ("--agents coding --contenders prefix_cost --routers 2 --look-ms 100 --host-tokens 1000000 --engines 8 "
+         "--users 64 --warm-up-s 200 --seconds 440 --roll-s 30 --drain-s 30 --pulls")
+PULLS = [
+    constant("pull/introduce", HEADERS + "placement/pulls.h", "GV_PULLS_INTRODUCED_MAX", "1u",
+             Lab("rolling peers", PEERS, ("recomputed_tokens",), THREE), "engines connect before their first pull"),
+    constant("pull/trial", HEADERS + "placement/pulls.h", "GV_PULLS_TRIAL_MS", "0u",
+             Lab("slow pulls", f"{PEERS} --store-cost 5", ("turns_per_minute",), THREE), "slow pulls become rare"),
+]
+
 QUEUE = [
     constant("queue/again", QUEUES + "queues.c", "AGAIN_MS", "50u", SLOTS, "the first request looks again so soon"),
     constant("queue/grain", QUEUES + "fair_queue.h", "GRAIN_MS", "0u", SLOTS,
@@ -326,4 +335,4 @@ QUEUE = [
 ]
 # fmt: on
 
-RULES = [*SWAPPING, *QUEUE, *SPEED, *SAMPLING, *SIZE, *FLUSHES, *PLACEMENT]
+RULES = [*SWAPPING, *QUEUE, *SPEED, *SAMPLING, *SIZE, *FLUSHES, *PLACEMENT, *PULLS]
