@@ -14,6 +14,7 @@
 #define WORKER_PORTS    "smg.ai/worker-ports"
 #define BOOTSTRAP_PORTS "sglang.ai/bootstrap-port"
 #define MESH_PORT       "sglang.ai/mesh-port"
+#define KV_STORE        "grapevine/kv-store"
 
 struct ports {
     uint16_t items[GV_POD_PORTS_MAX];
@@ -103,6 +104,7 @@ static json_t *read_workers(const json_t *pod, struct gv_addr addr, enum gv_pool
     struct ports ports = read_ports(pod, WORKER_PORTS, config->service_discovery_port);
     struct ports bootstrap =
         pool == GV_POOL_PREFILL ? read_ports(pod, BOOTSTRAP_PORTS, 0) : (struct ports){.count = 0};
+    const char *store = value_of(pod, "annotations", KV_STORE);
     json_t *workers = json_object();
     for (size_t i = 0; i < ports.count; i++) {
         char url[GV_URI_BYTES_MAX];
@@ -111,9 +113,11 @@ static json_t *read_workers(const json_t *pod, struct gv_addr addr, enum gv_pool
         if (!write_url(&addr, url)) {
             continue;
         }
-        json_t *labels = json_pack(
-            "{s:s, s:s, s:s*}", "smg.ai/pod-name", gv_kube_metadata(pod, "name"), GV_POD_LABEL_UID,
-            gv_kube_metadata(pod, "uid"), GV_LABEL_UNREADY, gv_pod_is_ready(pod) ? NULL : "true");
+        json_t *labels =
+            json_pack("{s:s, s:s, s:s*, s:s*}", "smg.ai/pod-name", gv_kube_metadata(pod, "name"),
+                      GV_POD_LABEL_UID, gv_kube_metadata(pod, "uid"), GV_LABEL_UNREADY,
+                      gv_pod_is_ready(pod) ? NULL : "true", GV_LABEL_KV_STORE,
+                      store[0] != '\0' ? store : NULL);
         (void)json_object_set_new(
             workers, url,
             json_pack("{s:s, s:s, s:o*, s:s*, s:o}", "url", url, "worker_type", gv_pool_name(pool),

@@ -1,7 +1,7 @@
 /*
  * pod.h - the workers, or the router node, that a Pod object of Kubernetes stands for.
  *
- * The annotations are those of SMG; docs/deploy/kubernetes.md lists them. One that cannot be read
+ * Most annotations are those of SMG; docs/deploy/kubernetes.md lists them. One that cannot be read
  * is logged and ignored.
  */
 #ifndef GV_ADMIN_DISCOVERY_POD_H

@@ -51,6 +51,11 @@ static void annotations_name_ports_and_model(void)
     CU_ASSERT_EQUAL(json_object_size(workers), 2);
     CU_ASSERT_EQUAL_FATAL(json_integer_value(json_object_get(second, "bootstrap_port")), 8);
     CU_ASSERT_STRING_EQUAL(json_string_value(json_object_get(second, "model_id")), "org/m");
+    CU_ASSERT_PTR_NULL(json_object_get(json_object_get(second, "labels"), "kv_store"));
+    json_t *named =
+        json_object_get(workers_with("\"grapevine/kv-store\":\"a\""), "http://[fd00::1]");
+    CU_ASSERT_STRING_EQUAL(
+        json_string_value(json_object_get(json_object_get(named, "labels"), "kv_store")), "a");
     workers = workers_with("\"smg.ai/worker-ports\":\"1,65536\"");
     CU_ASSERT_PTR_NOT_NULL(json_object_get(workers, "http://[fd00::1]"));
     gv_pod_cache_deinit(&cache);
