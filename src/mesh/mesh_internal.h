@@ -61,6 +61,7 @@
 #include "grapevine/net/timer.h"
 #include "grapevine/routing/admission/admission.h"
 #include "grapevine/routing/estimation/estimator.h"
+#include "grapevine/routing/estimation/stores.h"
 #include "mesh/log_limit.h"
 #include "mesh/sync/backlog.h"
 #include "mesh/sync/handlers.h"
@@ -576,6 +577,7 @@ struct gv_mesh {
     struct gv_model_rules *model_rules; /* owned */
     struct gv_remote_state remote_state;
     struct gv_estimator estimator;
+    uint8_t store_states[GV_STORES_MAX + 1]; /* as capacity.c has last seen them */
     struct gv_tenant_limit_sync tenant_limit_sync;
     struct gv_daily_token_sync daily_token_sync;
     struct gv_reclaim reclaim;

@@ -29,6 +29,7 @@ static const struct command commands[] = {
      "  SIZE, LOAD  the engine reports the size of its KV cache, and its load\n"
      "  EVENTS  its KV cache events arrive\n"
      "  HANDOVER  the KV transfer between prefill and decode works\n"
+     "  STORE  with a shared KV store: it loads a prompt that another member has computed\n"
      "  STREAMS  the APIs in which it supports mid-stream failover without regenerating\n"
      "Exit: 1 with a finding; otherwise 4 when a node or an engine could not be tested. A note "
      "changes no exit code.\n",
@@ -162,6 +163,7 @@ static const struct command commands[] = {
      "  SENDER  the tenant, or else the key or kind of client with its address\n"
      "  CACHED  cache hit rate: the share of prompt tokens that engines had cached; ~ marks one "
      "that includes predictions\n"
+     "  LOADED  the cached tokens that came from a shared KV store or a peer, if any\n"
      "  COMPUTED  the other prompt tokens; the next six columns are shares of these\n"
      "  NEW  no worker has had them\n"
      "  CHANGED  the client has changed something before them\n"

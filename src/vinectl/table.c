@@ -107,6 +107,39 @@ void table_age(struct table *table, uint64_t seconds)
     table_figure(table, text, (double)seconds);
 }
 
+void table_drop_if_empty(struct table *table, const char *title)
+{
+    size_t column = 0;
+    while (column < table->columns && strcmp(table->titles[column], title) != 0) {
+        column += 1;
+    }
+    if (column == table->columns) {
+        return;
+    }
+    for (size_t i = column; i < table->cell_count; i += table->columns) {
+        if (strcmp(table->cells[i], "-") != 0) {
+            return;
+        }
+    }
+    size_t kept = 0;
+    for (size_t i = 0; i < table->cell_count; i++) {
+        if (i % table->columns == column) {
+            free(table->cells[i]);
+        } else {
+            table->cells[kept] = table->cells[i];
+            table->values[kept++] = table->values[i];
+        }
+    }
+    table->cell_count = kept;
+    table->columns -= 1;
+    free(table->titles[column]);
+    for (size_t i = column; i < table->columns; i++) {
+        table->titles[i] = table->titles[i + 1];
+        table->is_number[i] = table->is_number[i + 1];
+        table->is_sentence[i] = table->is_sentence[i + 1];
+    }
+}
+
 void table_keep_rows(struct table *table, const size_t *rows, size_t count)
 {
     size_t cell_count = count * table->columns;

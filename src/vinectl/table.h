@@ -55,6 +55,9 @@ void table_age(struct table *table, uint64_t seconds);
 /** Keep only the rows with these different indexes, in this order. */
 void table_keep_rows(struct table *table, const size_t *rows, size_t count);
 
+/** Remove the column with this title if all its cells are empty. */
+void table_drop_if_empty(struct table *table, const char *title);
+
 /** Print to stdout. */
 void table_print(const struct table *table, bool headers);
 

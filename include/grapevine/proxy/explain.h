@@ -20,6 +20,7 @@ struct gv_explain_leg {
     bool panics; /* no worker is healthy, so an unhealthy one was chosen (panic.h) */
     struct gv_decision decision; /* owns its candidates */
     uint64_t context_tokens; /* estimated context that the request needs; 0: no worker was chosen */
+    uint64_t prompt_bytes;
     uint32_t passed_count;
     struct gv_passed_over passed[GV_PASSED_OVER_MAX];
 };

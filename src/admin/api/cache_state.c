@@ -2,6 +2,7 @@
 #include "admin/api/cache_state.h"
 
 #include "grapevine/routing/estimation/batch_limit.h"
+#include "grapevine/routing/workers/labels.h"
 #include <stdio.h>
 
 #define EMPTIED_SHOWN_S 600u /* so long an emptied cache is a part of the reason */
@@ -145,6 +146,18 @@ static json_t *estimates_json(const struct gv_proxy_shared *shared, const struct
     return json_pack("{s:o, s:o, s:o}", "cache_size", cache, "batch_limit", batch, "speed", speed);
 }
 
+static json_t *store_json(struct gv_store store, struct gv_slice label)
+{
+    if (store.kind == GV_STORE_NONE) {
+        return json_null();
+    }
+    json_t *name =
+        store.kind == GV_STORE_NAMED ? json_stringn((const char *)label.data, label.len) : NULL;
+    return json_pack("{s:o?, s:s, s:f, s:b, s:b}", "name", name, "kind",
+                     gv_store_kind_name(store.kind), "cost", store.cost, "measured",
+                     store.is_measured, "works", gv_store_works(store));
+}
+
 void gv_cache_state_add(json_t *json, const struct gv_proxy_shared *shared,
                         const struct gv_worker *worker)
 {
@@ -162,6 +175,9 @@ void gv_cache_state_add(json_t *json, const struct gv_proxy_shared *shared,
     json_object_set_new(json, "cache_tiers",
                         tiers_json(gv_tries_tiers(shared->tries, index),
                                    gv_tries_worker_capacity(shared->tries, index), &belief));
+    json_object_set_new(
+        json, "kv_store",
+        store_json(gv_store_of(shared->load, index), gv_worker_label(worker, GV_LABEL_KV_STORE)));
     json_object_set_new(json, "kv_events_state", json_string(event_states[belief.events].name));
     if (events.heard_at_ms > 0) {
         json_object_set_new(json, "kv_events", events_json(&events));

@@ -53,7 +53,21 @@ static json_t *passed_over_json(const struct gv_explain_leg *leg)
     return all;
 }
 
-static json_t *leg_json(const struct gv_explain *explain, const struct gv_explain_leg *leg)
+static void add_tokens(json_t *json, const struct gv_load_table *load,
+                       const struct gv_candidate *candidate, uint64_t prompt_bytes)
+{
+    if (gv_store_of(load, candidate->worker).kind == GV_STORE_NONE) {
+        return;
+    }
+    double token_bytes = gv_load_belief(load, candidate->worker).bytes_per_token;
+    double loaded = (double)candidate->loaded_bytes;
+    double computed = fmax((double)prompt_bytes - (double)candidate->held_bytes - loaded, 0);
+    json_object_set_new(json, "loaded_tokens", json_integer(llround(loaded / token_bytes)));
+    json_object_set_new(json, "computed_tokens", json_integer(llround(computed / token_bytes)));
+}
+
+static json_t *leg_json(const struct gv_admin_parts *parts, const struct gv_explain *explain,
+                        const struct gv_explain_leg *leg)
 {
     const struct gv_decision *decision = &leg->decision;
     json_t *candidates = json_array();
@@ -68,6 +82,8 @@ static json_t *leg_json(const struct gv_explain *explain, const struct gv_explai
                                         url_of(explain, candidate->worker), "depth",
                                         (int)candidate->depth, "load", (int)candidate->load,
                                         "score", candidate->score, "costs", costs));
+        add_tokens(json_array_get(candidates, i), parts->shared->load, candidate,
+                   leg->prompt_bytes);
     }
     return json_pack("{s:s, s:s, s:s, s:s, s:s, s:s, s:i, s:i, s:i, s:i, s:b, s:o, s:o}", "pool",
                      gv_pool_name(leg->pool), "key", leg->key, "worker", leg->worker, "policy",
@@ -106,7 +122,7 @@ static json_t *explain_json(const struct gv_admin_parts *parts, const struct gv_
     json_t *legs = json_array();
     char worker[2 * GV_WORKER_URL_MAX + 4] = "";
     for (uint32_t i = 0; i < explain->leg_count; i++) {
-        json_array_append_new(legs, leg_json(explain, &explain->legs[i]));
+        json_array_append_new(legs, leg_json(parts, explain, &explain->legs[i]));
     }
     if (explain->leg_count == 1) {
         snprintf(worker, sizeof worker, "%s", explain->legs[0].worker);

@@ -6,6 +6,7 @@
  *     metadata_checks.c   what the engine says about itself: size, load, ranks
  *     cache_checks.c      prefix caching, cached tokens in the usage, KV cache events
  *     stream_checks.c     continuation in each API
+ *     store_checks.c      loading what another member of a KV store has computed
  *     generation.c        one answer, of an engine alone or of a prefill/decode pair
  *     node_checks.c       what the node knows without asking an engine
  *     problems.c          the words for everything that can be found

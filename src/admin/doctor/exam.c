@@ -2,6 +2,7 @@
 #include "admin/doctor/exam.h"
 
 #include "admin/json_input.h"
+#include "grapevine/api/isolation.h"
 #include "grapevine/api/sample.h"
 #include "grapevine/proxy/retry.h"
 
@@ -90,7 +91,9 @@ void gv_exam_tick(struct gv_exam *exam)
 
 void gv_exam_record(struct gv_exam *exam, const char *check, bool works)
 {
-    json_object_set_new(json_object_get(exam->result, "checks"), check, json_boolean(works));
+    if (exam->examined == NULL) {
+        json_object_set_new(json_object_get(exam->result, "checks"), check, json_boolean(works));
+    }
 }
 
 void gv_exam_report(struct gv_exam *exam, enum gv_finding_id problem,
@@ -103,6 +106,13 @@ void gv_exam_report(struct gv_exam *exam, enum gv_finding_id problem,
 
 void gv_exam_end(struct gv_exam *exam, enum gv_finding_id problem, const char *detail)
 {
+    char text[GV_EXAM_DETAIL_BYTES];
+    if (exam->examined != NULL) {
+        (void)snprintf(text, sizeof text, "its KV store was to be tested with %s; %.600s",
+                       exam->own.worker->url, detail);
+        problem = GV_FINDING_UNTRIED;
+        detail = text;
+    }
     if (!exam->is_done) {
         gv_exam_report(exam, problem, NULL, detail);
         exam->is_done = true;
@@ -251,6 +261,9 @@ bool gv_exam_write_sample(struct gv_exam *exam, enum gv_api api, uint32_t word_c
                                      .is_stream = is_stream};
     gv_buf_clear(&exam->body);
     err = err == GV_OK ? gv_sample_write(api, &sample, &exam->body) : err;
+    if (err == GV_OK && exam->tenant != 0) {
+        err = gv_isolation_add_salt(&exam->body, exam->tenant);
+    }
     gv_buf_deinit(&prompt);
     return gv_exam_can_proceed(exam, err);
 }

@@ -69,6 +69,18 @@ struct gv_exam_stream {
     struct gv_inquiry inquiry;
 };
 
+/* Prompt tokens since an engine has started. */
+struct gv_exam_lookups {
+    double hits, misses;
+};
+
+/* The state of store_checks.c. */
+struct gv_exam_store {
+    const struct gv_worker *source; /* borrowed: the member that computes the prompt first */
+    struct gv_exam_lookups before;
+    bool is_named;
+};
+
 struct gv_exam {
     struct gv_list link;
     const struct gv_exam_shared *shared; /* borrowed, as the next two */
@@ -81,6 +93,10 @@ struct gv_exam {
     struct gv_exam_leg service; /* Mooncake's bootstrap service */
     struct gv_exam_generation generation;
     struct gv_exam_stream stream;
+    struct gv_exam_store store;
+    /* Set while `own` leads to another worker, whose results are not those of this engine. */
+    const struct gv_worker *examined;
+    uint64_t tenant;         /* whose cache salt the prompts have; 0: none */
     uint32_t step;           /* the index of the next step */
     uint32_t count;          /* for the current step to count its requests; 0 when it begins */
     uint32_t nonce;          /* begins every prompt; a new one makes a prompt that is not cached */
@@ -164,6 +180,9 @@ void gv_exam_check_events(struct gv_exam *exam);
 
 /* stream_checks.c */
 void gv_exam_check_streams(struct gv_exam *exam);
+
+/* store_checks.c */
+void gv_exam_check_store(struct gv_exam *exam);
 
 /* generation.c */
 

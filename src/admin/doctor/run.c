@@ -23,10 +23,12 @@
 #define USUAL_TIME_MS 50000u
 #define TICK_MS       20u
 
-/* Streams take the most requests. They come last, so that a slow engine has the other results. */
+/* Streams take the most requests. They come late, so that a slow engine has the other results.
+ * The store is last, since another engine can end that step. */
 static const gv_exam_step_fn steps[] = {
-    gv_exam_read_models, gv_exam_check_metadata, gv_exam_check_load,    gv_exam_check_answer,
-    gv_exam_check_cache, gv_exam_check_events,   gv_exam_check_streams, NULL};
+    gv_exam_read_models,   gv_exam_check_metadata, gv_exam_check_load,
+    gv_exam_check_answer,  gv_exam_check_cache,    gv_exam_check_events,
+    gv_exam_check_streams, gv_exam_check_store,    NULL};
 
 struct run {
     struct gv_exam_shared shared;     /* its endpoints and findings are owned */

@@ -164,6 +164,7 @@ static void set_sums(json_t *json, const struct gv_prefill_sums *sums, enum gv_p
     json_object_set_new(json, "requests", rounded(ceil(sums->of[GV_PREFILL_SUM_REQUESTS])));
     json_object_set_new(json, "prompt_tokens", json_integer(cached + computed));
     json_object_set_new(json, "cached_tokens", json_integer(cached));
+    json_object_set_new(json, "loaded_tokens", rounded(sums->of[GV_PREFILL_SUM_LOADED]));
     json_object_set_new(json, "computed_tokens", json_integer(computed));
     json_object_set_new(json, "estimated_tokens", rounded(sums->of[GV_PREFILL_SUM_ESTIMATED]));
     json_object_set_new(json, "predicted_tokens", rounded(sums->of[GV_PREFILL_SUM_PREDICTED]));

@@ -28,6 +28,9 @@ GV_METRIC(tokens_family, COUNTER, "gv_prefill_tokens_total",
               "is `cached`, or [a cause of prefill](../monitor/cache-misses.md#causes). Only the "
               "first --tenant-metrics-max pairs of model and tenant have series; later "
               "tenants are `(other)`.");
+GV_METRIC(loaded_family, COUNTER, "gv_prefill_loaded_tokens_total",
+          "Cached prompt tokens that engines loaded from a shared KV store or a peer.",
+          .labels = {"model"}, .shown = GV_SHOWN_ONCE_USED);
 GV_METRIC(avoidable_family, COUNTER, "gv_prefill_avoidable_tokens_total",
           "Computed prompt tokens that would have been cached with more KV memory.",
           .labels = {"model", "memory"}, .shown = GV_SHOWN_ONCE_USED,
@@ -39,7 +42,7 @@ GV_METRIC(ages_family, COUNTER, "gv_prefill_evicted_token_seconds_total",
 /* The metrics of a model and a tenant. */
 struct series {
     uint64_t drop_count; /* gv_metric_drop_count() when the cells were looked up */
-    struct gv_metric *cached, *ages;
+    struct gv_metric *cached, *loaded, *ages;
     struct gv_metric *tokens[GV_PREFILL_CAUSE_COUNT];
     struct gv_metric *avoidable[GV_LARGER_CACHES];
 };
@@ -108,6 +111,7 @@ static struct gv_prefill_sender others_of(const struct gv_prefill_sender *sender
 static void open_cells(struct series *series, const char *model, const char *tenant)
 {
     series->cached = GV_CELL(tokens_family, model, tenant, "cached");
+    series->loaded = GV_CELL(loaded_family, model);
     series->ages = GV_CELL(ages_family, model);
     for (enum gv_prefill_cause i = 0; i < GV_PREFILL_CAUSE_COUNT; i++) {
         series->tokens[i] = GV_CELL(tokens_family, model, tenant, gv_prefill_cause_name(i));
@@ -139,6 +143,7 @@ void gv_prefill_totals_retain(bool (*is_wanted)(const void *owner, const char *c
 {
     gv_metric_retain(&tokens_family, is_wanted, owner);
     gv_metric_retain(&avoidable_family, is_wanted, owner);
+    gv_metric_retain(&loaded_family, is_wanted, owner);
     gv_metric_retain(&ages_family, is_wanted, owner);
 }
 
@@ -229,6 +234,7 @@ static void count(uint64_t sums[GV_PREFILL_SUM_COUNT], const struct series *seri
     bool is_all_new = attribution->cause == GV_PREFILL_NEW;
     sums[GV_PREFILL_SUM_REQUESTS] += 1;
     add(&sums[GV_PREFILL_SUM_CACHED], series->cached, attribution->cached_tokens);
+    add(&sums[GV_PREFILL_SUM_LOADED], series->loaded, attribution->loaded_tokens);
     sums[GV_PREFILL_SUM_PREDICTED] += attribution->is_estimated ? attribution->cached_tokens : 0;
     for (uint32_t i = 0; i < (is_all_new ? 1 : GV_PREFILL_CAUSE_COUNT); i++) {
         uint32_t summed_as = i < GV_PREFILL_PARTIAL_BLOCK ? i : GV_PREFILL_NEW;

@@ -29,6 +29,7 @@ static enum gv_err explain_leg(struct gv_explain *explain, const struct gv_place
     gv_random_bytes(&query.random, sizeof query.random);
     struct gv_pick pick = gv_placement_pick(placement, explain->view, &query, &none);
     result->pool = plan->legs[leg].pool;
+    result->prompt_bytes = plan->text_bytes;
     result->panics = none.panics;
     result->decision = none.decision;
     result->passed_count =

@@ -28,23 +28,51 @@ const char *gv_prefill_cause_name(enum gv_prefill_cause cause)
     return names[cause];
 }
 
+/* By how many bytes an engine's count may miss `offset` and still mean it. */
+static double tolerance_at(const struct gv_placement *placement, const struct gv_plan *plan,
+                           uint32_t worker, double bytes_per_token, double offset)
+{
+    double page = gv_engine_cache_told(gv_load_cache(placement->load, worker)).block_tokens;
+    return DENSITY_ERROR * fmin(offset, (double)plan->text_bytes - offset) +
+           page * bytes_per_token + placement->block_bytes;
+}
+
+/* Engines count what they load as cached. So it is what exceeds the worker's own cache. */
+static uint64_t loaded_tokens(const struct gv_placement *placement, const struct gv_plan *plan,
+                              const struct gv_reservation *reservation,
+                              const struct gv_placement_answer *answer, uint64_t cached_tokens)
+{
+    const struct gv_decision *decision = &reservation->decision;
+    if (decision->transfer.bytes == 0 || plan->batch_size > 1) {
+        return 0;
+    }
+    double own = (double)decision->held_bytes;
+    if (!gv_store_works(decision->transfer.store)) {
+        /* Its own cache is then the likelier source of all that it was ever given. */
+        own = fmax(own, (double)reservation->recall.upto * placement->block_bytes);
+    }
+    double bytes_per_token = (double)plan->text_bytes / (double)answer->prompt_tokens;
+    double excess = (double)cached_tokens * bytes_per_token - own;
+    double least = answer->has_cached
+                       ? tolerance_at(placement, plan, decision->worker, bytes_per_token, own)
+                       : 0;
+    return excess > fmax(least, 0) ? (uint64_t)llround(excess / bytes_per_token) : 0;
+}
+
 /* The offset in the prompt from which the engine has computed it. A count that is nearly as
  * predicted confirms the prediction. Otherwise rounding would give each request a few tokens of a
  * cause that does not apply. */
 static double computed_from(const struct gv_placement *placement, const struct gv_plan *plan,
                             const struct gv_decision *decision,
-                            const struct gv_placement_answer *answer)
+                            const struct gv_placement_answer *answer, bool has_loaded)
 {
-    double held = (double)decision->held_bytes;
+    double held = (double)(decision->held_bytes + (has_loaded ? decision->transfer.bytes : 0));
     double bytes_per_token = (double)plan->text_bytes / (double)answer->prompt_tokens;
     double cached = answer->has_cached ? (double)answer->cached_tokens * bytes_per_token : held;
     if (cached >= held) {
         return cached;
     }
-    double page =
-        gv_engine_cache_told(gv_load_cache(placement->load, decision->worker)).block_tokens;
-    double error = DENSITY_ERROR * fmin(held, (double)plan->text_bytes - held) +
-                   page * bytes_per_token + placement->block_bytes;
+    double error = tolerance_at(placement, plan, decision->worker, bytes_per_token, held);
     return held - cached <= error ? held : cached;
 }
 
@@ -190,12 +218,15 @@ void gv_attribute(const struct gv_placement *placement, const struct gv_plan *pl
     *attribution = (struct gv_attribution){.cached_tokens = prompt - computed,
                                            .tokens = {[GV_PREFILL_NEW] = computed},
                                            .is_estimated = !answer->has_cached};
+    attribution->loaded_tokens =
+        loaded_tokens(placement, plan, reservation, answer, attribution->cached_tokens);
     /* Of a batch, only one prompt is known. */
     if (computed == 0 || plan->batch_size > 1) {
         return;
     }
     double bytes = (double)plan->text_bytes;
-    double from = computed_from(placement, plan, &reservation->decision, answer);
+    double from = computed_from(placement, plan, &reservation->decision, answer,
+                                attribution->loaded_tokens > 0);
     struct gv_stretch stretches[STRETCH_COUNT] = {{0}};
     list_stretches(placement, plan, reservation, from, stretches);
     struct division division = {attribution, from, bytes, computed, 0};

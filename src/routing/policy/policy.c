@@ -263,6 +263,7 @@ void gv_policy_decide(struct gv_policy *policy, const struct gv_policy_request *
         facts.listed[facts.listed_count++] =
             (struct gv_candidate){.worker = facts.index[i],
                                   .depth = facts.depth[i],
+                                  .held_bytes = facts.held_bytes[i],
                                   .loaded_bytes = gv_transfer_loaded_bytes(&transfer),
                                   .load = requests_at(policy, &facts, i)};
     }

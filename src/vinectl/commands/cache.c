@@ -53,6 +53,11 @@ static void add_sums(struct table *table, const json_t *item)
     table_figure(table, cached_share(item).text,
                  (double)number_of(item, "cached_tokens") /
                      fmax((double)number_of(item, "prompt_tokens"), 1));
+    if (number_of(item, "loaded_tokens") > 0) {
+        table_number(table, number_of(item, "loaded_tokens"));
+    } else {
+        table_figure(table, "", 0);
+    }
     table_number(table, number_of(item, "computed_tokens"));
     for (size_t i = 0; i < sizeof groups / sizeof groups[0]; i++) {
         uint64_t tokens = 0;
@@ -68,7 +73,7 @@ static void add_sums(struct table *table, const json_t *item)
 }
 
 #define SUM_COLUMNS                                                                                \
-    "#REQUESTS", "#CACHED", "#COMPUTED", "#NEW", "#CHANGED", "#EVICTED", "#ELSEWHERE",             \
+    "#REQUESTS", "#CACHED", "#LOADED", "#COMPUTED", "#NEW", "#CHANGED", "#EVICTED", "#ELSEWHERE",  \
         "#UNEXPLAINED", "#PARTIAL"
 
 static void list_senders(struct table *table, const json_t *senders)
@@ -99,6 +104,7 @@ static void print_models(const struct context *context, const json_t *models)
         table_text(&table, text_of(json_array_get(models, i), "model"));
         add_sums(&table, json_array_get(models, i));
     }
+    table_drop_if_empty(&table, "LOADED");
     overview_print_table(context, &table);
 }
 
@@ -169,6 +175,7 @@ static enum outcome print_prefill(const struct context *context, const struct wi
     }
     list_senders(&table, senders);
     bool is_valid = selection_apply(&selection, &table, senders);
+    table_drop_if_empty(&table, "LOADED");
     if (is_valid && context->json) {
         print_json(json_incref(prefill));
     } else if (is_valid && !context->headers) {

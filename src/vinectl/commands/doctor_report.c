@@ -53,7 +53,7 @@ void doctor_report_add(struct doctor_report *report, json_t *item, const char *n
 static void add_row(struct table *table, const json_t *engines)
 {
     static const char *const checks[] = {"key",  "prefix_cache", "cached_tokens", "size",
-                                         "load", "events",       "handover"};
+                                         "load", "events",       "handover",      "store"};
     const json_t *first = json_array_get(engines, 0);
     table_text(table, text_of(first, "kind"));
     table_text(table, text_of(first, "pool"));
@@ -107,17 +107,35 @@ static json_t *sorted_groups(json_t *groups)
     return sorted;
 }
 
+static void print_loaded(const json_t *engines)
+{
+    unsigned long long loaded = 0;
+    unsigned long long computed = 0;
+    for (size_t i = 0; i < json_array_size(engines); i++) {
+        const json_t *store = json_object_get(json_array_get(engines, i), "store");
+        loaded += number_of(store, "loaded_tokens");
+        computed += number_of(store, "computed_tokens");
+    }
+    if (loaded + computed > 0) {
+        print_line(stdout,
+                   "Of each other's test prompts, engines loaded %llu tokens and recomputed %llu.",
+                   loaded, computed);
+        putchar('\n');
+    }
+}
+
 /* Engines share a row if they differ in nothing but their URL. */
 static void print_engines(const struct context *context, const json_t *engines)
 {
-    static const char *const names[] = {"KIND",     "POOL",     "MODEL", "#ENGINES", "KEY",
-                                        "CACHE",    "USAGE",    "SIZE",  "LOAD",     "EVENTS",
-                                        "HANDOVER", ">STREAMS", NULL};
+    static const char *const names[] = {"KIND",     "POOL",  "MODEL",    "#ENGINES", "KEY",
+                                        "CACHE",    "USAGE", "SIZE",     "LOAD",     "EVENTS",
+                                        "HANDOVER", "STORE", ">STREAMS", NULL};
     static const char *const optional[] = {"POOL", "HANDOVER", "KEY", "LOAD", "SIZE", NULL};
     json_t *groups = json_object();
     for (size_t i = 0; i < json_array_size(engines); i++) {
         json_t *engine = json_copy(json_array_get(engines, i));
         json_object_del(engine, "url");
+        json_object_del(engine, "store");
         char *key = json_dumps(engine, JSON_SORT_KEYS);
         if (json_object_get(groups, key) == NULL) {
             json_object_set_new(groups, key, json_array());
@@ -132,7 +150,9 @@ static void print_engines(const struct context *context, const json_t *engines)
     for (size_t i = 0; i < json_array_size(rows); i++) {
         add_row(&table, json_array_get(rows, i));
     }
+    table_drop_if_empty(&table, "STORE");
     overview_print_table(context, &table);
+    print_loaded(engines);
     json_decref(rows);
     json_decref(groups);
 }

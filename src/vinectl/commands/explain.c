@@ -72,6 +72,16 @@ static void add_costs(struct table *table, const json_t *candidate)
     table_text(table, text);
 }
 
+/* Only a worker with a shared store has these counts. */
+static void add_tokens(struct table *table, const json_t *count)
+{
+    if (count != NULL) {
+        table_number(table, (uint64_t)json_integer_value(count));
+    } else {
+        table_text(table, "");
+    }
+}
+
 static void add_candidate(struct table *table, const char *node, const json_t *leg,
                           const json_t *candidate, const char *mark)
 {
@@ -86,6 +96,8 @@ static void add_candidate(struct table *table, const char *node, const json_t *l
     table_text(table, text_of(leg, "key"));
     table_text(table, worker);
     table_text(table, depth);
+    add_tokens(table, json_object_get(candidate, "loaded_tokens"));
+    add_tokens(table, json_object_get(candidate, "computed_tokens"));
     table_number(table, number_of(candidate, "load"));
     table_text(table, score);
     table_text(table, chosen ? text_of(leg, "rule") : "");
@@ -106,8 +118,9 @@ static size_t shown_count(const struct context *context)
 static bool print_candidates(const struct context *context, const struct answers *answers,
                              const json_t *first)
 {
-    static const char *const names[] = {"NODE",   "KEY",    "CANDIDATE", "#DEPTH", "#LOAD",
-                                        "#SCORE", "CHOSEN", "DIFFERS",   ">COSTS", NULL};
+    static const char *const names[] = {"NODE",    "KEY",       "CANDIDATE", "#DEPTH",
+                                        "#LOADED", "#COMPUTED", "#LOAD",     "#SCORE",
+                                        "CHOSEN",  "DIFFERS",   ">COSTS",    NULL};
     struct table table;
     table_init(&table, names);
     static const char *const optional[] = {"KEY", NULL};
@@ -139,6 +152,8 @@ static bool print_candidates(const struct context *context, const struct answers
     }
     is_valid = is_valid && selection_apply(&selection, &table, NULL);
     if (is_valid) {
+        table_drop_if_empty(&table, "LOADED");
+        table_drop_if_empty(&table, "COMPUTED");
         table_print(&table, context->headers);
     }
     table_deinit(&table);

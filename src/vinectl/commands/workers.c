@@ -78,6 +78,21 @@ static void add_cache_column(struct table *table, const json_t *worker)
     table_text(table, text);
 }
 
+/* "zone-a (named), costs 12 % (measured)" */
+static void add_store_column(struct table *table, const json_t *store)
+{
+    char text[640] = "";
+    const char *name = text_of(store, "name");
+    if (json_is_object(store)) {
+        snprintf(text, sizeof text, "%s%s(%s), costs %.0f %% (%s)%s", name,
+                 name[0] != '\0' ? " " : "", text_of(store, "kind"),
+                 100 * json_number_value(json_object_get(store, "cost")),
+                 flag_of(store, "measured") ? "measured" : "assumed",
+                 flag_of(store, "works") ? "" : ", not used");
+    }
+    table_text(table, text);
+}
+
 /* "32768 (engine)". A value may be unknown, and nodes up to 0.5.0 send none. */
 static void add_estimate(struct table *table, const json_t *estimate, const char *member,
                          const char *unit)
@@ -177,11 +192,29 @@ static void init_table(struct table *table, bool is_wide)
         "WORKER",        "POOL",         "MODEL", "STATE",   "#IN-FLIGHT",
         "#QUEUED",       "#BLOCKS",      "CACHE", "SOURCE",  "LISTED-BY",
         "#CACHE-TOKENS", "#BATCH-LIMIT", "#TPOT", ">REASON", NULL};
-    static const char *const wide_names[] = {
-        "WORKER",  "POOL",       "MODEL",        "STATE",     "#IN-FLIGHT",       "#QUEUED",
-        "#BLOCKS", "CACHE",      "SOURCE",       "LISTED-BY", "#CACHE-TOKENS",    "#BATCH-LIMIT",
-        "#TPOT",   ">REASON",    "CACHE-REASON", "ENGINE",    "#CAPACITY-TOKENS", "ENGINE-LOAD",
-        "SAID",    "#PREFILL/S", "#CONTEXT",     NULL};
+    static const char *const wide_names[] = {"WORKER",
+                                             "POOL",
+                                             "MODEL",
+                                             "STATE",
+                                             "#IN-FLIGHT",
+                                             "#QUEUED",
+                                             "#BLOCKS",
+                                             "CACHE",
+                                             "SOURCE",
+                                             "LISTED-BY",
+                                             "#CACHE-TOKENS",
+                                             "#BATCH-LIMIT",
+                                             "#TPOT",
+                                             ">REASON",
+                                             "CACHE-REASON",
+                                             "ENGINE",
+                                             "#CAPACITY-TOKENS",
+                                             "ENGINE-LOAD",
+                                             "SAID",
+                                             "#PREFILL/S",
+                                             "#CONTEXT",
+                                             "KV-STORE",
+                                             NULL};
     table_init(table, is_wide ? wide_names : names);
     static const char *const optional[] = {"TPOT",   "BATCH-LIMIT", "CACHE-TOKENS", "SOURCE",
                                            "QUEUED", "BLOCKS",      "CACHE",        "LISTED-BY",
@@ -221,6 +254,7 @@ static enum outcome list(const struct context *context)
         add_reason_column(&table, worker, is_ready, breaker);
         if (context->wide) {
             add_wide_columns(&table, worker);
+            add_store_column(&table, json_object_get(worker, "kv_store"));
         }
         ready += is_ready;
         avoided += breaker != NULL;

@@ -39,8 +39,15 @@ ENGINE = record(
     model=nullable(text()),
     checks=mapping(
         flag(),
-        """Whether `key`, `prefix_cache`, `cached_tokens`, `size`, `load`, `events` and `handover` work. What was not
-        tried is absent.""",
+        """Whether `key`, `prefix_cache`, `cached_tokens`, `size`, `load`, `events`, `handover`, `store` and
+        `store_isolation` work. What was not tried is absent.""",
+    ),
+    store=Maybe(
+        record(
+            source=text("The member of its KV store that has computed the test prompt first."),
+            loaded_tokens=integer(),
+            computed_tokens=integer(),
+        )
     ),
     continues=mapping(
         flag(), "For each API that the engine streams, whether it has passed the test of mid-stream failover."

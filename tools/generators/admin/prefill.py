@@ -7,6 +7,7 @@ SUMS: Members = {
     "requests": integer(),
     "prompt_tokens": integer(),
     "cached_tokens": integer(),
+    "loaded_tokens": integer("The part of the cached tokens that came from a shared KV store or a peer."),
     "computed_tokens": integer(),
     "estimated_tokens": integer("Computed tokens of responses that reported no cached ones."),
     "predicted_tokens": integer("Cached tokens of those responses, as the nodes predicted."),

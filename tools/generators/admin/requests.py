@@ -120,6 +120,8 @@ SCHEMAS: dict[str, Json] = {
                         worker=URL,
                         depth=integer(),
                         load=integer(),
+                        loaded_tokens=Maybe(integer("With a shared KV store: the tokens that it would load.")),
+                        computed_tokens=Maybe(integer("With such a store: the tokens that it would compute.")),
                         score=number(),
                         costs=mapping(number(), "The parts of a score of `prefix_cost`, in weighted milliseconds."),
                     )

@@ -141,6 +141,15 @@ ROUTING: Members = {
             load_cost=number("The time to load a prefix from there, as a share of the time to compute it."),
         )
     ),
+    "kv_store": nullable(
+        record(
+            name=nullable(text("The label `kv_store`.")),
+            kind=word("presumed, named, peers"),
+            cost=number("The time to load another member's prefix, as a share of the time to compute it."),
+            measured=flag(),
+            works=flag("Routing counts on the store."),
+        )
+    ),
     "kv_events_state": word(
         "decisive, none, silent, incomplete, partial",
         """Whether KV cache events decide what the worker holds, or why responses do: no port is known, none arrive,

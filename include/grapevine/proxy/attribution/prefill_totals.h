@@ -52,6 +52,7 @@ enum gv_prefill_sum {
     GV_PREFILL_SUM_PREDICTED = GV_PREFILL_SUM_TOKENS + GV_PREFILL_PARTIAL_BLOCK,
     GV_PREFILL_SUM_PARTIAL,     /* the tokens of PARTIAL_BLOCK */
     GV_PREFILL_SUM_BLOCK_SIZES, /* these tokens times the size of their blocks */
+    GV_PREFILL_SUM_LOADED,      /* cached tokens that came from a shared store or a peer */
     GV_PREFILL_SUM_COUNT
 };
 

@@ -52,6 +52,7 @@ void gv_provenance_trace(const struct gv_placement *placement, const struct gv_p
 
 struct gv_attribution {
     uint64_t cached_tokens;
+    uint64_t loaded_tokens; /* the part of them that came from a shared store or a peer */
     uint64_t tokens[GV_PREFILL_CAUSE_COUNT]; /* with `cached_tokens`, they add up to the prompt */
     uint64_t
         avoidable_tokens[GV_LARGER_CACHES]; /* computed ones that such a cache would have had */

@@ -48,6 +48,11 @@ struct gv_transfer {
 /** The store of a worker, also for some minutes after it was removed. */
 struct gv_store gv_store_of(const struct gv_load_table *load, uint32_t worker);
 
+/** The number of a worker's store in this process; 0: it has none. */
+uint32_t gv_store_number(const struct gv_load_table *load, uint32_t worker);
+
+const char *gv_store_kind_name(enum gv_store_kind kind);
+
 /** Is a prefix rather loaded from the store than computed again? */
 static inline bool gv_store_works(struct gv_store store)
 {

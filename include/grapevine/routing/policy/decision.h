@@ -48,6 +48,7 @@ struct gv_candidate {
     double score;        /* the policy's own measure, lower is better; 0: it has none */
     uint32_t cost_count; /* 0 unless the score is a sum of costs */
     double costs[GV_COSTS_MAX];
+    uint64_t held_bytes;
     uint64_t loaded_bytes; /* behind `depth`, that it would load from a shared store or a peer */
 };
 

@@ -20,8 +20,6 @@ struct gv_store_table {
 
 /** The highest number of a store. */
 uint32_t gv_stores_count(const struct gv_load_table *load);
-/** The number of a worker's store in this process; 0: it has none. */
-uint32_t gv_store_number(const struct gv_load_table *load, uint32_t worker);
 
 /** Put a worker into its store. `is_presumed`: an engine of its model and pool has a KV connector.
  * The estimator's thread. */

@@ -10,6 +10,12 @@
 /* A row outlasts its members as long as their indexes do. Readings may be as far ahead. */
 #define KEPT_MS 600000u
 
+const char *gv_store_kind_name(enum gv_store_kind kind)
+{
+    static const char *const names[] = {"none", "presumed", "named", "peers"};
+    return names[kind];
+}
+
 uint32_t gv_stores_count(const struct gv_load_table *load)
 {
     return load->stores.count;
