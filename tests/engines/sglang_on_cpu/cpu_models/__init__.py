@@ -1,20 +1,36 @@
 """The models that SGLang may load. With such a package it does not import its own hundreds of models.
 
-SGLang imports it in each scheduler, so it is also the place to replace the three CUDA calls of HiCache.
+SGLang imports it in each scheduler, so it is also the place to replace the CUDA calls of HiCache.
 """
 
 from __future__ import annotations
 
+import os
 from typing import Any
 
 import torch
+from sglang.srt.layers.attention.torch_native_backend import TorchNativeAttnBackend
 from sglang.srt.mem_cache.pool_host import common, mha
+
+from cpu_models import unpadded
+
+PADDED_EXTEND = TorchNativeAttnBackend._run_sdpa_forward_extend
 
 
 def copy_pages(src_layers: Any, dst_layers: Any, src_indices: Any, dst_indices: Any, page_size: int) -> None:
     """Both tiers are in the same memory here."""
     for source, target in zip(src_layers, dst_layers, strict=True):
         target[dst_indices] = source[src_indices]
+
+
+def unpinned_page(pool: Any) -> Any:
+    """The buffer into which a page is read from storage."""
+    return torch.zeros(2 * pool.layer_num * pool.page_size * pool.head_num * pool.head_dim, dtype=pool.dtype)
+
+
+def extend(*tensors: Any, **options: Any) -> Any:
+    """It chooses at each call, since a fork server imports this before an engine has its environment."""
+    return (unpadded.extend if os.environ.get("GV_UNPADDED_ATTENTION") else PADDED_EXTEND)(*tensors, **options)
 
 
 def do_nothing(*_: Any) -> None:
@@ -24,3 +40,5 @@ def do_nothing(*_: Any) -> None:
 mha.transfer_kv_direct = copy_pages
 common._cuda_host_register = do_nothing
 torch.cpu.Stream.synchronize = do_nothing
+mha.MHATokenToKVPoolHost.get_dummy_flat_data_page = unpinned_page
+TorchNativeAttnBackend._run_sdpa_forward_extend = extend
