@@ -17,14 +17,27 @@ const ask = (url, { headers, ...rest }) => eventually(async () => {
   return { response, text: await response.text() };
 });
 
+const linesOf = (ledger, port) => {
+  const newLines = follow(ledger);
+  return () => newLines().filter((line) => line.port === port);
+};
+
 class Engine {
-  static async create(cluster, name, { role, flags }) {
-    const engine = Object.assign(new Engine(), { cluster, name, role });
-    const [port, bootstrapPort] = [await freePort(), await freePort()];
+  static async create(cluster, name, { role, flags, labels }) {
+    const engine = Object.assign(new Engine(), { cluster, name, role, labels, interruptions: [] });
+    let [port, next] = [await freePort(), await freePort()];
+    while (next !== port + 1) [port, next] = [next, await freePort()];
+    const bootstrapPort = next; // or that of a second engine, since only prefill engines open this one
     const ledger = `${cluster.folder}/${name}.ledger`;
     engine.url = `http://${HOST}:${port}`;
     engine.flags = ['--port', port, '--bootstrap-port', bootstrapPort, '--ledger', ledger, ...flags].map(String);
-    engine.newLedgerLines = follow(ledger);
+    engine.newLedgerLines = linesOf(ledger, port);
+    // The second engine of a process starts, pauses and ends with the first.
+    if (flags.includes('--count')) {
+      engine.twin = Object.assign(Object.create(engine),
+        { name: `${name}-twin`, url: `http://${HOST}:${next}`, newLedgerLines: linesOf(ledger, next),
+          start: () => engine.start(), isTwin: true, wasFrozen: false, lastUndrain: undefined });
+    }
     return engine;
   }
 
@@ -101,9 +114,10 @@ export class Cluster {
       const common = ['--model', model, '--kind', kind, '--turns', `${folder}/${model}.json`, '--count-on', '--no-store',
         '--enable-prompt-token-ids', ...(hidesHits ? [] : ['--enable-prompt-tokens-details'])];
       const timed = ['--decode-ms', '3', '--per-running-ms', '0.2', '--prefill-tps', '20000'];
-      for (const [number, { role, flags }] of engines.entries()) {
-        const own = { role, flags: [...common, ...timed, '--worker-api-key', WORKER_KEY, ...flags] };
-        cluster.engines.push(Object.assign(await Engine.create(cluster, `${model}-${number}`, own), { model, kind }));
+      for (const [number, { role, flags, labels }] of engines.entries()) {
+        const own = { role, labels, flags: [...common, ...timed, '--worker-api-key', WORKER_KEY, ...flags] };
+        const engine = Object.assign(await Engine.create(cluster, `${model}-${number}`, own), { model, kind });
+        cluster.engines.push(...[engine, engine.twin].filter(Boolean));
       }
       if (model === 'cloud') cluster.provider = await Provider.create(await Engine.create(cluster, model, { flags: [...common, ...timed] }));
       cluster.references[model] =
@@ -111,7 +125,7 @@ export class Cluster {
     }
     writeFileSync(`${folder}/admin.key`, ADMIN_KEY, { mode: 0o600 });
     writeFileSync(`${folder}/provider.key`, PROVIDER_KEY, { mode: 0o600 });
-    const workers = cluster.engines.map(({ url, role }) => ({ url, worker_type: role }));
+    const workers = cluster.engines.map(({ url, role, labels }) => ({ url, worker_type: role, labels }));
     writeFileSync(`${folder}/workers.json`, JSON.stringify({ workers }));
     cluster.options = { ...optionsOf(cluster.models, clients), discovery_file: `${folder}/workers.json`,
       provider: [`paid=${cluster.provider.url}/v1`], provider_api_key_file: [`paid=${folder}/provider.key`] };
@@ -121,7 +135,7 @@ export class Cluster {
 
   async start() {
     const servers = [...this.engines, ...Object.values(this.references), this.provider.engine, this.provider];
-    await Promise.all(servers.map((server) => server.start()));
+    await Promise.all(servers.filter(({ isTwin }) => !isTwin).map((server) => server.start()));
     await Promise.all(this.nodes.map((node) => node.start()));
   }
 

@@ -17,7 +17,7 @@ const restart = async (engine, signal, random) => {
 };
 
 // A pause or a dropped connection leaves no trace in the engine's ledger, so its time is kept for the check of bills.
-const noteInterruption = (engine) => (engine.interruptions ??= []).push(new Date());
+const noteInterruption = (engine) => engine.interruptions.push(new Date());
 
 const pause = (engine, random) => {
   noteInterruption(engine);
@@ -74,6 +74,16 @@ const ofEngine = {
     after_bytes: random.between(1, 3000),
     count: random.between(1, 3),
   }),
+};
+
+const ofStore = {
+  async 'store fails'({ engines }, random) {
+    const member = engines.find(({ labels }) => labels?.kv_store);
+    await member.control('store', { failed: true });
+    await sleep(random.between(1000, 4000));
+    await member.control('store', {});
+  },
+  'store is well': () => sleep(3000),
 };
 
 const inMode = async (provider, mode, ms) => {
@@ -152,5 +162,5 @@ export const lanesOf = (cluster) => {
     fault(random.oneOf(cluster.engines.filter((engine) => engine.model === model)), random, cluster));
   const ofCluster = (faults) => lane(faults, (fault) => (random) => fault(cluster, random));
   const models = new Set(cluster.engines.map(({ model }) => model));
-  return [...[...models].map(ofModel), ...[ofNodes, ofRules, ofProvider, ofViews].map(ofCluster)];
+  return [...[...models].map(ofModel), ...[ofNodes, ofRules, ofProvider, ofViews, ofStore].map(ofCluster)];
 };

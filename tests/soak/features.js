@@ -4,6 +4,7 @@ import { wordsOf } from './random.js';
 // For each model, its kind of engine and the flags of each engine. The engines of `small` have so little memory and so
 // few slots that requests wait in the nodes. The nodes know no engine of `cloud`. `mixed` has a regular engine and a
 // pair, whose protocol is not that of `paired`. `large` reports cached tokens only in Responses, as vLLM does by default.
+// Two of the three engines of `native` run in one process, and share a KV store.
 export const modelsOf = (random) => {
   const pairKind = random.oneOf(['vllm', 'sglang']);
   const mixedKind = pairKind === 'vllm' ? 'sglang' : 'vllm';
@@ -13,11 +14,12 @@ export const modelsOf = (random) => {
   const small = regular('--capacity-tokens', '4096', '--max-running', '1', '--decode-ms', '8');
   const hybrid = regular('--profile', 'hybrid', '--block-tokens', '256'); // few prompts here would fill a larger block
   const withStore = regular('--profile', 'external-store', '--capacity-tokens', '32768');
+  const sharing = { ...regular(...withAdapters.flags, '--count', '2', '--shared-store-tokens', '65536'), labels: { kv_store: 'shared' } };
   return {
     cloud: { kind: 'vllm', engines: [] },
     large: { kind: 'vllm', hidesHits: true, engines: [regular(), hybrid, withStore] },
     small: { kind: 'sglang', engines: [small, small] },
-    native: { kind: 'sglang', engines: [withAdapters, withAdapters] },
+    native: { kind: 'sglang', engines: [withAdapters, sharing] },
     paired: { kind: pairKind, engines: ['prefill', 'prefill', 'decode', 'decode'].map(inPair(pairKind)) },
     mixed: { kind: mixedKind, engines: [regular(), ...['prefill', 'decode'].map(inPair(mixedKind))] },
   };

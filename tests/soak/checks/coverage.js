@@ -22,6 +22,7 @@ const FEATURES = {
   'pair': exactAnd((exchange, line) => line.prefill),
   'regular side': exactAnd((exchange, line) => line.key === 'regular::mixed'),
   'paired side': exactAnd((exchange, line) => line.key === 'decode::mixed'),
+  'loaded from the store': exactAnd(({ jobs }) => jobs.some((job) => job.loaded_tokens > 0)),
   'alias': exactAnd(({ request }) => request.name === 'alias'),
   'split': exactAnd(({ request }, line) => request.name === 'split' && line.model === 'paired'),
   'fallback': exactAnd(({ request }) => request.name === 'absent'),

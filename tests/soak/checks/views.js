@@ -34,7 +34,8 @@ const checkSessions = async (cluster) => {
 export const checkViews = async (cluster) => {
   await checkSessions(cluster);
   assert.deepEqual((await view(cluster, 'doctor')).untried, [], 'what vinectl doctor could not try');
-  for (const { name, causes, computed_tokens: computed } of (await view(cluster, 'cache')).senders) {
+  for (const { name, causes, computed_tokens: computed, cached_tokens: cached, loaded_tokens: loaded } of (await view(cluster, 'cache')).senders) {
+    assert.ok(loaded <= cached, `${name} has loaded ${loaded} of ${cached} cached tokens`);
     assert.equal(Object.values(causes).reduce((sum, tokens) => sum + tokens, 0), computed, `the causes of the prefill of ${name}`);
   }
 };
