@@ -95,6 +95,60 @@ static void the_mixed_pools_config_serves_on_both_sides(void)
     gv_world_end(&world);
 }
 
+/* Copy the worker file of shared-store/, with the ports of the world's engines. */
+static void write_worker_file(const char *copy)
+{
+    char path[400];
+    char line[200];
+    path_of("shared-store/workers.json", path);
+    FILE *from = fopen(path, "re");
+    FILE *into = fopen(copy, "we");
+    CU_ASSERT_FATAL(from != NULL && into != NULL);
+    for (size_t count = 0; fgets(line, sizeof line, from) != NULL;) {
+        char *url = strstr(line, "http:");
+        if (url != NULL) {
+            fprintf(into, "%.*s%s", (int)(url - line), line, world.workers[count++].url);
+        }
+        fputs(url != NULL ? url + strcspn(url, "\"") : line, into);
+    }
+    fclose(from);
+    fclose(into);
+}
+
+static bool do_all_load(const struct gv_world_node *node)
+{
+    struct gv_reply reply =
+        gv_talk_ask(node->metrics_port, "POST", "/grapevine/v1/doctor", JSON, "{}");
+    size_t count = 0;
+    for (const char *at = reply.body; (at = strstr(at, "\"store\":true")) != NULL; at++) {
+        count += 1;
+    }
+    return count == world.worker_count;
+}
+
+static void the_shared_store_config_names_a_store_for_each_zone(void)
+{
+    char config[400];
+    const char *workers = gv_test_path("workers.json");
+    make_keys();
+    path_of("shared-store/node.yaml", config);
+    for (int zone = 0; zone < 2; zone++) {
+        gv_world_add_workers(&world, 2, ARGS("--shared-store-tokens", "100000"));
+    }
+    write_worker_file(workers);
+    char seed[32];
+    snprintf(seed, sizeof seed, "127.0.0.1:%u", (unsigned)gv_test_reserve_port());
+    world.worker_count = 0; /* so that only the file lists them */
+    struct gv_world_node *node = gv_world_add_node(
+        &world, ARGS("--config", config, "--mesh-keyring", keys, "--discovery-file", workers,
+                     "--seeds", seed, "--mesh-port", strchr(seed, ':') + 1));
+    world.worker_count = 4;
+    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
+    CU_ASSERT_EQUAL(gv_world_chat(node, "hello", NULL, 0), 200);
+    GV_AWAIT(do_all_load(node));
+    gv_world_end(&world);
+}
+
 /* ---- guarded: HTTPS, tenants, operators, settings ---- */
 
 static const char *write_file(const char *name, const char *text)
@@ -310,5 +364,6 @@ static void the_dns_config_lets_routers_find_each_other(void)
 GV_SUITE("integration/configs", GV_CASE(the_cluster_config_starts_three_nodes_that_serve),
          GV_CASE(the_prefill_decode_config_serves),
          GV_CASE(the_mixed_pools_config_serves_on_both_sides),
+         GV_CASE(the_shared_store_config_names_a_store_for_each_zone),
          GV_CASE(the_guarded_config_serves_tenants_and_operators),
          GV_CASE(the_dns_config_lets_routers_find_each_other))
