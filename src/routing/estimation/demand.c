@@ -4,6 +4,7 @@
 #include "grapevine/base/map.h"
 #include "grapevine/routing/admission/admission.h"
 #include "grapevine/routing/estimation/batch_limit.h"
+#include "grapevine/routing/estimation/stores.h"
 #include "grapevine/routing/workers/departed_models.h"
 #include "routing/estimation/demand_parts.h"
 #include <math.h>
@@ -238,6 +239,17 @@ static void add_cache(struct row *row, const struct gv_demand_sources *sources,
         return;
     }
     double bytes = (double)gv_tries_worker_capacity(sources->tries, index) * options->block_bytes;
+    struct gv_store store = gv_store_of(load, index);
+    double own_bytes = estimate.bytes_per_token *
+                       fmax((double)worker->capacity_tokens,
+                            (double)gv_engine_cache_told(gv_load_cache(load, index)).host_tokens);
+    /* The measured size is then the worker's part of the store, which another engine would not
+     * enlarge. */
+    if (gv_store_works(store) && store.kind != GV_STORE_PEERS && own_bytes > 0 &&
+        bytes > own_bytes && estimate.cache_source >= GV_SOURCE_MEASURED) {
+        sample->store_bytes += bytes;
+        bytes = own_bytes;
+    }
     add_limit(&sample->cache_bytes, bytes);
     if (gv_engine_cache_told(gv_load_cache(load, index)).farthest == GV_TIER_DEVICE) {
         add_limit(&sample->cache_tokens, bytes / estimate.bytes_per_token);

@@ -110,11 +110,12 @@ void gv_demand_find_parts(const struct sample *sample, const struct habits *habi
             ? workers_for(sample->kv_bytes + sample->waiting * duty * request_bytes,
                           sample->memory_bytes)
             : sample->usage;
-    parts[GV_DEMAND_WORKING_SET] =
-        sample->working_bytes > 0
-            ? workers_for(sample->working_bytes + sample->waiting * session_bytes(habits),
-                          sample->cache_bytes)
-            : 0;
+    /* A store has copies of all that the engines cache, so the sessions must fit into one or the
+     * other. */
+    double working_bytes = sample->working_bytes + sample->waiting * session_bytes(habits);
+    parts[GV_DEMAND_WORKING_SET] = sample->working_bytes > 0 && working_bytes > sample->store_bytes
+                                       ? workers_for(working_bytes, sample->cache_bytes)
+                                       : 0;
     parts[GV_DEMAND_PREFILL] =
         sample->backlog_bytes > 0
             ? sample->prefilling + workers_for((sample->backlog_bytes + waiting_bytes) / BACKLOG_MS,

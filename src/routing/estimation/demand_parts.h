@@ -28,6 +28,7 @@ struct sample {
     double crowding;         /* sum of the shares of time in which requests delay each other */
     double crowded_requests; /* the part of `requests` that would have ended without that delay */
     double diverted_prefilling; /* workers that the prompts at fallbacks would keep busy */
+    double store_bytes;         /* of the shared stores behind those caches */
     uint32_t horizon_ms;        /* the longest of its workers; 0: few sessions return */
     double mean_sessions;       /* sum of gv_mean_sessions_of() */
     double waiting;             /* requests in routers */

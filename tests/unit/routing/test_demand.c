@@ -3,6 +3,7 @@
 #include "grapevine/routing/estimation/batch_limit.h"
 #include "grapevine/routing/estimation/demand.h"
 #include "grapevine/routing/workers/departed_models.h"
+#include "routing/estimation/cache/store_table.h"
 #include "support/suite.h"
 #include <stdio.h>
 
@@ -187,6 +188,37 @@ static void the_working_set_counts_until_its_horizon_has_passed(void)
     end();
 }
 
+/* The store has 2,400 blocks, and each engine 100 of its own. */
+static void a_shared_store_counts_once_however_many_engines_there_are(void)
+{
+    for (uint32_t run = 0; run < 8; run++) {
+        uint32_t engines = 3 + run / 2, blocks = run % 2 == 0 ? 2100 : 3000;
+        begin();
+        for (uint32_t i = 0; i < engines; i++) {
+            struct gv_worker worker = {.state = GV_WORKER_READY,
+                                       .models = models,
+                                       .model_count = 1,
+                                       .index = i,
+                                       .capacity_tokens = 100 * BLOCK_BYTES / 4,
+                                       .labels = "{\"kv_store\":\"a\"}"};
+            (void)snprintf(worker.url, sizeof worker.url, "http://e%u:1", i);
+            CU_ASSERT_EQUAL(gv_registry_put(sources.registry, &worker), GV_OK);
+            gv_store_join(sources.load, &worker, false, 1);
+            gv_tries_set_capacity(sources.tries, i, 2400 / engines);
+            gv_load_believe(sources.load, i,
+                            (struct gv_load_belief){.service = {.prefill_bytes_per_ms = 0.5},
+                                                    .bytes_per_token = 4,
+                                                    .cache_source = GV_SOURCE_MEASURED,
+                                                    .is_sized = true});
+            give("regular::m", i, i, blocks / engines);
+        }
+        pass(WINDOW_MS);
+        CU_ASSERT_DOUBLE_EQUAL(need_of(GV_POOL_REGULAR, "m").parts[GV_DEMAND_WORKING_SET],
+                               blocks > 2400 ? 60 : 0, 0.1);
+        end();
+    }
+}
+
 static void requests_that_wait_for_a_prefill_or_for_memory_show_no_batch_limit(void)
 {
     static const struct {
@@ -320,6 +352,7 @@ GV_SUITE("routing/demand", GV_CASE(the_need_counts_engines_and_ignores_how_many_
          GV_CASE(spare_engines_that_answer_faster_do_not_lower_the_need),
          GV_CASE(unequal_engines_count_as_their_mean),
          GV_CASE(a_backlog_of_prompts_decides_in_a_prefill_pool),
+         GV_CASE(a_shared_store_counts_once_however_many_engines_there_are),
          GV_CASE(the_working_set_counts_until_its_horizon_has_passed),
          GV_CASE(requests_that_wait_for_a_prefill_or_for_memory_show_no_batch_limit),
          GV_CASE(neither_a_copied_report_nor_a_batch_below_a_recent_one_shows_a_limit),
