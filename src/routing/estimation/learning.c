@@ -169,6 +169,16 @@ static enum gv_cache_finding classify_by_time(const struct observation *seen,
     return is_early ? GV_FOUND_HIT : GV_FOUND_OPEN;
 }
 
+/* Does another member of the worker's store provide all of the recalled part? Then the response
+ * says nothing about the worker's own cache. */
+static bool is_loaded(const struct observation *seen)
+{
+    const struct gv_decision *decision = &seen->reservation->decision;
+    uint64_t bytes = gv_transfer_loaded_bytes(&decision->transfer);
+    return bytes > 0 && (decision->held_bytes + bytes) / seen->placement->block_bytes + 1 >=
+                            seen->reservation->recall.upto;
+}
+
 /* The lower bound of the stack distance leaves out prompts with the same stamp, which may be older,
  * and queued ones, which the engine may not have computed. The upper bound includes running
  * requests, which take room in the cache even if their stamps are older. The working set shows how
@@ -178,9 +188,8 @@ static struct gv_cache_outcome outcome_of(const struct observation *seen,
 {
     const struct gv_reservation *reservation = seen->reservation;
     const struct gv_tries_recall *recall = &reservation->recall;
-    uint64_t loaded = gv_transfer_loaded_bytes(&reservation->decision.transfer);
-    if (loaded > 0) {
-        uint64_t bytes = reservation->decision.held_bytes + loaded;
+    if (is_loaded(seen)) {
+        uint64_t bytes = reservation->decision.held_bytes + reservation->decision.transfer.bytes;
         return (struct gv_cache_outcome){.shared =
                                              (uint32_t)(bytes / seen->placement->block_bytes)};
     }
@@ -287,16 +296,15 @@ static uint32_t learn_cache(const struct gv_placement *placement, const struct g
         return 0;
     }
     struct observation seen = observe(placement, plan, reservation, answer);
-    enum gv_cache_finding finding = reservation->recall.upto == 0 ? GV_FOUND_UNCLEAR
-                                    : is_reported                 ? classify(&seen)
-                                                                  : classify_by_time(&seen, answer);
+    enum gv_cache_finding finding = reservation->recall.upto == 0 || is_loaded(&seen)
+                                        ? GV_FOUND_UNCLEAR
+                                    : is_reported ? classify(&seen)
+                                                  : classify_by_time(&seen, answer);
     gv_transfers_learn(placement, plan, reservation, answer, is_reported);
-    bool has_loaded = gv_transfer_loaded_bytes(&reservation->decision.transfer) > 0;
-    finding = has_loaded ? GV_FOUND_UNCLEAR : finding; /* The store hides the worker's own cache. */
     if (answer->cached_tokens > 0) {
         gv_engine_cache_note_caching(seen.cache);
     }
-    if (is_reported && !has_loaded && !reservation->decision.hold.is_partitioned) {
+    if (is_reported && !is_loaded(&seen) && !reservation->decision.hold.is_partitioned) {
         note_fill(&seen, finding, plan->leg_count == 1 ? answer->output_tokens : 0);
     }
     struct gv_cache_outcome outcome = outcome_of(&seen, finding);

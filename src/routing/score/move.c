@@ -53,7 +53,7 @@ static uint32_t find_target(const struct gv_scoring *scoring, uint32_t home, uin
         struct gv_offer offer = later_offer(scoring, candidate, turns);
         if (candidate == home || facts->is_full[candidate] ||
             (double)facts->queued_bytes[candidate] >
-                (scoring->job.known_bytes - offer.saved_bytes) / 2) {
+                (scoring->job.known_bytes - offer.saved_bytes - offer.store_bytes) / 2) {
             continue;
         }
         /* The copy is left out, or a full cache with the system prompt would hide an empty one. */
@@ -126,12 +126,14 @@ static double score_turn(const struct gv_cost_job *job, struct gv_offer offer)
 }
 
 /* Later turns find the mean loads, less the session's own request. The mean is slow to show earlier
- * movers, so the target's present load counts too. */
+ * movers, so the target's present load counts too. The own request counts whole although it
+ * pauses, as a margin against a wasted prefill; a shared store reduces that with the prefill. */
 static bool is_cheaper(const struct gv_scoring *scoring, struct gv_offer from, struct gv_offer to)
 {
     struct gv_cost_job job = scoring->job;
     job.mean_load = 0; /* the copy delays only what runs at the target */
-    from.load = fmax(gv_mean_load_of(job.policy->load, from.worker->index) - 1, 0);
+    double own = to.store_bytes > 0 ? 1 - to.store_bytes / (job.known_bytes - to.saved_bytes) : 1;
+    from.load = fmax(gv_mean_load_of(job.policy->load, from.worker->index) - own, 0);
     to.load = fmax(to.load, gv_mean_load_of(job.policy->load, to.worker->index)) *
               gv_policy_load_bound(job.policy);
     return score_turn(&job, to) < score_turn(&job, from);

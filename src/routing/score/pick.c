@@ -60,6 +60,7 @@ static void keep_sample(const struct gv_scoring *scoring, struct shortlist *list
         uint32_t candidate = list->candidates[i];
         if (i == next || is_busier || facts->held_bytes[candidate] > facts->held_bytes[best] ||
             suits_model_better(scoring, candidate, best) ||
+            (facts->has_stores && facts->stored_bytes[candidate] > facts->stored_bytes[best]) ||
             (candidate == facts->ghost.place && facts->ghost.depth > 0)) {
             list->candidates[kept++] = candidate;
         }

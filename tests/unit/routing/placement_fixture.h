@@ -67,6 +67,7 @@ static inline void open_node_with(struct node *node, const char *policy, uint32_
                                        .owner = node};
     struct gv_tries_limits tries = gv_usual_tries(16u << 20, 8, 1u << 20);
     tries.ghost_percent = ghost_percent;
+    tries.sightings_bytes = 1 << 16;
     struct gv_breaker_limits breakers = {1, 2, 10000, COOLDOWN_MS};
     struct gv_policy_options options = gv_usual_policy(BLOCK_BYTES);
     gv_fingerprint_secret_init(&node->secret, key);
