@@ -3,6 +3,7 @@
 #include "support/suite.h"
 
 #define STORE "--shared-store-tokens 8000000 "
+#define LIGHT "--pause-s 4-8 --engines 4 --resize-to 5 --users 40 "
 #define SEEDS 2
 
 static double mean_of(const char *figure, const char *load, const char *variant)
@@ -27,8 +28,8 @@ static void added_engines_have_their_share_in_the_fifth_turn(void)
         "--users 30 --seconds 120";
     CU_ASSERT(mean_of("early_added_share", load, STORE) >= 0.8);
     CU_ASSERT(mean_of("early_added_share", load, "") < 0.8);
-    CU_ASSERT(mean_of("early_added_share", load, STORE "--pause-s 4-8 --store-label a") >= 0.8);
-    CU_ASSERT(mean_of("early_added_share", load, STORE "--pause-s 4-8 --store-label off") < 0.8);
+    CU_ASSERT(mean_of("early_added_share", load, STORE LIGHT "--store-label a") >= 0.8);
+    CU_ASSERT(mean_of("early_added_share", load, STORE LIGHT "--store-label off") < 0.8);
 }
 
 static void a_rolling_restart_recomputes_a_tenth(void)
@@ -39,6 +40,13 @@ static void a_rolling_restart_recomputes_a_tenth(void)
         CU_ASSERT(10 * mean_of("recomputed_tokens", loads[i], STORE) <
                   mean_of("recomputed_tokens", loads[i], ""));
     }
+}
+
+static void sessions_stay_with_the_store_of_their_zone(void)
+{
+    const char *load = STORE "--store-zones 2 --engines 8 --roll-s 10 --seconds 170 --fill 0.7";
+    CU_ASSERT(2 * mean_of("recomputed_tokens", load, "--store-label a") <
+              mean_of("recomputed_tokens", load, "--store-label off"));
 }
 
 static void a_store_that_fails_or_slows_costs_no_throughput(void)
@@ -59,5 +67,6 @@ static void admission_counts_a_store_once(void)
 
 GV_SUITE("sim/lab_stores", GV_CASE(added_engines_have_their_share_in_the_fifth_turn),
          GV_CASE(a_rolling_restart_recomputes_a_tenth),
+         GV_CASE(sessions_stay_with_the_store_of_their_zone),
          GV_CASE(a_store_that_fails_or_slows_costs_no_throughput),
          GV_CASE(admission_counts_a_store_once))

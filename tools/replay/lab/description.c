@@ -21,6 +21,7 @@ static void describe_hardships(const struct lab_options *options, const char *in
                  {"--roll-s", options->fleet.roll_s, 0},
                  {"--drain-s", options->fleet.drain_s, 0},
                  {"--shared-store-tokens", (double)options->store_tokens, 0},
+                 {"--store-zones", options->store_zones, 0},
                  {"--store-cost", options->store_cost, 0},
                  {"--prefill-engines", options->pairs.prefill_engines, 0},
                  {"--told", options->told, 1},

@@ -345,8 +345,9 @@ static uint64_t hold(void *cache, struct sched_request *work)
     }
     const struct lab_store *shared = job->peer != NULL ? engine->link : engine->store;
     if (shared != NULL && !shared->has_failed) {
-        uint64_t stored = match(job->peer != NULL ? &job->peer->host : &shared->cache, job->prompt,
-                                0, job->prompt->whole_path_count);
+        uint64_t stored =
+            match(job->peer != NULL ? &job->peer->host : &shared->cache, job->prompt,
+                  job->peer != NULL ? 0 : engine->zone, job->prompt->whole_path_count);
         stored = whole_pages(engine, stored < known ? stored : known);
         if (stored > blocks) {
             engine->has_loaded = true;
@@ -371,7 +372,7 @@ static uint64_t store(void *cache, struct sched_request *work, uint64_t tokens)
         }
     }
     if (engine->store != NULL && !engine->store->has_failed) {
-        add_blocks(&engine->store->cache, job->prompt, 0, blocks,
+        add_blocks(&engine->store->cache, job->prompt, engine->zone, blocks,
                    engine->store->tokens / LAB_BLOCK_TOKENS);
     }
     if (engine->host_tokens > 0) {
@@ -525,7 +526,7 @@ void lab_engine_lose(struct lab_engine *engine, const struct corpus_prompt *prom
         lose_history(&engine->host, prompt, rank);
     }
     if (engine->store != NULL) {
-        lose_history(&engine->store->cache, prompt, 0);
+        lose_history(&engine->store->cache, prompt, engine->zone);
     }
 }
 

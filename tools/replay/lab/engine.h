@@ -90,6 +90,7 @@ struct lab_engine {
     bool is_cacheless;      /* it shares and keeps no prefix; the owner may set this */
     bool has_loaded;        /* a prefix from the host */
     struct profile profile; /* see lab_engine_set_profile() */
+    uint32_t zone;          /* it finds only what engines of this zone have stored */
     uint32_t rank_turn;     /* for profile_choose_rank() */
     struct gv_prng prng;
     uint64_t flush_count;               /* intervals of profile.flush_s that have passed */

@@ -69,8 +69,10 @@ static bool put_engine(struct router_node *router, uint32_t engine)
     (void)gv_slice_copy_text(gv_slice_text(world_worker_url(engine)), worker.url,
                              sizeof worker.url);
     if (options->store_label != NULL) {
-        (void)snprintf(worker.labels, sizeof worker.labels, "{\"kv_store\":\"%s\"}",
-                       options->store_label);
+        bool is_off = strcmp(options->store_label, "off") == 0;
+        (void)snprintf(worker.labels, sizeof worker.labels, "{\"kv_store\":\"%s%.0u\"}",
+                       options->store_label,
+                       is_off ? 0 : router->grapevine->context.engines[engine].zone);
     }
     read_statement(router, engine);
     return gv_registry_put(router->placement.registry, &worker) == GV_OK;

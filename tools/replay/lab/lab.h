@@ -216,6 +216,7 @@ struct lab_options {
     uint64_t host_tokens;    /* of each engine's second tier; read it with lab_host_tokens() */
     uint64_t store_tokens;   /* of a store that all engines share; 0: there is none */
     double store_cost;       /* of a load from it, as a share of a prefill; 0: as from the host */
+    uint32_t store_zones;    /* into which it is divided; 0 counts as 1 */
     const char *store_label; /* the workers' `kv_store`; may be NULL */
     double told;             /* engines report so many times their capacity */
     bool has_pulls;          /* engines pull from each other's second tier, at `store_cost` */

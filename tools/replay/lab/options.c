@@ -232,6 +232,8 @@ static const struct flag flags[] = {
      .u64 = &given.store_tokens, .max = 0x1p40},
     {"--store-cost X", "a load from it takes this share of the time of a prefill (0.1)",
      .real = &given.store_cost, .min = 1e-3, .max = 100},
+    {"--store-zones N", "engines are in so many zones, each with its own store and label (1)",
+     .u32 = &given.store_zones, .max = PROFILE_RANKS},
     {"--store-label NAME",
      "the workers' label kv_store; with \"off\", routers ignore the sharing (none)",
      .text = &given.store_label},

@@ -217,6 +217,7 @@ static bool open_lab(struct lab *lab)
         }
         limits.load_us_per_token = limits.prefill_us_per_token / HOST_SPEEDUP;
         lab_engine_init(&lab->engines[i], lab->corpus, limits);
+        lab->engines[i].zone = options->store_zones > 1 ? i % options->store_zones : 0;
         lab->engines[i].host_tokens = lab_host_tokens(options);
         lab->engines[i].link = &lab->store;
         lab->engines[i].store = lab->store.tokens > 0 && (options->pairs.prefill_engines == 0 ||
