@@ -148,7 +148,7 @@ void gv_swap_apply_record(const struct gv_swapper *swapper, uint32_t worker,
         gv_engine_cache_read_news(cache, &received.samples);
     }
     if (received.store_reading != known->store_reading) {
-        gv_store_hear(swapper->load, worker, received.store_reading, wall_ms);
+        gv_store_receive(swapper->load, worker, received.store_reading, wall_ms);
     }
     if (received.fell_at > known->fell_at && received.limit < known->limit) {
         gv_engine_cache_add(cache, received.limit, true);

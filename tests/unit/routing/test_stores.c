@@ -162,7 +162,7 @@ static void the_latest_reading_holds_in_any_order(void)
     for (uint32_t first = 0; first < 3; first++) {
         open_stores("aa");
         for (uint32_t i = 0; i < 3; i++) { /* The store of the third worker is not known yet. */
-            gv_store_hear(node.placement.load, i, readings[(first + i) % 3], WALL_MS);
+            gv_store_receive(node.placement.load, i, readings[(first + i) % 3], WALL_MS);
         }
         (void)join(2, GV_POOL_REGULAR, "m", "a");
         CU_ASSERT_DOUBLE_EQUAL(gv_store_of(node.placement.load, 0).cost, 0.2, 1e-9);

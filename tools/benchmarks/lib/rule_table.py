@@ -141,6 +141,11 @@ LOADS = ("adapter_loads", "ttft_s_p99")
 MANY_ADAPTERS = Lab("64 adapters", f"{LORA} --adapter-skew 1 --max-loras 8", LOADS, THREE)
 HOT_ADAPTER = Lab("hot adapter", f"{LORA} --adapter-skew 2 --max-loras 1", LOADS, THREE)
 RARE_ADAPTERS = Lab("rare adapters", f"{LORA} --adapter-skew 3 --max-loras 1", ("adapter_loads", "turn_s_mean"), THREE)
+STORE = "--agents coding --contenders prefix_cost --knowledge counters --shared-store-tokens 8000000 --store-label a"
+ZONES = Lab("two stores", f"{STORE} --engines 8 --fill 0.7 --roll-s 10 --store-zones 2", ("recomputed_tokens",), THREE)
+QUIET = f"{STORE} --turns 200 --cache-tokens 1000000 --users 40 --resize-to 5 --pause-s 4-8"
+QUIET_STORE = Lab("quiet store", QUIET, ("early_added_share",), THREE)
+FAILED_STORE = Lab("failed store", f"{QUIET} --situation store-fails", ("recomputed_tokens",), THREE)
 MODEL_LOAD = SCORE + "costs/model_load.c"
 PLACEMENT = [
     constant("adapter/load", MODEL_LOAD, "LOAD_MS", "0.0", MANY_ADAPTERS, "an adapter stays where it is loaded"),
@@ -149,6 +154,11 @@ PLACEMENT = [
     change("adapter/copy", MODEL_LOAD, "job->evicted_age_ms", "HUGE_VAL", MANY_ADAPTERS, "spare copies age out"),
     change("adapter/slot", SCORE + "costs/model_slot.c", "GV_TTFT_WEIGHT", "0.0", HOT_ADAPTER,
            "a request avoids the wait for a slot"),
+    change("store/price", SCORE + "survey.c", "1 - store.cost", "0", ZONES, "a stored prefix costs its load time"),
+    change("store/margin", SCORE + "move.c", "- own, 0)", "- fmax(own, 1), 0)", QUIET_STORE,
+           "a cheap move needs less of a lead"),
+    constant("store/gain", ESTIMATION + "cache/stores.c", "SAMPLE_GAIN", "0.0", FAILED_STORE,
+             "two misses in a row end the use of a store"),
     change("move/time", SCORE + "move.c", "saves_time = ", "saves_time = false && ", ADDED,
            "a session moves to where its turns are quicker"),
     change("move/memory", SCORE + "move.c", "saves_history = ", "saves_history = false && ", LIGHT,

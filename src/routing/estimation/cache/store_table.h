@@ -33,6 +33,7 @@ void gv_store_add_sample(struct gv_load_table *load, uint32_t worker, double sam
 /** The latest reading that this node has taken at a worker, to be gossiped. */
 uint64_t gv_store_own_reading(const struct gv_load_table *load, uint32_t worker);
 /** Merge such a reading of another node. The estimator's thread. */
-void gv_store_hear(struct gv_load_table *load, uint32_t worker, uint64_t reading, uint64_t wall_ms);
+void gv_store_receive(struct gv_load_table *load, uint32_t worker, uint64_t reading,
+                      uint64_t wall_ms);
 
 #endif

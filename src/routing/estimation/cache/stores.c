@@ -133,7 +133,8 @@ uint64_t gv_store_own_reading(const struct gv_load_table *load, uint32_t worker)
     return load->cells[worker].own_store_reading;
 }
 
-void gv_store_hear(struct gv_load_table *load, uint32_t worker, uint64_t reading, uint64_t wall_ms)
+void gv_store_receive(struct gv_load_table *load, uint32_t worker, uint64_t reading,
+                      uint64_t wall_ms)
 {
     uint32_t number = gv_store_number(load, worker);
     if (reading >> COST_BITS <= wall_ms + KEPT_MS) {

@@ -26,12 +26,12 @@ static bool is_loadable(const struct gv_plan *plan, const struct gv_decision *de
 
 /* A wait for a slot or for memory is too uncertain to be subtracted. */
 static bool may_have_waited(struct gv_load_table *load, const struct gv_reservation *reservation,
-                            struct gv_load_belief belief)
+                            struct gv_load_belief estimate)
 {
     const struct gv_decision *decision = &reservation->decision;
     return decision->sequences >= gv_batch_limit_of(load, decision->worker).requests ||
-           (belief.memory_bytes > 0 &&
-            reservation->beside_kv_bytes + reservation->kv_bytes > belief.memory_bytes);
+           (estimate.memory_bytes > 0 &&
+            reservation->beside_kv_bytes + reservation->kv_bytes > estimate.memory_bytes);
 }
 
 static struct sample by_time(const struct gv_plan *plan, const struct gv_reservation *reservation,
@@ -67,21 +67,21 @@ void gv_transfers_learn(const struct gv_placement *placement, const struct gv_pl
         decision->transfer.source == decision->worker) {
         return;
     }
-    struct gv_load_belief belief = gv_load_belief(placement->load, decision->worker);
+    struct gv_load_belief estimate = gv_load_belief(placement->load, decision->worker);
     struct gv_cache_told engine =
         gv_engine_cache_told(gv_load_cache(placement->load, decision->worker));
     struct gv_store store = gv_store_of(placement->load, decision->worker);
     /* Engines store only whole blocks, and positions in a prompt are estimates. */
     double bytes =
-        (double)decision->transfer.bytes - engine.block_tokens * belief.bytes_per_token / 2;
+        (double)decision->transfer.bytes - engine.block_tokens * estimate.bytes_per_token / 2;
     if (bytes < fmax((double)end / 4, 4.0 * placement->block_bytes)) {
         return;
     }
     struct sample sample = {.weight = 0};
-    if (answer->is_timed && belief.has_prefill_speed) {
-        sample = by_time(plan, reservation, answer, belief.service, bytes);
+    if (answer->is_timed && estimate.has_prefill_speed) {
+        sample = by_time(plan, reservation, answer, estimate.service, bytes);
     }
-    if (sample.cost > store.cost && may_have_waited(placement->load, reservation, belief)) {
+    if (sample.cost > store.cost && may_have_waited(placement->load, reservation, estimate)) {
         sample.weight = 0;
     }
     if (is_reported) {
