@@ -37,6 +37,7 @@ class Engine {
       engine.twin = Object.assign(Object.create(engine),
         { name: `${name}-twin`, url: `http://${HOST}:${next}`, newLedgerLines: linesOf(ledger, next),
           start: () => engine.start(), isTwin: true, wasFrozen: false, lastUndrain: undefined });
+      if (flags.includes('--peer-port')) engine.twin.labels = { kv_pulls: '5711' };
     }
     return engine;
   }

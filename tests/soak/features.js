@@ -4,7 +4,7 @@ import { wordsOf } from './random.js';
 // For each model, its kind of engine and the flags of each engine. The engines of `small` have so little memory and so
 // few slots that requests wait in the nodes. The nodes know no engine of `cloud`. `mixed` has a regular engine and a
 // pair, whose protocol is not that of `paired`. `large` reports cached tokens only in Responses, as vLLM does by default.
-// Two of the three engines of `native` run in one process, and share a KV store.
+// Two of the three engines of `native` run in one process, and share a KV store. Two of `large` pull from each other.
 export const modelsOf = (random) => {
   const pairKind = random.oneOf(['vllm', 'sglang']);
   const mixedKind = pairKind === 'vllm' ? 'sglang' : 'vllm';
@@ -15,9 +15,10 @@ export const modelsOf = (random) => {
   const hybrid = regular('--profile', 'hybrid', '--block-tokens', '256'); // few prompts here would fill a larger block
   const withStore = regular('--profile', 'external-store', '--capacity-tokens', '32768');
   const sharing = { ...regular(...withAdapters.flags, '--count', '2', '--shared-store-tokens', '65536'), labels: { kv_store: 'shared' } };
+  const peers = regular('--count', '2', '--host-tokens', '65536', '--peer-port', '5710');
   return {
     cloud: { kind: 'vllm', engines: [] },
-    large: { kind: 'vllm', hidesHits: true, engines: [regular(), hybrid, withStore] },
+    large: { kind: 'vllm', hidesHits: true, engines: [peers, hybrid, withStore] },
     small: { kind: 'sglang', engines: [small, small] },
     native: { kind: 'sglang', engines: [withAdapters, sharing] },
     paired: { kind: pairKind, engines: ['prefill', 'prefill', 'decode', 'decode'].map(inPair(pairKind)) },
@@ -78,6 +79,7 @@ const HYBRID = ['hybrid=large:1', 'hybrid=cloud:3'];
 // The options that all nodes share. Times are short, so that faults of a few seconds reach them.
 export const optionsOf = (models, clientCount) => ({
   threads: 2,
+  kv_pulls: '5710',
   worker_api_key: WORKER_KEY,
   pd_protocol: models.paired.kind,
   model_pd_protocol: [`mixed=${models.mixed.kind}`],

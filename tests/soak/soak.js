@@ -14,7 +14,7 @@ import { featuresOf, migrationsOf, unseenOf } from './checks/coverage.js';
 import { addToDailyCount, checkArrivals, checkDailyCount, checkNodeLog } from './checks/egress.js';
 import { Moves, crowdOneEngine, isMove } from './checks/moves.js';
 import { checkAgreement, checkGauges, checkMemory, checkSanitizers, checkWorkers, memoryOf } from './checks/rest.js';
-import { moveThroughStore } from './checks/store.js';
+import { moveByPulls, moveThroughStore } from './checks/store.js';
 import { checkViews } from './checks/views.js';
 import { Connections, send } from './clients.js';
 import { Cluster } from './cluster.js';
@@ -212,6 +212,7 @@ export class Soak {
     for (const node of this.cluster.nodes) await eventually(() => checkWorkers(node));
     await crowdOneEngine(this);
     await moveThroughStore(this);
+    await moveByPulls(this);
     const playWhile = async (wantsMore) => {
       while ((this.findings.length === 0 || this.options.keepsGoing) && wantsMore()) {
         this.roundCount += 1;
