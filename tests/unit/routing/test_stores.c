@@ -156,6 +156,19 @@ static void a_store_is_found_given_up_and_found_again(void)
     }
 }
 
+static void a_late_hit_of_uncertain_timing_does_not_clear_a_slow_store(void)
+{
+    open_stores("aa");
+    set_first_state(GV_WORKER_DRAINING);
+    for (uint64_t i = 0; i < 4; i++) {
+        gv_load_set_remote(node.placement.load, 1, i < 2 ? 0 : 100000, 0);
+        compute(i);
+        (void)serve(1000000, 1);
+        CU_ASSERT(i == 0 || !gv_store_works(gv_store_of(node.placement.load, 1)));
+    }
+    close_node(&node);
+}
+
 static void the_latest_reading_holds_in_any_order(void)
 {
     static const uint64_t readings[] = {WALL_MS << 8 | 255, (WALL_MS + 1) << 8 | 51, UINT64_MAX};
@@ -174,4 +187,5 @@ GV_SUITE("routing/stores", GV_CASE(stores_are_apart_by_name_model_and_pool),
          GV_CASE(a_store_beyond_the_limit_waits_for_an_unused_row),
          GV_CASE(a_prefix_outlives_its_engine_and_stays_in_its_store),
          GV_CASE(only_a_live_peer_is_a_source), GV_CASE(a_store_is_found_given_up_and_found_again),
+         GV_CASE(a_late_hit_of_uncertain_timing_does_not_clear_a_slow_store),
          GV_CASE(the_latest_reading_holds_in_any_order))

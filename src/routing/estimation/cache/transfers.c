@@ -84,17 +84,21 @@ void gv_transfers_learn(const struct gv_placement *placement, const struct gv_pl
     if (sample.cost > store.cost && may_have_waited(placement->load, reservation, estimate)) {
         sample.weight = 0;
     }
+    bool is_fair = is_loadable(plan, decision, engine); /* a bad sample is the store's fault */
     if (is_reported) {
         double cached = (double)plan->text_bytes * (double)answer->cached_tokens /
                         (double)answer->prompt_tokens;
         double missed = fmin(1 - (cached - (double)decision->held_bytes) / bytes, 1);
+        is_fair |= missed <= 0.5;
         if (missed > 0.5) {
             sample = (struct sample){missed, 1};
-        } else if (sample.weight <= 0 && !gv_store_works(store)) {
+        } else if (sample.weight <= 0 && !gv_store_works(store) &&
+                   (!store.is_measured || sample.cost <= 0.5)) {
+            /* The hit shows sharing. It cannot clear a store that was slow if it was late too. */
             sample = (struct sample){GV_TIER_COST_USUAL * GV_TIER_DISK, 1};
         }
     }
-    if (sample.weight > 0 && (sample.cost < store.cost || is_loadable(plan, decision, engine))) {
+    if (sample.weight > 0 && (sample.cost < store.cost || is_fair)) {
         gv_store_add_sample(placement->load, decision->worker, sample.cost, sample.weight,
                             reservation->wall_ms + answer->total_us / 1000);
     }
