@@ -125,15 +125,22 @@ static double score_turn(const struct gv_cost_job *job, struct gv_offer offer)
     return gv_score(job, &offer, NULL);
 }
 
-/* Later turns find the mean loads, less the session's own request. The mean is slow to show earlier
- * movers, so the target's present load counts too. The own request counts whole although it
- * pauses, as a margin against a wasted prefill; a shared store reduces that with the prefill. */
+/* What a needless move would waste, as a share of a prefill. Margins against noise shrink with it,
+ * so sessions even out further where a shared store makes moves cheap. */
+static double stake_of(const struct gv_cost_job *job, const struct gv_offer *to)
+{
+    return to->store_bytes > 0 ? 1 - to->store_bytes / (job->known_bytes - to->saved_bytes) : 1;
+}
+
+/* Later turns find the mean loads, less the session's own request. That pauses, so to subtract all
+ * of it is a margin. The mean is slow to show earlier movers, so the target's present load counts
+ * too. */
 static bool is_cheaper(const struct gv_scoring *scoring, struct gv_offer from, struct gv_offer to)
 {
     struct gv_cost_job job = scoring->job;
     job.mean_load = 0; /* the copy delays only what runs at the target */
-    double own = to.store_bytes > 0 ? 1 - to.store_bytes / (job.known_bytes - to.saved_bytes) : 1;
-    from.load = fmax(gv_mean_load_of(job.policy->load, from.worker->index) - own, 0);
+    from.load =
+        fmax(gv_mean_load_of(job.policy->load, from.worker->index) - stake_of(&job, &to), 0);
     to.load = fmax(to.load, gv_mean_load_of(job.policy->load, to.worker->index)) *
               gv_policy_load_bound(job.policy);
     return score_turn(&job, to) < score_turn(&job, from);
@@ -161,8 +168,9 @@ uint32_t gv_scoring_move(const struct gv_scoring *scoring, uint32_t home)
     double blocks = (double)after.blocks;
     double even_blocks = (double)working_set_at(&swapper, job->request, home).blocks *
                          from.service->token_ms / to.service->token_ms;
-    bool evens_out = blocks * gv_policy_load_bound(policy) < even_blocks &&
-                     blocks <= GV_FILLED_SHARE * (double)after.limit;
+    double margin = 1 + (gv_policy_load_bound(policy) - 1) * stake_of(job, &to);
+    bool evens_out =
+        blocks * margin < even_blocks && blocks <= GV_FILLED_SHARE * (double)after.limit;
     bool has_much_room = blocks * GV_NOISE_FACTOR < (double)after.limit;
     return (saves_time && evens_out) || (saves_history && has_much_room) ? target : home;
 }

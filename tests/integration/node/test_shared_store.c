@@ -1,7 +1,8 @@
 /* test_shared_store.c - sessions change engines that share a KV store, behind three nodes. */
 #include "integration/node/sessions_fixture.h"
 
-#define COUNT 24L
+#define COUNT  24L
+#define FLEETS 5
 
 static void play_turns(long turns)
 {
@@ -47,12 +48,15 @@ static size_t nodes_that_use_the_store(void)
     return count;
 }
 
-static void an_added_engine_fills_in_five_turns_and_a_failure_is_noticed(void)
+/* Returns the added engine's part of an even share, in the fifth and sixth turn. */
+static double add_an_engine(void)
 {
     begin("sglang", "4000000");
     set_drained(2, false);
-    while (gv_world_healthy(&world.nodes[0]) < 3) {
-        play_a_second();
+    for (size_t i = 0; i < world.node_count; i++) {
+        while (gv_world_healthy(&world.nodes[i]) < 3) {
+            play_a_second();
+        }
     }
     play_turns(4);
     long all = -gv_world_sum(&world, "requests");
@@ -60,13 +64,30 @@ static void an_added_engine_fills_in_five_turns_and_a_failure_is_noticed(void)
     play_turns(2);
     all += gv_world_sum(&world, "requests");
     added += gv_world_stat(&world.workers[2], "requests");
-    printf("%ld of %ld turns ", added, all);
-    CU_ASSERT(30 * added >= 8 * all);
+    return 3 * (double)added / (double)all;
+}
+
+/* One session is an eighth of an even share, so the mean of several fleets counts. */
+static void an_added_engine_has_its_share_within_five_turns(void)
+{
+    double share = 0;
+    for (int i = 0; i < FLEETS; i++) {
+        share += add_an_engine() / FLEETS;
+        end_sessions();
+    }
+    printf("%.2f of an even share ", share);
+    CU_ASSERT(share >= 0.8);
+}
+
+static void all_nodes_find_a_store_and_notice_its_failure(void)
+{
+    (void)add_an_engine();
     CU_ASSERT_EQUAL(nodes_that_use_the_store(), 3);
     gv_world_control(&world.workers[0], "/_mock/store", "{\"failed\":true}");
     set_drained(0, true);
-    play_turns(3);
-    CU_ASSERT_EQUAL(nodes_that_use_the_store(), 0);
+    while (nodes_that_use_the_store() > 0) {
+        play_a_second(); /* A sample is taken when its response ends. */
+    }
     end_sessions();
 }
 
@@ -98,5 +119,6 @@ static void a_rolling_restart_computes_a_tenth_of_the_tokens(void)
 }
 
 GV_VIRTUAL_SUITE("integration/shared_store",
-                 GV_CASE(an_added_engine_fills_in_five_turns_and_a_failure_is_noticed),
+                 GV_CASE(an_added_engine_has_its_share_within_five_turns),
+                 GV_CASE(all_nodes_find_a_store_and_notice_its_failure),
                  GV_CASE(a_rolling_restart_computes_a_tenth_of_the_tokens))

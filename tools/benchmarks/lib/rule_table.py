@@ -155,7 +155,7 @@ PLACEMENT = [
     change("adapter/slot", SCORE + "costs/model_slot.c", "GV_TTFT_WEIGHT", "0.0", HOT_ADAPTER,
            "a request avoids the wait for a slot"),
     change("store/price", SCORE + "survey.c", "1 - store.cost", "0", ZONES, "a stored prefix costs its load time"),
-    change("store/margin", SCORE + "move.c", "- own, 0)", "- fmax(own, 1), 0)", QUIET_STORE,
+    change("store/margin", SCORE + "move.c", "to->store_bytes > 0", "false", QUIET_STORE,
            "a cheap move needs less of a lead"),
     constant("store/gain", ESTIMATION + "cache/stores.c", "SAMPLE_GAIN", "0.0", FAILED_STORE,
              "two misses in a row end the use of a store"),
