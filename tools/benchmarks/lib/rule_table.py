@@ -141,9 +141,11 @@ LOADS = ("adapter_loads", "ttft_s_p99")
 MANY_ADAPTERS = Lab("64 adapters", f"{LORA} --adapter-skew 1 --max-loras 8", LOADS, THREE)
 HOT_ADAPTER = Lab("hot adapter", f"{LORA} --adapter-skew 2 --max-loras 1", LOADS, THREE)
 RARE_ADAPTERS = Lab("rare adapters", f"{LORA} --adapter-skew 3 --max-loras 1", ("adapter_loads", "turn_s_mean"), THREE)
-STORE = "--agents coding --contenders prefix_cost --knowledge counters --shared-store-tokens 8000000 --store-label a"
-ZONES = Lab("two stores", f"{STORE} --engines 8 --fill 0.7 --roll-s 10 --store-zones 2", ("recomputed_tokens",), THREE)
-QUIET = f"{STORE} --turns 200 --cache-tokens 1000000 --users 40 --resize-to 5 --pause-s 4-8"
+SHARED_STORE = ("--agents coding --contenders prefix_cost --knowledge counters --shared-store-tokens 8000000 "
+                "--store-label a")
+ZONES = Lab("two stores", f"{SHARED_STORE} --engines 8 --fill 0.7 --roll-s 10 --store-zones 2",
+            ("recomputed_tokens",), THREE)
+QUIET = f"{SHARED_STORE} --turns 200 --cache-tokens 1000000 --users 40 --resize-to 5 --pause-s 4-8"
 QUIET_STORE = Lab("quiet store", QUIET, ("early_added_share",), THREE)
 FAILED_STORE = Lab("failed store", f"{QUIET} --situation store-fails", ("recomputed_tokens",), THREE)
 MODEL_LOAD = SCORE + "costs/model_load.c"
