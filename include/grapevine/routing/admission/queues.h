@@ -63,6 +63,10 @@
 #define GV_NOTICE_RENEW_MS 250u  /* between a node's notices, while any request waits */
 #define GV_NOTICE_STALE_MS 2000u /* a notice that is not renewed is dropped after this */
 
+/* Limit of queues, in ms: A TTFT target. Beyond: An option is refused, and a header counts as this
+ * limit. */
+#define GV_TTFT_TARGET_MAX_MS 3600000u
+
 /* X(NAME, "name"), the most urgent first. The mesh protocol depends on this order. */
 #define GV_PRIORITY_LIST(X)                                                                        \
     X(SYSTEM, "system")                                                                            \
@@ -79,12 +83,20 @@ enum gv_priority {
 
 const char *gv_priority_name(enum gv_priority priority);
 
-/* The tenant and the priority class of a request, which determine its flow. */
+/* The tenant and the priority class of a request, which determine its flow, and its targets. */
 struct gv_sender {
     uint64_t tenant; /* gv_queues_tenant() of its name; 0: none */
     double weight;   /* the tenant's share relative to other tenants; above 0 */
     enum gv_priority priority;
+    uint32_t target_ms; /* the TTFT target that the operator has set for it; 0: none */
+    uint32_t asked_ms;  /* the TTFT target that its client asks for; 0: none */
 };
+
+/** The TTFT target of a request in ms; 0: it has none. */
+static inline uint32_t gv_sender_target_ms(const struct gv_sender *sender)
+{
+    return sender->asked_ms > 0 ? sender->asked_ms : sender->target_ms;
+}
 
 /** Hash a tenant's name to an id that is the same on all nodes. It is 0 only for an empty name. */
 uint64_t gv_queues_tenant(struct gv_slice name);

@@ -79,6 +79,10 @@ struct gv_need {
     /* If only the prefix caches are too small: the tokens that a cache in host memory must hold at
      * each engine, so that the ready ones suffice. Otherwise 0. */
     uint64_t host_cache_tokens;
+    /* While requests with a TTFT target of the operator are queued: that target, the lowest one
+     * that the ready engines can meet, and the engines that would meet it. The last is 0 if no
+     * number would, since a prefill takes longer. Otherwise all three are 0. */
+    uint32_t target_ms, attainable_ms, target_engines;
     double engine_seconds; /* the integral of the deciding part since the model became known */
 };
 
