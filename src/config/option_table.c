@@ -4,6 +4,7 @@
 #include "grapevine/config/option.h"
 
 #include "config/config_internal.h"
+#include "grapevine/routing/admission/queues.h"
 
 #include <stddef.h>
 

@@ -83,6 +83,15 @@ static bool read_wait(const char *text, struct gv_tenant_terms *terms, bool *was
     return is_read;
 }
 
+static bool read_target(const char *text, struct gv_tenant_terms *terms, bool *was_given)
+{
+    double seconds = 0;
+    bool is_read = gv_tenant_number_parse(text, GV_TTFT_TARGET_MAX_MS / 1000.0, &seconds);
+    *was_given = terms->ttft_target_ms > 0;
+    terms->ttft_target_ms = is_read ? (uint32_t)fmax(round(seconds * 1000), 1) : 0;
+    return is_read;
+}
+
 /* An option that gives one of the terms. */
 struct column {
     const char *flag;
@@ -155,6 +164,8 @@ static void check_tenants(struct gv_loading *loading)
          "NAME=CLASS with the class " CLASSES},
         {"--tenant-max-wait-secs", &config->tenant_max_waits, read_wait,
          "NAME=SECONDS with a time above 0 and up to a week"},
+        {"--tenant-ttft-target-secs", &config->tenant_ttft_targets, read_target,
+         "NAME=SECONDS with a time above 0 and up to an hour"},
     };
     const struct column *end = columns + sizeof columns / sizeof columns[0];
     size_t count = 0;

@@ -529,6 +529,7 @@ void gv_config_drop_tenants(struct gv_config *config)
     clear_list(&config->tenant_weights);
     clear_list(&config->tenant_max_classes);
     clear_list(&config->tenant_max_waits);
+    clear_list(&config->tenant_ttft_targets);
     clear_list(&config->tenant_models);
     gv_mem_free(GV_MEM_GENERAL, config->allowlists);
     config->allowlists = NULL;

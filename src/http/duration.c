@@ -79,3 +79,13 @@ bool gv_duration_parse(struct gv_slice text, uint64_t *ms)
     *ms = (sum_ns + NS_PER_MS - 1) / NS_PER_MS;
     return true;
 }
+
+bool gv_duration_parse_ms(struct gv_slice text, uint64_t *ms)
+{
+    uint64_t ns = 0;
+    if (text.len == 0 || !add_part(take_run(&text, true), NS_PER_MS, &ns) || text.len > 0) {
+        return false;
+    }
+    *ms = (ns + NS_PER_MS - 1) / NS_PER_MS;
+    return true;
+}

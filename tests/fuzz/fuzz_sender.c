@@ -9,14 +9,15 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    static struct gv_tenant_terms terms = {"acme", 2, GV_PRIORITY_BULK, 500};
+    static struct gv_tenant_terms terms = {"acme", 2, GV_PRIORITY_BULK, 500, 700};
     static const struct gv_config config = {.max_wait_ms = 90000,
+                                            .ttft_target_ms = 8000,
                                             .trust_tenant_header = 1,
                                             .tenant_terms = &terms,
                                             .tenant_terms_count = 1};
-    static const char *const names[] = {"x-smg-priority", "x-llm-d-inference-objective",
-                                        "x-dynamo-request-priority", "x-smg-tenant-id",
-                                        GV_SENDER_TTL_HEADER};
+    static const char *const names[] = {
+        "x-smg-priority",  "x-llm-d-inference-objective", "x-dynamo-request-priority",
+        "x-smg-tenant-id", GV_SENDER_TTL_HEADER,          GV_SENDER_TTFT_HEADER};
     struct gv_slice value = gv_slice_of(data, size);
     uint64_t ms = 0;
     GV_ASSERT(gv_duration_parse(value, &ms) ? ms <= GV_DURATION_MAX_MS : ms == 0);
@@ -30,6 +31,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         GV_ASSERT(sender.priority > GV_PRIORITY_SYSTEM && sender.priority < GV_PRIORITY_COUNT);
         GV_ASSERT(sender.weight > 0 && (sender.tenant != 0) == (tenant.len > 0));
         GV_ASSERT(limit.ms > 0 && limit.ms <= config.max_wait_ms);
+        GV_ASSERT(sender.target_ms == (sender.weight > 1 ? 700 : 8000));
+        GV_ASSERT(gv_sender_asked_target(&head) <= GV_TTFT_TARGET_MAX_MS);
     }
     return 0;
 }

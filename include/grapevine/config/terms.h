@@ -1,6 +1,6 @@
 /*
  * terms.h - the terms on which requests wait for room at a worker (routing/admission/queues.h), as
- * the operator has set them: weights, highest priority classes and longest waits.
+ * the operator has set them: weights, highest priority classes, longest waits and TTFT targets.
  *
  * The functions read a configuration that is valid. Pure.
  */
@@ -25,6 +25,7 @@ struct gv_tenant_terms {
     double weight;              /* 0: none is given */
     enum gv_priority max_class; /* GV_PRIORITY_COUNT: none is given */
     uint64_t max_wait_ms;       /* 0: none is given */
+    uint32_t ttft_target_ms;    /* 0: none is given */
 };
 
 /** The class with this name, in any letter case; GV_PRIORITY_COUNT: there is none. */

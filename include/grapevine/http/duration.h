@@ -13,4 +13,7 @@
  */
 bool gv_duration_parse(struct gv_slice text, uint64_t *ms);
 
+/** As gv_duration_parse(), for a number of milliseconds without a unit, such as "250" or "0.5". */
+bool gv_duration_parse_ms(struct gv_slice text, uint64_t *ms);
+
 #endif

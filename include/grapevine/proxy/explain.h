@@ -31,6 +31,7 @@ struct gv_explain_headers {
     struct gv_slice routing_key; /* X-SMG-Routing-Key */
     struct gv_slice target;      /* X-SMG-Target-Worker */
     struct gv_slice priority;    /* X-SMG-Priority */
+    struct gv_slice slo_ttft_ms; /* x-llm-d-slo-ttft-ms */
     struct gv_slice tenant;      /* the tenant that an API key or a trusted header would name */
 };
 
@@ -43,6 +44,7 @@ struct gv_explain_wait {
     uint64_t ahead_count; /* waiting requests of the same or a higher class, at all nodes */
     uint64_t longest_ms;  /* for how long the oldest request of its queue has waited */
     uint64_t expected_ms; /* see gv_queues_expected_wait() */
+    uint32_t target_ms;   /* its TTFT target; 0: none */
 };
 
 struct gv_explain {

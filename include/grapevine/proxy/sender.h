@@ -1,6 +1,6 @@
 /*
- * sender.h - finds the tenant, the priority class and the wait limit of a request. Header fields
- * ask for them, and the operator's options bound what is granted (config/terms.h).
+ * sender.h - finds the tenant, the priority class, the TTFT target and the wait limit of a request.
+ * Header fields ask for them, and the operator's options bound what is granted (config/terms.h).
  *
  * These header fields are hints: a malformed value is ignored, and never causes an error. Pure.
  */
@@ -10,7 +10,8 @@
 #include "grapevine/config/terms.h"
 #include "grapevine/http/head.h"
 
-#define GV_SENDER_TTL_HEADER "x-llm-d-inference-ttl"
+#define GV_SENDER_TTL_HEADER  "x-llm-d-inference-ttl"
+#define GV_SENDER_TTFT_HEADER "x-llm-d-slo-ttft-ms"
 
 struct gv_wait_limit {
     uint64_t ms;        /* the longest total wait; 0: no limit */
@@ -24,8 +25,15 @@ struct gv_slice gv_sender_named_tenant(const struct gv_config *config, const str
 /** The class that the header fields ask for; GV_PRIORITY_DEFAULT if they ask for none. */
 enum gv_priority gv_sender_asked_class(const struct gv_config *config, const struct gv_head *head);
 
+/** The TTFT target in a value of GV_SENDER_TTFT_HEADER, at most GV_TTFT_TARGET_MAX_MS; 0: none. */
+uint32_t gv_sender_parse_target(struct gv_slice value);
+
+/** The TTFT target in ms that the header fields ask for; 0: none. */
+uint32_t gv_sender_asked_target(const struct gv_head *head);
+
 /** The tenant, weight and class by which the queues order a request of `tenant` (empty: none). The
- * class is `asked`, or the highest class that the tenant may use if `asked` is above that. */
+ * class is `asked`, or the highest class that the tenant may use if `asked` is above that. It
+ * has the operator's TTFT target; the caller adds the client's. */
 struct gv_sender gv_sender_of(const struct gv_config *config, struct gv_slice tenant,
                               enum gv_priority asked);
 

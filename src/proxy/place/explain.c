@@ -126,6 +126,8 @@ static bool describe_queue(struct gv_explain *explain, const struct gv_proxy_sha
         .sender = gv_sender_of(shared->config, headers.tenant,
                                asked < GV_PRIORITY_COUNT ? asked : GV_PRIORITY_DEFAULT),
         .fingerprint = gv_plan_fingerprint(query->plan)};
+    queued.sender.asked_ms = gv_sender_parse_target(headers.slo_ttft_ms);
+    explain->wait.target_ms = gv_sender_target_ms(&queued.sender);
     explain->wait.priority = queued.sender.priority;
     if (gv_exemption_covers_all(shared) || query->plan->text_bytes == 0) {
         return false;

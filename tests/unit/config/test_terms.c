@@ -55,6 +55,26 @@ static void terms_are_checked_on_both_sides_of_their_limits(void)
     refuses(FLAGS("--objective-class", "=bulk"), "is not NAME=CLASS");
 }
 
+static void ttft_targets_reach_from_a_millisecond_to_an_hour(void)
+{
+    struct run run;
+    load(&run,
+         FLAGS(TRUST, "--ttft-target-secs", "3600", "--tenant-ttft-target-secs", "a=3600",
+               "b=0.0001"),
+         NULL);
+    CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
+    CU_ASSERT_EQUAL(run.config.ttft_target_ms, GV_TTFT_TARGET_MAX_MS);
+    CU_ASSERT_EQUAL(gv_terms_find(&run.config, gv_slice_text("a"))->ttft_target_ms,
+                    GV_TTFT_TARGET_MAX_MS);
+    CU_ASSERT_EQUAL(gv_terms_find(&run.config, gv_slice_text("b"))->ttft_target_ms, 1);
+    done(&run);
+    refuses(FLAGS("--ttft-target-secs", "3600.001"), "--ttft-target-secs");
+    refuses(FLAGS(TRUST, "--tenant-ttft-target-secs", "a=3600.001"), "up to an hour");
+    refuses(FLAGS(TRUST, "--tenant-ttft-target-secs", "a=0"), "is not NAME=SECONDS");
+    refuses(FLAGS(TRUST, "--tenant-ttft-target-secs", "a=1", "a=2"), "'a' is given twice");
+    refuses(FLAGS("--tenant-ttft-target-secs", "a=1"), "no request can be of tenant 'a'");
+}
+
 static void each_of_the_most_tenants_is_found_and_one_more_is_refused(void)
 {
     static char list[(GV_CONFIG_LIST_MAX + 1) * 16];
@@ -81,4 +101,5 @@ static void each_of_the_most_tenants_is_found_and_one_more_is_refused(void)
 
 GV_SUITE("config/terms", GV_CASE(admission_is_on_unless_it_is_turned_off),
          GV_CASE(terms_are_checked_on_both_sides_of_their_limits),
+         GV_CASE(ttft_targets_reach_from_a_millisecond_to_an_hour),
          GV_CASE(each_of_the_most_tenants_is_found_and_one_more_is_refused))

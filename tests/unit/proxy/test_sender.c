@@ -134,8 +134,52 @@ static void shortest_limit_of_client_tenant_and_operator_holds(void)
     done(&run);
 }
 
+static uint32_t target_of(const char *tenant)
+{
+    return gv_sender_of(&run.config, gv_slice_text(tenant), GV_PRIORITY_DEFAULT).target_ms;
+}
+
+static void target_of_a_tenant_replaces_that_of_the_node(void)
+{
+    configure(NULL);
+    CU_ASSERT_EQUAL(target_of(""), 0);
+    done(&run);
+    configure(FLAGS("--ttft-target-secs", "2.5", "--trust-tenant-header", "--tenant-weight",
+                    "big=3", "--tenant-ttft-target-secs", "chat=2.007", "evals=90"));
+    CU_ASSERT(target_of("") == 2500 && target_of("big") == 2500 && target_of("unknown") == 2500);
+    CU_ASSERT(target_of("chat") == 2007 && target_of("evals") == 90000);
+    done(&run);
+}
+
+static void header_asks_for_a_target_in_milliseconds_up_to_the_limit(void)
+{
+    static const struct {
+        const char *text;
+        uint32_t ms;
+    } rows[] = {{"250", 250},
+                {"250.0", 250},
+                {"0.2", 1},
+                {"3599999", 3599999},
+                {"3600000", GV_TTFT_TARGET_MAX_MS},
+                {"3600001", GV_TTFT_TARGET_MAX_MS},
+                {"99999999999999999999999", GV_TTFT_TARGET_MAX_MS}};
+    static const char *const ignored[] = {"", "0", "-5", "2s", ".", "1.2.3", "nan", "5, 6"};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        CU_ASSERT_EQUAL(gv_sender_asked_target(HEAD(GV_SENDER_TTFT_HEADER, rows[i].text)),
+                        rows[i].ms);
+    }
+    for (size_t i = 0; i < sizeof ignored / sizeof ignored[0]; i++) {
+        CU_ASSERT_EQUAL(gv_sender_asked_target(HEAD(GV_SENDER_TTFT_HEADER, ignored[i])), 0);
+    }
+    CU_ASSERT_EQUAL(gv_sender_asked_target(HEAD("X-SLO-TTFT-MS", "7")), 7);
+    CU_ASSERT_EQUAL(gv_sender_asked_target(HEAD("x-slo-ttft-ms", "7", GV_SENDER_TTFT_HEADER, "9")),
+                    9);
+}
+
 GV_SUITE("proxy/sender", GV_CASE(first_header_that_can_be_read_names_the_class),
          GV_CASE(by_default_tenants_cannot_raise_their_class_and_others_up_to_interactive),
          GV_CASE(highest_class_of_the_operator_holds_for_all_without_their_own),
          GV_CASE(header_names_a_tenant_only_if_the_operator_trusts_that_header),
+         GV_CASE(target_of_a_tenant_replaces_that_of_the_node),
+         GV_CASE(header_asks_for_a_target_in_milliseconds_up_to_the_limit),
          GV_CASE(shortest_limit_of_client_tenant_and_operator_holds))

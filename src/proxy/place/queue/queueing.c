@@ -37,6 +37,7 @@ static void init_queueing(struct gv_request *request)
     queueing->tenant = gv_tenant_limits_tenant(request);
     queueing->queued.sender =
         gv_sender_of(config, queueing->tenant, gv_sender_asked_class(config, &client->head));
+    queueing->queued.sender.asked_ms = gv_sender_asked_target(&client->head);
     if (client->tenant != NULL && client->tenant->is_named_by_peer) { /* the peer has limited it */
         queueing->queued.sender.priority = gv_sender_asked_class(config, &client->head);
     }

@@ -61,6 +61,20 @@ enum gv_priority gv_sender_asked_class(const struct gv_config *config, const str
     return asked < GV_PRIORITY_COUNT ? asked : GV_PRIORITY_DEFAULT;
 }
 
+uint32_t gv_sender_parse_target(struct gv_slice value)
+{
+    uint64_t ms = 0;
+    (void)gv_duration_parse_ms(value, &ms);
+    return ms < GV_TTFT_TARGET_MAX_MS ? (uint32_t)ms : GV_TTFT_TARGET_MAX_MS;
+}
+
+uint32_t gv_sender_asked_target(const struct gv_head *head)
+{
+    struct gv_slice value = gv_head_find(head, GV_SENDER_TTFT_HEADER);
+    /* llm-d still accepts the name that the header had in its earlier releases. */
+    return gv_sender_parse_target(value.len > 0 ? value : gv_head_find(head, "x-slo-ttft-ms"));
+}
+
 struct gv_sender gv_sender_of(const struct gv_config *config, struct gv_slice tenant,
                               enum gv_priority asked)
 {
@@ -68,9 +82,11 @@ struct gv_sender gv_sender_of(const struct gv_config *config, struct gv_slice te
     enum gv_priority highest = terms != NULL && terms->max_class < GV_PRIORITY_COUNT
                                    ? terms->max_class
                                    : gv_terms_max_class(config, tenant.len > 0);
+    uint32_t own_ms = terms != NULL ? terms->ttft_target_ms : 0;
     return (struct gv_sender){.tenant = gv_queues_tenant(tenant),
                               .weight = terms != NULL && terms->weight > 0 ? terms->weight : 1,
-                              .priority = asked > highest ? asked : highest};
+                              .priority = asked > highest ? asked : highest,
+                              .target_ms = own_ms > 0 ? own_ms : (uint32_t)config->ttft_target_ms};
 }
 
 static void shorten(struct gv_wait_limit *limit, uint64_t ms, const char *source)
