@@ -92,6 +92,7 @@ nav:
       - Outlier detection: features/outlier-detection.md
   - Performance:
       - Public workloads: performance/public-workloads.md
+      - Throughput against TTFT: performance/throughput-and-ttft.md
       - Benchmarks: performance/benchmarks.md
       - Simulations: performance/simulations.md
   - Reference:

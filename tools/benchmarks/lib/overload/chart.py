@@ -1,10 +1,11 @@
-"""Line charts as SVG."""
+"""Line charts and scatter plots as SVG."""
 
 import itertools
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from html import escape
+from typing import NamedTuple
 
 WIDTH, HEIGHT = 720, 440
 LEFT, RIGHT, TOP, BOTTOM = 64, 696, 104, 386  # of the plot
@@ -12,6 +13,7 @@ MARGIN, LEGEND_Y = 20, 80
 # Colours of Okabe and Ito, which also the colour-blind tell apart, and a pattern of dashes.
 STROKES = (("#0072b2", "none"), ("#009e73", "8 4"), ("#d55e00", "2 4"), ("#cc79a7", "10 3 2 3"), ("#000", "5 5"))
 STEPS_MAX = 8
+LETTER_WIDTH, LINE_HEIGHT, DOT_RADIUS = 7, 16, 5
 
 Curves = Mapping[str, Sequence[tuple[float, float]]]
 
@@ -24,7 +26,7 @@ class Labels:
     subtitle: str
     x: str
     y: str
-    mark: tuple[float, str]  # where a dashed line crosses the plot, and what it means
+    mark: tuple[float, str] = (0, "")  # where a dashed line crosses the plot, and what it means
 
 
 def _text(x: float, y: float, text: str, anchor: str = "middle", more: str = "") -> str:
@@ -69,7 +71,7 @@ def _draw(curves: Curves, labels: Labels, x_axis: Axis, y_axis: Axis, mark: list
             parts += [f'<path d="M{path}" {stroke}/>', f'<path d="M{legend_x} {LEGEND_Y - 4}h28" {stroke}/>']
             parts += [f'<circle cx="{x:.0f}" cy="{y:.0f}" r="3.5" fill="{colour}"/>' for x, y in points]
             parts += [_text(legend_x + 34, LEGEND_Y, name, "start")]
-            legend_x += 60 + 7 * len(name)
+            legend_x += 60 + LETTER_WIDTH * len(name)
     size = f'width="{WIDTH}" height="{HEIGHT}" viewBox="0 0 {WIDTH} {HEIGHT}"'
     head = f'<svg xmlns="http://www.w3.org/2000/svg" {size} font-family="sans-serif" font-size="13" fill="#222">'
     return "\n".join([head, *parts, "</svg>\n"])
@@ -91,9 +93,7 @@ def line_chart(lines: Mapping[str, Mapping[int, float]], labels: Labels) -> str:
 
 def curve_chart(curves: Curves, labels: Labels) -> str:
     """Joins the points of each curve in their order. The y axis is logarithmic, and the mark is a y."""
-    highest = max(x for curve in curves.values() for x, _ in curve) or 1
-    step = min(step for step in _round_numbers(1, 2, 5) if step * STEPS_MAX >= highest)
-    x_axis = Axis([step * count for count in range(math.floor(highest / step) + 2)])
+    x_axis = _axis_from_zero(max(x for curve in curves.values() for x, _ in curve))
     ys = [labels.mark[0], *(y for curve in curves.values() for _, y in curve)]
     ticks = _round_numbers(1, 3)
     low, high = max(tick for tick in ticks if tick <= min(ys)), min(tick for tick in ticks if tick > max(ys))
@@ -102,6 +102,70 @@ def curve_chart(curves: Curves, labels: Labels) -> str:
     mark = [f'<path d="M{LEFT} {y:.0f}H{RIGHT}" stroke="#888" stroke-dasharray="3 3"/>']
     mark += [_text(LEFT + 6, y - 6, labels.mark[1], "start", ' fill="#555"')]
     return _draw(curves, labels, x_axis, y_axis, mark)
+
+
+@dataclass(frozen=True)
+class Dot:
+    x: float
+    y: float
+    name: str
+    is_lower_bound: bool = False  # of x
+
+
+class Box(NamedTuple):
+    """The room that a dot or its name takes, around its centre. It is one line high."""
+
+    x: float
+    y: float
+    width: float
+
+    def overlaps(self, other: "Box") -> bool:
+        return abs(self.x - other.x) < (self.width + other.width) / 2 and abs(self.y - other.y) < LINE_HEIGHT
+
+
+def place_name(name: str, dot: Box, taken: Sequence[Box]) -> Box:
+    """The nearest room inside the plot that covers the least. Measured points can be anywhere, also on each other."""
+    width = LETTER_WIDTH * len(name)
+    aside = (dot.width + width) / 2 + DOT_RADIUS
+    rooms = [
+        Box(dot.x + right, dot.y + lines * (LINE_HEIGHT + 3), width)
+        for lines in (0, -1, 1, -2, 2, -3, 3)
+        for right in (0, aside, -aside)
+    ]
+    inside = [room for room in rooms if LEFT <= room.x - width / 2 <= WIDTH - width and TOP <= room.y < BOTTOM]
+    return min(inside, key=lambda room: sum(map(room.overlaps, taken)))
+
+
+def dot_chart(curve_name: str, curve: Sequence[Dot], groups: Sequence[Sequence[Dot]], labels: Labels) -> str:
+    """Named dots on a logarithmic x axis. A line joins those of the curve, and each further group has a colour."""
+    dots = [(dot, STROKES[number][0]) for number, group in enumerate((curve, *groups)) for dot in group]
+    xs, ticks = [dot.x for dot, _ in dots], _round_numbers(1, 2, 3, 5)
+    low, high = max(tick for tick in ticks if tick <= min(xs)), min(tick for tick in ticks if tick > max(xs))
+    x_axis = Axis([tick for tick in ticks if low <= tick <= high], is_logarithmic=True)
+    y_axis = _axis_from_zero(max(dot.y for dot, _ in dots))
+    boxes = {
+        dot: Box(_across(x_axis, dot.x), _up(y_axis, dot.y), DOT_RADIUS * (8 if dot.is_lower_bound else 2))
+        for dot, _ in dots
+    }
+    taken, parts = list(boxes.values()), []
+    for start, end in itertools.pairwise(boxes[dot] for dot in curve):
+        taken += [
+            Box(start.x + (end.x - start.x) * at / 10, start.y + (end.y - start.y) * at / 10, 0) for at in range(10)
+        ]
+    for dot, colour in dots:
+        x, y, _ = boxes[dot]
+        parts += [f'<circle cx="{x:.0f}" cy="{y:.0f}" r="{DOT_RADIUS}" fill="{colour}"/>']
+        if dot.is_lower_bound:
+            parts += [f'<path d="M{x:.0f} {y:.0f}h20m-6 -5l6 5l-6 5" fill="none" stroke="{colour}" stroke-width="2"/>']
+        taken.append(room := place_name(dot.name, boxes[dot], taken))
+        parts += [_text(room.x, room.y + 4, dot.name, more=f' fill="{colour}"')]
+    return _draw({curve_name: [(dot.x, dot.y) for dot in curve]}, labels, x_axis, y_axis, parts)
+
+
+def _axis_from_zero(highest: float) -> Axis:
+    highest = highest or 1
+    step = min(step for step in _round_numbers(1, 2, 5) if step * STEPS_MAX >= highest)
+    return Axis([step * count for count in range(math.floor(highest / step) + 2)])
 
 
 def _round_numbers(*digits: int) -> list[float]:

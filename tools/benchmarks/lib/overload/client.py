@@ -78,6 +78,7 @@ class Client:
     model: str = MODEL
     names_sessions: bool = False  # with Dynamo's headers
     forbids_early_end: bool = False  # for a trained model, which would stop before the limit
+    target_s: float | None = None  # the TTFT that its requests are judged by; it is not sent
     exchanges: list[Exchange] = field(default_factory=list)
 
     async def chat(self, messages: Sequence[bytes], output_tokens: int, session: str = "") -> bytes | None:

@@ -18,6 +18,24 @@ def quantile(values: Sequence[float], share: float) -> float:
     return sorted(values)[math.ceil(len(values) * share) - 1] if values else math.nan
 
 
+def share_within(target_s: float, exchanges: Sequence[Exchange], counted_from: float, end: float) -> float | None:
+    """The share of requests whose first token came within the target, or None if there is none to judge.
+
+    A failed request has missed the target. So has one that is still queued at the end, unless it has time left.
+    """
+    verdicts = []
+    for each in exchanges:
+        if each.failure:
+            if (each.ended_at or end) >= counted_from:
+                verdicts.append(False)
+        elif each.first_at is None:
+            if end - each.sent_at > target_s:
+                verdicts.append(False)
+        elif each.first_at >= counted_from:
+            verdicts.append(each.first_at - each.sent_at <= target_s)
+    return sum(verdicts) / len(verdicts) if verdicts else None
+
+
 @dataclass(frozen=True)
 class Figures:
     """Of the time after the warm-up; the longest wait and the failures are those of the whole run.
@@ -34,15 +52,19 @@ class Figures:
     longest_s: float
     is_longest_open: bool  # that request still waited at the end
     failures: tuple[str, ...]
+    is_p99_open: bool = False  # the request at that percentile still waited at the end
+    target_s: float | None = None
+    within_share: float | None = None  # see share_within()
 
     @staticmethod
-    def of(exchanges: Sequence[Exchange], counted_from: float, end: float) -> "Figures":
+    def of(exchanges: Sequence[Exchange], counted_from: float, end: float, target_s: float | None = None) -> "Figures":
         def wait_s(exchange: Exchange) -> float:
             return (exchange.first_at or end) - exchange.sent_at
 
         sound = [each for each in exchanges if not each.failure]
         finished = [each for each in sound if each.ended_at is not None and each.ended_at >= counted_from]
         waits = [wait_s(each) for each in sound if (each.first_at or end) >= counted_from]
+        p99_s = quantile(waits, 0.99)
         longest = max(sound, key=wait_s, default=Exchange(end))
         prompt_tokens = sum(each.prompt_tokens for each in finished)
         cached_tokens = sum(each.cached_tokens for each in finished)
@@ -52,10 +74,13 @@ class Figures:
             service_tokens=prompt_tokens - cached_tokens + 2 * sum(each.output_tokens for each in finished),
             first_p50_s=quantile(waits, 0.5),
             first_p90_s=quantile(waits, 0.9),
-            first_p99_s=quantile(waits, 0.99),
+            first_p99_s=p99_s,
             longest_s=wait_s(longest),
             is_longest_open=longest.first_at is None,
             failures=tuple(each.failure for each in exchanges if each.failure),
+            is_p99_open=any(each.first_at is None and wait_s(each) == p99_s for each in sound),
+            target_s=target_s,
+            within_share=None if target_s is None else share_within(target_s, exchanges, counted_from, end),
         )
 
 
@@ -67,7 +92,10 @@ async def measure(players: Players, seconds: float, seed: int = 1) -> dict[str, 
         await asyncio.sleep(seconds)
         end = time.monotonic()
         counted_from = began_at + seconds * WARM_UP_SHARE
-        figures = {name: Figures.of(client.exchanges, counted_from, end) for name, (_, client) in players.items()}
+        figures = {
+            name: Figures.of(client.exchanges, counted_from, end, client.target_s)
+            for name, (_, client) in players.items()
+        }
         for play in plays:
             play.cancel()
     return figures

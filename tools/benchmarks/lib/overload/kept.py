@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
-from ..run import BenchmarkError
+from ..run import BenchmarkError, machine
 from .figures import Figures
 from .points import Results
 
@@ -17,6 +17,10 @@ class Conditions:
     seconds: float
     flags: str  # of Grapevine, beyond its defaults
     where: str  # the machine, the day and the commit
+
+    @staticmethod
+    def here(seconds: float, flags: str) -> "Conditions":
+        return Conditions(seconds, flags, machine().rpartition("; load")[0])
 
 
 def _path(folder: Path, part: str, load: str, contender: str) -> Path:
@@ -32,7 +36,13 @@ def keep(folder: Path, part: str, results: Results, conditions: Conditions) -> N
             "lateness_p99_s": results.lateness_p99_s,
             "players": {name: asdict(figures) for name, figures in players.items()},
         }
-        _path(folder, part, load, contender).write_text(json.dumps(point, indent=1))
+        _path(folder, part, load, contender).write_text(json.dumps(point, indent=1) + "\n")
+
+
+def contenders(folder: Path, part: str, load: str) -> list[str]:
+    """Those that have a point under this load."""
+    pattern = _path(folder, part, load, "*")
+    return sorted(path.stem.removeprefix(pattern.stem.removesuffix("*")) for path in folder.glob(pattern.name))
 
 
 def combine(folder: Path, part: str, wanted: Sequence[tuple[str, str]]) -> tuple[Results, Conditions]:

@@ -7,7 +7,7 @@ from launcher.process import Processes
 
 from ..table import markdown
 from .client import Client
-from .contenders import ENGINE_COUNT, RELEASE, TITLES, told_tokens
+from .contenders import ENGINE_COUNT, RELEASE, TITLES, start_smg, told_tokens
 from .dynamo import BLOCK_TOKENS, Dynamo, install
 from .figures import Figures, Players
 from .loads import Agents, Chats, Trace
@@ -27,7 +27,7 @@ AGENTS = {
     share: replace(agents, users=agents.users_at(float(share), ENGINE_COUNT, AGENT_ENGINE_TOKENS))
     for share, agents in (("0.7", EVEN), ("0.9", UNEVEN), ("2.0", EVEN), ("4.0", EVEN))
 }
-# The same loads on engines that seem to have four times their KV memory. Dynamo's routers read no such size.
+# The same loads on engines that seem to have four times their KV memory. The other routers read no such size.
 WRONG_SIZE, WRONG_FACTOR = "-wrong-size", 4
 AGENTS |= {share + WRONG_SIZE: agents for share, agents in AGENTS.items()}
 
@@ -39,6 +39,8 @@ def start(given: Given, load: str, contender: str, group: Processes) -> Players:
         ports = dynamo.start_kv_router()
     elif contender == "thunderagent":
         ports = dynamo.start_thunderagent()
+    elif contender == "smg":
+        ports = start_smg(group, dynamo.start_engines())
     else:
         factor = WRONG_FACTOR if load.endswith(WRONG_SIZE) else 1
         ports = given.grapevine.start(contender, group, dynamo.start_engines(factor))
@@ -51,7 +53,7 @@ def start(given: Given, load: str, contender: str, group: Processes) -> Players:
 
 
 def same_as(load: str, contender: str) -> str:
-    return load.removesuffix(WRONG_SIZE) if contender in ("kv", "thunderagent") else load
+    return load.removesuffix(WRONG_SIZE) if contender in ("kv", "thunderagent", "smg") else load
 
 
 def agents_title(load: str) -> str:
@@ -101,7 +103,7 @@ PART = Part(
     at_once=6,
     start=start,
     report=report_of,
-    other_contenders=("off", RELEASE),
+    other_contenders=("off", "smg", RELEASE),
     is_load=lambda load: load in AGENTS or load == "trace",
     same_as=same_as,
 )

@@ -56,6 +56,11 @@ class Results:
         points = (players for (_, name), players in self.figures.items() if name == contender)
         return [failure for players in points for figures in players.values() for failure in figures.failures]
 
+    def print_failures(self) -> None:
+        for contender in self.contenders():
+            for failure in list(dict.fromkeys(self.failures(contender)))[:3]:
+                print(f"failed at {contender}: {failure}", file=sys.stderr)
+
 
 async def _measure_wave(wave: Sequence[Players], plan: Plan, lateness_s: list[float]) -> list[dict[str, Figures]]:
     measured = asyncio.gather(*(measure(players, plan.seconds, plan.seed) for players in wave))

@@ -29,6 +29,10 @@ def longest(figures: Figures) -> str:
     return ("> " if figures.is_longest_open else "") + seconds(figures.longest_s)
 
 
+def tail(figures: Figures) -> str:
+    return ("> " if figures.is_p99_open else "") + seconds(figures.first_p99_s)
+
+
 def cached_percent(figures: Figures) -> str:
     return f"{figures.cached_share * 100:.0f}"
 
@@ -80,7 +84,7 @@ class Report:
     summary: str
     files: dict[str, str] = field(default_factory=dict)  # for IMAGES, by name
 
-    def write_to_page(self, part: str, footnote: str) -> None:
-        replace_block(PAGE, f"overload {part}", f"{self.summary}\n\n{paragraph(footnote)}")
+    def write_to_page(self, part: str, footnote: str, page: Path = PAGE) -> None:
+        replace_block(page, f"overload {part}", f"{self.summary}\n\n{paragraph(footnote)}")
         for name, content in self.files.items():
             (IMAGES / name).write_text(content)
