@@ -9,6 +9,12 @@
 #define LOWER_CASE  "abcdefghijklmnopqrstuvwxyz0123456789-"
 #define LABEL_VALUE LOWER_CASE "ABCDEFGHIJKLMNOPQRSTUVWXYZ_."
 
+#define OBJECT_NAME_BYTES 254 /* in Kubernetes, with a NUL */
+
+/* Limit of discovery: InferencePools of a node; each takes two connections to the Kubernetes API.
+ * Beyond: The node does not start. */
+#define INFERENCE_POOLS_MAX 32
+
 /* Is it KEY=VALUE, KEY==VALUE or KEY!=VALUE? */
 static bool is_requirement(const char *text)
 {
@@ -46,9 +52,43 @@ static void check_selectors(struct gv_loading *loading)
     if (config->router_selector.count > 0) {
         config->enable_mesh = 1;
     } else if (config->service_discovery != 0 && !gv_config_selects_workers(config)) {
-        gv_config_error(loading, "--service-discovery needs the labels of the pods: %s",
-                        has_pairs ? "--prefill-selector and --decode-selector"
-                                  : "--selector KEY=VALUE");
+        gv_config_error(
+            loading,
+            "--service-discovery needs the labels of the pods: %s, or --inference-pool NAME",
+            has_pairs ? "--prefill-selector and --decode-selector" : "--selector KEY=VALUE");
+    }
+}
+
+/* Is it NAME or NAMESPACE/NAME? */
+static bool is_pool_name(const char *text)
+{
+    size_t space_len = strspn(text, LOWER_CASE);
+    bool has_space =
+        text[space_len] == '/' && space_len > 0 && space_len < GV_CONFIG_NAMESPACE_BYTES;
+    const char *name = has_space ? text + space_len + 1 : text;
+    size_t len = strspn(name, LOWER_CASE ".");
+    return len > 0 && len < OBJECT_NAME_BYTES && name[len] == '\0';
+}
+
+static void check_pools(struct gv_loading *loading)
+{
+    const struct gv_config_list *pools = &loading->config->inference_pools;
+    for (size_t i = 0; i < pools->count; i++) {
+        if (!is_pool_name(pools->items[i])) {
+            gv_config_error(loading,
+                            "--inference-pool: write NAME or NAMESPACE/NAME as `kubectl get "
+                            "inferencepools -A` shows them, not '%s'",
+                            pools->items[i]);
+        }
+    }
+    if (pools->count > INFERENCE_POOLS_MAX) {
+        gv_config_error(loading,
+                        "--inference-pool: a node follows at most %d pools; give their pods a "
+                        "common label, and use --selector",
+                        INFERENCE_POOLS_MAX);
+    }
+    if (pools->count > 0) {
+        loading->config->service_discovery = 1;
     }
 }
 
@@ -63,7 +103,8 @@ static bool is_model_source(const char *text)
 
 bool gv_config_selects_workers(const struct gv_config *config)
 {
-    return config->selector.count + config->prefill_selector.count + config->decode_selector.count >
+    return config->selector.count + config->prefill_selector.count + config->decode_selector.count +
+               config->inference_pools.count >
            0;
 }
 
@@ -84,6 +125,7 @@ void gv_config_check_discovery(struct gv_loading *loading)
                         "write a --discovery-file, or give a DNS name in --worker-urls",
                         provider);
     }
+    check_pools(loading);
     check_selectors(loading);
     const char *space = config->service_discovery_namespace;
     if (space[strspn(space, LOWER_CASE)] != '\0') {

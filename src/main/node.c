@@ -100,6 +100,7 @@ static enum gv_err open_service(struct gv_node *node)
         }
     }
     struct gv_admin_parts parts = {.shared = &node->shared,
+                                   .discovery = node->discovery,
                                    .tls = node->admin_tls,
                                    .probe_addr = probe_addr,
                                    .mesh = node->mesh,
@@ -174,13 +175,13 @@ static enum gv_err open_parts(struct gv_node *node)
         err = open_warm_restart(node);
     }
     if (err == GV_OK) {
+        err = open_discovery(node);
+    }
+    if (err == GV_OK) {
         err = open_service(node);
     }
     if (err == GV_OK) {
         err = open_kv_listener(node);
-    }
-    if (err == GV_OK) {
-        err = open_discovery(node);
     }
     if (err == GV_OK) {
         err = gv_watchdog_open(node);

@@ -4,15 +4,14 @@ import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { after, describe, it } from 'node:test';
 import { GRACEFUL, MESH, NEEDS_RELEASES, inMesh, launchNode, releaseOf, startEngine, startNode } from './cluster.js';
-import { certificateFor, folder, replaceFile } from './files.js';
-import { KubernetesMock } from './kubernetes_mock.js';
+import { folder, replaceFile } from './files.js';
+import { startKubernetes } from './kubernetes_mock.js';
 import { freePort } from './ports.js';
 import { stop } from './programs.js';
 import { sendChat } from './requests.js';
 import { readUntil, until } from './until.js';
 import { awaitMembers, awaitMetric, expectWorkers, metricsOf, workersOf } from './views.js';
 
-const certificate = certificateFor('IP:127.0.0.1');
 const [a, b, c] = await Promise.all([startEngine({ after }), startEngine({ after }), startEngine({ after })]);
 const portOf = (engine) => new URL(engine.url).port;
 const SELECTOR = ['--service-discovery', '--selector', 'app=engine'];
@@ -24,20 +23,7 @@ const podOf = (engine, metadata = {}, ready = 'True') => ({
   status: { phase: 'Running', podIP: '127.0.0.1', conditions: [{ type: 'Ready', status: ready }] },
 });
 
-const startApi = async (t, pods = { a: podOf(a) }) => {
-  const api = new KubernetesMock();
-  await api.listen(certificate);
-  t.after(() => api.close());
-  Object.entries(pods).forEach(([name, pod]) => api.set(name, pod));
-  api.tokenPath = `${folder}/token-${api.port}`;
-  replaceFile(api.tokenPath, `${api.token}\n`);
-  api.flags = ['--kubernetes-token-path', api.tokenPath, '--kubernetes-ca-path', certificate.path];
-  api.env = { KUBERNETES_SERVICE_HOST: '127.0.0.1', KUBERNETES_SERVICE_PORT: api.port };
-  api.startNode = (...flags) => startNode(t, { ...GRACEFUL, env: api.env }, ...api.flags, ...flags);
-  api.watched = () => until('a watch', () => api.watches.size > 0);
-  api.lists = () => api.requests.filter((query) => !query.watch);
-  return api;
-};
+const startApi = (t, pods = { a: podOf(a) }) => startKubernetes(t, pods);
 
 // What SMG's chart passes with router.mesh.enabled, apart from addresses and ports.
 const smgArguments = (name) => `--policy cache_aware --enable-igw --enable-mesh --mesh-port 0 --mesh-server-name ${name}

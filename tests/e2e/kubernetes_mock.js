@@ -1,17 +1,27 @@
-// The part of the Kubernetes API that lists and watches pods, as "Kubernetes API Concepts" describes it:
+// The part of the Kubernetes API that lists and watches pods and InferencePools, as "Kubernetes API Concepts" describes it:
 // label selectors, pages, resource versions, bookmarks, 410 Gone, and bearer tokens over TLS.
 import { createServer } from 'node:https';
+import { GRACEFUL, startNode } from './cluster.js';
+import { certificateFor, folder, replaceFile } from './files.js';
+import { until } from './until.js';
 
+const certificate = certificateFor('IP:127.0.0.1');
+const POOLS = /^\/apis\/inference\.networking\.k8s\.io\/v1\/namespaces\/([^/]+)\/inferencepools$/;
 const status = (code, message) => ({ kind: 'Status', apiVersion: 'v1', status: 'Failure', message, code });
 
 const matcher = (url) => {
+  if (POOLS.test(url.pathname)) {
+    return (pool) => pool?.kind === 'InferencePool' && pool.metadata.namespace === POOLS.exec(url.pathname)[1] &&
+      url.searchParams.get('fieldSelector') === `metadata.name=${pool.metadata.name}`;
+  }
   const namespace = /^\/api\/v1\/(?:namespaces\/([^/]+)\/)?pods$/.exec(url.pathname)[1];
   const requirements = url.searchParams.get('labelSelector').split(',').map((text) => text.split(/(!=|==?)/));
-  return (pod) => pod !== undefined && (namespace ?? pod.metadata.namespace) === pod.metadata.namespace &&
+  return (pod) => pod !== undefined && pod.kind !== 'InferencePool' &&
+    (namespace ?? pod.metadata.namespace) === pod.metadata.namespace &&
     requirements.every(([key, operator, value]) => (pod.metadata.labels[key] === value) !== (operator === '!='));
 };
 
-export class KubernetesMock {
+class KubernetesMock {
   token = 'first';
   isForbidden = false;
   isSilent = false; // open watches get nothing, as on a connection that was lost without a sign
@@ -21,11 +31,12 @@ export class KubernetesMock {
   watches = new Set();
   version = 1;
   #oldest = 1;
+  #poolStatus;
   #pods = new Map();
   #history = [];
   #pages = new Map();
 
-  async listen(certificate) {
+  async listen() {
     this.server = createServer(certificate, (request, response) => this.#answer(request, response));
     await new Promise((resolve) => this.server.listen(0, '127.0.0.1', resolve));
     this.port = this.server.address().port;
@@ -36,11 +47,12 @@ export class KubernetesMock {
     this.server.closeAllConnections();
   }
 
-  // Create or replace a pod; without `pod`, delete it.
+  // Create or replace a pod or a pool; without `pod`, delete it.
   set(name, pod) {
-    const change = { version: ++this.version, before: this.#pods.get(name), after: pod, name };
+    const change = { version: ++this.version, before: this.#pods.get(name), name };
     if (pod) this.#pods.set(name, { ...pod, metadata: { uid: `uid-${name}`, ...pod.metadata, name } });
     else this.#pods.delete(name);
+    change.after = this.#pods.get(name);
     this.#history.push(change);
     this.watches.forEach((watch) => this.#sendChange(watch, change));
   }
@@ -57,6 +69,12 @@ export class KubernetesMock {
 
   endWatches() {
     this.watches.forEach((watch) => this.#end(watch));
+  }
+
+  // Requests for pools get this status from now on; without one, they succeed again.
+  refusePools(code) {
+    this.#poolStatus = code;
+    this.endWatches();
   }
 
   failWatches(code, message, details) {
@@ -118,6 +136,7 @@ export class KubernetesMock {
     this.requests.push({ ...query, at: performance.now() });
     if (request.headers.authorization !== `Bearer ${this.token}`) reply(status(401, 'Unauthorized'));
     else if (this.isForbidden) reply(status(403, 'pods is forbidden: User "router" cannot list resource "pods"'));
+    else if (this.#poolStatus && POOLS.test(url.pathname)) reply(status(this.#poolStatus, 'refused'));
     else if (query.watch && this.retryAfter) {
       response.setHeader('retry-after', this.retryAfter);
       this.retryAfter = undefined;
@@ -126,3 +145,19 @@ export class KubernetesMock {
     else reply(this.#list(query, matcher(url)));
   }
 }
+
+// Starts a mock that has `objects`, by name, and ends with the test `t`.
+export const startKubernetes = async (t, objects) => {
+  const api = new KubernetesMock();
+  await api.listen();
+  t.after(() => api.close());
+  Object.entries(objects).forEach(([name, object]) => api.set(name, object));
+  api.tokenPath = `${folder}/token-${api.port}`;
+  replaceFile(api.tokenPath, `${api.token}\n`);
+  api.flags = ['--kubernetes-token-path', api.tokenPath, '--kubernetes-ca-path', certificate.path];
+  api.env = { KUBERNETES_SERVICE_HOST: '127.0.0.1', KUBERNETES_SERVICE_PORT: api.port };
+  api.startNode = (...flags) => startNode(t, { ...GRACEFUL, env: api.env }, ...api.flags, ...flags);
+  api.watched = () => until('a watch', () => api.watches.size > 0);
+  api.lists = () => api.requests.filter((query) => !query.watch);
+  return api;
+};

@@ -16,6 +16,7 @@
 
 #include "grapevine/base/buf.h"
 #include "grapevine/mesh/mesh.h"
+#include "grapevine/verdict/catalogue.h"
 
 #define GV_DISCOVERY_WHY_BYTES 2048 /* of a message with two URLs and a model */
 
@@ -50,6 +51,14 @@ GV_MUST_USE enum gv_err gv_discovery_reconfigure(struct gv_discovery *discovery,
 /** Does the registry still lack workers that the host names of the first configuration stand for?
  * Once false, it stays false. It stays true if an operator has removed a listed worker. */
 bool gv_discovery_is_starting(struct gv_discovery *discovery);
+
+/** Takes one problem of a `source`, such as an InferencePool. The texts are borrowed. */
+typedef void gv_discovery_report_fn(void *owner, enum gv_finding_id problem, const char *source,
+                                    const char *why);
+
+/** Call `report` for each present problem with Kubernetes. `discovery` may be NULL. */
+void gv_discovery_diagnose(const struct gv_discovery *discovery, gv_discovery_report_fn *report,
+                           void *owner);
 
 /** The workers stay in the cluster. NULL is fine. */
 void gv_discovery_close(struct gv_discovery *discovery);

@@ -44,6 +44,7 @@
 #define GV_ADMIN_IDLE_MS   60000 /* until an idle client is closed */
 
 struct gv_admin;
+struct gv_discovery;
 struct gv_jobs;
 struct gv_fan_outs;
 struct gv_setting_writes;
@@ -54,6 +55,7 @@ struct gv_window;
 /* The parts of the node that admin shows and changes. Borrowed; they must outlive it. */
 struct gv_admin_parts {
     const struct gv_proxy_shared *shared;
+    const struct gv_discovery *discovery; /* may be NULL */
     struct gv_mesh *mesh;
     struct gv_probe *probe;              /* woken when a worker is added; may be NULL */
     struct gv_proxy *const *proxies;     /* shared->loop_count of them, for metrics */

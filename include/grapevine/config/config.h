@@ -13,6 +13,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#define GV_CONFIG_NAMESPACE_BYTES 64 /* of a Kubernetes namespace, with its NUL */
+
 /* Limit of administration: Items of an option that is a list, such as --tenant-weight,
  * --tenant-rate-limit or --tenant-token-limit. Keys have their own limit. Beyond: The configuration
  * is refused. */

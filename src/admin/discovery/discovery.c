@@ -238,6 +238,14 @@ bool gv_discovery_is_starting(struct gv_discovery *discovery)
     return discovery->is_starting;
 }
 
+void gv_discovery_diagnose(const struct gv_discovery *discovery, gv_discovery_report_fn *report,
+                           void *owner)
+{
+    if (discovery != NULL && discovery->kubernetes != NULL) {
+        gv_kubernetes_diagnose(discovery->kubernetes, report, owner);
+    }
+}
+
 /* ---- another configuration ---- */
 
 /* A new object with the URLs that this node would list under `config`. NULL: out of memory. */
@@ -416,10 +424,5 @@ void gv_discovery_free(struct gv_discovery *discovery)
 bool gv_discovery_test(const struct gv_config *config)
 {
     bool is_good = config->discovery_file[0] == '\0' || gv_worker_file_test(config->discovery_file);
-    if (config->service_discovery != 0) {
-        struct gv_kube_api *api = gv_kube_api_new(config, NULL);
-        is_good = is_good && api != NULL;
-        gv_kube_api_free(api);
-    }
-    return is_good;
+    return (config->service_discovery == 0 || gv_kubernetes_test(config)) && is_good;
 }

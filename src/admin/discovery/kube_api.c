@@ -139,6 +139,21 @@ const char *gv_kube_api_url(const struct gv_kube_api *api)
     return api->url;
 }
 
+bool gv_kube_api_own_namespace(const struct gv_config *config,
+                               char space[GV_CONFIG_NAMESPACE_BYTES])
+{
+    char why[GV_CONFIG_WHY_BYTES];
+    struct gv_buf text;
+    if (config->kubernetes_api_url[0] != '\0' ||
+        !gv_config_read_text(SERVICE_ACCOUNT "namespace", TOKEN_BYTES_MAX, &text, why)) {
+        return false;
+    }
+    struct gv_slice name = gv_slice_of(text.data, strcspn((const char *)text.data, " \t\r\n"));
+    bool is_found = name.len > 0 && gv_slice_copy_text(name, space, GV_CONFIG_NAMESPACE_BYTES);
+    gv_config_wipe_text(&text);
+    return is_found;
+}
+
 /* ---- calls ---- */
 
 void gv_kube_call_cancel(struct gv_kube_call *call)
@@ -194,6 +209,8 @@ static void on_done(void *owner, const struct gv_http_call_response *response)
         end(call, gv_kube_status_of(0, reason_of(response)), 0);
     } else if (call->status == 200) {
         call->events->on_end(call->owner, NULL);
+    } else if (call->status == 404) { /* its body can be plain text */
+        end(call, gv_kube_status_of(404, "the API has no such kind of resource"), 0);
     } else {
         /* The body is a Status object, whose message names the user and the missing right. */
         struct gv_slice body = gv_buf_slice(&call->refusal);

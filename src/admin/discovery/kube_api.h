@@ -50,6 +50,10 @@ void gv_kube_api_free(struct gv_kube_api *api);
 /** The URL of the API, for messages. */
 const char *gv_kube_api_url(const struct gv_kube_api *api);
 
+/** Read the namespace of the node's own pod. false: the node uses no service account. */
+bool gv_kube_api_own_namespace(const struct gv_config *config,
+                               char space[GV_CONFIG_NAMESPACE_BYTES]);
+
 /** Request `target`, a path with a query. The caller limits the time. false: `why` is the reason.
  */
 bool gv_kube_call_start(struct gv_kube_call *call, const char *target,

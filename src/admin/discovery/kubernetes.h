@@ -1,10 +1,8 @@
 /*
  * kubernetes.h - the workers and router nodes that --service-discovery finds.
  *
- * Each selector has a pod cache (pod_cache.h) and one request at a time. Failed requests are
- * repeated with exponential backoff, not before Retry-After, and the pods stay as they were
- * meanwhile. Router pods become seeds of the mesh, whose own failure detector decides who is a
- * member.
+ * Each selector has a watch (kube_watch.h), and so has each InferencePool (pool_watch.h). Router
+ * pods become seeds of the mesh, whose own failure detector decides who is a member.
  *
  * On the service thread.
  */
@@ -13,6 +11,7 @@
 
 #include "admin/discovery/kube_api.h"
 #include "admin/discovery/listing.h"
+#include "grapevine/admin/discovery.h"
 #include "grapevine/mesh/mesh.h"
 
 struct gv_kubernetes;
@@ -27,7 +26,7 @@ struct gv_kubernetes_options {
     void *owner;
 };
 
-/** Begin to watch. Errors: GV_ENOMEM. */
+/** Begin to watch. Errors: GV_EINVAL a pool has no namespace, which is logged; GV_ENOMEM. */
 GV_MUST_USE enum gv_err gv_kubernetes_open(const struct gv_kubernetes_options *options,
                                            struct gv_kubernetes **kubernetes);
 
@@ -38,5 +37,12 @@ void gv_kubernetes_close(struct gv_kubernetes *kubernetes);
  * the next call. */
 struct gv_listing gv_kubernetes_list(struct gv_kubernetes *kubernetes,
                                      const struct gv_registry_view *view);
+
+/** As gv_discovery_diagnose(). */
+void gv_kubernetes_diagnose(const struct gv_kubernetes *kubernetes, gv_discovery_report_fn *report,
+                            void *owner);
+
+/** Are the API's address and files and the pools' namespaces known? What is wrong is logged. */
+bool gv_kubernetes_test(const struct gv_config *config);
 
 #endif

@@ -11,20 +11,13 @@
 
 #include <stdio.h>
 
-#define WORKER_PORTS    "smg.ai/worker-ports"
-#define BOOTSTRAP_PORTS "sglang.ai/bootstrap-port"
-#define MESH_PORT       "sglang.ai/mesh-port"
-#define KV_STORE        "grapevine/kv-store"
-
-struct ports {
-    uint16_t items[GV_POD_PORTS_MAX];
-    size_t count;
-};
-
-const char *gv_kube_metadata(const json_t *object, const char *field)
-{
-    return gv_json_text(json_object_get(object, "metadata"), field);
-}
+#define WORKER_PORTS     "smg.ai/worker-ports"
+#define BOOTSTRAP_PORTS  "sglang.ai/bootstrap-port"
+#define MESH_PORT        "sglang.ai/mesh-port"
+#define KV_STORE         "grapevine/kv-store"
+#define ACTIVE_PORTS     "llm-d.ai/active-ports"
+#define OLD_ACTIVE_PORTS "inference.networking.k8s.io/active-ports"
+#define ROLE_LABEL       "llm-d.ai/role"
 
 /* `map` is "labels" or "annotations". */
 static const char *value_of(const json_t *pod, const char *map, const char *key)
@@ -32,17 +25,16 @@ static const char *value_of(const json_t *pod, const char *map, const char *key)
     return gv_json_text(json_object_get(json_object_get(pod, "metadata"), map), key);
 }
 
-void gv_pod_name(const json_t *pod, char name[GV_POD_NAME_BYTES])
+static struct gv_pod_ports one_port(uint16_t port)
 {
-    (void)snprintf(name, GV_POD_NAME_BYTES, "%s/%s", gv_kube_metadata(pod, "namespace"),
-                   gv_kube_metadata(pod, "name"));
+    return (struct gv_pod_ports){.items = {port}, .count = 1};
 }
 
-/* The ports of an annotation, separated by commas; without any, the one port `otherwise`. */
-static struct ports read_ports(const json_t *pod, const char *annotation, uint16_t otherwise)
+/* The ports of an annotation, separated by commas; without any, `fallback`. */
+static struct gv_pod_ports read_ports(const json_t *pod, const char *annotation,
+                                      struct gv_pod_ports fallback)
 {
-    const struct ports fallback = {.items = {otherwise}, .count = 1};
-    struct ports ports = {.count = 0};
+    struct gv_pod_ports ports = {.count = 0};
     const char *text = value_of(pod, "annotations", annotation);
     for (const char *at = text; *at != '\0';) {
         size_t len = strcspn(at, ",");
@@ -62,6 +54,28 @@ static struct ports read_ports(const json_t *pod, const char *annotation, uint16
     return ports.count > 0 ? ports : fallback;
 }
 
+/* A pod of an InferencePool can say that it serves only some of the target ports, or none. */
+static struct gv_pod_ports active_ports(const json_t *pod, const struct gv_pod_ports *targets)
+{
+    const json_t *annotations = json_object_get(json_object_get(pod, "metadata"), "annotations");
+    const char *key =
+        json_object_get(annotations, ACTIVE_PORTS) != NULL ? ACTIVE_PORTS : OLD_ACTIVE_PORTS;
+    struct gv_pod_ports active = {.count = 0};
+    if (json_object_get(annotations, key) != NULL && gv_json_is(annotations, key, "")) {
+        return active;
+    }
+    struct gv_pod_ports named = read_ports(pod, key, *targets);
+    for (size_t i = 0; i < targets->count; i++) {
+        for (size_t k = 0; k < named.count; k++) {
+            if (named.items[k] == targets->items[i]) {
+                active.items[active.count++] = targets->items[i];
+                break;
+            }
+        }
+    }
+    return active;
+}
+
 /* NULL: the engine is asked for its models. */
 static const char *model_of(const json_t *pod, const char *from)
 {
@@ -76,20 +90,6 @@ static const char *model_of(const json_t *pod, const char *from)
     return model[0] != '\0' ? model : NULL;
 }
 
-bool gv_pod_is_ready(const json_t *pod)
-{
-    const json_t *status = json_object_get(pod, "status");
-    size_t at;
-    const json_t *condition;
-    json_array_foreach(json_object_get(status, "conditions"), at, condition)
-    {
-        if (strcmp(gv_json_text(condition, "type"), "Ready") == 0) {
-            return strcmp(gv_json_text(condition, "status"), "True") == 0;
-        }
-    }
-    return false;
-}
-
 static bool write_url(const struct gv_addr *addr, char url[GV_URI_BYTES_MAX])
 {
     char authority[GV_ADDR_TEXT_BYTES];
@@ -99,11 +99,15 @@ static bool write_url(const struct gv_addr *addr, char url[GV_URI_BYTES_MAX])
 }
 
 static json_t *read_workers(const json_t *pod, struct gv_addr addr, enum gv_pool pool,
-                            const struct gv_config *config)
+                            const struct gv_pod_source *source)
 {
-    struct ports ports = read_ports(pod, WORKER_PORTS, config->service_discovery_port);
-    struct ports bootstrap =
-        pool == GV_POOL_PREFILL ? read_ports(pod, BOOTSTRAP_PORTS, 0) : (struct ports){.count = 0};
+    const struct gv_config *config = source->config;
+    struct gv_pod_ports usual = source->target_ports != NULL
+                                    ? active_ports(pod, source->target_ports)
+                                    : one_port(config->service_discovery_port);
+    struct gv_pod_ports ports = read_ports(pod, WORKER_PORTS, usual);
+    struct gv_pod_ports bootstrap =
+        pool == GV_POOL_PREFILL ? read_ports(pod, BOOTSTRAP_PORTS, one_port(0)) : one_port(0);
     const char *store = value_of(pod, "annotations", KV_STORE);
     json_t *workers = json_object();
     for (size_t i = 0; i < ports.count; i++) {
@@ -116,7 +120,7 @@ static json_t *read_workers(const json_t *pod, struct gv_addr addr, enum gv_pool
         json_t *labels =
             json_pack("{s:s, s:s, s:s*, s:s*}", "smg.ai/pod-name", gv_kube_metadata(pod, "name"),
                       GV_POD_LABEL_UID, gv_kube_metadata(pod, "uid"), GV_LABEL_UNREADY,
-                      gv_pod_is_ready(pod) ? NULL : "true", GV_LABEL_KV_STORE,
+                      gv_kube_is_ready(pod) ? NULL : "true", GV_LABEL_KV_STORE,
                       store[0] != '\0' ? store : NULL);
         (void)json_object_set_new(
             workers, url,
@@ -147,8 +151,26 @@ static bool is_selected(const json_t *pod, const struct gv_config_list *selector
     return met > 0 && met == selector->count;
 }
 
-json_t *gv_pod_read(const json_t *pod, enum gv_pod_role role, const struct gv_config *config)
+/* A member of an InferencePool has the role of llm-d's label. A multimodal encoder generates no
+ * text, so it is no worker. */
+static json_t *read_member(const json_t *pod, struct gv_addr addr,
+                           const struct gv_pod_source *source)
 {
+    const char *role = value_of(pod, "labels", ROLE_LABEL);
+    enum gv_pool pool = GV_POOL_REGULAR;
+    if (strcmp(role, "prefill") == 0 || strcmp(role, "encode-prefill") == 0) {
+        pool = GV_POOL_PREFILL;
+    } else if (strcmp(role, "decode") == 0 || strcmp(role, "encode-decode") == 0) {
+        pool = GV_POOL_DECODE;
+    }
+    return strcmp(role, "encode") == 0 ? NULL : read_workers(pod, addr, pool, source);
+}
+
+static json_t *read_pod(const json_t *pod, const void *context)
+{
+    const struct gv_pod_source *source = context;
+    const struct gv_config *config = source->config;
+    enum gv_pod_role role = source->role;
     const json_t *status = json_object_get(pod, "status");
     struct gv_addr addr;
     if (gv_kube_metadata(pod, "deletionTimestamp")[0] != '\0' ||
@@ -158,7 +180,7 @@ json_t *gv_pod_read(const json_t *pod, enum gv_pod_role role, const struct gv_co
     }
     if (role == GV_POD_ROUTER) { /* it is not ready before it has joined the mesh */
         char text[GV_ADDR_TEXT_BYTES];
-        addr.port = read_ports(pod, MESH_PORT, config->mesh_port).items[0];
+        addr.port = read_ports(pod, MESH_PORT, one_port(config->mesh_port)).items[0];
         return json_string(gv_addr_format(&addr, text));
     }
     /* The watches see a new pod at different times, so it must not count as regular meanwhile. */
@@ -166,5 +188,28 @@ json_t *gv_pod_read(const json_t *pod, enum gv_pod_role role, const struct gv_co
                                    is_selected(pod, &config->decode_selector))) {
         return NULL;
     }
-    return read_workers(pod, addr, (enum gv_pool)role, config);
+    return source->target_ports != NULL ? read_member(pod, addr, source)
+                                        : read_workers(pod, addr, (enum gv_pool)role, source);
+}
+
+struct gv_pod_source gv_pod_source_of(const struct gv_config *config, enum gv_pod_role role)
+{
+    const struct gv_config_list *selectors[GV_POD_ROLE_COUNT] = {
+        [GV_POD_REGULAR] = &config->selector,
+        [GV_POD_PREFILL] = &config->prefill_selector,
+        [GV_POD_DECODE] = &config->decode_selector,
+        [GV_POD_ROUTER] = &config->router_selector};
+    return (struct gv_pod_source){.config = config,
+                                  .space = config->service_discovery_namespace,
+                                  .selector = *selectors[role],
+                                  .role = role};
+}
+
+struct gv_kube_query gv_pod_query(const struct gv_pod_source *source)
+{
+    return (struct gv_kube_query){.resource = "pods",
+                                  .space = source->space,
+                                  .selector = source->selector,
+                                  .read = read_pod,
+                                  .context = source};
 }

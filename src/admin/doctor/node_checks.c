@@ -5,6 +5,7 @@
 #include "admin/api/providers_api.h"
 #include "admin/doctor/doctor.h"
 #include "admin/verdict/findings.h"
+#include "grapevine/admin/discovery.h"
 #include "grapevine/config/limit_rules.h"
 #include "grapevine/config/tenant.h"
 #include "grapevine/routing/health/outlier.h"
@@ -15,6 +16,12 @@ static void add(json_t *findings, enum gv_finding_id problem, const char *subjec
                 const char *detail)
 {
     json_array_append_new(findings, gv_observation_new(problem, subject, detail));
+}
+
+static void add_of_discovery(void *findings, enum gv_finding_id problem, const char *source,
+                             const char *why)
+{
+    add(findings, problem, source, why);
 }
 
 /* A worker that wants a key stays ready if clients may bring that key. Only its reason shows it. */
@@ -152,6 +159,7 @@ void gv_doctor_check_node(const struct gv_admin_parts *parts,
     if (view->count == 0 && gv_providers_model_count(view->providers) == 0) {
         add(findings, GV_FINDING_NO_WORKERS, shared->node_name, "");
     }
+    gv_discovery_diagnose(parts->discovery, add_of_discovery, findings);
     check_workers(shared->load, view, findings);
     check_providers(view->providers, findings);
     check_limits(shared->config, view, findings);

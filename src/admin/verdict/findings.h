@@ -81,6 +81,10 @@ void gv_findings_of_engines(json_t *findings, const struct gv_admin_parts *parts
 
 void gv_findings_of_providers(json_t *findings, const struct gv_proxy_shared *shared);
 
+/* ---- discovery_problems.c ---- */
+
+void gv_findings_of_discovery(json_t *findings, const struct gv_discovery *discovery);
+
 /* ---- membership.c ---- */
 
 /** That this node is alone, and why. */

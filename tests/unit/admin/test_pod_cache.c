@@ -1,7 +1,7 @@
 /*
  * Pods, lists and watch events of the Kubernetes API, at their limits.
  */
-#include "admin/discovery/pod_cache.h"
+#include "admin/discovery/pod.h"
 #include "support/suite.h"
 
 #include <stdio.h>
@@ -14,18 +14,20 @@
 static char model_id_from[] = "annotation:model";
 static const struct gv_config config = {.service_discovery_port = 80,
                                         .model_id_from = model_id_from};
-static struct gv_pod_cache cache;
+static struct gv_kube_cache cache;
 
 static enum gv_err feed(const char *text)
 {
-    return gv_pod_cache_feed(&cache, gv_slice_text(text));
+    return gv_kube_cache_feed(&cache, gv_slice_text(text));
 }
 
 static void begin_watch(enum gv_pod_role role)
 {
-    gv_pod_cache_init(&cache, &config, role);
+    static struct gv_pod_source source;
+    source = gv_pod_source_of(&config, role);
+    gv_kube_cache_init(&cache, gv_pod_query(&source));
     CU_ASSERT_EQUAL(feed("{\"metadata\":{\"resourceVersion\":\"1\"},\"items\":[]}"), GV_OK);
-    CU_ASSERT_EQUAL(gv_pod_cache_end(&cache), GV_OK);
+    CU_ASSERT_EQUAL(gv_kube_cache_end(&cache), GV_OK);
 }
 
 static enum gv_err feed_pod(const char *type, unsigned number, const char *annotations)
@@ -39,7 +41,7 @@ static enum gv_err feed_pod(const char *type, unsigned number, const char *annot
 static json_t *workers_with(const char *annotations)
 {
     CU_ASSERT_EQUAL(feed_pod("MODIFIED", 0, annotations), GV_OK);
-    return json_object_get(cache.pods, "/p0");
+    return json_object_get(cache.objects, "/p0");
 }
 
 static void annotations_name_ports_and_model(void)
@@ -58,7 +60,7 @@ static void annotations_name_ports_and_model(void)
         json_string_value(json_object_get(json_object_get(named, "labels"), "kv_store")), "a");
     workers = workers_with("\"smg.ai/worker-ports\":\"1,65536\"");
     CU_ASSERT_PTR_NOT_NULL(json_object_get(workers, "http://[fd00::1]"));
-    gv_pod_cache_deinit(&cache);
+    gv_kube_cache_deinit(&cache);
 }
 
 static void a_pod_has_up_to_64_ports(void)
@@ -70,30 +72,30 @@ static void a_pod_has_up_to_64_ports(void)
         CU_ASSERT_EQUAL(json_object_size(workers_with(text)),
                         count <= GV_POD_PORTS_MAX ? count : 1);
     }
-    gv_pod_cache_deinit(&cache);
+    gv_kube_cache_deinit(&cache);
 }
 
 static void the_number_of_pods_is_limited_and_a_deleted_one_makes_room(void)
 {
     begin_watch(GV_POD_ROUTER);
-    for (unsigned i = 0; i < GV_POD_CACHE_PODS_MAX; i++) {
+    for (unsigned i = 0; i < GV_KUBE_CACHE_OBJECTS_MAX; i++) {
         CU_ASSERT_EQUAL(feed_pod("ADDED", i, ""), GV_OK);
     }
     CU_ASSERT_EQUAL(feed_pod("DELETED", 0, ""), GV_OK);
-    CU_ASSERT_EQUAL(feed_pod("ADDED", GV_POD_CACHE_PODS_MAX, ""), GV_OK);
+    CU_ASSERT_EQUAL(feed_pod("ADDED", GV_KUBE_CACHE_OBJECTS_MAX, ""), GV_OK);
     CU_ASSERT_EQUAL(feed_pod("ADDED", 0, ""), GV_EFULL);
-    gv_pod_cache_deinit(&cache);
+    gv_kube_cache_deinit(&cache);
 }
 
 static void the_size_of_an_event_is_limited(void)
 {
     static const char part[64 * 1024];
     begin_watch(GV_POD_REGULAR);
-    for (size_t bytes = 0; bytes < GV_POD_CACHE_BYTES_MAX; bytes += sizeof part) {
-        CU_ASSERT_EQUAL(gv_pod_cache_feed(&cache, gv_slice_of(part, sizeof part)), GV_OK);
+    for (size_t bytes = 0; bytes < GV_KUBE_CACHE_BYTES_MAX; bytes += sizeof part) {
+        CU_ASSERT_EQUAL(gv_kube_cache_feed(&cache, gv_slice_of(part, sizeof part)), GV_OK);
     }
     CU_ASSERT_EQUAL(feed(" "), GV_ETOOBIG);
-    gv_pod_cache_deinit(&cache);
+    gv_kube_cache_deinit(&cache);
 }
 
 static void an_answer_that_is_no_list_removes_no_pod(void)
@@ -104,12 +106,12 @@ static void an_answer_that_is_no_list_removes_no_pod(void)
     CU_ASSERT_EQUAL(feed_pod("ADDED", 0, ""), GV_OK);
     CU_ASSERT_EQUAL(feed("{\"type\":\"ERROR\",\"object\":{\"code\":500}}\n"), GV_EREFUSED);
     for (size_t i = 0; i < sizeof answers / sizeof answers[0]; i++) {
-        gv_pod_cache_relist(&cache);
+        gv_kube_cache_relist(&cache);
         CU_ASSERT_EQUAL(feed(answers[i]), GV_OK);
-        CU_ASSERT_EQUAL(gv_pod_cache_end(&cache), GV_EPROTO);
+        CU_ASSERT_EQUAL(gv_kube_cache_end(&cache), GV_EPROTO);
     }
-    CU_ASSERT_EQUAL(json_object_size(cache.pods), 1);
-    gv_pod_cache_deinit(&cache);
+    CU_ASSERT_EQUAL(json_object_size(cache.objects), 1);
+    gv_kube_cache_deinit(&cache);
 }
 
 static void an_error_event_keeps_its_message_and_a_limited_wait(void)
@@ -128,10 +130,10 @@ static void an_error_event_keeps_its_message_and_a_limited_wait(void)
         CU_ASSERT_STRING_EQUAL(cache.error.message, "busy");
         CU_ASSERT_EQUAL(cache.error.retry_after_s, kept_s[i]);
     }
-    gv_pod_cache_deinit(&cache);
+    gv_kube_cache_deinit(&cache);
 }
 
-GV_SUITE("admin/pod_cache", GV_CASE(annotations_name_ports_and_model),
+GV_SUITE("admin/kube_cache", GV_CASE(annotations_name_ports_and_model),
          GV_CASE(a_pod_has_up_to_64_ports),
          GV_CASE(the_number_of_pods_is_limited_and_a_deleted_one_makes_room),
          GV_CASE(the_size_of_an_event_is_limited),
