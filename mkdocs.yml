@@ -50,6 +50,7 @@ nav:
       - Concepts: start/concepts.md
       - Comparison: start/alternatives.md
       - Migrate from SMG: start/migrate-from-smg.md
+      - Migrate from llm-d: start/migrate-from-llm-d.md
   - Deploy:
       - Run a cluster: deploy/cluster.md
       - Kubernetes: deploy/kubernetes.md

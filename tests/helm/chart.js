@@ -2,18 +2,16 @@
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { after, before, describe, it } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
 import { BIN, startEngine } from '../e2e/cluster.js';
-import { sendChat } from '../e2e/requests.js';
-import { expectWorkers, workersOf } from '../e2e/views.js';
+import { workersOf } from '../e2e/views.js';
 import { api, eventually, helm, killApiServer, run, startApiServer, startControlPlane, stopControlPlane } from './control_plane.js';
 import { Kubelet, statusOf } from './kubelet.js';
+import { CHART, checksOf } from './release.js';
 
-const CHART = fileURLToPath(new URL('../../packaging/helm/grapevine', import.meta.url));
 const ENGINE_PODS = '/api/v1/namespaces/engines/pods';
 const RING = '/run/mesh.keys';
 const kubelet = new Kubelet('routers');
+const { expectCluster, underLoad } = checksOf(kubelet);
 const vinectl = (...words) => run(`${BIN}/vinectl`, ...words);
 const ringSecret = () => ({ metadata: { name: 'mesh' }, data: { 'mesh.keys': readFileSync(RING, 'base64') } });
 const [a, b, c] = await Promise.all([1, 2, 3].map((n) => startEngine({ after }, '--host', `127.0.2.${n}`, '--port', '8000')));
@@ -22,31 +20,6 @@ const addPod = async (name, engine) => {
   const spec = { nodeName: 'machine', containers: [{ name: 'engine', image: 'engine' }] };
   await api('POST', ENGINE_PODS, { metadata: { name, labels: { 'example.org/app': 'engine' } }, spec });
   if (engine) await api('PATCH', `${ENGINE_PODS}/${name}/status`, statusOf(new URL(engine.url).hostname, true));
-};
-
-const expectCluster = async (engines) => {
-  await eventually(async () => {
-    const logs = [...kubelet.pods.values()].map((pod) => pod.log.slice(-1500)).join('\n');
-    assert.equal(kubelet.ready.length, 3, `${kubelet.lastError}\n${logs}`);
-    await vinectl('--endpoint', kubelet.ready[0].url, 'wait', '--for', 'ready', '--nodes', '3');
-  });
-  for (const pod of kubelet.ready) await expectWorkers(pod, engines);
-};
-
-// All requests to ready pods must succeed while `action` runs.
-const underLoad = async (t, action) => {
-  let isDone = false;
-  const statuses = [];
-  const load = async () => {
-    for (; !isDone; await sleep(50)) {
-      const answer = await sendChat(kubelet.ready[statuses.length % kubelet.ready.length], `prompt ${statuses.length}`);
-      statuses.push(answer.status);
-      await answer.text();
-    }
-  };
-  await Promise.all([load(), action().finally(() => { isDone = true; })]);
-  assert.deepEqual([...new Set(statuses)], [200]);
-  t.diagnostic(`${statuses.length} requests`);
 };
 
 describe('the chart', () => {

@@ -101,6 +101,6 @@ export class Kubelet {
       .map((pod) => `${pod.status.podIP} ${metadata.name}.${this.namespace}.svc\n`));
     hostLines.set(this.namespace, lines.join(''));
     writeFileSync('/run/hosts', `127.0.0.1 localhost\n${[...hostLines.values()].join('')}`);
-    for (const pod of pods) await this.#syncPod(pod);
+    for (const pod of pods.filter(({ spec }) => (spec.nodeName ?? 'machine') === 'machine')) await this.#syncPod(pod);
   }
 }

@@ -6,8 +6,9 @@ image:
 
 replicas: 3
 
-# The engines: pods with these labels, or URLs, or both.
+# The engines: the pods of InferencePools, pods with these labels, and URLs, in any combination.
 workers:
+  inferencePools: [] # each NAME or NAMESPACE/NAME; a pool has its own selector and ports
   selector: {} # e.g. {app: vllm}
   prefillSelector: {} # these two for prefill and decode pairs, also beside `selector`
   decodeSelector: {}
@@ -43,7 +44,18 @@ service:
   appProtocol: "" # with kubernetes.io/h2c, gateways speak HTTP/2 to the nodes; see docs/deploy/gateways.md
   annotations: {}
 
-serviceAccountName: "" # empty: the chart creates one, which may list and watch the workers' pods
+httpRoute: # needs the Gateway API; see docs/deploy/gateways.md
+  enabled: false
+  parentRefs: [] # e.g. [{name: my-gateway}]
+  hostnames: []
+  matches:
+    - path: {type: PathPrefix, value: /v1}
+  weight: 100 # of this release's Service
+  otherBackendRefs: [] # they share the traffic by weight; see docs/start/migrate-from-llm-d.md
+  extraRules: []
+  annotations: {}
+
+serviceAccountName: "" # empty: the chart creates one, which may list and watch the workers' pods and InferencePools
 
 podDisruptionBudget:
   enabled: true

@@ -21,10 +21,17 @@ namespace: {{ .Release.Namespace | quote }}
 labels: {{- include "grapevine.labels" . | nindent 2 }}
 {{- end }}
 
-{{/* Not empty if the routers ask the Kubernetes API, whether `workers` or `config` says so. */}}
-{{- define "grapevine.watchesPods" -}}
+{{/* Not empty if the routers watch pods by their own selectors, whether `workers` or `config` says so. */}}
+{{- define "grapevine.selectsPods" -}}
 {{- $config := include "grapevine.config" . | fromYaml -}}
-{{- if or $config.service_discovery (eq (lower (toString $config.discovery_provider)) "kubernetes") }}true{{ end -}}
+{{- $hasSelector := or $config.selector $config.prefill_selector $config.decode_selector $config.router_selector -}}
+{{- if $config.inference_pool }}{{ if $hasSelector }}true{{ end -}}
+{{- else if or $config.service_discovery (eq (lower (toString $config.discovery_provider)) "kubernetes") }}true{{ end -}}
+{{- end }}
+
+{{/* Not empty if the routers ask the Kubernetes API. */}}
+{{- define "grapevine.watchesPods" -}}
+{{- if or (include "grapevine.selectsPods" .) (include "grapevine.config" . | fromYaml).inference_pool }}true{{ end -}}
 {{- end }}
 
 {{/* Helm reads the numbers of a values file as floats, and would print large ones with an exponent. */}}
@@ -63,6 +70,12 @@ worker_wait_secs: {{ int .Values.keda.workerWaitSeconds }}
 {{- end }}
 {{- end }}
 worker_urls: {{ toJson $workers.urls }}
+{{- with $workers.inferencePools }}
+inference_pool:
+{{- range . }}
+  - {{ or (contains "/" .) (empty $workers.namespace) | ternary . (print $workers.namespace "/" .) | quote }}
+{{- end }}
+{{- end }}
 {{- if or $workers.selector $workers.prefillSelector $workers.decodeSelector }}
 service_discovery: true
 service_discovery_port: {{ $workers.port }}

@@ -2,7 +2,7 @@
 apiVersion: v1
 kind: ServiceAccount
 metadata: {{- include "grapevine.metadata" . | nindent 2 }}
-{{- if include "grapevine.watchesPods" . }}
+{{- if include "grapevine.selectsPods" . }}
 {{- $namespace := (include "grapevine.config" . | fromYaml).service_discovery_namespace }}
 {{- $kind := empty $namespace | ternary "ClusterRole" "Role" }}
 {{- /* Releases of one name in two namespaces may watch the same pods. */}}
