@@ -1,29 +1,18 @@
 /* usage_totals.c - see usage_totals.h. Rows are never removed, so counters never go down. */
 #include "grapevine/proxy/usage_totals.h"
 
-#include "grapevine/base/encoding.h"
 #include "grapevine/base/lock.h"
-#include "grapevine/base/map.h"
 #include "grapevine/base/metric.h"
+#include "proxy/telemetry/pair_table.h"
 
-#include <string.h>
-#include <sys/random.h>
-
-#define NAME_BYTES_MAX 256 /* the rest of a longer name is left out */
-#define MINUTE_MS      60000u
+#define MINUTE_MS 60000u
 
 struct row {
-    struct row *next; /* the row that was made before; never changes */
+    struct gv_pair pair;
     struct gv_usage_totals_row sums;
     struct gv_metric *cells[GV_USAGE_TOTALS_COUNT]; /* NULL in the table of keys */
     uint64_t last_ms;
     uint64_t tokens, earlier_tokens; /* in the minute of `last_ms`, and in the one before */
-};
-
-struct table {
-    struct gv_map rows;
-    struct row *newest;
-    struct row other; /* counts what gets no row of its own; it ends the list */
 };
 
 GV_METRIC(ended_family, COUNTER, "gv_tenant_ended_total",
@@ -43,7 +32,8 @@ GV_METRIC(
         "--tenant-metrics-max pairs of tenant and model have series; later ones are `(other)`.");
 
 static struct gv_mutex lock = {PTHREAD_MUTEX_INITIALIZER};
-static struct table tables[GV_USAGE_TOTALS_TABLE_COUNT];
+static struct gv_pair_table tables[GV_USAGE_TOTALS_TABLE_COUNT];
+static struct row others[GV_USAGE_TOTALS_TABLE_COUNT];
 
 static void open_cells(struct row *row, const char *tenant, const char *model)
 {
@@ -58,66 +48,6 @@ static void open_cells(struct row *row, const char *tenant, const char *model)
     for (unsigned i = GV_USAGE_TOTALS_PROMPT; i < GV_USAGE_TOTALS_COUNT; i++) {
         row->cells[i] = GV_CELL(tokens_family, tenant, model, kinds[i]);
     }
-}
-
-static void open_table(struct table *table, size_t rows_max)
-{
-    uint64_t secret[2] = {0, 0}; /* clients choose names, so the hash is keyed */
-    if (getentropy(secret, sizeof secret) != 0) {
-        secret[0] = (uint64_t)(uintptr_t)table;
-    }
-    gv_map_init(&table->rows, GV_MEM_GENERAL, rows_max, secret);
-    table->other.sums.tenant = GV_USAGE_TOTALS_OTHER;
-    table->other.sums.name = GV_USAGE_TOTALS_OTHER;
-    table->newest = &table->other;
-}
-
-/* Make a row, with printable copies of the names in the same allocation. NULL: out of memory. */
-static struct row *new_row(struct gv_slice tenant, struct gv_slice name)
-{
-    struct gv_buf text;
-    struct row *row = NULL;
-    gv_buf_init(&text, GV_MEM_GENERAL, 32 * NAME_BYTES_MAX);
-    if (gv_encoding_append_visible(&text, tenant, GV_ENCODING_LINE) == GV_OK &&
-        gv_buf_append(&text, gv_slice_of("", 1)) == GV_OK &&
-        gv_encoding_append_visible(&text, name, GV_ENCODING_LINE) == GV_OK) {
-        row = gv_mem_new(GV_MEM_GENERAL, sizeof *row + text.len + 1);
-    }
-    if (row != NULL) {
-        (void)gv_slice_copy_text(gv_buf_slice(&text), (char *)(row + 1), text.len + 1);
-        row->sums.tenant = (const char *)(row + 1);
-        row->sums.name = row->sums.tenant + strlen(row->sums.tenant) + 1;
-    }
-    gv_buf_deinit(&text);
-    return row;
-}
-
-static struct gv_slice shortened(struct gv_slice name)
-{
-    return name.len == 0
-               ? gv_slice_text("")
-               : gv_slice_of(name.data, name.len < NAME_BYTES_MAX ? name.len : NAME_BYTES_MAX);
-}
-
-static struct row *row_of(struct table *table, struct gv_slice tenant, struct gv_slice name)
-{
-    uint8_t bytes[2 * NAME_BYTES_MAX + 1];
-    memcpy(bytes, tenant.data, tenant.len);
-    bytes[tenant.len] = '\0';
-    memcpy(bytes + tenant.len + 1, name.data, name.len);
-    struct gv_slice key = gv_slice_of(bytes, tenant.len + 1 + name.len);
-    struct row *row = gv_map_find(&table->rows, key);
-    if (row != NULL) {
-        return row;
-    }
-    row = table->rows.count < table->rows.max_count ? new_row(tenant, name) : NULL;
-    if (row == NULL || gv_map_put(&table->rows, key, row) != GV_OK) {
-        gv_mem_free(GV_MEM_GENERAL, row);
-        return &table->other;
-    }
-    row->next = table->newest;
-    table->newest = row;
-    return row;
 }
 
 /* Move the row's two one-minute windows forward to `now_ms`. The clocks of two loops differ a
@@ -162,23 +92,24 @@ void gv_usage_totals_add(const struct gv_usage_totals_request *request, uint32_t
         [GV_USAGE_TOTALS_ESTIMATED] = (spent->is_prompt_estimated ? spent->prompt_tokens : 0) +
                                       (spent->is_output_estimated ? spent->output_tokens : 0),
         [GV_USAGE_TOTALS_UNREPORTED] = spent->has_cached ? 0 : spent->prompt_tokens};
-    struct gv_slice tenant = request->tenant.len > 0 ? shortened(request->tenant)
-                                                     : gv_slice_text(GV_USAGE_TOTALS_NO_TENANT);
-    struct table *models = &tables[GV_USAGE_TOTALS_MODELS];
+    struct gv_pair_table *models = &tables[GV_USAGE_TOTALS_MODELS];
+    struct gv_pair_table *keys = &tables[GV_USAGE_TOTALS_KEYS];
     gv_mutex_lock(&lock);
     if (models->newest == NULL) {
-        open_table(models, GV_USAGE_TOTALS_MODEL_ROWS_MAX);
-        open_table(&tables[GV_USAGE_TOTALS_KEYS], GV_USAGE_TOTALS_KEY_ROWS_MAX);
+        gv_pair_table_init(models, GV_USAGE_TOTALS_MODEL_ROWS_MAX,
+                           &others[GV_USAGE_TOTALS_MODELS].pair, sizeof(struct row));
+        gv_pair_table_init(keys, GV_USAGE_TOTALS_KEY_ROWS_MAX, &others[GV_USAGE_TOTALS_KEYS].pair,
+                           sizeof(struct row));
     }
-    struct row *row = row_of(models, tenant, shortened(request->model));
+    struct row *row = (struct row *)gv_pair_table_get(models, request->tenant, request->model);
     if (row->cells[0] == NULL) {
-        bool has_series = models->rows.count <= series_max;
-        open_cells(row, has_series ? row->sums.tenant : GV_USAGE_TOTALS_OTHER,
-                   has_series ? row->sums.name : GV_USAGE_TOTALS_OTHER);
+        const struct gv_pair *labels =
+            models->rows.count <= series_max ? &row->pair : models->other;
+        open_cells(row, labels->tenant, labels->name);
     }
     add(row, counts, now_ms);
     if (request->key.len > 0) {
-        add(row_of(&tables[GV_USAGE_TOTALS_KEYS], tenant, shortened(request->key)), counts, now_ms);
+        add((struct row *)gv_pair_table_get(keys, request->tenant, request->key), counts, now_ms);
     }
     gv_mutex_unlock(&lock);
 }
@@ -188,12 +119,14 @@ void gv_usage_totals_each(enum gv_usage_totals_table table, uint64_t now_ms,
                           void *owner)
 {
     gv_mutex_lock(&lock);
-    const struct row *next = tables[table].newest;
+    const struct gv_pair *next = tables[table].newest;
     gv_mutex_unlock(&lock);
     while (next != NULL) {
         gv_mutex_lock(&lock); /* for one row at a time, so that requests do not wait */
-        struct row row = *next;
+        struct row row = *(const struct row *)next;
         gv_mutex_unlock(&lock);
+        row.sums.tenant = row.pair.tenant;
+        row.sums.name = row.pair.name;
         row.sums.idle_ms = now_ms > row.last_ms ? now_ms - row.last_ms : 0;
         advance_windows(&row, now_ms);
         /* A sliding window: the previous minute counts as far as it is in the last 60 s. */
@@ -202,6 +135,6 @@ void gv_usage_totals_each(enum gv_usage_totals_table table, uint64_t now_ms,
         if (row.sums.counts[GV_USAGE_TOTALS_REQUESTS] > 0) {
             on_row(owner, &row.sums);
         }
-        next = row.next;
+        next = row.pair.next;
     }
 }
