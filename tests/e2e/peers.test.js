@@ -147,13 +147,14 @@ test('tenant and class are taken only from a trusted peer, whose requests never 
   for (const [owner, api, tenant] of [['friend', 'grapevine', 'acme'], ['other', 'grapevine', 'other'], ['other', 'openai', 'other']]) {
     const near = await startNodeFor(t, [], ...flagsFor(far.url, `key-${owner}`), '--provider-api', `p=${api}`, '--trust-tenant-header',
       '--tenant-models', 'acme=cloud', 'slow=cloud', '--tenant-max-class', 'acme=system');
-    const ask = (name) => chat(near, { model: 'cloud', headers: { 'x-smg-tenant-id': name, 'x-smg-priority': 'system' } });
+    const ask = (name) => chat(near, { model: 'cloud', headers: { 'x-smg-tenant-id': name, 'x-smg-priority': 'system', 'x-llm-d-slo-ttft-ms': '900000' } });
     const served = () => jsonLinesOf(log).filter((line) => line.prompt_tokens > 0 && line.tenant !== 'slow');
     if (owner === 'friend') await until('the limit of one tenant is reached', async () => (await ask('slow')).status === 429);
     const { length } = served();
     assert.equal((await ask('acme')).status, 200);
     const line = await until('the access line', () => served()[length]);
     assert.deepEqual([line.tenant, line.class === 'system'], [tenant, owner === 'friend']);
+    assert.equal(line.ttft_target_ms > 0 && line.ttft_target_ms <= 900000, api === 'grapevine');
   }
   assert.equal(third.got.length, 0);
   const waitFor = async (model, key) => (await fetch(`${far.url}/v1/models`, { headers: { ...bearer(key), 'x-grapevine-wait-for': model } }))

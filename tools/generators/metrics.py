@@ -11,7 +11,7 @@ from generators.page import Tree, heading, paragraph, table
 
 # The first pattern that matches the name behind "gv_" decides.
 SECTIONS = {
-    "Requests": r"http|time_to|token_time|router_|retries|client_|exchanges|proxy_",
+    "Requests": r"http|time_to|ttft_|token_time|router_|retries|client_|exchanges|proxy_",
     "Workers": r"worker(?!_(working|horizon))|engine_|upstream_|idle_up|panic_|discovery_",
     "Models and autoscaling": r"model_",
     "Routing and caches": r"decisions|prompt_|cached_|trie_|prefills?_",

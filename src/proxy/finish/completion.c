@@ -8,6 +8,7 @@
 #include "proxy/client/client_address.h"
 #include "proxy/finish/background.h"
 #include "proxy/finish/billing.h"
+#include "proxy/finish/ttft_reading.h"
 #include "proxy/names/fallback_metrics.h"
 #include "proxy/names/model_plans.h"
 #include "proxy/read/limits/gate.h"
@@ -104,10 +105,9 @@ static uint64_t streamed_tokens(const struct gv_request *request)
     return usage->found[GV_USAGE_OUTPUT] ? usage->tokens[GV_USAGE_OUTPUT] : usage->piece_count;
 }
 
-/* Add the request to the usage totals. The name of a model that no worker serves is left out,
- * because a client could otherwise fill the table with invented names. */
-static void add_to_usage_totals(const struct gv_request *request,
-                                const struct gv_access_record *record)
+/* Add the request to the totals of usage and attainment. The name of a model that no worker serves
+ * is left out, because a client could otherwise fill the table with invented names. */
+static void add_to_totals(const struct gv_request *request, const struct gv_access_record *record)
 {
     bool is_made_up = request->plan.is_unlisted && request->plan.model.len > 0;
     bool is_served = (record->key != NULL && record->key[0] != '\0') || !is_made_up;
@@ -118,8 +118,11 @@ static void add_to_usage_totals(const struct gv_request *request,
         .spent = record->spent,
         .is_limited =
             record->outcome == GV_OUTCOME_PROBLEM && record->problem == GV_PROBLEM_TENANT_LIMIT};
-    gv_usage_totals_add(&ended, request->proxy->shared->config->tenant_metrics_max,
-                        gv_loop_now_ms(request->proxy->loop));
+    uint32_t series_max = request->proxy->shared->config->tenant_metrics_max;
+    gv_usage_totals_add(&ended, series_max, gv_loop_now_ms(request->proxy->loop));
+    gv_attainment_add(&record->ttft, ended.tenant,
+                      ended.model.len > 0 ? ended.model : gv_slice_text(GV_MODEL_UNKNOWN),
+                      series_max);
 }
 
 /* The name of the request's tenant. If the request was refused before queueing recorded its tenant,
@@ -151,12 +154,13 @@ static void log_and_count(struct gv_request *request, const struct gv_leg *leg,
     struct gv_attribution attribution;
     bool has_causes = gv_prefill_causes_count(request, record, &attribution, recomputed);
     record->recomputed = recomputed;
+    record->ttft = gv_ttft_reading_of(request, leg, record);
     gv_access_write(record);
     record->recomputed = NULL;
     gv_turn_logging_end(request, record, has_causes ? &attribution : NULL);
     gv_fallback_metrics_count(request->model_plans, &record->spent);
     gv_leg_metrics_count_times(request, leg, record);
-    add_to_usage_totals(request, record);
+    add_to_totals(request, record);
 }
 
 void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)

@@ -6,6 +6,8 @@
 #include "grapevine/proxy/sender.h"
 #include "proxy/peer/peer.h"
 
+#include <stdio.h>
+
 #define ANTHROPIC_VERSION "2023-06-01" /* Anthropic requires the field, and engines do not */
 
 /* Fields with an empty value are left out, and so are those that the operator has set. */
@@ -96,12 +98,23 @@ static enum gv_err append_of_client(const struct gv_provider *provider, const st
     return err == GV_OK && lacks_version ? append_fields(provider, &version, 1, out) : err;
 }
 
+/* A peer counts from the request's arrival there, so it gets what is left of the TTFT target. */
+static struct gv_slice format_time_left(const struct gv_request *request, char *text, size_t size)
+{
+    uint32_t target_ms = gv_sender_target_ms(&request->queueing.queued.sender);
+    uint64_t spent_ms = (gv_clock_us() - request->client->started_us) / 1000;
+    (void)snprintf(text, size, "%u", spent_ms < target_ms ? target_ms - (uint32_t)spent_ms : 1);
+    return gv_slice_text(target_ms > 0 ? text : "");
+}
+
 static enum gv_err append_for_peer(const struct gv_provider *provider,
                                    const struct gv_request *request, struct gv_buf *out)
 {
     const struct gv_queueing *queueing = &request->queueing;
+    char time_left[16];
     const struct gv_header fields[] = {
         {GV_SLICE(GV_PEER_TENANT_HEADER), queueing->tenant},
+        {GV_SLICE(GV_SENDER_TTFT_HEADER), format_time_left(request, time_left, sizeof time_left)},
         {GV_SLICE("x-smg-priority"),
          gv_slice_text(gv_priority_name(queueing->queued.sender.priority))},
         {GV_SLICE("x-smg-routing-key"),

@@ -186,6 +186,17 @@ const char *gv_access_outcome_name(const struct gv_access_record *record)
                                                  : names[record->outcome];
 }
 
+static enum gv_target_source target_source(const struct gv_access_record *record)
+{
+    return record->ttft.targets_ms[GV_TARGET_OF_CLIENT] > 0 ? GV_TARGET_OF_CLIENT
+                                                            : GV_TARGET_OF_OPERATOR;
+}
+
+static const char *ttft_result(const struct gv_access_record *record)
+{
+    return gv_ttft_result_name(gv_attainment_judge(&record->ttft, target_source(record)));
+}
+
 /* Field client: The client's address and port. Behind --trusted-proxies they are from
  * `X-Forwarded-For`, and the port is 0 unless that has one.
  * Field method: The request's method.
@@ -241,30 +252,23 @@ const char *gv_access_outcome_name(const struct gv_access_record *record)
  * 95 s before.
  * Field session: The id of the request's session, which is the same on all nodes; empty if it has
  * none.
+ * Field ttft_target_ms: The request's TTFT target: the client's, or else the operator's; 0 if none
+ * applies.
+ * Field ttft_result: [`met`, `missed` or
+ * `unknown`](../monitor/slo-attainment.md#how-requests-count); empty if the request does not count.
  * Field asked_model: The name in the request. Present only if a rule for model names has applied.
  * Field fallback: With `asked_model`: whether a fallback has served the request.
  * Field fallback_reason: With `asked_model`: [why](../serve/providers.md#monitor-overflow),
  * or why not; empty if none was due. */
-void gv_access_write(const struct gv_access_record *record)
+static void write_line(const struct gv_access_record *record, enum gv_log_level level)
 {
-    GV_ASSERT(record->api <= GV_ACCESS_LOCAL);
     static const struct gv_decision none = {.policy = ""};
     const struct gv_decision *decision = record->decision != NULL ? record->decision : &none;
     const struct gv_decision *prefill =
         record->prefill_decision != NULL ? record->prefill_decision : &none;
     const struct gv_access_delays *delays = &record->delays;
-    enum gv_log_level level = record->is_routine ? GV_LOG_DEBUG : GV_LOG_INFO;
     char client[GV_ADDR_TEXT_BYTES] = "";
     char session[GV_SESSION_ID_BYTES];
-    if (!record->is_late_bill) {
-        count(record);
-    }
-    observe_delays(delays);
-    bool has_failed =
-        record->status >= 400 || record->retry_count > 0 || record->outcome != GV_OUTCOME_OK;
-    if (!gv_access_output_wants(level, has_failed)) {
-        return;
-    }
     const struct gv_log_field fields[] = {
         GV_STR("client", gv_addr_format(&record->client, client)),
         GV_BYTES("method", record->method),
@@ -309,6 +313,8 @@ void gv_access_write(const struct gv_access_record *record)
         GV_STR("api_key", record->api_key != NULL ? record->api_key : ""),
         GV_STR("recomputed", record->recomputed != NULL ? record->recomputed : ""),
         GV_STR("session", gv_session_id_format(record->session, session)),
+        GV_UINT("ttft_target_ms", record->ttft.targets_ms[target_source(record)]),
+        GV_STR("ttft_result", ttft_result(record)),
         /* A field without a key ends the line, so the last three fields are logged only if a rule
            for model names has applied. */
         record->asked_model != NULL ? GV_STR("asked_model", record->asked_model)
@@ -321,6 +327,21 @@ void gv_access_write(const struct gv_access_record *record)
      * debug. A tenant's response in the background has a second line, with its tokens, when it
      * ends. --access-log and --access-log-sample say where the lines go, and how many. */
     gv_access_output_write(level, fields);
+}
+
+void gv_access_write(const struct gv_access_record *record)
+{
+    GV_ASSERT(record->api <= GV_ACCESS_LOCAL);
+    enum gv_log_level level = record->is_routine ? GV_LOG_DEBUG : GV_LOG_INFO;
+    if (!record->is_late_bill) {
+        count(record);
+    }
+    observe_delays(&record->delays);
+    bool has_failed =
+        record->status >= 400 || record->retry_count > 0 || record->outcome != GV_OUTCOME_OK;
+    if (gv_access_output_wants(level, has_failed)) {
+        write_line(record, level);
+    }
 }
 
 void gv_access_http2_end(const char *why)

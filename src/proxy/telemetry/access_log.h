@@ -13,6 +13,7 @@
 #include "grapevine/base/metric.h"
 #include "grapevine/http/head.h"
 #include "grapevine/proxy/retry.h"
+#include "grapevine/proxy/telemetry/attainment.h"
 #include "grapevine/routing/policy/decision.h"
 
 #define GV_ACCESS_LOCAL GV_API_COUNT /* the index of requests that the router answers itself */
@@ -86,6 +87,7 @@ struct gv_access_record {
     const char *priority;     /* its priority class, static; NULL: it was not placed */
     const char *queue_reason; /* static: what it waited for in the router; NULL: it did not */
     uint64_t queue_us;
+    struct gv_ttft_reading ttft;
     uint64_t streamed_tokens; /* of a stream that one worker made; else 0 */
     uint64_t first_byte_us;   /* from the request's last byte; 0: none came */
     uint64_t total_us;

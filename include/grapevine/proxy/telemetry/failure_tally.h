@@ -47,6 +47,9 @@ const char *gv_fault_name(enum gv_fault fault);
 void gv_sender_name(const char *tenant, const char *api_key, const struct gv_addr *address,
                     char name[GV_SENDER_NAME_BYTES]);
 
+/** Whose fault it is if a request for a worker got no whole answer. */
+enum gv_fault gv_fault_of(const struct gv_access_record *record, uint64_t now_ms);
+
 /** Count the request if it has failed. */
 void gv_failure_tally_add(const struct gv_access_record *record, uint64_t now_ms);
 

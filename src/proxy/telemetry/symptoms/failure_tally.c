@@ -86,7 +86,7 @@ static enum gv_fault fault_of_problem(enum gv_problem problem)
     return status >= 500 && !is_unfit ? GV_FAULT_SERVICE : GV_FAULT_CLIENT;
 }
 
-static enum gv_fault fault_of(const struct gv_access_record *record, uint64_t now_ms)
+enum gv_fault gv_fault_of(const struct gv_access_record *record, uint64_t now_ms)
 {
     /* A path that the node does not know may need another key than inference does, or none. */
     bool is_clients_key =
@@ -156,7 +156,8 @@ static bool count_in(const struct gv_failure_row *failure, uint32_t room)
 
 void gv_failure_tally_add(const struct gv_access_record *record, uint64_t now_ms)
 {
-    enum gv_fault fault = record->api != GV_ACCESS_LOCAL ? fault_of(record, now_ms) : GV_FAULT_NONE;
+    enum gv_fault fault =
+        record->api != GV_ACCESS_LOCAL ? gv_fault_of(record, now_ms) : GV_FAULT_NONE;
     if (fault == GV_FAULT_NONE) {
         return;
     }
