@@ -80,6 +80,7 @@ nav:
       - Configuration check (doctor): monitor/doctor.md
       - Cache misses: monitor/cache-misses.md
       - Slow sessions: monitor/slow-sessions.md
+      - SLO attainment: monitor/slo-attainment.md
   - Features:
       - Routing and load balancing: features/routing.md
       - LoRA adapter and model affinity: features/adapters.md

@@ -156,6 +156,17 @@ groups:
           summary: "Model {{ $labels.key }} is saturated: its requests are queued."
           description: "`vinectl status` and the dashboard give the cause and what would help."
 
+      - alert: GrapevineTtftTargetMissed
+        # Clients can ask for any target, so theirs raise no alert.
+        expr: |
+          (sum by (namespace, job, model, tenant) (increase(gv_ttft_target_requests_total{source="operator", result="missed"}[5m])) >= 5)
+          / sum by (namespace, job, model, tenant) (increase(gv_ttft_target_requests_total{source="operator"}[5m])) > 0.01
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the requests of tenant {{ $labels.tenant }} for {{ $labels.model }} miss their TTFT target."
+          description: "`vinectl status` says what is attainable, and how many engines would meet the target. See docs/monitor/slo-attainment.md."
+
       - alert: GrapevineTenantAtLimit
         expr: |
           sum by (namespace, job, tenant) (rate(gv_tenant_limited_total[5m]))

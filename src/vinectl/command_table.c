@@ -120,6 +120,7 @@ static const struct command commands[] = {
      "  --routing-key KEY  as if it were sent with X-SMG-Routing-Key\n"
      "  --target-worker W  as if it were sent with X-SMG-Target-Worker\n"
      "  --priority CLASS  as if it were sent with X-SMG-Priority\n"
+     "  --slo-ttft-ms MS  as if it were sent with x-llm-d-slo-ttft-ms\n"
      "  --tenant NAME  as if it were sent with a key of this tenant\n"
      "No engine gets the request. The output also says whether it would be queued, and which model "
      "an alias, split or fallback resolves to. It lists the 20 best candidates, or all with "

@@ -64,6 +64,7 @@ struct values {
     const char *routing_key;
     const char *target;
     const char *priority;
+    const char *slo_ttft_ms;
     const char *tenant;
     const char *after;
     const char *until;
@@ -101,6 +102,7 @@ static int take_value(struct values *values, int argc, char **argv, int *at)
                                  {"--routing-key", &values->routing_key},
                                  {"--target-worker", &values->target},
                                  {"--priority", &values->priority},
+                                 {"--slo-ttft-ms", &values->slo_ttft_ms},
                                  {"--tenant", &values->tenant},
                                  {"--after", &values->after},
                                  {"--mesh-keyring", &values->keyring},
@@ -232,6 +234,7 @@ static enum outcome apply(struct values *values, struct context *context)
     context->routing_key = values->routing_key;
     context->target = values->target;
     context->priority = values->priority;
+    context->slo_ttft_ms = values->slo_ttft_ms;
     context->tenant = values->tenant;
     context->after = values->after;
     context->ca = values->ca;

@@ -81,3 +81,18 @@ tests:
       - expr: count by (tenant) (ALERTS{alertstate="firing"})
         eval_time: 15m
         exp_samples: [{labels: '{tenant="stamps"}', value: 1}]
+
+  - name: over 1 % of misses raise an alert; unknown results, a few requests and the targets of clients do not
+    interval: 1m
+    input_series:
+      - {series: 'gv_ttft_target_requests_total{job="j", model="m", tenant="late", source="operator", result="met"}', values: 0+980x16}
+      - {series: 'gv_ttft_target_requests_total{job="j", model="m", tenant="late", source="operator", result="missed"}', values: 0+20x16}
+      - {series: 'gv_ttft_target_requests_total{job="j", model="m", tenant="long", source="operator", result="unknown"}', values: 0+991x16}
+      - {series: 'gv_ttft_target_requests_total{job="j", model="m", tenant="long", source="operator", result="missed"}', values: 0+9x16}
+      - {series: 'gv_ttft_target_requests_total{job="j", model="m", tenant="idle", source="operator", result="missed"}', values: 0+0.5x16}
+      - {series: 'gv_ttft_target_requests_total{job="j", model="m", tenant="hasty", source="operator", result="met"}', values: 0+100x16}
+      - {series: 'gv_ttft_target_requests_total{job="j", model="m", tenant="hasty", source="client", result="missed"}', values: 0+100x16}
+    promql_expr_test:
+      - expr: count by (tenant) (ALERTS{alertstate="firing"})
+        eval_time: 16m
+        exp_samples: [{labels: '{tenant="late"}', value: 1}]

@@ -42,6 +42,7 @@ ENGINES = {
 # A tenant's key is its name. No worker has the model "absent", so its requests take the fallback.
 TENANTS = "--tenant-api-keys modest:modest greedy:greedy --tenant-token-limit greedy=5000"
 NAMES = "--model-alias alias=good --model-fallback absent=good"
+TARGET = "--ttft-target-secs 60"  # only the requests that fail miss it
 PROVIDER = (
     "--provider paid=http://127.0.0.1:8000/v1 --provider-model cloud=paid:good --provider-token-limit paid=5000 "
     "--tenant-models modest=*,cloud"
@@ -96,7 +97,7 @@ class Cluster:
     def start_node(self, number: int, flags: str) -> Node:
         ports = f"--port {ROUTER + number} --prometheus-port {ADMIN + number} --mesh-port {MESH + number}"
         shared = f"--seeds 127.0.0.1:{MESH} --threads 1 --load-monitor-interval 1 {TENANTS} {NAMES} {PROVIDER}"
-        return start_node(self.group, *f"{ports} {shared} {flags}".split())
+        return start_node(self.group, *f"{ports} {shared} {TARGET} {flags}".split())
 
     def start_prometheus(self) -> None:
         folder = self.group.folder

@@ -95,15 +95,9 @@ def read_events(tree: Tree) -> dict[str, Event]:
 
 def access_rows(tree: Tree, names: list[str]) -> list[list[str]]:
     file = source(tree, ACCESS_LOG)
-    texts = dict(
-        text.partition(": ")[::2] for text in file.descriptions(file.code.find("void write_line"), "Field")
-    )
+    texts = dict(text.partition(": ")[::2] for text in file.descriptions(file.code.find("void write_line"), "Field"))
     refuse(
-        [
-            f"{ACCESS_LOG}: field {name} has no description above write_line()"
-            for name in names
-            if name not in texts
-        ]
+        [f"{ACCESS_LOG}: field {name} has no description above write_line()" for name in names if name not in texts]
         + [f"{ACCESS_LOG}: field {name} is described, but not logged" for name in texts if name not in names]
     )
     return [[f"`{name}`", sentence(texts[name])] for name in names]

@@ -3,8 +3,8 @@
  *
  * The body is the body of the request. The parameter `endpoint` is the path that the request would
  * be sent to, /v1/chat/completions when absent; `routing_key`, `target_worker` and `priority` stand
- * for the X-SMG- headers of these names, and `tenant` for a tenant's key. Nothing is sent to a
- * worker and no state changes.
+ * for the X-SMG- headers of these names, `slo_ttft_ms` for x-llm-d-slo-ttft-ms, and `tenant` for a
+ * tenant's key. Nothing is sent to a worker and no state changes.
  */
 #include "admin/admin_internal.h"
 #include "grapevine/api/billing_line.h"
@@ -97,12 +97,12 @@ static json_t *leg_json(const struct gv_admin_parts *parts, const struct gv_expl
 static json_t *wait_json(const struct gv_explain_wait *wait)
 {
     bool waits = wait->reason != NULL;
-    return json_pack("{s:b, s:s, s:s, s:s, s:I, s:I, s:I}", "waits", waits, "reason",
-                     waits ? wait->reason : "", "why", waits ? wait->meaning : "", "class",
-                     gv_priority_name(wait->priority), "ahead",
-                     (json_int_t)(waits ? wait->ahead_count : 0), "longest_wait_ms",
-                     (json_int_t)wait->longest_ms, "expected_wait_ms",
-                     (json_int_t)(waits ? wait->expected_ms : 0));
+    return json_pack(
+        "{s:b, s:s, s:s, s:s, s:I, s:I, s:I, s:I}", "waits", waits, "reason",
+        waits ? wait->reason : "", "why", waits ? wait->meaning : "", "class",
+        gv_priority_name(wait->priority), "ahead", (json_int_t)(waits ? wait->ahead_count : 0),
+        "longest_wait_ms", (json_int_t)wait->longest_ms, "expected_wait_ms",
+        (json_int_t)(waits ? wait->expected_ms : 0), "ttft_target_ms", (json_int_t)wait->target_ms);
 }
 
 /* NULL unless the model has both regular workers and pairs. */
@@ -159,12 +159,14 @@ void gv_explain_api_run(const struct gv_admin_parts *parts, const struct gv_admi
     char routing_key[256] = "";
     char target[GV_WORKER_URL_MAX] = "";
     char priority[32] = "";
+    char slo_ttft_ms[32] = "";
     char tenant[256] = "";
     (void)gv_slice_copy_text(gv_slice_text(gv_api_default_path()), path, sizeof path);
     (void)gv_request_parameter(request, "endpoint", path, sizeof path);
     (void)gv_request_parameter(request, "routing_key", routing_key, sizeof routing_key);
     (void)gv_request_parameter(request, "target_worker", target, sizeof target);
     (void)gv_request_parameter(request, "priority", priority, sizeof priority);
+    (void)gv_request_parameter(request, "slo_ttft_ms", slo_ttft_ms, sizeof slo_ttft_ms);
     (void)gv_request_parameter(request, "tenant", tenant, sizeof tenant);
     enum gv_api endpoint;
     if (!gv_api_find(gv_slice_text(path), &endpoint)) {
@@ -178,6 +180,7 @@ void gv_explain_api_run(const struct gv_admin_parts *parts, const struct gv_admi
                                          .routing_key = gv_slice_text(routing_key),
                                          .target = gv_slice_text(target),
                                          .priority = gv_slice_text(priority),
+                                         .slo_ttft_ms = gv_slice_text(slo_ttft_ms),
                                          .tenant = gv_slice_text(tenant)};
     struct gv_buf body; /* as a worker would get it */
     gv_buf_init(&body, GV_MEM_BUFFER, SIZE_MAX / 2);

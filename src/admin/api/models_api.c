@@ -4,6 +4,7 @@
  * The name of a rule is in the body, because names of models have slashes.
  */
 #include "admin/admin_internal.h"
+#include "admin/dashboard/targets.h"
 #include "admin/json_input.h"
 #include "grapevine/base/log.h"
 #include "grapevine/mesh/model_rules.h"
@@ -22,6 +23,7 @@ static void add_need(const struct gv_demand *demand, const char *model, json_t *
             json_object_set_new(json, "engines_needed", json_integer(sum));
         }
     }
+    json_object_set_new(json, "ttft_estimate", gv_targets_estimate(demand, model));
 }
 
 /* By the name of each known model: its workers, the ready ones, and the engines that it needs. */

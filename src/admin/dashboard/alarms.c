@@ -38,6 +38,7 @@ void gv_alarms_summarize(json_t *overview, const struct gv_figures *per_second,
     gv_judge_workers(findings, json_object_get(overview, "groups"));
     gv_judge_init(&judge, findings, json_object_get(overview, "nodes"));
     gv_findings_of_waits(judge.findings, overview, symptoms->waits);
+    gv_findings_of_targets(judge.findings, json_object_get(overview, "attainment"));
     /* What an engine lacks comes before the misses that follow from it. */
     gv_findings_merge(judge.findings, symptoms->findings);
     gv_findings_of_prefill(judge.findings, json_object_get(overview, "prefill"));

@@ -9,6 +9,7 @@
 #include "admin/dashboard/pressures.h"
 #include "admin/dashboard/recorder.h"
 #include "admin/dashboard/spending.h"
+#include "admin/dashboard/targets.h"
 #include "admin/dashboard/waiting_tenants.h"
 #include "admin/prefill/prefill_report.h"
 #include "admin/sessions/session_counts.h"
@@ -41,6 +42,7 @@ enum gv_err gv_overview_init(struct gv_overview *overview, const struct gv_admin
     overview->nodes = json_array();
     overview->histories = json_array();
     overview->overflow = json_object();
+    overview->targets = json_object();
     overview->spending = json_object();
     overview->prefills = json_array();
     overview->sessions = json_array();
@@ -59,6 +61,7 @@ void gv_overview_deinit(struct gv_overview *overview)
     json_decref(overview->sessions);
     json_decref(overview->prefills);
     json_decref(overview->overflow);
+    json_decref(overview->targets);
     json_decref(overview->spending);
     json_decref(overview->model_times);
     json_decref(overview->histories);
@@ -156,6 +159,7 @@ static void add_report(struct gv_overview *overview, json_t *node, const char *n
     json_array_append(overview->prefills, json_object_get(report, "prefill"));
     json_array_append(overview->sessions, json_object_get(report, "sessions"));
     gv_overflow_add(overview->overflow, json_object_get(report, "overflow"));
+    gv_tally_add(overview->targets, json_object_get(report, "attainment"));
     gv_spending_add(overview->spending, json_object_get(report, "tenants"));
     overview->report_count += 1;
 }
@@ -351,6 +355,9 @@ json_t *gv_overview_json(struct gv_overview *overview)
         json_object_set_new(json, "prefill",
                             gv_prefill_describe(overview->prefills, &overview->prefill_query));
         json_object_set_new(json, "overflow", gv_overflow_describe(overview->overflow));
+        json_object_set_new(
+            json, "attainment",
+            gv_targets_describe(overview->targets, shared->config, overview->parts->demand));
         json_object_set_new(json, "sessions", gv_session_counts_describe(overview->sessions));
         json_object_update_new(json, gv_providers_state(shared));
         gv_spending_describe(overview->spending, shared, json);

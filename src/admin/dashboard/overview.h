@@ -29,6 +29,7 @@ struct gv_overview {
     const struct gv_registry_view *view;
     struct gv_figures per_second;
     json_t *overflow; /* owned; see overflow.h */
+    json_t *targets;  /* owned; see targets.h */
     json_t *sessions; /* owned; that member of each report; see session_counts.h */
     json_t *prefills; /* owned; that member of each report; see prefill_report.h */
     struct gv_prefill_query prefill_query;

@@ -15,6 +15,9 @@ static const unsigned char css[] = {
 static const unsigned char activity_js[] = {
 #include "activity.js.inc"
 };
+static const unsigned char attainment_js[] = {
+#include "attainment.js.inc"
+};
 static const unsigned char charts_js[] = {
 #include "charts.js.inc"
 };
@@ -57,6 +60,7 @@ static const struct file {
     {"dashboard", "text/html; charset=utf-8", html, sizeof html},
     {"dashboard.css", "text/css; charset=utf-8", css, sizeof css},
     {"activity.js", SCRIPT, activity_js, sizeof activity_js},
+    {"attainment.js", SCRIPT, attainment_js, sizeof attainment_js},
     {"charts.js", SCRIPT, charts_js, sizeof charts_js},
     {"dashboard.js", SCRIPT, dashboard_js, sizeof dashboard_js},
     {"elements.js", SCRIPT, elements_js, sizeof elements_js},

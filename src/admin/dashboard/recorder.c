@@ -3,6 +3,7 @@
 
 #include "admin/dashboard/dashboard.h"
 #include "admin/dashboard/pressures.h"
+#include "admin/dashboard/targets.h"
 #include "admin/prefill/prefill_report.h"
 #include "admin/verdict/findings.h"
 #include "grapevine/mesh/view.h"
@@ -113,6 +114,10 @@ static void add_findings(json_t *conditions, const struct gv_admin_parts *parts,
     gv_findings_extrapolate_prefill(prefill, node_count);
     gv_findings_of_prefill(findings, prefill);
     json_decref(prefill);
+    json_t *attainment = gv_targets_describe(json_object_get(report, "attainment"),
+                                             parts->shared->config, parts->demand);
+    gv_findings_of_targets(findings, attainment);
+    json_decref(attainment);
     const char *subject;
     json_t *finding;
     json_object_foreach(findings, subject, finding)

@@ -1,6 +1,7 @@
 /* window.c - see window.h. */
 #include "admin/dashboard/window.h"
 
+#include "admin/dashboard/targets.h"
 #include "admin/verdict/findings.h"
 #include "grapevine/base/metric.h"
 #include "grapevine/net/loop.h"
@@ -56,6 +57,7 @@ void gv_window_init(struct gv_window *window, uint64_t now_ms)
     for (size_t i = 0; i < GV_WINDOW_STEPS; i++) {
         window->read_at_ms[i] = now_ms;
         window->causes[i] = json_object();
+        window->targets[i] = json_object();
     }
 }
 
@@ -63,6 +65,7 @@ void gv_window_deinit(struct gv_window *window)
 {
     for (size_t i = 0; i < GV_WINDOW_STEPS; i++) {
         json_decref(window->causes[i]);
+        json_decref(window->targets[i]);
     }
     gv_map_deinit_with_values(&window->models, GV_MEM_GENERAL);
     gv_map_deinit_with_values(&window->workers, GV_MEM_GENERAL);
@@ -184,11 +187,17 @@ static struct gv_figures increase_of(const struct gv_window *window,
     return sum;
 }
 
+static void take_tallies(struct gv_window *window)
+{
+    gv_findings_take_failures(window->causes[newest_of(window)]);
+    gv_targets_take(window->targets[newest_of(window)]);
+}
+
 void gv_window_tick(struct gv_window *window, uint64_t length_ms, uint64_t now_ms)
 {
     struct gv_slice url;
     void *value;
-    gv_findings_take_failures(window->causes[newest_of(window)]);
+    take_tallies(window);
     if (now_ms < window->read_at_ms[newest_of(window)] + length_ms / GV_WINDOW_STEPS) {
         return;
     }
@@ -206,6 +215,7 @@ void gv_window_tick(struct gv_window *window, uint64_t length_ms, uint64_t now_m
         model->readings[window->oldest] = model->now;
     }
     json_object_clear(window->causes[window->oldest]);
+    json_object_clear(window->targets[window->oldest]);
     window->read_at_ms[window->oldest] = now_ms;
     window->oldest = (window->oldest + 1) % GV_WINDOW_STEPS;
 }
@@ -232,15 +242,14 @@ static json_t *add_waits(struct gv_token_times *total, json_t *models, uint64_t 
     return waits;
 }
 
-static json_t *causes_json(struct gv_window *window)
+static json_t *sum_steps(const struct gv_window *window, json_t *const tallies[GV_WINDOW_STEPS])
 {
-    json_t *causes = json_object();
-    gv_findings_take_failures(window->causes[newest_of(window)]);
+    json_t *sum = json_object();
     /* The newest step comes first, so that its names are kept if there are too many. */
     for (uint32_t i = GV_WINDOW_STEPS; i-- > 0;) {
-        gv_tally_add(causes, window->causes[(window->oldest + i) % GV_WINDOW_STEPS]);
+        gv_tally_add(sum, tallies[(window->oldest + i) % GV_WINDOW_STEPS]);
     }
-    return causes;
+    return sum;
 }
 
 static void set_token_times(const struct gv_window *window, json_t *json, uint64_t now_ms)
@@ -269,7 +278,8 @@ json_t *gv_window_json(struct gv_window *window, uint64_t now_ms)
     read_metrics(window);
     struct gv_figures total = increase_of(window, &window->node);
     json_t *workers = json_object();
-    json_t *causes = causes_json(window);
+    take_tallies(window);
+    json_t *causes = sum_steps(window, window->causes);
     /* The metrics of workers count a 401 among the rejections. */
     const json_t *refusing = json_object_get(
         json_object_get(json_object_get(causes, "service"), "engine_key"), "workers");
@@ -290,6 +300,7 @@ json_t *gv_window_json(struct gv_window *window, uint64_t now_ms)
                              (json_int_t)(now_ms - window->read_at_ms[window->oldest]), "counts",
                              gv_figures_encode(&total), "workers", workers);
     json_object_set_new(json, "causes", causes);
+    json_object_set_new(json, "attainment", sum_steps(window, window->targets));
     set_token_times(window, json, now_ms);
     return json;
 }

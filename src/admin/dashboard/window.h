@@ -24,8 +24,9 @@ struct gv_window_series {
 struct gv_window {
     struct gv_map workers; /* owned; URL -> struct gv_window_series, of workers that had requests */
     struct gv_window_series node;
-    struct gv_map models;            /* owned; name -> the readings of its token times */
-    json_t *causes[GV_WINDOW_STEPS]; /* owned; the tally of failures since each reading */
+    struct gv_map models;             /* owned; name -> the readings of its token times */
+    json_t *causes[GV_WINDOW_STEPS];  /* owned; the tally of failures since each reading */
+    json_t *targets[GV_WINDOW_STEPS]; /* owned; the same for targets.h */
     uint64_t read_at_ms[GV_WINDOW_STEPS];
     uint32_t oldest; /* index of a reading */
 };
@@ -38,7 +39,8 @@ void gv_window_tick(struct gv_window *window, uint64_t length_ms, uint64_t now_m
 
 /** {"window_ms": N, "counts": COUNTS, "workers": {URL: COUNTS}}, see gv_figures_encode(). A new
  * reference. It also has "token_times", see gv_token_times_encode(), and the same for each model in
- * "model_token_times". "causes" and "waits" are the tallies of verdict/findings.h. */
+ * "model_token_times". "causes" and "waits" are the tallies of verdict/findings.h, and
+ * "attainment" is that of targets.h. */
 json_t *gv_window_json(struct gv_window *window, uint64_t now_ms);
 
 #endif

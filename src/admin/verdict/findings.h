@@ -57,6 +57,11 @@ void gv_findings_describe_waits(json_t *waits, const char *model, json_t *traffi
 /** Saturated models, and long waits that no saturation explains. */
 void gv_findings_of_waits(json_t *findings, const json_t *overview, json_t *waits);
 
+/* ---- missed_targets.c ---- */
+
+/** Models that miss the operator's TTFT target. `attainment` is from gv_targets_describe(). */
+void gv_findings_of_targets(json_t *findings, const json_t *attainment);
+
 /* ---- waste.c ---- */
 
 /** Senders that waste prefill, and engines that miss their caches. `prefill` may be NULL. */

@@ -233,13 +233,18 @@ static void print_waits(const struct answers *answers)
             (void)snprintf(expected, sizeof expected, ", expected queue time %.1f s",
                            (double)number_of(queue, "expected_wait_ms") / 1000);
         }
+        char target[48] = "";
+        if (number_of(queue, "ttft_target_ms") > 0) {
+            (void)snprintf(target, sizeof target, ", TTFT target %.7g s",
+                           (double)number_of(queue, "ttft_target_ms") / 1000);
+        }
         if (flag_of(queue, "waits")) {
             print_line(stdout,
                        "at %s it would be queued for %s: %s. Class %s, %llu ahead, longest queue "
-                       "time %.1f s%s",
+                       "time %.1f s%s%s",
                        answers->items[i].node, text_of(queue, "reason"), text_of(queue, "why"),
                        text_of(queue, "class"), (unsigned long long)number_of(queue, "ahead"),
-                       (double)number_of(queue, "longest_wait_ms") / 1000, expected);
+                       (double)number_of(queue, "longest_wait_ms") / 1000, expected, target);
         }
     }
 }
@@ -367,7 +372,9 @@ static char *make_path(const struct context *context, struct gv_slice body)
     char *keyed = request_path_with(plain, "routing_key", context->routing_key);
     char *aimed = request_path_with(keyed, "target_worker", context->target);
     char *classed = request_path_with(aimed, "priority", context->priority);
-    char *path = request_path_with(classed, "tenant", context->tenant);
+    char *timed = request_path_with(classed, "slo_ttft_ms", context->slo_ttft_ms);
+    char *path = request_path_with(timed, "tenant", context->tenant);
+    free(timed);
     free(classed);
     free(aimed);
     free(keyed);

@@ -7,6 +7,7 @@
 #include "grapevine/config/model_option.h"
 #include "grapevine/net/loop.h"
 #include "vinectl/ask.h"
+#include "vinectl/overview.h"
 #include "vinectl/selection.h"
 #include "vinectl/table.h"
 #include "vinectl/visible.h"
@@ -50,6 +51,36 @@ static const char too_old[] = "this version knows no aliases, splits or fallback
 
 /* ---- the list ---- */
 
+/* Only a model whose requests are queued with a TTFT target has an estimate. */
+static void print_estimates(const struct context *context, json_t *models)
+{
+    static const char *const names[] = {"TTFT TARGET OF", "POOL",        "#TARGET", "#ATTAINABLE",
+                                        "#ENGINES",       "#FOR-TARGET", NULL};
+    struct table table;
+    const char *name;
+    json_t *model;
+    table_init(&table, names);
+    json_object_foreach(models, name, model)
+    {
+        const json_t *estimate = json_object_get(model, "ttft_estimate");
+        if (estimate != NULL) {
+            bool has_number = number_of(estimate, "target_engines") > 0;
+            table_text(&table, name);
+            table_text(&table, text_of(estimate, "pool"));
+            overview_add_figure(&table, estimate, "target_ms", UNIT_MS);
+            overview_add_figure(&table, estimate, "attainable_ms", UNIT_MS);
+            table_number(&table, number_of(estimate, "ready_engines"));
+            overview_add_figure(&table, has_number ? estimate : NULL, "target_engines",
+                                UNIT_AMOUNT);
+        }
+    }
+    if (table.cell_count > 0) {
+        putchar('\n');
+        table_print(&table, context->headers);
+    }
+    table_deinit(&table);
+}
+
 static void print_models(const struct context *context, json_t *models)
 {
     static const char *const names[] = {"MODEL", "#READY", "#WORKERS", "#NEEDED", NULL};
@@ -70,6 +101,7 @@ static void print_models(const struct context *context, json_t *models)
     }
     table_print(&table, context->headers);
     table_deinit(&table);
+    print_estimates(context, models);
 }
 
 static void add_targets(struct table *table, const json_t *targets)

@@ -2,6 +2,7 @@
  * top.c - vinectl top: the dashboard as text. The node that is asked collects the figures of all.
  */
 #include "vinectl/ask.h"
+#include "vinectl/attainment_table.h"
 #include "vinectl/overflow_table.h"
 #include "vinectl/overview.h"
 #include "vinectl/visible.h"
@@ -280,6 +281,7 @@ enum outcome top_command(const struct context *context)
     overview_print_faults(context, overview);
     putchar('\n');
     overview_print_models(context, overview);
+    attainment_table_print(context, overview);
     for (size_t i = 0; i < json_array_size(queues); i++) {
         print_queue(context, json_array_get(queues, i));
     }

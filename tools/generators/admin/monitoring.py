@@ -43,13 +43,30 @@ LEVELS: Members = {name: Maybe(number()) for name in ("in_flight", "waiting", "e
 SINCE = Maybe(integer("For how long it has not been ready, if the responding node knows that."))
 LEVEL = word("critical, warning, notice")
 ALARMS = array(record(level=LEVEL, text=text()))
+ATTAINMENT = {
+    "target_ms": Maybe(integer("The operator's present target, if these requests have the same one.")),
+    "requests": integer(),
+    "missed": integer(),
+    "unknown": integer("Requests without streaming that were sent to a worker in time, and ended after the target."),
+    "share": number("The share of requests that have not missed the target; an upper bound if some are unknown."),
+    "late": Maybe(
+        record(
+            "The misses, without those that failed before their deadline.",
+            requests=integer(),
+            by_queueing=integer("Those that would have been in time without their queue time in the node."),
+            mean_ms=integer("Their mean wait for a first token, as far as it is known."),
+            mean_queue_ms=integer(),
+            longest_ms=integer(),
+        )
+    ),
+}
 FINDING = record(
     "Something that is wrong, who causes it, and what to do.",
     level=LEVEL,
     kind=word(
         "alone, assumed, clock, discovery, engine_flag, failures, frozen_worker, incomplete, misses, model, node, "
         "node_alarm, options, partition, provider, rejections, report, saturation, slow_worker, stalled_worker, "
-        "state, unserved, version, waits, waste, worker, worker_errors"
+        "state, ttft_target, unserved, version, waits, waste, worker, worker_errors"
     ),
     title=text(),
     evidence=Maybe(text()),
@@ -180,6 +197,18 @@ SCHEMAS: dict[str, Json] = {
         names=array(ref("Rule")),
         tenants=array(record(name=text(), **SPENDING, **LIMIT), "The heaviest tenants."),
         has_more_tenants=flag(),
+        attainment=array(
+            record(
+                model=text(),
+                source=word("operator, client", "Whether the targets are those of options or of headers."),
+                **ATTAINMENT,
+                estimate=Maybe(ref("TtftEstimate")),
+                tenants=array(
+                    record(tenant=text(), **ATTAINMENT), "Those with the most misses; empty without tenants."
+                ),
+            ),
+            "Requests with a TTFT target that have ended within the window.",
+        ),
         overflow=array(
             record(
                 model=text("The preferred model."),
@@ -212,6 +241,14 @@ SCHEMAS: dict[str, Json] = {
             )
         ),
     ),
+    "TtftEstimate": record(
+        "What a model's engines can attain. Present while requests with a TTFT target of the operator are queued.",
+        pool=text(),
+        target_ms=integer(),
+        attainable_ms=integer("The lowest target that the ready engines can meet."),
+        ready_engines=integer(),
+        target_engines=integer("The engines that would meet the target; 0 if a prefill takes longer than it."),
+    ),
     "Prefill": PREFILL,
     "Report": record(
         "One node's part of the overview.",
@@ -234,6 +271,7 @@ SCHEMAS: dict[str, Json] = {
         keys=Maybe(foreign("The ids of its mesh keys, likewise.")),
         findings=mapping(FINDING, "What the node has seen of itself and of engines, by subject."),
         causes=foreign("Counts of failed requests by fault and cause, with their workers, senders and models."),
+        attainment=foreign("Counts of requests with a TTFT target, by its source, the model and the tenant."),
         waits=foreign("Counts of requests without a first token, by model and place, with their senders."),
         avoided=array(text(), "Workers whose health checks fail here, or whose circuit breaker is not closed."),
         prefill=Maybe(foreign("The sums of this node's models and senders, by the cause of prefill.")),

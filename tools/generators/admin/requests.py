@@ -141,6 +141,7 @@ SCHEMAS: dict[str, Json] = {
                 "The requests ahead of it over the rate at which all nodes have lately released them; without such a "
                 "rate, `longest_wait_ms`. 0 if it would not be queued, or nothing is known yet."
             ),
+            ttft_target_ms=integer("The request's TTFT target; 0 if it has none."),
         ),
         session=Maybe(
             record(
@@ -197,6 +198,7 @@ MODELS = {
                         workers=integer(),
                         ready=integer(),
                         engines_needed=Maybe(integer("By the demand of the whole cluster, summed over the pools.")),
+                        ttft_estimate=Maybe(ref("TtftEstimate")),
                     ),
                     "By the name of the model.",
                 ),
@@ -287,6 +289,7 @@ REQUESTS = {
             "routing_key": text("Stands for the header `X-SMG-Routing-Key`."),
             "target_worker": text("Stands for the header `X-SMG-Target-Worker`."),
             "priority": text("Stands for the header `X-SMG-Priority`."),
+            "slo_ttft_ms": text("Stands for the header `x-llm-d-slo-ttft-ms`."),
             "tenant": text("Stands for the key of this tenant."),
         },
         body=anything("The body of the request."),

@@ -1,5 +1,6 @@
 // The dashboard: asks its node for the overview of the cluster every two seconds, and hands it to the parts of the page.
 import { showDecisions, showEvents, showNodes, showQueues } from './activity.js';
+import { showAttainment } from './attainment.js';
 import { lacksHistory, showCharts } from './charts.js';
 import { byId, setText } from './elements.js';
 import { clock } from './format.js';
@@ -13,8 +14,8 @@ import { showModels, showWorkers } from './workers.js';
 const INTERVAL_MS = 2000;
 const LATE_MS = 6000; // until the figures are marked as old
 const TIMEOUT_MS = 60000;
-const PARTS = [showState, showCharts, showModels, showPrefill, showSessions, showQueues, showOverflow, showEvents,
-  showTenants, showNames, showWorkers, showNodes, showDecisions];
+const PARTS = [showState, showCharts, showModels, showAttainment, showPrefill, showSessions, showQueues, showOverflow,
+  showEvents, showTenants, showNames, showWorkers, showNodes, showDecisions];
 
 let overview; // the last one
 let shownAt = ''; // its time of day
