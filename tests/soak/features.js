@@ -97,6 +97,8 @@ export const optionsOf = (models, clientCount) => ({
   tenant_rate_limit: ['thrifty=5'],
   tenant_cache_salt: true,
   tenant_weight: ['acme=3'],
+  ttft_target_secs: 2,
+  tenant_ttft_target_secs: ['acme=0.3', 'beta=30'],
   tenant_models: [...LISTS, 'thrifty=*,cloud'],
 
   provider_api: ['paid=openai', 'paid=anthropic'],
@@ -132,6 +134,7 @@ export const CHANGES = [
   { model_alias: ['alias=large', 'moving=small'] },
   { tenant_token_limit: ['*=1000000000', 'thrifty=20000'] },
   { tenant_cache_salt: false },
+  { ttft_target_secs: 0.001 },
   { stream_usage: 'all' },
   { tenant_models: [...LISTS, 'thrifty=*'] },
   { provider_token_limit: ['paid=20000'] },

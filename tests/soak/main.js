@@ -5,7 +5,7 @@ import { parseArgs } from 'node:util';
 import { Soak } from './soak.js';
 
 const CHECKS = ['answers', 'access', 'bills', 'egress', 'recovery', 'views', 'audit', 'gauges', 'digests', 'memory', 'coverage',
-  'moves', 'blame', 'programs', 'sanitizers'];
+  'targets', 'moves', 'blame', 'programs', 'sanitizers'];
 const SHOWN_FINDINGS = 5; // of each check
 const SHOWN_LINES = 30; // of each finding
 

@@ -120,6 +120,7 @@ export const requestOf = (seed, number, fixed = {}) => {
     coding: random.nameIn(CODINGS),
     mistake: random.nameIn(MISTAKES),
     mayWaitBriefly: random.chance(0.05),
+    targetMs: [1, 500, 3600000][number % 10], // most have only the operator's
     ...fixed,
   };
   const { path, names, bodyOf } = APIS[request.api];
@@ -136,6 +137,7 @@ export const requestOf = (seed, number, fixed = {}) => {
     'x-request-id': request.id,
     'x-smg-priority': random.oneOf(['interactive', 'default', 'default', 'bulk']),
     ...(request.mayWaitBriefly && { 'x-llm-d-inference-ttl': '200ms' }),
+    ...(request.targetMs && { 'x-llm-d-slo-ttft-ms': String(request.targetMs) }),
     ...(request.coding !== 'identity' && { 'content-encoding': request.coding }),
   };
   request.dueCode = MISTAKES[request.mistake].code ?? (mayUse(request.caller, request.name) ? undefined : 'model_not_found');

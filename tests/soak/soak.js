@@ -15,6 +15,7 @@ import { addToDailyCount, checkArrivals, checkDailyCount, checkNodeLog } from '.
 import { Moves, crowdOneEngine, isMove } from './checks/moves.js';
 import { checkAgreement, checkGauges, checkMemory, checkSanitizers, checkWorkers, memoryOf } from './checks/rest.js';
 import { moveByPulls, moveThroughStore } from './checks/store.js';
+import { checkAttainment, checkTarget } from './checks/targets.js';
 import { checkViews } from './checks/views.js';
 import { Connections, send } from './clients.js';
 import { Cluster } from './cluster.js';
@@ -151,6 +152,7 @@ export class Soak {
       await this.check('access', () => checkLine(exchange), exchange);
       await this.check('bills', () => checkBill(this, exchange), exchange);
       await this.check('audit', () => checkEntry(exchange), exchange);
+      await this.check('targets', () => checkTarget(exchange), exchange);
       await this.check('moves', () => this.moves.check(exchange), exchange);
       if (isMove(exchange.lines[0])) this.count('moves', exchange.lines[0].model);
       addToDailyCount(exchange);
@@ -180,6 +182,7 @@ export class Soak {
       }
     };
     await this.checkSoon('audit', () => { update(); return Promise.all(cluster.nodes.map(checkMetrics)); });
+    await this.checkSoon('targets', () => Promise.all(cluster.nodes.map(checkAttainment)));
     await Promise.all([checkTop, checkCache, checkTenants].map((check) => this.checkSoon('audit', () => check(cluster))));
     await this.check('audit', () => checkGrafana(cluster));
     this.hitRate = await describeHitRate(cluster);

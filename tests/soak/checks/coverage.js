@@ -33,6 +33,7 @@ const FEATURES = {
     [`served at home when the provider ${mode}`, exactAnd(({ atProvider }, line) => atProvider.includes(mode) && line.model !== 'cloud')]),
   'hidden model': ({ request, verdict }) => request.mistake === 'none' && verdict?.ending === 'model_not_found',
   'waited for room': exactAnd((exchange, line) => line.queue_reason),
+  ...each(['met', 'missed'], (result) => [`TTFT target ${result}`, exactAnd((exchange, line) => line.ttft_result === result)]),
   'limited': ({ verdict }) => verdict?.ending === 'tenant_rate_limited',
   'billed': (exchange, line) => line.prompt_tokens > 0,
   'billed exactly, though the client asked for no counts':

@@ -34,6 +34,8 @@ export const entryOf = (line, exchange) => {
     isWhole: line.outcome === 'ok',
     isDirect: line.outcome === 'ok' && line.retries === 0,
     hasKey: exchange.request.mistake !== 'key',
+    hasOwnTarget: exchange.request.targetMs > 0,
+    ttftResult: line.ttft_result,
     tenant: line.tenant || '(none)',
     model: line.model,
     worker: line.worker,
