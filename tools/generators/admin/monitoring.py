@@ -43,7 +43,7 @@ LEVELS: Members = {name: Maybe(number()) for name in ("in_flight", "waiting", "e
 SINCE = Maybe(integer("For how long it has not been ready, if the responding node knows that."))
 LEVEL = word("critical, warning, notice")
 ALARMS = array(record(level=LEVEL, text=text()))
-ATTAINMENT = {
+ATTAINMENT: Members = {
     "target_ms": Maybe(integer("The operator's present target, if these requests have the same one.")),
     "requests": integer(),
     "missed": integer(),
