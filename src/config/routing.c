@@ -4,6 +4,7 @@
 #include "grapevine/base/assert.h"
 #include "grapevine/config/reload.h"
 
+#define SWAP_SHARE_USUAL 0.3 /* without --swap-share */
 /* Limit of routing: Routing keys that the policy `manual` remembers for a pool, in 12 MiB. Beyond:
  * The least recently used one is forgotten. */
 #define MANUAL_KEYS_MAX  262144
@@ -19,19 +20,20 @@
 
 struct gv_policy_options gv_config_policy_options(const struct gv_config *config)
 {
-    struct gv_policy_options options = {.cache_threshold = config->cache_threshold,
-                                        .balance_abs_threshold = config->balance_abs_threshold,
-                                        .balance_rel_threshold = config->balance_rel_threshold,
-                                        .usage_spread = config->balance_token_usage_threshold,
-                                        .usage_most = config->overload_token_usage_threshold,
-                                        .waiting_most = config->overload_waiting_requests,
-                                        .report_stale_ms = config->load_monitor_interval_ms *
-                                                           GV_LOAD_STALE_INTERVALS,
-                                        .load_bound = config->prefix_hash_load_factor,
-                                        .swap_share = config->swap_share,
-                                        .block_bytes = config->block_bytes,
-                                        .manual_idle_ms = config->manual_idle_ms,
-                                        .manual_key_max = MANUAL_KEYS_MAX};
+    struct gv_policy_options options = {
+        .cache_threshold = config->cache_threshold,
+        .balance_abs_threshold = config->balance_abs_threshold,
+        .balance_rel_threshold = config->balance_rel_threshold,
+        .usage_spread = config->balance_token_usage_threshold,
+        .usage_most = config->overload_token_usage_threshold,
+        .waiting_most = config->overload_waiting_requests,
+        .report_stale_ms = config->load_monitor_interval_ms * GV_LOAD_STALE_INTERVALS,
+        .load_bound = config->prefix_hash_load_factor,
+        .swap_share = config->swap_share > 0 ? config->swap_share : SWAP_SHARE_USUAL,
+        .is_share_fixed = config->swap_share > 0,
+        .block_bytes = config->block_bytes,
+        .manual_idle_ms = config->manual_idle_ms,
+        .manual_key_max = MANUAL_KEYS_MAX};
     uint64_t hash_bytes = (uint64_t)config->prefix_token_count * BYTES_PER_TOKEN;
     options.hash_blocks = (uint32_t)((hash_bytes + config->block_bytes - 1) / config->block_bytes);
     bool known = gv_assignment_parse(config->assignment_mode, &options.assignment);

@@ -26,6 +26,7 @@ static inline struct gv_policy_options gv_usual_policy(uint32_t block_bytes)
                                       .balance_rel_threshold = 1.5,
                                       .load_bound = 1.25,
                                       .swap_share = 0.3,
+                                      .is_share_fixed = true,
                                       .block_bytes = block_bytes};
 }
 

@@ -300,6 +300,8 @@ static bool read_notice(const struct reading *reading, const Legacy__QueueNotice
     queue.oldest_age_ms = old->oldest_age_ms;
     queue.due_in_ms = old->due_in_ms;
     queue.releases_per_hour = old->releases_per_hour;
+    queue.first_lane = (Mesh__Queue__Lane)old->first_lane;
+    queue.first_target_ms = old->first_target_ms;
     for (size_t i = 0; i < old->n_flows; i++) {
         mesh__queue__flow__init(&flows[i]);
         flows[i].id = old->flows[i];
@@ -547,6 +549,8 @@ static void write_queue(const struct gv_node_record *record, struct old_notice *
     notice->reason = (uint32_t)queue->reason;
     notice->due_in_ms = queue->due_in_ms;
     notice->releases_per_hour = queue->releases_per_hour;
+    notice->first_lane = (uint32_t)queue->first_lane;
+    notice->first_target_ms = queue->first_target_ms;
     notice->flows = old->ids;
     notice->services = old->services;
     notice->release_ages_ms = old->ages_ms;

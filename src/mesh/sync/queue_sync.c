@@ -2,12 +2,14 @@
 #include "mesh/sync/queue_sync.h"
 
 #include "grapevine/base/map.h"
+#include <math.h>
 
 _Static_assert(GV_NOTICE_ITEMS_MAX == GV_NOTICE_FLOWS_MAX, "every flow of a notice travels");
 _Static_assert(GV_NOTICE_ITEMS_MAX == GV_NOTICE_PLACES_MAX, "and every place");
 _Static_assert(GV_NOTICE_LIFETIME_MS <= GV_NOTICE_STALE_MS, "none is stale when it arrives");
 _Static_assert((int)MESH__HOLD_REASON__HOLD_TURN == (int)GV_HOLD_TURN,
                "reasons travel as they are");
+_Static_assert((int)MESH__QUEUE__LANE__LANE_UNTIMED == (int)GV_LANE_UNTIMED, "and so do lanes");
 
 /* Something that has never happened has the time 0, and the greatest age. */
 static uint32_t age_of(uint64_t then_ms, uint64_t wall_ms)
@@ -83,11 +85,20 @@ static void send_notice(void *owner, const struct gv_queue_notice *from)
     queue.oldest_age_ms = age_of(from->oldest_since_ms, wall_ms);
     queue.due_in_ms = offset_of(from->due_ms, wall_ms);
     queue.releases_per_hour = from->releases_per_hour;
+    queue.first_lane = (Mesh__Queue__Lane)from->first_lane;
+    queue.first_target_ms = from->first_target_ms;
+    queue.swap_share_ppm = (uint32_t)(from->pace.share * 1e6);
+    queue.share_covers_all = from->pace.covers_all;
+    queue.target_ms = from->outlook.target_ms;
+    queue.attainable_ms = from->outlook.attainable_ms;
+    queue.prefill_ms = from->outlook.prefill_ms;
     for (uint32_t i = 0; i < from->flow_count; i++) {
         mesh__queue__flow__init(&flows[i]);
         flows[i].id = from->flows[i].id;
         flows[i].service = from->flows[i].service;
         flows[i].release_age_ms = age_of(from->flows[i].released_ms, wall_ms);
+        flows[i].bytes = from->flows[i].bytes;
+        flows[i].weight_permille = (uint32_t)round(from->flows[i].weight * 1000);
         list[i] = &flows[i];
     }
     queue.flows = list;
@@ -122,10 +133,17 @@ static void read_queue(const Mesh__Queue *from, uint64_t wall_ms, struct gv_queu
     notice->reason = reason < GV_HOLD_COUNT ? (enum gv_hold_reason)reason : GV_HOLD_TURN;
     notice->due_ms = time_at(from->due_in_ms, wall_ms);
     notice->releases_per_hour = from->releases_per_hour;
+    uint32_t lane = (uint32_t)from->first_lane;
+    notice->first_lane = lane < GV_LANE_COUNT ? (enum gv_lane)lane : GV_LANE_UNKNOWN;
+    notice->first_target_ms = from->first_target_ms;
+    notice->pace = (struct gv_pace){fmin(from->swap_share_ppm / 1e6, 1), from->share_covers_all};
+    notice->outlook =
+        (struct gv_target_outlook){from->target_ms, from->attainable_ms, from->prefill_ms};
     for (size_t i = 0; i < from->n_flows; i++) {
         const Mesh__Queue__Flow *flow = from->flows[i];
-        notice->flows[notice->flow_count++] = (struct gv_notice_flow){
-            flow->id, flow->service, time_of(flow->release_age_ms, wall_ms)};
+        notice->flows[notice->flow_count++] =
+            (struct gv_notice_flow){flow->id, flow->service, time_of(flow->release_age_ms, wall_ms),
+                                    flow->bytes, flow->weight_permille / 1000.0};
     }
 }
 

@@ -6,10 +6,15 @@
 #include "routing/admission/partition.h"
 #include <math.h>
 
-/* While waits are short, throughput matters more than fairness. So half of --swap-share applies at
- * first, rising linearly to all of it when the longest wait reaches this time. Clients begin to
+/* While waits are short, throughput matters more than fairness. So a part of the swap share applies
+ * at first, rising linearly to all of it when the longest wait reaches this time. Clients begin to
  * give up soon after. A mere wait for prefill saves no work, so there all of it applies at once. */
-#define FULL_SHARE_MS 200000.0
+#define FULL_SHARE_MS    200000.0
+#define FIRST_PART       0.6
+#define FIRST_PART_FIXED 0.5 /* of a --swap-share that the operator has given */
+/* The largest swap share for a TTFT target. Beyond it, prefills queue up in the engines, so the
+ * TTFT hardly falls while the throughput approaches that of thrashing. */
+#define TARGET_SHARE_MAX 0.8
 /* Under contention, a request goes to another worker only if it needs at most this many times the
  * memory there. Copies of large system prompts would crowd the sessions out. */
 #define COPY_FACTOR 1.5
@@ -23,22 +28,109 @@ static bool waits_in_vain(const struct gv_applicant *applicant)
            gv_applicant_mean_exceeds(applicant, gv_overlap_of, 1 / GV_OVERLAP_TURNS);
 }
 
+static bool may_move(const struct gv_applicant *applicant)
+{
+    return !applicant->is_partitioned &&
+           (!applicant->is_contended || applicant->policy->row->seeks_cache);
+}
+
+/* May a session that is in no working set enter that of `candidate`, in place of `chosen`? */
+static bool may_enter(const struct gv_applicant *applicant, uint32_t candidate, uint32_t chosen)
+{
+    return !applicant->facts->is_full[candidate] &&
+           gv_applicant_bytes(applicant, candidate) <=
+               COPY_FACTOR * gv_applicant_bytes(applicant, chosen);
+}
+
 /* Mark the candidates that have room, and return whether there are any. Under contention, a member
  * may only stay. Otherwise the marks are not used, so the search ends at the first. */
 static bool find_room(const struct gv_applicant *applicant, uint32_t chosen, bool *is_open)
 {
-    double most_bytes = COPY_FACTOR * gv_applicant_bytes(applicant, chosen);
     bool has_any = false;
     for (uint32_t i = 0;
          i < applicant->request->eligible_count && (applicant->is_contended || !has_any); i++) {
-        bool is_allowed = applicant->is_member ? i == applicant->home
-                                               : !applicant->facts->is_full[i] &&
-                                                     gv_applicant_bytes(applicant, i) <= most_bytes;
+        bool is_allowed =
+            applicant->is_member ? i == applicant->home : may_enter(applicant, i, chosen);
         is_open[i] = (is_allowed || !applicant->is_contended) &&
                      gv_budgets_check(applicant, i) == GV_HOLD_NONE;
         has_any = has_any || is_open[i];
     }
     return has_any;
+}
+
+/* Mark the candidate at which a session without room does least harm: it waits there for the
+ * prompts ahead of it, and what exceeds the limit is computed again later. */
+static void find_least_crowded(const struct gv_applicant *applicant, uint32_t chosen, bool *is_open)
+{
+    uint32_t best = chosen;
+    double least_bytes = INFINITY;
+    for (uint32_t i = 0; i < applicant->request->eligible_count; i++) {
+        struct gv_working_set set = gv_applicant_working_set(applicant, i);
+        double bytes = (double)applicant->facts->queued_bytes[i] +
+                       gv_applicant_bytes(applicant, i) +
+                       ((double)set.blocks - (double)set.limit) * applicant->swapper.block_bytes;
+        if (bytes < least_bytes && may_enter(applicant, i, chosen)) {
+            least_bytes = bytes;
+            best = i;
+        }
+        is_open[i] = false;
+    }
+    is_open[best] = true;
+}
+
+/* The share of a batch that the request takes, as engine time. */
+static double slot_ms(const struct gv_applicant *applicant, uint32_t candidate)
+{
+    const struct gv_service_time *service = applicant->facts->service[candidate];
+    return gv_policy_answer_tokens(applicant->request, service) * service->token_ms /
+           applicant->facts->slots[candidate];
+}
+
+/* The workers whose time the request's queue has. The adapters of an engine have a queue each, and
+ * divide its time in proportion to the lengths of their queues. */
+static double workers_of(const struct gv_applicant *applicant, uint32_t candidate)
+{
+    const struct gv_policy_request *request = applicant->request;
+    struct gv_queues *queues = applicant->queue->queues;
+    double workers = (double)request->eligible_count / gv_partition_sides(applicant);
+    if (gv_policy_cache_key(request, candidate) == NULL && queues != NULL) {
+        workers *= gv_queues_share(queues, request->key, request->eligible[candidate]);
+    }
+    return workers;
+}
+
+/* Lenient targets may halve the usual share, and no more. Credit and debt are times, so those of a
+ * much lower share would release or block a whole queue when the share rises again. */
+static double swap_share(const struct gv_applicant *applicant)
+{
+    const struct gv_policy_options *options = &applicant->policy->options;
+    const struct gv_queue_status *queue = applicant->queue;
+    double share = options->swap_share;
+    if (applicant->is_contended || queue->yields_slots) {
+        double first = options->is_share_fixed ? FIRST_PART_FIXED : FIRST_PART;
+        share *= first + (1 - first) * fmin((double)queue->longest_wait_ms / FULL_SHARE_MS, 1);
+    }
+    bool may_slow = queue->pace.covers_all && queue->pace.share > 0 && !queue->is_urgent;
+    return fmax(may_slow ? share / 2 : share, queue->pace.share);
+}
+
+static struct gv_quote quote_of(const struct gv_applicant *applicant, uint32_t candidate)
+{
+    const struct gv_policy_options *options = &applicant->policy->options;
+    double bytes = applicant->is_member ? 0 : gv_applicant_bytes(applicant, candidate);
+    double speed = gv_applicant_speed(applicant, candidate);
+    double ahead =
+        (double)applicant->facts->load[candidate] + 1 - applicant->facts->slots[candidate];
+    double lead_ms = (bytes + (double)applicant->facts->queued_bytes[candidate]) / speed +
+                     fmax(ahead, 0) * slot_ms(applicant, candidate);
+    return (struct gv_quote){
+        .bytes = (uint32_t)fmin(bytes + 1, UINT32_MAX),
+        .lead_ms = (uint32_t)fmin(lead_ms, GV_TTFT_TARGET_MAX_MS),
+        .prefill_ms = (uint32_t)fmin(bytes / speed, GV_TTFT_TARGET_MAX_MS),
+        .bytes_per_ms = speed * workers_of(applicant, candidate),
+        .target_share = options->is_share_fixed ? options->swap_share : TARGET_SHARE_MAX,
+        .asked_share = options->swap_share,
+        .is_rotating = applicant->is_contended || applicant->queue->first_reason == GV_HOLD_MEMORY};
 }
 
 /* The credit in ms that the request needs to go without room: the engine time that it takes,
@@ -47,24 +139,11 @@ static bool find_room(const struct gv_applicant *applicant, uint32_t chosen, boo
  * prefill even while it is cached, because another one is evicted in its stead. */
 static uint32_t cost_ms(const struct gv_applicant *applicant, uint32_t candidate)
 {
-    const struct gv_policy_request *request = applicant->request;
-    const struct gv_queue_status *queue = applicant->queue;
-    const struct gv_service_time *service = applicant->facts->service[candidate];
-    double slot_ms = gv_policy_answer_tokens(request, service) * service->token_ms /
-                     applicant->facts->slots[candidate];
     double prefill_ms =
         gv_applicant_bytes(applicant, candidate) / gv_applicant_speed(applicant, candidate);
-    double ms = fmax(queue->yields_slots ? slot_ms : 0, applicant->is_member ? 0 : prefill_ms);
-    double share = applicant->policy->options.swap_share * request->eligible_count /
-                   gv_partition_sides(applicant);
-    if (applicant->is_contended || queue->yields_slots) {
-        share *= (1 + fmin((double)queue->longest_wait_ms / FULL_SHARE_MS, 1)) / 2;
-    }
-    /* The adapters of an engine have a queue each. They divide its swap share in proportion to the
-     * lengths of their queues. */
-    if (gv_policy_cache_key(request, candidate) == NULL && queue->queues != NULL) {
-        share *= gv_queues_share(queue->queues, request->key, request->eligible[candidate]);
-    }
+    double ms = fmax(applicant->queue->yields_slots ? slot_ms(applicant, candidate) : 0,
+                     applicant->is_member ? 0 : prefill_ms);
+    double share = swap_share(applicant) * workers_of(applicant, candidate);
     return (uint32_t)fmin(ms / share + 1, UINT32_MAX);
 }
 
@@ -102,9 +181,7 @@ static bool check_budgets(const struct gv_applicant *applicant, uint32_t chosen,
         }
         /* Without contention, room anywhere lets the request go where it was to: the score has
          * weighed the wait there against what is cached. */
-        bool may_move = !applicant->is_partitioned &&
-                        (!applicant->is_contended || applicant->policy->row->seeks_cache);
-        if (may_move && find_room(applicant, chosen, is_open)) {
+        if (may_move(applicant) && find_room(applicant, chosen, is_open)) {
             return applicant->is_contended;
         }
     }
@@ -141,7 +218,15 @@ bool gv_admission_decide(const struct gv_policy *policy, const struct gv_policy_
     if (queue.position == GV_POSITION_FIRST && (queue.yields_slots || !applicant.is_member)) {
         hold->cost_ms = cost_ms(&applicant, chosen);
         hold->is_forced = hold->reason != GV_HOLD_NONE && queue.credit_ms >= hold->cost_ms;
+        if (hold->is_forced && hold->reason != GV_HOLD_SLOTS && applicant.is_contended &&
+            may_move(&applicant)) {
+            find_least_crowded(&applicant, chosen, is_open);
+            must_move = true;
+        }
         hold->reason = hold->is_forced ? GV_HOLD_NONE : hold->reason;
+    }
+    if (hold->reason != GV_HOLD_NONE) {
+        hold->quote = quote_of(&applicant, chosen);
     }
     return must_move || applicant.is_partitioned;
 }

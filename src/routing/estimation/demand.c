@@ -421,16 +421,31 @@ static void rate_fleet(struct row *row, const struct gv_demand_options *options)
             : 0;
 }
 
+/* Returns the engines that would meet the TTFT target, and notes that in row->need. */
+static double rate_target(struct row *row, const struct gv_demand_sources *sources)
+{
+    struct gv_queue_view view = {.reason = GV_HOLD_NONE};
+    if (sources->queues != NULL) {
+        (void)gv_queues_view(sources->queues, row->key, sources->wall_ms, &view);
+    }
+    double engines = gv_demand_engines_for_target(&row->sample, view.outlook);
+    row->need.target_ms = view.outlook.target_ms;
+    row->need.attainable_ms = view.outlook.attainable_ms;
+    row->need.target_engines = (uint32_t)fmin(ceil(engines), UINT32_MAX);
+    return engines;
+}
+
 /* Add the current sample, which stands for `span_ms`, to the window, and update row->need. */
 static void update_need(struct row *row, const struct gv_demand_sources *sources,
                         const struct gv_demand_options *options, double span_ms)
 {
-    double parts[GV_DEMAND_PART_COUNT];
+    double parts[GV_DEMAND_PART_COUNT] = {0};
     double waiting = count_waiting(sources, row);
     row->sample.waiting = waiting;
     gv_demand_learn_habits(&row->habits, &row->sample, span_ms);
     add_diverted(row, sources, options, span_ms);
     gv_demand_find_parts(&row->sample, &row->habits, options, parts);
+    parts[GV_DEMAND_TTFT] = rate_target(row, sources);
     uint64_t number = sources->wall_ms / (options->window_ms / BUCKETS + 1);
     struct bucket *bucket = &row->buckets[number % BUCKETS];
     if (bucket->number != number) {

@@ -15,6 +15,9 @@
 /* A waiting session counts as at most this many histories. The mean is too high while sessions take
  * turns, because those that were just suspended are both in the working set and in the queue. */
 #define SESSION_HISTORIES_MAX 1.5
+/* Of the attainable TTFT of a session that is swapped in, about this many prefills are spent in the
+ * engine, however short the queue is. */
+#define SWAP_PREFILLS 3.0
 
 void gv_demand_learn_habits(struct habits *habits, const struct sample *sample, double span_ms)
 {
@@ -130,4 +133,23 @@ void gv_demand_find_parts(const struct sample *sample, const struct habits *habi
     if (sample->is_active || requests > 0) {
         parts[GV_DEMAND_REQUESTS] = fmax(parts[GV_DEMAND_REQUESTS], LEAST_ENGINES);
     }
+}
+
+/* A wait falls in proportion to the engines that serve the queue. Where sessions take turns, each
+ * further engine also takes its part of them out of the queue. Otherwise a long backlog could ask
+ * for any number, so that ends where the engines would hold all requests. */
+double gv_demand_engines_for_target(const struct sample *sample, struct gv_target_outlook outlook)
+{
+    if (outlook.target_ms <= outlook.prefill_ms) {
+        return 0;
+    }
+    bool take_turns = sample->contention > sample->workers;
+    double fixed_ms = (take_turns ? SWAP_PREFILLS : 1) * outlook.prefill_ms;
+    double ratio =
+        fmax(outlook.target_ms - fixed_ms, 1) / fmax(outlook.attainable_ms - fixed_ms, 1);
+    double running = fmax(sample->requests, fmax(sample->workers, 1));
+    double active = fmax(sample->mean_sessions, running);
+    double factor = take_turns ? (active + sample->waiting) / (active + ratio * sample->waiting)
+                               : fmin(1 / ratio, 1 + sample->waiting / running);
+    return sample->ready_engines * factor;
 }

@@ -70,4 +70,7 @@ struct gv_fallback_load {
 struct gv_fallback_load gv_fallback_load_of(const struct gv_demand_sources *sources,
                                             const char *model, uint32_t span_ms);
 
+/** The engines that would meet the target; 0: there is no target, or no number would. */
+double gv_demand_engines_for_target(const struct sample *sample, struct gv_target_outlook outlook);
+
 #endif

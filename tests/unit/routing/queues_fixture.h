@@ -49,6 +49,18 @@ static inline struct gv_queue_notice notice_of(uint64_t tenant, enum gv_priority
     return notice;
 }
 
+/* Of a prompt that takes `prefill_ms` at the only engine. */
+static inline struct gv_quote quote_of(uint32_t prefill_ms, bool is_rotating)
+{
+    return (struct gv_quote){.bytes = prefill_ms,
+                             .lead_ms = prefill_ms,
+                             .prefill_ms = prefill_ms,
+                             .bytes_per_ms = 1,
+                             .target_share = 0.8,
+                             .asked_share = 0.3,
+                             .is_rotating = is_rotating};
+}
+
 /* ---- one node, for tests that are a program of their own each ---- */
 
 static struct gv_queues *queues;

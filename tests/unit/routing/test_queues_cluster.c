@@ -5,13 +5,15 @@
  *   - a request that is first has been woken since it last saw that it was not;
  *   - the nodes never all wait for each other for longer than a notice can be old.
  *
+ * With even seeds, requests have TTFT targets. With every fourth, one node is of an older version.
+ *
  * When the faults are over, every request goes. A flood goes on meanwhile, so that takes ageing.
  */
 #include "queues_fixture.h"
 
 #include "grapevine/base/prng.h"
 
-#define SEEDS        21u
+#define SEEDS        28u
 #define NODES_MAX    8u
 #define WAITERS      6u /* at each node; the last one floods */
 #define FLIGHTS_MAX  2048u
@@ -43,7 +45,8 @@ static struct {
     uint64_t now_ms, delay_ms;
     uint64_t first_at_ms; /* when a request was last first, or none waited */
     double loss;
-    bool has_faults;
+    bool has_faults, has_targets;
+    uint32_t old_count; /* so many of the first nodes know no targets */
 } cluster;
 
 static bool happens(double chance)
@@ -98,6 +101,9 @@ static void deliver(void)
         for (uint32_t k = 0; k < flight->notice.place_count; k++) {
             date_anew(&flight->notice.places[k].since_ms, flight);
         }
+        if (flight->from < cluster.old_count || flight->to < cluster.old_count) {
+            flight->notice.first_lane = GV_LANE_UNKNOWN;
+        }
         gv_queues_apply_notice(node->queues, flight->from, &flight->notice, wall_at(node));
         memmove(flight, &cluster.flights[--cluster.flight_count], sizeof *flight);
     }
@@ -118,11 +124,14 @@ static void hear_nonsense(struct node *node)
     notice.oldest_since_ms = any_number();
     notice.releases_per_hour = (uint32_t)any_number();
     notice.due_ms = any_number();
+    notice.first_lane = (enum gv_lane)below(GV_LANE_COUNT);
+    notice.first_target_ms = (uint32_t)any_number();
     notice.flow_count = (uint32_t)below(GV_NOTICE_FLOWS_MAX + 1);
     for (uint32_t i = 0; i < notice.flow_count; i++) {
         notice.flows[i].id = any_number();
         notice.flows[i].service = any_number();
         notice.flows[i].released_ms = any_number();
+        notice.flows[i].bytes = any_number();
     }
     gv_queues_apply_notice(node->queues, below(NODES_MAX + 1), &notice, wall_at(node));
     cluster.first_at_ms = cluster.now_ms; /* it may hold everybody until it is stale */
@@ -148,15 +157,22 @@ static void cause_faults(struct node *node)
 static void arrive(struct node *node, struct waiter *waiter, bool is_flood)
 {
     uint32_t again_ms;
-    uint64_t tenant = is_flood ? 9 : below(4);
+    uint64_t tenant = is_flood ? 9 : cluster.has_targets ? 8 + below(2) : below(4);
     *waiter = waiter_of(tenant, is_flood ? GV_PRIORITY_INTERACTIVE
                                          : (enum gv_priority)below(GV_PRIORITY_COUNT));
     waiter->queued.sender.weight = 1 + (double)tenant;
     waiter->queued.fingerprint =
         is_flood ? 0 : below(3); /* so some are retries of those that left */
+    if (cluster.has_targets && node >= &cluster.nodes[cluster.old_count] &&
+        (is_flood || happens(0.5))) {
+        waiter->queued.sender.asked_ms =
+            1 + (uint32_t)below(happens(0.2) ? GV_TTFT_TARGET_MAX_MS : 30000);
+    }
     CU_ASSERT_EQUAL(gv_queues_hold(node->queues, KEY, &waiter->queued, GV_HOLD_MEMORY,
                                    wall_at(node), &again_ms),
                     GV_OK);
+    struct gv_quote quote = quote_of(1000, happens(0.5));
+    gv_queues_note_quote(node->queues, &waiter->queued, &quote);
 }
 
 /* Every request looks at its status. Returns how many wait, without the flood. */
@@ -216,6 +232,8 @@ static void run(uint64_t seed)
 {
     gv_prng_init(&cluster.prng, seed);
     cluster.node_count = 2 + (uint32_t)(seed % (NODES_MAX - 1));
+    cluster.has_targets = seed % 2 == 0;
+    cluster.old_count = seed % 4 == 0;
     cluster.flight_count = 0;
     cluster.now_ms = 0;
     cluster.first_at_ms = 0;

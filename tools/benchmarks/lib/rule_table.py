@@ -243,6 +243,16 @@ COLD_BURST = Lab("cold burst", f"--agents coding {ON} --engines 1 --users 15 --s
                  "--growth-tokens 15 --answer-tokens 8 --cache-tokens 5632 --prefill 200 --decode-ms 100", TRADE, THREE)
 TOO_SMALL = Lab("reports half, counters", f"{SMALL} --told 0.5 --knowledge counters", TRADE, THREE)
 CROWD = Lab("long pauses, 4 times", f"{TRACE} --pause-max-s 600 --users 71", TRADE, THREE)
+SIX = range(5101, 5107)
+LONGER = f"{SMALL} --look-ms 50 --seconds 400 --warm-up-s 60"
+TWICE = Lab("twice what fits", LONGER, TRADE, SIX)
+ENDLESS = Lab("endless sessions", f"{LONGER} --turns 2000 --growth-tokens 1 --answer-tokens 10", TRADE, SIX)
+ATTAINED = ("turns_per_minute", "attainment")
+TIGHT = Lab("tight target", f"{LONGER} --ttft-target-secs 28", ATTAINED, SIX)
+TOO_TIGHT = Lab("too tight a target", f"{LONGER} --ttft-target-secs 19", ATTAINED, SIX)
+LARGE_TARGET = Lab("H100 with a target", f"{H100} --ttft-target-secs 300", ATTAINED, THREE)
+LATE_DOCUMENTS = Lab("late documents", f"{LONGER} --users 100 --turns 1 --pause-s 0 --ttft-target-secs 15",
+                     ("attainment", "longest_wait_s"), THREE)
 REPLAYED = Lab("replayed agents", "--trace agents --requests 3000 --rate 30 --engines 8 --cache-tokens 131072 "
                "--contenders prefix_cost@1", ("hit_rate",), TWO)
 
@@ -310,11 +320,23 @@ SWAPPING = [
              "the sides of a partition share the engines"),
     change("rotation/share", ADMIT, "queue.credit_ms >= hold->cost_ms", "false", OVERLOAD,
            "the first request goes without room on its credit"),
-    constant("rotation/ramp", ADMIT, "FULL_SHARE_MS", "1.0", NEARLY_FITTING, "half the share while waits are short"),
+    constant("rotation/ramp", ADMIT, "FULL_SHARE_MS", "1.0", NEARLY_FITTING, "a part of the share while waits are short"),
     constant("rotation/debt", QUEUES + "fair_queue.c", "DEBT_SHARE", "0.0", CROWD,
              "a burst of room delays the next swap"),
-    change("rotation/adapters", ADMIT, "queue->queues != NULL", "false", ADAPTERS,
+    change("rotation/adapters", ADMIT, "queues != NULL", "false", ADAPTERS,
            "adapters divide the share of their engine"),
+    constant("rotation/first", ADMIT, "FIRST_PART", "0.5", ENDLESS, "the automatic share begins above half"),
+    constant("rotation/idle", BUDGETS, "IDLE_FILLED_SHARE", "0.9", TWICE, "an idle engine takes a session sooner"),
+    change("rotation/worker", ADMIT, "must_move = true;", "", TIGHT, "a swap goes to the least crowded engine"),
+    constant("target/most", ADMIT, "TARGET_SHARE_MAX", "1.0", TOO_TIGHT, "no target makes the engines thrash"),
+    constant("target/margin", QUEUES + "pacing.c", "PLANNED_SHARE", "1.0", LARGE_TARGET, "the pace has a margin"),
+    constant("target/lead", QUEUES + "pacing.c", "LEAD_PREFILLS", "0.0", TIGHT, "it allows for the time in the engine"),
+    constant("target/resume", QUEUES + "pacing.c", "RESUME_FACTOR", "1.0", TOO_TIGHT, "futile attempts are rare"),
+    constant("target/average", QUEUES + "pacing.c", "AVERAGING_SHARE", "0.0", TIGHT, "a short peak ends no attempt"),
+    change("target/borrow", QUEUES + "fair_queue.c", "gv_pacing_is_due(queue, wall_ms)", "false", LARGE_TARGET,
+           "a request near its deadline borrows credit"),
+    constant("target/late", QUEUES + "deadlines.c", "STARVED_WAITS", "0.5", LATE_DOCUMENTS,
+             "late requests let others pass"),
     constant("limit/usable", CACHE, "USABLE_SHARE", "0.8", NEARLY_FITTING, "sessions fill nearly all of the cache"),
     constant("limit/probe", CACHE, "PROBE_FACTOR", "1.0", TOO_SMALL, "they probe a size that is unconfirmed"),
     constant("limit/earned", CACHE, "PROBE_HITS", "1.0", LONG_BOASTING, "in small steps after misses"),

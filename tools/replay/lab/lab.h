@@ -174,6 +174,8 @@ struct lab_gauge {
     double engine_s;
     double part_s[GV_DEMAND_PART_COUNT];
     double session_s, carried_session_s;
+    double target_s;      /* the time in which requests with a target have waited */
+    double attainable_s2; /* and the integral over it of the attainable TTFT */
 };
 
 /* A provider as the fallback of the engines' model; see provider.h. */
@@ -203,12 +205,32 @@ struct lab_pairs {
     uint32_t skip_tokens;  /* --pd-skip-prefill-tokens */
 };
 
+/* TTFT targets, in seconds; 0: none. */
+struct lab_targets {
+    double set_s;     /* of the operator */
+    double asked_s;   /* in the header of clients */
+    uint32_t every;   /* one in so many sessions sends that header; 0 counts as 1 */
+    uint32_t tenants; /* only so many of the first tenants have targets; 0: all */
+};
+
+/** Set the targets of a request in `sender`. */
+static inline void lab_set_targets(const struct lab_targets *targets, uint32_t tenant,
+                                   uint64_t session, struct gv_sender *sender)
+{
+    if (targets->tenants == 0 || tenant < targets->tenants) {
+        bool asks = targets->every == 0 || session % targets->every == 0;
+        sender->target_ms = (uint32_t)(targets->set_s * 1000);
+        sender->asked_ms = asks ? (uint32_t)(targets->asked_s * 1000) : 0;
+    }
+}
+
 struct lab_options {
     struct options trace; /* file, format, rate, speed, seed ... */
     struct lab_agents agents;
     struct lab_fleet fleet;
     struct lab_overflow overflow;
     struct lab_pairs pairs;
+    struct lab_targets targets;
     uint32_t routers;
     uint32_t engines;
     struct sched_limits engine;
@@ -275,6 +297,7 @@ struct lab_turns {
     uint64_t unfinished;          /* requests at the end */
     uint64_t longest_wait_us;     /* for a first token, also of those that never got one */
     uint64_t held[GV_HOLD_COUNT]; /* requests that waited in a router, by their first reason */
+    uint64_t met, missed;         /* requests, by their TTFT target */
     struct gv_hist chat_first_us;
     uint32_t by_engine[LAB_ENGINES_MAX];
     struct lab_served tenants[LAB_TENANTS_MAX];

@@ -27,6 +27,11 @@ static double held_share(const struct lab_result *result, uint32_t reason)
     return (double)result->turns.held[reason] / fmax(1, (double)result->requests);
 }
 
+static double attainment(const struct lab_turns *turns)
+{
+    return (double)turns->met / (double)(turns->met + turns->missed);
+}
+
 static void print_head(const struct lab_options *options)
 {
     const struct lab_agents *agents = &options->agents;
@@ -84,6 +89,9 @@ static void print_details(const struct lab_options *options, const struct lab_re
     }
     for (uint32_t i = 0; i < options->agents.tenant_count; i++) {
         (void)printf("%s %.3f", i == 0 ? "; tenants' tokens" : "", lab_tenant_share(result, i));
+    }
+    if (result->turns.met + result->turns.missed > 0) {
+        (void)printf("; %.3f within the target", attainment(&result->turns));
     }
     if (options->fleet.resize_to > 0) {
         (void)printf("; %llu moves, %llu back", (unsigned long long)result->moves.count,
@@ -163,6 +171,10 @@ static json_t *gauges_json(const struct lab_result *result)
             json_object_set_new(json, gv_demand_part_name(part),
                                 json_real(gauge->part_s[part] / span_s));
         }
+        if (gauge->target_s > 0) {
+            json_object_set_new(json, "attainable_s",
+                                json_real(gauge->attainable_s2 / gauge->target_s));
+        }
         json_object_set_new(pools, gv_pool_name(pool), json);
     }
     return pools;
@@ -196,6 +208,9 @@ static void print_json(const struct lab_options *options, const struct lab_resul
     }
     if (options->engine.adapter_slots > 0) {
         json_object_set_new(json, "adapter_loads", json_integer((json_int_t)result->adapter_loads));
+    }
+    if (turns->met + turns->missed > 0) {
+        json_object_set_new(json, "attainment", json_real(attainment(turns)));
     }
     if (options->reads_gauge) {
         json_object_set_new(json, "gauge", gauges_json(result));

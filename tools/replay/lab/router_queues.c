@@ -51,6 +51,9 @@ static uint32_t look(struct routed *request)
         enum gv_hold_reason reason = keeps_waiting ? GV_HOLD_NONE : hold->reason;
         request->first_reason = gv_queued_is_waiting(queued) ? request->first_reason : reason;
         if (gv_queues_hold(queues, key_of(request), queued, reason, wall_ms, &again_ms) == GV_OK) {
+            if (!keeps_waiting) {
+                gv_queues_note_quote(queues, queued, &hold->quote);
+            }
             look_after(request, routers_look_interval_ms(request->grapevine, again_ms));
             return routers_overflow(request) ? LAB_AT_PROVIDER : LAB_HELD;
         }
@@ -86,6 +89,8 @@ uint32_t routers_admit(struct routed *request)
         (struct gv_queued){.sender = sender_of(&context->options->agents, &request->query),
                            .on_first = on_first,
                            .fingerprint = gv_plan_fingerprint(&request->plan)};
+    lab_set_targets(&context->options->targets, request->query.tenant,
+                    request->query.prompt->session, &request->queued.sender);
     if (routers_overflow(request)) {
         return LAB_AT_PROVIDER;
     }

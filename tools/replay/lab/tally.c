@@ -60,6 +60,20 @@ static void add_ttft(struct lab *lab, const struct flight *flight, uint64_t ttft
     }
 }
 
+/* A request that leaves without a token counts only if its deadline has passed. */
+static void add_attainment(struct lab *lab, const struct flight *flight, uint64_t wait_us,
+                           bool has_token)
+{
+    struct gv_sender sender = {.weight = 1};
+    lab_set_targets(&lab->options->targets, flight->turn.tenant, flight->job.prompt->session,
+                    &sender);
+    uint64_t target_us = gv_sender_target_ms(&sender) * UINT64_C(1000);
+    if (target_us > 0) {
+        lab->result->turns.met += has_token && wait_us <= target_us;
+        lab->result->turns.missed += wait_us > target_us;
+    }
+}
+
 void tally_first_token(struct lab *lab, const struct flight *flight, uint64_t at_us)
 {
     struct lab_result *result = lab->result;
@@ -76,6 +90,7 @@ void tally_first_token(struct lab *lab, const struct flight *flight, uint64_t at
         return;
     }
     add_wait(lab, wait_us);
+    add_attainment(lab, flight, wait_us, true);
     result->turns.tenants[flight->turn.tenant].tokens += tokens - cached_tokens;
     if (flight->turn.is_chat) {
         gv_hist_add(&result->turns.chat_first_us, wait_us);
@@ -151,6 +166,8 @@ static void tally_gauge(struct lab *lab, enum gv_pool pool)
     struct lab_gauge *gauge = &lab->result->gauges[pool];
     double span_s = (double)counted_us(lab, lab->demand_at_us) / 1e6;
     gauge->engine_s += need->parts[need->deciding] * span_s;
+    gauge->target_s += need->target_ms > 0 ? span_s : 0;
+    gauge->attainable_s2 += need->attainable_ms / 1000.0 * span_s;
     gauge->session_s += need->sessions * span_s;
     gauge->carried_session_s += need->carried_sessions * span_s;
     for (int i = 0; i < GV_DEMAND_PART_COUNT; i++) {
@@ -193,6 +210,7 @@ void tally_leave(struct lab *lab, const struct flight *flight)
     }
     if (!flight->has_first && counts(lab)) {
         add_wait(lab, lab->now_us - flight->arrived_us);
+        add_attainment(lab, flight, lab->now_us - flight->arrived_us, false);
     }
 }
 

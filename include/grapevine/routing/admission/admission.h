@@ -40,7 +40,10 @@
  *
  *      wait = prefill time of all sessions in the queue / share
  *
- * Order (queues.h). All nodes serve one queue for each key, by class, tenant and arrival.
+ * Targets (pacing.c). Given a TTFT target, the queue solves that equation for the share. Where no
+ * allowed share would do, the usual one applies.
+ *
+ * Order (queues.h). All nodes serve one queue for each key, by class, tenant, deadline and arrival.
  * partition.h says what they do when they cannot reach each other.
  *
  * All nodes compute nearly the same working sets and limits: they have the same tries, and each

@@ -2,12 +2,12 @@
  * queues.h - the requests that wait for room at a worker: a queue for each key "pool::model", in
  * one order over all nodes.
  *
- * The requests of one tenant in one priority class form a flow, which is served in the order of
- * arrival. The next flow is that of the highest class, and within a class the one that has had the
- * least service for its weight (the virtual token counter of Sheng et al., 2024). Service is the
- * tokens that a flow's requests have used. It decays, and counts only while the key has a queue, so
- * an idle tenant builds up no advantage. A flow that is passed over rises by one class every
- * GV_QUEUE_PERIOD_MS, without limit, so none starves.
+ * The requests of one tenant in one priority class form a flow, which is served by the deadlines of
+ * TTFT targets, and otherwise by arrival. The next flow is that of the highest class, and within a
+ * class the one that has had the least service for its weight (the virtual token counter of Sheng
+ * et al., 2024). Service is the tokens that a flow's requests have used. It decays, and counts only
+ * while the key has a queue, so an idle tenant builds up no advantage. A flow that is passed over
+ * rises by one class every GV_QUEUE_PERIOD_MS, without limit, so none starves.
  *
  * Requests stay at their node. Each node publishes its first request and the service that it has
  * given (struct gv_queue_notice), and lets a request go only if no notice names a better one. A
@@ -22,7 +22,8 @@
  *
  *     query.queue_status = gv_queues_status()
  *     unless gv_placement_keeps_waiting(): gv_placement_pick(), for each leg
- *         not placed yet: gv_queues_hold(); repeat after `again_ms`, and when on_first is called
+ *         not placed yet:  gv_queues_hold() and gv_queues_note_quote(); repeat after `again_ms`,
+ *                          and when on_first is called
  *         placed:          gv_queues_charge() with its uncached tokens; gv_queues_release()
  *         anything else:   gv_queues_leave()
  *     at the end of the answer: gv_queues_charge() with GV_QUEUE_OUTPUT_WEIGHT x its tokens
@@ -119,7 +120,9 @@ struct gv_queued {
     struct gv_list link;
     struct gv_queue_flow *flow; /* borrowed; NULL: it does not wait */
     uint64_t since_ms; /* when it, or its client's earlier try, began to wait; orders a flow */
-    enum gv_hold_reason reason; /* why it was last held */
+    enum gv_hold_reason reason;          /* why it was last held */
+    struct gv_list deadline_link;        /* while it goes by its deadline */
+    uint32_t bytes, lead_ms, prefill_ms; /* of its last quote */
 };
 
 static inline bool gv_queued_is_waiting(const struct gv_queued *request)
@@ -161,6 +164,10 @@ GV_MUST_USE enum gv_err gv_queues_hold(struct gv_queues *queues, const char *key
                                        struct gv_queued *request, enum gv_hold_reason reason,
                                        uint64_t wall_ms, uint32_t *again_ms);
 
+/** Store the quote of the decision that has just held a request. */
+void gv_queues_note_quote(struct gv_queues *queues, struct gv_queued *request,
+                          const struct gv_quote *quote);
+
 /** The request has a worker: remove it from the queue if it has waited, and charge the queue's
  * credit. `hold` is from the decision for its first leg. */
 void gv_queues_release(struct gv_queues *queues, struct gv_queued *request,
@@ -198,6 +205,25 @@ struct gv_notice_flow {
     uint64_t id;          /* the tenant's id, with the class in its lowest bits */
     uint64_t service;     /* at the sending node: decayed tokens x 1000 / the tenant's weight */
     uint64_t released_ms; /* when the node last let one of its requests go; 0: never */
+    uint64_t bytes;       /* that its requests at the node have to prefill */
+    double weight;        /* of the tenant, if there are such bytes */
+};
+
+/* The lanes in which a flow serves its requests. The mesh protocol depends on this order. */
+enum gv_lane {
+    GV_LANE_UNKNOWN = 0, /* its node is of version 0.5.0 or older, and goes by arrival alone */
+    GV_LANE_STARVED,     /* it has waited far longer than others */
+    GV_LANE_TIMELY,      /* it goes by the deadline of its TTFT target */
+    GV_LANE_UNTIMED,     /* it has no target, or that was given up */
+    GV_LANE_COUNT
+};
+
+/* How the waiting requests stand to the operator's TTFT target. Of several tenants' targets, this
+ * is the one that is hardest to meet. */
+struct gv_target_outlook {
+    uint32_t target_ms;     /* 0: no request with such a target waits */
+    uint32_t attainable_ms; /* the lowest target that the fleet can meet for them */
+    uint32_t prefill_ms;    /* their mean TTFT at an idle engine */
 };
 
 struct gv_notice_place {
@@ -218,6 +244,10 @@ struct gv_queue_notice {
     enum gv_hold_reason reason; /* what its first request last waited for */
     uint64_t due_ms;            /* credit (admission.h) is earned from this time on */
     uint32_t releases_per_hour; /* the node's recent rate, over the time in which requests waited */
+    enum gv_lane first_lane;
+    uint32_t first_target_ms;
+    struct gv_pace pace; /* for the flows that wait at the node */
+    struct gv_target_outlook outlook;
     uint32_t flow_count;
     struct gv_notice_flow flows[GV_NOTICE_FLOWS_MAX];
     uint32_t place_count;
@@ -251,7 +281,8 @@ struct gv_queue_view {
     uint32_t all[GV_PRIORITY_COUNT]; /* requests that wait at all nodes, with this one */
     uint64_t own_longest_ms;         /* the wait of the oldest request at this node */
     uint64_t longest_ms;
-    enum gv_hold_reason reason; /* why the head of the queue waits; NONE: it is empty */
+    enum gv_hold_reason reason;       /* why the head of the queue waits; NONE: it is empty */
+    struct gv_target_outlook outlook; /* of all nodes; only gv_queues_view() sets it */
 };
 
 /** Describe the queue of `key`. false: it has none, and `*view` has zeros but for the key. */

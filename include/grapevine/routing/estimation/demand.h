@@ -1,11 +1,11 @@
 /*
  * demand.h - how many engines the present demand needs, for each pool and model.
  *
- * This is the signal for autoscalers. Demand is measured against four limits of an engine
- * (GV_DEMAND_PART_LIST). Each gives a number of engines, and the largest decides. The unit is the
- * mean engine of the model with all its data-parallel ranks, filled to the target utilisation. A
- * worker that serves several models divides its load among them by the prompts that it was given
- * lately, so the parts of these models can be added.
+ * This is the signal for autoscalers. Demand is measured against four limits of an engine and the
+ * TTFT target (GV_DEMAND_PART_LIST). Each gives a number of engines, and the largest decides. The
+ * unit is the mean engine of the model with all its data-parallel ranks, filled to the target
+ * utilisation. A worker that serves several models divides its load among them by the prompts that
+ * it was given lately, so the parts of these models can be added.
  *
  * Requests that overflow to a fallback still count, or the fleet would never grow to take them
  * back.
@@ -35,7 +35,8 @@
     X(REQUESTS, "requests")       /* running and waiting requests against slots */                 \
     X(MEMORY, "memory")           /* what they hold against KV memory */                           \
     X(WORKING_SET, "working_set") /* histories that will return against the prefix cache */        \
-    X(PREFILL, "prefill")         /* time spent on prompts, and their backlog */
+    X(PREFILL, "prefill")         /* time spent on prompts, and their backlog */                   \
+    X(TTFT, "ttft")               /* the wait in a queue against the TTFT target */
 
 enum gv_demand_part {
 #define GV_DEMAND_PART_ENUM(name, label) GV_DEMAND_##name,

@@ -39,6 +39,12 @@ enum gv_position {
 
 struct gv_queues;
 
+/* The swap share that the TTFT targets of a queue ask for; see admission.h, Targets. */
+struct gv_pace {
+    double share;    /* that meets all targets that can be met; 0: there are none */
+    bool covers_all; /* every waiting request has such a target, so no more is needed */
+};
+
 /* What admission needs to know of a request and its queue; see gv_queues_status(). */
 struct gv_queue_status {
     struct gv_queues *queues; /* borrowed; may be NULL unless the position is FIRST */
@@ -48,6 +54,7 @@ struct gv_queue_status {
     uint64_t longest_wait_ms; /* of the key's oldest request, if this one is FIRST or new */
     uint64_t since_ms;        /* wall clock when the request began to wait; 0: it has not */
     uint64_t credit_ms;  /* if FIRST: the credit that the queue has earned; see gv_hold.cost_ms */
+    struct gv_pace pace; /* if FIRST */
     bool is_suspended;   /* it waits, and not only for a slot, so it is in no working set */
     bool is_overflowing; /* requests have waited lately, and a fallback serves some */
     bool yields_slots;   /* it waits here while all batches are full, so others can overtake it */
@@ -76,6 +83,17 @@ struct gv_session_history {
     bool is_evicted;   /* the tries may list it, but only recall.from blocks count as cached */
 };
 
+/* What it would take to serve a request that waits. Its queue plans for TTFT targets with this. */
+struct gv_quote {
+    uint32_t bytes;      /* of prompt, to prefill */
+    uint32_t lead_ms;    /* from its release until its first token */
+    uint32_t prefill_ms; /* the part of that time which its own prompt takes */
+    double bytes_per_ms; /* the prefill speed of all workers together; 0: there is no quote */
+    double target_share; /* the largest swap share for a target of the operator */
+    double asked_share;  /* and for one of a client */
+    bool is_rotating;    /* sessions take turns, so a larger share shortens the wait */
+};
+
 /* What admission has decided about a request. */
 struct gv_hold {
     enum gv_hold_reason reason; /* why it must wait; NONE: it may be sent now */
@@ -84,6 +102,7 @@ struct gv_hold {
     uint32_t passing_blocks; /* what it takes of the share of short requests, to go without room */
     bool is_partitioned;     /* the rules of partition.h have applied */
     uint32_t cycle_s;        /* from the session's last turn until this one arrived */
+    struct gv_quote quote;   /* if it must wait */
     struct gv_session_history history;
 };
 

@@ -348,11 +348,13 @@ static enum gv_problem park(struct gv_request *request)
 }
 
 /* Join the queue or stay in it, and set `*problem` to the result of wait_or_refuse(). Returns false
- * if the request cannot be queued, because there are too many queues or memory is short. */
+ * if the request cannot be queued, because there are too many queues or memory is short. `hold` is
+ * NULL if placement was skipped. */
 static bool hold_in_queue(struct gv_request *request, const struct gv_queue_status *queue_status,
-                          enum gv_hold_reason reason, enum gv_problem *problem)
+                          const struct gv_hold *hold, enum gv_problem *problem)
 {
     struct gv_queueing *queueing = &request->queueing;
+    enum gv_hold_reason reason = hold != NULL ? hold->reason : GV_HOLD_NONE;
     uint32_t again_ms = 0;
     if (queueing->queued.fingerprint == 0) { /* the routing policy needed no hash of the prompt */
         queueing->queued.fingerprint =
@@ -361,6 +363,9 @@ static bool hold_in_queue(struct gv_request *request, const struct gv_queue_stat
     if (gv_queues_hold(request->proxy->shared->queues, queueing->key, &queueing->queued, reason,
                        gv_clock_wall_ms(), &again_ms) != GV_OK) {
         return false;
+    }
+    if (hold != NULL) {
+        gv_queues_note_quote(request->proxy->shared->queues, &queueing->queued, &hold->quote);
     }
     /* If the request only waits for its turn, report what the head of the queue waits for: that is
      * more useful to an operator. */
@@ -424,7 +429,7 @@ enum gv_problem gv_queueing_choose(struct gv_request *request)
     end = may_wait && queue_status.position == GV_POSITION_EXEMPT ? GV_QUEUE_EXIT_OFF : end;
     enum gv_problem problem = GV_PROBLEM_NONE;
     if (gv_placement_keeps_waiting(&request->proxy->placement, &request->plan, &queue_status) &&
-        hold_in_queue(request, &queue_status, GV_HOLD_NONE, &problem)) {
+        hold_in_queue(request, &queue_status, NULL, &problem)) {
         return problem;
     }
     if (gv_queueing_is_waiting(queueing)) {
@@ -439,7 +444,7 @@ enum gv_problem gv_queueing_choose(struct gv_request *request)
     struct gv_hold hold;
     problem = gv_legs_choose(request, &queue_status, &hold);
     if (hold.reason != GV_HOLD_NONE) {
-        if (hold_in_queue(request, &queue_status, hold.reason, &problem)) {
+        if (hold_in_queue(request, &queue_status, &hold, &problem)) {
             return problem;
         }
         end = GV_QUEUE_EXIT_OFF; /* the request cannot be queued, so it is sent at once */

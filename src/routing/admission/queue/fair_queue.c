@@ -2,6 +2,9 @@
 #include "routing/admission/queue/fair_queue.h"
 
 #include "grapevine/base/decay.h"
+#include "routing/admission/queue/deadlines.h"
+#include "routing/admission/queue/order.h"
+#include "routing/admission/queue/pacing.h"
 #include <math.h>
 #include <string.h>
 
@@ -10,120 +13,7 @@
  * to this share of the longest wait. */
 #define DEBT_SHARE       0.25
 #define DUE_AHEAD_MAX_MS 600000u /* the largest debt; more can only come from a wrong clock */
-
-/* The latest notice of another node, and when it arrived. */
-struct remote_notice {
-    struct gv_list link;
-    uint64_t node;
-    uint64_t at_ms;
-    struct gv_queue_notice notice; /* without the flows that the table had no room for */
-};
-
-/* ---- the order ---- */
-
-/* The sort key of a flow's oldest request at one node: by level, then service, then arrival. Lower
- * values go first. */
-struct rank {
-    uint64_t flow;
-    int64_t level; /* its class, less one for each period in which the flow was passed over */
-    double service;
-    uint64_t since_ms;
-};
-
-/* Since when the flow has had a waiting request here, and no release at any node. */
-static uint64_t passed_over_since(const struct gv_queue_flow *flow)
-{
-    return later(head_of(flow)->since_ms, later(flow->released_ms, flow->remote_released_ms));
-}
-
-/* If two nodes each ranked the other's request first, both would wait forever. To rule that out, a
- * remote flow ages as its own node reports, and its service here includes all that its own node
- * reports. `flow` is NULL if the table has no room for it; it then ranks last in its level. */
-static struct rank rank_of(const struct gv_queue_flow *flow, uint64_t id, uint64_t since_ms,
-                           uint64_t passed_for_ms)
-{
-    return (struct rank){
-        .flow = id,
-        .level = (int64_t)(id & CLASS_MASK) - (int64_t)(passed_for_ms / GV_QUEUE_PERIOD_MS),
-        .service = flow != NULL ? flow->service + (double)flow->remote_service : (double)INFINITY,
-        .since_ms = since_ms};
-}
-
-static bool is_before(const struct rank *a, const struct rank *b)
-{
-    if (a->level != b->level) {
-        return a->level < b->level;
-    }
-    return a->service != b->service ? a->service < b->service : a->since_ms < b->since_ms;
-}
-
-/* Like is_before(), but between nodes: in a tie, or within GRAIN_MS, neither waits for the
- * other. */
-static bool is_clearly_before(const struct rank *a, const struct rank *b)
-{
-    if (a->level != b->level) {
-        return a->level < b->level;
-    }
-    return a->flow == b->flow ? since(a->since_ms, b->since_ms) > GRAIN_MS
-                              : a->service < b->service;
-}
-
-/* Find the notice whose first request ranks best, among those that clearly rank before `own`. `own`
- * is NULL if no request waits here. Returns NULL if there is no such notice. */
-static const struct gv_queue_notice *find_ahead(const struct gv_fair_queue *queue,
-                                                const struct rank *own, uint64_t wall_ms)
-{
-    const struct gv_queue_notice *ahead = NULL;
-    struct rank best = {.flow = 0};
-    GV_LIST_EACH(&queue->remote_notices, at, following)
-    {
-        const struct gv_queue_notice *notice =
-            &GV_CONTAINER(at, struct remote_notice, link)->notice;
-        if (!gv_notice_has_waiting(notice)) {
-            continue;
-        }
-        struct rank rank =
-            rank_of(gv_flows_find(&queue->flows, notice->first_flow), notice->first_flow,
-                    notice->first_since_ms,
-                    since(later(notice->first_since_ms, notice->first_passed_ms), wall_ms));
-        if ((own == NULL || is_clearly_before(&rank, own)) &&
-            (ahead == NULL || is_before(&rank, &best))) {
-            ahead = notice;
-            best = rank;
-        }
-    }
-    return ahead;
-}
-
-/* Update queue->first and queue->ahead. The first request is woken if it has just become first
- * here, or if no other node is ahead of it any more. */
-static void find_first(struct gv_fair_queue *queue, uint64_t wall_ms)
-{
-    struct gv_queued *first = NULL;
-    struct rank best = {.flow = 0};
-    GV_LIST_EACH(&queue->backlog, at, following)
-    {
-        const struct gv_queue_flow *flow = GV_CONTAINER(at, struct gv_queue_flow, link);
-        struct rank rank = rank_of(flow, flow->id, head_of(flow)->since_ms,
-                                   since(passed_over_since(flow), wall_ms));
-        if (first == NULL || is_before(&rank, &best)) {
-            first = head_of(flow);
-            best = rank;
-        }
-    }
-    /* An arrival in the future means that the clock has stepped back. The request then counts as
-     * the oldest, because otherwise all remote requests would overtake it. */
-    best.since_ms = best.since_ms > wall_ms + GRAIN_MS ? 0 : best.since_ms;
-    bool was_behind = queue->is_behind;
-    bool is_new = first != queue->first;
-    queue->first = first;
-    queue->ahead = find_ahead(queue, first != NULL ? &best : NULL, wall_ms);
-    queue->is_behind = queue->ahead != NULL;
-    queue->must_publish = queue->must_publish || is_new;
-    if (first != NULL && (is_new || (was_behind && queue->ahead == NULL))) {
-        first->on_first(first);
-    }
-}
+#define QUOTE_SAMPLES    8u      /* the requests over which quotes are averaged */
 
 double gv_fair_queue_length(const struct gv_fair_queue *queue)
 {
@@ -168,8 +58,9 @@ void gv_fair_queue_backdate(struct gv_queued *request, uint64_t since_ms, uint64
     if (request->flow != NULL) {
         gv_list_remove(&request->link);
         gv_list_add(find_old_place(request->flow, since_ms), &request->link);
+        gv_deadlines_insert(request);
         request->flow->queue->must_publish = true;
-        find_first(request->flow->queue, wall_ms);
+        gv_order_find_first(request->flow->queue, wall_ms);
     }
 }
 
@@ -190,15 +81,46 @@ enum gv_err gv_fair_queue_add(struct gv_fair_queue *queue, struct gv_queued *req
     queue->waiting[request->sender.priority] += 1;
     queue->busy_ms = wall_ms;
     flow->waiting += 1;
+    flow->weight = request->sender.weight;
     if (gv_list_is_empty(&flow->requests)) {
         gv_list_add(&queue->backlog, &flow->link);
     }
     gv_list_add(is_retry ? find_old_place(flow, request->since_ms) : &flow->requests,
                 &request->link);
-    if (head_of(flow) == request) {
-        find_first(queue, wall_ms);
+    gv_deadlines_insert(request);
+    if (head_of(flow) == request || gv_deadlines_earliest(flow, wall_ms) == request) {
+        gv_order_find_first(queue, wall_ms);
     }
     return GV_OK;
+}
+
+void gv_fair_queue_note_quote(struct gv_queued *request, const struct gv_quote *quote)
+{
+    struct gv_fair_queue *queue = request->flow->queue;
+    if (request->bytes == 0) {
+        uint32_t count = queue->mean_lead_ms > 0 ? QUOTE_SAMPLES : 1;
+        queue->mean_lead_ms = gv_decay_mean(queue->mean_lead_ms, quote->lead_ms, count);
+        queue->mean_prefill_ms = gv_decay_mean(queue->mean_prefill_ms, quote->prefill_ms, count);
+    }
+    request->flow->bytes = request->flow->bytes - request->bytes + quote->bytes;
+    request->bytes = quote->bytes;
+    request->lead_ms = quote->lead_ms;
+    request->prefill_ms = quote->prefill_ms;
+    queue->quote = *quote;
+}
+
+struct gv_pacing gv_fair_queue_pacing(const struct gv_fair_queue *queue)
+{
+    struct gv_pacing sum = queue->pacing;
+    GV_LIST_EACH(&queue->remote_notices, at, following)
+    {
+        const struct gv_queue_notice *notice =
+            &GV_CONTAINER(at, struct remote_notice, link)->notice;
+        if (gv_notice_has_waiting(notice)) {
+            gv_pacing_merge(&sum, (struct gv_pacing){notice->pace, notice->outlook});
+        }
+    }
+    return sum;
 }
 
 void gv_fair_queue_charge(struct gv_fair_queue *queue, const struct gv_sender *sender,
@@ -213,7 +135,7 @@ void gv_fair_queue_charge(struct gv_fair_queue *queue, const struct gv_sender *s
     /* The charge may have cost the flow its lead. If that were noticed only at the next tick, the
      * flow could take all free room until then. */
     if (queue->first != NULL && queue->first->flow == flow) {
-        find_first(queue, queue->busy_ms);
+        gv_order_find_first(queue, queue->busy_ms);
     }
 }
 
@@ -287,12 +209,12 @@ static uint64_t debt_limit_ms(const struct gv_fair_queue *queue, uint64_t wall_m
                    DUE_AHEAD_MAX_MS);
 }
 
-/* A request above the default class has unlimited credit until the queue reaches its limit of
- * debt. */
+/* A request above the default class, or close to its deadline, has unlimited credit until the queue
+ * reaches its limit of debt. */
 uint64_t gv_fair_queue_credit(const struct gv_fair_queue *queue, uint64_t wall_ms)
 {
-    bool may_borrow =
-        is_urgent(queue->first) && queue->due_ms <= wall_ms + debt_limit_ms(queue, wall_ms);
+    bool may_borrow = (is_urgent(queue->first) || gv_pacing_is_due(queue, wall_ms)) &&
+                      queue->due_ms <= wall_ms + debt_limit_ms(queue, wall_ms);
     return may_borrow ? UINT64_MAX : since(queue->due_ms, wall_ms);
 }
 
@@ -313,6 +235,9 @@ void gv_fair_queue_remove(struct gv_queued *request, const struct gv_hold *hold,
     struct gv_queue_flow *flow = request->flow;
     struct gv_fair_queue *queue = flow->queue;
     gv_list_remove(&request->link);
+    gv_deadlines_remove(request, hold != NULL, wall_ms);
+    flow->bytes -= request->bytes;
+    request->bytes = 0;
     request->flow = NULL;
     flow->waiting -= 1;
     queue->waiting[request->sender.priority] -= 1;
@@ -329,7 +254,7 @@ void gv_fair_queue_remove(struct gv_queued *request, const struct gv_hold *hold,
         spend_credit(queue, hold, wall_ms);
     }
     if (request == queue->first) {
-        find_first(queue, wall_ms);
+        gv_order_find_first(queue, wall_ms);
     }
 }
 
@@ -339,7 +264,8 @@ void gv_fair_queue_remove(struct gv_queued *request, const struct gv_hold *hold,
  * which is that of the node's first request. */
 static void add_flow_to_notice(struct gv_queue_notice *notice, const struct gv_queue_flow *flow)
 {
-    struct gv_notice_flow entry = {flow->id, (uint64_t)flow->service, flow->released_ms};
+    struct gv_notice_flow entry = {flow->id, (uint64_t)flow->service, flow->released_ms,
+                                   flow->bytes, flow->bytes > 0 ? flow->weight : 0};
     if (notice->flow_count < GV_NOTICE_FLOWS_MAX) {
         notice->flows[notice->flow_count++] = entry;
         return;
@@ -378,11 +304,15 @@ bool gv_fair_queue_make_notice(struct gv_fair_queue *queue, uint64_t wall_ms,
         notice->first_passed_ms = passed_over_since(first);
         notice->oldest_since_ms = oldest_since(queue);
         notice->reason = queue->reason;
+        notice->first_lane = queue->first_lane;
+        notice->first_target_ms = gv_sender_target_ms(&queue->first->sender);
+        notice->pace = queue->pacing.pace;
+        notice->outlook = queue->pacing.outlook;
     }
     size_t cursor = 0;
     const struct gv_queue_flow *flow;
     while ((flow = gv_map_next_value(&queue->flows.by_id, &cursor)) != NULL) {
-        if (flow != first && flow->service > 0) {
+        if (flow != first && (flow->service > 0 || flow->bytes > 0)) {
             add_flow_to_notice(notice, flow);
         }
     }
@@ -402,6 +332,9 @@ static void count_notice(struct gv_fair_queue *queue, struct gv_queue_notice *no
             flow->remote_service += entry.service;
             flow->remote_released_ms =
                 later(flow->remote_released_ms, earlier(entry.released_ms, wall_ms));
+            entry.bytes = earlier(entry.bytes, SERVICE_MAX);
+            flow->remote_bytes += entry.bytes;
+            flow->weight = flow->waiting == 0 && entry.weight > 0 ? entry.weight : flow->weight;
             flow->mentions += 1;
             notice->flows[counted++] = entry;
         }
@@ -415,6 +348,7 @@ static void discount_notice(struct gv_fair_queue *queue, const struct gv_queue_n
     for (uint32_t i = 0; i < notice->flow_count; i++) {
         struct gv_queue_flow *flow = gv_flows_find(&queue->flows, notice->flows[i].id);
         flow->remote_service -= notice->flows[i].service;
+        flow->remote_bytes -= notice->flows[i].bytes;
         flow->mentions -= 1;
     }
     queue->remote_waiting -= gv_notice_has_waiting(notice);
@@ -462,7 +396,7 @@ void gv_fair_queue_apply_notice(struct gv_fair_queue *queue, uint64_t node,
     if (notice->due_ms <= wall_ms + DUE_AHEAD_MAX_MS) {
         queue->due_ms = later(queue->due_ms, notice->due_ms);
     }
-    find_first(queue, wall_ms);
+    gv_order_find_first(queue, wall_ms);
 }
 
 void gv_fair_queue_forget(struct gv_fair_queue *queue, uint64_t node)
@@ -471,7 +405,7 @@ void gv_fair_queue_forget(struct gv_fair_queue *queue, uint64_t node)
     if (remote != NULL) {
         drop_remote(queue, remote);
         /* While any request waits, `busy_ms` is the time of the last tick, and so nearly now. */
-        find_first(queue, queue->busy_ms);
+        gv_order_find_first(queue, queue->busy_ms);
     }
 }
 
@@ -503,8 +437,8 @@ void gv_fair_queue_free(struct gv_fair_queue *queue)
     gv_mem_free(GV_MEM_REQUEST, queue);
 }
 
-/* Let service and the rate of releases decay. That visits every flow, so it is done only once in
- * GV_NOTICE_RENEW_MS. */
+/* Let service and the rate of releases decay, and plan the pace. That visits every flow, so it is
+ * done only once in GV_NOTICE_RENEW_MS. */
 static void decay(struct gv_fair_queue *queue, uint64_t wall_ms)
 {
     if (apart(queue->decayed_at_ms, wall_ms) < GV_NOTICE_RENEW_MS) {
@@ -518,6 +452,7 @@ static void decay(struct gv_fair_queue *queue, uint64_t wall_ms)
     queue->release_span_ms =
         gv_decay(queue->release_span_ms, factor, was_busy * (1 - factor) * GV_QUEUE_PERIOD_MS);
     gv_flows_decay(&queue->flows, factor);
+    queue->pacing = gv_pacing_plan(queue, wall_ms);
 }
 
 void gv_fair_queue_tick(struct gv_fair_queue *queue, uint64_t wall_ms)
@@ -534,7 +469,7 @@ void gv_fair_queue_tick(struct gv_fair_queue *queue, uint64_t wall_ms)
         queue->own_due_ms = wall_ms;
     }
     decay(queue, wall_ms);
-    find_first(queue, wall_ms);
+    gv_order_find_first(queue, wall_ms);
     queue->busy_ms = gv_fair_queue_is_busy(queue) ? wall_ms : earlier(queue->busy_ms, wall_ms);
 }
 

@@ -34,6 +34,7 @@ struct gv_queue_flow *gv_flows_open(struct gv_flows *flows, uint64_t id)
     *flow = (struct gv_queue_flow){.queue = flows->queue, .id = id};
     gv_list_init(&flow->link);
     gv_list_init(&flow->requests);
+    gv_list_init(&flow->timely);
     return flow;
 }
 
@@ -53,6 +54,8 @@ void gv_flows_decay(struct gv_flows *flows, double factor)
     while (gv_map_next(&flows->by_id, &cursor, &id, &value)) {
         struct gv_queue_flow *flow = value;
         flow->service = gv_decay(flow->service, factor, 0);
+        flow->waited_ms = gv_decay(flow->waited_ms, factor, 0);
+        flow->release_count = gv_decay(flow->release_count, factor, 0);
         flows->has_urgent |= (flow->id & CLASS_MASK) < GV_PRIORITY_DEFAULT &&
                              flow->service + (double)flow->remote_service >= SERVICE_UNIT;
         if (flow->service < SERVICE_UNIT && flow->mentions == 0 &&

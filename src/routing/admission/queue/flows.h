@@ -29,6 +29,15 @@ struct gv_queue_flow {
     uint64_t released_ms;    /* when this node last released one of its requests */
     uint64_t remote_released_ms;
     uint32_t mentions; /* stored notices that list it; it is not freed while above 0 */
+    /* See deadlines.h. */
+    struct gv_list timely; /* those of `requests` that go by deadline, the earliest first */
+    double waited_ms,
+        release_count; /* decaying sums over the requests that this node has released */
+    /* See pacing.h. */
+    uint64_t bytes, remote_bytes; /* that its waiting requests have to prefill */
+    double weight;
+    double lowest_ttft_ms; /* a moving average of what the fastest pace would give */
+    bool is_unattainable;  /* its target has been given up for now */
 };
 
 struct gv_flows {

@@ -206,6 +206,7 @@ struct gv_queue_status gv_queues_status(struct gv_queues *queues, const char *ke
         status.credit_ms = must_go    ? UINT64_MAX
                            : is_first ? gv_fair_queue_credit(queue, wall_ms)
                                       : 0;
+        status.pace = is_first ? gv_fair_queue_pacing(queue).pace : status.pace;
         /* A request that waits only for a slot may pass those that wait for something else. */
         bool may_pass = request->reason == GV_HOLD_SLOTS && status.first_reason != GV_HOLD_SLOTS;
         /* So may one that waits for a certain worker; see partition.h. */
@@ -263,6 +264,16 @@ enum gv_err gv_queues_hold(struct gv_queues *queues, const char *key, struct gv_
     *again_ms = err == GV_OK ? note_hold(request, reason) : 0;
     gv_mutex_unlock(&queues->lock);
     return err;
+}
+
+void gv_queues_note_quote(struct gv_queues *queues, struct gv_queued *request,
+                          const struct gv_quote *quote)
+{
+    if (gv_queued_is_waiting(request) && quote->bytes_per_ms > 0) {
+        gv_mutex_lock(&queues->lock);
+        gv_fair_queue_note_quote(request, quote);
+        gv_mutex_unlock(&queues->lock);
+    }
 }
 
 static void ignore_first(struct gv_queued *entry)
@@ -416,6 +427,7 @@ bool gv_queues_view(struct gv_queues *queues, const char *key, uint64_t wall_ms,
     const struct gv_fair_queue *queue = find_queue(queues, key);
     if (queue != NULL) {
         gv_fair_queue_view(queue, wall_ms, view);
+        view->outlook = gv_fair_queue_pacing(queue).outlook;
     }
     gv_mutex_unlock(&queues->lock);
     return queue != NULL;

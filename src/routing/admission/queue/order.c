@@ -1,0 +1,139 @@
+/* order.c - see order.h. */
+#include "routing/admission/queue/order.h"
+
+#include "routing/admission/queue/deadlines.h"
+#include <math.h>
+
+/* The sort key of a flow's next request at one node: by level, then service, then arrival. Lower
+ * values go first. Within one flow, its lane and its deadline come before the arrival. */
+struct rank {
+    uint64_t flow;
+    int64_t level; /* its class, less one for each period in which the flow was passed over */
+    double service;
+    uint64_t since_ms;
+    enum gv_lane lane; /* UNKNOWN: the order is by arrival */
+    uint64_t deadline_ms;
+};
+
+/* If two nodes each ranked the other's request first, both would wait forever. To rule that out, a
+ * remote flow ages as its own node reports, and its service here includes all that its own node
+ * reports. `flow` is NULL if the table has no room for it; it then ranks last in its level. */
+static struct rank rank_of(const struct gv_queue_flow *flow, uint64_t id, uint64_t since_ms,
+                           uint64_t passed_for_ms)
+{
+    return (struct rank){
+        .flow = id,
+        .level = (int64_t)(id & CLASS_MASK) - (int64_t)(passed_for_ms / GV_QUEUE_PERIOD_MS),
+        .service = flow != NULL ? flow->service + (double)flow->remote_service : (double)INFINITY,
+        .since_ms = since_ms};
+}
+
+static bool is_before(const struct rank *a, const struct rank *b)
+{
+    if (a->level != b->level) {
+        return a->level < b->level;
+    }
+    return a->service != b->service ? a->service < b->service : a->since_ms < b->since_ms;
+}
+
+/* Like is_before(), but between nodes: in a tie, or within GRAIN_MS, neither waits for the
+ * other. */
+static bool is_clearly_before(const struct rank *a, const struct rank *b)
+{
+    if (a->level != b->level) {
+        return a->level < b->level;
+    }
+    if (a->flow != b->flow) {
+        return a->service < b->service;
+    }
+    if (a->lane != b->lane) {
+        return a->lane < b->lane;
+    }
+    return (a->lane == GV_LANE_TIMELY ? since(a->deadline_ms, b->deadline_ms)
+                                      : since(a->since_ms, b->since_ms)) > GRAIN_MS;
+}
+
+/* Do lanes and deadlines decide between nodes? An older node knows neither, and nodes that
+ * follow different orders could wait for each other in a circle. */
+static bool goes_by_deadline(const struct gv_fair_queue *queue)
+{
+    bool has_timely = queue->first_lane == GV_LANE_TIMELY;
+    GV_LIST_EACH(&queue->remote_notices, at, following)
+    {
+        const struct gv_queue_notice *notice =
+            &GV_CONTAINER(at, struct remote_notice, link)->notice;
+        if (gv_notice_has_waiting(notice) && notice->first_lane == GV_LANE_UNKNOWN) {
+            return false;
+        }
+        has_timely = has_timely || notice->first_lane == GV_LANE_TIMELY;
+    }
+    return has_timely;
+}
+
+/* Find the notice whose first request ranks best, among those that clearly rank before `own`. `own`
+ * is NULL if no request waits here. Returns NULL if there is no such notice. */
+static const struct gv_queue_notice *find_ahead(const struct gv_fair_queue *queue,
+                                                const struct rank *own, uint64_t wall_ms)
+{
+    const struct gv_queue_notice *ahead = NULL;
+    struct rank best = {.flow = 0};
+    GV_LIST_EACH(&queue->remote_notices, at, following)
+    {
+        const struct gv_queue_notice *notice =
+            &GV_CONTAINER(at, struct remote_notice, link)->notice;
+        if (!gv_notice_has_waiting(notice)) {
+            continue;
+        }
+        struct rank rank =
+            rank_of(gv_flows_find(&queue->flows, notice->first_flow), notice->first_flow,
+                    notice->first_since_ms,
+                    since(later(notice->first_since_ms, notice->first_passed_ms), wall_ms));
+        if (own != NULL && own->lane != GV_LANE_UNKNOWN) {
+            rank.lane = notice->first_lane;
+            rank.deadline_ms = notice->first_since_ms + notice->first_target_ms;
+        }
+        if ((own == NULL || is_clearly_before(&rank, own)) &&
+            (ahead == NULL || is_before(&rank, &best))) {
+            ahead = notice;
+            best = rank;
+        }
+    }
+    return ahead;
+}
+
+void gv_order_find_first(struct gv_fair_queue *queue, uint64_t wall_ms)
+{
+    struct gv_queued *first = NULL;
+    struct rank best = {.flow = 0};
+    GV_LIST_EACH(&queue->backlog, at, following)
+    {
+        struct gv_queue_flow *flow = GV_CONTAINER(at, struct gv_queue_flow, link);
+        enum gv_lane lane = GV_LANE_UNKNOWN;
+        struct gv_queued *next = gv_deadlines_next(flow, wall_ms, &lane);
+        struct rank rank =
+            rank_of(flow, flow->id, next->since_ms, since(passed_over_since(flow), wall_ms));
+        if (first == NULL || is_before(&rank, &best)) {
+            first = next;
+            best = rank;
+            best.lane = lane;
+            best.deadline_ms = gv_deadline_of(next);
+        }
+    }
+    queue->must_publish = queue->must_publish || best.lane != queue->first_lane;
+    queue->first_lane = best.lane;
+    best.lane = goes_by_deadline(queue) ? best.lane : GV_LANE_UNKNOWN;
+    /* An arrival in the future means that the clock has stepped back. The request then counts as
+     * the oldest, because otherwise all remote requests would overtake it. */
+    if (best.since_ms > wall_ms + GRAIN_MS) {
+        best.since_ms = best.deadline_ms = 0;
+    }
+    bool was_behind = queue->is_behind;
+    bool is_new = first != queue->first;
+    queue->first = first;
+    queue->ahead = find_ahead(queue, first != NULL ? &best : NULL, wall_ms);
+    queue->is_behind = queue->ahead != NULL;
+    queue->must_publish = queue->must_publish || is_new;
+    if (first != NULL && (is_new || (was_behind && queue->ahead == NULL))) {
+        first->on_first(first);
+    }
+}
