@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import contextlib
 import importlib
 import itertools
 import os
@@ -21,6 +22,7 @@ from harness.case import Case, Group, Report
 from harness.engines import Engine, NotInstalledError, Setup
 from harness.fleet import Fleet
 from launcher.process import NotReadyError
+from launcher.progress import progress
 
 ROOT = Path(__file__).resolve().parents[3]
 STARTERS: dict[str, Callable[..., Engine]] = {
@@ -97,15 +99,19 @@ def keep_up(setup: Setup, commands: list[str]) -> None:
     requests: queue.SimpleQueue[int] = queue.SimpleQueue()  # a signal handler may put into this kind of queue
     signal.signal(signal.SIGUSR1, lambda number, _: requests.put(number))
     rows = [shlex.split(command) for command in commands]
-    wanted = [STARTERS[kind](setup, f"{kind}-{n}", *options) for n, (kind, *options) in enumerate(rows, 1)]
-    with Fleet(setup, "engines", wanted, nodes=0) as fleet:
+    print(f"the engines' logs are in {setup.logs}", file=sys.stderr)
+    with contextlib.ExitStack() as running:
+        with progress("starting the engines"):
+            wanted = [STARTERS[kind](setup, f"{kind}-{n}", *options) for n, (kind, *options) in enumerate(rows, 1)]
+            fleet = running.enter_context(Fleet(setup, "engines", wanted, nodes=0))
         announce(fleet, began)
         for engine in fleet.engines:
             describe(engine)
         print(f"up until Ctrl-C or `kill {os.getpid()}`; `kill -USR1 {os.getpid()}` starts ended engines", flush=True)
         while requests.get():
             ended = [engine for engine in fleet.engines if not engine.is_running()]
-            fleet.start()
+            with progress("starting the ended engines"):
+                fleet.start()
             for engine in ended:
                 describe(engine)
 
@@ -147,8 +153,9 @@ def main() -> int:
     setup = Setup(options.cache, options.programs.resolve(), logs, options.before, linger_s)
     try:
         if not options.up or not all(command.startswith("vllm-trained") for command in options.up):
-            model.write_all(setup.models, ROOT / "docs")
-            reciter.write(setup.models / "reciter")
+            with progress("preparing the test models"):
+                model.write_all(setup.models, ROOT / "docs")
+                reciter.write(setup.models / "reciter")
         if options.up:
             try:
                 keep_up(setup, options.up)
