@@ -73,6 +73,21 @@ class Requests(unittest.TestCase):
             self.assertAlmostEqual(figures_of(requests, 1 / 3).per_s, finished, delta=0.02)
         self.assertEqual(figures_of([Request(0, 4, 1)] * 8, 0).per_s, 2)
 
+    def test_responses_that_outlast_the_sending_count(self) -> None:
+        requests = [Request(i / 25, 10 + (i + 1) / 5, 1) for i in range(200)]
+        self.assertEqual(figures_of(requests, 1 / 3).per_s, 200 / 50)
+        for seed in range(200):
+            draw = random.Random(seed)
+            served, delay_s = draw.uniform(0.1, 25), draw.uniform(0, 20)
+            requests = [Request(i / 25, delay_s + (i + 1) / served, 1) for i in range(200)]
+            per_s = figures_of(requests, draw.choice([0, 1 / 3])).per_s
+            self.assertTrue(200 / requests[-1].end_s <= per_s <= served + 0.2, seed)
+        self.assertEqual(figures_of([Request.failed(0, 1, "no")], 0).per_s, 0)
+
+    def test_a_backlog_from_the_warm_up_adds_no_throughput(self) -> None:
+        requests = [Request(i / 10, max(15, i / 10 + 1), 1) for i in range(300)]
+        self.assertAlmostEqual(figures_of(requests, 1 / 3).per_s, 10, delta=0.1)
+
     def test_a_point_is_limited_by_cpu_time_only_while_its_load_runs(self) -> None:
         watch = Watch([(0, 1, 1), (1, 0.5, 0.2), (2, 0.7, 0.4), (3, 1, 1)])
         self.assertEqual([limited_by(*watch.between(*window)) for window in ((1, 2), (3, 4))], ["", "load tool"])
@@ -138,8 +153,52 @@ class Reports(WithFolder):
         page = Tags(Report([*results, *runs("smg", 3, math.inf, routers=3)], GOAL).html())
         self.assertEqual(page.names.count("svg"), 2)
         self.assertFalse({"src", "href", "script", "link"} & set(page.names))
-        for text in ("2.5 (2 to 3)", "< 1", "10 of 60 requests failed", "refused"):
+        for text in ("< 1", "10 of 60 requests failed", "refused"):
             self.assertIn(text, page.text)
+        self.assertEqual(Report(results, GOAL).capacities().rows[0][1:], ["Grapevine", "≥ 2.5", "2", "3", "2"])
+
+    def test_the_report_opens_with_a_verdict_that_the_runs_support(self) -> None:
+        def searched(name: str, knees: list[tuple[float, float]]) -> list[Result]:
+            """A knee is a load that just meets the limit, and one that misses it. 0 was not measured."""
+            return [
+                dataclasses.replace(result(name, load, run, ttft_s), is_searched=True)
+                for run, knee in enumerate(knees)
+                for load, ttft_s in zip(knee, (5, 50), strict=True)
+                if load
+            ]
+
+        cases: list[tuple[list[tuple[float, float]], list[tuple[float, float]], str]] = [
+            ([(126, 150)], [(100, 120)], "Grapevine carries more load than SMG."),
+            ([(125, 150)], [(100, 120)], "No gain here: Grapevine is within the noise of SMG."),
+            ([(100, 120)], [(126, 150)], "No gain here: Grapevine carries less load than SMG."),
+            ([(110, 120), (112, 120)], [(100, 120), (102, 120)], "Grapevine carries more"),
+            ([(100, 120), (200, 240)], [(100, 120), (102, 120)], "No gain here"),
+            ([(4, 0)], [(0, 4)], "Grapevine carries more"),
+            ([(4, 5)], [(1, 0)], "No verdict yet"),
+            ([(1, 4)], [(1, 4)], "No verdict yet"),
+            ([(0, 1)], [(0, 1)], "No verdict: no router met"),
+            ([(1, 0)], [(1, 0)], "No gain at these loads"),
+            ([(1, 2)], [], "No verdict: it takes"),
+        ]
+        for ours, theirs, opening in cases:
+            report = Report(searched("grapevine", ours) + searched("smg", theirs), GOAL)
+            self.assertEqual(report.text(is_full=False)[: len(opening)], opening, (ours, theirs))
+            self.assertIn(f'</h1>\n<p class="verdict">{opening}', report.html())
+
+    def test_a_cell_has_one_figure(self) -> None:
+        results = runs("grapevine", 1, 3, 4) + runs("grapevine", 2, 9, math.inf)
+        report = Report(results + runs("smg", 1, 1, 1.5) + runs("smg", 2, 6, 7), GOAL)
+        for section in (report.capacities(), report.losses(), report.problems(), report.points("shared-prefix")):
+            self.assertEqual({len(row) for row in section.rows}, {len(section.heads)})
+            self.assertNotRegex("\n".join(cell for row in section.rows for cell in row), r"\d.*[ ;/].*\d")
+
+    def test_results_of_the_last_release_are_read(self) -> None:
+        Store(self.folder).add(kept := result("smg", 1, 1, 1))
+        file = next(self.folder.glob("points/*"))
+        stored = json.loads(file.read_text())
+        del stored["is_searched"], stored["version"], stored["estimates"], stored["setting"]["quick_s"]
+        file.write_text(json.dumps(stored))
+        self.assertEqual(Store(self.folder).results, {kept.point: kept})
 
     def test_text_of_users_and_engines_stays_text(self) -> None:
         text = "<img src=x>&amp;\x1b[2J"
@@ -166,7 +225,7 @@ class Reports(WithFolder):
         page = self.folder / "page.md"
         page.write_text("before\n<!-- tools/bench public --docs -->\nold\n<!-- end -->\nafter\n")
         write_to_manual(Report(runs("grapevine", 1, 4, 4) + runs("smg", 1, 1, 1), GOAL), page, self.folder / "chart")
-        self.assertRegex(page.read_text(), r"(?s)^before.*\| SMG \| . 1 \|.*2 in all.*4 against 1 \(SMG\).*after")
+        self.assertRegex(page.read_text(), r"(?s)^before.*\| SMG \| . 1 \|.*p90, s \| SMG \| 4 \| 1 \|.*after")
         self.assertNotIn("old", page.read_text())
 
     def test_results_are_kept_and_those_of_another_fleet_refused(self) -> None:

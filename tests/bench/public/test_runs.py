@@ -2,6 +2,7 @@
 
 import itertools
 import json
+import os
 import signal
 import sys
 import threading
@@ -9,16 +10,16 @@ from pathlib import Path
 from typing import Any
 from unittest import mock
 
-from launcher.cluster import start_node
+from launcher.cluster import Node, start_node
 from launcher.loopback import free_port, url_of
 from launcher.process import Processes, wait_for
 from lib import load_tool_setup
-from lib.public import contenders, traces
+from lib.public import binary, contenders, traces
 from lib.public.fleet import Fleet
 from lib.public.job import Command, Job, Request, Tool
 from lib.public.scale import Scale
 from lib.public.workloads import WORKLOADS, Workload
-from lib.run import BenchmarkError
+from lib.run import BIN, BenchmarkError
 from mock_fleet import WithEngines
 
 # Sends four prompts twice. While the file "hold" exists, it waits instead, and says so with the file "held".
@@ -125,7 +126,7 @@ class Runs(WithEngines):
         urls, taken = self.engines("--speed", 0), start_node(self.group).port
         start, starts = contenders.start_grapevine, itertools.count()
 
-        def first_on_a_taken_port(group: Processes, count: int, fleet: Fleet, flags: list[str]) -> list[int]:
+        def first_on_a_taken_port(group: Processes, count: int, fleet: Fleet, flags: list[str]) -> list[Node]:
             return start(group, count, fleet, flags if next(starts) else ["--port", str(taken)])
 
         with mock.patch.object(contenders, "start_grapevine", first_on_a_taken_port):
@@ -152,6 +153,35 @@ class Runs(WithEngines):
             printed = self.public("--engines", *self.engines("--speed", 0), "--download", "--dry-run", "--shrink", 4)
         self.assertRegex(printed, "mooncake at .*\n  agentx at ")
         self.assertEqual((download.call_count, tool.call_count), (0, 0))
+
+    def test_a_dry_run_without_a_grapevine_starts_no_program_and_says_what_it_assumes(self) -> None:
+        urls = self.engines("--speed", 0)
+        self.enterContext(mock.patch.dict(os.environ, PATH=str(self.folder)))
+        del os.environ["GV_BIN"]
+        with mock.patch.object(binary, "BIN", self.folder), mock.patch("subprocess.Popen") as start:
+            printed = self.run_on(urls, "--dry-run", "--quick", "--prefill-tps", 30_000)
+        self.assertRegex(printed, "(?s)the real run builds one.*is assumed.*--quick ends within 15 min")
+        self.assertEqual((start.call_count, self.results.exists()), (0, False))
+
+    def test_an_installed_grapevine_is_used_unless_another_is_named(self) -> None:
+        urls = self.engines("--speed", 0, "--capacity-tokens", 160_000)
+        (self.folder / "grapevine").symlink_to(BIN.resolve() / "grapevine")
+        self.enterContext(mock.patch.dict(os.environ, PATH=f"{self.folder}:{os.environ['PATH']}", GV_BIN="absent"))
+        self.assertRaisesRegex(BenchmarkError, "GV_BIN is 'absent'", self.run_on, urls)
+        del os.environ["GV_BIN"]
+        with mock.patch.object(binary, "build") as build:
+            self.assertIn(f"Using {self.folder}/grapevine", self.run_on(urls, "--dry-run"))
+            self.assertEqual(binary.find_folder(may_be_installed=True, may_build=True), self.folder)
+        build.assert_not_called()
+
+    def test_the_loads_fall_while_the_limit_is_missed_and_the_report_has_what_nodes_learned(self) -> None:
+        urls = self.engines("--speed", 0, "--capacity-tokens", 160_000)
+        flags = "--workloads shared-prefix --contenders grapevine --runs 1 --prefill-tps 15000 --ttft-limit 0.0001"
+        with mock.patch("lib.public.loads.DOUBLINGS_MAX", 1):
+            printed = self.public("--engines", *urls, "--tokenizer", self.folder, *flags.split())
+        self.assertEqual([job.load for job in self.workload.jobs], [4, 2])
+        for url in urls:
+            self.assertRegex(printed, rf"{url} +\| +160,000 \| +engine")
 
     def test_an_unfit_fleet_is_refused_with_what_to_do(self) -> None:
         good, short = self.engines("--speed", 0), self.engines("--speed", 0, "--context-tokens", 4096)

@@ -1,15 +1,21 @@
 """Installs the load tools from PyPI, each into a virtual environment of its own, and downloads tokenizers."""
 
+import importlib.util
+import json
 import os
+import shutil
 import subprocess
 import sys
 from dataclasses import dataclass
 from pathlib import Path
 
+from launcher.progress import progress
+
 from .run import BenchmarkError
 
 HOME = Path.home() / ".cache/grapevine/load-tools"
 UV = "uv==0.14.0"
+TOKENIZER_TOKENS_MAX = 2**30
 TOKENIZER_FILES = ("config.json", "*token*.json", "*token*.model", "vocab.*", "merges.txt", "chat_template.*")
 
 
@@ -43,11 +49,26 @@ SGLANG = Package(
 )
 
 
-def _uv(*arguments: object) -> None:
+def install_uv() -> Path:
+    """Debian's Python comes without venv and pip, and adding either takes root. So any one of three ways will do."""
     uv = HOME / "uv/bin/uv"
-    if not uv.exists():
+    if uv.exists():
+        return uv
+    if importlib.util.find_spec("ensurepip"):
         subprocess.run([sys.executable, "-m", "venv", HOME / "uv"], check=True)
         subprocess.run([HOME / "uv/bin/pip", "install", "--quiet", UV], check=True)
+    elif importlib.util.find_spec("pip"):
+        pip = (sys.executable, "-m", "pip", "install", "--quiet", "--upgrade")
+        subprocess.run([*pip, "--target", HOME / "uv", UV], check=True)
+    elif own := shutil.which("uv"):
+        return Path(own)
+    else:
+        raise BenchmarkError(f"{sys.executable} has neither venv nor pip. Put uv on the PATH, which needs no root.")
+    return uv
+
+
+def _uv(*arguments: object) -> None:
+    uv = install_uv()
     # uv downloads a Python if it finds none that fits, and it does not see the versions that pyenv has not selected.
     folders = [os.environ["PATH"], *map(str, sorted(Path.home().glob(".pyenv/versions/3.*/bin")))]
     environment = os.environ | {"PATH": os.pathsep.join(folders)}
@@ -58,12 +79,13 @@ def install(package: Package) -> Path:
     """Install it unless it is there. Returns its Python."""
     python = package.home / "bin/python"
     if not package.is_installed():
-        print(f"installing {package.name} {package.version} into {package.home} ({package.size})", file=sys.stderr)
-        _uv("venv", "--clear", "--no-project", "--python", package.python, package.home)
-        pip = ("pip", "install", "--compile-bytecode", "--python", python)
-        if package.needs:
-            _uv(*pip, *package.needs.split())
-        _uv(*pip, *(["--no-deps"] if package.needs else []), f"{package.name}=={package.version}")
+        print(f"{package.name} {package.version} goes into {package.home} ({package.size})", file=sys.stderr)
+        with progress(f"installing {package.name}"):
+            _uv("venv", "--clear", "--no-project", "--python", package.python, package.home)
+            pip = ("pip", "install", "--compile-bytecode", "--python", python)
+            if package.needs:
+                _uv(*pip, *package.needs.split())
+            _uv(*pip, *(["--no-deps"] if package.needs else []), f"{package.name}=={package.version}")
         (package.home / "installed.txt").write_text(repr(package))
     return python
 
@@ -86,4 +108,18 @@ def tokenizer(name: str, python: Path) -> Path:
                 "Name one with --tokenizer, and set HF_TOKEN for a gated model."
             )
         (folder / "downloaded").touch()
+    return folder
+
+
+def without_length_limit(source: Path, folder: Path) -> Path:
+    """A view of a tokenizer. inference-perf cuts text at its `model_max_length`, though engines may accept more."""
+    file = source / "tokenizer_config.json"
+    try:
+        config = json.loads(file.read_bytes()) | {"model_max_length": TOKENIZER_TOKENS_MAX}
+    except (OSError, ValueError, TypeError):
+        return source  # The tool says what is wrong with it, if anything.
+    folder.mkdir()
+    for other in set(source.iterdir()) - {file}:
+        (folder / other.name).symlink_to(other)
+    (folder / file.name).write_text(json.dumps(config))
     return folder

@@ -12,6 +12,10 @@ from .results import Result
 RUNS_FOR_A_SPREAD = 2
 
 
+def number(value: float) -> str:
+    return "failed" if math.isinf(value) else f"{value:,.0f}" if value >= 100 else f"{round(value, 3):.3g}"
+
+
 @dataclass(frozen=True)
 class Goal:
     percentile: float
@@ -70,12 +74,35 @@ def capacity(ttfts_s: dict[float, float], limit_s: float) -> float:
     return within_load
 
 
+@dataclass(frozen=True)
+class Knee:
+    """Where the TTFT of one run first crosses the limit."""
+
+    within: float  # the measured load below it, or 0
+    beyond: float  # the measured load above it, or infinity
+    load: float
+
+    @staticmethod
+    def of(ttfts_s: dict[float, float], limit_s: float) -> "Knee":
+        beyond = min((load for load, ttft_s in ttfts_s.items() if ttft_s > limit_s), default=math.inf)
+        return Knee(max((load for load in ttfts_s if load < beyond), default=0), beyond, capacity(ttfts_s, limit_s))
+
+    @property
+    def width(self) -> float:
+        return self.beyond / self.within if self.within else math.inf
+
+    @property
+    def is_enclosed(self) -> bool:
+        return math.isfinite(self.width)
+
+
 class Comparison:
     """The results of one workload."""
 
     def __init__(self, results: list[Result], goal: Goal) -> None:
         self.goal = goal
         self.setting = results[0].setting
+        self.is_searched = any(result.is_searched for result in results)
         self.loads = sorted({result.point.load for result in results})
         self.cells: dict[tuple[Contender, float], list[Result]] = defaultdict(list)
         for result in results:
@@ -87,14 +114,18 @@ class Comparison:
     def at(self, contender: Contender, load: float) -> list[Result]:
         return self.cells.get((contender, load), [])
 
-    def capacity(self, contender: Contender) -> Runs | None:
-        """Only runs that have the whole ladder count, since a gap could hide the crossing."""
+    def knees(self, contender: Contender) -> list[Knee]:
+        """On a fixed ladder, only runs that have all of it count, since a gap could hide the crossing."""
         by_run: dict[int, dict[float, float]] = defaultdict(dict)
         for load in self.loads:
             for result in self.at(contender, load):
                 by_run[result.point.run][load] = result.figures.ttft_s(self.goal.percentile)
-        whole = [ladder for ladder in by_run.values() if len(ladder) == len(self.loads)]
-        return Runs.of(capacity(ladder, self.goal.ttft_s) for ladder in whole) if whole else None
+        whole = [each for each in by_run.values() if self.is_searched or len(each) == len(self.loads)]
+        return [Knee.of(each, self.goal.ttft_s) for each in whole]
+
+    def capacity(self, contender: Contender) -> Runs | None:
+        knees = self.knees(contender)
+        return Runs.of(knee.load for knee in knees) if knees else None
 
     def _losses_at(self, ours: Contender, rival: Contender, load: float) -> Iterator[Loss]:
         both = self.at(ours, load), self.at(rival, load)

@@ -1,5 +1,6 @@
 """Measures one point: new routers, on the mockers also new engines, and one run of a load tool."""
 
+import contextlib
 import secrets
 import shutil
 import signal
@@ -8,26 +9,30 @@ import threading
 import time
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Any
 
+from launcher.cluster import Node
 from launcher.forked import ForkServer
 from launcher.loopback import url_of
 from launcher.process import NotReadyError, Processes
 
-from .. import load_tool_setup, routers
+from .. import load_tool_setup
 from ..overload import dynamo
 from ..overload.client import MODEL
 from ..overload.contenders import SMG
-from ..run import BIN, BenchmarkError, machine
+from ..run import BenchmarkError, machine, output_of
 from . import contenders, mockers
 from .cpu import Watch
 from .fleet import Fleet
 from .job import Job
 from .results import Point, Result, Setting, figures_of
+from .timing import timing_of
 from .workloads import WORKLOADS
 
 START_MAX_S = 1800  # for a tool to make its prompts, warm up, and write its report
 SAMPLE_S = 0.5
 STARTS_MAX = 3
+SMG_PACKAGE = load_tool_setup.Package(SMG.package, SMG.version, ">=3.11,<3.14", "0.2 GB")
 SERVER_VARIABLES = {
     "TOKENIZERS_PARALLELISM": "false",
     "OMP_NUM_THREADS": "1",
@@ -45,6 +50,13 @@ def seeds(point: Point, has_new_engines: bool) -> tuple[int, int]:
     return point.run, point.run if has_new_engines else secrets.randbits(31)
 
 
+def _estimates(nodes: list[Node]) -> dict[str, Any]:
+    """What the first node has learned. A release before 0.6 does not tell, and neither does a node that has ended."""
+    with contextlib.suppress(OSError, ValueError, LookupError):
+        return {worker["url"]: worker["estimates"] for worker in nodes[0].workers()}
+    return {}
+
+
 @dataclass
 class Bench:
     """What all points have in common. Any thread may measure."""
@@ -56,12 +68,15 @@ class Bench:
     traces: dict[str, Path]
     grapevine_flags: list[str]
     running_routers: dict[str, str]  # URLs, by name
+    binaries: Path | None  # the folder of grapevine; a dry run may have none
+    is_searched: bool
     stopping: threading.Event = field(default_factory=threading.Event)
     _servers: dict[str, ForkServer] = field(default_factory=dict)
     _groups: dict[Point, Processes] = field(default_factory=dict)
     _tokenizer: Path = Path()
     _scratch: Path = Path()
     _machine: str = ""
+    _version: str = ""
 
     def prepare(self, points: list[Point], scratch: Path) -> None:
         """Installs what the points need. Each Python imports its modules once, which is most of a start's cost."""
@@ -71,7 +86,9 @@ class Bench:
 
         pythons = {tool: load_tool_setup.install(tool.package) for tool in {WORKLOADS[p.workload].tool for p in points}}
         self._tokenizer = load_tool_setup.tokenizer(self.tokenizer_name, next(iter(pythons.values())))
-        if not self.fleet:
+        if self.fleet:
+            self._tokenizer = load_tool_setup.without_length_limit(self._tokenizer, scratch / "model")
+        else:
             serve("dynamo", dynamo.install(dynamo.CACHE), mockers.MODULES, dynamo.VARIABLES)
             mockers.write_model(self._tokenizer, scratch / "model")
             self._tokenizer = scratch / "model"
@@ -79,8 +96,9 @@ class Bench:
             variables = dict(tool.variables) | {"GV_TOKENIZER": str(self._tokenizer)}
             serve(tool.package.name, python, list(tool.modules), variables)
         if any(point.contender.name == "smg" for point in points):
-            serve("smg", Path(routers.install(SMG)[0]).with_name("python"), contenders.SMG_MODULES, {})
+            serve("smg", load_tool_setup.install(SMG_PACKAGE), contenders.SMG_MODULES, {})
         self._scratch, self._machine = scratch, machine()
+        self._version = output_of(f"{self.binaries}/grapevine", "--version").partition("\n")[0]
 
     def _mockers(self, point: Point, group: Processes) -> dynamo.Dynamo:
         scale, server = self.settings[point.workload].scale, self._servers["dynamo"]
@@ -88,34 +106,39 @@ class Bench:
         timing = mockers.flags(scale, group.folder)
         return dynamo.Dynamo(server.python, group, scale.kv_tokens, mockers.BLOCK_TOKENS, timing, server)
 
-    def _start(self, point: Point, group: Processes) -> tuple[str, Fleet]:
-        """Returns the URL for the tool, and the servers that count cached tokens."""
+    def _start(self, point: Point, group: Processes) -> tuple[str, Fleet, list[Node]]:
+        """Returns the URL for the tool, the servers that count cached tokens, and Grapevine's nodes."""
         name, count = point.contender.name, point.contender.routers
         if self.fleet and name in self.running_routers:
-            return self.running_routers[name], self.fleet
+            return self.running_routers[name], self.fleet, []
         if name == "dynamo":
             ports = self._mockers(point, group).start_kv_router(count)
-            return contenders.one_url(group, ports), Fleet(list(map(url_of, ports)))
+            return contenders.one_url(group, ports), Fleet(list(map(url_of, ports))), []
         fleet = self.fleet or Fleet(list(map(url_of, self._mockers(point, group).start_engines())))
+        nodes = []
         if name == "smg":
             ports = contenders.start_smg(group, self._servers["smg"], count, fleet)
         elif name == "round-robin":
             ports = contenders.start_round_robin(group, count, fleet)
         else:
-            ports = contenders.start_grapevine(group, count, fleet, self.grapevine_flags)
-        return contenders.one_url(group, ports), fleet
+            nodes = contenders.start_grapevine(group, count, fleet, self.grapevine_flags)
+            ports = [node.port for node in nodes]
+        return contenders.one_url(group, ports), fleet, nodes
 
     def _measure(self, point: Point, group: Processes) -> Result:
         workload, setting = WORKLOADS[point.workload], self.settings[point.workload]
-        url, fleet = self._start(point, group)
-        timeout_s = workload.timeout_s(workload.seconds(setting.scale, point.load) * setting.length)
+        url, fleet, nodes = self._start(point, group)
+        timing = timing_of(point, setting)
+        length = timing.sending_s / workload.seconds(setting.scale, point.load)
         target = (url, self.model or MODEL, self._tokenizer, fleet.api_key, group.folder)
-        load = (setting.scale, point.load, setting.length, *seeds(point, not self.fleet))
-        command = workload.command(Job(*target, *load, timeout_s, self.traces.get(point.workload)))
+        load = (setting.scale, point.load, length, *seeds(point, not self.fleet))
+        command = workload.command(
+            Job(*target, *load, timing.timeout_s, self.traces.get(point.workload), setting.quick_s > 0)
+        )
         cached_before, prompts_before = fleet.cache_counters()
         name = workload.tool.package.name
         tool = self._servers[name].start_in(group, name, command.arguments, command.variables)
-        watch, give_up_at = Watch(), time.monotonic() + START_MAX_S + 2 * timeout_s
+        watch, give_up_at = Watch(), time.monotonic() + START_MAX_S + timing.sending_s + timing.timeout_s
         watch.sample(tool.pid)
         while tool.is_running():
             if self.stopping.wait(SAMPLE_S) or time.monotonic() > give_up_at:
@@ -130,7 +153,8 @@ class Bench:
         cached, prompts = fleet.cache_counters()
         share = (cached - cached_before) / (prompts - prompts_before) if prompts > prompts_before else None
         busy = watch.between(min(each.start_s for each in requests), max(each.end_s for each in requests))
-        return Result(point, setting, figures_of(requests, workload.warm_up_share), share, *busy, self._machine)
+        figures, learned = figures_of(requests, workload.warm_up_share), _estimates(nodes)
+        return Result(point, setting, figures, share, *busy, self._machine, self.is_searched, self._version, learned)
 
     def _explain(self, error: Exception, group: Processes, logs: Path) -> BenchmarkError:
         def without_key(text: str) -> str:
@@ -145,7 +169,8 @@ class Bench:
     def measure(self, point: Point, logs: Path, starts_left: int = STARTS_MAX) -> Result:
         """If it fails, the logs of its processes are copied to `logs`."""
         folder = Path(tempfile.mkdtemp(prefix="point.", dir=self._scratch))
-        group = Processes(folder, BIN.resolve(), own_sessions=True)
+        assert self.binaries
+        group = Processes(folder, self.binaries, own_sessions=True)
         self._groups[point] = group
         try:
             with group:

@@ -1,10 +1,11 @@
 """Starts the routers under test, each with the settings that its documentation recommends."""
 
+import shutil
 import sys
 from dataclasses import dataclass
 from pathlib import Path
 
-from launcher.cluster import start_cluster
+from launcher.cluster import Node, start_cluster
 from launcher.forked import ForkServer
 from launcher.loopback import fetch, free_port, responds, url_of
 from launcher.process import Processes
@@ -28,18 +29,18 @@ class Contender:
         return title if self.routers == 1 else f"{title}, {self.routers} routers"
 
 
-def start_grapevine(group: Processes, count: int, fleet: Fleet, flags: list[str]) -> list[int]:
+def start_grapevine(group: Processes, count: int, fleet: Fleet, flags: list[str]) -> list[Node]:
     group.environment |= fleet.node_variables
     nodes = start_cluster(group, count, *flags, "--worker-urls", *fleet.urls)
     for node in nodes:
         node.wait_until_knows(count, len(fleet.urls))
-    return [node.port for node in nodes]
+    return nodes
 
 
 def start_round_robin(group: Processes, count: int, fleet: Fleet) -> list[int]:
     """Nodes that know nothing of each other, and pass each request on at once."""
     flags = ["--policy", "round_robin", "--admission", "off"]
-    return [port for _ in range(count) for port in start_grapevine(group, 1, fleet, flags)]
+    return [node.port for _ in range(count) for node in start_grapevine(group, 1, fleet, flags)]
 
 
 def start_smg(group: Processes, server: ForkServer, count: int, fleet: Fleet) -> list[int]:
@@ -70,6 +71,11 @@ def start_smg(group: Processes, server: ForkServer, count: int, fleet: Fleet) ->
     return ports
 
 
+def haproxy() -> str | None:
+    """Debian has it in a folder that is only on root's PATH."""
+    return shutil.which("haproxy") or shutil.which("haproxy", path="/usr/sbin")
+
+
 def one_url(group: Processes, ports: list[int]) -> str:
     """The tools take one URL. HAProxy stands in for a DNS name, and sends each request to a router drawn at random."""
     if len(ports) == 1:
@@ -80,5 +86,5 @@ def one_url(group: Processes, ports: list[int]) -> str:
     lines += [f"bind 127.0.0.1:{port}", *(f"server r{each} 127.0.0.1:{each} weight 256" for each in ports)]
     config = group.folder / "haproxy.cfg"
     config.write_text("\n".join(lines) + "\n")
-    group.start("haproxy", "-db", "-f", config).wait_until(lambda: responds(port, "/health"))
+    group.start(haproxy(), "-db", "-f", config).wait_until(lambda: responds(port, "/health"))
     return url_of(port)

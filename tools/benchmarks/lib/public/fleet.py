@@ -10,6 +10,7 @@ import urllib.error
 import urllib.parse
 import urllib.request
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any
 
 from launcher.cluster import start_node
@@ -17,10 +18,12 @@ from launcher.loopback import WITHOUT_PROXY
 from launcher.process import NotReadyError
 
 from ..run import BenchmarkError, processes
-from .scale import Scale
+from .scale import PUBLISHED_KV_TOKENS, Scale
 
 PROBE_TOKENS = 7200  # a prompt of the first workload
 PROBE_COUNT = 3
+PROBE_OUTPUT_TOKENS = 32
+PROBES_S = 15  # no probe is repeated after this time
 PROBE_TIMEOUT_S = 300
 CAPACITY_PATIENCE_S = 10
 WORDS = "time year people way day man thing woman life child world school state family student group".split()
@@ -84,11 +87,11 @@ class Fleet:
             raise BenchmarkError(f"name a model that all engines serve with --model: {served}")
         return common[0], str(first[common[0]].get("root") or common[0])
 
-    def _sizes(self) -> tuple[int, int]:
+    def _sizes(self, binaries: Path) -> tuple[int, int]:
         """The smallest KV cache and context, as a node reads them from each kind of engine. 0 is unknown."""
         with processes() as group:
             group.environment |= self.node_variables
-            node = start_node(group, "--worker-urls", *self.urls)
+            node = start_node(group, "--worker-urls", *self.urls, binary=binaries / "grapevine")
 
             def least(field: str) -> int:
                 return min((int(worker.get(field) or 0) for worker in node.workers()), default=0)
@@ -97,26 +100,34 @@ class Fleet:
                 node.program.wait_until(lambda: least("capacity_tokens"), CAPACITY_PATIENCE_S)
             return least("capacity_tokens"), least("context_tokens")
 
-    def _prefill_tps(self, model: str, tokens: int) -> float:
-        """The best of a few new prompts, on the first engine."""
-        rates = []
-        for _ in range(PROBE_COUNT):
-            body = {"model": model, "prompt": " ".join(secrets.choice(WORDS) for _ in range(tokens)), "max_tokens": 1}
-            began = time.monotonic()
+    def _probe(self, model: str, prompt_tokens: int, output_tokens: int, counted: str) -> float:
+        """The best rate of a few new prompts on the first engine. `counted` is a field of the response's usage."""
+        rates: list[float] = []
+        last_at = time.monotonic() + PROBES_S
+        while len(rates) < PROBE_COUNT and (began := time.monotonic()) < last_at:
+            prompt = " ".join(secrets.choice(WORDS) for _ in range(prompt_tokens))
+            body = {"model": model, "prompt": prompt, "max_tokens": output_tokens, "ignore_eos": True}
             response = self._ask(f"{self.urls[0]}/v1/completions", body, PROBE_TIMEOUT_S)
-            counted = re.search(r'"prompt_tokens":\s*(\d+)', response)
-            rates.append((int(counted[1]) if counted else tokens) / (time.monotonic() - began))
+            usage = re.search(rf'"{counted}":\s*([1-9]\d*)', response)
+            rates.append((int(usage[1]) if usage else max(prompt_tokens, output_tokens)) / (time.monotonic() - began))
         return float(f"{max(rates):.2g}")
 
-    def scale(self, model: str, shrink: int, kv_tokens: int, prefill_tps: float) -> Scale:
-        """Figures that are given are not measured."""
-        told_tokens, context_tokens = self._sizes()
+    def output_token_s(self, model: str) -> float:
+        return 1 / self._probe(model, 1, PROBE_OUTPUT_TOKENS, "completion_tokens")
+
+    def scale(self, model: str, shrink: int, kv_tokens: int, prefill_tps: float, binaries: Path | None) -> Scale:
+        """Figures that are given are not measured. Without a grapevine to read it, the cache size is assumed."""
+        if binaries:
+            told_tokens, context_tokens = self._sizes(binaries)
+        else:
+            told_tokens = PUBLISHED_KV_TOKENS
+            context_tokens = min(int(self._models(url)[model].get("max_model_len") or 0) for url in self.urls)
         kv_tokens = kv_tokens or told_tokens
         if not kv_tokens:
             raise BenchmarkError("the engines do not report the size of their KV cache. Give it with --kv-tokens.")
         context_tokens = context_tokens or kv_tokens
         probe_tokens = min(PROBE_TOKENS // shrink, min(context_tokens, kv_tokens) // 2)
-        prefill_tps = prefill_tps or self._prefill_tps(model, probe_tokens)
+        prefill_tps = prefill_tps or self._probe(model, probe_tokens, 1, "prompt_tokens")
         return Scale(len(self.urls), kv_tokens, prefill_tps, context_tokens, shrink, shrink)
 
     def cache_counters(self) -> tuple[float, float]:

@@ -12,8 +12,11 @@ TOOL = Tool(INFERENCE_PERF, ("inference_perf.main", "transformers.models.auto.to
 TOKENS_PER_WORKER_S = 4000  # of output; a worker is one process
 
 # The tool has no seed for its arrival times. This gives it one, so that all contenders get the same.
+# Its report tokenizes every streamed chunk twice, which takes longer than the load unless the counts are cached.
 _MAIN = """
-import itertools, inference_perf, numpy.random
+import functools, itertools, inference_perf, numpy.random
+from inference_perf.utils.custom_tokenizer import CustomTokenizer
+CustomTokenizer.count_tokens = functools.lru_cache(16384)(CustomTokenizer.count_tokens)
 seeds, new = itertools.count({seed} << 32), numpy.random.default_rng
 numpy.random.default_rng = lambda seed=None: new(next(seeds) if seed is None else seed)
 inference_perf.main_cli()

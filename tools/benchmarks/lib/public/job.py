@@ -22,6 +22,7 @@ class Job:
     text_seed: int  # a new one makes prompts that no engine has cached
     timeout_s: int
     trace: Path | None = None
+    is_quick: bool = False
 
 
 @dataclass(frozen=True)

@@ -6,7 +6,9 @@ import re
 from collections.abc import Callable
 from pathlib import Path
 
+from .analysis import Goal
 from .contenders import TITLES
+from .quick import BUDGET_S
 from .workloads import WORKLOADS
 
 SHRINKS = (1, 2, 4, 8, 16, 32)  # they divide the traces' blocks
@@ -48,14 +50,15 @@ def _add_points(add: Callable[..., object]) -> None:
     add("--contenders", nargs="+", choices=TITLES, metavar="NAME", help=f"of {', '.join(TITLES)} (default: all)")
     add("--routers", nargs="+", type=_count, metavar="N", help="routers of each contender (default: 1 3; on engines 1)")
     add("--runs", type=_count, metavar="N", help="runs of each point (default: 3)")
-    add("--steps", nargs="+", type=int, choices=range(1, 5), metavar="N", help="of the ladder, 1 to 4 (default: all)")
-    add("--load-factor", type=_positive, default=1.0, metavar="X", help="multiplies the loads of the ladder")
+    add("--steps", nargs="+", type=int, choices=range(1, 5), metavar="N", help="fixed loads of the ladder, 1 to 4")
+    add("--search", action="store_true", help="finds each router's knee (default with --engines or --quick)")
+    add("--load-factor", type=_positive, default=1.0, metavar="X", help="multiplies the ladder, or a search's start")
     add("--length", type=_positive, default=1.0, metavar="X", help="multiplies the requests of a point")
     add(
         "--quick",
         "--short",
         action="store_true",
-        help="short for --workloads shared-prefix --routers 1 --runs 1 --steps 2 3 4",
+        help=f"one run of shared-prefix with short points, within {BUDGET_S // 60} minutes",
     )
     add("--trace", type=Path, metavar="FILE", help="a Mooncake trace (default: the sample of tools/replay)")
     add("--agents", type=Path, metavar="PATH", help="sessions for agentx, in the format of kv-cache-tester or replay")
@@ -65,12 +68,17 @@ def _add_points(add: Callable[..., object]) -> None:
 
 
 def _add_results(add: Callable[..., object]) -> None:
-    add("--results", type=Path, metavar="DIR", help="(default: build/public; with --engines, build/evaluation)")
+    add(
+        "--results",
+        type=Path,
+        metavar="DIR",
+        help="(default: build/public; with --engines, build/evaluation; with --quick, quick/ in those)",
+    )
     add("--again", nargs="+", default=[], metavar="NAME", help="measures these contenders again, or 'limited' points")
     add("--combine", nargs="+", type=Path, default=[], metavar="DIR", help="first takes over the points of these")
     add("--ttft-limit", type=_positive, default=5.0, metavar="SECONDS", help="(default: %(default)g)")
     add("--percentile", type=_positive, default=90.0, metavar="P", help="of the TTFT (default: %(default)g)")
-    add("--dry-run", action="store_true", help="checks the engines, prints the plan and duration; installs nothing")
+    add("--dry-run", action="store_true", help="probes the engines and prints the plan; installs and builds nothing")
     add("--docs", action="store_true", help="also writes the figures and a chart into the manual")
     add("--report", action="store_true", help="measures nothing, and also prints the figures of every load")
 
@@ -93,15 +101,22 @@ def parse(description: str | None) -> argparse.Namespace:
         parser.error("--jobs and the contender dynamo need the mockers. A running Dynamo can take part with --router.")
     if options.docs and options.engines:
         parser.error("--docs is for the mockers, whose figures the manual has")
+    if options.search and options.steps:
+        parser.error("--search chooses the loads itself, so it takes no --steps")
     if options.percentile > 100:
         parser.error("--percentile is at most 100")
     if unknown := set(options.again) - {*TITLES, *dict(options.router), "limited"}:
         parser.error(f"--again takes contenders or 'limited', not {min(unknown)!r}")
-    options.results = options.results or Path("build/evaluation" if options.engines else "build/public")
+    folder = Path("build/evaluation" if options.engines else "build/public")
+    options.results = options.results or (folder / "quick" if options.quick else folder)
+    options.goal = Goal(options.percentile, options.ttft_limit)
+    # The full run on the mockers is the manual's benchmark, which measures this checkout at fixed loads.
+    options.is_evaluation = bool(options.engines or options.quick)
+    options.search = options.search or (options.is_evaluation and not options.steps)
     options.workloads = options.workloads or (["shared-prefix"] if options.quick else None)
     options.contenders = options.contenders or [name for name in TITLES if name != "dynamo" or not options.engines]
     options.routers = options.routers or ([1] if options.quick or options.engines else [1, 3])
     options.runs = options.runs or (1 if options.quick else 3)
-    options.steps = options.steps or ([2, 3, 4] if options.quick else [1, 2, 3, 4])
+    options.steps = options.steps or ([2] if options.search else [1, 2, 3, 4])
     options.jobs = 1 if options.engines else options.jobs or 0
     return options

@@ -2,18 +2,19 @@
 
 import argparse
 import shlex
-import shutil
+from dataclasses import replace
 from pathlib import Path
 
 from ..overload import dynamo
 from ..run import BenchmarkError
-from . import mockers, traces
+from . import mockers, quick, traces
 from .bench import Bench
-from .contenders import Contender
+from .contenders import Contender, haproxy
 from .fleet import Fleet, base_url
+from .loads import Ladder, Loads, Search, grid
 from .results import Point, Setting, Store
 from .scale import Scale
-from .workloads import WORKLOADS
+from .workloads import WORKLOADS, SharedPrefix
 
 
 def _fleet(options: argparse.Namespace) -> Fleet:
@@ -62,10 +63,16 @@ def _why_not(name: str, scale: Scale, trace: Path | None) -> str:
     return ""
 
 
-def make_bench(options: argparse.Namespace, store: Store) -> tuple[Bench, dict[str, str]]:
+def _shortened(setting: Setting, kept: Setting | None, options: argparse.Namespace, token_s: float) -> Setting:
+    """A resumed run keeps its outputs, though a new probe might give others."""
+    short = quick.shorten(setting, options.goal, token_s)
+    return replace(short, scale=replace(short.scale, output_shrink=kept.scale.output_shrink)) if kept else short
+
+
+def make_bench(options: argparse.Namespace, store: Store, binaries: Path | None) -> tuple[Bench, dict[str, str]]:
     """Also returns why workloads are left out. One that was asked for by name is an error instead."""
     names = options.workloads or list(WORKLOADS)
-    if max(options.routers) > 1 and not shutil.which("haproxy"):
+    if max(options.routers) > 1 and not haproxy():
         raise BenchmarkError("several routers need haproxy in front of them. Install it, or give --routers 1.")
     fleet = _fleet(options) if options.engines else None
     running = {name: base_url(url) for name, url in options.router}
@@ -77,7 +84,7 @@ def make_bench(options: argparse.Namespace, store: Store) -> tuple[Bench, dict[s
         engines = f"{len(fleet.urls)} engines with {model}"
         kept = (each.setting for each in store.results.values() if each.setting.engines == engines)
         kept_tps = next((setting.scale.prefill_tps for setting in kept), 0)
-        scale = fleet.scale(model, options.shrink or 1, options.kv_tokens, options.prefill_tps or kept_tps)
+        scale = fleet.scale(model, options.shrink or 1, options.kv_tokens, options.prefill_tps or kept_tps, binaries)
         scales, tokenizer = dict.fromkeys(names, scale), options.tokenizer or source
     else:
         model, scales, tokenizer = "", mockers.SCALES, mockers.TOKENIZER
@@ -92,19 +99,27 @@ def make_bench(options: argparse.Namespace, store: Store) -> tuple[Bench, dict[s
     for name in (name for name in names if name not in left_out):
         trace = "/".join(files[name].resolve().parts[-2:]) if name in files else ""
         settings[name] = Setting(engines, scales[name], trace, options.length)
-        store.check(name, settings[name])
-    return Bench(fleet, model, tokenizer, settings, files, shlex.split(options.flags), running), left_out
+        if options.quick and fleet and name == SharedPrefix.name:
+            settings[name] = _shortened(settings[name], store.setting(name), options, fleet.output_token_s(model))
+        if binaries or not fleet:
+            store.check(name, settings[name])
+    flags = shlex.split(options.flags)
+    return Bench(fleet, model, tokenizer, settings, files, flags, running, binaries, options.search), left_out
 
 
-def points_of(options: argparse.Namespace, bench: Bench) -> list[Point]:
+def loads_of(options: argparse.Namespace, settings: dict[str, Setting]) -> Loads:
     """A whole run comes before the next. Contenders take turns at going first, so that drift favours none."""
     contenders = [Contender(name, count) for count in options.routers for name in options.contenders]
-    contenders += [Contender(name) for name in bench.running_routers]
+    contenders += [Contender(name) for name in dict(options.router)]
     points = []
     for run in range(1, options.runs + 1):
         first = (run - 1) % len(contenders)
-        for name, setting in bench.settings.items():
+        for name, setting in settings.items():
             for step in options.steps:
                 load = WORKLOADS[name].load(setting.scale, WORKLOADS[name].ladder[step - 1] * options.load_factor)
                 points += [Point(name, load, each, run) for each in contenders[first:] + contenders[:first]]
-    return list(dict.fromkeys(points))
+    points = list(dict.fromkeys(points))
+    if not options.search:
+        return Ladder(points)
+    grids = {name: grid(name, setting, options.load_factor) for name, setting in settings.items()}
+    return Search(points, settings, grids, options.goal, options.jobs)

@@ -1,6 +1,7 @@
 """The tables and charts of a run, for the terminal and as one HTML file that needs no other."""
 
 import math
+import textwrap
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -8,8 +9,9 @@ from html import escape
 
 from ..overload.chart import Labels, curve_chart
 from ..table import markdown
-from .analysis import RUNS_FOR_A_SPREAD, Comparison, Goal, Runs
-from .contenders import TITLES
+from . import verdict
+from .analysis import RUNS_FOR_A_SPREAD, Comparison, Goal, Runs, number
+from .contenders import TITLES, Contender
 from .cpu import BUSY_MAX, limited_by
 from .results import Result
 from .workloads import WORKLOADS
@@ -20,6 +22,7 @@ h2 { margin-top: 2em; border-bottom: 1px solid #ddd } p { max-width: 50em } summ
 .table { overflow-x: auto } table { border-collapse: collapse; font-variant-numeric: tabular-nums }
 th, td { padding: .3em .8em; border-bottom: 1px solid #e4e4e4; text-align: left; vertical-align: top }
 th { background: #f4f5f7 } td:first-child { white-space: nowrap } svg { width: 570px; max-width: 100%; height: auto }
+.verdict { font-size: 1.3em; font-weight: 600; margin-bottom: 0 } ul { max-width: 48em; color: #555 }
 """
 
 
@@ -50,15 +53,6 @@ class Section:
         return f"<h2>{escape(self.title)}</h2><p>{escape(printable(self.note))}</p>{self.table()}"
 
 
-def number(value: float) -> str:
-    return "failed" if math.isinf(value) else f"{value:,.0f}" if value >= 100 else f"{round(value, 3):.3g}"
-
-
-def _with_range(runs: Runs) -> str:
-    low, high = number(runs.values[0]), number(runs.values[-1])
-    return number(runs.median) + (f" ({low} to {high})" if low != high else "")
-
-
 def _limits(results: Iterable[Result]) -> str:
     return ", ".join(sorted({limited_by(each.machine_busy, each.tool_busy) for each in results} - {""}))
 
@@ -70,42 +64,78 @@ class Report:
         self.comparisons = {name: Comparison(results, goal) for name, results in own.items() if results}
 
     def capacities(self) -> Section:
-        contenders = list(dict.fromkeys(one for each in self.comparisons.values() for one in each.contenders))
+        def cells(comparison: Comparison, contender: Contender) -> list[str]:
+            if not (knees := comparison.knees(contender)):
+                return ["-", "-", "-", "0"]
+            runs, beyond = Runs.of(knee.load for knee in knees), Runs.of(knee.beyond for knee in knees).median
+            load = "\N{GREATER-THAN OR EQUAL TO} " * math.isinf(beyond) + number(runs.median)
+            ends = runs.values[0], runs.values[-1]
+            if not is_repeated:
+                ends = knees[0].within or math.inf, beyond
+            bounds = (number(end) if math.isfinite(end) else "-" for end in ends)
+            return [load if runs.median else f"< {number(beyond)}", *bounds, str(len(knees))]
 
-        def cell(comparison: Comparison, runs: Runs | None) -> str:
-            if runs is None:
-                return "-"
-            if runs.values[-1] == 0:
-                return f"< {comparison.loads[0]:g}"
-            return ("\N{GREATER-THAN OR EQUAL TO} " if runs.median == comparison.loads[-1] else "") + _with_range(runs)
-
+        is_repeated = any(len(each.knees(one)) > 1 for each in self.comparisons.values() for one in each.contenders)
         rows = [
-            [contender.title, *(cell(each, each.capacity(contender)) for each in self.comparisons.values())]
-            for contender in sorted(contenders, key=lambda each: each.routers)
+            [f"{name}, {WORKLOADS[name].unit}", contender.title, *cells(each, contender)]
+            for name, each in self.comparisons.items()
+            for contender in each.contenders
         ]
+        heads = ["median", "lowest run", "highest run"] if is_repeated else ["load", "limit met at", "missed at"]
         return Section(
             f"Load within a TTFT p{self.goal.percentile:g} of {self.goal.ttft_s:g} s",
-            "Higher is better. A cell has the median of the runs, and their range. Failed requests count as too slow.",
-            ["router", *(f"{name}, {WORKLOADS[name].unit}" for name in self.comparisons)],
+            "Higher is better. It is interpolated between two measured loads. Failed requests count as too slow.",
+            ["workload", "router", *heads, "runs"],
             rows,
         )
+
+    def engines(self) -> Section:
+        """Every point has new nodes, and those that saw the most responses know the most."""
+        title = "What the nodes learned about the engines"
+        told = (each for each in self.results if each.estimates)
+        if not (result := max(told, key=lambda each: each.figures.sent - each.figures.failed, default=None)):
+            return Section(title, "No node reported estimates. Grapevine does so from version 0.6.", [], [])
+        rows = []
+        for url, estimates in sorted(result.estimates.items()):
+            cache, batch, speed = (estimates[name] for name in ("cache_size", "batch_limit", "speed"))
+            row = [url, number(cache["tokens"]), cache["source"]]
+            row += [number(batch["requests"]), batch["source"]] if batch["requests"] else ["not seen", "-"]
+            rows.append(
+                [*row, number(speed["prefill_tokens_per_s"]), number(speed["output_token_ms"]), speed["source"]]
+            )
+        point = result.point
+        note = (
+            f"Routing used these estimates after {point.workload} at {point.load:g} {WORKLOADS[point.workload].unit}. "
+        )
+        note += 'The source "engine" is what an engine states, and "default" means that nothing was learned.'
+        heads = [
+            "engine",
+            "cache, tokens",
+            "source",
+            "batch limit",
+            "source",
+            "prefill, tokens/s",
+            "TPOT, ms",
+            "source",
+        ]
+        return Section(title, note, heads, rows)
 
     def losses(self) -> Section:
         rows = []
         for name, comparison in self.comparisons.items():
             for loss in comparison.losses():
                 load = "" if loss.load is None else f"{loss.load:g} {WORKLOADS[name].unit}"
-                ours, theirs = _with_range(loss.our_runs), _with_range(loss.rival_runs)
-                rows.append([name, load, loss.measure, ours, theirs, loss.rival.title])
+                ours, theirs = loss.our_runs, loss.rival_runs
+                figures = map(number, (ours.median, theirs.median, max(ours.spread, theirs.spread)))
+                rows.append([name, load, loss.measure, loss.rival.title, *figures])
         cells = [results for each in self.comparisons.values() for results in each.cells.values()]
         single = sum(len(results) < RUNS_FOR_A_SPREAD for results in cells)
-        note = "A rival with as many routers is better by more than the spread of the runs"
-        note += " in these places." if rows else " nowhere."
-        if single == len(cells):
-            note = "One run has no spread, so nothing was judged. Repeat the command with --runs 3."
+        note = f"{'Here a' if rows else 'No'} rival with as many routers is better by more than the spread of the runs."
+        if single == len(cells) and not rows:
+            note = "One run has no spread, so single loads were not compared. Repeat the command with --runs 3."
         elif single:
             note += f" {single} of {len(cells)} points have only one run, and were not judged."
-        heads = ["workload", "load", "measure", "Grapevine", "the rival", "which is"]
+        heads = ["workload", "load", "measure", "rival", "with Grapevine", "with the rival", "spread"]
         return Section("Where Grapevine is behind", note, heads, rows)
 
     def problems(self) -> Section:
@@ -115,14 +145,18 @@ class Report:
                 own = [each.figures for load in comparison.loads for each in comparison.at(contender, load)]
                 if failed := sum(each.failed for each in own):
                     error = sum((Counter(each.errors) for each in own), Counter[str]()).most_common(1)[0][0]
-                    rows.append([name, contender.title, f"{failed} of {sum(each.sent for each in own)}", error])
+                    rows.append([name, contender.title, f"{failed:,}", f"{sum(each.sent for each in own):,}", error])
         failed, sent = (sum(getattr(each.figures, name) for each in self.results) for name in ("failed", "sent"))
         note = f"{failed:,} of {sent:,} requests failed."
+        if failed and any(each.is_searched for each in self.results):
+            note += " The search overloads every router on purpose, so timeouts are expected."
         for limit, count in Counter(_limits([each]) for each in self.results).items():
             if limit:
                 note += f" In {count} of {len(self.results)} measurements the {limit} used over {BUSY_MAX:.0%} of its"
                 note += " CPU time, so it may have been the limit rather than the fleet. --again limited repeats them."
-        return Section("Failures and limits", note, ["workload", "router", "failed", "most frequent error"], rows)
+        return Section(
+            "Failures and limits", note, ["workload", "router", "failed", "sent", "most frequent error"], rows
+        )
 
     def points(self, name: str) -> Section:
         comparison, percentiles = self.comparisons[name], sorted({50, self.goal.percentile, 99})
@@ -132,20 +166,22 @@ class Report:
                 if results := comparison.at(contender, load):
                     figures = [each.figures for each in results]
                     cached = [each.cached_share for each in results if each.cached_share is not None]
-                    row = [f"{load:g}", contender.title, _with_range(Runs.of(each.per_s for each in figures))]
-                    row += [_with_range(Runs.of(each.ttft_s(p) for each in figures)) for p in percentiles]
+                    row = [f"{load:g}", contender.title, number(Runs.of(each.per_s for each in figures).median)]
+                    row += [number(Runs.of(each.ttft_s(p) for each in figures).median) for p in percentiles]
+                    spread = Runs.of(each.ttft_s(self.goal.percentile) for each in figures).spread
+                    row += [number(spread) if len(results) >= RUNS_FOR_A_SPREAD else "-"]
                     row += [f"{Runs.of(cached).median:.0%}" if cached else "-"]
-                    row += [f"{sum(each.failed for each in figures)} of {sum(each.sent for each in figures)}"]
+                    row += [f"{sum(each.failed for each in figures):,}", f"{sum(each.sent for each in figures):,}"]
                     rows.append([*row, str(len(results)), _limits(results)])
         setting, scale, package = comparison.setting, comparison.setting.scale, WORKLOADS[name].tool.package
         note = f"Sent by {package.name} {package.version} to {setting.engines}. Each engine holds {scale.kv_tokens:,} "
         note += f"tokens and prefills {scale.prefill_tps:,.0f} a second."
-        if scale.shrink > 1:
-            note += f" Prompts are 1/{scale.shrink} and outputs 1/{scale.output_shrink} of the published size."
+        for what, shrink in (("Prompts", scale.shrink), ("Outputs", scale.output_shrink)):
+            note += f" {what} are 1/{shrink} of the published size." if shrink > 1 else ""
         note += f" The trace is {setting.trace}." if setting.trace else ""
         note += f" Points have {setting.length:g} times their usual length." if setting.length != 1 else ""
         heads = [WORKLOADS[name].unit, "router", "responses/s", *(f"TTFT p{p:g}, s" for p in percentiles)]
-        heads += ["cache hits", "failed", "runs", "limited by"]
+        heads += [f"spread of p{self.goal.percentile:g}, s", "cache hits", "failed", "sent", "runs", "limited by"]
         return Section(WORKLOADS[name].title, note, heads, rows)
 
     def charts(self, name: str) -> dict[int, str]:
@@ -166,18 +202,28 @@ class Report:
                 charts[routers] = curve_chart(curves, labels)
         return charts
 
+    def _summary(self) -> list[Section]:
+        return [self.capacities(), self.engines(), self.losses(), self.problems()]
+
     def text(self, is_full: bool) -> str:
+        lines = [line for finding in verdict.findings(self.comparisons) for line in finding]
+        lines += [f"- {caveat}" for caveat in verdict.caveats(self.comparisons)]
+        opening = "\n".join(textwrap.fill(printable(line), 120, break_on_hyphens=False) for line in lines)
         points = map(self.points, self.comparisons) if is_full else ()
-        return "\n\n".join(each.text() for each in (*points, self.capacities(), self.losses(), self.problems()))
+        return "\n\n".join([opening, *(each.text() for each in (*self._summary(), *points))])
 
     def html(self) -> str:
-        parts = ["<h1>Routers on public workloads</h1>", self.capacities().html()]
-        parts += [self.losses().html(), self.problems().html()]
+        parts = ["<h1>Routers on public workloads</h1>"]
+        for headline, evidence in verdict.findings(self.comparisons):
+            parts += [f'<p class="verdict">{escape(printable(headline))}</p><p>{escape(printable(evidence))}</p>']
+        parts += ["<ul>", *(f"<li>{escape(caveat)}</li>" for caveat in verdict.caveats(self.comparisons)), "</ul>"]
+        parts += [each.html() for each in self._summary()]
         for name in self.comparisons:
             points = self.points(name)
             parts += [f"<h2>{escape(points.title)}</h2><p>{escape(printable(points.note))}</p>"]
             parts += [*self.charts(name).values(), f"<details><summary>Every load</summary>{points.table()}</details>"]
         machines = sorted({each.machine.rpartition("; load")[0] or each.machine for each in self.results})
+        machines += sorted({each.version for each in self.results} - {""})
         parts += ["<h2>Where the tools and routers ran</h2>", *(f"<p>{escape(each)}</p>" for each in machines)]
         head = '<meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1">'
         head += (

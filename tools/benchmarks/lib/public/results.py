@@ -3,7 +3,7 @@
 import json
 import math
 from collections import Counter
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -36,6 +36,7 @@ class Setting:
     scale: Scale
     trace: str
     length: float
+    quick_s: float = 0  # how long a point of --quick sends; 0 is the workload's own time
 
 
 @dataclass(frozen=True)
@@ -53,19 +54,29 @@ class Figures:
         return self.ttfts_s[rank - 1] if rank <= len(self.ttfts_s) else math.inf
 
 
-def figures_of(requests: list[Request], warm_up_share: float) -> Figures:
-    """Throughput counts the responses that ended between the warm-up and the last request, which leaves out the drain.
+def _throughput(requests: list[Request], warm_s: float) -> float:
+    """The responses a second from the warm-up to the last request, or over the whole run if that is more.
 
-    Without times of sending, it is that of the whole run.
+    The first leaves out the time in which the engines fill and drain, but misses responses that outlast the sending.
+    It counts no more responses than requests, so that a backlog from the warm-up is no advantage.
     """
+    ends_s = [request.end_s for request in requests if not request.error]
+    first_s, last_s = requests[0].start_s, requests[-1].start_s
+    spans = (warm_s, last_s), (first_s, max([last_s, *ends_s]))
+
+    def rate(low: float, high: float) -> float:
+        sent = sum(low <= request.start_s for request in requests)
+        return min(sent, sum(low <= end_s <= high for end_s in ends_s)) / (high - low)
+
+    return max((rate(low, high) for low, high in spans if high > low), default=0)
+
+
+def figures_of(requests: list[Request], warm_up_share: float) -> Figures:
     requests = sorted(requests, key=lambda request: request.start_s)
     measured = requests[int(len(requests) * warm_up_share) :]
-    from_s, to_s = measured[0].start_s, measured[-1].start_s
-    to_s = to_s if to_s > from_s else max(request.end_s for request in measured)
-    ended = sum(not request.error and from_s <= request.end_s <= to_s for request in requests)
     ttfts_s = sorted(round(request.ttft_s, 4) for request in measured if not request.error)
     errors = Counter(request.error[:ERROR_CHARS_MAX] for request in requests if request.error)
-    per_s = ended / (to_s - from_s) if ended else 0
+    per_s = _throughput(requests, measured[0].start_s)
     common = dict(errors.most_common(ERRORS_MAX))
     return Figures(ttfts_s, len(measured) - len(ttfts_s), len(requests), errors.total(), common, per_s)
 
@@ -79,6 +90,9 @@ class Result:
     machine_busy: float
     tool_busy: float
     machine: str
+    is_searched: bool = False  # a search chose its load
+    version: str = ""  # of grapevine
+    estimates: dict[str, Any] = field(default_factory=dict)  # of the admin API after the load, by the engine's URL
 
 
 def _parse(stored: dict[str, Any]) -> Result:

@@ -7,37 +7,18 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from statistics import mean
 
 from ..run import BenchmarkError
+from .analysis import number
 from .bench import Bench
-from .cpu import CORES, Machine, free_memory_gib, limited_by
-from .report import number, printable
-from .results import Point, Result, Setting, Store
+from .cpu import Machine, free_memory_gib, limited_by
+from .loads import Loads
+from .report import printable
+from .results import Point, Result, Store
+from .timing import BUSY_TO_START, START_GAP_S, duration, estimate_s
 from .workloads import WORKLOADS
 
-START_S = 20  # for the routers and the tool
-POINT_CPU_S = 14  # on the mockers
-BUSY_TO_START = 0.65
-START_GAP_S = 3  # a new point shows in the machine's load after this time
 FREE_GIB_TO_START = 3
 JOBS_MAX = 64
 FAILURES_IN_A_ROW_MAX = 3
-
-
-def point_s(point: Point, setting: Setting) -> float:
-    workload = WORKLOADS[point.workload]
-    return START_S + workload.total_s(workload.seconds(setting.scale, point.load) * setting.length)
-
-
-def estimate_s(points: list[Point], settings: dict[str, Setting], jobs: int) -> float:
-    """`jobs` of 0 is as many as the machine allows."""
-    each_s = [point_s(point, settings[point.workload]) for point in points]
-    if jobs or not points:
-        return max([sum(each_s) / max(1, jobs), *each_s])
-    return max(POINT_CPU_S / (len(CORES) * BUSY_TO_START), START_GAP_S) * len(points) + mean(each_s)
-
-
-def duration(seconds: float) -> str:
-    minutes = max(1, round(seconds / 60))
-    return f"{minutes // 60} h {minutes % 60} min" if minutes >= 60 else f"{minutes} min"
 
 
 def describe(point: Point) -> str:
@@ -54,13 +35,18 @@ def _outcome(result: Result) -> str:
 
 
 class Schedule:
-    def __init__(self, bench: Bench, store: Store, points: list[Point], jobs: int) -> None:
-        self._bench, self._store, self._jobs, self._count = bench, store, jobs, len(points)
-        self._waiting = list(points)
+    def __init__(self, bench: Bench, store: Store, loads: Loads, jobs: int, seconds: float) -> None:
+        """After `seconds` it ends, also in the middle of a point."""
+        self._bench, self._store, self._loads, self._jobs = bench, store, loads, jobs
+        self._ends_at = time.monotonic() + seconds
+        self._done = 0
         self._running: dict[Future[Result], Point] = {}
         self._busy: list[float] = []  # of each second since the last start
         self._failures_in_a_row = 0
         self.unmeasured: list[Point] = []
+
+    def _left_s(self) -> float:
+        return self._ends_at - time.monotonic()
 
     def _has_room(self) -> bool:
         if self._jobs or not self._running:
@@ -77,9 +63,11 @@ class Schedule:
             outcome = f"not measured: {error}"
             self.unmeasured.append(point)
             self._failures_in_a_row += 1
-        left = [*self._waiting, *self._running.values()]
-        time_left = f", {duration(estimate_s(left, self._bench.settings, self._jobs))} left" if left else ""
-        line = f"[{self._count - len(left)}/{self._count}{time_left}] {describe(point)}: {outcome}"
+        self._done += 1
+        left = [each for each in self._loads.expected(self._store.results) if each not in self.unmeasured]
+        left_s = min(estimate_s(left, self._bench.settings, self._jobs), self._left_s())
+        time_left = f", {duration(left_s)} left" if left else ""
+        line = f"[{self._done}/{self._done + len(left)}{time_left}] {describe(point)}: {outcome}"
         print(printable(line), file=sys.stderr)
         if self._failures_in_a_row == FAILURES_IN_A_ROW_MAX:
             raise BenchmarkError(f"{FAILURES_IN_A_ROW_MAX} points in a row could not be measured")
@@ -89,9 +77,13 @@ class Schedule:
         machine = Machine()
         with ThreadPoolExecutor(max(JOBS_MAX, self._jobs)) as pool:
             try:
-                while self._waiting or self._running:
-                    if self._waiting and self._has_room():
-                        point, self._busy = self._waiting.pop(0), []
+                while self._left_s() > 0:
+                    taken = [*self._running.values(), *self.unmeasured]
+                    point = self._loads.choose(self._store.results, taken, self._left_s()) if self._has_room() else None
+                    if not point and not self._running:
+                        break
+                    if point:
+                        self._busy = []
                         logs = self._store.folder / "logs" / point.name
                         self._running[pool.submit(self._bench.measure, point, logs)] = point
                         if self._jobs == 1:

@@ -54,6 +54,11 @@ class SharedPrefix(Workload):
     ladder = (0.9, 1.5, 2.1, 3.6)
     largest = (7200, 1000)
     GROUPS, QUESTIONS = 150, 5
+    GROUP_TOKENS = 6000 + QUESTIONS * 1200
+
+    def groups(self, scale: Scale, requests: float) -> int:
+        """Of a quick point. It has as many as it can send twice, since routers differ only on prompts that return."""
+        return min(scale.count(self.GROUPS), max(scale.count(0), round(requests / (2 * self.QUESTIONS))))
 
     def seconds(self, scale: Scale, load: float) -> float:
         """Two passes over the prompts at the second step. A shorter point would end before its queue has formed."""
@@ -63,8 +68,14 @@ class SharedPrefix(Workload):
         scale = job.scale
         sizes = {"system_prompt_len": scale.prompt(6000), "question_len": scale.prompt(1200)}
         sizes |= {"output_len": scale.output(1000)}
-        counts = {"num_groups": scale.count(self.GROUPS), "num_prompts_per_group": self.QUESTIONS}
-        return inference_perf.command(job, sizes | counts, self.seconds(scale, job.load) * job.length)
+        seconds = self.seconds(scale, job.load) * job.length
+        groups = self.groups(scale, job.load * seconds) if job.is_quick else scale.count(self.GROUPS)
+        # The tool repeats its prompts in a fixed order. With a multiple of the engines, round robin would send each
+        # to the engine that has it, and so do far better at some loads than at their neighbours.
+        while job.is_quick and math.gcd(groups, scale.engines) > 1:
+            groups += 1
+        counts = {"num_groups": groups, "num_prompts_per_group": self.QUESTIONS}
+        return inference_perf.command(job, sizes | counts, seconds)
 
 
 class Mooncake(Workload):

@@ -1,0 +1,48 @@
+"""What is installed before a run, and what the user sees meanwhile."""
+
+import contextlib
+import io
+import json
+import subprocess
+import sys
+import tempfile
+import unittest
+from pathlib import Path
+from unittest import mock
+
+from launcher import progress
+from launcher.process import wait_for
+from lib import load_tool_setup
+from lib.run import BenchmarkError
+
+
+class Setup(unittest.TestCase):
+    def test_a_long_step_shows_progress_and_keeps_its_exit_status(self) -> None:
+        with contextlib.redirect_stderr(io.StringIO()) as printed, progress.progress("working", 0.001):
+            wait_for("two reminders", lambda: printed.getvalue().count("still working after") >= 2)
+        done = subprocess.run([sys.executable, progress.__file__, "failing", "sh", "-c", "exit 7"], capture_output=True)
+        self.assertEqual((done.returncode, done.stdout, done.stderr.splitlines()[0]), (7, b"", b"failing"))
+
+    def test_a_tokenizer_loses_its_length_limit_and_the_original_stays(self) -> None:
+        source, scratch = (Path(self.enterContext(tempfile.TemporaryDirectory())) for _ in range(2))
+        files = {"tokenizer_config.json": '{"model_max_length": 1024, "other": 1}', "vocab.json": "{}"}
+        for name, text in files.items():
+            (source / name).write_text(text)
+        view = load_tool_setup.without_length_limit(source, scratch / "view")
+        configs = [json.loads((view / name).read_text()) for name in files]
+        self.assertEqual(configs, [{"model_max_length": 2**30, "other": 1}, {}])
+        self.assertEqual({file.name: file.read_text() for file in source.iterdir()}, files)
+
+    def test_a_python_without_venv_needs_no_system_package(self) -> None:
+        home = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.enterContext(mock.patch.object(load_tool_setup, "HOME", home))
+        run = self.enterContext(mock.patch("subprocess.run"))
+        with mock.patch("importlib.util.find_spec", lambda name: name == "pip"):
+            load_tool_setup.install_uv()
+        self.assertEqual(run.call_args.args[0][-3:-1], ["--target", home / "uv"])
+        with (
+            mock.patch("shutil.which", side_effect=["/own/uv", None]),
+            mock.patch("importlib.util.find_spec", lambda _: None),
+        ):
+            self.assertEqual(load_tool_setup.install_uv(), Path("/own/uv"))
+            self.assertRaisesRegex(BenchmarkError, "Put uv on the PATH", load_tool_setup.install_uv)
