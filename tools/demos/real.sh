@@ -59,10 +59,14 @@ engine_urls() { awk '/ pid=/ && !seen[$2]++ { print $2 }' "$scratch/engines.out"
 engine_pid() { sed -n "s|.* $1 pid=\([0-9]*\) .*|\1|p" "$scratch/engines.out" | tail -n 1; }
 
 run_real() {
-    local keeper patience_s=86400 # tests/engines/run has its own time limit, and ends when an engine fails
+    local keeper polls=0 patience_s=86400 # tests/engines/run has its own time limit, and ends when an engine fails
     echo "Starting two vLLM engines, which takes a minute or two ..."
     TMPDIR=$scratch GV_BIN=$bin start engines tests/engines/run --cache "$cache" --keep-logs "${real_engines[@]}"
     keeper=$started
+    until has_printed_or_ended engines "up until"; do
+        sleep 0.5
+        [ $((++polls % 30)) -ne 0 ] || echo "  still starting after $((polls / 2)) s"
+    done
     if ! await_output engines "up until"; then
         # vLLM's last lines only refer to an error of one of its other processes.
         grep -hsE '^[^ ]*Error: |\] [^ ]*Error: ' "$scratch"/grapevine-engines-*/*.log | head -n 5 >&2 || true
