@@ -88,6 +88,12 @@ class Requests(unittest.TestCase):
         requests = [Request(i / 10, max(15, i / 10 + 1), 1) for i in range(300)]
         self.assertAlmostEqual(figures_of(requests, 1 / 3).per_s, 10, delta=0.1)
 
+    def test_a_quick_point_cannot_meet_the_limit_by_dropping_its_warm_up(self) -> None:
+        requests = [Request.failed(i, i + 30, "timeout") if i < 25 else Request(i, i + 2, 1) for i in range(90)]
+        self.assertEqual(
+            [figures_of(requests, 1 / 3, is_quick).ttft_s(90) for is_quick in (False, True)], [1, math.inf]
+        )
+
     def test_a_point_is_limited_by_cpu_time_only_while_its_load_runs(self) -> None:
         watch = Watch([(0, 1, 1), (1, 0.5, 0.2), (2, 0.7, 0.4), (3, 1, 1)])
         self.assertEqual([limited_by(*watch.between(*window)) for window in ((1, 2), (3, 4))], ["", "load tool"])

@@ -153,7 +153,7 @@ class Bench:
         cached, prompts = fleet.cache_counters()
         share = (cached - cached_before) / (prompts - prompts_before) if prompts > prompts_before else None
         busy = watch.between(min(each.start_s for each in requests), max(each.end_s for each in requests))
-        figures, learned = figures_of(requests, workload.warm_up_share), _estimates(nodes)
+        figures, learned = figures_of(requests, workload.warm_up_share, setting.quick_s > 0), _estimates(nodes)
         return Result(point, setting, figures, share, *busy, self._machine, self.is_searched, self._version, learned)
 
     def _explain(self, error: Exception, group: Processes, logs: Path) -> BenchmarkError:

@@ -42,7 +42,7 @@ class Setting:
 @dataclass(frozen=True)
 class Figures:
     ttfts_s: list[float]  # of the successful requests after the warm-up, sorted
-    missing: int  # the failed requests after the warm-up
+    missing: int  # the failed requests that count in percentiles
     sent: int
     failed: int
     errors: dict[str, int]
@@ -71,14 +71,16 @@ def _throughput(requests: list[Request], warm_s: float) -> float:
     return max((rate(low, high) for low, high in spans if high > low), default=0)
 
 
-def figures_of(requests: list[Request], warm_up_share: float) -> Figures:
+def figures_of(requests: list[Request], warm_up_share: float, is_quick: bool = False) -> Figures:
+    """In a quick point, failures of the warm-up count too, since its short timeouts relieve the engines."""
     requests = sorted(requests, key=lambda request: request.start_s)
     measured = requests[int(len(requests) * warm_up_share) :]
     ttfts_s = sorted(round(request.ttft_s, 4) for request in measured if not request.error)
     errors = Counter(request.error[:ERROR_CHARS_MAX] for request in requests if request.error)
     per_s = _throughput(requests, measured[0].start_s)
     common = dict(errors.most_common(ERRORS_MAX))
-    return Figures(ttfts_s, len(measured) - len(ttfts_s), len(requests), errors.total(), common, per_s)
+    missing = errors.total() if is_quick else len(measured) - len(ttfts_s)
+    return Figures(ttfts_s, missing, len(requests), errors.total(), common, per_s)
 
 
 @dataclass(frozen=True)

@@ -11,7 +11,7 @@ from .workloads import WORKLOADS, SharedPrefix
 START_S = 20  # for the routers and the tool
 QUICK_START_S = 10  # without the making of prompts
 MADE_TOKENS_PER_S = 80_000  # about so fast does inference-perf make prompts
-QUICK_TIMEOUT_SHARE = 2 / 3  # of the time of sending
+DRAIN_SHARE = 1 / 3  # of the timeout, on average; only the most overloaded points of a search wait for all of it
 REQUESTS_MIN = 20  # with fewer, a percentile says nothing
 STRETCH_MAX = 4  # below the ladder, a fixed number of requests takes at most so many times as long as at its first step
 POINT_CPU_S = 14  # on the mockers
@@ -34,11 +34,10 @@ def timing_of(point: Point, setting: Setting) -> Timing:
     sending_s = max(setting.quick_s or usual_s, least_s) * setting.length
     if not setting.quick_s:
         return Timing(sending_s, workload.timeout_s(sending_s), START_S + workload.total_s(sending_s))
-    # About half of a search's points are overloaded, and only those wait for the timeout.
-    timeout_s = round(QUICK_TIMEOUT_SHARE * setting.quick_s * max(1, setting.length))
+    timeout_s = round(setting.quick_s * max(1, setting.length))
     groups = SharedPrefix().groups(scale, point.load * sending_s)
     making_s = groups * scale.prompt(SharedPrefix.GROUP_TOKENS) / MADE_TOKENS_PER_S
-    return Timing(sending_s, timeout_s, QUICK_START_S + making_s + sending_s + timeout_s / 2, making_s)
+    return Timing(sending_s, timeout_s, QUICK_START_S + making_s + sending_s + DRAIN_SHARE * timeout_s, making_s)
 
 
 def estimate_s(points: list[Point], settings: dict[str, Setting], jobs: int) -> float:
