@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { startBrowser } from './browser.js';
 import { startEngine, startNodeFor, startReadyCluster } from './cluster.js';
 import { jsonLinesOf, makeFile } from './files.js';
+import { startStuckCluster } from './queues.js';
 import { chat } from './requests.js';
 import { until } from './until.js';
 import { awaitMembers, awaitWorkers, overviewWhen, sumOf } from './views.js';
@@ -57,4 +58,14 @@ test('a long response meets the target as a stream, and is unknown without one',
   // A starved machine can truly miss the target, which the times in the line then show.
   assert.equal(streamed.ttft_result, streamed.ttft_ms <= 1000 ? 'met' : 'missed');
   assert.match(whole.ttft_result, whole.total_ms < 2300 ? /^unknown$/ : /^(unknown|missed)$/);
+});
+
+test('while requests are queued, status and models say what is attainable', async (t) => {
+  const { nodes, send, awaitWaiting } = await startStuckCluster(t, 2, '--ttft-target-secs', '0.001');
+  const requests = Array.from({ length: 7 }, () => send(nodes[0]));
+  await awaitWaiting(7);
+  for (const request of requests.slice(2)) request.destroy();
+  await overviewWhen(nodes[1], ({ attainment: [model] }) => model?.missed === 5 && model.estimate?.target_ms === 1);
+  expectRun(await vinectlAt(nodes[1], 'status'), 0, /About [\d.]+ s is attainable with 1 engine\. No number of engines would meet 0.001 s/);
+  expectRun(await vinectlAt(nodes[1], 'models'), 0, /ATTAINABLE +ENGINES +FOR-TARGET\nmock-model +regular +1ms +[\d.]+s +1 +-/);
 });

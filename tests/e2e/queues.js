@@ -10,10 +10,10 @@ import { read } from './views.js';
 export const longChat = (model = 'mock-model') => JSON.stringify({ model, stream: true,
   messages: [{ role: 'user', content: randomBytes(300000).toString('hex') }] });
 
-export const startStuckCluster = async (t, count) => {
+export const startStuckCluster = async (t, count, ...more) => {
   const engine = await startEngine(t, '--prefill-tps', '1', '--batch-tokens', '16', '--capacity-tokens', '2000000');
   const flags = ['--worker-urls', engine.url, '--trust-tenant-header', '--tenant-header-name', 'x-tenant',
-    '--swap-share', '0.01'];
+    '--swap-share', '0.01', ...more];
   const nodes = await startReadyCluster(t, count, flags);
   const everyNode = (what, path, holds) => untilAll(what, nodes, async (node) => holds(await read(node, path)));
   await everyNode('the size of the cache is known', 'workers', ({ workers }) => workers[0]?.horizon_ms >= 0);
