@@ -50,6 +50,7 @@ class ForkServer:
     environment: dict[str, str]  # while it imports
     folder: Path
     linger_s: float
+    niceness: int = 10
 
     @property
     def name(self) -> str:
@@ -83,7 +84,7 @@ class ForkServer:
             listener.listen()
             arguments = [fork_server.__file__, str(listener.fileno()), str(self.linger_s), *self.modules]
             subprocess.Popen(
-                ["nice", self.python, "-P", "-W", "ignore", *arguments],
+                ["nice", f"-n{self.niceness}", self.python, "-P", "-W", "ignore", *arguments],
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,

@@ -191,6 +191,12 @@ class Reports(WithFolder):
             self.assertEqual(report.text(is_full=False)[: len(opening)], opening, (ours, theirs))
             self.assertIn(f'</h1>\n<p class="verdict">{opening}', report.html())
 
+    def test_a_verdict_is_uncertain_if_a_miss_may_be_due_to_the_machine(self) -> None:
+        met, missed = result("grapevine", 1, 1, 1), result("smg", 1, 1, 9)
+        for busy, other in ((met, missed), (missed, met)):
+            report = Report([dataclasses.replace(busy, machine_busy=1), other], GOAL)
+            self.assertEqual("This is uncertain" in report.html(), busy is missed)
+
     def test_a_cell_has_one_figure(self) -> None:
         results = runs("grapevine", 1, 3, 4) + runs("grapevine", 2, 9, math.inf)
         report = Report(results + runs("smg", 1, 1, 1.5) + runs("smg", 2, 6, 7), GOAL)

@@ -82,7 +82,8 @@ class Bench:
         """Installs what the points need. Each Python imports its modules once, which is most of a start's cost."""
 
         def serve(name: str, python: Path, modules: list[str], variables: dict[str, str]) -> None:
-            self._servers[name] = ForkServer(python, modules, SERVER_VARIABLES | variables, scratch, 0)
+            # Rivals run at the priority of Grapevine, which matters when CPU time is short.
+            self._servers[name] = ForkServer(python, modules, SERVER_VARIABLES | variables, scratch, 0, niceness=0)
 
         pythons = {tool: load_tool_setup.install(tool.package) for tool in {WORKLOADS[p.workload].tool for p in points}}
         self._tokenizer = load_tool_setup.tokenizer(self.tokenizer_name, next(iter(pythons.values())))

@@ -93,6 +93,9 @@ def findings(comparisons: dict[str, Comparison]) -> Iterator[tuple[str, str]]:
             knees = {each: own for each in alike if (own := comparison.knees(each))}
             scope = [name] * (len(comparisons) > 1) + [f"{routers} routers each"] * (routers > 1)
             headline = (f"[{', '.join(scope)}] " if scope else "") + _headline(knees)
+            misses = (one for each, own in knees.items() for knee in own for one in comparison.at(each, knee.beyond))
+            if any(limited_by(one.machine_busy, one.tool_busy) for one in misses):
+                headline += " This is uncertain, since CPU time was short when a router missed the limit."
             yield headline, _evidence(comparison, knees, WORKLOADS[name].unit) if knees else ""
 
 
