@@ -88,6 +88,7 @@ nav:
       - KV cache tracking: features/kv-cache.md
       - Sharing KV caches: features/kv-sharing.md
       - Admission control: features/admission-control.md
+      - TTFT targets: features/ttft-targets.md
       - Retries and circuit breakers: features/retries.md
       - Mid-stream failover: features/failover.md
       - Request migration: features/migration.md

@@ -23,23 +23,32 @@ const whenFewerWait = (nodes, count) => until(`fewer than ${count} wait`, async 
 
 // The tests mostly wait for timers of the product, so they run at once.
 describe('requests that wait', { concurrency: true }, () => {
-  test('go in the order of arrival, at whichever node', async (t) => {
-    const { nodes, send, blocker, awaitWaiting } = await startStuckCluster(t, 3);
-    const places = [1, 0, 2, 1];
-    const requests = [blocker];
-    for (const place of places) {
-      requests.push(send(nodes[place]));
-      await awaitWaiting(requests.length - 1);
-      await setTimeout(300); // requests that arrive together have no order
-    }
-    // Two nodes may take the same room, but no request may pass an earlier one.
-    for (let left = places.length; left > 0;) {
-      requests.slice(0, requests.length - left).forEach((one) => one.destroy());
-      const waiting = await whenFewerWait(nodes, left);
-      left = sum(waiting);
-      assert.deepEqual(waiting, nodes.map((_, i) => places.slice(places.length - left).filter((at) => at === i).length));
-    }
-  });
+  // A rank is the position in which a request must go.
+  const target = (minutes) => ({ 'x-llm-d-slo-ttft-ms': minutes * 60000 });
+  for (const [order, arrivals] of Object.entries({
+    arrival: [1, 0, 2, 1].map((place, rank) => ({ place, rank })),
+    deadlines: [{ place: 0, rank: 3 }, { place: 1, rank: 2, headers: target(50) },
+      { place: 2, rank: 0, headers: target(30) }, { place: 0, rank: 1, headers: target(40) }],
+  })) {
+    test(`go in the order of ${order}, at whichever node`, async (t) => {
+      const { nodes, send, blocker, awaitWaiting } = await startStuckCluster(t, 3);
+      const places = [];
+      const requests = [blocker];
+      for (const [i, { place, rank, headers }] of arrivals.entries()) {
+        places[rank] = place;
+        requests[rank + 1] = send(nodes[place], headers);
+        await awaitWaiting(i + 1);
+        await setTimeout(300); // requests that arrive together have no order
+      }
+      // Two nodes may take the same room, but no request may pass one that ranks before it.
+      for (let left = places.length; left > 0;) {
+        requests.slice(0, requests.length - left).forEach((one) => one.destroy());
+        const waiting = await whenFewerWait(nodes, left);
+        left = sum(waiting);
+        assert.deepEqual(waiting, nodes.map((_, i) => places.slice(places.length - left).filter((at) => at === i).length));
+      }
+    });
+  }
 
   test('keep their place when an SDK times out and tries again at another node', async (t) => {
     const { nodes, send, blocker, awaitWaiting } = await startStuckCluster(t, 3);

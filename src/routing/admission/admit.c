@@ -12,9 +12,10 @@
 #define FULL_SHARE_MS    200000.0
 #define FIRST_PART       0.6
 #define FIRST_PART_FIXED 0.5 /* of a --swap-share that the operator has given */
-/* The largest swap share for a TTFT target. Beyond it, prefills queue up in the engines, so the
- * TTFT hardly falls while the throughput approaches that of thrashing. */
-#define TARGET_SHARE_MAX 0.8
+/* Limit of queues: The fraction of the engines' time that swaps take for a TTFT target, unless
+ * --swap-share is given. Beyond: The target is given up, since prefills would only queue in the
+ * engines. */
+#define TARGET_SHARE_MAX 0.9
 /* Under contention, a request goes to another worker only if it needs at most this many times the
  * memory there. Copies of large system prompts would crowd the sessions out. */
 #define COPY_FACTOR 1.5

@@ -169,7 +169,7 @@ static void a_target_is_pursued_again_once_the_load_has_clearly_fallen(void)
         join(i, 0, 14000, 0);
     }
     for (uint32_t left = COUNT; left > 4; left--) {
-        CU_ASSERT_EQUAL(pace_after(14000).share > 0, left <= 6);
+        CU_ASSERT_EQUAL(pace_after(14000).share > 0, left <= 5);
         release(&waiters[first()], 1);
     }
     end(waiters, COUNT);

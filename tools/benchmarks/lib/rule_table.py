@@ -363,7 +363,7 @@ PULLS = [
 
 QUEUE = [
     constant("queue/again", QUEUES + "queues.c", "AGAIN_MS", "50u", SLOTS, "the first request looks again so soon"),
-    constant("queue/grain", QUEUES + "fair_queue.h", "GRAIN_MS", "0u", SLOTS,
+    constant("queue/grain", QUEUES + "queue_internal.h", "GRAIN_MS", "0u", SLOTS,
              "the order between nodes is exact only up to this time"),
     constant("queue/spare", BUDGETS, "SPARE_SLOTS", "0u", SLOTS, "an engine never lacks work"),
 ]

@@ -12,7 +12,7 @@
 #define LEAD_PREFILLS 2.0
 /* A target that was given up is pursued again when it exceeds the lowest TTFT by this factor. The
  * load varies by less, and each futile attempt costs throughput. */
-#define RESUME_FACTOR 1.35
+#define RESUME_FACTOR 1.5
 /* The lowest TTFT is averaged over this share of the target. */
 #define AVERAGING_SHARE 0.25
 
