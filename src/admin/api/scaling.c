@@ -22,10 +22,10 @@ GV_METRIC(needed_family, GAUGE, "gv_model_engines_needed",
 GV_METRIC(ready_family, GAUGE, "gv_model_engines_ready",
           "Engines with a ready worker; the data-parallel ranks of one count once.",
           .labels = {"pool", "model"});
-GV_METRIC(
-    parts_family, GAUGE, "gv_model_demand_engines",
-    "Engines needed by each limit: requests, memory, working_set, prefill. The largest decides.",
-    .labels = {"pool", "model", "part"});
+GV_METRIC(parts_family, GAUGE, "gv_model_demand_engines",
+          "Engines needed by each limit: requests, memory, working_set, prefill, ttft. The largest "
+          "decides.",
+          .labels = {"pool", "model", "part"});
 GV_METRIC(seconds_family, COUNTER, "gv_model_demand_engine_seconds_total",
           "Engines that the whole cluster needed, not rounded, summed over time.",
           .labels = {"pool", "model"}, .is_fractional = true,

@@ -125,6 +125,20 @@ static void a_late_request_lets_others_pass_unless_sessions_take_turns(void)
     }
 }
 
+static void a_request_that_asks_for_the_impossible_keeps_the_target_of_the_operator(void)
+{
+    start(false);
+    for (uint32_t i = 0; i < 3; i++) {
+        join(i, 0, 20000, i == 1);
+        (void)advance(100);
+    }
+    for (uint32_t i = 0; i < 3; i++) {
+        CU_ASSERT_EQUAL(first(), i);
+        release(&waiters[i], 1);
+    }
+    end(waiters, COUNT);
+}
+
 static void a_flood_of_deadlines_holds_no_request_for_more_than_a_minute(void)
 {
     for (uint32_t ms = 0; ms <= GV_TTFT_TARGET_MAX_MS; ms += GV_TTFT_TARGET_MAX_MS) {
@@ -227,6 +241,7 @@ GV_SUITE("routing/queues_targets",
          GV_CASE(a_deadline_passes_no_other_tenant_and_no_higher_class),
          GV_CASE(nodes_compare_deadlines_unless_one_of_them_is_older),
          GV_CASE(a_late_request_lets_others_pass_unless_sessions_take_turns),
+         GV_CASE(a_request_that_asks_for_the_impossible_keeps_the_target_of_the_operator),
          GV_CASE(a_flood_of_deadlines_holds_no_request_for_more_than_a_minute),
          GV_CASE(the_pace_is_the_work_ahead_over_the_time_left_if_that_is_allowed),
          GV_CASE(a_target_is_pursued_again_once_the_load_has_clearly_fallen),

@@ -122,6 +122,7 @@ struct gv_queued {
     uint64_t since_ms; /* when it, or its client's earlier try, began to wait; orders a flow */
     enum gv_hold_reason reason;          /* why it was last held */
     struct gv_list deadline_link;        /* while it goes by its deadline */
+    uint32_t target_ms;                  /* the one of its targets that orders it; 0: it has none */
     uint32_t bytes, lead_ms, prefill_ms; /* of its last quote */
 };
 

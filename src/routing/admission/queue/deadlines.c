@@ -18,7 +18,7 @@ static struct gv_queued *request_at(struct gv_list *link)
  * So the search runs from both ends. */
 void gv_deadlines_insert(struct gv_queued *request)
 {
-    if (gv_sender_target_ms(&request->sender) == 0) {
+    if (request->target_ms == 0) {
         return;
     }
     gv_list_remove(&request->deadline_link);
@@ -56,8 +56,7 @@ double gv_deadlines_usual_wait(const struct gv_queue_flow *flow, uint64_t wall_m
 
 struct gv_queued *gv_deadlines_earliest(struct gv_queue_flow *flow, uint64_t wall_ms)
 {
-    GV_LIST_EACH(&flow->timely, at, following)
-    {
+    for (struct gv_list *at; (at = gv_list_first(&flow->timely)) != NULL;) {
         struct gv_queued *request = request_at(at);
         /* The engines' backlog may have shrunk since the quote. So while the flow meets its target,
          * only a request that is surely late is given up. */
@@ -66,6 +65,11 @@ struct gv_queued *gv_deadlines_earliest(struct gv_queue_flow *flow, uint64_t wal
             return request;
         }
         gv_list_remove(at);
+        /* A request that misses its client's target may still meet the operator's. */
+        if (request->target_ms < request->sender.target_ms) {
+            request->target_ms = request->sender.target_ms;
+            gv_deadlines_insert(request);
+        }
     }
     return NULL;
 }
@@ -75,7 +79,7 @@ struct gv_queued *gv_deadlines_next(struct gv_queue_flow *flow, uint64_t wall_ms
 {
     struct gv_queued *oldest = head_of(flow);
     struct gv_queued *earliest = gv_deadlines_earliest(flow, wall_ms);
-    uint32_t target_ms = gv_sender_target_ms(&oldest->sender);
+    uint32_t target_ms = oldest->target_ms;
     double patience_ms = target_ms > 0 ? fmin(target_ms, GV_QUEUE_PERIOD_MS) : GV_QUEUE_PERIOD_MS;
     bool is_starved = (double)since(oldest->since_ms, wall_ms) >
                       fmax(STARVED_WAITS * mean_wait_ms(flow), patience_ms);

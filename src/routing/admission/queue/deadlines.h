@@ -19,7 +19,7 @@
 /** When the first token of a request with a target is due. */
 static inline uint64_t gv_deadline_of(const struct gv_queued *request)
 {
-    return request->since_ms + gv_sender_target_ms(&request->sender);
+    return request->since_ms + request->target_ms;
 }
 
 /** Sort a request in that has joined its flow, or whose `since_ms` has changed. */

@@ -77,6 +77,7 @@ enum gv_err gv_fair_queue_add(struct gv_fair_queue *queue, struct gv_queued *req
     }
     bool is_retry = request->since_ms > 0;
     request->flow = flow;
+    request->target_ms = gv_sender_target_ms(&request->sender);
     request->since_ms = is_retry ? request->since_ms : wall_ms;
     queue->waiting[request->sender.priority] += 1;
     queue->busy_ms = wall_ms;
@@ -305,7 +306,7 @@ bool gv_fair_queue_make_notice(struct gv_fair_queue *queue, uint64_t wall_ms,
         notice->oldest_since_ms = oldest_since(queue);
         notice->reason = queue->reason;
         notice->first_lane = queue->first_lane;
-        notice->first_target_ms = gv_sender_target_ms(&queue->first->sender);
+        notice->first_target_ms = queue->first->target_ms;
         notice->pace = queue->pacing.pace;
         notice->outlook = queue->pacing.outlook;
     }

@@ -104,5 +104,5 @@ bool gv_pacing_is_due(const struct gv_fair_queue *queue, uint64_t wall_ms)
     return queue->first_lane == GV_LANE_TIMELY && queue->quote.is_rotating &&
            wall_ms < gv_deadline_of(first) &&
            (double)since(first->since_ms, wall_ms) + first->lead_ms >=
-               PLANNED_SHARE * gv_sender_target_ms(&first->sender);
+               PLANNED_SHARE * first->target_ms;
 }
