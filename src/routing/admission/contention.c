@@ -65,13 +65,17 @@ static void run_trial(const struct gv_swapper *swapper, uint32_t worker,
         }
         /* The queue forms before thrashing is at its worst, so two caches of misses are added. */
         double without = (trial->beyond_missed + 2 * limit) / (trial->beyond + 2 * limit);
-        if (trial->within_missed > FAILED_SHARE * without * judged) {
+        bool has_failed = trial->within_missed > FAILED_SHARE * without * judged;
+        /* Where queueing has just helped, the cache has more likely shrunk. Its estimate gets one
+         * more trial to follow. */
+        if (has_failed && !trial->has_passed) {
             double backoff_s = BACKOFF_TRIALS * (now - trial->began_at + 1) * exp2(trial->failures);
             gv_contention_back_off(swapper, worker, now + (uint32_t)fmin(backoff_s, BACKOFF_MAX_S),
                                    wall_ms);
         } else {
             trial->failures = 0;
         }
+        trial->has_passed = !has_failed;
     }
     trial->within = trial->within_missed = 0;
     trial->limit = limit;

@@ -222,6 +222,7 @@ static void a_limit_that_prevents_no_misses_is_taken_back_for_ever_longer(void)
     CU_ASSERT_EQUAL(backoff_after(1, 1, 112), 3584);
     CU_ASSERT_EQUAL(backoff_after(1, 1, 112), 3600);
     CU_ASSERT_EQUAL(backoff_after(0.5, 1, 10), 0);
+    CU_ASSERT_EQUAL(backoff_after(1, 1, 10), 0); /* a success outweighs one failure */
     CU_ASSERT_EQUAL(backoff_after(1, 1, 10), 80);
     close_node(&node);
 }

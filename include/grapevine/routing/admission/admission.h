@@ -96,6 +96,7 @@ struct gv_swap_trial {
     double limit;                 /* at `began_at` */
     uint32_t began_at;            /* a stamp */
     _Atomic uint32_t failures;    /* trials in a row that ended in a backoff */
+    bool has_passed;              /* the last trial was a success */
 };
 
 /* The admission state of one worker at this node. It lives in the load table and starts as zeros.
