@@ -89,7 +89,9 @@ static struct budget memory(const struct gv_applicant *applicant, uint32_t candi
         return unlimited;
     }
     struct gv_working_set set = gv_applicant_working_set(applicant, candidate);
-    double filled = applicant->facts->load[candidate] == 0 ? IDLE_FILLED_SHARE : GV_FILLED_SHARE;
+    /* The requests of the other side of a partition are not known. */
+    bool is_idle = applicant->facts->load[candidate] == 0 && !applicant->is_partitioned;
+    double filled = is_idle ? IDLE_FILLED_SHARE : GV_FILLED_SHARE;
     return (struct budget){
         .need = gv_applicant_bytes(applicant, candidate) / applicant->swapper.block_bytes,
         .use = (double)set.blocks,
