@@ -39,16 +39,18 @@ static void review_reuse(struct gv_swap_state *state, const uint64_t added[GV_TR
 }
 
 /* Ended sessions take the room of others only where admission limits the working set. Until misses
- * have confirmed the reported size, or hits have come within a step of them, they are a margin for
- * a limit that probes too far. */
+ * have confirmed the reported size, they are a margin for a limit that probes too far. */
 static void review_retention(const struct gv_swapper *swapper, uint32_t worker,
                              struct gv_working_set set)
 {
     struct gv_swap_state *state = gv_load_swap_state(swapper->load, worker);
     const struct gv_engine_cache *cache = gv_load_cache(swapper->load, worker);
+    /* Misses just below a reported size that still stands leave nothing to probe either. */
+    bool is_confirmed = cache->probe_blocks == 0 ||
+                        (cache->probe_blocks >= cache->most_blocks &&
+                         gv_load_belief(swapper->load, worker).cache_source == GV_SOURCE_ENGINE);
     bool is_limited = state->contention > 1 && gv_engine_cache_evicts(cache) &&
-                      (cache->probe_blocks == 0 || state->return_s > 0 ||
-                       cache->probe_blocks >= cache->most_blocks);
+                      (is_confirmed || state->return_s > 0);
     double return_s = 0;
     if (state->recent_reused > (double)set.limit &&
         (is_limited || isfinite(gv_working_set_load_ms(swapper, worker)))) {

@@ -320,7 +320,7 @@ SWAPPING = [
              "the sides of a partition share the engines"),
     change("rotation/share", ADMIT, "queue.credit_ms >= hold->cost_ms", "false", OVERLOAD,
            "the first request goes without room on its credit"),
-    constant("rotation/ramp", ADMIT, "FULL_SHARE_MS", "1.0", NEARLY_FITTING, "a part of the share while waits are short"),
+    constant("rotation/ramp", ADMIT, "FULL_SHARE_MS", "1.0", NEARLY_FITTING, "less share while waits are short"),
     constant("rotation/debt", QUEUES + "fair_queue.c", "DEBT_SHARE", "0.0", CROWD,
              "a burst of room delays the next swap"),
     change("rotation/adapters", ADMIT, "queues != NULL", "false", ADAPTERS,
