@@ -10,6 +10,9 @@
 /* A session that is swapped in waits for its own prefill, and about one more. The measured time is
  * not used for the pace, since a backlog in the engines would raise it, and thus the backlog. */
 #define LEAD_PREFILLS 2.0
+/* Saturated engines have uneven backlogs. If the mean one decided what is attainable, a fleet could
+ * thrash for a target that half of its requests miss. */
+#define LEAD_TAIL_FACTOR 1.5
 /* A target that was given up is pursued again when it exceeds the lowest TTFT by this factor. The
  * load varies by less, and each futile attempt costs throughput. */
 #define RESUME_FACTOR 1.5
@@ -47,7 +50,8 @@ static void sum_weights(const struct gv_flows *flows, double weights[GV_PRIORITY
 static double judge_target(struct gv_queue_flow *flow, uint32_t target_ms, double wait_ms)
 {
     const struct gv_fair_queue *queue = flow->queue;
-    double ttft_ms = wait_ms + fmax(LEAD_PREFILLS * queue->mean_prefill_ms, queue->mean_lead_ms);
+    double ttft_ms = wait_ms + fmax(LEAD_PREFILLS * queue->mean_prefill_ms,
+                                    LEAD_TAIL_FACTOR * queue->mean_lead_ms);
     uint32_t samples = (uint32_t)(AVERAGING_SHARE * target_ms / GV_NOTICE_RENEW_MS) + 1;
     flow->lowest_ttft_ms =
         gv_decay_mean(flow->lowest_ttft_ms, ttft_ms, flow->lowest_ttft_ms > 0 ? samples : 1);
