@@ -38,11 +38,11 @@ SHAPE = Agents(
 AGENTS = replace(SHAPE, users=SHAPE.users_at(2.0, 1, CACHE_TOKENS))
 
 
-def play(fleet: Fleet, options: list[str], seed: int) -> Figures:
+def play(fleet: Fleet, options: list[str], seed: int, target_s: float | None = None) -> Figures:
     with mesh(fleet.setup, as_workers(fleet.engines) + options, nodes=3) as routers:
         told = routers[0].workers()[0]["capacity_tokens"]
         expect(told == CACHE_TOKENS, f"the engine has {told} tokens of KV memory")
-        client = Client([router.port for router in routers], model=MODEL)
+        client = Client([router.port for router in routers], model=MODEL, target_s=target_s)
         figures = asyncio.run(measure({"turns": (AGENTS, client)}, SECONDS, seed))["turns"]
     expect(not figures.failures, f"{len(figures.failures)} requests failed with {options}: {figures.failures[:1]}")
     return figures
@@ -62,6 +62,17 @@ def admission_keeps_histories_cached(fleet: Fleet) -> str:
     said = f"{AGENTS.users} agents; with admission {describe(admitted)}; without {describe(without)}"
     expect(without.per_s > 0 and without.cached_share < 0.5, f"the agents did not overload the cache: {said}")
     expect(admitted.cached_share > without.cached_share + 0.25, said)
+    return said
+
+
+def target_is_met_with_cached_histories(fleet: Fleet) -> str:
+    """The target follows from a run on the same machine, so the result does not depend on its speed."""
+    without = play(fleet, ["--admission", "off"], seed=3)
+    target_s = round(2 * without.first_p99_s, 1)
+    paced = play(fleet, ["--ttft-target-secs", str(target_s)], seed=4, target_s=target_s)
+    within = paced.within_share or 0
+    said = f"{within:.3f} within {target_s} s: {describe(paced)}; without admission {describe(without)}"
+    expect(within >= 0.95 and paced.cached_share > without.cached_share + 0.15, said)
     return said
 
 
@@ -92,6 +103,7 @@ def small_sglang(setup: Setup) -> Fleet:
 
 GROUPS = [
     Group([Case("vllm_admission_keeps_histories_cached", admission_keeps_histories_cached)], small_vllm),
+    Group([Case("vllm_target_is_met_with_cached_histories", target_is_met_with_cached_histories)], small_vllm),
     Group([Case("sglang_admission_keeps_histories_cached", admission_keeps_histories_cached)], small_sglang),
     Group([Case("vllm_pair_overload_waits_at_the_node", requests_for_a_pair_wait_at_the_node)], small_vllm_pair),
 ]
