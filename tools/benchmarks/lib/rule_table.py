@@ -249,6 +249,7 @@ TWICE = Lab("twice what fits", LONGER, TRADE, SIX)
 ENDLESS = Lab("endless sessions", f"{LONGER} --turns 2000 --growth-tokens 1 --answer-tokens 10", TRADE, SIX)
 ATTAINED = ("turns_per_minute", "attainment")
 TIGHT = Lab("tight target", f"{LONGER} --ttft-target-secs 28", ATTAINED, SIX)
+PEAKS = Lab("uneven sessions with a target", f"{TIGHT.flags} --first-tokens 9000~0.8", ATTAINED, SIX)
 TOO_TIGHT = Lab("too tight a target", f"{LONGER} --ttft-target-secs 19", ATTAINED, SIX)
 LARGE_TARGET = Lab("H100 with a target", f"{H100} --ttft-target-secs 300", ATTAINED, THREE)
 LATE_DOCUMENTS = Lab("late documents", f"{LONGER} --users 100 --turns 1 --pause-s 0 --ttft-target-secs 15",
@@ -331,8 +332,10 @@ SWAPPING = [
     constant("target/most", ADMIT, "TARGET_SHARE_MAX", "1.0", TOO_TIGHT, "no target makes the engines thrash"),
     constant("target/margin", QUEUES + "pacing.c", "PLANNED_SHARE", "1.0", LARGE_TARGET, "the pace has a margin"),
     constant("target/lead", QUEUES + "pacing.c", "LEAD_PREFILLS", "0.0", TIGHT, "it allows for the time in the engine"),
+    constant("target/backlog", QUEUES + "pacing.c", "LEAD_TAIL_FACTOR", "1.0", TOO_TIGHT,
+             "a backlog in the engines ends an attempt"),
     constant("target/resume", QUEUES + "pacing.c", "RESUME_FACTOR", "1.0", TOO_TIGHT, "futile attempts are rare"),
-    constant("target/average", QUEUES + "pacing.c", "AVERAGING_SHARE", "0.0", TIGHT, "a short peak ends no attempt"),
+    constant("target/average", QUEUES + "pacing.c", "AVERAGING_SHARE", "0.0", PEAKS, "a short peak ends no attempt"),
     change("target/borrow", QUEUES + "fair_queue.c", "gv_pacing_is_due(queue, wall_ms)", "false", LARGE_TARGET,
            "a request near its deadline borrows credit"),
     constant("target/late", QUEUES + "deadlines.c", "STARVED_WAITS", "0.5", LATE_DOCUMENTS,

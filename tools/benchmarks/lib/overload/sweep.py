@@ -110,13 +110,13 @@ def _records_of(results: Results, conditions: kept.Conditions) -> dict[str, Reco
 
 
 # No router can meet 1 s here, since an idle engine takes longer to prefill the first turn of a session.
-TARGET = Sweep("target", on_mocks.PART, "60", (OFF, DEFAULT, "2x", "1.25x", "0.5x", "1s"), (OFF, "2x"))
+TARGET = Sweep("target", on_mocks.PART, "60", (OFF, DEFAULT, "2x", "1.5x", "1.25x", "0.5x", "1s"), (OFF, "2x"))
 # Dynamo's routers work only with its own engines. Other routers reach the same engines through a frontend each.
 FRONTIER = Sweep(
     "frontier",
     on_dynamo.PART,
     "2.0",
-    contenders=(OFF, DEFAULT, "60s", "50s", "40s", "30s", "25s", "smg", "kv", "thunderagent"),
+    contenders=(OFF, DEFAULT, "60s", "50s", "40s", "35s", "30s", "25s", "20s", "15s", "smg", "kv", "thunderagent"),
     short_contenders=("40s", "smg", "kv", "thunderagent"),
     chart="frontier.svg",
 )

@@ -67,8 +67,15 @@ def footnote(records: Records) -> str:
     return " ".join((f"{head}.", *(f"For `{','.join(names)}`, {where}." for where, names in runs.items())))
 
 
+def _is_given_up(turns: Figures) -> bool:
+    """Such a run is like one without a target, so it is no point of the curve."""
+    return turns.target_s is not None and turns.first_p99_s > 2 * turns.target_s
+
+
 def _dot(name: str, turns: Figures) -> Dot:
     title = DOT_TITLES.get(name, TITLES[name]) if turns.target_s is None else f"{turns.target_s:.3g} s"
+    if _is_given_up(turns):
+        title += ", given up"
     # A starved agent sends no further requests, so a few of them can hide above the percentile.
     if turns.longest_s > HIDDEN_TAIL_FACTOR * turns.first_p99_s:
         title += f" (max {longest(turns)} s)"
@@ -77,8 +84,8 @@ def _dot(name: str, turns: Figures) -> Dot:
 
 def chart(records: Records) -> str:
     dots = {name: _dot(name, records[name].turns) for name in _in_order(records)}
-    curve = [dots.pop(name) for name in list(dots) if is_target(name)]
-    ours = [dots.pop(name) for name in DOT_TITLES if name in dots]
+    curve = [dots.pop(name) for name in list(dots) if is_target(name) and not _is_given_up(records[name].turns)]
+    ours = [dots.pop(name) for name in list(dots) if name in DOT_TITLES or is_target(name)]
     return dot_chart("Grapevine, by TTFT target", curve, (ours, list(dots.values())), LABELS)
 
 
