@@ -112,7 +112,7 @@ class Chart(unittest.TestCase):
         records = {f"{at}s": record(served(p99), target_s=at) for at, p99 in ((30, 20), (9, 50), (100, 60))}
         svg = ElementTree.fromstring(sweep_report.chart(records))
         names = [each.text for each in svg.iterfind("{*}text[@fill]")]
-        self.assertEqual(names, ["100 s", "30 s", "9 s"])
+        self.assertEqual(names, ["100 s", "30 s", "9 s, given up"])
 
     def test_names_of_equal_points_stay_apart_and_inside(self) -> None:
         for x, y in itertools.product((chart.LEFT, chart.RIGHT), (chart.TOP, chart.BOTTOM)):

@@ -98,6 +98,7 @@ static bool open_router(struct grapevine *grapevine, uint32_t number)
                                        .publish = routers_publish,
                                        .owner = router};
     struct gv_policy_options policy = options->policy;
+    policy.is_share_fixed = options->has_swap_share;
     policy.hash_blocks = context->contender->hash_blocks;
     policy.assignment = context->contender->assignment;
     policy.report_stale_ms = options->poll_ms * GV_LOAD_STALE_INTERVALS;
@@ -208,6 +209,11 @@ static void drain_engine(void *state, uint32_t engine)
                                         gv_slice_text(world_worker_url(engine)), GV_WORKER_DRAINING,
                                         "scaled down", grapevine->wall_ms) == GV_OK);
     }
+}
+
+static double attainable_s(const struct gv_need *need)
+{
+    return need->attainable_ms / 1000.0;
 }
 
 static const struct gv_need *sample_demand(void *state, enum gv_pool pool, uint64_t now_us)
@@ -392,6 +398,7 @@ const struct lab_router_ops lab_grapevine_ops = {.choose = routers_choose,
                                                  .set_engine = routers_set_engine,
                                                  .drain_engine = drain_engine,
                                                  .sample_demand = sample_demand,
+                                                 .attainable_s = attainable_s,
                                                  .set_router = set_router,
                                                  .set_partition = set_partition,
                                                  .add_result = add_result,

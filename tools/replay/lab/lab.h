@@ -213,15 +213,14 @@ struct lab_targets {
     uint32_t tenants; /* only so many of the first tenants have targets; 0: all */
 };
 
-/** Set the targets of a request in `sender`. */
-static inline void lab_set_targets(const struct lab_targets *targets, uint32_t tenant,
-                                   uint64_t session, struct gv_sender *sender)
+/** The targets that apply to a request of this tenant and session. */
+static inline struct lab_targets lab_targets_of(struct lab_targets all, uint32_t tenant,
+                                                uint64_t session)
 {
-    if (targets->tenants == 0 || tenant < targets->tenants) {
-        bool asks = targets->every == 0 || session % targets->every == 0;
-        sender->target_ms = (uint32_t)(targets->set_s * 1000);
-        sender->asked_ms = asks ? (uint32_t)(targets->asked_s * 1000) : 0;
-    }
+    bool has_any = all.tenants == 0 || tenant < all.tenants;
+    bool asks = has_any && (all.every == 0 || session % all.every == 0);
+    return (struct lab_targets){.set_s = has_any ? all.set_s : 0,
+                                .asked_s = asks ? all.asked_s : 0};
 }
 
 struct lab_options {
@@ -260,6 +259,7 @@ struct lab_options {
     double loss;
     /* of our routers; the product's defaults at first */
     struct gv_policy_options policy;
+    bool has_swap_share; /* it was given */
     struct gv_tries_limits tries;
     struct gv_breaker_limits breakers;
     struct gv_demand_options demand;
@@ -443,6 +443,8 @@ struct lab_router_ops {
      */
     void (*drain_engine)(void *state, uint32_t engine);
     const struct gv_need *(*sample_demand)(void *state, enum gv_pool pool, uint64_t now_us);
+    /** The attainable TTFT of a need; 0: no request with a target waits. May be NULL. */
+    double (*attainable_s)(const struct gv_need *need);
     void (*set_router)(void *state, uint32_t router, bool up);
     void (*set_partition)(void *state, bool is_partitioned); /* into two halves */
     void (*add_result)(void *state, struct lab_result *result);

@@ -290,7 +290,7 @@ static const struct flag flags[] = {
     {"--jitter-us N", "and on top, mean (800)", .u32 = &given.jitter_us, .max = 6e7},
     {"--loss X", "share of packets lost (0)", .real = &given.loss, .max = 0.5},
     {"--swap-share X", "as the product", .real = &given.policy.swap_share, .min = 0.01, .max = 1,
-     .on = &given.policy.is_share_fixed},
+     .on = &given.has_swap_share},
     {"--ttft-target-secs X", "as the product", .real = &given.targets.set_s,
      .max = GV_TTFT_TARGET_MAX_MS / 1000.0},
     {"--asked-ttft-secs X", "the target that clients ask for in a header (none)",

@@ -89,8 +89,10 @@ uint32_t routers_admit(struct routed *request)
         (struct gv_queued){.sender = sender_of(&context->options->agents, &request->query),
                            .on_first = on_first,
                            .fingerprint = gv_plan_fingerprint(&request->plan)};
-    lab_set_targets(&context->options->targets, request->query.tenant,
-                    request->query.prompt->session, &request->queued.sender);
+    struct lab_targets targets = lab_targets_of(context->options->targets, request->query.tenant,
+                                                request->query.prompt->session);
+    request->queued.sender.target_ms = (uint32_t)(targets.set_s * 1000);
+    request->queued.sender.asked_ms = (uint32_t)(targets.asked_s * 1000);
     if (routers_overflow(request)) {
         return LAB_AT_PROVIDER;
     }

@@ -64,10 +64,9 @@ static void add_ttft(struct lab *lab, const struct flight *flight, uint64_t ttft
 static void add_attainment(struct lab *lab, const struct flight *flight, uint64_t wait_us,
                            bool has_token)
 {
-    struct gv_sender sender = {.weight = 1};
-    lab_set_targets(&lab->options->targets, flight->turn.tenant, flight->job.prompt->session,
-                    &sender);
-    uint64_t target_us = gv_sender_target_ms(&sender) * UINT64_C(1000);
+    struct lab_targets targets =
+        lab_targets_of(lab->options->targets, flight->turn.tenant, flight->job.prompt->session);
+    uint64_t target_us = (uint64_t)(1e6 * (targets.asked_s > 0 ? targets.asked_s : targets.set_s));
     if (target_us > 0) {
         lab->result->turns.met += has_token && wait_us <= target_us;
         lab->result->turns.missed += wait_us > target_us;
@@ -166,8 +165,9 @@ static void tally_gauge(struct lab *lab, enum gv_pool pool)
     struct lab_gauge *gauge = &lab->result->gauges[pool];
     double span_s = (double)counted_us(lab, lab->demand_at_us) / 1e6;
     gauge->engine_s += need->parts[need->deciding] * span_s;
-    gauge->target_s += need->target_ms > 0 ? span_s : 0;
-    gauge->attainable_s2 += need->attainable_ms / 1000.0 * span_s;
+    double attainable_s = lab->ops->attainable_s != NULL ? lab->ops->attainable_s(need) : 0;
+    gauge->target_s += attainable_s > 0 ? span_s : 0;
+    gauge->attainable_s2 += attainable_s * span_s;
     gauge->session_s += need->sessions * span_s;
     gauge->carried_session_s += need->carried_sessions * span_s;
     for (int i = 0; i < GV_DEMAND_PART_COUNT; i++) {

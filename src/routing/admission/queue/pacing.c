@@ -19,6 +19,7 @@
 /* The lowest TTFT is averaged over this share of the target. */
 #define AVERAGING_SHARE 0.25
 
+/* An outlook without a target of the operator is never the hardest. */
 static double hardness(struct gv_target_outlook outlook)
 {
     return outlook.target_ms > 0 ? (double)outlook.attainable_ms / outlook.target_ms : -1;
