@@ -302,11 +302,18 @@ static bool read_notice(const struct reading *reading, const Legacy__QueueNotice
     queue.releases_per_hour = old->releases_per_hour;
     queue.first_lane = (Mesh__Queue__Lane)old->first_lane;
     queue.first_target_ms = old->first_target_ms;
+    queue.swap_share_ppm = old->swap_share_ppm;
+    queue.share_covers_all = old->share_covers_all;
+    queue.target_ms = old->target_ms;
+    queue.attainable_ms = old->attainable_ms;
+    queue.prefill_ms = old->prefill_ms;
     for (size_t i = 0; i < old->n_flows; i++) {
         mesh__queue__flow__init(&flows[i]);
         flows[i].id = old->flows[i];
         flows[i].service = old->services[i];
         flows[i].release_age_ms = old->release_ages_ms[i];
+        flows[i].bytes = i < old->n_flow_bytes ? old->flow_bytes[i] : 0;
+        flows[i].weight_permille = i < old->n_weights_permille ? old->weights_permille[i] : 0;
         list[i] = &flows[i];
     }
     queue.flows = list;
@@ -508,6 +515,8 @@ static bool write_health(struct gv_arena *arena, const struct gv_node_record *re
 /* A notice, with the memory that it points to. It has flows or places. */
 struct old_notice {
     Legacy__QueueNotice notice;
+    uint64_t bytes[GV_NOTICE_ITEMS_MAX];
+    uint32_t weights[GV_NOTICE_ITEMS_MAX];
     uint32_t waiting[CLASS_COUNT];
     uint64_t ids[GV_NOTICE_ITEMS_MAX], services[GV_NOTICE_ITEMS_MAX];
     uint32_t ages_ms[GV_NOTICE_ITEMS_MAX];
@@ -540,6 +549,10 @@ static void write_queue(const struct gv_node_record *record, struct old_notice *
         old->ids[i] = queue->flows[i]->id;
         old->services[i] = queue->flows[i]->service;
         old->ages_ms[i] = queue->flows[i]->release_age_ms;
+        old->bytes[i] = queue->flows[i]->bytes;
+        old->weights[i] = queue->flows[i]->weight_permille;
+        notice->n_flow_bytes = old->bytes[i] > 0 ? i + 1 : notice->n_flow_bytes;
+        notice->n_weights_permille = old->weights[i] > 0 ? i + 1 : notice->n_weights_permille;
     }
     notice->key = gv_record_text((const char *)record->key.data);
     notice->first_flow = queue->first_flow;
@@ -551,6 +564,13 @@ static void write_queue(const struct gv_node_record *record, struct old_notice *
     notice->releases_per_hour = queue->releases_per_hour;
     notice->first_lane = (uint32_t)queue->first_lane;
     notice->first_target_ms = queue->first_target_ms;
+    notice->swap_share_ppm = queue->swap_share_ppm;
+    notice->share_covers_all = queue->share_covers_all;
+    notice->target_ms = queue->target_ms;
+    notice->attainable_ms = queue->attainable_ms;
+    notice->prefill_ms = queue->prefill_ms;
+    notice->flow_bytes = old->bytes;
+    notice->weights_permille = old->weights;
     notice->flows = old->ids;
     notice->services = old->services;
     notice->release_ages_ms = old->ages_ms;
