@@ -96,13 +96,13 @@ class Setup(unittest.TestCase):
         calls = self.attempt("tools/setup --tests; . tools/environment.sh; tidy-14")
         self.assertRegex(calls, r"policy-rc.d\n.* nginx-light\n.* nginx disable\n.*rm .*policy-rc.d\nconda tools=14\n")
 
-    def evaluate(self, flags: str = "", typed: str = "", status: int = 1) -> str:
+    def evaluate(self, flags: str = "", typed: str = "") -> str:
         """Runs the evaluation command on a host with sudo. A real run ends at the build, which fails."""
         self.apt({"libnew": "9", "nginx-light": "1"})
         self.write("tools/build", "#!/bin/bash\necho built >>calls; exit 1\n")
         command = f"PYTHONPATH='{ROOT}/tools' '{sys.executable}' -B '{ROOT}/tools/benchmarks/public.py'"
         engines = "http://127.0.0.1:1 http://127.0.0.1:2"
-        return self.attempt(f"rm -rf build .cache; {command} --engines {engines} {flags}", status, typed)
+        return self.attempt(f"rm -rf build .cache; {command} --engines {engines} {flags}", 1, typed)
 
     def test_the_evaluation_installs_system_packages_only_after_a_yes_and_only_for_the_build(self) -> None:
         self.assertRegex(self.evaluate(typed="y\n"), "recommends libnew\nbuilt\n.*system packages.*: libnew\n")
@@ -112,7 +112,9 @@ class Setup(unittest.TestCase):
             self.assertRegex(calls, "conda cmake.*\nbuilt\n")
 
     def test_a_dry_run_of_the_evaluation_installs_nothing(self) -> None:
-        self.assertNotRegex(self.evaluate("--dry-run", "y\n", status=0), "apt-get|conda |built")
+        # Any call of a package manager or of the build would stand before this message.
+        asks_the_engines = "^tools/bench: cannot reach http://127.0.0.1:1/"
+        self.assertRegex(self.evaluate("--dry-run", "y\n"), asks_the_engines)
         self.assertFalse((self.root / ".cache").exists())
         self.script("pkg-config", "echo 8.1")
-        self.assertNotIn("built", self.evaluate("--dry-run", status=0))
+        self.assertRegex(self.evaluate("--dry-run"), asks_the_engines)
