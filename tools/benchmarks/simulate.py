@@ -98,8 +98,8 @@ def workloads(
     keep: Path | None = None,
     flags: str = "",
 ) -> None:
-    """Models of the public workloads at shares of their saturation. A cell has the turns a minute, and the TTFT p50 and
-    p99 in seconds. Tune only on seeds below 1000. --keep saves the results of the simple policies for later runs."""
+    """Models of the public workloads at shares of their saturation, by default, without admission and with the best
+    simple policy. Tune only on seeds below 1000. --keep saves the results of the simple policies for later runs."""
     rows = []
     with tempfile.TemporaryDirectory() as folder:
         common = ("--contenders", CONTENDERS, "--judge", f"{seed}-{seed}", "--keep", keep or Path(folder) / "kept")
@@ -107,16 +107,17 @@ def workloads(
             for level in levels:
                 (row,) = simulate("--workload", name, *common, "--saturation", level, *words)
                 load = f"{row['intensity']:.3g} {UNITS[row['intensity_flag']]}"
-                results = (row[which] for which in ("with", "without", "of_best"))
-                cells = ("{turns_per_minute:,.0f}; {ttft_s_p50:.2f}; {ttft_s_p99:.1f}".format_map(of) for of in results)
-                broken = (
+                broken = ", ".join(
                     f"{part} ({of})"
                     for of in ("off", "best")
                     for part, excess in row[f"against_{of}"].items()
                     if excess > 1
                 )
-                rows.append((name, level, load, *cells, row["best"].split("@")[0], ", ".join(broken)))
-    heads = ("workload", "of saturation", "load", "default", "admission off", "best simple policy", "which", "breaks")
+                names = {"with": "default", "without": "admission off", "of_best": row["best"].split("@")[0]}
+                for which, policy in names.items():
+                    cells = "{turns_per_minute:,.0f} {ttft_s_p50:.2f} {ttft_s_p99:.1f}".format_map(row[which]).split()
+                    rows.append((name, level, load, policy, *cells, broken if which == "with" else ""))
+    heads = ("workload", "of saturation", "load", "policy", "turns/min", "TTFT p50, s", "TTFT p99, s", "breaks")
     print_table(heads, rows)
 
 
