@@ -235,13 +235,14 @@ static void an_engine_with_an_unbroken_queue_of_prompts_is_named_by_all_nodes(vo
     }
 }
 
-/* The default policy soon avoids the engine, which leaves few samples. llama.cpp has no counters.
+/* The default policy soon avoids the engine, which leaves few samples. llama.cpp has no counters,
+ * so its responses must be long enough that first tokens take well under a third of the time.
  * The second node sends nothing. */
 static void a_slow_replacement_is_named_by_all_nodes_and_avoided(void)
 {
     static const char *const kinds[] = {"vllm", "sglang", "llamacpp"};
     for (int i = 0; i < 3; i++) {
-        struct shape shape = {200, 20, i != 1};
+        struct shape shape = {200, i == 2 ? 50 : 20, i != 1};
         gv_world_init(&world, 3,
                       FLAGS(TIMED(kinds[i]), "--decode-ms", "20", "--per-running-ms", "1",
                             "--max-running", "16"));

@@ -66,7 +66,7 @@ static double added(const struct gv_speed_meter *meter, const struct gv_speed_fa
 }
 
 /* If all workers slow down, the means have followed before any has been behind for a window. */
-static void record(struct gv_speed *speed, struct gv_speed_span span, uint64_t now_ms)
+static void add_to_mean(struct gv_speed *speed, struct gv_speed_span span, uint64_t now_ms)
 {
     struct gv_speed_span *mean = &speed->mean;
     double weight = gv_speed_is_known(speed, now_ms) ? 1 - exp(-speed->meter.busy_ms / MEAN_MS) : 1;
@@ -75,9 +75,20 @@ static void record(struct gv_speed *speed, struct gv_speed_span span, uint64_t n
     mean->context_tokens += weight * (span.context_tokens - mean->context_tokens);
     mean->prefill_share += weight * (span.prefill_share - mean->prefill_share);
     mean->prefilled_per_ms += weight * (span.prefilled_per_ms - mean->prefilled_per_ms);
-    speed->last = span;
-    speed->span_count += 1;
-    speed->spanned_at_ms = now_ms;
+}
+
+/* An ambiguous span is no evidence for the worker either, so it does not end a suspicion. It may be
+ * the last span before routing leaves a slow worker idle. */
+static void record(struct gv_speed *speed, struct gv_speed_span span, bool is_ambiguous,
+                   uint64_t now_ms)
+{
+    bool is_suspect = speed->slow_ratio <= 0 && speed->doubted_since_ms > 0;
+    if (!is_ambiguous || !is_suspect) {
+        speed->last = span;
+        speed->is_ambiguous = is_ambiguous;
+        speed->span_count += 1;
+        speed->spanned_at_ms = now_ms;
+    }
 }
 
 /* Returns false if no token has been counted yet. */
@@ -100,17 +111,19 @@ static bool end_span(struct gv_speed *speed, const struct gv_speed_facts *facts,
     double least_ms = (counts_prefill ? prefilled : unstreamed * context) / facts->tokens_per_ms;
     double share = fmax(meter->prompt_ms, least_ms) / ms;
     double step_ms = facts->generates ? steps_ms / steps : 0;
-    record(speed, (struct gv_speed_span){step_ms, batch, context, share, prefilled / ms}, now_ms);
-    speed->last.prefilled_per_ms = (prefilled + meter->unfinished_tokens) / (meter->steady_ms + 1);
+    struct gv_speed_span span = {step_ms, batch, context, share, prefilled / ms};
+    add_to_mean(speed, span, now_ms);
+    span.prefilled_per_ms = (prefilled + meter->unfinished_tokens) / (meter->steady_ms + 1);
     /* Waiting that no counter explains must be a small part of the time: that for prefills, and in
      * a response that is no stream, that for a slot. */
     bool is_explained = counts_prefill && !facts->has_hidden_waits &&
                         GV_NOISE_FACTOR * meter->prompt_ms >= fmin(least_ms, ms);
     double slots = facts->report.at_ms > 0 ? batch : 1;
-    speed->is_ambiguous =
+    bool is_ambiguous =
         meter->was_held_up || (meter->start.report.foreign > 0 && facts->report.foreign > 0) ||
         (!is_explained && GV_NOISE_FACTOR * (1 - share) < 1) ||
         (!is_counted && unstreamed > 0 && meter->request_ms / ms > GV_NOISE_FACTOR * slots);
+    record(speed, span, is_ambiguous, now_ms);
     return true;
 }
 

@@ -286,6 +286,25 @@ static void neither_one_faster_peer_nor_foreign_requests_make_an_engine_slow(voi
     CU_ASSERT(is_slow_after(engines, 3, 20000));
 }
 
+/* Foreign requests make the spans ambiguous, except for the first and the last one. */
+static void ambiguous_spans_neither_confirm_nor_end_a_suspicion(void)
+{
+    for (uint32_t i = 0; i < 40; i++) {
+        bool recovers = i % 2 == 0;
+        struct decoder engines[] = {decoder_of(50, true), decoder_of(10, true)};
+        const struct gv_speed *peers[] = {&engines[1].speed};
+        CU_ASSERT_FALSE(is_slow_after(engines, 2, TICK_MS));
+        engines[0].foreign = 1;
+        CU_ASSERT_FALSE(is_slow_after(engines, 2, (2 + i / 2) * GV_SPEED_SPAN_MS));
+        engines[0].foreign = 0;
+        engines[0].step_ms = 10;
+        engines[0].batch = recovers ? 8 : 0;
+        CU_ASSERT_FALSE(is_slow_after(engines, 2, GV_SPEED_WINDOW_MS));
+        gv_speed_judge(&engines[0].speed, peers, 1, true, clock_ms);
+        CU_ASSERT_EQUAL(engines[0].speed.slow_ratio > 0, !recovers);
+    }
+}
+
 GV_SUITE("routing/speed", GV_CASE(an_engine_at_a_fifth_of_its_speed_is_named_within_a_minute),
          GV_CASE(prompts_of_any_length_and_context_make_no_engine_slow),
          GV_CASE(waiting_for_slots_or_for_a_decode_worker_makes_no_engine_slow),
@@ -295,4 +314,5 @@ GV_SUITE("routing/speed", GV_CASE(an_engine_at_a_fifth_of_its_speed_is_named_wit
          GV_CASE(an_idle_engine_is_named_by_enough_spans_or_if_it_is_avoided_until_they_expire),
          GV_CASE(equal_engines_are_not_slow_at_any_batch_size_or_context),
          GV_CASE(a_queue_neither_makes_an_engine_slow_nor_hides_that_from_its_counters),
+         GV_CASE(ambiguous_spans_neither_confirm_nor_end_a_suspicion),
          GV_CASE(neither_one_faster_peer_nor_foreign_requests_make_an_engine_slow))
