@@ -204,17 +204,18 @@ static void add_ollamas(void)
     }
 }
 
-/* Returns the host of this turn. Conversations differ in their path, their size and "stream". */
+/* Returns the host of this turn. Conversations differ in their path, their size and "stream".
+ * A node may still count the previous request as load, so the shortest history outweighs that. */
 static long take_turn(int conversation, int turn)
 {
     bool is_chat = conversation % 4 != 0;
-    char body[16000];
+    char body[24000];
     int len = snprintf(body, sizeof body, "{\"model\":\"a\",%s%s",
                        conversation % 3 == 0 ? "\"stream\":false," : "",
                        is_chat ? "\"messages\":[" : "\"prompt\":\"");
     for (int i = 0; i <= 2 * turn; i++) {
-        char text[1600];
-        gv_world_prompt(text, 400 + (size_t)conversation * 50, 100 * conversation + i);
+        char text[3200];
+        gv_world_prompt(text, 2000 + (size_t)conversation * 50, 100 * conversation + i);
         size_t room = sizeof body - (size_t)len;
         len += is_chat ? snprintf(body + len, room, "%s{\"role\":\"%s\",\"content\":\"%s\"}",
                                   i > 0 ? "," : "", i % 2 == 0 ? "user" : "assistant", text)
@@ -239,6 +240,9 @@ static void conversations_in_the_api_of_ollama_stay_on_their_host(void)
         gv_engine_serve(&gv_fakes[i], CHAT_ROUTE, GV_ENGINE_HELD, "");
     }
     int busy = gv_talk_post(world.nodes[0].port, "/v1/chat/completions", chat_body("a", 9000));
+    GV_AWAIT(gv_engine_count(&gv_fakes[0], CHAT_ROUTE) + gv_engine_count(&gv_fakes[1], CHAT_ROUTE) +
+                 gv_engine_count(&gv_fakes[2], CHAT_ROUTE) ==
+             1);
     for (int turn = 0; turn < 4; turn++) {
         for (int i = 0; i < (int)(sizeof hosts / sizeof hosts[0]); i++) {
             long host = take_turn(i, turn);
@@ -250,10 +254,10 @@ static void conversations_in_the_api_of_ollama_stay_on_their_host(void)
             gv_talk_reset(busy);
         }
         gv_test_skip_ms(500); /* the digests that nodes show are a moment old */
+        CU_ASSERT(gv_world_await_agreement(&world));
         for (int i = 0; i < 3 * NODE_COUNT; i++) {
             CU_ASSERT(gv_world_await_load(&world.nodes[i / 3], gv_fakes[i % 3].url, 0));
         }
-        CU_ASSERT(gv_world_await_agreement(&world));
     }
     CU_ASSERT((used & (used - 1)) != 0);
     gv_world_end(&world);
