@@ -110,7 +110,8 @@ gv_layer(api     gv_http gv_base PkgConfig::SIMDJSON)
 gv_layer(routing gv_base PkgConfig::XXHASH m)
 target_compile_definitions(gv_routing PRIVATE XXH_INLINE_ALL) # half the time for blocks and entries
 string(TOUPPER "CMAKE_C_FLAGS_${CMAKE_BUILD_TYPE}" gv_type_flags)
-if("${CMAKE_C_FLAGS} ${${gv_type_flags}}" MATCHES "-Og") # there, gcc refuses the inlining that xxHash forces
+# With -Og, gcc refuses the inlining that xxHash forces. With sanitizers, this library gets another level below.
+if("${CMAKE_C_FLAGS} ${${gv_type_flags}}" MATCHES "-Og" AND NOT GV_SANITIZE)
   target_compile_definitions(gv_routing PRIVATE XXH_NO_INLINE_HINTS=1)
 endif()
 if(CMAKE_SYSTEM_PROCESSOR MATCHES "^(x86_64|AMD64)$") # asked for at run time, see the file
