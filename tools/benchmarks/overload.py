@@ -2,72 +2,114 @@
 
 A point is one contender under one load. It has engines of its own and runs for --seconds, of which the first third is
 not counted. --at-once points run side by side. SMG and Dynamo are installed from PyPI, and run in a network namespace
-that has only loopback. tools/benchmarks/README.md has the method. Each part takes up to ten minutes.
+that has only loopback. tools/benchmarks/README.md has the method.
 
 --flags go to grapevine, --logs keeps the logs of each point, and --cache is that of tests/engines/run.
 --keep saves each point in a folder, and --combine reports the points of such a folder without measuring.
---docs writes a summary into docs/performance. One point, to try a setting:
+One point, to try a setting:
 
     tools/bench overload mocks --routers grapevine --loads 60 --seconds 90 --flags='--policy cache_aware'
 
 In `target` and `frontier`, --routers also takes TTFT targets of Grapevine: 30s, or 2x for twice the TTFT p99 of `off`.
-With --docs, the points of --routers replace those in tools/benchmarks/results, and the page is written from all there.
+A rival such as smg-tuned has the flags that won its search. --runs repeats each point with the next seeds.
+
+--docs measures the searches and points that tools/benchmarks/results lacks, as far as --routers and --loads name them.
+Once none is missing, it writes the manual from that data. --again first drops the named points, but no search.
 """
 
 import subprocess
 import sys
-from dataclasses import replace
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 
-from lib import driver
-from lib.overload import dynamo, kept, on_dynamo, on_mocks, sweep, sweep_report, tenants
-from lib.overload.contenders import RELEASE, RELEASE_BIN, SMG, Grapevine
+from launcher.forked import ForkServer
+from lib import driver, tuning
+from lib.overload import dynamo, kept, manual, on_dynamo, on_mocks, sweep, targets, tenants
+from lib.overload.contenders import RELEASE, RELEASE_BIN, SMG, TUNED, Grapevine
+from lib.overload.grid import Grid
 from lib.overload.part import Given, Part
-from lib.overload.points import Plan, Point, check_lateness, measure_points
+from lib.overload.points import SECONDS, check_lateness, measure_wave
 from lib.overload.report import paragraph
+from lib.published import RESULTS
 from lib.routers import install, isolate
 from lib.run import BIN, BenchmarkError
 
 DRIVER = driver.Driver(__doc__, "grapevine", "mockworker")
-PARTS = {
-    "mocks": (on_mocks.PART, "More and more agents on mock engines, against SMG."),
-    "dynamo": (on_dynamo.PART, "Agents on Dynamo's mockers, against its KV router and its ThunderAgent."),
-    "tenants": (tenants.PART, "The shares and priorities of tenants that flood the engines."),
-}
-SWEEPS = (
+PARTS = (
+    (on_mocks.PART, "More and more agents on mock engines, against SMG."),
+    (on_dynamo.PART, "Agents on Dynamo's mockers, against its KV router and its ThunderAgent."),
+    (tenants.PART, "The shares and priorities of tenants that flood the engines."),
     (sweep.TARGET, "Whether TTFT targets are met on mock engines at twice what fits, and what they cost."),
     (sweep.FRONTIER, "Throughput against TTFT p99 over targets, beside SMG, Dynamo's KV router and ThunderAgent."),
 )
+SHORT_ROUTERS = {"target": ("off", "2x"), "frontier": ("40s", "smg", "kv", "thunderagent")}
 TRACE = Path("tools/replay/sample/conversation.jsonl")
 
 
-def install_contenders(part: Part, routers: tuple[str, ...], cache: Path) -> None:
-    """With programs of others, this program then starts again without a network."""
-    if RELEASE in routers and not RELEASE_BIN.exists():
+@contextmanager
+def installed(grid: Grid, cache: Path) -> Iterator[ForkServer | None]:
+    """Yields Dynamo, if the part needs it. With programs of others, this program starts again without a network."""
+    if RELEASE in grid.contenders and not RELEASE_BIN.exists():
         subprocess.run(["tools/build-releases"], check=True, stdout=sys.stderr)
-    if "smg" in routers:
+    if has_smg := any(name.removesuffix(TUNED) == "smg" for name in grid.contenders):
         install(SMG)
-    if part is on_dynamo.PART:
-        dynamo.install(cache)
-    if "smg" in routers or part is on_dynamo.PART:
+    python = dynamo.install(cache).absolute() if grid.part.start is on_dynamo.start else None
+    if has_smg or python:
         isolate()
+    with tempfile.TemporaryDirectory(prefix="gv-overload.") as scratch:
+        yield ForkServer(python, dynamo.MODULES, dynamo.VARIABLES, Path(scratch), 0, niceness=0) if python else None
 
 
 def check_choice(part: Part, routers: tuple[str, ...], loads: tuple[str, ...], trace: Path) -> None:
-    driver.check_names("--routers", routers, [*part.contenders, *part.other_contenders])
-    driver.check_names("--loads", tuple(load for load in loads if not part.is_load(load)), list(part.loads))
+    known = [name for name in (*part.contenders, *part.other_contenders) if not targets.is_target(name)]
+    for name in routers:
+        if name not in known and not (part.is_sweep and targets.is_target(name)):
+            also = " and targets like 30s or 2x" if part.is_sweep else ""
+            raise BenchmarkError(f"--routers takes {', '.join(known)}{also}; not '{name}'")
+    others = tuple(load for load in loads if part.is_sweep or not part.is_load(load))
+    driver.check_names("--loads", others, list(part.loads))
     if not trace.is_file():
         raise BenchmarkError(f"--trace: there is no file {trace}")
 
 
+def searches_of(grid: Grid, published: kept.Records) -> dict[kept.Point, kept.Record]:
+    """A run that publishes nothing takes only the rivals' flags from the manual's data."""
+    if grid.trials(published):
+        raise BenchmarkError(f"a tuned rival needs its search: run `tools/bench overload {grid.part.name} --docs`")
+    if any(each in grid.seeds for each in tuning.SEEDS):
+        raise BenchmarkError(f"the seeds {tuning.SEEDS} are those of the searches: give another --seed")
+    return {point: record for point, record in published.items() if point.seed in tuning.SEEDS}
+
+
+def print_report(grid: Grid, records: kept.Records) -> None:
+    results = grid.results(records)
+    if tunings := grid.tunings(records):
+        print(tuning.trials(tunings.values(), "turns/s"), end="\n\n")
+    lateness = f"The clients' timers were up to {results.lateness_p99_s() * 1000:.0f} ms late (p99)."
+    print(grid.part.report(results).details, paragraph(f"{results.note()} {lateness}"), sep="\n\n")
+    if not DRIVER.is_short:
+        check_lateness(results.lateness_p99_s())
+
+
+def write_manual(part: Part) -> None:
+    files = manual.files(part)
+    for path, text in files.items():
+        path.write_text(text)
+    if not files:
+        print(f"{part.page} stays as it is, until `tools/bench overload {part.name} --docs` has measured the rest.")
+
+
 def compare(
-    name: str,
+    part: Part,
     routers: tuple[str, ...] = (),
     loads: tuple[str, ...] = (),
     at_once: int = 1,
-    seconds: float = 180,
+    seconds: float = SECONDS,
     seed: int = 1,
+    runs: int = 1,
     flags: str = "",
     trace: Path = TRACE,
     cache: Path = dynamo.CACHE,
@@ -75,80 +117,43 @@ def compare(
     keep: Path | None = None,
     combine: Path | None = None,
     docs: bool = False,
+    again: bool = False,
 ) -> None:
-    part = PARTS[name][0]
     check_choice(part, routers, loads, trace)
-    if docs and ((routers, loads, flags) != (part.contenders, part.loads, "") or DRIVER.is_short):
-        raise BenchmarkError("--docs takes the defaults: leave out --routers, --loads, --flags and --short")
-    if keep and combine:
-        raise BenchmarkError("--combine measures nothing that --keep could keep")
-    sources = {(load, router): (part.same_as(load, router), router) for load in loads for router in routers}
-    wanted = list(dict.fromkeys(sources.values()))
-    if combine:
-        results, conditions = kept.combine(combine, name, wanted)
-    else:
-        install_contenders(part, routers, cache)
-        given = Given(Grapevine(BIN, flags), trace, cache)
-        points = [Point(load, router, partial(part.start, given, load, router)) for load, router in wanted]
-        conditions = kept.Conditions.here(seconds, flags)
-        results = measure_points(points, Plan(seconds, at_once, seed, logs))
-    if keep:
-        kept.keep(keep, name, results, conditions)
-    if docs and conditions.flags:
-        raise BenchmarkError(f"--docs takes the defaults, but these points had --flags='{conditions.flags}'")
-    report = part.report(replace(results, figures={cell: results.figures[of] for cell, of in sources.items()}))
-    footnote = f"One {conditions.seconds:g} s run each, {results.failure_count()} failures; {conditions.where}."
-    lateness = f"The clients' timers were up to {results.lateness_p99_s * 1000:.0f} ms late (p99)."
-    print(report.details, paragraph(f"{footnote} {lateness}"), sep="\n\n")
-    results.print_failures()
-    if not DRIVER.is_short:
-        check_lateness(results.lateness_p99_s)
+    if docs and ((flags, seconds, seed, runs) != ("", SECONDS, 1, 1) or DRIVER.is_short):
+        raise BenchmarkError("--docs takes the defaults: leave out --flags, --seconds, --seed, --runs and --short")
+    if combine and (keep or again):
+        raise BenchmarkError("--combine measures nothing, so it takes neither --keep nor --again")
+    grid = Grid(part, loads, routers, range(seed, seed + (part.runs if docs else runs)))
+    published = kept.read(RESULTS, part.data)
     if docs:
-        report.write_to_page(name, footnote)
-
-
-def compare_targets(
-    chosen: sweep.Sweep,
-    routers: tuple[str, ...] = (),
-    at_once: int = 1,
-    seconds: float = 180,
-    seed: int = 1,
-    flags: str = "",
-    cache: Path = dynamo.CACHE,
-    logs: Path | None = None,
-    keep: Path | None = None,
-    combine: Path | None = None,
-    docs: bool = False,
-) -> None:
-    chosen.check_names(routers)
-    if docs and (flags or seed != 1 or DRIVER.is_short):
-        raise BenchmarkError("--docs takes the defaults: leave out --flags, --seed and --short")
-    if keep and combine:
-        raise BenchmarkError("--combine measures nothing that --keep could keep")
-    if combine:
-        records = chosen.read(combine, routers)
+        records = kept.update(RESULTS, part.data, {}, grid.points(published)) if again else published
     else:
-        install_contenders(chosen.part, routers, cache)
-        earlier = chosen.read(sweep.RESULTS) | (chosen.read(keep) if keep else {})
-        given = Given(Grapevine(BIN, flags), TRACE, cache)
-        records = chosen.measure(routers, given, Plan(seconds, at_once, seed, logs), earlier)
-    if keep:
-        chosen.write(keep, records)
-    lateness_s = max(record.lateness_p99_s for record in records.values())
-    lateness = f"The clients' timers were up to {lateness_s * 1000:.0f} ms late (p99)."
-    print(sweep_report.table(records), paragraph(f"{sweep_report.footnote(records)} {lateness}"), sep="\n\n")
-    if not DRIVER.is_short:
-        check_lateness(lateness_s)
+        records = searches_of(grid, published)
+    if combine:
+        new = kept.read(combine, part.data)
+        records = manual.add(part, new) if docs else records | new
+    elif grid.missing(records):
+        conditions, earlier = kept.Conditions.here(seconds, flags), kept.read(keep, part.data) if keep else {}
+        with installed(grid, cache) as server:
+            given = Given(Grapevine(BIN, flags), trace, server)
+            while missing := grid.missing(records):
+                wave = missing[:at_once]
+                print(f"{len(wave)} of {len(missing)} waiting points, for {seconds:g} s", file=sys.stderr)
+                known = next((each for each in (records, earlier) if targets.has_off(each)), published)
+                new = measure_wave(wave, partial(targets.start, part, given, known), conditions, logs)
+                if keep:
+                    kept.update(keep, part.data, new)
+                records = manual.add(part, new) if docs else records | new
+    print_report(grid, records)
     if docs:
-        sweep_report.publish(chosen, records)
+        write_manual(part)
 
 
-for _name, (_part, _summary) in PARTS.items():
-    _function = partial(compare, _name, routers=_part.contenders, loads=_part.loads, at_once=_part.at_once)
-    DRIVER.parts[_name] = driver.Part(_summary, _function, {"loads": _part.loads[:1], "seconds": 10})
-for _sweep, _summary in SWEEPS:
-    _function = partial(compare_targets, _sweep, routers=_sweep.contenders, at_once=len(_sweep.contenders))
-    DRIVER.parts[_sweep.name] = driver.Part(_summary, _function, {"routers": _sweep.short_contenders, "seconds": 10})
+for _part, _summary in PARTS:
+    _function = partial(compare, _part, routers=_part.contenders, loads=_part.loads, at_once=_part.at_once)
+    _short = {"routers": SHORT_ROUTERS.get(_part.name, _part.contenders), "loads": _part.loads[:1], "seconds": 10}
+    DRIVER.parts[_part.name] = driver.Part(_summary, _function, _short)
 
 if __name__ == "__main__":
     DRIVER.main()

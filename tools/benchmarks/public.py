@@ -13,11 +13,14 @@ import time
 from pathlib import Path
 
 from launcher.process import NotReadyError
-from lib.public import binary, plan, quick
+from lib import tuning
+from lib.public import binary, manual, plan, quick
 from lib.public.bench import Bench
 from lib.public.cpu import limited_by
-from lib.public.manual import write_to_manual
+from lib.public.kept import KeptStore
+from lib.public.loads import Loads
 from lib.public.options import parse
+from lib.public.publication import Publication
 from lib.public.report import Report, printable
 from lib.public.results import Point, Result, Store
 from lib.public.schedule import Schedule
@@ -52,14 +55,26 @@ def print_plan(bench: Bench, points: list[Point], left_out: dict[str, str], jobs
     print(printable("\n".join(lines)), flush=True)
 
 
+def write_manual(store: Store, options: argparse.Namespace) -> None:
+    if options.report:
+        print(tuning.trials(Publication.of().tunings(store.results), "TTFT p90, s"))
+    files = manual.files(store.results)
+    for path, text in files.items():
+        path.write_text(text, encoding="utf-8")
+    print(f"Wrote {manual.PAGE}." if files else f"{manual.PAGE} stays as it is, since points are missing.")
+
+
 def write_report(store: Store, options: argparse.Namespace) -> None:
-    report = Report(store.results.values(), options.goal)
+    if options.docs:
+        write_manual(store, options)
+    report = Report(Publication.of().reported(store.results) if options.docs else store.results.values(), options.goal)
+    if not report.results:
+        return
+    store.folder.mkdir(parents=True, exist_ok=True)
     (store.folder / "report.html").write_text(report.html(), encoding="utf-8")
     for name in report.comparisons:
         for routers, chart in report.charts(name).items():
             (store.folder / f"{name}-{routers}.svg").write_text(chart, encoding="utf-8")
-    if options.docs:
-        write_to_manual(report)
     print(f"\n{report.text(is_full=options.report)}\n\nThe report is {store.folder / 'report.html'}")
 
 
@@ -76,7 +91,9 @@ def measure(options: argparse.Namespace, store: Store) -> None:
     binaries = find_binaries(options)
     began = time.monotonic()
     bench, left_out = plan.make_bench(options, store, binaries)
-    loads = plan.loads_of(options, bench.settings)
+    loads: Loads = plan.loads_of(options, bench.settings)
+    if options.docs:
+        loads = Publication.of(bench.settings, options.contenders, options.routers)
     old = {point for point, each in store.results.items() if loads.covers(point) and is_repeated(each, options.again)}
     points = loads.expected({point: each for point, each in store.results.items() if point not in old})
     print_plan(bench, points, left_out, options.jobs)
@@ -109,13 +126,16 @@ def measure(options: argparse.Namespace, store: Store) -> None:
 def main() -> None:
     options = parse(__doc__)
     try:
-        store = Store(options.results)
+        store = KeptStore(options.results) if options.docs else Store(options.results)
         for folder in options.combine:
             if not (others := Store(folder).results):
                 raise BenchmarkError(f"{folder} has no results")
             for result in [] if options.dry_run else others.values():
                 store.add(result)
-        if not options.report:
+        is_complete = options.docs and not (
+            options.again or options.dry_run or Publication.of().expected(store.results)
+        )
+        if not options.report and not is_complete:
             measure(options, store)
         elif store.results:
             write_report(store, options)

@@ -13,16 +13,16 @@ import unittest
 from pathlib import Path
 
 from lib.public import aiperf, inference_perf, mockers, sglang, traces
-from lib.public.analysis import Comparison, Goal, Runs, capacity
+from lib.public.analysis import Comparison, Goal, capacity
 from lib.public.contenders import Contender
 from lib.public.cpu import BUSY_MAX, Watch, limited_by
 from lib.public.job import Request
-from lib.public.manual import write_to_manual
 from lib.public.report import Report
 from lib.public.results import Figures, Point, Result, Setting, Store, figures_of
 from lib.public.scale import Scale
 from lib.public.workloads import WORKLOADS
 from lib.run import BenchmarkError
+from lib.spread import Runs
 
 REPORTS = Path(__file__).with_name("reports")  # written by the real tools, and cut to three requests
 PUBLISHED = Scale(8, 307_328, 15_000, 131_072)
@@ -130,6 +130,10 @@ class Verdicts(unittest.TestCase):
             losses = Comparison(runs("grapevine", 1, *ours) + runs("smg", 1, *theirs), GOAL).losses()
             self.assertEqual("TTFT p90, s" in [loss.measure for loss in losses], is_behind, (ours, theirs))
 
+    def test_a_load_is_judged_only_by_the_seeds_that_both_routers_had(self) -> None:
+        results = runs("grapevine", 1, 4, 4) + [result("smg", 1, run, 1) for run in (1, 2)]
+        self.assertEqual(list(Comparison(results, GOAL).losses()), [])
+
     def test_every_measure_is_judged_against_rivals_with_as_many_routers(self) -> None:
         results = runs("grapevine", 1, math.inf, math.inf) + runs("dynamo", 1, 1, 1, routers=3)
         results += [result("smg", 1, run, 1, per_s=2) for run in range(2)]
@@ -209,6 +213,7 @@ class Reports(WithFolder):
         file = next(self.folder.glob("points/*"))
         stored = json.loads(file.read_text())
         del stored["is_searched"], stored["version"], stored["estimates"], stored["setting"]["quick_s"]
+        del stored["point"]["contender"]["tuning"]
         file.write_text(json.dumps(stored))
         self.assertEqual(Store(self.folder).results, {kept.point: kept})
 
@@ -232,13 +237,6 @@ class Reports(WithFolder):
                 for load in range(1, draw.randint(2, 5))
             ]
             self.assertNotRegex(Report(results, GOAL).html(), r"\b(nan|inf)\b")
-
-    def test_the_manual_gets_the_table_and_the_losses(self) -> None:
-        page = self.folder / "page.md"
-        page.write_text("before\n<!-- tools/bench public --docs -->\nold\n<!-- end -->\nafter\n")
-        write_to_manual(Report(runs("grapevine", 1, 4, 4) + runs("smg", 1, 1, 1), GOAL), page, self.folder / "chart")
-        self.assertRegex(page.read_text(), r"(?s)^before.*\| SMG \| . 1 \|.*p90, s \| SMG \| 4 \| 1 \|.*after")
-        self.assertNotIn("old", page.read_text())
 
     def test_results_are_kept_and_those_of_another_fleet_refused(self) -> None:
         kept = runs("smg", 1.5, 1, math.inf)

@@ -105,9 +105,10 @@ class Setup:
         addresses = f"--host 127.0.0.1 --port {port} --prometheus-host 127.0.0.1 --prometheus-port {free_port()}"
         return self._start(port, "/readiness", *command, *addresses.split(), *worker_flags(self.engines))
 
-    def peer(self, command: list[str]) -> Proxy:
+    def peer(self, command: list[str], *flags: str) -> Proxy:
         """One of routers.ROUTERS, without a log of requests. Call routers.isolate() first."""
-        return self.router(*command, "--policy=cache_aware", "--log-level=error", "--worker-startup-check-interval=1")
+        usual = ("--policy=cache_aware", "--log-level=error", "--worker-startup-check-interval=1")
+        return self.router(*command, *usual, *flags)
 
     def grapevine(self, *flags: object, program: Path = GRAPEVINE) -> Proxy:
         """With the defaults, so the access log is on. It goes to a file."""

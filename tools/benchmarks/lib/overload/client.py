@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 MODEL = "mock-model"
+DYNAMO_SESSION, SMG_SESSION = "x-dynamo-session-id", "x-smg-routing-key"
 CONTENT = re.compile(rb'"content": ?"((?:[^"\\]|\\.)+)"')
 
 
@@ -76,7 +77,7 @@ class Client:
     ports: Sequence[int]
     headers: tuple[str, ...] = ()
     model: str = MODEL
-    names_sessions: bool = False  # with Dynamo's headers
+    session_header: str = ""  # names the session of each turn
     forbids_early_end: bool = False  # for a trained model, which would stop before the limit
     target_s: float | None = None  # the TTFT that its requests are judged by; it is not sent
     exchanges: list[Exchange] = field(default_factory=list)
@@ -85,7 +86,7 @@ class Client:
         """Returns the text of the answer, escaped for JSON; None after a failure."""
         exchange = Exchange(time.monotonic())
         self.exchanges.append(exchange)
-        headers = [f"x-dynamo-session-id: {session}"] if session and self.names_sessions else []
+        headers = [f"{self.session_header}: {session}"] if session and self.session_header else []
         try:
             text = _read_answer(exchange, await self._post(exchange, messages, output_tokens, headers))
         except (OSError, ValueError) as error:
@@ -95,8 +96,8 @@ class Client:
 
     async def end_session(self, session: str) -> None:
         """ThunderAgent keeps a session's place until this request, which reaches no engine."""
-        if self.names_sessions:
-            headers = [f"x-dynamo-session-id: {session}", "x-dynamo-session-final: true"]
+        if self.session_header == DYNAMO_SESSION:
+            headers = [f"{DYNAMO_SESSION}: {session}", "x-dynamo-session-final: true"]
             await self._post(Exchange(time.monotonic()), [message("user", b"end")], 1, headers)
 
     async def _post(self, exchange: Exchange, messages: Sequence[bytes], tokens: int, headers: list[str]) -> bytes:

@@ -13,6 +13,8 @@ from launcher.process import Processes
 
 from ..proxies import Setup
 from ..routers import ROUTERS, install
+from ..tuning import SMG_BY_SESSION, THUNDERAGENT_BOUNDED
+from .client import DYNAMO_SESSION, SMG_SESSION, Client
 
 CORES = os.sched_getaffinity(0)
 ENGINE_COUNT = 4
@@ -22,15 +24,31 @@ SMG = next(router for router in ROUTERS if router.package == "smg")
 RELEASE = "0.2.0"  # the last one without admission
 RELEASE_BIN = Path("build/releases") / RELEASE / "bin"
 
+DEFAULT, OFF = "grapevine", "off"
+TUNED = "-tuned"  # behind a rival's name: with the flags that have won its search
+# A search seeks throughput. This shows a rival whose flags bound its tail instead.
+VARIANTS = {"thunderagent-bounded": ("thunderagent", THUNDERAGENT_BOUNDED)}
 # By their names on the command line.
-TITLES = {
-    "grapevine": "Grapevine",
-    "off": "Grapevine, `--admission off`",
-    RELEASE: f"Grapevine {RELEASE}",
+RIVALS = {
     "smg": f"SMG {SMG.version}",
+    "smg-tuned": "tuned SMG",
     "kv": "Dynamo's KV router",
+    "kv-tuned": "tuned KV router",
     "thunderagent": "ThunderAgent",
+    "thunderagent-tuned": "tuned ThunderAgent",
+    "thunderagent-bounded": "ThunderAgent, 60 s timeout",
 }
+TITLES = {DEFAULT: "Grapevine", OFF: "Grapevine, `--admission off`", RELEASE: f"Grapevine {RELEASE}"} | RIVALS
+
+
+def title_of(name: str) -> str:
+    return TITLES.get(name, f"Grapevine at `{name}`")
+
+
+def agents_client(ports: list[int], router: str, tuning: str) -> Client:
+    """Only routers that need it are told the sessions."""
+    header = DYNAMO_SESSION if router == "thunderagent" else SMG_SESSION if tuning == SMG_BY_SESSION else ""
+    return Client(ports, session_header=header)
 
 
 def start_mocks(group: Processes, flags: str, count: int = ENGINE_COUNT) -> list[int]:
@@ -38,9 +56,9 @@ def start_mocks(group: Processes, flags: str, count: int = ENGINE_COUNT) -> list
     return start_engines(group, *own, *flags.split())
 
 
-def start_smg(group: Processes, engines: list[int]) -> list[int]:
+def start_smg(group: Processes, engines: list[int], tuning: str) -> list[int]:
     """One router, since several of them find less in the caches."""
-    return [Setup(group, engines, CORES).peer(install(SMG)).port]
+    return [Setup(group, engines, CORES).peer(install(SMG), *tuning.split()).port]
 
 
 def told_tokens(port: int) -> set[int]:

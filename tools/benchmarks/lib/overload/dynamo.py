@@ -22,6 +22,7 @@ from .loads import WORDS
 
 CACHE = Path.home() / ".cache/grapevine/engines"  # as that of tests/engines/run
 PACKAGES = Path("tests/engines/packages/dynamo.txt")
+MODULES = ["dynamo.frontend.main", "dynamo.mocker.main"]  # for a fork server
 BLOCK_TOKENS = 64
 SLOWDOWN = 16
 NAMESPACE = "dynamo"  # of its own routers and their mockers
@@ -124,7 +125,7 @@ class Dynamo:
     def _start_python(self, namespace: str, *arguments: object) -> Program:
         folder = self.group.folder
         variables = VARIABLES | {"DYN_FILE_KV": f"{folder}/discovery", "DYN_NAMESPACE": namespace, "HOME": str(folder)}
-        if self.fork_server:
+        if self.fork_server and arguments[0] == "-m":
             return self.fork_server.start_in(self.group, str(arguments[1]), list(map(str, arguments)), variables)
         return self.group.start("env", *map("=".join, variables.items()), self.python, *arguments)
 
@@ -158,20 +159,20 @@ class Dynamo:
             self._start_python(NAMESPACE, "-P", Path(__file__).with_name("idle_ranks.py"), told_factor - 1, *namespaces)
         return [frontend.wait(ENGINE_COUNT * told_factor) for frontend in frontends]
 
-    def start_kv_router(self, count: int = 1) -> list[int]:
+    def start_kv_router(self, count: int, tuning: str) -> list[int]:
         """All routers get the mockers' KV events. Several also tell each other their requests in flight."""
-        router = ("kv", "--router-replica-sync") if count > 1 else ("kv",)
+        router = ["kv", *tuning.split(), *(["--router-replica-sync"] if count > 1 else [])]
         frontends = [self._start_namespace(NAMESPACE, ENGINE_COUNT, MODEL, *router)]
         frontends += [self._start_frontend(NAMESPACE, *router) for _ in range(count - 1)]
         return [frontend.wait(ENGINE_COUNT) for frontend in frontends]
 
-    def start_thunderagent(self) -> list[int]:
+    def start_thunderagent(self, tuning: str) -> list[int]:
         """The mockers serve another name, so that no request passes the scheduler by."""
         frontend = self._start_namespace(NAMESPACE, ENGINE_COUNT, "behind-the-scheduler", "round-robin")
         self._start(
             NAMESPACE,
             *("thunderagent_router", "--endpoint", f"{NAMESPACE}.backend.generate"),
             *("--router-block-size", self.block_tokens),
-            *("--model-name", MODEL, "--model-path", self._model),
+            *("--model-name", MODEL, "--model-path", self._model, *tuning.split()),
         )
         return [frontend.wait(ENGINE_COUNT)]

@@ -2,6 +2,7 @@
 
 import asyncio
 import math
+import statistics
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -81,6 +82,31 @@ class Figures:
             is_p99_open=any(each.first_at is None and wait_s(each) == p99_s for each in sound),
             target_s=target_s,
             within_share=None if target_s is None else share_within(target_s, exchanges, counted_from, end),
+        )
+
+    @staticmethod
+    def median(runs: Sequence["Figures"]) -> "Figures":
+        """Each figure is the median of its own values. The failures are those of all runs."""
+
+        def middle(name: str) -> float:
+            return float(statistics.median(getattr(run, name) for run in runs))
+
+        shares = [run.within_share for run in runs if run.within_share is not None]
+        p99_s, longest_s = middle("first_p99_s"), middle("longest_s")
+        return Figures(
+            per_s=middle("per_s"),
+            cached_share=middle("cached_share"),
+            service_tokens=round(middle("service_tokens")),
+            first_p50_s=middle("first_p50_s"),
+            first_p90_s=middle("first_p90_s"),
+            first_p99_s=p99_s,
+            longest_s=longest_s,
+            # A median is a lower bound if it would rise with the waits that were cut off.
+            is_longest_open=statistics.median(math.inf if r.is_longest_open else r.longest_s for r in runs) > longest_s,
+            failures=tuple(failure for run in runs for failure in run.failures),
+            is_p99_open=statistics.median(math.inf if r.is_p99_open else r.first_p99_s for r in runs) > p99_s,
+            target_s=runs[0].target_s,
+            within_share=statistics.median(shares) if shares else None,
         )
 
 

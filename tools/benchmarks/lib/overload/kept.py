@@ -1,13 +1,24 @@
-"""Points in files, one each, so that points of separate runs can make one report."""
+"""Measured points, and their file, so that points of separate runs can make one report."""
 
 import json
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Iterable, Mapping
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
-from ..run import BenchmarkError, machine
+from ..published import Json, read_lines, rounded, write_lines
+from ..run import machine
 from .figures import Figures
-from .points import Results
+
+FAILURE_CHARS_MAX = 80
+
+
+@dataclass(frozen=True, order=True)
+class Point:
+    load: str
+    router: str
+    tuning: str = ""  # the flags of a rival, beyond its defaults
+    seed: int = 1
 
 
 @dataclass(frozen=True)
@@ -23,39 +34,49 @@ class Conditions:
         return Conditions(seconds, flags, machine().rpartition("; load")[0])
 
 
-def _path(folder: Path, part: str, load: str, contender: str) -> Path:
-    return folder / f"{part}-{load}-{contender}.json"
+@dataclass(frozen=True)
+class Record:
+    players: dict[str, Figures]
+    conditions: Conditions
+    lateness_p99_s: float  # of the clients' timers; it shows whether the machine had enough CPU time
+
+    @property
+    def failures(self) -> list[str]:
+        return [failure for figures in self.players.values() for failure in figures.failures]
 
 
-def keep(folder: Path, part: str, results: Results, conditions: Conditions) -> None:
-    """A point replaces an earlier one of the same load and contender."""
-    folder.mkdir(parents=True, exist_ok=True)
-    for (load, contender), players in results.figures.items():
-        point = {
-            "conditions": asdict(conditions),
-            "lateness_p99_s": results.lateness_p99_s,
-            "players": {name: asdict(figures) for name, figures in players.items()},
-        }
-        _path(folder, part, load, contender).write_text(json.dumps(point, indent=1) + "\n")
+Records = Mapping[Point, Record]
 
 
-def contenders(folder: Path, part: str, load: str) -> list[str]:
-    """Those that have a point under this load."""
-    pattern = _path(folder, part, load, "*")
-    return sorted(path.stem.removeprefix(pattern.stem.removesuffix("*")) for path in folder.glob(pattern.name))
+def _line(point: Point, record: Record) -> Json:
+    line = {"point": asdict(point)} | asdict(record)
+    for figures in line["players"].values():
+        figures["failures"] = Counter(failure[:FAILURE_CHARS_MAX] for failure in figures["failures"])
+    return rounded(line)
 
 
-def combine(folder: Path, part: str, wanted: Sequence[tuple[str, str]]) -> tuple[Results, Conditions]:
-    """`wanted` has loads and contenders. The machine and the commit are those of the first of these points."""
-    paths = {(load, contender): _path(folder, part, load, contender) for load, contender in wanted}
-    if missing := [path.name for path in paths.values() if not path.is_file()]:
-        raise BenchmarkError(f"{folder} lacks {', '.join(missing)}: measure them, or narrow --routers and --loads")
-    points = {key: json.loads(path.read_text()) for key, path in paths.items()}
-    conditions = [Conditions(**point["conditions"]) for point in points.values()]
-    if len({(each.seconds, each.flags) for each in conditions}) > 1:
-        raise BenchmarkError(f"the points in {folder} differ in --seconds or --flags")
-    figures = {
-        key: {name: Figures(**of | {"failures": tuple(of["failures"])}) for name, of in point["players"].items()}
-        for key, point in points.items()
+def _parse(line: Json) -> tuple[Point, Record]:
+    players = {
+        name: Figures(**of | {"failures": tuple(Counter(of["failures"]).elements())})
+        for name, of in line["players"].items()
     }
-    return Results(figures, max(point["lateness_p99_s"] for point in points.values())), conditions[0]
+    return Point(**line["point"]), Record(players, Conditions(**line["conditions"]), line["lateness_p99_s"])
+
+
+def file_of(folder: Path, part: str) -> Path:
+    return folder / f"overload-{part}.jsonl"
+
+
+def read(folder: Path, part: str) -> dict[Point, Record]:
+    lines = []
+    for file in folder.glob(f"{part}-*.json"):  # Up to 0.5.0, --keep wrote a file for each point.
+        load, _, router = file.stem.removeprefix(f"{part}-").rpartition("-")
+        lines.append(json.loads(file.read_text()) | {"point": {"load": load, "router": router}})
+    return dict([*map(_parse, lines), *read_lines(file_of(folder, part), _parse)])
+
+
+def update(folder: Path, part: str, new: Records, dropped: Iterable[Point] = ()) -> dict[Point, Record]:
+    """A point replaces its earlier record. Returns all that the file then has."""
+    records = {**read(folder, part), **new}
+    write_lines(file_of(folder, part), (_line(point, records[point]) for point in sorted(records.keys() - dropped)))
+    return read(folder, part)

@@ -5,15 +5,16 @@ from dataclasses import replace
 
 from launcher.process import Processes
 
-from ..table import markdown
+from .. import tuning
+from ..published import RUNS
 from .client import Client
-from .contenders import ENGINE_COUNT, RELEASE, TITLES, start_smg, told_tokens
-from .dynamo import BLOCK_TOKENS, Dynamo, install
-from .figures import Figures, Players
+from .contenders import ENGINE_COUNT, RELEASE, agents_client, start_smg, told_tokens
+from .dynamo import BLOCK_TOKENS, Dynamo
+from .figures import Players
 from .loads import Agents, Chats, Trace
 from .part import Given, Part
-from .points import Results
-from .report import Report, Row, cached_percent, first_token, longest, median, summary_of
+from .report import CACHED, LONGEST, MEDIAN, PER_MINUTE, Report, Spread, Summary, details_of, summary_of
+from .results import Results
 
 # Smaller than on the mocks, since Dynamo's processes spend much CPU time on each token of prompts and answers.
 AGENT_ENGINE_TOKENS = 32768
@@ -34,13 +35,14 @@ AGENTS |= {share + WRONG_SIZE: agents for share, agents in AGENTS.items()}
 
 def start(given: Given, load: str, contender: str, group: Processes) -> Players:
     tokens = AGENT_ENGINE_TOKENS if load in AGENTS else TRACE_ENGINE_TOKENS
-    dynamo = Dynamo(install(given.engines_cache), group, tokens)
+    assert given.dynamo
+    dynamo = Dynamo(given.dynamo.python, group, tokens, fork_server=given.dynamo)
     if contender == "kv":
-        ports = dynamo.start_kv_router()
+        ports = dynamo.start_kv_router(1, given.tuning)
     elif contender == "thunderagent":
-        ports = dynamo.start_thunderagent()
+        ports = dynamo.start_thunderagent(given.tuning)
     elif contender == "smg":
-        ports = start_smg(group, dynamo.start_engines())
+        ports = start_smg(group, dynamo.start_engines(), given.tuning)
     else:
         factor = WRONG_FACTOR if load.endswith(WRONG_SIZE) else 1
         ports = given.grapevine.start(contender, group, dynamo.start_engines(factor))
@@ -48,7 +50,7 @@ def start(given: Given, load: str, contender: str, group: Processes) -> Players:
             print(f"{contender} at {load} reads sizes of {told} tokens, not {factor * tokens}", file=sys.stderr)
     if load not in AGENTS:
         return {"turns": (Trace(given.trace, BLOCK_TOKENS, OUTPUT_TOKENS), Client(ports))}
-    agents = Client(ports, names_sessions=contender == "thunderagent")
+    agents = agents_client(ports, contender, given.tuning)
     return {"turns": (AGENTS[load], agents), "chats": (CHATS, Client(ports))}
 
 
@@ -67,43 +69,31 @@ def title(load: str) -> str:
     return f"{load.removesuffix(WRONG_SIZE)}, {agents_title(load)}"
 
 
-def per_minute(figures: Figures) -> str:
-    return f"{figures.per_s * 60:.0f}"
-
-
-SUMMARY = (
-    Row("0.9", "turns/min", per_minute),
-    Row("0.9", "max TTFT, s", longest),
-    Row("2.0", "turns/min", per_minute),
-    Row("2.0", "cache hit rate, %", cached_percent),
-    Row("2.0", "TTFT p50, s", median),
-    Row("2.0", "max TTFT, s", longest),
-    Row("2.0" + WRONG_SIZE, "turns/min", per_minute),
-    Row("2.0" + WRONG_SIZE, "max TTFT, s", longest),
-    Row("4.0", "turns/min", per_minute),
-    Row("4.0", "max TTFT, s", longest),
-)
+SUMMARY: Summary = {
+    "0.9": (PER_MINUTE, LONGEST),
+    "2.0": (PER_MINUTE, Spread(PER_MINUTE), CACHED, MEDIAN, LONGEST),
+    "2.0" + WRONG_SIZE: (PER_MINUTE,),
+    "4.0": (PER_MINUTE, LONGEST),
+}
 
 
 def report_of(results: Results) -> Report:
-    heads = ("load", "router", "requests/min", "cache hit rate", "TTFT p50 / p99, s", "max TTFT, s", "chats' TTFT, s")
-    rows = []
-    for (load, name), players in results.figures.items():
-        turns = players["turns"]
-        cells = (per_minute(turns), f"{turns.cached_share:.2f}", first_token(turns), longest(turns))
-        chats = first_token(players["chats"]) if "chats" in players else ""
-        rows.append((title(load), TITLES[name], *cells, chats, sum(len(each.failures) for each in players.values())))
-    summary = summary_of(results, SUMMARY, agents_title)
-    return Report(markdown((*heads, "failed"), rows), summary)
+    return Report(details_of(results, PER_MINUTE, title), summary_of(results, SUMMARY, agents_title))
 
 
 PART = Part(
+    name="dynamo",
+    data="dynamo",
     loads=("0.9", "2.0", "2.0" + WRONG_SIZE, "4.0"),
-    contenders=("grapevine", "kv", "thunderagent"),
+    contenders=("grapevine", "kv", "kv-tuned", "thunderagent", "thunderagent-tuned"),
     at_once=6,
     start=start,
     report=report_of,
-    other_contenders=("off", "smg", RELEASE),
+    other_contenders=("off", "smg", "smg-tuned", "thunderagent-bounded", RELEASE),
     is_load=lambda load: load in AGENTS or load == "trace",
     same_as=same_as,
+    title=agents_title,
+    runs=RUNS,
+    candidates={"smg": tuning.SMG_OVERLOADED, "kv": tuning.DYNAMO_OVERLOADED, "thunderagent": tuning.THUNDERAGENT},
+    tuning_load="2.0",
 )

@@ -2,15 +2,16 @@
 
 from launcher.process import Processes
 
-from ..table import markdown
+from .. import tuning
+from ..published import RUNS
 from .chart import Labels, line_chart
 from .client import Client
-from .contenders import RELEASE, TITLES, start_mocks, start_smg
-from .figures import Figures, Players
+from .contenders import RELEASE, TITLES, agents_client, start_mocks, start_smg
+from .figures import Players
 from .loads import Agents, Chats
 from .part import Given, Part
-from .points import Results
-from .report import Report, Row, cached_percent, first_token, longest, median, summary_of
+from .report import CACHED, LONGEST, MEDIAN, PER_SECOND, Report, Spread, Summary, details_of, summary_of
+from .results import Results
 
 PREFILL_TOKENS_PER_S = 8000
 ENGINE_TOKENS = 100000
@@ -28,22 +29,22 @@ LINE_TITLES = {"off": "Grapevine without admission control"}  # for readers who 
 
 def start(given: Given, load: str, contender: str, group: Processes) -> Players:
     engines = start_mocks(group, ENGINES)
-    ports = start_smg(group, engines) if contender == "smg" else given.grapevine.start(contender, group, engines)
-    return {"turns": (Agents(int(load)), Client(ports)), "chats": (Chats(), Client(ports))}
+    if contender == "smg":
+        ports = start_smg(group, engines, given.tuning)
+    else:
+        ports = given.grapevine.start(contender, group, engines)
+    return {
+        "turns": (Agents(int(load)), agents_client(ports, contender, given.tuning)),
+        "chats": (Chats(), Client(ports)),
+    }
 
 
-def per_second(figures: Figures) -> str:
-    return f"{figures.per_s:.1f}"
+def title(load: str) -> str:
+    return f"{load} agents"
 
 
 # The chart has the rates under all loads. The table adds what they cost, just below the caches' size and at twice that.
-SUMMARY = (
-    Row("24", "max TTFT, s", longest),
-    Row("60", "turns/s", per_second),
-    Row("60", "cache hit rate, %", cached_percent),
-    Row("60", "TTFT p50, s", median),
-    Row("60", "max TTFT, s", longest),
-)
+SUMMARY: Summary = {"24": (PER_SECOND, LONGEST), "60": (PER_SECOND, Spread(PER_SECOND), CACHED, MEDIAN, LONGEST)}
 
 
 def chart_of(results: Results) -> str:
@@ -55,31 +56,22 @@ def chart_of(results: Results) -> str:
 
 
 def report_of(results: Results) -> Report:
-    heads = (
-        "agents",
-        "router",
-        "turns/s",
-        "cache hit rate",
-        "TTFT p50 / p99, s",
-        "max TTFT, s",
-        "chats' TTFT, s",
-        "failed",
-    )
-    rows = []
-    for (load, name), players in results.figures.items():
-        turns, chats = players["turns"], players["chats"]
-        cells = (per_second(turns), f"{turns.cached_share:.2f}", first_token(turns), longest(turns))
-        rows.append((load, TITLES[name], *cells, first_token(chats), len(turns.failures + chats.failures)))
     files = {CHART: chart_of(results)} if len(results.loads()) > 1 else {}
-    return Report(markdown(heads, rows), summary_of(results, SUMMARY, "{} agents".format), files)
+    return Report(details_of(results, PER_SECOND, title), summary_of(results, SUMMARY, title), files)
 
 
 PART = Part(
+    name="mocks",
+    data="mocks",
     loads=("16", "24", "36", "48", "60"),
-    contenders=("grapevine", "off", "smg"),
+    contenders=("grapevine", "off", "smg", "smg-tuned"),
     at_once=12,
     start=start,
     report=report_of,
     other_contenders=(RELEASE,),
     is_load=lambda load: load.isdecimal() and int(load) > 0,
+    title=title,
+    runs=RUNS,
+    candidates={"smg": tuning.SMG_OVERLOADED},
+    tuning_load="60",
 )

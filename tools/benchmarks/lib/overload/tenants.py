@@ -12,8 +12,8 @@ from .figures import Figures, Players
 from .loads import Agents, Chats, Flood, Load, Range
 from .on_mocks import ENGINES, PREFILL_TOKENS_PER_S
 from .part import Given, Part
-from .points import Results
 from .report import Report, longest, seconds
+from .results import Results
 
 WEIGHTS = {"1:1": (1, 1), "3:1": (3, 1)}  # of the tenants a and b
 USERS = (32, 64)
@@ -90,4 +90,12 @@ def report_of(results: Results) -> Report:
     return Report(markdown((*heads, "interactive TTFT, p50 / p90, s", "failed"), rows), summary_of(results))
 
 
-PART = Part(loads=tuple(SCENES), contenders=(*WEIGHTS, "off", "idle"), at_once=12, start=start, report=report_of)
+PART = Part(
+    "tenants",
+    "tenants",
+    loads=tuple(SCENES),
+    contenders=(*WEIGHTS, "off", "idle"),
+    at_once=12,
+    start=start,
+    report=report_of,
+)

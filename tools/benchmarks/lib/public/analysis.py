@@ -2,14 +2,12 @@
 
 import math
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass
-from statistics import median
 
+from ..spread import Runs
 from .contenders import DEFAULT, Contender
 from .results import Result
-
-RUNS_FOR_A_SPREAD = 2
 
 
 def number(value: float) -> str:
@@ -22,31 +20,7 @@ class Goal:
     ttft_s: float
 
 
-@dataclass(frozen=True)
-class Runs:
-    """One figure of repeated runs."""
-
-    values: tuple[float, ...]
-
-    @staticmethod
-    def of(values: Iterable[float]) -> "Runs":
-        return Runs(tuple(sorted(values)))
-
-    @property
-    def median(self) -> float:
-        return median(self.values)
-
-    @property
-    def spread(self) -> float:
-        return 0 if self.values[0] == self.values[-1] else self.values[-1] - self.values[0]
-
-    def exceeds(self, other: "Runs") -> bool:
-        """Whether its median is higher by more than the larger of the two spreads."""
-        if min(len(self.values), len(other.values)) < RUNS_FOR_A_SPREAD:
-            return False
-        if math.isinf(self.median):
-            return math.isfinite(other.values[-1])
-        return self.median - other.median > max(self.spread, other.spread)
+GOAL = Goal(90.0, 5.0)  # the default, and that of the manual
 
 
 @dataclass(frozen=True)
@@ -109,7 +83,7 @@ class Comparison:
             self.cells[result.point.contender, result.point.load].append(result)
         self.cells = dict(self.cells)
         named = {result.point.contender for result in results}
-        self.contenders = sorted(named, key=lambda each: (each.routers, each.name != DEFAULT, each.name))
+        self.contenders = sorted(named, key=lambda each: (each.routers, each.name != DEFAULT, each))
 
     def at(self, contender: Contender, load: float) -> list[Result]:
         return self.cells.get((contender, load), [])
@@ -128,7 +102,9 @@ class Comparison:
         return Runs.of(knee.load for knee in knees) if knees else None
 
     def _losses_at(self, ours: Contender, rival: Contender, load: float) -> Iterator[Loss]:
-        both = self.at(ours, load), self.at(rival, load)
+        """Only runs that both have at this load count, since seeds differ more than routers do."""
+        common = {each.point.run for each in self.at(ours, load)} & {each.point.run for each in self.at(rival, load)}
+        both = [[each for each in self.at(one, load) if each.point.run in common] for one in (ours, rival)]
         for percentile in sorted({self.goal.percentile, 99}):
             mine, theirs = (Runs.of(each.figures.ttft_s(percentile) for each in results) for results in both)
             if mine.exceeds(theirs):

@@ -90,7 +90,7 @@ class Bench:
         if self.fleet:
             self._tokenizer = load_tool_setup.without_length_limit(self._tokenizer, scratch / "model")
         else:
-            serve("dynamo", dynamo.install(dynamo.CACHE), mockers.MODULES, dynamo.VARIABLES)
+            serve("dynamo", dynamo.install(dynamo.CACHE), dynamo.MODULES, dynamo.VARIABLES)
             mockers.write_model(self._tokenizer, scratch / "model")
             self._tokenizer = scratch / "model"
         for tool, python in pythons.items():
@@ -113,12 +113,12 @@ class Bench:
         if self.fleet and name in self.running_routers:
             return self.running_routers[name], self.fleet, []
         if name == "dynamo":
-            ports = self._mockers(point, group).start_kv_router(count)
+            ports = self._mockers(point, group).start_kv_router(count, point.contender.tuning)
             return contenders.one_url(group, ports), Fleet(list(map(url_of, ports))), []
         fleet = self.fleet or Fleet(list(map(url_of, self._mockers(point, group).start_engines())))
         nodes = []
         if name == "smg":
-            ports = contenders.start_smg(group, self._servers["smg"], count, fleet)
+            ports = contenders.start_smg(group, self._servers["smg"], count, fleet, point.contender.tuning)
         elif name == "round-robin":
             ports = contenders.start_round_robin(group, count, fleet)
         else:

@@ -22,11 +22,15 @@ SMG_MESH_HOST, SMG_MESH_DELAY_S = "127.0.0.2", 0.025  # see slow_link.py
 class Contender:
     name: str
     routers: int = 1
+    tuning: str = ""  # the flags of a rival, beyond its defaults
+
+    @property
+    def kind(self) -> str:
+        return ("tuned " if self.tuning else "") + TITLES.get(self.name, self.name)
 
     @property
     def title(self) -> str:
-        title = TITLES.get(self.name, self.name)
-        return title if self.routers == 1 else f"{title}, {self.routers} routers"
+        return self.kind if self.routers == 1 else f"{self.kind}, {self.routers} routers"
 
 
 def start_grapevine(group: Processes, count: int, fleet: Fleet, flags: list[str]) -> list[Node]:
@@ -43,7 +47,7 @@ def start_round_robin(group: Processes, count: int, fleet: Fleet) -> list[int]:
     return [node.port for _ in range(count) for node in start_grapevine(group, 1, fleet, flags)]
 
 
-def start_smg(group: Processes, server: ForkServer, count: int, fleet: Fleet) -> list[int]:
+def start_smg(group: Processes, server: ForkServer, count: int, fleet: Fleet, tuning: str) -> list[int]:
     """Its HTTP path matches text, so it needs no tokenizer."""
     ports, mesh_ports = ([free_port() for _ in range(count)] for _ in range(2))
     if count > 1:
@@ -58,6 +62,7 @@ def start_smg(group: Processes, server: ForkServer, count: int, fleet: Fleet) ->
             flags += f" --mesh-peer-urls {SMG_MESH_HOST}:{mesh_ports[0]}" if port != ports[0] else ""
         words = [
             *flags.split(),
+            *tuning.split(),
             *([f"--api-key={fleet.api_key}"] if fleet.api_key else []),
             "--worker-urls",
             *fleet.urls,

@@ -3,6 +3,7 @@
 import math
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
+from typing import Protocol
 
 from .analysis import Goal, Knee
 from .results import Point, Result, Setting
@@ -18,6 +19,14 @@ NEAR = 2  # a TTFT within this factor of the limit is near the knee, so the next
 USUAL_POINTS = 4  # of a search: two that enclose the knee, and two between them
 
 Results = Mapping[Point, Result]
+
+
+class Loads(Protocol):
+    def covers(self, point: Point) -> bool: ...
+
+    def expected(self, results: Results) -> list[Point]: ...
+
+    def choose(self, results: Results, taken: Collection[Point], left_s: float) -> Point | None: ...
 
 
 def grid(workload: str, setting: Setting, factor: float) -> list[float]:
@@ -109,6 +118,3 @@ class Search:
             if not free[point] or estimate_s([point, *owed], self.settings, self.jobs) <= left_s:
                 return point
         return None
-
-
-Loads = Ladder | Search

@@ -1,44 +1,95 @@
-"""Writes the figures of a run into the manual."""
+"""Makes the manual's tables and chart from the results."""
 
+import math
 from collections import Counter
+from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
+from statistics import median
 
-from ..overload.report import paragraph, replace_block
+from .. import tuning
+from ..overload.report import paragraph, with_block
+from ..published import RESULTS, RUNS, failures_note, source_note
+from ..spread import Runs
 from ..table import markdown
-from .analysis import RUNS_FOR_A_SPREAD
-from .contenders import Contender
+from .analysis import GOAL, Knee, Loss, number
 from .cpu import limited_by
+from .loads import Results
+from .publication import CANDIDATES, Publication, tuning_of
 from .report import Report
+from .workloads import WORKLOADS
 
 PAGE = Path("docs/performance/public-workloads.md")
 CHART, CHART_WORKLOAD = Path("docs/images/public-workloads.svg"), "multi-round-qa"
 
 
+def _load(knees: list[Knee]) -> str:
+    load, beyond = median(knee.load for knee in knees), median(knee.beyond for knee in knees)
+    return "\N{GREATER-THAN OR EQUAL TO} " * math.isinf(beyond) + number(load) if load else f"< {number(beyond)}"
+
+
+def _spread(knees: list[Knee]) -> str:
+    return f"{Runs.of(knee.load for knee in knees).spread:.1f}"
+
+
+def _table(report: Report, results: Results, corner: str, cell: Callable[[list[Knee]], str]) -> str:
+    """Where a rival's defaults have won its search, both of its columns show the same runs."""
+    rows: dict[tuple[str, int], dict[str, str]] = {}
+    for workload, contender in Publication.of().entries:
+        row, knees = rows.setdefault((workload, contender.routers), {}), report.comparisons[workload].knees
+        row[contender.kind] = cell(knees(contender))
+        if contender.name in CANDIDATES:
+            flags = tuning_of(workload, contender, results).winner() or tuning.DEFAULTS
+            row[f"tuned {contender.kind}"] = cell(knees(replace(contender, tuning=flags)))
+    heads = list(next(iter(rows.values())))
+    cells = [
+        (f"{name}, {WORKLOADS[name].unit if count == 1 else f'{count} routers'}", *(row.get(h, "-") for h in heads))
+        for (name, count), row in rows.items()
+    ]
+    return markdown((corner, *heads), cells, is_aligned=False)
+
+
+def _gap(loss: Loss) -> float:
+    return abs(loss.our_runs.median - loss.rival_runs.median)
+
+
 def _losses(report: Report) -> str:
-    losses = report.losses()
-    return f"{paragraph(losses.note)}\n\n{markdown(losses.heads, losses.rows, is_aligned=False)}" if losses.rows else ""
+    rows = {}
+    for name, comparison in report.comparisons.items():
+        for loss in sorted((each for each in comparison.losses() if len(each.our_runs.values) == RUNS), key=_gap):
+            load = "-" if loss.load is None else f"{loss.load:g}"
+            figures = number(loss.our_runs.median), number(loss.rival_runs.median)
+            rows[name, loss.ours, loss.measure] = (name, load, loss.measure, *figures, loss.rival.title)
+    if not rows:
+        return "Grapevine is behind no rival, tuned or not, by more than the spread."
+    heads = ("workload", "load", "measure", "Grapevine", "rival", "which")
+    table = markdown(heads, sorted(rows.values()), is_aligned=False)
+    return f"Grapevine is behind by more than the spread in these measures, each shown with its largest gap:\n\n{table}"
 
 
-def _failures(report: Report) -> str:
+def _note(report: Report) -> str:
     failed = Counter[str]()
     for each in report.results:
-        failed[Contender(each.point.contender.name).title] += each.figures.failed
-    whose = ", ".join(f"{count:,} behind {name}" for name, count in failed.most_common() if count)
+        failed[each.point.contender.kind] += each.figures.failed
     sent = sum(each.figures.sent for each in report.results)
-    return f"Of {sent:,} requests, " + (f"{failed.total():,} failed: {whose}." if whose else "none failed.")
+    notes = [f"Each load is the median of {RUNS} runs, and its spread is their range."]
+    notes += [f"The runs sent {sent:,} requests, and overloaded every router on purpose.", failures_note(failed)]
+    if limited := sum(bool(limited_by(each.machine_busy, each.tool_busy)) for each in report.results):
+        notes += [f"CPU time was short in {limited} of {len(report.results)} measurements."]
+    return paragraph(" ".join([*notes, source_note(RESULTS)]))
 
 
-def write_to_manual(report: Report, page: Path = PAGE, chart: Path = CHART) -> None:
-    capacities, results = report.capacities(), report.results
-    runs = min(len(each.knees(one)) for each in report.comparisons.values() for one in each.contenders)
-    limited = sum(bool(limited_by(each.machine_busy, each.tool_busy)) for each in results)
-    notes = f"The table shows the load within a TTFT p{report.goal.percentile:g} of {report.goal.ttft_s:g} s. "
-    notes += f"{_failures(report)} CPU time was short in {limited} of {len(results)} points. "
-    notes += f"The {results[-1].machine.rpartition('; load')[0]}."
-    none = "Grapevine is nowhere behind by more than the spread."
-    if runs < RUNS_FOR_A_SPREAD:
-        none = "A single run has no spread, so these figures do not show which differences exceed the noise."
-    table = markdown(capacities.heads, capacities.rows, is_aligned=False)
-    replace_block(page, "public", "\n\n".join((table, paragraph(notes), _losses(report) or paragraph(none))))
-    if CHART_WORKLOAD in report.comparisons and (charts := report.charts(CHART_WORKLOAD)):
-        chart.write_text(charts[max(charts)], encoding="utf-8")
+def files(results: Results) -> dict[Path, str]:
+    """The page and the chart as they should be, or nothing while points are missing."""
+    publication = Publication.of()
+    if publication.expected(results):
+        return {}
+    report = Report(publication.reported(results), GOAL)
+    blocks = (
+        _table(report, results, f"load within a TTFT p{GOAL.percentile:g} of {GOAL.ttft_s:g} s", _load),
+        _table(report, results, "spread", _spread),
+        _note(report),
+        _losses(report),
+        tuning.winners(publication.tunings(results)),
+    )
+    return {PAGE: with_block(PAGE, "public", "\n\n".join(blocks)), CHART: report.charts(CHART_WORKLOAD)[1]}

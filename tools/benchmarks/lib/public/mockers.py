@@ -11,7 +11,6 @@ from ..overload.contenders import ENGINE_COUNT
 from .scale import PUBLISHED_KV_TOKENS, PUBLISHED_PREFILL_TPS, Scale
 
 ENGINES = ENGINE_COUNT
-MODULES = ["dynamo.frontend.main", "dynamo.mocker.main"]
 BLOCK_TOKENS = 16
 BATCH_TOKENS = 8192
 CONTEXT_TOKENS = 131_072

@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable
 from pathlib import Path
 
-from .analysis import Goal
+from .analysis import GOAL, Goal
 from .contenders import TITLES
 from .quick import BUDGET_S
 from .workloads import WORKLOADS
@@ -76,10 +76,14 @@ def _add_results(add: Callable[..., object]) -> None:
     )
     add("--again", nargs="+", default=[], metavar="NAME", help="measures these contenders again, or 'limited' points")
     add("--combine", nargs="+", type=Path, default=[], metavar="DIR", help="first takes over the points of these")
-    add("--ttft-limit", type=_positive, default=5.0, metavar="SECONDS", help="(default: %(default)g)")
-    add("--percentile", type=_positive, default=90.0, metavar="P", help="of the TTFT (default: %(default)g)")
+    add("--ttft-limit", type=_positive, default=GOAL.ttft_s, metavar="SECONDS", help="(default: %(default)g)")
+    add("--percentile", type=_positive, default=GOAL.percentile, metavar="P", help="of the TTFT (default: %(default)g)")
     add("--dry-run", action="store_true", help="probes the engines and prints the plan; installs and builds nothing")
-    add("--docs", action="store_true", help="also writes the figures and a chart into the manual")
+    add(
+        "--docs",
+        action="store_true",
+        help="measures what the manual's data lacks, with tuned rivals, and writes its page",
+    )
     add("--report", action="store_true", help="measures nothing, and also prints the figures of every load")
 
 
@@ -101,6 +105,9 @@ def parse(description: str | None) -> argparse.Namespace:
         parser.error("--jobs and the contender dynamo need the mockers. A running Dynamo can take part with --router.")
     if options.docs and options.engines:
         parser.error("--docs is for the mockers, whose figures the manual has")
+    for name in ("flags", "quick", "search", "steps", "runs", "length", "load_factor", "ttft_limit", "percentile"):
+        if options.docs and getattr(options, name) != parser.get_default(name):
+            parser.error(f"--docs has a fixed plan, so it takes no --{name.replace('_', '-')}")
     if options.search and options.steps:
         parser.error("--search chooses the loads itself, so it takes no --steps")
     if options.percentile > 100:
@@ -110,7 +117,7 @@ def parse(description: str | None) -> argparse.Namespace:
     folder = Path("build/evaluation" if options.engines else "build/public")
     options.results = options.results or (folder / "quick" if options.quick else folder)
     options.goal = Goal(options.percentile, options.ttft_limit)
-    # The full run on the mockers is the manual's benchmark, which measures this checkout at fixed loads.
+    # The full run on the mockers measures this checkout, and not an installed grapevine.
     options.is_evaluation = bool(options.engines or options.quick)
     options.search = options.search or (options.is_evaluation and not options.steps)
     options.workloads = options.workloads or (["shared-prefix"] if options.quick else None)

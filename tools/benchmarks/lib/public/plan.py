@@ -11,7 +11,7 @@ from . import mockers, quick, traces
 from .bench import Bench
 from .contenders import Contender, haproxy
 from .fleet import Fleet, base_url
-from .loads import Ladder, Loads, Search, grid
+from .loads import Ladder, Search, grid
 from .results import Point, Setting, Store
 from .scale import Scale
 from .workloads import WORKLOADS, SharedPrefix
@@ -103,11 +103,11 @@ def make_bench(options: argparse.Namespace, store: Store, binaries: Path | None)
             settings[name] = _shortened(settings[name], store.setting(name), options, fleet.output_token_s(model))
         if binaries or not fleet:
             store.check(name, settings[name])
-    flags = shlex.split(options.flags)
-    return Bench(fleet, model, tokenizer, settings, files, flags, running, binaries, options.search), left_out
+    flags, is_searched = shlex.split(options.flags), options.search or options.docs
+    return Bench(fleet, model, tokenizer, settings, files, flags, running, binaries, is_searched), left_out
 
 
-def loads_of(options: argparse.Namespace, settings: dict[str, Setting]) -> Loads:
+def loads_of(options: argparse.Namespace, settings: dict[str, Setting]) -> Ladder | Search:
     """A whole run comes before the next. Contenders take turns at going first, so that drift favours none."""
     contenders = [Contender(name, count) for count in options.routers for name in options.contenders]
     contenders += [Contender(name) for name in dict(options.router)]

@@ -8,9 +8,10 @@ from dataclasses import dataclass
 from html import escape
 
 from ..overload.chart import Labels, curve_chart
+from ..spread import RUNS_FOR_A_SPREAD, Runs
 from ..table import markdown
 from . import verdict
-from .analysis import RUNS_FOR_A_SPREAD, Comparison, Goal, Runs, number
+from .analysis import Comparison, Goal, number
 from .contenders import TITLES, Contender
 from .cpu import BUSY_MAX, limited_by
 from .results import Result
@@ -185,16 +186,21 @@ class Report:
         return Section(WORKLOADS[name].title, note, heads, rows)
 
     def charts(self, name: str) -> dict[int, str]:
-        """By the number of routers. A point with too many failures to have the percentile is left out."""
+        """By the number of routers. A tuned rival stands for its defaults.
+
+        A point with too many failures to have the percentile is left out.
+        """
         comparison, charts = self.comparisons[name], {}
         others = sorted({each.name for each in comparison.contenders} - set(TITLES))
         for routers in sorted({each.routers for each in comparison.contenders}):
-            curves: dict[str, list[tuple[float, float]]] = {TITLES.get(one, one): [] for one in (*TITLES, *others)}
+            shown = {one: Contender(one, routers) for one in (*TITLES, *others)}
+            shown |= {one.name: one for one in comparison.contenders if one.routers == routers and one.tuning}
+            curves: dict[str, list[tuple[float, float]]] = {one.kind: [] for one in shown.values()}
             for (contender, _), results in sorted(comparison.cells.items()):
                 ttft_s = Runs.of(each.figures.ttft_s(self.goal.percentile) for each in results).median
-                if contender.routers == routers and math.isfinite(ttft_s):
+                if contender in shown.values() and math.isfinite(ttft_s):
                     per_s = Runs.of(each.figures.per_s for each in results).median
-                    curves[TITLES.get(contender.name, contender.name)].append((per_s, ttft_s))
+                    curves[contender.kind].append((per_s, ttft_s))
             subtitle = f"{routers} router{'s' * (routers > 1)}, {printable(comparison.setting.engines)}"
             axes = "throughput, responses a second", f"TTFT p{self.goal.percentile:g}, seconds"
             if any(curves.values()):

@@ -2,7 +2,9 @@
 
 import json
 import math
+import zlib
 from collections import Counter
+from collections.abc import Iterator
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any
@@ -25,7 +27,8 @@ class Point:
 
     @property
     def name(self) -> str:
-        return f"{self.workload}_{self.load:g}_{self.contender.name}_{self.contender.routers}_{self.run}"
+        tuning = f"-{zlib.crc32(self.contender.tuning.encode()):08x}" if self.contender.tuning else ""
+        return f"{self.workload}_{self.load:g}_{self.contender.name}{tuning}_{self.contender.routers}_{self.run}"
 
 
 @dataclass(frozen=True)
@@ -111,13 +114,19 @@ class Store:
     def __init__(self, folder: Path) -> None:
         self.folder = folder
         self.results: dict[Point, Result] = {}
-        for file in sorted(folder.glob("points/*.json")):
-            try:
-                result = _parse(json.loads(file.read_text()))
-            except (ValueError, KeyError, TypeError, AttributeError) as error:
-                raise BenchmarkError(f"cannot read {file}: {error}. Remove it to measure it again.") from error
+        for result in self._read():
             self.check(result.point.workload, result.setting)
             self.results[result.point] = result
+
+    def _read(self) -> Iterator[Result]:
+        for file in sorted(self.folder.glob("points/*.json")):
+            try:
+                yield _parse(json.loads(file.read_text()))
+            except (ValueError, KeyError, TypeError, AttributeError) as error:
+                raise BenchmarkError(f"cannot read {file}: {error}. Remove it to measure it again.") from error
+
+    def _refusal(self, workload: str, differences: str) -> str:
+        return f"{self.folder} has results of {workload} with {differences}. Name another --results folder."
 
     def setting(self, workload: str) -> Setting | None:
         return next((each.setting for point, each in self.results.items() if point.workload == workload), None)
@@ -127,9 +136,7 @@ class Store:
         if differences := [
             f"{name} {kept[name]!r}, not {new!r}" for name, new in vars(setting).items() if new != kept[name]
         ]:
-            raise BenchmarkError(
-                f"{self.folder} has results of {workload} with {'; '.join(differences)}. Name another --results folder."
-            )
+            raise BenchmarkError(self._refusal(workload, "; ".join(differences)))
 
     def _file(self, point: Point) -> Path:
         return self.folder / "points" / f"{point.name}.json"

@@ -23,7 +23,8 @@ FAILURES_IN_A_ROW_MAX = 3
 
 def describe(point: Point) -> str:
     unit = WORKLOADS[point.workload].unit
-    return f"{point.workload} at {point.load:g} {unit}, {point.contender.title}, run {point.run}"
+    tuning = f" ({point.contender.tuning})" if point.contender.tuning else ""
+    return f"{point.workload} at {point.load:g} {unit}, {point.contender.title}{tuning}, run {point.run}"
 
 
 def _outcome(result: Result) -> str:

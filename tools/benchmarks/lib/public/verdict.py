@@ -6,7 +6,9 @@ from collections.abc import Iterator
 from enum import Enum
 from statistics import median
 
-from .analysis import RUNS_FOR_A_SPREAD, Comparison, Knee, Runs, number
+from ..published import listed
+from ..spread import RUNS_FOR_A_SPREAD, Runs
+from .analysis import Comparison, Knee, number
 from .contenders import DEFAULT, Contender
 from .cpu import limited_by
 from .workloads import WORKLOADS, SharedPrefix
@@ -43,14 +45,6 @@ def judge(ours: list[Knee], theirs: list[Knee]) -> Outcome:
     return Outcome.TIED if is_known else Outcome.OPEN
 
 
-def _listed(words: list[str], last: str = " and ") -> str:
-    return last.join(filter(None, (", ".join(words[:-1]), words[-1])))
-
-
-def _name(contender: Contender) -> str:
-    return Contender(contender.name).title
-
-
 def _headline(knees: dict[Contender, list[Knee]]) -> str:
     ours = next((each for each in knees if each.name == DEFAULT), None)
     if not ours or len(knees) < 2:
@@ -61,10 +55,10 @@ def _headline(knees: dict[Contender, list[Knee]]) -> str:
         return "No gain at these loads: every router met the TTFT limit. Try a larger --load-factor."
     rivals = defaultdict(list)
     for rival in (each for each in knees if each != ours):
-        rivals[judge(knees[ours], knees[rival])].append(_name(rival))
+        rivals[judge(knees[ours], knees[rival])].append(rival.kind)
     opening = "" if Outcome.AHEAD in rivals else "No verdict yet: " if Outcome.OPEN in rivals else "No gain here: "
-    clauses = [f"{outcome.value} {_listed(rivals[outcome])}" for outcome in Outcome if outcome in rivals]
-    return f"{opening}Grapevine {_listed(clauses, ', and ')}."
+    clauses = [f"{outcome.value} {listed(rivals[outcome])}" for outcome in Outcome if outcome in rivals]
+    return f"{opening}Grapevine {listed(clauses, ', and ')}."
 
 
 def _carried(knees: list[Knee]) -> str:
@@ -74,14 +68,14 @@ def _carried(knees: list[Knee]) -> str:
 
 def _evidence(comparison: Comparison, knees: dict[Contender, list[Knee]], unit: str) -> str:
     goal = comparison.goal
-    carried = [f"{_name(each)} carries {_carried(own)}" for each, own in knees.items()]
-    text = f"With {goal.percentile:g}% of first tokens within {goal.ttft_s:g} s, {_listed(carried)} {unit}."
+    carried = [f"{each.kind} carries {_carried(own)}" for each, own in knees.items()]
+    text = f"With {goal.percentile:g}% of first tokens within {goal.ttft_s:g} s, {listed(carried)} {unit}."
     if common := [load for load in comparison.loads if all(comparison.at(each, load) for each in knees)]:
         waits = []
         for each in knees:
             ttft_s = median(result.figures.ttft_s(goal.percentile) for result in comparison.at(each, common[0]))
-            waits += [f"{number(ttft_s)} s with {_name(each)}"] if math.isfinite(ttft_s) else []
-        text += f" At {common[0]:g} {unit}, the TTFT p{goal.percentile:g} is {_listed(waits)}." if waits else ""
+            waits += [f"{number(ttft_s)} s with {each.kind}"] if math.isfinite(ttft_s) else []
+        text += f" At {common[0]:g} {unit}, the TTFT p{goal.percentile:g} is {listed(waits)}." if waits else ""
     return text
 
 
