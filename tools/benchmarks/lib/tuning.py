@@ -33,11 +33,13 @@ DYNAMO = (
     f"{_DYNAMO_AFFINITY} --router-predicted-ttl-secs 10",  # It knows a prefix before the engine has reported it.
     f"{_DYNAMO_PREFILL} {_DYNAMO_CREDIT} {_DYNAMO_QUEUE} 1",
 )
+DYNAMO_BY_SESSION = "--router-session-affinity-ttl-secs 600"  # Its clients name their sessions.
 DYNAMO_OVERLOADED = (
     _DYNAMO_CREDIT,
     _DYNAMO_AFFINITY,
     f"{_DYNAMO_AFFINITY} {_DYNAMO_QUEUE} 0",
     f"{_DYNAMO_AFFINITY} {_DYNAMO_QUEUE} 0.5",
+    *(f"{DYNAMO_BY_SESSION} {_DYNAMO_QUEUE} {threshold}" for threshold in (0, 0.1, 0.5)),
 )
 
 _OFTEN = "--scheduler-interval-seconds 1"

@@ -78,6 +78,7 @@ class Client:
     headers: tuple[str, ...] = ()
     model: str = MODEL
     session_header: str = ""  # names the session of each turn
+    ends_sessions: bool = False
     forbids_early_end: bool = False  # for a trained model, which would stop before the limit
     target_s: float | None = None  # the TTFT that its requests are judged by; it is not sent
     exchanges: list[Exchange] = field(default_factory=list)
@@ -96,7 +97,7 @@ class Client:
 
     async def end_session(self, session: str) -> None:
         """ThunderAgent keeps a session's place until this request, which reaches no engine."""
-        if self.session_header == DYNAMO_SESSION:
+        if self.ends_sessions:
             headers = [f"{DYNAMO_SESSION}: {session}", "x-dynamo-session-final: true"]
             await self._post(Exchange(time.monotonic()), [message("user", b"end")], 1, headers)
 

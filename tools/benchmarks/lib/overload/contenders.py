@@ -13,7 +13,7 @@ from launcher.process import Processes
 
 from ..proxies import Setup
 from ..routers import ROUTERS, install
-from ..tuning import SMG_BY_SESSION, THUNDERAGENT_BOUNDED
+from ..tuning import DYNAMO_BY_SESSION, SMG_BY_SESSION, THUNDERAGENT_BOUNDED
 from .client import DYNAMO_SESSION, SMG_SESSION, Client
 
 CORES = os.sched_getaffinity(0)
@@ -47,7 +47,9 @@ def title_of(name: str) -> str:
 
 def agents_client(ports: list[int], router: str, tuning: str) -> Client:
     """Only routers that need it are told the sessions."""
-    header = DYNAMO_SESSION if router == "thunderagent" else SMG_SESSION if tuning == SMG_BY_SESSION else ""
+    if router == "thunderagent":
+        return Client(ports, session_header=DYNAMO_SESSION, ends_sessions=True)
+    header = SMG_SESSION if SMG_BY_SESSION in tuning else DYNAMO_SESSION if DYNAMO_BY_SESSION in tuning else ""
     return Client(ports, session_header=header)
 
 
