@@ -56,6 +56,7 @@ def start_smg(group: Processes, server: ForkServer, count: int, fleet: Fleet, tu
     for port, mesh_port in zip(ports, mesh_ports, strict=True):
         flags = f"""launch --policy cache_aware --log-level error --worker-startup-check-interval 1 --host 127.0.0.1
             --port {port} --prometheus-host 127.0.0.1 --prometheus-port {free_port()} --disable-tokenizer-autoload"""
+        flags += " --sse-keepalive-secs 0"  # SGLang's tool fails a request whose stream has a comment.
         if count > 1:
             flags += f" --enable-mesh --mesh-server-name n{port} --mesh-host 127.0.0.1 --mesh-port {mesh_port}"
             flags += f" --mesh-advertise-host {SMG_MESH_HOST}"
