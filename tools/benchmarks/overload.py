@@ -78,7 +78,7 @@ def check_choice(part: Part, routers: tuple[str, ...], loads: tuple[str, ...], t
 def searches_of(grid: Grid, published: kept.Records) -> dict[kept.Point, kept.Record]:
     """A run that publishes nothing takes only the rivals' flags from the manual's data."""
     if grid.trials(published):
-        raise BenchmarkError(f"a tuned rival needs its search: run `tools/bench overload {grid.part.name} --docs`")
+        raise BenchmarkError("a tuned rival needs its search: run this part with --docs first")
     if any(each in grid.seeds for each in tuning.SEEDS):
         raise BenchmarkError(f"the seeds {tuning.SEEDS} are those of the searches: give another --seed")
     return {point: record for point, record in published.items() if point.seed in tuning.SEEDS}
@@ -99,7 +99,7 @@ def write_manual(part: Part) -> None:
     for path, text in files.items():
         path.write_text(text)
     if not files:
-        print(f"{part.page} stays as it is, until `tools/bench overload {part.name} --docs` has measured the rest.")
+        print(f"{part.page} stays as it is, since points are missing. --docs without --routers and --loads adds them.")
 
 
 def compare(
