@@ -284,6 +284,23 @@ static void long_pauses_are_not_worth_a_wait_at_any_overload(void)
     CU_ASSERT(lab_turn_s(&with) <= 1.1 * lab_turn_s(&without));
 }
 
+/* In this drawn load, a response takes nearly as long as the prefill of a whole cache. It runs as
+ * drawn, and then with other seeds, fleets and overloads. */
+static void long_responses_on_small_caches_lose_no_throughput(void)
+{
+    for (uint32_t i = 0; i < 4; i++) {
+        lab_options_init(&options);
+        lab_agents_draw(1422, &options);
+        options.sweep_ms = LAB_SWEEP_QUICK_MS;
+        if (i > 0) {
+            options.trace.seed = options.routers = i;
+            options.engines = 8 - i;
+            options.agents.users = (15 + 7 * i) * options.engines;
+        }
+        CU_ASSERT(rate_of("prefix_cost") >= 0.93 * rate_of("prefix_cost/off"));
+    }
+}
+
 static void with_a_host_tier_the_room_is_that_of_the_tier(void)
 {
     double without = calm_rate(false);
@@ -471,6 +488,7 @@ GV_SUITE("sim/lab_admission", GV_CASE(admission_triples_the_turns_at_twice_what_
          GV_STATISTICAL_CASE(stray_misses_do_not_keep_the_limit_low),
          GV_CASE(users_that_fit_are_not_kept_out_by_a_size_that_is_too_small),
          GV_CASE(long_pauses_are_not_worth_a_wait_at_any_overload),
+         GV_STATISTICAL_CASE(long_responses_on_small_caches_lose_no_throughput),
          GV_CASE(with_a_host_tier_the_room_is_that_of_the_tier),
          GV_CASE(every_engine_gets_its_share_with_40_kb_of_shared_prompt),
          GV_STATISTICAL_CASE(the_rate_holds_up_to_seven_times_what_fits_and_waits_stay_bounded),

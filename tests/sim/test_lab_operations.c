@@ -87,11 +87,12 @@ static void a_queue_of_prompts_is_no_lack_of_slots_in_a_prefill_pool(void)
 
 /* ---- partitions ---- */
 
-/* The share that a partition keeps scatters between 0.5 and 0.8 with the seed alone. */
-static double rate_of(const char *load, const char *last)
+/* The share that a partition keeps scatters with the seed alone: from 0.4 to 0.8 in the third load
+ * below, which therefore gets more seeds. */
+static double rate_of(const char *load, const char *last, int seeds)
 {
     double sum = 0;
-    for (int seed = 1; seed <= 3; seed++) {
+    for (int seed = 1; seed <= seeds; seed++) {
         char flags[256];
         (void)snprintf(flags, sizeof flags, "%s --seed %d", load, seed);
         CU_ASSERT_EQUAL_FATAL(lab(flags, last), 0);
@@ -110,9 +111,11 @@ static void a_partition_keeps_most_turns_and_its_end_restores_the_rest(void)
                                         "--users 56 --seconds 600 --routers 2 --tenants 1@0,1@1",
                                         SMALL "--users 24 --seconds 600 --routers 3"};
     for (size_t i = 0; i < sizeof loads / sizeof loads[0]; i++) {
-        double calm = rate_of(loads[i], "--warm-up-s 200");
-        double after = rate_of(loads[i], "--warm-up-s 400 --situation partition");
-        double during = 2 * rate_of(loads[i], "--warm-up-s 200 --situation partition") - after;
+        int seeds = i == 2 ? 10 : 3;
+        double calm = rate_of(loads[i], "--warm-up-s 200", seeds);
+        double after = rate_of(loads[i], "--warm-up-s 400 --situation partition", seeds);
+        double during =
+            2 * rate_of(loads[i], "--warm-up-s 200 --situation partition", seeds) - after;
         printf("\n    %.2f, then %.2f ", during / calm, after / calm);
         CU_ASSERT(during >= 0.55 * calm);
         CU_ASSERT(after >= 0.85 * calm);

@@ -12,6 +12,9 @@
 
 /* Requests wait above a contention of 1. The rest carries admission over a gap in the queue. */
 #define CONTENTION_MAX 2.0
+/* A slow decode step on a GPU. The measured TPOT also includes the prefills of other requests, so
+ * without this bound, thrashing would excuse itself. */
+#define STEP_MAX_MS 40.0
 
 /* A trial lasts until histories of this many times the limit have returned. It fails if the later
  * half miss more than FAILED_SHARE as often as those beyond the limit. */
@@ -92,16 +95,26 @@ static bool has_shrunk(const struct gv_swapper *swapper, uint32_t worker, double
            (double)gv_working_set_of(swapper, NULL, worker, wall_ms).blocks > limit;
 }
 
+/* The share of its time that an engine may lose to misses before queueing pays. Memory that is kept
+ * for paused sessions makes the batch smaller. That cost grows with the time of a response,
+ * compared with the prefill of the whole cache. */
+static double tolerated_share(const struct gv_swapper *swapper, uint32_t worker, double fill_ms)
+{
+    struct gv_service_time service = gv_load_belief(swapper->load, worker).service;
+    double response_ms = service.answer_tokens * fmin(service.token_ms, STEP_MAX_MS);
+    return GV_TOLERATED_SHARE + response_ms / fill_ms;
+}
+
 void gv_contention_update(const struct gv_swapper *swapper, uint32_t worker,
                           const uint64_t added[GV_TRAFFIC_COUNT], uint64_t wall_ms)
 {
     struct gv_swap_state *state = gv_load_swap_state(swapper->load, worker);
     double limit = (double)gv_working_set_bounds(swapper, worker, wall_ms).limit;
     double passed_ms = fmax((double)wall_ms - (double)state->averaged_at_ms, 0);
-    double drained = GV_TOLERATED_SHARE * passed_ms * gv_load_prefill_speed(swapper->load, worker) /
-                     swapper->block_bytes;
+    double fill_ms = limit * swapper->block_bytes / gv_load_prefill_speed(swapper->load, worker);
+    double drained = tolerated_share(swapper, worker, fill_ms) * passed_ms / fill_ms;
     double level = gv_contention_of(swapper->load, worker);
-    level = fmax(level - drained / limit, 0) + (double)added[GV_TRAFFIC_CONTESTED] / limit;
+    level = fmax(level - drained, 0) + (double)added[GV_TRAFFIC_CONTESTED] / limit;
     level = has_shrunk(swapper, worker, limit, wall_ms) ? CONTENTION_MAX : level;
     run_trial(swapper, worker, added, wall_ms);
     if (gv_tries_now(swapper->tries, wall_ms) < gv_swap_backoff_until(swapper->load, worker)) {

@@ -220,6 +220,7 @@ WITH_CHATS = Lab("chats", f"{SMALL} --chats 1", ("chat_first_token_s_p50",), THR
 URGENT = Lab("urgent documents", f"{SMALL} --users 40 --turns 1 --cache-tokens 2000000 --chats 0.2 --interactive",
              ("chat_first_token_s_p50",), THREE)
 UNEVEN_PAUSES = Lab("uneven pauses", f"{SMALL} --users 45 --pause-s 8~1.2 --seconds 600", TRADE, THREE)
+LONG_RESPONSES = Lab("long responses", "--agents drawn --engines 6 --users 170 --seconds 500", TRADE, range(1422, 1423))
 NEARLY_FITTING = Lab("small engines", f"{SMALL} --users 40", TRADE, THREE)
 SPLIT = Lab("partition", f"{SMALL} --routers 3 --situation partition --seconds 600 --warm-up-s 200", TRADE, THREE)
 CALM_SPLIT = Lab("partition with room", f"{SPLIT.flags} --users 24", TRADE, THREE)
@@ -297,6 +298,8 @@ SWAPPING = [
            "nothing waits for memory where sessions do not thrash"),
     constant("contention/tolerated", SHARED, "GV_TOLERATED_SHARE", "0.0", UNEVEN_PAUSES,
              "a few misses are cheaper than swapping"),
+    constant("contention/batch", ADMISSION + "contention.c", "STEP_MAX_MS", "0.0", LONG_RESPONSES,
+             "long responses need the memory more than paused sessions do"),
     constant("contention/hold", ADMISSION + "contention.c", "CONTENTION_MAX", "1.01", NEARLY_FITTING,
              "swapping outlasts a gap in the queue"),
     constant("contention/miss", ADMISSION + "swap_accounting.c", "MISS_WEIGHT", "1.0", SLOW_ONSET,

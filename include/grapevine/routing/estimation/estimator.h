@@ -41,7 +41,7 @@
  * what the worker held. If many recently sent prompts in a row come back without any cached token,
  * prefix caching is taken to be off.
  *
- * tools/replay/rules.md has each rule and constant with what it gains.
+ * tools/replay/rules.md lists the rules and constants, and how to measure their gains.
  *
  * Pure: the time is an argument. One thread.
  */
