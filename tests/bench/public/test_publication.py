@@ -90,7 +90,8 @@ class Publishing(unittest.TestCase):
         publication, store = Publication.of(["agentx"], ["dynamo", "round-robin"]), KeptStore(Path())
         while point := publication.choose(KeptStore(Path()).results, [], math.inf):
             store.add(modelled(point))
-        self.assertEqual(store.results.keys(), set(filter(publication.covers, self.results)))
+        self.assertEqual(store.results.keys(), finished(publication).keys())
+        self.assertEqual({point.run for point in store.results if publication.covers(point)}, {1, 2, 3})
         store.remove(last := Point("agentx", 6, Contender("round-robin"), 3))
         self.assertEqual(KeptStore(Path()).results, store.results)
         other = replace(modelled(last).setting, trace="other")

@@ -78,16 +78,16 @@ def summary_of(results: Results) -> str:
 def report_of(results: Results) -> Report:
     rows = []
     for (load, name), players in results.figures.items():
-        cells = ["", "", ""]
+        cells = [""] * 5
         if name != "idle":
             a, b = players["a"], players["b"]
-            cells = [f"{share_of_a(players):.2f}", f"{a.per_s:.1f}; {b.per_s:.1f}", f"{longest(a)}; {longest(b)}"]
+            cells = [f"{share_of_a(players):.2f}", f"{a.per_s:.1f}", f"{b.per_s:.1f}", longest(a), longest(b)]
         interactive = players["interactive"]
-        waits = f"{seconds(interactive.first_p50_s)} / {seconds(interactive.first_p90_s)}"
+        waits = seconds(interactive.first_p50_s), seconds(interactive.first_p90_s)
         weights = {"off": "`--admission off`", "idle": "no flood"}.get(name, name)
-        rows.append((SCENES[load].title, weights, *cells, waits, sum(len(each.failures) for each in players.values())))
-    heads = ("flood", "weights", "share of a", "requests/s: a; b", "max TTFT, s: a; b")
-    return Report(markdown((*heads, "interactive TTFT, p50 / p90, s", "failed"), rows), summary_of(results))
+        rows.append((SCENES[load].title, weights, *cells, *waits, sum(len(each.failures) for each in players.values())))
+    heads = ("flood", "weights", "share of a", "a: requests/s", "b: requests/s", "a: max TTFT, s", "b: max TTFT, s")
+    return Report(markdown((*heads, "interactive p50, s", "interactive p90, s", "failed"), rows), summary_of(results))
 
 
 PART = Part(

@@ -110,7 +110,8 @@ class Publication:
         yield from sorted(walks, key=lambda step: step[0].run)
 
     def covers(self, point: Point) -> bool:
-        return (point.workload, replace(point.contender, tuning="")) in self.entries
+        """--again keeps the searches, since another winner would need all of its runs."""
+        return point.run <= RUNS and (point.workload, replace(point.contender, tuning="")) in self.entries
 
     def expected(self, results: Results) -> list[Point]:
         return [point for point, _ in self._missing(results)]
