@@ -76,10 +76,10 @@ class Publishing(unittest.TestCase):
             public.main()
         page = " ".join(manual.PAGE.read_text().split())
         self.assertRegex(page, r"^before <!--[^|]*--> \| load.*after$")
-        self.assertIn("| shared-prefix, requests/s | 16.8 | < 3 | ≥ 31 | ≥ 31 | 8 | 19.2 |", page)
+        self.assertIn("| shared-prefix, requests/s | 15.1 | < 3 | ≥ 25 | ≥ 25 | 7.2 | 17.3 |", page)
         self.assertIn("Requests failed behind round robin (20).", page)
-        self.assertIn("| shared-prefix | - | load within the limit | 16.8 | 31 | SMG |", page)
-        self.assertRegex(page, r"\| shared-prefix \| 20 \| TTFT p90, s \| 6.05 \| 5.21 \| tuned Dynamo KV router \|")
+        self.assertIn("| shared-prefix | - | load within the limit | 15.1 | 25 | SMG |", page)
+        self.assertRegex(page, r"\| shared-prefix \| 17 \| TTFT p90, s \| 5.66 \| 4.92 \| tuned Dynamo KV router \|")
         self.assertIn(f"| `{BEST}` | shared-prefix, shared-prefix (3 routers), mooncake", page)
         self.assertIn("tuned Dynamo", manual.CHART.read_text())
 

@@ -26,7 +26,7 @@ class Course:
 
 # Three routers run on the workloads with the most and the least reuse.
 COURSES = {
-    "shared-prefix": Course((3, 4.2, 6, 8.5, 12, 16, 20, 25, 31), 16, (1, 3)),
+    "shared-prefix": Course((3, 4.2, 6, 8.5, 11.5, 14.4, 17, 20, 25), 14.4, (1, 3)),
     "mooncake": Course((2.2, 3, 4, 5.2, 6.8, 9), 4.6, (1, 3)),
     "agentx": Course((6, 9, 13, 18, 25, 34, 46), 25),
     "generated-shared-prefix": Course((5, 7.2, 10.5, 15.5, 22, 31, 44, 62, 88), 36),
