@@ -19,7 +19,7 @@ from lib.public.contenders import Contender
 from lib.public.kept import KeptStore
 from lib.public.publication import COURSES, Publication
 from lib.public.results import Figures, Point, Result, Setting
-from lib.published import RESULTS
+from lib.published import RESULTS, source_note
 from lib.run import BenchmarkError
 
 BEST = tuning.DYNAMO[2]
@@ -111,6 +111,6 @@ class Publishing(unittest.TestCase):
 class Manual(unittest.TestCase):
     def test_a_table_that_cites_the_data_is_what_the_data_gives(self) -> None:
         files = manual.files(KeptStore(Path()).results)
-        self.assertEqual(bool(files), str(RESULTS) in manual.PAGE.read_text())
+        self.assertEqual(bool(files), source_note(RESULTS) in " ".join(manual.PAGE.read_text().split()))
         for path, text in files.items():
             self.assertEqual(path.read_text(), text, "run tools/bench public --docs")
