@@ -399,57 +399,68 @@ static void a_stream_is_continued_on_the_other_side(void)
     }
 }
 
-static bool has_queue(const char *key)
+static long queued_for(enum side side)
 {
-    return gv_world_number(&world.nodes[0], "/grapevine/v1/queues", key, "waiting") > 0;
+    const char *key = side == REGULAR ? "regular::mock-model" : "prefill::mock-model";
+    return gv_world_number(&world.nodes[0], "/grapevine/v1/queues", key, "waiting");
 }
 
-/* While the engines stand still, long prompts wait in the node for their prefill. */
+static struct gv_world_worker *first_engine_of(enum side side)
+{
+    return side == REGULAR ? regular : prefill;
+}
+
+/* Start a node at which long prompts wait for the side `busy`, which stands still. The other side
+ * joins only then, because a node with two full sides may queue all requests for either. */
+static void queue_for_side(enum side busy, const char *kind, int fds[QUEUED_COUNT])
+{
+    const char *const flags[] = {"--pd-protocol", kind, "--worker-freeze-timeout-secs", "0", NULL};
+    enum side other = busy == REGULAR ? PAIRED : REGULAR;
+    gv_world_add_node(&world, flags);
+    register_side(busy);
+    await_healthy(busy == REGULAR ? 1 : 2);
+    gv_world_control(first_engine_of(busy), "/_mock/speed", "{\"percent\":0}");
+    for (int i = 0; i < QUEUED_COUNT; i++) {
+        fds[i] = send_count(i, 40000);
+    }
+    GV_AWAIT(queued_for(busy) + gv_world_stat(first_engine_of(busy), "requests") == QUEUED_COUNT);
+    register_side(other);
+    GV_AWAIT(gv_world_stat(first_engine_of(other), "requests") > 0);
+}
+
+static void resume_and_expect_counts(const int fds[QUEUED_COUNT])
+{
+    set_speed("{\"percent\":100}");
+    for (int i = 0; i < QUEUED_COUNT; i++) {
+        expect_count(fds[i]);
+    }
+}
+
+/* Both sides stand still, so the one that joins has room for only a few of the requests. */
 static void queued_requests_move_to_the_side_that_is_left(void)
 {
     for (int number = 0; number < 4; number++) {
         enum side lost = number < 2 ? REGULAR : PAIRED;
         int fds[QUEUED_COUNT];
-        start(kind_of(number), 1);
+        start_engines(kind_of(number));
         set_speed("{\"percent\":0}");
-        for (int i = 0; i < QUEUED_COUNT; i++) {
-            fds[i] = send_count(i, 40000);
-        }
-        GV_AWAIT(has_queue(lost == REGULAR ? "regular::mock-model" : "prefill::mock-model"));
+        queue_for_side(lost, kind_of(number), fds);
+        GV_AWAIT(queued_for(lost) > 0);
         lose(lost, 0);
-        set_speed("{\"percent\":100}");
-        for (int i = 0; i < QUEUED_COUNT; i++) {
-            expect_count(fds[i]);
-        }
+        resume_and_expect_counts(fds);
         end();
     }
 }
 
-/* Only one side stands still, and the other joins when requests wait for the first. */
 static void queued_requests_move_to_a_side_with_room(void)
 {
     for (int number = 0; number < 4; number++) {
-        const char *const flags[] = {"--pd-protocol", kind_of(number),
-                                     "--worker-freeze-timeout-secs", "0", NULL};
         enum side busy = number < 2 ? REGULAR : PAIRED;
         int fds[QUEUED_COUNT];
         start_engines(kind_of(number));
-        struct gv_world_worker *frozen = busy == REGULAR ? regular : prefill;
-        const char *key = busy == REGULAR ? "regular::mock-model" : "prefill::mock-model";
-        gv_world_add_node(&world, flags);
-        register_side(busy);
-        await_healthy(busy == REGULAR ? 1 : 2);
-        gv_world_control(frozen, "/_mock/speed", "{\"percent\":0}");
-        for (int i = 0; i < QUEUED_COUNT; i++) {
-            fds[i] = send_count(i, 40000);
-        }
-        GV_AWAIT(has_queue(key));
-        register_side(busy == REGULAR ? PAIRED : REGULAR);
+        queue_for_side(busy, kind_of(number), fds);
         GV_AWAIT(gv_world_stat(busy == REGULAR ? decode : regular, "requests") > 0);
-        set_speed("{\"percent\":100}");
-        for (int i = 0; i < QUEUED_COUNT; i++) {
-            expect_count(fds[i]);
-        }
+        resume_and_expect_counts(fds);
         end();
     }
 }
