@@ -286,7 +286,7 @@ static void long_pauses_are_not_worth_a_wait_at_any_overload(void)
 
 /* In this drawn load, a response takes nearly as long as the prefill of a whole cache. It runs as
  * drawn, and then with other seeds, fleets and overloads. */
-static void long_responses_on_small_caches_lose_no_throughput(void)
+static void long_responses_on_small_caches_lose_little_throughput(void)
 {
     for (uint32_t i = 0; i < 4; i++) {
         lab_options_init(&options);
@@ -488,7 +488,7 @@ GV_SUITE("sim/lab_admission", GV_CASE(admission_triples_the_turns_at_twice_what_
          GV_STATISTICAL_CASE(stray_misses_do_not_keep_the_limit_low),
          GV_CASE(users_that_fit_are_not_kept_out_by_a_size_that_is_too_small),
          GV_CASE(long_pauses_are_not_worth_a_wait_at_any_overload),
-         GV_STATISTICAL_CASE(long_responses_on_small_caches_lose_no_throughput),
+         GV_STATISTICAL_CASE(long_responses_on_small_caches_lose_little_throughput),
          GV_CASE(with_a_host_tier_the_room_is_that_of_the_tier),
          GV_CASE(every_engine_gets_its_share_with_40_kb_of_shared_prompt),
          GV_STATISTICAL_CASE(the_rate_holds_up_to_seven_times_what_fits_and_waits_stay_bounded),

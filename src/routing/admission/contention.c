@@ -13,7 +13,7 @@
 /* Requests wait above a contention of 1. The rest carries admission over a gap in the queue. */
 #define CONTENTION_MAX 2.0
 /* A slow decode step on a GPU. The measured TPOT also includes the prefills of other requests, so
- * without this bound, thrashing would excuse itself. */
+ * without this bound, each miss would slow responses and thereby raise the tolerance for misses. */
 #define STEP_MAX_MS 40.0
 
 /* A trial lasts until histories of this many times the limit have returned. It fails if the later
