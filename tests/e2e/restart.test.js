@@ -161,6 +161,7 @@ const RELEASES = [
   { version: '0.2.0', savesWorkers: true, wanted: 3000 },
   { version: '0.3.0', savesWorkers: true, savesRules: true, wanted: 3000 },
   { version: '0.4.0', savesWorkers: true, savesRules: true, wanted: 3000 },
+  { version: '0.5.0', savesWorkers: true, savesRules: true, wanted: 3000 },
 ];
 
 test('upgrades', { ...NEEDS_RELEASES, concurrency: 2 }, (all) =>
