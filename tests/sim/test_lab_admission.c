@@ -167,6 +167,23 @@ static void interactive_requests_overtake_those_that_wait(void)
     CU_ASSERT(median_s(&plain.turns.chat_first_us) > bound_s);
 }
 
+/* These prompts take too much of the cache to pass the queue, so they are swapped in. */
+static void quick_interactive_requests_rarely_wait_for_a_long_prefill(void)
+{
+    for (uint32_t i = 0; i < 3; i++) {
+        use_coding(TWICE + 18 * i);
+        options.trace.seed = options.routers = i + 1;
+        options.agents.chats_per_s = 0.5;
+        options.agents.chat_tokens = 3000 - 500 * i;
+        options.agents.chats_are_interactive = true;
+        struct lab_result result = run("prefix_cost");
+        double idle_us = (double)options.agents.chat_tokens * options.engine.prefill_us_per_token;
+        double p90_us = (double)gv_hist_quantile(&result.turns.chat_first_us, 0.9);
+        printf("TTFT p90 %.1f times an idle engine's ", p90_us / idle_us);
+        CU_ASSERT(p90_us <= 2 * idle_us);
+    }
+}
+
 /* Both halves of a partition fill the same engines, so it may cost all that admission gains while
  * it lasts, which is half of the measured time. The other faults cost little. */
 static void faults_of_routers_and_engines_keep_nobody_waiting(void)
@@ -482,6 +499,7 @@ GV_SUITE("sim/lab_admission", GV_CASE(admission_triples_the_turns_at_twice_what_
          GV_CASE(nobody_starves_beside_endless_sessions),
          GV_CASE(tenants_at_different_routers_get_tokens_by_their_weights),
          GV_CASE(interactive_requests_overtake_those_that_wait),
+         GV_STATISTICAL_CASE(quick_interactive_requests_rarely_wait_for_a_long_prefill),
          GV_CASE(faults_of_routers_and_engines_keep_nobody_waiting),
          GV_CASE(a_size_that_is_not_reported_or_is_wrong_is_learnt),
          GV_STATISTICAL_CASE(a_size_that_is_too_large_is_noticed_within_about_a_minute),

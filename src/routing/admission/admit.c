@@ -79,6 +79,13 @@ static void find_least_crowded(const struct gv_applicant *applicant, uint32_t ch
     is_open[best] = true;
 }
 
+/* Such a request evicts little wherever it goes, but the least crowded worker may have a long
+ * prefill ahead of it. So it stays with the policy's choice. */
+static bool is_urgent_and_quick(const struct gv_applicant *applicant, uint32_t chosen)
+{
+    return applicant->queue->is_urgent && gv_budgets_is_prefill_short(applicant, chosen);
+}
+
 /* The share of a batch that the request takes, as engine time. */
 static double slot_ms(const struct gv_applicant *applicant, uint32_t candidate)
 {
@@ -220,7 +227,7 @@ bool gv_admission_decide(const struct gv_policy *policy, const struct gv_policy_
         hold->cost_ms = cost_ms(&applicant, chosen);
         hold->is_forced = hold->reason != GV_HOLD_NONE && queue.credit_ms >= hold->cost_ms;
         if (hold->is_forced && hold->reason != GV_HOLD_SLOTS && applicant.is_contended &&
-            may_move(&applicant)) {
+            may_move(&applicant) && !is_urgent_and_quick(&applicant, chosen)) {
             find_least_crowded(&applicant, chosen, is_open);
             must_move = true;
         }

@@ -30,6 +30,12 @@ static double short_bytes(const struct gv_applicant *applicant, uint32_t candida
                 SHORT_SHARE * (double)limit * applicant->swapper.block_bytes);
 }
 
+bool gv_budgets_is_prefill_short(const struct gv_applicant *applicant, uint32_t candidate)
+{
+    return gv_applicant_bytes(applicant, candidate) <=
+           SHORT_MS * gv_applicant_speed(applicant, candidate);
+}
+
 /* ---- batch slots, in sequences ---- */
 
 /* Has the engine itself shown that its batch limit makes requests wait? A burst of prompts can look
