@@ -318,6 +318,22 @@ static void long_responses_on_small_caches_lose_little_throughput(void)
     }
 }
 
+/* Here a response takes under a third of that time, and queueing still pays. */
+static void moderately_long_responses_keep_their_cache_hits(void)
+{
+    for (uint32_t i = 0; i < 3; i++) {
+        lab_options_init(&options);
+        lab_agents_draw(3000, &options);
+        options.sweep_ms = LAB_SWEEP_QUICK_MS;
+        if (i > 0) {
+            options.trace.seed = options.routers = 2 * i - 1;
+            options.agents.users = 60 + 10 * i;
+        }
+        struct lab_result result = run("prefix_cost");
+        CU_ASSERT(lab_hit_rate(&result) >= 0.55);
+    }
+}
+
 static void with_a_host_tier_the_room_is_that_of_the_tier(void)
 {
     double without = calm_rate(false);
@@ -507,6 +523,7 @@ GV_SUITE("sim/lab_admission", GV_CASE(admission_triples_the_turns_at_twice_what_
          GV_CASE(users_that_fit_are_not_kept_out_by_a_size_that_is_too_small),
          GV_CASE(long_pauses_are_not_worth_a_wait_at_any_overload),
          GV_STATISTICAL_CASE(long_responses_on_small_caches_lose_little_throughput),
+         GV_STATISTICAL_CASE(moderately_long_responses_keep_their_cache_hits),
          GV_CASE(with_a_host_tier_the_room_is_that_of_the_tier),
          GV_CASE(every_engine_gets_its_share_with_40_kb_of_shared_prompt),
          GV_STATISTICAL_CASE(the_rate_holds_up_to_seven_times_what_fits_and_waits_stay_bounded),

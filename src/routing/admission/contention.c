@@ -97,12 +97,12 @@ static bool has_shrunk(const struct gv_swapper *swapper, uint32_t worker, double
 
 /* The share of its time that an engine may lose to misses before queueing pays. Memory that is kept
  * for paused sessions makes the batch smaller. That cost grows with the time of a response,
- * compared with the prefill of the whole cache. */
+ * compared with the prefill of the whole cache, and is small until the two are alike. */
 static double tolerated_share(const struct gv_swapper *swapper, uint32_t worker, double fill_ms)
 {
     struct gv_service_time service = gv_load_belief(swapper->load, worker).service;
     double response_ms = service.answer_tokens * fmin(service.token_ms, STEP_MAX_MS);
-    return GV_TOLERATED_SHARE + response_ms / fill_ms;
+    return GV_TOLERATED_SHARE + pow(response_ms / fill_ms, 2);
 }
 
 void gv_contention_update(const struct gv_swapper *swapper, uint32_t worker,
