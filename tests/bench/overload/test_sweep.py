@@ -125,6 +125,8 @@ class Chart(unittest.TestCase):
         svg = ElementTree.fromstring(sweep_report.chart(records))
         names = [each.text for each in svg.iterfind("{*}text[@fill]")]
         self.assertEqual(names, ["100 s", "30 s", "9 s, given up"])
+        dots = [(each.get("cx"), each.get("cy")) for each in svg.iterfind(f"{{*}}circle[@r='{chart.DOT_RADIUS}']")]
+        self.assertEqual([(each.get("x1"), each.get("y1")) for each in svg.iterfind("{*}line")], dots)
 
     def test_names_of_equal_points_stay_apart_and_inside(self) -> None:
         for x, y in itertools.product((chart.LEFT, chart.RIGHT), (chart.TOP, chart.BOTTOM)):

@@ -128,16 +128,24 @@ def place_name(name: str, dot: Box, taken: Sequence[Box]) -> Box:
     width = LETTER_WIDTH * len(name)
     aside = (dot.width + width) / 2 + DOT_RADIUS
     rooms = [
-        Box(dot.x + right, dot.y + lines * (LINE_HEIGHT + 3), width)
+        Box(min(dot.x + right, WIDTH - DOT_RADIUS - width / 2), dot.y + lines * (LINE_HEIGHT + 3), width)
         for lines in (0, -1, 1, -2, 2, -3, 3)
         for right in (0, aside, -aside)
     ]
-    inside = [room for room in rooms if LEFT <= room.x - width / 2 <= WIDTH - width and TOP <= room.y < BOTTOM]
+    inside = [room for room in rooms if LEFT <= room.x - width / 2 and TOP <= room.y < BOTTOM]
     return min(inside, key=lambda room: sum(map(room.overlaps, taken)))
+
+
+def _leader_line(dot: Box, name: Box, colour: str) -> str:
+    """Where dots are close together, a name may stand nearer to another one than to its own."""
+    x = min(max(dot.x, name.x - name.width / 2), name.x + name.width / 2)
+    y = min(max(dot.y, name.y - LINE_HEIGHT / 2), name.y + LINE_HEIGHT / 2)
+    return f'<line x1="{dot.x:.0f}" y1="{dot.y:.0f}" x2="{x:.0f}" y2="{y:.0f}" stroke="{colour}" stroke-width="0.6"/>'
 
 
 def dot_chart(curve_name: str, curve: Sequence[Dot], groups: Sequence[Sequence[Dot]], labels: Labels) -> str:
     """Named dots on a logarithmic x axis. A line joins those of the curve, and each further group has a colour."""
+    groups = [sorted(group, key=lambda dot: -dot.y) for group in groups]  # Names take the room above a dot first.
     dots = [(dot, STROKES[number][0]) for number, group in enumerate((curve, *groups)) for dot in group]
     xs, ticks = [dot.x for dot, _ in dots], _round_numbers(1, 2, 3, 5)
     low, high = max(tick for tick in ticks if tick <= min(xs)), min(tick for tick in ticks if tick > max(xs))
@@ -158,6 +166,7 @@ def dot_chart(curve_name: str, curve: Sequence[Dot], groups: Sequence[Sequence[D
         if dot.is_lower_bound:
             parts += [f'<path d="M{x:.0f} {y:.0f}h20m-6 -5l6 5l-6 5" fill="none" stroke="{colour}" stroke-width="2"/>']
         taken.append(room := place_name(dot.name, boxes[dot], taken))
+        parts += [_leader_line(boxes[dot], room, colour)]
         parts += [_text(room.x, room.y + 4, dot.name, more=f' fill="{colour}"')]
     return _draw({curve_name: [(dot.x, dot.y) for dot in curve]}, labels, x_axis, y_axis, parts)
 
