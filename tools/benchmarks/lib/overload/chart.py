@@ -132,7 +132,7 @@ def place_name(name: str, dot: Box, taken: Sequence[Box]) -> Box:
         for lines in (0, -1, 1, -2, 2, -3, 3)
         for right in (0, aside, -aside)
     ]
-    inside = [room for room in rooms if LEFT <= room.x - width / 2 and TOP <= room.y < BOTTOM]
+    inside = [room for room in rooms if room.x - width / 2 >= LEFT and TOP <= room.y < BOTTOM]
     return min(inside, key=lambda room: sum(map(room.overlaps, taken)))
 
 
