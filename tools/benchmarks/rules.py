@@ -61,15 +61,15 @@ def link(program: str, objects: list[str], folder: Path) -> Path:
     return folder / program
 
 
-def measure_lab(lab: Lab, program: Path, traces: Path) -> str:
+def measure_lab(lab: Lab, program: Path, traces: Path) -> dict[str, str]:
     words = [word.replace("DIR", str(traces)) for word in lab.flags.split()]
     results = [result for seed in lab.seeds for result in simulate(*words, "--seed", seed, program=program)]
-    cells = []
+    figures = {}
     for field in lab.fields:
         values = [float(result[field]) for result in results]
         mean = geometric_mean(values) if min(values) > 0 else fmean(values)
-        cells.append(f"{mean:,.0f}" if mean >= 1000 else f"{mean:.3g}")
-    return "; ".join(cells)
+        figures[f"`{field}`"] = f"{mean:,.0f}" if mean >= 1000 else f"{mean:.3g}"
+    return figures
 
 
 def measure_model(model: Model, program: Path) -> str:
@@ -83,22 +83,22 @@ def measure_model(model: Model, program: Path) -> str:
     return f"{verdicts.count('good') + verdicts.count('passed')} of {len(verdicts)}"
 
 
-def measure(yardstick: Yardstick, program: Path, traces: Path) -> str:
+def measure(yardstick: Yardstick, program: Path, traces: Path) -> dict[str, str]:
     if isinstance(yardstick, Lab):
         return measure_lab(yardstick, program, traces)
-    return measure_model(yardstick, program)
+    return {"good runs": measure_model(yardstick, program)}
 
 
 @DRIVER.part(names=("speed/usual-prefill",))
 def gains(traces: Path = Path("traces"), names: tuple[str, ...] = ()) -> None:
-    """The tables of tools/replay/rules.md. --names selects the rules whose names begin with one of its words."""
+    """Each load with and without its rule. --names selects the rules whose names begin with one of its words."""
     for name in names:
         if not any(rule.name.startswith(name) for rule in RULES):
             raise BenchmarkError(f"no rule begins with '{name}'; tools/replay/rules.md lists them")
     rules = [rule for rule in RULES if rule.name.startswith(names or "")]
     programs = sorted({rule.yardstick.program for rule in rules})
     subprocess.run(["tools/build", "dev", *programs], check=True, stdout=sys.stderr)
-    usual: dict[Yardstick, str] = {}
+    usual: dict[Yardstick, dict[str, str]] = {}
     rows = []
     for rule in rules:
         yardstick = rule.yardstick
@@ -107,13 +107,14 @@ def gains(traces: Path = Path("traces"), names: tuple[str, ...] = ()) -> None:
         with tempfile.TemporaryDirectory(prefix="grapevine-bench.") as name:
             program = link(yardstick.program, compile_without(rule, Path(name)), Path(name))
             without = measure(yardstick, program, traces)
-        value = rule.value(Path(rule.file).read_text())
-        constant = f"`{rule.constant}` {value}; without: {rule.off}" if rule.constant else ""
-        rows.append((rule.name, constant, rule.purpose, yardstick.name, usual[yardstick], without))
-        print(f"{rule.name}: {usual[yardstick]} with, {without} without", file=sys.stderr)
-    print(markdown(("rule", "constant", "what it is for", "load", "with", "without"), rows, is_aligned=False))
-    loads = [(yardstick.name, *yardstick.describe()) for yardstick in usual]
-    print("\n" + markdown(("load", "figures", "command"), loads, is_aligned=False))
+        values = (rule.value(Path(rule.file).read_text()), rule.off) if rule.constant else ("", "")
+        for figure, with_rule in usual[yardstick].items():
+            rows.append((rule.name, rule.purpose, *values, yardstick.name, figure, with_rule, without[figure]))
+            print(f"{rule.name}: {figure} {with_rule} with, {without[figure]} without", file=sys.stderr)
+    head = ("rule", "purpose", "constant", "changed to", "load", "measure", "with", "without")
+    print(markdown(head, rows, is_aligned=False))
+    loads = [(yardstick.name, yardstick.command()) for yardstick in usual]
+    print("\n" + markdown(("load", "command"), loads, is_aligned=False))
 
 
 if __name__ == "__main__":

@@ -28,7 +28,8 @@ HEAD = (
     "max TTFT, s",
     "off: turns",
     "off: max TTFT, s",
-    "failed sessions; off",
+    "failed sessions",
+    "off: failed sessions",
     "seemed emptied",
     "misses",
 )
@@ -214,7 +215,7 @@ def row_of(lab: Laboratory, load: Load) -> list[str]:
         f"{on.longest_wait_s:,.0f}",
         f"{off.turns_per_minute:.1f}",
         f"{off.longest_wait_s:,.0f}",
-        f"{on.failed_sessions:.3g}; {off.failed_sessions:.3g}" if "--patience-s" in load.flags else "",
+        *(f"{each.failed_sessions:.3g}" if "--patience-s" in load.flags else "" for each in (on, off)),
         f"{on.emptied:.3g}" if on.emptied > 0 else "",
         ", ".join([*misses, *misses_against_off(on, off)]),
     ]

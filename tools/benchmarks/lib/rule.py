@@ -14,9 +14,9 @@ class Lab:
     seeds: range = range(5001, 5002)
     program: str = "replay"
 
-    def describe(self) -> tuple[str, str]:
+    def command(self) -> str:
         seeds = f"seeds {self.seeds[0]} to {self.seeds[-1]}" if len(self.seeds) > 1 else f"seed {self.seeds[0]}"
-        return "; ".join(f"`{field}`" for field in self.fields), f"`replay lab {self.flags}`, {seeds}"
+        return f"`replay lab {self.flags}`, {seeds}"
 
 
 @dataclass(frozen=True)
@@ -29,9 +29,9 @@ class Model:
     case: str
     seeds: str
 
-    def describe(self) -> tuple[str, str]:
+    def command(self) -> str:
         seeds = f"GV_QUICK=1 GV_SEEDS={self.seeds}" if self.seeds else ""
-        return "good runs", f"`{f'{seeds} {self.program} {self.suite} {self.case}'.strip()}`"
+        return f"`{f'{seeds} {self.program} {self.suite} {self.case}'.strip()}`"
 
 
 Yardstick = Lab | Model
