@@ -173,7 +173,8 @@ def long_context(
             table.add("clients and engines, % of theirs", name, 100 * load_share.result())
             table.add("requests/s", name, figures["rate"])
             table.add("tokens/s", name, figures["event_rate"])
-            table.add(f"end-to-end latency p99, s (engines: {response_s:g})", name, figures["p99_us"] / 1e6)
+            if figures["rate"] > 0:  # A router that finished no response has no latency.
+                table.add(f"end-to-end latency p99, s (engines: {response_s:g})", name, figures["p99_us"] / 1e6)
             table.add("memory, MiB", name, proxy.process.resident_mib())
     report(table)
 
