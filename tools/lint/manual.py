@@ -65,12 +65,20 @@ def broken_mentions(pages: Pages, sources: Mapping[str, str]) -> Iterator[str]:
                 yield f"{name}: {path} has no heading #{anchor}"
 
 
+def crowded_cells(pages: Pages) -> Iterator[str]:
+    """A cell such as "584; 0.03" makes the reader count along its heading."""
+    for name, text in pages.items():
+        for cell in re.findall(r"\| (\d[\d.,]*(?: %| of \d+)?; \d[\d.,; %of]*\w*) (?=\|)", prose(text)):
+            yield f"{name}: the cell '{cell}' has several figures; give each a row or a column"
+
+
 def failures(pages: Pages) -> Iterator[str]:
     for name in ["README.md", "ARCHITECTURE.md", *written_pages(pages), *TEMPLATES]:
         words, words_max = len(pages[name].split()), OTHER_WORDS_MAX.get(name, PAGE_WORDS_MAX)
         if words > words_max:
             yield f"{name} has {words} words, over {words_max}; give each task a page of its own"
     yield from unlisted(pages)
+    yield from crowded_cells(pages)
     for name, text in pages.items():
         if name in TEMPLATES:
             continue  # its links are judged in the generated page
