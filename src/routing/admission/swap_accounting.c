@@ -34,6 +34,8 @@ void gv_swap_note_decision(const struct gv_placement *placement,
     const struct gv_swapper swapper = gv_placement_swapper(placement);
     const struct gv_hold *hold = &decision->hold;
     const struct gv_session_history *history = &hold->history;
+    struct gv_swap_state *state = gv_load_swap_state(placement->load, decision->worker);
+    atomic_store_explicit(&state->is_partitioned, hold->is_partitioned, memory_order_relaxed);
     bool is_out = hold->reason == GV_HOLD_NONE ? decision->worker != history->worker
                                                : hold->reason != GV_HOLD_SLOTS;
     if (history->is_counted && is_out != queue_status->is_suspended) {

@@ -31,11 +31,13 @@ double gv_working_set_load_ms(const struct gv_swapper *swapper, uint32_t worker)
 struct gv_working_set gv_working_set_bounds(const struct gv_swapper *swapper, uint32_t worker,
                                             uint64_t wall_ms)
 {
-    /* Only a queue hides the hits beyond the estimate, so only then is there a reason to probe. */
+    const struct gv_swap_state *state = gv_load_swap_state(swapper->load, worker);
+    /* Only a queue hides the hits beyond the estimate, so only then is there a reason to probe. In
+     * a partition no miss is sampled, so a probe that fails would never end. */
+    bool probes = gv_contention_of(swapper->load, worker) > 1 && !state->is_partitioned;
     struct gv_working_set set = {
         .limit = gv_engine_cache_usable(gv_load_cache(swapper->load, worker),
-                                        gv_tries_worker_capacity(swapper->tries, worker),
-                                        gv_contention_of(swapper->load, worker) > 1)};
+                                        gv_tries_worker_capacity(swapper->tries, worker), probes)};
     double fill_ms =
         (double)set.limit * swapper->block_bytes / gv_load_prefill_speed(swapper->load, worker);
     uint32_t now = gv_tries_now(swapper->tries, wall_ms);
@@ -47,7 +49,6 @@ struct gv_working_set gv_working_set_bounds(const struct gv_swapper *swapper, ui
     set.slack_s = (uint32_t)fmin(SLACK_SHARE * finest_s, gv_tries_touch_interval_s(swapper->tries));
     /* The tries count by intervals, which may be as long as a pause. So a retention below the
      * horizon reaches back to the start of one. */
-    const struct gv_swap_state *state = gv_load_swap_state(swapper->load, worker);
     uint32_t return_s = state->return_s;
     uint32_t grain_s = state->grain_s;
     bool is_shorter = return_s > 0 && return_s + grain_s <= set.horizon_s;

@@ -88,7 +88,26 @@ static void a_new_session_goes_to_one_worker_whatever_load_a_side_sees(void)
     close_node(&node);
 }
 
+static void a_cache_is_not_probed_while_a_partition_hides_its_misses(void)
+{
+    begin_without_contention();
+    struct gv_engine_cache *cache = gv_load_cache(swapper.load, WORKERS - 1);
+    for (int i = 0; i < 10; i++) {
+        gv_engine_cache_add(cache, CAPACITY * 9 / 10, false);
+    }
+    (void)gv_engine_cache_size(cache, CAPACITY, true);
+    set_contention(WORKERS - 1, 2);
+    CU_ASSERT_FALSE(applies_to_turn(lost, SESSION, false));
+    CU_ASSERT(set_of(WORKERS - 1).limit > CAPACITY);
+    CU_ASSERT_TRUE(applies_to_turn(lost, SESSION + 5, false));
+    CU_ASSERT_EQUAL(set_of(WORKERS - 1).limit, LIMIT);
+    CU_ASSERT_FALSE(applies_to_turn(alone, SESSION + 5, false));
+    CU_ASSERT(set_of(WORKERS - 1).limit > CAPACITY);
+    close_node(&node);
+}
+
 GV_SUITE("routing/partition", GV_CASE(a_missed_turn_shows_a_partition_for_one_horizon),
          GV_CASE(a_turn_that_an_old_node_has_recorded_is_not_missed),
          GV_CASE(single_prompts_keep_their_policy_where_they_are_the_majority),
-         GV_CASE(a_new_session_goes_to_one_worker_whatever_load_a_side_sees))
+         GV_CASE(a_new_session_goes_to_one_worker_whatever_load_a_side_sees),
+         GV_CASE(a_cache_is_not_probed_while_a_partition_hides_its_misses))

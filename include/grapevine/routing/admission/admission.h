@@ -109,6 +109,7 @@ struct gv_swap_state {
     /* The ids of the sessions whose history a running request of this node counts; 0: free. */
     _Atomic uint32_t running_sessions[GV_RUNNING_SESSION_SLOTS];
     _Atomic uint32_t split_until; /* the stamp up to which a missed turn shows a partition */
+    _Atomic bool is_partitioned;  /* gv_hold.is_partitioned of the last decision for the worker */
     _Atomic double overlap;       /* the share of recent requests that overlapped an earlier turn */
     _Atomic uint64_t own_traffic[GV_TRAFFIC_COUNT];
     _Atomic bool lacks_reuse;     /* see gv_swap_has_reuse() */
