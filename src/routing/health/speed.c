@@ -70,7 +70,9 @@ static void add_to_mean(struct gv_speed *speed, struct gv_speed_span span, uint6
 {
     struct gv_speed_span *mean = &speed->mean;
     double weight = gv_speed_is_known(speed, now_ms) ? 1 - exp(-speed->meter.busy_ms / MEAN_MS) : 1;
-    mean->step_ms += weight * (span.step_ms - mean->step_ms);
+    /* This mean is geometric, because the steps of a span with a long prefill take seconds. */
+    double step_ms = mean->step_ms + JITTER_MS;
+    mean->step_ms = step_ms * pow((span.step_ms + JITTER_MS) / step_ms, weight) - JITTER_MS;
     mean->batch += weight * (span.batch - mean->batch);
     mean->context_tokens += weight * (span.context_tokens - mean->context_tokens);
     mean->prefill_share += weight * (span.prefill_share - mean->prefill_share);
@@ -160,7 +162,7 @@ bool gv_speed_step(struct gv_speed *speed, const struct gv_speed_facts *facts, u
 }
 
 /* The time of `own` over the longest that `peer` could need for it. At worst, a token's time grows
- * with its context, and a smaller step is no quicker. The peer's steps include its own prefills. */
+ * with its context, and a smaller step is no quicker. */
 static double ratio_to(const struct gv_speed_span *own, const struct gv_speed_span *peer)
 {
     double longer = fmax(own->context_tokens / peer->context_tokens, 1);
@@ -170,7 +172,10 @@ static double ratio_to(const struct gv_speed_span *own, const struct gv_speed_sp
     if (peer->prefilled_per_ms > 0 && own->prefilled_per_ms > 0) {
         prefill = peer->prefill_share * longer * own->prefilled_per_ms / peer->prefilled_per_ms;
     }
-    double expected = decode + fmax(prefill - decode * fmin(peer->prefill_share, 1), 0);
+    /* The peer's steps include its own prefills. Their share is only an upper bound, so taking them
+     * out must not by itself make a worker slow. */
+    double expected =
+        fmax(decode * fmax(1 - peer->prefill_share, 0) + prefill, decode / GV_NOISE_FACTOR);
     return expected > 0 ? 1 / expected : 0;
 }
 
@@ -186,15 +191,17 @@ void gv_speed_judge(struct gv_speed *speed, const struct gv_speed *const *peers,
     }
     double ratio = peer_count > 1 ? second : highest; /* it holds against most peers */
     bool was_slow = speed->slow_ratio > 0;
+    bool is_evident = ratio >= GV_SPEED_SLOW_RATIO && !speed->is_ambiguous;
+    /* Spans scatter, so a suspicion ends only where a mark would. */
     bool is_behind =
-        was_slow ? ratio >= GV_NOISE_FACTOR : ratio >= GV_SPEED_SLOW_RATIO && !speed->is_ambiguous;
+        was_slow || speed->doubted_since_ms > 0 ? ratio >= GV_NOISE_FACTOR : is_evident;
     if (is_behind != was_slow && speed->doubted_since_ms == 0) {
         speed->doubted_since_ms = now_ms;
         speed->agreed_count = speed->span_count - 1;
     }
     uint64_t spans = speed->span_count - speed->agreed_count;
     bool is_confirmed = was_slow ? spans >= GV_SPEED_QUICK_SPANS || ratio == 0
-                                 : (spans >= GV_SPEED_SLOW_SPANS || is_avoided) &&
+                                 : is_evident && (spans >= GV_SPEED_SLOW_SPANS || is_avoided) &&
                                        now_ms >= speed->doubted_since_ms + GV_SPEED_WINDOW_MS;
     if (is_behind == was_slow || is_confirmed) {
         speed->doubted_since_ms = 0;

@@ -305,6 +305,46 @@ static void ambiguous_spans_neither_confirm_nor_end_a_suspicion(void)
     }
 }
 
+static void a_suspicion_outlasts_spans_between_the_limits_which_do_not_confirm_it(void)
+{
+    for (uint32_t i = 0; i < 20; i++) {
+        bool recovers = i % 2 == 0;
+        struct decoder engines[] = {decoder_of(50, true), decoder_of(14, true)};
+        CU_ASSERT_FALSE(is_slow_after(engines, 2, TICK_MS + GV_SPEED_SPAN_MS));
+        engines[0].step_ms = recovers ? 22 : 23 + i / 3.0;
+        CU_ASSERT_FALSE(is_slow_after(engines, 2, GV_SPEED_WINDOW_MS + i * GV_SPEED_SPAN_MS));
+        engines[0].step_ms = 50;
+        CU_ASSERT_EQUAL(is_slow_after(engines, 2, GV_SPEED_SPAN_MS), !recovers);
+    }
+}
+
+static void a_peer_that_pauses_for_one_span_does_not_clear_a_slow_engine(void)
+{
+    for (uint32_t step_ms = 20; step_ms <= 320; step_ms *= 2) {
+        struct decoder engines[] = {decoder_of(50, true), decoder_of(10, true)};
+        CU_ASSERT(is_slow_after(engines, 2, TICK_MS + 2 * GV_SPEED_WINDOW_MS));
+        engines[1].step_ms = step_ms;
+        for (int span = 0; span < 10; span++) {
+            CU_ASSERT(is_slow_after(engines, 2, GV_SPEED_SPAN_MS));
+            engines[1].step_ms = 10;
+        }
+    }
+}
+
+/* Routing sends new prompts to the peers, whose steps they lengthen. */
+static void an_engine_that_only_decodes_is_judged_without_the_prefills_of_its_peer(void)
+{
+    const struct engine busy = {.prompt_tokens = 500, .context_tokens = 10000, .pause_ms = 30};
+    struct engine own = {.prompt_tokens = 300, .context_tokens = 10000, .pause_ms = 20000};
+    expect_no_blame(own, busy, true);
+    expect_no_blame(own, (struct engine){.prompt_tokens = 300, .decode_ms = 3000}, true);
+    own.slowness = 5;
+    for (uint64_t seed = 0; seed < SEEDS; seed++) {
+        uint64_t ms = named_after_ms(own, busy, true, seed);
+        CU_ASSERT(ms > GV_SPEED_WINDOW_MS && ms <= 60000);
+    }
+}
+
 GV_SUITE("routing/speed", GV_CASE(an_engine_at_a_fifth_of_its_speed_is_named_within_a_minute),
          GV_CASE(prompts_of_any_length_and_context_make_no_engine_slow),
          GV_CASE(waiting_for_slots_or_for_a_decode_worker_makes_no_engine_slow),
@@ -315,4 +355,7 @@ GV_SUITE("routing/speed", GV_CASE(an_engine_at_a_fifth_of_its_speed_is_named_wit
          GV_CASE(equal_engines_are_not_slow_at_any_batch_size_or_context),
          GV_CASE(a_queue_neither_makes_an_engine_slow_nor_hides_that_from_its_counters),
          GV_CASE(ambiguous_spans_neither_confirm_nor_end_a_suspicion),
+         GV_CASE(a_suspicion_outlasts_spans_between_the_limits_which_do_not_confirm_it),
+         GV_CASE(a_peer_that_pauses_for_one_span_does_not_clear_a_slow_engine),
+         GV_CASE(an_engine_that_only_decodes_is_judged_without_the_prefills_of_its_peer),
          GV_CASE(neither_one_faster_peer_nor_foreign_requests_make_an_engine_slow))

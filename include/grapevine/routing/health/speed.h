@@ -7,8 +7,9 @@
  * and responses are shared, so a node that sends nothing reaches the same verdict.
  *
  * Each span is compared with the longest time that a peer could need for the same work. A worker is
- * slow when it has taken GV_SPEED_SLOW_RATIO times as long as most peers, for GV_SPEED_WINDOW_MS
- * and GV_SPEED_SLOW_SPANS. It has recovered after GV_SPEED_QUICK_SPANS below GV_NOISE_FACTOR.
+ * slow when it has taken GV_SPEED_SLOW_RATIO times as long as most peers, does so again after
+ * GV_SPEED_WINDOW_MS and GV_SPEED_SLOW_SPANS, and was never below GV_NOISE_FACTOR in between. It
+ * has recovered after GV_SPEED_QUICK_SPANS below that factor.
  *
  * Pure: the caller passes the time in.
  */
