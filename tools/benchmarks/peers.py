@@ -5,6 +5,7 @@ cache_aware, Grapevine its default policy, and HAProxy round robin. Only Grapevi
 vllm-router asks the engines to tokenize each prompt (/render), which the mocks refuse.
 """
 
+import math
 import os
 import random
 import time
@@ -173,8 +174,8 @@ def long_context(
             table.add("clients and engines, % of theirs", name, 100 * load_share.result())
             table.add("requests/s", name, figures["rate"])
             table.add("tokens/s", name, figures["event_rate"])
-            if figures["rate"] > 0:  # A router that finished no response has no latency.
-                table.add(f"end-to-end latency p99, s (engines: {response_s:g})", name, figures["p99_us"] / 1e6)
+            p99_s = figures["p99_us"] / 1e6 if figures["rate"] > 0 else math.nan
+            table.add(f"end-to-end latency p99, s (engines: {response_s:g})", name, p99_s)
             table.add("memory, MiB", name, proxy.process.resident_mib())
     report(table)
 

@@ -1,6 +1,7 @@
 """Tables in Markdown, and the medians of several rounds as such a table."""
 
 from collections.abc import Iterable, Sequence
+from math import isnan
 from statistics import median, quantiles
 
 
@@ -45,6 +46,7 @@ class Table:
         self._rows: dict[str, dict[str, list[float]]] = {}
 
     def add(self, row: str, column: str, value: float) -> None:
+        """A round without a result adds NaN, so that later rounds stay paired."""
         self._rows.setdefault(row, {}).setdefault(column, []).append(value)
 
     def print(self, *divisors: str, also: tuple[str, ...] = ()) -> None:
@@ -54,9 +56,9 @@ class Table:
         ratios = [(dividend, divisor) for dividend in ("grapevine", *also) for divisor in divisors]
         rows = []
         for row, cells in self._rows.items():
-            texts = [_cell(cells.get(column, [])) for column in columns]
+            texts = [_cell([value for value in cells.get(column, []) if not isnan(value)]) for column in columns]
             for dividend, divisor in ratios:
                 pairs = zip(cells.get(dividend, []), cells.get(divisor, []), strict=False)
-                texts.append(_ratio_cell([ours / theirs for ours, theirs in pairs if theirs > 0]))
+                texts.append(_ratio_cell([ours / theirs for ours, theirs in pairs if theirs > 0 and not isnan(ours)]))
             rows.append([row, *texts])
         print_table(["", *columns, *(" / ".join(ratio).removeprefix("grapevine ") for ratio in ratios)], rows)
