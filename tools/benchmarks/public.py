@@ -41,6 +41,8 @@ def print_plan(bench: Bench, points: list[Point], left_out: dict[str, str], jobs
         lines[0] += (
             f"; each holds {first.scale.kv_tokens:,} tokens and prefills {first.scale.prefill_tps:,.0f} a second"
         )
+        if not Path(bench.tokenizer_name).is_dir():
+            lines.append(f"  the tokenizer {bench.tokenizer_name} must be on Hugging Face; --tokenizer names another")
     for name in bench.settings:
         if own := [point for point in points if point.workload == name]:
             loads = ", ".join(f"{load:g}" for load in sorted({point.load for point in own}))

@@ -33,6 +33,28 @@ class Setup(unittest.TestCase):
         self.assertEqual(configs, [{"model_max_length": 2**30, "other": 1}, {}])
         self.assertEqual({file.name: file.read_text() for file in source.iterdir()}, files)
 
+    def test_a_python_that_uv_cannot_download_comes_from_conda_forge_or_is_asked_for(self) -> None:
+        home = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        uv, conda = home / "uv/bin/uv", home / "conda-create"
+        uv.parent.mkdir(parents=True)
+        uv.write_text('#!/bin/sh\n[ "$3" = pip ] || { ls "$8" >/dev/null && mkdir "$6"; }')
+        conda.write_text("#!/bin/sh\nexit 1")
+        for program in (uv, conda):
+            program.chmod(0o755)
+        self.enterContext(mock.patch.multiple(load_tool_setup, HOME=home, CONDA_CREATE=conda))
+        self.enterContext(contextlib.redirect_stderr(io.StringIO()))
+        with self.assertRaisesRegex(BenchmarkError, "needs Python >=3.12,<3.14. Put one on the PATH"):
+            load_tool_setup.install(load_tool_setup.INFERENCE_PERF)
+        conda.write_text('#!/bin/sh\nmkdir -p "$1/bin/python" && rm "$0"')  # The second tool reuses it.
+        for package in (load_tool_setup.INFERENCE_PERF, load_tool_setup.AIPERF):
+            load_tool_setup.install(package)
+            self.assertTrue(package.is_installed())
+
+    def test_asking_for_help_installs_no_engine(self) -> None:
+        cache = Path(self.enterContext(tempfile.TemporaryDirectory())) / "engines"
+        self.assertIn(b"--up", subprocess.check_output(["tests/engines/run", "--cache", cache, "--help"]))
+        self.assertFalse(cache.exists())
+
     def test_a_python_without_venv_needs_no_system_package(self) -> None:
         home = Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.enterContext(mock.patch.object(load_tool_setup, "HOME", home))

@@ -15,6 +15,8 @@ from .run import BenchmarkError
 
 HOME = Path.home() / ".cache/grapevine/load-tools"
 UV = "uv==0.14.0"
+CONDA_CREATE = Path(__file__).resolve().parents[3] / "packaging/setup/conda-create"
+CONDA_PYTHON = "python=3.12"  # Every tool runs on it.
 TOKENIZER_TOKENS_MAX = 2**30
 TOKENIZER_FILES = ("config.json", "*token*.json", "*token*.model", "vocab.*", "merges.txt", "chat_template.*")
 
@@ -72,7 +74,29 @@ def _uv(*arguments: object) -> None:
     # uv downloads a Python if it finds none that fits, and it does not see the versions that pyenv has not selected.
     folders = [os.environ["PATH"], *map(str, sorted(Path.home().glob(".pyenv/versions/3.*/bin")))]
     environment = os.environ | {"PATH": os.pathsep.join(folders)}
-    subprocess.run([uv, "--quiet", "--system-certs", *map(str, arguments)], env=environment, check=True)
+    command = [str(word) for word in (uv, "--quiet", "--system-certs", *arguments)]
+    done = subprocess.run(command, env=environment, stderr=subprocess.PIPE, text=True, check=False)
+    if done.returncode != 0:
+        raise BenchmarkError(f"uv {arguments[0]} failed:\n{done.stderr.strip()}")
+
+
+def _create_environment(package: Package) -> None:
+    """Hosts near GPUs often reach only package mirrors, from which uv cannot download a Python."""
+    create = ("venv", "--clear", "--no-project", package.home, "--python")
+    try:
+        _uv(*create, package.python)
+    except BenchmarkError as error:
+        prefix = HOME / "python"
+        if not (prefix / "installed.txt").exists():
+            print(f"uv found no Python {package.python}, so one from conda-forge goes into {prefix}", file=sys.stderr)
+            HOME.mkdir(parents=True, exist_ok=True)
+            shutil.rmtree(prefix, ignore_errors=True)
+            if subprocess.run([CONDA_CREATE, prefix, CONDA_PYTHON], check=False).returncode != 0:
+                raise BenchmarkError(
+                    f"{error}\n{package.name} needs Python {package.python}. Put one on the PATH, and try again."
+                ) from error
+            (prefix / "installed.txt").touch()
+        _uv(*create, prefix / "bin/python")
 
 
 def install(package: Package) -> Path:
@@ -81,7 +105,7 @@ def install(package: Package) -> Path:
     if not package.is_installed():
         print(f"{package.name} {package.version} goes into {package.home} ({package.size})", file=sys.stderr)
         with progress(f"installing {package.name}"):
-            _uv("venv", "--clear", "--no-project", "--python", package.python, package.home)
+            _create_environment(package)
             pip = ("pip", "install", "--compile-bytecode", "--python", python)
             if package.needs:
                 _uv(*pip, *package.needs.split())
