@@ -47,6 +47,13 @@ class WithFolder(unittest.TestCase):
         self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
 
 
+class Evidence(unittest.TestCase):
+    def test_the_offered_load_comes_with_the_highest_throughput(self) -> None:
+        points = (("grapevine", 10, 1, 9), ("grapevine", 20, 9, 12), ("smg", 10, 1, 8), ("smg", 20, math.inf, 3))
+        results = [result(name, load, 1, ttft_s, per_s=per_s) for name, load, ttft_s, per_s in points]
+        self.assertIn("responses/s were 12 with Grapevine and 8 with SMG.", Report(results, GOAL).html())
+
+
 class Requests(unittest.TestCase):
     def test_the_report_of_each_tool_is_read_with_its_failures(self) -> None:
         for module, ttft_s in ((inference_perf, 0.04002), (aiperf, 0.04354), (sglang, 0.01608)):
@@ -245,6 +252,9 @@ class Reports(WithFolder):
         self.assertEqual(list(Store(self.folder).results.values()), kept)
         with self.assertRaisesRegex(BenchmarkError, "length 1, not 2.*--results"):
             Store(self.folder).add(dataclasses.replace(kept[0], setting=dataclasses.replace(SETTING, length=2)))
+        shrunk = dataclasses.replace(SETTING, scale=dataclasses.replace(SETTING.scale, shrink=8))
+        with self.assertRaisesRegex(BenchmarkError, r"with shrink \d+, not 8\. "):
+            Store(self.folder).add(dataclasses.replace(kept[0], setting=shrunk))
         (self.folder / "points/broken.json").write_text("[]")
         with self.assertRaisesRegex(BenchmarkError, "broken.json.*Remove it"):
             Store(self.folder)

@@ -192,7 +192,7 @@ class Runs(WithEngines):
             ([good[0], good[1].replace("//", "//me:secret@")], (), "must not contain credentials"),
             ([good[0], *self.engines("--model", "other", count=1)], (), "--model: .*serves \\['other'\\]"),
             (good, ("--model", "absent"), "name a model that all engines serve"),
-            ([good[0], short[0]], (), "context of 4,096 tokens.*--shrink"),
+            ([good[0], short[0]], (), "context of 4,096 tokens.*--shrink 4"),
             (good, ("--workloads", "agentx"), "--download or --agents"),
             (good, ("--api-key-file", self.folder / "absent"), "cannot read --api-key-file"),
             (good, ("--workloads", "mooncake", "--trace", "README.md"), "not a trace in Mooncake's format"),

@@ -12,6 +12,7 @@ from .bench import Bench
 from .contenders import Contender, haproxy
 from .fleet import Fleet, base_url
 from .loads import Ladder, Search, grid
+from .options import SHRINKS
 from .results import Point, Setting, Store
 from .scale import Scale
 from .workloads import WORKLOADS, SharedPrefix
@@ -57,9 +58,9 @@ def _why_not(name: str, scale: Scale, trace: Path | None) -> str:
         return "it needs sessions: give --download or --agents"
     if not WORKLOADS[name].fits(scale, trace):
         tokens = min(scale.context_tokens, scale.kv_tokens)
-        return (
-            f"its prompts do not fit the engines' context of {tokens:,} tokens: raise that, or give a larger --shrink"
-        )
+        fitting = (n for n in SHRINKS if WORKLOADS[name].fits(replace(scale, shrink=n, output_shrink=n), trace))
+        advice = f", or give --shrink {shrink}" if (shrink := next(fitting, 0)) else ""
+        return f"its prompts do not fit the engines' context of {tokens:,} tokens: raise that{advice}"
     return ""
 
 

@@ -108,7 +108,8 @@ class Report:
         note = (
             f"Routing used these estimates after {point.workload} at {point.load:g} {WORKLOADS[point.workload].unit}. "
         )
-        note += 'The source "engine" is what an engine states, and "default" means that nothing was learned.'
+        note += 'The source "engine" is what an engine states, and "default" means that nothing was learned. '
+        note += "A measured batch limit is where requests began to queue, which can be below the engine's setting."
         heads = [
             "engine",
             "cache, tokens",
@@ -227,7 +228,9 @@ class Report:
         for name in self.comparisons:
             points = self.points(name)
             parts += [f"<h2>{escape(points.title)}</h2><p>{escape(printable(points.note))}</p>"]
-            parts += [*self.charts(name).values(), f"<details><summary>Every load</summary>{points.table()}</details>"]
+            parts += [*self.charts(name).values(), "<p>Charts omit loads at which too many requests failed.</p>"]
+            is_open = len(self.comparisons) == 1
+            parts += [f"<details{' open' * is_open}><summary>Every load</summary>{points.table()}</details>"]
         machines = sorted({each.machine.rpartition("; load")[0] or each.machine for each in self.results})
         machines += sorted({each.version for each in self.results} - {""})
         parts += ["<h2>Where the tools and routers ran</h2>", *(f"<p>{escape(each)}</p>" for each in machines)]

@@ -132,10 +132,9 @@ class Store:
         return next((each.setting for point, each in self.results.items() if point.workload == workload), None)
 
     def check(self, workload: str, setting: Setting) -> None:
-        kept = vars(self.setting(workload) or setting)
-        if differences := [
-            f"{name} {kept[name]!r}, not {new!r}" for name, new in vars(setting).items() if new != kept[name]
-        ]:
+        kept, wanted = (vars(each.scale) | vars(each) for each in (self.setting(workload) or setting, setting))
+        del wanted["scale"]
+        if differences := [f"{name} {kept[name]!r}, not {new!r}" for name, new in wanted.items() if new != kept[name]]:
             raise BenchmarkError(self._refusal(workload, "; ".join(differences)))
 
     def _file(self, point: Point) -> Path:

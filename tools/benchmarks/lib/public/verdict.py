@@ -66,10 +66,18 @@ def _carried(knees: list[Knee]) -> str:
     return f"{'at least ' * math.isinf(beyond)}{number(load)}" if load else f"less than {number(beyond)}"
 
 
+def _peak_per_s(comparison: Comparison, contender: Contender) -> float:
+    cells = filter(None, (comparison.at(contender, load) for load in comparison.loads))
+    return max(median(result.figures.per_s for result in cell) for cell in cells)
+
+
 def _evidence(comparison: Comparison, knees: dict[Contender, list[Knee]], unit: str) -> str:
     goal = comparison.goal
     carried = [f"{each.kind} carries {_carried(own)}" for each, own in knees.items()]
     text = f"With {goal.percentile:g}% of first tokens within {goal.ttft_s:g} s, {listed(carried)} {unit}."
+    # A short point ends before its queue has grown, so the load that was sent may not be sustainable.
+    peaks = [f"{number(_peak_per_s(comparison, each))} with {each.kind}" for each in knees]
+    text += f" That is the offered load; the most responses/s were {listed(peaks)}."
     if common := [load for load in comparison.loads if all(comparison.at(each, load) for each in knees)]:
         waits = []
         for each in knees:
