@@ -43,10 +43,13 @@ const startLoad = (cluster) => {
   return { agents, all: [...agents, ...limited] };
 };
 
+// A kept connection could be reused just when the node closes it as idle, since a node's turn comes after a minute or more.
+const poll = (node, path) => ask(node.url, 'GET', path, undefined, { connection: 'close' });
+
 // The node has answered a request that had waited, has both served and refused each limited tenant, and has a queue now.
 const isBusy = async (node) => requestsOf([node], 'agents', 200).some(({ queue_ms }) => queue_ms > 0) &&
   ['rated', 'metered'].every((tenant) => [200, 429].every((status) => requestsOf([node], tenant, status).length > 0)) &&
-  JSON.parse((await ask(node.url, 'GET', '/grapevine/v1/queues')).text).waiting_here >= 2;
+  JSON.parse((await poll(node, '/grapevine/v1/queues')).text).waiting_here >= 2;
 
 const upgrade = async (t, release) => {
   const cluster = await prepare(t, release);
@@ -62,7 +65,7 @@ const upgrade = async (t, release) => {
   await vinectl(cluster, release, 'models', 'alias', 'by-command', 'full', '--force');
   await vinectl(cluster, release, 'models', 'split', 'by-split', 'by-option:50', 'by-command:50', '--force');
   await Promise.all(old.map((node) => until('the node serves all names', async () => {
-    const { text } = await ask(node.url, 'GET', '/v1/models');
+    const { text } = await poll(node, '/v1/models');
     return [...NAMES, 'small'].every((name) => text.includes(name));
   })));
 
