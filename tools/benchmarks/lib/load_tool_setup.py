@@ -11,7 +11,7 @@ from pathlib import Path
 
 from launcher.progress import progress
 
-from .run import BenchmarkError
+from .run import BenchmarkError, output_of
 
 HOME = Path.home() / ".cache/grapevine/load-tools"
 UV = "uv==0.14.0"
@@ -73,11 +73,7 @@ def _uv(*arguments: object) -> None:
     uv = install_uv()
     # uv downloads a Python if it finds none that fits, and it does not see the versions that pyenv has not selected.
     folders = [os.environ["PATH"], *map(str, sorted(Path.home().glob(".pyenv/versions/3.*/bin")))]
-    environment = os.environ | {"PATH": os.pathsep.join(folders)}
-    command = [str(word) for word in (uv, "--quiet", "--system-certs", *arguments)]
-    done = subprocess.run(command, env=environment, stderr=subprocess.PIPE, text=True, check=False)
-    if done.returncode != 0:
-        raise BenchmarkError(f"uv {arguments[0]} failed:\n{done.stderr.strip()}")
+    output_of("env", f"PATH={os.pathsep.join(folders)}", uv, "--quiet", "--system-certs", *arguments)
 
 
 def _create_environment(package: Package) -> None:

@@ -110,6 +110,13 @@ def _parse(stored: dict[str, Any]) -> Result:
     return Result(**stored)
 
 
+def _flattened(setting: Setting) -> dict[str, object]:
+    """A setting and its scale both have a field `engines`, so the scale's gets another name."""
+    fields = vars(setting.scale) | vars(setting) | {"engine count": setting.scale.engines}
+    del fields["scale"]
+    return fields
+
+
 class Store:
     def __init__(self, folder: Path) -> None:
         self.folder = folder
@@ -132,8 +139,7 @@ class Store:
         return next((each.setting for point, each in self.results.items() if point.workload == workload), None)
 
     def check(self, workload: str, setting: Setting) -> None:
-        kept, wanted = (vars(each.scale) | vars(each) for each in (self.setting(workload) or setting, setting))
-        del wanted["scale"]
+        kept, wanted = _flattened(self.setting(workload) or setting), _flattened(setting)
         if differences := [f"{name} {kept[name]!r}, not {new!r}" for name, new in wanted.items() if new != kept[name]]:
             raise BenchmarkError(self._refusal(workload, "; ".join(differences)))
 
