@@ -68,7 +68,10 @@ static void run_trial(const struct gv_swapper *swapper, uint32_t worker,
         }
         /* The queue forms before thrashing is at its worst, so two caches of misses are added. */
         double without = (trial->beyond_missed + 2 * limit) / (trial->beyond + 2 * limit);
-        bool has_failed = trial->within_missed > FAILED_SHARE * without * judged;
+        /* If the engine chooses among ranks, queueing helps only the turns that reach their own. */
+        uint32_t ranks = gv_engine_cache_told(gv_load_cache(swapper->load, worker)).rank_count;
+        double least_gain = (1 - FAILED_SHARE) / fmax(ranks, 1);
+        bool has_failed = trial->within_missed > (1 - least_gain) * without * judged;
         /* Where queueing has just helped, the cache has more likely shrunk. Its estimate gets one
          * more trial to follow. */
         if (has_failed && !trial->has_passed) {

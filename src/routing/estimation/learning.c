@@ -83,13 +83,15 @@ static enum gv_cache_finding classify(const struct observation *seen)
     return seen->plan->answered_bytes == 0 || is_beyond ? GV_FOUND_HIT : GV_FOUND_UNCLEAR;
 }
 
-/* With several ranks behind one worker, a prompt may have gone to another rank. In a partition, the
- * tries lack prompts, so the cache would seem smaller than it is. */
-static bool is_distance_known(const struct observation *seen)
+/* Can a miss show where the cache ends? With several ranks behind one worker, the prompt may have
+ * gone to another rank. There it counts only beyond the estimated size, so that it still ends a
+ * probe. In a partition, the tries lack prompts, so the cache would seem smaller than it is. */
+static bool can_bound_cache(const struct observation *seen)
 {
-    return seen->engine.rank_count <= 1 && !seen->plan->skips_cache &&
-           !seen->reservation->decision.hold.is_partitioned &&
-           seen->reservation->recall.stamp > seen->emptied_at;
+    const struct gv_tries_recall *recall = &seen->reservation->recall;
+    return (seen->engine.rank_count <= 1 || recall->newer + recall->upto > seen->capacity) &&
+           !seen->plan->skips_cache && !seen->reservation->decision.hold.is_partitioned &&
+           recall->stamp > seen->emptied_at;
 }
 
 /* Is eviction the only explanation if the engine lacks the recalled part? Every engine can reuse
@@ -213,7 +215,7 @@ static struct gv_cache_outcome outcome_of(const struct observation *seen,
         .hit_distance = (uint32_t)(fmax((double)recall->newer - (double)seen->queued, 0) +
                                    ceil(own * hit_share)),
         .miss_distance = (uint32_t)(others + ceil(own * (1 - NEARLY_ALL))),
-        .is_expected = is_distance_known(seen) && (is_expected(seen) || is_repeated(seen))};
+        .is_expected = can_bound_cache(seen) && (is_expected(seen) || is_repeated(seen))};
 }
 
 /* Record a hit or a miss with its stack distance. Returns 0, or the number of misses that together

@@ -87,6 +87,28 @@ static void stray_misses_do_not_lower_the_limit(void)
     close_node(&node);
 }
 
+static void with_several_ranks_only_misses_beyond_the_size_bound_the_cache(void)
+{
+    for (uint32_t ranks = 1; ranks <= 8; ranks *= 2) {
+        for (uint32_t quarters = 3; quarters <= 5; quarters += 2) {
+            begin();
+            gv_engine_cache_set_told(cache(), &(struct gv_cache_told){.rank_count = ranks});
+            uint32_t sessions = CAPACITY * quarters / 4 / SESSION;
+            for (uint32_t i = 0; i < 2 * sessions; i++) {
+                node.now_ms += 2000;
+                uint32_t history = i < sessions ? 0 : SESSION;
+                prepare(&turn, 1 + i % sessions, SESSION + i / sessions, history);
+                CU_ASSERT_EQUAL(arrive(&turn, exempt), GV_HOLD_NONE);
+                answer(&turn, 0, true);
+            }
+            add(1, SESSION, false); /* Without any hit, the cache may be off. */
+            (void)limit();
+            CU_ASSERT_EQUAL(gv_engine_cache_evicts(cache()), ranks == 1 || quarters > 4);
+            close_node(&node);
+        }
+    }
+}
+
 /* ---- responses without cached tokens ---- */
 
 static void poll_engine(uint32_t queried_blocks, uint32_t computed_blocks)
@@ -227,6 +249,17 @@ static void a_limit_that_prevents_no_misses_is_taken_back_for_ever_longer(void)
     close_node(&node);
 }
 
+static void a_trial_expects_hits_only_of_turns_that_reach_their_rank(void)
+{
+    for (uint32_t ranks = 1; ranks <= 8; ranks *= 2) {
+        begin();
+        gv_engine_cache_set_told(cache(), &(struct gv_cache_told){.rank_count = ranks});
+        CU_ASSERT_EQUAL(backoff_after(1 - 0.2 / ranks, 1, 10), 80);
+        CU_ASSERT_EQUAL(backoff_after(1 - 0.3 / ranks, 1, 10), 0);
+        close_node(&node);
+    }
+}
+
 /* ---- several nodes ---- */
 
 static void the_samples_and_the_backoff_of_another_node_count_once(void)
@@ -326,11 +359,13 @@ static void nonsense_from_another_node_changes_nothing(void)
 GV_SUITE("routing/limit", GV_CASE(the_limit_finds_any_size_and_follows_a_cache_that_shrinks),
          GV_CASE(a_reported_size_that_misses_confirm_is_not_probed),
          GV_CASE(stray_misses_do_not_lower_the_limit),
+         GV_CASE(with_several_ranks_only_misses_beyond_the_size_bound_the_cache),
          GV_CASE(an_early_first_token_is_a_hit_and_a_late_one_is_nothing),
          GV_CASE(counters_decide_late_first_tokens_also_when_they_wrap_around),
          GV_CASE(partial_pages_are_no_misses),
          GV_CASE(neither_a_burst_of_new_prompts_nor_a_restart_is_a_miss),
          GV_CASE(a_limit_that_prevents_no_misses_is_taken_back_for_ever_longer),
+         GV_CASE(a_trial_expects_hits_only_of_turns_that_reach_their_rank),
          GV_CASE(the_samples_and_the_backoff_of_another_node_count_once),
          GV_CASE(each_fall_of_the_limit_of_an_old_node_is_a_miss),
          GV_CASE(the_measurements_of_version_0_5_keep_their_distances),
