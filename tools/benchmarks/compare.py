@@ -53,14 +53,15 @@ def release(
     loads: tuple[str, ...] = (),
     seed: int = 1,
     seeds: int = 6,
+    version: str = "",
     against: Path | None = None,
     jobs: int = CORES,
     flags: str = "",
 ) -> None:
     """Throughput and TTFT over those of the last release, of --admission off, and of engines that report cached tokens.
     It fails on a regression beyond the noise. Each load runs with --seeds seeds from --seed on; tune only below 1000.
-    --loads keeps the loads whose names contain one of these texts. --against names a `replay` to take the release's
-    place. --traces and --flags are those of `tools/bench simulate`."""
+    --loads keeps the loads whose names contain one of these texts. --version names an earlier release, from
+    0.5.0 on, and --against a `replay` to take its place. --traces and --flags are those of `tools/bench simulate`."""
     if seeds < 2:
         raise BenchmarkError("a confidence interval needs --seeds 2 or more")
     for program in (REPLAY, against):
@@ -74,7 +75,7 @@ def release(
         shutil.copy(REPLAY, ours)
         if against:
             shutil.copy(against, theirs)
-        name = str(against or build_simulator(theirs))
+        name = str(against or build_simulator(theirs, version))
         results = measure(runs, Simulator(ours, CACHE / "results"), Simulator(theirs, CACHE / "results"), jobs)
     print(f"Seeds {seed} to {seed + seeds - 1}.{'' if traces else ' Without --traces, two workloads are left out.'}")
     if found := report(chosen, results, name):

@@ -9,9 +9,10 @@ from pathlib import Path
 
 from lib.compare.loads import choose
 from lib.compare.ratios import Pairs, ratio, regressions, t_quantile
-from lib.compare.release import lay_world_over, mirror
+from lib.compare.release import find_release, lay_world_over, mirror
 from lib.compare.runs import Figures
 from lib.lab import REPLAY, simulate
+from lib.run import BenchmarkError
 
 
 def load(*gains: float, p99_s: float = 4) -> Pairs:
@@ -82,6 +83,11 @@ class Command(unittest.TestCase):
         self.expect(1, "needs --seeds 2", "--seeds", "1")
         self.expect(1, "'agentx' is in none of profiles/dense@0.5", "--loads", "agentx")
         self.expect(1, "is no program", "--against", str(self.folder))
+
+    def test_a_release_is_found_by_its_version(self) -> None:
+        self.assertEqual(find_release("0.5.0"), ("0.5.0", "f2a3bfbc"))
+        with self.assertRaisesRegex(BenchmarkError, "'0.5' is none of the releases 0.1.0, "):
+            find_release("0.5")
 
     def test_a_trace_has_the_same_figures(self) -> None:
         (self.folder / "conversation").mkdir()

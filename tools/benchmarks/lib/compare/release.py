@@ -17,10 +17,13 @@ WORLD = ("tools/replay/**/*.[ch]", "tools/mockworker/scheduler.[ch]", "tools/moc
 ROUTERS = ("lab/router*", "lab/grapevine.c", "lab/knowledge.[ch]", "lab/defaults.c", "lab/contenders.c")
 
 
-def last_release() -> tuple[str, str]:
-    """Its version and commit."""
-    releases: list[tuple[str, str]] = re.findall(r"\[([\d.]+)\]=(\w+)", Path("tools/build-releases").read_text())
-    return max(releases, key=lambda release: [int(part) for part in release[0].split(".")])
+def find_release(version: str) -> tuple[str, str]:
+    """Its version and commit. An empty `version` means the newest release."""
+    commits: dict[str, str] = dict(re.findall(r"\[([\d.]+)\]=(\w+)", Path("tools/build-releases").read_text()))
+    version = version or max(commits, key=lambda known: [int(part) for part in known.split(".")])
+    if version not in commits:
+        raise BenchmarkError(f"--version: '{version}' is none of the releases {', '.join(commits)}")
+    return version, commits[version]
 
 
 def _world_files(root: Path) -> list[Path]:
@@ -62,9 +65,9 @@ def _write_sources(version: str, commit: str, folder: Path) -> None:
         mirror(Path(scratch), folder)
 
 
-def build_simulator(program: Path) -> str:
+def build_simulator(program: Path, version: str) -> str:
     """Write it to `program`, and return the release's version."""
-    version, commit = last_release()
+    version, commit = find_release(version)
     folder = CACHE / commit
     folder.mkdir(parents=True, exist_ok=True)
     print(f"building the simulator of {version} in {folder}", file=sys.stderr)
