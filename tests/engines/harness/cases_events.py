@@ -56,7 +56,9 @@ class Talk:
         self.open: list[list[dict[str, str]]] = [self.begin() for _ in range(CONVERSATIONS)]
 
     def begin(self) -> list[dict[str, str]]:
-        return [{"role": "system", "content": words(300, self.source)}]
+        # With equal lengths, an error of a few tokens would cross a block's end in every conversation or in none.
+        length = 300 + self.source.randrange(BLOCK_TOKENS)
+        return [{"role": "system", "content": words(length, self.source)}]
 
     def next(self) -> list[dict[str, str]]:
         """The messages to send. Those of a conversation are kept, for run() to add the answer."""
