@@ -18,6 +18,7 @@ INDEX, NAVIGATION = "docs/README.md", "mkdocs.yml"
 POINTING = ("src/", "include/", "packaging/", "cluster-configs/", "cmake/", "proto/", "tools/")
 # Prose that a generator copies into its page; it counts.
 TEMPLATES = ("tools/generators/paths.txt", "tools/generators/headers.txt")
+HISTORIES = ("docs/deploy/upgrades.md", "docs/internals/protocol.md")  # they may name earlier releases
 
 Pages = Mapping[str, str]  # the text of each Markdown file and template, and of the navigation, by its path
 
@@ -65,6 +66,15 @@ def broken_mentions(pages: Pages, sources: Mapping[str, str]) -> Iterator[str]:
                 yield f"{name}: {path} has no heading #{anchor}"
 
 
+def outdated(pages: Pages) -> Iterator[str]:
+    """The manual describes and measures the newest release of the changelog. A command may name its baseline."""
+    _, *earlier = re.findall(r"^## (\d+\.\d+\.\d+)$", pages["CHANGELOG.md"], re.M)
+    for name in ["README.md", *written_pages(pages)]:
+        for version in re.findall(r"(?<!--version )\b\d+(?:\.\d+)+", prose(pages[name])):
+            if version in earlier and name not in HISTORIES:
+                yield f"{name} names release {version}; measure again, or move the remark to {HISTORIES[0]}"
+
+
 def crowded_cells(pages: Pages) -> Iterator[str]:
     """A cell such as "584; 0.03" makes the reader count along its heading."""
     for name, text in pages.items():
@@ -78,6 +88,7 @@ def failures(pages: Pages) -> Iterator[str]:
         if words > words_max:
             yield f"{name} has {words} words, over {words_max}; give each task a page of its own"
     yield from unlisted(pages)
+    yield from outdated(pages)
     yield from crowded_cells(pages)
     for name, text in pages.items():
         if name in TEMPLATES:
