@@ -116,11 +116,12 @@ def full_engine_costs_no_stream(fleet: Fleet) -> str:
             second = client.request(full.port, CHAT, talk(1, 7000))
             time.sleep(3)  # a request that overtook the second one would take its place in the queue
             expect(client.ask(full.port, CHAT, talk(2, 1, stream=False)).status == 503, "the queue is not full")
-            for number in range(15 * apis):
-                path, body, mark = every_api(number // apis * 5 + number % apis)
+            # The router asks a full engine again after a pause. If the APIs alternated, one could miss all those times.
+            for api, number in itertools.product(range(apis), range(15)):
+                path, body, mark = every_api(number * 5 + api)
                 answer = client.ask(router.port, path, body)
                 expect(answer.status == 200 and mark in answer.body, f"{path}: {answer.status} {answer.body[-300:]!r}")
-                time.sleep(0.3 if number < 8 * apis else 0)  # so that the full engine is asked again
+                time.sleep(0.3 if number < 8 else 0)
             second.close()
         log = router.program.text()
     refused = set(re.findall(r"path=(\S+) .* retries=[1-9]", log))
