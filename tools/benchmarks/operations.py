@@ -6,6 +6,7 @@ Real nodes and mock engines serve the agents of `overload`. A load is their size
 import asyncio
 import multiprocessing
 import shlex
+import shutil
 import sys
 from collections import Counter
 from concurrent.futures import ProcessPoolExecutor
@@ -95,6 +96,9 @@ def disruptions(
     check_names("--events", events, list(EVENTS))
     if nodes < 2:
         raise BenchmarkError("--nodes must be at least 2")
+    has_iptables = shutil.which("iptables") or shutil.which("iptables", path="/usr/sbin")
+    if not has_iptables and any(EVENTS[name].splits_mesh for name in events):
+        raise BenchmarkError("the event partition needs iptables. Install it, or choose other --events.")
     plan = Plan(nodes, pd, warm_up, seconds, seed, shlex.split(flags), logs)
     wanted = {each for name in events for each in (name, twin_of(name))}
     points = [(name, load) for load in loads for name in EVENTS if name in wanted]
