@@ -44,7 +44,10 @@ def title(load: str) -> str:
 
 
 # The chart has the rates under all loads. The table adds what they cost, just below the caches' size and at twice that.
-SUMMARY: Summary = {"24": (PER_SECOND, LONGEST), "60": (PER_SECOND, Spread(PER_SECOND), CACHED, MEDIAN, LONGEST)}
+SUMMARY: Summary = {
+    "24": (PER_SECOND, Spread(PER_SECOND), LONGEST),
+    "60": (PER_SECOND, Spread(PER_SECOND), CACHED, MEDIAN, LONGEST),
+}
 
 
 def chart_of(results: Results) -> str:
