@@ -162,6 +162,7 @@ const RELEASES = [
   { version: '0.3.0', savesWorkers: true, savesRules: true, wanted: 3000 },
   { version: '0.4.0', savesWorkers: true, savesRules: true, wanted: 3000 },
   { version: '0.5.0', savesWorkers: true, savesRules: true, wanted: 3000 },
+  { version: '0.6.0', savesWorkers: true, savesRules: true, wanted: 3000 },
 ];
 
 test('upgrades', { ...NEEDS_RELEASES, concurrency: 2 }, (all) =>
