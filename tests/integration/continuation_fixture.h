@@ -59,7 +59,7 @@ static char last_request[sizeof gv_fakes[0].request]; /* valid when no request r
 /* The next requests fail like this. */
 static inline void expect_failures(const struct failure *wanted, int count)
 {
-    CU_ASSERT_FATAL(count <= FAILURES_MAX);
+    GV_ASSERT_THAT_FATAL(count, <=, FAILURES_MAX);
     pthread_mutex_lock(&engines_lock);
     for (int i = 0; i < count; i++) {
         failures[i] = wanted[i];

@@ -38,7 +38,8 @@ static inline int post(uint16_t port, struct shape shape)
 static inline void expect_whole(int fd)
 {
     struct gv_reply reply = gv_talk_finish(fd);
-    CU_ASSERT(reply.status == 200 && reply.whole);
+    CU_ASSERT_EQUAL(reply.status, 200);
+    CU_ASSERT(reply.whole);
 }
 
 static inline bool has_logged(struct gv_world_node *node, const char *event,
@@ -56,8 +57,10 @@ static inline void end_with_blame_for(const struct gv_world_worker *sick)
     for (size_t i = 0; i < world.node_count * world.worker_count; i++) {
         struct gv_world_node *node = &world.nodes[i / world.worker_count];
         const struct gv_world_worker *worker = &world.workers[i % world.worker_count];
-        CU_ASSERT(worker == sick || !(has_logged(node, "worker.frozen", worker, true) ||
-                                      has_logged(node, "worker.slow", worker, true)));
+        if (worker != sick) {
+            CU_ASSERT(!(has_logged(node, "worker.frozen", worker, true) ||
+                        has_logged(node, "worker.slow", worker, true)));
+        }
     }
     gv_world_end(&world);
 }

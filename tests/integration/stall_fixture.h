@@ -147,7 +147,8 @@ static inline void end_when_idle(void)
     for (size_t i = 0; i < world.node_count; i++) {
         struct gv_world_node *node = &world.nodes[i];
         for (size_t k = 0; k < world.worker_count; k++) {
-            GV_AWAIT(gv_world_load(node, world.workers[k].url) <= 0); /* ranks have other URLs */
+            /* ranks have other URLs */
+            GV_AWAIT_THAT(gv_world_load(node, world.workers[k].url), <=, 0);
         }
     }
     gv_world_end(&world);

@@ -221,7 +221,9 @@ static void conversations_stay_with_their_workers_on_every_path(void)
             struct gv_reply reply = gv_talk_ask(rig.port, "POST", row[0], NULL, body);
             CU_ASSERT(
                 gv_reply_header(&reply, "x-grapevine-worker", turn == 0 ? first : worker, 128));
-            CU_ASSERT(turn == 0 || strcmp(worker, first) == 0);
+            if (turn != 0) {
+                CU_ASSERT_STRING_EQUAL(worker, first);
+            }
             GV_ASSERT_REPLY(reply, 200, "{}");
         }
     }

@@ -62,7 +62,7 @@ static void finish(void)
 static void pass_deadline(void)
 {
     uint64_t due_us = gv_clock_us() + 2000;
-    GV_AWAIT(gv_clock_us() > due_us);
+    GV_AWAIT_THAT(gv_clock_us(), >, due_us);
 }
 
 /* The body has a prompt for every API. */
@@ -93,13 +93,13 @@ static void check_path(const struct gv_api_path *row)
         CU_ASSERT_EQUAL(gv_talk_finish(fd).status, 200);
         return;
     }
-    GV_AWAIT_FATAL(waiting() == 1);
+    GV_AWAIT_THAT(waiting(), ==, 1);
     int limited = post_cold(row->path, HASTY "x-llm-d-inference-ttl: 3ms\r\n");
     CU_ASSERT_EQUAL(gv_talk_finish(limited).status, 429);
-    GV_AWAIT_FATAL(has_counted("", "missed"));
+    GV_AWAIT(has_counted("", "missed"));
     open_queue();
     CU_ASSERT_EQUAL(gv_talk_finish(fd).status, 200);
-    GV_AWAIT_FATAL(has_counted("met", "missed"));
+    GV_AWAIT(has_counted("met", "missed"));
 }
 
 static void on_every_path_a_target_is_counted_and_only_a_queue_timeout_rejects(void)
@@ -114,7 +114,7 @@ static void on_every_path_a_target_is_counted_and_only_a_queue_timeout_rejects(v
             }
         }
     }
-    CU_ASSERT(arrival_count >= 30);
+    GV_ASSERT_THAT(arrival_count, >=, 30);
     finish();
 }
 
@@ -126,9 +126,9 @@ static void events_before_the_output_are_no_first_token(void)
         deeds[1] = DEED_THINK;
         int fd = POST(.user = 1, .api = api, .is_stream = true,
                       .headers = "x-llm-d-slo-ttft-ms: 50\r\n");
-        GV_AWAIT_FATAL(arrival_count == (int)api + 1);
+        GV_AWAIT_THAT(arrival_count, ==, (int)api + 1);
         uint64_t due_us = gv_clock_us() + 50000;
-        GV_AWAIT(gv_clock_us() > due_us);
+        GV_AWAIT_THAT(gv_clock_us(), >, due_us);
         deeds[1] = DEED_ANSWER;
         CU_ASSERT(is_answered(fd));
         GV_AWAIT(has_counted("met", "missed"));
@@ -140,10 +140,13 @@ static void keep_alive_is_no_first_token(void)
 {
     init_with_target(1);
     rig.config.sse_keepalive_ms = 1;
-    rig.config.max_wait_ms = 300;
+    rig.config.max_wait_ms = 50000;
     start();
     close_queue();
-    (void)gv_talk_finish(POST(.user = 1, .is_stream = true));
+    int fd = ENQUEUE(.user = 1, .is_stream = true);
+    GV_AWAIT_THAT(gv_talk_count_arrived(fd, ": keep-alive"), >, 0);
+    gv_test_skip_ms(rig.config.max_wait_ms);
+    GV_ASSERT_CONTAINS(gv_talk_finish(fd).body, "\"error\"");
     GV_AWAIT(has_counted("missed", ""));
     finish();
 }
@@ -184,7 +187,7 @@ static void request_that_the_nodes_own_limit_refuses_is_a_miss(void)
     start();
     deeds[1] = DEED_HOLD;
     int fd = POST(.user = 1);
-    GV_AWAIT_FATAL(arrival_count == 1);
+    GV_AWAIT_THAT(arrival_count, ==, 1);
     CU_ASSERT_EQUAL(gv_talk_finish(POST(.user = 2, .headers = HASTY)).status, 429);
     GV_AWAIT(has_counted("missed", "missed"));
     deeds[1] = DEED_ANSWER;

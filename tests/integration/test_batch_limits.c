@@ -41,10 +41,10 @@ static void cancel_job(void)
 static void expect_overtaking(const struct gv_world_node *node, long slots)
 {
     long in_flight = gv_world_sum(&world, "in_flight");
-    CU_ASSERT(in_flight >= slots / 2 && in_flight <= 2 * slots);
+    GV_ASSERT_BETWEEN(in_flight, slots / 2, 2 * slots);
     uint64_t sent_at_ms = gv_test_now_ms();
     expect_whole(send_chat(node->port, "interactive", "", 1));
-    CU_ASSERT(gv_test_now_ms() - sent_at_ms < 3000);
+    GV_ASSERT_THAT(gv_test_now_ms() - sent_at_ms, <, 3000);
     cancel_job();
 }
 
@@ -100,7 +100,7 @@ static void neither_a_new_engine_nor_a_new_node_flushes_the_queue(void)
     cancel_job();
     begin_job(node, 35);
     struct gv_world_worker *added = add_engine(node);
-    GV_AWAIT(gv_world_stat(added, "requests") >= 4);
+    GV_AWAIT_THAT(gv_world_stat(added, "requests"), >=, 4);
     gv_test_outlast_ms(500);
     expect_overtaking(node, 20);
     node = gv_world_add_ready_node(&world, NULL);
@@ -118,10 +118,10 @@ static void an_engine_that_arrives_later_gets_its_part_of_ordinary_requests(void
         gv_test_outlast_ms(i == JOB_REQUESTS / 4 ? 25000 : 0); /* two polls show the limit */
     }
     gv_test_outlast_ms(1000);
-    CU_ASSERT(gv_world_sum(&world, "in_flight") <= JOB_REQUESTS / 4);
+    GV_ASSERT_THAT(gv_world_sum(&world, "in_flight"), <=, JOB_REQUESTS / 4);
     struct gv_world_worker *added = add_engine(node);
     gv_test_outlast_ms(15000);
-    CU_ASSERT(gv_world_stat(added, "requests") >= 12);
+    GV_ASSERT_THAT(gv_world_stat(added, "requests"), >=, 12);
     cancel_job();
     gv_world_end(&world);
 }
@@ -138,7 +138,7 @@ static void an_engine_outgrows_a_low_prior_with_or_without_polls(void)
             gv_test_outlast_ms(1000);
         }
         long in_flight = gv_world_sum(&world, "in_flight");
-        CU_ASSERT(in_flight >= 32 && in_flight <= 40);
+        GV_ASSERT_BETWEEN(in_flight, 32, 40);
         cancel_job();
         gv_world_end(&world);
     }

@@ -23,7 +23,7 @@ static void a_frozen_rank_stays_ejected_while_its_sibling_serves(void)
             struct gv_world_node *node =
                 gv_world_add_node(&world, FLAGS("--dp-aware", "--policy", "round_robin",
                                                 "--decode-policy", "round_robin"));
-            GV_AWAIT(gv_world_healthy(node) == ranks);
+            GV_AWAIT_THAT(gv_world_healthy(node), ==, ranks);
         }
         gv_world_control(engine, "/_mock/hold", "{\"rank\":1,\"frozen\":true}");
         int fds[] = {post(world.nodes[0].port, brief), post(world.nodes[0].port, brief)};
@@ -37,7 +37,7 @@ static void a_frozen_rank_stays_ejected_while_its_sibling_serves(void)
         expect_whole(fds[1]);
         CU_ASSERT_FALSE(gv_process_has_said(&world.nodes[0].process, "on=false"));
         gv_world_control(engine, "/_mock/hold", "{\"rank\":1}");
-        GV_AWAIT(gv_world_healthy(&world.nodes[1]) == ranks);
+        GV_AWAIT_THAT(gv_world_healthy(&world.nodes[1]), ==, ranks);
         gv_world_end(&world);
     }
 }
@@ -100,7 +100,7 @@ static void an_overloaded_embedding_engine_is_not_frozen(void)
     is_computing = true;
     gv_fake_start(reply_as_encoder);
     struct gv_world_node *node = gv_world_add_node_for_fakes(&world, 0, NULL);
-    GV_AWAIT(gv_world_healthy(node) == 1);
+    GV_AWAIT_THAT(gv_world_healthy(node), ==, 1);
     int fd = post_input(node, "/v1/embeddings");
     gv_test_outlast_ms(35000);
     CU_ASSERT_FALSE(gv_process_has_said(&node->process, "worker.frozen"));

@@ -142,10 +142,10 @@ static void clients_survive_a_killed_node_and_it_returns_with_full_tries(void)
     CU_ASSERT_TRUE(gv_world_await_members(&world, 2));
     CU_ASSERT_TRUE_FATAL(gv_world_await_agreement(&world));
     long entries = entries_of(&world.nodes[0]);
-    CU_ASSERT_TRUE(entries > 0);
+    GV_ASSERT_THAT(entries, >, 0);
 
     CU_ASSERT_TRUE_FATAL(gv_world_restart_node(&world, &world.nodes[2], NULL));
-    GV_AWAIT_FATAL(gv_world_node_is_ready(&world.nodes[2]));
+    GV_AWAIT(gv_world_node_is_ready(&world.nodes[2]));
     CU_ASSERT_EQUAL(entries_of(&world.nodes[2]), entries); /* a node is ready when it is synced */
     CU_ASSERT_TRUE(gv_world_await_members(&world, 3));
     CU_ASSERT_TRUE(gv_world_await_agreement(&world));
@@ -159,8 +159,8 @@ static void sigterm_drains_announces_the_leave_and_exits_with_0(void)
     CU_ASSERT_TRUE(gv_world_await_members(&world, 2));
     struct gv_reply reply =
         gv_talk_ask(world.nodes[0].port, "GET", "/grapevine/v1/nodes", NULL, NULL);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "\"status\":\"left\""));
-    CU_ASSERT_PTR_NULL(strstr(reply.body, "\"status\":\"dead\""));
+    GV_ASSERT_CONTAINS(reply.body, "\"status\":\"left\"");
+    GV_ASSERT_LACKS(reply.body, "\"status\":\"dead\"");
     gv_world_end(&world);
 }
 

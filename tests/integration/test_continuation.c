@@ -160,7 +160,7 @@ static void client_that_leaves_while_tokens_are_counted_ends_the_request(void)
     gv_rig_start(&rig);
     expect_failures(WITH({.after = 3}));
     int fd = open_stream(100);
-    GV_AWAIT(tokenize_count > 0);
+    GV_AWAIT_THAT(tokenize_count, >, 0);
     gv_talk_reset(fd);
     GV_AWAIT(gv_fake_saw_the_end(&gv_fakes[1 - first_engine]));
     GV_AWAIT(gv_rig_is_unloaded(&rig));
@@ -233,9 +233,10 @@ static void stream_without_another_worker_is_cut_with_what_has_arrived(void)
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT(reply.is_cut);
     const char *error = strstr(reply.body, "\n\ndata: {\"error\"");
-    CU_ASSERT(error != NULL && memcmp(undisturbed, reply.body, (size_t)(error - reply.body)) == 0);
-    CU_ASSERT_PTR_NULL(strstr(reply.body, "w2"));
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "w1"));
+    CU_ASSERT_PTR_NOT_NULL_FATAL(error);
+    CU_ASSERT_EQUAL(memcmp(undisturbed, reply.body, (size_t)(error - reply.body)), 0);
+    GV_ASSERT_LACKS(reply.body, "w2");
+    GV_ASSERT_CONTAINS(reply.body, "w1");
     CU_ASSERT_EQUAL(atomic_load(&request_count), 1);
     gv_rig_stop(&rig);
 }
@@ -248,7 +249,7 @@ static void stream_that_breaks_three_times_without_progress_is_cut(void)
     expect_failures(WITH({.after = 3}, {.after = 0}, {.after = 1}, {.after = 0}));
     struct gv_reply reply = ask(WORDS, "");
     CU_ASSERT(reply.is_cut);
-    CU_ASSERT(atomic_load(&request_count) <= 3);
+    GV_ASSERT_THAT(atomic_load(&request_count), <=, 3);
     gv_rig_stop(&rig);
 }
 

@@ -70,7 +70,7 @@ static void question_that_gets_a_500_is_tried_as_often_as_a_request(void)
 {
     int once = questions_until_the_cut(TOKENIZER_MISSING);
     int repeated = questions_until_the_cut(TOKENIZER_FAILS);
-    CU_ASSERT(once > 0);
+    GV_ASSERT_THAT(once, >, 0);
     CU_ASSERT_EQUAL(repeated, once * (int)rig.config.retry_max);
 }
 
@@ -80,7 +80,7 @@ static void question_ends_when_its_client_leaves(void)
     gv_rig_start(&rig);
     expect_failures(&(struct failure){.after = 1, .says = REASONING}, 1);
     int fd = gv_talk_post(rig.port, CHAT, REQUEST);
-    GV_AWAIT(atomic_load(&tokenize_count) == 1);
+    GV_AWAIT_THAT(atomic_load(&tokenize_count), ==, 1);
     gv_talk_reset(fd);
     GV_AWAIT(gv_fake_saw_the_end(next_engine()) && gv_rig_is_unloaded(&rig));
     gv_rig_stop(&rig);
@@ -112,9 +112,10 @@ static void answer_stays_at_a_drained_worker_if_the_trial_fails(void)
     CU_ASSERT_TRUE(gv_talk_read_until(fd, "hm", text, sizeof text));
     struct gv_fake *first = &gv_fakes[atomic_load(&first_engine)];
     CU_ASSERT_EQUAL(gv_registry_remove(rig.registry, gv_slice_text(first->url)), GV_OK);
-    GV_AWAIT(atomic_load(&tokenize_count) == 1);
+    GV_AWAIT_THAT(atomic_load(&tokenize_count), ==, 1);
     CU_ASSERT_FALSE(gv_test_await(gv_fake_saw_the_end, first, 1300)); /* beyond the next try */
-    CU_ASSERT(atomic_load(&request_count) == 1 && atomic_load(&tokenize_count) == 1);
+    CU_ASSERT_EQUAL(atomic_load(&request_count), 1);
+    CU_ASSERT_EQUAL(atomic_load(&tokenize_count), 1);
     close(fd);
     gv_rig_stop(&rig);
 }

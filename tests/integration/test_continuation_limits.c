@@ -117,7 +117,7 @@ static void harmless_options_are_no_obstacle(void)
         expect_failures(&failure, 1);
         struct gv_reply reply = ask(WORDS, extras[i]);
         CU_ASSERT_TRUE(reply.whole);
-        CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, " w5"));
+        GV_ASSERT_CONTAINS(reply.body, " w5");
     }
     gv_rig_stop(&rig);
 }
@@ -190,8 +190,7 @@ static void all_kinds_continue_behind_reasoning_and_only_llamacpp_inside_it(void
     int cuts = counted_cuts("reasoning");
     CU_ASSERT_TRUE(
         is_continued("vllm", DELTA("\"reasoning\":\"hm\"") DELTA("\"content\":\" w0\"")));
-    CU_ASSERT_PTR_NOT_NULL(
-        strstr(last_request, "\" w0\",\"reasoning_content\":\"hm\",\"reasoning\":\"hm\"}"));
+    GV_ASSERT_CONTAINS(last_request, "\" w0\",\"reasoning_content\":\"hm\",\"reasoning\":\"hm\"}");
     CU_ASSERT_TRUE(is_continued("llamacpp", inside));
     CU_ASSERT_FALSE(is_continued("vllm", inside));
     CU_ASSERT_EQUAL(counted_cuts("reasoning"), cuts + 1);
@@ -260,7 +259,9 @@ static void check_memory(uint64_t stream_bytes, uint64_t node_bytes, const char 
     CU_ASSERT(gv_talk_read_until(fd, reason == NULL ? "[DONE]" : "incomplete", seen, sizeof seen));
     close(fd);
     gv_rig_stop(&rig);
-    CU_ASSERT(reason == NULL || counted_cuts(reason) == cuts + 1);
+    if (reason != NULL) {
+        CU_ASSERT_EQUAL(counted_cuts(reason), cuts + 1);
+    }
 }
 
 static void stream_is_continued_within_the_limits_on_memory(void)
@@ -281,7 +282,7 @@ static void body_is_freed_while_a_stream_runs_that_would_be_cut(void)
     int first = open_stream(100); /* now the loop has all its buffers */
     size_t most = gv_mem_used(GV_MEM_BUFFER) + LARGE_BYTES / 2;
     int second = open_stream(LARGE_BYTES);
-    GV_AWAIT(gv_mem_used(GV_MEM_BUFFER) < most);
+    GV_AWAIT_THAT(gv_mem_used(GV_MEM_BUFFER), <, most);
     gv_talk_reset(first);
     gv_talk_reset(second);
     gv_rig_stop(&rig);

@@ -94,7 +94,7 @@ static void read_undisturbed(const struct api *api, char out[TEXT_BYTES])
     int fd = post(api, UNSTORED);
     struct gv_reply reply = gv_talk_read(fd);
     collect(api, reply.body, out);
-    CU_ASSERT_PTR_NOT_NULL(strstr(out, "both of them"));
+    GV_ASSERT_CONTAINS(out, "both of them");
     close(fd);
 }
 

@@ -23,12 +23,12 @@ static void stream_leaves_a_worker_that_is_removed_after_the_drain_timeout(void)
     int fd = open_stream(100);
     uint64_t began_ms = gv_test_now_ms();
     set_state(gv_fakes[atomic_load(&first_engine)].url, GV_WORKER_DRAINING);
-    GV_AWAIT(atomic_load(&request_count) == 2);
-    CU_ASSERT(gv_test_now_ms() - began_ms >= 300);
+    GV_AWAIT_THAT(atomic_load(&request_count), ==, 2);
+    GV_ASSERT_THAT(gv_test_now_ms() - began_ms, >=, 300);
     CU_ASSERT_TRUE(gv_talk_read_until(fd, "[DONE]", seen, sizeof seen));
-    CU_ASSERT_PTR_NOT_NULL(strstr(seen, " w2"));
-    CU_ASSERT_PTR_NOT_NULL(strstr(seen, " w5"));
-    CU_ASSERT_PTR_NULL(strstr(seen, "\"role\""));
+    GV_ASSERT_CONTAINS(seen, " w2");
+    GV_ASSERT_CONTAINS(seen, " w5");
+    GV_ASSERT_LACKS(seen, "\"role\"");
     close(fd);
     gv_rig_stop(&rig);
 }
@@ -49,7 +49,7 @@ static void stream_stays_at_a_removed_worker_while_there_is_no_other(void)
     CU_ASSERT_EQUAL(atomic_load(&request_count), 1);
     set_state(gv_fakes[1 - first].url, GV_WORKER_READY);
     CU_ASSERT_TRUE(gv_talk_read_until(fd, "[DONE]", seen, sizeof seen));
-    CU_ASSERT_PTR_NOT_NULL(strstr(seen, " w5"));
+    GV_ASSERT_CONTAINS(seen, " w5");
     close(fd);
     gv_rig_stop(&rig);
 }

@@ -18,7 +18,7 @@ static void start_cluster(long worker_count, const char *const *flags)
         gv_world_add_node_for_fakes(&world, 0, flags);
     }
     for (int i = 0; i < NODE_COUNT; i++) {
-        GV_AWAIT(gv_world_healthy(&world.nodes[i]) == worker_count);
+        GV_AWAIT_THAT(gv_world_healthy(&world.nodes[i]), ==, worker_count);
     }
 }
 
@@ -52,7 +52,8 @@ static void equal_hosts_of_one_engine_get_equal_shares(void)
         struct gv_world_node *node = &world.nodes[i / 8];
         char url[96];
         (void)snprintf(url, sizeof url, "\"url\":\"%s@%d\"", gv_fakes[i % 8 / 4].url, i % 4);
-        GV_AWAIT(gv_world_number(node, "/grapevine/v1/workers", url, "running") == 10 + i % 8);
+        GV_AWAIT_THAT(gv_world_number(node, "/grapevine/v1/workers", url, "running"), ==,
+                      10 + i % 8);
         CU_ASSERT_EQUAL(gv_world_number(node, "/grapevine/v1/workers", url, "capacity_tokens"),
                         100000);
     }
@@ -140,7 +141,7 @@ static void the_only_model_of_tei_takes_the_names_that_no_worker_lists(void)
     add_engine(MODELS("llm", "vllm"));
     start_cluster(2,
                   ARGS(OFTEN, KEYS, "--tenant-models", "acme=bge", "--model-alias", "small=bge"));
-    GV_AWAIT(gv_engine_count(tei, "GET /health") > 5 * NODE_COUNT);
+    GV_AWAIT_THAT(gv_engine_count(tei, "GET /health"), >, 5 * NODE_COUNT);
     GV_ASSERT_REPLY(embed(CLIENT, "any"), 200, "[1]");
     GV_ASSERT_REPLY(embed(CLIENT, "small"), 200, "[1]");
     GV_ASSERT_REPLY(embed(TENANT, "bge"), 200, "[1]");
@@ -240,13 +241,16 @@ static void conversations_in_the_api_of_ollama_stay_on_their_host(void)
         gv_engine_serve(&gv_fakes[i], CHAT_ROUTE, GV_ENGINE_HELD, "");
     }
     int busy = gv_talk_post(world.nodes[0].port, "/v1/chat/completions", chat_body("a", 9000));
-    GV_AWAIT(gv_engine_count(&gv_fakes[0], CHAT_ROUTE) + gv_engine_count(&gv_fakes[1], CHAT_ROUTE) +
-                 gv_engine_count(&gv_fakes[2], CHAT_ROUTE) ==
-             1);
+    GV_AWAIT_THAT(gv_engine_count(&gv_fakes[0], CHAT_ROUTE) +
+                      gv_engine_count(&gv_fakes[1], CHAT_ROUTE) +
+                      gv_engine_count(&gv_fakes[2], CHAT_ROUTE),
+                  ==, 1);
     for (int turn = 0; turn < 4; turn++) {
         for (int i = 0; i < (int)(sizeof hosts / sizeof hosts[0]); i++) {
             long host = take_turn(i, turn);
-            CU_ASSERT(turn == 0 || host == hosts[i]);
+            if (turn != 0) {
+                CU_ASSERT_EQUAL(host, hosts[i]);
+            }
             hosts[i] = host;
             used |= 1U << host;
         }
@@ -259,7 +263,7 @@ static void conversations_in_the_api_of_ollama_stay_on_their_host(void)
             CU_ASSERT(gv_world_await_load(&world.nodes[i / 3], gv_fakes[i % 3].url, 0));
         }
     }
-    CU_ASSERT((used & (used - 1)) != 0);
+    CU_ASSERT_NOT_EQUAL((used & (used - 1)), 0);
     gv_world_end(&world);
 }
 

@@ -100,7 +100,7 @@ static void every_route_of_an_engine_is_reached_by_the_keys_that_the_table_names
         count += line[0] == '#' || line[0] == '\n' ? 0 : expect_line(line);
     }
     fclose(table);
-    CU_ASSERT(count > 350);
+    GV_ASSERT_THAT(count, >, 350);
     gv_world_end(&world);
 }
 
@@ -277,8 +277,8 @@ static void a_description_keeps_its_fields_and_an_error_its_status(void)
             gv_talk_ask(node->port, "GET", paths[i], TENANT "Accept-Encoding: gzip\r\n", NULL);
         CU_ASSERT_EQUAL(reply.status, 200);
         CU_ASSERT_EQUAL(gv_reply_number(&reply, "max_total_num_tokens"), 70);
-        CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "\"version\":\"0.5\""));
-        CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "\"api_key\":\"<redacted>\""));
+        GV_ASSERT_CONTAINS(reply.body, "\"version\":\"0.5\"");
+        GV_ASSERT_CONTAINS(reply.body, "\"api_key\":\"<redacted>\"");
         CU_ASSERT_FALSE(gv_fake_was_sent(&gv_fakes[0], "gzip"));
         engine_status = 500;
         reply = gv_talk_ask(node->port, "GET", paths[i], TENANT, NULL);

@@ -56,8 +56,8 @@ static void either_side_of_a_model_takes_the_traffic_of_the_frozen_one(void)
         post_burst(early);
         gv_test_outlast_ms(30000);
         long count = gv_world_stat(sick, "requests");
-        CU_ASSERT_FATAL(gv_world_healthy(&world.nodes[0]) == 2 &&
-                        gv_world_healthy(&world.nodes[1]) == 2);
+        CU_ASSERT_EQUAL_FATAL(gv_world_healthy(&world.nodes[0]), 2);
+        CU_ASSERT_EQUAL_FATAL(gv_world_healthy(&world.nodes[1]), 2);
         post_burst(late);
         expect_burst(late);
         expect_burst(early);
@@ -198,7 +198,7 @@ static void a_recovered_engine_is_reported_as_having_stalled(void)
         GV_AWAIT(
             gv_talk_says_both(node->port, OVERVIEW, "stalled_worker", "\"state\":\"healthy\""));
         long seconds = gv_world_number(node, WORKERS, world.workers[0].url, "stalled_s");
-        CU_ASSERT(seconds >= 35 && seconds <= 45);
+        GV_ASSERT_BETWEEN(seconds, 35, 45);
         GV_AWAIT(gv_process_has_said(&node->process, "worker.stalled"));
         CU_ASSERT_FALSE(gv_talk_says(node->port, OVERVIEW, "restart"));
         CU_ASSERT_FALSE(gv_process_has_said(&node->process, "restart it"));

@@ -33,7 +33,7 @@ static struct gv_world_node *start(int engines)
     }
     struct gv_world_node *node = gv_world_add_node_for_fakes(
         &world, 0, FLAGS("--health-check-interval-secs", "1", "--threads", "1"));
-    GV_AWAIT(gv_world_healthy(node) == engines);
+    GV_AWAIT_THAT(gv_world_healthy(node), ==, engines);
     return node;
 }
 
@@ -55,7 +55,7 @@ static void neither_probes_nor_requests_keep_a_terminated_engine_alive(void)
     int count = 0;
     for (int second = 0; second < 15; second++) {
         count = second <= 10 ? atomic_load(&gv_fakes[0].request_count) : count;
-        CU_ASSERT(embed(node, "text", second).status >= 502);
+        GV_ASSERT_THAT(embed(node, "text", second).status, >=, 502);
         gv_test_outlast_ms(1000);
     }
     CU_ASSERT_EQUAL(atomic_load(&gv_fakes[0].request_count), count);
@@ -73,14 +73,16 @@ static void inputs_that_get_status_500_affect_no_other_client(void)
         struct gv_world_node *node = start(1 + i / 2);
         for (int k = 0; k < 20; k++) {
             struct gv_reply reply = embed(node, "poison", k);
-            CU_ASSERT(reply.status == 500 && strstr(reply.body, reason) != NULL);
+            CU_ASSERT_EQUAL(reply.status, 500);
+            GV_ASSERT_CONTAINS(reply.body, reason);
         }
         for (int k = 0; k < 10; k++) {
             CU_ASSERT_EQUAL(embed(node, "text", k).status, 200);
         }
         CU_ASSERT_FALSE(gv_process_has_said(&node->process, "worker.breaker"));
-        CU_ASSERT(i % 2 == 1 ||
-                  gv_talk_says(node->port, "/grapevine/v1/overview", "\"state\":\"healthy\""));
+        if (i % 2 != 1) {
+            CU_ASSERT(gv_talk_says(node->port, "/grapevine/v1/overview", "\"state\":\"healthy\""));
+        }
         gv_world_end(&world);
     }
 }

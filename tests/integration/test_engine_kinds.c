@@ -134,7 +134,7 @@ static void llamacpp_that_wants_an_unknown_key_is_refused(void)
     struct gv_worker worker;
     play(answers, "secret", "");
     start(wrong, GV_WORKER_REFUSED, &worker);
-    CU_ASSERT_PTR_NOT_NULL(strstr(worker.reason, "--worker-api-key"));
+    GV_ASSERT_CONTAINS(worker.reason, "--worker-api-key");
     gv_rig_stop(&rig);
 }
 
@@ -251,7 +251,7 @@ static void request_for_an_unknown_model_makes_the_router_ask_for_the_models(voi
     start(NULL, GV_WORKER_READY, &worker);
     CU_ASSERT_EQUAL(chat("adapter"), 404);
     script = after;
-    GV_AWAIT(chat("adapter") == 200);
+    GV_AWAIT_THAT(chat("adapter"), ==, 200);
     CU_ASSERT_EQUAL(chat("m"), 200);
     uint64_t since_us = gv_clock_us();
     int count = atomic_load(&asked_count);
@@ -259,7 +259,7 @@ static void request_for_an_unknown_model_makes_the_router_ask_for_the_models(voi
         CU_ASSERT_EQUAL(chat("nobody has this"), 404);
     }
     uint64_t seconds = (gv_clock_us() - since_us) / 1000000;
-    CU_ASSERT_TRUE(atomic_load(&asked_count) - count <= (int)seconds + 1);
+    GV_ASSERT_THAT(atomic_load(&asked_count) - count, <=, (int)seconds + 1);
     gv_rig_stop(&rig);
 }
 
@@ -306,7 +306,7 @@ static void engine_that_wants_an_unknown_key_has_a_reason_that_names_the_flag(vo
         struct gv_worker worker;
         play(guarded, "secret", "");
         start(rows[i].client_key, rows[i].state, &worker);
-        CU_ASSERT_PTR_NOT_NULL(strstr(worker.reason, "--worker-api-key"));
+        GV_ASSERT_CONTAINS(worker.reason, "--worker-api-key");
         CU_ASSERT_EQUAL(worker.model_count, 0);
         gv_rig_stop(&rig);
     }

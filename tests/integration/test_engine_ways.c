@@ -54,10 +54,10 @@ static void rank_is_named_as_new_and_old_sglang_read_it(void)
     struct gv_fake *engine = add_engine(MODELS("a", "sglang"));
     gv_engine_serve(engine, "GET /server_info", 200, "{\"dp_size\":2}");
     struct gv_world_node *node = ROUTER(SELDOM, "--dp-aware", "--load-monitor-interval", "0");
-    GV_AWAIT(gv_world_healthy(node) == 2);
+    GV_AWAIT_THAT(gv_world_healthy(node), ==, 2);
     gv_engine_serve(engine, "POST /generate", GV_ENGINE_HELD, "");
     int fd = gv_talk_post(node->port, "/generate", "{\"text\":\"hello\"}");
-    GV_AWAIT(gv_engine_count(engine, "POST /generate") == 1);
+    GV_AWAIT_THAT(gv_engine_count(engine, "POST /generate"), ==, 1);
     char new_name[8];
     char old_name[8];
     gv_fake_number(engine, "\"routed_dp_rank\":", new_name, sizeof new_name);
@@ -136,7 +136,7 @@ static void admin_routes_get_the_second_key_and_a_reload_changes_it(void)
                     200);
     gv_engine_serve(engine, CHAT_ROUTE, GV_ENGINE_HELD, "");
     int fd = gv_talk_post(node->port, "/v1/chat/completions", chat_body("a", 9));
-    GV_AWAIT(gv_engine_count(engine, CHAT_ROUTE) == 2);
+    GV_AWAIT_THAT(gv_engine_count(engine, CHAT_ROUTE), ==, 2);
     gv_talk_reset(fd);
     GV_AWAIT(gv_world_has_metric(node, "gv_engine_aborts_total{outcome=\"good\"} 1"));
 
@@ -144,7 +144,7 @@ static void admin_routes_get_the_second_key_and_a_reload_changes_it(void)
     CU_ASSERT_EQUAL(flush(node), 206);
     gv_test_replace(file, "second-secret\n");
     gv_process_signal(&node->process, SIGHUP);
-    GV_AWAIT(flush(node) == 200);
+    GV_AWAIT_THAT(flush(node), ==, 200);
     CU_ASSERT_FALSE(gv_process_has_said(&node->process, "-secret"));
     CU_ASSERT_FALSE(gv_talk_says(node->port, "/grapevine/v1/config", "-secret"));
     gv_world_end(&world);

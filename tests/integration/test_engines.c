@@ -60,14 +60,14 @@ static void requests_from_elsewhere_count_as_load_on_all_nodes(void)
         struct gv_world_node *one = gv_world_add_node(&world, often);
         struct gv_world_node *two = gv_world_add_node(&world, often);
         CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
-        GV_AWAIT(gv_world_number(one, workers_path, "\"engine\"", "foreign") == 0);
+        GV_AWAIT_THAT(gv_world_number(one, workers_path, "\"engine\"", "foreign"), ==, 0);
         struct gv_world_node direct = {.port = engine->port};
         int fd = gv_world_send_chat(&direct, "a request from elsewhere", true);
-        GV_AWAIT(gv_world_number(one, workers_path, "\"engine\"", "foreign") == 1);
-        GV_AWAIT(gv_world_number(two, workers_path, "\"engine\"", "foreign") == 1);
+        GV_AWAIT_THAT(gv_world_number(one, workers_path, "\"engine\"", "foreign"), ==, 1);
+        GV_AWAIT_THAT(gv_world_number(two, workers_path, "\"engine\"", "foreign"), ==, 1);
         CU_ASSERT_TRUE(gv_talk_says(two->port, "/get_loads", "\"age_ms\""));
         close(fd);
-        GV_AWAIT(gv_world_number(two, workers_path, "\"engine\"", "foreign") == 0);
+        GV_AWAIT_THAT(gv_world_number(two, workers_path, "\"engine\"", "foreign"), ==, 0);
         int own = gv_world_send_chat(one, "a request of the cluster", true);
         GV_AWAIT(runs_one_request_of_the_cluster(two));
         close(own);
@@ -82,7 +82,7 @@ static void dp_aware_makes_each_rank_a_worker(void)
                                         "--load-monitor-interval", "0.2", NULL};
     struct gv_world_worker *engine = add_engine("regular", ranked);
     struct gv_world_node *node = gv_world_add_node(&world, aware);
-    GV_AWAIT_FATAL(gv_world_healthy(node) == 3);
+    GV_AWAIT_THAT(gv_world_healthy(node), ==, 3);
     CU_ASSERT_EQUAL(gv_world_number(node, "/workers", "", "total"), 3);
     char whole[80];
     snprintf(whole, sizeof whole, "\"url\":\"%s\"", engine->url);
@@ -97,7 +97,9 @@ static void dp_aware_makes_each_rank_a_worker(void)
         CU_ASSERT_STRING_EQUAL(first, again); /* the prefix is cached at one rank */
         const char *rank = strrchr(first, '@');
         CU_ASSERT_PTR_NOT_NULL_FATAL(rank);
-        CU_ASSERT_TRUE_FATAL(rank[1] >= '0' && rank[1] <= '2' && rank[2] == '\0');
+        GV_ASSERT_THAT_FATAL(rank[1], >=, '0');
+        GV_ASSERT_THAT_FATAL(rank[1], <=, '2');
+        CU_ASSERT_EQUAL_FATAL(rank[2], '\0');
         counts[rank[1] - '0'] += 2;
     }
     char told[64];
@@ -105,7 +107,7 @@ static void dp_aware_makes_each_rank_a_worker(void)
     CU_ASSERT_TRUE(gv_world_was_sent(engine, told));
     CU_ASSERT_TRUE(gv_world_was_sent(engine, "\\\"data_parallel_rank\\\":"));
     CU_ASSERT_TRUE(gv_world_was_sent(engine, "[\"X-Data-Parallel-Rank\",\""));
-    GV_AWAIT(gv_world_number(node, workers_path, "\"engine\"", "running") == 0);
+    GV_AWAIT_THAT(gv_world_number(node, workers_path, "\"engine\"", "running"), ==, 0);
     gv_world_end(&world);
 }
 
@@ -116,7 +118,7 @@ static void dp_aware_finds_the_ranks_of_vllm(void)
     static const char *const aware[] = {"--dp-aware", "--decision-headers", NULL};
     struct gv_world_worker *engine = add_engine("regular", ranked);
     struct gv_world_node *node = gv_world_add_node(&world, aware);
-    GV_AWAIT_FATAL(gv_world_healthy(node) == 2);
+    GV_AWAIT_THAT(gv_world_healthy(node), ==, 2);
     CU_ASSERT_EQUAL(gv_world_number(node, workers_path, "", "capacity_tokens"), 524288);
     char worker[600];
     char again[600];
@@ -127,12 +129,15 @@ static void dp_aware_finds_the_ranks_of_vllm(void)
         CU_ASSERT_STRING_EQUAL(worker, again); /* the prefix is cached at one rank */
         const char *rank = strrchr(worker, '@');
         CU_ASSERT_PTR_NOT_NULL_FATAL(rank);
-        CU_ASSERT_TRUE_FATAL(rank[1] == '0' || rank[1] == '1');
+        if (rank[1] != '0') {
+            CU_ASSERT_EQUAL_FATAL(rank[1], '1');
+        }
         counts[rank[1] - '0'] += 2;
     }
     char told[64];
     snprintf(told, sizeof told, "\"rank_requests\":[%ld,%ld]", counts[0], counts[1]);
-    CU_ASSERT_TRUE(counts[0] > 0 && counts[1] > 0);
+    GV_ASSERT_THAT(counts[0], >, 0);
+    GV_ASSERT_THAT(counts[1], >, 0);
     CU_ASSERT_TRUE(gv_world_was_sent(engine, told));
     CU_ASSERT_FALSE(gv_world_was_sent(engine, "data_parallel_rank"));
     gv_world_end(&world);
@@ -145,7 +150,7 @@ static void prefill_and_decode_requests_name_their_ranks(void)
     struct gv_world_worker *prefill = add_engine("prefill", ranked);
     struct gv_world_worker *decode = add_engine("decode", ranked);
     struct gv_world_node *node = gv_world_add_node(&world, aware);
-    GV_AWAIT_FATAL(gv_world_healthy(node) == 4);
+    GV_AWAIT_THAT(gv_world_healthy(node), ==, 4);
     CU_ASSERT_EQUAL(gv_world_chat_seed(node, 1, NULL), 200);
     CU_ASSERT_TRUE(gv_world_was_sent(prefill, "\\\"routed_dp_rank\\\":"));
     CU_ASSERT_FALSE(gv_world_was_sent(prefill, "disagg_prefill_dp_rank"));
@@ -204,15 +209,15 @@ static void all_nodes_agree_on_capacity_from_reported_tokens(void)
     struct gv_world_node *one = gv_world_add_node(&world, NULL);
     struct gv_world_node *two = gv_world_add_node(&world, NULL);
     CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
-    GV_AWAIT(gv_world_number(one, workers_path, "", "capacity_blocks") == 40000 * 4 / 256);
-    GV_AWAIT(gv_world_number(two, workers_path, "", "capacity_blocks") == 40000 * 4 / 256);
+    GV_AWAIT_THAT(gv_world_number(one, workers_path, "", "capacity_blocks"), ==, 40000 * 4 / 256);
+    GV_AWAIT_THAT(gv_world_number(two, workers_path, "", "capacity_blocks"), ==, 40000 * 4 / 256);
     static char prompt[20001];
     memset(prompt, 'a', sizeof prompt - 1);
     CU_ASSERT_EQUAL(gv_world_chat(one, prompt, NULL, 0), 200);
-    GV_AWAIT(gv_world_number(one, workers_path, "", "capacity_blocks") == 40000 * 2 / 256);
-    GV_AWAIT(gv_world_number(two, workers_path, "", "capacity_blocks") == 40000 * 2 / 256);
+    GV_AWAIT_THAT(gv_world_number(one, workers_path, "", "capacity_blocks"), ==, 40000 * 2 / 256);
+    GV_AWAIT_THAT(gv_world_number(two, workers_path, "", "capacity_blocks"), ==, 40000 * 2 / 256);
     struct gv_world_node *late = gv_world_add_node(&world, NULL); /* it has routed no request */
-    GV_AWAIT(gv_world_number(late, workers_path, "", "capacity_blocks") == 40000 * 2 / 256);
+    GV_AWAIT_THAT(gv_world_number(late, workers_path, "", "capacity_blocks"), ==, 40000 * 2 / 256);
     gv_world_end(&world);
 }
 
@@ -227,7 +232,7 @@ static void models_are_described_as_by_their_engine(void)
         CU_ASSERT_TRUE(gv_talk_says(node->port, paths[i], "\"root\":\"org/m\""));
         CU_ASSERT_TRUE(gv_talk_says(node->port, paths[i], "\"parent\":null"));
         CU_ASSERT_TRUE(gv_talk_says(node->port, paths[i], "\"permission\":[]"));
-        CU_ASSERT_TRUE(gv_world_number(node, paths[i], "", "created") > 0);
+        GV_ASSERT_THAT(gv_world_number(node, paths[i], "", "created"), >, 0);
         CU_ASSERT_EQUAL(gv_world_number(node, paths[i], "", "max_model_len"), 131072);
     }
     CU_ASSERT_TRUE(gv_talk_says(node->port, "/v1/models/org", "model_not_found"));
@@ -246,8 +251,8 @@ static void rerank_response_is_built_from_the_scores_of_the_engine(void)
         CU_ASSERT_TRUE(reply.whole);
         static const char begins[] = "{\"results\":[{\"score\":1.000000,\"document\":\"b\"";
         CU_ASSERT_EQUAL(strncmp(reply.body, begins, sizeof begins - 1), 0);
-        CU_ASSERT_PTR_NULL(strstr(reply.body, "\"document\":\"a\""));
-        CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "\"object\":\"rerank\""));
+        GV_ASSERT_LACKS(reply.body, "\"document\":\"a\"");
+        GV_ASSERT_CONTAINS(reply.body, "\"object\":\"rerank\"");
     }
     gv_world_end(&world);
 }

@@ -97,7 +97,8 @@ static bool reads_call(int fd)
 static void expect_no_call(int fd, int status, const char *text)
 {
     struct gv_reply reply = gv_talk_read(fd);
-    CU_ASSERT((reply.whole || reply.is_cut) && strstr(reply.body, "half") == NULL);
+    CU_ASSERT(reply.whole || reply.is_cut);
+    GV_ASSERT_LACKS(reply.body, "half");
     GV_ASSERT_REPLY(reply, status, text);
     close(fd);
 }
@@ -152,7 +153,7 @@ static void call_leaves_an_engine_that_stalls_or_is_removed(void)
     for (int continues = 0; continues < 2; continues++) {
         CU_ASSERT(reads_call(ask(node, continues, DEED_STALL, 1)));
         int fd = ask(node, continues, DEED_DRIBBLE, 1);
-        GV_AWAIT(held_count == 1);
+        GV_AWAIT_THAT(held_count, ==, 1);
         const char *url = gv_fakes[asked_engines[continues]].url;
         CU_ASSERT_EQUAL(gv_world_remove_worker(node, url) / 100, 2);
         CU_ASSERT(reads_call(fd));

@@ -68,7 +68,7 @@ static struct gv_world_node *begin(const char *owner, int count)
         gv_engine_start(owner, reply);
     }
     struct gv_world_node *node = gv_world_add_node_for_fakes(&world, 0, ARGS("--threads", "1"));
-    GV_AWAIT_FATAL(gv_world_healthy(node) == count);
+    GV_AWAIT_THAT(gv_world_healthy(node), ==, count);
     return node;
 }
 
@@ -101,7 +101,7 @@ static void real_end_passes_unchanged_and_is_no_failure(void)
     struct gv_world_node *node = begin("vllm", 1);
     for (size_t i = 0; i < 2 * sizeof states / sizeof states[0]; i++) {
         CU_ASSERT(passes_unchanged(node, states[i / 2], GV_ANSWERS_RESPONSES, i % 2 == 0));
-        GV_AWAIT_FATAL(questions > 0);
+        GV_AWAIT_THAT(questions, >, 0);
     }
     CU_ASSERT_FALSE(gv_world_has_metric(node, "gv_http_failures_total{"));
     CU_ASSERT_FALSE(gv_world_has_metric(node, "gv_upstream_errors_total{"));
@@ -134,7 +134,7 @@ static void without_another_worker_the_client_gets_an_error_and_never_the_end(vo
     for (int is_stream = 0; is_stream < 2; is_stream++) {
         struct gv_world_node *node = begin("vllm", 1);
         struct gv_reply got = ask(node, ABORTS, GV_ANSWERS_RESPONSES, is_stream);
-        CU_ASSERT(strstr(got.body, "completed") == NULL);
+        GV_ASSERT_LACKS(got.body, "completed");
         GV_ASSERT_REPLY(got, is_stream ? 200 : 502, is_stream ? "response.failed" : "error");
         gv_world_end(&world);
     }

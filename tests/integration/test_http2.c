@@ -48,7 +48,7 @@ static void hundred_streams_of_one_connection_equal_http1(void)
     gv_rig_start(&rig);
     struct gv_reply expected = gv_talk_ask(rig.port, "POST", CHAT, NULL, body);
     CU_ASSERT_EQUAL(expected.status, 200);
-    CU_ASSERT(expected.body_len > 60000);
+    GV_ASSERT_THAT(expected.body_len, >, 60000);
     gv_h2_talk_open(&talk, rig.port);
     for (uint32_t i = 0; i < STREAMS; i++) {
         (void)ask(&talk);
@@ -108,11 +108,11 @@ static void unread_stream_pauses_its_worker_and_no_other(void)
         CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_closed, reply));
         CU_ASSERT_EQUAL(reply->status, 200);
     }
-    CU_ASSERT(gv_fake_await_stall(fake) < FLOOD_BYTES);
+    GV_ASSERT_THAT(gv_fake_await_stall(fake), <, FLOOD_BYTES);
     CU_ASSERT_EQUAL(unread->body_len, 65535);
     struct gv_proxy_stats stats;
     gv_proxy_stats(rig.proxy, &stats);
-    CU_ASSERT(stats.queued_bytes <= 64u * 1024);
+    GV_ASSERT_THAT(stats.queued_bytes, <=, 64u * 1024);
     gv_h2_talk_read_on(&talk, unread);
     CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_closed, unread));
     CU_ASSERT_EQUAL(unread->body_len, FLOOD_BYTES);
@@ -305,7 +305,7 @@ static void cancelled_stream_ends_the_workers_request_alone(void)
     CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_has_body, second));
     gv_h2_talk_cancel(&talk, first);
     CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_closed, first));
-    GV_AWAIT(atomic_load(&fake->gone_count) == 1);
+    GV_AWAIT_THAT(atomic_load(&fake->gone_count), ==, 1);
     CU_ASSERT_FALSE(second->is_closed);
     gv_h2_talk_close(&talk); /* ends the other */
     gv_rig_stop(&rig);

@@ -31,10 +31,10 @@ static void client_that_resets_too_much_is_sent_away(void)
     gv_buf_init(&metrics, GV_MEM_GENERAL, 1u << 20);
     CU_ASSERT_EQUAL(gv_metric_render(&metrics), GV_OK);
     CU_ASSERT_EQUAL(gv_buf_append(&metrics, gv_slice_of("", 1)), GV_OK);
-    CU_ASSERT_PTR_NOT_NULL(strstr((const char *)gv_buf_slice(&metrics).data,
-                                  "gv_http2_connections_refused_total{why=\"too_many_resets\"} 1"));
-    CU_ASSERT_PTR_NOT_NULL(strstr((const char *)gv_buf_slice(&metrics).data,
-                                  "gv_http_protocol_requests_total{protocol=\"HTTP/2\"} "));
+    GV_ASSERT_CONTAINS((const char *)gv_buf_slice(&metrics).data,
+                       "gv_http2_connections_refused_total{why=\"too_many_resets\"} 1");
+    GV_ASSERT_CONTAINS((const char *)gv_buf_slice(&metrics).data,
+                       "gv_http_protocol_requests_total{protocol=\"HTTP/2\"} ");
     gv_buf_deinit(&metrics);
 }
 
@@ -119,12 +119,15 @@ static void preface_is_recognised_byte_by_byte(void)
     uint8_t head[9], payload[4096];
     size_t len;
     do {
-        CU_ASSERT_FATAL(gv_talk_recv(fd, head, sizeof head, MSG_WAITALL) == sizeof head);
+        CU_ASSERT_EQUAL_FATAL(gv_talk_recv(fd, head, sizeof head, MSG_WAITALL), sizeof head);
         len = (size_t)head[0] << 16 | (size_t)head[1] << 8 | head[2];
-        CU_ASSERT_FATAL(len <= sizeof payload);
-        CU_ASSERT_FATAL(len == 0 || gv_talk_recv(fd, payload, len, MSG_WAITALL) == (ssize_t)len);
+        GV_ASSERT_THAT_FATAL(len, <=, sizeof payload);
+        if (len != 0) {
+            CU_ASSERT_EQUAL_FATAL(gv_talk_recv(fd, payload, len, MSG_WAITALL), (ssize_t)len);
+        }
     } while (head[3] != GV_H2_FRAME_DATA);
-    CU_ASSERT(len == 2 && memcmp(payload, "OK", 2) == 0);
+    CU_ASSERT_EQUAL(len, 2);
+    CU_ASSERT_EQUAL(memcmp(payload, "OK", 2), 0);
     close(fd);
     gv_buf_deinit(&wire);
     gv_rig_stop(&rig);

@@ -30,7 +30,7 @@ static void connect_secure(struct secure *client, uint16_t port, const char *off
     CU_ASSERT_EQUAL(SSL_set_fd(client->ssl, client->fd), 1);
     CU_ASSERT_EQUAL_FATAL(SSL_connect(client->ssl), 1);
     SSL_get0_alpn_selected(client->ssl, &name, &len);
-    CU_ASSERT_FATAL(len < sizeof client->protocol);
+    GV_ASSERT_THAT_FATAL(len, <, sizeof client->protocol);
     if (len > 0) {
         memcpy(client->protocol, name, len);
     }
@@ -106,11 +106,11 @@ static void http1_is_not_answered_after_http2_was_chosen(void)
     start(&tls, true);
     connect_secure(&client, rig.port, "\x08http/1.1");
     ask_by_http1(&client, answer, sizeof answer);
-    CU_ASSERT_PTR_NOT_NULL(strstr(answer, "200 OK"));
+    GV_ASSERT_CONTAINS(answer, "200 OK");
     close_secure(&client);
     connect_secure(&client, rig.port, BOTH);
     ask_by_http1(&client, answer, sizeof answer);
-    CU_ASSERT_PTR_NULL(strstr(answer, "HTTP/1.1"));
+    GV_ASSERT_LACKS(answer, "HTTP/1.1");
     close_secure(&client);
     gv_rig_stop(&rig);
     gv_tls_free(tls);

@@ -40,7 +40,7 @@ static void worker_gets_the_beginning_before_the_client_has_sent_the_end(void)
     gv_h2_talk_open(&talk, rig.port);
     struct gv_h2_reply *reply = begin_upload(H2_FORM "content-length: 4194304\n", bytes, MIB);
     int worker = accept_request(1);
-    CU_ASSERT_PTR_NOT_NULL(strstr(head, "Content-Length: 4194304\r\n"));
+    GV_ASSERT_CONTAINS(head, "Content-Length: 4194304\r\n");
     expect_numbered(worker, 0, MIB);
     for (size_t sent = MIB; sent < 4 * MIB; sent += MIB) {
         gv_h2_talk_add(&talk, reply, bytes + sent, MIB, sent == 3 * MIB);
@@ -110,8 +110,8 @@ static void worker_that_does_not_read_stops_its_upload_and_no_other_stream(void)
         gv_h2_talk_ask(&talk, "POST", PATH, H2_FORM "content-length: 25165824\n", bytes, LARGE);
     send_until_stopped(upload);
     /* Not sent is what neither the socket's buffers hold nor the window of the stream. */
-    CU_ASSERT(upload->to_send_len > LARGE / 4);
-    CU_ASSERT(gv_mem_used(GV_MEM_BUFFER) < GV_H2_STREAM_WINDOW_BYTES + 2 * MIB);
+    GV_ASSERT_THAT(upload->to_send_len, >, LARGE / 4);
+    GV_ASSERT_THAT(gv_mem_used(GV_MEM_BUFFER), <, GV_H2_STREAM_WINDOW_BYTES + 2 * MIB);
     slow_worker = accept_any(1, &which);
     ask_beside();
     read_head(slow_worker);
@@ -174,7 +174,7 @@ static void upload_that_becomes_too_large_is_refused(void)
     gv_h2_talk_open(&talk, rig.port);
     struct gv_h2_reply *reply = begin_upload(H2_FORM, bytes, MIB);
     int worker = accept_request(1);
-    CU_ASSERT_PTR_NOT_NULL(strstr(head, "Transfer-Encoding: chunked"));
+    GV_ASSERT_CONTAINS(head, "Transfer-Encoding: chunked");
     CU_ASSERT_FALSE(reply->is_closed); /* the limit itself is fine */
     gv_h2_talk_add(&talk, reply, bytes + MIB, 1, false);
     expect_status(reply, 413);
@@ -205,7 +205,7 @@ static void bytes_before_a_pause_count_towards_the_limit(void)
     gv_h2_talk_open(&talk, rig.port);
     struct gv_h2_reply *upload = gv_h2_talk_ask(&talk, "POST", PATH, H2_FORM, bytes, LARGE);
     send_until_stopped(upload);
-    CU_ASSERT(upload->to_send_len > 0);
+    GV_ASSERT_THAT(upload->to_send_len, >, 0);
     slow_worker = accept_any(1, &which);
     CU_ASSERT(gv_h2_talk_await(&talk, discards_until_closed, upload));
     expect_status(upload, 413);

@@ -29,7 +29,7 @@ static void all_connections_of_a_burst_expire(void)
         close(workers[i]);
         close(clients[i]);
     }
-    CU_ASSERT(gv_clock_us() - answered_us >= 100 * 1000); /* they were kept at first */
+    GV_ASSERT_THAT(gv_clock_us() - answered_us, >=, 100 * 1000); /* they were kept at first */
     end(1);
 }
 

@@ -134,7 +134,7 @@ static bool all_show(const char *text)
 static void what_an_engine_drops_is_forgotten_on_all_nodes(void)
 {
     start(small_flags);
-    CU_ASSERT_TRUE(of_worker(0, "capacity_blocks") > 1000);
+    GV_ASSERT_THAT(of_worker(0, "capacity_blocks"), >, 1000);
     expect_that_old_prompts_are_forgotten(0);
     GV_AWAIT(all_show(BY_EVENTS));
     CU_ASSERT_TRUE(gv_world_await_agreement(&world));
@@ -146,9 +146,9 @@ static void another_node_listens_when_the_listener_is_killed(void)
     start(small_flags);
     chat(100, 3);
     size_t listener;
-    GV_AWAIT_FATAL((listener = find_listener()) < NODES);
+    GV_AWAIT_THAT((listener = find_listener()), <, NODES);
     gv_process_kill(&world.nodes[listener].process);
-    GV_AWAIT_FATAL(find_listener() < NODES);
+    GV_AWAIT_THAT(find_listener(), <, NODES);
     CU_ASSERT_NOT_EQUAL(find_listener(), listener);
     await_next_second();
     expect_that_old_prompts_are_forgotten(0);
@@ -163,14 +163,14 @@ static void lose(int seed, const char *body)
     gv_world_control(&world.workers[0], "/_mock/lose-events", body);
     long published = gv_world_stat(&world.workers[0], "kv_event_batches");
     chat(seed, 1);
-    GV_AWAIT(gv_world_stat(&world.workers[0], "kv_event_batches") > published);
+    GV_AWAIT_THAT(gv_world_stat(&world.workers[0], "kv_event_batches"), >, published);
 }
 
 static void lost_events_are_had_again(void)
 {
     start(small_flags);
     chat(100, 3);
-    GV_AWAIT_FATAL(find_listener() < NODES);
+    GV_AWAIT_THAT(find_listener(), <, NODES);
     await_next_second();
     lose(110, "{\"count\":1}");
     expect_that_old_prompts_are_forgotten(0);
@@ -183,7 +183,7 @@ static void after_a_gap_that_stays_the_nodes_still_agree(void)
 {
     start(small_flags);
     chat(100, 3);
-    GV_AWAIT_FATAL(find_listener() < NODES);
+    GV_AWAIT_THAT(find_listener(), <, NODES);
     lose(110, "{\"count\":1,\"replay\":false}");
     chat(111, 1);
     GV_AWAIT(all_show("earlier KV cache events are missing"));
@@ -207,7 +207,7 @@ static void an_engine_that_restarts_is_known_to_be_empty(void)
 {
     start(small_flags);
     chat(100, 6);
-    GV_AWAIT_FATAL(has_heard_tokens(1000, 4096));
+    GV_AWAIT(has_heard_tokens(1000, 4096));
     gv_world_control(&world.workers[0], "/_mock/restart", "");
     chat(200, 1); /* its first events */
     GV_AWAIT(has_heard_tokens(1, 300));
@@ -238,7 +238,7 @@ static void a_cleared_cache_is_known_to_be_empty(void)
 {
     start(small_flags);
     chat(100, 6);
-    GV_AWAIT_FATAL(all_show(BY_EVENTS));
+    GV_AWAIT(all_show(BY_EVENTS));
     gv_world_control(&world.workers[0], "/flush_cache", "");
     CU_ASSERT_TRUE(await_prompts(0, 0));
     GV_AWAIT(all_show("; emptied "));

@@ -36,14 +36,14 @@ static void operations_of_one_node_reach_all_tries(void)
     gv_test_mesh_start_three(nodes);
     gv_test_mesh_chain(chain, 1);
     gv_test_mesh_record(&nodes[0], WORKER, chain, GV_TEST_MESH_CHAIN);
-    GV_AWAIT_FATAL(depth(&nodes[1], WORKER, chain) == GV_TEST_MESH_CHAIN);
-    GV_AWAIT_FATAL(depth(&nodes[2], WORKER, chain) == GV_TEST_MESH_CHAIN);
+    GV_AWAIT_THAT(depth(&nodes[1], WORKER, chain), ==, GV_TEST_MESH_CHAIN);
+    GV_AWAIT_THAT(depth(&nodes[2], WORKER, chain), ==, GV_TEST_MESH_CHAIN);
     gv_test_mesh_chain(chain, 2);
     gv_test_mesh_record(&nodes[2], OTHER, chain, GV_TEST_MESH_CHAIN);
-    GV_AWAIT_FATAL(depth(&nodes[0], OTHER, chain) == GV_TEST_MESH_CHAIN);
+    GV_AWAIT_THAT(depth(&nodes[0], OTHER, chain), ==, GV_TEST_MESH_CHAIN);
     CU_ASSERT_EQUAL(depth(&nodes[0], WORKER, chain), 0);
-    GV_AWAIT_FATAL(gv_test_mesh_same_digest(&nodes[0], &nodes[1]) &&
-                   gv_test_mesh_same_digest(&nodes[0], &nodes[2]));
+    GV_AWAIT(gv_test_mesh_same_digest(&nodes[0], &nodes[1]) &&
+             gv_test_mesh_same_digest(&nodes[0], &nodes[2]));
     gv_test_mesh_kill_three(nodes);
 }
 
@@ -61,8 +61,8 @@ static void an_operation_longer_than_a_message_arrives_complete(void)
     }
     gv_test_mesh_start_three(nodes);
     gv_test_mesh_record(&nodes[1], WORKER, chain, LONG);
-    GV_AWAIT_FATAL(gv_test_mesh_depth(&nodes[0], WORKER, chain, LONG) == LONG);
-    GV_AWAIT_FATAL(gv_test_mesh_depth(&nodes[2], WORKER, chain, LONG) == LONG);
+    GV_AWAIT_THAT(gv_test_mesh_depth(&nodes[0], WORKER, chain, LONG), ==, LONG);
+    GV_AWAIT_THAT(gv_test_mesh_depth(&nodes[2], WORKER, chain, LONG), ==, LONG);
     gv_test_mesh_kill_three(nodes);
     free(chain);
 }
@@ -73,7 +73,7 @@ static void a_worker_is_added_on_all_nodes_without_its_api_key(void)
     gv_test_mesh_start_three(nodes);
     gv_test_mesh_put(&nodes[0], WORKER);
     for (int i = 0; i < 3; i++) {
-        GV_AWAIT_FATAL(gv_test_mesh_has_worker(&nodes[i], WORKER));
+        GV_AWAIT(gv_test_mesh_has_worker(&nodes[i], WORKER));
     }
     const struct gv_registry_view *view = gv_registry_acquire(nodes[0].registry);
     const struct gv_worker *here = gv_registry_find(view, gv_slice_text(WORKER));
@@ -107,19 +107,19 @@ static void out_of_range_numbers_of_a_worker_record_become_defaults(void)
     gv_test_mesh_start_three(nodes);
     CU_ASSERT_EQUAL(gv_mesh_put_worker(nodes[0].mesh, &worker), GV_OK);
     for (int i = 0; i < 3; i++) {
-        GV_AWAIT_FATAL(gv_test_mesh_has_worker(&nodes[i], WORKER));
+        GV_AWAIT(gv_test_mesh_has_worker(&nodes[i], WORKER));
         const struct gv_registry_view *view = gv_registry_acquire(nodes[i].registry);
         const struct gv_worker *there = gv_registry_find(view, gv_slice_text(WORKER));
         CU_ASSERT_EQUAL(there->bootstrap_port, -1);
         CU_ASSERT_EQUAL(there->priority, 50);
-        CU_ASSERT(there->cost == 1.0);
+        CU_ASSERT_EQUAL(there->cost, 1.0);
         CU_ASSERT_EQUAL(there->health.timeout_ms, 0);
         CU_ASSERT_EQUAL(there->health.interval_ms, 0);
         CU_ASSERT_EQUAL(there->health.success_threshold, 0);
         CU_ASSERT_EQUAL(there->health.failure_threshold, 0);
         CU_ASSERT_EQUAL(there->health.drain_settle_ms, 0);
         gv_registry_release(nodes[i].registry, view);
-        GV_AWAIT_FATAL(gv_test_mesh_counters(&nodes[i]).numbers_beyond == 8);
+        GV_AWAIT_THAT(gv_test_mesh_counters(&nodes[i]).numbers_beyond, ==, 8);
     }
     gv_test_mesh_kill_three(nodes);
 }
@@ -131,33 +131,33 @@ static void a_removed_worker_has_no_entries_when_it_is_added_again(void)
     gv_test_mesh_start_three(nodes);
     gv_test_mesh_chain(chain, 3);
     gv_test_mesh_put(&nodes[0], WORKER);
-    GV_AWAIT_FATAL(gv_test_mesh_has_worker(&nodes[1], WORKER));
+    GV_AWAIT(gv_test_mesh_has_worker(&nodes[1], WORKER));
     gv_test_mesh_record(&nodes[2], WORKER, chain, GV_TEST_MESH_CHAIN);
     for (int i = 0; i < 3; i++) {
-        GV_AWAIT_FATAL(gv_test_mesh_has_worker(&nodes[i], WORKER));
-        GV_AWAIT_FATAL(depth(&nodes[i], WORKER, chain) == GV_TEST_MESH_CHAIN);
+        GV_AWAIT(gv_test_mesh_has_worker(&nodes[i], WORKER));
+        GV_AWAIT_THAT(depth(&nodes[i], WORKER, chain), ==, GV_TEST_MESH_CHAIN);
     }
     CU_ASSERT_EQUAL(gv_mesh_delete_worker(nodes[1].mesh, WORKER), GV_OK);
     for (int i = 0; i < 3; i++) {
-        GV_AWAIT_FATAL(!gv_test_mesh_has_worker(&nodes[i], WORKER));
-        GV_AWAIT_FATAL(depth(&nodes[i], WORKER, chain) == 0);
+        GV_AWAIT(!gv_test_mesh_has_worker(&nodes[i], WORKER));
+        GV_AWAIT_THAT(depth(&nodes[i], WORKER, chain), ==, 0);
     }
     gv_test_mesh_record(&nodes[0], WORKER, chain,
                         GV_TEST_MESH_CHAIN); /* by a request that was in flight */
     for (int i = 0; i < 3; i++) {
-        GV_AWAIT_FATAL(depth(&nodes[i], WORKER, chain) == GV_TEST_MESH_CHAIN);
+        GV_AWAIT_THAT(depth(&nodes[i], WORKER, chain), ==, GV_TEST_MESH_CHAIN);
     }
     gv_test_mesh_put(&nodes[2], WORKER);
     for (int i = 0; i < 3; i++) {
-        GV_AWAIT_FATAL(gv_test_mesh_has_worker(&nodes[i], WORKER));
-        GV_AWAIT_FATAL(depth(&nodes[i], WORKER, chain) == 0);
+        GV_AWAIT(gv_test_mesh_has_worker(&nodes[i], WORKER));
+        GV_AWAIT_THAT(depth(&nodes[i], WORKER, chain), ==, 0);
     }
     gv_test_mesh_record(&nodes[0], WORKER, chain, GV_TEST_MESH_CHAIN / 2);
     for (int i = 0; i < 3; i++) {
-        GV_AWAIT_FATAL(depth(&nodes[i], WORKER, chain) == GV_TEST_MESH_CHAIN / 2);
+        GV_AWAIT_THAT(depth(&nodes[i], WORKER, chain), ==, GV_TEST_MESH_CHAIN / 2);
     }
-    GV_AWAIT_FATAL(gv_test_mesh_same_digest(&nodes[0], &nodes[1]) &&
-                   gv_test_mesh_same_digest(&nodes[0], &nodes[2]));
+    GV_AWAIT(gv_test_mesh_same_digest(&nodes[0], &nodes[1]) &&
+             gv_test_mesh_same_digest(&nodes[0], &nodes[2]));
     gv_test_mesh_kill_three(nodes);
 }
 
@@ -174,7 +174,7 @@ static void loads_are_summed_over_nodes_and_removed_with_them(void)
     gv_test_mesh_start_three(nodes);
     gv_test_mesh_put(&nodes[0], WORKER);
     for (int i = 0; i < 3; i++) {
-        GV_AWAIT_FATAL(gv_test_mesh_has_worker(&nodes[i], WORKER));
+        GV_AWAIT(gv_test_mesh_has_worker(&nodes[i], WORKER));
     }
     uint32_t index;
     CU_ASSERT_EQUAL_FATAL(gv_registry_index(nodes[1].registry, gv_slice_text(WORKER), &index),
@@ -184,17 +184,17 @@ static void loads_are_summed_over_nodes_and_removed_with_them(void)
     CU_ASSERT_EQUAL_FATAL(gv_registry_index(nodes[2].registry, gv_slice_text(WORKER), &index),
                           GV_OK);
     gv_load_take(nodes[2].load, index, 500);
-    GV_AWAIT_FATAL(remote_count(&nodes[0], WORKER) == 3);
-    GV_AWAIT_FATAL(remote_count(&nodes[1], WORKER) == 1);
-    GV_AWAIT_FATAL(remote_count(&nodes[2], WORKER) == 2);
+    GV_AWAIT_THAT(remote_count(&nodes[0], WORKER), ==, 3);
+    GV_AWAIT_THAT(remote_count(&nodes[1], WORKER), ==, 1);
+    GV_AWAIT_THAT(remote_count(&nodes[2], WORKER), ==, 2);
     gv_test_mesh_kill(&nodes[1]);
-    GV_AWAIT_FATAL(remote_count(&nodes[0], WORKER) == 1);
+    GV_AWAIT_THAT(remote_count(&nodes[0], WORKER), ==, 1);
     gv_load_give(nodes[2].load, index, 500);
-    GV_AWAIT_FATAL(remote_count(&nodes[0], WORKER) == 0);
+    GV_AWAIT_THAT(remote_count(&nodes[0], WORKER), ==, 0);
     /* A short request ends before its load is published. Its measurements must still spread. */
     gv_load_note_prompt(nodes[2].load, index, 800000, 100000);
     CU_ASSERT_EQUAL(gv_registry_index(nodes[0].registry, gv_slice_text(WORKER), &index), GV_OK);
-    GV_AWAIT(gv_load_belief(nodes[0].load, index).bytes_per_token > 6);
+    GV_AWAIT_THAT(gv_load_belief(nodes[0].load, index).bytes_per_token, >, 6);
     gv_test_mesh_kill_three(nodes);
 }
 
@@ -216,14 +216,14 @@ static void health_opinions_reach_the_other_nodes(void)
     static struct gv_test_mesh_node nodes[3];
     gv_test_mesh_start_three(nodes);
     gv_test_mesh_put(&nodes[0], WORKER);
-    GV_AWAIT_FATAL(gv_test_mesh_has_worker(&nodes[1], WORKER));
+    GV_AWAIT(gv_test_mesh_has_worker(&nodes[1], WORKER));
     gv_mesh_set_health(nodes[1].mesh, WORKER, GV_WORKER_NOT_READY, "3 probes failed");
-    GV_AWAIT_FATAL(has_opinion(&nodes[0], "b", GV_WORKER_NOT_READY));
-    GV_AWAIT_FATAL(has_opinion(&nodes[2], "b", GV_WORKER_NOT_READY));
+    GV_AWAIT(has_opinion(&nodes[0], "b", GV_WORKER_NOT_READY));
+    GV_AWAIT(has_opinion(&nodes[2], "b", GV_WORKER_NOT_READY));
     gv_mesh_set_health(nodes[1].mesh, WORKER, GV_WORKER_READY, "");
-    GV_AWAIT_FATAL(has_opinion(&nodes[0], "b", GV_WORKER_READY));
+    GV_AWAIT(has_opinion(&nodes[0], "b", GV_WORKER_READY));
     gv_test_mesh_kill(&nodes[1]);
-    GV_AWAIT_FATAL(!has_opinion(&nodes[0], "b", GV_WORKER_READY));
+    GV_AWAIT(!has_opinion(&nodes[0], "b", GV_WORKER_READY));
     gv_test_mesh_kill_three(nodes);
 }
 
@@ -239,16 +239,16 @@ static void health_opinions_are_removed_with_the_worker(void)
     gv_test_mesh_start_three(nodes);
     gv_test_mesh_put(&nodes[0], WORKER);
     gv_test_mesh_put(&nodes[0], OTHER);
-    GV_AWAIT_FATAL(gv_test_mesh_has_worker(&nodes[1], WORKER) &&
-                   gv_test_mesh_has_worker(&nodes[1], OTHER));
+    GV_AWAIT(gv_test_mesh_has_worker(&nodes[1], WORKER) &&
+             gv_test_mesh_has_worker(&nodes[1], OTHER));
     gv_mesh_set_health(nodes[1].mesh, WORKER, GV_WORKER_NOT_READY, "3 probes failed");
     gv_mesh_set_health(nodes[1].mesh, OTHER, GV_WORKER_READY, "");
-    GV_AWAIT_FATAL(count_opinions(&nodes[0]) == 2 && count_opinions(&nodes[2]) == 2);
+    GV_AWAIT(count_opinions(&nodes[0]) == 2 && count_opinions(&nodes[2]) == 2);
     CU_ASSERT_EQUAL(gv_mesh_delete_worker(nodes[0].mesh, WORKER), GV_OK);
-    GV_AWAIT_FATAL(count_opinions(&nodes[0]) == 1 && count_opinions(&nodes[2]) == 1);
+    GV_AWAIT(count_opinions(&nodes[0]) == 1 && count_opinions(&nodes[2]) == 1);
     gv_test_mesh_kill(&nodes[2]);
     gv_test_mesh_join(&nodes[2], "d", NULL, &nodes[1]);
-    GV_AWAIT_FATAL(count_opinions(&nodes[2]) > 0);
+    GV_AWAIT_THAT(count_opinions(&nodes[2]), >, 0);
     CU_ASSERT_EQUAL(count_opinions(&nodes[2]), 1);
     gv_test_mesh_kill_three(nodes);
 }
@@ -261,25 +261,25 @@ static void a_killed_node_is_declared_dead_and_synchronises_after_a_restart(void
     gv_test_mesh_put(&nodes[0], WORKER);
     gv_test_mesh_chain(chain, 4);
     gv_test_mesh_record(&nodes[1], WORKER, chain, GV_TEST_MESH_CHAIN);
-    GV_AWAIT_FATAL(depth(&nodes[0], WORKER, chain) == GV_TEST_MESH_CHAIN);
-    GV_AWAIT_FATAL(depth(&nodes[2], WORKER, chain) == GV_TEST_MESH_CHAIN);
+    GV_AWAIT_THAT(depth(&nodes[0], WORKER, chain), ==, GV_TEST_MESH_CHAIN);
+    GV_AWAIT_THAT(depth(&nodes[2], WORKER, chain), ==, GV_TEST_MESH_CHAIN);
     gv_test_mesh_kill(&nodes[1]);
     uint64_t killed_us = gv_clock_us();
-    GV_AWAIT_FATAL(gv_test_mesh_status(&nodes[0], "b") == GV_MEMBER_DEAD);
-    GV_AWAIT_FATAL(gv_test_mesh_status(&nodes[2], "b") == GV_MEMBER_DEAD);
+    GV_AWAIT_THAT(gv_test_mesh_status(&nodes[0], "b"), ==, GV_MEMBER_DEAD);
+    GV_AWAIT_THAT(gv_test_mesh_status(&nodes[2], "b"), ==, GV_MEMBER_DEAD);
     printf("dead on all after %.0f ms\n", (double)(gv_clock_us() - killed_us) / 1e3);
     uint64_t later[GV_TEST_MESH_CHAIN];
     gv_test_mesh_chain(later, 5);
     gv_test_mesh_record(&nodes[2], WORKER, later, GV_TEST_MESH_CHAIN);
 
     gv_test_mesh_join(&nodes[1], "b", NULL, &nodes[2]);
-    GV_AWAIT_FATAL(gv_mesh_is_synced(nodes[1].mesh));
+    GV_AWAIT(gv_mesh_is_synced(nodes[1].mesh));
     CU_ASSERT_TRUE(gv_test_mesh_has_worker(&nodes[1], WORKER));
     CU_ASSERT_EQUAL(depth(&nodes[1], WORKER, chain), GV_TEST_MESH_CHAIN);
     CU_ASSERT_EQUAL(depth(&nodes[1], WORKER, later), GV_TEST_MESH_CHAIN);
-    GV_AWAIT_FATAL(gv_test_mesh_status(&nodes[0], "b") == GV_MEMBER_ALIVE);
-    GV_AWAIT_FATAL(gv_test_mesh_same_digest(&nodes[0], &nodes[1]) &&
-                   gv_test_mesh_same_digest(&nodes[2], &nodes[1]));
+    GV_AWAIT_THAT(gv_test_mesh_status(&nodes[0], "b"), ==, GV_MEMBER_ALIVE);
+    GV_AWAIT(gv_test_mesh_same_digest(&nodes[0], &nodes[1]) &&
+             gv_test_mesh_same_digest(&nodes[2], &nodes[1]));
     gv_test_mesh_kill_three(nodes);
 }
 
@@ -312,9 +312,9 @@ static void a_leaving_node_has_the_status_left(void)
     gv_mutex_init(&left.lock);
     gv_test_mesh_start_three(nodes);
     gv_mesh_leave(nodes[2].mesh, raise_flag, &left);
-    GV_AWAIT_FATAL(gv_test_mesh_status(&nodes[0], "c") == GV_MEMBER_LEFT);
-    GV_AWAIT_FATAL(gv_test_mesh_status(&nodes[1], "c") == GV_MEMBER_LEFT);
-    GV_AWAIT_FATAL(is_up(&left));
+    GV_AWAIT_THAT(gv_test_mesh_status(&nodes[0], "c"), ==, GV_MEMBER_LEFT);
+    GV_AWAIT_THAT(gv_test_mesh_status(&nodes[1], "c"), ==, GV_MEMBER_LEFT);
+    GV_AWAIT(is_up(&left));
     gv_test_mesh_kill_three(nodes);
     gv_mutex_deinit(&left.lock);
 }
@@ -347,14 +347,14 @@ static void a_node_without_a_mesh_opens_no_socket(void)
     gv_test_mesh_start(&node);
     struct gv_addr addr = gv_mesh_addr(node.mesh);
     CU_ASSERT_TRUE(gv_addr_is_unspecified(&addr));
-    GV_AWAIT_FATAL(gv_mesh_is_synced(node.mesh));
+    GV_AWAIT(gv_mesh_is_synced(node.mesh));
     gv_test_mesh_put(&node, WORKER);
-    GV_AWAIT_FATAL(gv_test_mesh_has_worker(&node, WORKER));
+    GV_AWAIT(gv_test_mesh_has_worker(&node, WORKER));
     uint64_t chain[GV_TEST_MESH_CHAIN];
     gv_test_mesh_chain(chain, 6);
     gv_test_mesh_record(&node, WORKER, chain, GV_TEST_MESH_CHAIN);
     CU_ASSERT_EQUAL(gv_mesh_delete_worker(node.mesh, WORKER), GV_OK);
-    GV_AWAIT_FATAL(!gv_test_mesh_has_worker(&node, WORKER) && depth(&node, WORKER, chain) == 0);
+    GV_AWAIT(!gv_test_mesh_has_worker(&node, WORKER) && depth(&node, WORKER, chain) == 0);
     gv_test_mesh_kill(&node);
 }
 /* ---- losses and restarts
@@ -384,11 +384,11 @@ static void lost_operations_are_published_again(void)
     }
     gv_test_mesh_record(&nodes[0], WORKER, lost, GV_TEST_MESH_CHAIN);
     CU_ASSERT_EQUAL_FATAL(gv_loop_start(nodes[0].loop), GV_OK);
-    GV_AWAIT_FATAL(gv_test_mesh_counters(&nodes[0]).publish_dropped > 0);
-    GV_AWAIT_FATAL(depth(&nodes[1], WORKER, lost) == GV_TEST_MESH_CHAIN);
-    GV_AWAIT_FATAL(depth(&nodes[2], WORKER, lost) == GV_TEST_MESH_CHAIN);
-    GV_AWAIT_FATAL(gv_test_mesh_same_digest(&nodes[0], &nodes[1]) &&
-                   gv_test_mesh_same_digest(&nodes[0], &nodes[2]));
+    GV_AWAIT_THAT(gv_test_mesh_counters(&nodes[0]).publish_dropped, >, 0);
+    GV_AWAIT_THAT(depth(&nodes[1], WORKER, lost), ==, GV_TEST_MESH_CHAIN);
+    GV_AWAIT_THAT(depth(&nodes[2], WORKER, lost), ==, GV_TEST_MESH_CHAIN);
+    GV_AWAIT(gv_test_mesh_same_digest(&nodes[0], &nodes[1]) &&
+             gv_test_mesh_same_digest(&nodes[0], &nodes[2]));
     gv_test_mesh_kill_three(nodes);
 }
 
@@ -408,10 +408,10 @@ static void a_node_with_a_state_directory_finds_the_others_without_a_seed(void)
     gv_test_mesh_add_seed(&nodes[1], &nodes[0]);
     (void)snprintf(nodes[1].state_dir, sizeof nodes[1].state_dir, "%s", dir);
     gv_test_mesh_start(&nodes[1]);
-    GV_AWAIT_FATAL(gv_test_mesh_alive(&nodes[0]) == 2);
+    GV_AWAIT_THAT(gv_test_mesh_alive(&nodes[0]), ==, 2);
     char path[160];
     (void)snprintf(path, sizeof path, "%s/mesh.state", dir);
-    GV_AWAIT_FATAL(file_says(path, "member "));
+    GV_AWAIT(file_says(path, "member "));
     /* A raised incarnation is saved too, because a restart must begin above it. */
     struct gv_mesh_view view;
     char line[64];
@@ -420,9 +420,9 @@ static void a_node_with_a_state_directory_finds_the_others_without_a_seed(void)
     (void)snprintf(line, sizeof line, "incarnation %llu\n",
                    (unsigned long long)view.incarnation + 1);
     gv_mesh_view_deinit(&view);
-    GV_AWAIT_FATAL(file_says(path, line));
+    GV_AWAIT(file_says(path, line));
     gv_test_mesh_kill(&nodes[1]);
-    GV_AWAIT_FATAL(gv_test_mesh_status(&nodes[0], "b") == GV_MEMBER_DEAD);
+    GV_AWAIT_THAT(gv_test_mesh_status(&nodes[0], "b"), ==, GV_MEMBER_DEAD);
     /* As if killed during a write: the old file counts, the incomplete new one is overwritten. */
     char half[168];
     (void)snprintf(half, sizeof half, "%s.new", path);
@@ -430,8 +430,8 @@ static void a_node_with_a_state_directory_finds_the_others_without_a_seed(void)
     gv_test_mesh_prepare(&nodes[1], "b");
     (void)snprintf(nodes[1].state_dir, sizeof nodes[1].state_dir, "%s", dir);
     gv_test_mesh_start(&nodes[1]);
-    GV_AWAIT_FATAL(gv_test_mesh_alive(&nodes[1]) == 2);
-    GV_AWAIT_FATAL(gv_test_mesh_status(&nodes[0], "b") == GV_MEMBER_ALIVE);
+    GV_AWAIT_THAT(gv_test_mesh_alive(&nodes[1]), ==, 2);
+    GV_AWAIT_THAT(gv_test_mesh_status(&nodes[0], "b"), ==, GV_MEMBER_ALIVE);
     CU_ASSERT_NOT_EQUAL(access(half, F_OK), 0);
     gv_test_mesh_kill(&nodes[0]);
     gv_test_mesh_kill(&nodes[1]);
@@ -462,10 +462,11 @@ static void a_malformed_state_file_is_logged_and_replaced(void)
         gv_test_mesh_prepare(&node, "a");
         (void)snprintf(node.state_dir, sizeof node.state_dir, "%s", dir);
         gv_test_mesh_start(&node);
-        GV_AWAIT_FATAL(gv_capture_lines("state.nonsense", "mesh.state", "written anew") == 1);
-        GV_AWAIT_FATAL(gv_capture_lines("state.no_identity", "node.key",
-                                        i == 1 ? "chmod 600" : "it is not a node key") == 1);
-        GV_AWAIT_FATAL(file_says(path, "grapevine-mesh 1\nincarnation "));
+        GV_AWAIT_THAT(gv_capture_lines("state.nonsense", "mesh.state", "written anew"), ==, 1);
+        GV_AWAIT_THAT(gv_capture_lines("state.no_identity", "node.key",
+                                       i == 1 ? "chmod 600" : "it is not a node key"),
+                      ==, 1);
+        GV_AWAIT(file_says(path, "grapevine-mesh 1\nincarnation "));
         CU_ASSERT_EQUAL(gv_test_mesh_alive(&node), 1);
         gv_test_mesh_kill(&node);
         gv_capture_close();
@@ -484,7 +485,7 @@ static void operations_are_visible_on_all_nodes(void)
         gv_test_mesh_chain(chain, 100 + i);
         gv_test_mesh_record(&nodes[i % 3], WORKER, chain, GV_TEST_MESH_CHAIN);
         for (int k = 0; k < 3; k++) {
-            GV_AWAIT_FATAL(depth(&nodes[k], WORKER, chain) == GV_TEST_MESH_CHAIN);
+            GV_AWAIT_THAT(depth(&nodes[k], WORKER, chain), ==, GV_TEST_MESH_CHAIN);
         }
     }
     gv_test_mesh_kill_three(nodes);

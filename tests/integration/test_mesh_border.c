@@ -25,13 +25,13 @@ static void another_cluster_id_is_refused_by_both_sides_with_both_values(void)
     right.config.mesh_sync_timeout_ms = 300;
     gv_test_mesh_add_seed(&right, &left);
     gv_test_mesh_start(&right);
-    GV_AWAIT_FATAL(gv_capture_lines("mesh.refused", "ours=test", "theirs=elsewhere") == 1);
-    GV_AWAIT_FATAL(gv_capture_lines("mesh.refused", "ours=elsewhere", "theirs=test") == 1);
-    GV_AWAIT_FATAL(gv_test_mesh_counters(&left).refused_cluster >= 1 &&
-                   gv_test_mesh_counters(&right).refused_cluster >= 1);
+    GV_AWAIT_THAT(gv_capture_lines("mesh.refused", "ours=test", "theirs=elsewhere"), ==, 1);
+    GV_AWAIT_THAT(gv_capture_lines("mesh.refused", "ours=elsewhere", "theirs=test"), ==, 1);
+    GV_AWAIT(gv_test_mesh_counters(&left).refused_cluster >= 1 &&
+             gv_test_mesh_counters(&right).refused_cluster >= 1);
     CU_ASSERT_EQUAL(gv_test_mesh_alive(&left), 1);
     CU_ASSERT_EQUAL(gv_test_mesh_alive(&right), 1);
-    GV_AWAIT_FATAL(gv_capture_lines("mesh.alone", "seeds=1", "keep trying") == 1); /* the right */
+    GV_AWAIT_THAT(gv_capture_lines("mesh.alone", "seeds=1", "keep trying"), ==, 1); /* the right */
     gv_test_mesh_kill(&left);
     gv_test_mesh_kill(&right);
     gv_capture_close();
@@ -47,10 +47,10 @@ static void another_block_size_is_refused_by_both_sides_with_both_values(void)
     right.config.block_bytes = 128;
     gv_test_mesh_add_seed(&right, &left);
     gv_test_mesh_start(&right);
-    GV_AWAIT_FATAL(gv_capture_lines("what=block_bytes", "ours=256", "theirs=128") == 1);
-    GV_AWAIT_FATAL(gv_capture_lines("what=block_bytes", "ours=128", "theirs=256") == 1);
-    GV_AWAIT_FATAL(gv_test_mesh_counters(&left).refused_block >= 1 &&
-                   gv_test_mesh_counters(&right).refused_block >= 1);
+    GV_AWAIT_THAT(gv_capture_lines("what=block_bytes", "ours=256", "theirs=128"), ==, 1);
+    GV_AWAIT_THAT(gv_capture_lines("what=block_bytes", "ours=128", "theirs=256"), ==, 1);
+    GV_AWAIT(gv_test_mesh_counters(&left).refused_block >= 1 &&
+             gv_test_mesh_counters(&right).refused_block >= 1);
     gv_test_mesh_kill(&left);
     gv_test_mesh_kill(&right);
     gv_capture_close();
@@ -79,12 +79,12 @@ static void another_key_is_refused_by_both_sides_with_both_ids(void)
     char theirs[64];
     (void)snprintf(ours, sizeof ours, "ours=%s", left_id);
     (void)snprintf(theirs, sizeof theirs, "theirs=%s", right_id);
-    GV_AWAIT_FATAL(gv_capture_lines("what=key", ours, theirs) == 1);
+    GV_AWAIT_THAT(gv_capture_lines("what=key", ours, theirs), ==, 1);
     (void)snprintf(ours, sizeof ours, "ours=%s", right_id);
     (void)snprintf(theirs, sizeof theirs, "theirs=%s", left_id);
-    GV_AWAIT_FATAL(gv_capture_lines("what=key", ours, theirs) == 1);
-    GV_AWAIT_FATAL(gv_test_mesh_counters(&left).refused_key >= 1 &&
-                   gv_test_mesh_counters(&right).refused_key >= 1);
+    GV_AWAIT_THAT(gv_capture_lines("what=key", ours, theirs), ==, 1);
+    GV_AWAIT(gv_test_mesh_counters(&left).refused_key >= 1 &&
+             gv_test_mesh_counters(&right).refused_key >= 1);
     gv_test_mesh_kill(&left);
     gv_test_mesh_kill(&right);
     gv_capture_close();
@@ -117,13 +117,13 @@ static void another_fingerprint_key_is_refused_by_both_sides_with_both_values(vo
                    gv_key_id_format(gv_keyring_fingerprint_id(rotated), id));
     (void)snprintf(theirs, sizeof theirs, "theirs=%s",
                    gv_key_id_format(gv_keyring_fingerprint_id(fresh), id));
-    GV_AWAIT_FATAL(gv_capture_lines("what=fingerprint", ours, theirs) == 1);
+    GV_AWAIT_THAT(gv_capture_lines("what=fingerprint", ours, theirs), ==, 1);
     (void)snprintf(theirs, sizeof theirs, "theirs=%s",
                    gv_key_id_format(gv_keyring_fingerprint_id(rotated), id));
     (void)snprintf(ours, sizeof ours, "ours=%s",
                    gv_key_id_format(gv_keyring_fingerprint_id(fresh), id));
-    GV_AWAIT_FATAL(gv_capture_lines("what=fingerprint", ours, theirs) == 1);
-    CU_ASSERT_TRUE(gv_capture_lines("mesh.refused", "took part in the rotation", "") >= 2);
+    GV_AWAIT_THAT(gv_capture_lines("what=fingerprint", ours, theirs), ==, 1);
+    GV_ASSERT_THAT(gv_capture_lines("mesh.refused", "took part in the rotation", ""), >=, 2);
     CU_ASSERT_EQUAL(gv_test_mesh_alive(&left), 1);
     CU_ASSERT_EQUAL(gv_test_mesh_alive(&right), 1);
     gv_test_mesh_kill(&left);
@@ -141,8 +141,8 @@ static void a_node_without_a_key_is_refused_by_one_with_a_key(void)
     struct gv_keyring *ring = make_keyring(id);
     gv_test_mesh_join(&left, "left", ring, NULL);
     gv_test_mesh_join(&right, "right", NULL, &left);
-    GV_AWAIT_FATAL(gv_test_mesh_counters(&left).refused_key >= 1 &&
-                   gv_test_mesh_counters(&right).refused_key >= 1);
+    GV_AWAIT(gv_test_mesh_counters(&left).refused_key >= 1 &&
+             gv_test_mesh_counters(&right).refused_key >= 1);
     CU_ASSERT_EQUAL(gv_test_mesh_alive(&left), 1);
     gv_test_mesh_kill(&left);
     gv_test_mesh_kill(&right);
@@ -157,15 +157,16 @@ static void nodes_with_the_same_key_encrypt_everything(void)
     uint64_t chain[GV_TEST_MESH_CHAIN];
     gv_test_mesh_join(&nodes[0], "a", ring, NULL);
     gv_test_mesh_join(&nodes[1], "b", ring, &nodes[0]);
-    GV_AWAIT_FATAL(gv_test_mesh_alive(&nodes[0]) == 2 && gv_test_mesh_alive(&nodes[1]) == 2);
+    GV_AWAIT(gv_test_mesh_alive(&nodes[0]) == 2 && gv_test_mesh_alive(&nodes[1]) == 2);
     gv_test_mesh_chain(chain, 8);
     gv_test_mesh_record(&nodes[0], WORKER, chain, GV_TEST_MESH_CHAIN);
-    GV_AWAIT_FATAL(gv_test_mesh_depth(&nodes[1], WORKER, chain, GV_TEST_MESH_CHAIN) ==
-                   GV_TEST_MESH_CHAIN);
+    GV_AWAIT_THAT(gv_test_mesh_depth(&nodes[1], WORKER, chain, GV_TEST_MESH_CHAIN), ==,
+                  GV_TEST_MESH_CHAIN);
     struct gv_mesh_view view;
     CU_ASSERT_EQUAL_FATAL(gv_mesh_view_get(nodes[1].mesh, &view), GV_OK);
     CU_ASSERT_TRUE(view.encrypted);
-    CU_ASSERT_TRUE(view.session_count > 0 && view.sessions[0].encrypted);
+    GV_ASSERT_THAT(view.session_count, >, 0);
+    CU_ASSERT(view.sessions[0].encrypted);
     CU_ASSERT_EQUAL(view.mesh.packets_replayed, 0);
     gv_mesh_view_deinit(&view);
     gv_test_mesh_kill(&nodes[0]);
@@ -201,14 +202,14 @@ static void a_taken_port_and_a_malformed_seed_are_logged_with_advice(void)
     gv_capture_open();
     second.config.mesh_port = view.bound.port;
     CU_ASSERT_EQUAL(gv_mesh_open(second.loop, &options, &second.mesh), GV_EEXISTS);
-    GV_AWAIT_FATAL(gv_capture_lines("mesh.unbound", "GV_EEXISTS", "--mesh-port") == 1);
+    GV_AWAIT_THAT(gv_capture_lines("mesh.unbound", "GV_EEXISTS", "--mesh-port"), ==, 1);
     second.config.mesh_port = 0;
     (void)snprintf(second.seed_text[0], sizeof second.seed_text[0], "host:99999");
     second.seed_items[0] = second.seed_text[0];
     second.config.seeds.items = second.seed_items;
     second.config.seeds.count = 1;
     CU_ASSERT_EQUAL(gv_mesh_open(second.loop, &options, &second.mesh), GV_EINVAL);
-    GV_AWAIT_FATAL(gv_capture_lines("seed.unusable", "seed=host:99999", "HOST:PORT") == 1);
+    GV_AWAIT_THAT(gv_capture_lines("seed.unusable", "seed=host:99999", "HOST:PORT"), ==, 1);
     second.config.seeds.count = 0;
     CU_ASSERT_EQUAL_FATAL(gv_mesh_open(second.loop, &options, &second.mesh), GV_OK);
     gv_capture_close();
@@ -229,7 +230,7 @@ static void without_keys_only_loopback_is_bound(void)
     gv_capture_open();
     node.config.mesh_host = "192.0.2.1"; /* reserved for documentation: no host has it */
     CU_ASSERT_NOT_EQUAL(gv_mesh_open(node.loop, &options, &node.mesh), GV_OK);
-    GV_AWAIT_FATAL(gv_capture_lines("mesh.unbound", "addr=192.0.2.1", "--mesh-host") == 1);
+    GV_AWAIT_THAT(gv_capture_lines("mesh.unbound", "addr=192.0.2.1", "--mesh-host"), ==, 1);
     node.config.mesh_host = "0.0.0.0";
     gv_capture_close();
     CU_ASSERT_EQUAL_FATAL(gv_mesh_open(node.loop, &options, &node.mesh), GV_OK);

@@ -90,9 +90,10 @@ static void an_alias_shares_the_trie_of_its_model(void)
                                           (struct gv_explain_headers){.target = {NULL, 0}}),
                           GV_OK);
     CU_ASSERT_STRING_EQUAL(explain.legs[0].key, "regular::m");
-    CU_ASSERT(explain.legs[0].decision.depth >= COLD_BYTES / rig.config.block_bytes);
+    GV_ASSERT_THAT(explain.legs[0].decision.depth, >=, COLD_BYTES / rig.config.block_bytes);
     CU_ASSERT_STRING_EQUAL(explain.asked_model, "x");
-    CU_ASSERT(explain.is_fallback && strcmp(explain.preferred_model, "gone") == 0);
+    CU_ASSERT(explain.is_fallback);
+    CU_ASSERT_STRING_EQUAL(explain.preferred_model, "gone");
     gv_explain_deinit(&explain);
     free(body);
     stop();
@@ -187,11 +188,13 @@ static void a_fallback_takes_over_when_the_last_worker_dies_before_output(void)
     const struct gv_metric *unserved = gv_metric_get(gv_unserved_family, (const char *[]){"m"});
     set_fallback(0);
     start();
-    CU_ASSERT(is_answered(POST(.user = 1)) && last_engine[1] == first);
+    CU_ASSERT(is_answered(POST(.user = 1)));
+    CU_ASSERT_EQUAL(last_engine[1], first);
     deeds[2] = DEED_DIE_ONCE;
-    CU_ASSERT(is_answered(POST(.user = 2)) && last_engine[2] == second);
+    CU_ASSERT(is_answered(POST(.user = 2)));
+    CU_ASSERT_EQUAL(last_engine[2], second);
     CU_ASSERT(gv_fake_was_sent(second, "\"model\":\"" LONG "\","));
-    GV_AWAIT(fallbacks() == before + 1);
+    GV_AWAIT_THAT(fallbacks(), ==, before + 1);
     CU_ASSERT_EQUAL(gv_metric_value(unserved), 1);
     stop();
 }
@@ -207,7 +210,8 @@ static void a_waiting_request_moves_when_its_model_loses_its_workers(void)
     close_queue();
     int fd = ENQUEUE(.user = 1);
     gv_rig_set_state(&rig, first->url, GV_WORKER_NOT_READY);
-    CU_ASSERT(is_answered(fd) && last_engine[1] == second);
+    CU_ASSERT(is_answered(fd));
+    CU_ASSERT_EQUAL(last_engine[1], second);
     CU_ASSERT_EQUAL(waiting(), 0);
     stop();
 }
@@ -220,12 +224,15 @@ static void a_fallback_relieves_a_queue_that_is_older_than_its_wait(void)
     set_fallback(10 * GV_QUEUE_PERIOD_MS + 300); /* a little more than close_queue() has */
     start();
     close_queue();
-    CU_ASSERT(is_answered(POST(.user = 1)) && last_engine[1] == second);
+    CU_ASSERT(is_answered(POST(.user = 1)));
+    CU_ASSERT_EQUAL(last_engine[1], second);
     set_fallback(1000);
     close_queue();
-    CU_ASSERT(is_answered(POST(.user = 2)) && last_engine[2] == second);
+    CU_ASSERT(is_answered(POST(.user = 2)));
+    CU_ASSERT_EQUAL(last_engine[2], second);
     open_queue();
-    CU_ASSERT(is_answered(POST(.user = 3)) && last_engine[3] == first);
+    CU_ASSERT(is_answered(POST(.user = 3)));
+    CU_ASSERT_EQUAL(last_engine[3], first);
     stop();
 }
 
@@ -246,7 +253,8 @@ static void a_request_moves_between_a_pair_and_a_single_worker(void)
         deeds[1] = DEED_DIE_ONCE;
         CU_ASSERT(is_answered(POST(.user = 1, .is_stream = true)));
         struct gv_fake *last = is_pair_first ? single : decode;
-        CU_ASSERT(last_engine[1] == last && gv_fake_was_sent(last, "\"model\":\"" LONG "\""));
+        CU_ASSERT_EQUAL(last_engine[1], last);
+        CU_ASSERT(gv_fake_was_sent(last, "\"model\":\"" LONG "\""));
         CU_ASSERT(gv_fake_was_sent(last, "\"stream\":true"));
         /* With the protocol of SGLang, the answer can come before the prefill worker has read. */
         GV_AWAIT(is_pair_first || gv_fake_was_sent(prefill, "\"model\":\"" LONG "\""));

@@ -37,7 +37,7 @@ static void end_in_agreement(struct gv_hosts *hosts, uint64_t healed_at_ms)
 {
     CU_ASSERT_TRUE(gv_hosts_await_agreement(hosts));
     uint64_t took_ms = gv_test_now_ms() - healed_at_ms;
-    CU_ASSERT_TRUE(took_ms <= HEAL_BOUND_MS);
+    GV_ASSERT_THAT(took_ms, <=, HEAL_BOUND_MS);
     printf("(agreement after %llu ms) ", (unsigned long long)took_ms);
     CU_ASSERT_EQUAL(gv_hosts_vinectl(hosts, 0, "diff", "--deep"), 0);
     gv_hosts_close(hosts);
@@ -52,7 +52,7 @@ static void three_hosts_find_each_other_through_one_seed(void)
     }
     CU_ASSERT_TRUE(gv_hosts_await_agreement(&hosts));
     /* On a busy machine, a node is suspected for a moment now and then. */
-    GV_AWAIT(gv_hosts_vinectl(&hosts, 1, "status", NULL) == 0);
+    GV_AWAIT_THAT(gv_hosts_vinectl(&hosts, 1, "status", NULL), ==, 0);
     end_in_agreement(&hosts, gv_test_now_ms());
 }
 
@@ -81,7 +81,7 @@ static void an_unreachable_host_is_declared_dead_without_load_and_rejoins(void)
     CU_ASSERT_TRUE_FATAL(gv_hosts_await_agreement(&hosts));
     gv_hosts_fault(&hosts, 2, "{\"kind\":\"hang_before_head\",\"count\":8}");
     int asking = gv_hosts_chat_begin(&hosts, 2, 500);
-    CU_ASSERT_TRUE_FATAL(asking >= 0);
+    GV_ASSERT_THAT_FATAL(asking, >=, 0);
     GV_AWAIT(is_in_flight_there(&hosts, 1));
 
     gv_lan_cut(&hosts.lan, 2, true);
@@ -90,7 +90,7 @@ static void an_unreachable_host_is_declared_dead_without_load_and_rejoins(void)
         CU_ASSERT_TRUE(gv_hosts_await_status(&hosts, i, 2, "dead"));
     }
     uint64_t took_ms = gv_test_now_ms() - cut_at_ms;
-    CU_ASSERT_TRUE(took_ms <= DEATH_BOUND_MS);
+    GV_ASSERT_THAT(took_ms, <=, DEATH_BOUND_MS);
     printf("(dead after %llu ms) ", (unsigned long long)took_ms);
     GV_AWAIT(is_in_flight_there(&hosts, 0));
     close(asking);
@@ -127,7 +127,7 @@ static void both_sides_of_a_partition_serve_requests_and_merge_afterwards(void)
     }
     for (size_t i = 0; i < 3; i++) {
         CU_ASSERT_TRUE(gv_hosts_await_without(&hosts, i, SECOND));
-        CU_ASSERT_TRUE(gv_hosts_number(&hosts, i, "/grapevine/v1/workers", FIRST, "blocks") > 0);
+        GV_ASSERT_THAT(gv_hosts_number(&hosts, i, "/grapevine/v1/workers", FIRST, "blocks"), >, 0);
     }
     end_in_agreement(&hosts, healed_at_ms);
 }
@@ -291,7 +291,7 @@ static void unauthenticated_peers_are_disconnected_and_counted(void)
     for (size_t i = 0; i < 3; i++) {
         strangers.items[i].fd = connect_mesh(&hosts, 0, 2);
     }
-    CU_ASSERT_TRUE(send(strangers.items[2].fd, garbage, sizeof garbage - 1, MSG_NOSIGNAL) > 0);
+    GV_ASSERT_THAT(send(strangers.items[2].fd, garbage, sizeof garbage - 1, MSG_NOSIGNAL), >, 0);
     gv_hosts_chat_some(&hosts, 2, 0, 10);
     CU_ASSERT_TRUE(gv_test_await(are_shut_out, &strangers, PROVE_BOUND_MS));
     for (size_t i = 0; i < 3; i++) {
@@ -343,7 +343,7 @@ static void a_node_with_a_late_clock_refuses_newer_stamps(void)
     struct gv_hosts hosts;
     start_apart(&hosts, -3600000);
     CU_ASSERT_TRUE(says_clocks_differ(&hosts, 2));
-    GV_AWAIT(refused_stamps(&hosts, 2) >= 10);
+    GV_AWAIT_THAT(refused_stamps(&hosts, 2), >=, 10);
     GV_AWAIT(two_are_equal(&hosts));
     CU_ASSERT_EQUAL(refused_stamps(&hosts, 0) + refused_stamps(&hosts, 1), 0);
     CU_ASSERT_EQUAL(gv_hosts_chat(&hosts, 2, 200), 200);
@@ -361,7 +361,7 @@ static void a_node_with_an_early_clock_changes_no_other_clock(void)
     long before = entries(&hosts, 0);
     gv_hosts_chat_some(&hosts, 1, 200, 10); /* still stamped with the right time */
     GV_AWAIT(two_are_equal(&hosts));
-    CU_ASSERT_TRUE(entries(&hosts, 0) > before);
+    GV_ASSERT_THAT(entries(&hosts, 0), >, before);
     gv_hosts_close(&hosts);
 }
 

@@ -93,7 +93,7 @@ static void a_node_paused_for_30_s_synchronises_again(void)
     gv_process_signal(&hosts.nodes[2].process, SIGSTOP);
     CU_ASSERT_TRUE(gv_hosts_await_status(&hosts, 0, 2, "dead"));
     gv_hosts_chat_some(&hosts, 0, 100, 20);
-    GV_AWAIT(gv_test_now_ms() >= until_ms);
+    GV_AWAIT_THAT(gv_test_now_ms(), >=, until_ms);
     long deaths = gv_hosts_number(&hosts, 0, "/grapevine/v1/status", "", "deaths");
     uint64_t mended_at_ms = gv_test_now_ms();
     gv_process_signal(&hosts.nodes[2].process, SIGCONT);
@@ -163,7 +163,7 @@ static void a_full_disk_is_reported_and_the_state_is_written_once_there_is_room(
     gv_hosts_chat_some(&hosts, 0, 0, 10);
     CU_ASSERT_TRUE(gv_hosts_await_agreement(&hosts));
     CU_ASSERT_FALSE(knows_the_third(state));
-    CU_ASSERT_TRUE(gv_hosts_number(&hosts, 0, "/grapevine/v1/status", "", "state_failed") >= 1);
+    GV_ASSERT_THAT(gv_hosts_number(&hosts, 0, "/grapevine/v1/status", "", "state_failed"), >=, 1);
 
     CU_ASSERT_EQUAL(unlink(ballast), 0);
     GV_AWAIT(knows_the_third(state));

@@ -62,9 +62,9 @@ static void work(void)
             agent->len += (size_t)len;
         } else if (len == 0 || errno != EAGAIN) {
             *rest = '\0';
-            CU_ASSERT(strncmp(agent->response, "HTTP/1.1 200", 12) == 0 &&
-                      strstr(agent->response, "data: [DONE]") != NULL &&
-                      strstr(agent->response, "\"error\"") == NULL);
+            CU_ASSERT_EQUAL(strncmp(agent->response, "HTTP/1.1 200", 12), 0);
+            GV_ASSERT_CONTAINS(agent->response, "data: [DONE]");
+            GV_ASSERT_LACKS(agent->response, "\"error\"");
             close(agent->fd);
             agent->fd = -1;
             turn_count += 1;
@@ -99,7 +99,7 @@ static void restart_under_load(size_t number)
 {
     struct gv_world_node *node = &world.nodes[number];
     for (uint64_t end_ms = gv_test_now_ms() + 300000; !holds_requests(node); work()) {
-        CU_ASSERT_FATAL(gv_test_now_ms() < end_ms);
+        GV_ASSERT_THAT_FATAL(gv_test_now_ms(), <, end_ms);
     }
     stopping_node = number;
     work(); /* the node accepts the connections that were just opened */

@@ -260,7 +260,7 @@ static void a_slow_replacement_is_named_by_all_nodes_and_avoided(void)
         }
         CU_ASSERT(has_logged(&world.nodes[0], "worker.slow", sick, true));
         CU_ASSERT(has_logged(&world.nodes[1], "worker.slow", sick, true));
-        CU_ASSERT(gv_world_stat(sick, "requests") < 90);
+        GV_ASSERT_THAT(gv_world_stat(sick, "requests"), <, 90);
         end_with_blame_for(sick);
     }
 }

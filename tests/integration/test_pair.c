@@ -41,7 +41,7 @@ static void both_legs_get_the_same_new_bootstrap_room_and_decode_answers(void)
         gv_fake_number(prefill, ROOM, rooms[i][0], sizeof rooms[i][0]);
         gv_fake_number(decode, ROOM, rooms[i][1], sizeof rooms[i][1]);
         CU_ASSERT_STRING_EQUAL(rooms[i][0], rooms[i][1]);
-        CU_ASSERT(strlen(rooms[i][0]) > 1);
+        GV_ASSERT_THAT(strlen(rooms[i][0]), >, 1);
     }
     CU_ASSERT_STRING_NOT_EQUAL(rooms[0][0], rooms[1][0]);
     CU_ASSERT_FALSE(gv_fake_was_sent(decode, "evil"));
@@ -146,7 +146,7 @@ static void prefill_that_hands_nothing_over_is_logged(void)
         CU_ASSERT_EQUAL(reply.status, 200);
         CU_ASSERT_EQUAL(atomic_load(&decode->request_count), 1);
         gv_rig_stop(&rig);
-        GV_AWAIT(gv_capture_lines("pair.lost_prefill", "vllm-store", "") == rows[i].logged);
+        GV_AWAIT_THAT(gv_capture_lines("pair.lost_prefill", "vllm-store", ""), ==, rows[i].logged);
         gv_capture_close();
     }
 }
@@ -205,7 +205,7 @@ static void disconnect_while_the_bootstrap_service_is_asked_leaves_nothing(void)
 {
     struct gv_fake *bootstrap = start_mooncake(gv_fake_never);
     int fd = gv_talk_post(rig.port, CHAT, GV_RIG_BODY);
-    GV_AWAIT(atomic_load(&bootstrap->request_count) > 0);
+    GV_AWAIT_THAT(atomic_load(&bootstrap->request_count), >, 0);
     close(fd);
     GV_AWAIT(gv_rig_is_unloaded(&rig));
     gv_rig_stop(&rig);

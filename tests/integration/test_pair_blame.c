@@ -121,7 +121,7 @@ static void the_worker_that_prevents_the_handover_is_avoided_and_its_partner_is_
          * pair again and tells the two apart. From then on the broken worker has failed more often
          * than any partner. While it has a partner that it has not met, a failure may also be put
          * down to different versions, until gv_blame_may_excuse() ends that. */
-        CU_ASSERT(failures <= THRESHOLD + (others == 1 ? 3 : GV_BLAME_WEIGHT_MAX - 1));
+        GV_ASSERT_THAT(failures, <=, THRESHOLD + (others == 1 ? 3 : GV_BLAME_WEIGHT_MAX - 1));
         for (int i = 0; i < 8; i++) {
             CU_ASSERT_EQUAL(ask("hello", number++), 200);
         }

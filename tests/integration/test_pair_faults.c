@@ -42,8 +42,11 @@ static void fail(int leg, const char *fault, int status, int other, bool whole)
     gv_world_fault(&world.workers[leg], fault);
     int fd = gv_world_send_chat(&world.nodes[hangs ? 1 : 0], "tell me", true);
     struct gv_reply reply = gv_talk_finish(fd);
-    CU_ASSERT_TRUE(reply.status == status || reply.status == other);
-    CU_ASSERT(reply.whole == whole && reply.is_cut != whole);
+    if (reply.status != status) {
+        CU_ASSERT_EQUAL(reply.status, other);
+    }
+    CU_ASSERT_EQUAL(reply.whole, whole);
+    CU_ASSERT_NOT_EQUAL(reply.is_cut, whole);
     GV_AWAIT(gv_talk_accepts(world.workers[leg].port));
     gv_world_order(&world.workers[leg], "reset");
     CU_ASSERT_TRUE(gv_world_await_idle(&world));

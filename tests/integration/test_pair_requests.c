@@ -111,7 +111,7 @@ static struct gv_world_node *start(const char *protocol, int prefills, int decod
     }
     world.node_flags = flags;
     struct gv_world_node *node = gv_world_add_node(&world, all);
-    GV_AWAIT_FATAL(gv_world_healthy(node) == engine_count && gv_world_node_is_ready(node));
+    GV_AWAIT(gv_world_healthy(node) == engine_count && gv_world_node_is_ready(node));
     return node;
 }
 
@@ -164,7 +164,9 @@ static void a_prefill_worker_with_a_closed_bootstrap_port_is_avoided(void)
     CU_ASSERT_EQUAL(atomic_load(&posts[2]), 12 + 2);
     char line[160];
     snprintf(line, sizeof line, "worker=%s partner=%s", gv_fakes[0].url, gv_fakes[2].url);
-    CU_ASSERT(atomic_load(&posts[2]) != 14 || gv_process_await(&node->process, line, NULL, 0));
+    if (atomic_load(&posts[2]) == 14) {
+        CU_ASSERT(gv_process_await(&node->process, line, NULL, 0));
+    }
     stop();
 }
 
@@ -212,7 +214,7 @@ static void decode_workers_without_a_cache_share_the_questions_on_one_document(v
             char end[32];
             snprintf(end, sizeof end, " %d: decode waits", question);
             fds[question] = gv_talk_post(node->port, COMPLETIONS, completion(1, 3000, end));
-            GV_AWAIT(prefill_posts() == question + 1);
+            GV_AWAIT_THAT(prefill_posts(), ==, question + 1);
         }
         for (int at = 1; at <= decodes; at++) {
             CU_ASSERT_EQUAL(gv_world_load(node, gv_fakes[at].url), 2);
@@ -296,7 +298,9 @@ static void prefill_is_asked_in_every_api_and_only_if_decode_can_use_it(void)
             bool is_stored = rows[i].way == BY_STORE && has_store;
             snprintf(body, sizeof body, "{\"model\":\"m\",%s}", rows[i].members);
             long handed = ask(rows[i].path, body, "handed");
-            CU_ASSERT(is_stored || handed == (rows[i].way == HANDED));
+            if (!is_stored) {
+                CU_ASSERT_EQUAL(handed, (rows[i].way == HANDED));
+            }
             CU_ASSERT_EQUAL(prefill_posts() - before, rows[i].way == HANDED || is_stored);
         }
         stop();
@@ -359,7 +363,7 @@ static void prefill_is_asked_unless_decode_is_known_to_hold_the_prompt(void)
     /* The first request for a document is still at prefill. */
     struct gv_world_node *node = start("vllm", 1, 1, NULL, NULL);
     int fd = gv_talk_post(node->port, COMPLETIONS, completion(1, 3000, " prefill waits"));
-    GV_AWAIT(prefill_posts() == 1);
+    GV_AWAIT_THAT(prefill_posts(), ==, 1);
     CU_ASSERT_EQUAL(ask(COMPLETIONS, completion(1, 3000, ""), "handed"), 1);
     close(fd);
     stop();

@@ -44,7 +44,7 @@ static void decode_gets_the_kv_transfer_params_of_prefill(void)
         CU_ASSERT_TRUE(reply.whole);
         CU_ASSERT_EQUAL(gv_reply_number(&reply, "completion_tokens"), 5);
         CU_ASSERT_EQUAL(strstr(reply.body, "data: [DONE]") != NULL, i == 0);
-        CU_ASSERT_PTR_NULL(strstr(reply.body, "kv_transfer_params"));
+        GV_ASSERT_LACKS(reply.body, "kv_transfer_params");
         CU_ASSERT_TRUE(gv_world_was_sent(prefill, "do_remote_decode"));
         CU_ASSERT_FALSE(gv_world_was_sent(prefill, "evil"));
         CU_ASSERT_FALSE(gv_world_was_sent(prefill, "bootstrap_room"));
@@ -75,8 +75,12 @@ static void cached_tokens_are_those_that_prefill_had(void)
         CU_ASSERT_EQUAL(reply.status, 200);
         CU_ASSERT_TRUE(reply.whole);
         long cached = gv_reply_number(&reply, "cached_tokens");
-        CU_ASSERT(i == 0 ? cached == 0 : cached > 0);
-        CU_ASSERT(cached < gv_reply_number(&reply, "prompt_tokens"));
+        if (i == 0) {
+            CU_ASSERT_EQUAL(cached, 0);
+        } else {
+            GV_ASSERT_THAT(cached, >, 0);
+        }
+        GV_ASSERT_THAT(cached, <, gv_reply_number(&reply, "prompt_tokens"));
     }
     CU_ASSERT_TRUE(gv_world_await_idle(&world));
     gv_world_end(&world);
@@ -147,7 +151,7 @@ static void retry_begins_with_prefill(void)
     struct gv_world_node *node = start(three_retries);
     fails(node, prefill, "{\"kind\":\"error\",\"status\":429,\"count\":1}", 200, 1);
     fails(node, decode, "{\"kind\":\"error\",\"status\":429,\"count\":2}", 200, 0);
-    CU_ASSERT_TRUE(gv_world_stat(prefill, "finished") >= 2);
+    GV_ASSERT_THAT(gv_world_stat(prefill, "finished"), >=, 2);
     gv_world_end(&world);
 }
 

@@ -46,7 +46,7 @@ static struct gv_world_node *start(const char *policy)
         atomic_store(&versions[i], 0);
     }
     struct gv_world_node *node = gv_world_add_node_for_fakes(&world, POOL_SIZE, flags);
-    GV_AWAIT(gv_world_healthy(node) == 2 * POOL_SIZE);
+    GV_AWAIT_THAT(gv_world_healthy(node), ==, 2 * POOL_SIZE);
     return node;
 }
 
@@ -90,10 +90,10 @@ static void nodes_learn_which_pairs_work_and_blame_no_worker(void)
         int learning = send_requests(node, 1000);
         int later = send_requests(node, 2000);
         printf("seed %d: %d prefills in vain, then %d\n", (int)seed, learning, later);
-        CU_ASSERT(learning <= 2 * POOL_SIZE * POOL_SIZE);
-        CU_ASSERT(later <= POOL_SIZE);
+        GV_ASSERT_THAT(learning, <=, 2 * POOL_SIZE * POOL_SIZE);
+        GV_ASSERT_THAT(later, <=, POOL_SIZE);
         for (int i = 0; i < 2 * POOL_SIZE; i++) {
-            CU_ASSERT(atomic_load(&served[i]) > 0);
+            GV_ASSERT_THAT(atomic_load(&served[i]), >, 0);
         }
         CU_ASSERT_TRUE(gv_process_has_said(&node->process, "pair.incompatible"));
         CU_ASSERT_FALSE(gv_process_has_said(&node->process, "pair.blamed"));

@@ -114,7 +114,7 @@ static void every_path_in_the_table_above_is_in_the_manual(void)
     snprintf(name, sizeof name, "%s/docs/reference/paths.md", getenv("GV_SOURCE"));
     FILE *file = fopen(name, "r");
     CU_ASSERT_PTR_NOT_NULL_FATAL(file);
-    CU_ASSERT(fread(page, 1, sizeof page - 1, file) < sizeof page - 1);
+    GV_ASSERT_THAT(fread(page, 1, sizeof page - 1, file), <, sizeof page - 1);
     fclose(file);
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         if (gv_path_reach(GV_METHOD_POST, rows[i].path) != GV_PATH_ALL) {
@@ -126,7 +126,7 @@ static void every_path_in_the_table_above_is_in_the_manual(void)
             count += 1;
         }
     }
-    CU_ASSERT(count > 30);
+    GV_ASSERT_THAT(count, >, 30);
 }
 
 /* ---- which paths pass ---- */
@@ -184,7 +184,7 @@ static void administration_of_engines_is_refused_however_it_is_written(void)
             printf("%s: %d %s\n", paths[i], reply.status, reply.body);
         }
         GV_ASSERT_REPLY(reply, 403, "closed_path");
-        CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "--open-engine-paths"));
+        GV_ASSERT_CONTAINS(reply.body, "--open-engine-paths");
     }
     CU_ASSERT_EQUAL(gv_world_stat(&world.workers[0], "requests"), 0);
     gv_world_end(&world);
@@ -271,8 +271,8 @@ static void a_dialog_finds_its_worker_in_every_api(void)
         CU_ASSERT_STRING_EQUAL(worker[0], worker[1]);
         CU_ASSERT_STRING_EQUAL(worker[0], worker[2]);
         CU_ASSERT_EQUAL(atoi(match[0]), 0);
-        CU_ASSERT(atoi(match[1]) > 0);
-        CU_ASSERT(atoi(match[2]) > 0);
+        GV_ASSERT_THAT(atoi(match[1]), >, 0);
+        GV_ASSERT_THAT(atoi(match[2]), >, 0);
     }
     gv_world_end(&world);
 }
@@ -320,14 +320,14 @@ static void adapters_are_loaded_and_unloaded_at_all_workers(void)
     struct gv_world_node *node = gv_world_start_with(&world, 3, vllm, NULL);
     struct gv_reply reply = ask(node->port, "POST", "/v1/load_lora_adapter", load);
     GV_ASSERT_REPLY(reply, 200, "3 of 3 workers");
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "added successfully"));
+    GV_ASSERT_CONTAINS(reply.body, "added successfully");
     reply = ask(node->port, "POST", "/v1/load_lora_adapter", load);
     GV_ASSERT_REPLY(reply, 400, "0 of 3 workers");
     gv_world_order(&world.workers[1], "restart"); /* it has lost the adapter */
     reply = ask(node->port, "POST", "/v1/unload_lora_adapter", load);
     GV_ASSERT_REPLY(reply, 502, "2 of 3 workers");
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "cannot be found"));
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "workers_failed"));
+    GV_ASSERT_CONTAINS(reply.body, "cannot be found");
+    GV_ASSERT_CONTAINS(reply.body, "workers_failed");
     CU_ASSERT_EQUAL(ask(node->port, "POST", "/v1/load_lora_adapter?model=nobody", load).status,
                     404);
     gv_world_end(&world);
@@ -354,7 +354,7 @@ static void an_emptied_cache_is_forgotten(void)
     gv_world_prompt(prompt, sizeof prompt, 1);
     send_dialog(node->port, "/v1/responses", before, prompt, "\"}", worker, match);
     send_dialog(node->port, "/v1/responses", before, prompt, "\"}", worker, match);
-    CU_ASSERT(atoi(match) > 0);
+    GV_ASSERT_THAT(atoi(match), >, 0);
     CU_ASSERT_EQUAL(ask(node->port, "POST", "/reset_prefix_cache", NULL).status, 200);
     send_dialog(node->port, "/v1/responses", before, prompt, "\"}", worker, match);
     CU_ASSERT_EQUAL(atoi(match), 0);

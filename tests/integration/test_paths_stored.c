@@ -14,7 +14,9 @@ static void begin(const char *const *kind, int nodes)
     for (int i = 0; i < nodes; i++) {
         gv_world_add_node(&world, NULL);
     }
-    CU_ASSERT_TRUE_FATAL(nodes == 1 || gv_world_await_members(&world, nodes));
+    if (nodes != 1) {
+        CU_ASSERT_FATAL(gv_world_await_members(&world, nodes));
+    }
     CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
 }
 
@@ -104,7 +106,7 @@ static void an_unknown_id_is_looked_for_once(void)
     CU_ASSERT_EQUAL(ask(world.nodes[0].port, "GET", id, "", worker), 200);
     CU_ASSERT_STRING_EQUAL(worker, world.workers[3].url);
     long asked = gv_world_sum(&world, "stored_requests");
-    CU_ASSERT(asked > 1);
+    GV_ASSERT_THAT(asked, >, 1);
     CU_ASSERT_EQUAL(ask(world.nodes[0].port, "GET", id, "", worker), 200);
     CU_ASSERT_EQUAL(gv_world_sum(&world, "stored_requests"), asked + 1);
     gv_world_end(&world);
@@ -204,13 +206,16 @@ static void a_drained_engine_that_was_stopped_keeps_its_breaker_closed(void)
     begin(vllm, 1);
     store(&world.nodes[0], &stored);
     set_drained(&world.nodes[0], stored.maker, true);
-    GV_AWAIT(gv_world_healthy(&world.nodes[0]) == WORKERS - 1);
+    GV_AWAIT_THAT(gv_world_healthy(&world.nodes[0]), ==, WORKERS - 1);
     struct gv_world_worker *engine = gv_world_worker_at(&world, stored.maker);
     gv_world_fault(engine, "{\"kind\":\"refuse\",\"ms\":0}");
     GV_AWAIT(!gv_talk_accepts(engine->port));
     for (int i = 0; i < 30; i++) {
         int status = ask(world.nodes[0].port, "GET", stored.id, "", worker);
-        CU_ASSERT(status == 502 || (status == 200 && i == 0));
+        if (status != 502) {
+            CU_ASSERT_EQUAL(status, 200);
+            CU_ASSERT_EQUAL(i, 0);
+        }
     }
     CU_ASSERT_FALSE(gv_process_has_said(&world.nodes[0].process, "worker.breaker"));
     gv_world_end(&world);
@@ -227,7 +232,7 @@ static void a_paused_engine_serves_what_it_need_not_compute_and_errors_say_that_
     struct gv_reply reply =
         gv_talk_ask(gv_world_worker_at(&world, stored.maker)->port, "POST", "/pause", NULL, "");
     GV_ASSERT_REPLY(reply, 200, "");
-    GV_AWAIT(gv_world_healthy(node) == 1);
+    GV_AWAIT_THAT(gv_world_healthy(node), ==, 1);
     expect_read_and_cancelled(node->port, &stored);
     snprintf(body, sizeof body, "{\"model\":\"mock-model\",\"input\":\"hi\"%s}", stored.members);
     reply = gv_talk_ask(node->port, "POST", "/v1/responses", JSON, body);

@@ -35,7 +35,7 @@ static void the_worker_gets_the_beginning_before_the_client_has_sent_the_end(voi
     int client = begin_upload(8 * MIB);
     send_numbered(client, 0, MIB);
     int worker = accept_request(1);
-    CU_ASSERT_PTR_NOT_NULL(strstr(head, "Content-Length: 8388608\r\n"));
+    GV_ASSERT_CONTAINS(head, "Content-Length: 8388608\r\n");
     expect_numbered(worker, 0, MIB);
     for (size_t sent = MIB; sent < 8 * MIB; sent += MIB) {
         send_numbered(client, sent, MIB);
@@ -73,8 +73,8 @@ static void a_worker_that_does_not_read_stops_the_client(void)
             gv_test_pause();
         }
     }
-    CU_ASSERT(sent < 30 * MIB); /* mostly the buffers of four sockets */
-    CU_ASSERT(gv_mem_used(GV_MEM_BUFFER) < 4 * MIB);
+    GV_ASSERT_THAT(sent, <, 30 * MIB); /* mostly the buffers of four sockets */
+    GV_ASSERT_THAT(gv_mem_used(GV_MEM_BUFFER), <, 4 * MIB);
     close(client);
     close(worker);
     end(1);
@@ -144,7 +144,7 @@ static void an_upload_that_becomes_too_large_is_refused(void)
         CU_ASSERT(gv_talk_send_text(client, "\r\n"));
     }
     int worker = accept_request(1);
-    CU_ASSERT_PTR_NOT_NULL(strstr(head, "Transfer-Encoding: chunked"));
+    GV_ASSERT_CONTAINS(head, "Transfer-Encoding: chunked");
     CU_ASSERT(gv_talk_send_text(client, "7fffffff\r\n"));
     expect_reply(client, 413, true);
     CU_ASSERT(gv_talk_read_end(worker));

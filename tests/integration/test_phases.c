@@ -50,7 +50,8 @@ static void stop_full(void)
     struct gv_concurrency_stats stats;
     gv_rig_stop(&rig);
     gv_concurrency_stats(rig.shared.concurrency, &stats);
-    CU_ASSERT(stats.running == 0 && stats.waiting == 0);
+    CU_ASSERT_EQUAL(stats.running, 0);
+    CU_ASSERT_EQUAL(stats.waiting, 0);
     gv_concurrency_free(rig.shared.concurrency);
 }
 

@@ -63,7 +63,7 @@ static void worker_becomes_ready_with_metadata_and_its_restart_is_noticed(void)
     gv_registry_release(rig.registry, view);
     CU_ASSERT_EQUAL(atomic_load(&rig.published), 0);
     atomic_fetch_add(&boot_id, 1); /* the engine restarts */
-    GV_AWAIT(atomic_load(&rig.published) > 0);
+    GV_AWAIT_THAT(atomic_load(&rig.published), >, 0);
     gv_rig_stop(&rig);
 }
 
@@ -102,7 +102,7 @@ static void ranks_of_one_engine_are_probed_once_and_change_state_together(void)
     }
     uint32_t last = view->workers[3].index;
     gv_registry_release(rig.registry, view);
-    GV_AWAIT(atomic_load(&rig.opinions) == 4); /* they follow the registry */
+    GV_AWAIT_THAT(atomic_load(&rig.opinions), ==, 4); /* they follow the registry */
     gv_fake_stop_all();
     gv_load_suspect(rig.load, last); /* a loop could not connect to the last rank */
     for (int i = 0; i < 4; i++) {
@@ -151,10 +151,10 @@ static void uptime_or_prompt_tokens_that_go_back_mean_a_restart(void)
         struct gv_fake *fake = start_ready();
         atomic_store(&run_value, 200);
         int asked = atomic_load(&fake->request_count) + 10;
-        GV_AWAIT(atomic_load(&fake->request_count) >= asked); /* two health checks */
+        GV_AWAIT_THAT(atomic_load(&fake->request_count), >=, asked); /* two health checks */
         CU_ASSERT_EQUAL(atomic_load(&rig.published), 0);
         atomic_store(&run_value, 50);
-        GV_AWAIT(atomic_load(&rig.published) >= 1);
+        GV_AWAIT_THAT(atomic_load(&rig.published), >=, 1);
         gv_rig_stop(&rig);
     }
     atomic_store(&run_evidence, 0);
@@ -167,10 +167,10 @@ static void another_random_seed_means_a_restart(void)
     atomic_store(&run_value, 100);
     struct gv_fake *fake = start_ready();
     int asked = atomic_load(&fake->request_count) + 10;
-    GV_AWAIT(atomic_load(&fake->request_count) >= asked); /* two health checks */
+    GV_AWAIT_THAT(atomic_load(&fake->request_count), >=, asked); /* two health checks */
     CU_ASSERT_EQUAL(atomic_load(&rig.published), 0);
     atomic_store(&run_value, 101);
-    GV_AWAIT(atomic_load(&rig.published) >= 1);
+    GV_AWAIT_THAT(atomic_load(&rig.published), >=, 1);
     gv_rig_stop(&rig);
     atomic_store(&run_evidence, 0);
 }
@@ -188,7 +188,7 @@ static void failed_connection_causes_a_probe_at_once(void)
     GV_AWAIT(gv_rig_has_state(&rig, fake->url, GV_WORKER_READY));
     int asked = atomic_load(&fake->request_count) + 1;
     gv_load_suspect(rig.load, 0);
-    GV_AWAIT(atomic_load(&fake->request_count) >= asked);
+    GV_AWAIT_THAT(atomic_load(&fake->request_count), >=, asked);
     gv_rig_stop(&rig);
 }
 
@@ -222,8 +222,8 @@ static void worker_with_a_contradicting_role_is_refused(void)
     gv_rig_start(&rig);
     GV_AWAIT(gv_rig_has_state(&rig, fake->url, GV_WORKER_REFUSED));
     const struct gv_registry_view *view = gv_registry_acquire(rig.registry);
-    CU_ASSERT_PTR_NOT_NULL(strstr(view->workers[0].reason, "prefill"));
-    CU_ASSERT_PTR_NOT_NULL(strstr(view->workers[0].reason, "decode"));
+    GV_ASSERT_CONTAINS(view->workers[0].reason, "prefill");
+    GV_ASSERT_CONTAINS(view->workers[0].reason, "decode");
     gv_registry_release(rig.registry, view);
     gv_rig_stop(&rig);
 }

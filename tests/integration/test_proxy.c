@@ -17,7 +17,7 @@ static void response_is_relayed_unchanged_with_the_request_id(void)
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT(reply.whole);
     CU_ASSERT_STRING_EQUAL(reply.body, "{\"say\":\"hello\"}");
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.head, "X-Engine: a\r\nX-Engine: b\r\n"));
+    GV_ASSERT_CONTAINS(reply.head, "X-Engine: a\r\nX-Engine: b\r\n");
     GV_ASSERT_HEADER(&reply, "x-request-id", "my-id");
     GV_ASSERT_HEADER(&reply, "x-grapevine-worker", fake->url);
     GV_ASSERT_HEADER(&reply, "x-grapevine-node", "n1");
@@ -51,9 +51,11 @@ static void engines_get_an_id_of_each_attempt_and_clients_get_their_own(void)
             rig.port, "POST", CHAT, i < 2 ? "X-Request-Id: chatcmpl-again\r\n" : NULL, GV_RIG_BODY);
         CU_ASSERT_EQUAL(reply.status, 200);
         CU_ASSERT(gv_reply_header(&reply, "x-request-id", value, sizeof value));
-        CU_ASSERT(i == 2 || strcmp(value, "chatcmpl-again") == 0);
+        if (i != 2) {
+            CU_ASSERT_STRING_EQUAL(value, "chatcmpl-again");
+        }
         read_sent_id(fake, ids[i]);
-        CU_ASSERT_PTR_NULL(strstr(ids[i], "chatcmpl-"));
+        GV_ASSERT_LACKS(ids[i], "chatcmpl-");
     }
     CU_ASSERT_EQUAL(strncmp(ids[0], "again-", 6), 0);
     CU_ASSERT_EQUAL(strncmp(ids[1], "again-", 6), 0);
@@ -110,7 +112,7 @@ static void response_to_http_1_0_ends_with_the_connection(void)
     CU_ASSERT(gv_talk_send_text(fd, request));
     struct gv_reply reply = gv_talk_finish(fd);
     CU_ASSERT_EQUAL(reply.status, 200);
-    CU_ASSERT_PTR_NULL(strstr(reply.head, "chunked"));
+    GV_ASSERT_LACKS(reply.head, "chunked");
     CU_ASSERT_STRING_EQUAL(reply.body, GV_FAKE_EVENTS);
     gv_rig_stop(&rig);
 }
@@ -144,16 +146,18 @@ static void pipelined_requests_are_answered_in_order_on_one_worker_connection(vo
     const char *last;
     while ((last = strstr(got, "x-request-id: r2")) == NULL || strstr(last, "hello") == NULL) {
         ssize_t more = read(fd, got + have, sizeof got - 1 - have);
-        CU_ASSERT_FATAL(more > 0);
+        GV_ASSERT_THAT_FATAL(more, >, 0);
         have += (size_t)more;
         got[have] = '\0';
     }
     const char *first = strstr(got, "x-request-id: r0");
     const char *second = strstr(got, "x-request-id: r1");
-    CU_ASSERT_FATAL(first != NULL && second != NULL);
-    CU_ASSERT(first < second && second < last);
-    CU_ASSERT(strstr(first, "hello") < second);
-    CU_ASSERT(strstr(second, "hello") < last);
+    CU_ASSERT_PTR_NOT_NULL_FATAL(first);
+    CU_ASSERT_PTR_NOT_NULL_FATAL(second);
+    GV_ASSERT_THAT(first, <, second);
+    GV_ASSERT_THAT(second, <, last);
+    GV_ASSERT_THAT(strstr(first, "hello"), <, second);
+    GV_ASSERT_THAT(strstr(second, "hello"), <, last);
     close(fd);
     CU_ASSERT_EQUAL(atomic_load(&fake->line_count), 1);
     gv_rig_stop(&rig);
@@ -175,7 +179,7 @@ static void disconnect_ends_the_request_at_the_worker(void)
     struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_one_event);
     char got[512];
     int fd = gv_talk_post(rig.port, CHAT, GV_RIG_BODY);
-    CU_ASSERT(read(fd, got, sizeof got) > 0);
+    GV_ASSERT_THAT(read(fd, got, sizeof got), >, 0);
     CU_ASSERT_EQUAL(gv_load_own_total(rig.load), 1);
     close(fd);
     GV_AWAIT(gv_fake_saw_the_end(fake));
@@ -188,7 +192,7 @@ static void incomplete_stream_ends_with_an_error_event(void)
     struct gv_reply reply = gv_rig_chat(&rig);
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT(reply.is_cut);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "data: x"));
+    GV_ASSERT_CONTAINS(reply.body, "data: x");
     CU_ASSERT_EQUAL(atomic_load(&fake->request_count), 1);
     gv_rig_stop(&rig);
 }
@@ -218,8 +222,8 @@ static void client_that_does_not_read_pauses_the_worker(void)
 {
     struct gv_fake *fake = gv_rig_start_with(&rig, reply_flood);
     int fd = gv_talk_post(rig.port, CHAT, GV_RIG_BODY);
-    CU_ASSERT(gv_fake_await_stall(fake) < FLOOD_BYTES);
-    CU_ASSERT(gv_mem_used(GV_MEM_NET) + gv_mem_used(GV_MEM_BUFFER) < (4u << 20));
+    GV_ASSERT_THAT(gv_fake_await_stall(fake), <, FLOOD_BYTES);
+    GV_ASSERT_THAT(gv_mem_used(GV_MEM_NET) + gv_mem_used(GV_MEM_BUFFER), <, (4u << 20));
     struct gv_reply reply = gv_talk_finish(fd);
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT(reply.whole);
@@ -265,8 +269,8 @@ static void response_503_is_retried_at_another_worker_or_relayed(void)
     gv_rig_add_fake(&rig, gv_fake_hello);
     reply = gv_rig_chat(&rig);
     CU_ASSERT_EQUAL(reply.status, 200);
-    CU_ASSERT(atomic_load(&busy->request_count) <=
-              2); /* an excluded worker gets no second attempt */
+    /* an excluded worker gets no second attempt */
+    GV_ASSERT_THAT(atomic_load(&busy->request_count), <=, 2);
     gv_rig_stop(&rig);
 }
 
@@ -295,7 +299,7 @@ static void error_explains_why_no_worker_can_serve_the_request(void)
     gv_rig_add_worker(&rig, "http://127.0.0.1:9", GV_POOL_REGULAR, GV_WORKER_NOT_READY);
     struct gv_reply reply = gv_rig_chat(&rig);
     GV_ASSERT_REPLY(reply, 503, "pool regular, model 'm': 1 of 1 workers");
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "1 not_ready"));
+    GV_ASSERT_CONTAINS(reply.body, "1 not_ready");
     CU_ASSERT_EQUAL_FATAL(gv_registry_set_metadata(
                               rig.registry, gv_slice_text("http://127.0.0.1:9"), "other", NULL, 0),
                           GV_OK);

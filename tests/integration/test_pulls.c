@@ -80,8 +80,9 @@ static const char *finish(int fd)
     if (reply.status != 200 || !reply.whole) {
         printf("%d %.2000s\n", reply.status, reply.body);
     }
-    CU_ASSERT_FATAL(reply.status == 200 && reply.whole);
-    CU_ASSERT_PTR_NULL(strstr(reply.body, SOURCE));
+    CU_ASSERT_EQUAL_FATAL(reply.status, 200);
+    CU_ASSERT_FATAL(reply.whole);
+    GV_ASSERT_LACKS(reply.body, SOURCE);
     CU_ASSERT(gv_reply_header(&reply, "x-grapevine-prefill", url, sizeof url) ||
               gv_reply_header(&reply, "x-grapevine-worker", url, sizeof url));
     return url;
@@ -138,9 +139,9 @@ static void a_prefix_follows_its_session_in_every_api_and_from_every_node(void)
     add_engines(3, ARGS(PEERS));
     add_nodes(3, ARGS(PULLS));
     for (size_t i = 0; i < API_COUNT; i++) {
-        CU_ASSERT(move(&apis[i], "").pulled_tokens > MOST_TOKENS);
-        CU_ASSERT(move(&apis[i], "\"stream\":true,\"kv_transfer_params\":null,").pulled_tokens >
-                  MOST_TOKENS);
+        GV_ASSERT_THAT(move(&apis[i], "").pulled_tokens, >, MOST_TOKENS);
+        GV_ASSERT_THAT(move(&apis[i], "\"stream\":true,\"kv_transfer_params\":null,").pulled_tokens,
+                       >, MOST_TOKENS);
     }
     gv_world_end(&world);
 }
@@ -154,7 +155,7 @@ static void engines_are_introduced_once_and_again_after_a_restart(void)
         gv_world_was_sent(gv_world_worker_at(&world, finish(post(apis, "", seed))), SOURCE));
     gv_world_order(&world.workers[1], "restart");
     gv_test_outlast_ms(3000);
-    CU_ASSERT(move(apis, "").pulled_tokens > MOST_TOKENS);
+    GV_ASSERT_THAT(move(apis, "").pulled_tokens, >, MOST_TOKENS);
     CU_ASSERT_EQUAL(count_of("introduction"), 2);
     CU_ASSERT_EQUAL(count_of("prefix"), 1);
     gv_world_end(&world);
@@ -219,7 +220,9 @@ static void each_attempt_names_a_source_only_if_its_worker_takes_part(void)
         char port[32];
         snprintf(port, sizeof port, ":%d}", PEER_PORT + (int)(holder - world.workers));
         CU_ASSERT_EQUAL(gv_world_was_sent(at, "again"), at != holder);
-        CU_ASSERT(at == holder || gv_world_was_sent(at, port) == (at != outsider));
+        if (at != holder) {
+            CU_ASSERT_EQUAL(gv_world_was_sent(at, port), (at != outsider));
+        }
     }
     gv_world_end(&world);
 }
@@ -241,7 +244,7 @@ static void a_stream_that_leaves_a_drained_engine_takes_its_prefix_along(void)
         long before = gv_world_stat(target, "pulled_tokens");
         set_drained(world.workers[!is_first].url, true);
         (void)finish(fd);
-        CU_ASSERT(gv_world_stat(target, "pulled_tokens") > before + MOST_TOKENS);
+        GV_ASSERT_THAT(gv_world_stat(target, "pulled_tokens"), >, before + MOST_TOKENS);
         CU_ASSERT(gv_world_was_sent(target, "prompt_token_ids") &&
                   gv_world_was_sent(target, SOURCE));
         set_drained(world.workers[!is_first].url, false);
@@ -263,7 +266,7 @@ static void of_a_pair_only_the_prefill_engine_pulls(void)
     add_nodes(1, ARGS(PULLS, "--pd-protocol", "vllm", "--pd-skip-prefill-tokens", "0"));
     for (size_t i = 0; i < API_COUNT; i++) {
         struct move moved = move(&apis[i], "");
-        CU_ASSERT(moved.pulled_tokens > MOST_TOKENS);
+        GV_ASSERT_THAT(moved.pulled_tokens, >, MOST_TOKENS);
         CU_ASSERT(gv_world_was_sent(moved.target, "do_remote_decode"));
         CU_ASSERT_FALSE(gv_world_was_sent(decode, SOURCE));
     }
@@ -276,7 +279,7 @@ static void a_rank_is_named_by_its_own_port(void)
     gv_world_add_node(&world, ARGS(PULLS, "--dp-aware"));
     gv_test_outlast_ms(5000);
     for (int i = 0; i < 6; i++) {
-        CU_ASSERT(move(apis, "").pulled_tokens > MOST_TOKENS);
+        GV_ASSERT_THAT(move(apis, "").pulled_tokens, >, MOST_TOKENS);
     }
     gv_world_end(&world);
 }
@@ -300,12 +303,12 @@ static void pulls_that_fail_cost_a_prefill_become_rare_and_resume(void)
     add_nodes(1, ARGS(PULLS));
     set_port(&world.workers[0], PEER_PORT + 9);
     move_all(12);
-    CU_ASSERT(count_of("skipped") >= 6);
+    GV_ASSERT_THAT(count_of("skipped"), >=, 6);
     CU_ASSERT_EQUAL(gv_world_sum(&world, "pulled_tokens"), 0);
     set_port(&world.workers[0], PEER_PORT);
     gv_test_outlast_ms(30000);
     move_all(12);
-    CU_ASSERT(gv_world_sum(&world, "pulled_tokens") > 11L * MOST_TOKENS);
+    GV_ASSERT_THAT(gv_world_sum(&world, "pulled_tokens"), >, 11L * MOST_TOKENS);
     gv_world_end(&world);
 }
 
@@ -320,7 +323,7 @@ static void a_removed_engine_is_a_source_until_it_has_drained(void)
     gv_test_outlast_ms(1000);
     change(holder->url, "DELETE", "/workers", NULL);
     (void)finish(fd);
-    CU_ASSERT(gv_world_sum(&world, "pulled_tokens") > MOST_TOKENS);
+    GV_ASSERT_THAT(gv_world_sum(&world, "pulled_tokens"), >, MOST_TOKENS);
     gv_world_end(&world);
 }
 

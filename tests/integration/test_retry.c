@@ -127,7 +127,9 @@ static void retries_end_when_the_budget_is_spent(void)
     gv_rig_start(&rig);
     ask_for(429);
     int count = atomic_load(&busy->request_count);
-    CU_ASSERT(count >= 11 && count < 100); /* the reserve, and the retries earned in the meantime */
+    /* the reserve, and the retries earned in the meantime */
+    GV_ASSERT_THAT(count, >=, 11);
+    GV_ASSERT_THAT(count, <, 100);
     gv_rig_stop(&rig);
 }
 
@@ -198,7 +200,7 @@ static void request_that_crashes_workers_crashes_three_of_five(void)
     gv_rig_start(&rig);
     ask_for(502);
     for (int i = 0; i < 5; i++) {
-        CU_ASSERT(atomic_load(&gv_fakes[i].request_count) <= 1);
+        GV_ASSERT_THAT(atomic_load(&gv_fakes[i].request_count), <=, 1);
         crashes += atomic_load(&gv_fakes[i].request_count);
     }
     CU_ASSERT_EQUAL(crashes, GV_RETRY_CRASHES_MAX);
@@ -344,7 +346,7 @@ static void error_whose_text_is_incomplete_counts_by_its_head(void)
         char seen[1024];
         int fd = gv_talk_post(rig.port, CHAT, GV_RIG_BODY);
         CU_ASSERT(gv_talk_read_until(fd, "\r\n\r\nlat", seen, sizeof seen));
-        CU_ASSERT_PTR_NOT_NULL(strstr(seen, "Retry-After: 1"));
+        GV_ASSERT_CONTAINS(seen, "Retry-After: 1");
         close(fd);
         GV_AWAIT(gv_rig_is_unloaded(&rig));
         CU_ASSERT_EQUAL(gv_rig_breaker(&rig, fake->url), GV_BREAKER_CLOSED);

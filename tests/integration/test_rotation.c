@@ -61,8 +61,8 @@ static void begin(void)
         gv_test_mesh_start_with(&nodes[i], present);
     }
     for (int i = 0; i < 3; i++) {
-        GV_AWAIT_FATAL(gv_test_mesh_alive(&nodes[i]) == 3 &&
-                       gv_test_mesh_summary(&nodes[i]).session_count == 2);
+        GV_AWAIT(gv_test_mesh_alive(&nodes[i]) == 3 &&
+                 gv_test_mesh_summary(&nodes[i]).session_count == 2);
     }
 }
 
@@ -108,7 +108,7 @@ static void retire(void)
 static void await_applied(void)
 {
     for (int i = 0; i < 3; i++) {
-        GV_AWAIT_FATAL(is_applied(&nodes[i]));
+        GV_AWAIT(is_applied(&nodes[i]));
     }
 }
 
@@ -175,15 +175,15 @@ static void a_rotation_under_traffic_refuses_no_peer_and_loses_no_operation(void
     retire();
     await_applied();
     for (int i = 0; i < 3; i++) { /* sessions with the old key were replaced */
-        GV_AWAIT_FATAL(gv_test_mesh_counters(&nodes[i]).sessions_opened >= opened[i] + 2);
-        GV_AWAIT_FATAL(gv_test_mesh_summary(&nodes[i]).session_count == 2 &&
-                       gv_test_mesh_alive(&nodes[i]) == 3);
+        GV_AWAIT_THAT(gv_test_mesh_counters(&nodes[i]).sessions_opened, >=, opened[i] + 2);
+        GV_AWAIT(gv_test_mesh_summary(&nodes[i]).session_count == 2 &&
+                 gv_test_mesh_alive(&nodes[i]) == 3);
     }
     atomic_store(&busy, false);
     pthread_join(talker, NULL);
-    CU_ASSERT_TRUE(recorded[0] > 10);
+    GV_ASSERT_THAT(recorded[0], >, 10);
     for (int i = 0; i < 3; i++) {
-        GV_AWAIT_FATAL(has_everything(&nodes[i]));
+        GV_AWAIT(has_everything(&nodes[i]));
         struct gv_mesh_view view = gv_test_mesh_summary(&nodes[i]);
         CU_ASSERT_EQUAL(view.mesh.refused_key, 0);
         CU_ASSERT_EQUAL(view.mesh.refused_handshake, 0);
@@ -281,10 +281,10 @@ static void a_node_with_an_outdated_ring_logs_both_key_ids(void)
     gv_test_mesh_start_with(&late, present);
     (void)snprintf(ours, sizeof ours, "ours=%s", gv_key_id_format(new_id, new_text));
     (void)snprintf(theirs, sizeof theirs, "theirs=%s", gv_key_id_format(old_id, old_text));
-    GV_AWAIT_FATAL(gv_capture_lines("peer=late", ours, theirs) == 1);
+    GV_AWAIT_THAT(gv_capture_lines("peer=late", ours, theirs), ==, 1);
     (void)snprintf(ours, sizeof ours, "ours=%s", old_text);
     (void)snprintf(theirs, sizeof theirs, "theirs=%s", new_text);
-    GV_AWAIT_FATAL(gv_capture_lines("peer=a", ours, theirs) == 1);
+    GV_AWAIT_THAT(gv_capture_lines("peer=a", ours, theirs), ==, 1);
     CU_ASSERT_EQUAL(gv_test_mesh_alive(&late), 1);
     gv_test_mesh_kill(&late);
     (void)unlink(late_path);
@@ -320,11 +320,11 @@ static void a_node_that_missed_half_a_rotation_joins_and_can_complete_it(void)
     gv_test_mesh_kill(&nodes[2]);
     for (int i = 0; i < 2; i++) {
         CU_ASSERT_EQUAL(gv_mesh_keys_use(nodes[i].mesh, new_id), GV_OK);
-        GV_AWAIT_FATAL(is_applied(&nodes[i]));
+        GV_AWAIT(is_applied(&nodes[i]));
     }
     for (int i = 0; i < 2; i++) {
         CU_ASSERT_EQUAL(gv_mesh_keys_retire(nodes[i].mesh, old_id), GV_OK);
-        GV_AWAIT_FATAL(is_applied(&nodes[i]));
+        GV_AWAIT(is_applied(&nodes[i]));
     }
     CU_ASSERT_EQUAL_FATAL(gv_keyring_load(ring_paths[2], &kept, &fault), GV_OK);
     CU_ASSERT_TRUE(gv_key_id_equal(gv_keyring_active(kept), old_id));
@@ -333,19 +333,19 @@ static void a_node_that_missed_half_a_rotation_joins_and_can_complete_it(void)
     nodes[2].config.mesh_keyring = ring_paths[2];
     gv_test_mesh_add_seed(&nodes[2], &nodes[0]);
     gv_test_mesh_start_with(&nodes[2], kept);
-    GV_AWAIT_FATAL(gv_test_mesh_alive(&nodes[0]) == 3 && gv_test_mesh_alive(&nodes[2]) == 3);
-    GV_AWAIT_FATAL(has_probed(&nodes[1], "c") && has_probed(&nodes[2], "a"));
+    GV_AWAIT(gv_test_mesh_alive(&nodes[0]) == 3 && gv_test_mesh_alive(&nodes[2]) == 3);
+    GV_AWAIT(has_probed(&nodes[1], "c") && has_probed(&nodes[2], "a"));
     (void)snprintf(ours, sizeof ours, "ours=%s", gv_key_id_format(old_id, id));
     (void)snprintf(theirs, sizeof theirs, "theirs=%s", gv_key_id_format(new_id, id));
-    GV_AWAIT_FATAL(gv_capture_lines("key.unshared peer=a", ours, theirs) == 1);
+    GV_AWAIT_THAT(gv_capture_lines("key.unshared peer=a", ours, theirs), ==, 1);
     (void)snprintf(ours, sizeof ours, "ours=%s", gv_key_id_format(new_id, id));
     (void)snprintf(theirs, sizeof theirs, "theirs=%s", gv_key_id_format(old_id, id));
-    GV_AWAIT_FATAL(gv_capture_lines("key.unshared peer=c", ours, theirs) >= 1);
+    GV_AWAIT_THAT(gv_capture_lines("key.unshared peer=c", ours, theirs), >=, 1);
     CU_ASSERT_EQUAL(gv_mesh_keys_use(nodes[2].mesh, new_id), GV_OK);
     CU_ASSERT_EQUAL(gv_mesh_keys_retire(nodes[2].mesh, old_id), GV_OK);
-    GV_AWAIT_FATAL(is_applied(&nodes[2]));
-    GV_AWAIT_FATAL(gv_test_mesh_alive(&nodes[0]) == 3 &&
-                   gv_test_mesh_summary(&nodes[2]).session_count == 2);
+    GV_AWAIT(is_applied(&nodes[2]));
+    GV_AWAIT(gv_test_mesh_alive(&nodes[0]) == 3 &&
+             gv_test_mesh_summary(&nodes[2]).session_count == 2);
     gv_keyring_free(kept);
     end();
     gv_capture_close();

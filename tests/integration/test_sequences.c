@@ -62,7 +62,7 @@ static void chats_avoid_the_engine_of_a_request_with_64_sequences_until_it_ends(
         close(batch);
         CU_ASSERT(gv_world_await_idle(&world));
     }
-    CU_ASSERT(labs(requests_with_chats(&world.workers[0]) - CHATS / 2) <= 3);
+    GV_ASSERT_THAT(labs(requests_with_chats(&world.workers[0]) - CHATS / 2), <=, 3);
     gv_world_end(&world);
 }
 
@@ -75,12 +75,12 @@ static void reported_sequences_are_not_foreign_and_a_batch_counts_with_all_its_m
     const char *url = await_busy()->url;
     gv_test_outlast_ms(3000);
     for (struct gv_world_node *node = world.nodes; node < world.nodes + 2; node++) {
-        GV_AWAIT(gv_world_number(node, WORKERS, url, "running") == 64);
+        GV_AWAIT_THAT(gv_world_number(node, WORKERS, url, "running"), ==, 64);
         CU_ASSERT_EQUAL(gv_world_number(node, WORKERS, url, "foreign"), 0);
         CU_ASSERT_EQUAL(gv_world_number(node, WORKERS, url, "in_flight"), 1);
         CU_ASSERT_EQUAL(gv_world_number(node, WORKERS, url, "sequences"), 64);
         /* Until responses are measured, one is expected to take 1,024 bytes. */
-        CU_ASSERT(gv_world_number(node, WORKERS, url, "kv_bytes") >= 64 * (20 + 1024));
+        GV_ASSERT_THAT(gv_world_number(node, WORKERS, url, "kv_bytes"), >=, 64 * (20 + 1024));
     }
     close(batch);
     gv_world_end(&world);

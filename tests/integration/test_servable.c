@@ -156,7 +156,7 @@ static void llamacpp_is_asked_for_its_load_only_while_it_has_requests(void)
                     0);
     gv_engine_serve(engine, CHAT_ROUTE, GV_ENGINE_HELD, "");
     int fd = gv_talk_post(node->port, "/v1/chat/completions", chat_body("a", 9));
-    GV_AWAIT(gv_engine_count(engine, "GET /slots") > 0);
+    GV_AWAIT_THAT(gv_engine_count(engine, "GET /slots"), >, 0);
     gv_engine_serve(engine, CHAT_ROUTE, 200, "{}");
     CU_ASSERT_EQUAL(gv_talk_read_status(fd), 200);
     gv_world_end(&world);

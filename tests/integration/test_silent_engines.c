@@ -119,7 +119,7 @@ static void start_busy(gv_fake_fn reply, uint64_t busy_ms, uint64_t timeout_ms,
 static void engine_that_answers_all_but_its_probe_stays_ready(void)
 {
     start_busy(reply_busy, 3600000, 50, GV_WORKER_READY);
-    GV_AWAIT(atomic_load(&answered_count) >= 4);
+    GV_AWAIT_THAT(atomic_load(&answered_count), >=, 4);
     CU_ASSERT_EQUAL(atomic_load(&rig.opinions), 0);
     gv_rig_stop(&rig);
 }
@@ -138,7 +138,7 @@ static bool reply_late(struct gv_fake *fake, int fd)
 static void engine_whose_probe_fails_after_seconds_is_busy(void)
 {
     start_busy(reply_late, 3600000, 60000, GV_WORKER_READY);
-    GV_AWAIT(atomic_load(&answered_count) > 0); /* the question after the probe */
+    GV_AWAIT_THAT(atomic_load(&answered_count), >, 0); /* the question after the probe */
     CU_ASSERT_EQUAL(atomic_load(&rig.opinions), 0);
     gv_rig_stop(&rig);
 }
@@ -146,7 +146,7 @@ static void engine_whose_probe_fails_after_seconds_is_busy(void)
 static void busy_engine_is_ready_for_a_router_that_has_just_started(void)
 {
     start_busy(reply_busy, 3600000, 50, GV_WORKER_PENDING);
-    GV_AWAIT(atomic_load(&rig.opinions) > 0);
+    GV_AWAIT_THAT(atomic_load(&rig.opinions), >, 0);
     const struct gv_registry_view *view = gv_registry_acquire(rig.registry);
     CU_ASSERT_EQUAL(view->workers[0].state, GV_WORKER_READY);
     gv_registry_release(rig.registry, view);
@@ -156,7 +156,7 @@ static void busy_engine_is_ready_for_a_router_that_has_just_started(void)
 static void engine_that_is_busy_for_too_long_is_not_ready(void)
 {
     start_busy(reply_busy, 200, 50, GV_WORKER_READY);
-    GV_AWAIT(atomic_load(&rig.opinions) > 0);
+    GV_AWAIT_THAT(atomic_load(&rig.opinions), >, 0);
     const struct gv_registry_view *view = gv_registry_acquire(rig.registry);
     CU_ASSERT_EQUAL(view->workers[0].state, GV_WORKER_NOT_READY);
     CU_ASSERT_STRING_EQUAL(view->workers[0].reason, "health probe: timeout");
@@ -201,13 +201,16 @@ static void engine_that_answers_only_its_clients_stays_ready(void)
         atomic_store(&question_count, 0);
         atomic_store(&has_served, false);
         start_busy(reply_to_clients_only, 3600000, 600000, GV_WORKER_READY);
-        GV_AWAIT(atomic_load(serves_late ? &question_count : &probe_count) > 0);
+        GV_AWAIT_THAT(atomic_load(serves_late ? &question_count : &probe_count), >, 0);
         gv_test_pause(); /* the clock of the loop counts milliseconds */
         struct gv_reply reply = gv_rig_chat(&rig);
         bool is_in_time = !serves_late || gv_test_now_ms() < begun_ms + 4000;
         atomic_store(&has_served, true);
-        GV_AWAIT(atomic_load(&probe_count) > 1);
-        CU_ASSERT_TRUE(!is_in_time || (reply.status == 200 && atomic_load(&rig.opinions) == 0));
+        GV_AWAIT_THAT(atomic_load(&probe_count), >, 1);
+        if (is_in_time) {
+            CU_ASSERT_EQUAL(reply.status, 200);
+            CU_ASSERT_EQUAL(atomic_load(&rig.opinions), 0);
+        }
         gv_rig_stop(&rig);
     }
 }

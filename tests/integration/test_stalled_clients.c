@@ -59,9 +59,9 @@ static void stall(gv_fake_fn reply, uint32_t clients, bool reads_in_the_end)
     for (uint32_t i = 0; i < clients; i++) {
         fds[i] = gv_talk_post(rig.port, "/v1/chat/completions", body);
     }
-    GV_AWAIT(queued_bytes() > 0);
-    CU_ASSERT(largest_queue() <= (uint64_t)clients * BOUND_BYTES);
-    CU_ASSERT(atomic_load(&fake->flooded_bytes) < (size_t)clients * FLOOD_BYTES);
+    GV_AWAIT_THAT(queued_bytes(), >, 0);
+    GV_ASSERT_THAT(largest_queue(), <=, (uint64_t)clients * BOUND_BYTES);
+    GV_ASSERT_THAT(atomic_load(&fake->flooded_bytes), <, (size_t)clients * FLOOD_BYTES);
     for (uint32_t i = 0; i < clients; i++) {
         if (reads_in_the_end) {
             struct gv_reply answer = gv_talk_read(fds[i]);
@@ -70,7 +70,7 @@ static void stall(gv_fake_fn reply, uint32_t clients, bool reads_in_the_end)
         }
         close(fds[i]);
     }
-    GV_AWAIT(queued_bytes() == 0);
+    GV_AWAIT_THAT(queued_bytes(), ==, 0);
     gv_rig_stop(&rig); /* asserts that no request, load or memory is left */
 }
 

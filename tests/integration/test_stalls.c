@@ -8,7 +8,7 @@ static bool has_said(const char *text)
 
 static struct gv_world_worker *find_busy(void)
 {
-    GV_AWAIT(gv_world_sum(&world, "in_flight") > 0);
+    GV_AWAIT_THAT(gv_world_sum(&world, "in_flight"), >, 0);
     size_t i = 0;
     while (i + 1 < world.worker_count && gv_world_stat(&world.workers[i], "in_flight") == 0) {
         i++;
@@ -19,7 +19,7 @@ static struct gv_world_worker *find_busy(void)
 static struct call begin_stream(enum api api)
 {
     struct call call = post(&world.nodes[0], (struct call){.api = api, .is_stream = true});
-    GV_AWAIT(gv_talk_count_arrived(call.fd, "one") > 0);
+    GV_AWAIT_THAT(gv_talk_count_arrived(call.fd, "one"), >, 0);
     return call;
 }
 
@@ -34,15 +34,16 @@ static void streams_that_cannot_move_outlast_a_stall(void)
         for (int i = 0; i < 2 * API_COUNT; i++) {
             calls[i] =
                 post(&world.nodes[0], (struct call){.api = (enum api)(i / 2), .is_stream = true});
-            GV_AWAIT(gv_world_sum(&world, "requests") > i);
+            GV_AWAIT_THAT(gv_world_sum(&world, "requests"), >, i);
         }
-        GV_AWAIT(gv_talk_count_arrived(calls[2 * API_COUNT - 1].fd, "two") > 0);
+        GV_AWAIT_THAT(gv_talk_count_arrived(calls[2 * API_COUNT - 1].fd, "two"), >, 0);
         set_frozen(&world.workers[0], true);
         gv_test_outlast_ms(stalls_ms[k]);
         GV_AWAIT(has_said("move_failed=true") || has_said("stream.cut"));
         /* A refused move is not repeated. */
-        CU_ASSERT(gv_talk_number(world.nodes[0].metrics_port, "/metrics", "outcome=\"stayed\"} ",
-                                 0) <= API_COUNT);
+        GV_ASSERT_THAT(
+            gv_talk_number(world.nodes[0].metrics_port, "/metrics", "outcome=\"stayed\"} ", 0), <=,
+            API_COUNT);
         set_frozen(&world.workers[0], false);
         for (int i = 0; i < 2 * API_COUNT; i++) {
             CU_ASSERT(arrives_whole(calls[i]));

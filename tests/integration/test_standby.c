@@ -72,7 +72,7 @@ static int send_first_attempt(const char *path, const char *body)
 {
     attempt_count = aborted_count = released = 0;
     int fd = gv_talk_post(rig.port, path, body);
-    GV_AWAIT(attempt_count == 1);
+    GV_AWAIT_THAT(attempt_count, ==, 1);
     return fd;
 }
 
@@ -82,11 +82,12 @@ static void check_race(const char *path, int winner)
         path, "{\"model\":\"m\",\"messages\":[{\"role\":\"user\",\"content\":\"a\"}],\"prompt\":"
               "\"a\",\"text\":\"a\",\"input\":\"a\",\"query\":\"a\",\"documents\":[\"a\"]}");
     set_frozen(first_engine, true);
-    GV_AWAIT(attempt_count == 2);
+    GV_AWAIT_THAT(attempt_count, ==, 2);
     CU_ASSERT_EQUAL_FATAL(aborted_count, 0);
     released = 1 << winner;
     struct gv_reply reply = gv_talk_finish(fd);
-    CU_ASSERT(reply.status == 200 && gv_reply_number(&reply, "attempt") == winner);
+    CU_ASSERT_EQUAL(reply.status, 200);
+    CU_ASSERT_EQUAL(gv_reply_number(&reply, "attempt"), winner);
     GV_AWAIT(aborted_count == 1 && gv_rig_is_unloaded(&rig));
     set_frozen(first_engine, false);
 }
@@ -139,13 +140,14 @@ static void a_move_that_waits_for_room_ends_when_the_engine_responds(void)
         int fd =
             gv_talk_post_with(rig.port, CHAT, has_limit ? "x-llm-d-inference-ttl: 1ms\r\n" : "",
                               body_of((struct ask){.user = 1}));
-        GV_AWAIT(arrival_count == 1);
+        GV_AWAIT_THAT(arrival_count, ==, 1);
         close_queue();
         set_frozen(last_engine[1], true);
         GV_AWAIT(has_limit ? exits("refused") > refused : waiting() == 1);
         deeds[1] = DEED_ANSWER;
         CU_ASSERT_EQUAL(gv_talk_finish(fd).status, 200);
-        CU_ASSERT(arrival_count == 1 && waiting() == 0);
+        CU_ASSERT_EQUAL(arrival_count, 1);
+        CU_ASSERT_EQUAL(waiting(), 0);
         stop();
     }
 }
@@ -185,12 +187,12 @@ static void output_of_a_draining_engine_is_kept_on_both_sides_of_the_buffer_limi
         int fd = send_first_attempt(
             "/v1/completions",
             "{\"model\":\"m\",\"prompt\":\"a\",\"stream\":true,\"max_tokens\":99999}");
-        GV_AWAIT(gv_talk_count_arrived(fd, "\" w\"") == 1);
+        GV_AWAIT_THAT(gv_talk_count_arrived(fd, "\" w\""), ==, 1);
         CU_ASSERT_EQUAL(gv_registry_set_state(rig.registry,
                                               gv_slice_text(atomic_load(&first_engine)->url),
                                               GV_WORKER_DRAINING, "", 1),
                         GV_OK);
-        GV_AWAIT(attempt_count == 2);
+        GV_AWAIT_THAT(attempt_count, ==, 2);
         released = 1;
         if (is_beyond) { /* the node does not read as far as the end, so that cannot win */
             gv_test_outlast_ms(500);
@@ -198,7 +200,8 @@ static void output_of_a_draining_engine_is_kept_on_both_sides_of_the_buffer_limi
             released = 3;
         }
         struct gv_reply reply = gv_talk_finish(fd);
-        CU_ASSERT(reply.whole && gv_test_count(reply.body, "\" w\"") == word_count);
+        CU_ASSERT(reply.whole);
+        CU_ASSERT_EQUAL(gv_test_count(reply.body, "\" w\""), word_count);
         stop();
     }
 }

@@ -45,7 +45,7 @@ static void start(void)
 static int stranger(void)
 {
     int fd = gv_talk_connect(gv_mesh_addr(node.mesh).port);
-    CU_ASSERT_TRUE_FATAL(fd >= 0);
+    GV_ASSERT_THAT_FATAL(fd, >=, 0);
     return fd;
 }
 
@@ -80,7 +80,7 @@ static void silent_connections_do_not_block_new_ones(void)
         fds[i] = stranger();
         CU_ASSERT_TRUE(is_greeted(fds[i])); /* the last one, too: the oldest is closed for it */
     }
-    GV_AWAIT_FATAL(is_closed(fds[0]));
+    GV_AWAIT(is_closed(fds[0]));
     CU_ASSERT_FALSE(is_closed(fds[1])); /* only one was closed, and not by the time limit */
     CU_ASSERT_FALSE(is_closed(fds[HANDSHAKES_MAX]));
     for (int i = 0; i <= HANDSHAKES_MAX; i++) {
@@ -104,8 +104,8 @@ static void a_handshake_that_takes_too_long_is_closed(void)
         gv_test_outlast_ms(100);
     }
     CU_ASSERT_TRUE(is_closed(fd));
-    CU_ASSERT_TRUE(gv_clock_us() - began_us < UINT64_C(1000) * DEADLINE_MS);
-    GV_AWAIT_FATAL(gv_test_mesh_counters(&node).refused_handshake == 1);
+    GV_ASSERT_THAT(gv_clock_us() - began_us, <, UINT64_C(1000) * DEADLINE_MS);
+    GV_AWAIT_THAT(gv_test_mesh_counters(&node).refused_handshake, ==, 1);
     (void)close(fd);
     gv_test_mesh_kill(&node);
 }
@@ -114,15 +114,15 @@ static void malformed_handshakes_are_all_counted_but_logged_once(void)
 {
     char path[] = "/tmp/test_strangers_XXXXXX";
     int log = mkstemp(path);
-    CU_ASSERT_TRUE_FATAL(log >= 0);
+    GV_ASSERT_THAT_FATAL(log, >=, 0);
     CU_ASSERT_EQUAL_FATAL(gv_log_open((struct gv_log_options){.level = GV_LOG_INFO, .fd = log}),
                           GV_OK);
     start();
     for (uint64_t i = 1; i <= 20; i++) { /* each from another port */
         int fd = stranger();
         CU_ASSERT_EQUAL(send(fd, "GET / HTTP/1.1\r\n\r\n", 18, MSG_NOSIGNAL), 18);
-        GV_AWAIT_FATAL(is_closed(fd));
-        GV_AWAIT_FATAL(gv_test_mesh_counters(&node).refused_handshake == i);
+        GV_AWAIT(is_closed(fd));
+        GV_AWAIT_THAT(gv_test_mesh_counters(&node).refused_handshake, ==, i);
         (void)close(fd);
     }
     gv_test_mesh_kill(&node);
@@ -141,13 +141,13 @@ static void unauthenticated_datagrams_are_counted_and_never_answered(void)
                                .sin_port = htons(bound.port),
                                .sin_addr = {.s_addr = htonl(INADDR_LOOPBACK)}};
     int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    CU_ASSERT_TRUE_FATAL(fd >= 0);
+    GV_ASSERT_THAT_FATAL(fd, >=, 0);
     uint8_t bytes[1500] = {1}; /* version 1, no key, unknown sender and boot */
     static const size_t lengths[] = {1, 49, 50, 51, 66, 1400, 1401, 1500};
     for (uint64_t i = 0; i < sizeof lengths / sizeof lengths[0]; i++) {
         CU_ASSERT_EQUAL(sendto(fd, bytes, lengths[i], 0, (struct sockaddr *)&addr, sizeof addr),
                         (ssize_t)lengths[i]);
-        GV_AWAIT_FATAL(gv_test_mesh_counters(&node).packets_unsealed == i + 1);
+        GV_AWAIT_THAT(gv_test_mesh_counters(&node).packets_unsealed, ==, i + 1);
     }
     char answer;
     CU_ASSERT_EQUAL(recv(fd, &answer, 1, MSG_DONTWAIT), -1);
@@ -176,7 +176,8 @@ static void a_saved_incarnation_more_than_a_day_ahead_is_not_used(void)
         if (i == 0) {
             CU_ASSERT_EQUAL(incarnation, kept + 1);
         } else {
-            CU_ASSERT_TRUE(incarnation >= wall_ms && incarnation < wall_ms + day_ms);
+            GV_ASSERT_THAT(incarnation, >=, wall_ms);
+            GV_ASSERT_THAT(incarnation, <, wall_ms + day_ms);
         }
         gv_test_mesh_kill(&node);
     }
@@ -192,7 +193,7 @@ static void an_unwritable_state_directory_is_counted_and_the_node_runs(void)
 {
     (void)snprintf(state_dir, sizeof state_dir, "/proc/nothing/here");
     start();
-    GV_AWAIT_FATAL(gv_test_mesh_counters(&node).state_failed >= 1);
+    GV_AWAIT_THAT(gv_test_mesh_counters(&node).state_failed, >=, 1);
     CU_ASSERT_TRUE(gv_mesh_is_synced(node.mesh));
     gv_test_mesh_kill(&node);
     state_dir[0] = '\0';
@@ -319,8 +320,8 @@ static void a_hello_of_another_node_is_refused(void)
     start();
     connect_as(&odd, other);
     (void)shake_hands(&odd); /* the refusal arrives now or with the next byte */
-    GV_AWAIT_FATAL(is_closed(odd.fd));
-    GV_AWAIT_FATAL(gv_test_mesh_counters(&node).refused_handshake == 1);
+    GV_AWAIT(is_closed(odd.fd));
+    GV_AWAIT_THAT(gv_test_mesh_counters(&node).refused_handshake, ==, 1);
     CU_ASSERT_EQUAL(gv_test_mesh_counters(&node).sessions_opened, 0);
     CU_ASSERT_EQUAL(waiting(&overflows), UINT64_MAX);
     part(&odd);
@@ -346,7 +347,7 @@ static void a_member_that_never_reads_has_a_bounded_queue_and_is_disconnected(vo
         GV_OK);
     connect_as(&odd, odd.key);
     CU_ASSERT_TRUE_FATAL(shake_hands(&odd));
-    GV_AWAIT_FATAL(waiting(&overflows) != UINT64_MAX);
+    GV_AWAIT_THAT(waiting(&overflows), !=, UINT64_MAX);
     uint64_t until_us = gv_clock_us() + UINT64_C(1000) * DEADLINE_MS;
     bool is_in = true;
     for (uint64_t i = 1; is_in && gv_clock_us() < until_us; i++) {
@@ -361,7 +362,7 @@ static void a_member_that_never_reads_has_a_bounded_queue_and_is_disconnected(vo
         most = is_in && bytes > most ? bytes : most;
     }
     CU_ASSERT_FALSE(is_in); /* it answers no probe either, so it is declared dead */
-    CU_ASSERT_TRUE(most <= 2 * (4 << 20) + GV_GOSSIP_FRAME_MAX);
+    GV_ASSERT_THAT(most, <=, 2 * (4 << 20) + GV_GOSSIP_FRAME_MAX);
     part(&odd);
     gv_test_mesh_kill(&node);
 }
@@ -375,7 +376,7 @@ static void a_member_that_sends_one_byte_a_second_is_disconnected(void)
     start();
     connect_as(&odd, odd.key);
     CU_ASSERT_TRUE_FATAL(shake_hands(&odd));
-    GV_AWAIT_FATAL(waiting(&overflows) != UINT64_MAX);
+    GV_AWAIT_THAT(waiting(&overflows), !=, UINT64_MAX);
     CU_ASSERT_EQUAL(gv_session_send(odd.session, gv_slice_of(words, sizeof words), &odd.out),
                     GV_OK);
     struct gv_slice frame = gv_buf_slice(&odd.out);
@@ -391,8 +392,10 @@ static void a_member_that_sends_one_byte_a_second_is_disconnected(void)
         nanosleep(&pause, NULL);
     }
     CU_ASSERT_EQUAL(waiting(&overflows), UINT64_MAX);
-    CU_ASSERT_TRUE(sent >= 1 && sent < frame.len); /* before the message was complete */
-    GV_AWAIT_FATAL(is_closed(odd.fd));
+    /* before the message was complete */
+    GV_ASSERT_THAT(sent, >=, 1);
+    GV_ASSERT_THAT(sent, <, frame.len);
+    GV_AWAIT(is_closed(odd.fd));
     CU_ASSERT_TRUE(gv_mesh_is_synced(node.mesh));
     part(&odd);
     gv_test_mesh_kill(&node);
@@ -415,10 +418,10 @@ static void a_datagram_that_precedes_its_senders_handshake_is_not_held_against_i
     CU_ASSERT_EQUAL_FATAL(gv_packet_seal(&box, "node", 0, gv_slice_text("ping"), &packet), GV_OK);
     CU_ASSERT_EQUAL(send(fd, gv_buf_slice(&packet).data, packet.len, 0), (ssize_t)packet.len);
     CU_ASSERT_EQUAL(send(fd, "x", 1, 0), 1);
-    GV_AWAIT_FATAL(gv_test_mesh_counters(&node).packets_unsealed > 0);
+    GV_AWAIT_THAT(gv_test_mesh_counters(&node).packets_unsealed, >, 0);
     connect_as(&odd, odd.key);
     CU_ASSERT_TRUE_FATAL(shake_hands(&odd));
-    GV_AWAIT_FATAL(gv_test_mesh_counters(&node).packets_early == 1);
+    GV_AWAIT_THAT(gv_test_mesh_counters(&node).packets_early, ==, 1);
     CU_ASSERT_EQUAL(gv_test_mesh_counters(&node).packets_unsealed, 1);
     gv_buf_deinit(&packet);
     (void)close(fd);

@@ -59,7 +59,7 @@ static bool finish_call(struct call *call, char body[TEXT_BYTES])
 {
     if (call->h2 != NULL) {
         (void)gv_h2_talk_await(&talk, gv_h2_is_closed, call->h2);
-        CU_ASSERT_PTR_NOT_NULL(strstr(call->h2->head, "x-accel-buffering: no"));
+        GV_ASSERT_CONTAINS(call->h2->head, "x-accel-buffering: no");
         snprintf(body, TEXT_BYTES, "%s", call->h2->body != NULL ? call->h2->body : "");
         return call->h2->status == 200 && call->h2->is_whole && call->h2->reset == 0;
     }
@@ -171,7 +171,7 @@ static void await_two_words(const struct call calls[CELLS])
         if (calls[i].h2 != NULL) {
             CU_ASSERT(gv_h2_talk_await(&talk, has_two_words, calls[i].h2));
         } else {
-            GV_AWAIT(gv_talk_count_arrived(calls[i].fd, " w1") > 0);
+            GV_AWAIT_THAT(gv_talk_count_arrived(calls[i].fd, " w1"), >, 0);
         }
     }
 }
@@ -191,10 +191,12 @@ static void node_that_stops_tells_the_streams_that_outlast_its_grace_period(void
 
 static void stream_that_is_late_is_told_so(void)
 {
-    const char *const flags[] = {"--request-timeout-secs", "1", NULL};
+    const char *const flags[] = {"--request-timeout-secs", "50", NULL};
     struct call calls[CELLS];
     struct gv_world_node *node = begin_with(1, flags);
     hold_all(node, calls);
+    await_two_words(calls);
+    gv_test_skip_ms(50000);
     expect_all_cut(calls, "late");
     end_all();
 }
@@ -272,15 +274,18 @@ static void no_error_follows_the_last_event_another_error_or_a_part_of_an_event(
         enum gv_answers_end end = i < GV_ANSWERS_APIS ? GV_ANSWERS_WHOLE : GV_ANSWERS_ERROR;
         start_call(node, &(struct script){.moment = (int)end}, i % GV_ANSWERS_APIS, &call);
         (void)gv_answers_write(&(struct gv_answers_plan){call.api, true, true, 0, 2, end}, sent);
-        CU_ASSERT(finish_call(&call, body) && strstr(body, "incomplete") == NULL);
+        CU_ASSERT(finish_call(&call, body));
+        GV_ASSERT_LACKS(body, "incomplete");
         CU_ASSERT_STRING_EQUAL(body, sent);
     }
     for (size_t beyond = 0; beyond < 2; beyond++) {
         unfinished_bytes = GV_ANSWER_HELD_BYTES_MAX + beyond;
         struct gv_reply reply = gv_talk_finish(
             post(node, &(struct script){.is_stream = true, .moment = GV_ANSWERS_NOTHING}));
-        CU_ASSERT(reply.status == 200 && !reply.whole && reply.is_cut == (beyond == 0));
-        CU_ASSERT_PTR_NULL(strstr(reply.body, beyond == 0 ? "xx" : "incomplete"));
+        CU_ASSERT_EQUAL(reply.status, 200);
+        CU_ASSERT_FALSE(reply.whole);
+        CU_ASSERT_EQUAL(reply.is_cut, (beyond == 0));
+        GV_ASSERT_LACKS(reply.body, beyond == 0 ? "xx" : "incomplete");
     }
     end_all();
 }
@@ -361,14 +366,14 @@ static void silent_stream_is_kept_alive_between_events_and_is_otherwise_the_engi
         struct script script = {.way = WAY_HOLD, .moment = moment, .lost_bytes = moment / 3 * 9};
         start_call(node, &script, i % GV_ANSWERS_APIS, &calls[i]);
     }
-    GV_AWAIT(held_count == 4 * GV_ANSWERS_APIS);
+    GV_AWAIT_THAT(held_count, ==, 4 * GV_ANSWERS_APIS);
     int before[4 * GV_ANSWERS_APIS];
     for (int i = 0; i < 4 * GV_ANSWERS_APIS; i++) {
         before[i] = gv_talk_count_arrived(calls[i].fd, gv_answers_keep_alive((int)calls[i].api));
     }
     for (int i = 0; i < 4 * GV_ANSWERS_APIS; i++) {
-        GV_AWAIT(gv_talk_count_arrived(calls[i].fd, gv_answers_keep_alive((int)calls[i].api)) >=
-                 before[i] + 2);
+        GV_AWAIT_THAT(gv_talk_count_arrived(calls[i].fd, gv_answers_keep_alive((int)calls[i].api)),
+                      >=, before[i] + 2);
     }
     is_held = false;
     for (int i = 0; i < 4 * GV_ANSWERS_APIS; i++) {
@@ -394,20 +399,21 @@ static void pause_of_a_continuation_is_kept_alive(void)
     start_call(node, &(struct script){.way = WAY_CLOSE, .moment = 3}, 0, &call);
     GV_AWAIT(gv_process_has_said(&node->process, "exchange.leg_failed"));
     int before = gv_talk_count_arrived(call.fd, gv_answers_keep_alive((int)call.api));
-    GV_AWAIT(gv_talk_count_arrived(call.fd, gv_answers_keep_alive((int)call.api)) >= before + 2);
+    GV_AWAIT_THAT(gv_talk_count_arrived(call.fd, gv_answers_keep_alive((int)call.api)), >=,
+                  before + 2);
     holds_counts = false;
     CU_ASSERT(finish_call(&call, body) && remove_beats(body, call.api));
     CU_ASSERT(gv_answers_is_whole(body, WORDS));
     end_all();
 }
 
-GV_SUITE("stream_ends",
-         GV_CASE(stream_that_breaks_in_any_way_ends_with_an_error_behind_its_whole_events),
-         GV_CASE(stream_that_ends_before_its_output_is_an_error_and_no_empty_answer),
-         GV_CASE(node_that_stops_tells_the_streams_that_outlast_its_grace_period),
-         GV_CASE(stream_that_is_late_is_told_so),
-         GV_CASE(no_error_follows_the_last_event_another_error_or_a_part_of_an_event),
-         GV_CASE(nothing_follows_the_end_of_a_stream),
-         GV_CASE(with_abort_cut_streams_the_connection_breaks_behind_the_error),
-         GV_CASE(silent_stream_is_kept_alive_between_events_and_is_otherwise_the_engines),
-         GV_CASE(pause_of_a_continuation_is_kept_alive))
+GV_VIRTUAL_SUITE("stream_ends",
+                 GV_CASE(stream_that_breaks_in_any_way_ends_with_an_error_behind_its_whole_events),
+                 GV_CASE(stream_that_ends_before_its_output_is_an_error_and_no_empty_answer),
+                 GV_CASE(node_that_stops_tells_the_streams_that_outlast_its_grace_period),
+                 GV_CASE(stream_that_is_late_is_told_so),
+                 GV_CASE(no_error_follows_the_last_event_another_error_or_a_part_of_an_event),
+                 GV_CASE(nothing_follows_the_end_of_a_stream),
+                 GV_CASE(with_abort_cut_streams_the_connection_breaks_behind_the_error),
+                 GV_CASE(silent_stream_is_kept_alive_between_events_and_is_otherwise_the_engines),
+                 GV_CASE(pause_of_a_continuation_is_kept_alive))

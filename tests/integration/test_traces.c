@@ -130,12 +130,12 @@ static void spans_lie_between_that_of_the_client_and_that_of_the_engine(void)
     CU_ASSERT(is_inside(find_span("stream", 0), attempt));
     snprintf(header, sizeof header, "traceparent: 00-" TRACE_ID "-%s-01\r\n",
              text_of(attempt, "spanId"));
-    CU_ASSERT_PTR_NOT_NULL(strstr(worker->request, header));
-    CU_ASSERT_PTR_NOT_NULL(strstr(worker->request, "tracestate: a=b\r\n"));
-    CU_ASSERT_PTR_NULL(strstr(worker->request, CLIENT_SPAN));
-    CU_ASSERT_PTR_NOT_NULL(strstr(collector->request, "POST /v1/traces HTTP"));
-    CU_ASSERT_PTR_NOT_NULL(strstr(collector->request, "Bearer collector-key"));
-    CU_ASSERT_PTR_NULL(strstr(collector->request, "hello there"));
+    GV_ASSERT_CONTAINS(worker->request, header);
+    GV_ASSERT_CONTAINS(worker->request, "tracestate: a=b\r\n");
+    GV_ASSERT_LACKS(worker->request, CLIENT_SPAN);
+    GV_ASSERT_CONTAINS(collector->request, "POST /v1/traces HTTP");
+    GV_ASSERT_CONTAINS(collector->request, "Bearer collector-key");
+    GV_ASSERT_LACKS(collector->request, "hello there");
 }
 
 static void wait_for_a_worker_has_a_span(void)
@@ -152,10 +152,8 @@ static void wait_for_a_worker_has_a_span(void)
     CU_ASSERT_EQUAL(gv_rig_chat_with(&rig, "x-smg-priority: bulk\r\n"), 429);
     stop_after(4);
     CU_ASSERT(is_inside(find_span("queue", 0), find_span(REQUEST_SPAN, 0)));
-    CU_ASSERT(strstr(collector->request, "\"grapevine.class\",\"value\":{\"stringValue\":\"bulk") !=
-              NULL);
-    CU_ASSERT(strstr(collector->request, "queue_reason\",\"value\":{\"stringValue\":\"worker") !=
-              NULL);
+    GV_ASSERT_CONTAINS(collector->request, "\"grapevine.class\",\"value\":{\"stringValue\":\"bulk");
+    GV_ASSERT_CONTAINS(collector->request, "queue_reason\",\"value\":{\"stringValue\":\"worker");
 }
 
 static void an_invalid_traceparent_begins_a_new_trace(void)
@@ -166,7 +164,7 @@ static void an_invalid_traceparent_begins_a_new_trace(void)
     stop_after(SPAN_COUNT);
     CU_ASSERT_EQUAL(strlen(text_of(find_span(REQUEST_SPAN, 0), "traceId")), 32);
     CU_ASSERT_STRING_EQUAL(text_of(find_span(REQUEST_SPAN, 0), "parentSpanId"), "");
-    CU_ASSERT_PTR_NULL(strstr(worker->request, "tracestate"));
+    GV_ASSERT_LACKS(worker->request, "tracestate");
 }
 
 static void the_client_decides_on_sampling_unless_it_is_ignored(void)
@@ -219,7 +217,7 @@ static void ask_during_an_outage(uint64_t queue_bytes, int requests)
     for (int i = 0; i < requests; i++) {
         CU_ASSERT_EQUAL(gv_rig_chat_with(&rig, NULL), 200);
     }
-    GV_AWAIT(collector->request_count >= 2);
+    GV_AWAIT_THAT(collector->request_count, >=, 2);
     collector_status = 200;
     stop_after(requests * SPAN_COUNT);
 }
@@ -229,7 +227,8 @@ static void spans_outlast_an_outage_as_far_as_the_queue_holds_them(void)
     ask_during_an_outage(1 << 22, 100); /* several batches */
     CU_ASSERT_EQUAL(json_array_size(spans), 100 * SPAN_COUNT);
     ask_during_an_outage(8192, 20);
-    CU_ASSERT(counted().sent >= SPAN_COUNT && counted().dropped >= 15 * SPAN_COUNT);
+    GV_ASSERT_THAT(counted().sent, >=, SPAN_COUNT);
+    GV_ASSERT_THAT(counted().dropped, >=, 15 * SPAN_COUNT);
     CU_ASSERT_EQUAL((double)json_array_size(spans), counted().sent);
 }
 
@@ -256,7 +255,7 @@ static void a_drain_sends_the_last_spans_and_ends_without_an_answer(void)
     gv_proxy_drain(rig.proxy, 0, gv_rig_on_drained, &rig);
     GV_AWAIT(atomic_load(&rig.drained));
     stop_after(0);
-    CU_ASSERT_PTR_NOT_NULL(strstr(collector->request, REQUEST_SPAN));
+    GV_ASSERT_CONTAINS(collector->request, REQUEST_SPAN);
 }
 
 GV_VIRTUAL_SUITE("traces", GV_CASE(spans_lie_between_that_of_the_client_and_that_of_the_engine),

@@ -173,8 +173,8 @@ static void dead_workers_get_only_a_few_requests_per_second(void)
     }
     long seconds = (long)((gv_test_now_ms() - begun_ms) / 1000) + 1;
     long tried = gv_world_number(node, "/grapevine/v1/workers", "\"panic\"", "tried");
-    CU_ASSERT_TRUE(tried >= 1);
-    CU_ASSERT_TRUE(tried <= 5 + 5 * seconds);
+    GV_ASSERT_THAT(tried, >=, 1);
+    GV_ASSERT_THAT(tried, <=, 5 + 5 * seconds);
     gv_world_restart_worker(&world, &world.workers[0]);
     GV_AWAIT(gv_talk_says(node->port, "/readiness", "\"healthy_workers\":1"));
     CU_ASSERT_EQUAL(gv_world_chat_seed(node, 1, NULL), 200);

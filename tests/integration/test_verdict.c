@@ -30,7 +30,8 @@ static void abort_of_a_shutdown_is_continued_and_that_of_an_operator_passes(void
     CU_ASSERT(reads_whole(post(node, &script)));
     script.way = WAY_ABORT;
     struct gv_reply reply = gv_talk_finish(post(node, &script));
-    CU_ASSERT(reply.whole && strstr(reply.body, " w2") == NULL);
+    CU_ASSERT(reply.whole);
+    GV_ASSERT_LACKS(reply.body, " w2");
     GV_ASSERT_REPLY(reply, 200, "\"finish_reason\":\"abort\"}]}\n\ndata: [DONE]\n\n");
     CU_ASSERT_STRING_EQUAL(logged(node, 1, "retries"), "0");
     gv_world_end(&world);
@@ -71,7 +72,7 @@ static void events_before_the_output_are_no_first_token(void)
     gv_test_outlast_ms(600);
     is_held = false;
     CU_ASSERT(reads_whole(fd));
-    CU_ASSERT(strtod(logged(node, 0, "ttft_ms"), NULL) >= 590);
+    GV_ASSERT_THAT(strtod(logged(node, 0, "ttft_ms"), NULL), >=, 590);
     gv_world_end(&world);
 }
 
@@ -89,7 +90,8 @@ static void stream_that_was_kept_alive_ends_with_an_error_event_of_its_api(void)
                                                        .is_kept_alive = true,
                                                        .way = WAY_CLOSE,
                                                        .moment = 1}));
-        CU_ASSERT(reply.whole && strstr(reply.body, gv_fakes[0].url) == NULL);
+        CU_ASSERT(reply.whole);
+        GV_ASSERT_LACKS(reply.body, gv_fakes[0].url);
         GV_ASSERT_REPLY(reply, 200, events[i]);
         CU_ASSERT_STRING_EQUAL(logged(node, i, "outcome"), "upstream_closed");
     }
@@ -107,7 +109,7 @@ static void death_of_an_engine_costs_no_request_however_many_it_had(void)
             .way = WAY_HOLD, .is_anywhere = true, .status = 502, .text = "Bad Gateway"};
         for (int i = 0; i < 3 * CROWD; i++) {
             fds[i] = post(node, &script);
-            GV_AWAIT_FATAL(i % 30 < 29 || held_count > i); /* a fake has a short backlog */
+            GV_AWAIT(i % 30 < 29 || held_count > i); /* a fake has a short backlog */
         }
         CU_ASSERT_EQUAL(answered[frozen], CROWD);
         after_hold = deaths[death];
@@ -128,7 +130,7 @@ static void requests_leave_an_engine_that_closes_its_port_and_lets_them_hang(voi
     for (int i = 0; i < 12; i++) { /* each goes to both engines, in turn */
         struct script script = {.is_stream = i >= 4, .way = WAY_HOLD, .moment = i < 8 ? 0 : 3};
         fds[i] = post(node, &script);
-        GV_AWAIT(answered[0] + answered[1] > i);
+        GV_AWAIT_THAT(answered[0] + answered[1], >, i);
     }
     CU_ASSERT_EQUAL(answered[frozen], 6);
     is_port_closed = true;
@@ -157,7 +159,7 @@ static void streams_outlast_a_pause_of_all_engines_that_answer_probes(void)
                                              .way = WAY_HOLD,
                                              .moment = 3});
     }
-    GV_AWAIT(held_count == 20);
+    GV_AWAIT_THAT(held_count, ==, 20);
     gv_test_outlast_ms(1400);
     is_held = false;
     for (int i = 0; i < 20; i++) {
@@ -177,7 +179,7 @@ static void model_that_one_worker_has_lost_is_served_by_the_other(void)
     for (int i = 0; i < 30; i++) {
         CU_ASSERT(reads_whole(post(node, &script)));
     }
-    CU_ASSERT(held_count > 0);
+    GV_ASSERT_THAT(held_count, >, 0);
     GV_AWAIT(gv_talk_says(node->port, "/workers", "\"other\""));
     CU_ASSERT_FALSE(gv_process_has_said(&node->process, "worker.breaker"));
     gv_world_end(&world);
@@ -193,7 +195,7 @@ static void prompt_that_is_too_long_for_one_worker_goes_to_a_longer_context(void
     for (int i = 0; i < 30; i++) {
         CU_ASSERT(reads_whole(post(node, &script)));
     }
-    CU_ASSERT(held_count > 0);
+    GV_ASSERT_THAT(held_count, >, 0);
     script.way = WAY_STATUS;
     script.is_always = true;
     int fd = post(node, &script);

@@ -101,7 +101,7 @@ static void either_worker_of_a_vllm_pair_fails_in_every_way(void)
 /* One engine gets a request of each cell, and then answers nothing at all. */
 static void run_freeze(int prefills, bool is_prefill)
 {
-    const char *const flags[] = {"--worker-silence-timeout-secs", "1", NULL};
+    const char *const flags[] = {"--worker-silence-timeout-secs", "10", NULL};
     struct gv_prng prng;
     int fds[SCRIPTS_MAX];
     gv_prng_init(&prng, 4);
@@ -114,7 +114,7 @@ static void run_freeze(int prefills, bool is_prefill)
             int fd = post(node, &script);
             fds[script_count - 1] = fd;
             const struct script *posted = &scripts[script_count - 1];
-            GV_AWAIT_FATAL(posted->has_failed ? held_count > before : gv_talk_has_arrived(fd));
+            GV_AWAIT(posted->has_failed ? held_count > before : gv_talk_has_arrived(fd));
         }
     }
     is_frozen = true;
@@ -141,8 +141,8 @@ static void either_frozen_worker_of_a_pair_is_left(void)
     run_freeze(2, false);
 }
 
-GV_SUITE("verdict_matrix", GV_CASE(worker_alone_fails_in_every_way),
-         GV_CASE(either_worker_of_an_sglang_pair_fails_in_every_way),
-         GV_CASE(either_worker_of_a_vllm_pair_fails_in_every_way),
-         GV_CASE(frozen_worker_is_left_long_before_the_idle_timeout),
-         GV_CASE(either_frozen_worker_of_a_pair_is_left))
+GV_VIRTUAL_SUITE("verdict_matrix", GV_CASE(worker_alone_fails_in_every_way),
+                 GV_CASE(either_worker_of_an_sglang_pair_fails_in_every_way),
+                 GV_CASE(either_worker_of_a_vllm_pair_fails_in_every_way),
+                 GV_CASE(frozen_worker_is_left_long_before_the_idle_timeout),
+                 GV_CASE(either_frozen_worker_of_a_pair_is_left))

@@ -56,9 +56,11 @@ static void explain_says_whether_a_request_would_wait_and_behind_how_many(void)
     close_queue();
     int fds[] = {ENQUEUE(.user = 1), ENQUEUE(.user = 2, .headers = "x-smg-priority: bulk\r\n")};
     struct gv_explain_wait wait = explain_wait((struct ask){.user = 9}, "");
-    CU_ASSERT(wait.reason != NULL && strcmp(wait.reason, "turn") == 0);
-    CU_ASSERT(wait.ahead_count == 2 && wait.longest_ms >= GV_QUEUE_PERIOD_MS);
-    CU_ASSERT(wait.expected_ms == wait.longest_ms); /* no request was released yet */
+    CU_ASSERT_PTR_NOT_NULL_FATAL(wait.reason);
+    CU_ASSERT_STRING_EQUAL(wait.reason, "turn");
+    CU_ASSERT_EQUAL(wait.ahead_count, 2);
+    GV_ASSERT_THAT(wait.longest_ms, >=, GV_QUEUE_PERIOD_MS);
+    CU_ASSERT_EQUAL(wait.expected_ms, wait.longest_ms); /* no request was released yet */
     CU_ASSERT_EQUAL(explain_wait((struct ask){.user = 9}, "interactive").ahead_count, 1);
     CU_ASSERT_EQUAL(explain_wait((struct ask){.user = 9}, "bulk").ahead_count, 3);
     CU_ASSERT_PTR_NULL(explain_wait((struct ask){.user = 9, .bytes = SMALL_BYTES}, "").reason);
@@ -130,7 +132,11 @@ static void tenant_that_floods_is_served_in_turn_with_another_only_if_its_header
         }
         CU_ASSERT_EQUAL(arrivals[is_trusted ? 1 : 5], 6);
         service = metric("gv_tenant_service_tokens_total", 1, "(other)") - service;
-        CU_ASSERT(is_trusted ? service >= 6 * COLD_BYTES / 5 : service == 0);
+        if (is_trusted) {
+            GV_ASSERT_THAT(service, >=, 6 * COLD_BYTES / 5);
+        } else {
+            CU_ASSERT_EQUAL(service, 0);
+        }
         stop();
     }
 }
@@ -147,7 +153,7 @@ static void no_request_is_left_behind_while_clients_come_and_go(void)
     close_queue();
     for (int i = 0; i < COUNT; i++) {
         if (i == 2 * COUNT / 3) {
-            GV_AWAIT(waiting() == (uint32_t)i);
+            GV_AWAIT_THAT(waiting(), ==, (uint32_t)i);
             open_queue();
         }
         fds[i] = POST(.user = i + 1);
@@ -156,9 +162,11 @@ static void no_request_is_left_behind_while_clients_come_and_go(void)
         }
     }
     for (int i = 0; i < COUNT; i++) {
-        CU_ASSERT((i < 2 * COUNT / 3 && i % 2 == 0) || is_answered(fds[i]));
+        if (!(i < 2 * COUNT / 3 && i % 2 == 0)) {
+            CU_ASSERT(is_answered(fds[i]));
+        }
     }
-    GV_AWAIT(waiting() == 0);
+    GV_AWAIT_THAT(waiting(), ==, 0);
     stop();
 }
 
@@ -178,7 +186,7 @@ static void client_that_leaves_frees_its_place_and_its_body(void)
         replies[i] = gv_h2_talk_ask(&talk, "POST", CHAT, NULL, body, strlen(body));
         CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_sent, replies[i]));
     }
-    GV_AWAIT(waiting() == 5);
+    GV_AWAIT_THAT(waiting(), ==, 5);
     size_t used = gv_mem_used(GV_MEM_BUFFER);
     close(closing);
     gv_talk_reset(resetting);
@@ -206,11 +214,11 @@ static void waiters_hold_no_permit_and_need_one_to_go_on(void)
     }
     deeds[9] = DEED_HOLD;
     int small = POST(.user = 9, .bytes = SMALL_BYTES);
-    GV_AWAIT(arrival_count == 1);
+    GV_AWAIT_THAT(arrival_count, ==, 1);
     open_queue();
     CU_ASSERT_EQUAL(gv_talk_finish(POST(.user = 10, .bytes = SMALL_BYTES)).status, 429);
     close(fds[0]); /* while it asks for a permit */
-    GV_AWAIT(waiting() == 3);
+    GV_AWAIT_THAT(waiting(), ==, 3);
     CU_ASSERT_EQUAL(arrival_count, 1);
     deeds[9] = DEED_ANSWER;
     CU_ASSERT(is_answered(small) && is_answered(fds[1]) && is_answered(fds[2]) &&
@@ -267,7 +275,7 @@ static void request_timeout_begins_at_the_release(void)
     uint64_t released_ms = gv_test_now_ms();
     open_queue();
     CU_ASSERT_EQUAL(gv_talk_finish(fd).status, 504);
-    CU_ASSERT(unqueued_ms + gv_test_now_ms() - released_ms >= 2600);
+    GV_ASSERT_THAT(unqueued_ms + gv_test_now_ms() - released_ms, >=, 2600);
     stop();
 }
 
@@ -344,7 +352,7 @@ static void waiters_outlast_a_time_without_workers_in_which_new_requests_get_503
     GV_AWAIT(parked() == 4 && waiting() == 0);
     CU_ASSERT_EQUAL(gv_talk_finish(POST(.user = 9)).status, 503);
     close(fds[3]);
-    GV_AWAIT(parked() == 3);
+    GV_AWAIT_THAT(parked(), ==, 3);
     gv_rig_set_state(&rig, gv_fakes[0].url, GV_WORKER_READY);
     CU_ASSERT(is_answered(fds[0]) && is_answered(fds[1]) && is_answered(fds[2]));
     CU_ASSERT_EQUAL(parked(), 0);
@@ -392,13 +400,13 @@ static void retry_waits_after_the_loss_of_its_worker_and_not_after_an_error(void
     deeds[1] = deeds[2] = DEED_HOLD;
     int lost = POST(.user = 1, .is_stream = true);
     int failed = POST(.user = 2);
-    GV_AWAIT_FATAL(arrival_count == 2);
+    GV_AWAIT_THAT(arrival_count, ==, 2);
     struct gv_fake *first = last_engine[1];
     close_queue();
     deeds[1] = DEED_DIE_ONCE;
     deeds[2] = DEED_FAIL_ONCE;
     CU_ASSERT(is_answered(failed));
-    GV_AWAIT(waiting() == 1);
+    GV_AWAIT_THAT(waiting(), ==, 1);
     open_queue();
     CU_ASSERT(is_answered(lost));
     CU_ASSERT_PTR_NOT_EQUAL(last_engine[1], first);
@@ -415,20 +423,20 @@ static void retry_keeps_its_place_and_its_time_limit(void)
     int old = ENQUEUE(.user = 1);
     uint64_t since_ms = gv_clock_wall_ms();
     open_queue();
-    GV_AWAIT_FATAL(arrival_count == 1 && gv_clock_wall_ms() > since_ms);
+    GV_AWAIT(arrival_count == 1 && gv_clock_wall_ms() > since_ms);
     close_queue();
     int young = POST(.user = 2);
     struct gv_concurrency_stats stats;
     GV_AWAIT((gv_concurrency_stats(rig.shared.concurrency, &stats), stats.waiting == 1));
     deeds[1] = DEED_DIE_ONCE;
-    GV_AWAIT(waiting() == 2);
+    GV_AWAIT_THAT(waiting(), ==, 2);
     open_queue();
     CU_ASSERT(is_answered(old) && is_answered(young));
     CU_ASSERT_EQUAL(arrivals[1], 1);
 
     deeds[3] = DEED_HOLD;
     int limited = POST(.user = 3, .headers = "x-llm-d-inference-ttl: 1ms\r\n");
-    GV_AWAIT_FATAL(arrival_count == 4);
+    GV_AWAIT_THAT(arrival_count, ==, 4);
     close_queue();
     deeds[3] = DEED_DIE_ONCE;
     CU_ASSERT_EQUAL(gv_talk_finish(limited).status, 429);
@@ -442,11 +450,11 @@ static void retry_that_waits_returns_to_its_worker_when_no_other_is_left(void)
     start();
     deeds[1] = DEED_HOLD;
     int fd = POST(.user = 1);
-    GV_AWAIT_FATAL(arrival_count == 1);
+    GV_AWAIT_THAT(arrival_count, ==, 1);
     struct gv_fake *first = last_engine[1];
     close_queue();
     deeds[1] = DEED_DIE_ONCE;
-    GV_AWAIT(waiting() == 1);
+    GV_AWAIT_THAT(waiting(), ==, 1);
     gv_rig_set_state(&rig, gv_fakes[first == &gv_fakes[0]].url, GV_WORKER_NOT_READY);
     open_queue();
     CU_ASSERT(is_answered(fd));
@@ -486,7 +494,7 @@ static void pair_waits_for_prefill_and_reserves_neither_leg(void)
         CU_ASSERT_EQUAL(arrival_count, 0);
         open_queue();
         CU_ASSERT(is_answered(fd));
-        GV_AWAIT(gv_fakes[1].request_count == 1);
+        GV_AWAIT_THAT(gv_fakes[1].request_count, ==, 1);
         stop();
     }
 }
@@ -503,7 +511,7 @@ static void pair_does_not_wait_for_what_decode_lacks(void)
         long released = exits("room");
         CU_ASSERT(is_answered(POST(.user = 1)));
         CU_ASSERT_EQUAL(exits("room"), released);
-        GV_AWAIT(gv_fakes[1].request_count == 1);
+        GV_AWAIT_THAT(gv_fakes[1].request_count, ==, 1);
         stop();
     }
 }

@@ -46,7 +46,7 @@ static int enqueue_with(int user, const char *members)
     (void)snprintf(body, sizeof body, "{%s%.4400s", members,
                    body_of((struct ask){.user = user, .api = GV_ANSWERS_GENERATE}) + 1);
     int fd = gv_talk_post_with(loops[user % LOOPS].port, GENERATE, NULL, body);
-    GV_AWAIT_FATAL(waiting() == before + 1);
+    GV_AWAIT_THAT(waiting(), ==, before + 1);
     return fd;
 }
 
@@ -79,11 +79,14 @@ static void expect_end(int fd, int api, bool is_stream, bool has_head)
     } else if (is_stream) {
         const char *event = strstr(reply.body, "data: {");
         GV_ASSERT_HEADER(&reply, "content-type", "text/event-stream; charset=utf-8");
-        CU_ASSERT_FATAL(reply.status == 200 && event != NULL && has_abort_reason(event + 6));
+        CU_ASSERT_EQUAL_FATAL(reply.status, 200);
+        CU_ASSERT_PTR_NOT_NULL_FATAL(event);
+        CU_ASSERT_FATAL(has_abort_reason(event + 6));
         CU_ASSERT_STRING_EQUAL(strchr(event, '\n'), "\n\ndata: [DONE]\n\n");
     } else {
         GV_ASSERT_HEADER(&reply, "content-type", "application/json");
-        CU_ASSERT(reply.status == 200 && has_abort_reason(reply.body));
+        CU_ASSERT_EQUAL(reply.status, 200);
+        CU_ASSERT(has_abort_reason(reply.body));
     }
     CU_ASSERT(gv_talk_send_text(fd, "GET /liveness HTTP/1.1\r\nHost: a\r\n\r\n"));
     CU_ASSERT(gv_talk_read_until(fd, "HTTP/1.1 200", text, sizeof text));
@@ -109,7 +112,8 @@ static void abort_every_api(bool keeps_alive)
     for (int i = 0; i < 2 * GV_ANSWERS_APIS; i++) {
         expect_end(fds[i], i / 2, i % 2 == 1, keeps_alive && i % 2 == 1);
     }
-    CU_ASSERT(arrival_count == 0 && waiting() == 0);
+    CU_ASSERT_EQUAL(arrival_count, 0);
+    CU_ASSERT_EQUAL(waiting(), 0);
     CU_ASSERT_EQUAL(exits("aborted") - before, 2 * GV_ANSWERS_APIS);
     end();
 }
@@ -140,12 +144,13 @@ static void streams_of_http2_and_http10_end_too(void)
         /* A response to another stream shows that the body has been sent. */
         CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_closed,
                                    gv_h2_talk_ask(&talk, "GET", "/liveness", NULL, NULL, 0)));
-        GV_AWAIT_FATAL(waiting() == 2 + (uint32_t)i);
+        GV_AWAIT_THAT(waiting(), ==, 2 + (uint32_t)i);
     }
     abort_waiting(ALL, ALL);
     for (int i = 0; i < 2; i++) {
         CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_closed, replies[i]));
-        CU_ASSERT_FATAL(replies[i]->status == 200 && replies[i]->is_whole);
+        CU_ASSERT_EQUAL_FATAL(replies[i]->status, 200);
+        CU_ASSERT_FATAL(replies[i]->is_whole);
         CU_ASSERT(has_abort_reason(strchr(replies[i]->body, '{')));
     }
     CU_ASSERT(is_aborted(old));
@@ -220,9 +225,9 @@ static void a_request_that_waits_for_a_permit_is_aborted_and_one_at_an_engine_is
     start();
     deeds[1] = DEED_HOLD;
     int running = POST(.user = 1);
-    GV_AWAIT(arrival_count == 1);
+    GV_AWAIT_THAT(arrival_count, ==, 1);
     int behind = POST(.user = 2, .is_stream = true);
-    GV_AWAIT(waiting_for_permit() == 1);
+    GV_AWAIT_THAT(waiting_for_permit(), ==, 1);
     abort_waiting(ALL, ALL);
     CU_ASSERT(is_aborted(behind));
     deeds[1] = DEED_ANSWER;
@@ -238,7 +243,7 @@ static void a_request_whose_engine_fails_after_the_abort_is_not_tried_again(void
     start();
     deeds[1] = DEED_HOLD;
     int fd = POST(.user = 1);
-    GV_AWAIT(arrival_count == 1);
+    GV_AWAIT_THAT(arrival_count, ==, 1);
     abort_waiting(ALL, ALL);
     deeds[1] = DEED_DIE_ONCE;
     CU_ASSERT(is_aborted(fd));

@@ -29,7 +29,7 @@ static void expect_shed(int fd)
 
 static void await_connections(int count)
 {
-    GV_AWAIT(atomic_load(rig.shared.connection_count) == (unsigned)count);
+    GV_AWAIT_THAT(atomic_load(rig.shared.connection_count), ==, (unsigned)count);
 }
 
 /* The node takes one connection on trial for each request that it has judged and let wait. */
@@ -51,7 +51,7 @@ static int enqueue_bulk(int user, size_t bytes)
 {
     int fd = ENQUEUE(.user = user, .bytes = bytes, .headers = BULK);
     uint64_t held_ms = gv_clock_wall_ms();
-    GV_AWAIT_FATAL(judged() == waiting() && gv_clock_wall_ms() > held_ms);
+    GV_AWAIT(judged() == waiting() && gv_clock_wall_ms() > held_ms);
     return fd;
 }
 
@@ -121,9 +121,10 @@ static void at_the_limit_of_connections_probes_and_higher_classes_still_get_in(v
     const char *body = body_of((struct ask){.user = 101, .bytes = SMALL_BYTES});
     gv_h2_talk_open(&talk, rig.port);
     struct gv_h2_reply *reply = gv_h2_talk_ask(&talk, "POST", CHAT, NULL, body, strlen(body));
-    CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_closed, reply) && reply->status == 200);
+    CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_closed, reply));
+    CU_ASSERT_EQUAL(reply->status, 200);
     expect_shed(fds[MARK - 1]);
-    GV_AWAIT(waiting() == MARK - 1);
+    GV_AWAIT_THAT(waiting(), ==, MARK - 1);
     CU_ASSERT(is_answered(POST(.user = 102, .bytes = SMALL_BYTES, .headers = URGENT)));
     expect_shed(fds[MARK - 2]);
     gv_h2_talk_close(&talk);
@@ -154,7 +155,7 @@ static void at_the_limit_of_memory_a_higher_class_still_gets_in(void)
     for (int i = 4; i < 7; i++) { /* a read buffer may have cost another one its place */
         close(fds[i]);
     }
-    GV_AWAIT(waiting() == 4);
+    GV_AWAIT_THAT(waiting(), ==, 4);
     finish(4, 1);
 }
 
@@ -163,7 +164,7 @@ static void requests_that_wait_for_a_worker_are_refused_in_the_same_order(void)
     start_at_the_mark();
     gv_rig_set_state(&rig, gv_fakes[0].url, GV_WORKER_NOT_READY);
     open_queue();
-    GV_AWAIT(parked() == MARK);
+    GV_AWAIT_THAT(parked(), ==, MARK);
     for (int i = MARK; i < COUNT; i++) {
         fds[i] = gv_talk_connect(rig.port);
     }

@@ -16,10 +16,13 @@ static void expect_line(struct gv_world_node *node, const char *id, const char *
     char line[2048] = "";
     char value[128] = "";
     CU_ASSERT(gv_process_await(&node->process, id, line, sizeof line));
-    CU_ASSERT(gv_line_value(line, "tenant", value, sizeof value) && strcmp(value, tenant) == 0);
-    CU_ASSERT(gv_line_value(line, "class", value, sizeof value) && strcmp(value, class_name) == 0);
-    CU_ASSERT(gv_line_value(line, "queue_ms", value, sizeof value) && strtod(value, NULL) > 0);
-    CU_ASSERT_PTR_NOT_NULL(strstr(line, " queue_reason=worker"));
+    CU_ASSERT(gv_line_value(line, "tenant", value, sizeof value));
+    CU_ASSERT_STRING_EQUAL(value, tenant);
+    CU_ASSERT(gv_line_value(line, "class", value, sizeof value));
+    CU_ASSERT_STRING_EQUAL(value, class_name);
+    CU_ASSERT(gv_line_value(line, "queue_ms", value, sizeof value));
+    GV_ASSERT_THAT(strtod(value, NULL), >, 0);
+    GV_ASSERT_CONTAINS(line, " queue_reason=worker");
 }
 
 #define SHARED "Authorization: Bearer all\r\n"
@@ -67,7 +70,8 @@ static void operator_sees_who_has_waited_for_how_long_and_for_what(void)
         gv_world_has_metric(node, "gv_queue_holds_total{class=\"default\",reason=\"worker\"} 1") &&
         gv_world_has_metric(node, "gv_queue_holds_total{class=\"system\",reason=\"worker\"} 1"));
     gv_engine_serve(&gv_fakes[0], "GET /is_sleeping", 200, "{\"is_sleeping\":false}");
-    CU_ASSERT(gv_talk_read_status(fds[0]) == 200 && gv_talk_read_status(fds[1]) == 200);
+    CU_ASSERT_EQUAL(gv_talk_read_status(fds[0]), 200);
+    CU_ASSERT_EQUAL(gv_talk_read_status(fds[1]), 200);
     expect_line(node, "request_id=keyed", "acme", "default");
     expect_line(node, "request_id=named", "ops", "system");
     expect_line(node, "request_id=hasty", "hasty", "bulk");

@@ -70,7 +70,7 @@ static void request_that_computes_nothing_waits_neither_for_room_nor_for_a_slot(
                 }
             }
         }
-        CU_ASSERT(arrival_count >= 20);
+        GV_ASSERT_THAT(arrival_count, >=, 20);
         stop();
     }
 }

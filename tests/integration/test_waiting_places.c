@@ -11,7 +11,7 @@ enum {
 static int enqueue_later(void)
 {
     uint64_t before_ms = gv_clock_wall_ms();
-    GV_AWAIT(gv_clock_wall_ms() > before_ms);
+    GV_AWAIT_THAT(gv_clock_wall_ms(), >, before_ms);
     return ENQUEUE(.user = LATER);
 }
 
@@ -39,7 +39,7 @@ static void retry_keeps_its_place_after_its_client_has_left(void)
 {
     start_in_order();
     close(ENQUEUE(.user = FIRST));
-    GV_AWAIT(waiting() == 0);
+    GV_AWAIT_THAT(waiting(), ==, 0);
     CU_ASSERT(retry_passes());
     stop();
 }
@@ -53,9 +53,9 @@ static void retry_keeps_its_place_through_refusals_and_has_a_time_limit_of_its_o
             gv_talk_finish(POST(.user = FIRST, .headers = "x-llm-d-inference-ttl: 100ms\r\n"))
                 .status,
             429);
-        CU_ASSERT(gv_test_now_ms() - sent_ms >= 100);
+        GV_ASSERT_THAT(gv_test_now_ms() - sent_ms, >=, 100);
     }
-    GV_AWAIT(waiting() == 0);
+    GV_AWAIT_THAT(waiting(), ==, 0);
     CU_ASSERT(retry_passes());
     stop();
 }
@@ -68,7 +68,7 @@ static void place_is_of_no_use_to_another_tenant(void)
     start();
     close_queue();
     close(ENQUEUE(.user = FIRST, .headers = "x-smg-tenant-id: other\r\n"));
-    GV_AWAIT(waiting() == 0);
+    GV_AWAIT_THAT(waiting(), ==, 0);
     CU_ASSERT_FALSE(retry_passes());
     stop();
 }
@@ -81,11 +81,11 @@ static void released_request_keeps_its_place_only_if_its_client_has_got_no_outpu
         struct gv_concurrency_stats stats;
         start_in_order();
         close(ENQUEUE(.user = FIRST));
-        GV_AWAIT(waiting() == 0);
+        GV_AWAIT_THAT(waiting(), ==, 0);
         deeds[FIRST] = ways[i];
         int fd = ENQUEUE(.user = FIRST, .is_stream = true);
         open_queue();
-        GV_AWAIT(arrival_count == 1);
+        GV_AWAIT_THAT(arrival_count, ==, 1);
         if (ways[i] == DEED_ANSWER) {
             CU_ASSERT(is_answered(fd));
         } else {

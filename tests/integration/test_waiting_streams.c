@@ -24,7 +24,8 @@ static bool has_beats(int fd, int api, int count)
 static void expect_head(const struct gv_reply *reply)
 {
     char value[64];
-    CU_ASSERT(reply->status == 200 && reply->whole);
+    CU_ASSERT_EQUAL(reply->status, 200);
+    CU_ASSERT(reply->whole);
     GV_ASSERT_HEADER(reply, "content-type", "text/event-stream; charset=utf-8");
     GV_ASSERT_HEADER(reply, "x-accel-buffering", "no");
     GV_ASSERT_HEADER(reply, "x-request-id", "mine");
@@ -63,7 +64,7 @@ static void stream_is_kept_alive_in_the_queue_and_at_the_engine_and_then_is_the_
     CU_ASSERT_FALSE(gv_talk_has_arrived(whole));
     gv_queues_suspend(rig.shared.queues, true);
     CU_ASSERT(is_answered(whole));
-    GV_AWAIT(arrival_count == GV_ANSWERS_APIS + 1);
+    GV_AWAIT_THAT(arrival_count, ==, GV_ANSWERS_APIS + 1);
     CU_ASSERT_FALSE(gv_fake_was_sent(&gv_fakes[0], "gzip"));
     int beats[GV_ANSWERS_APIS] = {0};
     for (int api = 0; api < GV_ANSWERS_APIS; api++) {
@@ -94,7 +95,8 @@ static void expect_error(int fd, int api, const char *type, const char *text)
     const char *start = api >= GV_ANSWERS_MESSAGES ? "event: error\ndata: {\"type\":\"error\""
                                                    : "data: {\"error\":{";
     CU_ASSERT_EQUAL(strncmp(event, start, strlen(start)), 0);
-    CU_ASSERT(strstr(event, type) != NULL && strstr(event, text) != NULL);
+    GV_ASSERT_CONTAINS(event, type);
+    GV_ASSERT_CONTAINS(event, text);
 }
 
 /* The tick sends the event that is due before it looks at the time limit. */
@@ -157,7 +159,8 @@ static void streams_of_http2_and_http10_are_kept_alive_and_retried(void)
     GV_AWAIT(has_beats(old, GV_ANSWERS_CHAT, 1));
     open_queue();
     CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_closed, reply));
-    CU_ASSERT_FATAL(reply->status == 200 && reply->is_whole);
+    CU_ASSERT_EQUAL_FATAL(reply->status, 200);
+    CU_ASSERT_FATAL(reply->is_whole);
     CU_ASSERT(gv_answers_is_whole(skip_beats(reply->body, GV_ANSWERS_CHAT), WORDS));
     CU_ASSERT(is_answered(old));
     CU_ASSERT_EQUAL(arrival_count, 4);
@@ -180,16 +183,20 @@ static void clients_without_an_sdk_get_blank_lines_in_place_of_comments(void)
     }
     for (int i = 0; i < 4 * GV_ANSWERS_APIS; i++) {
         int fd = fds[i / GV_ANSWERS_APIS][i % GV_ANSWERS_APIS];
-        GV_AWAIT(gv_talk_count_arrived(fd, "\n\n\r\n") > 1); /* each ends a chunk */
+        GV_AWAIT_THAT(gv_talk_count_arrived(fd, "\n\n\r\n"), >, 1); /* each ends a chunk */
     }
     gv_queues_suspend(rig.shared.queues, true);
     for (int i = 0; i < 4 * GV_ANSWERS_APIS; i++) {
         int api = i % GV_ANSWERS_APIS;
         struct gv_reply reply = gv_talk_read(fds[i / GV_ANSWERS_APIS][api]);
         size_t line_ends = strspn(reply.body, "\n");
-        CU_ASSERT(api == GV_ANSWERS_MESSAGES ? line_ends == 0
-                                             : line_ends >= 4 && line_ends % 2 == 0);
-        CU_ASSERT_PTR_NULL(strstr(reply.body, ": keep-alive"));
+        if (api == GV_ANSWERS_MESSAGES) {
+            CU_ASSERT_EQUAL(line_ends, 0);
+        } else {
+            GV_ASSERT_THAT(line_ends, >=, 4);
+            CU_ASSERT_EQUAL(line_ends % 2, 0);
+        }
+        GV_ASSERT_LACKS(reply.body, ": keep-alive");
         CU_ASSERT(reply.whole && gv_answers_is_whole(reply.body, WORDS));
         close(fds[i / GV_ANSWERS_APIS][api]);
     }
@@ -219,7 +226,7 @@ static void stream_that_goes_before_the_first_event_is_due_has_all_decision_head
     struct gv_reply reply = gv_talk_read(fd);
     GV_ASSERT_HEADER(&reply, "x-grapevine-worker", gv_fakes[0].url);
     CU_ASSERT(gv_reply_header(&reply, "x-grapevine-queue-ms", value, sizeof value));
-    CU_ASSERT_PTR_NULL(strstr(reply.body, "keep-alive"));
+    GV_ASSERT_LACKS(reply.body, "keep-alive");
     close(fd);
     stop();
 }
@@ -233,11 +240,11 @@ static void first_event_ends_the_prefill_that_others_wait_for(void)
     deeds[1] = DEED_THINK;
     int thinking = POST(.user = 1, .is_stream = true, .api = GV_ANSWERS_RESPONSES);
     GV_AWAIT(arrival_count == 1 && gv_load_get(rig.load, index).own_watched_bytes == 0);
-    CU_ASSERT(gv_load_get(rig.load, index).own_bytes > 0); /* there is no output yet */
+    GV_ASSERT_THAT(gv_load_get(rig.load, index).own_bytes, >, 0); /* there is no output yet */
     deeds[2] = DEED_HOLD;
     int computing = POST(.user = 2, .is_stream = true);
-    GV_AWAIT(arrival_count == 2);
-    CU_ASSERT(gv_load_get(rig.load, index).own_watched_bytes >= COLD_BYTES / 2);
+    GV_AWAIT_THAT(arrival_count, ==, 2);
+    GV_ASSERT_THAT(gv_load_get(rig.load, index).own_watched_bytes, >=, COLD_BYTES / 2);
     deeds[1] = deeds[2] = DEED_ANSWER;
     CU_ASSERT(is_answered(thinking) && is_answered(computing));
     stop();

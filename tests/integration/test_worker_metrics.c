@@ -183,11 +183,12 @@ static void a_node_exports_its_process_and_forgets_a_removed_worker(void)
     CU_ASSERT_EQUAL(value_of(&reply, "\ngv_worker_ready{"), 1);
     CU_ASSERT_EQUAL(value_of(&reply, "\ngv_model_workers_ready{pool=\"regular\""), 1);
     CU_ASSERT_EQUAL(value_of(&reply, "\ngv_worker_queued_prompt_bytes{"), 0);
-    CU_ASSERT(value_of(&reply, "\nprocess_cpu_seconds_total") > 0);
-    CU_ASSERT(value_of(&reply, "\nprocess_resident_memory_bytes") > 1 << 20);
-    CU_ASSERT(value_of(&reply, "\nprocess_threads") >= 3);
-    CU_ASSERT(value_of(&reply, "\nprocess_open_fds") > 3);
-    CU_ASSERT(value_of(&reply, "\nprocess_max_fds") > value_of(&reply, "\nprocess_open_fds"));
+    GV_ASSERT_THAT(value_of(&reply, "\nprocess_cpu_seconds_total"), >, 0);
+    GV_ASSERT_THAT(value_of(&reply, "\nprocess_resident_memory_bytes"), >, 1 << 20);
+    GV_ASSERT_THAT(value_of(&reply, "\nprocess_threads"), >=, 3);
+    GV_ASSERT_THAT(value_of(&reply, "\nprocess_open_fds"), >, 3);
+    GV_ASSERT_THAT(value_of(&reply, "\nprocess_max_fds"), >,
+                   value_of(&reply, "\nprocess_open_fds"));
     CU_ASSERT_EQUAL(gv_world_remove_worker(node, world.workers[0].url) / 100, 2);
     GV_AWAIT(has_no_worker_and_no_model(node));
     gv_world_end(&world);

@@ -61,7 +61,7 @@ static inline int accept_any(int workers, int *which)
     for (int i = 0; i < workers; i++) {
         fds[i] = (struct pollfd){.fd = listeners[i], .events = POLLIN};
     }
-    CU_ASSERT_FATAL(poll(fds, (nfds_t)workers, 60000) > 0);
+    GV_ASSERT_THAT_FATAL(poll(fds, (nfds_t)workers, 60000), >, 0);
     *which = fds[0].revents != 0 ? 0 : 1;
     return accept(listeners[*which], NULL, NULL);
 }
@@ -91,7 +91,7 @@ static inline void expect_numbered(int fd, size_t from, size_t count)
         uint8_t bytes[65536];
         size_t wanted = count - at < sizeof bytes ? count - at : sizeof bytes;
         ssize_t got = gv_talk_recv(fd, bytes, wanted, 0);
-        CU_ASSERT_FATAL(got > 0);
+        GV_ASSERT_THAT_FATAL(got, >, 0);
         for (size_t i = 0; i < (size_t)got; i++) {
             wrong += bytes[i] != numbered(from + at + i);
         }
@@ -105,7 +105,8 @@ static inline void read_head(int fd)
 {
     size_t len = 0;
     while (len < 4 || memcmp(head + len - 4, "\r\n\r\n", 4) != 0) {
-        CU_ASSERT_FATAL(len + 1 < 4096 && gv_talk_recv(fd, head + len, 1, 0) == 1);
+        GV_ASSERT_THAT_FATAL(len + 1, <, 4096);
+        CU_ASSERT_EQUAL_FATAL(gv_talk_recv(fd, head + len, 1, 0), 1);
         len += 1;
     }
     head[len] = '\0';

@@ -208,7 +208,7 @@ static inline struct gv_world_node *begin(const char *kind, int count, int prefi
     }
     world.node_flags = in_turn;
     struct gv_world_node *node = gv_world_add_node_for_fakes(&world, (size_t)prefills, flags);
-    GV_AWAIT_FATAL(gv_world_healthy(node) == count);
+    GV_AWAIT_THAT(gv_world_healthy(node), ==, count);
     return node;
 }
 
@@ -217,7 +217,7 @@ static inline int post(struct gv_world_node *node, const struct script *script)
 {
     char body[512];
     char header[64];
-    CU_ASSERT_FATAL(script_count < SCRIPTS_MAX);
+    GV_ASSERT_THAT_FATAL(script_count, <, SCRIPTS_MAX);
     int number = script_count++;
     memcpy(&scripts[number], script, sizeof *script);
     gv_answers_request(script->api, script->is_stream, WORDS, number, body, sizeof body);

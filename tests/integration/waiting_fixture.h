@@ -286,7 +286,7 @@ static inline int enqueue(struct ask ask)
 {
     uint32_t before = waiting();
     int fd = post(ask);
-    GV_AWAIT_FATAL(waiting() == before + 1);
+    GV_AWAIT_THAT(waiting(), ==, before + 1);
     return fd;
 }
 

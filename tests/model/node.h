@@ -35,11 +35,13 @@ static void open_node(struct node *node, struct gv_registry *registry, struct gv
                                        .block_bytes = BLOCK_BYTES,
                                        .eligible = eligible,
                                        .publish = publish};
-    CU_ASSERT_FATAL(gv_load_new(&placement->load) == GV_OK &&
-                    gv_breakers_new((struct gv_breaker_limits){10, 2, 10000, 1000},
-                                    &placement->breakers) == GV_OK &&
-                    gv_policy_new("prefix_cost", gv_usual_policy(BLOCK_BYTES), tries,
-                                  placement->load, &node->policies[GV_POOL_REGULAR]) == GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_load_new(&placement->load), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(
+        gv_breakers_new((struct gv_breaker_limits){10, 2, 10000, 1000}, &placement->breakers),
+        GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_policy_new("prefix_cost", gv_usual_policy(BLOCK_BYTES), tries,
+                                        placement->load, &node->policies[GV_POOL_REGULAR]),
+                          GV_OK);
     struct gv_estimator_options options = {.registry = registry,
                                            .tries = tries,
                                            .load = placement->load,

@@ -220,7 +220,7 @@ static void broken_stream_ends_as_one_valid_answer(void)
         }
         end(&run, seed);
     }
-    CU_ASSERT(behind_calls > SEEDS / 4);
+    GV_ASSERT_THAT(behind_calls, >, SEEDS / 4);
 }
 
 /* The client gets the second worker's answer whole, or nothing of it. */
@@ -253,7 +253,7 @@ static void worker_that_says_something_else_is_never_mixed_in(void)
         }
         end(&run, seed);
     }
-    CU_ASSERT(refused > SEEDS);
+    GV_ASSERT_THAT(refused, >, SEEDS);
 }
 
 /* Only the last call waits for the end of the answer. */
@@ -337,7 +337,7 @@ static void call_beyond_the_limit_is_passed_on_as_it_arrives(void)
             run.transcript.held_bytes_max = round < 2 ? needed : needed - 1;
             size_t most_bytes = relay_events(&run);
             needed = round == 0 ? most_bytes : needed;
-            CU_ASSERT(most_bytes <= run.transcript.held_bytes_max);
+            GV_ASSERT_THAT(most_bytes, <=, run.transcript.held_bytes_max);
             CU_ASSERT_EQUAL(run.transcript.limit, round < 2 ? GV_CUT_NONE : GV_CUT_TOOLS);
             CU_ASSERT_EQUAL(gv_transcript_rest(&run.transcript).len, 0);
             CU_ASSERT_EQUAL(memcmp(run.sent.data, run.made.data, run.sent.len), 0);

@@ -422,7 +422,7 @@ static void new_prompts_of_one_moment_do_not_queue_at_the_best_worker(void)
             gv_policy_decide(fleet.policy, &request, &decision);
             used += given[(decision.worker - seed) / 7]++ == 0 ? 1 : 0;
         }
-        CU_ASSERT(used >= fleet.count / 12);
+        GV_ASSERT_THAT(used, >=, fleet.count / 12);
         close_fleet(&fleet);
     }
 }

@@ -91,7 +91,7 @@ static uint64_t list_store(void *cache, struct sched_request *work, uint64_t tok
     while (job->held < job->count && (job->held + 1) * LAB_BLOCK_TOKENS <= tokens) {
         struct block *block = list_find(list, job->hashes[job->held]);
         if (block == NULL) {
-            CU_ASSERT_FATAL(list->count < LIST_MAX);
+            GV_ASSERT_THAT_FATAL(list->count, <, LIST_MAX);
             block = &list->blocks[list->count++];
             *block = (struct block){.hash = job->hashes[job->held]};
         }
@@ -203,7 +203,7 @@ static void compare(const struct corpus *corpus, uint64_t capacity_blocks)
         hits += lab_jobs[i].work.cached_tokens;
         gv_mem_free(GV_MEM_GENERAL, list_jobs[i].hashes);
     }
-    CU_ASSERT(hits > 0);
+    GV_ASSERT_THAT(hits, >, 0);
     CU_ASSERT_EQUAL(lab.cache.blocks, list.count);
     sched_deinit(&sched);
     lab_engine_deinit(&lab);

@@ -113,9 +113,9 @@ static void begin(struct setting setting)
     run.setting = setting;
     run.least_trust = UINT32_MAX;
     gv_prng_init(&run.prng, ~setting.seed);
-    CU_ASSERT_FATAL(gv_registry_new(&run.registry) == GV_OK &&
-                    gv_registry_put(run.registry, &worker) == GV_OK &&
-                    gv_tries_new(limits, &run.tries) == GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_registry_new(&run.registry), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_registry_put(run.registry, &worker), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_tries_new(limits, &run.tries), GV_OK);
     for (uint32_t i = 0; i < setting.node_count; i++) {
         open_node(&run.nodes[i], run.registry, run.tries, TREE_BYTES);
         struct gv_cache_told told = {.block_tokens = run.setting.page_tokens,
@@ -213,7 +213,7 @@ static struct session *next_session(void)
         session++;
     }
     run.session_count += session == run.sessions + run.session_count;
-    CU_ASSERT_FATAL(run.session_count < SESSIONS_MAX);
+    GV_ASSERT_THAT_FATAL(run.session_count, <, SESSIONS_MAX);
     uint64_t kind;
     do {
         kind = gv_prng_below(&run.prng, DIALOG_KINDS);

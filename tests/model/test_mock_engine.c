@@ -297,7 +297,7 @@ static void the_cache_equals_a_searched_list(void)
         }
         engine_deinit(&engine);
     }
-    CU_ASSERT(hits > 1000);
+    GV_ASSERT_THAT(hits, >, 1000);
 }
 
 GV_SUITE("mockworker/engine", GV_CASE(the_first_token_follows_the_prefill_then_one_per_iteration),

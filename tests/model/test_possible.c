@@ -63,7 +63,8 @@ static void cut_prompts_count_only_their_first_blocks(void)
     for (size_t i = 0; i < sample.run_count; i++) {
         blocks += sample.runs[i].count;
     }
-    CU_ASSERT(possible.tokens == 8906834 && blocks == 17735);
+    CU_ASSERT_EQUAL(possible.tokens, 8906834);
+    CU_ASSERT_EQUAL(blocks, 17735);
     trace_free(&sample);
 }
 

@@ -134,7 +134,7 @@ static void send(struct user *user)
 {
     static char key[] = "regular::m";
     uint32_t count = (uint32_t)(user->tokens * 4 / BLOCK_BYTES);
-    CU_ASSERT_FATAL(count <= CHAIN_MAX);
+    GV_ASSERT_THAT_FATAL(count, <=, CHAIN_MAX);
     for (uint32_t i = 0; i < count; i++) {
         user->chain[i] = 1 + (uint64_t)(user - run.users) * CHAIN_MAX + i;
     }
@@ -239,9 +239,10 @@ static void begin(uint64_t seed, bool is_stream, bool reorders)
                                    run.scene.limits.memory_tokens * reported_times[seed % 3],
                                .model_count = 1,
                                .models = &model};
-    CU_ASSERT_FATAL(gv_registry_new(&run.registry) == GV_OK &&
-                    gv_registry_put(run.registry, &worker) == GV_OK &&
-                    gv_tries_new(gv_usual_tries(64u << 20, 8, TREE_BLOCKS), &run.tries) == GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_registry_new(&run.registry), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_registry_put(run.registry, &worker), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_tries_new(gv_usual_tries(64u << 20, 8, TREE_BLOCKS), &run.tries),
+                          GV_OK);
     for (uint32_t i = 0; i < run.node_count; i++) {
         open_node(&run.nodes[i], run.registry, run.tries, (uint64_t)TREE_BLOCKS * BLOCK_BYTES);
     }
@@ -341,7 +342,7 @@ static void answers_in_one_piece_show_it_within_a_factor_of_two(void)
 {
     bad_count = 0;
     for_seeds(64, check_whole_answers);
-    CU_ASSERT(bad_count <= 1);
+    GV_ASSERT_THAT(bad_count, <=, 1);
 }
 
 static void an_answer_in_one_piece_that_overtakes_others_does_not_raise_it(void)

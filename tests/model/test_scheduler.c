@@ -98,9 +98,9 @@ static void beyond_max_running_requests_wait_in_order(void)
     CU_ASSERT_EQUAL(requests[0].state, SCHED_RUNNING);
     CU_ASSERT_EQUAL(requests[2].state, SCHED_WAITING);
     sched_advance(&sched, 1000000);
-    CU_ASSERT(requests[0].last_at_us < requests[2].first_at_us);
-    CU_ASSERT(requests[1].last_at_us < requests[3].first_at_us);
-    CU_ASSERT(requests[2].first_at_us < requests[3].first_at_us);
+    GV_ASSERT_THAT(requests[0].last_at_us, <, requests[2].first_at_us);
+    GV_ASSERT_THAT(requests[1].last_at_us, <, requests[3].first_at_us);
+    GV_ASSERT_THAT(requests[2].first_at_us, <, requests[3].first_at_us);
     sched_deinit(&sched);
 }
 
@@ -183,8 +183,8 @@ static void without_memory_the_youngest_request_is_preempted_and_computed_again(
     CU_ASSERT_EQUAL(second.preemptions, 1);
     CU_ASSERT_EQUAL(sched.preemption_count, 1);
     CU_ASSERT_EQUAL(second.made_tokens, 30);
-    CU_ASSERT(second.first_at_us < first.last_at_us);
-    CU_ASSERT(second.last_at_us > first.last_at_us + 20 * 11000);
+    GV_ASSERT_THAT(second.first_at_us, <, first.last_at_us);
+    GV_ASSERT_THAT(second.last_at_us, >, first.last_at_us + 20 * 11000);
     sched_deinit(&sched);
 }
 
@@ -213,12 +213,14 @@ static void sixteen_requests_in_memory_for_seven_end_as_in_vllm(void)
         uint32_t running = sched_load(&sched, at_us).running;
         most = running > most ? running : most;
         least = running < least ? running : least;
-        CU_ASSERT(sched_load(&sched, at_us).used_tokens <= 4096);
+        GV_ASSERT_THAT(sched_load(&sched, at_us).used_tokens, <=, 4096);
     }
     sched_advance(&sched, UINT64_MAX / 4);
     CU_ASSERT_EQUAL(most, 16);
-    CU_ASSERT(least == 6 || least == 7);
-    CU_ASSERT(sched.preemption_count >= 9 && sched.preemption_count <= 13);
+    if (least != 6) {
+        CU_ASSERT_EQUAL(least, 7);
+    }
+    GV_ASSERT_BETWEEN(sched.preemption_count, 9, 13);
     for (int i = 0; i < 16; i++) {
         CU_ASSERT_EQUAL(requests[i].made_tokens, 400);
     }
@@ -236,7 +238,7 @@ static void a_request_larger_than_all_memory_runs_alone(void)
     sched_advance(&sched, 10000000);
     CU_ASSERT_EQUAL(large.made_tokens, 10);
     CU_ASSERT_EQUAL(small.made_tokens, 10);
-    CU_ASSERT(small.first_at_us > large.last_at_us);
+    GV_ASSERT_THAT(small.first_at_us, >, large.last_at_us);
     sched_deinit(&sched);
 }
 
@@ -387,7 +389,7 @@ static void many_iterations_at_once_equal_single_ones(void)
         }
         sched_deinit(&sched);
     }
-    CU_ASSERT(preemptions > 1000);
+    GV_ASSERT_THAT(preemptions, >, 1000);
 }
 
 GV_SUITE("model/scheduler", GV_CASE(after_the_prefill_each_iteration_makes_one_token),

@@ -201,10 +201,12 @@ static void compare(const struct world *world, const struct model *model, struct
             while (node < NODES && world->name[node] != op.fingerprints[i]) {
                 node++;
             }
-            CU_ASSERT_TRUE_FATAL(node < NODES);
+            GV_ASSERT_THAT_FATAL(node, <, NODES);
             /* The repeated blocks after an anchor may have newer stamps than the rest. */
-            CU_ASSERT_TRUE(op.stamp <= model->stamp[k][node][op.worker]);
-            CU_ASSERT_TRUE(i + 1 < op.count || op.stamp == model->stamp[k][node][op.worker]);
+            GV_ASSERT_THAT(op.stamp, <=, model->stamp[k][node][op.worker]);
+            if (i + 1 >= op.count) {
+                CU_ASSERT_EQUAL(op.stamp, model->stamp[k][node][op.worker]);
+            }
             CU_ASSERT_EQUAL(op.depth + i, world->depth[node]);
             CU_ASSERT_TRUE(is_live(model, k, node, (int)op.worker));
             walked += is_told[k][node][op.worker] ? 0 : 1;

@@ -90,7 +90,8 @@ static void step(struct gv_prng *prng, uint64_t wall_ms)
                  (struct gv_tries_given){worker, before.from, before.upto, stamp, before.stamp},
                  wall_ms);
         (void)gv_tries_recall(tries[ORIGIN], KEY, chain, count, worker, &after);
-        CU_ASSERT(after.upto == before.upto && after.stamp == before.stamp);
+        CU_ASSERT_EQUAL(after.upto, before.upto);
+        CU_ASSERT_EQUAL(after.stamp, before.stamp);
     } else {
         (void)gv_tries_record(tries[SPARED], KEY, chain, count, worker, wall_ms, &operation);
     }
@@ -111,7 +112,7 @@ static void withdrawn_prompt_leaves_no_block_and_no_newer_end_on_any_node(void)
             step(&prng, wall_ms);
         }
         CU_ASSERT(have_same_entries(tries[ORIGIN], tries[PEER]));
-        CU_ASSERT(gv_tries_withdrawals(tries[PEER]) > 100);
+        GV_ASSERT_THAT(gv_tries_withdrawals(tries[PEER]), >, 100);
         end();
     }
 }

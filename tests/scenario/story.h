@@ -30,7 +30,8 @@ static inline void append(struct scenario *scenario, const char *format, ...)
     int len = vsnprintf(scenario->log + scenario->len, sizeof scenario->log - scenario->len, format,
                         args);
     va_end(args);
-    CU_ASSERT_FATAL(len >= 0 && scenario->len + (size_t)len < sizeof scenario->log);
+    GV_ASSERT_THAT_FATAL(len, >=, 0);
+    GV_ASSERT_THAT_FATAL(scenario->len + (size_t)len, <, sizeof scenario->log);
     scenario->len += (size_t)len;
 }
 
@@ -74,7 +75,7 @@ static inline void step(struct scenario *scenario, uint64_t after_ms, struct gv_
     if (effects.readmit) {
         append(scenario, "readmit; ");
     }
-    CU_ASSERT(effects.retry == effects.pick); /* only attempts count against the retry budget */
+    CU_ASSERT_EQUAL(effects.retry, effects.pick); /* only attempts count against the retry budget */
     if (effects.pick) {
         append(scenario, "pick; ");
     }

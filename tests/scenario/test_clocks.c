@@ -16,7 +16,7 @@ static struct world *started(uint32_t nodes)
 static struct gv_member member_at(const struct world *world, uint32_t node, uint32_t about)
 {
     struct gv_member member = gv_peer_record(world->nodes[node].engine, world->nodes[about].name);
-    CU_ASSERT(member.status != GV_MEMBER_STATUS_COUNT);
+    CU_ASSERT_NOT_EQUAL(member.status, GV_MEMBER_STATUS_COUNT);
     return member;
 }
 
@@ -34,7 +34,8 @@ static void operations_of_a_fast_clock_are_refused_until_it_is_right(void)
     for (uint32_t i = 1; i < 3; i++) {
         struct gv_member fast = member_at(world, i, 0);
         CU_ASSERT_EQUAL(fast.refused, 1);
-        CU_ASSERT(fast.clock_offset_ms > HOUR_MS - 5000 && fast.clock_offset_ms < HOUR_MS + 5000);
+        GV_ASSERT_THAT(fast.clock_offset_ms, >, HOUR_MS - 5000);
+        GV_ASSERT_THAT(fast.clock_offset_ms, <, HOUR_MS + 5000);
         CU_ASSERT_FALSE(digests_agree(world, 0, i));
         CU_ASSERT(gv_gossip_clock_is_right(world->nodes[i].engine));
     }
@@ -65,7 +66,8 @@ static void a_slow_clock_gets_what_it_refused_when_it_is_right(void)
         world_run(world, 10);
     }
     world_run(world, 3000);
-    CU_ASSERT(member_at(world, 2, 0).refused > 0 && member_at(world, 2, 1).refused > 0);
+    GV_ASSERT_THAT(member_at(world, 2, 0).refused, >, 0);
+    GV_ASSERT_THAT(member_at(world, 2, 1).refused, >, 0);
     CU_ASSERT_EQUAL(member_at(world, 0, 2).refused, 0);
     CU_ASSERT_FALSE(digests_agree(world, 0, 2));
     CU_ASSERT_FALSE(gv_gossip_clock_is_right(world->nodes[2].engine));
@@ -83,7 +85,7 @@ static void refused_operations_of_a_dead_node_do_not_keep_digests_different(void
     world->nodes[0].skew_ms = HOUR_MS;
     (void)world_publish(world, 0, 0, 4);
     world_run(world, 3000);
-    CU_ASSERT(member_at(world, 1, 0).refused > 0);
+    GV_ASSERT_THAT(member_at(world, 1, 0).refused, >, 0);
     world_kill(world, 0);
     world->nodes[0].skew_ms = 0;
     world_run(world, 5000);
@@ -114,7 +116,7 @@ static void forty_nodes_repair_refused_operations_soon_after_the_clock_is_right(
 static void a_clock_set_a_day_ahead_and_back_forgets_no_logs(void)
 {
     struct world *world = started(3);
-    CU_ASSERT(world_publish(world, 1, 0, 4) != 0);
+    CU_ASSERT_NOT_EQUAL(world_publish(world, 1, 0, 4), 0);
     world_run(world, 500);
     world_kill(world, 1);
     world_run(world, 1000);
@@ -144,7 +146,7 @@ static void a_joining_node_inherits_the_mark_of_refused_operations(void)
     world_start(world, 2);
     world_run(world, 3000);
     CU_ASSERT_EQUAL(depth_at(world, 2, 0, refused_print), 0);
-    CU_ASSERT(member_at(world, 2, 0).refused > 0);
+    GV_ASSERT_THAT(member_at(world, 2, 0).refused, >, 0);
     CU_ASSERT(digests_agree(world, 1, 2));
     world_heal(world);
     world_set_clock(world, 0, 0);
@@ -184,7 +186,7 @@ static void a_node_follows_the_majority_or_else_the_steadiest_clock_within_its_l
     uint64_t print = world_publish(world, 1, 0, 1);
     world_run(world, 1000);
     CU_ASSERT_EQUAL(depth_at(world, 0, 0, print), 1);
-    CU_ASSERT(llabs(member_at(world, 0, 2).clock_offset_ms - HOUR_MS) < 1000);
+    GV_ASSERT_THAT(llabs(member_at(world, 0, 2).clock_offset_ms - HOUR_MS), <, 1000);
     CU_ASSERT_EQUAL(vote(world, (int32_t[]){HOUR_MS, HOUR_MS, 0}, DAY_MS, HOUR_MS), 3);
     world_free(world);
 }

@@ -18,7 +18,7 @@ static struct world *started(void)
 {
     struct world *world =
         start_cluster((struct world_options){.node_count = NODES, .seed = 11}, 8000);
-    CU_ASSERT(world_publish(world, VICTIM, 0, 4) != 0);
+    CU_ASSERT_NOT_EQUAL(world_publish(world, VICTIM, 0, 4), 0);
     world_run(world, 1000);
     return world;
 }
@@ -76,9 +76,9 @@ static void operations_hidden_by_forged_ones_are_repaired_within_seconds(void)
         prints[i] = publish(world);
         hidden += NODES - count_knowing(world, prints[i]);
     }
-    CU_ASSERT(hidden > 0); /* the forgery works at first */
+    GV_ASSERT_THAT(hidden, >, 0); /* the forgery works at first */
     world_run(world, NOTICED_MS);
-    CU_ASSERT(world_counters(world, VICTIM).forged > 0);
+    GV_ASSERT_THAT(world_counters(world, VICTIM).forged, >, 0);
     world_run(world, REPAIRED_MS);
     for (uint32_t i = 0; i < HIDDEN; i++) {
         CU_ASSERT_EQUAL(count_knowing(world, prints[i]), NODES);

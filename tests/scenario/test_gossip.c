@@ -16,7 +16,7 @@ static void nodes_that_start_together_find_each_other_and_are_ready(void)
     struct world *world = started(3, 0);
     for (uint32_t i = 0; i < 3; i++) {
         CU_ASSERT(gv_gossip_is_ready(world->nodes[i].engine));
-        CU_ASSERT(world->nodes[i].ready_at_us < 1000000);
+        GV_ASSERT_THAT(world->nodes[i].ready_at_us, <, 1000000);
         struct gv_member members[4];
         CU_ASSERT_EQUAL(gv_gossip_members(world->nodes[i].engine, members, 4), 3);
         for (uint32_t j = 0; j < 3; j++) {
@@ -41,7 +41,7 @@ static void two_nodes_keep_one_session(void)
 static void a_node_without_seeds_is_ready_at_once(void)
 {
     struct world *world = started(1, 0);
-    CU_ASSERT(world->nodes[0].ready_at_us <= 1000);
+    GV_ASSERT_THAT(world->nodes[0].ready_at_us, <=, 1000);
     end(world);
 }
 
@@ -61,7 +61,7 @@ static void an_operation_reaches_all_nodes_within_25_ms(void)
 {
     struct world *world = started(5, 0);
     uint64_t print = world_publish(world, 2, 0, 1);
-    CU_ASSERT(print != 0);
+    CU_ASSERT_NOT_EQUAL(print, 0);
     world_run(world, 25);
     for (uint32_t i = 0; i < 5; i++) {
         CU_ASSERT_EQUAL(depth_at(world, i, 0, print), 1);
@@ -96,7 +96,7 @@ static void a_cut_session_resumes_without_loss_or_snapshot(void)
     }
     expect_agreement(world, 3000);
     CU_ASSERT_EQUAL(world_counters(world, 0).snapshots_sent, snapshots);
-    CU_ASSERT(world_counters(world, 0).ranges_sent > 0);
+    GV_ASSERT_THAT(world_counters(world, 0).ranges_sent, >, 0);
     end(world);
 }
 
@@ -112,7 +112,7 @@ static void a_node_that_lags_beyond_the_log_takes_a_snapshot(void)
     }
     world_heal(world);
     expect_agreement(world, 10000);
-    CU_ASSERT(world_counters(world, 0).snapshots_sent > snapshots);
+    GV_ASSERT_THAT(world_counters(world, 0).snapshots_sent, >, snapshots);
     end(world);
 }
 
@@ -124,7 +124,7 @@ static void a_node_that_lags_within_the_log_gets_the_missing_range(void)
     cut(world, 0, 1);
     world_run(world, 4000);
     for (uint32_t i = 0; i < 32; i++) {
-        CU_ASSERT(world_publish(world, 0, i, 8) != 0);
+        CU_ASSERT_NOT_EQUAL(world_publish(world, 0, i, 8), 0);
     }
     world_heal(world);
     expect_agreement(world, 10000);
@@ -157,7 +157,7 @@ static uint64_t snapshots_after_a_partition(uint64_t ms)
 static void operations_are_kept_for_ten_minutes_and_then_come_by_snapshot(void)
 {
     CU_ASSERT_EQUAL(snapshots_after_a_partition(550000), 0);
-    CU_ASSERT(snapshots_after_a_partition(610000) > 0);
+    GV_ASSERT_THAT(snapshots_after_a_partition(610000), >, 0);
 }
 
 static void a_killed_node_is_dead_within_a_second_and_its_loads_vanish(void)
@@ -210,7 +210,9 @@ static void a_node_paused_for_two_seconds_is_suspect_but_not_dead(void)
     world_run(world, 1050);
     for (uint32_t i = 0; i < 4; i++) {
         CU_ASSERT_EQUAL(world_counters(world, i).deaths, 0);
-        CU_ASSERT(i == 1 || world->nodes[i].sees[1] == GV_MEMBER_ALIVE);
+        if (i != 1) {
+            CU_ASSERT_EQUAL(world->nodes[i].sees[1], GV_MEMBER_ALIVE);
+        }
     }
     end(world);
 }
@@ -282,9 +284,9 @@ static void a_wrong_suspicion_is_refuted_within_one_round_trip(void)
     uint64_t refutations = world_counters(world, 1).refutations;
     world_cut(world, 0, 1); /* a reset session raises a suspicion at once */
     world_run(world, 3);
-    CU_ASSERT(world_counters(world, 0).suspicions > 0);
+    GV_ASSERT_THAT(world_counters(world, 0).suspicions, >, 0);
     world_run(world, 30);
-    CU_ASSERT(world_counters(world, 1).refutations > refutations);
+    GV_ASSERT_THAT(world_counters(world, 1).refutations, >, refutations);
     CU_ASSERT_EQUAL(world->nodes[0].sees[1], GV_MEMBER_ALIVE);
     CU_ASSERT_EQUAL(world->nodes[2].sees[1], GV_MEMBER_ALIVE);
     end(world);
@@ -374,8 +376,12 @@ static void a_one_way_cut_kills_nobody_while_others_can_probe(void)
     world->blocked[0][1] = true; /* datagrams and session bytes of 0 do not reach 1 */
     world_run(world, 6000);
     for (uint32_t i = 0; i < 5; i++) {
-        CU_ASSERT(i == 0 || world->nodes[i].sees[0] != GV_MEMBER_DEAD);
-        CU_ASSERT(i == 1 || world->nodes[i].sees[1] != GV_MEMBER_DEAD);
+        if (i != 0) {
+            CU_ASSERT_NOT_EQUAL(world->nodes[i].sees[0], GV_MEMBER_DEAD);
+        }
+        if (i != 1) {
+            CU_ASSERT_NOT_EQUAL(world->nodes[i].sees[1], GV_MEMBER_DEAD);
+        }
     }
     world->blocked[0][1] = false;
     expect_agreement(world, 5000);
@@ -437,17 +443,17 @@ static void a_joining_node_takes_a_snapshot_from_several_donors(void)
     world_start(world, 3);
     world_run(world, 300);
     CU_ASSERT(gv_gossip_is_ready(world->nodes[3].engine));
-    CU_ASSERT(world_counters(world, 3).snapshots_received >= 3);
+    GV_ASSERT_THAT(world_counters(world, 3).snapshots_received, >=, 3);
     uint64_t most = 0, sum = 0;
     for (uint32_t i = 0; i < 3; i++) {
         uint64_t sent = world_counters(world, i).bytes_sent - before[i];
         most = sent > most ? sent : most;
         sum += sent;
     }
-    CU_ASSERT(most <
-              sum * 3 / 4); /* one donor may be replaced, when its session crossed with another */
-    CU_ASSERT(sum < JOIN_OPERATIONS * 64 *
-                        12); /* each entry once: 8 bytes and its share of the message */
+    /* one donor may be replaced, when its session crossed with another */
+    GV_ASSERT_THAT(most, <, sum * 3 / 4);
+    /* each entry once: 8 bytes and its share of the message */
+    GV_ASSERT_THAT(sum, <, JOIN_OPERATIONS * 64 * 12);
     expect_agreement(world, 2000);
     end(world);
 }
@@ -464,7 +470,7 @@ static void a_donor_that_dies_midway_is_replaced(void)
     world_kill(world, 1);
     world_run(world, 500);
     CU_ASSERT(gv_gossip_is_ready(world->nodes[3].engine));
-    CU_ASSERT(world_counters(world, 3).snapshots_received > 3);
+    GV_ASSERT_THAT(world_counters(world, 3).snapshots_received, >, 3);
     world_run(world, 3000);
     expect_agreement(world, 3000);
     end(world);
@@ -490,8 +496,9 @@ static void live_sets_are_compared_and_repaired_on_demand(void)
     for (uint32_t i = 0; i < 3; i++) {
         CU_ASSERT_EQUAL(depth_at(world, i, 0, print), 1);
     }
-    CU_ASSERT(world_counters(world, 1).operations_mended > 0);
-    CU_ASSERT(world->session_bytes - before < 30000); /* the buckets that differ, not the set */
+    GV_ASSERT_THAT(world_counters(world, 1).operations_mended, >, 0);
+    /* the buckets that differ, not the set */
+    GV_ASSERT_THAT(world->session_bytes - before, <, 30000);
     expect_agreement(world, 0);
     end(world);
 }

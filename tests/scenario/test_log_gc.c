@@ -15,7 +15,7 @@ static struct world *started(uint32_t nodes)
 static void all_nodes_forget_a_log_at_the_same_time(void)
 {
     struct world *world = started(3);
-    CU_ASSERT(world_publish(world, 2, 0, 4) != 0);
+    CU_ASSERT_NOT_EQUAL(world_publish(world, 2, 0, 4), 0);
     world_run(world, 1000);
     world_kill(world, 2);
     world_run(world, 40000);
@@ -45,7 +45,9 @@ static void a_new_node_learns_a_young_log_but_not_an_expired_one(void)
     world_kill(world, 1);
     world_start(world, 1);
     world_run(world, 3000);
-    CU_ASSERT(gv_gossip_members(world->nodes[1].engine, members, 3) < 3 || members[2].applied == 0);
+    if (gv_gossip_members(world->nodes[1].engine, members, 3) >= 3) {
+        CU_ASSERT_EQUAL(members[2].applied, 0);
+    }
     uint32_t worker = 0, depth = 0; /* its operations outlive the log */
     gv_tries_match(world->nodes[1].tries, "regular::llama", &print, 1, &worker, 1, &depth);
     CU_ASSERT_EQUAL(depth, 1);
@@ -58,16 +60,16 @@ static void a_new_node_learns_a_young_log_but_not_an_expired_one(void)
 static void the_log_of_a_node_that_was_cut_off_for_long_counts_again(void)
 {
     struct world *world = started(3);
-    CU_ASSERT(world_publish(world, 2, 0, 4) != 0);
+    CU_ASSERT_NOT_EQUAL(world_publish(world, 2, 0, 4), 0);
     for (uint32_t i = 0; i < 2; i++) {
         cut(world, i, 2);
     }
     world_run(world, 20000);
-    CU_ASSERT(world_publish(world, 0, 1, 4) != 0);
+    CU_ASSERT_NOT_EQUAL(world_publish(world, 0, 1, 4), 0);
     world_run(world, FORGET_S * 1000 + SWEEP_MS);
     world_heal(world);
     expect_agreement(world, 10000);
-    CU_ASSERT(world_publish(world, 2, 0, 4) != 0);
+    CU_ASSERT_NOT_EQUAL(world_publish(world, 2, 0, 4), 0);
     expect_agreement(world, 1000);
     end(world);
 }

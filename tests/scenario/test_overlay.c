@@ -43,7 +43,7 @@ static struct gv_gossip_counters sum(const struct world *world)
 static void publish(struct world *world, uint32_t nodes, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
-        CU_ASSERT(world_publish(world, i % nodes, i, 4) != 0);
+        CU_ASSERT_NOT_EQUAL(world_publish(world, i % nodes, i, 4), 0);
         world_run(world, 5);
     }
 }
@@ -55,8 +55,8 @@ static void up_to_32_members_connect_fully_and_more_have_12_sessions_each(void)
     struct world *many = started(DIRECT_MAX + 1);
     for (uint32_t i = 0; i < DIRECT_MAX; i++) {
         CU_ASSERT_EQUAL(connected(few, i), DIRECT_MAX - 1);
-        CU_ASSERT(connected(many, i) <= 12);
-        CU_ASSERT(connected(many, i) >= 6);
+        GV_ASSERT_THAT(connected(many, i), <=, 12);
+        GV_ASSERT_THAT(connected(many, i), >=, 6);
     }
     CU_ASSERT_EQUAL(sum(few).batches_relayed, 0);
     CU_ASSERT_EQUAL(sum(few).announcements_sent, 0);
@@ -74,8 +74,8 @@ static void an_operation_crosses_every_node_once(void)
     uint64_t applied = after.operations_applied - before.operations_applied;
     uint64_t again = after.operations_duplicate - before.operations_duplicate;
     CU_ASSERT_EQUAL(applied, 500 * 49);
-    CU_ASSERT(again * 10 <= applied); /* at most 1.10 copies */
-    CU_ASSERT(after.batches_relayed > before.batches_relayed);
+    GV_ASSERT_THAT(again * 10, <=, applied); /* at most 1.10 copies */
+    GV_ASSERT_THAT(after.batches_relayed, >, before.batches_relayed);
     CU_ASSERT_EQUAL(after.snapshots_sent, before.snapshots_sent);
     expect_agreement(world, 0);
     end(world);
@@ -94,11 +94,11 @@ static void a_busy_cluster_changes_its_topology_without_loss(void)
     publish(world, DIRECT_MAX, 100);
     world_start(world, DIRECT_MAX);
     publish(world, DIRECT_MAX, 1600); /* 8 s */
-    CU_ASSERT(connected(world, 0) <= 12);
+    GV_ASSERT_THAT(connected(world, 0), <=, 12);
     expect_agreement(world, 3000);
     world_leave(world, DIRECT_MAX);
     publish(world, DIRECT_MAX, 1000); /* after 5 s: few enough now, but perhaps only for a moment */
-    CU_ASSERT(connected(world, 0) <= 12);
+    GV_ASSERT_THAT(connected(world, 0), <=, 12);
     publish(world, DIRECT_MAX, 2000);
     CU_ASSERT_EQUAL(connected(world, 0), DIRECT_MAX - 1);
     expect_agreement(world, 3000);
@@ -115,14 +115,14 @@ static void a_lost_link_of_the_spanning_tree_is_replaced_at_once(void)
         world_cut(world, 0, i);
     }
     uint64_t print = world_publish(world, 1, 0, 1);
-    CU_ASSERT(print != 0);
+    CU_ASSERT_NOT_EQUAL(print, 0);
     world_run(world, 1000);
     for (uint32_t i = 0; i < 50; i++) {
         uint32_t worker = 0, depth = 0;
         gv_tries_match(world->nodes[i].tries, "regular::llama", &print, 1, &worker, 1, &depth);
         CU_ASSERT_EQUAL(depth, 1);
     }
-    CU_ASSERT(sum(world).grafts > grafts);
+    GV_ASSERT_THAT(sum(world).grafts, >, grafts);
     end(world);
 }
 
@@ -141,7 +141,7 @@ static void operations_lost_on_a_silent_link_are_pulled_from_another_peer(void)
         world_block(world, i, 12, i % 2 == 0);
     }
     for (uint32_t i = 0; i < 100; i++) {
-        CU_ASSERT(world_publish(world, i % 10, i, 4) != 0);
+        CU_ASSERT_NOT_EQUAL(world_publish(world, i % 10, i, 4), 0);
         world_run(world, 20);
     }
     world_run(world, 1000);
@@ -153,7 +153,7 @@ static void operations_lost_on_a_silent_link_are_pulled_from_another_peer(void)
             CU_ASSERT_EQUAL(members[m].applied, published);
         }
     }
-    CU_ASSERT(sum(world).ranges_pulled > pulled);
+    GV_ASSERT_THAT(sum(world).ranges_pulled, >, pulled);
     world_heal(world);
     expect_agreement(world, 10000);
     end(world);
@@ -169,8 +169,8 @@ static void while_the_tree_works_positions_are_announced_five_times_a_second(voi
     }
     publish(world, 50, 400); /* two seconds */
     announced = sum(world).announcements_sent - announced;
-    CU_ASSERT(announced > sessions * 5);
-    CU_ASSERT(announced <= sessions * 11);
+    GV_ASSERT_THAT(announced, >, sessions * 5);
+    GV_ASSERT_THAT(announced, <=, sessions * 11);
     end(world);
 }
 
@@ -203,15 +203,14 @@ static void a_node_that_had_to_pull_gets_quick_announcements(void)
     }
     uint64_t pulled = world_counters(world, 12).ranges_pulled;
     for (uint32_t i = 0; i < 60; i++) {
-        CU_ASSERT(world_publish(world, i % 10, i, 4) != 0);
+        CU_ASSERT_NOT_EQUAL(world_publish(world, i % 10, i, 4), 0);
         world_run(world, 30);
         uint32_t lacks = i < 20 ? 0 : (uint32_t)lacking(world, 12);
         most = lacks > most ? lacks : most;
     }
-    CU_ASSERT(world_counters(world, 12).ranges_pulled > pulled + 10);
-    CU_ASSERT(
-        most <=
-        6); /* operations of the last 180 ms; it would be 18 with an announcement every 200 ms */
+    GV_ASSERT_THAT(world_counters(world, 12).ranges_pulled, >, pulled + 10);
+    /* operations of the last 180 ms; it would be 18 with an announcement every 200 ms */
+    GV_ASSERT_THAT(most, <=, 6);
     end(world);
 }
 
@@ -221,7 +220,9 @@ static void loads_and_their_withdrawal_reach_all_nodes_of_a_relaying_mesh(void)
     world_set_load(world, 7, 0, 9);
     world_run(world, 300);
     for (uint32_t i = 0; i < 50; i++) {
-        CU_ASSERT(i == 7 || world->nodes[i].load_sum[7] == 9);
+        if (i != 7) {
+            CU_ASSERT_EQUAL(world->nodes[i].load_sum[7], 9);
+        }
     }
     world_set_load(world, 7, 0, 0);
     world_run(world, 300);
@@ -233,8 +234,12 @@ static void loads_and_their_withdrawal_reach_all_nodes_of_a_relaying_mesh(void)
     world_kill(world, 7);
     world_run(world, 6000);
     for (uint32_t i = 0; i < 50; i++) {
-        CU_ASSERT(i == 7 || world->nodes[i].sees[7] == GV_MEMBER_DEAD);
-        CU_ASSERT(i == 7 || world->nodes[i].load_sum[7] == 0);
+        if (i != 7) {
+            CU_ASSERT_EQUAL(world->nodes[i].sees[7], GV_MEMBER_DEAD);
+        }
+        if (i != 7) {
+            CU_ASSERT_EQUAL(world->nodes[i].load_sum[7], 0);
+        }
     }
     end(world);
 }
@@ -266,7 +271,7 @@ static void expect_agreement_across_a_cut(bool both)
     world_block(world, 0, 1, true);
     world_block(world, 1, 0, both);
     for (uint32_t i = 0; i < 300; i++) {
-        CU_ASSERT(world_publish(world, i % 3, i, 4) != 0);
+        CU_ASSERT_NOT_EQUAL(world_publish(world, i % 3, i, 4), 0);
         world_run(world, 20);
     }
     world_run(world, 6000);
@@ -275,7 +280,7 @@ static void expect_agreement_across_a_cut(bool both)
     world_live_digest(world, 0, digests[0]);
     world_live_digest(world, 1, digests[1]);
     CU_ASSERT_EQUAL(memcmp(digests[0], digests[1], 16), 0);
-    CU_ASSERT(world_counters(world, 1).ranges_pulled > 0);
+    GV_ASSERT_THAT(world_counters(world, 1).ranges_pulled, >, 0);
     CU_ASSERT_EQUAL(world_counters(world, 1).forged, 0);
     world_heal(world);
     expect_agreement(world, 10000);
@@ -300,7 +305,7 @@ static void an_idle_node_of_fifty_sends_less_than_50_kbit_a_second(void)
     world_run(world, 10000);
     bytes = world->session_bytes + world->packet_bytes - bytes;
     bytes += (world->packets - packets) * 84 + (world->session_messages - messages) * 73;
-    CU_ASSERT(bytes * 8 / 10 / 50 <= 50000);
+    GV_ASSERT_THAT(bytes * 8 / 10 / 50, <=, 50000);
     end(world);
 }
 

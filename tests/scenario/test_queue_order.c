@@ -168,7 +168,7 @@ static void nothing_is_sent_while_nobody_waits(void)
     CU_ASSERT_EQUAL(notices_sent(), 0);
     hold(0);
     run(1000);
-    CU_ASSERT(notices_sent() >= 1000 / GV_NOTICE_RENEW_MS && notices_sent() <= 15);
+    GV_ASSERT_BETWEEN(notices_sent(), 1000 / GV_NOTICE_RENEW_MS, 15);
     leave(0);
     run(50);
     uint64_t sent = notices_sent();
@@ -218,7 +218,7 @@ static void credit_grows_with_time_while_several_nodes_wait(void)
     begin_behind_node_0();
     run(20000);
     double waited_ms = (double)(wall_ms(0) - requests[0].since_ms);
-    CU_ASSERT(waited_ms >= 20000);
+    GV_ASSERT_THAT(waited_ms, >=, 20000);
     CU_ASSERT_DOUBLE_EQUAL((double)queue_status(0).credit_ms, waited_ms, waited_ms / 50);
     end();
 }

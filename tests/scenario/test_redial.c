@@ -70,8 +70,8 @@ static void a_peer_that_closes_every_session_is_redialed_slowly(void)
                     2; /* each interval: once immediately, and once after the pause */
     uint32_t by_first = count_attempts("a", "b");
     uint32_t by_second = count_attempts("b", "a");
-    CU_ASSERT_TRUE(by_first >= 3 && by_first <= most);
-    CU_ASSERT_TRUE(by_second >= 3 && by_second <= most);
+    GV_ASSERT_BETWEEN(by_first, 3, most);
+    GV_ASSERT_BETWEEN(by_second, 3, most);
 }
 
 GV_SUITE("scenario/redial", GV_CASE(a_peer_that_closes_every_session_is_redialed_slowly))

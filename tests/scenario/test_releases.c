@@ -44,7 +44,7 @@ static void restart_as(uint32_t i, bool is_legacy)
 static void write_each_kind(uint32_t i)
 {
     records_write_each_kind(world->records, &prng, i);
-    CU_ASSERT(world_publish(world, i, 0, 4) != 0);
+    CU_ASSERT_NOT_EQUAL(world_publish(world, i, 0, 4), 0);
 }
 
 static bool has_shared(uint32_t i, uint32_t kind)
@@ -195,7 +195,7 @@ static void the_digest_has_new_kinds_only_without_old_members(void)
     world_leave(world, 2);
     CU_ASSERT(digests_agree(world, 0, 1));
     gv_gossip_digest(world->nodes[0].engine, after);
-    CU_ASSERT(memcmp(before, after, sizeof before) != 0);
+    CU_ASSERT_NOT_EQUAL(memcmp(before, after, sizeof before), 0);
     end(world);
 }
 

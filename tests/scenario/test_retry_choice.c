@@ -273,12 +273,14 @@ static void only_a_throttling_worker_is_marked_as_throttled(void)
         .kind = GV_RETRY_HEAD, .status = 429, .is_throttled = true, .has_another = true};
     picked(&scenario, 1);
     gv_retry_step(&scenario.retry, &problem_found, scenario.now_ms, &effects);
-    CU_ASSERT(effects.failed_leg == 0 && effects.is_throttled);
+    CU_ASSERT_EQUAL(effects.failed_leg, 0);
+    CU_ASSERT(effects.is_throttled);
     end(&scenario, 0);
     picked(&scenario, 1);
     struct gv_retry_event failure = {.kind = GV_RETRY_HEAD, .status = 500};
     gv_retry_step(&scenario.retry, &failure, scenario.now_ms, &effects);
-    CU_ASSERT(effects.failed_leg == 0 && !effects.is_throttled);
+    CU_ASSERT_EQUAL(effects.failed_leg, 0);
+    CU_ASSERT_FALSE(effects.is_throttled);
 }
 
 static void no_retry_when_the_budget_is_spent(void)
@@ -325,7 +327,7 @@ static void jitter_stays_within_the_longest_backoff(void)
                                      .may_recover = true,
                                      .jitter = (double)i / 10.0001});
         uint64_t wait = scenario.retry.wake_at_ms - scenario.now_ms;
-        CU_ASSERT(wait >= 50 && wait <= 100);
+        GV_ASSERT_BETWEEN(wait, 50, 100);
     }
 }
 

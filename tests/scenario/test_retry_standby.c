@@ -90,7 +90,7 @@ static void the_end_of_the_request_ends_both_attempts(void)
         struct scenario scenario = moving(false, 1);
         picked(&scenario, 1);
         step(&scenario, 10000, ends[i]);
-        CU_ASSERT_PTR_NOT_NULL(strstr(scenario.log, "cancel 0; drop standby; "));
+        GV_ASSERT_CONTAINS(scenario.log, "cancel 0; drop standby; ");
         CU_ASSERT_EQUAL(gv_retry_state(&scenario.retry), GV_RETRY_ENDED);
     }
 }

@@ -32,7 +32,7 @@ static void held_operations_leave_as_one_batch(void)
     uint64_t applied = world_counters(world, 1).operations_applied;
     gv_gossip_hold(engine);
     for (uint32_t i = 0; i < OPERATIONS; i++) {
-        CU_ASSERT(world_publish(world, 0, i, 4) != 0);
+        CU_ASSERT_NOT_EQUAL(world_publish(world, 0, i, 4), 0);
     }
     set_load(world, 3);
     struct gv_effect effect;
@@ -51,7 +51,7 @@ static void an_operation_that_is_not_held_leaves_at_once(void)
 {
     struct world *world = started();
     struct gv_gossip_counters before = world_counters(world, 0);
-    CU_ASSERT(world_publish(world, 0, 0, 4) != 0);
+    CU_ASSERT_NOT_EQUAL(world_publish(world, 0, 0, 4), 0);
     world_settle(world, 0);
     CU_ASSERT_EQUAL(world_counters(world, 0).batches_sent, before.batches_sent + 1);
     before = world_counters(world, 0);

@@ -97,7 +97,7 @@ static void session_without_a_message_for_4_s_is_closed_and_no_member_is_dead(vo
     struct node a;
     struct node b;
     run(&a, &b, 60000, 60000);
-    CU_ASSERT(a.closed_at_ms >= 5000 && a.closed_at_ms <= 8000);
+    GV_ASSERT_BETWEEN(a.closed_at_ms, 5000, 8000);
     CU_ASSERT_EQUAL(gv_gossip_counters(a.engine)->sessions_silent, 1);
     CU_ASSERT_EQUAL(gv_gossip_counters(b.engine)->sessions_silent, 0);
     CU_ASSERT_FALSE(a.saw_death);

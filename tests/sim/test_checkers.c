@@ -132,7 +132,7 @@ static void a_false_death_is_found(void)
         world->blocked[i][0] = 1;
     }
     world_run(world, 10000);
-    CU_ASSERT(world->false_deaths > 0);
+    GV_ASSERT_THAT(world->false_deaths, >, 0);
     CU_ASSERT(reports(world, "dead without cause"));
     world_free(world);
 }
@@ -150,7 +150,7 @@ static void a_replayed_packet_that_is_accepted_is_found(void)
         sealing_attack(world->sealing, HOSTILE_REPLAY);
     }
     world_run(world, 100);
-    CU_ASSERT(sealing_counters(world->sealing)->hostile_accepted > 0);
+    GV_ASSERT_THAT(sealing_counters(world->sealing)->hostile_accepted, >, 0);
     CU_ASSERT(reports(world, "believed a packet"));
     world_free(world);
 }
@@ -166,8 +166,8 @@ static void hostile_packets_are_refused(void)
     const struct sealing_counters *counters = sealing_counters(world->sealing);
     CU_ASSERT_EQUAL(counters->hostile_sent, 2000);
     CU_ASSERT_EQUAL(counters->hostile_accepted, 0);
-    CU_ASSERT(counters->packets_opened > 0);
-    CU_ASSERT(counters->packets_refused > 0); /* the damaged ones */
+    GV_ASSERT_THAT(counters->packets_opened, >, 0);
+    GV_ASSERT_THAT(counters->packets_refused, >, 0); /* the damaged ones */
     CU_ASSERT_STRING_EQUAL(world->wrong, "");
     world_free(world);
 }
@@ -194,7 +194,7 @@ static void a_session_of_one_byte_per_second_does_not_delay_other_nodes(void)
         world_run(world, 5);
     }
     world_run(world, 1000);
-    CU_ASSERT(fingerprint != 0);
+    CU_ASSERT_NOT_EQUAL(fingerprint, 0);
     struct gv_tries_stats stats[2];
     gv_tries_stats(world->nodes[0].tries, &stats[0]);
     gv_tries_stats(world->nodes[1].tries, &stats[1]);
@@ -255,15 +255,15 @@ static void young_entries_are_not_evicted(void)
     world_start_all(world);
     world_run(world, 2000);
     for (uint32_t i = 0; i < 30; i++) {
-        CU_ASSERT(world_publish(world, 0, 0, 60) != 0);
+        CU_ASSERT_NOT_EQUAL(world_publish(world, 0, 0, 60), 0);
     }
     struct gv_tries *tries = world->nodes[0].tries;
     world_run(world, 9000);
     world_sweep(world, 0);
-    CU_ASSERT(gv_tries_worker_blocks(tries, "regular::llama", 0) >= 30 * 58);
+    GV_ASSERT_THAT(gv_tries_worker_blocks(tries, "regular::llama", 0), >=, 30 * 58);
     world_run(world, 2000);
     world_sweep(world, 0);
-    CU_ASSERT(gv_tries_worker_blocks(tries, "regular::llama", 0) <= 133);
+    GV_ASSERT_THAT(gv_tries_worker_blocks(tries, "regular::llama", 0), <=, 133);
     uint64_t took_ms;
     CU_ASSERT(world_check_converges(world, 1000, &took_ms));
     CU_ASSERT(world_check_watermarks(world) && world_check_caps(world));

@@ -39,7 +39,7 @@ static void every_scenario_ends_in_agreement(void)
 {
     for (uint32_t i = 0; i < golden_count(); i++) {
         char *trace = trace_of(i);
-        CU_ASSERT_PTR_NOT_NULL(strstr(trace, "all agree after"));
+        GV_ASSERT_CONTAINS(trace, "all agree after");
         free(trace);
     }
 }

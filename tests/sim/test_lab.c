@@ -100,12 +100,12 @@ static void three_routers_spread_the_trace_of_the_demo_as_one_does(void)
         CU_ASSERT_TRUE_FATAL(corpus_make(&bench.corpus, &bench.trace, &bench.options.trace));
         struct lab_result one = run(&bench, "prefix_cost@1");
         struct lab_result three = run(&bench, "prefix_cost@3");
-        CU_ASSERT(lab_hit_rate(&three) >= 0.97 * lab_hit_rate(&one));
-        CU_ASSERT(three.spread_requests <= one.spread_requests + 0.1);
+        GV_ASSERT_THAT(lab_hit_rate(&three), >=, 0.97 * lab_hit_rate(&one));
+        GV_ASSERT_THAT(three.spread_requests, <=, one.spread_requests + 0.1);
         surplus += three.spread_requests - one.spread_requests;
         bench_close(&bench);
     }
-    CU_ASSERT(surplus / seed_count <= 0.03);
+    GV_ASSERT_THAT(surplus / seed_count, <=, 0.03);
 }
 
 /* The caches are too small for everything that is repeated. Small changes move the mean latency of
@@ -122,7 +122,7 @@ static void eight_routers_do_as_well_as_one(void)
         for (uint64_t seed = 1; seed <= 4; seed++) {
             static struct bench bench;
             bench_open_seed(&bench, traces[i], i == 0 ? 8000 : 4000, 13, 100000, seed);
-            CU_ASSERT(bench.possible.pooled < bench.possible.infinite);
+            GV_ASSERT_THAT(bench.possible.pooled, <, bench.possible.infinite);
             struct lab_result one = run(&bench, "prefix_cost/off@1");
             struct lab_result eight = run(&bench, "prefix_cost/off");
             struct lab_result turns = run(&bench, "round_robin@1");
@@ -130,14 +130,14 @@ static void eight_routers_do_as_well_as_one(void)
             first_ms[1] += lab_first_ms(&eight);
             hit_rates[0] += lab_hit_rate(&one);
             hit_rates[1] += lab_hit_rate(&eight);
-            CU_ASSERT(lab_hit_rate(&eight) >= 0.96 * lab_hit_rate(&one));
-            CU_ASSERT(lab_hit_rate(&eight) >= 1.2 * lab_hit_rate(&turns));
-            CU_ASSERT(lab_first_ms(&turns) >= 1.5 * lab_first_ms(&eight));
+            GV_ASSERT_THAT(lab_hit_rate(&eight), >=, 0.96 * lab_hit_rate(&one));
+            GV_ASSERT_THAT(lab_hit_rate(&eight), >=, 1.2 * lab_hit_rate(&turns));
+            GV_ASSERT_THAT(lab_first_ms(&turns), >=, 1.5 * lab_first_ms(&eight));
             CU_ASSERT_EQUAL(eight.failed + eight.retries, 0);
             bench_close(&bench);
         }
-        CU_ASSERT(hit_rates[1] >= 0.98 * hit_rates[0]);
-        CU_ASSERT(first_ms[1] <= 1.05 * first_ms[0]);
+        GV_ASSERT_THAT(hit_rates[1], >=, 0.98 * hit_rates[0]);
+        GV_ASSERT_THAT(first_ms[1], <=, 1.05 * first_ms[0]);
     }
 }
 
@@ -154,9 +154,9 @@ static void prefixes_are_followed_under_overload(void)
         printf("%s: hit rate %.3f, first token %.1f s; cache_aware %.3f, %.1f s; possible %.3f\n",
                traces[i], lab_hit_rate(&cost), lab_first_ms(&cost) / 1000, lab_hit_rate(&aware),
                lab_first_ms(&aware) / 1000, bench.possible.pooled);
-        CU_ASSERT(lab_hit_rate(&cost) >= 1.02 * lab_hit_rate(&aware));
-        CU_ASSERT(lab_first_ms(&cost) <= 0.95 * lab_first_ms(&aware));
-        CU_ASSERT(lab_hit_rate(&cost) >= 0.88 * bench.possible.pooled);
+        GV_ASSERT_THAT(lab_hit_rate(&cost), >=, 1.02 * lab_hit_rate(&aware));
+        GV_ASSERT_THAT(lab_first_ms(&cost), <=, 0.95 * lab_first_ms(&aware));
+        GV_ASSERT_THAT(lab_hit_rate(&cost), >=, 0.88 * bench.possible.pooled);
         bench_close(&bench);
     }
 }
@@ -171,9 +171,9 @@ static void a_prefix_shared_by_all_prompts_leaves_no_engine_idle(void)
     printf("hit rate %.3f, first token %.0f ms, spread %.3f; cache_aware %.3f, %.0f ms\n",
            lab_hit_rate(&cost), lab_first_ms(&cost), cost.spread_requests, lab_hit_rate(&aware),
            lab_first_ms(&aware));
-    CU_ASSERT(lab_hit_rate(&cost) >= 0.98 * lab_hit_rate(&aware));
-    CU_ASSERT(lab_first_ms(&cost) <= lab_first_ms(&aware));
-    CU_ASSERT(cost.spread_requests < 0.25);
+    GV_ASSERT_THAT(lab_hit_rate(&cost), >=, 0.98 * lab_hit_rate(&aware));
+    GV_ASSERT_THAT(lab_first_ms(&cost), <=, lab_first_ms(&aware));
+    GV_ASSERT_THAT(cost.spread_requests, <, 0.25);
     bench_close(&bench);
 }
 
@@ -195,9 +195,9 @@ static void engines_get_equal_shares_of_requests(void)
         bench_close(&bench);
     }
     printf("spread of requests %.3f, tokens %.3f, in flight %.3f\n", requests, tokens, load);
-    CU_ASSERT(requests <= 0.06);
-    CU_ASSERT(tokens <= 0.06);
-    CU_ASSERT(load <= 0.06);
+    GV_ASSERT_THAT(requests, <=, 0.06);
+    GV_ASSERT_THAT(tokens, <=, 0.06);
+    GV_ASSERT_THAT(load, <=, 0.06);
 }
 
 /* Admission is off, because it makes requests wait on purpose, and only if it knows the loads. */
@@ -208,11 +208,11 @@ static void without_load_sync_waiting_times_are_longer(void)
     struct lab_result with = run(&bench, "prefix_cost/off");
     bench.options.no_load_sync = true;
     struct lab_result without = run(&bench, "prefix_cost/off");
-    CU_ASSERT(lab_first_ms(&without) > 1.1 * lab_first_ms(&with));
+    GV_ASSERT_THAT(lab_first_ms(&without), >, 1.1 * lab_first_ms(&with));
     bench.options.no_load_sync = false;
     bench.options.no_prefix_sync = true;
     without = run(&bench, "prefix_cost/off");
-    CU_ASSERT(lab_hit_rate(&without) < 0.9 * lab_hit_rate(&with));
+    GV_ASSERT_THAT(lab_hit_rate(&without), <, 0.9 * lab_hit_rate(&with));
     bench_close(&bench);
 }
 
@@ -235,7 +235,7 @@ static struct means run_situation(struct bench *bench)
     for (uint64_t seed = 1; seed <= SEED_COUNT; seed++) {
         bench->options.trace.seed = seed;
         struct lab_result result = run(bench, "prefix_cost");
-        CU_ASSERT(result.first_us.count + result.failed >= result.requests);
+        GV_ASSERT_THAT(result.first_us.count + result.failed, >=, result.requests);
         means.hit_rate += lab_hit_rate(&result) / SEED_COUNT;
         means.first_ms += lab_first_ms(&result) / SEED_COUNT;
     }
@@ -257,8 +257,8 @@ static void every_situation_keeps_most_of_the_hit_rate(void)
         printf("%s: hit rate %.3f of %.3f, first token %.0f of %.0f ms\n",
                lab_situation_name(limits[i].situation), means.hit_rate, calm.hit_rate,
                means.first_ms, calm.first_ms);
-        CU_ASSERT(means.hit_rate >= limits[i].hits * calm.hit_rate);
-        CU_ASSERT(means.first_ms <= limits[i].first * calm.first_ms);
+        GV_ASSERT_THAT(means.hit_rate, >=, limits[i].hits * calm.hit_rate);
+        GV_ASSERT_THAT(means.first_ms, <=, limits[i].first * calm.first_ms);
     }
     bench_close(&bench);
 }
@@ -269,14 +269,14 @@ static void old_loads_and_a_hot_prefix_cause_no_herding(void)
     bench_open(&bench, "hot", 2500, 12, 120000);
     struct lab_result calm = run(&bench, "prefix_cost");
     struct lab_result least = run(&bench, "least_load");
-    CU_ASSERT(lab_hit_rate(&calm) >= 1.05 * lab_hit_rate(&least));
-    CU_ASSERT(lab_first_ms(&calm) <= lab_first_ms(&least));
+    GV_ASSERT_THAT(lab_hit_rate(&calm), >=, 1.05 * lab_hit_rate(&least));
+    GV_ASSERT_THAT(lab_first_ms(&calm), <=, lab_first_ms(&least));
     bench.options.load_age_ms = 5000;
     struct lab_result old = run(&bench, "prefix_cost");
     printf("loads 5 s old: hit rate %.3f of %.3f, first token %.0f of %.0f ms\n",
            lab_hit_rate(&old), lab_hit_rate(&calm), lab_first_ms(&old), lab_first_ms(&calm));
-    CU_ASSERT(lab_hit_rate(&old) >= 0.95 * lab_hit_rate(&calm));
-    CU_ASSERT(lab_first_ms(&old) <= 2.5 * lab_first_ms(&calm));
+    GV_ASSERT_THAT(lab_hit_rate(&old), >=, 0.95 * lab_hit_rate(&calm));
+    GV_ASSERT_THAT(lab_first_ms(&old), <=, 2.5 * lab_first_ms(&calm));
     bench_close(&bench);
 }
 
@@ -369,10 +369,10 @@ static void second_turns_follow_answers_and_find_them_cached(void)
     struct lab_result least = run_load(&bench, "least_load");
     struct lab_possible possible;
     lab_possible(&bench.options, &bench.corpus, &possible);
-    CU_ASSERT(aware.requests <
-              bench.corpus.prompt_count); /* for some next turns the time was over */
-    CU_ASSERT(lab_hit_rate(&aware) > 0.85 * possible.infinite);
-    CU_ASSERT(lab_hit_rate(&aware) > 1.3 * lab_hit_rate(&least));
+    /* for some next turns the time was over */
+    GV_ASSERT_THAT(aware.requests, <, bench.corpus.prompt_count);
+    GV_ASSERT_THAT(lab_hit_rate(&aware), >, 0.85 * possible.infinite);
+    GV_ASSERT_THAT(lab_hit_rate(&aware), >, 1.3 * lab_hit_rate(&least));
     CU_ASSERT_EQUAL(aware.last_us.count, aware.requests);
     bench_close(&bench);
 }
@@ -387,15 +387,16 @@ static void a_closed_loop_is_served_as_fast_as_requests_are_spread(void)
     struct lab_result aware = run_load(&bench, "cache_aware@1");
     double token_s = (6500 + 14 * 750) / 1e6;
     double most = 4 * 14 * 30 / (150 * token_s);
-    CU_ASSERT((double)least.requests > 0.9 * most && (double)least.requests <= 1.05 * most);
+    GV_ASSERT_THAT((double)least.requests, >, 0.9 * most);
+    GV_ASSERT_THAT((double)least.requests, <=, 1.05 * most);
     double spread = 0;
     for (uint64_t seed = 1; seed <= SEED_COUNT; seed++) {
         bench.options.trace.seed = seed;
         spread += run_load(&bench, "least_load").spread_requests / SEED_COUNT;
     }
-    CU_ASSERT(spread < 0.05);
-    CU_ASSERT(aware.spread_requests > 0.9);
-    CU_ASSERT(2 * aware.requests < least.requests + 100);
+    GV_ASSERT_THAT(spread, <, 0.05);
+    GV_ASSERT_THAT(aware.spread_requests, >, 0.9);
+    GV_ASSERT_THAT(2 * aware.requests, <, least.requests + 100);
     bench_close(&bench);
 }
 
@@ -496,7 +497,7 @@ static void routers_receive_what_real_ones_see(void)
     CU_ASSERT_EQUAL(recorder.ends, result.requests);
     CU_ASSERT_EQUAL(recorder.prompt_tokens, result.prompt_tokens);
     CU_ASSERT_EQUAL(recorder.cached_tokens, result.cached_tokens);
-    CU_ASSERT(recorder.reports >= 8 * 6);
+    GV_ASSERT_THAT(recorder.reports, >=, 8 * 6);
     for (int i = 0; i < 8; i++) {
         CU_ASSERT_EQUAL(recorder.in_flight[i], 0);
     }
@@ -510,7 +511,7 @@ static void manual_policy_keeps_a_session_on_its_engine(void)
     bench_open(&bench, "turns", 2500, 12, 120000);
     struct lab_result stays = run(&bench, "manual@1");
     struct lab_result dealt = run(&bench, "least_load@1");
-    CU_ASSERT(lab_hit_rate(&stays) > 1.5 * lab_hit_rate(&dealt));
+    GV_ASSERT_THAT(lab_hit_rate(&stays), >, 1.5 * lab_hit_rate(&dealt));
     bench_close(&bench);
 }
 

@@ -31,23 +31,24 @@ static void skewed_adapters_need_a_quarter_of_the_loads_of_plain_balancing(void)
     for (size_t i = 0; i < sizeof loads / sizeof loads[0]; i++) {
         struct outcome own = run(loads[i], "");
         struct outcome balanced = run(loads[i], "--contenders least_load");
-        CU_ASSERT(own.loads < balanced.loads / 4);
-        CU_ASSERT(own.ttft_s <= balanced.ttft_s && own.turn_s < balanced.turn_s);
+        GV_ASSERT_THAT(own.loads, <, balanced.loads / 4);
+        GV_ASSERT_THAT(own.ttft_s, <=, balanced.ttft_s);
+        GV_ASSERT_THAT(own.turn_s, <, balanced.turn_s);
     }
 }
 
 static void a_hot_adapter_does_not_starve_the_others_of_a_single_slot(void)
 {
     const char *load = "--max-loras 1 --adapters 16 --adapter-skew 2.5";
-    CU_ASSERT(run(load, "").ttft_s < run(load, "--contenders least_load").ttft_s / 2);
+    GV_ASSERT_THAT(run(load, "").ttft_s, <, run(load, "--contenders least_load").ttft_s / 2);
 }
 
 static void adapters_that_fit_are_balanced_as_if_they_needed_no_slot(void)
 {
     const char *load = "--adapters 8 --lora-load-ms 0";
     double turn_s = run(load, "--max-loras 0").turn_s;
-    CU_ASSERT(run(load, "").turn_s == turn_s);
-    CU_ASSERT(run(load, "--idle-adapters 50").turn_s < 1.03 * turn_s);
+    CU_ASSERT_EQUAL(run(load, "").turn_s, turn_s);
+    GV_ASSERT_THAT(run(load, "--idle-adapters 50").turn_s, <, 1.03 * turn_s);
 }
 
 GV_SUITE("sim/lab adapters",

@@ -42,7 +42,7 @@ static struct lab_result run(const char *name)
 static double rate_of(const char *name)
 {
     struct lab_result result = run(name);
-    CU_ASSERT(longest_s(&result) <= WAIT_MAX_S);
+    GV_ASSERT_THAT(longest_s(&result), <=, WAIT_MAX_S);
     return lab_turns_per_minute(&result);
 }
 
@@ -59,7 +59,7 @@ static double calm_rate(bool has_admission)
 
 static void admission_triples_the_turns_at_twice_what_fits(void)
 {
-    CU_ASSERT(calm_rate(true) >= 3 * calm_rate(false));
+    GV_ASSERT_THAT(calm_rate(true), >=, 3 * calm_rate(false));
 }
 
 /* Single runs scatter by 3 % and more, so each size has the sum of several. */
@@ -77,7 +77,7 @@ static void the_rate_stays_near_its_best_from_24_to_60_users(void)
         best = fmax(best, rate);
         worst = fmin(worst, rate);
     }
-    CU_ASSERT(worst >= 0.9 * best);
+    GV_ASSERT_THAT(worst, >=, 0.9 * best);
 }
 
 static void warm_turns_and_chats_do_not_wait_behind_cold_turns(void)
@@ -85,9 +85,9 @@ static void warm_turns_and_chats_do_not_wait_behind_cold_turns(void)
     use_coding(TWICE);
     options.agents.chats_per_s = 1;
     struct lab_result result = run("prefix_cost");
-    CU_ASSERT(median_s(&result.first_us) < 0.5);
-    CU_ASSERT(median_s(&result.turns.chat_first_us) < 0.5);
-    CU_ASSERT(lab_held_share(&result) > 0);
+    GV_ASSERT_THAT(median_s(&result.first_us), <, 0.5);
+    GV_ASSERT_THAT(median_s(&result.turns.chat_first_us), <, 0.5);
+    GV_ASSERT_THAT(lab_held_share(&result), >, 0);
     CU_ASSERT_EQUAL(result.failed, 0);
 }
 
@@ -101,13 +101,13 @@ static void eight_routers_finish_as_many_turns_as_one(void)
     for (options.trace.seed = 1; options.trace.seed <= 2; options.trace.seed++) {
         for (size_t i = 0; i < 2; i++) {
             struct lab_result result = run(i == 0 ? "prefix_cost@1" : "prefix_cost@8");
-            CU_ASSERT(longest_s(&result) <= WAIT_MAX_S);
+            GV_ASSERT_THAT(longest_s(&result), <=, WAIT_MAX_S);
             rates[i] += lab_turns_per_minute(&result);
             hit_rates[i] += lab_hit_rate(&result);
         }
     }
-    CU_ASSERT(rates[1] >= 0.9 * rates[0]);
-    CU_ASSERT(hit_rates[1] >= 0.98 * hit_rates[0]);
+    GV_ASSERT_THAT(rates[1], >=, 0.9 * rates[0]);
+    GV_ASSERT_THAT(hit_rates[1], >=, 0.98 * hit_rates[0]);
 }
 
 static void nothing_is_held_where_engines_have_room(void)
@@ -131,8 +131,8 @@ static void nobody_starves_beside_endless_sessions(void)
     options.agents.source.shape.answer_tokens = (struct spread){10, 10, 0};
     options.end_s = 300;
     struct lab_result result = run("prefix_cost@1");
-    CU_ASSERT(lab_held_share(&result) > 0);
-    CU_ASSERT(longest_s(&result) <= 2 * WAIT_MAX_S);
+    GV_ASSERT_THAT(lab_held_share(&result), >, 0);
+    GV_ASSERT_THAT(longest_s(&result), <=, 2 * WAIT_MAX_S);
 }
 
 static void tenants_at_different_routers_get_tokens_by_their_weights(void)
@@ -163,8 +163,8 @@ static void interactive_requests_overtake_those_that_wait(void)
     double bound_s = (2 * 8000 + 13000) * prefill_s; /* twice an idle cluster's, and one prefill */
     printf("first token %.1f s, without the class %.1f s ", median_s(&urgent.turns.chat_first_us),
            median_s(&plain.turns.chat_first_us));
-    CU_ASSERT(median_s(&urgent.turns.chat_first_us) <= bound_s);
-    CU_ASSERT(median_s(&plain.turns.chat_first_us) > bound_s);
+    GV_ASSERT_THAT(median_s(&urgent.turns.chat_first_us), <=, bound_s);
+    GV_ASSERT_THAT(median_s(&plain.turns.chat_first_us), >, bound_s);
 }
 
 /* These prompts take too much of the cache to pass the queue, so they are swapped in. */
@@ -180,7 +180,7 @@ static void quick_interactive_requests_rarely_wait_for_a_long_prefill(void)
         double idle_us = (double)options.agents.chat_tokens * options.engine.prefill_us_per_token;
         double p90_us = (double)gv_hist_quantile(&result.turns.chat_first_us, 0.9);
         printf("TTFT p90 %.1f times an idle engine's ", p90_us / idle_us);
-        CU_ASSERT(p90_us <= 2 * idle_us);
+        GV_ASSERT_THAT(p90_us, <=, 2 * idle_us);
     }
 }
 
@@ -194,7 +194,8 @@ static void faults_of_routers_and_engines_keep_nobody_waiting(void)
     for (size_t i = 0; i < sizeof situations / sizeof situations[0]; i++) {
         use_coding(TWICE);
         options.situation = situations[i];
-        CU_ASSERT(rate_of("prefix_cost") >= (situations[i] == LAB_PARTITION ? 0.5 : 0.8) * calm);
+        GV_ASSERT_THAT(rate_of("prefix_cost"), >=,
+                       (situations[i] == LAB_PARTITION ? 0.5 : 0.8) * calm);
     }
 }
 
@@ -208,7 +209,7 @@ static void a_size_that_is_not_reported_or_is_wrong_is_learnt(void)
         options.told = told[i];
         options.agents.warm_up_s = 150;
         options.end_s = 250;
-        CU_ASSERT(rate_of("prefix_cost") >= least);
+        GV_ASSERT_THAT(rate_of("prefix_cost"), >=, least);
     }
 }
 
@@ -248,7 +249,7 @@ static void a_size_that_is_too_large_is_noticed_within_about_a_minute(void)
             double share = early_rate(fleets[i][0], fleets[i][1], told) / honest;
             printf("\n    %u engines, %u routers, %u times the size: %.2f of the turns ",
                    fleets[i][0], fleets[i][1], told, share);
-            CU_ASSERT(share >= 0.85);
+            GV_ASSERT_THAT(share, >=, 0.85);
         }
     }
 }
@@ -272,7 +273,7 @@ static void stray_misses_do_not_keep_the_limit_low(void)
         }
         printf("\n    %u routers: %.2f of the turns without admission ", routers,
                rates[0] / rates[1]);
-        CU_ASSERT(rates[0] >= 0.9 * rates[1]);
+        GV_ASSERT_THAT(rates[0], >=, 0.9 * rates[1]);
     }
 }
 
@@ -284,7 +285,7 @@ static void users_that_fit_are_not_kept_out_by_a_size_that_is_too_small(void)
     options.told = 0.5;
     options.agents.warm_up_s = 150;
     options.end_s = 250;
-    CU_ASSERT(rate_of("prefix_cost") >= 0.8 * rate_of("prefix_cost/off"));
+    GV_ASSERT_THAT(rate_of("prefix_cost"), >=, 0.8 * rate_of("prefix_cost/off"));
 }
 
 /* Sessions that pause for three times as long as it takes to compute the cache. A queue that formed
@@ -298,7 +299,7 @@ static void long_pauses_are_not_worth_a_wait_at_any_overload(void)
     options.end_s = 600;
     struct lab_result with = run("prefix_cost");
     struct lab_result without = run("prefix_cost/off");
-    CU_ASSERT(lab_turn_s(&with) <= 1.1 * lab_turn_s(&without));
+    GV_ASSERT_THAT(lab_turn_s(&with), <=, 1.1 * lab_turn_s(&without));
 }
 
 /* In this drawn load, a response takes nearly as long as the prefill of a whole cache. It runs as
@@ -314,7 +315,7 @@ static void long_responses_on_small_caches_lose_little_throughput(void)
             options.engines = 8 - i;
             options.agents.users = (15 + 7 * i) * options.engines;
         }
-        CU_ASSERT(rate_of("prefix_cost") >= 0.93 * rate_of("prefix_cost/off"));
+        GV_ASSERT_THAT(rate_of("prefix_cost"), >=, 0.93 * rate_of("prefix_cost/off"));
     }
 }
 
@@ -330,7 +331,7 @@ static void moderately_long_responses_keep_their_cache_hits(void)
             options.agents.users = 60 + 10 * i;
         }
         struct lab_result result = run("prefix_cost");
-        CU_ASSERT(lab_hit_rate(&result) >= 0.55);
+        GV_ASSERT_THAT(lab_hit_rate(&result), >=, 0.55);
     }
 }
 
@@ -342,11 +343,11 @@ static void with_a_host_tier_the_room_is_that_of_the_tier(void)
     options.end_s = 100;
     struct lab_result roomy = run("prefix_cost");
     CU_ASSERT_EQUAL(roomy.turns.held[GV_HOLD_MEMORY], 0);
-    CU_ASSERT(lab_hit_rate(&roomy) >= 0.9);
+    GV_ASSERT_THAT(lab_hit_rate(&roomy), >=, 0.9);
     use_coding(TWICE);
     options.host_tokens = options.engine.memory_tokens;
     options.engine.memory_tokens = options.engine.cache_tokens = options.host_tokens / 2;
-    CU_ASSERT(rate_of("prefix_cost") >= 2.5 * without);
+    GV_ASSERT_THAT(rate_of("prefix_cost"), >=, 2.5 * without);
 }
 
 static void every_engine_gets_its_share_with_40_kb_of_shared_prompt(void)
@@ -358,7 +359,8 @@ static void every_engine_gets_its_share_with_40_kb_of_shared_prompt(void)
     options.engine.memory_tokens = options.engine.cache_tokens = 2000000;
     options.end_s = 100;
     struct lab_result result = run("prefix_cost");
-    CU_ASSERT(result.least_requests >= 0.5 && result.most_requests <= 1.5);
+    GV_ASSERT_THAT(result.least_requests, >=, 0.5);
+    GV_ASSERT_THAT(result.most_requests, <=, 1.5);
 }
 
 /* ---- engines of real size ---- */
@@ -391,8 +393,8 @@ static void the_rate_holds_up_to_seven_times_what_fits_and_waits_stay_bounded(vo
         use_h100(users, users);
         struct lab_result with = run("prefix_cost");
         struct lab_result without = run("prefix_cost/off");
-        CU_ASSERT(lab_turns_per_minute(&with) >= 0.7 * lab_turns_per_minute(&best));
-        CU_ASSERT(longest_s(&with) <= 5 * longest_s(&without));
+        GV_ASSERT_THAT(lab_turns_per_minute(&with), >=, 0.7 * lab_turns_per_minute(&best));
+        GV_ASSERT_THAT(longest_s(&with), <=, 5 * longest_s(&without));
     }
 }
 
@@ -421,7 +423,7 @@ static void whatever_an_engine_tells_and_clients_ask_the_rate_is_nearly_the_same
         options.situation = kind == FRESH ? LAB_FRESH_ROUTERS : LAB_CALM;
         options.host_tokens = kind == HOST ? 2 * options.engine.memory_tokens : 0;
         struct lab_result result = run("prefix_cost");
-        CU_ASSERT(lab_turns_per_minute(&result) >= 0.8 * lab_turns_per_minute(&plain));
+        GV_ASSERT_THAT(lab_turns_per_minute(&result), >=, 0.8 * lab_turns_per_minute(&plain));
         CU_ASSERT_EQUAL(result.emptied, 0);
     }
 }
@@ -435,7 +437,7 @@ static void counters_alone_end_a_thrashing_that_a_wrong_size_has_caused(void)
         options.knowledge = LAB_COUNTERS;
         struct lab_result with = run("prefix_cost");
         struct lab_result without = run("prefix_cost/off");
-        CU_ASSERT(lab_turns_per_minute(&with) >= 2 * lab_turns_per_minute(&without));
+        GV_ASSERT_THAT(lab_turns_per_minute(&with), >=, 2 * lab_turns_per_minute(&without));
     }
 }
 
@@ -447,8 +449,8 @@ static void a_larger_swap_share_trades_turns_for_a_shorter_wait(void)
         options.policy.swap_share = i == 0 ? 0.2 : 0.5;
         results[i] = run("prefix_cost");
     }
-    CU_ASSERT(longest_s(&results[1]) < 0.7 * longest_s(&results[0]));
-    CU_ASSERT(lab_turns_per_minute(&results[1]) < 0.9 * lab_turns_per_minute(&results[0]));
+    GV_ASSERT_THAT(longest_s(&results[1]), <, 0.7 * longest_s(&results[0]));
+    GV_ASSERT_THAT(lab_turns_per_minute(&results[1]), <, 0.9 * lab_turns_per_minute(&results[0]));
 }
 
 /* The engine computes 200 tokens a second and holds five sessions, as a real one on a CPU does. */
@@ -469,7 +471,7 @@ static void a_fresh_node_learns_a_slow_engine_while_it_thrashes(void)
         options.end_s = 360;
         struct lab_result with = run("prefix_cost");
         struct lab_result without = run("prefix_cost/off");
-        CU_ASSERT(lab_turns_per_minute(&with) >= 2.3 * lab_turns_per_minute(&without));
+        GV_ASSERT_THAT(lab_turns_per_minute(&with), >=, 2.3 * lab_turns_per_minute(&without));
     }
 }
 
@@ -502,7 +504,7 @@ static void the_default_is_near_the_best_simple_policy_on_drawn_loads(void)
                         options.end_s * options.routers <= 2500;
         if (is_quick && counts[fits] < SAMPLE_HALF) {
             counts[fits] += 1;
-            CU_ASSERT(regret() <= REGRET_NEAR);
+            GV_ASSERT_THAT(regret(), <=, REGRET_NEAR);
         }
     }
 }

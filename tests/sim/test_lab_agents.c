@@ -119,7 +119,8 @@ static bool read_half(const char *text, enum session_half half, struct session_l
 {
     char name[] = "/tmp/grapevine-sessions-XXXXXX";
     int fd = mkstemp(name);
-    CU_ASSERT_FATAL(fd >= 0 && write(fd, text, strlen(text)) == (ssize_t)strlen(text));
+    GV_ASSERT_THAT_FATAL(fd, >=, 0);
+    CU_ASSERT_EQUAL_FATAL(write(fd, text, strlen(text)), (ssize_t)strlen(text));
     (void)close(fd);
     bool good = sessions_read(library, name, half);
     (void)unlink(name);
@@ -200,7 +201,7 @@ static void the_time_of_a_turn_and_the_rate_obey_littles_law(void)
         struct lab_result result = run_contender("least_load@1");
         double busy = lab_turns_per_minute(&result) / 60 * (lab_turn_s(&result) + 1);
         CU_ASSERT_DOUBLE_EQUAL(busy, users, 0.02 * users);
-        CU_ASSERT(result.turns.unfinished <= users);
+        GV_ASSERT_THAT(result.turns.unfinished, <=, users);
     }
 }
 
@@ -211,8 +212,9 @@ static void turns_that_never_end_count_in_the_mean_and_in_the_longest_wait(void)
     options.situation = LAB_STALL; /* from 12 s to the end */
     struct lab_result result = run_contender("least_load@1");
     CU_ASSERT_EQUAL(result.turns.unfinished, 8);
-    CU_ASSERT(result.turns.longest_wait_us > 10000000);
-    CU_ASSERT(result.turns.sum_us > 8 * 10e6 && result.turns.sum_us <= 8 * 16e6);
+    GV_ASSERT_THAT(result.turns.longest_wait_us, >, 10000000);
+    GV_ASSERT_THAT(result.turns.sum_us, >, 8 * 10e6);
+    GV_ASSERT_THAT(result.turns.sum_us, <=, 8 * 16e6);
 }
 
 static void visitors_and_chats_arrive_at_their_rates(void)
@@ -236,9 +238,10 @@ static void a_host_tier_keeps_what_the_device_has_evicted(void)
     options.engine.memory_tokens = options.engine.cache_tokens = options.host_tokens;
     options.host_tokens = 0;
     struct lab_result device = run_contender("manual:min_load@1");
-    CU_ASSERT(lab_hit_rate(&without) < 0.2 && lab_hit_rate(&with) > 0.9);
-    CU_ASSERT(lab_turn_s(&with) < lab_turn_s(&without) / 4);
-    CU_ASSERT(lab_turn_s(&with) > 1.2 * lab_turn_s(&device)); /* loading takes time */
+    GV_ASSERT_THAT(lab_hit_rate(&without), <, 0.2);
+    GV_ASSERT_THAT(lab_hit_rate(&with), >, 0.9);
+    GV_ASSERT_THAT(lab_turn_s(&with), <, lab_turn_s(&without) / 4);
+    GV_ASSERT_THAT(lab_turn_s(&with), >, 1.2 * lab_turn_s(&device)); /* loading takes time */
 }
 
 static void one_seed_gives_one_run_of_agents_that_wait(void)
@@ -249,7 +252,7 @@ static void one_seed_gives_one_run_of_agents_that_wait(void)
     options.loss = 0.02;
     first = run_contender("prefix_cost@3");
     second = run_contender("prefix_cost@3");
-    CU_ASSERT(lab_held_share(&first) > 0);
+    GV_ASSERT_THAT(lab_held_share(&first), >, 0);
     CU_ASSERT_EQUAL(first.turns.sum_us, second.turns.sum_us);
     CU_ASSERT_EQUAL(first.cached_tokens, second.cached_tokens);
     CU_ASSERT_EQUAL(first.mesh_bytes, second.mesh_bytes);
@@ -269,11 +272,12 @@ static void drawn_loads_cover_their_ranges_and_stay_within_them(void)
         const struct session_shape *shape = &options.agents.source.shape;
         lab_agents_draw(seed, &options);
         double fit = lab_agents_that_fit(&options);
-        CU_ASSERT(options.engines >= 2 && options.engines <= 240);
-        CU_ASSERT(options.routers >= 1 && options.routers <= 8);
-        CU_ASSERT(options.agents.users >= 0.3 * fit - 0.5 && options.agents.users <= 3 * fit + 0.5);
-        CU_ASSERT(shape->shared_tokens <= 20480 && shape->shared_tokens < shape->context_tokens);
-        CU_ASSERT(options.end_s >= options.agents.warm_up_s + 60 && options.end_s <= 3600);
+        GV_ASSERT_BETWEEN(options.engines, 2, 240);
+        GV_ASSERT_BETWEEN(options.routers, 1, 8);
+        GV_ASSERT_BETWEEN(options.agents.users, 0.3 * fit - 0.5, 3 * fit + 0.5);
+        GV_ASSERT_THAT(shape->shared_tokens, <=, 20480);
+        GV_ASSERT_THAT(shape->shared_tokens, <, shape->context_tokens);
+        GV_ASSERT_BETWEEN(options.end_s, options.agents.warm_up_s + 60, 3600);
         open += options.agents.visitors_per_s > 0;
         large += options.engines > 100;
         overfull += options.agents.users > 2 * fit;
@@ -283,8 +287,14 @@ static void drawn_loads_cover_their_ranges_and_stay_within_them(void)
         single += options.routers == 1;
         eight += options.routers == 8;
     }
-    CU_ASSERT(open >= 10 && overfull >= 10 && roomy >= 10 && much_shared >= 10);
-    CU_ASSERT(large >= 2 && unshared >= 5 && single >= 5 && eight >= 2);
+    GV_ASSERT_THAT(open, >=, 10);
+    GV_ASSERT_THAT(overfull, >=, 10);
+    GV_ASSERT_THAT(roomy, >=, 10);
+    GV_ASSERT_THAT(much_shared, >=, 10);
+    GV_ASSERT_THAT(large, >=, 2);
+    GV_ASSERT_THAT(unshared, >=, 5);
+    GV_ASSERT_THAT(single, >=, 5);
+    GV_ASSERT_THAT(eight, >=, 2);
 }
 
 /* Round robin misses the cache more often with each further engine. */
@@ -333,8 +343,11 @@ static void regret_is_listed_worst_first_whatever_the_jobs_and_what_was_kept(voi
         double regrets[3] = {0};
         plan.kept_file = plan.jobs > 1 ? name : NULL;
         run_regret(&plan, seeds, regrets);
-        CU_ASSERT(regrets[0] > regrets[1] && regrets[1] > regrets[2]);
-        CU_ASSERT(seeds[2] == 1 && regrets[2] == 1); /* one engine leaves no choice */
+        GV_ASSERT_THAT(regrets[0], >, regrets[1]);
+        GV_ASSERT_THAT(regrets[1], >, regrets[2]);
+        /* one engine leaves no choice */
+        CU_ASSERT_EQUAL(seeds[2], 1);
+        CU_ASSERT_EQUAL(regrets[2], 1);
         (void)options_of_seed((uint64_t)seeds[0]);
         struct lab_result own = run_contender("round_robin@1");
         struct lab_result best = run_contender("manual:min_load@1");
@@ -372,16 +385,22 @@ static void distributions_tenants_and_contenders_are_parsed(void)
     for (size_t i = 0; i < sizeof no_spreads / sizeof no_spreads[0]; i++) {
         CU_ASSERT_FALSE(spread_parse(no_spreads[i], &spread));
     }
-    CU_ASSERT(lab_tenant_parse("1000x2@3-15", &tenant) && tenant.weight == 1000 &&
-              tenant.users == 2 && tenant.first_router == 3 && tenant.router_count == 13);
-    CU_ASSERT(lab_tenant_parse("2", &tenant) && tenant.users == 1 && tenant.router_count == 0);
+    CU_ASSERT(lab_tenant_parse("1000x2@3-15", &tenant));
+    CU_ASSERT_EQUAL(tenant.weight, 1000);
+    CU_ASSERT_EQUAL(tenant.users, 2);
+    CU_ASSERT_EQUAL(tenant.first_router, 3);
+    CU_ASSERT_EQUAL(tenant.router_count, 13);
+    CU_ASSERT(lab_tenant_parse("2", &tenant));
+    CU_ASSERT_EQUAL(tenant.users, 1);
+    CU_ASSERT_EQUAL(tenant.router_count, 0);
     for (size_t i = 0; i < sizeof no_tenants / sizeof no_tenants[0]; i++) {
         CU_ASSERT_FALSE(lab_tenant_parse(no_tenants[i], &tenant));
     }
     CU_ASSERT(lab_contender_parse("prefix_cost", &contender) && contender.has_admission);
     CU_ASSERT(lab_contender_parse("prefix_cost/off@2", &contender) && !contender.has_admission);
-    CU_ASSERT(lab_contender_parse("manual:min_load@1", &contender) && !contender.has_admission &&
-              contender.assignment == GV_ASSIGN_MIN_LOAD);
+    CU_ASSERT(lab_contender_parse("manual:min_load@1", &contender));
+    CU_ASSERT_FALSE(contender.has_admission);
+    CU_ASSERT_EQUAL(contender.assignment, GV_ASSIGN_MIN_LOAD);
     CU_ASSERT_FALSE(lab_contender_parse("manual:most_load", &contender));
     CU_ASSERT_FALSE(lab_contender_parse("/off", &contender));
 }

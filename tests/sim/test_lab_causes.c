@@ -14,8 +14,8 @@ static void use_coding(uint32_t users)
 
 static void expect_right(const struct lab_causes *causes, enum gv_prefill_cause large)
 {
-    CU_ASSERT(causes->truth[large] > causes->computed / 8);
-    CU_ASSERT(causes_right_share(causes) >= 0.9);
+    GV_ASSERT_THAT(causes->truth[large], >, causes->computed / 8);
+    GV_ASSERT_THAT(causes_right_share(causes), >=, 0.9);
 }
 
 static void thrashing_is_eviction_that_twice_the_memory_ends(void)
@@ -26,7 +26,7 @@ static void thrashing_is_eviction_that_twice_the_memory_ends(void)
     options.engine.cache_tokens *= 2;
     options.engine.memory_tokens *= 2;
     struct lab_result doubled = run_contender("prefix_cost/off@2");
-    CU_ASSERT(lab_hit_rate(&doubled) > lab_hit_rate(&result) + 0.2);
+    GV_ASSERT_THAT(lab_hit_rate(&doubled), >, lab_hit_rate(&result) + 0.2);
     CU_ASSERT_DOUBLE_EQUAL(causes_predicted_hits(&result.causes, 1), lab_hit_rate(&doubled), 0.05);
 }
 
@@ -46,8 +46,9 @@ static void suspensions_are_named_and_no_decision_changes(void)
     expect_right(&with.causes, GV_PREFILL_SUSPENSION);
     options.judges_causes = false;
     struct lab_result without = run_contender("prefix_cost@3");
-    CU_ASSERT(with.requests == without.requests && with.cached_tokens == without.cached_tokens &&
-              with.turns.longest_wait_us == without.turns.longest_wait_us);
+    CU_ASSERT_EQUAL(with.requests, without.requests);
+    CU_ASSERT_EQUAL(with.cached_tokens, without.cached_tokens);
+    CU_ASSERT_EQUAL(with.turns.longest_wait_us, without.turns.longest_wait_us);
     CU_ASSERT_EQUAL(with.mesh_bytes, without.mesh_bytes); /* sessions need the same marks */
 }
 

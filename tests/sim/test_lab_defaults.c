@@ -50,14 +50,14 @@ static double excess_of(const char *flags, int seed)
     CU_ASSERT_EQUAL_FATAL(lab(flags, last), 0);
     double excess = printed_number("excess");
     printf("\n    %s %s: %.2f ", flags, last, excess);
-    CU_ASSERT(excess > 0);
+    GV_ASSERT_THAT(excess, >, 0);
     return excess;
 }
 
 static void expect_no_harm(const char *flags)
 {
     for (int seed = 1; seed <= SEEDS; seed++) {
-        CU_ASSERT(excess_of(flags, seed) <= 1);
+        GV_ASSERT_THAT(excess_of(flags, seed), <=, 1);
     }
 }
 
@@ -86,7 +86,7 @@ static void chats_near_saturation_keep_their_median(void)
     for (int seed = 1; seed <= count; seed++) {
         sum += excess_of(load, seed);
     }
-    CU_ASSERT(sum / count <= 1);
+    GV_ASSERT_THAT(sum / count, <=, 1);
 }
 
 static void overlapping_turns_are_not_held_back(void)
@@ -108,7 +108,7 @@ static void sessions_of_any_shape_are_protected_in_any_pool(void)
         char flags[128];
         (void)snprintf(flags, sizeof flags, "--agents coding --users 45 --look-ms 50 %s", kinds[i]);
         double without = rate_of(flags, "prefix_cost/off", 2);
-        CU_ASSERT(rate_of(flags, "prefix_cost", 2) >= 2.5 * without);
+        GV_ASSERT_THAT(rate_of(flags, "prefix_cost", 2), >=, 2.5 * without);
     }
 }
 
@@ -136,10 +136,10 @@ static void sessions_are_protected_by_their_pauses_at_engines_of_any_speed(void)
             int cache_tokens = seed == 2 ? 131072 : 16384;
             const char *load = quick_engine(cache_tokens, fills_s[i], 0.3 * fills_s[i]);
             double without = rate_of(load, "prefix_cost/off", seed);
-            CU_ASSERT(rate_of(load, "prefix_cost", seed) >= 1.4 * without);
+            GV_ASSERT_THAT(rate_of(load, "prefix_cost", seed), >=, 1.4 * without);
             load = quick_engine(cache_tokens, fills_s[i], 1.2 * fills_s[i]);
             without = rate_of(load, "prefix_cost/off", seed);
-            CU_ASSERT(rate_of(load, "prefix_cost", seed) >= 0.97 * without);
+            GV_ASSERT_THAT(rate_of(load, "prefix_cost", seed), >=, 0.97 * without);
         }
     }
 }
@@ -155,7 +155,7 @@ static void quick_pairs_protect_sessions_too(void)
                        dispatches[i % 2]);
         for (int seed = 1; seed <= SEEDS; seed++) {
             double without = rate_of(load, "prefix_cost/off", seed);
-            CU_ASSERT(rate_of(load, "prefix_cost", seed) >= 1.4 * without);
+            GV_ASSERT_THAT(rate_of(load, "prefix_cost", seed), >=, 1.4 * without);
         }
     }
 }
@@ -165,7 +165,7 @@ static void urgent_chats_find_one_document_ahead_at_most(void)
     for (int seed = 1; seed <= SEEDS; seed++) {
         run("--agents coding --users 40 --turns 1 --cache-tokens 2000000 --chats 1 --interactive",
             "prefix_cost", seed);
-        CU_ASSERT(printed_number("chat_first_token_s_p50") < 1);
+        GV_ASSERT_THAT(printed_number("chat_first_token_s_p50"), <, 1);
     }
 }
 
@@ -175,8 +175,8 @@ static void an_overload_of_unstreamed_questions_waits_in_the_nodes(void)
     const char *load = "--agents coding --users 100 --turns 1 --unstreamed 1";
     for (int seed = 1; seed <= SEEDS; seed++) {
         double without = rate_of(load, "prefix_cost/off", seed);
-        CU_ASSERT(rate_of(load, "prefix_cost", seed) >= 0.97 * without);
-        CU_ASSERT(printed_number("held") > 0.5);
+        GV_ASSERT_THAT(rate_of(load, "prefix_cost", seed), >=, 0.97 * without);
+        GV_ASSERT_THAT(printed_number("held"), >, 0.5);
     }
 }
 
@@ -191,7 +191,7 @@ static void sessions_that_take_turns_stay_with_their_system_prompts(void)
         with += rate_of(load, "prefix_cost", seed);
         without += rate_of(load, "prefix_cost/off", seed);
     }
-    CU_ASSERT(with >= 0.97 * without);
+    GV_ASSERT_THAT(with, >=, 0.97 * without);
 }
 
 /* Copies of the prefixes would fill the memory of the decode engines. */
@@ -202,7 +202,7 @@ static void prefix_groups_stay_at_their_decode_engines(void)
                        "--answer-tokens 600~0.7 --cache-tokens 70000 --seconds 200";
     for (int seed = 1; seed <= SEEDS; seed++) {
         double simple = rate_of(load, "cache_aware", seed);
-        CU_ASSERT(rate_of(load, "prefix_cost", seed) >= 0.97 * simple);
+        GV_ASSERT_THAT(rate_of(load, "prefix_cost", seed), >=, 0.97 * simple);
     }
 }
 
@@ -217,8 +217,8 @@ static void added_engines_get_their_share_and_no_session_moves_back(void)
                   "800 --resize-to 6"};
     for (int i = 0; i < 2 * SEEDS; i++) {
         run(loads[i % 2], "prefix_cost", 1 + i / 2);
-        CU_ASSERT(printed_number("added_share") >= 0.8);
-        CU_ASSERT(printed_number("moves") <= 24);
+        GV_ASSERT_THAT(printed_number("added_share"), >=, 0.8);
+        GV_ASSERT_THAT(printed_number("moves"), <=, 24);
         CU_ASSERT_EQUAL(printed_number("moves_back"), 0);
     }
 }
@@ -231,8 +231,8 @@ static void sessions_change_their_decode_engine_only_to_an_added_one(void)
                                                       "--cache-tokens 3000000"};
     for (int i = 0; i < 3 * SEEDS; i++) {
         run(loads[i % 3], "prefix_cost", 1 + i / 3);
-        CU_ASSERT(printed_number("added_share") >= 0.8);
-        CU_ASSERT(printed_number("moves") <= 24);
+        GV_ASSERT_THAT(printed_number("added_share"), >=, 0.8);
+        GV_ASSERT_THAT(printed_number("moves"), <=, 24);
         CU_ASSERT_EQUAL(printed_number("moves_back"), 0);
     }
 }
@@ -243,9 +243,10 @@ static void a_second_engine_brings_the_rate_of_two(void)
     double even = rate_of(ENDLESS "--users 16 --engines 2 --warm-up-s 120 --seconds 220",
                           "manual:min_load", 1);
     for (int seed = 1; seed <= SEEDS; seed++) {
-        CU_ASSERT(rate_of(ENDLESS "--users 16 --engines 1 --resize-to 2 --resize-at-s 60 "
-                                  "--warm-up-s 120 --seconds 220",
-                          "prefix_cost", seed) >= 0.97 * even);
+        GV_ASSERT_THAT(rate_of(ENDLESS "--users 16 --engines 1 --resize-to 2 --resize-at-s 60 "
+                                       "--warm-up-s 120 --seconds 220",
+                               "prefix_cost", seed),
+                       >=, 0.97 * even);
     }
 }
 
@@ -256,7 +257,8 @@ static void added_engines_bring_the_rate_of_a_fleet_that_always_had_them(void)
     char flags[256];
     for (int seed = 1; seed <= SEEDS; seed++) {
         (void)snprintf(flags, sizeof flags, "%s --engines 2 --resize-to 4 --resize-at-s 60", load);
-        CU_ASSERT(rate_of(flags, "prefix_cost", seed) >= 0.97 * rate_of(load, "prefix_cost", seed));
+        GV_ASSERT_THAT(rate_of(flags, "prefix_cost", seed), >=,
+                       0.97 * rate_of(load, "prefix_cost", seed));
     }
 }
 
@@ -268,10 +270,10 @@ static void light_traffic_uses_the_caches_of_all_engines(void)
         "--first-tokens 1000 --growth-tokens 1000 --turns 12 --warm-up-s 0";
     run(load, "round_robin", 1);
     double possible = printed_number("hit_rate");
-    CU_ASSERT(possible > 0.9);
+    GV_ASSERT_THAT(possible, >, 0.9);
     for (int seed = 1; seed <= SEEDS; seed++) {
         run(load, "prefix_cost", seed);
-        CU_ASSERT(printed_number("hit_rate") >= 0.97 * possible);
+        GV_ASSERT_THAT(printed_number("hit_rate"), >=, 0.97 * possible);
     }
 }
 

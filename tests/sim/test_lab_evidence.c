@@ -32,26 +32,26 @@ static double share(const char *load, const char *other)
 
 static void sessions_that_fit_an_understated_cache_are_not_kept_out(void)
 {
-    CU_ASSERT(share("--told 0.4 --fill 0.7", OFF) >= 0.95);
-    CU_ASSERT(share("--told 0.4 --fill 0.7", REPORTED) >= 0.9);
+    GV_ASSERT_THAT(share("--told 0.4 --fill 0.7", OFF), >=, 0.95);
+    GV_ASSERT_THAT(share("--told 0.4 --fill 0.7", REPORTED), >=, 0.9);
 }
 
 static void counters_correct_a_wrong_size_as_well_as_reported_tokens(void)
 {
-    CU_ASSERT(share("--told 0.2 --fill 2", REPORTED) >= 0.9);
-    CU_ASSERT(share("--told 0.2 --fill 2 --unstreamed 1", REPORTED) >= 0.9);
-    CU_ASSERT(share("--told 4 --fill 2 --routers 3 --look-ms 100", REPORTED) >= 0.9);
+    GV_ASSERT_THAT(share("--told 0.2 --fill 2", REPORTED), >=, 0.9);
+    GV_ASSERT_THAT(share("--told 0.2 --fill 2 --unstreamed 1", REPORTED), >=, 0.9);
+    GV_ASSERT_THAT(share("--told 4 --fill 2 --routers 3 --look-ms 100", REPORTED), >=, 0.9);
 }
 
 static void misses_that_no_wait_prevents_cost_no_throughput(void)
 {
-    CU_ASSERT(share("--users 20 --stray-misses 0.3", OFF) >= 0.95);
-    CU_ASSERT(share("--users 20 --stray-misses 0.85", OFF) >= 0.95);
+    GV_ASSERT_THAT(share("--users 20 --stray-misses 0.3", OFF), >=, 0.95);
+    GV_ASSERT_THAT(share("--users 20 --stray-misses 0.85", OFF), >=, 0.95);
 }
 
 static void a_cache_that_shrinks_is_still_protected(void)
 {
-    CU_ASSERT(share("--fill 2 --situation foreign", OFF) >= 2);
+    GV_ASSERT_THAT(share("--fill 2 --situation foreign", OFF), >=, 2);
 }
 
 /* The engine needs over a minute for the first prompts, which arrive before its speed is known. */
@@ -66,14 +66,14 @@ static void a_cold_burst_is_not_computed_twice_and_costs_nothing_if_it_fits(void
                            "--growth-tokens 15 --answer-tokens 8 --prefill 200 --decode-ms 100 "
                            "--seconds 240 --warm-up-s 80 --look-ms 100 --cache-tokens %s %s",
                            fits ? "28160 --told 0.2" : "5632", kinds[i]);
-            CU_ASSERT(share(load, OFF) >= (fits ? 0.95 : 3.3));
+            GV_ASSERT_THAT(share(load, OFF), >=, (fits ? 0.95 : 3.3));
         }
     }
 }
 
 static void counters_confirm_an_honest_size_as_soon_as_thrashing_begins(void)
 {
-    CU_ASSERT(share("--users 36 --seconds 150 --warm-up-s 50", REPORTED) >= 0.95);
+    GV_ASSERT_THAT(share("--users 36 --seconds 150 --warm-up-s 50", REPORTED), >=, 0.95);
 }
 
 static void no_profile_loses_where_sessions_fit_and_each_gains_where_they_do_not(void)
@@ -86,7 +86,7 @@ static void no_profile_loses_where_sessions_fit_and_each_gains_where_they_do_not
             (void)snprintf(load, sizeof load, "--look-ms 100 --profile %s --fill %s%s", profiles[i],
                            is_overloaded ? "4" : "0.5",
                            strcmp(profiles[i], "llama") == 0 ? " " REPORTED : "");
-            CU_ASSERT(share(load, OFF) >= (is_overloaded ? 2 : 0.95));
+            GV_ASSERT_THAT(share(load, OFF), >=, (is_overloaded ? 2 : 0.95));
         }
     }
 }
@@ -94,8 +94,10 @@ static void no_profile_loses_where_sessions_fit_and_each_gains_where_they_do_not
 /* The stated memory is evicted within each of these pauses, and the store is not. */
 static void a_store_of_unknown_size_is_found_also_behind_long_pauses(void)
 {
-    CU_ASSERT(share("--look-ms 100 --profile external-store --fill 2 --pause-s 8", OFF) >= 2);
-    CU_ASSERT(share("--look-ms 100 --profile external-store --fill 2 --pause-s 6-18", OFF) >= 2);
+    GV_ASSERT_THAT(share("--look-ms 100 --profile external-store --fill 2 --pause-s 8", OFF), >=,
+                   2);
+    GV_ASSERT_THAT(share("--look-ms 100 --profile external-store --fill 2 --pause-s 6-18", OFF), >=,
+                   2);
 }
 
 static void sessions_that_exceed_a_store_do_not_queue_in_the_engine(void)
@@ -110,7 +112,8 @@ static void sessions_that_exceed_a_store_do_not_queue_in_the_engine(void)
                 loads[i]),
             0);
         printf("%.2f s ", printed_number("ttft_s_p50"));
-        CU_ASSERT(printed_number("ttft_s_p50") < 1.5 && printed_number("turns_per_minute") > 550);
+        GV_ASSERT_THAT(printed_number("ttft_s_p50"), <, 1.5);
+        GV_ASSERT_THAT(printed_number("turns_per_minute"), >, 550);
     }
 }
 

@@ -29,11 +29,12 @@ static void a_fleet_that_follows_the_gauge_keeps_first_tokens_short_without_swin
     lab_print_fleets(&options, results);
     const struct lab_result *gauge = &results[0], *queue = &results[1], *peak = &results[2];
     uint64_t p95_us = gv_hist_quantile(&gauge->first_us, 0.95);
-    CU_ASSERT(gauge->failed == 0 && p95_us < 1000000);
-    CU_ASSERT(p95_us < gv_hist_quantile(&queue->first_us, 0.95));
-    CU_ASSERT(gauge->fleet.engine_s < 0.8 * peak->fleet.engine_s);
-    CU_ASSERT(gauge->fleet.reversals <= 3);
-    CU_ASSERT(gauge->fleet.engines[LAB_BUCKETS - 1] * 2 <= gauge->fleet.most);
+    CU_ASSERT_EQUAL(gauge->failed, 0);
+    GV_ASSERT_THAT(p95_us, <, 1000000);
+    GV_ASSERT_THAT(p95_us, <, gv_hist_quantile(&queue->first_us, 0.95));
+    GV_ASSERT_THAT(gauge->fleet.engine_s, <, 0.8 * peak->fleet.engine_s);
+    GV_ASSERT_THAT(gauge->fleet.reversals, <=, 3);
+    GV_ASSERT_THAT(gauge->fleet.engines[LAB_BUCKETS - 1] * 2, <=, gauge->fleet.most);
 }
 
 GV_SUITE("sim/lab fleet",

@@ -22,12 +22,15 @@ static void a_named_engine_has_its_size_and_gives_a_trace_a_longer_run(void)
     static const struct session_library library;
     use_coding(1, 1);
     CU_ASSERT_FALSE(lab_engine_named("h200", &options));
-    CU_ASSERT(lab_engine_named("h100-host", &options) && options.host_tokens == 8740000);
+    CU_ASSERT(lab_engine_named("h100-host", &options));
+    CU_ASSERT_EQUAL(options.host_tokens, 8740000);
     CU_ASSERT_EQUAL(options.end_s, 60);
     lab_agents_of_trace(&library, &options);
-    CU_ASSERT(lab_engine_named("h100", &options) && options.host_tokens == 0);
+    CU_ASSERT(lab_engine_named("h100", &options));
+    CU_ASSERT_EQUAL(options.host_tokens, 0);
     CU_ASSERT_EQUAL(options.engine.cache_tokens, 2237040);
-    CU_ASSERT(options.end_s == 5400 && options.agents.warm_up_s == 1200);
+    CU_ASSERT_EQUAL(options.end_s, 5400);
+    CU_ASSERT_EQUAL(options.agents.warm_up_s, 1200);
 }
 
 static void finish_job(struct lab_engine *engine, uint64_t *now_us)
@@ -143,7 +146,7 @@ static void routers_count_emptied_caches_unless_answers_hide_the_cached_tokens(v
     options.end_s = 120;
     CU_ASSERT_EQUAL(run_contender("prefix_cost/off@1").emptied, 0);
     options.situation = LAB_RESTART;
-    CU_ASSERT(run_contender("prefix_cost/off@1").emptied > 0);
+    GV_ASSERT_THAT(run_contender("prefix_cost/off@1").emptied, >, 0);
     options.knowledge = LAB_COUNTERS;
     CU_ASSERT_EQUAL(run_contender("prefix_cost/off@1").emptied, 0);
 }
@@ -159,9 +162,9 @@ static void a_session_fails_after_its_last_try_and_its_wait_counts_from_the_firs
     options.agents.tries = 3;
     struct lab_result result = run_contender("prefix_cost@2");
     CU_ASSERT_EQUAL(lab_turns_per_minute(&result), 0);
-    CU_ASSERT(result.turns.failed_sessions >= 5 && result.turns.failed_sessions <= 8);
+    GV_ASSERT_BETWEEN(result.turns.failed_sessions, 5, 8);
     CU_ASSERT_EQUAL(result.turns.timeouts / 3, result.turns.failed_sessions);
-    CU_ASSERT(longest_s(&result) >= 7 && longest_s(&result) <= 9);
+    GV_ASSERT_BETWEEN(longest_s(&result), 7, 9);
 }
 
 /* The first token comes within 2 s, and the last after more than 5. */
@@ -171,10 +174,12 @@ static void a_client_waits_for_a_stream_that_has_begun_but_not_for_an_answer_in_
     options.agents.source.shape.answer_tokens = (struct spread){1000, 1000, 0};
     options.agents.patience_s = 3;
     struct lab_result result = run_contender("prefix_cost@1");
-    CU_ASSERT(result.turns.timeouts == 0 && lab_turns_per_minute(&result) > 0);
+    CU_ASSERT_EQUAL(result.turns.timeouts, 0);
+    GV_ASSERT_THAT(lab_turns_per_minute(&result), >, 0);
     options.agents.unstreamed = 1;
     result = run_contender("prefix_cost@1");
-    CU_ASSERT(result.turns.failed_sessions > 0 && lab_turns_per_minute(&result) == 0);
+    GV_ASSERT_THAT(result.turns.failed_sessions, >, 0);
+    CU_ASSERT_EQUAL(lab_turns_per_minute(&result), 0);
 }
 
 static void clients_also_give_up_requests_that_wait_in_routers_which_come_and_go(void)
@@ -185,8 +190,10 @@ static void clients_also_give_up_requests_that_wait_in_routers_which_come_and_go
     options.agents.patience_s = 3;
     options.agents.tries = 2;
     struct lab_result result = run_contender("prefix_cost@3");
-    CU_ASSERT(result.turns.failed_sessions > 0 && lab_turns_per_minute(&result) > 0);
-    CU_ASSERT(result.turns.unfinished <= 40 && longest_s(&result) <= 7.5);
+    GV_ASSERT_THAT(result.turns.failed_sessions, >, 0);
+    GV_ASSERT_THAT(lab_turns_per_minute(&result), >, 0);
+    GV_ASSERT_THAT(result.turns.unfinished, <=, 40);
+    GV_ASSERT_THAT(longest_s(&result), <=, 7.5);
     CU_ASSERT_EQUAL(run_contender("prefix_cost@3").turns.sum_us, result.turns.sum_us);
 }
 
@@ -196,9 +203,10 @@ static void fresh_routers_have_forgotten_the_sessions_and_lose_no_request(void)
     struct lab_result calm = run_contender("prefix_cost/off@2");
     options.situation = LAB_FRESH_ROUTERS;
     struct lab_result fresh = run_contender("prefix_cost/off@2");
-    CU_ASSERT(fresh.failed == 0 && fresh.retries > 0);
-    CU_ASSERT(lab_hit_rate(&fresh) < lab_hit_rate(&calm) - 0.005);
-    CU_ASSERT(lab_turns_per_minute(&fresh) > 0.7 * lab_turns_per_minute(&calm));
+    CU_ASSERT_EQUAL(fresh.failed, 0);
+    GV_ASSERT_THAT(fresh.retries, >, 0);
+    GV_ASSERT_THAT(lab_hit_rate(&fresh), <, lab_hit_rate(&calm) - 0.005);
+    GV_ASSERT_THAT(lab_turns_per_minute(&fresh), >, 0.7 * lab_turns_per_minute(&calm));
 }
 
 static void requests_that_look_less_often_finish_about_as_many_turns(void)
@@ -235,16 +243,20 @@ static void harder_drawn_loads_have_each_hardship_and_leave_none_behind(void)
         for (size_t i = 0; i < sizeof has / sizeof has[0]; i++) {
             counts[i] += has[i];
         }
-        CU_ASSERT(agents->users <= 8 * fit + 0.5 && agents->users <= 600);
-        CU_ASSERT(options.end_s >= agents->warm_up_s + 60 && options.end_s <= 5400);
+        GV_ASSERT_THAT(agents->users, <=, 8 * fit + 0.5);
+        GV_ASSERT_THAT(agents->users, <=, 600);
+        GV_ASSERT_BETWEEN(options.end_s, agents->warm_up_s + 60, 5400);
         if (seed % 10 == 0) {
             lab_agents_draw(LAB_HARD_SEED - 1, &options);
-            CU_ASSERT(options.host_tokens == 0 && options.told == 1 && options.look_ms == 0);
-            CU_ASSERT(options.knowledge == LAB_ANSWERS && agents->patience_s == 0);
+            CU_ASSERT_EQUAL(options.host_tokens, 0);
+            CU_ASSERT_EQUAL(options.told, 1);
+            CU_ASSERT_EQUAL(options.look_ms, 0);
+            CU_ASSERT_EQUAL(options.knowledge, LAB_ANSWERS);
+            CU_ASSERT_EQUAL(agents->patience_s, 0);
         }
     }
     for (size_t i = 0; i < sizeof counts / sizeof counts[0]; i++) {
-        CU_ASSERT(counts[i] >= 5 && counts[i] <= 50);
+        GV_ASSERT_BETWEEN(counts[i], 5, 50);
     }
 }
 

@@ -15,7 +15,7 @@ static void turns_get_their_session_with_and_without_overload(void)
     for (uint32_t seed = 0; seed < 4; seed++) {
         use_coding(seed < 2 ? 8 : 30, 700 + seed);
         options.has_raw_prompts = seed % 2 != 0;
-        CU_ASSERT(run_contender("prefix_cost@3").right_sessions >= 0.98);
+        GV_ASSERT_THAT(run_contender("prefix_cost@3").right_sessions, >=, 0.98);
     }
 }
 
@@ -25,7 +25,7 @@ static void turns_that_overlap_get_their_session(void)
         use_coding(6, 710 + seed);
         options.agents.pacing = LAB_PACING_OVERLAP;
         options.has_raw_prompts = seed != 0;
-        CU_ASSERT(run_contender("prefix_cost@3").right_sessions >= 0.98);
+        GV_ASSERT_THAT(run_contender("prefix_cost@3").right_sessions, >=, 0.98);
     }
 }
 
@@ -34,7 +34,7 @@ static void raw_turns_that_wait_behind_each_other_get_their_session(void)
     use_coding(30, 712);
     options.agents.pacing = LAB_PACING_OVERLAP;
     options.has_raw_prompts = true;
-    CU_ASSERT(run_contender("prefix_cost@3").right_sessions >= 0.85);
+    GV_ASSERT_THAT(run_contender("prefix_cost@3").right_sessions, >=, 0.85);
 }
 
 /* This policy decides the same without sessions. */
@@ -44,9 +44,9 @@ static void sessions_add_less_than_a_tenth_to_the_gossip(void)
     struct lab_result with = run_contender("cache_aware@3");
     options.tries.sessions_bytes = 0;
     struct lab_result without = run_contender("cache_aware@3");
-    CU_ASSERT(without.right_sessions < 0.5);
-    CU_ASSERT(with.mesh_bytes > without.mesh_bytes &&
-              with.mesh_bytes < without.mesh_bytes * 11 / 10);
+    GV_ASSERT_THAT(without.right_sessions, <, 0.5);
+    GV_ASSERT_THAT(with.mesh_bytes, >, without.mesh_bytes);
+    GV_ASSERT_THAT(with.mesh_bytes, <, without.mesh_bytes * 11 / 10);
 }
 
 static void fifty_thousand_sessions_outlast_pauses_of_a_minute(void)
@@ -56,8 +56,8 @@ static void fifty_thousand_sessions_outlast_pauses_of_a_minute(void)
             "--shared-tokens 100 --first-tokens 300 --growth-tokens 50 --answer-tokens 2",
             "--seconds 150 --ramp-s 60 --routers 1 --contenders prefix_cost --json"),
         0);
-    CU_ASSERT(printed_number("turns_per_minute") > 45000 &&
-              printed_number("right_sessions") >= 0.98);
+    GV_ASSERT_THAT(printed_number("turns_per_minute"), >, 45000);
+    GV_ASSERT_THAT(printed_number("right_sessions"), >=, 0.98);
 }
 
 GV_SUITE("sim/lab_identity", GV_CASE(turns_get_their_session_with_and_without_overload),

@@ -30,12 +30,12 @@ static void each_part_of_the_rule_breaks_just_beyond_its_limit(void)
     for (uint32_t i = 0; i < JUDGE_PART_COUNT; i++) {
         own = other;
         *parts[i].figure = parts[i].within;
-        CU_ASSERT(judge_compare(&own, &other, JUDGE_OFF).excess <= 1);
+        GV_ASSERT_THAT(judge_compare(&own, &other, JUDGE_OFF).excess, <=, 1);
         *parts[i].figure = parts[i].beyond;
-        CU_ASSERT(judge_compare(&own, &other, JUDGE_OFF).parts[i] > 1);
+        GV_ASSERT_THAT(judge_compare(&own, &other, JUDGE_OFF).parts[i], >, 1);
         CU_ASSERT_EQUAL(judge_compare(&own, &other, JUDGE_BEST).excess > 1, i != JUDGE_LONGEST);
         own.steady.turns_per_minute = 111;
-        CU_ASSERT(judge_compare(&own, &other, JUDGE_OFF).excess <= 1);
+        GV_ASSERT_THAT(judge_compare(&own, &other, JUDGE_OFF).excess, <=, 1);
     }
 }
 
@@ -77,12 +77,15 @@ static void the_load_within_a_ttft_limit_is_the_last_that_keeps_it(void)
         use_slots(1, users);
         options.agents.ramp_s = 0;
         CU_ASSERT(capacity_find(&options, &contender, 2.2, &capacity));
-        CU_ASSERT(capacity.intensity == 12 && !capacity.is_lower_bound);
+        CU_ASSERT_EQUAL(capacity.intensity, 12);
+        CU_ASSERT_FALSE(capacity.is_lower_bound);
     }
     use_slots(1, 1);
-    CU_ASSERT(capacity_find(&options, &contender, 0.01, &capacity) && capacity.intensity == 0);
+    CU_ASSERT(capacity_find(&options, &contender, 0.01, &capacity));
+    CU_ASSERT_EQUAL(capacity.intensity, 0);
     CU_ASSERT(capacity_find(&options, &contender, 1000, &capacity));
-    CU_ASSERT(capacity.intensity == CAPACITY_RANGE && capacity.is_lower_bound);
+    CU_ASSERT_EQUAL(capacity.intensity, CAPACITY_RANGE);
+    CU_ASSERT(capacity.is_lower_bound);
 }
 
 /* ---- the command line ---- */
@@ -130,19 +133,22 @@ static void several_runs_count_by_their_median(void)
     double a = turn_of_runs("--judge 1-1");
     double b = turn_of_runs("--judge 4294967297-4294967297");
     double c = turn_of_runs("--judge 8589934593-8589934593");
-    CU_ASSERT(a != b && b != c && a != c);
+    CU_ASSERT_NOT_EQUAL(a, b);
+    CU_ASSERT_NOT_EQUAL(b, c);
+    CU_ASSERT_NOT_EQUAL(a, c);
     CU_ASSERT_DOUBLE_EQUAL(turn_of_runs("--judge 1-1 --runs 2"), (a + b) / 2, a * 1e-5);
-    CU_ASSERT(turn_of_runs("--judge 1-1 --runs 3") == fmax(fmin(a, b), fmin(fmax(a, b), c)));
+    CU_ASSERT_EQUAL(turn_of_runs("--judge 1-1 --runs 3"), fmax(fmin(a, b), fmin(fmax(a, b), c)));
 }
 
 static void the_judge_names_the_rival_with_the_shortest_turns(void)
 {
     CU_ASSERT_EQUAL(
         lab(SMALL "--judge 1-1 --json --contenders", "random,random,random,manual:min_load"), 0);
-    CU_ASSERT(printed_number("gain") == 1 && printed_number("excess") > 1);
-    CU_ASSERT_PTR_NOT_NULL(strstr(printed, "\"best\": \"manual:min_load\""));
+    CU_ASSERT_EQUAL(printed_number("gain"), 1);
+    GV_ASSERT_THAT(printed_number("excess"), >, 1);
+    GV_ASSERT_CONTAINS(printed, "\"best\": \"manual:min_load\"");
     CU_ASSERT_EQUAL(lab(SMALL "--judge 1-1 --contenders", "random,random"), 0);
-    CU_ASSERT_PTR_NOT_NULL(strstr(printed, "1 loads: 0 break the rule"));
+    GV_ASSERT_CONTAINS(printed, "1 loads: 0 break the rule");
 }
 
 static void a_multiple_of_the_saturation_sets_the_intensity_for_any_seed(void)
@@ -154,7 +160,8 @@ static void a_multiple_of_the_saturation_sets_the_intensity_for_any_seed(void)
     CU_ASSERT_EQUAL(lab(load, "--saturation 1.2 --judge 9-9"), 0);
     CU_ASSERT_DOUBLE_EQUAL(printed_number("intensity") / half, 2.4, 1e-4);
     CU_ASSERT_EQUAL(lab(load, "--ttft-limit-s 3"), 0);
-    CU_ASSERT(printed_number("intensity") > 0 && printed_number("ttft_s_p99") <= 3);
+    GV_ASSERT_THAT(printed_number("intensity"), >, 0);
+    GV_ASSERT_THAT(printed_number("ttft_s_p99"), <=, 3);
 }
 
 static void each_workload_runs_by_its_name(void)
@@ -167,7 +174,7 @@ static void each_workload_runs_by_its_name(void)
         CU_ASSERT_EQUAL(lab("--seconds 10 --answer-tokens 10 --contenders random --json --workload",
                             generated[i]),
                         0);
-        CU_ASSERT(printed_number("turns_per_minute") > 0);
+        GV_ASSERT_THAT(printed_number("turns_per_minute"), >, 0);
     }
     FILE *file = fdopen(mkstemp(name), "w");
     GV_ASSERT(file != NULL);
@@ -211,7 +218,7 @@ static void flags_that_make_no_sense_are_refused_with_the_reason(void)
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         CU_ASSERT_EQUAL(lab(rows[i][0], ""), 2);
-        CU_ASSERT_PTR_NOT_NULL(strstr(printed, rows[i][1]));
+        GV_ASSERT_CONTAINS(printed, rows[i][1]);
     }
     CU_ASSERT_EQUAL(
         lab(SMALL "--questions 64 --shared-count 4096 --prefill-engines 3", "--contenders random"),

@@ -112,7 +112,7 @@ static void a_move_back_returns_to_the_engine_that_was_left_last(void)
         struct lab_result result = run_contender("round_robin@1");
         CU_ASSERT_EQUAL(result.moves.count, engines > 1 ? result.requests - 1 : 0);
         CU_ASSERT_EQUAL(result.moves.back_count, engines == 2 ? result.requests - 2 : 0);
-        CU_ASSERT(result.moves.added_share < 0);
+        GV_ASSERT_THAT(result.moves.added_share, <, 0);
     }
 }
 
@@ -126,7 +126,7 @@ static void added_engines_get_an_even_share_of_round_robin_and_none_of_sticky_se
         CU_ASSERT_EQUAL(run_contender("manual:min_load@1").moves.added_share, 0);
     }
     options.end_s = 27; /* 18 turns after the change */
-    CU_ASSERT(run_contender("round_robin@1").moves.added_share < 0);
+    GV_ASSERT_THAT(run_contender("round_robin@1").moves.added_share, <, 0);
 }
 
 static void a_fleet_that_shrinks_moves_the_sessions_of_its_last_engines_and_loses_no_turn(void)
@@ -135,11 +135,13 @@ static void a_fleet_that_shrinks_moves_the_sessions_of_its_last_engines_and_lose
     options.fleet.resize_to = 2;
     options.fleet.resize_at_s = 10;
     struct lab_result result = run_contender("manual:min_load@1");
-    CU_ASSERT(result.failed == 0 && result.retries == 0 && result.moves.count == 4);
+    CU_ASSERT_EQUAL(result.failed, 0);
+    CU_ASSERT_EQUAL(result.retries, 0);
+    CU_ASSERT_EQUAL(result.moves.count, 4);
     options.agents.warm_up_s = 12;
     result = run_contender("manual:min_load@1");
-    CU_ASSERT(result.turns.by_engine[2] + result.turns.by_engine[3] == 0 &&
-              result.moves.count == 0);
+    CU_ASSERT_EQUAL(result.turns.by_engine[2] + result.turns.by_engine[3], 0);
+    CU_ASSERT_EQUAL(result.moves.count, 0);
 }
 
 static void ttft_counts_turns_that_still_wait_and_the_first_minutes_apart(void)
@@ -151,8 +153,10 @@ static void ttft_counts_turns_that_still_wait_and_the_first_minutes_apart(void)
     shape->first_tokens = (struct spread){39025, 39025, 0};
     struct lab_result result = run_contender("round_robin@1");
     struct figures figures = figures_of(&result);
-    CU_ASSERT(figures.fresh.turns_per_minute == 6 && figures.steady.turns_per_minute == 6);
-    CU_ASSERT(figures.fresh.ttft_p99_s > 5 && figures.steady.ttft_p99_s < 0.1);
+    CU_ASSERT_EQUAL(figures.fresh.turns_per_minute, 6);
+    CU_ASSERT_EQUAL(figures.steady.turns_per_minute, 6);
+    GV_ASSERT_THAT(figures.fresh.ttft_p99_s, >, 5);
+    GV_ASSERT_THAT(figures.steady.ttft_p99_s, <, 0.1);
     options.engine.prefill_us_per_token = 1e6;
     result = run_contender("round_robin@1");
     figures = figures_of(&result);
@@ -185,13 +189,14 @@ static void varied_loads_have_each_kind_and_leave_nothing_behind(void)
         for (size_t i = 0; i < sizeof has / sizeof has[0]; i++) {
             counts[i] += has[i];
         }
-        CU_ASSERT(agents->users <= 300 && options.end_s >= 2 * LAB_FRESH_S && options.end_s <= 900);
-        CU_ASSERT(shape->shared_tokens < shape->context_tokens);
+        GV_ASSERT_THAT(agents->users, <=, 300);
+        GV_ASSERT_BETWEEN(options.end_s, 2 * LAB_FRESH_S, 900);
+        GV_ASSERT_THAT(shape->shared_tokens, <, shape->context_tokens);
         lab_agents_draw(7, &options);
         CU_ASSERT_EQUAL(description_key(&options, &anyone), key);
     }
     for (size_t i = 0; i < sizeof counts / sizeof counts[0]; i++) {
-        CU_ASSERT(counts[i] >= 1 && counts[i] <= 40);
+        GV_ASSERT_BETWEEN(counts[i], 1, 40);
     }
 }
 
@@ -202,10 +207,12 @@ static void a_thousand_engines_serve_and_one_more_is_refused(void)
     CU_ASSERT_EQUAL(lab(load, "--engines 1000"), 0);
     json_t *json = json_loads(printed, JSON_DISABLE_EOF_CHECK, NULL);
     for (size_t i = 0; i < 1000; i++) {
-        CU_ASSERT(json_number_value(json_array_get(json_object_get(json, "engine_shares"), i)) > 0);
+        GV_ASSERT_THAT(json_number_value(json_array_get(json_object_get(json, "engine_shares"), i)),
+                       >, 0);
     }
     json_decref(json);
-    CU_ASSERT(lab(load, "--engines 1001") != 0 && strstr(printed, "takes 1 to 1000") != NULL);
+    CU_ASSERT_NOT_EQUAL(lab(load, "--engines 1001"), 0);
+    GV_ASSERT_CONTAINS(printed, "takes 1 to 1000");
 }
 
 GV_SUITE("sim/lab_loads", GV_CASE(a_thousand_engines_serve_and_one_more_is_refused),

@@ -81,7 +81,8 @@ static void a_queue_of_prompts_is_no_lack_of_slots_in_a_prefill_pool(void)
      */
     CU_ASSERT_DOUBLE_EQUAL(gauge_figure("prefill", "requests"), 0.15, 0.1);
     CU_ASSERT_DOUBLE_EQUAL(gauge_figure("prefill", "memory"), 3.5, 1.5);
-    CU_ASSERT(gauge_figure("prefill", "engines_needed") < gauge_figure("decode", "engines_needed"));
+    GV_ASSERT_THAT(gauge_figure("prefill", "engines_needed"), <,
+                   gauge_figure("decode", "engines_needed"));
     CU_ASSERT_DOUBLE_EQUAL(gauge_figure("decode", "engines_needed"), 10, 2.5);
 }
 
@@ -117,8 +118,8 @@ static void a_partition_keeps_most_turns_and_its_end_restores_the_rest(void)
         double during =
             2 * rate_of(loads[i], "--warm-up-s 200 --situation partition", seeds) - after;
         printf("\n    %.2f, then %.2f ", during / calm, after / calm);
-        CU_ASSERT(during >= 0.55 * calm);
-        CU_ASSERT(after >= 0.85 * calm);
+        GV_ASSERT_THAT(during, >=, 0.55 * calm);
+        GV_ASSERT_THAT(after, >=, 0.85 * calm);
     }
 }
 

@@ -40,20 +40,21 @@ static void at_twice_the_capacity_waits_are_bounded_and_sessions_keep_their_cach
         double capacity = run_at(2, seed);
         const struct lab_overflow_result *by_session = &results[0].overflow;
         const struct lab_overflow_result *by_request = &results[1].overflow;
-        CU_ASSERT(results[0].failed == 0 && results[0].violation[0] == '\0');
-        CU_ASSERT(by_session->longest_queue_us <= UINT64_C(1500) * LIMIT_MS);
-        CU_ASSERT(lab_turns_per_minute(&results[0]) >= 0.9 * capacity);
-        CU_ASSERT(by_session->most_moves <= LAB_MOVES_USUAL);
-        CU_ASSERT(by_session->uncached_tokens < by_request->uncached_tokens);
-        CU_ASSERT(results[0].gauges[GV_POOL_REGULAR].engine_s / results[0].turns.counted_s >=
-                  2 * options.engines);
+        CU_ASSERT_EQUAL(results[0].failed, 0);
+        CU_ASSERT_EQUAL(results[0].violation[0], '\0');
+        GV_ASSERT_THAT(by_session->longest_queue_us, <=, UINT64_C(1500) * LIMIT_MS);
+        GV_ASSERT_THAT(lab_turns_per_minute(&results[0]), >=, 0.9 * capacity);
+        GV_ASSERT_THAT(by_session->most_moves, <=, LAB_MOVES_USUAL);
+        GV_ASSERT_THAT(by_session->uncached_tokens, <, by_request->uncached_tokens);
+        GV_ASSERT_THAT(results[0].gauges[GV_POOL_REGULAR].engine_s / results[0].turns.counted_s, >=,
+                       2 * options.engines);
     }
 }
 
 static void nothing_leaves_engines_that_have_room(void)
 {
     (void)run_at(0.3, 1);
-    CU_ASSERT(lab_turns_per_minute(&results[0]) > 0);
+    GV_ASSERT_THAT(lab_turns_per_minute(&results[0]), >, 0);
     CU_ASSERT_EQUAL(results[0].overflow.turns, 0);
 }
 

@@ -60,15 +60,19 @@ static void a_next_turn_skips_prefill_or_transfers_what_decode_lacks(void)
     shape->turns = (struct spread){100, 100, 0};
     options.end_s = 10;
     struct lab_result result = run_contender("prefix_cost/off@1");
-    CU_ASSERT(result.transfers == 1 && result.steady.turns > 20 && lab_hit_rate(&result) > 0.9);
+    CU_ASSERT_EQUAL(result.transfers, 1);
+    GV_ASSERT_THAT(result.steady.turns, >, 20);
+    GV_ASSERT_THAT(lab_hit_rate(&result), >, 0.9);
     options.pairs.skip_tokens = 0;
     result = run_contender("prefix_cost/off@1");
-    CU_ASSERT(result.transfers >= result.steady.turns && lab_hit_rate(&result) > 0.9);
-    CU_ASSERT(result.transferred_tokens < 8000 + 400 * result.transfers);
+    GV_ASSERT_THAT(result.transfers, >=, result.steady.turns);
+    GV_ASSERT_THAT(lab_hit_rate(&result), >, 0.9);
+    GV_ASSERT_THAT(result.transferred_tokens, <, 8000 + 400 * result.transfers);
     options.pairs.skip_tokens = 2048;
     options.pairs.dispatch = LAB_CONCURRENT;
     result = run_contender("prefix_cost/off@1");
-    CU_ASSERT(result.transferred_tokens >= result.prompt_tokens && lab_hit_rate(&result) > 0.8);
+    GV_ASSERT_THAT(result.transferred_tokens, >=, result.prompt_tokens);
+    GV_ASSERT_THAT(lab_hit_rate(&result), >, 0.8);
 }
 
 static void each_pool_has_a_policy_of_its_own(void)
@@ -102,7 +106,8 @@ static void every_request_is_accounted_for_when_clients_routers_and_caches_fail(
         options.agents.patience_s = 3;
         options.agents.tries = 2;
         struct lab_result result = run_contender("prefix_cost@2");
-        CU_ASSERT(result.steady.turns > 0 && result.turns.timeouts > 0);
+        GV_ASSERT_THAT(result.steady.turns, >, 0);
+        GV_ASSERT_THAT(result.turns.timeouts, >, 0);
         CU_ASSERT_EQUAL(result.requests, result.steady.turns + result.failed +
                                              result.turns.failed_sessions +
                                              result.turns.unfinished);

@@ -58,8 +58,9 @@ static void a_shared_prompt_of_any_size_leaves_every_engine_its_share(void)
                "regret %.2f ",
                seed, options.agents.source.shape.shared_tokens, options.engines, options.routers,
                own.least_requests, own.most_requests, regret);
-        CU_ASSERT(own.least_requests >= 0.5 && own.most_requests <= 1.5);
-        CU_ASSERT(regret <= 1.1);
+        GV_ASSERT_THAT(own.least_requests, >=, 0.5);
+        GV_ASSERT_THAT(own.most_requests, <=, 1.5);
+        GV_ASSERT_THAT(regret, <=, 1.1);
     }
 }
 

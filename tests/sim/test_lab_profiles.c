@@ -111,7 +111,8 @@ static void checkpoints_take_memory_and_a_history_is_lost_with_its_own(void)
     CU_ASSERT_EQUAL(cached_after(6), 6528);
     close_engine();
     open_engine("hybrid");
-    CU_ASSERT(stated().block_tokens == PAGE && !stated().has_full_attention);
+    CU_ASSERT_EQUAL(stated().block_tokens, PAGE);
+    CU_ASSERT_FALSE(stated().has_full_attention);
     CU_ASSERT_EQUAL(cached_after(5), 5 * PAGE);
     CU_ASSERT_EQUAL(cached_after(6), 0);
     close_engine();
@@ -124,7 +125,8 @@ static void an_external_store_shows_by_its_hits_and_states_no_size(void)
     CU_ASSERT_FALSE(stated().has_host);
     CU_ASSERT_EQUAL(cached_after(38), 6528);
     CU_ASSERT_EQUAL(lab_engine_lookups(&engine).cached_tokens, 6528);
-    CU_ASSERT(stated().has_host && stated().host_tokens == 0);
+    CU_ASSERT(stated().has_host);
+    CU_ASSERT_EQUAL(stated().host_tokens, 0);
     close_engine();
 }
 
@@ -136,7 +138,8 @@ static void random_eviction_spares_some_old_histories_and_takes_some_new_ones(vo
         spared += cached_after(11) > 0;
         taken += cached_after(2) < 6528;
     }
-    CU_ASSERT(spared > 0 && taken > 0);
+    GV_ASSERT_THAT(spared, >, 0);
+    GV_ASSERT_THAT(taken, >, 0);
     close_engine();
 }
 
@@ -180,7 +183,7 @@ static void a_profile_sets_default_flags_which_others_override(void)
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         CU_ASSERT_EQUAL(lab("--agents coding --seconds 2 --judge 1-1", rows[i].flags),
                         rows[i].code);
-        CU_ASSERT_PTR_NOT_NULL(strstr(printed, rows[i].text));
+        GV_ASSERT_CONTAINS(printed, rows[i].text);
     }
 }
 
@@ -195,7 +198,7 @@ static void profiles_run_beside_pools_and_faults(void)
                             "random-eviction,weight-updates,direct-client",
                             others[i]),
                         0);
-        CU_ASSERT(printed_number("hit_rate") > 0);
+        GV_ASSERT_THAT(printed_number("hit_rate"), >, 0);
     }
 }
 
@@ -211,7 +214,9 @@ static void drawn_loads_combine_profiles_and_mostly_have_default_flags(void)
         counting += options.knowledge == LAB_COUNTERS;
     }
     CU_ASSERT(profile_add(&all, "dense,hybrid,sliding-window,external-store,ranks,llama"));
-    CU_ASSERT(members == all.members && combined >= 15 && counting >= 36);
+    CU_ASSERT_EQUAL(members, all.members);
+    GV_ASSERT_THAT(combined, >=, 15);
+    GV_ASSERT_THAT(counting, >=, 36);
     lab_agents_draw(LAB_PROFILE_SEED - 1, &options);
     CU_ASSERT_EQUAL(options.profile.members, 0);
 }

@@ -61,7 +61,8 @@ static double run(struct point point)
     double rate = printed_number("turns_per_minute");
     printf("\n    %s: %.0f turns, TTFT p50 %.2f s, p99 %.1f s ", strstr(flags, "--seed"), rate,
            printed_number("ttft_s_p50"), printed_number("ttft_s_p99"));
-    CU_ASSERT(rate > 0 && printed_number("failed") == 0);
+    GV_ASSERT_THAT(rate, >, 0);
+    CU_ASSERT_EQUAL(printed_number("failed"), 0);
     return rate;
 }
 
@@ -74,7 +75,7 @@ static void sweep_prompts(uint64_t seed)
     for (int step = 0; step < 7; step++) {
         point.session_tokens = point.cache_tokens / 20 / pow(1.4, step);
         double rate = run(point);
-        CU_ASSERT(rate * NOISE >= best);
+        GV_ASSERT_THAT(rate * NOISE, >=, best);
         best = fmax(best, rate);
     }
 }
@@ -92,8 +93,8 @@ static void sweep_engines(uint64_t seed)
     double turn_s = INFINITY;
     for (point.engines = 1; point.engines <= 6; point.engines++) {
         (void)run(point);
-        CU_ASSERT(printed_number("ttft_s_p99") <= NOISE * tail_s);
-        CU_ASSERT(printed_number("turn_s_mean") <= NOISE * turn_s);
+        GV_ASSERT_THAT(printed_number("ttft_s_p99"), <=, NOISE * tail_s);
+        GV_ASSERT_THAT(printed_number("turn_s_mean"), <=, NOISE * turn_s);
         tail_s = fmin(tail_s, printed_number("ttft_s_p99"));
         turn_s = fmin(turn_s, printed_number("turn_s_mean"));
     }
@@ -118,7 +119,7 @@ static void sweep_users(uint64_t seed)
         }
         for (int times = 2; times <= 4; times += 2) {
             point.users = on_device * times * (1 + 2 * tiers);
-            CU_ASSERT(run(point) >= 0.85 * peak);
+            GV_ASSERT_THAT(run(point), >=, 0.85 * peak);
         }
     }
 }
@@ -136,7 +137,7 @@ static void sweep_nodes(uint64_t seed)
         point.routers = 1;
         double alone = run(point);
         point.routers = 3;
-        CU_ASSERT(run(point) * NOISE >= alone);
+        GV_ASSERT_THAT(run(point) * NOISE, >=, alone);
         point.users *= 2;
     }
 }
@@ -155,7 +156,8 @@ static void chats_of_9000_tokens_finish_more_turns_than_those_of_14000(void)
     double longer = printed_number("turns_per_minute");
     CU_ASSERT_EQUAL_FATAL(lab(load, "9000"), 0);
     printf("%.0f against %.0f turns ", printed_number("turns_per_minute"), longer);
-    CU_ASSERT(longer >= 1400 && printed_number("turns_per_minute") >= longer);
+    GV_ASSERT_THAT(longer, >=, 1400);
+    GV_ASSERT_THAT(printed_number("turns_per_minute"), >=, longer);
 }
 
 /* The sessions are short too, and use up the share of short requests. */
@@ -166,8 +168,9 @@ static void the_shortest_requests_still_pass_a_queue_of_short_ones(void)
                               "--chats 1 --look-ms 100 --contenders prefix_cost",
                               "--json"),
                           0);
-    CU_ASSERT(printed_number("hit_rate") > 0.85 && printed_number("longest_wait_s") > 20);
-    CU_ASSERT(printed_number("chat_first_token_s_p99") < 3);
+    GV_ASSERT_THAT(printed_number("hit_rate"), >, 0.85);
+    GV_ASSERT_THAT(printed_number("longest_wait_s"), >, 20);
+    GV_ASSERT_THAT(printed_number("chat_first_token_s_p99"), <, 3);
 }
 
 GV_SUITE("sim/lab_properties", GV_STATISTICAL_CASE(shorter_prompts_never_lower_throughput),

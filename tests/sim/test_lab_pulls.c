@@ -21,12 +21,12 @@ static double ratio(const char *load, const char *pulls, const char *figure)
 
 static void a_rolling_restart_recomputes_far_less(void)
 {
-    CU_ASSERT(ratio(ROLL, "--pulls", "recomputed_tokens") < 0.4);
+    GV_ASSERT_THAT(ratio(ROLL, "--pulls", "recomputed_tokens"), <, 0.4);
 }
 
 static void hot_prefixes_spread_sooner(void)
 {
-    CU_ASSERT(ratio(HOT, "--pulls", "turn_s_mean") < 0.95);
+    GV_ASSERT_THAT(ratio(HOT, "--pulls", "turn_s_mean"), <, 0.95);
 }
 
 static void pulls_that_take_five_prefills_are_given_up(void)
@@ -34,7 +34,7 @@ static void pulls_that_take_five_prefills_are_given_up(void)
     /* Without the backoff, this load keeps 0.6 of its turns. */
     const char *load =
         FLEET "--engines 8 --users 64 --warm-up-s 200 --seconds 440 --roll-s 30 --drain-s 30";
-    CU_ASSERT(ratio(load, "--pulls --store-cost 5", "turns_per_minute") > 0.8);
+    GV_ASSERT_THAT(ratio(load, "--pulls --store-cost 5", "turns_per_minute"), >, 0.8);
 }
 
 GV_SUITE("sim/lab_pulls", GV_CASE(a_rolling_restart_recomputes_far_less),

@@ -26,10 +26,10 @@ static void added_engines_have_their_share_in_the_fifth_turn(void)
     const char *load =
         "--turns 200 --growth-tokens 50 --cache-tokens 500000 --engines 2 --resize-to 3 "
         "--users 30 --seconds 120";
-    CU_ASSERT(mean_of("early_added_share", load, STORE) >= 0.8);
-    CU_ASSERT(mean_of("early_added_share", load, "") < 0.8);
-    CU_ASSERT(mean_of("early_added_share", load, STORE LIGHT "--store-label a") >= 0.8);
-    CU_ASSERT(mean_of("early_added_share", load, STORE LIGHT "--store-label off") < 0.8);
+    GV_ASSERT_THAT(mean_of("early_added_share", load, STORE), >=, 0.8);
+    GV_ASSERT_THAT(mean_of("early_added_share", load, ""), <, 0.8);
+    GV_ASSERT_THAT(mean_of("early_added_share", load, STORE LIGHT "--store-label a"), >=, 0.8);
+    GV_ASSERT_THAT(mean_of("early_added_share", load, STORE LIGHT "--store-label off"), <, 0.8);
 }
 
 static void a_rolling_restart_recomputes_a_tenth(void)
@@ -37,32 +37,33 @@ static void a_rolling_restart_recomputes_a_tenth(void)
     static const char *const loads[] = {"--roll-s 15 --seconds 140 --fill 0.7",
                                         "--roll-s 15 --seconds 140 --fill 2 --unstreamed 1"};
     for (size_t i = 0; i < sizeof loads / sizeof loads[0]; i++) {
-        CU_ASSERT(10 * mean_of("recomputed_tokens", loads[i], STORE) <
-                  mean_of("recomputed_tokens", loads[i], ""));
+        GV_ASSERT_THAT(10 * mean_of("recomputed_tokens", loads[i], STORE), <,
+                       mean_of("recomputed_tokens", loads[i], ""));
     }
 }
 
 static void sessions_stay_with_the_store_of_their_zone(void)
 {
     const char *load = STORE "--store-zones 2 --engines 8 --roll-s 10 --seconds 170 --fill 0.7";
-    CU_ASSERT(2 * mean_of("recomputed_tokens", load, "--store-label a") <
-              mean_of("recomputed_tokens", load, "--store-label off"));
+    GV_ASSERT_THAT(2 * mean_of("recomputed_tokens", load, "--store-label a"), <,
+                   mean_of("recomputed_tokens", load, "--store-label off"));
 }
 
 static void a_store_that_fails_or_slows_costs_no_throughput(void)
 {
     const char *load = "--fill 0.6 --store-label a";
     double least = 0.95 * mean_of("turns_per_minute", "--fill 0.6", "");
-    CU_ASSERT(mean_of("turns_per_minute", load, STORE "--situation store-fails") > least);
-    CU_ASSERT(mean_of("turns_per_minute", load, STORE "--situation store-slows") > least);
+    GV_ASSERT_THAT(mean_of("turns_per_minute", load, STORE "--situation store-fails"), >, least);
+    GV_ASSERT_THAT(mean_of("turns_per_minute", load, STORE "--situation store-slows"), >, least);
 }
 
 /* If each engine counted the whole store, all sessions would be admitted, and it would thrash. */
 static void admission_counts_a_store_once(void)
 {
-    CU_ASSERT(mean_of("hit_rate", "--shared-store-tokens 1000000 --store-label a --fill 4",
-                      "--warm-up-s 250 --seconds 350 --resize-to 6") > 0.85);
-    CU_ASSERT(printed_number("held") > 0);
+    GV_ASSERT_THAT(mean_of("hit_rate", "--shared-store-tokens 1000000 --store-label a --fill 4",
+                           "--warm-up-s 250 --seconds 350 --resize-to 6"),
+                   >, 0.85);
+    GV_ASSERT_THAT(printed_number("held"), >, 0);
 }
 
 GV_SUITE("sim/lab_stores", GV_CASE(added_engines_have_their_share_in_the_fifth_turn),

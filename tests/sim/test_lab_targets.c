@@ -58,10 +58,10 @@ static void check_twice_the_p99(const char *load)
 {
     struct outcome off = run_off(load);
     struct outcome with = run(load, TARGET, 2 * off.p99_s);
-    CU_ASSERT(with.attainment >= 0.99);
-    CU_ASSERT(with.turns >= 2 * off.turns);
+    GV_ASSERT_THAT(with.attainment, >=, 0.99);
+    GV_ASSERT_THAT(with.turns, >=, 2 * off.turns);
     /* A much shorter wait would have cost throughput for nothing. */
-    CU_ASSERT(with.longest_s >= 1.6 * off.p99_s);
+    GV_ASSERT_THAT(with.longest_s, >=, 1.6 * off.p99_s);
 }
 
 static void twice_the_p99_of_thrashing_is_met_with_twice_its_throughput(void)
@@ -87,7 +87,7 @@ static void that_holds_for_other_engines_clients_and_clusters(void)
 static void pairs_of_prefill_and_decode_workers_meet_a_target(void)
 {
     const char *load = CODING "--users 90 --routers 1 --engines 8 --prefill-engines 4";
-    CU_ASSERT(run(load, TARGET, 0.75 * run(load, TARGET, 0).p99_s).attainment >= 0.99);
+    GV_ASSERT_THAT(run(load, TARGET, 0.75 * run(load, TARGET, 0).p99_s).attainment, >=, 0.99);
 }
 
 static void an_impossible_target_costs_no_throughput_and_starves_nobody(void)
@@ -98,8 +98,8 @@ static void an_impossible_target_costs_no_throughput_and_starves_nobody(void)
         const double targets[] = {0.001, run_off(loads[i]).p99_s / 2};
         for (size_t k = 0; k < 2; k++) {
             struct outcome with = run(loads[i], TARGET, targets[k]);
-            CU_ASSERT(with.turns >= 0.9 * usual.turns);
-            CU_ASSERT(with.longest_s <= 1.25 * usual.longest_s);
+            GV_ASSERT_THAT(with.turns, >=, 0.9 * usual.turns);
+            GV_ASSERT_THAT(with.longest_s, <=, 1.25 * usual.longest_s);
         }
     }
 }
@@ -109,9 +109,9 @@ static void an_overloaded_fleet_serves_many_single_requests_in_time(void)
 {
     struct outcome usual = run(DOCUMENTS, TARGET, 0);
     struct outcome with = run(DOCUMENTS, TARGET, usual.p99_s / 2);
-    CU_ASSERT(with.attainment >= 0.4);
-    CU_ASSERT(with.turns >= 0.95 * usual.turns);
-    CU_ASSERT(with.longest_s <= 2 * usual.longest_s);
+    GV_ASSERT_THAT(with.attainment, >=, 0.4);
+    GV_ASSERT_THAT(with.turns, >=, 0.95 * usual.turns);
+    GV_ASSERT_THAT(with.longest_s, <=, 2 * usual.longest_s);
 }
 
 static void the_attainable_target_is_met_and_so_is_the_set_one_with_the_engines_named(void)
@@ -120,11 +120,11 @@ static void the_attainable_target_is_met_and_so_is_the_set_one_with_the_engines_
     for (size_t i = 0; i < sizeof loads / sizeof loads[0]; i++) {
         double target_s = run_off(loads[i]).p99_s / 2;
         char flags[64];
-        CU_ASSERT(run(loads[i], "--gauge " TARGET, target_s).attainment < 0.95);
-        CU_ASSERT(nested_number("engines_needed") >= nested_number("ttft"));
+        GV_ASSERT_THAT(run(loads[i], "--gauge " TARGET, target_s).attainment, <, 0.95);
+        GV_ASSERT_THAT(nested_number("engines_needed"), >=, nested_number("ttft"));
         (void)snprintf(flags, sizeof flags, "--engines %.0f " TARGET, ceil(nested_number("ttft")));
-        CU_ASSERT(run(loads[i], TARGET, nested_number("attainable_s")).attainment >= 0.97);
-        CU_ASSERT(run(loads[i], flags, target_s).attainment >= 0.97);
+        GV_ASSERT_THAT(run(loads[i], TARGET, nested_number("attainable_s")).attainment, >=, 0.97);
+        GV_ASSERT_THAT(run(loads[i], flags, target_s).attainment, >=, 0.97);
     }
 }
 
@@ -134,7 +134,8 @@ static void below_saturation_a_target_changes_nothing(void)
     struct outcome usual = run(load, TARGET, 0);
     for (int i = 0; i < 3; i++) {
         struct outcome with = run(load, i == 1 ? HEADER : TARGET, 0.01 * pow(100, i));
-        CU_ASSERT(with.turns == usual.turns && with.longest_s == usual.longest_s);
+        CU_ASSERT_EQUAL(with.turns, usual.turns);
+        CU_ASSERT_EQUAL(with.longest_s, usual.longest_s);
     }
 }
 
@@ -143,15 +144,15 @@ static void a_lenient_target_gains_throughput(void)
     const char *load = H100 " --turns 100-200 --growth-tokens 100";
     struct outcome usual = run(load, TARGET, 0);
     struct outcome with = run(load, TARGET, 2 * usual.p99_s);
-    CU_ASSERT(with.turns >= 1.05 * usual.turns);
-    CU_ASSERT(with.attainment >= 0.99);
+    GV_ASSERT_THAT(with.turns, >=, 1.05 * usual.turns);
+    GV_ASSERT_THAT(with.attainment, >=, 0.99);
 }
 
 static void a_given_swap_share_bounds_what_a_target_costs(void)
 {
     double turns = run(TWICE " --swap-share 0.3", TARGET, 0).turns;
-    CU_ASSERT(run(TWICE " --swap-share 0.3", TARGET, 27).turns >= 0.9 * turns);
-    CU_ASSERT(run(TWICE, TARGET, 27).turns < 0.8 * turns);
+    GV_ASSERT_THAT(run(TWICE " --swap-share 0.3", TARGET, 27).turns, >=, 0.9 * turns);
+    GV_ASSERT_THAT(run(TWICE, TARGET, 27).turns, <, 0.8 * turns);
 }
 
 static void no_header_takes_from_another_tenant_or_makes_the_fleet_thrash(void)
@@ -160,7 +161,7 @@ static void no_header_takes_from_another_tenant_or_makes_the_fleet_thrash(void)
     const char *load = CODING "--users 60 --routers 2 --tenants 1,1 --target-tenants 1";
     double turns = run(load, TARGET, 0).turns;
     for (size_t i = 0; i < sizeof asked_s / sizeof asked_s[0]; i++) {
-        CU_ASSERT(run(load, HEADER, asked_s[i]).turns >= 0.9 * turns);
+        GV_ASSERT_THAT(run(load, HEADER, asked_s[i]).turns, >=, 0.9 * turns);
         CU_ASSERT_DOUBLE_EQUAL(nested_number("token_share"), 0.5, 0.03);
     }
 }
@@ -169,9 +170,9 @@ static void a_few_clients_meet_a_target_that_all_together_could_not(void)
 {
     struct outcome usual = run(TWICE, TARGET, 0);
     struct outcome with = run(TWICE " --asking-every 8", HEADER, 10);
-    CU_ASSERT(with.attainment >= 0.99);
-    CU_ASSERT(with.turns >= 0.9 * usual.turns);
-    CU_ASSERT(with.longest_s <= 2 * usual.longest_s);
+    GV_ASSERT_THAT(with.attainment, >=, 0.99);
+    GV_ASSERT_THAT(with.turns, >=, 0.9 * usual.turns);
+    GV_ASSERT_THAT(with.longest_s, <=, 2 * usual.longest_s);
 }
 
 GV_SUITE(

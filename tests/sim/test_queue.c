@@ -41,7 +41,9 @@ static bool pop(struct queue *queue, uint64_t until_us)
     const struct world_event *first = queue_first(queue);
     uint64_t number = first == NULL ? UINT64_MAX : first->number;
     if (!queue_pop(queue, until_us, &at_us, &event)) {
-        CU_ASSERT(listed_count == 0 || list[first_listed()].at_us > until_us);
+        if (listed_count != 0) {
+            GV_ASSERT_THAT(list[first_listed()].at_us, >, until_us);
+        }
         return false;
     }
     size_t at = first_listed();
@@ -65,7 +67,7 @@ static void events_are_ordered_by_time_then_by_push(void)
             (void)pop(&queue, step % 7 == 0 ? 500 : UINT64_MAX);
         }
     }
-    CU_ASSERT(queue.order > EVENTS);
+    GV_ASSERT_THAT(queue.order, >, EVENTS);
     while (pop(&queue, UINT64_MAX)) {
     }
     CU_ASSERT_EQUAL(listed_count, 0);

@@ -207,7 +207,7 @@ static void a_record_that_ends_early_or_late_is_found(void)
                          gv_slice_text("")); /* no end comes */
     uint64_t began_us = world->now_us;
     CU_ASSERT_FALSE(records_check_lifetimes(world->records));
-    CU_ASSERT(world->now_us > began_us + GV_NOTICE_LIFETIME_MS * 1000);
+    GV_ASSERT_THAT(world->now_us, >, began_us + GV_NOTICE_LIFETIME_MS * 1000);
     CU_ASSERT(reports(world, "n00 has not heard what n01 says: KeptPlaces"));
     world_free(world);
 }
@@ -217,7 +217,7 @@ static void a_repeated_prompt_is_touched_on_all_nodes(void)
 {
     struct world *world = started(1);
     uint64_t took_ms, fingerprint = world_publish_repeated(world, 0, 0, 1);
-    CU_ASSERT(fingerprint != 0);
+    CU_ASSERT_NOT_EQUAL(fingerprint, 0);
     world_run(world, 1000);
     CU_ASSERT_EQUAL(world_publish_repeated(world, 1, 0, 1), 0); /* touched too recently */
     world_run(world, 6000);

@@ -33,7 +33,7 @@ static struct release_counts run_seeds(struct sim_options options, uint64_t firs
             }
         }
         CU_ASSERT_FALSE(result.failed);
-        CU_ASSERT(result.operations > 0);
+        GV_ASSERT_THAT(result.operations, >, 0);
         releases_add_counts(&counts, &result.releases);
     }
     return counts;
@@ -68,7 +68,9 @@ static void two_releases_agree_amid_random_faults(void)
 {
     struct sim_options options = {.seconds = 20, .loss = -1, .faults = SIM_ALL | SIM_OLD};
     struct release_counts counts = run_seeds(options, 1, SEEDS * 3 / 10);
-    CU_ASSERT(counts.late_joins > 0 && counts.upgrades > 0 && counts.rollbacks > 0);
+    GV_ASSERT_THAT(counts.late_joins, >, 0);
+    GV_ASSERT_THAT(counts.upgrades, >, 0);
+    GV_ASSERT_THAT(counts.rollbacks, >, 0);
     options.lists = true;
     run_seeds(options, 1, LIST_SEEDS / 5);
 }
@@ -131,7 +133,7 @@ static void seeds_that_converged_late_take_seconds(void)
             .node_least = 3, .node_count = 64, .seconds = 10, .loss = -1, .faults = SIM_FAULTS};
         sim_run(&options, seeds[i], &result);
         CU_ASSERT_FALSE(result.failed);
-        CU_ASSERT(result.converged_ms <= 8000);
+        GV_ASSERT_THAT(result.converged_ms, <=, 8000);
     }
 }
 

@@ -33,7 +33,7 @@ static struct route *find_or_add_route(const struct gv_fake *fake, const char *n
             return &engine->routes[i];
         }
     }
-    CU_ASSERT_FATAL(engine->route_count < ROUTES_MAX);
+    GV_ASSERT_THAT_FATAL(engine->route_count, <, ROUTES_MAX);
     engine->routes[engine->route_count] = (struct route){.name = name, .status = 404, .body = "{}"};
     return &engine->routes[engine->route_count++];
 }

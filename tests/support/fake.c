@@ -136,7 +136,7 @@ static void *accept_connections(void *owner)
 
 struct gv_fake *gv_fake_start(gv_fake_fn reply)
 {
-    CU_ASSERT_FATAL(gv_fake_count < GV_FAKES_MAX);
+    GV_ASSERT_THAT_FATAL(gv_fake_count, <, GV_FAKES_MAX);
     struct gv_fake *fake = &gv_fakes[gv_fake_count++];
     memset(fake, 0, sizeof *fake);
     pthread_mutex_init(&fake->lock, NULL);

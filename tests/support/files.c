@@ -19,7 +19,7 @@ const char *gv_test_path(const char *name)
     while (at < GV_TEST_PATHS_MAX && paths[at][0] != '\0' && strcmp(paths[at], path) != 0) {
         at++;
     }
-    CU_ASSERT_FATAL(at < GV_TEST_PATHS_MAX);
+    GV_ASSERT_THAT_FATAL(at, <, GV_TEST_PATHS_MAX);
     return memcpy(paths[at], path, strlen(path) + 1);
 }
 
@@ -27,7 +27,7 @@ void gv_test_write(const char *path, const char *text)
 {
     FILE *file = fopen(path, "we");
     CU_ASSERT_PTR_NOT_NULL_FATAL(file);
-    CU_ASSERT(fputs(text, file) >= 0);
+    GV_ASSERT_THAT(fputs(text, file), >=, 0);
     CU_ASSERT_EQUAL(fclose(file), 0);
 }
 

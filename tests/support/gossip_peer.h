@@ -50,7 +50,7 @@ static inline enum gv_err gv_peer_deliver(struct gv_gossip *gossip, uint64_t ses
                                           const Mesh__Message *message, struct gv_now now)
 {
     static uint8_t bytes[GV_GOSSIP_FRAME_MAX];
-    CU_ASSERT_FATAL(mesh__message__get_packed_size(message) <= sizeof bytes);
+    GV_ASSERT_THAT_FATAL(mesh__message__get_packed_size(message), <=, sizeof bytes);
     size_t len = mesh__message__pack(message, bytes);
     return gv_gossip_message(gossip, session, gv_slice_of(bytes, len), now);
 }
@@ -145,7 +145,7 @@ static inline enum gv_err gv_peer_deliver_batch(struct gv_gossip *gossip, uint64
     Mesh__TreeOp operation = MESH__TREE_OP__INIT;
     Mesh__TreeOp *operations[GV_PEER_OPERATIONS_MAX];
     Mesh__Batch batch = MESH__BATCH__INIT;
-    CU_ASSERT_FATAL(part.count <= GV_PEER_OPERATIONS_MAX);
+    GV_ASSERT_THAT_FATAL(part.count, <=, GV_PEER_OPERATIONS_MAX);
     operation.kind = part.kind;
     operation.stamp = part.stamp;
     operation.depth = part.depth;

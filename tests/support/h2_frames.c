@@ -81,7 +81,9 @@ void gv_h2_put_request(struct gv_buf *out, uint32_t stream, unsigned flags, cons
         char name[256];
         const char *colon = strchr(lines + 1, ':');
         const char *end = strchr(lines, '\n');
-        CU_ASSERT_FATAL(colon != NULL && end != NULL && colon < end);
+        CU_ASSERT_PTR_NOT_NULL_FATAL(colon);
+        CU_ASSERT_PTR_NOT_NULL_FATAL(end);
+        GV_ASSERT_THAT_FATAL(colon, <, end);
         CU_ASSERT_FATAL(
             gv_slice_copy_text(gv_slice_of(lines, (size_t)(colon - lines)), name, sizeof name));
         const char *value = colon[1] == ' ' ? colon + 2 : colon + 1;

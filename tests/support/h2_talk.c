@@ -114,7 +114,7 @@ void gv_h2_talk_open(struct gv_h2_talk *talk, uint16_t port)
 {
     memset(talk, 0, sizeof *talk);
     talk->fd = gv_talk_connect(port);
-    CU_ASSERT_FATAL(talk->fd >= 0);
+    GV_ASSERT_THAT_FATAL(talk->fd, >=, 0);
     nghttp2_session_callbacks *callbacks;
     nghttp2_option *options;
     CU_ASSERT_EQUAL_FATAL(nghttp2_session_callbacks_new(&callbacks), 0);
@@ -153,7 +153,7 @@ static nghttp2_nv field(const char *name, size_t name_len, const char *value, si
 struct gv_h2_reply *gv_h2_talk_ask(struct gv_h2_talk *talk, const char *method, const char *path,
                                    const char *lines, const char *body, size_t body_len)
 {
-    CU_ASSERT_FATAL(talk->count < GV_H2_TALK_MAX);
+    GV_ASSERT_THAT_FATAL(talk->count, <, GV_H2_TALK_MAX);
     struct gv_h2_reply *reply = &talk->replies[talk->count++];
     nghttp2_nv fields[FIELDS_MAX];
     fields[0] = field(":method", 7, method, strlen(method));
@@ -164,7 +164,9 @@ struct gv_h2_reply *gv_h2_talk_ask(struct gv_h2_talk *talk, const char *method, 
     for (const char *at = lines; at != NULL && *at != '\0';) {
         const char *colon = strstr(at, ": ");
         const char *end = strchr(at, '\n');
-        CU_ASSERT_FATAL(colon != NULL && end != NULL && count < FIELDS_MAX);
+        CU_ASSERT_PTR_NOT_NULL_FATAL(colon);
+        CU_ASSERT_PTR_NOT_NULL_FATAL(end);
+        GV_ASSERT_THAT_FATAL(count, <, FIELDS_MAX);
         fields[count++] = field(at, (size_t)(colon - at), colon + 2, (size_t)(end - colon) - 2);
         at = end + 1;
     }
@@ -173,14 +175,15 @@ struct gv_h2_reply *gv_h2_talk_ask(struct gv_h2_talk *talk, const char *method, 
     nghttp2_data_provider source = {.source.ptr = reply, .read_callback = send_body};
     reply->id = nghttp2_submit_request(talk->session, NULL, fields, count,
                                        body == NULL ? NULL : &source, reply);
-    CU_ASSERT_FATAL(reply->id > 0);
+    GV_ASSERT_THAT_FATAL(reply->id, >, 0);
     return reply;
 }
 
 void gv_h2_talk_add(struct gv_h2_talk *talk, struct gv_h2_reply *reply, const char *bytes,
                     size_t len, bool is_last)
 {
-    CU_ASSERT_FATAL(reply->is_unfinished && reply->to_send_len == 0);
+    CU_ASSERT_FATAL(reply->is_unfinished);
+    CU_ASSERT_EQUAL_FATAL(reply->to_send_len, 0);
     reply->to_send = bytes;
     reply->to_send_len = len;
     reply->is_unfinished = !is_last;
@@ -217,7 +220,7 @@ static void exchange(struct gv_h2_talk *talk)
     len = recv(talk->fd, in, sizeof in, 0);
     talk->is_over = len <= 0;
     if (len > 0) {
-        CU_ASSERT(nghttp2_session_mem_recv(talk->session, in, (size_t)len) >= 0);
+        GV_ASSERT_THAT(nghttp2_session_mem_recv(talk->session, in, (size_t)len), >=, 0);
     }
 }
 

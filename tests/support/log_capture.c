@@ -19,7 +19,7 @@ void gv_capture_open(void)
 {
     (void)strcpy(path, "/tmp/test_capture_XXXXXX");
     fd = mkstemp(path);
-    CU_ASSERT_TRUE_FATAL(fd >= 0);
+    GV_ASSERT_THAT_FATAL(fd, >=, 0);
     CU_ASSERT_EQUAL_FATAL(gv_log_open((struct gv_log_options){.level = GV_LOG_INFO, .fd = fd}),
                           GV_OK);
 }

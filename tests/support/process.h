@@ -15,10 +15,11 @@
 #include <sys/types.h>
 
 /* Ends a wait that would never end; far above what a busy machine needs. */
+#define GV_TEST_WAIT_MIN_MS 60000u
 #ifdef GV_SANITIZED
-#define GV_PROCESS_DEADLINE_MS 240000u
+#define GV_PROCESS_DEADLINE_MS (4 * GV_TEST_WAIT_MIN_MS)
 #else
-#define GV_PROCESS_DEADLINE_MS 60000u
+#define GV_PROCESS_DEADLINE_MS GV_TEST_WAIT_MIN_MS
 #endif
 #define GV_PROCESS_ARGS_MAX 64
 
@@ -86,14 +87,23 @@ bool gv_test_await(bool (*condition)(void *owner), void *owner, uint64_t deadlin
         }                                                                                          \
     } while (0)
 
-/** The same, and fail at this line if it never held. */
-#define GV_AWAIT(condition)       GV_AWAIT_AS(condition, "GV_AWAIT(" #condition ")", CU_FALSE)
-#define GV_AWAIT_FATAL(condition) GV_AWAIT_AS(condition, "GV_AWAIT(" #condition ")", CU_TRUE)
-#define GV_AWAIT_AS(condition, text, is_fatal)                                                     \
+/** The same, and end the suite at this line if it never held. */
+#define GV_AWAIT(condition)                                                                        \
     do {                                                                                           \
         bool gv_holds;                                                                             \
         GV_POLL(gv_holds, condition);                                                              \
-        CU_assertImplementation(gv_holds, __LINE__, text, __FILE__, "", is_fatal);                 \
+        gv_assert_holds(GV_SITE("GV_AWAIT(" #condition ")", true), gv_holds);                      \
+    } while (0)
+
+/** The same for a comparison, whose last values are then printed. */
+#define GV_AWAIT_THAT(left, op, right)                                                             \
+    do {                                                                                           \
+        typedef GV_COMMON_TYPE(left, right) gv_type;                                               \
+        gv_type gv_values[2];                                                                      \
+        bool gv_holds;                                                                             \
+        GV_POLL(gv_holds, (gv_values[0] = (gv_type)(left)) op(gv_values[1] = (gv_type)(right)));   \
+        gv_assert_pair(GV_SITE("GV_AWAIT(" #left " " #op " " #right ")", true), gv_holds,          \
+                       GV_VALUE_TYPE(gv_values[0]), gv_values);                                    \
     } while (0)
 
 /** A new folder for this test program, removed at its end if all cases passed. */

@@ -16,7 +16,7 @@
 static void on_publish(void *owner, const struct gv_operation *operation)
 {
     struct gv_rig *rig = owner;
-    CU_ASSERT(operation->key[0] != '\0');
+    CU_ASSERT_NOT_EQUAL(operation->key[0], '\0');
     atomic_fetch_add(&rig->published, 1);
 }
 
@@ -173,7 +173,7 @@ struct gv_fake *gv_rig_start_with(struct gv_rig *rig, gv_fake_fn reply)
 static void on_opinion(void *owner, const struct gv_worker *worker)
 {
     struct gv_rig *rig = owner;
-    CU_ASSERT(worker->url[0] != '\0');
+    CU_ASSERT_NOT_EQUAL(worker->url[0], '\0');
     atomic_fetch_add(&rig->opinions, 1);
 }
 

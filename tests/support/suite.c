@@ -14,12 +14,6 @@
 #define HAS_STARTED_A_THREAD false
 #endif
 
-#ifdef GV_SANITIZED
-#define RUNS_STATISTICS false
-#else
-#define RUNS_STATISTICS true
-#endif
-
 static struct gv_suite *suites;
 
 void gv_suite_enlist(struct gv_suite *suite)
@@ -28,14 +22,23 @@ void gv_suite_enlist(struct gv_suite *suite)
     suites = suite;
 }
 
+/* ctest runs the statistical cases and the others apart; see cmake/tests.cmake. */
+static bool is_wanted(const struct gv_case *one, const char *wanted)
+{
+    const char *kind = getenv("GV_TEST_CASES");
+    return strstr(one->name, wanted) != NULL &&
+           (kind == NULL || one->is_statistical == (strcmp(kind, "statistics") == 0));
+}
+
 static int run(const struct gv_suite *suite, const char *wanted)
 {
     if (CU_initialize_registry() != CUE_SUCCESS) {
         return 2;
     }
-    CU_pSuite registered = CU_add_suite(suite->title, NULL, NULL);
+    CU_pSuite registered = CU_add_suite_with_setup_and_teardown(suite->title, NULL, NULL,
+                                                                gv_assertions_begin_case, NULL);
     for (const struct gv_case *one = suite->cases; one->name != NULL; one++) {
-        if (strstr(one->name, wanted) != NULL && (RUNS_STATISTICS || !one->is_statistical)) {
+        if (is_wanted(one, wanted)) {
             CU_add_test(registered, one->name, one->run);
         }
     }

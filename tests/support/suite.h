@@ -11,7 +11,7 @@
 #ifndef GV_TESTS_SUPPORT_SUITE_H
 #define GV_TESTS_SUPPORT_SUITE_H
 
-#include <CUnit/CUnit.h>
+#include "support/assertions.h"
 #include <stdbool.h>
 #include <stddef.h>
 
@@ -39,7 +39,8 @@ void gv_suite_enlist(struct gv_suite *suite);
         .name = #function, .run = (function)                                                       \
     }
 /* A case that repeats a simulation for its figures, over code that other cases run too. The figures
- * are the same in every build, so those with sanitizers leave it out. */
+ * are the same in every build, so it runs without sanitizers, and the gate runs it only after a
+ * change to routing. */
 #define GV_STATISTICAL_CASE(function)                                                              \
     {                                                                                              \
         .name = #function, .run = (function), .is_statistical = true                               \

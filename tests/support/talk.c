@@ -1,6 +1,6 @@
 #include "support/talk.h"
 
-#include "support/suite.h"
+#include "support/process.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -24,7 +24,7 @@ int gv_talk_connect(uint16_t port)
 {
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     struct sockaddr_in addr = {.sin_family = AF_INET, .sin_port = htons(port)};
-    const struct timeval patience = {.tv_sec = 60};
+    const struct timeval patience = {.tv_sec = GV_TEST_WAIT_MIN_MS / 1000};
     int on = 1;
     addr.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
     setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);

@@ -100,7 +100,7 @@ long gv_reply_number(const struct gv_reply *reply, const char *name);
     do {                                                                                           \
         struct gv_reply gv_got = (reply);                                                          \
         CU_ASSERT_EQUAL(gv_got.status, code);                                                      \
-        CU_ASSERT_PTR_NOT_NULL(strstr(gv_got.body, text));                                         \
+        GV_ASSERT_CONTAINS(gv_got.body, text);                                                     \
     } while (0)
 
 /** Assert that a reply has a header, and its value. */

@@ -23,7 +23,7 @@ void gv_test_mesh_add_seed(struct gv_test_mesh_node *node, const struct gv_test_
 {
     struct gv_addr addr = gv_mesh_addr(seed->mesh);
     size_t at = node->config.seeds.count;
-    CU_ASSERT_TRUE_FATAL(at < 4);
+    GV_ASSERT_THAT_FATAL(at, <, 4);
     node->seed_items[at] = node->seed_text[at];
     (void)gv_addr_format(&addr, node->seed_text[at]);
     node->config.seeds.items = node->seed_items;
@@ -126,8 +126,8 @@ void gv_test_mesh_start_three(struct gv_test_mesh_node nodes[3])
         gv_test_mesh_join(&nodes[i], names[i], NULL, i > 0 ? &nodes[0] : NULL);
     }
     for (int i = 0; i < 3; i++) {
-        GV_AWAIT_FATAL(gv_test_mesh_alive(&nodes[i]) == 3);
-        GV_AWAIT_FATAL(gv_mesh_is_synced(nodes[i].mesh));
+        GV_AWAIT_THAT(gv_test_mesh_alive(&nodes[i]), ==, 3);
+        GV_AWAIT(gv_mesh_is_synced(nodes[i].mesh));
     }
 }
 

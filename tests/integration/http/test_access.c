@@ -32,7 +32,7 @@ static char *end(void)
     char *text = calloc(1, LOG_BYTES);
     CU_ASSERT_PTR_NOT_NULL_FATAL(text);
     rewind(lines);
-    CU_ASSERT_TRUE(fread(text, 1, LOG_BYTES - 1, lines) > 0);
+    GV_ASSERT_THAT(fread(text, 1, LOG_BYTES - 1, lines), >, 0);
     fclose(lines);
     return text;
 }
@@ -57,7 +57,7 @@ static void expect_words(const char *text, const char *status, const char *const
         if (strstr(line, words[i]) == NULL) {
             printf("no '%s' in: %s\n", words[i], line);
         }
-        CU_ASSERT_PTR_NOT_NULL(strstr(line, words[i]));
+        GV_ASSERT_CONTAINS(line, words[i]);
     }
 }
 
@@ -140,10 +140,11 @@ static void a_refused_key_is_answered_with_the_accepted_scheme(void)
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT_FALSE(gv_reply_header(&reply, "WWW-Authenticate", value, sizeof value));
     char *text = end();
-    CU_ASSERT_PTR_NULL(strstr(text, "sesame")); /* API keys are never logged */
-    CU_ASSERT_PTR_NULL(strstr(text, "wrong"));
+    GV_ASSERT_LACKS(text, "sesame"); /* API keys are never logged */
+    GV_ASSERT_LACKS(text, "wrong");
     const char *named = strstr(text, "(short)"); /* the name of the key, in the second line alone */
-    CU_ASSERT(named != NULL && named > strstr(text, " status=200 "));
+    CU_ASSERT_PTR_NOT_NULL_FATAL(named);
+    GV_ASSERT_THAT(named, >, strstr(text, " status=200 "));
     free(text);
 }
 

@@ -72,7 +72,7 @@ static void next_request_succeeds(void)
     struct gv_reply reply = chat();
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT_STRING_EQUAL(reply.body, "good");
-    CU_ASSERT_PTR_NULL(strstr(reply.head, "Poison"));
+    GV_ASSERT_LACKS(reply.head, "Poison");
 }
 
 struct row {
@@ -114,7 +114,7 @@ static void check(const struct row *rows, size_t count)
 {
     begin(reply_next);
     gv_rig_start(&rig);
-    CU_ASSERT(count > 0);
+    GV_ASSERT_THAT(count, >, 0);
     for (size_t i = 0; i < count; i++) {
         check_row(&rows[i]);
     }
@@ -189,7 +189,7 @@ static void error_names_the_rule_that_the_answer_breaks(void)
         struct gv_reply reply = chat();
         CU_ASSERT_EQUAL(reply.status, 502);
         snprintf(wanted, sizeof wanted, ": %s\"", rows[i][1]);
-        CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, wanted));
+        GV_ASSERT_CONTAINS(reply.body, wanted);
     }
     gv_rig_stop(&rig);
 }
@@ -257,8 +257,13 @@ static void check_every_byte(const char *whole, size_t head, enum ending ending)
                             502); /* no byte of the body was sent, so the status is an error */
         } else {
             /* a reset may arrive before the bytes in front of it */
-            CU_ASSERT(reply.status == 200 || (reply.status == 502 && ending == RESETS));
-            CU_ASSERT(reply.status == 502 || !reply.whole);
+            if (reply.status != 200) {
+                CU_ASSERT_EQUAL(reply.status, 502);
+                CU_ASSERT_EQUAL(ending, RESETS);
+            }
+            if (reply.status != 502) {
+                CU_ASSERT_FALSE(reply.whole);
+            }
         }
     }
     next_request_succeeds();
@@ -306,7 +311,7 @@ static void an_endless_head_is_502_and_uses_no_memory(void)
         gv_rig_start(&rig);
         struct gv_reply reply = chat();
         CU_ASSERT_EQUAL(reply.status, 502);
-        CU_ASSERT(gv_mem_used(GV_MEM_BUFFER) + gv_mem_used(GV_MEM_NET) < (4u << 20));
+        GV_ASSERT_THAT(gv_mem_used(GV_MEM_BUFFER) + gv_mem_used(GV_MEM_NET), <, (4u << 20));
         gv_rig_stop(&rig);
         CU_ASSERT_EQUAL(atomic_load(&fake->gone_count), 1);
     }
@@ -373,8 +378,8 @@ static void an_event_of_ten_megabytes_passes_without_being_buffered(void)
         count += (size_t)got;
     }
     CU_ASSERT_EQUAL(got, 0);
-    CU_ASSERT(count > LINE_BYTES + 6);
-    CU_ASSERT(most < before + (3u << 20));
+    GV_ASSERT_THAT(count, >, LINE_BYTES + 6);
+    GV_ASSERT_THAT(most, <, before + (3u << 20));
     close(fd);
     gv_rig_stop(&rig);
 }

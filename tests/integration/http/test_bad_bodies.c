@@ -27,7 +27,7 @@ static void check(const struct row *rows, size_t count)
     int served = 0;
     struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_ok);
     int fd = gv_talk_connect(rig.port);
-    CU_ASSERT(count > 0);
+    GV_ASSERT_THAT(count, >, 0);
     for (size_t i = 0; i < count; i++) {
         CU_ASSERT(gv_talk_send_post(fd, rows[i].path, NULL, rows[i].body, rows[i].len));
         struct gv_reply reply = gv_talk_read(fd);
@@ -39,7 +39,7 @@ static void check(const struct row *rows, size_t count)
             served += 1;
             CU_ASSERT(gv_fake_was_sent(fake, rows[i].body)); /* unchanged */
         } else {
-            CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "\"invalid_request_error\""));
+            GV_ASSERT_CONTAINS(reply.body, "\"invalid_request_error\"");
         }
         CU_ASSERT_EQUAL(atomic_load(&fake->request_count), served);
     }
@@ -147,8 +147,8 @@ static void compressed_body_is_refused_with_the_name_of_its_encoding(void)
         CU_ASSERT_EQUAL(reply.status, is_plain ? 200 : 415);
         if (!is_plain) {
             snprintf(header, sizeof header, "Content-Encoding: %s\"", codings[i]);
-            CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, header));
-            CU_ASSERT_PTR_NOT_NULL(strstr(reply.head, "Accept-Encoding: gzip, deflate, zstd\r\n"));
+            GV_ASSERT_CONTAINS(reply.body, header);
+            GV_ASSERT_CONTAINS(reply.head, "Accept-Encoding: gzip, deflate, zstd\r\n");
         }
     }
     CU_ASSERT_EQUAL(atomic_load(&fake->request_count), 1);
@@ -194,7 +194,9 @@ static void json_of_a_hundred_thousand_levels_is_only_refused(void)
     for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
         char *body = nested(fields[i], 100000);
         struct gv_reply reply = gv_talk_ask(rig.port, "POST", CHAT, NULL, body);
-        CU_ASSERT(reply.status == 200 || reply.status == 400);
+        if (reply.status != 200) {
+            CU_ASSERT_EQUAL(reply.status, 400);
+        }
         free(body);
     }
     CU_ASSERT_EQUAL(gv_talk_status(rig.port, "POST", CHAT, NULL, "{\"messages\":[]}"), 200);
@@ -265,7 +267,7 @@ static void a_chunked_body_arrives_complete_however_it_is_cut(void)
             from += take;
         }
         at = stpcpy(at, "0\r\n\r\n");
-        CU_ASSERT_FATAL(at < text + sizeof text);
+        GV_ASSERT_THAT_FATAL(at, <, text + sizeof text);
         CU_ASSERT(gv_talk_send_text(fd, text));
         CU_ASSERT_EQUAL(gv_talk_read_status(fd), 200);
         CU_ASSERT(gv_fake_was_sent(fake, body));
@@ -346,7 +348,7 @@ static void body_in_another_encoding_names_its_model_at_every_known_path(void)
         CU_ASSERT(
             gv_talk_send_post(fd, "/tokenize", NULL, (const char *)bodies[i].data, bodies[i].len));
         struct gv_reply reply = gv_talk_read(fd);
-        CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "model_not_found"));
+        GV_ASSERT_CONTAINS(reply.body, "model_not_found");
         CU_ASSERT(
             gv_talk_send_post(fd, "/files", NULL, (const char *)bodies[i].data, bodies[i].len));
         reply = gv_talk_read(fd);

@@ -74,7 +74,7 @@ static void a_missing_body_is_408_and_allocates_no_memory(void)
     }
     for (size_t i = 0; i < 20; i++) {
         CU_ASSERT_EQUAL(last_status(fds[i]), 408);
-        CU_ASSERT(gv_mem_used(GV_MEM_BUFFER) + gv_mem_used(GV_MEM_NET) < (8u << 20));
+        GV_ASSERT_THAT(gv_mem_used(GV_MEM_BUFFER) + gv_mem_used(GV_MEM_NET), <, (8u << 20));
         close(fds[i]);
     }
     CU_ASSERT_EQUAL(atomic_load(&fake->request_count), 0);
@@ -83,13 +83,16 @@ static void a_missing_body_is_408_and_allocates_no_memory(void)
 
 static void a_silent_connection_is_closed_without_an_answer(void)
 {
-    gv_rig_init_with(&rig, gv_fake_ok);
-    rig.config.client_idle_timeout_ms = 300;
-    gv_rig_start(&rig);
+    gv_rig_start_with(&rig, gv_fake_ok);
     int silent = gv_talk_connect(rig.port);
     int resting = gv_talk_connect(rig.port); /* the same between two requests */
     CU_ASSERT(gv_talk_send_text(resting, REQUEST));
     CU_ASSERT_EQUAL(gv_talk_read_status(resting), 200);
+    CU_ASSERT_FALSE(gv_talk_has_arrived(silent));
+    /* The idle time counts from the end of the request, which the node may note after the client.
+     */
+    GV_AWAIT(gv_rig_is_unloaded(&rig));
+    gv_test_skip_ms(rig.config.client_idle_timeout_ms);
     char byte;
     CU_ASSERT_EQUAL(gv_talk_recv(silent, &byte, 1, 0), 0);
     CU_ASSERT_EQUAL(gv_talk_recv(resting, &byte, 1, 0), 0);
@@ -281,26 +284,28 @@ static void requests_pipelined_after_a_stream_wait_for_its_end(void)
     int fd = gv_talk_connect(rig.port);
     CU_ASSERT(gv_talk_send_text(fd, REQUEST PROBE "BREW / HTTP/1.1\r\nHost: x\r\n\r\n"));
     CU_ASSERT(gv_talk_read_until(fd, "data: a\n\n", got, sizeof got));
-    CU_ASSERT_PTR_NULL(strstr(got + 1, "HTTP/1.1 "));
+    GV_ASSERT_LACKS(got + 1, "HTTP/1.1 ");
     atomic_store(&may_end, true);
     CU_ASSERT(gv_talk_read_until(fd, "\"not_implemented\"", got, sizeof got));
     char *done = strstr(got, "[DONE]\n\n\r\n0\r\n\r\nHTTP/1.1 200 OK\r\n");
     CU_ASSERT_PTR_NOT_NULL_FATAL(done);
-    CU_ASSERT_PTR_NOT_NULL(strstr(done, "HTTP/1.1 501 "));
+    GV_ASSERT_CONTAINS(done, "HTTP/1.1 501 ");
     CU_ASSERT(gv_talk_read_end(fd));
     close(fd);
     gv_rig_stop(&rig);
 }
 
-/* Send probes without reading, until no byte was accepted for a while. Returns the bytes sent. */
-static size_t send_without_reading(int fd, size_t most)
+/* Send probes without reading, until no byte was accepted for a while. Returns the bytes sent. If
+ * all must be accepted, that while is as long as any other wait. */
+static size_t send_without_reading(int fd, size_t most, bool must_fit)
 {
     static char many[(sizeof PROBE - 1) * 1024];
     for (size_t i = 0; i < 1024; i++) {
         memcpy(many + i * (sizeof PROBE - 1), PROBE, sizeof PROBE - 1);
     }
     size_t sent = 0;
-    for (int still = 0; still < 100 && sent < most;) {
+    int patience = must_fit ? (int)GV_PROCESS_DEADLINE_MS / 5 : 100; /* in pauses */
+    for (int still = 0; still < patience && sent < most;) {
         size_t from = sent % (sizeof PROBE - 1);
         size_t len = sizeof many - from < most - sent ? sizeof many - from : most - sent;
         ssize_t took = send(fd, many + from, len, MSG_DONTWAIT | MSG_NOSIGNAL);
@@ -331,15 +336,15 @@ static void pipelined_bytes_are_buffered_up_to_their_limit(void)
         CU_ASSERT(gv_talk_read_until(fd, "data: a\n\n", got, sizeof got));
         size_t before = gv_mem_used(GV_MEM_BUFFER);
         bool is_below = i == 2;
-        size_t sent = send_without_reading(fd, is_below ? limits[i] : 64u << 20);
+        size_t sent = send_without_reading(fd, is_below ? limits[i] : 64u << 20, is_below);
         if (is_below) {
             /* `before` may include the chunk of the send queue that the event has just left. */
             atomic_store(&wanted_bytes, before + sent - 17 * 1024);
             CU_ASSERT_EQUAL(sent, limits[i]);
-            GV_AWAIT(gv_mem_used(GV_MEM_BUFFER) >= atomic_load(&wanted_bytes));
+            GV_AWAIT_THAT(gv_mem_used(GV_MEM_BUFFER), >=, atomic_load(&wanted_bytes));
         } else {
-            CU_ASSERT(sent < (64u << 20));
-            CU_ASSERT(gv_mem_used(GV_MEM_BUFFER) < before + limits[i] + slack);
+            GV_ASSERT_THAT(sent, <, (64u << 20));
+            GV_ASSERT_THAT(gv_mem_used(GV_MEM_BUFFER), <, before + limits[i] + slack);
         }
         gv_talk_reset(fd);
         atomic_store(&may_end, true);

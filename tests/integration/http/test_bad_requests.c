@@ -85,10 +85,11 @@ static void check_with(struct gv_fake *fake, const struct row *rows, size_t coun
 {
     static int fds[ROWS_MAX];
     int served = 0;
-    CU_ASSERT_FATAL(count > 0 && count <= ROWS_MAX);
+    GV_ASSERT_THAT_FATAL(count, >, 0);
+    GV_ASSERT_THAT_FATAL(count, <=, ROWS_MAX);
     for (size_t i = 0; i < count; i++) {
         fds[i] = gv_talk_connect(rig.port);
-        CU_ASSERT_FATAL(fds[i] >= 0);
+        GV_ASSERT_THAT_FATAL(fds[i], >=, 0);
         (void)gv_talk_send(fds[i], rows[i].bytes,
                            rows[i].len); /* the router may close the connection first */
         (void)gv_talk_send_text(fds[i], BEHIND);
@@ -437,8 +438,9 @@ static void random_bytes_are_refused_and_reach_no_worker(void)
         (void)gv_talk_send(fd, bytes, 1 + (size_t)(seed % sizeof bytes));
         (void)shutdown(fd, SHUT_WR);
         char *text = read_all(fd);
-        CU_ASSERT(text[0] == '\0' || strncmp(text, "HTTP/1.1 4", 10) == 0 ||
-                  strncmp(text, "HTTP/1.1 50", 11) == 0);
+        if (text[0] != '\0' && strncmp(text, "HTTP/1.1 4", 10) != 0) {
+            CU_ASSERT_EQUAL(strncmp(text, "HTTP/1.1 50", 11), 0);
+        }
         free(text);
         close(fd);
     }

@@ -72,7 +72,7 @@ static void refused_request_that_arrived_whole_keeps_its_connection(void)
         CU_ASSERT(gv_talk_send_text(fd, refused[i]));
         struct gv_reply reply = gv_talk_read(fd);
         CU_ASSERT_EQUAL(reply.status, 405);
-        CU_ASSERT_PTR_NULL(strstr(reply.head, "Connection: close"));
+        GV_ASSERT_LACKS(reply.head, "Connection: close");
     }
     CU_ASSERT(gv_talk_send_text(fd, "GET /health HTTP/1.1\r\nHost: x\r\n\r\n"));
     CU_ASSERT_EQUAL(gv_talk_finish(fd).status, 200);
@@ -128,7 +128,8 @@ static void every_response_has_one_date_and_that_of_an_engine_is_kept(void)
         CU_ASSERT(gv_date_parse(gv_slice_text(value), &date_s));
         CU_ASSERT_EQUAL(date_s == 784111777, i == 1);
         const char *first = strstr(reply.head, "Date: ");
-        CU_ASSERT(first != NULL && strstr(first + 1, "Date: ") == NULL);
+        CU_ASSERT_PTR_NOT_NULL_FATAL(first);
+        GV_ASSERT_LACKS(first + 1, "Date: ");
         gv_rig_stop(&rig);
     }
 }
@@ -146,7 +147,7 @@ static int start_hog(void)
              HOG_BYTES + 1);
     CU_ASSERT(gv_talk_send_text(fd, head));
     CU_ASSERT(gv_talk_send(fd, body, sizeof body));
-    GV_AWAIT(gv_mem_used(GV_MEM_BUFFER) > HOG_BYTES - BUDGET_BYTES);
+    GV_AWAIT_THAT(gv_mem_used(GV_MEM_BUFFER), >, HOG_BYTES - BUDGET_BYTES);
     return fd;
 }
 
@@ -165,7 +166,7 @@ static void bodies_share_one_budget_and_bodies_that_nobody_reads_need_none(void)
     CU_ASSERT_EQUAL(gv_talk_status(rig.port, "GET", "/health", NULL, GV_RIG_BODY), 200);
     CU_ASSERT_EQUAL(gv_talk_status(rig.port, "GET", "/v1/models", NULL, GV_RIG_BODY), 200);
     close(hog);
-    GV_AWAIT(gv_mem_used(GV_MEM_BUFFER) < BUDGET_BYTES);
+    GV_AWAIT_THAT(gv_mem_used(GV_MEM_BUFFER), <, BUDGET_BYTES);
     CU_ASSERT_EQUAL(gv_rig_chat_with(&rig, NULL), 200);
     gv_rig_stop(&rig);
 }
@@ -191,7 +192,7 @@ static void wrong_method_keeps_its_connection_if_a_short_body_follows_later(void
             CU_ASSERT(gv_talk_send(fd, body, sizeof body));
         }
         CU_ASSERT(gv_talk_read_until(fd, "\"error\"}", text, sizeof text));
-        CU_ASSERT_PTR_NOT_NULL(strstr(text, "HTTP/1.1 405 "));
+        GV_ASSERT_CONTAINS(text, "HTTP/1.1 405 ");
         CU_ASSERT_EQUAL(strstr(text, "Connection: close") != NULL, beyond == 1);
     }
     close(fd);

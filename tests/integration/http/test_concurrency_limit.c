@@ -89,14 +89,14 @@ static void requests_over_the_limit_wait_and_over_the_queue_get_429(void)
     begin((struct gv_concurrency_limits){.running_max = 1, .waiting_max = 1});
     gv_rig_start(&rig);
     int first = ask();
-    GV_AWAIT(stats().running == 1);
+    GV_AWAIT_THAT(stats().running, ==, 1);
     int second = ask();
-    GV_AWAIT(stats().waiting == 1);
+    GV_AWAIT_THAT(stats().waiting, ==, 1);
     int third = ask();
     expect(third, 429, "admission_queue_full");
     /* requests that go to no worker are not limited */
     CU_ASSERT_EQUAL(gv_talk_get(rig.port, "/v1/models"), 200);
-    GV_AWAIT(atomic_load(&inside) == 1);
+    GV_AWAIT_THAT(atomic_load(&inside), ==, 1);
     CU_ASSERT_EQUAL(atomic_load(&fixture.fake->request_count), 1);
     atomic_store(&may_answer, true);
     expect(first, 200, NULL);
@@ -114,7 +114,7 @@ static void a_queue_timeout_is_408_and_keeps_the_connection(void)
     rig.config.queue_timeout_ms = 150;
     gv_rig_start(&rig);
     int first = ask();
-    GV_AWAIT(stats().running == 1);
+    GV_AWAIT_THAT(stats().running, ==, 1);
     int second = ask();
     expect(second, 408, "admission_queue_timeout");
     CU_ASSERT_EQUAL(stats().waiting, 0);
@@ -132,13 +132,13 @@ static void a_disconnect_in_the_queue_frees_its_place(void)
     begin((struct gv_concurrency_limits){.running_max = 1, .waiting_max = 1});
     gv_rig_start(&rig);
     int first = ask();
-    GV_AWAIT(stats().running == 1);
+    GV_AWAIT_THAT(stats().running, ==, 1);
     int second = ask();
-    GV_AWAIT(stats().waiting == 1);
+    GV_AWAIT_THAT(stats().waiting, ==, 1);
     close(second);
-    GV_AWAIT(stats().waiting == 0);
+    GV_AWAIT_THAT(stats().waiting, ==, 0);
     int third = ask();
-    GV_AWAIT(stats().waiting == 1);
+    GV_AWAIT_THAT(stats().waiting, ==, 1);
     atomic_store(&may_answer, true);
     expect(first, 200, NULL);
     expect(third, 200, NULL);
@@ -153,7 +153,7 @@ static void a_disconnect_during_a_silent_answer_frees_its_place(void)
     begin((struct gv_concurrency_limits){.running_max = 1});
     gv_rig_start(&rig);
     int first = ask();
-    GV_AWAIT(stats().running == 1);
+    GV_AWAIT_THAT(stats().running, ==, 1);
     close(first);
     GV_AWAIT(is_empty());
     atomic_store(&may_answer, true);
@@ -175,9 +175,9 @@ static void a_refusal_names_the_limit_that_was_reached(void)
     begin((struct gv_concurrency_limits){.running_max = 1, .waiting_max = 1});
     gv_rig_start(&rig);
     int first = ask();
-    GV_AWAIT(stats().running == 1);
+    GV_AWAIT_THAT(stats().running, ==, 1);
     int second = ask();
-    GV_AWAIT(stats().waiting == 1);
+    GV_AWAIT_THAT(stats().waiting, ==, 1);
     expect_words("1 are in flight (--max-concurrent-requests), 1 wait (--queue-size)");
     atomic_store(&may_answer, true);
     expect(first, 200, NULL);
@@ -210,7 +210,7 @@ static void requests_over_the_rate_are_delayed_and_none_is_lost(void)
         expect(fds[i], 200, NULL);
         close(fds[i]);
     }
-    CU_ASSERT(gv_test_now_ms() - from_ms >= 450); /* ten of them waited, at 20 a second */
+    GV_ASSERT_THAT(gv_test_now_ms() - from_ms, >=, 450); /* ten of them waited, at 20 a second */
     end();
 }
 
@@ -244,7 +244,9 @@ static void *send_requests(void *owner)
         struct gv_reply reply = gv_talk_read(fd);
         stormer->answered += reply.status == 200 ? 1 : 0;
         stormer->refused += reply.status == 429 ? 1 : 0;
-        CU_ASSERT(reply.status == 200 || reply.status == 429);
+        if (reply.status != 200) {
+            CU_ASSERT_EQUAL(reply.status, 429);
+        }
         close(fd);
     }
     return NULL;
@@ -274,8 +276,8 @@ static void under_load_the_worker_never_has_more_requests_than_the_limit(void)
     gv_rig_start(&rig);
     run_load(false, &answered, &refused);
     CU_ASSERT_EQUAL(answered + refused, STORM_THREADS * STORM_REQUESTS);
-    CU_ASSERT(answered > 0);
-    CU_ASSERT(atomic_load(&inside_most) <= 3);
+    GV_ASSERT_THAT(answered, >, 0);
+    GV_ASSERT_THAT(atomic_load(&inside_most), <=, 3);
     end();
 }
 
@@ -287,9 +289,9 @@ static void after_many_disconnects_no_request_is_counted(void)
     atomic_store(&may_answer, true);
     gv_rig_start(&rig);
     run_load(true, &answered, &refused);
-    CU_ASSERT(answered > 0);
+    GV_ASSERT_THAT(answered, >, 0);
     GV_AWAIT(is_empty());
-    GV_AWAIT(atomic_load(&inside) == 0);
+    GV_AWAIT_THAT(atomic_load(&inside), ==, 0);
     end();
 }
 
@@ -308,11 +310,13 @@ static void the_limits_apply_to_all_loops_of_a_node_together(void)
     }
     for (int i = 0; i < 12; i++) {
         struct gv_reply reply = gv_talk_read(fds[i]);
-        CU_ASSERT(reply.status == 200 || reply.status == 429);
+        if (reply.status != 200) {
+            CU_ASSERT_EQUAL(reply.status, 429);
+        }
         counts[reply.status == 200 ? 0 : 1] += 1;
         close(fds[i]);
     }
-    CU_ASSERT(counts[0] >= 3); /* one at the worker, two waiting */
+    GV_ASSERT_THAT(counts[0], >=, 3); /* one at the worker, two waiting */
     GV_AWAIT(gv_talk_says_both(node->metrics_port, "/metrics", "\ngv_admission_running 0\n",
                                "\ngv_admission_waiting 0\n"));
     gv_world_end(&world);
@@ -337,7 +341,7 @@ static void a_node_stops_while_one_request_runs_and_another_waits(void)
         "--worker-urls",       fake->url, "--max-concurrent-requests",    "1", "--threads", "1",
         "--drain-settle-secs", "0",       "--shutdown-grace-period-secs", "0", NULL};
     struct gv_world_node *node = gv_world_add_node(&world, flags);
-    GV_AWAIT_FATAL(gv_world_node_is_ready(node));
+    GV_AWAIT(gv_world_node_is_ready(node));
     int first = gv_world_send_chat(node, "one", false);
     int second = gv_world_send_chat(node, "two", false);
     GV_AWAIT(gv_world_has_metric(node, "\ngv_admission_waiting 1\n"));

@@ -30,7 +30,8 @@ static size_t send_without_reading(int fd)
             sent += (size_t)took;
             still = 0;
         } else {
-            CU_ASSERT_FATAL(took < 0 && errno == EAGAIN);
+            GV_ASSERT_THAT_FATAL(took, <, 0);
+            CU_ASSERT_EQUAL_FATAL(errno, EAGAIN);
             still += 1;
             gv_test_pause();
         }
@@ -66,8 +67,8 @@ static void answers_that_are_not_read_use_limited_memory(void)
     gv_rig_start(&rig);
     int fd = gv_talk_connect(rig.port);
     size_t sent = send_without_reading(fd);
-    CU_ASSERT(sent < FLOOD_COUNT * PROBE_BYTES); /* the router stopped reading */
-    CU_ASSERT(gv_mem_used(GV_MEM_NET) + gv_mem_used(GV_MEM_BUFFER) < (4u << 20));
+    GV_ASSERT_THAT(sent, <, FLOOD_COUNT * PROBE_BYTES); /* the router stopped reading */
+    GV_ASSERT_THAT(gv_mem_used(GV_MEM_NET) + gv_mem_used(GV_MEM_BUFFER), <, (4u << 20));
     size_t asked = sent / PROBE_BYTES;
     CU_ASSERT_EQUAL(count_answers(fd, asked), asked); /* then all requests are answered */
     close(fd);
@@ -123,7 +124,7 @@ static void a_cut_answer_to_http_1_0_ends_with_a_reset(void)
     do {
         last = read(fd, got, sizeof got);
     } while (last > 0);
-    CU_ASSERT(last < 0);
+    GV_ASSERT_THAT(last, <, 0);
     CU_ASSERT_EQUAL(errno, ECONNRESET);
     close(fd);
     gv_rig_stop(&rig);

@@ -59,10 +59,10 @@ static int idle_connection(void)
     char text[64 * 1024];
     snprintf(text, sizeof text, "GET /health HTTP/1.1\r\nHost: x\r\nx: %0*d", (int)head_bytes, 0);
     CU_ASSERT(gv_talk_send_text(fd, text));
-    GV_AWAIT(connection_bytes() > before + head_bytes / 2);
+    GV_AWAIT_THAT(connection_bytes(), >, before + head_bytes / 2);
     CU_ASSERT(gv_talk_send_text(fd, "\r\n\r\n"));
     CU_ASSERT_EQUAL(gv_talk_read_status(fd), 200);
-    GV_AWAIT(connection_bytes() < before + head_bytes / 2);
+    GV_AWAIT_THAT(connection_bytes(), <, before + head_bytes / 2);
     return fd;
 }
 
@@ -84,7 +84,7 @@ static void idle_connection_is_small_whatever_it_has_sent(void)
         for (size_t j = 0; j < CONNECTION_COUNT; j++) {
             fds[j] = use_connection(shapes[i]);
         }
-        GV_AWAIT(connection_bytes() <= before + (size_t)CONNECTION_COUNT * IDLE_BYTES_MAX);
+        GV_AWAIT_THAT(connection_bytes(), <=, before + (size_t)CONNECTION_COUNT * IDLE_BYTES_MAX);
         for (size_t j = 0; j < CONNECTION_COUNT; j++) {
             send_shape(fds[j], shapes[i]);
             CU_ASSERT_EQUAL(gv_talk_read_status(fds[j]), 200);
@@ -139,7 +139,7 @@ static void idle_connection_keeps_its_size_limits_after_a_reload(void)
     reloaded = rig.shared;
     reloaded.config = &config;
     gv_latest_set(rig.shared.latest, &reloaded);
-    GV_AWAIT(gv_latest_confirmed_count(rig.shared.latest) == 1);
+    GV_AWAIT_THAT(gv_latest_confirmed_count(rig.shared.latest), ==, 1);
     int fresh = gv_talk_connect(rig.port);
     send_shape(fresh, many_headers);
     CU_ASSERT_EQUAL(gv_talk_finish(fresh).status, 431);

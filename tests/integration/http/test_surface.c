@@ -60,7 +60,7 @@ static void cors_requests_of_other_origins_are_answered(void)
                         "Origin: https://a\r\nAuthorization: Bearer sesame\r\n", BODY);
     CU_ASSERT_EQUAL(reply.status, 200);
     expect_header(&reply, "Access-Control-Allow-Origin", "*");
-    CU_ASSERT_PTR_NULL(strstr(reply.head, "https://worker"));
+    GV_ASSERT_LACKS(reply.head, "https://worker");
     reply = gv_talk_ask(rig.port, "POST", CHAT, "Authorization: Bearer sesame\r\n", BODY);
     expect_header(&reply, "Access-Control-Allow-Origin", "https://worker");
     gv_rig_stop(&rig);
@@ -173,8 +173,8 @@ static void head_is_get_without_a_body(void)
     }
     CU_ASSERT_EQUAL(answers, 4);
     CU_ASSERT_EQUAL(*at, '\0');
-    CU_ASSERT_PTR_NOT_NULL(strstr(got, "HTTP/1.1 405 "));
-    CU_ASSERT_PTR_NOT_NULL(strstr(got, "Allow: POST, OPTIONS\r\n"));
+    GV_ASSERT_CONTAINS(got, "HTTP/1.1 405 ");
+    GV_ASSERT_CONTAINS(got, "Allow: POST, OPTIONS\r\n");
     close(fd);
     gv_rig_stop(&rig);
 }
@@ -193,7 +193,7 @@ static void the_request_id_comes_from_the_first_configured_header(void)
     expect_header(&reply, "x-request-id", "one");
     CU_ASSERT(gv_fake_was_sent(fake, "x-request-id: one-"));
     reply = gv_talk_ask(rig.port, "POST", CHAT, "X-Correlation-Id: no\r\n", BODY);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.head, "x-request-id: chatcmpl-"));
+    GV_ASSERT_CONTAINS(reply.head, "x-request-id: chatcmpl-");
     gv_rig_stop(&rig);
 }
 
@@ -213,7 +213,7 @@ static void each_endpoint_has_its_prefix_of_ids(void)
                         "{\"model\":\"m\",\"prompt\":\"a\",\"text\":\"a\",\"input\":\"a\","
                         "\"messages\":[]}");
         CU_ASSERT_EQUAL(reply.status, 200);
-        CU_ASSERT_PTR_NOT_NULL(strstr(reply.head, cases[i].prefix));
+        GV_ASSERT_CONTAINS(reply.head, cases[i].prefix);
     }
     gv_rig_stop(&rig);
 }
@@ -256,7 +256,7 @@ static void an_error_names_the_worker_by_its_id(void)
     gv_worker_identify(&worker);
     struct gv_reply reply = gv_talk_ask(rig.port, "POST", CHAT, NULL, BODY);
     GV_ASSERT_REPLY(reply, 502, worker.id);
-    CU_ASSERT_PTR_NULL(strstr(reply.body, "127.0.0.1"));
+    GV_ASSERT_LACKS(reply.body, "127.0.0.1");
     gv_rig_stop(&rig);
 }
 

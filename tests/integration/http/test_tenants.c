@@ -54,7 +54,7 @@ static void start_three(void)
     }
     CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
     for (int i = 0; i < 3; i++) { /* and have found each other */
-        GV_AWAIT_FATAL(has_third(&world.nodes[i]));
+        GV_AWAIT(has_third(&world.nodes[i]));
     }
 }
 
@@ -79,11 +79,13 @@ static long spend(int streak, long asks, double *passed_s, long *refused)
     double from_s = now_s();
     for (long i = 0; i < asks; i++) {
         struct gv_reply reply = ask(&world.nodes[i / streak % 3], "sk-acme");
-        CU_ASSERT_TRUE(reply.status == 200 || reply.status == 429);
+        if (reply.status != 200) {
+            CU_ASSERT_EQUAL(reply.status, 429);
+        }
         if (reply.status == 429) {
             *refused += 1;
-            CU_ASSERT_PTR_NOT_NULL(strstr(reply.head, "Retry-After: "));
-            CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "tenant_rate_limited"));
+            GV_ASSERT_CONTAINS(reply.head, "Retry-After: ");
+            GV_ASSERT_CONTAINS(reply.body, "tenant_rate_limited");
         }
         admitted += reply.status == 200;
     }
@@ -99,11 +101,12 @@ static void a_tenants_rate_limit_holds_over_all_nodes_together(void)
     long refused = 0;
     long admitted = spend(1, 1500, &passed_s, &refused);
     printf("  in turns: %ld of 1500 in %.2f s\n", admitted, passed_s);
-    CU_ASSERT_TRUE((double)admitted <= 1.05 * RATE * passed_s + RATE + 3);
-    CU_ASSERT_TRUE(admitted > 0 && admitted + refused == 1500);
+    GV_ASSERT_THAT((double)admitted, <=, 1.05 * RATE * passed_s + RATE + 3);
+    GV_ASSERT_THAT(admitted, >, 0);
+    CU_ASSERT_EQUAL(admitted + refused, 1500);
     admitted = spend(500, 1500, &passed_s, &refused); /* each to another node */
     printf("  in streaks: %ld of 1500 in %.2f s\n", admitted, passed_s);
-    CU_ASSERT_TRUE((double)admitted <= 1.05 * RATE * passed_s + RATE + 3);
+    GV_ASSERT_THAT((double)admitted, <=, 1.05 * RATE * passed_s + RATE + 3);
     CU_ASSERT_EQUAL(ask(&world.nodes[0], "sk-umb").status, 200); /* this tenant has no limit */
     gv_world_end(&world);
 }
@@ -120,7 +123,7 @@ static void a_single_busy_node_gets_nearly_the_whole_rate(void)
     GV_AWAIT(has_most_of_rate(&world.nodes[1]));
     gv_process_kill(&world.nodes[0].process);
     gv_process_kill(&world.nodes[2].process);
-    GV_AWAIT(share_of(&world.nodes[1]) == RATE);
+    GV_AWAIT_THAT(share_of(&world.nodes[1]), ==, RATE);
     gv_world_end(&world);
 }
 

@@ -97,7 +97,7 @@ static struct gv_world_node *start_https(const char *const *more)
     }
     gv_world_init(&world, 1, NULL);
     struct gv_world_node *node = gv_world_add_node(&world, flags);
-    GV_AWAIT_FATAL(gv_talk_get(node->metrics_port, "/readiness") == 200);
+    GV_AWAIT_THAT(gv_talk_get(node->metrics_port, "/readiness"), ==, 200);
     return node;
 }
 
@@ -108,13 +108,13 @@ static void clients_are_answered_over_https(void)
     struct gv_world_node *node = start_https(ARGS("--decision-headers"));
     CU_ASSERT_EQUAL(ask(node->port, "/health"), 200);
     CU_ASSERT_EQUAL(chat(node->port, BODY), 200);
-    CU_ASSERT_PTR_NOT_NULL(strstr(said, "chat.completion"));
+    GV_ASSERT_CONTAINS(said, "chat.completion");
     CU_ASSERT_EQUAL(chat(node->port, STREAM), 200);
-    CU_ASSERT_PTR_NOT_NULL(strstr(said, "data: [DONE]"));
+    GV_ASSERT_CONTAINS(said, "data: [DONE]");
     CU_ASSERT_EQUAL(curl(url_of("localhost", node->port, "/health"),
                          ARGS("-4", "--cacert", gv_cert("other_ca.pem"))),
                     0);
-    CU_ASSERT_PTR_NOT_NULL(strstr(said, "curl: (60)")); /* the certificate is not trusted */
+    GV_ASSERT_CONTAINS(said, "curl: (60)"); /* the certificate is not trusted */
     CU_ASSERT_EQUAL(curl(url_of("localhost", node->port, "/health"),
                          ARGS("--cacert", gv_cert("ca.pem"), "--tlsv1.1", "--tls-max", "1.1",
                               "--ciphers", "DEFAULT:@SECLEVEL=0")),
@@ -144,7 +144,7 @@ static void a_body_of_megabytes_arrives_whole(void)
     char data[320];
     (void)snprintf(data, sizeof data, "@%s", path);
     CU_ASSERT_EQUAL(chat(node->port, data), 200);
-    CU_ASSERT(gv_world_stat(&world.workers[0], "prompt_tokens") > 100000);
+    GV_ASSERT_THAT(gv_world_stat(&world.workers[0], "prompt_tokens"), >, 100000);
     gv_world_end(&world);
 }
 
@@ -168,7 +168,7 @@ static void plain_http_on_the_tls_port_is_answered_and_closed(void)
     struct gv_reply reply = gv_talk_ask(node->port, "GET", "/health", NULL, NULL);
     CU_ASSERT_EQUAL(reply.status, 400);
     CU_ASSERT_TRUE(reply.whole);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "https_required"));
+    GV_ASSERT_CONTAINS(reply.body, "https_required");
     int fd = gv_talk_connect(node->port);
     CU_ASSERT_TRUE(gv_talk_send_text(fd, "\x02\x01 nothing that anybody could understand"));
     CU_ASSERT_TRUE(gv_talk_read_end(fd));
@@ -186,7 +186,7 @@ static void a_slow_handshake_times_out_and_delays_no_other_client(void)
         ARGS("--threads", "1", "--tls-handshake-timeout-secs", "0.5", "--tls-max-handshakes", "2"));
     int slow = gv_talk_connect(node->port);
     CU_ASSERT_TRUE(gv_talk_send(slow, "\x16", 1));
-    GV_AWAIT(ask(node->port, "/health") == 200); /* at once, unless the machine is busy */
+    GV_AWAIT_THAT(ask(node->port, "/health"), ==, 200); /* at once, unless the machine is busy */
     CU_ASSERT_TRUE(gv_talk_read_end(slow));
     (void)close(slow);
     CU_ASSERT(counts(node, "clients", "timeout"));
@@ -217,7 +217,7 @@ static void one_address_cannot_use_up_all_handshakes(void)
     GV_AWAIT(counts(node, "clients", "too_many_of_address"));
     CU_ASSERT_FALSE(counts(node, "clients", "too_many"));
     (void)close(silent[0]);
-    GV_AWAIT(ask(node->port, "/health") == 200);
+    GV_AWAIT_THAT(ask(node->port, "/health"), ==, 200);
     (void)close(silent[1]);
     gv_world_end(&world);
 }
@@ -346,7 +346,7 @@ static void workers_are_used_over_https(void)
         200);
     const char *connections = strstr(said, "\"connections\":");
     CU_ASSERT_PTR_NOT_NULL_FATAL(connections);
-    CU_ASSERT(strtol(connections + 14, NULL, 10) <= 5);
+    GV_ASSERT_THAT(strtol(connections + 14, NULL, 10), <=, 5);
     gv_world_end(&world);
     end_engine(&open);
     end_engine(&closed);
@@ -380,7 +380,7 @@ static void a_worker_with_an_invalid_certificate_is_not_ready_and_has_a_reason(v
     CU_ASSERT(counts(node, "workers", "certificate_expired"));
     CU_ASSERT(counts(node, "workers", "wrong_host"));
     CU_ASSERT(counts(node, "workers", "unknown_ca"));
-    CU_ASSERT_FALSE(gv_talk_get(node->metrics_port, "/readiness") == 200);
+    CU_ASSERT_NOT_EQUAL(gv_talk_get(node->metrics_port, "/readiness"), 200);
     gv_world_end(&world);
     end_engine(&expired);
     end_engine(&elsewhere);
@@ -404,7 +404,7 @@ static void a_failed_handshake_is_retried_like_a_refused_connection(void)
     struct gv_world_node *node = gv_world_start_alone(
         &world, ARGS("--worker-urls", url, "--ca-cert-path", gv_cert("ca.pem"),
                      "--retry-max-retries", "2", "--retry-initial-backoff-ms", "1"));
-    GV_AWAIT_FATAL(gv_talk_get(node->metrics_port, "/readiness") == 200);
+    GV_AWAIT_THAT(gv_talk_get(node->metrics_port, "/readiness"), ==, 200);
     CU_ASSERT_FATAL(gv_cert_replace("expired.pem", cert) && gv_cert_replace("expired.key", key));
     gv_process_signal(&engine.process, SIGHUP);
     CU_ASSERT_TRUE(gv_process_await(&engine.process, "tls.expired", NULL, 0));
@@ -444,7 +444,7 @@ static void vinectl_works_over_https(void)
                          ARGS("--cacert", gv_cert("ca.pem"), "--cert", gv_cert("client.pem"),
                               "--key", gv_cert("client.key"))),
                     200);
-    CU_ASSERT_PTR_NOT_NULL(strstr(said, "gv_tls_handshakes_total{of=\"admin\",outcome=\"ok\"}"));
+    GV_ASSERT_CONTAINS(said, "gv_tls_handshakes_total{of=\"admin\",outcome=\"ok\"}");
     CU_ASSERT_EQUAL(gv_talk_get(node->metrics_port, "/metrics"), 400);
     char data[160];
     char admin[160];
@@ -452,9 +452,9 @@ static void vinectl_works_over_https(void)
     (void)snprintf(admin, sizeof admin, "%s", url_of("127.0.0.1", node->metrics_port, ""));
     CU_ASSERT_TRUE(gv_process_await(&node->process, "node.ready", NULL, 0));
     CU_ASSERT_EQUAL(vinectl(data, ARGS("--cacert", gv_cert("ca.pem"))), 0);
-    CU_ASSERT_PTR_NOT_NULL(strstr(said, "healthy: 1 node of"));
+    GV_ASSERT_CONTAINS(said, "healthy: 1 node of");
     CU_ASSERT_EQUAL(vinectl(data, ARGS("--timeout", "30")), 3);
-    CU_ASSERT_PTR_NOT_NULL(strstr(said, "certificate of /CN=server: unable to get local issuer"));
+    GV_ASSERT_CONTAINS(said, "certificate of /CN=server: unable to get local issuer");
     CU_ASSERT_EQUAL(vinectl(admin, ARGS("--cacert", gv_cert("ca.pem"))), 3);
     CU_ASSERT_EQUAL(vinectl(admin, ARGS("--cacert", gv_cert("ca.pem"), "--cert",
                                         gv_cert("client.pem"), "--key", gv_cert("client.key"))),

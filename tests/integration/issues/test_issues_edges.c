@@ -112,7 +112,7 @@ static void probes_and_requests_use_the_same_client_certificate(void)
                                  "0.1",
                                  NULL};
     struct gv_world_node *node = gv_world_start_alone(&world, known);
-    GV_AWAIT(gv_world_healthy(node) == 1); /* that is the probe */
+    GV_AWAIT_THAT(gv_world_healthy(node), ==, 1); /* that is the probe */
     CU_ASSERT_EQUAL(gv_world_chat(node, "hello", worker, sizeof worker), 200);
     CU_ASSERT_STRING_EQUAL(worker, url);
     gv_world_end(&world);
@@ -230,7 +230,7 @@ static struct gv_world_node *start_named(uint16_t port, char *url, size_t size)
                                  "1", /* each loop resolves names for itself */
                                  NULL};
     struct gv_world_node *node = gv_world_start_alone(&world, flags);
-    GV_AWAIT_FATAL(gv_world_healthy(node) == 1);
+    GV_AWAIT_THAT(gv_world_healthy(node), ==, 1);
     return node;
 }
 
@@ -246,10 +246,10 @@ static void an_engine_with_a_new_address_is_found_by_its_name(void)
     struct gv_world_node *node = start_named(port, url, sizeof url);
     CU_ASSERT_EQUAL(gv_world_chat(node, "at home", NULL, 0), 200);
     gv_process_kill(&first);
-    GV_AWAIT(gv_world_healthy(node) == NONE); /* not healthy while there is no engine */
+    GV_AWAIT_THAT(gv_world_healthy(node), ==, NONE); /* not healthy while there is no engine */
     (void)start_engine(&second, "127.0.0.2", port);
     atomic_store(&names.address, inet_addr("127.0.0.2"));
-    GV_AWAIT(gv_world_healthy(node) == 1); /* without any message to the router */
+    GV_AWAIT_THAT(gv_world_healthy(node), ==, 1); /* without any message to the router */
     CU_ASSERT_EQUAL(gv_world_chat(node, "at the new home", NULL, 0), 200);
     gv_world_end(&world);
     CU_ASSERT_TRUE(gv_process_end(&second));
@@ -360,7 +360,7 @@ static void a_node_raises_its_limit_of_descriptors(void)
     char limit[32] = "";
     CU_ASSERT_TRUE(gv_process_await(&node->process, "node.starting", line, sizeof line));
     CU_ASSERT_TRUE(gv_line_value(line, "file_limit", limit, sizeof limit));
-    CU_ASSERT_TRUE(strtoul(limit, NULL, 10) > 2 * CLIENTS);
+    GV_ASSERT_THAT(strtoul(limit, NULL, 10), >, 2 * CLIENTS);
     gv_world_fault(&world.workers[0], NEVER);
     for (int i = 0; i < CLIENTS; i++) { /* each needs two descriptors of the node */
         fds[i] = gv_world_send_chat(node, "a stream", true);

@@ -17,7 +17,7 @@ static void a_router_without_workers_is_not_ready_and_says_so(void)
     GV_AWAIT(gv_talk_answers(node->port, "/readiness", 503, "insufficient healthy workers"));
     struct gv_reply reply = gv_talk_finish(gv_world_send_chat(node, "anybody there?", false));
     GV_ASSERT_REPLY(reply, 503, "pool regular");
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "0 of 0 workers"));
+    GV_ASSERT_CONTAINS(reply.body, "0 of 0 workers");
     gv_world_end(&world);
 }
 
@@ -54,7 +54,7 @@ static void the_error_and_the_worker_list_have_the_reason(void)
     struct gv_world_node *node = gv_world_start(&world, 2, flags);
     gv_world_fault(&world.workers[0], "{\"kind\":\"health_down\",\"count\":0,\"status\":500}");
     gv_process_kill(&world.workers[1].process);
-    GV_AWAIT(gv_talk_get(node->port, "/readiness") == 503);
+    GV_AWAIT_THAT(gv_talk_get(node->port, "/readiness"), ==, 503);
     struct gv_reply reply = gv_talk_finish(gv_world_send_chat(node, "anybody there?", false));
     GV_ASSERT_REPLY(reply, 503, "pool regular, model 'mock-model': 2 of 2 workers, 2 not_ready");
     GV_AWAIT(gv_talk_answers(node->port, "/grapevine/v1/workers", 200, "health probe: status 500"));
@@ -69,10 +69,10 @@ static void a_restarted_worker_is_used_again_with_an_empty_cache(void)
     struct gv_world_node *node = gv_world_start(&world, 1, watchful);
     struct gv_world_worker *worker = &world.workers[0];
     CU_ASSERT_EQUAL(gv_world_chat_seed(node, 1, NULL), 200);
-    CU_ASSERT_TRUE(gv_world_number(node, "/grapevine/v1/workers", worker->url, "blocks") > 0);
+    GV_ASSERT_THAT(gv_world_number(node, "/grapevine/v1/workers", worker->url, "blocks"), >, 0);
     for (int i = 0; i < 3; i++) {
         gv_process_kill(&worker->process);
-        GV_AWAIT(gv_talk_get(node->port, "/readiness") == 503);
+        GV_AWAIT_THAT(gv_talk_get(node->port, "/readiness"), ==, 503);
         gv_world_restart_worker(&world, worker);
         CU_ASSERT_TRUE(gv_world_await_ready(&world));
         CU_ASSERT_EQUAL(gv_world_number(node, "/grapevine/v1/workers", worker->url, "blocks"), 0);
@@ -90,8 +90,8 @@ static void a_worker_learned_over_the_mesh_is_probed_before_it_is_used(void)
     struct gv_world_worker *worker = gv_world_add_worker(&world, "regular");
     struct gv_world_node *friend = gv_world_add_node(&world, NULL);
     CU_ASSERT_TRUE_FATAL(gv_world_await_members(&world, 2));
-    GV_AWAIT_FATAL(gv_talk_answers(friend->port, "/readiness", 200, "\"healthy_workers\":1"));
-    GV_AWAIT_FATAL(gv_world_load(stranger, world.workers[0].url) >= 0);
+    GV_AWAIT(gv_talk_answers(friend->port, "/readiness", 200, "\"healthy_workers\":1"));
+    GV_AWAIT_THAT(gv_world_load(stranger, world.workers[0].url), >=, 0);
     for (int i = 0; i < 5; i++) {
         CU_ASSERT_EQUAL(gv_world_chat_seed(friend, i, NULL), 200);
     }
@@ -226,7 +226,7 @@ static void after_sigterm_a_node_is_unready_but_still_serves(void)
     CU_ASSERT_EQUAL(gv_world_chat_seed(node, 1, NULL), 200);
     uint64_t second_at_ms = gv_test_now_ms();
     CU_ASSERT_EQUAL(gv_process_stop(&node->process), 1);
-    CU_ASSERT_TRUE(gv_test_now_ms() - second_at_ms < 50000);
+    GV_ASSERT_THAT(gv_test_now_ms() - second_at_ms, <, 50000);
     gv_world_end(&world);
 }
 
@@ -242,8 +242,9 @@ static void after_sigterm_a_stream_under_way_is_completed(void)
     CU_ASSERT_TRUE(gv_talk_read_until(fd, "{\"content\":", seen, sizeof seen));
     gv_process_signal(&node->process, SIGTERM);
     CU_ASSERT_TRUE(gv_process_await(&node->process, "node.draining", NULL, 0));
-    CU_ASSERT_TRUE(strstr(seen, "[DONE]") != NULL ||
-                   gv_talk_read_until(fd, "[DONE]\n\n\r\n0\r\n\r\n", seen, sizeof seen));
+    if (strstr(seen, "[DONE]") == NULL) {
+        CU_ASSERT(gv_talk_read_until(fd, "[DONE]\n\n\r\n0\r\n\r\n", seen, sizeof seen));
+    }
     close(fd);
     CU_ASSERT_EQUAL(gv_process_wait(&node->process), 0);
     CU_ASSERT_EQUAL(gv_world_stat(&world.workers[0], "finished"), 1);
@@ -261,12 +262,12 @@ static void the_admin_port_answers_while_the_data_port_is_full(void)
     gv_world_add_worker(&world, "regular");
     struct gv_world_node *node = gv_world_add_node(&world, flags);
     /* Not on the data port, where this connection would count until the node has seen it close. */
-    GV_AWAIT_FATAL(gv_talk_get(node->metrics_port, "/readiness") == 200);
+    GV_AWAIT_THAT(gv_talk_get(node->metrics_port, "/readiness"), ==, 200);
     int fds[CLIENTS];
     gv_world_fault(&world.workers[0], "{\"kind\":\"hang_before_head\",\"count\":0}");
     for (int i = 0; i < CLIENTS; i++) {
         fds[i] = gv_talk_connect(node->port);
-        CU_ASSERT_TRUE_FATAL(fds[i] >= 0);
+        GV_ASSERT_THAT_FATAL(fds[i], >=, 0);
         (void)gv_talk_send_text(fds[i], "POST /v1/completions HTTP/1.1\r\nHost: x\r\n"
                                         "Content-Type: application/json\r\nContent-Length: 41\r\n"
                                         "\r\n{\"model\":\"mock-model\",\"prompt\":\"hold on\"}");

@@ -57,7 +57,9 @@ static void fail_leg(struct gv_world_worker *failing, struct gv_world_worker *ot
     for (int i = 0; i < 3; i++) {
         gv_world_fault(failing, faults[i]);
         struct gv_reply reply = gv_talk_finish(gv_world_send_chat(node, "tell me", i % 2 == 0));
-        CU_ASSERT_TRUE(reply.status == 500 || reply.status == 502);
+        if (reply.status != 500) {
+            CU_ASSERT_EQUAL(reply.status, 502);
+        }
         CU_ASSERT_TRUE(reply.whole);
         CU_ASSERT_TRUE(gv_world_await_load(node, other->url, 0));
         GV_AWAIT(gave_up_all(other));
@@ -120,11 +122,10 @@ static void bootstrap_fields_of_a_client_never_reach_an_engine(void)
         for (size_t w = 0; w < world.worker_count; w++) {
             struct gv_reply reply =
                 gv_talk_ask(world.workers[w].port, "GET", "/_mock/stats", NULL, NULL);
-            CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "bootstrap_room"));
-            CU_ASSERT_PTR_NULL(
-                strstr(reply.body, "7000000077")); /* too long for one of our ports */
-            CU_ASSERT_PTR_NULL(strstr(reply.body, "evil"));
-            CU_ASSERT_PTR_NULL(strstr(reply.body, "\\\\u00"));
+            GV_ASSERT_CONTAINS(reply.body, "bootstrap_room");
+            GV_ASSERT_LACKS(reply.body, "7000000077"); /* too long for one of our ports */
+            GV_ASSERT_LACKS(reply.body, "evil");
+            GV_ASSERT_LACKS(reply.body, "\\\\u00");
         }
     }
     gv_world_end(&world);
@@ -162,7 +163,7 @@ static void usage_is_passed_on_unchanged(void)
     int fd = gv_world_send_chat(node, prompt, false);
     struct gv_reply reply = gv_talk_read(fd);
     usage_of(&reply, routed, sizeof routed);
-    CU_ASSERT_TRUE(gv_reply_number(&reply, "cached_tokens") > 0);
+    GV_ASSERT_THAT(gv_reply_number(&reply, "cached_tokens"), >, 0);
     close(fd);
 
     int side = send_half(prefill, prompt);
@@ -172,7 +173,7 @@ static void usage_is_passed_on_unchanged(void)
     CU_ASSERT_EQUAL(reply.status, 200);
     close(fd);
     close(side);
-    CU_ASSERT_PTR_NOT_NULL(strstr(direct, "prompt_tokens_details"));
+    GV_ASSERT_CONTAINS(direct, "prompt_tokens_details");
     CU_ASSERT_STRING_EQUAL(routed, direct);
     gv_world_end(&world);
 }
@@ -185,13 +186,13 @@ static void a_stream_of_a_pair_is_passed_on_token_by_token(void)
     int fd = gv_world_send_chat(node, "tell me", true);
     struct gv_reply reply = gv_talk_finish(fd);
     CU_ASSERT_TRUE(reply.whole);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.head, "text/event-stream"));
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "data: [DONE]\n\n"));
+    GV_ASSERT_CONTAINS(reply.head, "text/event-stream");
+    GV_ASSERT_CONTAINS(reply.body, "data: [DONE]\n\n");
 
     gv_world_fault(decode, "{\"kind\":\"hang_mid_stream\",\"after_bytes\":600}");
     fd = gv_world_send_chat(node, "tell me", true);
     CU_ASSERT_TRUE(gv_talk_read_until(fd, "{\"content\":\" the\"}", seen, sizeof seen));
-    CU_ASSERT_PTR_NULL(strstr(seen, "[DONE]"));
+    GV_ASSERT_LACKS(seen, "[DONE]");
     CU_ASSERT_EQUAL(gv_world_stat(decode, "finished"), 1);
     gv_talk_reset(fd);
     CU_ASSERT_TRUE(gv_world_await_stat(decode, "aborted", 1));
@@ -230,11 +231,11 @@ static void at_a_low_rate_all_prefill_workers_are_used(void)
         CU_ASSERT_EQUAL(gv_world_chat_seed(node, i, NULL), 200);
     }
     for (size_t i = 0; i < 3; i++) { /* a fair share is 80 */
-        CU_ASSERT_TRUE(gv_world_stat(&prefill[i], "finished") >= 40);
-        CU_ASSERT_TRUE(gv_world_stat(&prefill[i], "finished") <= 120);
+        GV_ASSERT_THAT(gv_world_stat(&prefill[i], "finished"), >=, 40);
+        GV_ASSERT_THAT(gv_world_stat(&prefill[i], "finished"), <=, 120);
     }
-    CU_ASSERT_TRUE(gv_world_stat(&decode[0], "finished") >= 75); /* a fair share is 120 */
-    CU_ASSERT_TRUE(gv_world_stat(&decode[1], "finished") >= 75);
+    GV_ASSERT_THAT(gv_world_stat(&decode[0], "finished"), >=, 75); /* a fair share is 120 */
+    GV_ASSERT_THAT(gv_world_stat(&decode[1], "finished"), >=, 75);
     gv_world_end(&world);
 }
 
@@ -257,8 +258,8 @@ static void slow_prefills_are_counted_before_their_first_answer(void)
     }
     CU_ASSERT_EQUAL(gv_world_load(node, prefill[0].url) + gv_world_load(node, prefill[1].url),
                     CLIENTS);
-    CU_ASSERT_TRUE(gv_world_stat(&prefill[0], "requests") >= 7);
-    CU_ASSERT_TRUE(gv_world_stat(&prefill[1], "requests") >= 7);
+    GV_ASSERT_THAT(gv_world_stat(&prefill[0], "requests"), >=, 7);
+    GV_ASSERT_THAT(gv_world_stat(&prefill[1], "requests"), >=, 7);
     for (int i = 0; i < CLIENTS; i++) {
         close(fds[i]);
     }
@@ -327,7 +328,7 @@ static void after_many_faults_of_pairs_no_load_is_left(void)
             close(fds[i]);
         }
     }
-    CU_ASSERT_TRUE(answered > BATCHES * CLIENTS / 4);
+    GV_ASSERT_THAT(answered, >, BATCHES * CLIENTS / 4);
     CU_ASSERT_TRUE(gv_world_await_idle(&world));
     gv_world_end(&world);
 }
@@ -338,12 +339,12 @@ static void without_a_decode_worker_the_error_names_pool_and_states(void)
     add_engines(1, 1);
     gv_world_fault(decode, "{\"kind\":\"health_down\",\"count\":0}");
     struct gv_world_node *node = gv_world_add_node(&world, NULL);
-    GV_AWAIT_FATAL(gv_world_number(node, "/grapevine/v1/status", "\"prefill\"", "ready") == 1);
+    GV_AWAIT_THAT(gv_world_number(node, "/grapevine/v1/status", "\"prefill\"", "ready"), ==, 1);
     CU_ASSERT_TRUE_FATAL(gv_world_await_started(node));
     struct gv_reply reply = gv_talk_finish(gv_world_send_chat(node, "tell me", false));
     GV_ASSERT_REPLY(reply, 503, "pool decode, model 'mock-model': 1 of 1 workers");
-    CU_ASSERT_PTR_NULL(strstr(reply.body, "1 ready"));
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "server_selection_failed"));
+    GV_ASSERT_LACKS(reply.body, "1 ready");
+    GV_ASSERT_CONTAINS(reply.body, "server_selection_failed");
     CU_ASSERT_EQUAL(gv_talk_get(node->port, "/readiness"), 503);
     CU_ASSERT_EQUAL(gv_world_sum(&world, "requests"), 0);
     gv_world_order(decode, "reset");

@@ -24,8 +24,8 @@ static void an_engine_that_hangs_gives_504_and_is_avoided(void)
     CU_ASSERT_EQUAL(reply.status, 504);
     char id[64];
     gv_world_worker_id(node, world.workers[0].url, id);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, id));
-    CU_ASSERT_PTR_NULL(strstr(reply.body, world.workers[0].url));
+    GV_ASSERT_CONTAINS(reply.body, id);
+    GV_ASSERT_LACKS(reply.body, world.workers[0].url);
     close(fd);
     CU_ASSERT_TRUE(gv_world_await_stat(&world.workers[0], "aborted", 1));
     CU_ASSERT_TRUE(gv_world_await_idle(&world));
@@ -78,12 +78,12 @@ static void a_failed_attempt_is_retried_at_once_on_another_worker(void)
             char worker[GV_WORLD_URL_BYTES];
             CU_ASSERT_EQUAL(chat(node, 1000 * (int)kind + i, worker), 200);
             CU_ASSERT_STRING_EQUAL(worker, world.workers[2].url);
-            CU_ASSERT_TRUE(gv_world_stat(&world.workers[0], "requests") <= i);
-            CU_ASSERT_TRUE(gv_world_stat(&world.workers[1], "requests") <= i);
+            GV_ASSERT_THAT(gv_world_stat(&world.workers[0], "requests"), <=, i);
+            GV_ASSERT_THAT(gv_world_stat(&world.workers[1], "requests"), <=, i);
         }
-        CU_ASSERT_TRUE(gv_world_stat(&world.workers[0], "requests") +
-                           gv_world_stat(&world.workers[1], "requests") >
-                       0);
+        GV_ASSERT_THAT(gv_world_stat(&world.workers[0], "requests") +
+                           gv_world_stat(&world.workers[1], "requests"),
+                       >, 0);
     }
     CU_ASSERT_TRUE(gv_world_await_idle(&world));
     gv_world_end(&world);
@@ -107,9 +107,9 @@ static void a_failing_worker_is_excluded_and_the_policy_still_applies(void)
             CU_ASSERT_STRING_EQUAL(worker, again);
         }
     }
-    CU_ASSERT_TRUE(gv_world_stat(sick, "requests") <= 3); /* the sum of both loops */
-    CU_ASSERT_TRUE(gv_world_stat(&world.workers[0], "requests") >= 40);
-    CU_ASSERT_TRUE(gv_world_stat(&world.workers[2], "requests") >= 40);
+    GV_ASSERT_THAT(gv_world_stat(sick, "requests"), <=, 3); /* the sum of both loops */
+    GV_ASSERT_THAT(gv_world_stat(&world.workers[0], "requests"), >=, 40);
+    GV_ASSERT_THAT(gv_world_stat(&world.workers[2], "requests"), >=, 40);
     gv_world_end(&world);
 }
 
@@ -142,12 +142,11 @@ static void probes_and_requests_use_the_engines_key_not_the_clients(void)
                     200);
     free(body);
     struct gv_reply reply = gv_talk_ask(world.workers[0].port, "GET", "/_mock/stats", NULL, NULL);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "[\"Authorization\",\"Bearer engine-secret\"]"));
-    CU_ASSERT_PTR_NULL(strstr(reply.body, "client-secret"));
+    GV_ASSERT_CONTAINS(reply.body, "[\"Authorization\",\"Bearer engine-secret\"]");
+    GV_ASSERT_LACKS(reply.body, "client-secret");
     reply = gv_talk_ask(node->port, "GET", "/v1/models", "Authorization: Bearer client-secret\r\n",
                         NULL);
-    CU_ASSERT_PTR_NOT_NULL(
-        strstr(reply.body, "mock-model")); /* this is returned only with the right key */
+    GV_ASSERT_CONTAINS(reply.body, "mock-model"); /* this is returned only with the right key */
     CU_ASSERT_FALSE(gv_process_has_said(&node->process, "engine-secret"));
     CU_ASSERT_FALSE(gv_process_has_said(&node->process, "client-secret"));
     gv_world_end(&world);
@@ -230,7 +229,7 @@ static void after_many_aborts_and_faults_no_load_is_left(void)
     for (size_t i = 0; i < world.worker_count; i++) {
         gv_world_order(&world.workers[i], "reset");
     }
-    CU_ASSERT_TRUE(answered > STORM_BATCHES * STORM_CLIENTS / 3);
+    GV_ASSERT_THAT(answered, >, STORM_BATCHES * STORM_CLIENTS / 3);
     CU_ASSERT_TRUE(gv_world_await_idle(&world));
     GV_AWAIT(gv_talk_says_both(node->metrics_port, "/metrics", "\ngv_exchanges{loop=\"0\"} 0\n",
                                "\ngv_exchanges{loop=\"1\"} 0\n"));

@@ -23,7 +23,7 @@ static struct gv_world_worker *hold(struct gv_world_node *node, int seed)
         sum += before[i];
     }
     gv_world_prompt(prompt, sizeof prompt, seed);
-    CU_ASSERT_TRUE_FATAL(held_count < HELD_MAX);
+    GV_ASSERT_THAT_FATAL(held_count, <, HELD_MAX);
     held[held_count++] = gv_world_send_chat(node, prompt, false);
     CU_ASSERT_TRUE_FATAL(gv_world_await_sum(&world, "requests", sum + 1));
     for (size_t i = 0; i < world.worker_count; i++) {
@@ -71,7 +71,7 @@ static void expect_spread(long least, long most)
         if (requests < least || requests > most) {
             printf("worker %zu got %ld, not %ld to %ld\n", i, requests, least, most);
         }
-        CU_ASSERT_TRUE(requests >= least && requests <= most);
+        GV_ASSERT_BETWEEN(requests, least, most);
     }
 }
 
@@ -93,10 +93,11 @@ static void a_stalled_worker_gets_almost_no_new_prompts(void)
             close(held[held_count]);
         }
     }
-    CU_ASSERT_TRUE(gv_world_stat(stalled, "requests") <= PROMPTS / 50);
+    GV_ASSERT_THAT(gv_world_stat(stalled, "requests"), <=, PROMPTS / 50);
     for (size_t i = 0; i < world.worker_count; i++) {
-        CU_ASSERT_TRUE(&world.workers[i] == stalled ||
-                       gv_world_stat(&world.workers[i], "finished") >= PROMPTS / 10);
+        if (&world.workers[i] != stalled) {
+            GV_ASSERT_THAT(gv_world_stat(&world.workers[i], "finished"), >=, PROMPTS / 10);
+        }
     }
     release_all_requests();
     gv_world_end(&world);
@@ -184,7 +185,9 @@ static void a_stuck_worker_gets_no_more_than_the_threshold_with_any_policy(void)
             }
         }
         long got = gv_world_stat(stuck, "requests");
-        CU_ASSERT_TRUE(got > 0 && got <= APART + 1); /* one more would be out of balance */
+        /* one more would be out of balance */
+        GV_ASSERT_THAT(got, >, 0);
+        GV_ASSERT_THAT(got, <=, APART + 1);
         release_all_requests();
         gv_world_end(&world);
     }
@@ -207,7 +210,7 @@ static void a_hot_prompt_spreads_before_its_worker_is_overloaded(void)
         least = requests < least ? requests : least;
         most = requests > most ? requests : most;
     }
-    CU_ASSERT_TRUE(most - least <= 7);
+    GV_ASSERT_THAT(most - least, <=, 7);
     release_all_requests();
     gv_world_end(&world);
 }
@@ -291,13 +294,14 @@ static void all_turns_of_a_conversation_use_the_same_worker(void)
         if (turn == 0) {
             snprintf(first, sizeof first, "%s", worker);
         } else {
-            CU_ASSERT_TRUE(gv_reply_number(&reply, "cached_tokens") > 150L * turn);
+            GV_ASSERT_THAT(gv_reply_number(&reply, "cached_tokens"), >, 150L * turn);
         }
         int known;
         int asked;
         read_match(&reply, &known, &asked);
-        CU_ASSERT_TRUE(known >= asked_before - 1 &&
-                       known < asked); /* all blocks but a partial one */
+        /* all blocks but a partial one */
+        GV_ASSERT_THAT(known, >=, asked_before - 1);
+        GV_ASSERT_THAT(known, <, asked);
         asked_before = asked;
         CU_ASSERT_STRING_EQUAL(worker, first);
     }
@@ -331,9 +335,10 @@ static void predicted_cache_hits_are_confirmed_by_the_engines(void)
     }
     double predicted = metric(node, "gv_cached_tokens_predicted_total");
     double reported = metric(node, "gv_cached_tokens_reported_total");
-    CU_ASSERT_TRUE(predicted > 80 * 150); /* 4 of 5 rounds of about 225 tokens */
-    CU_ASSERT_TRUE(reported > 0.8 * predicted && reported < 1.2 * predicted);
-    CU_ASSERT_TRUE((double)gv_world_sum(&world, "cached_tokens") >= reported);
+    GV_ASSERT_THAT(predicted, >, 80 * 150); /* 4 of 5 rounds of about 225 tokens */
+    GV_ASSERT_THAT(reported, >, 0.8 * predicted);
+    GV_ASSERT_THAT(reported, <, 1.2 * predicted);
+    GV_ASSERT_THAT((double)gv_world_sum(&world, "cached_tokens"), >=, reported);
     gv_world_end(&world);
 }
 
@@ -374,7 +379,7 @@ static void a_worker_added_later_is_chosen_by_the_same_rules(void)
     char body[700];
     snprintf(body, sizeof body, "{\"url\":\"%s\"}", late->url);
     CU_ASSERT_EQUAL(gv_talk_status(node->port, "POST", "/workers", NULL, body), 202);
-    GV_AWAIT_FATAL(gv_world_healthy(node) == 2);
+    GV_AWAIT_THAT(gv_world_healthy(node), ==, 2);
     int seed = -1;
     char worker[GV_WORLD_URL_BYTES] = "";
     while (strcmp(worker, late->url) != 0 && seed < 60) { /* until a cache miss reaches it */
@@ -392,7 +397,7 @@ static void a_worker_added_later_is_chosen_by_the_same_rules(void)
             gv_talk_ask(node->port, "POST", "/v1/chat/completions", NULL, again);
         GV_ASSERT_HEADER(&reply, "x-grapevine-worker", late->url);
         read_match(&reply, &known, &asked);
-        CU_ASSERT_TRUE(asked > 0);
+        GV_ASSERT_THAT(asked, >, 0);
         CU_ASSERT_EQUAL(known, asked);
     }
     free(again);

@@ -13,8 +13,8 @@ static void the_first_token_arrives_before_the_last_is_generated(void)
     char seen[8192];
     int fd = gv_world_send_chat(node, "tell me", true);
     CU_ASSERT_TRUE(gv_talk_read_until(fd, "{\"content\":\" the\"}", seen, sizeof seen));
-    CU_ASSERT_PTR_NOT_NULL(strstr(seen, "text/event-stream"));
-    CU_ASSERT_PTR_NULL(strstr(seen, "[DONE]"));
+    GV_ASSERT_CONTAINS(seen, "text/event-stream");
+    GV_ASSERT_LACKS(seen, "[DONE]");
     CU_ASSERT_EQUAL(gv_world_stat(&world.workers[0], "finished"), 0);
     close(fd);
     gv_world_end(&world);
@@ -101,7 +101,9 @@ static void a_stream_that_stalls_is_cut_and_does_not_look_complete(void)
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT(reply.is_cut);
     const char *error = strstr(reply.body, "data: {\"error\"");
-    CU_ASSERT(error != NULL && error > reply.body && error <= reply.body + 800);
+    CU_ASSERT_PTR_NOT_NULL_FATAL(error);
+    GV_ASSERT_THAT(error, >, reply.body);
+    GV_ASSERT_THAT(error, <=, reply.body + 800);
     close(fd);
     CU_ASSERT_TRUE(gv_world_await_stat(&world.workers[0], "aborted", 1));
     CU_ASSERT_TRUE(gv_world_await_idle(&world));
@@ -152,9 +154,9 @@ static void the_host_header_is_that_of_the_engine(void)
     free(body);
     struct gv_reply reply = gv_talk_ask(world.workers[0].port, "GET", "/_mock/stats", NULL, NULL);
     snprintf(wanted, sizeof wanted, "[\"Host\",\"127.0.0.1:%u\"]", (unsigned)world.workers[0].port);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, wanted));
+    GV_ASSERT_CONTAINS(reply.body, wanted);
     snprintf(wanted, sizeof wanted, "127.0.0.1:%u\"", (unsigned)node->port);
-    CU_ASSERT_PTR_NULL(strstr(reply.body, wanted));
+    GV_ASSERT_LACKS(reply.body, wanted);
     gv_world_end(&world);
 }
 

@@ -54,7 +54,7 @@ static inline int send_turn(size_t index, size_t turn)
 
 static inline void play_a_second(void)
 {
-    CU_ASSERT_FATAL(++sessions.played_s <= PLAYED_MAX_S);
+    GV_ASSERT_THAT_FATAL(++sessions.played_s, <=, PLAYED_MAX_S);
     for (uint64_t end_ms = gv_test_now_ms() + 1000; gv_test_now_ms() < end_ms; gv_test_pause()) {
         for (size_t i = 0; i < sessions.count; i++) {
             struct session *session = &sessions.each[i];

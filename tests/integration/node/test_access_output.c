@@ -47,7 +47,7 @@ static void a_file_gets_the_lines_at_any_level_while_the_node_runs(void)
     char path[PATH_BYTES];
     struct gv_world_node *node = start(path_of(path, "levels"), "--log-level=error");
     ask(node, "/workers", 3);
-    GV_AWAIT(gv_test_count_lines(path, GOOD) == 3);
+    GV_AWAIT_THAT(gv_test_count_lines(path, GOOD), ==, 3);
     CU_ASSERT_EQUAL(gv_process_stop(&node->process), 0);
     CU_ASSERT_EQUAL(gv_test_count_lines(node->process.log, GOOD), 0);
 }
@@ -90,7 +90,9 @@ static void a_sample_has_its_share_of_successes_and_all_failures(void)
     ask(node, "/v1/embeddings", 20);
     CU_ASSERT_EQUAL(gv_process_stop(&node->process), 0);
     int count = gv_test_count_lines(node->process.log, GOOD);
-    CU_ASSERT_TRUE(count > 10 && count < 95); /* more than six standard deviations around 50 */
+    /* more than six standard deviations around 50 */
+    GV_ASSERT_THAT(count, >, 10);
+    GV_ASSERT_THAT(count, <, 95);
     CU_ASSERT_EQUAL(gv_test_count_lines(node->process.log, FAILED), 20);
 }
 

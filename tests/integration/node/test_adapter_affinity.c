@@ -71,7 +71,7 @@ static void sixteen_adapters_settle_in_sixteen_slots(void)
 {
     for (int nodes = 1; nodes <= 3; nodes += 2) {
         start(4, ARGS(VLLM, "--adapters", "16", "--max-loras", "4"), nodes);
-        CU_ASSERT(loads_for(COMPLETIONS, BY_MODEL, 16, 400) <= 50);
+        GV_ASSERT_THAT(loads_for(COMPLETIONS, BY_MODEL, 16, 400), <=, 50);
     }
 }
 
@@ -82,7 +82,7 @@ static void every_way_to_name_an_adapter_counts(void)
                                           {"sglang", COMPLETIONS, "\"lora_path\":\"lora-"}};
     for (size_t i = 0; i < sizeof ways / sizeof ways[0]; i++) {
         start(4, ARGS(TIMED, "--kind", ways[i][0], "--adapters", "8", "--max-loras", "2"), 3);
-        CU_ASSERT(loads_for(ways[i][1], ways[i][2], 8, 120) <= 35);
+        GV_ASSERT_THAT(loads_for(ways[i][1], ways[i][2], 8, 120), <=, 35);
     }
 }
 
@@ -96,7 +96,7 @@ static void both_pools_of_pairs_keep_their_adapters_with_or_without_a_cache(void
             gv_world_add_worker(&world, i < 3 ? "prefill" : "decode");
         }
         gv_world_add_cluster(&world, 3, ARGS("--pd-protocol", "vllm"));
-        CU_ASSERT(loads_for(COMPLETIONS, BY_MODEL, 6, 120) <= 50);
+        GV_ASSERT_THAT(loads_for(COMPLETIONS, BY_MODEL, 6, 120), <=, 50);
     }
 }
 
@@ -152,8 +152,8 @@ static void aliases_cost_nothing_and_only_computing_loads_an_adapter(void)
     gv_world_order(&world.workers[1], "reset");
     burst(BY_MODEL, 1, 1);
     for (size_t node = 0; node < 3; node++) {
-        GV_AWAIT(free_candidates(node, BY_MODEL, 1) == 1);
-        GV_AWAIT(free_candidates(node, BY_MODEL, 0) == 0);
+        GV_AWAIT_THAT(free_candidates(node, BY_MODEL, 1), ==, 1);
+        GV_AWAIT_THAT(free_candidates(node, BY_MODEL, 0), ==, 0);
         CU_ASSERT_EQUAL(free_candidates(node, "\"model\":\"m", 1), 2);
     }
     gv_world_end(&world);
@@ -168,7 +168,7 @@ static void all_nodes_learn_from_one_poll_that_all_adapters_fit(void)
     }
     gv_test_skip_ms(POLL_MS);
     for (size_t node = 0; node < 3; node++) {
-        GV_AWAIT(free_candidates(node, BY_MODEL, 2) == 2);
+        GV_AWAIT_THAT(free_candidates(node, BY_MODEL, 2), ==, 2);
     }
     gv_world_end(&world);
 }
@@ -180,7 +180,7 @@ static void two_ollama_hosts_load_one_model_each(void)
         if (run >= 2) { /* Only the host can tell of this one. */
             finish(post_to(world.workers[run - 2].port, COMPLETIONS, "\"model\":\"m", 1));
             gv_test_skip_ms(POLL_MS);
-            GV_AWAIT(free_candidates(0, "\"model\":\"m", 1) == 1);
+            GV_AWAIT_THAT(free_candidates(0, "\"model\":\"m", 1), ==, 1);
         }
         for (uint64_t i = 0; i < 24; i++) {
             burst("\"model\":\"m", i % 2, 1);

@@ -114,13 +114,13 @@ static void no_port_keeps_the_bodies_of_callers_without_a_key(void)
     struct gv_world_node *node = gv_world_start_alone(&world, flags);
     const uint16_t ports[] = {node->port, node->metrics_port, probes};
     long before_kib = peak_kib(&node->process);
-    CU_ASSERT(before_kib > 0);
+    GV_ASSERT_THAT(before_kib, >, 0);
     for (size_t i = 0; i < sizeof ports / sizeof ports[0]; i++) {
         send_bodies(ports[i], "GET /health");
         send_bodies(ports[i], "POST /workers");
     }
 #ifndef GV_SANITIZED /* sanitizers keep freed memory */
-    CU_ASSERT(peak_kib(&node->process) - before_kib < 3 * BODY_BYTES / 1024);
+    GV_ASSERT_THAT(peak_kib(&node->process) - before_kib, <, 3 * BODY_BYTES / 1024);
 #endif
     gv_world_end(&world);
 }
@@ -147,7 +147,7 @@ static void a_dead_engine_has_its_id_in_errors_and_its_url_in_the_log(void)
         GV_ASSERT_REPLY(reply, 502, id);
         CU_ASSERT_PTR_NULL_FATAL(strstr(reply.body, "127.0.0.1"));
         CU_ASSERT_TRUE_FATAL(gv_process_await(&node->process, requests[i][2], line, sizeof line));
-        CU_ASSERT_PTR_NOT_NULL(strstr(line, engine->url));
+        GV_ASSERT_CONTAINS(line, engine->url);
     }
     free(body);
     gv_world_end(&world);

@@ -59,7 +59,7 @@ static void an_engine_that_caches_less_than_reported_loses_trust_on_all_nodes(vo
                                         NULL};
     gv_world_start_three(&world, 1, flags);
     long reported = of_worker(0, "capacity_blocks") / 2;
-    CU_ASSERT_TRUE(reported > 1000);
+    GV_ASSERT_THAT(reported, >, 1000);
     CU_ASSERT_TRUE(is_trusted_less_over_time(reported));
     CU_ASSERT_TRUE(gv_world_await_agreement(&world));
     for (int i = 0; i < 3; i++) {
@@ -135,7 +135,7 @@ static void an_engine_that_caches_more_than_reported_gets_a_larger_share(void)
         }
         chat(1, i % 23);
     }
-    GV_AWAIT(of_worker(0, "capacity_blocks") >= wanted);
+    GV_AWAIT_THAT(of_worker(0, "capacity_blocks"), >=, wanted);
     CU_ASSERT_TRUE(gv_world_await_agreement(&world));
     CU_ASSERT_TRUE(all_nodes_report(0, "\"capacity_source\":\"answers\""));
     gv_world_end(&world);
@@ -149,17 +149,17 @@ static void a_flushed_cache_is_noticed_after_three_prompts(void)
         chat(0, i);
     }
     CU_ASSERT_TRUE(gv_world_await_agreement(&world));
-    CU_ASSERT_TRUE(of_worker(2, "blocks") >= 8 * 3);
+    GV_ASSERT_THAT(of_worker(2, "blocks"), >=, 8 * 3);
     CU_ASSERT_EQUAL(gv_talk_status(world.workers[0].port, "POST", "/flush_cache", NULL, ""), 200);
     chat(0, 1);
     chat(0, 2);
-    CU_ASSERT_TRUE(of_worker(0, "blocks") >= 8 * 3); /* two could be chance */
+    GV_ASSERT_THAT(of_worker(0, "blocks"), >=, 8 * 3); /* two could be chance */
     chat(0, 3);
     GV_AWAIT(of_worker(0, "blocks") == 0 && of_worker(1, "blocks") == 0 &&
              of_worker(2, "blocks") == 0);
     chat(1, 4);
     CU_ASSERT_TRUE(gv_world_await_agreement(&world));
-    CU_ASSERT_TRUE(of_worker(2, "blocks") > 0); /* and its tries are filled again */
+    GV_ASSERT_THAT(of_worker(2, "blocks"), >, 0); /* and its tries are filled again */
     gv_world_end(&world);
 }
 
@@ -178,7 +178,7 @@ static long await_both_logs(int seed)
 {
     for (int i = 0; i < 2; i++) {
         chat(i, seed + i);
-        GV_AWAIT_FATAL(known_blocks(1 - i, seed + i) > 0);
+        GV_AWAIT_THAT(known_blocks(1 - i, seed + i), >, 0);
     }
     return known_blocks(0, seed) + known_blocks(1, seed + 1);
 }
@@ -187,7 +187,7 @@ static bool withdraws(int node, const char *fault)
 {
     static int seed = 100;
     gv_world_fault(&world.workers[0], fault);
-    CU_ASSERT_TRUE(gv_world_chat_seed(&world.nodes[node], ++seed, NULL) >= 400);
+    GV_ASSERT_THAT(gv_world_chat_seed(&world.nodes[node], ++seed, NULL), >=, 400);
     CU_ASSERT_TRUE(gv_world_await_idle(&world));
     return known_blocks(node, seed) == 0;
 }
@@ -262,7 +262,7 @@ static void a_cache_that_is_too_small_does_not_count_as_disabled(void)
         CU_ASSERT_TRUE(gv_world_await_idle(&world));
         CU_ASSERT_TRUE(all_nodes_report(i % 3, "\"prefix_caching\":true"));
     }
-    CU_ASSERT_TRUE(of_worker(0, "blocks") > 0); /* and nothing was removed at once */
+    GV_ASSERT_THAT(of_worker(0, "blocks"), >, 0); /* and nothing was removed at once */
     gv_world_end(&world);
 }
 
@@ -273,7 +273,7 @@ static void a_disabled_prefix_cache_is_noticed_and_the_engine_keeps_its_share(vo
     long reported = of_worker(0, "capacity_blocks");
     GV_AWAIT(is_known_after_one_more());
     CU_ASSERT_TRUE(all_nodes_report(1, "\"trust\":1.0"));
-    CU_ASSERT_TRUE(of_worker(0, "capacity_blocks") > reported / 2);
+    GV_ASSERT_THAT(of_worker(0, "capacity_blocks"), >, reported / 2);
     gv_world_end(&world);
 }
 
@@ -311,7 +311,7 @@ static void prefill_speed_is_measured_and_shared_with_all_nodes(void)
         stream(i % 3, i);
     }
     GV_AWAIT(is_measured(usual));
-    CU_ASSERT_TRUE(of_worker(0, "prefill_bytes_per_s") < 6000 * 4 * 11 / 10);
+    GV_ASSERT_THAT(of_worker(0, "prefill_bytes_per_s"), <, 6000 * 4 * 11 / 10);
     gv_world_end(&world);
 }
 
@@ -335,14 +335,14 @@ static void every_answer_has_its_decision_and_metrics_count_latency(void)
         CU_ASSERT_NOT_EQUAL(value[0], '\0');
     }
     CU_ASSERT_TRUE(gv_reply_header(&reply, "x-grapevine-predicted-tokens", value, sizeof value));
-    CU_ASSERT_TRUE(atoi(value) > 150); /* all of about 225 */
+    GV_ASSERT_THAT(atoi(value), >, 150); /* all of about 225 */
     CU_ASSERT_TRUE(gv_world_await_idle(&world));
     reply = gv_talk_ask(world.nodes[0].metrics_port, "GET", "/metrics", NULL, NULL);
     for (size_t i = 0; i < sizeof stages / sizeof stages[0]; i++) {
         char line[128];
         snprintf(line, sizeof line, "gv_router_overhead_seconds_count{stage=\"%s\"} 2\n",
                  stages[i]);
-        CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, line));
+        GV_ASSERT_CONTAINS(reply.body, line);
     }
     gv_world_end(&world);
 }

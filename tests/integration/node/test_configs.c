@@ -91,7 +91,8 @@ static void the_mixed_pools_config_serves_on_both_sides(void)
     for (int seed = 0; seed < 40; seed++) {
         CU_ASSERT_EQUAL(gv_world_chat_seed(&world.nodes[0], seed, NULL), 200);
     }
-    CU_ASSERT(gv_world_stat(regular, "requests") > 0 && gv_world_stat(prefill, "requests") > 0);
+    GV_ASSERT_THAT(gv_world_stat(regular, "requests"), >, 0);
+    GV_ASSERT_THAT(gv_world_stat(prefill, "requests"), >, 0);
     gv_world_end(&world);
 }
 
@@ -103,7 +104,8 @@ static void write_worker_file(const char *copy)
     path_of("shared-store/workers.json", path);
     FILE *from = fopen(path, "re");
     FILE *into = fopen(copy, "we");
-    CU_ASSERT_FATAL(from != NULL && into != NULL);
+    CU_ASSERT_PTR_NOT_NULL_FATAL(from);
+    CU_ASSERT_PTR_NOT_NULL_FATAL(into);
     for (size_t count = 0; fgets(line, sizeof line, from) != NULL;) {
         char *url = strstr(line, "http:");
         if (url != NULL) {
@@ -239,7 +241,7 @@ static void the_guarded_config_serves_tenants_and_operators(void)
     gv_world_add_worker(&world, "regular");
     start_guarded();
     for (int i = 0; i < 2; i++) {
-        GV_AWAIT_FATAL(gv_talk_get(world.nodes[i].metrics_port, "/readiness") == 200);
+        GV_AWAIT_THAT(gv_talk_get(world.nodes[i].metrics_port, "/readiness"), ==, 200);
         CU_ASSERT_TRUE(is_answered(&world.nodes[i], "sk-acme-1", "200"));
         CU_ASSERT_TRUE(is_answered(&world.nodes[i], "sk-nobody", "401"));
     }

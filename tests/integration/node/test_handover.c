@@ -40,7 +40,7 @@ static void a_request_that_has_arrived_is_served_though_the_idle_time_is_over(vo
     CU_ASSERT_TRUE(gv_talk_send_text(fd, PROBE));
     (void)gv_talk_read(fd);
     CU_ASSERT_EQUAL_FATAL(gv_inbox_post(inbox, &rig), GV_OK);
-    GV_AWAIT_FATAL(atomic_load(&is_busy));
+    GV_AWAIT(atomic_load(&is_busy));
     gv_test_skip_ms(IDLE_MS + 1);
     CU_ASSERT_TRUE(gv_talk_send_text(fd, PROBE));
     atomic_store(&may_go_on, true);

@@ -52,7 +52,7 @@ static void a_worker_key_reaches_the_engine_whole_from_every_node_and_after_a_re
     (void)gv_world_add_node(&world, ARGS("--worker-api-key-file", path));
     world.worker_count = 1;
     for (size_t i = 0; i < world.node_count; i++) {
-        GV_AWAIT_FATAL(chat_with(&world.nodes[i], "of-a-client") == 200);
+        GV_AWAIT_THAT(chat_with(&world.nodes[i], "of-a-client"), ==, 200);
     }
     write_key('2');
     gv_process_kill(&engine->process);
@@ -61,7 +61,7 @@ static void a_worker_key_reaches_the_engine_whole_from_every_node_and_after_a_re
     }
     gv_world_restart_worker(&world, engine);
     for (size_t i = 0; i < world.node_count; i++) {
-        GV_AWAIT(chat_with(&world.nodes[i], "of-a-client") == 200);
+        GV_AWAIT_THAT(chat_with(&world.nodes[i], "of-a-client"), ==, 200);
     }
     gv_world_end(&world);
 }

@@ -15,14 +15,14 @@ static void partial_blocks_that_every_turn_recomputes_are_not_taken_for_eviction
     while (fewest_turns() < 25) {
         play_a_second();
     }
-    CU_ASSERT(sum_over_nodes(MEMORY_HOLDS) == 0);
+    CU_ASSERT_EQUAL(sum_over_nodes(MEMORY_HOLDS), 0);
     for (size_t i = 0; i < world.worker_count; i++) {
         char series[160];
         (void)snprintf(series, sizeof series, "gv_worker_working_set_limit_ratio{worker=\"%s\"} ",
                        world.workers[i].url);
-        CU_ASSERT(sum_over_nodes(series) >= 0.8);
-        CU_ASSERT(gv_world_number(node, "/grapevine/v1/workers", world.workers[i].url, "trust") ==
-                  1);
+        GV_ASSERT_THAT(sum_over_nodes(series), >=, 0.8);
+        CU_ASSERT_EQUAL(
+            gv_world_number(node, "/grapevine/v1/workers", world.workers[i].url, "trust"), 1);
     }
     end_sessions();
 }
@@ -41,7 +41,7 @@ static void sessions_that_fit_a_store_of_unknown_size_neither_wait_nor_ask_for_e
         play_a_second();
         CU_ASSERT(!gv_world_has_metric(node, "cause=\"cache_misses\""));
     }
-    CU_ASSERT(sum_over_nodes(MEMORY_HOLDS) == 0);
+    CU_ASSERT_EQUAL(sum_over_nodes(MEMORY_HOLDS), 0);
     CU_ASSERT(gv_world_has_metric(node, WORKING_SET));
     end_sessions();
 }
@@ -57,17 +57,17 @@ static void all_nodes_back_off_from_an_engine_that_misses_under_any_limit(void)
         char line[512] = "";
         CU_ASSERT(
             gv_process_await(&world.nodes[i].process, "admission.backoff", line, sizeof line));
-        CU_ASSERT_PTR_NOT_NULL(strstr(line, world.workers[0].url));
-        CU_ASSERT_PTR_NOT_NULL(strstr(line, "queueing did not reduce the cache misses"));
+        GV_ASSERT_CONTAINS(line, world.workers[0].url);
+        GV_ASSERT_CONTAINS(line, "queueing did not reduce the cache misses");
     }
     play_a_second(); /* the queue empties */
     double holds = sum_over_nodes(MEMORY_HOLDS);
     long requests = gv_world_sum(&world, "requests");
-    CU_ASSERT(holds > 0);
+    GV_ASSERT_THAT(holds, >, 0);
     while (gv_world_sum(&world, "requests") < requests + 2 * (long)sessions.count) {
         play_a_second();
     }
-    CU_ASSERT(sum_over_nodes(MEMORY_HOLDS) == holds);
+    CU_ASSERT_EQUAL(sum_over_nodes(MEMORY_HOLDS), holds);
     end_sessions();
 }
 

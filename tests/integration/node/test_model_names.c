@@ -78,7 +78,7 @@ static void shift_under_load(size_t node, int percent)
     bool ignored[AT_ONCE];
     send_turns(0, 0);
     set_share(node, percent);
-    GV_AWAIT_FATAL((read_turns(0, ignored), send_turns(0, 0), has_share(percent)));
+    GV_AWAIT((read_turns(0, ignored), send_turns(0, 0), has_share(percent)));
     read_turns(0, ignored);
 }
 
@@ -88,7 +88,7 @@ static void a_model_is_replaced_in_steps_and_conversations_keep_their_sides(void
     bool was_new[CONVERSATIONS] = {false};
     start(3, NULL);
     set_share(0, 0);
-    GV_AWAIT_FATAL(has_share(0));
+    GV_AWAIT(has_share(0));
     for (int i = 0; i < AT_ONCE; i++) {
         lines[i] = gv_talk_connect(world.nodes[i % 3].port);
     }
@@ -110,7 +110,8 @@ static void a_model_is_replaced_in_steps_and_conversations_keep_their_sides(void
         }
         int room = steps[step] % 100 == 0 ? 0 : 3;
         printf("weight %d: %d of %d conversations\n", steps[step], new_count, CONVERSATIONS);
-        CU_ASSERT(abs(100 * new_count - steps[step] * CONVERSATIONS) <= room * CONVERSATIONS);
+        GV_ASSERT_THAT(abs(100 * new_count - steps[step] * CONVERSATIONS), <=,
+                       room * CONVERSATIONS);
     }
     for (int i = 0; i < AT_ONCE; i++) {
         close(lines[i]);
@@ -125,7 +126,7 @@ static void a_stored_response_is_continued_by_its_model_after_the_shift(void)
     start(1, NULL);
     uint16_t port = world.nodes[0].port;
     set_share(0, 100);
-    GV_AWAIT_FATAL(has_share(100));
+    GV_AWAIT(has_share(100));
     /* The node has recorded the first response. For the second it has to ask the engines. */
     for (int i = 0; i < 2; i++) {
         struct gv_reply reply =
@@ -185,7 +186,7 @@ static void an_alias_is_listed_and_takes_large_bodies(void)
     start(1, flags);
     struct gv_world_node *node = &world.nodes[0];
     long context = gv_world_number(node, "/v1/models/old", "", "max_model_len");
-    CU_ASSERT(context > 0);
+    GV_ASSERT_THAT(context, >, 0);
     CU_ASSERT_EQUAL(gv_world_number(node, "/v1/models/coder", "", "max_model_len"), context);
     CU_ASSERT(gv_talk_says(node->port, "/v1/models", "\"id\":\"coder\""));
     CU_ASSERT(gv_talk_says(node->port, "/v1/models", "\"id\":\"idle\""));

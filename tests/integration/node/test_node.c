@@ -33,7 +33,9 @@ static void a_node_is_ready_when_it_has_probed_all_its_workers(void)
 static void with_workers_a_node_becomes_ready_and_prints_its_ports(void)
 {
     struct gv_world_node *node = start(1, NULL);
-    CU_ASSERT_TRUE(node->port != 0 && node->mesh_port != 0 && node->metrics_port != 0);
+    CU_ASSERT_NOT_EQUAL(node->port, 0);
+    CU_ASSERT_NOT_EQUAL(node->mesh_port, 0);
+    CU_ASSERT_NOT_EQUAL(node->metrics_port, 0);
     CU_ASSERT_TRUE(gv_world_await_ready(&world));
     CU_ASSERT_EQUAL(gv_talk_get(node->metrics_port, "/metrics"), 200);
     gv_world_end(&world);
@@ -43,8 +45,8 @@ static void with_workers_a_node_becomes_ready_and_prints_its_ports(void)
 static int ask(struct gv_world_node *node)
 {
     int fd = gv_world_send_chat(node, "a slow question", false);
-    CU_ASSERT_TRUE_FATAL(fd >= 0);
-    GV_AWAIT(gv_world_stat(&world.workers[0], "requests") >= 1);
+    GV_ASSERT_THAT_FATAL(fd, >=, 0);
+    GV_AWAIT_THAT(gv_world_stat(&world.workers[0], "requests"), >=, 1);
     return fd;
 }
 

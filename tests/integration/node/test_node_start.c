@@ -188,7 +188,7 @@ static void a_worker_that_one_node_calls_healthy_gets_requests_of_all(void)
         CU_ASSERT_EQUAL(reply.status, 202);
         CU_ASSERT_TRUE(gv_reply_text(&reply, "worker_id", id, sizeof id));
         (void)snprintf(path, sizeof path, "/workers/%s", id);
-        GV_AWAIT_FATAL(gv_talk_says(node->port, path, "\"is_healthy\":true"));
+        GV_AWAIT(gv_talk_says(node->port, path, "\"is_healthy\":true"));
         CU_ASSERT_EQUAL(gv_world_chat(other, "hello", NULL, 0), 200);
         CU_ASSERT_EQUAL(gv_world_chat(node, "hello", NULL, 0), 200);
         gv_world_end(&world);

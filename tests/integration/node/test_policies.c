@@ -95,7 +95,7 @@ static void a_routing_key_keeps_its_worker(void)
         for (int w = 0; w < WORKERS; w++) {
             used += gv_world_stat(&world.workers[w], "requests") > 0 ? 1 : 0;
         }
-        CU_ASSERT_TRUE(used > 1); /* the chance that all 20 use one of 3 is 1 in a billion */
+        GV_ASSERT_THAT(used, >, 1); /* the chance that all 20 use one of 3 is 1 in a billion */
         gv_world_end(&world);
     }
 }
@@ -195,7 +195,7 @@ static void a_routing_key_has_the_same_worker_on_all_nodes(void)
     GV_ASSERT_HEADER(&reply, "x-grapevine-worker", home);
     CU_ASSERT_TRUE(
         gv_reply_header(&reply, "x-grapevine-predicted-tokens", predicted, sizeof predicted));
-    CU_ASSERT_TRUE(atoi(predicted) > 0);
+    GV_ASSERT_THAT(atoi(predicted), >, 0);
     close(fd);
     gv_world_end(&world);
 }
@@ -215,7 +215,7 @@ static void explain_accepts_the_headers_as_parameters(void)
     reply = gv_talk_ask(node->port, "POST", path, NULL, body);
     CU_ASSERT_TRUE(gv_reply_text(&reply, "problem", found, sizeof found));
     CU_ASSERT_STRING_EQUAL(found, "target_worker_unavailable");
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "asked for '9'"));
+    GV_ASSERT_CONTAINS(reply.body, "asked for '9'");
     CU_ASSERT_EQUAL(chat(node, "X-SMG-Routing-Key: s1\r\n", worker, sizeof worker), 200);
     CU_ASSERT_TRUE(gv_world_await_idle(&world));
     reply = gv_talk_ask(node->port, "POST", "/grapevine/v1/explain?routing_key=s1", NULL, body);

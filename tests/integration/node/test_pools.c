@@ -38,7 +38,7 @@ static void one_prompt_keeps_its_pair_for_1000_turns_on_three_nodes(void)
         flips += !gv_world_explain(node, prompt, now, sizeof now) || strcmp(first, now) != 0;
     }
     CU_ASSERT_EQUAL(flips, 0);
-    CU_ASSERT_PTR_NOT_NULL(strstr(first, " + "));
+    GV_ASSERT_CONTAINS(first, " + ");
     gv_world_end(&world);
 }
 
@@ -64,8 +64,8 @@ static void removing_a_decode_worker_does_not_change_prefill_tries(void)
     CU_ASSERT_TRUE_FATAL(gv_world_await_agreement(&world));
     long prefill = entries_of(&world.nodes[0], "prefill::mock-model");
     long decode = entries_of(&world.nodes[0], "decode::mock-model");
-    CU_ASSERT_TRUE(prefill > 100);
-    CU_ASSERT_TRUE(decode > 100);
+    GV_ASSERT_THAT(prefill, >, 100);
+    GV_ASSERT_THAT(decode, >, 100);
 
     char id[64];
     gv_world_worker_id(&world.nodes[1], world.workers[3].url, id);
@@ -74,7 +74,7 @@ static void removing_a_decode_worker_does_not_change_prefill_tries(void)
     CU_ASSERT_TRUE(gv_world_await_agreement(&world));
     for (size_t i = 0; i < world.node_count; i++) {
         CU_ASSERT_EQUAL(entries_of(&world.nodes[i], "prefill::mock-model"), prefill);
-        CU_ASSERT_TRUE(entries_of(&world.nodes[i], "decode::mock-model") < decode);
+        GV_ASSERT_THAT(entries_of(&world.nodes[i], "decode::mock-model"), <, decode);
     }
     gv_world_end(&world);
 }
@@ -91,8 +91,8 @@ static void a_request_without_a_model_uses_the_only_model(void)
     CU_ASSERT_EQUAL(gv_talk_status(world.nodes[0].port, "POST", "/v1/chat/completions", NULL, body),
                     200);
     CU_ASSERT_TRUE_FATAL(gv_world_await_agreement(&world));
-    CU_ASSERT_TRUE(entries_of(&world.nodes[1], "prefill::mock-model") > 5);
-    CU_ASSERT_TRUE(entries_of(&world.nodes[2], "decode::mock-model") > 5);
+    GV_ASSERT_THAT(entries_of(&world.nodes[1], "prefill::mock-model"), >, 5);
+    GV_ASSERT_THAT(entries_of(&world.nodes[2], "decode::mock-model"), >, 5);
     for (int i = 0; i < 3; i++) {
         CU_ASSERT_TRUE(gv_world_explain(&world.nodes[i], prompt, workers[i], sizeof workers[i]));
         CU_ASSERT_STRING_EQUAL(workers[i], workers[0]);
@@ -100,8 +100,8 @@ static void a_request_without_a_model_uses_the_only_model(void)
             gv_talk_ask(world.nodes[i].port, "POST", "/grapevine/v1/explain", NULL, body);
         CU_ASSERT_TRUE(gv_reply_text(&reply, "worker", workers[i], sizeof workers[i]));
         CU_ASSERT_STRING_EQUAL(workers[i], workers[0]);
-        CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "\"key\":\"prefill::mock-model\""));
-        CU_ASSERT_PTR_NULL(strstr(reply.body, "unknown"));
+        GV_ASSERT_CONTAINS(reply.body, "\"key\":\"prefill::mock-model\"");
+        GV_ASSERT_LACKS(reply.body, "unknown");
     }
     gv_world_end(&world);
 }

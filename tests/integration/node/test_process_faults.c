@@ -26,9 +26,9 @@ static long used_ticks(pid_t pid)
     long user = 0;
     long system = 0;
     const char *at = strrchr(text, ')');
-    CU_ASSERT_FATAL(
-        at != NULL &&
-        sscanf(at + 2, "%*c %*d %*d %*d %*d %*d %*u %*u %*u %*u %*u %ld %ld", &user, &system) == 2);
+    CU_ASSERT_PTR_NOT_NULL_FATAL(at);
+    CU_ASSERT_EQUAL_FATAL(
+        sscanf(at + 2, "%*c %*d %*d %*d %*d %*d %*u %*u %*u %*u %*u %ld %ld", &user, &system), 2);
     return user + system;
 }
 
@@ -52,7 +52,7 @@ static void without_descriptors_a_node_waits_without_using_cpu(void)
     CU_ASSERT_TRUE(gv_process_await(&node->process, "listener.pause", NULL, 0));
     long ticks = used_ticks(pid);
     gv_test_outlast_ms(1500);
-    CU_ASSERT_TRUE(used_ticks(pid) - ticks < 100); /* a spinning thread would use 150 */
+    GV_ASSERT_THAT(used_ticks(pid) - ticks, <, 100); /* a spinning thread would use 150 */
     CU_ASSERT_EQUAL_FATAL(prlimit(pid, RLIMIT_NOFILE, &before, NULL), 0);
     for (int i = 0; i < CLIENTS; i++) { /* all are served, though late */
         CU_ASSERT_EQUAL(gv_talk_finish(fds[i]).status, 200);
@@ -75,8 +75,8 @@ static void has_only_the_answer(uint16_t port)
     }
     got[len] = '\0';
     CU_ASSERT_EQUAL(strncmp(got, "HTTP/1.1 503 ", 13), 0); /* there are no workers */
-    CU_ASSERT_PTR_NOT_NULL(strstr(got, "\"error\"}HTTP/1.1 200 OK\r\n"));
-    CU_ASSERT_PTR_NULL(strstr(got, "access"));
+    GV_ASSERT_CONTAINS(got, "\"error\"}HTTP/1.1 200 OK\r\n");
+    GV_ASSERT_LACKS(got, "access");
     close(fd);
 }
 
@@ -92,7 +92,7 @@ static void serves_with_files(const char *files)
     const char *const argv[] = {"/bin/bash", "-c", command, NULL};
     struct gv_process process;
     CU_ASSERT_TRUE_FATAL(gv_process_start(&process, "bare", argv));
-    GV_AWAIT_FATAL(gv_talk_get(port, "/liveness") == 200);
+    GV_AWAIT_THAT(gv_talk_get(port, "/liveness"), ==, 200);
     for (int i = 0; i < 20; i++) {
         has_only_the_answer(port);
     }

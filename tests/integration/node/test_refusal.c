@@ -37,8 +37,8 @@ static void expect_refusal(const char *const *first, const char *const *second, 
     for (int i = 0; i < 2; i++) {
         CU_ASSERT_TRUE_FATAL(
             gv_process_await(&world.nodes[i].process, "mesh.refused", line, sizeof line));
-        CU_ASSERT_PTR_NOT_NULL(strstr(line, mine));
-        CU_ASSERT_PTR_NOT_NULL(strstr(line, theirs));
+        GV_ASSERT_CONTAINS(line, mine);
+        GV_ASSERT_CONTAINS(line, theirs);
     }
     CU_ASSERT_TRUE(gv_world_await_members(&world, 1));
     gv_world_end(&world);

@@ -24,7 +24,7 @@ static void metadata_is_the_workers_answer_on_both_ports(void)
             } else {
                 CU_ASSERT_EQUAL(gv_reply_number(&reply, "max_total_num_tokens"),
                                 gv_reply_number(&own, "max_total_num_tokens"));
-                CU_ASSERT_PTR_NOT_NULL(strstr(own.body, "max_total_num_tokens"));
+                GV_ASSERT_CONTAINS(own.body, "max_total_num_tokens");
             }
             if (own.body_len > 0) {
                 CU_ASSERT_TRUE(gv_reply_header(&reply, "Content-Type", type, sizeof type));
@@ -53,9 +53,9 @@ static void loads_are_reported_per_worker_and_minus_one_if_unknown(void)
     struct gv_world_node *node = gv_world_start(&world, 2, NULL);
     struct gv_reply reply = gv_talk_ask(node->port, "GET", "/get_loads", NULL, NULL);
     GV_ASSERT_REPLY(reply, 200, world.workers[0].url);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, world.workers[1].url));
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "\"details\":[{\"dp_rank\":0"));
-    CU_ASSERT_PTR_NULL(strstr(reply.body, "\"load\":-1"));
+    GV_ASSERT_CONTAINS(reply.body, world.workers[1].url);
+    GV_ASSERT_CONTAINS(reply.body, "\"details\":[{\"dp_rank\":0");
+    GV_ASSERT_LACKS(reply.body, "\"load\":-1");
     gv_process_kill(&world.workers[1].process);
     reply = gv_talk_ask(node->port, "GET", "/get_loads", NULL, NULL);
     GV_ASSERT_REPLY(reply, 200, "\"load\":-1");
@@ -80,7 +80,7 @@ static void a_flush_empties_all_workers_and_the_tries(void)
     gv_world_prompt(prompt, sizeof prompt, 7);
     char *body = gv_world_chat_body(prompt, false);
     CU_ASSERT_EQUAL(matched(node, body), 0);
-    CU_ASSERT(matched(node, body) > 0);
+    GV_ASSERT_THAT(matched(node, body), >, 0);
     struct gv_reply reply = gv_talk_ask(node->port, "POST", "/flush_cache", NULL, "");
     GV_ASSERT_REPLY(reply, 200, "\"status\":\"success\"");
     CU_ASSERT_EQUAL(gv_reply_number(&reply, "workers_flushed"), 2);
@@ -89,7 +89,7 @@ static void a_flush_empties_all_workers_and_the_tries(void)
     reply = gv_talk_ask(node->metrics_port, "POST", "/flush_cache", NULL, "");
     GV_ASSERT_REPLY(reply, 206, "\"status\":\"partial_success\"");
     CU_ASSERT_EQUAL(gv_reply_number(&reply, "workers_flushed"), 1);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "\"error\":\"connect\""));
+    GV_ASSERT_CONTAINS(reply.body, "\"error\":\"connect\"");
     free(body);
     gv_world_end(&world);
 }
@@ -116,8 +116,13 @@ static void pipelined_admin_requests_are_answered_in_order(void)
     const char *none = strstr(got, "HTTP/1.1 404 ");
     const char *info = strstr(got, "\"model_path\"");
     const char *last = strstr(got, "\r\n\r\nOK");
-    CU_ASSERT_FATAL(loads != NULL && none != NULL && info != NULL && last != NULL);
-    CU_ASSERT(loads < none && none < info && info < last);
+    CU_ASSERT_PTR_NOT_NULL_FATAL(loads);
+    CU_ASSERT_PTR_NOT_NULL_FATAL(none);
+    CU_ASSERT_PTR_NOT_NULL_FATAL(info);
+    CU_ASSERT_PTR_NOT_NULL_FATAL(last);
+    GV_ASSERT_THAT(loads, <, none);
+    GV_ASSERT_THAT(none, <, info);
+    GV_ASSERT_THAT(info, <, last);
     const char *end = strstr(none, "\r\n\r\n");
     CU_ASSERT_PTR_NOT_NULL_FATAL(end);
     CU_ASSERT_EQUAL(strncmp(end + 4, "HTTP/1.1 200 ", 13), 0); /* no body, even with a 404 */
@@ -168,7 +173,7 @@ static void a_node_stops_while_a_worker_has_not_answered(void)
                            "0",
                            NULL};
     struct gv_world_node *node = gv_world_add_node(&world, flags);
-    GV_AWAIT_FATAL(gv_world_node_is_ready(node));
+    GV_AWAIT(gv_world_node_is_ready(node));
     int data = gv_talk_connect(node->port);
     int admin = gv_talk_connect(node->metrics_port);
     static const char flush[] =

@@ -197,7 +197,7 @@ static double general_bytes(const struct gv_world_node *node)
 {
     double bytes =
         gv_talk_number(node->metrics_port, "/metrics", "\ngv_memory_bytes{kind=\"general\"} ", -1);
-    CU_ASSERT_FATAL(bytes >= 0);
+    GV_ASSERT_THAT_FATAL(bytes, >=, 0);
     return bytes;
 }
 
@@ -222,7 +222,7 @@ static void request_outlives_the_table_of_its_key(void)
     double before = general_bytes(node);
     (void)gv_test_file("many", "beta:beta-key\n");
     reload(node, "tenants=1 ");
-    GV_AWAIT(general_bytes(node) < before - 1e6);
+    GV_AWAIT_THAT(general_bytes(node), <, before - 1e6);
     CU_ASSERT(gv_talk_send_text(fd, "{\"prompt\":\"x\"}"));
     CU_ASSERT_EQUAL(gv_talk_read_status(fd), 200);
     CU_ASSERT(gv_process_await(&node->process, "api_key=ci", NULL, 0));
@@ -270,7 +270,8 @@ static void refused_reload_changes_nothing_and_says_why(void)
     }
     (void)gv_test_file("node.yaml", "# caught while it is written\n");
     CU_ASSERT_EQUAL(run(node->port, ARGS("reload")), 1);
-    CU_ASSERT(reload_with(node, "") == 0 && said("0 of 1 nodes asked had changes"));
+    CU_ASSERT_EQUAL(reload_with(node, ""), 0);
+    CU_ASSERT(said("0 of 1 nodes asked had changes"));
     end();
 }
 
@@ -280,18 +281,23 @@ static void config_shows_values_in_force_with_their_sources_and_no_key(void)
     (void)gv_world_add_node(&world, ARGS("--config", write_config("")));
     CU_ASSERT_TRUE_FATAL(gv_world_await_members(&world, 2));
     CU_ASSERT_EQUAL(run(node->port, ARGS("config")), 0);
-    CU_ASSERT(printed("(1, not shown)") && strstr(all, "hidden-key") == NULL);
-    CU_ASSERT(run(node->port, ARGS("config", "threads")) == 0 && printed("flag") &&
-              printed("restart"));
+    CU_ASSERT(printed("(1, not shown)"));
+    GV_ASSERT_LACKS(all, "hidden-key");
+    CU_ASSERT_EQUAL(run(node->port, ARGS("config", "threads")), 0);
+    CU_ASSERT(printed("flag"));
+    CU_ASSERT(printed("restart"));
     CU_ASSERT_EQUAL(run(node->port, ARGS("settings", "set", "cache-threshold", "0.75")), 0);
     CU_ASSERT_TRUE(gv_world_await_agreement(&world));
     CU_ASSERT_TRUE(gv_process_await(&world.nodes[1].process, "setting.changed", NULL, 0));
     (void)write_config("cache_threshold: 0.25\nqueue_size: 77");
-    CU_ASSERT(run(node->port, ARGS("reload", "--all-nodes")) == 0 && said("2 of 2"));
-    CU_ASSERT(run(node->port, ARGS("config", "queue_size")) == 0 && printed("  file") &&
-              printed(" 77"));
-    CU_ASSERT(run(node->port, ARGS("config", "cache-threshold")) == 0 && printed("setting") &&
-              printed("0.75"));
+    CU_ASSERT_EQUAL(run(node->port, ARGS("reload", "--all-nodes")), 0);
+    CU_ASSERT(said("2 of 2"));
+    CU_ASSERT_EQUAL(run(node->port, ARGS("config", "queue_size")), 0);
+    CU_ASSERT(printed("  file"));
+    CU_ASSERT(printed(" 77"));
+    CU_ASSERT_EQUAL(run(node->port, ARGS("config", "cache-threshold")), 0);
+    CU_ASSERT(printed("setting"));
+    CU_ASSERT(printed("0.75"));
     CU_ASSERT_EQUAL(run(node->port, ARGS("config", "no-such")), 2);
     end();
 }

@@ -45,7 +45,7 @@ static void a_rolling_restart_under_load_loses_no_request_and_no_trie(void)
         CU_ASSERT_TRUE(
             gv_traffic_await_answered(&traffic, traffic.answered + GV_TRAFFIC_CONVERSATIONS));
         CU_ASSERT_TRUE_FATAL(gv_world_restart_node(&world, node, NULL));
-        GV_AWAIT_FATAL(gv_world_node_is_ready(node));
+        GV_AWAIT(gv_world_node_is_ready(node));
     }
     gv_traffic_finish(&traffic, first + 5L * GV_TRAFFIC_WINDOW);
     next = gv_traffic_await(&traffic);
@@ -57,8 +57,8 @@ static void a_rolling_restart_under_load_loses_no_request_and_no_trie(void)
     CU_ASSERT_EQUAL(traffic.answered, next - first);
     CU_ASSERT_EQUAL(gv_world_sum(&world, "requests"), next); /* no request was sent twice */
     CU_ASSERT_EQUAL(gv_world_sum(&world, "finished"), next);
-    CU_ASSERT_TRUE(before > 0.6);
-    CU_ASSERT_TRUE(during >= 0.95 * before);
+    GV_ASSERT_THAT(before, >, 0.6);
+    GV_ASSERT_THAT(during, >=, 0.95 * before);
     CU_ASSERT_TRUE(gv_world_await_idle(&world));
     CU_ASSERT_TRUE(gv_world_await_agreement(&world));
     gv_world_end(&world);
@@ -77,7 +77,7 @@ static void a_killed_node_loses_only_its_requests_in_flight(void)
     gv_traffic_finish(&traffic, 0);
     long sent = gv_traffic_await(&traffic);
     printf("(%ld requests, %ld lost) ", sent, traffic.lost);
-    CU_ASSERT_TRUE(traffic.lost <= GV_TRAFFIC_CLIENTS);
+    GV_ASSERT_THAT(traffic.lost, <=, GV_TRAFFIC_CLIENTS);
     CU_ASSERT_EQUAL(traffic.unexpected_losses, 0);
     CU_ASSERT_EQUAL(traffic.answered + traffic.lost, sent);
     CU_ASSERT_TRUE(gv_world_await_members(&world, 2));
@@ -115,7 +115,7 @@ static void a_removed_worker_gets_no_new_requests_and_finishes_the_others(void)
     CU_ASSERT_EQUAL(traffic.removed_worker_requests, 0);
     CU_ASSERT_EQUAL(traffic.lost, 0);
     CU_ASSERT_EQUAL(traffic.answered, sent);
-    CU_ASSERT_TRUE(gv_world_stat(removed, "requests") > 0);
+    GV_ASSERT_THAT(gv_world_stat(removed, "requests"), >, 0);
     CU_ASSERT_EQUAL(gv_world_stat(removed, "finished"), gv_world_stat(removed, "requests"));
     CU_ASSERT_EQUAL(gv_world_sum(&world, "requests"), sent);
     gv_world_end(&world);

@@ -29,7 +29,8 @@ static void short_chats_finish_as_many_turns_as_longer_ones(void)
         end_sessions();
     }
     printf("%ld against %ld turns ", turns[1], turns[0]);
-    CU_ASSERT(turns[0] >= 150 && turns[1] >= turns[0]);
+    GV_ASSERT_THAT(turns[0], >=, 150);
+    GV_ASSERT_THAT(turns[1], >=, turns[0]);
 }
 
 static void sessions_spread_to_an_added_engine_within_a_minute(void)
@@ -48,7 +49,8 @@ static void sessions_spread_to_an_added_engine_within_a_minute(void)
     long together = play(20);
     long there = gv_world_stat(added, "requests") - before;
     printf("%ld turns, then %ld with %ld at the added engine ", alone, together, there);
-    CU_ASSERT(10 * there >= 4 * together && 10 * together >= 12 * alone);
+    GV_ASSERT_THAT(10 * there, >=, 4 * together);
+    GV_ASSERT_THAT(10 * together, >=, 12 * alone);
     end_sessions();
 }
 

@@ -55,7 +55,7 @@ static void a_setting_changes_decisions_on_all_nodes_until_it_is_unset(void)
     CU_ASSERT_EQUAL(gv_world_chat(&world.nodes[0], prompt, NULL, 0), 200);
     CU_ASSERT_TRUE_FATAL(gv_world_await_agreement(&world));
     explain(&world.nodes[2], prompt, text, sizeof text);
-    CU_ASSERT_PTR_NOT_NULL(strstr(text, "\"prefix\""));
+    GV_ASSERT_CONTAINS(text, "\"prefix\"");
 
     /* No prompt can match more than completely, so the prefix no longer decides. */
     CU_ASSERT_EQUAL(
@@ -81,8 +81,8 @@ static void a_setting_survives_its_writer_and_reaches_new_nodes(void)
                     200);
     CU_ASSERT_EQUAL(ask(&world.nodes[0], "PUT", "log-level", "{\"value\":\"debug\"}", NULL, 0),
                     200);
-    GV_AWAIT_FATAL(reports(&world.nodes[1], HELD));
-    GV_AWAIT_FATAL(reports(&world.nodes[1], "\"value\":\"debug\""));
+    GV_AWAIT(reports(&world.nodes[1], HELD));
+    GV_AWAIT(reports(&world.nodes[1], "\"value\":\"debug\""));
     gv_process_kill(&world.nodes[0].process);
     struct gv_world_node *late = gv_world_add_node(&world, NULL);
     GV_AWAIT(reports(late, HELD));
@@ -97,14 +97,14 @@ static void invalid_settings_are_refused_and_named(void)
     struct gv_world_node *node = &world.nodes[0];
     CU_ASSERT_EQUAL(ask(node, "PUT", "cache-threshold", "{\"value\":\"2\"}", text, sizeof text),
                     400);
-    CU_ASSERT_PTR_NOT_NULL(strstr(text, "cache-threshold: '2' is not a number in 0..1"));
+    GV_ASSERT_CONTAINS(text, "cache-threshold: '2' is not a number in 0..1");
     CU_ASSERT_EQUAL(ask(node, "PUT", "cash", "{\"value\":\"2\"}", text, sizeof text), 400);
-    CU_ASSERT_PTR_NOT_NULL(strstr(text, "there is no setting 'cash'"));
+    GV_ASSERT_CONTAINS(text, "there is no setting 'cash'");
     CU_ASSERT_EQUAL(ask(node, "PUT", "log-level", "{\"worth\":1}", text, sizeof text), 400);
-    CU_ASSERT_PTR_NOT_NULL(strstr(text, "'value'"));
+    GV_ASSERT_CONTAINS(text, "'value'");
     CU_ASSERT_EQUAL(ask(node, "POST", "log-level", "{\"value\":\"info\"}", NULL, 0), 405);
     CU_ASSERT_EQUAL(ask(node, "GET", "", NULL, text, sizeof text), 200);
-    CU_ASSERT_PTR_NULL(strstr(text, "\"source\":\"setting\""));
+    GV_ASSERT_LACKS(text, "\"source\":\"setting\"");
     gv_world_end(&world);
 }
 

@@ -76,7 +76,7 @@ static void an_added_engine_has_its_share_within_five_turns(void)
         end_sessions();
     }
     printf("%.2f of an even share ", share);
-    CU_ASSERT(share >= 0.8);
+    GV_ASSERT_THAT(share, >=, 0.8);
 }
 
 static void all_nodes_find_a_store_and_notice_its_failure(void)
@@ -115,7 +115,7 @@ static void a_rolling_restart_computes_a_tenth_of_the_tokens(void)
         end_sessions();
     }
     printf("%ld against %ld tokens ", computed[1], computed[0]);
-    CU_ASSERT(10 * computed[1] < computed[0]);
+    GV_ASSERT_THAT(10 * computed[1], <, computed[0]);
 }
 
 GV_VIRTUAL_SUITE("integration/shared_store",

@@ -78,7 +78,7 @@ static void register_side(enum side side)
 static void await_healthy(long count)
 {
     for (size_t i = 0; i < world.node_count; i++) {
-        GV_AWAIT(gv_world_healthy(&world.nodes[i]) == count);
+        GV_AWAIT_THAT(gv_world_healthy(&world.nodes[i]), ==, count);
     }
 }
 
@@ -386,7 +386,7 @@ static void a_stream_is_continued_on_the_other_side(void)
                 expect_count(fd);
             }
             fd = send_count(seed, 900);
-            GV_AWAIT(gv_talk_count_arrived(fd, " 101\"") == 1);
+            GV_AWAIT_THAT(gv_talk_count_arrived(fd, " 101\""), ==, 1);
         }
         if (is_late) {
             register_side(second);
@@ -423,9 +423,10 @@ static void queue_for_side(enum side busy, const char *kind, int fds[QUEUED_COUN
     for (int i = 0; i < QUEUED_COUNT; i++) {
         fds[i] = send_count(i, 40000);
     }
-    GV_AWAIT(queued_for(busy) + gv_world_stat(first_engine_of(busy), "requests") == QUEUED_COUNT);
+    GV_AWAIT_THAT(queued_for(busy) + gv_world_stat(first_engine_of(busy), "requests"), ==,
+                  QUEUED_COUNT);
     register_side(other);
-    GV_AWAIT(gv_world_stat(first_engine_of(other), "requests") > 0);
+    GV_AWAIT_THAT(gv_world_stat(first_engine_of(other), "requests"), >, 0);
 }
 
 static void resume_and_expect_counts(const int fds[QUEUED_COUNT])
@@ -445,7 +446,7 @@ static void queued_requests_move_to_the_side_that_is_left(void)
         start_engines(kind_of(number));
         set_speed("{\"percent\":0}");
         queue_for_side(lost, kind_of(number), fds);
-        GV_AWAIT(queued_for(lost) > 0);
+        GV_AWAIT_THAT(queued_for(lost), >, 0);
         lose(lost, 0);
         resume_and_expect_counts(fds);
         end();
@@ -459,7 +460,7 @@ static void queued_requests_move_to_a_side_with_room(void)
         int fds[QUEUED_COUNT];
         start_engines(kind_of(number));
         queue_for_side(busy, kind_of(number), fds);
-        GV_AWAIT(gv_world_stat(busy == REGULAR ? decode : regular, "requests") > 0);
+        GV_AWAIT_THAT(gv_world_stat(busy == REGULAR ? decode : regular, "requests"), >, 0);
         resume_and_expect_counts(fds);
         end();
     }
@@ -484,7 +485,7 @@ static void a_stream_leaves_a_side_that_is_drained(void)
         register_side(first);
         await_healthy(first == REGULAR ? 1 : 2);
         int fd = send_count(0, 900);
-        GV_AWAIT(gv_talk_count_arrived(fd, " 101\"") == 1);
+        GV_AWAIT_THAT(gv_talk_count_arrived(fd, " 101\""), ==, 1);
         register_side(first == REGULAR ? PAIRED : REGULAR);
         await_healthy(3);
         CU_ASSERT_EQUAL(gv_world_remove_worker(&world.nodes[0], answering->url), 202);
@@ -516,7 +517,7 @@ static void a_request_that_waits_for_a_worker_takes_either_side(void)
         register_side(coming);
         struct gv_reply reply = gv_talk_finish(fd);
         CU_ASSERT_EQUAL(side_of(&reply), coming);
-        CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "\"completion_tokens\":3"));
+        GV_ASSERT_CONTAINS(reply.body, "\"completion_tokens\":3");
         CU_ASSERT_FALSE(gv_world_was_sent(prefill, "of the client"));
         CU_ASSERT_FALSE(gv_world_was_sent(decode, "of the client"));
         /* The gauges of a known model follow the side that it really has. */

@@ -17,7 +17,7 @@ static int supervise(const char *name)
     struct sockaddr_un addr = {.sun_family = AF_UNIX};
     struct timeval longest = {.tv_sec = GV_PROCESS_DEADLINE_MS / 1000};
     size_t len = strlen(name);
-    CU_ASSERT_FATAL(len < sizeof addr.sun_path);
+    GV_ASSERT_THAT_FATAL(len, <, sizeof addr.sun_path);
     memcpy(addr.sun_path, name, len);
     addr.sun_path[0] = name[0] == '@' ? '\0' : name[0];
     int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
@@ -31,7 +31,7 @@ static int supervise(const char *name)
 
 static void in_folder(char path[100], const char *name)
 {
-    CU_ASSERT_FATAL(snprintf(path, 100, "%s/%s", gv_test_folder(), name) < 100);
+    GV_ASSERT_THAT_FATAL(snprintf(path, 100, "%s/%s", gv_test_folder(), name), <, 100);
 }
 
 /* Wait for a message that begins with `first`, and return all of it. */
@@ -43,7 +43,7 @@ static const char *await(int fd, const char *first)
         len = recv(fd, text, sizeof text - 1, 0);
         text[len < 0 ? 0 : len] = '\0';
     } while (len >= 0 && strncmp(text, first, strlen(first)) != 0);
-    CU_ASSERT_TRUE(len >= 0);
+    GV_ASSERT_THAT(len, >=, 0);
     return text;
 }
 
@@ -69,13 +69,13 @@ static void systemd_hears_of_start_reload_and_stop(void)
     int fd = supervise(path);
     static const char *const flags[] = {"--drain-settle-secs", "5", NULL};
     (void)gv_world_start_alone(&world, flags);
-    CU_ASSERT_PTR_NOT_NULL(strstr(await(fd, "READY=1"), "STATUS=running, but no worker is ready"));
+    GV_ASSERT_CONTAINS(await(fd, "READY=1"), "STATUS=running, but no worker is ready");
     gv_process_signal(&world.nodes[0].process, SIGHUP);
-    CU_ASSERT_PTR_NOT_NULL(strstr(await(fd, "RELOADING=1"), "\nMONOTONIC_USEC="));
+    GV_ASSERT_CONTAINS(await(fd, "RELOADING=1"), "\nMONOTONIC_USEC=");
     (void)await(fd, "READY=1");
     gv_process_signal(&world.nodes[0].process, SIGTERM);
     /* 5 s to settle, 180 s for requests, and what the end itself may take. */
-    CU_ASSERT_PTR_NOT_NULL(strstr(await(fd, "STOPPING=1"), "\nEXTEND_TIMEOUT_USEC=194000000\n"));
+    GV_ASSERT_CONTAINS(await(fd, "STOPPING=1"), "\nEXTEND_TIMEOUT_USEC=194000000\n");
     end(fd);
 }
 
@@ -146,13 +146,13 @@ static void watchdog_is_silent_while_one_loop_hangs(void)
             (void)await(fd, "WATCHDOG=1");
         }
         pid_t thread = thread_of(world.nodes[0].process.pid, loops[i]);
-        CU_ASSERT_FATAL(thread > 0);
+        GV_ASSERT_THAT_FATAL(thread, >, 0);
         CU_ASSERT_EQUAL_FATAL(ptrace(PTRACE_SEIZE, thread, NULL, NULL), 0);
         CU_ASSERT_EQUAL(ptrace(PTRACE_INTERRUPT, thread, NULL, NULL), 0);
         CU_ASSERT_EQUAL(waitpid(thread, NULL, __WALL), thread);
         (void)count(fd, "WATCHDOG=1");
-        gv_test_outlast_ms(500);                 /* 20 times what lies between two of them */
-        CU_ASSERT(count(fd, "WATCHDOG=1") <= 1); /* the thread may have answered before */
+        gv_test_outlast_ms(500);                        /* 20 times what lies between two of them */
+        GV_ASSERT_THAT(count(fd, "WATCHDOG=1"), <=, 1); /* the thread may have answered before */
         CU_ASSERT_EQUAL(ptrace(PTRACE_DETACH, thread, NULL, NULL), 0);
     }
     (void)await(fd, "WATCHDOG=1");

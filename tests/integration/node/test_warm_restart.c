@@ -109,11 +109,11 @@ static void expect_no_prompt_text(size_t node)
         }
     }
     saved[len] = '\0';
-    CU_ASSERT_PTR_NOT_NULL(strstr(saved, "mock-model"));
+    GV_ASSERT_CONTAINS(saved, "mock-model");
     gv_world_prompt(prompt, sizeof prompt, 0);
     for (size_t end = strlen(prompt); end >= 16; end -= 16) {
         prompt[end] = '\0';
-        CU_ASSERT_PTR_NULL(strstr(saved, prompt + end - 16));
+        GV_ASSERT_LACKS(saved, prompt + end - 16);
     }
 }
 
@@ -155,7 +155,7 @@ static void a_node_without_a_mesh_survives_a_crash_by_its_periodic_file(void)
     const char *log = world.nodes[0].process.log;
     int saved = gv_test_count_lines(log, "routing.saved");
     gv_test_skip_ms(60000);
-    GV_AWAIT(gv_test_count_lines(log, "routing.saved") > saved);
+    GV_AWAIT_THAT(gv_test_count_lines(log, "routing.saved"), >, saved);
     gv_process_kill(&world.nodes[0].process);
     start_without_mesh();
     CU_ASSERT_EQUAL(take_turns(0), SESSIONS);
@@ -182,7 +182,7 @@ static void engines_that_have_restarted_meanwhile_overrule_the_file(void)
         restart_engines();
         start_all(1);
         CU_ASSERT(logs(0, "routing.outdated"));
-        GV_AWAIT(entries(0) == 0);
+        GV_AWAIT_THAT(entries(0), ==, 0);
         gv_world_end(&world);
     }
 }
@@ -195,7 +195,7 @@ static void an_old_file_takes_nothing_from_what_live_peers_know(void)
     (void)take_turns(0);
     stop(1);
     restart_engines();
-    GV_AWAIT(gv_test_count_lines(world.nodes[0].process.log, "worker.forgotten") >= 3);
+    GV_AWAIT_THAT(gv_test_count_lines(world.nodes[0].process.log, "worker.forgotten"), >=, 3);
     CU_ASSERT(gv_world_await_ready(&world));
     gv_test_skip_ms(2000); /* stamps are seconds */
     (void)take_turns(0);
@@ -257,16 +257,20 @@ static void a_tenants_limit_holds_over_restarts_for_its_minute(void)
         if (i > 0) {
             stop(i - 1);
         }
-        CU_ASSERT(spend(i) == 429 || gv_test_now_ms() >= until_ms);
+        if (spend(i) != 429) {
+            GV_ASSERT_THAT(gv_test_now_ms(), >=, until_ms);
+        }
     }
     gv_test_skip_ms(60000);
-    GV_AWAIT(spend(2) == 200);
+    GV_AWAIT_THAT(spend(2), ==, 200);
     until_ms = gv_test_now_ms() + 59000;
     start(3);
     GV_AWAIT(gv_world_node_is_ready(&world.nodes[3]));
     stop(2);
     CU_ASSERT(logs(3, "member.left"));
-    CU_ASSERT(spend(3) == 429 || gv_test_now_ms() >= until_ms);
+    if (spend(3) != 429) {
+        GV_ASSERT_THAT(gv_test_now_ms(), >=, until_ms);
+    }
     gv_world_end(&world);
 }
 

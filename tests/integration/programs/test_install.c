@@ -53,7 +53,7 @@ static char *output_of(const char *script)
     size_t room = 1 << 20;
     char *text = calloc(1, room);
     CU_ASSERT_PTR_NOT_NULL_FATAL(text);
-    CU_ASSERT(fread(text, 1, room - 1, file) > 0);
+    GV_ASSERT_THAT(fread(text, 1, room - 1, file), >, 0);
     (void)fclose(file);
     return text;
 }

@@ -76,7 +76,7 @@ static void a_repeated_prompt_is_cached_until_a_flush(void)
         CU_ASSERT_EQUAL(reply.status, 200);
         CU_ASSERT_EQUAL(gv_reply_number(&reply, "cached_tokens"), expected[i]);
         CU_ASSERT_EQUAL(gv_reply_number(&reply, "completion_tokens"), 8);
-        CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "\"finish_reason\":\"stop\""));
+        GV_ASSERT_CONTAINS(reply.body, "\"finish_reason\":\"stop\"");
     }
     reply = gv_talk_ask(engines.ports[1], "POST", CHAT, NULL, chat); /* a cache of its own */
     CU_ASSERT_EQUAL(gv_reply_number(&reply, "cached_tokens"), 0);
@@ -131,14 +131,14 @@ static void hidden_cached_tokens_are_counted_until_a_restart(void)
         reply = gv_talk_ask(engines.ports[0], "POST", "/v1/completions", NULL,
                             "{\"model\":\"mock-model\",\"prompt\":\"" LONG_PROMPT "\"}");
         CU_ASSERT_EQUAL(reply.status, 200);
-        CU_ASSERT_PTR_NULL(strstr(reply.body, "cached_tokens"));
+        GV_ASSERT_LACKS(reply.body, "cached_tokens");
     }
 #define HITS "\nvllm:prefix_cache_hits_total{engine=\"0\",model_name=\"mock-model\"} "
     reply = gv_talk_ask(engines.ports[0], "GET", "/metrics", NULL, NULL);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, HITS "32.0\n"));
+    GV_ASSERT_CONTAINS(reply.body, HITS "32.0\n");
     CU_ASSERT_EQUAL(gv_talk_status(engines.ports[0], "POST", "/_mock/restart", NULL, NULL), 200);
     reply = gv_talk_ask(engines.ports[0], "GET", "/metrics", NULL, NULL);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, HITS "0.0\n"));
+    GV_ASSERT_CONTAINS(reply.body, HITS "0.0\n");
     CU_ASSERT(gv_process_end(&engines.process));
 }
 
@@ -150,7 +150,7 @@ static void a_stream_has_chunks_then_usage_then_done(void)
     struct gv_reply reply = gv_talk_ask(engines.ports[0], "POST", CHAT, NULL, stream);
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT(gv_reply_header(&reply, "content-type", type, sizeof type));
-    CU_ASSERT_PTR_NOT_NULL(strstr(type, "text/event-stream"));
+    GV_ASSERT_CONTAINS(type, "text/event-stream");
     CU_ASSERT(reply.whole);
     CU_ASSERT_EQUAL(gv_test_count(reply.body, "\"object\":\"chat.completion.chunk\""), 6);
     CU_ASSERT_EQUAL(gv_test_count(reply.body, "\"delta\":{\"content\":"), 3);
@@ -158,7 +158,10 @@ static void a_stream_has_chunks_then_usage_then_done(void)
     CU_ASSERT_EQUAL(gv_reply_number(&reply, "completion_tokens"), 3);
     const char *usage = strstr(reply.body, "\"choices\":[],\"usage\":{");
     const char *done = strstr(reply.body, "data: [DONE]\n\n");
-    CU_ASSERT(usage != NULL && done != NULL && usage < done && strlen(done) == 14);
+    CU_ASSERT_PTR_NOT_NULL_FATAL(usage);
+    CU_ASSERT_PTR_NOT_NULL_FATAL(done);
+    GV_ASSERT_THAT(usage, <, done);
+    CU_ASSERT_EQUAL(strlen(done), 14);
     CU_ASSERT_EQUAL(gv_process_stop(&engines.process), 0);
 }
 
@@ -273,7 +276,7 @@ static void a_refusing_engine_is_controlled_through_another_port(void)
          fd < 0 && gv_test_now_ms() < end_ms; gv_test_pause()) {
         fd = gv_talk_connect(engines.ports[1]);
     }
-    CU_ASSERT(fd >= 0);
+    GV_ASSERT_THAT(fd, >=, 0);
     close(fd);
     CU_ASSERT_EQUAL(gv_process_stop(&engines.process), 0);
 }
@@ -283,7 +286,7 @@ static void a_restart_empties_the_cache_and_changes_the_start_time(void)
     struct engines engines;
     start(&engines, quick);
     (void)gv_talk_ask(engines.ports[0], "POST", CHAT, NULL, chat);
-    CU_ASSERT(stat_of(engines.ports[0], "cache_tokens_held") > 0);
+    GV_ASSERT_THAT(stat_of(engines.ports[0], "cache_tokens_held"), >, 0);
     CU_ASSERT_EQUAL(gv_talk_status(engines.ports[0], "POST", "/_mock/restart", NULL, NULL), 200);
     CU_ASSERT_EQUAL(stat_of(engines.ports[0], "cache_tokens_held"), 0);
     CU_ASSERT_EQUAL(stat_of(engines.ports[0], "generation"), 1);
@@ -385,7 +388,7 @@ static void the_next_turn_finds_the_last_answer_cached(void)
         engines.ports[0], "POST", CHAT, NULL,
         "{\"max_tokens\":60,\"messages\":[{\"role\":\"user\",\"content\":\"" LONG_PROMPT "\"}]}");
     CU_ASSERT(gv_reply_text(&reply, "content", answer, sizeof answer));
-    CU_ASSERT_FATAL(strlen(answer) > 240);
+    GV_ASSERT_THAT_FATAL(strlen(answer), >, 240);
     snprintf(body, sizeof body,
              "{\"messages\":[{\"role\":\"user\",\"content\":\"" LONG_PROMPT
              "\"},{\"role\":\"assistant\",\"content\":\"%s\"},{\"role\":\"user\",\"content\":\"Why?"
@@ -442,8 +445,8 @@ static void a_pair_meets_in_its_room_and_decode_reports_cached_tokens(void)
         CU_ASSERT_EQUAL(gv_reply_number(&legs[0].reply, "completion_tokens"), 1);
         CU_ASSERT_EQUAL(gv_reply_number(&legs[1].reply, "completion_tokens"), 8);
         CU_ASSERT_EQUAL(gv_reply_number(&legs[1].reply, "cached_tokens"), i == 0 ? 0 : 32);
-        CU_ASSERT_PTR_NOT_NULL(strstr(legs[0].reply.body, ",101,"));
-        CU_ASSERT_PTR_NOT_NULL(strstr(legs[1].reply.body, ",201,"));
+        GV_ASSERT_CONTAINS(legs[0].reply.body, ",101,");
+        GV_ASSERT_CONTAINS(legs[1].reply.body, ",201,");
     }
     CU_ASSERT_EQUAL(gv_process_stop(&prefill.process), 0);
     CU_ASSERT_EQUAL(gv_process_stop(&decode.process), 0);

@@ -33,23 +33,32 @@ static void edits_are_checked_and_override_the_options(void)
     (void)gv_world_start(&world, 1, ARGS("--model-alias", "chat=mock-model"));
     GV_AWAIT(lists(a, "mock-model      1"));
     CU_ASSERT(printed("option") && said("the same 1 rules"));
-    CU_ASSERT(run(a->port, ARGS("models", "unset", "chat")) == 2 && said("from the options"));
-    CU_ASSERT(run(a->port, ARGS("models", "alias", "x", "mock-modle")) == 2 &&
-              said("'mock-modle' is unknown; the nearest name is 'mock-model'"));
-    CU_ASSERT(run(a->port, ARGS("models", "alias", "x", "chat")) == 0 && printed("full stop"));
-    CU_ASSERT(run(a->port, ARGS("models", "alias", "chat", "x")) == 2 && said("chat -> x -> chat"));
+    CU_ASSERT_EQUAL(run(a->port, ARGS("models", "unset", "chat")), 2);
+    CU_ASSERT(said("from the options"));
+    CU_ASSERT_EQUAL(run(a->port, ARGS("models", "alias", "x", "mock-modle")), 2);
+    CU_ASSERT(said("'mock-modle' is unknown; the nearest name is 'mock-model'"));
+    CU_ASSERT_EQUAL(run(a->port, ARGS("models", "alias", "x", "chat")), 0);
+    CU_ASSERT(printed("full stop"));
+    CU_ASSERT_EQUAL(run(a->port, ARGS("models", "alias", "chat", "x")), 2);
+    CU_ASSERT(said("chat -> x -> chat"));
     CU_ASSERT_EQUAL(run(a->port, ARGS("models", "fallback", "y", "x", "--after", "1.5")), 0);
-    CU_ASSERT(run(a->port, ARGS("models", "unset", "x")) == 2 && said("'y' needs 'x'"));
-    CU_ASSERT(run(a->port, ARGS("models", "split", "chat", "x")) == 2 && said("TARGET:WEIGHT"));
+    CU_ASSERT_EQUAL(run(a->port, ARGS("models", "unset", "x")), 2);
+    CU_ASSERT(said("'y' needs 'x'"));
+    CU_ASSERT_EQUAL(run(a->port, ARGS("models", "split", "chat", "x")), 2);
+    CU_ASSERT(said("TARGET:WEIGHT"));
     CU_ASSERT_EQUAL(run(a->port, ARGS("models", "alias", "\033[2J", "chat")), 2);
-    CU_ASSERT(strchr(all, '\033') == NULL);
+    CU_ASSERT_PTR_NULL(strchr(all, '\033'));
     CU_ASSERT_EQUAL(
         run(a->port, ARGS("models", "split", "chat", "mock-model:9", "o/n:8b:1", "--force")), 0);
     CU_ASSERT_EQUAL(run(a->port, ARGS("models")), 0);
-    CU_ASSERT(printed("mock-model 90%, o/n:8b 10%") && printed("x after 1.5 s") &&
-              printed("no worker serves o/n:8b") && strstr(all, "option") == NULL);
+    CU_ASSERT(printed("mock-model 90%, o/n:8b 10%"));
+    CU_ASSERT(printed("x after 1.5 s"));
+    CU_ASSERT(printed("no worker serves o/n:8b"));
+    GV_ASSERT_LACKS(all, "option");
     CU_ASSERT_EQUAL(run(a->port, ARGS("models", "--filter", "name=y")), 0);
-    CU_ASSERT(printed("x after") && strstr(all, "90%") == NULL && said("the same 3 rules"));
+    CU_ASSERT(printed("x after"));
+    GV_ASSERT_LACKS(all, "90%");
+    CU_ASSERT(said("the same 3 rules"));
     CU_ASSERT_EQUAL(run(a->port, ARGS("models", "unset", "chat")), 0);
     CU_ASSERT(lists(a, "option"));
     gv_world_end(&world);
@@ -67,15 +76,19 @@ static void requests_follow_edits_and_reloads_at_once(void)
 {
     const char *file = gv_test_file("rules.yaml", "model_alias: [one=mock-model]\n");
     (void)gv_world_start(&world, 1, ARGS("--config", file, "--unknown-model", "refuse"));
-    GV_AWAIT(ask_for("one") == 200);
+    GV_AWAIT_THAT(ask_for("one"), ==, 200);
     CU_ASSERT_EQUAL(ask_for("set"), 404);
     CU_ASSERT_EQUAL(run(a->port, ARGS("models", "alias", "set", "mock-model", "--no-wait")), 0);
     CU_ASSERT_EQUAL(ask_for("set"), 200);
     gv_test_write(file, "model_alias: [two=mock-model, set=nothing]\n");
     CU_ASSERT_EQUAL(run(a->port, ARGS("reload")), 0);
-    CU_ASSERT(ask_for("one") == 404 && ask_for("two") == 200 && ask_for("set") == 200);
+    CU_ASSERT_EQUAL(ask_for("one"), 404);
+    CU_ASSERT_EQUAL(ask_for("two"), 200);
+    CU_ASSERT_EQUAL(ask_for("set"), 200);
     gv_test_write(file, "model_alias: [x=y, y=x]\n");
-    CU_ASSERT(run(a->port, ARGS("reload")) == 1 && printed("x -> y -> x") && ask_for("two") == 200);
+    CU_ASSERT_EQUAL(run(a->port, ARGS("reload")), 1);
+    CU_ASSERT(printed("x -> y -> x"));
+    CU_ASSERT_EQUAL(ask_for("two"), 200);
     static const char *const bad[] = {
         "[]",
         "{}",
@@ -102,7 +115,8 @@ static void one_rule_more_than_the_limit_is_refused(void)
     }
     (void)gv_world_start_alone(&world, ARGS("--model-alias", list));
     CU_ASSERT_EQUAL(run(a->port, ARGS("models", "alias", "last", "a1")), 0);
-    CU_ASSERT(run(a->port, ARGS("models", "alias", "more", "a1")) == 2 && said("the limit"));
+    CU_ASSERT_EQUAL(run(a->port, ARGS("models", "alias", "more", "a1")), 2);
+    CU_ASSERT(said("the limit"));
     CU_ASSERT_EQUAL(run(a->port, ARGS("models", "alias", "a2", "a1")), 0);
     gv_world_end(&world);
 }
@@ -115,8 +129,9 @@ static void rules_survive_kills_and_merge_with_what_a_stale_node_has(void)
         (void)gv_world_add_node(&world, with_state(&world.nodes[i]));
     }
     CU_ASSERT_TRUE_FATAL(gv_world_await_members(&world, 2));
-    CU_ASSERT(run(a->port, ARGS("models", "alias", "doomed", "m", "--force")) == 0 &&
-              said("set on 2 of 2 nodes") && strstr(all, "full stop") == NULL);
+    CU_ASSERT_EQUAL(run(a->port, ARGS("models", "alias", "doomed", "m", "--force")), 0);
+    CU_ASSERT(said("set on 2 of 2 nodes"));
+    GV_ASSERT_LACKS(all, "full stop");
     CU_ASSERT_EQUAL(
         run(b->port, ARGS("models", "fallback", "doomed", "f", "--force", "--after", "2")), 0);
     gv_process_kill(&a->process);
@@ -131,8 +146,9 @@ static void rules_survive_kills_and_merge_with_what_a_stale_node_has(void)
     (void)run(b->port, ARGS("models", "alias", "q", "p", "--force", "--no-wait"));
     start(a);
     GV_AWAIT(lists(b, "q -> p -> q") && lists(a, "p -> q -> p"));
-    GV_AWAIT(run(b->port, ARGS("models")) == 1);
-    CU_ASSERT(said("2 of 2 rules have a fault") && strstr(all, "doomed") == NULL);
+    GV_AWAIT_THAT(run(b->port, ARGS("models")), ==, 1);
+    CU_ASSERT(said("2 of 2 rules have a fault"));
+    GV_ASSERT_LACKS(all, "doomed");
     CU_ASSERT_EQUAL(run(a->port, ARGS("models", "alias", "q", "m", "--force")), 0);
     CU_ASSERT_EQUAL(run(b->port, ARGS("models")), 0);
 
@@ -140,11 +156,13 @@ static void rules_survive_kills_and_merge_with_what_a_stale_node_has(void)
     gv_process_kill(&b->process);
     snprintf(path, sizeof path, "%s/models.json", state_dirs[1]);
     FILE *file = fopen(path, "we");
-    CU_ASSERT_FATAL(file != NULL && fputs("{\"version\": 2, \"records\": []}", file) >= 0 &&
-                    fclose(file) == 0);
+    CU_ASSERT_PTR_NOT_NULL_FATAL(file);
+    GV_ASSERT_THAT_FATAL(fputs("{\"version\": 2, \"records\": []}", file), >=, 0);
+    CU_ASSERT_EQUAL_FATAL(fclose(file), 0);
     start(b);
     snprintf(path, sizeof path, "%s/models.json.unusable", state_dirs[1]);
-    CU_ASSERT(gv_process_has_said(&b->process, "models.unrestored") && access(path, F_OK) == 0);
+    CU_ASSERT(gv_process_has_said(&b->process, "models.unrestored"));
+    CU_ASSERT_EQUAL(access(path, F_OK), 0);
     GV_AWAIT(lists(b, "2 nodes have the same 2 rules"));
     gv_world_end(&world);
 }

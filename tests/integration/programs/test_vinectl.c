@@ -28,7 +28,7 @@ static void explain_finds_the_prompt_of_every_api(void)
         CU_ASSERT_TRUE(printed(" 0/1 ")); /* the prompt has one block */
         CU_ASSERT_TRUE(printed(requests[i].path));
         CU_ASSERT_EQUAL(run(port, ARGS("explain", "--request-path", requests[i].path, file)), 0);
-        CU_ASSERT_PTR_NULL(strstr(all, "taken as"));
+        GV_ASSERT_LACKS(all, "taken as");
     }
     gv_world_end(&world);
 }
@@ -49,7 +49,7 @@ static void any_node_shows_the_whole_cluster_with_a_verdict(void)
     CU_ASSERT_TRUE(said("healthy: 3 of 3 nodes alive"));
     CU_ASSERT_EQUAL(run(port, ARGS("workers")), 0);
     CU_ASSERT_TRUE(said("healthy: 2 of 2 workers ready"));
-    CU_ASSERT_PTR_NOT_NULL(strstr(all, "as told"));
+    GV_ASSERT_CONTAINS(all, "as told");
     CU_ASSERT_EQUAL(run(port, ARGS("tree")), 0);
     CU_ASSERT_TRUE(said("healthy: 1 tries"));
     CU_ASSERT_EQUAL(run(port, ARGS("diff", "--deep")), 0);
@@ -61,16 +61,16 @@ static void any_node_shows_the_whole_cluster_with_a_verdict(void)
     free(body);
     CU_ASSERT_EQUAL(run(port, ARGS("explain", path)), 0);
     CU_ASSERT_TRUE(said("healthy: all 3 nodes that responded choose http://"));
-    CU_ASSERT_PTR_NOT_NULL(strstr(all, "SCORE"));
-    CU_ASSERT_PTR_NOT_NULL(strstr(all, "decode="));
+    GV_ASSERT_CONTAINS(all, "SCORE");
+    GV_ASSERT_CONTAINS(all, "decode=");
     CU_ASSERT_EQUAL(run(port, ARGS("explain", "--all-nodes", path)),
                     0); /* the same, given explicitly */
     CU_ASSERT_TRUE(said("healthy: all 3 nodes that responded choose http://"));
     CU_ASSERT_EQUAL(run(port, ARGS("explain", "--one-node", path)), 0);
     CU_ASSERT_TRUE(said("healthy: all 1 nodes that responded choose http://"));
     CU_ASSERT_EQUAL(run(port, ARGS("explain", "-o", "json", path)), 0);
-    CU_ASSERT_PTR_NOT_NULL(strstr(all, "\"agree\": true"));
-    CU_ASSERT_PTR_NOT_NULL(strstr(all, "\"score\":"));
+    GV_ASSERT_CONTAINS(all, "\"agree\": true");
+    GV_ASSERT_CONTAINS(all, "\"score\":");
 
     gv_process_kill(&world.nodes[2].process);
     CU_ASSERT_TRUE(gv_world_await_members(&world, 2));
@@ -109,14 +109,14 @@ static void explain_accepts_routing_headers(void)
         CU_ASSERT_EQUAL(
             run(node->port, ARGS("explain", "--target-worker", world.workers[i].url, path)), 0);
         CU_ASSERT_TRUE(said(choice));
-        CU_ASSERT_PTR_NOT_NULL(strstr(all, "the request names it"));
+        GV_ASSERT_CONTAINS(all, "the request names it");
     }
     CU_ASSERT_EQUAL(run(node->port, ARGS("explain", "--target-worker", "9", path)), 1);
     CU_ASSERT_TRUE(said("DEGRADED: no worker would take it: target_worker_unavailable"));
     CU_ASSERT_EQUAL(run(node->port, ARGS("explain", "--routing-key", "a key & more", path)), 0);
-    CU_ASSERT_PTR_NOT_NULL(strstr(all, "the routing key has it"));
+    GV_ASSERT_CONTAINS(all, "the routing key has it");
     CU_ASSERT_EQUAL(run(node->port, ARGS("explain", path)), 0);
-    CU_ASSERT_PTR_NULL(strstr(all, "the routing key has it"));
+    GV_ASSERT_LACKS(all, "the routing key has it");
     gv_world_end(&world);
 }
 
@@ -155,9 +155,9 @@ static void reachability_compares_the_views_of_all_nodes(void)
     CU_ASSERT_TRUE(said("healthy: 3 nodes responded"));
     CU_ASSERT_EQUAL(run(port, ARGS("gossip", "-o", "json")), 0);
     CU_ASSERT_TRUE(printed("\"operations_published\": 1"));
-    CU_ASSERT_TRUE(gv_test_number_after(all, "\"packet_bytes_sent\": ", -1) >
-                   0); /* requests of vinectl itself cause traffic */
-    CU_ASSERT_TRUE(gv_test_number_after(all, "\"packet_bytes_received\": ", -1) > 0);
+    /* requests of vinectl itself cause traffic */
+    GV_ASSERT_THAT(gv_test_number_after(all, "\"packet_bytes_sent\": ", -1), >, 0);
+    GV_ASSERT_THAT(gv_test_number_after(all, "\"packet_bytes_received\": ", -1), >, 0);
 
     gv_process_kill(&world.nodes[2].process);
     GV_AWAIT(is_seen_dead());
@@ -264,7 +264,7 @@ static void each_command_has_a_help_text(void)
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         char line[64];
         snprintf(line, sizeof line, "\n  %s", names[i]);
-        CU_ASSERT_PTR_NOT_NULL(strstr(whole, line));
+        GV_ASSERT_CONTAINS(whole, line);
         CU_ASSERT_EQUAL(run(1, ARGS(names[i], "--help")), 0);
         snprintf(line, sizeof line, "vinectl %s - ", names[i]);
         CU_ASSERT_EQUAL(strncmp(all, line, strlen(line)), 0);
@@ -415,7 +415,7 @@ static void keys_are_rotated_on_all_nodes_step_by_step(void)
         gv_world_add_node(&world, ARGS("--api-key", "sesame", "--mesh-keyring", rings[i]));
     }
     uint16_t port = world.nodes[1].port;
-    GV_AWAIT_FATAL(are_three_with_the_same_keys(port, key_file));
+    GV_AWAIT(are_three_with_the_same_keys(port, key_file));
     read_id(fresh, id);
     read_id(rings[0], old);
 

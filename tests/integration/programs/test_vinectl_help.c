@@ -23,12 +23,12 @@ static struct names names_below(const char *heading)
     for (line = line != NULL ? line + strlen(heading) : ""; *line == ' ';
          line = strchr(line, '\n') + 1) {
         if (line[2] != ' ') {
-            CU_ASSERT_FATAL(names.count < NAMES_MAX);
+            GV_ASSERT_THAT_FATAL(names.count, <, NAMES_MAX);
             const char *name = line[2] == '-' ? strstr(line, "--") : line;
             CU_ASSERT_EQUAL(sscanf(name, "%31s", names.items[names.count++]), 1);
         }
     }
-    CU_ASSERT(names.count > 0);
+    GV_ASSERT_THAT(names.count, >, 0);
     return names;
 }
 
@@ -48,9 +48,9 @@ static void the_brief_help_fits_a_screen_and_lists_every_command(void)
     CU_ASSERT_EQUAL(run(NO_NODE, ARGS("-h")), 0);
     size_t count = 0;
     for (const char *line = all; *line != '\0'; line = strchr(line, '\n') + 1, count++) {
-        CU_ASSERT(strcspn(line, "\n") <= COLUMNS_MAX);
+        GV_ASSERT_THAT(strcspn(line, "\n"), <=, COLUMNS_MAX);
     }
-    CU_ASSERT(count <= BRIEF_LINES_MAX);
+    GV_ASSERT_THAT(count, <=, BRIEF_LINES_MAX);
     struct names listed = names_below("\nCommands:\n");
     CU_ASSERT_EQUAL(memcmp(&listed, &commands, sizeof listed), 0);
     CU_ASSERT(printed("\nUsage: vinectl") && printed("\nExamples:") && printed("\n  --endpoint"));
@@ -68,17 +68,17 @@ static void the_topics_together_show_every_flag(void)
     shown[0] = '\0';
     for (size_t i = 0; i < topics.count; i++) {
         CU_ASSERT_EQUAL(run(NO_NODE, ARGS("--help", topics.items[i])), 0);
-        CU_ASSERT_PTR_NULL(strstr(all, "\nCommands:"));
+        GV_ASSERT_LACKS(all, "\nCommands:");
         strncat(shown, all, sizeof shown - strlen(shown) - 1);
     }
-    CU_ASSERT_PTR_NOT_NULL(strstr(shown, "Exit codes: 0"));
+    GV_ASSERT_CONTAINS(shown, "Exit codes: 0");
     for (size_t i = 0; i < flags.count; i++) {
         CU_ASSERT_EQUAL(run(NO_NODE, ARGS("help", flags.items[i] + 2)), 0);
         char joined[64];
         snprintf(joined, sizeof joined, "--help=%s", flags.items[i]);
         CU_ASSERT_EQUAL(run(NO_NODE, ARGS(joined)), 0);
         CU_ASSERT(printed(flags.items[i]));
-        CU_ASSERT_PTR_NOT_NULL(strstr(shown, all));
+        GV_ASSERT_CONTAINS(shown, all);
     }
 }
 
@@ -93,7 +93,7 @@ static void a_topic_or_command_may_be_written_in_any_form_and_case(void)
             snprintf(joined, sizeof joined, "--help=%c%s", toupper(name[0]), name + 1);
             CU_ASSERT(print_the_same(ARGS("--help", name), ARGS(joined)));
             CU_ASSERT(print_the_same(ARGS(name, "-h"), ARGS("help", name)));
-            CU_ASSERT_PTR_NULL(strstr(all, "\nCommands:"));
+            GV_ASSERT_LACKS(all, "\nCommands:");
         }
     }
     CU_ASSERT(print_the_same(ARGS("--help", "--timeout", "bad", "--deep"), ARGS("--help")));

@@ -33,7 +33,7 @@ static struct on_terminal start(uint16_t port, unsigned short rows, const char *
         execv(path, (char *const *)(uintptr_t)argv);
         _exit(127);
     }
-    CU_ASSERT_TRUE_FATAL(vinectl.pid > 0);
+    GV_ASSERT_THAT_FATAL(vinectl.pid, >, 0);
     return vinectl;
 }
 
@@ -67,8 +67,9 @@ static int finish(struct on_terminal vinectl)
         (void)kill(vinectl.pid, SIGKILL);
         (void)waitpid(vinectl.pid, &status, 0);
     }
-    CU_ASSERT_TRUE(tcgetattr(vinectl.fd, &mode) == 0 && (mode.c_lflag & ECHO) &&
-                   (mode.c_lflag & ICANON));
+    CU_ASSERT_EQUAL(tcgetattr(vinectl.fd, &mode), 0);
+    CU_ASSERT(mode.c_lflag & ECHO);
+    CU_ASSERT(mode.c_lflag & ICANON);
     (void)close(vinectl.fd);
     return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
 }
@@ -123,16 +124,21 @@ static void every_command_and_its_help_fit_80_columns(void)
     setenv("NO_COLOR", "1", 1);
     for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
         CU_ASSERT_EQUAL(run(fake->port, ARGS(commands[i][0], "--help")), 0);
-        CU_ASSERT_TRUE(longest_line() <= 80 || printed("(at most 80 columns)"));
-        CU_ASSERT_TRUE(finish(start(fake->port, 24, commands[i])) <= 1);
-        CU_ASSERT_TRUE(longest_line() <= 80 || printed("(at most 80 columns)"));
+        if (longest_line() > 80) {
+            CU_ASSERT(printed("(at most 80 columns)"));
+        }
+        GV_ASSERT_THAT(finish(start(fake->port, 24, commands[i])), <=, 1);
+        if (longest_line() > 80) {
+            CU_ASSERT(printed("(at most 80 columns)"));
+        }
         CU_ASSERT_PTR_NULL(strchr(all, '\033'));
     }
     CU_ASSERT_TRUE(printed("\n  its port is closed") && printed("-o wide"));
     (void)finish(start(fake->port, 24, ARGS("workers", "-o", "wide")));
     CU_ASSERT_TRUE(printed("SOURCE"));
     (void)run(fake->port, ARGS("workers"));
-    CU_ASSERT_TRUE(printed("SOURCE") && longest_line() > 80);
+    CU_ASSERT(printed("SOURCE"));
+    GV_ASSERT_THAT(longest_line(), >, 80);
     (void)run(fake->port, ARGS("top", "--width", "80"));
     CU_ASSERT_EQUAL(longest_line(), 80);
     gv_fake_stop_all();

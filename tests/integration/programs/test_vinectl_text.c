@@ -55,9 +55,9 @@ static void names_are_printed_with_escapes_by_every_command(void)
         (void)run(fake->port, commands[i]);
         CU_ASSERT_TRUE(printed("[2J\\u009b1m\\u202e\\n"));
         CU_ASSERT_PTR_NULL(strchr(all, 0x1b));
-        CU_ASSERT_PTR_NULL(strstr(all, "\xc2\x9b"));
-        CU_ASSERT_PTR_NULL(strstr(all, "\xe2\x80\xae"));
-        CU_ASSERT_PTR_NULL(strstr(all, "\nhealthy: 1 of 1 workers ready\n"));
+        GV_ASSERT_LACKS(all, "\xc2\x9b");
+        GV_ASSERT_LACKS(all, "\xe2\x80\xae");
+        GV_ASSERT_LACKS(all, "\nhealthy: 1 of 1 workers ready\n");
     }
     gv_fake_stop_all();
 }
@@ -169,7 +169,10 @@ static void the_role_user_sees_all_that_vinectl_shows_and_changes_nothing(void)
     CU_ASSERT_EQUAL(run(port, ARGS("--api-key-file", path, "wait", "--for", "ready")), 0);
     for (size_t i = 0; i < sizeof views / sizeof views[0]; i++) {
         int code = run(port, ARGS("--api-key-file", path, views[i][0], views[i][1]));
-        CU_ASSERT(code == 0 || code == 1); /* a verdict, whichever */
+        /* a verdict, whichever */
+        if (code != 0) {
+            CU_ASSERT_EQUAL(code, 1);
+        }
     }
     CU_ASSERT_EQUAL(run(port, ARGS("--api-key-file", path, "reload")), 5);
     CU_ASSERT_EQUAL(run(port, ARGS("--api-key-file", path, "workers", "drain", url)), 5);

@@ -20,7 +20,7 @@ static int run(struct gv_process *vinesim, const char *line)
     size_t count = 0;
     (void)snprintf(text, sizeof text, "%s", line);
     for (char *word = strtok(text, " "); word != NULL; word = strtok(NULL, " ")) {
-        CU_ASSERT_FATAL(count < WORDS_MAX);
+        GV_ASSERT_THAT_FATAL(count, <, WORDS_MAX);
         argv[count++] = word;
     }
     CU_ASSERT_TRUE_FATAL(gv_process_start(vinesim, "vinesim", argv));
@@ -31,7 +31,8 @@ static int run(struct gv_process *vinesim, const char *line)
 static char *output(const struct gv_process *vinesim)
 {
     char *text = malloc(1 << 16);
-    CU_ASSERT_FATAL(text != NULL && gv_test_read(vinesim->log, text, 1 << 16));
+    CU_ASSERT_PTR_NOT_NULL_FATAL(text);
+    CU_ASSERT_FATAL(gv_test_read(vinesim->log, text, 1 << 16));
     return text;
 }
 
@@ -76,8 +77,8 @@ static void several_jobs_print_the_same_result(void)
     char *one = output(&vinesim);
     CU_ASSERT_EQUAL(run(&vinesim, "vinesim --seeds 1..6 --seconds 5 --jobs 4"), 0);
     char *four = output(&vinesim);
-    CU_ASSERT(strstr(one, "6 seeds, 0 failed") != NULL);
-    CU_ASSERT(strstr(one, "vinesim: faults: ") != NULL);
+    GV_ASSERT_CONTAINS(one, "6 seeds, 0 failed");
+    GV_ASSERT_CONTAINS(one, "vinesim: faults: ");
     CU_ASSERT_STRING_EQUAL(one, four);
     free(one);
     free(four);
@@ -92,7 +93,8 @@ static void a_failed_seed_prints_the_command_that_repeats_it(void)
     CU_ASSERT(gv_process_has_said(&vinesim, "seed 1 failed: "));
     char *text = output(&vinesim);
     const char *why = strstr(text, "seed 1 failed: "), *repeat = strstr(text, "repeat: ");
-    CU_ASSERT_FATAL(why != NULL && repeat != NULL);
+    CU_ASSERT_PTR_NOT_NULL_FATAL(why);
+    CU_ASSERT_PTR_NOT_NULL_FATAL(repeat);
     char reason[256], command[512];
     (void)snprintf(reason, sizeof reason, "%.*s", (int)strcspn(why, "\n"), why);
     repeat += strlen("repeat: ");

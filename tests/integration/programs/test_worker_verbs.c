@@ -118,7 +118,7 @@ static void drained_worker_hands_a_long_stream_over(void)
     CU_ASSERT_EQUAL(verb(a, "add", gv_world_add_worker(&world, "regular")->url), 0);
     CU_ASSERT_EQUAL(verb(a, "drain", world.workers[0].url), 0);
     CU_ASSERT_TRUE(gv_talk_read_until(fd, "[DONE]", seen, sizeof seen));
-    CU_ASSERT_PTR_NULL(strstr(seen, "error"));
+    GV_ASSERT_LACKS(seen, "error");
     CU_ASSERT_EQUAL(run(a->port, ARGS("workers")), 0); /* a drained worker is no fault */
     CU_ASSERT_EQUAL(run(a->port, ARGS("status")), 0);
     close(fd);
@@ -163,7 +163,8 @@ static void added_worker_survives_a_restart_with_its_fields_and_key(void)
     CU_ASSERT_TRUE(gv_world_was_sent(&outside.workers[0], "Bearer engine-key"));
     CU_ASSERT_TRUE(lists(a, "\"priority\": 7") && printed("a\\\"b") && printed("alias"));
     snprintf(text, sizeof text, "%s/workers.json", state_dirs[0]);
-    CU_ASSERT(stat(text, &about) == 0 && (about.st_mode & 0777) == 0600);
+    CU_ASSERT_EQUAL(stat(text, &about), 0);
+    CU_ASSERT_EQUAL((about.st_mode & 0777), 0600);
     gv_world_end(&world);
     gv_world_end(&outside);
 }
@@ -231,13 +232,18 @@ static void mistakes_are_named(void)
     char other[100];
     begin(1, 1, NULL, NULL);
     snprintf(other, sizeof other, "%s/other", world.workers[0].url);
-    CU_ASSERT(verb(a, "add", world.workers[0].url + strlen("http://")) == 2 && said("already"));
-    CU_ASSERT(verb(a, "drain", other) == 2 && said("no such worker"));
-    CU_ASSERT(verb(a, "drain", "engine") == 2 && said("'engine' is not a URL"));
-    CU_ASSERT(verb(a, "pause", other) == 2 && said("usage"));
-    CU_ASSERT(run(a->port, ARGS("workers", "add", other, "cost=much")) == 2 && said("cost=much"));
-    CU_ASSERT(run(a->port, ARGS("workers", "add", other, "pool=x")) == 2 &&
-              said("prefill or decode"));
+    CU_ASSERT_EQUAL(verb(a, "add", world.workers[0].url + strlen("http://")), 2);
+    CU_ASSERT(said("already"));
+    CU_ASSERT_EQUAL(verb(a, "drain", other), 2);
+    CU_ASSERT(said("no such worker"));
+    CU_ASSERT_EQUAL(verb(a, "drain", "engine"), 2);
+    CU_ASSERT(said("'engine' is not a URL"));
+    CU_ASSERT_EQUAL(verb(a, "pause", other), 2);
+    CU_ASSERT(said("usage"));
+    CU_ASSERT_EQUAL(run(a->port, ARGS("workers", "add", other, "cost=much")), 2);
+    CU_ASSERT(said("cost=much"));
+    CU_ASSERT_EQUAL(run(a->port, ARGS("workers", "add", other, "pool=x")), 2);
+    CU_ASSERT(said("prefill or decode"));
     gv_world_end(&world);
 }
 

@@ -109,7 +109,9 @@ static void users_may_read_admins_may_change_and_wrong_keys_are_refused(void)
                           : doors[i].need == NO_WRONG_KEY ? callers[k].models
                                                           : 0;
             if (refused == 0) {
-                CU_ASSERT(status != 401 && status != 403 && status != 405);
+                CU_ASSERT_NOT_EQUAL(status, 401);
+                CU_ASSERT_NOT_EQUAL(status, 403);
+                CU_ASSERT_NOT_EQUAL(status, 405);
             } else {
                 CU_ASSERT_EQUAL(status, refused);
             }

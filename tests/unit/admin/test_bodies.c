@@ -16,8 +16,8 @@ static int send_blanks(const struct fixture *fixture, size_t len, size_t sent)
     static char body[HOG_BYTES];
     int fd = gv_talk_connect(fixture->port);
     memset(body, ' ', sizeof body);
-    CU_ASSERT(dprintf(fd, "POST /workers HTTP/1.1\r\nHost: x\r\nContent-Length: %zu\r\n\r\n", len) >
-              0);
+    GV_ASSERT_THAT(
+        dprintf(fd, "POST /workers HTTP/1.1\r\nHost: x\r\nContent-Length: %zu\r\n\r\n", len), >, 0);
     CU_ASSERT_TRUE(gv_talk_send(fd, body, sent));
     return fd;
 }
@@ -27,7 +27,9 @@ static int status_of(int fd)
 {
     struct gv_reply reply = gv_talk_read(fd);
     int status = reply.status;
-    CU_ASSERT(status != 503 || strstr(reply.body, "--max-buffer-memory") != NULL);
+    if (status == 503) {
+        GV_ASSERT_CONTAINS(reply.body, "--max-buffer-memory");
+    }
     (void)close(fd);
     return status;
 }
@@ -39,7 +41,7 @@ static void large_bodies_share_the_budget_of_the_node_and_small_ones_need_none(v
     char *flags[] = {"--max-buffer-memory", "1MiB", NULL};
     set_up(&fixture, flags);
     int hog = send_blanks(&fixture, HOG_BYTES + 1, HOG_BYTES);
-    GV_AWAIT_FATAL(gv_mem_used(GV_MEM_BUFFER) >= HOG_BYTES);
+    GV_AWAIT_THAT(gv_mem_used(GV_MEM_BUFFER), >=, HOG_BYTES);
     CU_ASSERT_EQUAL(status_of(send_blanks(&fixture, SMALL_BYTES, SMALL_BYTES)), 400);
     CU_ASSERT_EQUAL(status_of(send_blanks(&fixture, SMALL_BYTES + 1, SMALL_BYTES + 1)), 503);
     CU_ASSERT_TRUE(gv_talk_send_text(hog, " "));
@@ -68,7 +70,8 @@ static void a_worker_is_the_same_however_its_fields_are_spelled(void)
         CU_ASSERT_EQUAL(worker.pool, GV_POOL_PREFILL);
         CU_ASSERT_EQUAL(worker.bootstrap_port, 8998);
         CU_ASSERT_EQUAL(worker.priority, GV_WORKER_PRIORITY_USUAL);
-        CU_ASSERT(worker.model_count == 1 && strcmp(worker.models[0], "M") == 0);
+        CU_ASSERT_EQUAL(worker.model_count, 1);
+        CU_ASSERT_STRING_EQUAL(worker.models[0], "M");
         CU_ASSERT_STRING_EQUAL(worker.runtime, "vllm");
         CU_ASSERT_STRING_EQUAL(worker.api_key, "k");
         json_decref(spec);

@@ -49,8 +49,8 @@ static const char *judge(struct gv_access_record record, unsigned count, unsigne
     if (found != NULL) {
         (void)snprintf(text, sizeof text, "%s %s", gv_json_text(found, "level"),
                        gv_json_text(found, "kind"));
-        CU_ASSERT_PTR_NOT_NULL(strstr(gv_json_text(found, "culprit"), "tenant t\\"));
-        CU_ASSERT_PTR_NULL(strstr(gv_json_text(found, "remedy"), "newest version"));
+        GV_ASSERT_CONTAINS(gv_json_text(found, "culprit"), "tenant t\\");
+        GV_ASSERT_LACKS(gv_json_text(found, "remedy"), "newest version");
     }
     json_decref(findings);
     json_decref(causes);
@@ -90,7 +90,7 @@ static void every_error_of_a_node_is_a_finding_and_only_5xx_fails_the_cluster(vo
 {
     for (enum gv_problem problem = GV_PROBLEM_NONE + 1; problem < GV_PROBLEM_COUNT; problem++) {
         const char *found = judge(problem_of(problem), 9, 10);
-        CU_ASSERT(found[0] != '\0');
+        CU_ASSERT_NOT_EQUAL(found[0], '\0');
         CU_ASSERT_EQUAL(strcmp(found, "critical failures") == 0,
                         gv_problem_status(problem) >= 500 && gv_problem_status(problem) != 501 &&
                             problem != GV_PROBLEM_NO_TARGET);
@@ -257,11 +257,12 @@ static void reports_of_any_shape_give_well_formed_findings(void)
         json_t *overview = json_object();
         gv_alarms_summarize(overview, &(struct gv_figures){{2, 1}}, &symptoms);
         const json_t *alarms = json_object_get(overview, "alarms");
-        CU_ASSERT(json_array_size(alarms) >= 1);
+        GV_ASSERT_THAT(json_array_size(alarms), >=, 1);
         for (size_t i = 0; i < json_array_size(alarms); i++) {
             const char *text = gv_json_text(json_array_get(alarms, i), "text");
-            CU_ASSERT(text[0] != '\0' && strstr(text, "nan%") == NULL &&
-                      strstr(text, "inf%") == NULL);
+            CU_ASSERT_NOT_EQUAL(text[0], '\0');
+            GV_ASSERT_LACKS(text, "nan%");
+            GV_ASSERT_LACKS(text, "inf%");
         }
         json_decref(overview);
         gv_symptoms_deinit(&symptoms);

@@ -35,7 +35,7 @@ static void a_selector_that_could_match_unrelated_pods_is_refused(void)
         "{\"matchLabels\":{\"a\":1}}",
         "{\"matchLabels\":{\"a\":\"b\"},\"matchExpressions\":[{}]}"};
     for (size_t i = 0; i < sizeof selectors / sizeof selectors[0]; i++) {
-        CU_ASSERT_PTR_NOT_NULL(strstr(read_spec(selectors[i], PORTS), "spec.selector"));
+        GV_ASSERT_CONTAINS(read_spec(selectors[i], PORTS), "spec.selector");
     }
     CU_ASSERT_STRING_EQUAL(read_spec(SELECTOR, PORTS), "");
     CU_ASSERT_STRING_EQUAL(pool.selector, "a.io/b=c,d=");
@@ -56,7 +56,7 @@ static void a_pool_has_1_to_64_valid_ports(void)
     static const char *const wrong[] = {"[]", "[80]", "[{\"number\":0}]", "[{\"number\":65536}]",
                                         "[{\"number\":1.5}]"};
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
-        CU_ASSERT_PTR_NOT_NULL(strstr(read_spec(SELECTOR, wrong[i]), "spec.targetPorts"));
+        GV_ASSERT_CONTAINS(read_spec(SELECTOR, wrong[i]), "spec.targetPorts");
     }
     char text[2048] = "[{\"number\":1}]";
     for (unsigned count = 2; count <= GV_POD_PORTS_MAX + 1; count++) {

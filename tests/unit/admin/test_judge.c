@@ -74,7 +74,7 @@ static void expect(struct scene scene, enum gv_finding_id id, const char *before
     CU_ASSERT(json_equal(list, json_object_get(overview, "alarms")));
     CU_ASSERT_EQUAL(json_array_size(list), is_fault && scene.old != 0 ? 2 : 1);
     CU_ASSERT(gv_json_is(json_array_get(list, 0), "kind", gv_catalogue[id].kind));
-    CU_ASSERT_PTR_NOT_NULL(strstr(gv_json_text(json_array_get(list, 0), "culprit"), culprit));
+    GV_ASSERT_CONTAINS(gv_json_text(json_array_get(list, 0), "culprit"), culprit);
     CU_ASSERT(gv_json_is(json_array_get(judge.observations, 0), "check", gv_catalogue[id].check));
     CU_ASSERT(gv_json_is(overview, "state", is_fault ? "degraded" : "healthy"));
     CU_ASSERT_EQUAL(complaint != NULL, is_fault);
@@ -135,8 +135,8 @@ static void check_row(enum gv_finding_id id)
     CU_ASSERT_EQUAL(json_equal(json_array_get(list, 0), shown), id != GV_FINDING_NOT_COMPARED);
     CU_ASSERT_EQUAL(gv_json_is(overview, "state", "degraded"),
                     gv_catalogue[id].impact <= GV_IMPACT_FAULT);
-    CU_ASSERT_PTR_NOT_NULL(strstr(gv_json_text(doctor, "problem"), gv_json_text(shown, "title")));
-    CU_ASSERT_PTR_NOT_NULL(strstr(gv_json_text(shown, "remedy"), gv_json_text(doctor, "remedy")));
+    GV_ASSERT_CONTAINS(gv_json_text(doctor, "problem"), gv_json_text(shown, "title"));
+    GV_ASSERT_CONTAINS(gv_json_text(shown, "remedy"), gv_json_text(doctor, "remedy"));
     CU_ASSERT(gv_json_is(shown, "evidence", gv_json_text(doctor, "lost")));
     CU_ASSERT(gv_json_is(shown, "culprit", "Worker w."));
     json_decref(list);
@@ -149,7 +149,9 @@ static void check_row(enum gv_finding_id id)
 static void the_views_agree_on_every_finding_of_the_catalogue(void)
 {
     for (enum gv_finding_id id = 0; id < GV_FINDING_COUNT; id++) {
-        CU_ASSERT(gv_catalogue[id].kind[0] != '\0' || gv_catalogue[id].check[0] != '\0');
+        if (gv_catalogue[id].kind[0] == '\0') {
+            CU_ASSERT_NOT_EQUAL(gv_catalogue[id].check[0], '\0');
+        }
         check_row(id);
     }
 }
@@ -158,8 +160,8 @@ static void a_list_counts_the_texts_that_it_has_no_room_for(void)
 {
     for (int len = 1990; len < 2060; len++) {
         json_t *texts = json_pack("[s, o, s]", "a", json_sprintf("%0*d", len, 0), "c");
-        CU_ASSERT_PTR_NOT_NULL(
-            strstr(gv_json_join(texts, 2).text, len <= 2007 ? "0 and 1 more" : "a and 2 more"));
+        GV_ASSERT_CONTAINS(gv_json_join(texts, 2).text,
+                           len <= 2007 ? "0 and 1 more" : "a and 2 more");
         json_decref(texts);
     }
 }

@@ -77,9 +77,9 @@ static size_t scrape(uint32_t shown, uint32_t gone)
     CU_ASSERT_EQUAL_FATAL(gv_buf_append(&response.body, gv_slice_of("", 1)), GV_OK);
     url_of(shown, url);
     (void)snprintf(line, sizeof line, "gv_engine_requests{worker=\"%s\",what=\"running\"} 1", url);
-    CU_ASSERT_PTR_NOT_NULL(strstr((const char *)response.body.data, line));
+    GV_ASSERT_CONTAINS((const char *)response.body.data, line);
     url_of(gone, url);
-    CU_ASSERT_PTR_NULL(strstr((const char *)response.body.data, url));
+    GV_ASSERT_LACKS((const char *)response.body.data, url);
     size_t bytes = response.body.len;
     gv_response_deinit(&response);
     return bytes;
@@ -100,7 +100,7 @@ static void metrics_have_every_worker_that_is_there_and_none_that_is_gone(void)
             early = early == 0 ? late : early;
         }
     }
-    CU_ASSERT(late < early + early / 20);
+    GV_ASSERT_THAT(late, <, early + early / 20);
     tear_down();
 }
 

@@ -111,12 +111,13 @@ static void senders_and_series_are_bounded_and_names_stay_text(void)
     CU_ASSERT(is_worst("later", now_ms + 60000));
     struct gv_buf out;
     gv_buf_init(&out, GV_MEM_GENERAL, 1 << 20);
-    CU_ASSERT_FATAL(gv_metric_render(&out) == GV_OK &&
-                    gv_buf_append(&out, gv_slice_of("", 1)) == GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_metric_render(&out), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_buf_append(&out, gv_slice_of("", 1)), GV_OK);
     const char *text = (const char *)gv_buf_slice(&out).data;
     CU_ASSERT_PTR_NULL(strpbrk(text, "\x1b\xff"));
-    CU_ASSERT(strstr(text, "tenant=\"3") != NULL && strstr(text, "tenant=\"4") == NULL);
-    CU_ASSERT_PTR_NOT_NULL(strstr(text, "tenant=\"(other)\",cause=\"new\"} 163830\n"));
+    GV_ASSERT_CONTAINS(text, "tenant=\"3");
+    GV_ASSERT_LACKS(text, "tenant=\"4");
+    GV_ASSERT_CONTAINS(text, "tenant=\"(other)\",cause=\"new\"} 163830\n");
     gv_buf_deinit(&out);
 }
 

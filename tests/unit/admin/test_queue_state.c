@@ -26,7 +26,8 @@ static bool state_says(const char *text)
 {
     json_t *json = gv_queue_state_json(&fixture.shared);
     size_t len = json_dumpb(json, fixture.words, sizeof fixture.words - 1, JSON_COMPACT);
-    CU_ASSERT_FATAL(len > 0 && len < sizeof fixture.words);
+    GV_ASSERT_THAT_FATAL(len, >, 0);
+    GV_ASSERT_THAT_FATAL(len, <, sizeof fixture.words);
     fixture.words[len] = '\0';
     json_decref(json);
     return says(&fixture, text);

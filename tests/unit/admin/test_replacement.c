@@ -39,7 +39,9 @@ static void put_as(struct gv_worker worker, const char *url, const char *model)
     worker.models = &model;
     worker.model_count = model != NULL;
     enum gv_err err = gv_registry_remove(registry, gv_slice_text(url));
-    CU_ASSERT(err == GV_OK || err == GV_ENOTFOUND);
+    if (err != GV_OK) {
+        CU_ASSERT_EQUAL(err, GV_ENOTFOUND);
+    }
     CU_ASSERT_EQUAL(gv_registry_put(registry, &worker), GV_OK);
 }
 

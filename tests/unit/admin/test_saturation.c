@@ -105,8 +105,12 @@ static void a_cause_whose_signs_come_and_go_is_named_steadily(void)
     CU_ASSERT_EQUAL(hold(&run, queue_of(100), 60000), GV_SATURATION_QUEUE);
     CU_ASSERT_EQUAL(hold(&run, full, 0), GV_SATURATION_QUEUE);
     for (int round = 0; round < 50; round++) {
-        CU_ASSERT(hold(&run, queue_of(100), 1000) == GV_SATURATION_KV_MEMORY || round < 5);
-        CU_ASSERT(hold(&run, full, 0) == GV_SATURATION_KV_MEMORY || round < 5);
+        if (hold(&run, queue_of(100), 1000) != GV_SATURATION_KV_MEMORY) {
+            GV_ASSERT_THAT(round, <, 5);
+        }
+        if (hold(&run, full, 0) != GV_SATURATION_KV_MEMORY) {
+            GV_ASSERT_THAT(round, <, 5);
+        }
     }
     struct gv_pressure missing = queue_of(100);
     missing.missing_count = 2;

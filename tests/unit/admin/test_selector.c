@@ -75,7 +75,8 @@ static void a_malformed_selector_matches_nothing_and_has_the_place_of_its_error(
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct gv_selector_result result = match(rows[i].selector);
-        CU_ASSERT(!result.matches && result.expected != NULL);
+        CU_ASSERT_FALSE(result.matches);
+        CU_ASSERT_PTR_NOT_NULL(result.expected);
         CU_ASSERT_EQUAL(result.offset, rows[i].offset);
     }
 }
@@ -102,8 +103,12 @@ static void any_text_is_read_within_its_bounds(void)
                                  pieces[gv_prng_next(&prng) % (sizeof pieces / sizeof pieces[0])]);
         }
         struct gv_selector_result result = match(selector);
-        CU_ASSERT(result.expected == NULL ? result.offset == len
-                                          : result.offset <= len && !result.matches);
+        if (result.expected == NULL) {
+            CU_ASSERT_EQUAL(result.offset, len);
+        } else {
+            GV_ASSERT_THAT(result.offset, <=, len);
+            CU_ASSERT_FALSE(result.matches);
+        }
     }
 }
 

@@ -95,8 +95,9 @@ static void only_a_body_that_is_read_is_stored(void)
         fds[i] = send_most_of_a_body(&fixture, others[i]);
     }
     fds[3] = send_most_of_a_body(&fixture, "POST /workers");
-    GV_AWAIT(gv_mem_used(GV_MEM_BUFFER) >= BODY_BYTES);
-    CU_ASSERT(gv_mem_used(GV_MEM_BUFFER) < 2 * BODY_BYTES + BODY_BYTES / 2); /* room for one */
+    GV_AWAIT_THAT(gv_mem_used(GV_MEM_BUFFER), >=, BODY_BYTES);
+    /* room for one */
+    GV_ASSERT_THAT(gv_mem_used(GV_MEM_BUFFER), <, 2 * BODY_BYTES + BODY_BYTES / 2);
     static const int statuses[] = {200, 404, 200, 400};
     for (int i = 0; i < 4; i++) {
         CU_ASSERT_TRUE(gv_talk_send_text(fds[i], " "));
@@ -425,13 +426,12 @@ static void every_metric_has_help_and_type_and_the_port_keeps_connections(void)
     struct gv_reply reply;
     set_up(&fixture, NULL);
     int fd = gv_talk_connect(fixture.port);
-    CU_ASSERT_TRUE_FATAL(fd >= 0);
+    GV_ASSERT_THAT_FATAL(fd, >=, 0);
     for (int i = 0; i < 2; i++) {
         CU_ASSERT_TRUE(gv_talk_send_text(fd, "GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n"));
         reply = gv_talk_read(fd);
         GV_ASSERT_REPLY(reply, 200, "# TYPE gv_info gauge");
-        CU_ASSERT_PTR_NOT_NULL(
-            strstr(reply.body, "gv_workers{pool=\"regular\",state=\"ready\"} 0"));
+        GV_ASSERT_CONTAINS(reply.body, "gv_workers{pool=\"regular\",state=\"ready\"} 0");
     }
     CU_ASSERT_TRUE(gv_talk_send_text(fd, "GET /metrics HTTP/1.1\r\nHost: x\r\nHost: y\r\n\r\n"));
     reply = gv_talk_read(fd);

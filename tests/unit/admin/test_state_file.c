@@ -71,7 +71,7 @@ static size_t small_file(size_t max_bytes)
     ssize_t len = pread(fileno(stream), bytes, sizeof bytes, 0);
     (void)fclose(stream);
     state_node_free(node);
-    CU_ASSERT_FATAL(len > 0);
+    GV_ASSERT_THAT_FATAL(len, >, 0);
     return (size_t)len;
 }
 
@@ -138,7 +138,9 @@ static void contention_and_the_measured_size_and_speed_outlast_the_downtime(void
     struct gv_load_prompts sums = gv_load_own_prompts(load, 0);
     struct gv_cache_size size = gv_engine_cache_size(gv_load_cache(load, 0), 800, true);
     uint64_t limit = gv_engine_cache_usable(gv_load_cache(load, 0), 80000, true);
-    CU_ASSERT(limit < 8000 && sums.prefill_bytes > 0 && size.weight > 0);
+    GV_ASSERT_THAT(limit, <, 8000);
+    GV_ASSERT_THAT(sums.prefill_bytes, >, 0);
+    GV_ASSERT_THAT(size.weight, >, 0);
 
     struct gv_state_file *after = state_node_new(TABLE_BYTES);
     (void)state_node_worker(after, WORKERS);
@@ -150,7 +152,8 @@ static void contention_and_the_measured_size_and_speed_outlast_the_downtime(void
     CU_ASSERT_DOUBLE_EQUAL(gv_contention_of(load, 1), 1.5, 0);
     CU_ASSERT_EQUAL(gv_engine_cache_size(gv_load_cache(load, 1), 800, true).level, size.level);
     CU_ASSERT_EQUAL(gv_engine_cache_usable(gv_load_cache(load, 1), 80000, true), limit);
-    CU_ASSERT(restored.tokens == sums.tokens && restored.prefill_bytes == sums.prefill_bytes);
+    CU_ASSERT_EQUAL(restored.tokens, sums.tokens);
+    CU_ASSERT_EQUAL(restored.prefill_bytes, sums.prefill_bytes);
     CU_ASSERT_EQUAL(memcmp(&restored.service, &sums.service, sizeof sums.service), 0);
     state_node_free(after);
 }
@@ -199,7 +202,9 @@ static void a_state_beyond_the_limit_is_saved_in_part(void)
     CU_ASSERT_EQUAL(small_file(whole), whole);
     size_t len = small_file(whole - 1);
     struct gv_state_file *node = state_node_new(TABLE_BYTES);
-    CU_ASSERT(len < whole && state_node_read(node, bytes, len) == NULL && holds(node, 1, 8));
+    GV_ASSERT_THAT(len, <, whole);
+    CU_ASSERT_PTR_NULL(state_node_read(node, bytes, len));
+    CU_ASSERT(holds(node, 1, 8));
     state_node_free(node);
 }
 
@@ -207,7 +212,8 @@ static void a_full_disk_is_an_error(void)
 {
     struct gv_state_file *node = node_with(3, 8);
     int fd = open("/dev/full", O_WRONLY | O_CLOEXEC);
-    CU_ASSERT(!gv_state_file_write(node, fd) && errno == ENOSPC);
+    CU_ASSERT_FALSE(gv_state_file_write(node, fd));
+    CU_ASSERT_EQUAL(errno, ENOSPC);
     (void)close(fd);
     state_node_free(node);
 }

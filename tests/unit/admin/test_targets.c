@@ -90,14 +90,14 @@ static void header_neither_raises_a_finding_nor_hides_one_by_being_short(void)
     add("a", 9, stream_of(50000, 49000, 60000));
     CU_ASSERT_STRING_EQUAL(judge(NULL), "");
     add("a", 9, stream_of(2001, 0, 1));
-    CU_ASSERT_PTR_NOT_NULL(strstr(judge(NULL), "9 of 9 requests missed it"));
+    GV_ASSERT_CONTAINS(judge(NULL), "9 of 9 requests missed it");
 }
 
 static void misses_of_a_small_tenant_are_found(void)
 {
     add("large", 1000, stream_of(100, 0, 0));
     add("small\n", 5, stream_of(3000, 0, 0));
-    CU_ASSERT_PTR_NOT_NULL(strstr(judge(NULL), "100.0% of the requests of tenant small\\"));
+    GV_ASSERT_CONTAINS(judge(NULL), "100.0% of the requests of tenant small\\");
 }
 
 static json_t *estimate_of(int target_engines)
@@ -109,21 +109,19 @@ static json_t *estimate_of(int target_engines)
 static void remedy_follows_the_cause(void)
 {
     add("", 5, stream_of(8000, 7000, 0));
-    CU_ASSERT_PTR_NOT_NULL(strstr(judge(estimate_of(7)),
-                                  "7.5 s is attainable with 4 engines. 7 engines would meet 2 s"));
+    GV_ASSERT_CONTAINS(judge(estimate_of(7)),
+                       "7.5 s is attainable with 4 engines. 7 engines would meet 2 s");
     add("", 5, stream_of(8000, 7000, 0));
-    CU_ASSERT_PTR_NOT_NULL(strstr(judge(estimate_of(0)), "No number of engines"));
+    GV_ASSERT_CONTAINS(judge(estimate_of(0)), "No number of engines");
     add("", 5, stream_of(8000, 7000, 0));
-    CU_ASSERT_PTR_NOT_NULL(strstr(judge(NULL), "Queueing in the nodes made them late"));
+    GV_ASSERT_CONTAINS(judge(NULL), "Queueing in the nodes made them late");
     add("", 4, stream_of(3000, 100, 0));
     add("", 1, stream_of(8000, 100, 0));
     const char *text = judge(NULL);
-    CU_ASSERT_PTR_NOT_NULL(
-        strstr(text, "4 s on average, 0.1 s of it in the nodes' queues, and up to 8 s"));
-    CU_ASSERT_PTR_NOT_NULL(strstr(text, "is not the cause"));
+    GV_ASSERT_CONTAINS(text, "4 s on average, 0.1 s of it in the nodes' queues, and up to 8 s");
+    GV_ASSERT_CONTAINS(text, "is not the cause");
     add("", 5, (struct gv_ttft_reading){.targets_ms = {2000}, .has_failed = true});
-    CU_ASSERT_PTR_NOT_NULL(
-        strstr(judge(NULL), "5 failed before the deadline.Most misses are errors"));
+    GV_ASSERT_CONTAINS(judge(NULL), "5 failed before the deadline.Most misses are errors");
 }
 
 static void report_of_another_node_may_have_any_shape(void)
@@ -161,8 +159,9 @@ static void tenants_with_the_most_misses_are_listed_and_all_count_in_the_total(v
         const json_t *tenants = json_object_get(json_array_get(attainment, 0), "tenants");
         CU_ASSERT_EQUAL(gv_tally_get(json_array_get(attainment, 0), "requests"), counts[i]);
         CU_ASSERT_EQUAL(json_array_size(tenants), GV_TARGETS_TENANTS_SHOWN);
-        CU_ASSERT(counts[i] >= GV_TALLY_MEMBERS_MAX ||
-                  gv_json_is(json_array_get(tenants, 0), "tenant", "t0"));
+        if (counts[i] < GV_TALLY_MEMBERS_MAX) {
+            CU_ASSERT(gv_json_is(json_array_get(tenants, 0), "tenant", "t0"));
+        }
         json_decref(attainment);
     }
 }
@@ -189,7 +188,8 @@ static void rows_and_series_are_limited(void)
         }
         add_tenants(GV_ATTAINMENT_ROWS_MAX - 4 + beyond);
         gv_attainment_take(count_row, counts);
-        CU_ASSERT(counts[0] == GV_ATTAINMENT_ROWS_MAX && counts[1] == beyond);
+        CU_ASSERT_EQUAL(counts[0], GV_ATTAINMENT_ROWS_MAX);
+        CU_ASSERT_EQUAL(counts[1], beyond);
     }
     unsigned pairs = 0;
     gv_metric_each("gv_ttft_target_requests_total", count_pair, &pairs);

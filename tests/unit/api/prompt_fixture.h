@@ -70,7 +70,7 @@ static inline void read_bytes(struct fixture *f, enum gv_api api, struct gv_slic
     struct gv_slice copy = gv_slice_of(trimmed, body.len);
     f->err = gv_prompt_read(f->reader, api, copy, &f->text, &f->prompt, &f->problem);
     if (f->err == GV_OK) {
-        CU_ASSERT_FATAL(f->prompt.model.len <= sizeof f->model);
+        GV_ASSERT_THAT_FATAL(f->prompt.model.len, <=, sizeof f->model);
         memcpy(f->model, f->prompt.model.data == NULL ? copy.data : f->prompt.model.data,
                f->prompt.model.len);
         f->prompt.model.data = f->model; /* its memory is the body's or the reader's */
@@ -100,7 +100,7 @@ static inline void expect(struct fixture *f, const char *canonical)
         is_padding = c < 0x20 ? c == GV_TAG_PADDING : is_padding;
         text[len] = (char)(c < 0x20 ? '@' + c : c);
         len += is_padding ? 0 : 1;
-        CU_ASSERT_FATAL(len < sizeof text);
+        GV_ASSERT_THAT_FATAL(len, <, sizeof text);
     }
     text[len] = 0;
     if (strcmp(text, canonical) != 0) {

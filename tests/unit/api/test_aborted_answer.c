@@ -20,8 +20,12 @@ static void expect(enum gv_api api, struct gv_prompt prompt, const char *rid, co
         struct gv_buf out;
         gv_buf_init(&out, GV_MEM_GENERAL, strlen(wanted) - missing);
         enum gv_err err = gv_aborted_answer_write(gv_api_get(api)->aborted, &request, &out);
-        CU_ASSERT(missing > 0 ? err != GV_OK
-                              : err == GV_OK && gv_slice_is(gv_buf_slice(&out), wanted));
+        if (missing > 0) {
+            CU_ASSERT_NOT_EQUAL(err, GV_OK);
+        } else {
+            CU_ASSERT_EQUAL(err, GV_OK);
+            CU_ASSERT(gv_slice_is(gv_buf_slice(&out), wanted));
+        }
         gv_buf_deinit(&out);
     }
 }

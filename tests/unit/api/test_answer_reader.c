@@ -44,7 +44,9 @@ static size_t read_all(struct gv_answer_reader *reader, struct gv_slice body, st
         len = 1 + (size_t)gv_prng_below(prng, most);
         len = len < body.len - at ? len : body.len - at;
         struct gv_slice passed = feed(reader, gv_slice_of(body.data + at, len));
-        CU_ASSERT(passed.len == 0 || reader->has_output);
+        if (passed.len != 0) {
+            CU_ASSERT(reader->has_output);
+        }
         CU_ASSERT_EQUAL(gv_buf_append(&seen, passed), GV_OK);
     }
     CU_ASSERT_EQUAL(gv_buf_append(&seen, gv_answer_reader_end(reader)), GV_OK);
@@ -137,7 +139,8 @@ static void error_means_the_same_as_a_status_and_as_an_event(void)
             verdict_on(api, (struct gv_head){.status = rows[row].status}, json),
             verdict_on(api, sized(200, strlen(json)), json), verdict_on(api, stream_head, event)};
         for (size_t v = 0; v < sizeof verdicts / sizeof verdicts[0]; v++) {
-            CU_ASSERT(verdicts[v].kind == rows[row].kind && verdicts[v].status == rows[row].status);
+            CU_ASSERT_EQUAL(verdicts[v].kind, rows[row].kind);
+            CU_ASSERT_EQUAL(verdicts[v].status, rows[row].status);
         }
     }
 }
@@ -242,7 +245,7 @@ static void end_that_may_hide_an_abort_is_held_until_it_is_settled(void)
         size_t passed = passed_of(&reader, all, &prng);
         CU_ASSERT_FATAL(reader.is_end_unconfirmed);
         const char *held = plan.is_stream ? "event: response.completed\n" : "{";
-        CU_ASSERT(strncmp(body + passed, held, strlen(held)) == 0);
+        CU_ASSERT_EQUAL(strncmp(body + passed, held, strlen(held)), 0);
         CU_ASSERT_EQUAL(passed > 0, plan.is_stream);
         gv_answer_reader_settle(&reader, is_cut);
         CU_ASSERT_EQUAL(reader.verdict.kind, is_cut ? GV_VERDICT_STOPPED : GV_VERDICT_OUTPUT);
@@ -297,7 +300,8 @@ static size_t read_provided(struct gv_answer_reader *reader, const char *path, c
     gv_answer_reader_reset(reader);
     gv_answer_reader_begin(reader, api, &head, WHOLE_BYTES_MAX);
     for (size_t i = 0; i < WHOLE_BYTES_MAX; i++) {
-        CU_ASSERT(feed(reader, gv_slice_text("\r\n ")).len == 0 && !reader->has_output);
+        CU_ASSERT_EQUAL(feed(reader, gv_slice_text("\r\n ")).len, 0);
+        CU_ASSERT_FALSE(reader->has_output);
     }
     for (size_t left = strlen(body), len; left > 0; left -= len, body += len) {
         len = left < piece_bytes ? left : piece_bytes;
@@ -317,10 +321,12 @@ static void json_of_a_provider_is_judged_at_its_end_and_blank_lines_are_no_outpu
             CU_ASSERT_EQUAL(read_provided(&reader, paths[i], answer, piece), 0);
             CU_ASSERT(gv_slice_is(gv_answer_reader_end(&reader), answer));
             (void)read_provided(&reader, paths[i], "{\"error\": {\"code\": 502}}", piece);
-            CU_ASSERT(gv_answer_reader_end(&reader).len == 0 && reader.verdict.status == 502);
+            CU_ASSERT_EQUAL(gv_answer_reader_end(&reader).len, 0);
+            CU_ASSERT_EQUAL(reader.verdict.status, 502);
         }
         (void)read_provided(&reader, paths[i], "", 1);
-        CU_ASSERT(gv_answer_reader_end(&reader).len == 0 && reader.lacks_error);
+        CU_ASSERT_EQUAL(gv_answer_reader_end(&reader).len, 0);
+        CU_ASSERT(reader.lacks_error);
     }
     for (int more = 0; more < 2; more++) {
         char body[WHOLE_BYTES_MAX + 2];

@@ -22,7 +22,9 @@ static void every_path_that_a_tenant_reaches_says_what_it_computes(void)
 {
     for (int i = 0; i < GV_API_COUNT; i++) {
         for (const struct gv_api_path *row = gv_api_specs[i]->paths; row->path != NULL; row++) {
-            CU_ASSERT(row->tenant_methods == NONE || row->work != GV_WORK_UNKNOWN);
+            if (row->tenant_methods != NONE) {
+                CU_ASSERT_NOT_EQUAL(row->work, GV_WORK_UNKNOWN);
+            }
             CU_ASSERT_EQUAL(row->usage == NULL, row->work == GV_WORK_NONE);
             CU_ASSERT_EQUAL(gv_route_of(GV_METHOD_GET, gv_slice_text(row->path))->work,
                             GV_WORK_NONE);
@@ -50,7 +52,7 @@ static struct gv_usage read_place(const struct gv_usage_format *format, const ch
 static void check_places(const struct gv_usage_format *format)
 {
     for (const struct gv_walk_place *place = format->places; place->path.len > 0; place++) {
-        CU_ASSERT(place->path.len < GV_WALK_PLACE_BYTES);
+        GV_ASSERT_THAT(place->path.len, <, GV_WALK_PLACE_BYTES);
         if (place->meaning < GV_USAGE_COUNT) {
             CU_ASSERT_EQUAL(read_place(format, "", place->path).tokens[place->meaning], 7);
             CU_ASSERT_FALSE(

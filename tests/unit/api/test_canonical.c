@@ -120,7 +120,8 @@ static void options_that_change_the_cached_prefix_come_first(void)
                  options[i]);
         read_text(&f, GV_API_CHAT, body);
         size_t len = f.prompt.canonical.len;
-        CU_ASSERT_FATAL(len > 8 && len < sizeof seen[i]);
+        GV_ASSERT_THAT_FATAL(len, >, 8);
+        GV_ASSERT_THAT_FATAL(len, <, sizeof seen[i]);
         CU_ASSERT_EQUAL(memcmp(f.prompt.canonical.data + len - 8, "\7user\16hi", 8), 0);
         memcpy(seen[i], f.prompt.canonical.data, len);
         seen[i][len] = '\0';
@@ -195,7 +196,8 @@ static void long_token_lists_are_equal_with_and_without_spaces(void)
     uint8_t first[2048];
     read_text(&f, GV_API_COMPLETIONS, dense);
     size_t len = f.prompt.canonical.len;
-    CU_ASSERT_FATAL(len > 600 && len < sizeof first);
+    GV_ASSERT_THAT_FATAL(len, >, 600);
+    GV_ASSERT_THAT_FATAL(len, <, sizeof first);
     memcpy(first, f.prompt.canonical.data, len);
     read_text(&f, GV_API_COMPLETIONS, spaced);
     CU_ASSERT(gv_slice_equal(f.prompt.canonical, gv_slice_of(first, len)));

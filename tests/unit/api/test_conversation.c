@@ -12,7 +12,7 @@ static void identify(const char *path, const char *json, char identity[600])
 {
     char body[600];
     size_t len = strlen(json);
-    CU_ASSERT_FATAL(len < sizeof body);
+    GV_ASSERT_THAT_FATAL(len, <, sizeof body);
     for (size_t i = 0; i < len; i++) {
         body[i] = (char)(json[i] == '\'' ? '"' : json[i]);
     }

@@ -101,8 +101,8 @@ static void an_error_or_another_format_is_replaced(void)
         CU_ASSERT_EQUAL(gv_description_answer(&status, gv_slice_text(rows[i].body), &out), GV_OK);
         CU_ASSERT_EQUAL(status, rows[i].wanted);
         CU_ASSERT_TRUE(gv_slice_copy_text(gv_buf_slice(&out), text, sizeof text));
-        CU_ASSERT_PTR_NULL(strstr(text, "sesame"));
-        CU_ASSERT_PTR_NOT_NULL(strstr(text, "\"code\":\"no_description\""));
+        GV_ASSERT_LACKS(text, "sesame");
+        GV_ASSERT_CONTAINS(text, "\"code\":\"no_description\"");
         gv_buf_deinit(&out);
     }
 }

@@ -73,11 +73,11 @@ static enum gv_resume_method run(struct talk talk)
     struct gv_buf body;
     gv_buf_init(&body, GV_MEM_BUFFER, BYTES - 1);
     gv_transcript_init(&transcript, talk.api, BYTES);
-    CU_ASSERT(gv_buf_append_text(&body, with_quotes(talk.request, '\'', '"', text)) == GV_OK);
-    CU_ASSERT(gv_buf_append_text(&transcript.reasoning, talk.reasoning ? talk.reasoning : "hm") ==
-              GV_OK);
-    CU_ASSERT(gv_buf_append_text(&transcript.text, talk.text ? talk.text : "") == GV_OK);
-    CU_ASSERT(gv_buf_append_text(&transcript.names, "\"id1\"") == GV_OK);
+    CU_ASSERT_EQUAL(gv_buf_append_text(&body, with_quotes(talk.request, '\'', '"', text)), GV_OK);
+    CU_ASSERT_EQUAL(
+        gv_buf_append_text(&transcript.reasoning, talk.reasoning ? talk.reasoning : "hm"), GV_OK);
+    CU_ASSERT_EQUAL(gv_buf_append_text(&transcript.text, talk.text ? talk.text : ""), GV_OK);
+    CU_ASSERT_EQUAL(gv_buf_append_text(&transcript.names, "\"id1\""), GV_OK);
     transcript.id_bytes = transcript.names.len;
     transcript.solid_bytes = transcript.text.len;
     transcript.solid_tokens = transcript.total_tokens = 1;
@@ -90,7 +90,9 @@ static enum gv_resume_method run(struct talk talk)
     size_t i = 0;
     for (;; i++) {
         result = gv_inquiry_next(&inquiry, &question, &body);
-        CU_ASSERT(result == GV_INQUIRY_NONE || gv_splice_error(gv_buf_slice(&body)) == SIZE_MAX);
+        if (result != GV_INQUIRY_NONE) {
+            CU_ASSERT_EQUAL(gv_splice_error(gv_buf_slice(&body)), SIZE_MAX);
+        }
         (void)gv_slice_copy_text(gv_buf_slice(&body), text, BYTES);
         last = with_quotes(text, '"', '\'', bodies[i]);
         paths[i] = question.path != NULL ? question.path : "";
@@ -102,7 +104,8 @@ static enum gv_resume_method run(struct talk talk)
         (void)gv_inquiry_take_answer(&inquiry, status > 0 ? (uint16_t)status : 200,
                                      gv_slice_text(answer));
     }
-    CU_ASSERT(result != GV_INQUIRY_ASK && talk.answers[i] == NULL);
+    CU_ASSERT_NOT_EQUAL(result, GV_INQUIRY_ASK);
+    CU_ASSERT_PTR_NULL(talk.answers[i]);
     gv_inquiry_deinit(&inquiry);
     gv_continued_body_deinit(&continued);
     gv_transcript_deinit(&transcript);
@@ -111,8 +114,8 @@ static enum gv_resume_method run(struct talk talk)
 }
 
 #define METHOD(kind, ...) CU_ASSERT_EQUAL(run((struct talk){.api = __VA_ARGS__}), GV_RESUME_##kind)
-#define HAS(body, part)   CU_ASSERT_PTR_NOT_NULL(strstr(body, part))
-#define LACKS(body, part) CU_ASSERT_PTR_NULL(strstr(body, part))
+#define HAS(body, part)   GV_ASSERT_CONTAINS(body, part)
+#define LACKS(body, part) GV_ASSERT_LACKS(body, part)
 
 /* ---- tokens ---- */
 
@@ -127,8 +130,10 @@ static void chat_goes_on_by_ids_after_a_proof_with_one_token(void)
     HAS(bodies[7], IDS);
     HAS(last, "'max_tokens':8,'min_tokens':3," IDS);
     LACKS(last, "include_usage");
-    CU_ASSERT(inquiry.plan.prompt_tokens == 4 && inquiry.plan.answer_tokens == 2);
-    CU_ASSERT(inquiry.plan.reasoning_tokens == 1 && !inquiry.plan.is_over);
+    CU_ASSERT_EQUAL(inquiry.plan.prompt_tokens, 4);
+    CU_ASSERT_EQUAL(inquiry.plan.answer_tokens, 2);
+    CU_ASSERT_EQUAL(inquiry.plan.reasoning_tokens, 1);
+    CU_ASSERT_FALSE(inquiry.plan.is_over);
 }
 
 static void answer_that_has_used_up_its_limit_gets_only_its_end(void)
@@ -337,7 +342,8 @@ static void text_with_reasoning_is_measured_and_gets_no_white_space_twice(void)
                        "{'usage':{'prompt_tokens':4}}", "{'usage':{'prompt_tokens':9}}"});
     HAS(last, "'reasoning_content':'hm.',");
     HAS(last, "'max_tokens':4");
-    CU_ASSERT(inquiry.plan.prompt_tokens == 4 && inquiry.plan.answer_tokens == 5);
+    CU_ASSERT_EQUAL(inquiry.plan.prompt_tokens, 4);
+    CU_ASSERT_EQUAL(inquiry.plan.answer_tokens, 5);
     METHOD(TEXT, GV_API_CHAT, CHAT("'max_tokens':9,"), &llama, .reasoning = "hm.\\n", .text = "yes",
            .answers = {"{'tokens':[1,2,3]}", "{'prompt':'<t>ZqThought</t>ZqText'}", "404"});
     HAS(last, "'reasoning_content':'hm.\\n',");
@@ -354,7 +360,8 @@ static void template_that_drops_the_reasoning_of_a_message_makes_a_replay_better
     METHOD(TEXT, GV_API_CHAT, CHAT(""), &old, .text = "yes",
            .answers = {"{'tokens':[1,2,3,4]}", "{'usage':{'prompt_tokens':4}}",
                        "{'usage':{'prompt_tokens':5}}"});
-    CU_ASSERT(inquiry.plan.prompt_tokens == 4 && inquiry.plan.answer_tokens == 4);
+    CU_ASSERT_EQUAL(inquiry.plan.prompt_tokens, 4);
+    CU_ASSERT_EQUAL(inquiry.plan.answer_tokens, 4);
 }
 
 static void pair_counts_the_markers_of_reasoning_if_it_can(void)
@@ -379,7 +386,8 @@ static void sglang_pair_gets_the_reasoning_with_its_markers_if_they_are_known(vo
         .tokenize_member = "prompt", .continues_chat = true, .takes_raw_answer = true};
     METHOD(TEXT, GV_API_CHAT, CHAT(""), &pair, .reasoning = "\\n\\n", .text = "\\n\\nyes",
            .answers = {"{'tokens':[1]}", TEMPLATE, "{'tokens':[1,2,3,4,5]}", "{'tokens':[1,2,3]}"});
-    CU_ASSERT(inquiry.plan.answer_tokens == 5 && inquiry.plan.reasoning_tokens == 3);
+    CU_ASSERT_EQUAL(inquiry.plan.answer_tokens, 5);
+    CU_ASSERT_EQUAL(inquiry.plan.reasoning_tokens, 3);
     HAS(last, "'content':'<t>\\n\\n</t>\\n\\nyes'}");
     METHOD(TEXT, GV_API_CHAT, CHAT(""), &pair, .text = "yes", .answers = {"{'tokens':[1]}", "404"});
     HAS(last, "'content':'yes','reasoning_content':'hm'");

@@ -87,8 +87,8 @@ static void prompts_share_what_comes_before_their_first_different_image(void)
     while (shared < len && first[shared] == f.prompt.canonical.data[shared]) {
         shared += 1;
     }
-    CU_ASSERT(shared > strlen(system));
-    CU_ASSERT(shared < len - 8);
+    GV_ASSERT_THAT(shared, >, strlen(system));
+    GV_ASSERT_THAT(shared, <, len - 8);
     fixture_free(&f);
 }
 
@@ -149,7 +149,8 @@ static size_t length_with_images(struct fixture *f, enum gv_api api, uint32_t co
         err = gv_buf_append_format(&body, "%s%s\"%0*d\"%s", i > 0 ? "," : "",
                                    is_chat ? "{\"image_url\":" : "", bytes, 1, is_chat ? "}" : "");
     }
-    CU_ASSERT(err == GV_OK && gv_buf_append_text(&body, is_chat ? "]}]}" : "]}") == GV_OK);
+    CU_ASSERT_EQUAL(err, GV_OK);
+    CU_ASSERT_EQUAL(gv_buf_append_text(&body, is_chat ? "]}]}" : "]}"), GV_OK);
     read_bytes(f, api, gv_buf_slice(&body));
     gv_buf_deinit(&body);
     return f->prompt.canonical.len;
@@ -167,15 +168,15 @@ static void image_costs_the_same_by_its_address_as_by_its_content(void)
         struct gv_input_size size = f.prompt.size.input;
         for (size_t i = 0; i < sizeof lengths / sizeof lengths[0]; i++) {
             CU_ASSERT_EQUAL(length_with_images(&f, api, most, lengths[i]), wanted);
-            CU_ASSERT(f.prompt.size.input.text_bytes == size.text_bytes &&
-                      f.prompt.size.input.tokens == size.tokens);
+            CU_ASSERT_EQUAL(f.prompt.size.input.text_bytes, size.text_bytes);
+            CU_ASSERT_EQUAL(f.prompt.size.input.tokens, size.tokens);
         }
         /* Beyond the limit, an address is not padded, but token limits still count it in full. */
         (void)length_with_images(&f, api, most + 1, 9000);
         size = f.prompt.size.input;
         CU_ASSERT_EQUAL(length_with_images(&f, api, most + 1, 60), wanted + 1 + 60);
-        CU_ASSERT(f.prompt.size.input.text_bytes == size.text_bytes &&
-                  f.prompt.size.input.tokens == size.tokens);
+        CU_ASSERT_EQUAL(f.prompt.size.input.text_bytes, size.text_bytes);
+        CU_ASSERT_EQUAL(f.prompt.size.input.tokens, size.tokens);
     }
     fixture_free(&f);
 }

@@ -189,8 +189,11 @@ static void failed_allocation_never_leaves_the_part_of_decode_alone(void)
         gv_mem_fail_nth(n);
         enum gv_err err = merge_whole(&merge, WITH("[[1]]"), &out);
         gv_mem_fail_nth(0);
-        CU_ASSERT(err == GV_OK ? gv_slice_is(gv_buf_slice(&out), WITH("[[1],[2]]"))
-                               : err == GV_ENOMEM);
+        if (err == GV_OK) {
+            CU_ASSERT(gv_slice_is(gv_buf_slice(&out), WITH("[[1],[2]]")));
+        } else {
+            CU_ASSERT_EQUAL(err, GV_ENOMEM);
+        }
         gv_buf_deinit(&out);
         gv_merge_deinit(&merge);
         CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_BUFFER), before);

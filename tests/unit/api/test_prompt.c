@@ -101,7 +101,7 @@ static void different_requests_have_different_canonical_prompts(void)
     struct fixture f = fixture_new(1 << 16);
     for (size_t i = 0; i < COUNT; i++) {
         read_text(&f, GV_API_CHAT, bodies[i]);
-        CU_ASSERT_FATAL(f.prompt.canonical.len < sizeof seen[i]);
+        GV_ASSERT_THAT_FATAL(f.prompt.canonical.len, <, sizeof seen[i]);
         memcpy(seen[i], f.prompt.canonical.data, f.prompt.canonical.len);
         for (size_t k = 0; k < i; k++) {
             CU_ASSERT_STRING_NOT_EQUAL(seen[i], seen[k]);
@@ -120,7 +120,7 @@ static void a_longer_conversation_has_the_shorter_one_as_prefix(void)
     read_text(&f, GV_API_CHAT,
               "{\"messages\":[{\"role\":\"user\",\"content\":\"a\"},"
               "{\"role\":\"assistant\",\"content\":\"b\"},{\"role\":\"user\",\"content\":\"c\"}]}");
-    CU_ASSERT_FATAL(f.prompt.canonical.len > len);
+    GV_ASSERT_THAT_FATAL(f.prompt.canonical.len, >, len);
     CU_ASSERT_EQUAL(memcmp(first, f.prompt.canonical.data, len), 0);
     fixture_free(&f);
 }
@@ -426,11 +426,15 @@ static void deep_nesting_does_not_overflow_the_stack(void)
     for (size_t i = 0; i < sizeof befores / sizeof befores[0]; i++) {
         char *text = nested(100000, befores[i], "[", "]");
         read_bytes(&f, GV_API_CHAT, gv_slice_text(text));
-        CU_ASSERT(f.err == GV_OK || f.err == GV_EINVAL);
+        if (f.err != GV_OK) {
+            CU_ASSERT_EQUAL(f.err, GV_EINVAL);
+        }
         free(text);
         text = nested(100000, befores[i], "{\"a\":", "}");
         read_bytes(&f, GV_API_CHAT, gv_slice_text(text));
-        CU_ASSERT(f.err == GV_OK || f.err == GV_EINVAL);
+        if (f.err != GV_OK) {
+            CU_ASSERT_EQUAL(f.err, GV_EINVAL);
+        }
         free(text);
     }
     fixture_free(&f);
@@ -491,13 +495,15 @@ static void reading_that_runs_out_of_memory_leaks_nothing(void)
                 gv_prompt_read(reader, GV_API_CHAT, gv_slice_text(body), &text, &prompt, &problem);
         }
         gv_mem_fail_nth(0);
-        CU_ASSERT(err == GV_OK || err == GV_ENOMEM);
+        if (err != GV_OK) {
+            CU_ASSERT_EQUAL(err, GV_ENOMEM);
+        }
         refused += err == GV_ENOMEM ? 1 : 0;
         gv_prompt_reader_free(reader);
         gv_buf_deinit(&text);
     }
-    CU_ASSERT(refused >= 3);
-    CU_ASSERT(refused < 19);
+    GV_ASSERT_THAT(refused, >=, 3);
+    GV_ASSERT_THAT(refused, <, 19);
 }
 
 static void every_engine_path_has_its_api(void)

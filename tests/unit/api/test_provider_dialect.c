@@ -18,9 +18,11 @@ static void every_rule_has_a_source_and_a_known_kind(void)
         for (; (rule = gv_provider_rules_next(rule, (enum gv_provider_rule_type)type)) != NULL;
              count++) {
             CU_ASSERT(gv_slice_starts_with(gv_slice_text(rule->source), "https://"));
-            CU_ASSERT(rule->kind == NULL || gv_provider_kind_find(rule->kind) != NULL);
+            if (rule->kind != NULL) {
+                CU_ASSERT_PTR_NOT_NULL(gv_provider_kind_find(rule->kind));
+            }
         }
-        CU_ASSERT(count > 0);
+        GV_ASSERT_THAT(count, >, 0);
     }
 }
 

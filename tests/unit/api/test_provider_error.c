@@ -97,7 +97,8 @@ static void the_words_in_a_broken_stream_are_no_error(void)
 {
     struct gv_provider_failure failure = gv_provider_error_read(
         502, true, gv_slice_text("data: {\"instructions\":\"prompt is too long\"}\n\ndata: {"));
-    CU_ASSERT(failure.error == GV_PROVIDER_ERROR_OTHER && failure.status == 502);
+    CU_ASSERT_EQUAL(failure.error, GV_PROVIDER_ERROR_OTHER);
+    CU_ASSERT_EQUAL(failure.status, 502);
 }
 
 static void code_and_param_are_plain_words_up_to_their_limit(void)

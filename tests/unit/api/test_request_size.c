@@ -61,8 +61,8 @@ static void all_prompts_of_a_body_count_and_media_by_their_cost(void)
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct gv_request_size size = size_of(rows[i].path, rows[i].body);
-        CU_ASSERT(size.input.text_bytes >= rows[i].text_bytes);
-        CU_ASSERT(size.input.text_bytes <= rows[i].text_bytes + 30);
+        GV_ASSERT_THAT(size.input.text_bytes, >=, rows[i].text_bytes);
+        GV_ASSERT_THAT(size.input.text_bytes, <=, rows[i].text_bytes + 30);
         CU_ASSERT_EQUAL(size.input.tokens, rows[i].tokens);
         CU_ASSERT_EQUAL(size.answer_count, rows[i].answer_count);
     }

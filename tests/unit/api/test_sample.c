@@ -18,7 +18,8 @@ static void every_api_with_continuation_has_a_sample_that_allows_it(void)
         struct gv_continued_body continued;
         enum gv_api found;
         gv_buf_init(&body, GV_MEM_GENERAL, 4096);
-        CU_ASSERT(gv_api_find(gv_slice_text(gv_sample_path(api)), &found) && found == api);
+        CU_ASSERT(gv_api_find(gv_slice_text(gv_sample_path(api)), &found));
+        CU_ASSERT_EQUAL(found, api);
         CU_ASSERT_EQUAL(gv_sample_write(api, &sample, &body), GV_OK);
         CU_ASSERT_EQUAL(gv_continued_body_init(&continued, api, &body, gv_slice_of(NULL, 0)),
                         GV_CUT_NONE);

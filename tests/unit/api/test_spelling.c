@@ -160,7 +160,9 @@ static void note_edits(struct relay *relay, struct gv_slice body, bool is_stream
              count_of(bytes, "usage\""));
         for (struct gv_slice event; gv_sse_next(&bytes, &event);) {
             struct gv_slice json = gv_sse_data(event);
-            CU_ASSERT(json.len == 0 || json.data[0] != '{' || gv_splice_error(json) == SIZE_MAX);
+            if (json.len != 0 && json.data[0] == '{') {
+                CU_ASSERT_EQUAL(gv_splice_error(json), SIZE_MAX);
+            }
         }
         gv_unasked_usage_deinit(&unasked);
     }
@@ -220,7 +222,7 @@ static struct gv_verdict summarise(struct exchange exchange, size_t most, struct
         len = most >= body.len ? most : 1 + gv_prng_below(prng, most);
         struct gv_slice bytes =
             gv_slice_of(body.data + at, len < body.len - at ? len : body.len - at);
-        CU_ASSERT_FATAL(gv_answer_reader_feed(reader, &bytes) == GV_OK);
+        CU_ASSERT_EQUAL_FATAL(gv_answer_reader_feed(reader, &bytes), GV_OK);
         pass_on(&relay, bytes);
     }
     pass_on(&relay, gv_answer_reader_end(reader));
@@ -303,8 +305,8 @@ static struct gv_request_size summarise_request(const char *path, struct gv_slic
     append(&body, json);
     gv_billing_line_remove(&body);
     GV_ASSERT(gv_prompt_reader_new(&reader) == GV_OK);
-    CU_ASSERT_FATAL(gv_prompt_read(reader, api, gv_buf_slice(&body), &text, &prompt, &problem) ==
-                    GV_OK);
+    CU_ASSERT_EQUAL_FATAL(
+        gv_prompt_read(reader, api, gv_buf_slice(&body), &text, &prompt, &problem), GV_OK);
     NOTE(summary, "size %" PRIu64 " %" PRIu64 " %u %u canonical %zu %zu %u %u flags %d%d%d%d%d%d",
          prompt.size.input.text_bytes, prompt.size.input.tokens, prompt.size.answer_count,
          prompt.size.max_tokens, prompt.canonical.len, prompt.opening_bytes, prompt.ends.system,
@@ -390,7 +392,7 @@ static void recordings_of_real_engines_mean_the_same_in_every_spelling(void)
                                                 gv_slice_of(rest.data + asked + 1, answered)});
             rest = gv_slice_of(rest.data + asked + answered + 2, rest.len - asked - answered - 2);
         }
-        CU_ASSERT(count >= 15);
+        GV_ASSERT_THAT(count, >=, 15);
     }
 }
 
@@ -587,8 +589,9 @@ static void text_costs_the_same_as_a_string_and_as_a_part(void)
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct gv_buf first = new_buf();
         struct gv_buf second = new_buf();
-        CU_ASSERT(summarise_request(rows[i][0], quoted(rows[i][1]), true, &first).input.text_bytes >
-                  strlen("a vine"));
+        GV_ASSERT_THAT(
+            summarise_request(rows[i][0], quoted(rows[i][1]), true, &first).input.text_bytes, >,
+            strlen("a vine"));
         (void)summarise_request(rows[i][0], quoted(rows[i][2]), true, &second);
         expect_same(&first, &second, &second);
         gv_buf_deinit(&first);

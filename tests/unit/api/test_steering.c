@@ -27,10 +27,10 @@ static void expect_left(enum gv_steering steering, const char *body, const char 
     enum gv_problem problem;
     gv_buf_init(&buf, GV_MEM_BUFFER, 65536);
     gv_buf_init(&text, GV_MEM_BUFFER, 65536);
-    CU_ASSERT_FATAL(gv_buf_append_text(&buf, body) == GV_OK &&
-                    gv_prompt_reader_new(&reader) == GV_OK);
-    CU_ASSERT_FATAL(gv_prompt_read(reader, GV_API_OTHER, gv_buf_slice(&buf), &text, &prompt,
-                                   &problem) == GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_buf_append_text(&buf, body), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_prompt_reader_new(&reader), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(
+        gv_prompt_read(reader, GV_API_OTHER, gv_buf_slice(&buf), &text, &prompt, &problem), GV_OK);
     bool is_taken = gv_steering_remove(steering, &buf);
     struct gv_slice left = gv_buf_slice(&buf);
     static uint8_t normal[65536]; /* without blanks and needless escapes */
@@ -40,7 +40,10 @@ static void expect_left(enum gv_steering steering, const char *body, const char 
         printf("%s\nbecame %.*s\n", body, (int)left.len, (const char *)left.data);
     }
     CU_ASSERT_TRUE(is_right);
-    CU_ASSERT_TRUE(prompt.may_steer || (left.data != NULL && gv_slice_is(left, body)));
+    if (!prompt.may_steer) {
+        CU_ASSERT_PTR_NOT_NULL(left.data);
+        CU_ASSERT(gv_slice_is(left, body));
+    }
     gv_prompt_reader_free(reader);
     gv_buf_deinit(&text);
     gv_buf_deinit(&buf);
@@ -88,7 +91,7 @@ static void what_is_not_one_object_is_refused(void)
 
 static void say(struct gv_buf *out, const char *text)
 {
-    CU_ASSERT_FATAL(gv_buf_append_text(out, text) == GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_buf_append_text(out, text), GV_OK);
 }
 
 /* A name with random escapes, and its colon. */
@@ -98,7 +101,8 @@ static void say_name(struct gv_prng *prng, const char *name, struct gv_buf *out)
     say(out, " \"");
     for (; *name != '\0'; name++) {
         bool is_escaped = gv_prng_below(prng, 4) < escaped_quarters;
-        CU_ASSERT_FATAL(gv_buf_append_format(out, is_escaped ? "\\u%04X" : "%c", *name) == GV_OK);
+        CU_ASSERT_EQUAL_FATAL(gv_buf_append_format(out, is_escaped ? "\\u%04X" : "%c", *name),
+                              GV_OK);
     }
     say(out, "\"\n: ");
 }
@@ -121,8 +125,9 @@ static void draw_object(struct gv_prng *prng, int depth, struct gv_buf *body, st
         say(body, i > 0 ? " ," : "");
         say_name(prng, name, body);
         if (kind > 0) {
-            CU_ASSERT_FATAL(gv_buf_append_format(left, "%s\"%s\":%s", comma, name,
-                                                 kind == 1 ? value : "") == GV_OK);
+            CU_ASSERT_EQUAL_FATAL(
+                gv_buf_append_format(left, "%s\"%s\":%s", comma, name, kind == 1 ? value : ""),
+                GV_OK);
             comma = ",";
         }
         if (kind == 2) {

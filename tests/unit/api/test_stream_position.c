@@ -49,13 +49,17 @@ static void cut_names_its_reason_is_no_end_and_is_an_error_worth_a_retry(void)
         char words[64];
         const char *text = cut(api, reason, &(struct gv_stream_position){.names = NULL});
         snprintf(words, sizeof words, "(reason: %s)", gv_cut_reason_name(reason));
-        CU_ASSERT(strstr(text, words) != NULL && strstr(text, "retry your request") != NULL);
-        CU_ASSERT(strstr(text, "[DONE]") == NULL && strstr(text, "message_stop") == NULL);
+        GV_ASSERT_CONTAINS(text, words);
+        GV_ASSERT_CONTAINS(text, "retry your request");
+        GV_ASSERT_LACKS(text, "[DONE]");
+        GV_ASSERT_LACKS(text, "message_stop");
         struct gv_answer_reader reader = {.api = api};
         struct gv_slice bytes = gv_slice_text(text);
         gv_answer_reader_begin(&reader, api, &head, 0);
         CU_ASSERT_EQUAL(gv_answer_reader_feed(&reader, &bytes), GV_OK);
-        CU_ASSERT(reader.is_holding && !reader.lacks_error && reader.verdict.status >= 500);
+        CU_ASSERT(reader.is_holding);
+        CU_ASSERT_FALSE(reader.lacks_error);
+        GV_ASSERT_THAT(reader.verdict.status, >=, 500);
         gv_answer_reader_reset(&reader);
     }
 }
@@ -88,12 +92,12 @@ static void failed_response_has_the_id_and_the_next_numbers_however_events_are_g
         CU_ASSERT(gv_stream_position_is_between_events(&position));
         const char *events = cut(GV_API_RESPONSES, GV_CUT_OFF, &position);
         snprintf(text, sizeof text, "\"error\",\"sequence_number\":%d,", count);
-        CU_ASSERT_PTR_NOT_NULL(strstr(events, text));
+        GV_ASSERT_CONTAINS(events, text);
         snprintf(text, sizeof text,
                  "\"response.failed\",\"sequence_number\":%d,\"response\":{\"id\":\"r\\\"1\","
                  "\"created_at\":17,\"model\":\"m\",",
                  count + 1);
-        CU_ASSERT_PTR_NOT_NULL(strstr(events, text));
+        GV_ASSERT_CONTAINS(events, text);
     }
 }
 
@@ -108,7 +112,7 @@ static void id_is_kept_up_to_its_limit_and_only_as_a_valid_string(void)
         snprintf(text, sizeof text, CREATED, ids[i]);
         advance(&position, text);
         const char *events = cut(GV_API_RESPONSES, GV_CUT_OFF, &position);
-        CU_ASSERT_PTR_NOT_NULL(strstr(events, i == 0 ? ids[0] : "{\"id\":\"\","));
+        GV_ASSERT_CONTAINS(events, i == 0 ? ids[0] : "{\"id\":\"\",");
     }
 }
 

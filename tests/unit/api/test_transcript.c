@@ -62,7 +62,7 @@ static void long_answer_is_kept_as_text(void)
         size_t room = gv_transcript_room(&transcript) - transcript.text.room;
         most = room > most ? room : most;
     }
-    CU_ASSERT(most <= 1024);
+    GV_ASSERT_THAT(most, <=, 1024);
     CU_ASSERT_TRUE(gv_transcript_read(&transcript));
     CU_ASSERT_EQUAL(transcript.text.len, 200000);
     CU_ASSERT_EQUAL(transcript.total_tokens, 100000);

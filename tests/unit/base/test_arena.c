@@ -45,7 +45,8 @@ static void reset_keeps_one_chunk_and_zeroes_reused_memory(void)
     gv_arena_reset(&arena);
     CU_ASSERT_EQUAL(arena.used_bytes, 0);
     size_t kept = gv_mem_used(GV_MEM_REQUEST) - before;
-    CU_ASSERT_TRUE(kept >= 8192 && kept < 16384);
+    GV_ASSERT_THAT(kept, >=, 8192);
+    GV_ASSERT_THAT(kept, <, 16384);
     const uint8_t *again = gv_arena_take(&arena, 8000);
     for (size_t i = 0; i < 8000; i++) {
         CU_ASSERT_EQUAL(again[i], 0);
@@ -59,7 +60,7 @@ static void reset_keeps_one_chunk_and_zeroes_reused_memory(void)
     CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_REQUEST), before);
     CU_ASSERT_PTR_NOT_NULL(gv_arena_take(&arena, 65536));
     gv_arena_reset(&arena);
-    CU_ASSERT_TRUE(gv_mem_used(GV_MEM_REQUEST) >= before + 65536);
+    GV_ASSERT_THAT(gv_mem_used(GV_MEM_REQUEST), >=, before + 65536);
     gv_arena_deinit(&arena);
 }
 
@@ -72,10 +73,11 @@ static void chunks_double_up_to_64_kib(void)
     for (size_t taken = 0; taken < 1 << 20; taken += 1024) {
         CU_ASSERT_PTR_NOT_NULL_FATAL(gv_arena_take(&arena, 1024));
     }
-    CU_ASSERT_TRUE(gv_mem_used(GV_MEM_REQUEST) - before < (1 << 20) + 2 * 65536);
+    GV_ASSERT_THAT(gv_mem_used(GV_MEM_REQUEST) - before, <, (1 << 20) + 2 * 65536);
     gv_arena_reset(&arena);
     size_t kept = gv_mem_used(GV_MEM_REQUEST) - before;
-    CU_ASSERT_TRUE(kept >= 65536 && kept < 65536 + 4096);
+    GV_ASSERT_THAT(kept, >=, 65536);
+    GV_ASSERT_THAT(kept, <, 65536 + 4096);
     gv_arena_deinit(&arena);
     CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_REQUEST), before);
 }

@@ -98,7 +98,7 @@ static void gv_never_reports_and_counts(void)
 #else
     CU_ASSERT_FALSE(aborts(reach_gv_never, text, sizeof text));
 #endif
-    CU_ASSERT_PTR_NOT_NULL(strstr(text, "this must never happen: x > max at here.c:1\n"));
+    GV_ASSERT_CONTAINS(text, "this must never happen: x > max at here.c:1\n");
 }
 
 static void a_state_machine_allows_declared_transitions(void)
@@ -115,18 +115,18 @@ static void an_undeclared_transition_aborts(void)
 {
     static char text[65536];
     CU_ASSERT_TRUE(aborts(make_undeclared_transition, text, sizeof text));
-    CU_ASSERT_PTR_NOT_NULL(strstr(text, "sm.c:"));
-    CU_ASSERT_PTR_NOT_NULL(strstr(text, " door 17 2\n")); /* the transitions before */
-    CU_ASSERT_PTR_NOT_NULL(strstr(text, " door 17 0\n"));
+    GV_ASSERT_CONTAINS(text, "sm.c:");
+    GV_ASSERT_CONTAINS(text, " door 17 2\n"); /* the transitions before */
+    GV_ASSERT_CONTAINS(text, " door 17 0\n");
 }
 
 static void a_failed_assertion_prints_place_condition_and_last_events(void)
 {
     static char text[65536];
     CU_ASSERT_TRUE(aborts(fail_assertion, text, sizeof text));
-    CU_ASSERT_PTR_NOT_NULL(strstr(text, "assertion failed: 1 + 1 == 3 at "));
-    CU_ASSERT_PTR_NOT_NULL(strstr(text, "test_assert.c:"));
-    CU_ASSERT_PTR_NOT_NULL(strstr(text, " before 1 18446744073709551615\n"));
+    GV_ASSERT_CONTAINS(text, "assertion failed: 1 + 1 == 3 at ");
+    GV_ASSERT_CONTAINS(text, "test_assert.c:");
+    GV_ASSERT_CONTAINS(text, " before 1 18446744073709551615\n");
     CU_ASSERT_FALSE(aborts(pass_assertion, text, sizeof text));
     CU_ASSERT_STRING_EQUAL(text, "");
 }
@@ -159,9 +159,9 @@ static void the_flight_recorder_keeps_the_last_256_events(void)
         lines += text[i] == '\n' ? 1 : 0;
     }
     CU_ASSERT_EQUAL(lines, 256);
-    CU_ASSERT_PTR_NULL(strstr(text, " step 43 0\n"));
-    CU_ASSERT_PTR_NOT_NULL(strstr(text, " step 44 0\n"));
-    CU_ASSERT_PTR_NOT_NULL(strstr(text, " step 299 0\n"));
+    GV_ASSERT_LACKS(text, " step 43 0\n");
+    GV_ASSERT_CONTAINS(text, " step 44 0\n");
+    GV_ASSERT_CONTAINS(text, " step 299 0\n");
 }
 
 static void lists_keep_their_order_when_elements_are_removed(void)

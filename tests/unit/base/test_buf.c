@@ -16,7 +16,7 @@ static void bytes_are_consumed_in_the_order_of_appending(void)
     CU_ASSERT_TRUE(gv_slice_is(gv_buf_slice(&buf), "7-x!"));
     gv_buf_clear(&buf);
     CU_ASSERT_EQUAL(buf.len, 0);
-    CU_ASSERT_TRUE(buf.room > 0);
+    GV_ASSERT_THAT(buf.room, >, 0);
     gv_buf_reset(&buf);
     CU_ASSERT_EQUAL(buf.room, 0);
     CU_ASSERT_EQUAL(gv_buf_append_text(&buf, "again"), GV_OK);
@@ -39,7 +39,7 @@ static void an_append_over_the_limit_changes_nothing(void)
     gv_buf_consume(&buf, 3);
     CU_ASSERT_EQUAL(gv_buf_append_text(&buf, "abc"), GV_OK);
     CU_ASSERT_TRUE(gv_slice_is(gv_buf_slice(&buf), "4567890abc"));
-    CU_ASSERT_TRUE(buf.room <= 10);
+    GV_ASSERT_THAT(buf.room, <=, 10);
     gv_buf_deinit(&buf);
 }
 
@@ -94,7 +94,7 @@ static void a_queue_that_is_drained_does_not_grow(void)
         out = (uint8_t)(out + taken);
         gv_buf_consume(&buf, taken);
     }
-    CU_ASSERT_TRUE(buf.room <= 512);
+    GV_ASSERT_THAT(buf.room, <=, 512);
     gv_buf_deinit(&buf);
 }
 

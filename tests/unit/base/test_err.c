@@ -7,7 +7,7 @@ static void every_error_code_has_a_unique_name_and_text(void)
 {
     for (int i = 0; i < (int)GV_ERR_COUNT; i++) {
         CU_ASSERT_EQUAL(strncmp(gv_err_name((enum gv_err)i), "GV_", 3), 0);
-        CU_ASSERT_TRUE(strlen(gv_err_text((enum gv_err)i)) > 0);
+        GV_ASSERT_THAT(strlen(gv_err_text((enum gv_err)i)), >, 0);
         for (int j = 0; j < i; j++) {
             CU_ASSERT_STRING_NOT_EQUAL(gv_err_name((enum gv_err)i), gv_err_name((enum gv_err)j));
             CU_ASSERT_STRING_NOT_EQUAL(gv_err_text((enum gv_err)i), gv_err_text((enum gv_err)j));

@@ -59,7 +59,7 @@ static void quantiles_are_exact_to_3_percent(void)
     for (unsigned percent = 1; percent <= 100; percent++) {
         double wanted = (double)values[percent * 100 - 1];
         double found = (double)gv_hist_quantile(&hist, percent / 100.0);
-        CU_ASSERT_TRUE(found >= wanted && found <= wanted * 1.0314);
+        GV_ASSERT_BETWEEN(found, wanted, wanted * 1.0314);
     }
     CU_ASSERT_EQUAL(hist.max, values[9999]);
 }

@@ -37,7 +37,7 @@ static char *stop(void)
 static void expect(const char *wanted)
 {
     char *text = stop();
-    CU_ASSERT_TRUE_FATAL(strlen(text) > STAMP_BYTES);
+    GV_ASSERT_THAT_FATAL(strlen(text), >, STAMP_BYTES);
     if (text[0] == '{') {
         CU_ASSERT_EQUAL(strncmp(text, "{\"time\":\"2", 10), 0);
         CU_ASSERT_STRING_EQUAL(text + 9 + STAMP_BYTES, wanted);
@@ -165,7 +165,8 @@ static void a_line_that_is_too_long_is_cut_and_marked(void)
         char *text = stop();
         size_t len = strlen(text);
         const char *tail = json == 1 ? ",\"cut\":true}\n" : " cut=true\n";
-        CU_ASSERT_TRUE(len <= 8192 && len > 2000);
+        GV_ASSERT_THAT(len, <=, 8192);
+        GV_ASSERT_THAT(len, >, 2000);
         CU_ASSERT_PTR_EQUAL(strchr(text, '\n'), text + len - 1);
         CU_ASSERT_STRING_EQUAL(text + len - strlen(tail), tail);
         free(text);
@@ -267,7 +268,7 @@ static void logging_never_blocks_and_lost_lines_are_counted(void)
         written += strstr(line, " INFO flood.line ") != NULL ? 1 : 0;
         lost += notice == NULL ? 0 : strtoul(notice + 21, NULL, 10);
     }
-    CU_ASSERT_TRUE(lost > 0);
+    GV_ASSERT_THAT(lost, >, 0);
     CU_ASSERT_EQUAL(written + lost, 6000);
     gv_buf_deinit(&drained);
 }

@@ -141,7 +141,7 @@ static void random_operations_agree_with_an_array(void)
             is_present[i] = false;
         }
     }
-    CU_ASSERT_TRUE(map.room <= 2048);
+    GV_ASSERT_THAT(map.room, <=, 2048);
     gv_map_deinit(&map);
 }
 
@@ -168,7 +168,7 @@ static void a_put_that_runs_out_of_memory_changes_nothing(void)
             failures += 1;
         }
     }
-    CU_ASSERT_TRUE(failures > 50);
+    GV_ASSERT_THAT(failures, >, 50);
     gv_map_deinit(&map);
     CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_REGISTRY), before);
 }

@@ -11,12 +11,12 @@ static void allocated_memory_is_counted_until_it_is_freed(void)
     size_t other = gv_mem_used(GV_MEM_NET);
     char *memory = gv_mem_new(GV_MEM_TRIE, 100);
     CU_ASSERT_PTR_NOT_NULL_FATAL(memory);
-    CU_ASSERT_TRUE(gv_mem_used(GV_MEM_TRIE) >= before + 100);
+    GV_ASSERT_THAT(gv_mem_used(GV_MEM_TRIE), >=, before + 100);
     memory = gv_mem_resize(GV_MEM_TRIE, memory, 10000);
     CU_ASSERT_PTR_NOT_NULL_FATAL(memory);
-    CU_ASSERT_TRUE(gv_mem_used(GV_MEM_TRIE) >= before + 10000);
+    GV_ASSERT_THAT(gv_mem_used(GV_MEM_TRIE), >=, before + 10000);
     memory = gv_mem_resize(GV_MEM_TRIE, memory, 10);
-    CU_ASSERT_TRUE(gv_mem_used(GV_MEM_TRIE) < before + 10000);
+    GV_ASSERT_THAT(gv_mem_used(GV_MEM_TRIE), <, before + 10000);
     gv_mem_free(GV_MEM_TRIE, memory);
     gv_mem_free(GV_MEM_TRIE, NULL);
     CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_TRIE), before);
@@ -54,10 +54,12 @@ static void pages_are_aligned_zeroed_and_counted(void)
     CU_ASSERT_PTR_NOT_NULL_FATAL(memory);
     CU_ASSERT_EQUAL((uintptr_t)memory % unit, 0);
     CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_TRIE), before + 3 * unit);
-    CU_ASSERT_TRUE(memory[0] == 0 && memory[3 * unit - 1] == 0);
+    CU_ASSERT_EQUAL(memory[0], 0);
+    CU_ASSERT_EQUAL(memory[3 * unit - 1], 0);
     memory[3 * unit - 1] = 1;
     gv_mem_warm_pages(memory, 3 * unit); /* has no visible effect */
-    CU_ASSERT_TRUE(memory[0] == 0 && memory[3 * unit - 1] == 1);
+    CU_ASSERT_EQUAL(memory[0], 0);
+    CU_ASSERT_EQUAL(memory[3 * unit - 1], 1);
     CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_TRIE), before + 3 * unit);
     gv_mem_free_pages(GV_MEM_TRIE, memory, 3 * unit);
     /* After a single page the next mapping is not aligned by chance. */
@@ -147,7 +149,9 @@ static void only_whole_pages_of_zeros_are_released(void)
     gv_mem_release_zeros(memory + 1, 4 * page - 2);
     CU_ASSERT_EQUAL_FATAL(mincore(memory, 4 * page, resident), 0);
     CU_ASSERT_EQUAL((resident[1] | resident[2]) & 1, 0);
-    CU_ASSERT(memory[0] == 1 && memory[page] == 0 && memory[4 * page - 1] == 2);
+    CU_ASSERT_EQUAL(memory[0], 1);
+    CU_ASSERT_EQUAL(memory[page], 0);
+    CU_ASSERT_EQUAL(memory[4 * page - 1], 2);
     gv_mem_free_pages(GV_MEM_GENERAL, memory, 4 * page);
 }
 

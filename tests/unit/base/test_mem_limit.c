@@ -87,7 +87,7 @@ static void memory_that_nobody_counts_is_noticed_within_a_mebibyte(void)
     while (bytes <= MIB && can_allocate(GV_MEM_NET, 1024)) {
         bytes += 1024;
     }
-    CU_ASSERT(bytes <= MIB);
+    GV_ASSERT_THAT(bytes, <=, MIB);
 }
 
 static void reserved_bytes_count_until_they_are_released(void)
@@ -111,7 +111,8 @@ static void large_buffer_fills_most_of_the_limit_and_keeps_its_content_beyond(vo
         err = gv_buf_append(&buf, gv_slice_of(piece, sizeof piece));
     } while (err == GV_OK);
     CU_ASSERT_EQUAL(err, GV_ENOMEM);
-    CU_ASSERT(buf.len > NEW_MARK / 8 * 7 && buf.len <= NEW_MARK);
+    GV_ASSERT_THAT(buf.len, >, NEW_MARK / 8 * 7);
+    GV_ASSERT_THAT(buf.len, <=, NEW_MARK);
     gv_buf_deinit(&buf);
 }
 

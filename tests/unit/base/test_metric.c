@@ -115,7 +115,7 @@ static void the_time_bounds_ascend_from_1_ms_to_10_minutes(void)
     CU_ASSERT_EQUAL(gv_metric_seconds_bounds[0], 0.001);
     CU_ASSERT_EQUAL(gv_metric_seconds_bounds[gv_metric_seconds_bound_count - 1], 600);
     for (size_t i = 1; i < gv_metric_seconds_bound_count; i++) {
-        CU_ASSERT_TRUE(gv_metric_seconds_bounds[i] > gv_metric_seconds_bounds[i - 1]);
+        GV_ASSERT_THAT(gv_metric_seconds_bounds[i], >, gv_metric_seconds_bounds[i - 1]);
     }
 }
 
@@ -149,7 +149,7 @@ static void cells_over_the_limit_share_one_cell(void)
     (void)snprintf(name, sizeof name, "and another");
     CU_ASSERT_PTR_EQUAL(gv_metric_get(&family, value), shared);
     char *text = rendered(&family);
-    CU_ASSERT_PTR_NOT_NULL(strstr(text, "t_many_total{model=\"other\"} 7\n"));
+    GV_ASSERT_CONTAINS(text, "t_many_total{model=\"other\"} 7\n");
     free(text);
 }
 
@@ -175,7 +175,7 @@ static void dropped_cells_are_not_rendered_and_make_room_for_others(void)
                     "t_drop_total{dropped_by=\"kept\",y=\"1\"} 2\n");
     size_t used = gv_mem_used(GV_MEM_GENERAL);
     gv_metric_add(gv_metric_get(&family, next), 3);
-    CU_ASSERT(gv_mem_used(GV_MEM_GENERAL) <= used + 32); /* the cell was there */
+    GV_ASSERT_THAT(gv_mem_used(GV_MEM_GENERAL), <=, used + 32); /* the cell was there */
     expect(&family, "# HELP t_drop_total Drop.\n# TYPE t_drop_total counter\n"
                     "t_drop_total{dropped_by=\"kept\",y=\"1\"} 2\n"
                     "t_drop_total{dropped_by=\"next\",y=\"1\"} 3\n");
@@ -211,7 +211,9 @@ static void out_of_memory_returns_the_shared_cell(void)
         struct gv_metric *cell = gv_metric_get(&family, value);
         gv_mem_fail_nth(0);
         CU_ASSERT_PTR_NOT_NULL_FATAL(cell);
-        CU_ASSERT_TRUE(shared == NULL || cell == shared);
+        if (shared != NULL) {
+            CU_ASSERT_EQUAL(cell, shared);
+        }
         shared = cell;
         gv_metric_add(cell, 1);
     }

@@ -44,16 +44,18 @@ static void numbers_below_a_bound_are_uniform(void)
     CU_ASSERT_EQUAL(gv_prng_below(&prng, 1), 0);
     for (int i = 0; i < 30000; i++) {
         uint64_t number = gv_prng_below(&prng, 3);
-        CU_ASSERT_TRUE_FATAL(number < 3);
+        GV_ASSERT_THAT_FATAL(number, <, 3);
         counts[number] += 1;
     }
     for (size_t i = 0; i < 3; i++) {
-        CU_ASSERT_TRUE(counts[i] > 9500 && counts[i] < 10500);
+        GV_ASSERT_THAT(counts[i], >, 9500);
+        GV_ASSERT_THAT(counts[i], <, 10500);
     }
     for (int i = 0; i < 100; i++) {
-        CU_ASSERT_TRUE(gv_prng_below(&prng, UINT64_MAX) < UINT64_MAX);
+        GV_ASSERT_THAT(gv_prng_below(&prng, UINT64_MAX), <, UINT64_MAX);
         double unit = gv_prng_unit(&prng);
-        CU_ASSERT_TRUE(unit >= 0.0 && unit < 1.0);
+        GV_ASSERT_THAT(unit, >=, 0.0);
+        GV_ASSERT_THAT(unit, <, 1.0);
     }
 }
 

@@ -84,7 +84,7 @@ static inline const char *write_file(const char *text)
 {
     (void)snprintf(path, sizeof path, "/tmp/grapevine-test-XXXXXX");
     int fd = mkstemp(path);
-    CU_ASSERT_FATAL(fd >= 0);
+    GV_ASSERT_THAT_FATAL(fd, >=, 0);
     CU_ASSERT_EQUAL(write(fd, text, strlen(text)), (ssize_t)strlen(text));
     (void)close(fd);
     return path;

@@ -289,7 +289,7 @@ static void no_number_is_too_large_for_a_flag_of_the_three_routers(void)
             }
         }
     }
-    CU_ASSERT(count >= 35);
+    GV_ASSERT_THAT(count, >=, 35);
     expect_nearest(gv_slice_text("health-check-interval-secs"), "999999", false);
     expect_nearest(gv_slice_text("balance-token-usage-threshold"), "2", false);
     expect_nearest(gv_slice_text("overload-token-usage-threshold"), "2", false);
@@ -317,11 +317,14 @@ static void enable_rl_turns_admission_off_unless_that_is_given(void)
     load(&run, FLAGS("--enable-rl", "--rl-control-timeout-secs=7", "--rl-fanout-concurrency=64"),
          NULL);
     CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
-    CU_ASSERT(run.config.admission_off && run.config.rl_timeout_ms == 7000);
-    CU_ASSERT(run.config.rl_concurrency == 64 && run.config.worker_freeze_ms == 0);
+    CU_ASSERT(run.config.admission_off);
+    CU_ASSERT_EQUAL(run.config.rl_timeout_ms, 7000);
+    CU_ASSERT_EQUAL(run.config.rl_concurrency, 64);
+    CU_ASSERT_EQUAL(run.config.worker_freeze_ms, 0);
     done(&run);
     load(&run, FLAGS("--admission=on", "--enable-rl"), NULL);
-    CU_ASSERT(run.outcome == GV_CONFIG_RUN && !run.config.admission_off);
+    CU_ASSERT_EQUAL(run.outcome, GV_CONFIG_RUN);
+    CU_ASSERT_FALSE(run.config.admission_off);
     done(&run);
 }
 

@@ -96,7 +96,7 @@ static void no_option_that_protects_may_be_empty(void)
             }
         }
     }
-    CU_ASSERT(tested >= 98);
+    GV_ASSERT_THAT(tested, >=, 98);
 }
 
 static void a_file_over_its_size_limit_is_an_error(void)

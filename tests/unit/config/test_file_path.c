@@ -17,8 +17,11 @@ static void expect_path(const char *written, const char *meant, const char *warn
     (void)snprintf(yaml, sizeof yaml, "state_dir: '%s'\n", written);
     load_yaml(&run, yaml, "POD_1=a $HOME");
     CU_ASSERT_STRING_EQUAL(run.config.state_dir, meant);
-    CU_ASSERT(warning != NULL ? has_message(&run, warning)
-                              : strstr(text_of(&run.err), "literally") == NULL);
+    if (warning != NULL) {
+        CU_ASSERT(has_message(&run, warning));
+    } else {
+        GV_ASSERT_LACKS(text_of(&run.err), "literally");
+    }
     done(&run);
 }
 
@@ -44,7 +47,7 @@ static void a_path_that_cannot_be_expanded_stays_with_a_warning(void)
 static void a_folder_with_the_literal_name_stays_in_use(void)
 {
     char folder[] = "/tmp/grapevine-${POD_1}-XXXXXX";
-    CU_ASSERT_FATAL(mkdtemp(folder) != NULL);
+    CU_ASSERT_PTR_NOT_NULL_FATAL(mkdtemp(folder));
     expect_path(folder, folder, "this very name exists");
     (void)rmdir(folder);
 }
@@ -56,8 +59,11 @@ static void a_path_is_expanded_up_to_the_longest_that_the_system_takes(void)
         char variable[PATH_MAX + 3] = "A=";
         memset(variable + 2, '/', len);
         load_yaml(&run, "state_dir: $A\n", variable);
-        CU_ASSERT(len < PATH_MAX ? strlen(run.config.state_dir) == len
-                                 : has_message(&run, "too long"));
+        if (len < PATH_MAX) {
+            CU_ASSERT_EQUAL(strlen(run.config.state_dir), len);
+        } else {
+            CU_ASSERT(has_message(&run, "too long"));
+        }
         done(&run);
     }
 }
@@ -94,7 +100,9 @@ static void every_option_that_is_named_like_a_file_is_expanded(void)
         const char *end = strrchr(table[i].name, '-');
         if (end != NULL &&
             (strcmp(end, "-path") == 0 || strcmp(end, "-file") == 0 || strcmp(end, "-dir") == 0)) {
-            CU_ASSERT(table[i].has_paths || table[i].type == GV_OPTION_KEY_FILE);
+            if (!table[i].has_paths) {
+                CU_ASSERT_EQUAL(table[i].type, GV_OPTION_KEY_FILE);
+            }
         }
     }
 }

@@ -77,7 +77,7 @@ static struct topics read_topics(void)
     char *brief = output_of(FLAGS("-h"));
     for (const char *line = behind(brief, "\nHelp topics\n"); *line == ' ';
          line = behind(line, "\n")) {
-        CU_ASSERT_FATAL(topics.count < TOPICS_MAX);
+        GV_ASSERT_THAT_FATAL(topics.count, <, TOPICS_MAX);
         CU_ASSERT_EQUAL(sscanf(line, "%63s", topics.names[topics.count++]), 1);
     }
     free(brief);
@@ -88,10 +88,10 @@ static struct topics read_topics(void)
 static void the_brief_help_fits_a_screen_and_has_the_essentials(void)
 {
     char *brief = output_of(FLAGS("-h"));
-    CU_ASSERT(count_lines(brief) <= BRIEF_LINES_MAX);
-    CU_ASSERT_PTR_NOT_NULL(strstr(brief, "\nUsage: grapevine"));
-    CU_ASSERT_PTR_NOT_NULL(strstr(brief, "grapevine --worker-urls http"));
-    CU_ASSERT_PTR_NOT_NULL(strstr(brief, " --seeds routers"));
+    GV_ASSERT_THAT(count_lines(brief), <=, BRIEF_LINES_MAX);
+    GV_ASSERT_CONTAINS(brief, "\nUsage: grapevine");
+    GV_ASSERT_CONTAINS(brief, "grapevine --worker-urls http");
+    GV_ASSERT_CONTAINS(brief, " --seeds routers");
     size_t count;
     const struct gv_option *table = gv_option_table(&count);
     for (size_t i = 0; i < count; i++) {
@@ -106,7 +106,7 @@ static void the_topics_show_every_option_once_and_are_the_whole_help(void)
 {
     struct topics topics = read_topics();
     char *whole = output_of(FLAGS("--help"));
-    CU_ASSERT(count_lines(whole) > BRIEF_LINES_MAX);
+    GV_ASSERT_THAT(count_lines(whole), >, BRIEF_LINES_MAX);
     const char *listed = behind(behind(whole, "\nEssential options\n"), "\nHelp topics\n");
     const char *sections = listed;
     while (*sections == ' ') {
@@ -115,8 +115,9 @@ static void the_topics_show_every_option_once_and_are_the_whole_help(void)
     const char *rest = sections;
     for (size_t i = 0; i < topics.count; i++) {
         char *section = output_of(FLAGS("--help", topics.names[i]));
-        CU_ASSERT_FATAL(rest[0] == '\n' && strncmp(rest + 1, section, strlen(section)) == 0);
-        CU_ASSERT_PTR_NOT_NULL(strstr(section, "\n  --"));
+        CU_ASSERT_EQUAL_FATAL(rest[0], '\n');
+        CU_ASSERT_EQUAL_FATAL(strncmp(rest + 1, section, strlen(section)), 0);
+        GV_ASSERT_CONTAINS(section, "\n  --");
         rest += 1 + strlen(section);
         free(section);
     }
@@ -157,12 +158,12 @@ static void the_name_of_an_option_shows_it_whole_and_alone(void)
         (void)snprintf(word, sizeof word, "--help=--%s", table[i].name);
         char *text = output_of(FLAGS(word));
         CU_ASSERT_EQUAL(strncmp(text + 4, table[i].name, strlen(table[i].name)), 0);
-        CU_ASSERT_PTR_NULL(strstr(text, "\n  --"));
-        CU_ASSERT(count_lines(text) < 20);
+        GV_ASSERT_LACKS(text, "\n  --");
+        GV_ASSERT_THAT(count_lines(text), <, 20);
         const char *last_word = strrchr(table[i].help, ' ') + 1;
-        CU_ASSERT_PTR_NOT_NULL(strstr(text, last_word));
+        GV_ASSERT_CONTAINS(text, last_word);
         gv_option_variable(&table[i], word);
-        CU_ASSERT_PTR_NOT_NULL(strstr(text, word));
+        GV_ASSERT_CONTAINS(text, word);
         free(text);
     }
     CU_ASSERT(print_the_same(FLAGS("--help", "Mesh_Port"), FLAGS("--help=--mesh-port")));

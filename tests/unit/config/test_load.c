@@ -107,7 +107,7 @@ static void a_node_without_workers_warns_only_when_nobody_can_tell_it_of_any(voi
     struct run run;
     load(&run, FLAGS("--seeds", "127.0.0.1"), NULL);
     CU_ASSERT(has_message(&run, "this node learns them from the other nodes"));
-    CU_ASSERT_PTR_NULL(strstr(text_of(&run.err), "503"));
+    GV_ASSERT_LACKS(text_of(&run.err), "503");
     done(&run);
     load(&run, NULL, NULL);
     CU_ASSERT(has_message(&run, "no workers were given; every request gets 503"));
@@ -168,8 +168,8 @@ static void keys_can_be_read_from_a_file(void)
     const char *file = write_file("# ours\nalpha\n\n  beta \n");
     load(&run, FLAGS("--api-key-file", file, "--print-config"), NULL);
     CU_ASSERT_EQUAL(run.outcome, GV_CONFIG_DONE);
-    CU_ASSERT_PTR_NULL(strstr(text_of(&run.out), "alpha"));
-    CU_ASSERT_PTR_NOT_NULL(strstr(text_of(&run.out), "\napi_key: \"(given, not shown)\" # flag\n"));
+    GV_ASSERT_LACKS(text_of(&run.out), "alpha");
+    GV_ASSERT_CONTAINS(text_of(&run.out), "\napi_key: \"(given, not shown)\" # flag\n");
     done(&run);
     load(&run, FLAGS("--api-key-file", file), NULL);
     CU_ASSERT_EQUAL_FATAL(run.config.api_keys.count, 2);
@@ -252,7 +252,7 @@ static void loading_that_runs_out_of_memory_leaks_nothing(void)
         done(&run);
     }
     CU_ASSERT_EQUAL(outcome, GV_CONFIG_RUN);
-    CU_ASSERT(nth > 20);
+    GV_ASSERT_THAT(nth, >, 20);
     (void)unlink(file);
     (void)unlink(keys);
 }

@@ -40,8 +40,9 @@ static void rules_come_from_flags_the_file_and_the_environment(void)
                write_file("model_split: [\"c=m:90\", \"c=n:10\"]\n")),
          FLAGS("GRAPEVINE_MODEL_FALLBACK=m=n"));
     CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
-    CU_ASSERT(run.config.model_aliases.count == 2 && run.config.model_splits.count == 2 &&
-              run.config.model_fallbacks.count == 1);
+    CU_ASSERT_EQUAL(run.config.model_aliases.count, 2);
+    CU_ASSERT_EQUAL(run.config.model_splits.count, 2);
+    CU_ASSERT_EQUAL(run.config.model_fallbacks.count, 1);
     done(&run);
     (void)unlink(path);
 }

@@ -42,7 +42,7 @@ static bool accepts(const struct gv_option *option, const char *value)
     /* As a flag, a number that another router takes is brought into the range (test_compat.c). */
     gv_config_set(&loading, option, value, GV_ORIGIN_FILE, option->name);
     if (loading.is_bad) { /* the error message names the option */
-        CU_ASSERT_PTR_NOT_NULL(strstr(text_of(&buf), option->name));
+        GV_ASSERT_CONTAINS(text_of(&buf), option->name);
     }
     bool good = !loading.is_bad;
     gv_config_deinit(&config);
@@ -145,10 +145,10 @@ static void the_range_of_every_option_is_exact(void)
             CU_ASSERT(!accepts(option, "5 apples"));
             break;
         }
-        CU_ASSERT(strlen(option->help) > 10);
+        GV_ASSERT_THAT(strlen(option->help), >, 10);
         CU_ASSERT_PTR_EQUAL(gv_option_find(gv_slice_text(option->name)), option);
     }
-    CU_ASSERT(numbers > 30);
+    GV_ASSERT_THAT(numbers, >, 30);
 }
 
 static void sizes_and_times_can_have_units(void)

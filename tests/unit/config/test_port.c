@@ -18,7 +18,7 @@ static void each_cause_of_a_closed_port_has_its_advice(void)
                  {GV_ENOMEM, 80, "memory"},
                  {GV_EIO, 80, "the system refused"}};
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        CU_ASSERT_PTR_NOT_NULL(strstr(gv_port_advice(cases[i].err, cases[i].port), cases[i].words));
+        GV_ASSERT_CONTAINS(gv_port_advice(cases[i].err, cases[i].port), cases[i].words);
     }
 }
 

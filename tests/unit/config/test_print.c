@@ -24,7 +24,7 @@ static void the_version_is_printed_with_or_without_the_libraries(void)
     CU_ASSERT_EQUAL(run.outcome, GV_CONFIG_DONE);
     const char *verbose = text_of(&run.out);
     CU_ASSERT_PTR_EQUAL(strstr(verbose, "grapevine " GV_VERSION "\n"), verbose);
-    CU_ASSERT_PTR_NOT_NULL(strstr(verbose, "\n  openssl " OPENSSL_VERSION_STR));
+    GV_ASSERT_CONTAINS(verbose, "\n  openssl " OPENSSL_VERSION_STR);
     done(&run);
 }
 
@@ -74,8 +74,8 @@ static void the_printed_configuration_can_be_loaded_again(void)
         b += strcspn(b, "\n") + 1;
     }
     CU_ASSERT_EQUAL(*a, *b);
-    CU_ASSERT_PTR_NOT_NULL(strstr(text_of(&first.out), "model: \"a \\\"b\\\" \\\\ c\" # flag\n"));
-    CU_ASSERT_PTR_NOT_NULL(strstr(text_of(&second.out), "log_level: error # file\n"));
+    GV_ASSERT_CONTAINS(text_of(&first.out), "model: \"a \\\"b\\\" \\\\ c\" # flag\n");
+    GV_ASSERT_CONTAINS(text_of(&second.out), "log_level: error # file\n");
     done(&first);
     done(&second);
     (void)unlink(path);

@@ -10,8 +10,10 @@ static void expect(const char *flag, const char *value, const char *variable, co
     load(&run, (const char *const[]){"--provider", "p=https://p.test", flag, value, NULL},
          (const char *const[]){variable, NULL});
     CU_ASSERT_EQUAL(run.outcome, error != NULL ? GV_CONFIG_BAD : GV_CONFIG_RUN);
-    CU_ASSERT(error == NULL || strstr(text_of(&run.err), error) != NULL);
-    CU_ASSERT_PTR_NULL(strstr(text_of(&run.err), "SECRET"));
+    if (error != NULL) {
+        GV_ASSERT_CONTAINS(text_of(&run.err), error);
+    }
+    GV_ASSERT_LACKS(text_of(&run.err), "SECRET");
     done(&run);
 }
 

@@ -16,7 +16,7 @@ static void an_option_has_the_scope_of_its_row_and_no_secret_may_differ(void)
             count += 1;
         }
     }
-    CU_ASSERT_TRUE(count > 0);
+    GV_ASSERT_THAT(count, >, 0);
 }
 
 static void other_options_should_be_the_same_on_all_nodes(void)

@@ -71,7 +71,7 @@ static void settings_have_the_range_of_their_option(void)
         CU_ASSERT_EQUAL(gv_setting_read(trials[i].name, trials[i].value, &settings, why),
                         trials[i].err);
         if (trials[i].err != GV_OK) {
-            CU_ASSERT(strlen(why) > 10);
+            GV_ASSERT_THAT(strlen(why), >, 10);
             CU_ASSERT_EQUAL(memcmp(&settings, &before, sizeof settings), 0);
         }
     }

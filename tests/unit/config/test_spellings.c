@@ -68,7 +68,7 @@ static void a_tenants_list_is_understood_in_every_spelling(void)
         struct run run;
         load_value(&run, seed % 3, "--tenant-models", value);
         CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
-        CU_ASSERT_PTR_NULL(strstr(text_of(&run.err), "WARNING"));
+        GV_ASSERT_LACKS(text_of(&run.err), "WARNING");
         struct gv_allowlist list = gv_allowlist_of(&run.config, gv_slice_text("acme"));
         for (size_t i = 0; i < COUNT(models); i++) {
             CU_ASSERT_EQUAL(gv_allowlist_matches(&list, gv_slice_text(models[i]), 0), i < count);
@@ -106,7 +106,8 @@ static void a_split_may_have_its_sides_in_one_item(void)
     for (uint64_t source = 0; source < 3; source++) {
         struct run run;
         load_value(&run, source, "--model-split", "coder=old:90, new:10");
-        CU_ASSERT_FATAL(run.outcome == GV_CONFIG_RUN && run.config.model_splits.count == 2);
+        CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
+        CU_ASSERT_EQUAL_FATAL(run.config.model_splits.count, 2);
         CU_ASSERT_STRING_EQUAL(run.config.model_splits.items[1], "coder=new:10");
         done(&run);
     }
@@ -125,7 +126,8 @@ static void what_may_be_a_name_starts_with_a_warning(void)
         struct run run;
         const char *const *doubt = doubts[i / COUNT(flags)];
         load_value(&run, 2, flags[i % COUNT(flags)], doubt[0]);
-        CU_ASSERT(run.outcome == GV_CONFIG_RUN && has_message(&run, doubt[1]));
+        CU_ASSERT_EQUAL(run.outcome, GV_CONFIG_RUN);
+        CU_ASSERT(has_message(&run, doubt[1]));
         done(&run);
     }
 }
@@ -134,7 +136,8 @@ static void an_alias_with_a_comma_is_read_to_the_letter(void)
 {
     struct run run;
     load_value(&run, 2, "--model-alias", "a=m,cloud");
-    CU_ASSERT_FATAL(run.outcome == GV_CONFIG_RUN && has_message(&run, "read to the letter"));
+    CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
+    CU_ASSERT_FATAL(has_message(&run, "read to the letter"));
     CU_ASSERT_STRING_EQUAL(run.config.model_aliases.items[0], "a=m,cloud");
     done(&run);
 }
@@ -160,8 +163,9 @@ static void a_providers_key_behind_a_name_gets_a_warning(void)
         (void)snprintf(value, sizeof value, "paid=%s", write_file(files[i][0]));
         struct run run;
         load_value(&run, 0, "--provider-api-key-file", value);
-        CU_ASSERT(run.outcome == GV_CONFIG_RUN && has_message(&run, files[i][1]));
-        CU_ASSERT_PTR_NULL(strstr(text_of(&run.err), "sk-example"));
+        CU_ASSERT_EQUAL(run.outcome, GV_CONFIG_RUN);
+        CU_ASSERT(has_message(&run, files[i][1]));
+        GV_ASSERT_LACKS(text_of(&run.err), "sk-example");
         done(&run);
         (void)unlink(path);
     }
@@ -174,7 +178,7 @@ static void a_path_may_have_blanks_and_commas(void)
         char file[TEXT_BYTES / 4];
         char value[TEXT_BYTES];
         (void)snprintf(file, sizeof file, "%s%s", write_file("sk-example\n"), ends[i / 3]);
-        CU_ASSERT_FATAL(rename(path, file) == 0);
+        CU_ASSERT_EQUAL_FATAL(rename(path, file), 0);
         struct run run;
         (void)snprintf(value, sizeof value, "paid=%s", file);
         load_value(&run, i % 3, "--provider-api-key-file", value);
@@ -183,7 +187,8 @@ static void a_path_may_have_blanks_and_commas(void)
         done(&run);
         (void)snprintf(value, sizeof value, "%s %s,/missing.pem /other.pem", file, file);
         load_value(&run, i % 2, "--ca-cert-path", value);
-        CU_ASSERT_FATAL(run.outcome == GV_CONFIG_RUN && run.config.ca_cert_paths.count == 4);
+        CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
+        CU_ASSERT_EQUAL_FATAL(run.config.ca_cert_paths.count, 4);
         CU_ASSERT_STRING_EQUAL(run.config.ca_cert_paths.items[1], file);
         done(&run);
         (void)unlink(file);

@@ -9,20 +9,23 @@ static void admission_is_on_unless_it_is_turned_off(void)
     struct run run;
     load(&run, NULL, NULL);
     CU_ASSERT(!run.config.admission_off && !run.config.trust_tenant_header);
-    CU_ASSERT(run.config.max_wait_ms == 0 && run.config.sse_keepalive_ms == 15000);
+    CU_ASSERT_EQUAL(run.config.max_wait_ms, 0);
+    CU_ASSERT_EQUAL(run.config.sse_keepalive_ms, 15000);
     done(&run);
     load(&run,
          FLAGS("--admission", "OFF", "--priority-scheduler-enabled", "--priority-scheduler-config",
                "a.yaml", "--priority-scheduler-tenant-metric-top-n", "9"),
          NULL);
-    CU_ASSERT(run.outcome == GV_CONFIG_RUN && run.config.admission_off);
+    CU_ASSERT_EQUAL(run.outcome, GV_CONFIG_RUN);
+    CU_ASSERT(run.config.admission_off);
     done(&run);
     load(&run,
          FLAGS("--config",
                write_file("admission: off\ntenant_weight: [a=2]\ntrust_tenant_header: true\n")),
          NULL);
-    CU_ASSERT(run.outcome == GV_CONFIG_RUN && run.config.admission_off &&
-              run.config.tenant_terms_count == 1);
+    CU_ASSERT_EQUAL(run.outcome, GV_CONFIG_RUN);
+    CU_ASSERT(run.config.admission_off);
+    CU_ASSERT_EQUAL(run.config.tenant_terms_count, 1);
     done(&run);
     (void)unlink(path);
     refuses(FLAGS("--admission", "maybe"), "neither on nor off");
@@ -37,8 +40,9 @@ static void terms_are_checked_on_both_sides_of_their_limits(void)
          NULL);
     CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
     const struct gv_tenant_terms *terms = gv_terms_find(&run.config, gv_slice_text("b"));
-    CU_ASSERT(terms->weight == 1000 && terms->max_wait_ms == 1 &&
-              terms->max_class == GV_PRIORITY_COUNT);
+    CU_ASSERT_EQUAL(terms->weight, 1000);
+    CU_ASSERT_EQUAL(terms->max_wait_ms, 1);
+    CU_ASSERT_EQUAL(terms->max_class, GV_PRIORITY_COUNT);
     done(&run);
     static const char *const weights[] = {"a",   "a=",       "=1",     "a/b=1",
                                           "a=0", "a=0.0009", "a=1001", "a=nan"};
@@ -91,8 +95,12 @@ static void each_of_the_most_tenants_is_found_and_one_more_is_refused(void)
         char name[16];
         (void)snprintf(name, sizeof name, "t%u", i);
         const struct gv_tenant_terms *terms = gv_terms_find(&run.config, gv_slice_text(name));
-        CU_ASSERT(i < GV_CONFIG_LIST_MAX ? terms != NULL && terms->weight == i % 1000 + 1
-                                         : terms == NULL);
+        if (i < GV_CONFIG_LIST_MAX) {
+            CU_ASSERT_PTR_NOT_NULL_FATAL(terms);
+            CU_ASSERT_EQUAL(terms->weight, i % 1000 + 1);
+        } else {
+            CU_ASSERT_PTR_NULL(terms);
+        }
     }
     done(&run);
     (void)snprintf(list + len, sizeof list - len, ",more=1");

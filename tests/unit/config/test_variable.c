@@ -75,13 +75,13 @@ static void a_variable_that_nearly_names_an_option_gets_a_warning_without_its_va
         load(&run, NULL, FLAGS(cases[i][0]));
         CU_ASSERT_EQUAL(run.outcome, GV_CONFIG_RUN);
         CU_ASSERT(has_message(&run, cases[i][1]));
-        CU_ASSERT_PTR_NULL(strstr(text_of(&run.err), "sesame"));
+        GV_ASSERT_LACKS(text_of(&run.err), "sesame");
         done(&run);
     }
     load(
         &run, NULL,
         FLAGS("GRAPEVINE_API_KEY=k", "GRAPEVINE_SERVICE_HOST=x", "GRAPEVINE_ENDPOINT=x", "PORT=1"));
-    CU_ASSERT_PTR_NULL(strstr(text_of(&run.err), "has no effect"));
+    GV_ASSERT_LACKS(text_of(&run.err), "has no effect");
     done(&run);
 }
 

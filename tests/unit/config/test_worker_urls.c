@@ -30,7 +30,7 @@ static void up_to_16384_workers_may_be_given_and_more_are_one_error(void)
     CU_ASSERT_NOT_EQUAL(run.outcome, GV_CONFIG_RUN);
     const char *first = strstr(text_of(&run.err), "more than 16384 values");
     CU_ASSERT_PTR_NOT_NULL_FATAL(first);
-    CU_ASSERT_PTR_NULL(strstr(first + 1, "more than"));
+    GV_ASSERT_LACKS(first + 1, "more than");
     done(&run);
     free(most);
     free(more);

@@ -255,12 +255,12 @@ static void a_key_file_accessible_to_others_is_rejected(void)
     struct gv_keyring_fault fault;
     struct gv_keyring *ring = NULL;
     int fd = mkstemp(path);
-    CU_ASSERT_TRUE_FATAL(fd >= 0);
+    GV_ASSERT_THAT_FATAL(fd, >=, 0);
     CU_ASSERT_EQUAL(write(fd, text, sizeof text - 1), (ssize_t)sizeof text - 1);
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
         CU_ASSERT_EQUAL(fchmod(fd, wrong[i]), 0);
         CU_ASSERT_EQUAL(gv_keyring_load(path, &ring, &fault), GV_EREFUSED);
-        CU_ASSERT_PTR_NOT_NULL(strstr(fault.text, "chmod 600"));
+        GV_ASSERT_CONTAINS(fault.text, "chmod 600");
     }
     for (size_t i = 0; i < sizeof right / sizeof right[0]; i++) {
         CU_ASSERT_EQUAL(fchmod(fd, right[i]), 0);
@@ -294,7 +294,7 @@ static void a_failed_save_leaks_nothing(void)
         }
         CU_ASSERT_EQUAL(err, GV_ENOMEM);
     }
-    CU_ASSERT_TRUE(nth > 2);
+    GV_ASSERT_THAT(nth, >, 2);
     gv_keyring_free(ring);
 }
 
@@ -395,7 +395,7 @@ static void a_retyped_or_pasted_ring_is_read_or_its_flaw_is_named(void)
     CU_ASSERT_EQUAL(parse("Key " ID " " SECRET " ACTIVE # José's\n", &fault), GV_OK);
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         CU_ASSERT_EQUAL(parse(cases[i][0], &fault), GV_EINVAL);
-        CU_ASSERT_PTR_NOT_NULL(strstr(fault.text, cases[i][1]));
+        GV_ASSERT_CONTAINS(fault.text, cases[i][1]);
     }
 }
 

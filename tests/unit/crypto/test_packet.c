@@ -27,7 +27,7 @@ static enum gv_err open_at(const struct gv_packet_box *box, const char *sender,
     enum gv_err err = gv_packet_open(box, sender, &window, packet, &out);
     if (err == GV_OK) {
         CU_ASSERT_TRUE(gv_slice_is(gv_buf_slice(&out), wanted));
-        CU_ASSERT_TRUE(window.highest > 0);
+        GV_ASSERT_THAT(window.highest, >, 0);
     } else {
         CU_ASSERT_EQUAL(out.len, 0);
         CU_ASSERT_EQUAL(window.highest, 0);

@@ -49,7 +49,7 @@ static void any_changed_byte_breaks_an_encrypted_session(void)
         size_t total = 0;
         size_t ignored = 0;
         CU_ASSERT_TRUE(is_delivered(ring, by_acceptor, SIZE_MAX, 0, &total));
-        CU_ASSERT_TRUE(total > 200);
+        GV_ASSERT_THAT(total, >, 200);
         for (size_t at = 0; at < total; at++) {
             CU_ASSERT_FALSE(is_delivered(ring, by_acceptor, at, 0x01, &ignored));
             CU_ASSERT_FALSE(is_delivered(ring, by_acceptor, at, 0x80, &ignored));

@@ -97,7 +97,7 @@ static void a_session_that_runs_out_of_memory_leaks_nothing(void)
         CU_ASSERT_EQUAL(err, GV_ENOMEM);
         CU_ASSERT_PTR_NULL(session);
     }
-    CU_ASSERT_TRUE(nth >= 4);
+    GV_ASSERT_THAT(nth, >=, 4);
     CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_GOSSIP), before);
     gv_identity_free(identity);
 }

@@ -63,7 +63,7 @@ static struct outcome outcome_of(struct engine engine)
         struct gv_http_call_request call = gv_end_check_question(&check);
         struct gv_http_call_response response = answer(&engine, &call, &outcome.took_ms);
         result = gv_end_check_take(&check, &response, outcome.took_ms);
-        CU_ASSERT_FATAL(++outcome.questions <= 4 + GV_END_CHECK_DEATH_MS / PAUSE_MS);
+        GV_ASSERT_THAT_FATAL(++outcome.questions, <=, 4 + GV_END_CHECK_DEATH_MS / PAUSE_MS);
     }
     outcome.is_cut = result == GV_END_CHECK_CUT;
     return outcome;
@@ -82,7 +82,8 @@ static void engine_that_runs_gets_one_question_even_if_it_refuses_that(void)
     static const uint16_t statuses[] = {200, 400, 401, 404, 429};
     for (size_t i = 0; i < sizeof statuses / sizeof statuses[0]; i++) {
         struct outcome outcome = outcome_of((struct engine){.tokenizer_status = statuses[i]});
-        CU_ASSERT(!outcome.is_cut && outcome.questions == 1);
+        CU_ASSERT_FALSE(outcome.is_cut);
+        CU_ASSERT_EQUAL(outcome.questions, 1);
     }
 }
 
@@ -90,10 +91,12 @@ static void busy_tokenizer_is_waited_for_only_after_an_abort(void)
 {
     struct engine engine = {.tokenizer_ms = 5000, .metrics = NO_ABORT};
     struct outcome outcome = outcome_of(engine);
-    CU_ASSERT(!outcome.is_cut && outcome.took_ms == GV_END_CHECK_QUICK_MS);
+    CU_ASSERT_FALSE(outcome.is_cut);
+    CU_ASSERT_EQUAL(outcome.took_ms, GV_END_CHECK_QUICK_MS);
     engine.metrics = ABORTS;
     outcome = outcome_of(engine);
-    CU_ASSERT(!outcome.is_cut && outcome.took_ms == GV_END_CHECK_QUICK_MS + 5000);
+    CU_ASSERT_FALSE(outcome.is_cut);
+    CU_ASSERT_EQUAL(outcome.took_ms, GV_END_CHECK_QUICK_MS + 5000);
 }
 
 static void engine_that_stops_has_cut_the_answer_if_it_dies_within_the_limit(void)
@@ -103,7 +106,8 @@ static void engine_that_stops_has_cut_the_answer_if_it_dies_within_the_limit(voi
         CU_ASSERT(outcome_of(stopping(metrics, 1)).is_cut);
         CU_ASSERT(outcome_of(stopping(metrics, GV_END_CHECK_DEATH_MS)).is_cut);
         struct outcome outcome = outcome_of(stopping(metrics, GV_END_CHECK_DEATH_MS + 1));
-        CU_ASSERT(!outcome.is_cut && outcome.took_ms == GV_END_CHECK_DEATH_MS);
+        CU_ASSERT_FALSE(outcome.is_cut);
+        CU_ASSERT_EQUAL(outcome.took_ms, GV_END_CHECK_DEATH_MS);
     }
 }
 
@@ -119,13 +123,15 @@ static void slow_engine_that_stops_is_found_out(void)
 static void last_answer_of_an_engine_that_drains_passes_at_once(void)
 {
     struct outcome outcome = outcome_of(stopping(NO_ABORT, 1));
-    CU_ASSERT(!outcome.is_cut && outcome.took_ms == 0);
+    CU_ASSERT_FALSE(outcome.is_cut);
+    CU_ASSERT_EQUAL(outcome.took_ms, 0);
 }
 
 static void other_failure_of_the_tokenizer_costs_no_wait(void)
 {
     struct outcome outcome = outcome_of((struct engine){.tokenizer_status = 502});
-    CU_ASSERT(!outcome.is_cut && outcome.took_ms == 0);
+    CU_ASSERT_FALSE(outcome.is_cut);
+    CU_ASSERT_EQUAL(outcome.took_ms, 0);
 }
 
 static void closed_port_is_a_shutdown_and_silence_or_broken_connections_are_not(void)

@@ -31,7 +31,9 @@ static void the_newest_sample_of_vllm_has_its_adapters(void)
     struct gv_residency_report report = {.slots = 0};
     CU_ASSERT_FALSE(gv_engine_vllm.read_residency(gv_slice_of(text, 30), &report));
     CU_ASSERT(gv_engine_vllm.read_residency(gv_slice_text(text), &report));
-    CU_ASSERT(report.slots == 4 && report.loaded.count == 2 && !report.is_complete);
+    CU_ASSERT_EQUAL(report.slots, 4);
+    CU_ASSERT_EQUAL(report.loaded.count, 2);
+    CU_ASSERT_FALSE(report.is_complete);
     CU_ASSERT_EQUAL(report.loaded.models[1], gv_model_hash(gv_slice_text("bc")));
 }
 

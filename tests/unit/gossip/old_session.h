@@ -51,7 +51,9 @@ static inline struct gv_slice to_old(const Mesh__Message *message)
     struct gv_slice old = {.len = 0};
     CU_ASSERT(gv_legacy_send(here, gv_sessions_find(here, OLD),
                              gv_codec_bytes_in(gv_peer_value(message)), &old));
-    CU_ASSERT(old.len == 0 || gv_old_node_accepts(old));
+    if (old.len != 0) {
+        CU_ASSERT(gv_old_node_accepts(old));
+    }
     return old;
 }
 

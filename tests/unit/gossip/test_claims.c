@@ -100,17 +100,21 @@ static void a_node_that_fills_the_common_limit_leaves_others_an_equal_share(void
     for (uint32_t i = 0; i < 3; i++) {
         send_loads(1, i + 1, i * LOADS_PER_MESSAGE, LOADS_PER_MESSAGE);
     }
-    CU_ASSERT(rows_of("x") == ROWS_MAX && refused() == 0);
+    CU_ASSERT_EQUAL(rows_of("x"), ROWS_MAX);
+    CU_ASSERT_EQUAL(refused(), 0);
     send_loads(1, 4, ROWS_MAX, 1);
-    CU_ASSERT(rows_of("x") == ROWS_MAX && refused() == 1);
+    CU_ASSERT_EQUAL(rows_of("x"), ROWS_MAX);
+    CU_ASSERT_EQUAL(refused(), 1);
     load = 2;
     send_loads(1, 5, 0, 1); /* a known row can still be updated */
     load = 1;
     CU_ASSERT_EQUAL(refused(), 1);
     send_loads(2, 1, 0, share);
-    CU_ASSERT(rows_of("y") == share && refused() == 1);
+    CU_ASSERT_EQUAL(rows_of("y"), share);
+    CU_ASSERT_EQUAL(refused(), 1);
     send_loads(2, 2, share, 1);
-    CU_ASSERT(rows_of("y") == share && refused() == 2);
+    CU_ASSERT_EQUAL(rows_of("y"), share);
+    CU_ASSERT_EQUAL(refused(), 2);
     CU_ASSERT_EQUAL(here->nodes.bytes, table_of("x")->bytes + table_of("y")->bytes);
     disconnect("x", 1);
     gv_members_remove(here, gv_members_find(here, "x")); /* this frees its rows */
@@ -135,12 +139,14 @@ static void a_deleted_row_is_replaced_by_a_new_worker_at_the_limit(void)
     load = 1;
     CU_ASSERT_EQUAL(rows_of("x"), most);
     send_loads(1, ++sequence, most, 1);
-    CU_ASSERT(rows_of("x") == most && refused() == 0);
+    CU_ASSERT_EQUAL(rows_of("x"), most);
+    CU_ASSERT_EQUAL(refused(), 0);
     CU_ASSERT_EQUAL(here->nodes.bytes, table_of("x")->bytes);
     CU_ASSERT_PTR_NULL(row_of("x", GV_KIND_LOAD, "http://w00000"));
     CU_ASSERT_PTR_NOT_NULL(row_of("x", GV_KIND_LOAD, "http://w16384"));
     send_loads(1, ++sequence, most + 1, 2); /* rows with a load stay */
-    CU_ASSERT(rows_of("x") == most && refused() == 2);
+    CU_ASSERT_EQUAL(rows_of("x"), most);
+    CU_ASSERT_EQUAL(refused(), 2);
     end();
 }
 
@@ -152,7 +158,7 @@ static void write_workers(uint64_t session, uint32_t first, uint32_t count)
     char *models[16];
     Mesh__Worker worker = MESH__WORKER__INIT;
     Mesh__SharedRecord records[LOADS_PER_MESSAGE];
-    CU_ASSERT_FATAL(count <= LOADS_PER_MESSAGE);
+    GV_ASSERT_THAT_FATAL(count, <=, LOADS_PER_MESSAGE);
     memset(model, 'm', GV_GOSSIP_MODEL_MAX);
     memset(labels, 'l', GV_GOSSIP_LABELS_MAX);
     worker.labels = labels;
@@ -182,7 +188,7 @@ static void a_full_table_of_workers_fits_into_the_queue_of_a_new_session(void)
     for (uint32_t i = 0; i < 64; i++) {
         write_workers(1, i * 32, 32);
     }
-    CU_ASSERT(gv_gossip_counters(here)->records_refused > 0);
+    GV_ASSERT_THAT(gv_gossip_counters(here)->records_refused, >, 0);
     char url[GV_GOSSIP_URL_MAX + 1];
     (void)snprintf(url, sizeof url, "http://%0*u", GV_GOSSIP_URL_MAX - 7, 700U);
     CU_ASSERT_PTR_NOT_NULL(gv_gossip_find_worker(here, gv_slice_text(url)));
@@ -190,12 +196,12 @@ static void a_full_table_of_workers_fits_into_the_queue_of_a_new_session(void)
     gv_gossip_hello(y, &hello);
     gv_gossip_opened(here, 2, false, &hello, now);
     while (gv_gossip_next_effect(here, &effect)) {
-        CU_ASSERT(effect.kind != GV_EFFECT_CLOSE);
+        CU_ASSERT_NOT_EQUAL(effect.kind, GV_EFFECT_CLOSE);
         bytes += effect.kind == GV_EFFECT_SEND && effect.session == 2 ? effect.bytes.len : 0;
     }
-    CU_ASSERT(bytes > GV_RECORDS_BYTES / 2);
-    CU_ASSERT(bytes <= here->options.session_queue_bytes +
-                           64 * 1024); /* a session is closed at twice its limit */
+    GV_ASSERT_THAT(bytes, >, GV_RECORDS_BYTES / 2);
+    /* a session is closed at twice its limit */
+    GV_ASSERT_THAT(bytes, <=, here->options.session_queue_bytes + 64 * 1024);
     gv_gossip_free(y);
     end();
 }

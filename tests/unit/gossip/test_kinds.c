@@ -46,7 +46,7 @@ static void for_each_kind(void (*check)(const struct gv_kind *kind))
     while (gv_kind_at(count) != NULL) {
         count += 1;
     }
-    CU_ASSERT(count >= GV_KIND_PROVIDER_PAUSE);
+    GV_ASSERT_THAT(count, >=, GV_KIND_PROVIDER_PAUSE);
     for (uint32_t i = 0; i < count + 2; i++) {
         struct gv_kind unknown = {.number = UNKNOWN,
                                   .is_shared = i == count,

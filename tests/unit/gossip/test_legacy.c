@@ -56,7 +56,9 @@ static void missing_sums_are_zero_and_further_ones_are_ignored(void)
             const Mesh__CacheEstimate__Tier *tier = gv_record_or_zeros(parts[i / 3]);
             const uint64_t of_tier[] = {tier->loaded_bytes, tier->loaded_us, tier->held_tokens};
             CU_ASSERT_EQUAL(of_tier[i % 3], i < count ? sums[i] : 0);
-            CU_ASSERT(i >= 5 || traffic[i] == (i < count ? sums[i] : 0));
+            if (i < 5) {
+                CU_ASSERT_EQUAL(traffic[i], (i < count ? sums[i] : 0));
+            }
         }
         CU_ASSERT_EQUAL(load->decode != NULL, count >= 6); /* a part of those would mislead */
     }
@@ -174,8 +176,11 @@ static void a_served_state_has_the_present_age_of_a_report_and_no_notice_or_new_
     now.now_ms += 50;
     Legacy__Message *old = served_to_old();
     const Legacy__NodeState *state = old->node_state;
-    CU_ASSERT(state->whole && state->sequence == 1 && state->notice == NULL);
-    CU_ASSERT(state->n_loads == 1 && state->loads[0]->report->age_ms == 170);
+    CU_ASSERT(state->whole);
+    CU_ASSERT_EQUAL(state->sequence, 1);
+    CU_ASSERT_PTR_NULL(state->notice);
+    CU_ASSERT_EQUAL(state->n_loads, 1);
+    CU_ASSERT_EQUAL(state->loads[0]->report->age_ms, 170);
     legacy__message__free_unpacked(old, NULL);
     end();
 }
@@ -188,7 +193,8 @@ static void a_change_of_only_new_kinds_still_tells_an_old_node_its_number(void)
     begin_mixed();
     gv_gossip_put_own(here, &(struct gv_node_record){.kind = UNKNOWN, .value = &value}, now);
     const Mesh__NodeState *state = from_old(sent_to_old())->node_state;
-    CU_ASSERT(state->sequence == 1 && state->n_records == 0);
+    CU_ASSERT_EQUAL(state->sequence, 1);
+    CU_ASSERT_EQUAL(state->n_records, 0);
     end();
 }
 
@@ -303,7 +309,8 @@ static void description_that_an_old_relay_drops_is_taken_from_the_list_of_the_wr
         CU_ASSERT_EQUAL(deliver_old(&OLD_MESSAGE(WORKERS, workers, &workers)), GV_OK);
         const struct gv_shared_record *held =
             gv_gossip_find_worker(here, gv_slice_text(worker.url));
-        CU_ASSERT(held != NULL && held->worker->listed_as == rows[i].held);
+        CU_ASSERT_PTR_NOT_NULL_FATAL(held);
+        CU_ASSERT_EQUAL(held->worker->listed_as, rows[i].held);
         end();
     }
 }

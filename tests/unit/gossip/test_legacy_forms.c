@@ -182,8 +182,10 @@ static void check_hashes(uint64_t workers, uint64_t rules)
     struct gv_slice bytes = to_old(&GV_MESSAGE(DIGEST, digest, &typed));
     Legacy__Message *old = legacy__message__unpack(NULL, bytes.len, bytes.data);
     GV_ASSERT(old != NULL && old->body_case == LEGACY__MESSAGE__BODY_DIGEST);
-    CU_ASSERT(old->digest->workers == workers && old->digest->rules == rules);
-    CU_ASSERT(old->digest->n_shared == 0 && old->digest->shared_sum == 0);
+    CU_ASSERT_EQUAL(old->digest->workers, workers);
+    CU_ASSERT_EQUAL(old->digest->rules, rules);
+    CU_ASSERT_EQUAL(old->digest->n_shared, 0);
+    CU_ASSERT_EQUAL(old->digest->shared_sum, 0);
     legacy__message__free_unpacked(old, NULL);
     CU_ASSERT_EQUAL(from_old(bytes)->digest->wall_ms, now.wall_ms);
     gv_gossip_digest(here, shown);
@@ -220,12 +222,13 @@ static void records_without_an_old_form_are_neither_sent_nor_hashed(void)
     check_hashes(ALL_WORKERS, ALL_RULES);
     send_shared(TYPED, gv_peer_shared_record(1000, "k", NULL, 1, "x"));
     check_hashes(ALL_WORKERS, ALL_RULES);
-    CU_ASSERT(sent_to_old().len == 0 && refused() == 0);
+    CU_ASSERT_EQUAL(sent_to_old().len, 0);
+    CU_ASSERT_EQUAL(refused(), 0);
     send_shared(TYPED, gv_peer_shared_record(GV_KIND_DRAIN, key_of(503, 0), NULL, 1, "x"));
-    CU_ASSERT(sent_to_old().len > 0);
+    GV_ASSERT_THAT(sent_to_old().len, >, 0);
     worker.pool = (Mesh__Pool)255;
     send_shared(TYPED, gv_peer_shared_record(GV_KIND_WORKER, "k", &worker, 2, "x"));
-    CU_ASSERT(sent_to_old().len > 0);
+    GV_ASSERT_THAT(sent_to_old().len, >, 0);
     end();
 }
 
@@ -299,7 +302,8 @@ static void check_node_form(uint32_t kind, const char *key, const void *value, c
     gv_gossip_put_own(here, &record, now);
     CU_ASSERT(gv_slice_equal(sent_to_old(), bytes_of(hex)));
     CU_ASSERT_EQUAL(gv_gossip_message(here, OLD, bytes_of(hex), now), GV_OK);
-    CU_ASSERT(holds("old", kind, key, value) && table_of("old")->count == 1);
+    CU_ASSERT(holds("old", kind, key, value));
+    CU_ASSERT_EQUAL(table_of("old")->count, 1);
     CU_ASSERT_EQUAL(row_of("old", kind, key)->value->lifetime_ms,
                     gv_kind_of(kind, false)->lifetime_ms);
 }

@@ -275,10 +275,11 @@ static void an_old_node_is_sent_nothing_beyond_its_limits(void)
         (void)deliver(TYPED, message);
         count += count_sent_to_old();
     }
-    CU_ASSERT(count > SEEDS * 3 && refused() > SEEDS / 2);
+    GV_ASSERT_THAT(count, >, SEEDS * 3);
+    GV_ASSERT_THAT(refused(), >, SEEDS / 2);
     request_state(OLD, 100);
     gv_shared_store_send(here, gv_sessions_find(here, OLD), NULL);
-    CU_ASSERT(count_sent_to_old() > 10);
+    GV_ASSERT_THAT(count_sent_to_old(), >, 10);
     end();
     gv_arena_deinit(&arena);
 }

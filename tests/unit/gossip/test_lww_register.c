@@ -90,7 +90,10 @@ static void records_merge_to_the_same_result_in_any_order(void)
             (void)!put(&table, &all[which]);
         }
         const struct gv_shared_record *held = gv_lww_table_find(&table, gv_slice_text("http://w"));
-        CU_ASSERT(seen != 15 || (held->deleted && held->version_ms == 2));
+        if (seen == 15) {
+            CU_ASSERT(held->deleted);
+            CU_ASSERT_EQUAL(held->version_ms, 2);
+        }
         gv_lww_table_deinit(&table);
     }
 }
@@ -206,17 +209,21 @@ static void the_table_has_a_limit_in_bytes_that_deletions_may_exceed(void)
         (void)snprintf(urls[count], sizeof urls[count], "http://%06u", (unsigned)count);
         at.key = gv_slice_text(urls[count]);
         err = put(&table, &at);
-        CU_ASSERT(err == GV_OK || err == GV_EFULL);
-        CU_ASSERT(table.bytes <= GV_RECORDS_BYTES);
+        if (err != GV_OK) {
+            CU_ASSERT_EQUAL(err, GV_EFULL);
+        }
+        GV_ASSERT_THAT(table.bytes, <=, GV_RECORDS_BYTES);
     }
-    CU_ASSERT(count > 900 && count < WORKERS_MAX && count == table.count);
+    GV_ASSERT_THAT(count, >, 900);
+    GV_ASSERT_THAT(count, <, WORKERS_MAX);
+    CU_ASSERT_EQUAL(count, table.count);
     size_t full = table.bytes;
     at.deleted = true;
     CU_ASSERT_EQUAL(put(&table, &at), GV_OK); /* a deleted record is small enough */
     at.key = gv_slice_text(urls[0]);
     at.version_ms = 6;
     CU_ASSERT_EQUAL(put(&table, &at), GV_OK);
-    CU_ASSERT(table.bytes + 15 * GV_GOSSIP_MODEL_MAX < full);
+    GV_ASSERT_THAT(table.bytes + 15 * GV_GOSSIP_MODEL_MAX, <, full);
     gv_lww_table_expire(&table, 7);
     CU_ASSERT_EQUAL(table.count, count - 1);
     at.deleted = false;

@@ -35,12 +35,14 @@ static void check_dials(void)
     for (uint32_t i = 0; i < here->members.count; i++) {
         const struct gv_peer *peer = here->members.list[i];
         bool is_wanted = gv_peer_manager_wants(here, peer);
-        CU_ASSERT(peer->manager.dialing || !is_wanted ||
-                  here->peer_manager.dial_due_ms <= peer->manager.dial_at_ms);
-        CU_ASSERT(!peer->manager.dialing ||
-                  here->peer_manager.dial_due_ms <= peer->manager.dialed_at_ms + 10000);
+        if (!peer->manager.dialing && is_wanted) {
+            GV_ASSERT_THAT(here->peer_manager.dial_due_ms, <=, peer->manager.dial_at_ms);
+        }
+        if (peer->manager.dialing) {
+            GV_ASSERT_THAT(here->peer_manager.dial_due_ms, <=, peer->manager.dialed_at_ms + 10000);
+        }
     }
-    CU_ASSERT(gv_gossip_wake_at(here) <= here->peer_manager.dial_due_ms);
+    GV_ASSERT_THAT(gv_gossip_wake_at(here), <=, here->peer_manager.dial_due_ms);
 }
 
 /* The peer sends a record of any member with a random status, boot id, key and address. */

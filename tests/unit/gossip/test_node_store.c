@@ -86,7 +86,8 @@ static void unknown_kinds_and_fields_are_relayed_and_served_byte_for_byte(void)
         send_many_members(1);
         send(1, about_x(1, &record, 1, false));
         CU_ASSERT(is_sent(about_x(1, &record, 1, false)));
-        CU_ASSERT(heard_count == 1 && (last.value != NULL) == (i < 2));
+        CU_ASSERT_EQUAL(heard_count, 1);
+        CU_ASSERT_EQUAL((last.value != NULL), (i < 2));
         send(1, about_x(1, &record, 1, false));
         CU_ASSERT_PTR_NULL(next_sent(2, MESH__MESSAGE__BODY_NODE_STATE));
         request_state(2, X_BOOT);
@@ -101,16 +102,20 @@ static void the_age_of_a_record_grows_at_each_relay_until_its_lifetime_is_over(v
     Mesh__NodeRecord record = expiring(4000, 10000); /* older than this node */
     begin_with_two_peers();
     send_node_record(1, 1, record);
-    CU_ASSERT(last.age_ms == 4000 && last.lifetime_ms == 10000);
+    CU_ASSERT_EQUAL(last.age_ms, 4000);
+    CU_ASSERT_EQUAL(last.lifetime_ms, 10000);
     let_expire(5999);
     request_state(2, X_BOOT);
     record.age_ms = 9999;
-    CU_ASSERT(is_sent(about_x(1, &record, 1, true)) && heard_count == 1);
+    CU_ASSERT(is_sent(about_x(1, &record, 1, true)));
+    CU_ASSERT_EQUAL(heard_count, 1);
     now.now_ms += 1;
     request_state(2, X_BOOT);
     CU_ASSERT(is_sent(about_x(1, NULL, 0, true)));
     let_expire(999);
-    CU_ASSERT(heard_count == 2 && last.packed.len == 0 && !last.is_withdrawn);
+    CU_ASSERT_EQUAL(heard_count, 2);
+    CU_ASSERT_EQUAL(last.packed.len, 0);
+    CU_ASSERT_FALSE(last.is_withdrawn);
     CU_ASSERT_EQUAL(here->nodes.bytes, 0);
     end();
 }
@@ -119,7 +124,8 @@ static void a_record_that_arrives_at_the_end_of_its_lifetime_is_dropped(void)
 {
     begin_with_two_peers();
     send_node_record(1, 1, expiring(5000, 5000));
-    CU_ASSERT(heard_count == 0 && gv_gossip_counters(here)->notices_late == 1);
+    CU_ASSERT_EQUAL(heard_count, 0);
+    CU_ASSERT_EQUAL(gv_gossip_counters(here)->notices_late, 1);
     send_node_record(1, 2, expiring(4999, 5000));
     CU_ASSERT_EQUAL(heard_count, 1);
     end();
@@ -164,7 +170,8 @@ static void a_repeated_value_is_news_only_as_a_renewal(void)
     send_at(4, now.now_ms, expiring(0, 5000));
     CU_ASSERT_EQUAL(heard_count, 3);
     send_node_record(1, 5, record_of(UNKNOWN, "k", 5));
-    CU_ASSERT(heard_count == 3 && end_of_record() == 0);
+    CU_ASSERT_EQUAL(heard_count, 3);
+    CU_ASSERT_EQUAL(end_of_record(), 0);
     end();
 }
 
@@ -174,7 +181,10 @@ static void a_deletion_wins_over_earlier_changes_and_is_served_for_ten_minutes(v
     begin_with_two_peers();
     send_node_record(1, 1, record_of(GV_KIND_LOAD, "k", 5));
     send_node_record(1, 3, deletion);
-    CU_ASSERT(heard_count == 2 && last.packed.len == 0 && last.value != NULL && !last.is_withdrawn);
+    CU_ASSERT_EQUAL(heard_count, 2);
+    CU_ASSERT_EQUAL(last.packed.len, 0);
+    CU_ASSERT_PTR_NOT_NULL(last.value);
+    CU_ASSERT_FALSE(last.is_withdrawn);
     send_node_record(1, 2, record_of(GV_KIND_LOAD, "k", 6));
     send_node_record(1, 3, deletion);
     let_expire(GV_NODE_DELETION_KEEP_MS - 1);
@@ -182,7 +192,9 @@ static void a_deletion_wins_over_earlier_changes_and_is_served_for_ten_minutes(v
     deletion.age_ms = GV_NODE_DELETION_KEEP_MS - 1;
     CU_ASSERT(is_sent(about_x(3, &deletion, 1, true)));
     let_expire(1000);
-    CU_ASSERT(heard_count == 2 && table_of("x")->count == 0 && here->nodes.bytes == 0);
+    CU_ASSERT_EQUAL(heard_count, 2);
+    CU_ASSERT_EQUAL(table_of("x")->count, 0);
+    CU_ASSERT_EQUAL(here->nodes.bytes, 0);
     end();
 }
 
@@ -195,11 +207,15 @@ static void only_a_whole_state_from_the_node_itself_removes_what_it_lacks(void)
     send(1, about_x(1, records, 3, false));
     send_node_record(1, 8, record_of(UNKNOWN, "later", 5));
     send(2, about_x(6, NULL, 0, true));
-    CU_ASSERT(heard_count == 4 && table_of("x")->count == 4);
+    CU_ASSERT_EQUAL(heard_count, 4);
+    CU_ASSERT_EQUAL(table_of("x")->count, 4);
     send(1, about_x(7, &records[0], 1, false)); /* the first of its two parts */
     send(1, about_x(7, &records[2], 1, true));
-    CU_ASSERT(heard_count == 5 && last.packed.len == 0 && !last.is_withdrawn);
-    CU_ASSERT(table_of("x")->count == 3 && row_of("x", UNKNOWN, "b") == NULL);
+    CU_ASSERT_EQUAL(heard_count, 5);
+    CU_ASSERT_EQUAL(last.packed.len, 0);
+    CU_ASSERT_FALSE(last.is_withdrawn);
+    CU_ASSERT_EQUAL(table_of("x")->count, 3);
+    CU_ASSERT_PTR_NULL(row_of("x", UNKNOWN, "b"));
     end();
 }
 
@@ -211,8 +227,11 @@ static void the_records_of_a_dead_node_are_withdrawn_and_free_their_memory(void)
     send_node_record(2, 1, record_of(GV_KIND_HEALTH, "k", 5));
     gv_gossip_closed(here, 1, NULL, false, now);
     gv_members_set_status(here, gv_members_find(here, "x"), GV_MEMBER_DEAD);
-    CU_ASSERT(heard_count == 3 && last.is_withdrawn && last.kind == GV_KIND_HEALTH);
-    CU_ASSERT(table_of("x")->count == 0 && here->nodes.bytes == table_of("y")->bytes);
+    CU_ASSERT_EQUAL(heard_count, 3);
+    CU_ASSERT(last.is_withdrawn);
+    CU_ASSERT_EQUAL(last.kind, GV_KIND_HEALTH);
+    CU_ASSERT_EQUAL(table_of("x")->count, 0);
+    CU_ASSERT_EQUAL(here->nodes.bytes, table_of("y")->bytes);
     end();
 }
 
@@ -235,7 +254,8 @@ static void any_order_with_repeats_ends_in_the_last_values(void)
         for (uint32_t n = 36; n < 40; n++) {
             CU_ASSERT_EQUAL(row_of("x", GV_KIND_LOAD, key_of(1, n % 4))->value->len, lens[n]);
         }
-        CU_ASSERT(here->nodes.bytes == table_of("x")->bytes && refused() == 0);
+        CU_ASSERT_EQUAL(here->nodes.bytes, table_of("x")->bytes);
+        CU_ASSERT_EQUAL(refused(), 0);
         end();
     }
 }
@@ -263,10 +283,12 @@ static void a_node_has_up_to_65536_records_and_all_are_served(void)
     size_t count = 0, whole_count = 0;
     begin_with_two_peers();
     uint64_t sequence = fill_kinds(GV_NODE_RECORDS_MAX / GV_UNKNOWN_RECORDS_MAX);
-    CU_ASSERT(table_of("x")->count == GV_NODE_RECORDS_MAX && refused() == 0);
+    CU_ASSERT_EQUAL(table_of("x")->count, GV_NODE_RECORDS_MAX);
+    CU_ASSERT_EQUAL(refused(), 0);
     send_node_record(1, ++sequence, record_of(GV_KIND_LOAD, "k", 5));
     send_node_record(2, 1, record_of(GV_KIND_LOAD, "k", 5));
-    CU_ASSERT(table_of("x")->count == GV_NODE_RECORDS_MAX && refused() == 1);
+    CU_ASSERT_EQUAL(table_of("x")->count, GV_NODE_RECORDS_MAX);
+    CU_ASSERT_EQUAL(refused(), 1);
     request_state(2, X_BOOT);
     while ((sent = next_sent(2, MESH__MESSAGE__BODY_NODE_STATE)) != NULL) {
         count += sent->node_state->n_records;
@@ -274,7 +296,8 @@ static void a_node_has_up_to_65536_records_and_all_are_served(void)
         CU_ASSERT_EQUAL(sent->node_state->whole != 0, count == GV_NODE_RECORDS_MAX);
         mesh__message__free_unpacked(sent, NULL);
     }
-    CU_ASSERT(count == GV_NODE_RECORDS_MAX && whole_count == 1);
+    CU_ASSERT_EQUAL(count, GV_NODE_RECORDS_MAX);
+    CU_ASSERT_EQUAL(whole_count, 1);
     end();
 }
 
@@ -304,10 +327,12 @@ static void at_the_limit_of_bytes_a_record_may_shrink_but_not_grow(void)
     send_node_record(1, 2, record_of(UNKNOWN, "k", 199));
     CU_ASSERT_EQUAL(refused(), 0);
     send_node_record(1, 3, record_of(UNKNOWN, "k", 200));
-    CU_ASSERT(refused() == 1 && row_of("x", UNKNOWN, "k")->value->len == 199);
+    CU_ASSERT_EQUAL(refused(), 1);
+    CU_ASSERT_EQUAL(row_of("x", UNKNOWN, "k")->value->len, 199);
     send_node_record(1, 4, record_of(UNKNOWN, "k", 0));
     send_node_record(1, 5, record_of(UNKNOWN, "k", 200));
-    CU_ASSERT(refused() == 1 && heard_count == 4);
+    CU_ASSERT_EQUAL(refused(), 1);
+    CU_ASSERT_EQUAL(heard_count, 4);
     end();
 }
 
@@ -364,7 +389,8 @@ static void a_handler_may_write_records_of_both_stores(void)
     gv_gossip_closed(here, 1, NULL, false, now);
     gv_members_set_status(here, gv_members_find(here, "x"), GV_MEMBER_DEAD);
     health.since_ms = 1;
-    CU_ASSERT(holds("here", GV_KIND_HEALTH, "a", &health) && heard_count == 4);
+    CU_ASSERT(holds("here", GV_KIND_HEALTH, "a", &health));
+    CU_ASSERT_EQUAL(heard_count, 4);
     end();
 }
 

@@ -147,7 +147,8 @@ static void too_many_places_are_refused(void)
         Mesh__NodeRecord record =
             gv_peer_node_record(GV_KIND_KEPT_PLACES, "", places_of(GV_NOTICE_ITEMS_MAX + i));
         CU_ASSERT_EQUAL(deliver_notice(1, i + 1, 1, record), GV_OK);
-        CU_ASSERT(heard_count == 1 && refused() == i);
+        CU_ASSERT_EQUAL(heard_count, 1);
+        CU_ASSERT_EQUAL(refused(), i);
     }
     end();
 }
@@ -257,7 +258,8 @@ static void the_state_that_a_peer_requests_has_a_notice_for_its_lifetime(void)
         send(2, &GV_MESSAGE(STATE_REQUEST, state_request, &request));
         Mesh__Message *answer = next_sent(2, MESH__MESSAGE__BODY_NODE_STATE);
         GV_ASSERT(answer != NULL);
-        CU_ASSERT(answer->node_state->whole && answer->node_state->n_records == 1 - late);
+        CU_ASSERT(answer->node_state->whole);
+        CU_ASSERT_EQUAL(answer->node_state->n_records, 1 - late);
         mesh__message__free_unpacked(answer, NULL);
     }
     end();

@@ -44,8 +44,9 @@ static void the_log_stays_within_its_limit_in_bytes(void)
     struct gv_oplog log;
     CU_ASSERT_EQUAL_FATAL(gv_oplog_init(&log, 1000, 2000), GV_OK);
     append(&log, 500);
-    CU_ASSERT(log.bytes <= 2000);
-    CU_ASSERT(log.oldest > 480 && log.oldest <= 500);
+    GV_ASSERT_THAT(log.bytes, <=, 2000);
+    GV_ASSERT_THAT(log.oldest, >, 480);
+    GV_ASSERT_THAT(log.oldest, <=, 500);
     gv_oplog_deinit(&log);
     CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_GOSSIP), 0);
 }
@@ -65,7 +66,7 @@ static void expired_operations_leave_nothing_of_their_workers(void)
     CU_ASSERT_EQUAL(log.oldest, 10000);
     gv_oplog_expire(&log, 10001);
     CU_ASSERT_EQUAL(log.oldest, 10001);
-    CU_ASSERT(gv_mem_used(GV_MEM_GOSSIP) < empty_bytes + 1024);
+    GV_ASSERT_THAT(gv_mem_used(GV_MEM_GOSSIP), <, empty_bytes + 1024);
     append(&log, 1);
     CU_ASSERT_EQUAL(log.last, 10001);
     gv_oplog_deinit(&log);
@@ -104,7 +105,8 @@ static void a_range_too_large_for_one_message_is_cut_but_never_empty(void)
     Mesh__Batch batch = MESH__BATCH__INIT;
     CU_ASSERT_EQUAL(gv_oplog_pack(&log, &arena, 1, 50, 1, &batch), 1);
     uint64_t reached = gv_oplog_pack(&log, &arena, 2, 50, 1000, &batch);
-    CU_ASSERT(reached > 2 && reached < 50);
+    GV_ASSERT_THAT(reached, >, 2);
+    GV_ASSERT_THAT(reached, <, 50);
     gv_arena_deinit(&arena);
     gv_oplog_deinit(&log);
 }
@@ -158,8 +160,11 @@ static void out_of_memory_leaves_the_log_unchanged(void)
         gv_mem_fail_nth(nth);
         err = gv_oplog_append(&log, &next, 0);
         gv_mem_fail_nth(0);
-        CU_ASSERT(err == GV_OK || (err == GV_ENOMEM && log.last == 0));
-        CU_ASSERT_FATAL(nth < 50);
+        if (err != GV_OK) {
+            CU_ASSERT_EQUAL(err, GV_ENOMEM);
+            CU_ASSERT_EQUAL(log.last, 0);
+        }
+        GV_ASSERT_THAT_FATAL(nth, <, 50);
     }
     CU_ASSERT_EQUAL(log.last, 1);
     gv_oplog_deinit(&log);

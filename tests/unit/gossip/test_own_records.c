@@ -136,7 +136,8 @@ static void a_change_that_is_undone_in_time_is_not_sent(void)
         put_demand("t", 1000, false);
         put_demand("absent", 0, false);
         expect_after(1000, "");
-        CU_ASSERT(here->self->records.sequence == 2 && table_of("here")->count == 1);
+        CU_ASSERT_EQUAL(here->self->records.sequence, 2);
+        CU_ASSERT_EQUAL(table_of("here")->count, 1);
         end();
     }
 }
@@ -205,12 +206,13 @@ static void many_changes_leave_in_numbered_messages_that_an_old_node_takes(void)
     }
     advance(PAUSE_MS);
     while ((message = next_sent(1, MESH__MESSAGE__BODY_NODE_STATE)) != NULL) {
-        CU_ASSERT(message->node_state->sequence == ++sequence);
-        CU_ASSERT(message->node_state->n_records <= 512);
+        CU_ASSERT_EQUAL(message->node_state->sequence, ++sequence);
+        GV_ASSERT_THAT(message->node_state->n_records, <=, 512);
         count += message->node_state->n_records;
         mesh__message__free_unpacked(message, NULL);
     }
-    CU_ASSERT(count == 1025 && sequence == 5);
+    CU_ASSERT_EQUAL(count, 1025);
+    CU_ASSERT_EQUAL(sequence, 5);
     end();
 }
 

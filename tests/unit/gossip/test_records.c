@@ -265,7 +265,9 @@ static void a_node_with_a_slow_clock_can_delete_a_newer_worker_record(void)
     CU_ASSERT_EQUAL(gv_gossip_put_shared(here, &gone, now), GV_OK);
     drain();
     const struct gv_shared_record *held = gv_gossip_find_worker(here, gone.key);
-    CU_ASSERT(held != NULL && held->deleted && held->version_ms == WALL_MS + 1001);
+    CU_ASSERT_PTR_NOT_NULL_FATAL(held);
+    CU_ASSERT(held->deleted);
+    CU_ASSERT_EQUAL(held->version_ms, WALL_MS + 1001);
     end();
 }
 
@@ -300,9 +302,11 @@ static void the_loads_of_a_forgotten_worker_leave_no_memory_behind(void)
     set_load(0, 0);
     CU_ASSERT_EQUAL(load_after(1, 0), 0);
     gv_gossip_forget_key(here, GV_KIND_LOAD, gv_slice_text("http://other"));
-    CU_ASSERT(table_of("here")->count == 1 && table_of("x")->count == 1);
+    CU_ASSERT_EQUAL(table_of("here")->count, 1);
+    CU_ASSERT_EQUAL(table_of("x")->count, 1);
     gv_gossip_forget_key(here, GV_KIND_LOAD, gv_slice_text(URL));
-    CU_ASSERT(table_of("here")->count == 0 && table_of("x")->count == 0);
+    CU_ASSERT_EQUAL(table_of("here")->count, 0);
+    CU_ASSERT_EQUAL(table_of("x")->count, 0);
     CU_ASSERT_EQUAL(here->nodes.bytes, 0);
     CU_ASSERT_EQUAL(load_after(2, 5), 5); /* it is back */
     end();

@@ -76,7 +76,7 @@ static void publish(uint32_t count)
 static void publish_zeros(uint32_t count)
 {
     static const uint64_t prints[4096];
-    CU_ASSERT_FATAL(count <= 4096);
+    GV_ASSERT_THAT_FATAL(count, <=, 4096);
     publish_prints(prints, count);
 }
 
@@ -157,7 +157,7 @@ static void a_session_with_a_full_queue_is_skipped_and_catches_up_later(void)
     advance(10);
     CU_ASSERT_EQUAL(sent_operations(), 0);
     gv_gossip_queued(here, 1, 0);
-    CU_ASSERT(gv_gossip_wake_at(here) <= now.now_ms);
+    GV_ASSERT_THAT(gv_gossip_wake_at(here), <=, now.now_ms);
     advance(0);
     CU_ASSERT_EQUAL(sent_operations(), 6);
     end();

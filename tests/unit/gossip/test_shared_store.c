@@ -69,7 +69,8 @@ static void unknown_kinds_and_fields_are_relayed_and_served_byte_for_byte(void)
         begin_with_two_peers();
         send_shared(1, record);
         CU_ASSERT(is_sent(2, record));
-        CU_ASSERT(heard_count == 1 && heard_a_value == (i < 3));
+        CU_ASSERT_EQUAL(heard_count, 1);
+        CU_ASSERT_EQUAL(heard_a_value, (i < 3));
         open_to_a_joiner();
         CU_ASSERT(is_sent(3, record));
         end();
@@ -85,7 +86,8 @@ static void only_news_is_passed_on_and_never_to_its_sender(void)
     send_shared(1, record);
     send_shared(1, tombstone_of(GV_KIND_DRAIN, "k", WALL_MS - 1));
     CU_ASSERT_PTR_NULL(next_sent(2, MESH__MESSAGE__BODY_SHARED_RECORDS));
-    CU_ASSERT(heard_count == 1 && refused() == 0);
+    CU_ASSERT_EQUAL(heard_count, 1);
+    CU_ASSERT_EQUAL(refused(), 0);
     end();
 }
 
@@ -97,7 +99,8 @@ static void a_refused_record_leaves_the_others_of_its_message_alone(void)
     begin_with_two_peers();
     send(1, gv_peer_shared_records(records, 3));
     CU_ASSERT(is_sent(2, records[0]) && is_sent(2, records[2]));
-    CU_ASSERT(heard_count == 2 && refused() == 1);
+    CU_ASSERT_EQUAL(heard_count, 2);
+    CU_ASSERT_EQUAL(refused(), 1);
     end();
 }
 
@@ -108,15 +111,19 @@ static void one_unknown_kind_too_many_is_refused_until_another_has_no_records(vo
     for (uint32_t i = 0; i < GV_UNKNOWN_KINDS_MAX; i++) {
         send_shared(1, gv_peer_shared_record(UNKNOWN + i, "k", NULL, WALL_MS, "x"));
     }
-    CU_ASSERT(heard_count == GV_UNKNOWN_KINDS_MAX && refused() == 0);
+    CU_ASSERT_EQUAL(heard_count, GV_UNKNOWN_KINDS_MAX);
+    CU_ASSERT_EQUAL(refused(), 0);
     send_shared(1, tombstone_of(UNKNOWN + 3, "k", WALL_MS + 1));
     send_shared(1, further);
     send_shared(1, gv_peer_shared_record(GV_KIND_DRAIN, "k", NULL, WALL_MS, "x"));
-    CU_ASSERT(refused() == 1 && find(GV_KIND_DRAIN, "k") != NULL);
+    CU_ASSERT_EQUAL(refused(), 1);
+    CU_ASSERT_PTR_NOT_NULL(find(GV_KIND_DRAIN, "k"));
     now.wall_ms += DAY_MS + 1;
     advance(1);
     send_shared(1, further);
-    CU_ASSERT(refused() == 1 && find(2 * UNKNOWN, "k") != NULL && find(UNKNOWN + 3, "k") == NULL);
+    CU_ASSERT_EQUAL(refused(), 1);
+    CU_ASSERT_PTR_NOT_NULL(find(2 * UNKNOWN, "k"));
+    CU_ASSERT_PTR_NULL(find(UNKNOWN + 3, "k"));
     end();
 }
 
@@ -127,7 +134,8 @@ static void a_tombstone_has_a_value_of_up_to_32_bytes(void)
         Mesh__SharedRecord record = tombstone_of(GV_KIND_WORKER, "k", WALL_MS + over);
         record.value = padding(GV_TOMBSTONE_VALUE_MAX + over);
         send_shared(1, record);
-        CU_ASSERT(refused() == over && find(GV_KIND_WORKER, "k")->version_ms == WALL_MS);
+        CU_ASSERT_EQUAL(refused(), over);
+        CU_ASSERT_EQUAL(find(GV_KIND_WORKER, "k")->version_ms, WALL_MS);
     }
     end();
 }
@@ -162,7 +170,8 @@ static void each_kind_keeps_its_newest_4096_tombstones(void)
     for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
         CU_ASSERT_PTR_NOT_NULL(find(kinds[i], "00000"));
         send_shared(1, tombstone_of(kinds[i], "further", WALL_MS + 1));
-        CU_ASSERT(find(kinds[i], "00000") == NULL && find(kinds[i], "00001") != NULL);
+        CU_ASSERT_PTR_NULL(find(kinds[i], "00000"));
+        CU_ASSERT_PTR_NOT_NULL(find(kinds[i], "00001"));
     }
     CU_ASSERT_EQUAL(refused(), 0);
     end();
@@ -261,11 +270,14 @@ static void any_order_with_repeats_ends_in_the_same_records(void)
         }
         for (uint32_t n = 0; n < 6; n++) {
             const struct gv_shared_record *held = find(kinds[n % 3], key_of(1, n % 2));
-            CU_ASSERT(held->version_ms == WALL_MS + 3 && gv_slice_is(held->origin, "b"));
+            CU_ASSERT_EQUAL(held->version_ms, WALL_MS + 3);
+            CU_ASSERT(gv_slice_is(held->origin, "b"));
             CU_ASSERT_EQUAL(held->deleted, n % 2 == 1);
         }
         gv_gossip_digest(here, seed == 0 ? first : digest);
-        CU_ASSERT(seed == 0 || memcmp(first, digest, sizeof first) == 0);
+        if (seed != 0) {
+            CU_ASSERT_EQUAL(memcmp(first, digest, sizeof first), 0);
+        }
         end();
     }
 }
@@ -326,7 +338,8 @@ static void a_failed_allocation_loses_only_its_record_and_no_memory(void)
         end();
         CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_GOSSIP), used_bytes);
     }
-    CU_ASSERT(lost_count > 0 && lost_count < 19);
+    GV_ASSERT_THAT(lost_count, >, 0);
+    GV_ASSERT_THAT(lost_count, <, 19);
 }
 
 GV_SUITE("gossip/shared_store",

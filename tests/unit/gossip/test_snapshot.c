@@ -170,7 +170,7 @@ static void missing_ranges_are_not_requested_while_a_snapshot_comes(void)
         advance(200);
         drain();
         CU_ASSERT_TRUE(gv_snapshot_is_receiving(here));
-        CU_ASSERT(here->pull.logs_at_ms > now.now_ms);
+        GV_ASSERT_THAT(here->pull.logs_at_ms, >, now.now_ms);
     }
     CU_ASSERT_EQUAL(log->pull.ask_count, 0);
     CU_ASSERT_EQUAL(send_chunk(1, 0, 0, &position, 1), GV_OK);

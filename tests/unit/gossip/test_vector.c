@@ -80,14 +80,14 @@ static void digests_are_equal_exactly_when_positions_are(void)
     gv_origin_raise(gv_vector_open(&two, "b", 2), 6);
     gv_vector_digest(&one, digests[0]);
     gv_vector_digest(&two, digests[1]);
-    CU_ASSERT(memcmp(digests[0], digests[1], 16) != 0);
+    CU_ASSERT_NOT_EQUAL(memcmp(digests[0], digests[1], 16), 0);
     gv_origin_raise(gv_vector_open(&two, "a", 1), 5);
     CU_ASSERT_PTR_NOT_NULL(gv_vector_open(&two, "c", 3)); /* at 0: it does not count */
     gv_vector_digest(&two, digests[1]);
-    CU_ASSERT(memcmp(digests[0], digests[1], 16) == 0);
+    CU_ASSERT_EQUAL(memcmp(digests[0], digests[1], 16), 0);
     gv_vector_find(&two, "a", 1)->forgotten = true;
     gv_vector_digest(&two, digests[1]);
-    CU_ASSERT(memcmp(digests[0], digests[1], 16) != 0);
+    CU_ASSERT_NOT_EQUAL(memcmp(digests[0], digests[1], 16), 0);
     gv_vector_deinit(&one);
     gv_vector_deinit(&two);
 }

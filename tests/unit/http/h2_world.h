@@ -46,7 +46,7 @@ struct world {
 
 static inline void note(struct world *world, struct gv_slice text)
 {
-    CU_ASSERT_FATAL(world->len + text.len < sizeof world->log);
+    GV_ASSERT_THAT_FATAL(world->len + text.len, <, sizeof world->log);
     if (text.len > 0) {
         memcpy(world->log + world->len, text.data, text.len);
     }
@@ -147,10 +147,11 @@ static inline void take_output(struct world *world)
     } while (out.len > before);
     struct gv_slice rest = gv_buf_slice(&out);
     while (rest.len > 0) {
-        CU_ASSERT_FATAL(rest.len >= 9 && rest.data[3] < 10);
+        GV_ASSERT_THAT_FATAL(rest.len, >=, 9);
+        GV_ASSERT_THAT_FATAL(rest.data[3], <, 10);
         uint32_t bytes = number_at(rest.data) >> 8;
         uint32_t id = number_at(rest.data + 5);
-        CU_ASSERT_FATAL(rest.len >= 9 + bytes);
+        GV_ASSERT_THAT_FATAL(rest.len, >=, 9 + bytes);
         world->frames[rest.data[3]] += 1;
         if (rest.data[3] == GV_H2_FRAME_DATA) {
             world->data_bytes[id / 2 % 64] += bytes;

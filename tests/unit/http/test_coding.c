@@ -47,7 +47,7 @@ static void body_unpacks_up_to_the_limit_and_not_a_byte_more(void)
             CU_ASSERT_EQUAL(unpack(packing, len - 1), GV_ETOOBIG);
             CU_ASSERT_EQUAL(unpack(packing, len), GV_OK);
             CU_ASSERT(gv_slice_equal(gv_buf_slice(&body), text));
-            CU_ASSERT(body.room <= len + 1);
+            GV_ASSERT_THAT(body.room, <=, len + 1);
         }
     }
     gv_buf_deinit(&body);
@@ -91,7 +91,9 @@ static void cut_damaged_or_extended_body_is_invalid(void)
         size_t whole = body.len;
         for (body.len = 0; body.len < whole; body.len++) {
             CU_ASSERT_EQUAL_FATAL(unpack(packing, BYTES_MAX), GV_EINVAL);
-            CU_ASSERT(body.len < 4 || strcmp(why, "it ends too early") == 0);
+            if (body.len >= 4) {
+                CU_ASSERT_STRING_EQUAL(why, "it ends too early");
+            }
         }
         CU_ASSERT_EQUAL(gv_buf_append_text(&body, "junk"), GV_OK);
         CU_ASSERT_EQUAL(unpack(packing, BYTES_MAX), GV_EINVAL);
@@ -99,7 +101,7 @@ static void cut_damaged_or_extended_body_is_invalid(void)
         body.data[whole - 2] ^= 0x10; /* in what checks the content */
         if (packing != PACK_BARE_DEFLATE) {
             CU_ASSERT_EQUAL(unpack(packing, BYTES_MAX), GV_EINVAL);
-            CU_ASSERT_PTR_NOT_NULL(strstr(why, "damaged"));
+            GV_ASSERT_CONTAINS(why, "damaged");
         }
     }
     gv_buf_deinit(&body);

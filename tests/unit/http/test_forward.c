@@ -12,7 +12,7 @@ static struct gv_header headers[HEADERS_MAX];
 /* A head with the given headers, which may have a value: "Connection: x". */
 static struct gv_head head_of(const char *const *lines, size_t count)
 {
-    CU_ASSERT_FATAL(count <= HEADERS_MAX);
+    GV_ASSERT_THAT_FATAL(count, <=, HEADERS_MAX);
     for (size_t i = 0; i < count; i++) {
         const char *colon = strchr(lines[i], ':');
         size_t len = colon == NULL ? strlen(lines[i]) : (size_t)(colon - lines[i]);

@@ -172,8 +172,10 @@ static void body_that_differs_from_its_length_resets_the_stream(void)
         gv_h2_put(&world.wire, GV_H2_FRAME_DATA, ENDS, 1, gv_slice_text(bodies[i]));
         deliver(&world, WIRE_BYTES_MAX);
         CU_ASSERT_PTR_NULL(strchr(world.log, '.')); /* it was never complete */
-        CU_ASSERT(has_ended_as_malformed(&world) || (world.frames[GV_H2_FRAME_RST_STREAM] == 1 &&
-                                                     strstr(world.log, "closed") != NULL));
+        if (!has_ended_as_malformed(&world)) {
+            CU_ASSERT_EQUAL(world.frames[GV_H2_FRAME_RST_STREAM], 1);
+            GV_ASSERT_CONTAINS(world.log, "closed");
+        }
         close_world(&world);
     }
 }
@@ -184,7 +186,7 @@ static void respond(struct gv_h2_stream *stream, size_t bytes)
 {
     static uint8_t data[100000];
     struct gv_header type = {gv_slice_text("Content-Type"), gv_slice_text("text/plain")};
-    CU_ASSERT_FATAL(bytes <= sizeof data);
+    GV_ASSERT_THAT_FATAL(bytes, <=, sizeof data);
     CU_ASSERT_EQUAL(gv_h2_respond(stream, 200, &type, 1, true), GV_OK);
     CU_ASSERT_EQUAL(gv_h2_send(stream, gv_slice_of(data, bytes)),
                     bytes > HIGH_BYTES ? GV_EFULL : GV_OK);
@@ -343,8 +345,8 @@ static void when_memory_runs_out_nothing_is_lost(void)
         passed = run_short_of_memory(n) ? 0 : passed + 1;
         n += 1;
     }
-    CU_ASSERT(n > 30);
-    CU_ASSERT(n < 1000);
+    GV_ASSERT_THAT(n, >, 30);
+    GV_ASSERT_THAT(n, <, 1000);
 }
 
 GV_SUITE("unit/http/h2", GV_CASE(request_has_the_head_that_http1_would_have),

@@ -29,7 +29,7 @@ struct log {
 
 static void note(struct log *log, struct gv_slice bytes)
 {
-    CU_ASSERT_FATAL(log->len + bytes.len < sizeof log->text);
+    GV_ASSERT_THAT_FATAL(log->len + bytes.len, <, sizeof log->text);
     memcpy(log->text + log->len, bytes.data, bytes.len);
     log->len += bytes.len;
     log->text[log->len] = 0;
@@ -88,7 +88,7 @@ static enum gv_err feed(struct gv_parser *parser, const char *text, size_t step)
         size_t take = step < len - at ? step : len - at;
         size_t used = 0;
         err = gv_parser_feed(parser, gv_slice_of(text + at, take), &used);
-        CU_ASSERT(used <= take);
+        GV_ASSERT_THAT(used, <=, take);
         at += used;
     }
     return err;
@@ -284,13 +284,15 @@ static void a_parser_that_runs_out_of_memory_leaks_nothing(void)
             err = feed(parser, pipeline, 3);
         }
         gv_mem_fail_nth(0);
-        CU_ASSERT(err == GV_OK || err == GV_ENOMEM);
+        if (err != GV_OK) {
+            CU_ASSERT_EQUAL(err, GV_ENOMEM);
+        }
         refused += err == GV_ENOMEM ? 1 : 0;
         gv_parser_free(parser);
         CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_BUFFER), used_bytes);
     }
-    CU_ASSERT(refused >= 3);
-    CU_ASSERT(refused < 11);
+    GV_ASSERT_THAT(refused, >=, 3);
+    GV_ASSERT_THAT(refused, <, 11);
 }
 
 /* Randomly modified input gives the same result for two ways of splitting it. */
@@ -328,11 +330,13 @@ static void mutated_messages_parse_the_same_at_every_split(void)
             gv_parser_free(parser);
         }
         CU_ASSERT_EQUAL(errs[0], errs[1]);
-        CU_ASSERT(errs[0] != GV_OK || strcmp(logs[0].text, logs[1].text) == 0);
+        if (errs[0] == GV_OK) {
+            CU_ASSERT_STRING_EQUAL(logs[0].text, logs[1].text);
+        }
         refused += errs[0] != GV_OK ? 1 : 0;
     }
-    CU_ASSERT(refused > 300);
-    CU_ASSERT(refused < 2990);
+    GV_ASSERT_THAT(refused, >, 300);
+    GV_ASSERT_THAT(refused, <, 2990);
 }
 
 GV_SUITE("http/parser", GV_CASE(the_head_of_a_request_is_parsed),

@@ -65,7 +65,7 @@ static enum gv_problem verdict(enum gv_parser_kind kind, struct gv_slice bytes, 
         err = gv_parser_end(parser);
     }
     enum gv_problem problem = gv_parser_problem(parser);
-    CU_ASSERT((err == GV_OK) == (problem == GV_PROBLEM_NONE));
+    CU_ASSERT_EQUAL((err == GV_OK), (problem == GV_PROBLEM_NONE));
     *ends = seen.ends;
     gv_parser_free(parser);
     return problem;
@@ -96,7 +96,7 @@ static void check_row(enum gv_parser_kind kind, const struct row *row)
 
 static void check_rows(enum gv_parser_kind kind, const struct row *rows, size_t count)
 {
-    CU_ASSERT(count > 0);
+    GV_ASSERT_THAT(count, >, 0);
     for (size_t i = 0; i < count; i++) {
         check_row(kind, &rows[i]);
     }
@@ -473,7 +473,7 @@ static void too_many_interim_responses_are_an_error(void)
 /* Write `before`, `count` filling bytes and `after`. */
 static size_t fill(char *text, size_t size, const char *before, size_t count, const char *after)
 {
-    CU_ASSERT_FATAL(strlen(before) + count + strlen(after) < size);
+    GV_ASSERT_THAT_FATAL(strlen(before) + count + strlen(after), <, size);
     strcpy(text, before);
     memset(text + strlen(before), 'a', count);
     strcpy(text + strlen(before) + count, after);

@@ -10,9 +10,10 @@ static void every_problem_has_status_code_and_message(void)
 {
     for (int p = GV_PROBLEM_NONE + 1; p < GV_PROBLEM_COUNT; p++) {
         enum gv_problem problem = (enum gv_problem)p;
-        CU_ASSERT(gv_problem_status(problem) >= 400 && gv_problem_status(problem) < 600);
-        CU_ASSERT(strlen(gv_problem_code(problem)) > 0);
-        CU_ASSERT(strlen(gv_problem_text(problem)) > 0);
+        GV_ASSERT_THAT(gv_problem_status(problem), >=, 400);
+        GV_ASSERT_THAT(gv_problem_status(problem), <, 600);
+        GV_ASSERT_THAT(strlen(gv_problem_code(problem)), >, 0);
+        GV_ASSERT_THAT(strlen(gv_problem_text(problem)), >, 0);
         CU_ASSERT_STRING_NOT_EQUAL(gv_status_reason(gv_problem_status(problem)), "Unknown");
         for (int other = GV_PROBLEM_NONE; other < p; other++) {
             CU_ASSERT_STRING_NOT_EQUAL(gv_problem_code(problem),
@@ -60,7 +61,7 @@ static void the_detail_is_escaped_and_valid_utf8(void)
             gv_problem_body(GV_PROBLEM_NO_MODEL, GV_PROBLEM_CODES_0_2, rows[i].detail, &out),
             GV_OK);
         CU_ASSERT_EQUAL(gv_buf_append(&out, gv_slice_of("", 1)), GV_OK);
-        CU_ASSERT_PTR_NOT_NULL(strstr((const char *)gv_buf_slice(&out).data, rows[i].inside));
+        GV_ASSERT_CONTAINS((const char *)gv_buf_slice(&out).data, rows[i].inside);
         gv_buf_deinit(&out);
     }
 }
@@ -72,7 +73,7 @@ static enum gv_err on_head(void *owner, const struct gv_head *head)
     CU_ASSERT(gv_slice_is(gv_head_find(head, "x-smg-error-code"), "bad_host"));
     CU_ASSERT(gv_slice_is(gv_head_find(head, "content-type"), "application/json"));
     CU_ASSERT_FALSE(head->keep_alive);
-    CU_ASSERT(head->content_length > 0);
+    GV_ASSERT_THAT(head->content_length, >, 0);
     return GV_OK;
 }
 

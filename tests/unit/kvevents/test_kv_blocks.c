@@ -107,7 +107,7 @@ static void a_block_counts_in_its_nearest_medium(void)
     CU_ASSERT_EQUAL(watermark(), 0); /* vLLM may name a copy of many blocks by one of them */
     drop(105, 1, GV_TIER_HOST);
     CU_ASSERT_EQUAL(gv_kv_blocks_tokens(&blocks, GV_TIER_HOST), 0);
-    CU_ASSERT_TRUE(watermark() - 1000 <= 4); /* the copy was made later, but not used */
+    GV_ASSERT_THAT(watermark() - 1000, <=, 4); /* the copy was made later, but not used */
     gv_kv_blocks_deinit(&blocks);
 }
 
@@ -129,15 +129,17 @@ static void a_large_cache_is_sampled(void)
     for (uint32_t i = 0; i < 200; i++) {
         store(0, 1000 + i * 50, 50, 1000 + i);
     }
-    CU_ASSERT_TRUE(blocks.count <= 1024);
+    GV_ASSERT_THAT(blocks.count, <=, 1024);
     double tokens = (double)gv_kv_blocks_tokens(&blocks, GV_TIER_DEVICE);
-    CU_ASSERT_TRUE(tokens > 0.8 * 10000 * 16 && tokens < 1.2 * 10000 * 16);
+    GV_ASSERT_THAT(tokens, >, 0.8 * 10000 * 16);
+    GV_ASSERT_THAT(tokens, <, 1.2 * 10000 * 16);
     for (uint32_t i = 0; i < 100; i++) {
         drop(1000 + i * 50, 50, GV_TIER_DEVICE);
     }
-    CU_ASSERT_TRUE(watermark() >= 1050 && watermark() <= 1099);
+    GV_ASSERT_BETWEEN(watermark(), 1050, 1099);
     tokens = (double)gv_kv_blocks_tokens(&blocks, GV_TIER_DEVICE);
-    CU_ASSERT_TRUE(tokens > 0.8 * 5000 * 16 && tokens < 1.2 * 5000 * 16);
+    GV_ASSERT_THAT(tokens, >, 0.8 * 5000 * 16);
+    GV_ASSERT_THAT(tokens, <, 1.2 * 5000 * 16);
     gv_kv_blocks_deinit(&blocks);
 }
 
@@ -194,7 +196,8 @@ static void blocks_that_are_only_hit_do_not_hold_the_watermark_back(void)
     for (uint32_t i = 0; i < 20; i++) {
         drop(100 + i * 2, 2, GV_TIER_DEVICE);
     }
-    CU_ASSERT_TRUE(watermark() >= 1010 && watermark() < 1020);
+    GV_ASSERT_THAT(watermark(), >=, 1010);
+    GV_ASSERT_THAT(watermark(), <, 1020);
     gv_kv_blocks_deinit(&blocks);
 }
 

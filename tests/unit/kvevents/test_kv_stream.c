@@ -129,7 +129,8 @@ static void an_engine_without_the_last_batch_has_restarted(void)
     replay(0, 9);
     replay(8, 8); /* it has two batches, which are below the number asked for */
     CU_ASSERT_EQUAL(stream.counters.restarts, 1);
-    CU_ASSERT_TRUE(stream.has_restarted && stream.emptied_wall_ms > 0);
+    CU_ASSERT(stream.has_restarted);
+    GV_ASSERT_THAT(stream.emptied_wall_ms, >, 0);
     CU_ASSERT_EQUAL(held(), 0);
     replay(0, 2);
     CU_ASSERT_EQUAL(held(), 2);

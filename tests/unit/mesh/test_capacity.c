@@ -128,9 +128,9 @@ static void check_second_chance(void (*chance)(void), uint32_t slow_count)
     (void)share(slow);
     answer(slow, slow_count, 50000);
     answer(usual, 4000, 10000);
-    CU_ASSERT(token_ms(slow) > 2 * token_ms(usual));
-    CU_ASSERT(gv_load_belief(mesh.options.load, slow).slowness > 2);
-    CU_ASSERT(gv_load_own_prompts(mesh.options.load, slow).service.of[GV_SERVICE_US] > 0);
+    GV_ASSERT_THAT(token_ms(slow), >, 2 * token_ms(usual));
+    GV_ASSERT_THAT(gv_load_belief(mesh.options.load, slow).slowness, >, 2);
+    GV_ASSERT_THAT(gv_load_own_prompts(mesh.options.load, slow).service.of[GV_SERVICE_US], >, 0);
     chance();
     CU_ASSERT_EQUAL(gv_load_own_prompts(mesh.options.load, slow).service.of[GV_SERVICE_US], 0);
     CU_ASSERT_EQUAL(token_ms(slow), token_ms(usual));
@@ -140,7 +140,7 @@ static void check_second_chance(void (*chance)(void), uint32_t slow_count)
     answer(slow, GV_ENOUGH_ANSWERS - 1, 50000); /* it is still slow */
     CU_ASSERT_EQUAL(token_ms(slow), token_ms(usual));
     answer(slow, 1, 50000);
-    CU_ASSERT(token_ms(slow) > 3 * token_ms(usual));
+    GV_ASSERT_THAT(token_ms(slow), >, 3 * token_ms(usual));
     close_parts();
 }
 

@@ -86,7 +86,7 @@ static void publishing_takes_no_lock_of_the_view_or_the_announcement(void)
     gv_mutex_unlock(&node.mesh->remote_state.opinions_lock);
     gv_mutex_unlock(&node.mesh->announcement.lock);
     gv_mutex_unlock(&node.mesh->view.lock);
-    GV_AWAIT_FATAL(published(&node) == 100);
+    GV_AWAIT_THAT(published(&node), ==, 100);
     gv_test_mesh_kill(&node);
 }
 
@@ -136,7 +136,7 @@ static void operations_are_published_while_views_are_made_and_read(void)
     pthread_t readers[READERS];
     gv_test_mesh_prepare(&node, "a");
     gv_test_mesh_start(&node);
-    GV_AWAIT_FATAL(gv_test_mesh_alive(&node) == 1);
+    GV_AWAIT_THAT(gv_test_mesh_alive(&node), ==, 1);
     make_operation(&node, chain, &operation);
     for (int i = 0; i < READERS; i++) {
         CU_ASSERT_EQUAL_FATAL(pthread_create(&readers[i], NULL, read_views, &crowd), 0);
@@ -147,8 +147,8 @@ static void operations_are_published_while_views_are_made_and_read(void)
     for (int i = 0; i < PUBLISHERS; i++) {
         CU_ASSERT_EQUAL(pthread_join(publishers[i], NULL), 0);
     }
-    GV_AWAIT_FATAL(published(&node) + gv_test_mesh_counters(&node).publish_dropped >=
-                   PUBLISHERS * OPERATIONS);
+    GV_AWAIT_THAT(published(&node) + gv_test_mesh_counters(&node).publish_dropped, >=,
+                  PUBLISHERS * OPERATIONS);
     atomic_store(&crowd.is_over, true);
     for (int i = 0; i < READERS; i++) {
         CU_ASSERT_EQUAL(pthread_join(readers[i], NULL), 0);
@@ -168,8 +168,8 @@ static void last_node_with_tenant_limits_can_leave(void)
     gv_test_mesh_start(&node);
     gv_mesh_leave(node.mesh, NULL, NULL);
     CU_ASSERT_EQUAL(gv_mesh_set_rate_limiter(node.mesh, rate_limiter), GV_OK);
-    GV_AWAIT_FATAL(gv_rate_limiter_share(rate_limiter, 0, gv_clock_us()) >
-                   9); /* demands were exchanged */
+    /* demands were exchanged */
+    GV_AWAIT_THAT(gv_rate_limiter_share(rate_limiter, 0, gv_clock_us()), >, 9);
     gv_test_mesh_kill(&node);
     gv_rate_limiter_free(rate_limiter);
 }
@@ -185,7 +185,7 @@ static void applied_workers_are_in_the_registry(void)
         (void)snprintf(worker.url, sizeof worker.url, "http://10.1.1.1:%d", port);
         CU_ASSERT_EQUAL(gv_mesh_put_worker(node.mesh, &worker), GV_OK);
     }
-    GV_AWAIT_FATAL(gv_test_mesh_has_worker(&node, worker.url));
+    GV_AWAIT(gv_test_mesh_has_worker(&node, worker.url));
     const struct gv_registry_view *view = gv_registry_acquire(node.registry);
     CU_ASSERT_EQUAL(view->count, 100);
     gv_registry_release(node.registry, view);

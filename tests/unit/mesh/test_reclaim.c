@@ -109,11 +109,11 @@ static void workers_and_models_of_a_year_leave_memory_where_it_was(void)
     struct footprint late = measure();
     CU_ASSERT_EQUAL(mesh.counters.apply_refused, 0);
     CU_ASSERT_EQUAL(mesh.counters.loads_dropped, 0);
-    CU_ASSERT(late.index_end <= early.index_end + 2);
-    CU_ASSERT(late.keys <= early.keys + 2);
-    CU_ASSERT(late.registry_bytes <= early.registry_bytes + early.registry_bytes / 50);
-    CU_ASSERT(late.gossip_bytes <= early.gossip_bytes + early.gossip_bytes / 50);
-    CU_ASSERT(late.trie_bytes <= early.trie_bytes + early.trie_bytes / 50);
+    GV_ASSERT_THAT(late.index_end, <=, early.index_end + 2);
+    GV_ASSERT_THAT(late.keys, <=, early.keys + 2);
+    GV_ASSERT_THAT(late.registry_bytes, <=, early.registry_bytes + early.registry_bytes / 50);
+    GV_ASSERT_THAT(late.gossip_bytes, <=, early.gossip_bytes + early.gossip_bytes / 50);
+    GV_ASSERT_THAT(late.trie_bytes, <=, early.trie_bytes + early.trie_bytes / 50);
     end();
 }
 

@@ -54,14 +54,14 @@ static void false_loads_cannot_hide_the_loads_of_other_nodes(void)
         (void)snprintf(name, sizeof name, "liar%u", (unsigned)i);
         say_load(name, UINT32_MAX, UINT64_MAX);
         struct gv_load now = heard();
-        CU_ASSERT(now.remote_count > before.remote_count);
-        CU_ASSERT(now.remote_bytes > before.remote_bytes);
-        CU_ASSERT(now.remote_watched_bytes > before.remote_watched_bytes);
-        CU_ASSERT(now.remote_kv_bytes > before.remote_kv_bytes);
+        GV_ASSERT_THAT(now.remote_count, >, before.remote_count);
+        GV_ASSERT_THAT(now.remote_bytes, >, before.remote_bytes);
+        GV_ASSERT_THAT(now.remote_watched_bytes, >, before.remote_watched_bytes);
+        GV_ASSERT_THAT(now.remote_kv_bytes, >, before.remote_kv_bytes);
         before = now;
     }
     struct gv_load_prompts sums = mesh.remote_state.prompts[0];
-    CU_ASSERT(sums.tokens > UINT64_MAX / MEMBERS_MAX / 64);
+    GV_ASSERT_THAT(sums.tokens, >, UINT64_MAX / MEMBERS_MAX / 64);
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
         (void)snprintf(name, sizeof name, "liar%u", (unsigned)i);
         say_load(name, 0, 0);
@@ -120,11 +120,13 @@ static void traffic_counts_from_the_first_record_of_each_node_on(void)
     CU_ASSERT_EQUAL(sums[GV_TRAFFIC_SENT], 0);
     say_admission("a", 0, 0, 1005);
     say_admission("b", 0, 0, 2007);
-    CU_ASSERT(sums[GV_TRAFFIC_SENT] == 12 && sums[GV_TRAFFIC_REUSED] == 12);
+    CU_ASSERT_EQUAL(sums[GV_TRAFFIC_SENT], 12);
+    CU_ASSERT_EQUAL(sums[GV_TRAFFIC_REUSED], 12);
     say_admission("a", 0, 0, 1); /* it has restarted */
     say_admission("b", 0, 0, UINT64_MAX);
     hear("a", GV_KIND_LOAD, WORKER, NULL);
-    CU_ASSERT(sums[GV_TRAFFIC_SENT] == 12 && sums[GV_TRAFFIC_COMPUTED] == 12);
+    CU_ASSERT_EQUAL(sums[GV_TRAFFIC_SENT], 12);
+    CU_ASSERT_EQUAL(sums[GV_TRAFFIC_COMPUTED], 12);
     close_records();
 }
 
@@ -277,7 +279,8 @@ static void sequences_that_an_old_node_reports_as_foreign_count_once(void)
     hear("new", GV_KIND_LOAD, WORKER, &batch);
     hear("old", GV_KIND_LOAD, WORKER, &polled);
     CU_ASSERT_EQUAL(gv_load_sequences(heard()), 64);
-    CU_ASSERT(gv_load_heard(mesh.options.load, index_of(WORKER), &stored) && stored.foreign == 2);
+    CU_ASSERT(gv_load_heard(mesh.options.load, index_of(WORKER), &stored));
+    CU_ASSERT_EQUAL(stored.foreign, 2);
     hear("new", GV_KIND_LOAD, WORKER, NULL);
     CU_ASSERT_EQUAL(gv_load_sequences(heard()), 0);
     close_records();

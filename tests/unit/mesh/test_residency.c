@@ -9,7 +9,7 @@
 static struct gv_load_table *table_with(uint32_t model_count, uint32_t slots)
 {
     struct gv_load_table *table;
-    CU_ASSERT_FATAL(gv_load_new(&table) == GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_load_new(&table), GV_OK);
     gv_residency_set_up(table, 0,
                         &(struct gv_residency_setup){
                             .model_count = model_count, .slots = slots, .base = {1, {BASE}}});
@@ -45,13 +45,16 @@ static void requests_hold_slots_in_order_and_the_last_used_keep_the_rest(void)
     use(table, 1, 10);
     use(table, 2, 20);
     use(table, 3, 0);
-    CU_ASSERT(state_of(table, 1) == GV_RESIDENT_NOW && state_of(table, 3) == GV_RESIDENT_ON_DEMAND);
+    CU_ASSERT_EQUAL(state_of(table, 1), GV_RESIDENT_NOW);
+    CU_ASSERT_EQUAL(state_of(table, 3), GV_RESIDENT_ON_DEMAND);
     CU_ASSERT(gv_residency_take(table, 0, 3));
-    CU_ASSERT(state_of(table, 2) == GV_RESIDENT_NOW && state_of(table, 1) == GV_RESIDENT_ON_DEMAND);
+    CU_ASSERT_EQUAL(state_of(table, 2), GV_RESIDENT_NOW);
+    CU_ASSERT_EQUAL(state_of(table, 1), GV_RESIDENT_ON_DEMAND);
     CU_ASSERT(gv_residency_take(table, 0, 4) && gv_residency_take(table, 0, 2));
     CU_ASSERT_EQUAL(state_of(table, 2), GV_RESIDENT_LATER);
     gv_residency_give(table, 0, 3, 30);
-    CU_ASSERT(state_of(table, 2) == GV_RESIDENT_NOW && state_of(table, 3) == GV_RESIDENT_LATER);
+    CU_ASSERT_EQUAL(state_of(table, 2), GV_RESIDENT_NOW);
+    CU_ASSERT_EQUAL(state_of(table, 3), GV_RESIDENT_LATER);
     gv_load_free(table);
 }
 
@@ -69,7 +72,8 @@ static void an_eviction_shows_the_slots_and_an_expiry_does_not(void)
     CU_ASSERT_EQUAL(slots_after(table, 10, (struct gv_model_set){2, {1, 2}}),
                     GV_RESIDENCY_MODELS_MAX);
     CU_ASSERT_EQUAL(slots_after(table, 20, (struct gv_model_set){1, {2}}), GV_RESIDENCY_MODELS_MAX);
-    CU_ASSERT(state_of(table, 2) == GV_RESIDENT_NOW && state_of(table, 1) == GV_RESIDENT_ON_DEMAND);
+    CU_ASSERT_EQUAL(state_of(table, 2), GV_RESIDENT_NOW);
+    CU_ASSERT_EQUAL(state_of(table, 1), GV_RESIDENT_ON_DEMAND);
     use(table, 1, 25);
     CU_ASSERT_EQUAL(slots_after(table, 30, (struct gv_model_set){1, {2}}), 1);
     CU_ASSERT_EQUAL(slots_after(table, 40, (struct gv_model_set){2, {2, 3}}), 2);
@@ -109,7 +113,10 @@ static void another_nodes_requests_count_once_and_end_with_its_record(void)
     part.message.n_requests = 0; /* A malformed record counts as none. */
     gv_residency_sync_read(receiver, 0, &part.message, NOW_MS, &kept);
     struct gv_residency left = gv_residency_of(receiver, 0, 1, NOW_MS);
-    CU_ASSERT(kept == NULL && left.busy_count == 0 && left.loaded_count == 1 && left.age_ms == 500);
+    CU_ASSERT_PTR_NULL(kept);
+    CU_ASSERT_EQUAL(left.busy_count, 0);
+    CU_ASSERT_EQUAL(left.loaded_count, 1);
+    CU_ASSERT_EQUAL(left.age_ms, 500);
     gv_load_free(sender);
     gv_load_free(receiver);
 }

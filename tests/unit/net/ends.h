@@ -235,13 +235,15 @@ static inline void fill(struct side *side)
     enum gv_err err = GV_OK;
     sent_bytes = 0;
     while (gv_stream_queued_bytes(side->stream) <= HIGH_MARK) {
-        CU_ASSERT(err == GV_OK ||
-                  err == GV_EFULL); /* full already: its share of the turn is sent */
+        /* full already: its share of the turn is sent */
+        if (err != GV_OK) {
+            CU_ASSERT_EQUAL(err, GV_EFULL);
+        }
         err = gv_stream_send(side->stream, gv_slice_of(block, sizeof block));
         sent_bytes += sizeof block;
     }
     CU_ASSERT_EQUAL(err, GV_EFULL);
-    CU_ASSERT(gv_stream_queued_bytes(side->stream) > HIGH_MARK);
+    GV_ASSERT_THAT(gv_stream_queued_bytes(side->stream), >, HIGH_MARK);
 }
 
 #endif

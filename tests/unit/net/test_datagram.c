@@ -21,7 +21,7 @@ static void on_datagram(void *owner, const struct gv_addr *from, struct gv_slice
     struct peer *peer = owner;
     struct gv_addr own = gv_datagram_addr(peer->datagram);
     CU_ASSERT(gv_addr_is_loopback(from));
-    CU_ASSERT(from->port != own.port);
+    CU_ASSERT_NOT_EQUAL(from->port, own.port);
     peer->count += 1;
     peer->last_len = bytes.len;
     (void)gv_slice_copy_text(bytes, peer->text, sizeof peer->text);

@@ -41,7 +41,7 @@ static void begin(struct fixture *fixture, int inherited_fd)
 static int start_connecting(const struct fixture *fixture)
 {
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0);
-    CU_ASSERT_FATAL(fd >= 0);
+    GV_ASSERT_THAT_FATAL(fd, >=, 0);
     (void)connect(fd, (const struct sockaddr *)&fixture->at, sizeof fixture->at);
     return fd;
 }
@@ -50,7 +50,7 @@ static int start_connecting(const struct fixture *fixture)
 static int connect_client(const struct fixture *fixture)
 {
     int fd = socket(AF_INET, SOCK_STREAM, 0);
-    CU_ASSERT_FATAL(fd >= 0);
+    GV_ASSERT_THAT_FATAL(fd, >=, 0);
     CU_ASSERT_EQUAL_FATAL(connect(fd, (const struct sockaddr *)&fixture->at, sizeof fixture->at),
                           0);
     return fd;
@@ -117,15 +117,15 @@ static void an_inherited_socket_stays_open_for_other_processes(void)
     struct fixture fixture;
     int shared = socket(AF_INET, SOCK_STREAM, 0);
     struct sockaddr_in at = {.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK)}};
-    CU_ASSERT_FATAL(bind(shared, (struct sockaddr *)&at, sizeof at) == 0);
-    CU_ASSERT_FATAL(listen(shared, 4) == 0);
+    CU_ASSERT_EQUAL_FATAL(bind(shared, (struct sockaddr *)&at, sizeof at), 0);
+    CU_ASSERT_EQUAL_FATAL(listen(shared, 4), 0);
     begin(&fixture, shared);
     gv_listener_shut(fixture.listener);
     int client = connect_client(&fixture);
     gv_listener_finish(fixture.listener);
     CU_ASSERT_EQUAL(fixture.accepted, 0); /* it is left to the other listener */
     int taken = accept(shared, NULL, NULL);
-    CU_ASSERT(taken >= 0);
+    GV_ASSERT_THAT(taken, >=, 0);
     gv_loop_free(fixture.loop);
     close(taken);
     close(client);

@@ -52,7 +52,7 @@ static void a_timer_fires_once_after_its_delay(void)
     gv_loop_run(ticker.loop);
     CU_ASSERT_EQUAL(ticker.count, 1);
     CU_ASSERT_EQUAL(late.count, 1);
-    CU_ASSERT(gv_clock_us() - begun_at_us >= 19000); /* libuv counts whole milliseconds */
+    GV_ASSERT_THAT(gv_clock_us() - begun_at_us, >=, 19000); /* libuv counts whole milliseconds */
     gv_loop_free(ticker.loop);
 }
 
@@ -79,11 +79,11 @@ static void the_clocks_are_consistent_and_monotonic(void)
     struct gv_loop *loop = new_loop();
     uint64_t before_us = gv_clock_us();
     uint64_t ms = gv_loop_now_ms(loop);
-    CU_ASSERT(ms >= before_us / 1000);
+    GV_ASSERT_THAT(ms, >=, before_us / 1000);
     while (gv_clock_us() / 1000 == ms) {
     }
     CU_ASSERT_EQUAL(gv_loop_now_ms(loop), ms); /* cached during an iteration */
-    CU_ASSERT(gv_clock_wall_ms() > UINT64_C(1600000000000));
+    GV_ASSERT_THAT(gv_clock_wall_ms(), >, UINT64_C(1600000000000));
     gv_loop_free(loop);
 }
 
@@ -93,10 +93,10 @@ static void random_bytes_cores_and_file_limit_are_available(void)
     uint8_t b[32] = {0};
     gv_random_bytes(a, sizeof a);
     gv_random_bytes(b, sizeof b);
-    CU_ASSERT(memcmp(a, b, sizeof a) != 0);
-    CU_ASSERT(gv_loop_core_count() >= 1);
+    CU_ASSERT_NOT_EQUAL(memcmp(a, b, sizeof a), 0);
+    GV_ASSERT_THAT(gv_loop_core_count(), >=, 1);
     uint64_t limit = gv_raise_file_limit();
-    CU_ASSERT(limit > 0);
+    GV_ASSERT_THAT(limit, >, 0);
     CU_ASSERT_EQUAL(gv_raise_file_limit(), limit);
 }
 
@@ -297,7 +297,7 @@ static void opening_that_runs_out_of_memory_leaks_nothing(void)
         CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_NET), before_bytes);
     }
     CU_ASSERT_EQUAL(err, GV_OK);
-    CU_ASSERT(nth > 5);
+    GV_ASSERT_THAT(nth, >, 5);
 }
 
 /* Posts wake the loop again after polling has ended. */

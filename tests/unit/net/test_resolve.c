@@ -96,7 +96,7 @@ static void localhost_resolves_without_dns(void)
     resolve(&client, "localhost", 8000);
     CU_ASSERT_EQUAL(client.err, GV_OK);
     CU_ASSERT(has(&client, 0, "127.0.0.1:8000"));
-    CU_ASSERT(client.ttl_s > 0);
+    GV_ASSERT_THAT(client.ttl_s, >, 0);
     end(&client);
 }
 
@@ -284,7 +284,9 @@ static void an_answer_is_not_used_again_within_its_ttl(void)
     (void)waitpid(pid, NULL, 0);
     for (size_t i = 0; i < 2; i++) {
         resolve(&client, names[i], 1);
-        CU_ASSERT(client.err == GV_EIO || client.err == GV_ETIMEOUT);
+        if (client.err != GV_EIO) {
+            CU_ASSERT_EQUAL(client.err, GV_ETIMEOUT);
+        }
     }
     end(&client);
     (void)unsetenv("GRAPEVINE_DNS_SERVERS");

@@ -46,7 +46,7 @@ static void on_open(void *owner)
 {
     struct fixture *fixture = owner;
     fixture->peer_fd = accept(fixture->listen_fd, NULL, NULL);
-    CU_ASSERT_FATAL(fixture->peer_fd >= 0);
+    GV_ASSERT_THAT_FATAL(fixture->peer_fd, >=, 0);
     gv_timer_start(fixture->timer, 1, 1);
 }
 
@@ -94,7 +94,7 @@ static void a_busy_polling_loop_does_not_sleep_between_bytes(void)
 {
     struct fixture fixture;
     listen_to(&fixture, 1000000);
-    CU_ASSERT(fixture.sleeps < BYTES / 3);
+    GV_ASSERT_THAT(fixture.sleeps, <, BYTES / 3);
 }
 
 static void busy_polling_ends_without_data(void)

@@ -25,7 +25,7 @@ static uint32_t count_and_check_keepalive(int silence_s)
             int again_s = option(fd, IPPROTO_TCP, TCP_KEEPINTVL);
             int times = option(fd, IPPROTO_TCP, TCP_KEEPCNT);
             CU_ASSERT_EQUAL(idle_s, silence_s);
-            CU_ASSERT(again_s >= 10);
+            GV_ASSERT_THAT(again_s, >=, 10);
             CU_ASSERT_EQUAL(again_s * times, 30);
             count++;
         }

@@ -146,7 +146,7 @@ static void a_full_queue_reports_once_when_it_has_drained(void)
     CU_ASSERT_EQUAL(fixture.client.drained, 0);
     gv_stream_resume(fixture.server.stream);
     run_until(&fixture, client_drained);
-    CU_ASSERT(gv_stream_queued_bytes(fixture.client.stream) <= LOW_MARK);
+    GV_ASSERT_THAT(gv_stream_queued_bytes(fixture.client.stream), <=, LOW_MARK);
     run_until(&fixture,
               server_got_all); /* the bytes of the call that returned GV_EFULL arrive too */
     CU_ASSERT_EQUAL(fixture.client.drained, 1);

@@ -89,7 +89,7 @@ static void on_client_open(void *owner)
 {
     struct client *client = owner;
     client->peer_fd = accept(client->listen_fd, NULL, NULL);
-    CU_ASSERT_FATAL(client->peer_fd >= 0);
+    GV_ASSERT_THAT_FATAL(client->peer_fd, >=, 0);
     CU_ASSERT_EQUAL(send(client->peer_fd, "last words", 10, 0), 10);
     struct linger at_once = {.l_onoff = client->resets ? 1 : 0, .l_linger = 0};
     CU_ASSERT_EQUAL(setsockopt(client->peer_fd, SOL_SOCKET, SO_LINGER, &at_once, sizeof at_once),

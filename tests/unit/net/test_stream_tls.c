@@ -158,11 +158,11 @@ static void a_paused_reader_fills_the_queue_of_the_writer(void)
         err = send_counted(&fixture.client, PIECE_BYTES);
     }
     CU_ASSERT_EQUAL(err, GV_EFULL);
-    CU_ASSERT(gv_stream_queued_bytes(fixture.client.stream) <= HIGH_MARK + 2 * PIECE_BYTES);
+    GV_ASSERT_THAT(gv_stream_queued_bytes(fixture.client.stream), <=, HIGH_MARK + 2 * PIECE_BYTES);
     CU_ASSERT_EQUAL(fixture.client.drained, 0);
     gv_stream_resume(fixture.server.stream);
     run_until(&fixture, client_drained);
-    CU_ASSERT(gv_stream_queued_bytes(fixture.client.stream) <= LOW_MARK);
+    GV_ASSERT_THAT(gv_stream_queued_bytes(fixture.client.stream), <=, LOW_MARK);
     run_until(&fixture, server_has_all);
     CU_ASSERT_FALSE(fixture.server.is_out_of_order);
     CU_ASSERT_EQUAL(fixture.client.drained, 1);
@@ -237,7 +237,7 @@ static void a_rejected_certificate_is_described(void)
     CU_ASSERT_EQUAL(fixture.client.why, GV_EAUTH);
     CU_ASSERT_STRING_EQUAL(fixture.client.trouble, "certificate of /CN=server: hostname mismatch");
     CU_ASSERT_EQUAL(fixture.server.why, GV_EAUTH);
-    CU_ASSERT_PTR_NOT_NULL(strstr(fixture.server.trouble, "refused by the peer"));
+    GV_ASSERT_CONTAINS(fixture.server.trouble, "refused by the peer");
     end_secure(&fixture);
 }
 
@@ -342,7 +342,7 @@ static void a_handshake_over_the_limit_is_reset(void)
     CU_ASSERT_EQUAL_FATAL(gv_tls_session_new(server_tls, NULL, NULL, &other), GV_OK);
     connect_as(&fixture, "localhost");
     run_until(&fixture, client_closed);
-    CU_ASSERT(fixture.client.why != GV_OK);
+    CU_ASSERT_NOT_EQUAL(fixture.client.why, GV_OK);
     CU_ASSERT_EQUAL(fixture.client.opened, 0);
     CU_ASSERT_PTR_NULL(fixture.server.stream);
     gv_tls_session_free(other);

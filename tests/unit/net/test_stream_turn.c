@@ -28,7 +28,9 @@ static void send_on(void *owner)
         sent += sizeof piece;
         sent_in_turn += sizeof piece;
     }
-    CU_ASSERT(err == GV_OK || err == GV_EFULL);
+    if (err != GV_OK) {
+        CU_ASSERT_EQUAL(err, GV_EFULL);
+    }
     most_sent = sent_in_turn > most_sent ? sent_in_turn : most_sent;
 }
 
@@ -63,8 +65,10 @@ static void a_busy_stream_has_a_share_of_each_turn(void)
     connect_ends(&fixture);
     send_on(&fixture.client);
     run_until(&fixture, server_has_all);
-    CU_ASSERT(most_sent > 0 && most_sent <= 2 * (GV_STREAM_TURN_SENT_BYTES + PIECE_BYTES));
-    CU_ASSERT(most_got > 0 && most_got <= GV_STREAM_TURN_BYTES + GV_LOOP_READ_BYTES);
+    GV_ASSERT_THAT(most_sent, >, 0);
+    GV_ASSERT_THAT(most_sent, <=, 2 * (GV_STREAM_TURN_SENT_BYTES + PIECE_BYTES));
+    GV_ASSERT_THAT(most_got, >, 0);
+    GV_ASSERT_THAT(most_got, <=, GV_STREAM_TURN_BYTES + GV_LOOP_READ_BYTES);
     gv_loop_remove_turn_hook(&hook);
     end(&fixture);
 }

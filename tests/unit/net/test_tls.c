@@ -207,10 +207,10 @@ static void expect_refusal(const char *cert, const char *host, const char *outco
     begin(&pair, client_options(), server_options(cert), host);
     run_handshake(&pair, 4096);
     CU_ASSERT_EQUAL(pair.client.err, GV_EAUTH);
-    CU_ASSERT_PTR_NOT_NULL(strstr(gv_tls_session_trouble(pair.client.session), words));
+    GV_ASSERT_CONTAINS(gv_tls_session_trouble(pair.client.session), words);
     CU_ASSERT_EQUAL(count_of("test-client", outcome), before + 1);
     CU_ASSERT_EQUAL(pair.server.err, GV_EAUTH);
-    CU_ASSERT_PTR_NOT_NULL(strstr(gv_tls_session_trouble(pair.server.session), "refused"));
+    GV_ASSERT_CONTAINS(gv_tls_session_trouble(pair.server.session), "refused");
     end(&pair);
 }
 
@@ -275,9 +275,8 @@ static void a_missing_client_certificate_is_rejected_when_required(void)
     run_handshake(&pair, 4096);
     CU_ASSERT_EQUAL(pair.server.err, GV_EAUTH);
     CU_ASSERT_EQUAL(pair.client.err, GV_EAUTH); /* after its own handshake was complete */
-    CU_ASSERT_PTR_NOT_NULL(
-        strstr(gv_tls_session_trouble(pair.client.session), "certificate required"));
-    CU_ASSERT(count_of("test-server", "no_certificate") >= 1);
+    GV_ASSERT_CONTAINS(gv_tls_session_trouble(pair.client.session), "certificate required");
+    GV_ASSERT_THAT(count_of("test-server", "no_certificate"), >=, 1);
     end(&pair);
     begin(&pair, client_options(), proving_server(GV_TLS_PROOF_OPTIONAL), "localhost");
     run_handshake(&pair, 4096);
@@ -420,7 +419,7 @@ static void expect_unusable(const char *cert, const char *key, enum gv_err expec
     if (strstr(trouble, words) == NULL) {
         printf("trouble: %s\n", trouble);
     }
-    CU_ASSERT_PTR_NOT_NULL(strstr(trouble, words));
+    GV_ASSERT_CONTAINS(trouble, words);
 }
 
 static void errors_name_the_invalid_certificate_file(void)

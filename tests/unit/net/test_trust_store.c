@@ -18,7 +18,8 @@ static void write_authorities(const char *path, int count)
         X509 *certificate = X509_new();
         X509_gmtime_adj(X509_getm_notBefore(certificate), 0);
         X509_gmtime_adj(X509_getm_notAfter(certificate), 60);
-        CU_ASSERT(X509_set_pubkey(certificate, key) == 1 && X509_sign(certificate, key, NULL) > 0);
+        CU_ASSERT_EQUAL(X509_set_pubkey(certificate, key), 1);
+        GV_ASSERT_THAT(X509_sign(certificate, key, NULL), >, 0);
         CU_ASSERT_EQUAL(PEM_write_X509(out, certificate), 1);
         X509_free(certificate);
         EVP_PKEY_free(key);

@@ -53,7 +53,7 @@ static void hook_runs_after_the_callbacks_of_each_turn_until_it_is_removed(void)
     init(&owner, loop);
     gv_loop_add_turn_hook(loop, &owner.hook);
     gv_loop_run(loop);
-    CU_ASSERT(owner.hook_count >= 3);
+    GV_ASSERT_THAT(owner.hook_count, >=, 3);
     uint32_t count = owner.hook_count;
     gv_loop_stop(loop);
     gv_loop_run(loop);
@@ -76,7 +76,7 @@ static void hook_may_free_its_own_memory(void)
     struct gv_loop *loop;
     CU_ASSERT_EQUAL_FATAL(gv_loop_new("test", &loop), GV_OK);
     struct owner *owner = gv_mem_new(GV_MEM_GENERAL, sizeof *owner);
-    CU_ASSERT_FATAL(owner != NULL);
+    CU_ASSERT_PTR_NOT_NULL_FATAL(owner);
     owner->loop = loop;
     owner->hook = (struct gv_turn_hook){.run = free_owner, .owner = owner};
     gv_loop_add_turn_hook(loop, &owner->hook);
@@ -106,7 +106,7 @@ static void long_turn_is_counted_above_the_highest_bound(void)
                           GV_OK);
     gv_timer_start(owner.timer, 1, 1);
     gv_loop_run(owner.loop);
-    CU_ASSERT(gv_metric_bucket(gv_net_turn_seconds_of(owner.loop), above_100_ms) >= 1);
+    GV_ASSERT_THAT(gv_metric_bucket(gv_net_turn_seconds_of(owner.loop), above_100_ms), >=, 1);
     gv_loop_free(owner.loop);
 }
 

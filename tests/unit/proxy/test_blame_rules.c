@@ -121,12 +121,16 @@ static void one_broken_worker_is_found_and_no_other_is_blamed(void)
         uint32_t failed_count = 0;
         for (int i = 0; i < 200; i++) {
             uint32_t attempts = request(&pools, ATTEMPTS);
-            CU_ASSERT_FATAL(attempts >= 1 && attempts <= 3);
+            GV_ASSERT_THAT_FATAL(attempts, >=, 1);
+            GV_ASSERT_THAT_FATAL(attempts, <=, 3);
             /* From its third failure on, the first retry avoids it. */
             failed_count += attempts > 1;
-            CU_ASSERT_FATAL(attempts <= 2 || failed_count <= 2);
+            if (attempts > 2) {
+                GV_ASSERT_THAT_FATAL(failed_count, <=, 2);
+            }
         }
-        CU_ASSERT_FATAL(failed_count >= 2 && pools.blamed[leg][broken] + 1 >= failed_count);
+        GV_ASSERT_THAT_FATAL(failed_count, >=, 2);
+        GV_ASSERT_THAT_FATAL(pools.blamed[leg][broken] + 1, >=, failed_count);
         pools.blamed[leg][broken] = 0;
         for (uint32_t i = 0; i < 2 * POOL_MAX; i++) {
             CU_ASSERT_EQUAL_FATAL(pools.blamed[i / POOL_MAX][i % POOL_MAX], 0);
@@ -140,7 +144,7 @@ static void with_two_attempts_one_broken_worker_costs_no_request(void)
         struct pools pools = pools_of(seed);
         (void)break_one(&pools, draw(&pools, 2));
         for (int i = 0; i < 50; i++) {
-            CU_ASSERT_FATAL(request(&pools, 2) > 0);
+            GV_ASSERT_THAT_FATAL(request(&pools, 2), >, 0);
         }
     }
 }
@@ -152,7 +156,7 @@ static void a_broken_worker_in_each_pool_costs_no_request(void)
         (void)break_one(&pools, GV_LEG_PREFILL);
         (void)break_one(&pools, GV_LEG_DECODE);
         for (int i = 0; i < 50; i++) {
-            CU_ASSERT_FATAL(request(&pools, ATTEMPTS) > 0);
+            GV_ASSERT_THAT_FATAL(request(&pools, ATTEMPTS), >, 0);
         }
     }
 }
@@ -169,9 +173,9 @@ static void another_engine_is_preferred_to_another_rank(void)
 {
     struct gv_blame_history history = {.failures = {failure_of(10, 2, 50, 1)}, .count = 1};
     CU_ASSERT(gv_blame_choose_next(&history, (const bool[]){true, true}, false));
-    CU_ASSERT(gv_blame_rank(&history, 0, 20, 2) < gv_blame_rank(&history, 0, 11, 1));
-    CU_ASSERT(gv_blame_rank(&history, 0, 11, 1) < gv_blame_rank(&history, 0, 10, 1));
-    CU_ASSERT(gv_blame_rank(&history, 1, 50, 5) < gv_blame_rank(&history, 1, 60, 6));
+    GV_ASSERT_THAT(gv_blame_rank(&history, 0, 20, 2), <, gv_blame_rank(&history, 0, 11, 1));
+    GV_ASSERT_THAT(gv_blame_rank(&history, 0, 11, 1), <, gv_blame_rank(&history, 0, 10, 1));
+    GV_ASSERT_THAT(gv_blame_rank(&history, 1, 50, 5), <, gv_blame_rank(&history, 1, 60, 6));
 }
 
 static void without_a_retry_the_suspect_is_blamed_unless_the_request_may_be_the_cause(void)
@@ -215,7 +219,7 @@ static void two_versions_in_pools_of_four_cost_no_request(void)
             const bool news[2] = {has_new(&pools, &history, 0), has_new(&pools, &history, 1)};
             (void)gv_blame_choose_next(&history, news, history.count == ATTEMPTS - 1);
         }
-        CU_ASSERT_FATAL(history.count < ATTEMPTS);
+        GV_ASSERT_THAT_FATAL(history.count, <, ATTEMPTS);
     }
 }
 

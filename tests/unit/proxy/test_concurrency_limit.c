@@ -174,8 +174,11 @@ static void waiter_that_returns_goes_first_and_needs_neither_a_token_nor_a_place
     CU_ASSERT_EQUAL(gv_concurrency_reenter(limiter, &back[1].waiter), GV_CONCURRENCY_WAITING);
     CU_ASSERT_TRUE(gv_concurrency_withdraw(limiter, &back[0].waiter, false));
     gv_concurrency_leave(limiter, SECOND);
-    CU_ASSERT(back[0].position == 0 && back[1].position == 1 && fresh.position == 0);
-    CU_ASSERT(stats_of(limiter).running == 1 && stats_of(limiter).waiting == 1);
+    CU_ASSERT_EQUAL(back[0].position, 0);
+    CU_ASSERT_EQUAL(back[1].position, 1);
+    CU_ASSERT_EQUAL(fresh.position, 0);
+    CU_ASSERT_EQUAL(stats_of(limiter).running, 1);
+    CU_ASSERT_EQUAL(stats_of(limiter).waiting, 1);
     gv_concurrency_leave(limiter, SECOND);
     CU_ASSERT_EQUAL(fresh.position, 2);
     gv_concurrency_leave(limiter, SECOND);

@@ -142,7 +142,7 @@ static void prefill_and_decode_have_keys_and_fingerprints_of_their_own(void)
     CU_ASSERT_STRING_EQUAL(plan.legs[0].key, "prefill::m");
     CU_ASSERT_STRING_EQUAL(plan.legs[1].key, "decode::m");
     CU_ASSERT_EQUAL(plan.legs[0].count, plan.legs[1].count);
-    CU_ASSERT(plan.legs[0].count > 0);
+    GV_ASSERT_THAT(plan.legs[0].count, >, 0);
     for (uint32_t i = 0; i < plan.legs[0].count; i++) {
         CU_ASSERT_NOT_EQUAL(plan.legs[0].chain[i], plan.legs[1].chain[i]);
     }
@@ -336,7 +336,7 @@ static void escaped_request_has_the_worker_and_the_fingerprints_of_the_plain_one
         GV_PROBLEM_NONE);
     CU_ASSERT_STRING_EQUAL(escaped.legs[0].key, "regular::org/Gr\xc3\xbcn");
     CU_ASSERT_EQUAL(decide(&fixture, &escaped, 0, NULL, 0, &decision), GV_PROBLEM_NONE);
-    CU_ASSERT_FATAL(plain.legs[0].count > 2);
+    GV_ASSERT_THAT_FATAL(plain.legs[0].count, >, 2);
     CU_ASSERT_EQUAL_FATAL(escaped.legs[0].count, plain.legs[0].count);
     CU_ASSERT_EQUAL(memcmp(escaped.legs[0].chain, plain.legs[0].chain,
                            plain.legs[0].count * sizeof *plain.legs[0].chain),
@@ -441,7 +441,7 @@ static void failed_allocation_in_a_plan_leaks_nothing(void)
     bool made = false;
     uint64_t n = 1;
     for (; !made; n++) {
-        CU_ASSERT_TRUE_FATAL(n < 50);
+        GV_ASSERT_THAT_FATAL(n, <, 50);
         struct gv_plan plan;
         enum gv_problem problem = GV_PROBLEM_NONE;
         gv_buf_reset(&fixture.text);
@@ -449,7 +449,9 @@ static void failed_allocation_in_a_plan_leaks_nothing(void)
         enum gv_err err = read_plan(&fixture, &plan, GV_API_COMPLETIONS, body, &problem);
         gv_mem_fail_nth(0);
         made = err == GV_OK;
-        CU_ASSERT_TRUE(made || err == GV_ENOMEM);
+        if (!made) {
+            CU_ASSERT_EQUAL(err, GV_ENOMEM);
+        }
         if (made) {
             CU_ASSERT_EQUAL(plan.leg_count, 2);
             gv_plan_deinit(&plan);
@@ -457,7 +459,7 @@ static void failed_allocation_in_a_plan_leaks_nothing(void)
         gv_buf_reset(&fixture.text);
         CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_REQUEST), 0);
     }
-    CU_ASSERT_TRUE(n > 3); /* it allocates the text, and a chain for each leg */
+    GV_ASSERT_THAT(n, >, 3); /* it allocates the text, and a chain for each leg */
     teardown(&fixture);
 }
 

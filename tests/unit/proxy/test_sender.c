@@ -85,7 +85,9 @@ static void highest_class_of_the_operator_holds_for_all_without_their_own(void)
         CU_ASSERT_EQUAL(granted("", GV_PRIORITY_SYSTEM), highest);
         CU_ASSERT_EQUAL(granted("acme", GV_PRIORITY_SYSTEM), highest);
         CU_ASSERT_EQUAL(granted("ops", GV_PRIORITY_SYSTEM), GV_PRIORITY_INTERACTIVE);
-        CU_ASSERT(i < GV_PRIORITY_COUNT || has_message(&run, "'nonsense' is taken as default"));
+        if (i >= GV_PRIORITY_COUNT) {
+            CU_ASSERT(has_message(&run, "'nonsense' is taken as default"));
+        }
         done(&run);
     }
 }
@@ -146,8 +148,11 @@ static void target_of_a_tenant_replaces_that_of_the_node(void)
     done(&run);
     configure(FLAGS("--ttft-target-secs", "2.5", "--trust-tenant-header", "--tenant-weight",
                     "big=3", "--tenant-ttft-target-secs", "chat=2.007", "evals=90"));
-    CU_ASSERT(target_of("") == 2500 && target_of("big") == 2500 && target_of("unknown") == 2500);
-    CU_ASSERT(target_of("chat") == 2007 && target_of("evals") == 90000);
+    CU_ASSERT_EQUAL(target_of(""), 2500);
+    CU_ASSERT_EQUAL(target_of("big"), 2500);
+    CU_ASSERT_EQUAL(target_of("unknown"), 2500);
+    CU_ASSERT_EQUAL(target_of("chat"), 2007);
+    CU_ASSERT_EQUAL(target_of("evals"), 90000);
     done(&run);
 }
 

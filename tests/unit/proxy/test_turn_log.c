@@ -182,12 +182,12 @@ static void loops_write_while_the_admin_api_reads_and_nothing_leaks(void)
             pthread_create(&writers[i].thread, NULL, write_at_random, &writers[i]), 0);
     }
     for (uint32_t i = 0; i < 500; i++) {
-        CU_ASSERT(look(log, i % 2, 0).count <= 23);
+        GV_ASSERT_THAT(look(log, i % 2, 0).count, <=, 23);
     }
     for (size_t i = 0; i < 2; i++) {
         pthread_join(writers[i].thread, NULL);
     }
-    CU_ASSERT(look(log, 0, 0).count <= 8 + 2);
+    GV_ASSERT_THAT(look(log, 0, 0).count, <=, 8 + 2);
     gv_turn_log_free(log);
     CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_GENERAL), before);
 }

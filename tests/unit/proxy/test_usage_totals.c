@@ -53,9 +53,10 @@ static void totals_stay_and_rates_fade(void)
     CU_ASSERT_EQUAL(look(GV_USAGE_TOTALS_MODELS, "acme", 150000).row.tokens_per_min, 100);
     struct gv_usage_totals_row row = look(GV_USAGE_TOTALS_KEYS, "acme", 181000).row;
     CU_ASSERT_STRING_EQUAL(row.name, "ci");
-    CU_ASSERT(row.tokens_per_min == 0 && row.idle_ms == 120000);
-    CU_ASSERT(row.counts[GV_USAGE_TOTALS_PROMPT] == 180 &&
-              row.counts[GV_USAGE_TOTALS_ESTIMATED] == 20);
+    CU_ASSERT_EQUAL(row.tokens_per_min, 0);
+    CU_ASSERT_EQUAL(row.idle_ms, 120000);
+    CU_ASSERT_EQUAL(row.counts[GV_USAGE_TOTALS_PROMPT], 180);
+    CU_ASSERT_EQUAL(row.counts[GV_USAGE_TOTALS_ESTIMATED], 20);
 }
 
 static void rows_and_series_are_bounded_and_names_stay_text(void)
@@ -72,13 +73,13 @@ static void rows_and_series_are_bounded_and_names_stay_text(void)
     CU_ASSERT_EQUAL(seen.row.counts[GV_USAGE_TOTALS_REQUESTS], 5);
     struct gv_buf out;
     gv_buf_init(&out, GV_MEM_GENERAL, 1 << 20);
-    CU_ASSERT_FATAL(gv_metric_render(&out) == GV_OK &&
-                    gv_buf_append(&out, gv_slice_of("", 1)) == GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_metric_render(&out), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_buf_append(&out, gv_slice_of("", 1)), GV_OK);
     const char *text = (const char *)gv_buf_slice(&out).data;
     CU_ASSERT_PTR_NULL(strpbrk(text, "\x1b\xff"));
-    CU_ASSERT(strstr(text, "\"t2\"") != NULL && strstr(text, "\"t3\"") == NULL);
-    CU_ASSERT_PTR_NOT_NULL(
-        strstr(text, "gv_tenant_ended_total{tenant=\"(other)\",model=\"(other)\"} 65538\n"));
+    GV_ASSERT_CONTAINS(text, "\"t2\"");
+    GV_ASSERT_LACKS(text, "\"t3\"");
+    GV_ASSERT_CONTAINS(text, "gv_tenant_ended_total{tenant=\"(other)\",model=\"(other)\"} 65538\n");
     gv_buf_deinit(&out);
 }
 

@@ -51,9 +51,13 @@ static void above_the_mark_the_newest_of_the_lowest_class_is_shed_for_each_that_
     begin();
     CU_ASSERT(join(1, GV_PRIORITY_BULK, 0) && join(2, GV_PRIORITY_BULK, 0));
     CU_ASSERT(join(3, GV_PRIORITY_DEFAULT, 0));
-    CU_ASSERT(!join(4, GV_PRIORITY_BULK, 9999) && shed_bits == 0x10);
-    CU_ASSERT(join(5, GV_PRIORITY_DEFAULT, 9999) && shed_bits == 0x14);
-    CU_ASSERT(join(0, GV_PRIORITY_BULK, 9999) && shed_bits == 0x16); /* a retry */
+    CU_ASSERT_FALSE(join(4, GV_PRIORITY_BULK, 9999));
+    CU_ASSERT_EQUAL(shed_bits, 0x10);
+    CU_ASSERT(join(5, GV_PRIORITY_DEFAULT, 9999));
+    CU_ASSERT_EQUAL(shed_bits, 0x14);
+    /* a retry */
+    CU_ASSERT(join(0, GV_PRIORITY_BULK, 9999));
+    CU_ASSERT_EQUAL(shed_bits, 0x16);
     CU_ASSERT(join(3, GV_PRIORITY_DEFAULT, 9999) && !join(2, GV_PRIORITY_BULK, 0));
     CU_ASSERT_EQUAL(shed_bits, 0x16);
     end();
@@ -73,7 +77,8 @@ static void a_better_rank_moves_a_request_up(void)
     begin();
     CU_ASSERT(join(0, GV_PRIORITY_BULK, 0) && join(1, GV_PRIORITY_BULK, 0));
     CU_ASSERT(gv_waiters_join(waiters, &all[1], 1, bytes(0)));
-    CU_ASSERT(gv_waiters_displace(waiters, GV_PRIORITY_DEFAULT, bytes(1)) && shed_bits == 0x1);
+    CU_ASSERT(gv_waiters_displace(waiters, GV_PRIORITY_DEFAULT, bytes(1)));
+    CU_ASSERT_EQUAL(shed_bits, 0x1);
     end();
 }
 
@@ -83,8 +88,10 @@ static void an_arrival_displaces_only_lower_classes_and_only_if_that_is_enough(v
     CU_ASSERT(join(0, GV_PRIORITY_BULK, 0) && join(1, GV_PRIORITY_BULK, 0));
     CU_ASSERT(join(2, GV_PRIORITY_DEFAULT, 0));
     CU_ASSERT_FALSE(gv_waiters_displace(waiters, GV_PRIORITY_BULK, bytes(1)));
-    CU_ASSERT(!gv_waiters_displace(waiters, GV_PRIORITY_DEFAULT, bytes(201)) && shed_bits == 0);
-    CU_ASSERT(gv_waiters_displace(waiters, GV_PRIORITY_DEFAULT, bytes(200)) && shed_bits == 0x3);
+    CU_ASSERT_FALSE(gv_waiters_displace(waiters, GV_PRIORITY_DEFAULT, bytes(201)));
+    CU_ASSERT_EQUAL(shed_bits, 0);
+    CU_ASSERT(gv_waiters_displace(waiters, GV_PRIORITY_DEFAULT, bytes(200)));
+    CU_ASSERT_EQUAL(shed_bits, 0x3);
     end();
 }
 
@@ -95,9 +102,11 @@ static void what_was_shed_counts_as_free_until_it_has_left(void)
     for (int i = 0; i < 2; i++) {
         CU_ASSERT(gv_waiters_displace(waiters, GV_PRIORITY_DEFAULT, bytes(100)));
     }
-    CU_ASSERT(join(2, GV_PRIORITY_BULK, 100) && shed_bits == 0x2);
+    CU_ASSERT(join(2, GV_PRIORITY_BULK, 100));
+    CU_ASSERT_EQUAL(shed_bits, 0x2);
     gv_waiters_leave(waiters, &all[1]);
-    CU_ASSERT(gv_waiters_displace(waiters, GV_PRIORITY_DEFAULT, bytes(100)) && shed_bits == 0x6);
+    CU_ASSERT(gv_waiters_displace(waiters, GV_PRIORITY_DEFAULT, bytes(100)));
+    CU_ASSERT_EQUAL(shed_bits, 0x6);
     end();
 }
 
@@ -107,7 +116,8 @@ static void a_stream_that_shares_its_connection_is_not_shed_for_one(void)
     begin();
     all[1].holds.connections = 0;
     CU_ASSERT(join(0, GV_PRIORITY_BULK, 0) && join(1, GV_PRIORITY_BULK, 0));
-    CU_ASSERT(gv_waiters_displace(waiters, GV_PRIORITY_DEFAULT, one) && shed_bits == 0x1);
+    CU_ASSERT(gv_waiters_displace(waiters, GV_PRIORITY_DEFAULT, one));
+    CU_ASSERT_EQUAL(shed_bits, 0x1);
     end();
 }
 

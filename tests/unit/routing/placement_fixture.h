@@ -71,14 +71,15 @@ static inline void open_node_with(struct node *node, const char *policy, uint32_
     struct gv_breaker_limits breakers = {1, 2, 10000, COOLDOWN_MS};
     struct gv_policy_options options = gv_usual_policy(BLOCK_BYTES);
     gv_fingerprint_secret_init(&node->secret, key);
-    CU_ASSERT_FATAL(gv_registry_new(&placement->registry) == GV_OK &&
-                    gv_tries_new(tries, &placement->tries) == GV_OK &&
-                    gv_load_new(&placement->load) == GV_OK &&
-                    gv_breakers_new(breakers, &placement->breakers) == GV_OK &&
-                    gv_activity_new(&placement->activity) == GV_OK &&
-                    gv_panic_new(1, &placement->panic) == GV_OK &&
-                    gv_policy_new(policy, options, placement->tries, placement->load,
-                                  &node->policies[GV_POOL_REGULAR]) == GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_registry_new(&placement->registry), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_tries_new(tries, &placement->tries), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_load_new(&placement->load), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_breakers_new(breakers, &placement->breakers), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_activity_new(&placement->activity), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_panic_new(1, &placement->panic), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_policy_new(policy, options, placement->tries, placement->load,
+                                        &node->policies[GV_POOL_REGULAR]),
+                          GV_OK);
     for (uint32_t i = 0; i < count; i++) {
         struct gv_worker worker = {
             .state = GV_WORKER_READY, .model_count = model != NULL, .models = &model};

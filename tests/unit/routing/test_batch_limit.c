@@ -25,7 +25,7 @@ static void a_limit_needs_two_reports_and_survives_an_error_of_one(void)
         uint32_t running, waiting, limit;
     } reports[] = {{3, 1, GV_LOAD_SLOTS_UNKNOWN}, {3, 2, 3}, {4, 0, 4}, {1, 0, 4}, {3, 1, 4},
                    {6, 0, GV_LOAD_SLOTS_UNKNOWN}};
-    CU_ASSERT_FATAL(gv_load_new(&table) == GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_load_new(&table), GV_OK);
     for (size_t i = 0; i < sizeof reports / sizeof reports[0]; i++) {
         hear(reports[i].running, reports[i].waiting, 0);
         CU_ASSERT_EQUAL(gv_batch_limit_of(table, 0).requests, reports[i].limit);
@@ -35,7 +35,7 @@ static void a_limit_needs_two_reports_and_survives_an_error_of_one(void)
 
 static void the_engine_outranks_the_operator_who_outranks_the_peers(void)
 {
-    CU_ASSERT_FATAL(gv_load_new(&table) == GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_load_new(&table), GV_OK);
     CU_ASSERT(is_limit(GV_LOAD_SLOTS_UNKNOWN, GV_SOURCE_DEFAULT));
     for (enum gv_source source = GV_SOURCE_PEERS; source <= GV_SOURCE_ENGINE; source++) {
         gv_batch_limit_set_prior(table, 0, source, 10 + source);
@@ -48,7 +48,7 @@ static void the_engine_outranks_the_operator_who_outranks_the_peers(void)
 /* The engine gets only two requests more than the limit, as under admission control. */
 static void reports_correct_any_prior_in_both_directions(void)
 {
-    CU_ASSERT_FATAL(gv_load_new(&table) == GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_load_new(&table), GV_OK);
     for (uint32_t i = 0; i < 27; i++) {
         for (uint32_t slots = 1; slots <= 256; slots += 17) {
             gv_load_reset(table, 0);
@@ -66,7 +66,7 @@ static void reports_correct_any_prior_in_both_directions(void)
 
 static void full_memory_limits_the_batch_only_until_a_larger_one_runs(void)
 {
-    CU_ASSERT_FATAL(gv_load_new(&table) == GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_load_new(&table), GV_OK);
     gv_batch_limit_set_prior(table, 0, GV_SOURCE_ENGINE, 4096);
     hear(7, 1, 950);
     hear(7, 1, 950);
@@ -78,7 +78,7 @@ static void full_memory_limits_the_batch_only_until_a_larger_one_runs(void)
 
 static void the_limit_of_another_node_is_adopted_once_unless_it_is_refuted(void)
 {
-    CU_ASSERT_FATAL(gv_load_new(&table) == GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_load_new(&table), GV_OK);
     hear(8, 0, 0);
     for (uint32_t limit = 7; limit <= 9; limit++) {
         gv_batch_limit_adopt(table, 0, limit);
@@ -90,7 +90,7 @@ static void the_limit_of_another_node_is_adopted_once_unless_it_is_refuted(void)
 /* Routing keeps a worker within its limit, so no larger batch would refute a false one. */
 static void a_queue_that_two_reports_show_by_chance_leaves_no_limit(void)
 {
-    CU_ASSERT_FATAL(gv_load_new(&table) == GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_load_new(&table), GV_OK);
     for (uint32_t batch = 1; batch < 200; batch += 1 + batch / 2) {
         for (uint32_t waiting = 1; waiting <= 3; waiting++) {
             for (uint32_t earlier = batch; earlier <= 2 * batch; earlier += batch) {
@@ -101,8 +101,11 @@ static void a_queue_that_two_reports_show_by_chance_leaves_no_limit(void)
                 hear(batch, waiting, 0);
                 CU_ASSERT_EQUAL(is_limit(batch, GV_SOURCE_MEASURED), earlier == batch);
                 hear(batch, 0, 0);
-                CU_ASSERT(earlier == batch && waiting == 3 ? is_limit(batch, GV_SOURCE_MEASURED)
-                                                           : is_limit(512, GV_SOURCE_ENGINE));
+                if (earlier == batch && waiting == 3) {
+                    CU_ASSERT(is_limit(batch, GV_SOURCE_MEASURED));
+                } else {
+                    CU_ASSERT(is_limit(512, GV_SOURCE_ENGINE));
+                }
             }
         }
     }
@@ -131,7 +134,7 @@ static void poll_in_lockstep(uint32_t running, uint32_t waiting, bool is_remote,
 
 static void streams_refute_a_queue_that_every_poll_finds_in_lockstep(void)
 {
-    CU_ASSERT_FATAL(gv_load_new(&table) == GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_load_new(&table), GV_OK);
     for (uint32_t running = 1; running < 200; running += 1 + running / 2) {
         for (uint32_t i = 0; i < 16; i++) {
             bool is_remote = i & 1, is_full = i & 2;

@@ -44,7 +44,7 @@ static double contention_after(uint32_t blocks, uint32_t pause_s, uint32_t cache
 
 static void only_the_misses_of_quick_returns_to_an_overfull_worker_start_swapping(void)
 {
-    CU_ASSERT(contention_after(2 * LIMIT, 1, 0) > 1);
+    GV_ASSERT_THAT(contention_after(2 * LIMIT, 1, 0), >, 1);
     CU_ASSERT_EQUAL(contention_after(2 * LIMIT, HORIZON_S + 1, 0), 0);
     CU_ASSERT_EQUAL(contention_after(2 * LIMIT, 1, SESSION), 0);
 }
@@ -156,8 +156,8 @@ static void short_requests_of_any_size_get_a_bounded_share(void)
             CU_ASSERT_EQUAL(reason_of(count + 1, 2, 0, behind), GV_HOLD_NONE);
         }
         /* The share is a mean over a minute, so that of one minute is there at the start. */
-        CU_ASSERT(passed_ms > 0.01 * count * gap_ms &&
-                  passed_ms <= 0.15 * (count * gap_ms + 60000));
+        GV_ASSERT_THAT(passed_ms, >, 0.01 * count * gap_ms);
+        GV_ASSERT_THAT(passed_ms, <=, 0.15 * (count * gap_ms + 60000));
         close_node(&node);
     }
 }
@@ -278,7 +278,7 @@ static void the_gauge_of_the_engine_bounds_what_overlapping_turns_count(void)
     gv_load_hear(swapper.load, 0,
                  &(struct gv_load_report){.at_ms = 1, .running = 20, .usage_permille = 120});
     for (int i = 0; i < 2; i++) {
-        CU_ASSERT(set_of(0).blocks >= 120 && set_of(0).blocks <= 200);
+        GV_ASSERT_BETWEEN(set_of(0).blocks, 120, 200);
         node.now_ms += UINT64_C(2000) * HORIZON_S;
     }
     for (uint32_t i = 0; i < 20; i++) {

@@ -104,7 +104,7 @@ static void converge(struct node *nodes)
 {
     bool has_news = true;
     for (uint32_t round = 0; has_news; round++) {
-        CU_ASSERT_FATAL(round < 10);
+        GV_ASSERT_THAT_FATAL(round, <, 10);
         has_news = false;
         for (uint32_t i = 0; i < NODES * NODES; i++) {
             has_news = deliver(nodes, i / NODES, i % NODES, false) || has_news;

@@ -25,10 +25,11 @@ static void begin(void)
                                          .block_bytes = BLOCK_BYTES,
                                          .report_stale_ms = 1000000};
     demand = gv_demand_new();
-    CU_ASSERT_FATAL(demand != NULL && gv_registry_new(&sources.registry) == GV_OK &&
-                    gv_load_new(&sources.load) == GV_OK &&
-                    gv_queues_new(&sources.queues) == GV_OK &&
-                    gv_tries_new(limits, &sources.tries) == GV_OK);
+    CU_ASSERT_PTR_NOT_NULL_FATAL(demand);
+    CU_ASSERT_EQUAL_FATAL(gv_registry_new(&sources.registry), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_load_new(&sources.load), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_queues_new(&sources.queues), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_tries_new(limits, &sources.tries), GV_OK);
 }
 
 static void end(void)
@@ -50,8 +51,8 @@ static uint32_t add(enum gv_pool pool, uint32_t engine, int rank, uint32_t model
         (void)snprintf(worker.url + len, sizeof worker.url - (size_t)len, "@%d", rank);
     }
     uint32_t index = 0;
-    CU_ASSERT(gv_registry_put(sources.registry, &worker) == GV_OK &&
-              gv_registry_index(sources.registry, gv_slice_text(worker.url), &index) == GV_OK);
+    CU_ASSERT_EQUAL(gv_registry_put(sources.registry, &worker), GV_OK);
+    CU_ASSERT_EQUAL(gv_registry_index(sources.registry, gv_slice_text(worker.url), &index), GV_OK);
     return index;
 }
 
@@ -155,7 +156,8 @@ static void unequal_engines_count_as_their_mean(void)
     }
     pass(1000);
     struct gv_need need = need_of(GV_POOL_DECODE, "m");
-    CU_ASSERT(need.engines == 6 && need.deciding == GV_DEMAND_MEMORY);
+    CU_ASSERT_EQUAL(need.engines, 6);
+    CU_ASSERT_EQUAL(need.deciding, GV_DEMAND_MEMORY);
     CU_ASSERT_EQUAL(need.parts[GV_DEMAND_PREFILL], 0);
     end();
 }
@@ -166,7 +168,8 @@ static void a_backlog_of_prompts_decides_in_a_prefill_pool(void)
     gv_load_set_remote(sources.load, add(GV_POOL_PREFILL, 0, -1, 1), 2, 1000000);
     pass(1000);
     struct gv_need need = need_of(GV_POOL_PREFILL, "m");
-    CU_ASSERT(need.engines >= 2 && need.deciding == GV_DEMAND_PREFILL);
+    GV_ASSERT_THAT(need.engines, >=, 2);
+    CU_ASSERT_EQUAL(need.deciding, GV_DEMAND_PREFILL);
     end();
 }
 
@@ -182,7 +185,8 @@ static void the_working_set_counts_until_its_horizon_has_passed(void)
     give("regular::m", worker, 1, 800);
     pass(WINDOW_MS);
     struct gv_need need = need_of(GV_POOL_REGULAR, "m");
-    CU_ASSERT(need.engines == 2 && need.deciding == GV_DEMAND_WORKING_SET);
+    CU_ASSERT_EQUAL(need.engines, 2);
+    CU_ASSERT_EQUAL(need.deciding, GV_DEMAND_WORKING_SET);
     pass(2 * WINDOW_MS);
     CU_ASSERT_EQUAL(need_of(GV_POOL_REGULAR, "m").engines, 0);
     end();
@@ -259,7 +263,9 @@ static void neither_a_copied_report_nor_a_batch_below_a_recent_one_shows_a_limit
         CU_ASSERT_EQUAL(gv_batch_limit_of(sources.load, worker).requests, GV_LOAD_SLOTS_UNKNOWN);
         report.running = running;
         for (int i = 0; i < 32; i++, report.at_ms++) {
-            CU_ASSERT(i > 10 || firm_limit(worker) == GV_LOAD_SLOTS_UNKNOWN);
+            if (i <= 10) {
+                CU_ASSERT_EQUAL(firm_limit(worker), GV_LOAD_SLOTS_UNKNOWN);
+            }
             report.progress += 2;
             gv_load_hear(sources.load, worker, &report);
         }

@@ -58,7 +58,8 @@ static void a_model_is_remembered_for_its_time_after_the_last_departure(void)
     gv_departed_models_tick(departed, 600 + KEEP_MS - 1, KEEP_MS);
     CU_ASSERT_TRUE(has("org::m") && !has("org") && !has(""));
     CU_ASSERT_TRUE(gv_departed_models_next(departed, &cursor, &pool, model));
-    CU_ASSERT_TRUE(pool == GV_POOL_DECODE && strcmp(model, "org::m") == 0);
+    CU_ASSERT_EQUAL(pool, GV_POOL_DECODE);
+    CU_ASSERT_STRING_EQUAL(model, "org::m");
     CU_ASSERT_FALSE(gv_departed_models_next(departed, &cursor, &pool, model));
     gv_departed_models_tick(departed, 600 + KEEP_MS, KEEP_MS);
     CU_ASSERT_FALSE(has("org::m"));

@@ -28,10 +28,10 @@ static void begin(void)
                                            .on_estimate = on_estimate,
                                            .owner = &last};
     remote[0] = (struct gv_load_prompts){.bytes = 0};
-    CU_ASSERT_FATAL(gv_registry_new(&options.registry) == GV_OK &&
-                    gv_registry_put(options.registry, &worker) == GV_OK &&
-                    gv_load_new(&options.load) == GV_OK &&
-                    gv_tries_new(limits, &options.tries) == GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_registry_new(&options.registry), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_registry_put(options.registry, &worker), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_load_new(&options.load), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_tries_new(limits, &options.tries), GV_OK);
     estimator = (struct gv_estimator){.options = options};
 }
 

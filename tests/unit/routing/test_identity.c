@@ -120,8 +120,10 @@ static void session_knows_its_worker_and_the_turns_there(void)
     for (uint32_t turn = 1; turn < 100; turn++) {
         world.worker = turn / 7;
         struct gv_session session = send(0, 1, 100 + 30 * turn);
-        CU_ASSERT(session.turns == turn && session.stamp == turn);
-        CU_ASSERT(session.worker == (turn - 1) / 7 && session.turns_here == (turn - 1) % 7 + 1);
+        CU_ASSERT_EQUAL(session.turns, turn);
+        CU_ASSERT_EQUAL(session.stamp, turn);
+        CU_ASSERT_EQUAL(session.worker, (turn - 1) / 7);
+        CU_ASSERT_EQUAL(session.turns_here, (turn - 1) % 7 + 1);
     }
     close_world();
 }
@@ -143,7 +145,10 @@ static void rollouts_of_one_prompt_are_told_apart_by_their_keys(void)
     for (uint32_t turn = 0; turn < 3; turn++) {
         for (world.name = 1; world.name < 8; world.name++) {
             struct gv_session session = send(500, world.name, 500 + 100 * turn);
-            CU_ASSERT(session.turns == turn && (turn == 0 || session.id == ids[world.name]));
+            CU_ASSERT_EQUAL(session.turns, turn);
+            if (turn != 0) {
+                CU_ASSERT_EQUAL(session.id, ids[world.name]);
+            }
             ids[world.name] = session.id;
         }
     }
@@ -162,7 +167,8 @@ static void two_lines_that_both_go_on_become_two_sessions(void)
         for (uint32_t turn = 0; turn < 10; turn++) {
             CU_ASSERT_EQUAL(send(shared, 1, 700 + 200 * turn).id, id);
             struct gv_session second = send(shared, 2, 800 + 200 * turn);
-            CU_ASSERT(second.turns > 0 && (second.id == id) == (turn == 0));
+            GV_ASSERT_THAT(second.turns, >, 0);
+            CU_ASSERT_EQUAL((second.id == id), (turn == 0));
         }
         close_world();
     }
@@ -192,7 +198,11 @@ static void mebibyte_outlasts_two_thousand_requests_and_then_forgets(void)
         for (uint32_t seed = 0; seed < 100; seed++) {
             found += send(0, seed, 400).turns;
         }
-        CU_ASSERT(count == 2000 ? found >= 90 : found == 0);
+        if (count == 2000) {
+            GV_ASSERT_THAT(found, >=, 90);
+        } else {
+            CU_ASSERT_EQUAL(found, 0);
+        }
         close_world();
     }
 }
@@ -219,8 +229,8 @@ static void pausing_sessions_outlast_any_flood_of_single_requests_and_of_turns(v
     CU_ASSERT_EQUAL(play(0, 270, 2, 2), 270);
     for (uint32_t i = 0; i < 2; i++) {
         struct gv_sessions_stats stats = gv_sessions_stats(world.nodes[i]);
-        CU_ASSERT(stats.records[GV_RECORD_SESSION] == 300 &&
-                  stats.evictions[GV_RECORD_SESSION] == 0);
+        CU_ASSERT_EQUAL(stats.records[GV_RECORD_SESSION], 300);
+        CU_ASSERT_EQUAL(stats.evictions[GV_RECORD_SESSION], 0);
         CU_ASSERT_EQUAL(stats.records[GV_RECORD_FIRST_TURN] + stats.evictions[GV_RECORD_FIRST_TURN],
                         20000);
     }
@@ -242,8 +252,8 @@ static void table_grows_with_the_fleet_up_to_its_memory(void)
         (void)play(5 * limit + 1, 2 * limit, 0, 0);
         struct gv_sessions_stats stats = gv_sessions_stats(world.nodes[0]);
         CU_ASSERT_DOUBLE_EQUAL(stats.records[GV_RECORD_SESSION], limit, 2);
-        CU_ASSERT(stats.evictions[GV_RECORD_SESSION] > 0 &&
-                  stats.evicted_age_s[GV_RECORD_SESSION] > limit);
+        GV_ASSERT_THAT(stats.evictions[GV_RECORD_SESSION], >, 0);
+        GV_ASSERT_THAT(stats.evicted_age_s[GV_RECORD_SESSION], >, limit);
         CU_ASSERT_EQUAL(play(0, 10, 3, 3), 0);
         close_world();
     }
@@ -259,14 +269,16 @@ static void turn_that_doubles_the_table_changes_few_entries_and_loses_no_session
     const struct gv_turn_table *table = world.nodes[0];
     for (uint32_t room = 1024; room <= sizeof before / sizeof *before; room *= 2) {
         sent += play(sent, room - sent, 0, 0);
-        CU_ASSERT_FATAL(table->room == room && table->count == room);
+        CU_ASSERT_EQUAL_FATAL(table->room, room);
+        CU_ASSERT_EQUAL_FATAL(table->count, room);
         memcpy(before, table->entries, room * sizeof *before);
         sent += play(sent, 1, 0, 0);
         uint32_t changed = 0;
         for (uint32_t i = 0; i < room; i++) {
             changed += memcmp(&before[i], &table->entries[i], sizeof *before) != 0;
         }
-        CU_ASSERT(table->room == 2 * room && changed < 100);
+        CU_ASSERT_EQUAL(table->room, 2 * room);
+        GV_ASSERT_THAT(changed, <, 100);
     }
     CU_ASSERT_EQUAL(play(0, sent, 1, 1), sent);
     close_world();
@@ -289,7 +301,7 @@ static void new_sessions_begin_in_a_table_full_of_long_ones(void)
 {
     open_world(MIB / 8);
     (void)play(0, 100, 0, 60);
-    CU_ASSERT(play(100, 100, 0, 1) >= 90);
+    GV_ASSERT_THAT(play(100, 100, 0, 1), >=, 90);
     close_world();
 }
 
@@ -302,7 +314,8 @@ static void repeated_prompt_adds_no_turn_and_knows_its_model_if_it_has_responses
         for (uint32_t i = 0; i < 4; i++) {
             struct gv_session session = send(0, world.history_bytes, 500);
             bool is_known = i > 0 && world.history_bytes > 0;
-            CU_ASSERT(session.turns == 0 && gv_session_was_at(&session, &leg) == is_known);
+            CU_ASSERT_EQUAL(session.turns, 0);
+            CU_ASSERT_EQUAL(gv_session_was_at(&session, &leg), is_known);
             CU_ASSERT_EQUAL(session.stamp, is_known ? world.stamp - 1 : 0);
         }
     }
@@ -317,15 +330,17 @@ static void note_of_version_1_has_fixed_bytes_and_is_read_only_whole(void)
     struct gv_marks marks = {.count = 0};
     uint8_t rejections = 0;
     gv_turn_note_encode(fields, 3, &marks);
-    CU_ASSERT(marks.note_bytes == sizeof bytes + 1 && marks.note[sizeof bytes] == 3);
+    CU_ASSERT_EQUAL(marks.note_bytes, sizeof bytes + 1);
+    CU_ASSERT_EQUAL(marks.note[sizeof bytes], 3);
     gv_turn_note_encode(fields, 0, &marks);
-    CU_ASSERT(marks.note_bytes == sizeof bytes && memcmp(marks.note, bytes, sizeof bytes) == 0);
+    CU_ASSERT_EQUAL(marks.note_bytes, sizeof bytes);
+    CU_ASSERT_EQUAL(memcmp(marks.note, bytes, sizeof bytes), 0);
     for (uint8_t len = 0; len <= GV_MARKS_NOTE_BYTES; len++) {
         marks.note_bytes = len;
         CU_ASSERT_EQUAL(gv_turn_note_decode(&marks, read, &rejections), len >= sizeof bytes);
         CU_ASSERT_EQUAL(rejections, len > sizeof bytes ? 3 : 0);
     }
-    CU_ASSERT(memcmp(read, fields, sizeof read) == 0);
+    CU_ASSERT_EQUAL(memcmp(read, fields, sizeof read), 0);
     marks.note[0] += 0x40;
     CU_ASSERT_FALSE(gv_turn_note_decode(&marks, read, &rejections));
 }

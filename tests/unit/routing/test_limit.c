@@ -71,7 +71,7 @@ static void a_reported_size_that_misses_confirm_is_not_probed(void)
 {
     begin();
     add(10, 0.9 * CAPACITY, false);
-    CU_ASSERT(limit() > 1.2 * CAPACITY);
+    GV_ASSERT_THAT(limit(), >, 1.2 * CAPACITY);
     add(1, 1.2 * CAPACITY, true);
     CU_ASSERT_EQUAL(limit(), LIMIT);
     close_node(&node);
@@ -277,9 +277,11 @@ static void the_samples_and_the_backoff_of_another_node_count_once(void)
     for (int i = 0; i < 2; i++) {
         gv_swap_apply_record(&swapper, 0, &record, &known, wall_ms());
         review();
-        CU_ASSERT(limit() == there && there <= 500);
+        CU_ASSERT_EQUAL(limit(), there);
+        GV_ASSERT_THAT(there, <=, 500);
     }
-    CU_ASSERT(total_of(cache()->misses) == 9 && own.samples.count == 0);
+    CU_ASSERT_EQUAL(total_of(cache()->misses), 9);
+    CU_ASSERT_EQUAL(own.samples.count, 0);
     CU_ASSERT_EQUAL(own.backoff_until, record.backoff_until);
     close_node(&node);
 }
@@ -292,7 +294,8 @@ static void each_fall_of_the_limit_of_an_old_node_is_a_miss(void)
         const struct gv_swap_record record = {.fell_at = now_stamp() + i / 2, .limit = 500 - i / 2};
         gv_swap_apply_record(&swapper, 0, &record, &known, wall_ms());
     }
-    CU_ASSERT(total_of(cache()->misses) == 9 && limit() <= 500);
+    CU_ASSERT_EQUAL(total_of(cache()->misses), 9);
+    GV_ASSERT_THAT(limit(), <=, 500);
     close_node(&node);
 }
 
@@ -309,7 +312,8 @@ static void the_measurements_of_version_0_5_keep_their_distances(void)
     begin();
     gv_measurements_decode(&swapper, 0, gv_slice_of(&saved, sizeof saved), wall_ms());
     CU_ASSERT_DOUBLE_EQUAL(limit(), 304, 30);
-    CU_ASSERT(total_of(cache()->hits) == 20 && total_of(cache()->misses) == 21);
+    CU_ASSERT_EQUAL(total_of(cache()->hits), 20);
+    CU_ASSERT_EQUAL(total_of(cache()->misses), 21);
     close_node(&node);
 }
 
@@ -350,7 +354,9 @@ static void nonsense_from_another_node_changes_nothing(void)
     for (size_t i = 0; i < sizeof records / sizeof records[0]; i++) {
         gv_swap_apply_record(&swapper, 0, &records[i], &known, wall_ms());
         (void)gv_swap_review(&swapper, 0, wall_ms() + i * 1000, &own);
-        CU_ASSERT(own.backoff_until == 0 && limit() == LIMIT && set_of(0).blocks == SESSION);
+        CU_ASSERT_EQUAL(own.backoff_until, 0);
+        CU_ASSERT_EQUAL(limit(), LIMIT);
+        CU_ASSERT_EQUAL(set_of(0).blocks, SESSION);
         CU_ASSERT(gv_swap_has_reuse(node.placement.load, 0));
     }
     close_node(&node);

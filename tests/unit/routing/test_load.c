@@ -108,7 +108,7 @@ static void only_requests_that_found_no_queue_lower_the_prefill_speed(void)
     for (served.queued_bytes = 100; served.queued_bytes > 0; served.queued_bytes--) {
         CU_ASSERT_EQUAL(prefill_after(table, served), 64);
     }
-    CU_ASSERT(prefill_after(table, served) > 60);
+    GV_ASSERT_THAT(prefill_after(table, served), >, 60);
     for (int i = 0; i < 2 * (int)GV_HALF_LIFE_ANSWERS; i++) {
         gv_load_note_served(table, 1, &served);
     }

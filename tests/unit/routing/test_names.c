@@ -130,7 +130,8 @@ static void shares_follow_the_weights_and_a_raised_weight_only_attracts(void)
         }
         CU_ASSERT_EQUAL(strays, 0);
         for (uint32_t i = 0; i < count; i++) {
-            CU_ASSERT(labs(got[i] - (long)(DRAWS * rule.targets[i].weight / sum)) < DRAWS / 100);
+            GV_ASSERT_THAT(labs(got[i] - (long)(DRAWS * rule.targets[i].weight / sum)), <,
+                           DRAWS / 100);
         }
         CU_ASSERT_PTR_NULL(strchr(resolved(before, "x", 0), 'c'));
         gv_names_free(before);
@@ -148,9 +149,11 @@ static void a_side_is_followed_by_its_fallback_and_then_by_the_other_sides(void)
     CU_ASSERT_STRING_EQUAL(resolved(names, "x", 1), "acbd");
     gv_names_reach(names, gv_names_find(names, gv_slice_text("x")), &choices);
     CU_ASSERT_EQUAL_FATAL(choices.count, 5);
-    CU_ASSERT(choices.list[1].wait_ms == 1000 && choices.list[2].wait_ms == 0);
+    CU_ASSERT_EQUAL(choices.list[1].wait_ms, 1000);
+    CU_ASSERT_EQUAL(choices.list[2].wait_ms, 0);
     CU_ASSERT(choices.list[3].is_idle && !choices.list[4].is_idle);
-    CU_ASSERT(choices.list[4].wait_ms == 2000 && choices.list[4].relieves_from == 0);
+    CU_ASSERT_EQUAL(choices.list[4].wait_ms, 2000);
+    CU_ASSERT_EQUAL(choices.list[4].relieves_from, 0);
     gv_names_free(names);
 }
 

@@ -29,7 +29,7 @@ static void a_worker_is_frozen_at_the_limit_or_when_its_prefill_is_overdue(void)
     CU_ASSERT_EQUAL(frozen_after_ms(facts, 0), LIMIT_MS);
     for (uint64_t ms = START_MS; ms < 60000; ms += 700) {
         uint64_t delay_ms = START_MS + frozen_after_ms(facts, ms) - ms;
-        CU_ASSERT(delay_ms >= LIMIT_MS && delay_ms <= LIMIT_MS + LIMIT_MS / GV_FREEZE_POLLS);
+        GV_ASSERT_BETWEEN(delay_ms, LIMIT_MS, LIMIT_MS + LIMIT_MS / GV_FREEZE_POLLS);
     }
     facts.prefill_ms = 47000;
     CU_ASSERT_EQUAL(frozen_after_ms(facts, 0), 47000);

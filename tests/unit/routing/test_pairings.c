@@ -45,7 +45,9 @@ static void avoidance_ends_and_doubles_up_to_its_limit(void)
         CU_ASSERT_FALSE(gv_pairings_avoids_any(pairings, now_ms));
         CU_ASSERT_EQUAL(gv_pairings_judge(pairings, 0, 1, now_ms), GV_PAIRING_DOUBTED);
         uint32_t next_ms = gv_pairings_note_failure(pairings, 0, 1, now_ms);
-        CU_ASSERT(next_ms == 2 * avoid_ms || next_ms == GV_PAIRINGS_AVOID_MAX_MS);
+        if (next_ms != 2 * avoid_ms) {
+            CU_ASSERT_EQUAL(next_ms, GV_PAIRINGS_AVOID_MAX_MS);
+        }
         avoid_ms = next_ms;
     }
     CU_ASSERT_EQUAL(avoid_ms, GV_PAIRINGS_AVOID_MAX_MS);
@@ -94,7 +96,7 @@ static void random_fleets_are_learnt_with_few_failures_also_after_a_change(void)
                     failure_counts[i >= 200 * size] += 1;
                 }
             }
-            CU_ASSERT(failure_counts[0] <= 20 * size);
+            GV_ASSERT_THAT(failure_counts[0], <=, 20 * size);
             CU_ASSERT_EQUAL(failure_counts[1], 0);
         }
         gv_pairings_free(pairings);

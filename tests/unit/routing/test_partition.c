@@ -98,11 +98,11 @@ static void a_cache_is_not_probed_while_a_partition_hides_its_misses(void)
     (void)gv_engine_cache_size(cache, CAPACITY, true);
     set_contention(WORKERS - 1, 2);
     CU_ASSERT_FALSE(applies_to_turn(lost, SESSION, false));
-    CU_ASSERT(set_of(WORKERS - 1).limit > CAPACITY);
+    GV_ASSERT_THAT(set_of(WORKERS - 1).limit, >, CAPACITY);
     CU_ASSERT_TRUE(applies_to_turn(lost, SESSION + 5, false));
     CU_ASSERT_EQUAL(set_of(WORKERS - 1).limit, LIMIT);
     CU_ASSERT_FALSE(applies_to_turn(alone, SESSION + 5, false));
-    CU_ASSERT(set_of(WORKERS - 1).limit > CAPACITY);
+    GV_ASSERT_THAT(set_of(WORKERS - 1).limit, >, CAPACITY);
     close_node(&node);
 }
 

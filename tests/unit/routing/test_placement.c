@@ -190,8 +190,10 @@ static void dry_pick_names_what_the_next_request_gets(void)
             set_prompt(&node, gv_prng_next(&prng) % 8);
             struct gv_pick named = pick(&node, true, &dry);
             struct gv_pick got = pick(&node, false, &real);
-            CU_ASSERT(named.result == got.result && named.worker == got.worker &&
-                      dry.panics == real.panics && !dry.has_load);
+            CU_ASSERT_EQUAL(named.result, got.result);
+            CU_ASSERT_EQUAL(named.worker, got.worker);
+            CU_ASSERT_EQUAL(dry.panics, real.panics);
+            CU_ASSERT_FALSE(dry.has_load);
             refused += got.result != GV_PICK_PLACED;
             panicked += real.panics;
             if (got.result == GV_PICK_PLACED) {
@@ -202,7 +204,8 @@ static void dry_pick_names_what_the_next_request_gets(void)
         }
         close_node(&node);
     }
-    CU_ASSERT(refused > 100 && panicked > 100);
+    GV_ASSERT_THAT(refused, >, 100);
+    GV_ASSERT_THAT(panicked, >, 100);
 }
 
 /* Send three prompts when they are new, cached, and lost but for `lost_tokens`. Returns what the

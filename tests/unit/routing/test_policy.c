@@ -47,7 +47,8 @@ static void requests_without_a_prompt_are_spread_over_all_workers(void)
             given[decide(&fixture, "regular::m", NULL, 0).worker]++;
         }
         for (int i = 0; i < 4; i++) {
-            CU_ASSERT_TRUE(given[i] > 150 && given[i] < 350);
+            GV_ASSERT_THAT(given[i], >, 150);
+            GV_ASSERT_THAT(given[i], <, 350);
         }
         fixture_free(&fixture);
     }
@@ -118,7 +119,7 @@ static void a_stalled_worker_gets_next_to_nothing(void)
             gv_load_give(fixture.load, worker, 0);
         }
     }
-    CU_ASSERT_TRUE(stalled <= 2);
+    GV_ASSERT_THAT(stalled, <=, 2);
     fixture_free(&fixture);
 }
 
@@ -136,7 +137,7 @@ static void unique_prompts_are_spread_even_without_load(void)
         given[worker]++;
     }
     for (int i = 0; i < 4; i++) {
-        CU_ASSERT_TRUE(given[i] < 350);
+        GV_ASSERT_THAT(given[i], <, 350);
     }
     fixture_free(&fixture);
 }
@@ -184,7 +185,8 @@ static void alternate(struct fixture *fixture, struct gv_policy *prefill, struct
 {
     uint32_t first_prefill = decide_in_pool(fixture, prefill, true);
     uint32_t first_decode = decide_in_pool(fixture, decode, false);
-    CU_ASSERT_TRUE(first_prefill < 4 && first_decode >= 4);
+    GV_ASSERT_THAT(first_prefill, <, 4);
+    GV_ASSERT_THAT(first_decode, >=, 4);
     for (int i = 0; i < 1000; i++) {
         CU_ASSERT_EQUAL(decide_in_pool(fixture, prefill, true), first_prefill);
         CU_ASSERT_EQUAL(decide_in_pool(fixture, decode, false), first_decode);
@@ -231,7 +233,9 @@ static void least_load_spreads_requests_over_equally_loaded_workers(void)
         given[decide(&fixture, "regular::m", NULL, 0).worker]++;
     }
     CU_ASSERT_EQUAL(given[1], 0);
-    CU_ASSERT_TRUE(given[0] > 200 && given[2] > 200 && given[3] > 200);
+    GV_ASSERT_THAT(given[0], >, 200);
+    GV_ASSERT_THAT(given[2], >, 200);
+    GV_ASSERT_THAT(given[3], >, 200);
     fixture_free(&fixture);
 }
 

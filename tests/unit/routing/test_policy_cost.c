@@ -247,7 +247,7 @@ static void a_shared_prefix_with_answers_in_it_is_copied_too(void)
         given[worker] += 1;
     }
     for (int i = 0; i < 4; i++) {
-        CU_ASSERT(given[i] >= 3 && given[i] <= 9);
+        GV_ASSERT_BETWEEN(given[i], 3, 9);
     }
     fixture_free(&fixture);
 }
@@ -275,7 +275,7 @@ static void requests_with_a_common_system_prompt_are_spread_over_all_workers(voi
             given[worker] += 1;
         }
         for (uint32_t i = 0; i < count; i++) {
-            CU_ASSERT_TRUE(given[i] >= 50 && given[i] <= 150);
+            GV_ASSERT_BETWEEN(given[i], 50, 150);
         }
         fixture_free(&fixture);
     }
@@ -336,7 +336,8 @@ static void a_hot_prefix_is_replicated_under_load(void)
         given[decision.worker] += 1;
     }
     for (int i = 0; i < 4; i++) {
-        CU_ASSERT_TRUE(given[i] > 35 && given[i] < 65);
+        GV_ASSERT_THAT(given[i], >, 35);
+        GV_ASSERT_THAT(given[i], <, 65);
     }
     fixture_free(&fixture);
 }
@@ -425,7 +426,8 @@ static void a_decode_worker_that_holds_the_prompt_is_chosen_like_a_regular_one(v
             kept += worker == holder;
             take(&fixture, holder, 1);
         }
-        CU_ASSERT(kept > 4 && kept < 64);
+        GV_ASSERT_THAT(kept, >, 4);
+        GV_ASSERT_THAT(kept, <, 64);
         fixture_free(&fixture);
     }
 }
@@ -457,15 +459,15 @@ static uint32_t count_at_decode_holder(uint32_t shared, uint64_t answered_bytes)
 
 static void a_system_prompt_does_not_draw_new_conversations_to_one_decode_worker(void)
 {
-    CU_ASSERT(count_at_decode_holder(2, 0) < 40);
-    CU_ASSERT(count_at_decode_holder(10, 0) < 40);
+    GV_ASSERT_THAT(count_at_decode_holder(2, 0), <, 40);
+    GV_ASSERT_THAT(count_at_decode_holder(10, 0), <, 40);
     CU_ASSERT_EQUAL(count_at_decode_holder(11, 0), 100);
 }
 
 static void a_short_history_keeps_its_decode_worker(void)
 {
     CU_ASSERT_EQUAL(count_at_decode_holder(2, 2 * BLOCK), 100);
-    CU_ASSERT(count_at_decode_holder(2, 3 * BLOCK) < 40);
+    GV_ASSERT_THAT(count_at_decode_holder(2, 3 * BLOCK), <, 40);
 }
 
 /* Equal tries and loads, but different random bits. */

@@ -25,7 +25,7 @@ static void prefix_hash_only_depends_on_the_leading_blocks(void)
         fill(&fixture.prng, chain + 3, 1);
         apart += decide(&fixture, "regular::m", chain, 10).worker != first.worker;
     }
-    CU_ASSERT_TRUE(apart > 70);
+    GV_ASSERT_THAT(apart, >, 70);
     fixture_free(&fixture);
 }
 
@@ -45,7 +45,8 @@ static void prefix_hash_is_equal_on_all_nodes_and_spreads_prompts(void)
         given[worker] += 1;
     }
     for (uint32_t i = 0; i < 8; i++) {
-        CU_ASSERT_TRUE(given[i] > 60 && given[i] < 150);
+        GV_ASSERT_THAT(given[i], >, 60);
+        GV_ASSERT_THAT(given[i], <, 150);
     }
     fixture_free(&there);
     fixture_free(&here);
@@ -64,7 +65,11 @@ static void when_a_worker_leaves_only_its_own_prompts_move(void)
         request.eligible = rest;
         request.eligible_count = 7;
         uint32_t without = decide_on(&fixture, request).worker;
-        CU_ASSERT_TRUE(before == 5 ? without != 5 : without == before);
+        if (before == 5) {
+            CU_ASSERT_NOT_EQUAL(without, 5);
+        } else {
+            CU_ASSERT_EQUAL(without, before);
+        }
     }
     fixture_free(&fixture);
 }
@@ -76,7 +81,7 @@ static void a_hot_prompt_stays_within_the_load_bound_of_its_worker(void)
     fill(&fixture.prng, chain, 4);
     for (uint32_t sent = 0; sent < 400; sent++) {
         struct gv_decision decision = decide(&fixture, "regular::m", chain, 4);
-        CU_ASSERT_TRUE((double)decision.load + 1 <= 1.25 * (double)sent / 4 + 1);
+        GV_ASSERT_THAT((double)decision.load + 1, <=, 1.25 * (double)sent / 4 + 1);
         take(&fixture, decision.worker, 1);
     }
     fixture_free(&fixture);
@@ -130,8 +135,11 @@ static void each_bucket_gets_about_the_same_number_of_bytes(void)
     uint64_t sum = bytes_of[0] + bytes_of[1] + bytes_of[2] + bytes_of[3];
     for (uint32_t i = 0; i < 4; i++) {
         double share = (double)bytes_of[i] / (double)sum;
-        CU_ASSERT_TRUE(share > 0.2 && share < 0.3);
-        CU_ASSERT_TRUE(i == 0 || longest[i - 1] < shortest[i] + shortest[i] / 5);
+        GV_ASSERT_THAT(share, >, 0.2);
+        GV_ASSERT_THAT(share, <, 0.3);
+        if (i != 0) {
+            GV_ASSERT_THAT(longest[i - 1], <, shortest[i] + shortest[i] / 5);
+        }
     }
     fixture_free(&fixture);
 }
@@ -155,7 +163,7 @@ static void a_bucket_beyond_the_load_bound_overflows_to_its_neighbour(void)
     struct fixture fixture = fixture_of("bucket", 4);
     for (uint32_t sent = 0; sent < 200; sent++) { /* all have the same length */
         struct gv_decision decision = send(&fixture, 100, 1);
-        CU_ASSERT_TRUE((double)decision.load + 1 <= 1.25 * (double)sent / 4 + 1);
+        GV_ASSERT_THAT((double)decision.load + 1, <=, 1.25 * (double)sent / 4 + 1);
         take(&fixture, decision.worker, 1);
     }
     fixture_free(&fixture);
@@ -188,7 +196,8 @@ static void bucket_is_random_outside_the_prefill_pool(void)
         given[decision.worker] += 1;
     }
     for (uint32_t i = 0; i < 4; i++) {
-        CU_ASSERT_TRUE(given[i] > 150 && given[i] < 350);
+        GV_ASSERT_THAT(given[i], >, 150);
+        GV_ASSERT_THAT(given[i], <, 350);
     }
     fixture_free(&fixture);
 }

@@ -48,7 +48,12 @@ static void when_a_worker_leaves_only_its_keys_move_and_later_return(void)
         CU_ASSERT_EQUAL(ask(&fixture, key).worker, before.worker);
     }
     for (uint32_t i = 0; i < 8; i++) { /* about 2000 / 8 / 7 = 36 each */
-        CU_ASSERT_TRUE(i == 3 ? moved_to[i] == 0 : moved_to[i] > 10 && moved_to[i] < 80);
+        if (i == 3) {
+            CU_ASSERT_EQUAL(moved_to[i], 0);
+        } else {
+            GV_ASSERT_THAT(moved_to[i], >, 10);
+            GV_ASSERT_THAT(moved_to[i], <, 80);
+        }
     }
     fixture_free(&fixture);
 }
@@ -65,7 +70,7 @@ static void a_busy_key_leaves_its_worker_only_beyond_the_load_bound(void)
         double limit = sent < 10 ? 3 : 1.25 * (double)sent / 4; /* a few requests move no key */
         bool home_may = (double)given[home] <= limit;
         CU_ASSERT_EQUAL(decision.worker == home, home_may);
-        CU_ASSERT_TRUE((double)decision.load <= limit);
+        GV_ASSERT_THAT((double)decision.load, <=, limit);
         take(&fixture, decision.worker, 1);
         given[decision.worker] += 1;
     }
@@ -181,7 +186,8 @@ static void a_key_stores_its_two_latest_workers(void)
     struct gv_policy_request request = {
         .routing_key = 7, .eligible = some, .eligible_count = count};
     uint32_t third = decide_on(&fixture, request).worker;
-    CU_ASSERT_TRUE(third != first && third != second);
+    CU_ASSERT_NOT_EQUAL(third, first);
+    CU_ASSERT_NOT_EQUAL(third, second);
     CU_ASSERT_EQUAL(ask(&fixture, 7).worker, second);
     CU_ASSERT_EQUAL(ask_without(&fixture, 7, second).worker, third);
     fixture_free(&fixture);
@@ -230,12 +236,12 @@ static void many_more_keys_than_the_table_holds_take_no_more_memory(void)
 {
     struct fixture fixture = fixture_with("manual", 8, manual_options(GV_ASSIGN_MIN_GROUP, 64));
     for (uint64_t key = 1; key <= 500; key++) {
-        CU_ASSERT_TRUE(ask_at(&fixture, key, 0).worker < 8);
+        GV_ASSERT_THAT(ask_at(&fixture, key, 0).worker, <, 8);
     }
     size_t before = gv_mem_used(GV_MEM_GENERAL);
     for (uint64_t i = 0; i < 10000; i++) {
         uint64_t key = 1 + gv_prng_next(&fixture.prng) % 500;
-        CU_ASSERT_TRUE(ask_at(&fixture, key, i / 4).worker < 8);
+        GV_ASSERT_THAT(ask_at(&fixture, key, i / 4).worker, <, 8);
     }
     CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_GENERAL), before);
     fixture_free(&fixture);
@@ -268,7 +274,8 @@ static void random_assignments_are_equal_on_all_nodes(void)
         given[worker] += 1;
     }
     for (uint32_t i = 0; i < 8; i++) {
-        CU_ASSERT_TRUE(given[i] > 60 && given[i] < 150);
+        GV_ASSERT_THAT(given[i], >, 60);
+        GV_ASSERT_THAT(given[i], <, 150);
     }
     fixture_free(&there);
     fixture_free(&here);
@@ -311,10 +318,15 @@ static void creating_a_policy_without_memory_fails_and_leaks_nothing(void)
             gv_mem_fail_nth(++failed);
             err = gv_policy_new(names[i], default_options, NULL, NULL, &policy);
             gv_mem_fail_nth(0);
-            CU_ASSERT_TRUE(err == GV_OK || err == GV_ENOMEM);
-            CU_ASSERT_TRUE(err == GV_OK || gv_mem_used(GV_MEM_GENERAL) == before);
+            if (err != GV_OK) {
+                CU_ASSERT_EQUAL(err, GV_ENOMEM);
+            }
+            if (err != GV_OK) {
+                CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_GENERAL), before);
+            }
         }
-        CU_ASSERT_TRUE(failed > 1 && err == GV_OK);
+        GV_ASSERT_THAT(failed, >, 1);
+        CU_ASSERT_EQUAL(err, GV_OK);
         gv_policy_free(policy);
     }
     CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_GENERAL), before);

@@ -89,7 +89,7 @@ static void a_small_table_only_loses_keys_while_many_threads_decide(void)
     options.assignment = GV_ASSIGN_MIN_GROUP;
     options.manual_key_max = KEYS;
     struct fixture fixture = fixture_with("manual", 8, options);
-    CU_ASSERT_TRUE(run(&fixture) > 0);
+    GV_ASSERT_THAT(run(&fixture), >, 0);
     CU_ASSERT_EQUAL(gv_load_own_total(fixture.load), 0);
     fixture_free(&fixture);
 }

@@ -39,7 +39,8 @@ static void a_pull_needs_a_block_and_the_first_may_miss(void)
         CU_ASSERT_EQUAL(choose(block_bytes + 1, 0.1, 1), GV_PULL_PREFIX);
         CU_ASSERT_EQUAL(decision.transfer.is_stored, i > 0);
     }
-    CU_ASSERT(block_bytes > 0 && choose(block_bytes, 0.1, 1) == GV_PULL_NONE);
+    GV_ASSERT_THAT(block_bytes, >, 0);
+    CU_ASSERT_EQUAL(choose(block_bytes, 0.1, 1), GV_PULL_NONE);
     close_node(&node);
 }
 

@@ -35,7 +35,7 @@ static void requests_go_by_class_then_service_then_arrival(void)
     }
     for (size_t i = 0; i < 6; i++) {
         CU_ASSERT_EQUAL(find_first(waiters, 6), order[i]);
-        CU_ASSERT(waiters[order[i]].wake_count > 0);
+        GV_ASSERT_THAT(waiters[order[i]].wake_count, >, 0);
         release(&waiters[order[i]], 100);
     }
     CU_ASSERT_EQUAL(status_of(&waiters[0]).position, GV_POSITION_ALONE);
@@ -96,7 +96,7 @@ static void tenants_that_flood_get_tokens_by_their_weights(void)
         (void)advance(50);
     }
     for (size_t i = 0; i < 3; i++) {
-        CU_ASSERT(fabs(tokens[i] / sum / (weights[i] / 5.5) - 1) < 0.02);
+        GV_ASSERT_THAT(fabs(tokens[i] / sum / (weights[i] / 5.5) - 1), <, 0.02);
     }
     end(waiters, 3);
 }
@@ -109,7 +109,8 @@ static void a_charge_changes_the_order_without_a_tick(void)
     hold(&waiters[0]);
     hold(&waiters[1]);
     gv_queues_charge(queues, KEY, &waiters[0].queued.sender, 1);
-    CU_ASSERT(is_first(&waiters[1]) && waiters[1].wake_count == 1);
+    CU_ASSERT(is_first(&waiters[1]));
+    CU_ASSERT_EQUAL(waiters[1].wake_count, 1);
     end(waiters, 2);
 }
 
@@ -138,7 +139,8 @@ static void only_a_request_that_needs_a_slot_may_pass_the_first(void)
     CU_ASSERT(!status_of(&waiters[0]).keeps_waiting && status_of(&waiters[1]).keeps_waiting);
     CU_ASSERT_FALSE(status_of(&waiters[2]).keeps_waiting);
     uint32_t slots_ms = hold_for(&waiters[0], GV_HOLD_SLOTS);
-    CU_ASSERT(slots_ms > 0 && slots_ms <= memory_ms);
+    GV_ASSERT_THAT(slots_ms, >, 0);
+    GV_ASSERT_THAT(slots_ms, <=, memory_ms);
     (void)hold_for(&waiters[2], GV_HOLD_NONE);
     CU_ASSERT_EQUAL(waiters[2].queued.reason, GV_HOLD_SLOTS);
     CU_ASSERT(status_of(&waiters[2]).keeps_waiting);
@@ -169,7 +171,8 @@ static void other_clients_learn_that_a_tenant_waits_for_slots(void)
     CU_ASSERT_EQUAL(
         gv_queues_hold(queues, KEY, &waiters[0].queued, GV_HOLD_SLOTS, wall_ms, &again_ms), GV_OK);
     CU_ASSERT(status_of(&waiters[1]).has_slot_queue && !status_of(&waiters[1]).is_urgent);
-    CU_ASSERT(status_of(&waiters[2]).is_urgent && status_of(&waiters[2]).length == 1);
+    CU_ASSERT(status_of(&waiters[2]).is_urgent);
+    CU_ASSERT_EQUAL(status_of(&waiters[2]).length, 1);
     CU_ASSERT_FALSE(status_of(&waiters[0]).has_urgent);
     gv_queues_charge(queues, KEY, &waiters[2].queued.sender, 100);
     (void)advance(GV_NOTICE_RENEW_MS);
@@ -233,7 +236,7 @@ static void urgent_requests_go_at_once_and_pay_afterwards(void)
     gv_queues_release(queues, &waiter.queued, &forced, wall_ms);
     hold(&waiter);
     (void)advance(2400 - 1); /* then the debt is a quarter of its wait */
-    CU_ASSERT(status_of(&waiter).credit_ms < forced.cost_ms);
+    GV_ASSERT_THAT(status_of(&waiter).credit_ms, <, forced.cost_ms);
     (void)advance(1);
     CU_ASSERT_EQUAL(status_of(&waiter).credit_ms, UINT64_MAX);
     end(&waiter, 1);
@@ -302,10 +305,11 @@ static void tenants_beyond_the_limit_share_one_flow(void)
         hold(&waiters[i]);
     }
     const struct waiter *last = &waiters[GV_QUEUE_FLOWS_MAX - 1];
-    CU_ASSERT(last[0].queued.flow != last[1].queued.flow);
-    CU_ASSERT(last[1].queued.flow == last[2].queued.flow);
+    CU_ASSERT_NOT_EQUAL(last[0].queued.flow, last[1].queued.flow);
+    CU_ASSERT_EQUAL(last[1].queued.flow, last[2].queued.flow);
     CU_ASSERT_EQUAL(gv_queues_flows(queues, KEY, wall_ms, &largest, 1), 1);
-    CU_ASSERT(largest.waiting == 2 && largest.tenant[0] == '\0');
+    CU_ASSERT_EQUAL(largest.waiting, 2);
+    CU_ASSERT_EQUAL(largest.tenant[0], '\0');
     end(waiters, GV_QUEUE_FLOWS_MAX + 2);
 }
 
@@ -322,11 +326,13 @@ static void without_memory_a_request_does_not_wait(void)
         err = gv_queues_hold(queues, KEY, &waiter.queued, GV_HOLD_MEMORY, wall_ms, &again_ms);
         gv_queues_apply_notice(queues, 1, &notice, wall_ms);
         gv_mem_fail_nth(0);
-        CU_ASSERT_FATAL(err == GV_OK || err == GV_ENOMEM);
+        if (err != GV_OK) {
+            CU_ASSERT_EQUAL_FATAL(err, GV_ENOMEM);
+        }
         CU_ASSERT_EQUAL(gv_queued_is_waiting(&waiter.queued), err == GV_OK);
         end(&waiter, 1);
     }
-    CU_ASSERT(n > 2);
+    GV_ASSERT_THAT(n, >, 2);
 }
 
 /* ---- views ---- */
@@ -343,18 +349,23 @@ static void views_say_who_waits_for_how_long_and_for_what(void)
     hold(&waiters[0]);
     (void)advance(100);
     hold(&waiters[1]);
-    CU_ASSERT(gv_queues_view(queues, KEY, wall_ms, &view) && view.reason == GV_HOLD_MEMORY);
+    CU_ASSERT(gv_queues_view(queues, KEY, wall_ms, &view));
+    CU_ASSERT_EQUAL(view.reason, GV_HOLD_MEMORY);
     gv_queues_apply_notice(queues, 1, &notice, wall_ms);
     CU_ASSERT_EQUAL(gv_queues_views(queues, wall_ms, &view, 0), 0);
     CU_ASSERT_EQUAL(gv_queues_views(queues, wall_ms, &view, 1), 1);
-    CU_ASSERT(view.own[GV_PRIORITY_BULK] == 2 && view.all[GV_PRIORITY_BULK] == 2);
-    CU_ASSERT(view.own[GV_PRIORITY_INTERACTIVE] == 0 && view.all[GV_PRIORITY_INTERACTIVE] == 1);
-    CU_ASSERT(view.own_longest_ms == 100 && view.longest_ms == 600);
+    CU_ASSERT_EQUAL(view.own[GV_PRIORITY_BULK], 2);
+    CU_ASSERT_EQUAL(view.all[GV_PRIORITY_BULK], 2);
+    CU_ASSERT_EQUAL(view.own[GV_PRIORITY_INTERACTIVE], 0);
+    CU_ASSERT_EQUAL(view.all[GV_PRIORITY_INTERACTIVE], 1);
+    CU_ASSERT_EQUAL(view.own_longest_ms, 100);
+    CU_ASSERT_EQUAL(view.longest_ms, 600);
     CU_ASSERT_EQUAL(view.reason, GV_HOLD_PREFILL);
     CU_ASSERT_EQUAL(gv_queues_flows(queues, KEY, wall_ms, flows, 0), 0);
     CU_ASSERT_EQUAL(gv_queues_flows(queues, KEY, wall_ms, flows, 2), 1);
     CU_ASSERT_STRING_EQUAL(flows[0].tenant, "acme");
-    CU_ASSERT(flows[0].waiting == 2 && flows[0].longest_ms == 100);
+    CU_ASSERT_EQUAL(flows[0].waiting, 2);
+    CU_ASSERT_EQUAL(flows[0].longest_ms, 100);
     end(waiters, 2);
 }
 

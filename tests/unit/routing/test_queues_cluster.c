@@ -69,7 +69,7 @@ static void post(void *owner, const struct gv_queue_notice *notice)
     uint32_t from = (uint32_t)((struct node *)owner - cluster.nodes);
     for (uint32_t to = 0; to < cluster.node_count; to++) {
         if (to != from && !(cluster.has_faults && happens(cluster.loss))) {
-            CU_ASSERT_FATAL(cluster.flight_count < FLIGHTS_MAX);
+            GV_ASSERT_THAT_FATAL(cluster.flight_count, <, FLIGHTS_MAX);
             uint64_t at_ms = cluster.now_ms + (cluster.has_faults ? below(cluster.delay_ms) : 0);
             cluster.flights[cluster.flight_count++] =
                 (struct flight){at_ms, wall_at(owner), from, to, *notice};
@@ -196,7 +196,8 @@ static uint32_t look(struct node *node)
             waiter->wake_count = 0;
             continue;
         }
-        CU_ASSERT_FATAL(waiter->wake_count > 0 && ++firsts == 1);
+        GV_ASSERT_THAT_FATAL(waiter->wake_count, >, 0);
+        CU_ASSERT_EQUAL_FATAL(++firsts, 1);
         cluster.first_at_ms = cluster.now_ms;
         first = waiter;
     }
@@ -223,8 +224,8 @@ static uint32_t step(uint64_t ms)
     for (uint32_t i = 0; i < cluster.node_count; i++) {
         waiting += look(&cluster.nodes[i]);
     }
-    CU_ASSERT_FATAL(cluster.now_ms - cluster.first_at_ms <=
-                    GV_NOTICE_STALE_MS + DELAY_MAX_MS + 2 * ms);
+    GV_ASSERT_THAT_FATAL(cluster.now_ms - cluster.first_at_ms, <=,
+                         GV_NOTICE_STALE_MS + DELAY_MAX_MS + 2 * ms);
     return waiting;
 }
 
@@ -248,7 +249,7 @@ static void run(uint64_t seed)
         (void)step(STEP_MS);
     }
     for (cluster.has_faults = false; step(1000) > 0;) {
-        CU_ASSERT_FATAL(cluster.now_ms < DRAIN_MS);
+        GV_ASSERT_THAT_FATAL(cluster.now_ms, <, DRAIN_MS);
     }
     for (uint32_t i = 0; i < cluster.node_count; i++) {
         struct node *node = &cluster.nodes[i];

@@ -37,11 +37,11 @@ static void a_long_wait_sends_the_next_requests_away_until_it_is_too_long_ago(vo
     for (int is_released = 0; is_released <= 1; is_released++) {
         CU_ASSERT_EQUAL_FATAL(gv_queues_new(&queues), GV_OK);
         CU_ASSERT_EQUAL(pass_through(40000, is_released), 0);
-        CU_ASSERT(pass_through(0, false) > 20000);
+        GV_ASSERT_THAT(pass_through(0, false), >, 20000);
         for (uint32_t i = 0; i < GV_QUEUE_PERIOD_MS / STEP_MS; i++) {
             (void)pass_through(0, false);
         }
-        CU_ASSERT(pass_through(0, false) < 20000);
+        GV_ASSERT_THAT(pass_through(0, false), <, 20000);
         gv_queues_free(queues);
     }
 }
@@ -50,7 +50,7 @@ static void a_queue_that_moves_has_a_short_forecast_however_long_it_lasts(void)
 {
     CU_ASSERT_EQUAL_FATAL(gv_queues_new(&queues), GV_OK);
     for (int i = 0; i < 200; i++) {
-        CU_ASSERT(pass_through(1000, true) < 3000);
+        GV_ASSERT_THAT(pass_through(1000, true), <, 3000);
     }
     gv_queues_free(queues);
 }

@@ -30,11 +30,13 @@ static void news_are_told_at_once_and_renewed_while_anybody_waits(void)
     hold(&waiter);
     (void)advance(1); /* nothing may be sent now, and the news are kept */
     CU_ASSERT(tells_after(1));
-    CU_ASSERT(told.first_since_ms == START_MS && told.reason == GV_HOLD_MEMORY);
+    CU_ASSERT_EQUAL(told.first_since_ms, START_MS);
+    CU_ASSERT_EQUAL(told.reason, GV_HOLD_MEMORY);
     CU_ASSERT_FALSE(tells_after(GV_NOTICE_RENEW_MS - 1));
     CU_ASSERT(tells_after(1));
     release(&waiter, 100);
-    CU_ASSERT(tells_after(1) && told.waiting[GV_PRIORITY_DEFAULT] == 0);
+    CU_ASSERT(tells_after(1));
+    CU_ASSERT_EQUAL(told.waiting[GV_PRIORITY_DEFAULT], 0);
     CU_ASSERT_FALSE(tells_after(10 * GV_NOTICE_RENEW_MS));
     end(&waiter, 1);
 }
@@ -106,7 +108,8 @@ static void a_flow_of_another_node_ages_as_that_node_says(void)
     bulk.flows[0] = (struct gv_notice_flow){4 + GV_PRIORITY_DEFAULT, 0, START_MS + 7, 0, 0};
     wall_ms += 10;
     hear(1, bulk);
-    CU_ASSERT(tells_after(0) && told.first_passed_ms == START_MS + 7);
+    CU_ASSERT(tells_after(0));
+    CU_ASSERT_EQUAL(told.first_passed_ms, START_MS + 7);
     end(&waiter, 1);
 }
 
@@ -125,9 +128,11 @@ static void a_stale_notice_holds_nobody_and_the_first_is_woken(void)
     struct waiter waiter;
     begin_behind(&waiter);
     (void)advance(GV_NOTICE_STALE_MS - 1);
-    CU_ASSERT(!is_first(&waiter) && waiter.wake_count == 0);
+    CU_ASSERT_FALSE(is_first(&waiter));
+    CU_ASSERT_EQUAL(waiter.wake_count, 0);
     (void)advance(1);
-    CU_ASSERT(is_first(&waiter) && waiter.wake_count == 1);
+    CU_ASSERT(is_first(&waiter));
+    CU_ASSERT_EQUAL(waiter.wake_count, 1);
     end(&waiter, 1);
 }
 
@@ -137,7 +142,8 @@ static void a_notice_goes_stale_when_the_clock_steps_back(void)
     begin_behind(&waiter);
     wall_ms -= 3600000;
     (void)advance(0);
-    CU_ASSERT(is_first(&waiter) && status_of(&waiter).credit_ms == 0);
+    CU_ASSERT(is_first(&waiter));
+    CU_ASSERT_EQUAL(status_of(&waiter).credit_ms, 0);
     (void)advance(100000);
     CU_ASSERT_EQUAL(status_of(&waiter).credit_ms, 100000);
     hear(1, notice_of(0, GV_PRIORITY_DEFAULT, wall_ms)); /* its clock has stepped back too */
@@ -151,9 +157,11 @@ static void the_first_is_woken_when_the_last_node_ahead_is_forgotten(void)
     begin_behind(&waiter);
     hear(2, notice_of(0, GV_PRIORITY_INTERACTIVE, START_MS));
     gv_queues_forget(queues, 1);
-    CU_ASSERT(!is_first(&waiter) && waiter.wake_count == 0);
+    CU_ASSERT_FALSE(is_first(&waiter));
+    CU_ASSERT_EQUAL(waiter.wake_count, 0);
     gv_queues_forget(queues, 2);
-    CU_ASSERT(is_first(&waiter) && waiter.wake_count == 1);
+    CU_ASSERT(is_first(&waiter));
+    CU_ASSERT_EQUAL(waiter.wake_count, 1);
     end(&waiter, 1);
 }
 
@@ -203,7 +211,7 @@ static void a_full_notice_has_the_first_flow_and_those_with_the_most_service(voi
     CU_ASSERT_EQUAL(told.flow_count, GV_NOTICE_FLOWS_MAX);
     CU_ASSERT_EQUAL(told.flows[0].id, told.first_flow);
     for (uint32_t i = 1; i < GV_NOTICE_FLOWS_MAX; i++) {
-        CU_ASSERT(told.flows[i].service >= 2000);
+        GV_ASSERT_THAT(told.flows[i].service, >=, 2000);
     }
     end(&waiter, 1);
 }

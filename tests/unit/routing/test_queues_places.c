@@ -41,7 +41,8 @@ static void a_retry_stands_where_it_stood_however_long_the_queue_is(void)
         hold(&waiters[i]);
     }
     for (uint32_t i = 0; i < COUNT; i++) {
-        CU_ASSERT(is_first(&waiters[i]) && waiters[i].queued.since_ms == START_MS + i);
+        CU_ASSERT(is_first(&waiters[i]));
+        CU_ASSERT_EQUAL(waiters[i].queued.since_ms, START_MS + i);
         release(&waiters[i], 0);
     }
     end(NULL, 0);
@@ -145,7 +146,7 @@ static void keep(void *owner, const struct gv_queue_notice *notice)
 {
     (void)owner;
     if (notice->place_count > 0) {
-        CU_ASSERT_FATAL(told_count < 2);
+        GV_ASSERT_THAT_FATAL(told_count, <, 2);
         told[told_count++] = *notice;
     }
 }
@@ -194,7 +195,8 @@ static void another_node_keeps_and_uses_up_a_place_and_does_not_tell_it_again(vo
     begin();
     wall_ms += 1000;
     gv_queues_apply_notice(queues, 1, &kept, wall_ms);
-    CU_ASSERT(tell() == 0 && !advance(0));
+    CU_ASSERT_EQUAL(tell(), 0);
+    CU_ASSERT_FALSE(advance(0));
     CU_ASSERT_EQUAL(give_up(try_of(7)), START_MS);
     gv_queues_apply_notice(queues, 1, &used, wall_ms);
     CU_ASSERT_EQUAL(give_up(try_of(7)), wall_ms);
@@ -211,8 +213,10 @@ static void a_retry_that_is_quicker_than_the_news_moves_up_at_its_next_look(void
     hold(&waiters[0]);
     hold(&waiters[1]);
     gv_queues_apply_notice(queues, 1, &kept, wall_ms);
-    CU_ASSERT(hold_for(&waiters[1], GV_HOLD_NONE) > 0);
-    CU_ASSERT(is_first(&waiters[1]) && waiters[1].wake_count == 1 && !is_first(&waiters[0]));
+    GV_ASSERT_THAT(hold_for(&waiters[1], GV_HOLD_NONE), >, 0);
+    CU_ASSERT(is_first(&waiters[1]));
+    CU_ASSERT_EQUAL(waiters[1].wake_count, 1);
+    CU_ASSERT_FALSE(is_first(&waiters[0]));
     end(waiters, 2);
 }
 

@@ -32,7 +32,8 @@ static uint32_t first(void)
     while (number < COUNT - 1 && !is_first(&waiters[number])) {
         number += 1;
     }
-    CU_ASSERT(is_first(&waiters[number]) && waiters[number].wake_count > 0);
+    CU_ASSERT(is_first(&waiters[number]));
+    GV_ASSERT_THAT(waiters[number].wake_count, >, 0);
     return number;
 }
 
@@ -66,7 +67,7 @@ static void requests_go_by_deadline_and_those_without_one_by_arrival(void)
             (void)advance(gv_prng_below(&prng, 1000));
         }
         for (uint64_t i = 0, last = 0; i < COUNT; i++) {
-            CU_ASSERT(keys[first()] >= last);
+            GV_ASSERT_THAT(keys[first()], >=, last);
             last = keys[first()];
             release(&waiters[first()], 1);
         }
@@ -146,7 +147,7 @@ static void a_flood_of_deadlines_holds_no_request_for_more_than_a_minute(void)
         join(0, 0, 0, ms);
         for (join(1, 0, 0, 5000); advance(1000) && first() == 1; join(1, 0, 0, 5000)) {
             release(&waiters[1], 1);
-            CU_ASSERT_FATAL(wall_ms <= START_MS + GV_QUEUE_PERIOD_MS);
+            GV_ASSERT_THAT_FATAL(wall_ms, <=, START_MS + GV_QUEUE_PERIOD_MS);
         }
         CU_ASSERT_EQUAL(wall_ms, START_MS + GV_QUEUE_PERIOD_MS + 1000);
         end(waiters, COUNT);
@@ -167,7 +168,7 @@ static void the_pace_is_the_work_ahead_over_the_time_left_if_that_is_allowed(voi
             join(k, 0, rows[i].target_ms, rows[i].asked_ms);
         }
         struct gv_pace pace = pace_after(1000);
-        CU_ASSERT(pace.share >= rows[i].share && pace.share <= 1.1 * rows[i].share);
+        GV_ASSERT_BETWEEN(pace.share, rows[i].share, 1.1 * rows[i].share);
         CU_ASSERT_EQUAL(pace.covers_all, rows[i].share > 0 && rows[i].target_ms > 0);
         CU_ASSERT_EQUAL(outlook().target_ms, rows[i].target_ms);
         CU_ASSERT_EQUAL(outlook().attainable_ms > rows[i].target_ms,
@@ -196,7 +197,8 @@ static void the_impossible_target_of_one_tenant_leaves_that_of_another_in_force(
         join(i, 1 + i % 2, i % 2 == 0 ? 3000 : 22000, 0);
     }
     struct gv_pace pace = pace_after(1000);
-    CU_ASSERT(pace.share >= 0.5 && !pace.covers_all);
+    GV_ASSERT_THAT(pace.share, >=, 0.5);
+    CU_ASSERT_FALSE(pace.covers_all);
     CU_ASSERT_EQUAL(outlook().target_ms, 3000);
     end(waiters, COUNT);
 }

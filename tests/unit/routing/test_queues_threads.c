@@ -69,7 +69,7 @@ static void every_request_is_woken_while_notices_come_and_go(void)
         gv_queues_apply_notice(queues, 1, &notice, clock_ms);
         (void)gv_queues_tick(queues, ++clock_ms, ignore, NULL);
         CU_ASSERT_FATAL(gv_queues_view(queues, KEY, clock_ms, &view));
-        CU_ASSERT_FATAL(view.own[GV_PRIORITY_DEFAULT] <= LOOPS);
+        GV_ASSERT_THAT_FATAL(view.own[GV_PRIORITY_DEFAULT], <=, LOOPS);
         (void)gv_queues_flows(queues, KEY, clock_ms, flows, 2);
         gv_queues_forget(queues, 1);
         (void)nanosleep(&(struct timespec){.tv_nsec = 20000}, NULL); /* the loops get their turn */

@@ -205,8 +205,8 @@ static void several_nodes_together_admit_the_limit(void)
         uint64_t admitted = simulate(&cluster, 10 * SECOND, 40 * SECOND);
         double wanted = loads[i][0] + loads[i][1] + loads[i][2] + loads[i][3] + loads[i][4];
         wanted = wanted < 100 ? wanted : 100;
-        CU_ASSERT_TRUE((double)admitted <= 1.05 * 30 * 100);
-        CU_ASSERT_TRUE((double)admitted >= 0.90 * 30 * wanted);
+        GV_ASSERT_THAT((double)admitted, <=, 1.05 * 30 * 100);
+        GV_ASSERT_THAT((double)admitted, >=, 0.90 * 30 * wanted);
         cluster_deinit(&cluster);
     }
 }
@@ -224,8 +224,8 @@ static void moving_demand_exceeds_the_limit_by_at_most_five_percent(void)
         }
         admitted += simulate(&cluster, second * SECOND, (second + 1) * SECOND);
     }
-    CU_ASSERT_TRUE((double)admitted <= 1.05 * 120 * 100);
-    CU_ASSERT_TRUE((double)admitted >= 0.5 * 120 * 100);
+    GV_ASSERT_THAT((double)admitted, <=, 1.05 * 120 * 100);
+    GV_ASSERT_THAT((double)admitted, >=, 0.5 * 120 * 100);
     cluster_deinit(&cluster);
 }
 
@@ -255,7 +255,7 @@ static void the_reported_demand_of_a_node_is_capped_at_the_limit(void)
         gv_rate_limiter_set_others(limiter, 0, gv_rate_limiter_clamp_demand(limiter, 0, UINT64_MAX),
                                    2, now_us);
     }
-    CU_ASSERT(gv_rate_limiter_share(limiter, 0, now_us) > 4.9);
+    GV_ASSERT_THAT(gv_rate_limiter_share(limiter, 0, now_us), >, 4.9);
     gv_rate_limiter_free(limiter);
 }
 

@@ -38,7 +38,7 @@ static void a_view_is_sorted_by_url_and_immutable(void)
     CU_ASSERT_EQUAL(gv_registry_remove(registry, gv_slice_text("http://a:10")), GV_OK);
     CU_ASSERT_EQUAL(gv_registry_remove(registry, gv_slice_text("http://a:10")), GV_ENOTFOUND);
     CU_ASSERT_EQUAL(view->count, 3);
-    CU_ASSERT_TRUE(gv_registry_version(registry) > view->version);
+    GV_ASSERT_THAT(gv_registry_version(registry), >, view->version);
     const struct gv_registry_view *next = gv_registry_acquire(registry);
     CU_ASSERT_EQUAL(next->count, 2);
     CU_ASSERT_EQUAL(next->version, gv_registry_version(registry));
@@ -247,8 +247,10 @@ static void views_stay_as_they_were_whatever_changes_later(void)
         uint32_t ready_count = 0;
         for (uint32_t j = 0; j < held[at]->count; j++) {
             ready_count += held[at]->workers[j].state == GV_WORKER_READY ? 1 : 0;
-            CU_ASSERT_TRUE(j == 0 ||
-                           strcmp(held[at]->workers[j - 1].url, held[at]->workers[j].url) < 0);
+            if (j != 0) {
+                GV_ASSERT_THAT(strcmp(held[at]->workers[j - 1].url, held[at]->workers[j].url), <,
+                               0);
+            }
         }
         CU_ASSERT_EQUAL(held[at]->ready_count[GV_POOL_REGULAR], ready_count);
         CU_ASSERT_EQUAL(held[at]->version, gv_registry_version(registry));
@@ -283,7 +285,7 @@ static void a_failed_allocation_does_not_change_the_registry(void)
     size_t before = gv_mem_used(GV_MEM_REGISTRY);
     bool made = false;
     for (uint64_t n = 1; !made; n++) {
-        CU_ASSERT_TRUE_FATAL(n < 50);
+        GV_ASSERT_THAT_FATAL(n, <, 50);
         struct gv_registry *registry = NULL;
         struct gv_worker worker = worker_at(three[0]);
         gv_mem_fail_nth(n);

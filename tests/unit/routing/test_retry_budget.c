@@ -86,7 +86,9 @@ static void requests_in_flight_may_overdraw_it_once(void)
     for (int i = 0; i < 100000; i++) { /* all fail, 800 at a time */
         gv_retry_budget_earn(&budget);
         retries += spend(&budget, 800) ? 1 : 0;
-        CU_ASSERT(i >= 800 || retries == i + 1);
+        if (i < 800) {
+            CU_ASSERT_EQUAL(retries, i + 1);
+        }
     }
     CU_ASSERT_EQUAL(retries, 10000 + 2 + 800);
     CU_ASSERT_FALSE(spend(&budget, 0));

@@ -19,7 +19,7 @@ static void without_samples_an_engine_has_default_speed(void)
     CU_ASSERT_EQUAL(time.prefill_bytes_per_ms, 32);
     CU_ASSERT_EQUAL(time.token_ms, GV_SERVICE_USUAL_TOKEN_MS);
     CU_ASSERT_EQUAL(time.answer_tokens, GV_SERVICE_USUAL_ANSWER_TOKENS);
-    CU_ASSERT_TRUE(time.crowd_ms > 0);
+    GV_ASSERT_THAT(time.crowd_ms, >, 0);
     for (uint32_t i = 0; i + 1 < GV_ENOUGH_ANSWERS; i++) {
         note(&sums, 100, i, 5, 1);
     }
@@ -48,7 +48,8 @@ static void samples_at_a_single_batch_size_get_the_default_slope(void)
         note(&sums, 100, 10, 10, 0);
     }
     struct gv_service_time time = gv_service_time_of(&sums, 32);
-    CU_ASSERT_TRUE(time.crowd_ms > 0 && time.crowd_ms < 0.5);
+    GV_ASSERT_THAT(time.crowd_ms, >, 0);
+    GV_ASSERT_THAT(time.crowd_ms, <, 0.5);
     CU_ASSERT_DOUBLE_EQUAL(time.token_ms + 10 * time.crowd_ms, 10, 0.5);
 }
 
@@ -66,9 +67,11 @@ static void the_fitted_slope_stays_within_its_limits(void)
                             (uint32_t)gv_prng_below(&prng, 300));
         }
         struct gv_service_time time = gv_service_time_of(&sums, 32);
-        CU_ASSERT_TRUE(time.crowd_ms > 0 && time.token_ms > 0 && time.answer_tokens >= 1);
-        CU_ASSERT_TRUE(time.crowd_ms <=
-                       time.token_ms * 1.07); /* because of rounding to steps of 1/16 */
+        GV_ASSERT_THAT(time.crowd_ms, >, 0);
+        GV_ASSERT_THAT(time.token_ms, >, 0);
+        GV_ASSERT_THAT(time.answer_tokens, >=, 1);
+        /* because of rounding to steps of 1/16 */
+        GV_ASSERT_THAT(time.crowd_ms, <=, time.token_ms * 1.07);
     }
 }
 

@@ -51,11 +51,15 @@ static void a_prompt_leaves_samples_its_end_and_its_marks(void)
     for (uint32_t blocks = 1; blocks <= 50; blocks++) {
         bool is_found = gv_sightings_find_prefix(sightings, chain[blocks - 1], &found);
         CU_ASSERT_EQUAL(is_found, blocks == 4 || blocks % 16 == 0 || blocks == 50);
-        CU_ASSERT(!is_found ||
-                  (found.worker == 3 && found.stamp == 100 && found.newer_blocks == 1));
+        if (is_found) {
+            CU_ASSERT_EQUAL(found.worker, 3);
+            CU_ASSERT_EQUAL(found.stamp, 100);
+            CU_ASSERT_EQUAL(found.newer_blocks, 1);
+        }
     }
-    CU_ASSERT(gv_sightings_find_mark(sightings, 6, KEY, &found) && found.digests == 77 &&
-              found.has_same_key);
+    CU_ASSERT(gv_sightings_find_mark(sightings, 6, KEY, &found));
+    CU_ASSERT_EQUAL(found.digests, 77);
+    CU_ASSERT(found.has_same_key);
     CU_ASSERT(gv_sightings_find_mark(sightings, 5, "decode::m", &found) && !found.has_same_key);
     CU_ASSERT_FALSE(gv_sightings_find_mark(sightings, 7, KEY, &found));
     gv_sightings_free(sightings);
@@ -79,7 +83,7 @@ static void a_full_table_forgets_the_oldest(void)
     }
     CU_ASSERT_EQUAL(count_found(sightings, 1, 40000), 4000);
     CU_ASSERT_EQUAL(count_found(sightings, 1, 20000), 0);
-    CU_ASSERT(count_found(sightings, 39001, 1000) >= 980);
+    GV_ASSERT_THAT(count_found(sightings, 39001, 1000), >=, 980);
     gv_sightings_free(sightings);
 }
 
@@ -133,10 +137,11 @@ static void race(void *(*work)(void *))
     pthread_t threads[3];
     for (uint32_t i = 0; i < 3; i++) {
         writers[i] = (struct writer){.sightings = sightings, .first = 1 + 7 * i};
-        CU_ASSERT_FATAL(pthread_create(&threads[i], NULL, work, &writers[i]) == 0);
+        CU_ASSERT_EQUAL_FATAL(pthread_create(&threads[i], NULL, work, &writers[i]), 0);
     }
     for (uint32_t i = 0; i < 3; i++) {
-        CU_ASSERT(pthread_join(threads[i], NULL) == 0 && writers[i].false_count == 0);
+        CU_ASSERT_EQUAL(pthread_join(threads[i], NULL), 0);
+        CU_ASSERT_EQUAL(writers[i].false_count, 0);
     }
     gv_sightings_free(sightings);
 }

@@ -46,7 +46,8 @@ static void check_and_give(uint32_t from, uint32_t end)
     for (uint32_t i = from; i < end; i++) {
         uint64_t *memory = arrays[i].memory;
         if (memory != NULL) {
-            CU_ASSERT_FATAL(memory[0] == i + 1 && memory[arrays[i].words - 1] == i + 1);
+            CU_ASSERT_EQUAL_FATAL(memory[0], i + 1);
+            CU_ASSERT_EQUAL_FATAL(memory[arrays[i].words - 1], i + 1);
             gv_slabs_give(&slabs, memory, arrays[i].words);
             arrays[i].memory = NULL;
         }
@@ -82,11 +83,12 @@ static void thin_out_and_refill(void)
         for (uint32_t i = 0; i < ARRAY_COUNT; i++) {
             take(i, GV_SLAB_WORDS_MAX);
         }
-        CU_ASSERT(budget.used > 39 * MIB && budget.used < 40 * MIB);
+        GV_ASSERT_THAT(budget.used, >, 39 * MIB);
+        GV_ASSERT_THAT(budget.used, <, 40 * MIB);
         for (uint32_t i = 0; i < ARRAY_COUNT; i += 250) {
             check_and_give(i + 1, i + 250);
         }
-        CU_ASSERT(budget.used < ARRAY_COUNT / 250 * gv_mem_round_to_pages(8192) + 2 * MIB);
+        GV_ASSERT_THAT(budget.used, <, ARRAY_COUNT / 250 * gv_mem_round_to_pages(8192) + 2 * MIB);
     }
     check_and_give(0, ARRAY_COUNT);
 }

@@ -116,7 +116,8 @@ static void an_engine_at_a_fifth_of_its_speed_is_named_within_a_minute(void)
         own.pause_ms = seed % 4 == 1 ? 500 : 0;
         own.counts_at_end = seed % 4 >= 2;
         uint64_t ms = named_after_ms(own, usual, seed % 2 == 0, seed);
-        CU_ASSERT(ms > GV_SPEED_WINDOW_MS && ms <= 60000);
+        GV_ASSERT_THAT(ms, >, GV_SPEED_WINDOW_MS);
+        GV_ASSERT_THAT(ms, <=, 60000);
     }
 }
 
@@ -241,7 +242,7 @@ static void an_idle_engine_is_named_by_enough_spans_or_if_it_is_avoided_until_th
         CU_ASSERT_EQUAL(is_slow_after(engines, 2, GV_SPEED_MEMORY_MS - TICK_MS),
                         spans == GV_SPEED_SLOW_SPANS);
         gv_speed_judge(&engines[0].speed, peers, 1, true, clock_ms);
-        CU_ASSERT(engines[0].speed.slow_ratio > 4);
+        GV_ASSERT_THAT(engines[0].speed.slow_ratio, >, 4);
         CU_ASSERT_FALSE(is_slow_after(engines, 2, TICK_MS));
     }
 }
@@ -341,7 +342,8 @@ static void an_engine_that_only_decodes_is_judged_without_the_prefills_of_its_pe
     own.slowness = 5;
     for (uint64_t seed = 0; seed < SEEDS; seed++) {
         uint64_t ms = named_after_ms(own, busy, true, seed);
-        CU_ASSERT(ms > GV_SPEED_WINDOW_MS && ms <= 60000);
+        GV_ASSERT_THAT(ms, >, GV_SPEED_WINDOW_MS);
+        GV_ASSERT_THAT(ms, <=, 60000);
     }
 }
 

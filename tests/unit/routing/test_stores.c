@@ -131,7 +131,8 @@ static void only_a_live_peer_is_a_source(void)
         compute(1);
         set_first_state(is_live ? GV_WORKER_DRAINING : GV_WORKER_NOT_READY);
         struct gv_transfer transfer = serve(100, 1).transfer;
-        CU_ASSERT(transfer.bytes == (is_live ? PROMPT_BYTES : 0) && transfer.source == 0);
+        CU_ASSERT_EQUAL(transfer.bytes, (is_live ? PROMPT_BYTES : 0));
+        CU_ASSERT_EQUAL(transfer.source, 0);
         close_node(&node);
     }
 }
@@ -164,7 +165,9 @@ static void a_late_hit_of_uncertain_timing_does_not_clear_a_slow_store(void)
         gv_load_set_remote(node.placement.load, 1, i < 2 ? 0 : 100000, 0);
         compute(i);
         (void)serve(1000000, 1);
-        CU_ASSERT(i == 0 || !gv_store_works(gv_store_of(node.placement.load, 1)));
+        if (i != 0) {
+            CU_ASSERT_FALSE(gv_store_works(gv_store_of(node.placement.load, 1)));
+        }
     }
     close_node(&node);
 }

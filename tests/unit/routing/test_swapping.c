@@ -91,7 +91,8 @@ static void the_first_goes_without_room_when_its_prefill_is_the_share_of_its_cre
     queue_status.credit_ms = hold->cost_ms - 1;
     CU_ASSERT_EQUAL(pick_as(&turns[0], queue_status, true), GV_HOLD_MEMORY);
     queue_status.credit_ms += 1;
-    CU_ASSERT(pick_as(&turns[0], queue_status, true) == GV_HOLD_NONE && hold->is_forced);
+    CU_ASSERT_EQUAL(pick_as(&turns[0], queue_status, true), GV_HOLD_NONE);
+    CU_ASSERT(hold->is_forced);
     close_node(&node);
 }
 
@@ -137,7 +138,8 @@ static void a_session_that_moves_leaves_the_set_of_its_old_worker(void)
     CU_ASSERT_EQUAL(arrive(&turns[0], alone), GV_HOLD_NONE);
     CU_ASSERT_EQUAL(turns[0].reservation.decision.worker, 1);
     answer(&turns[0], 0, false);
-    CU_ASSERT(set_of(0).blocks == LIMIT + 1 - SESSION && set_of(1).blocks == SESSION + 1);
+    CU_ASSERT_EQUAL(set_of(0).blocks, LIMIT + 1 - SESSION);
+    CU_ASSERT_EQUAL(set_of(1).blocks, SESSION + 1);
     close_node(&node);
 }
 

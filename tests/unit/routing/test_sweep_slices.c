@@ -40,12 +40,14 @@ static void expect_slices(struct gv_tries *tries, uint32_t most_blocks)
     do {
         gv_tries_sweep(tries, WALL(1400), &op, 1);
         gv_tries_stats(tries, &stats);
-        CU_ASSERT_TRUE_FATAL(stats.swept > swept || !gv_tries_sweep_is_behind(tries));
-        CU_ASSERT_TRUE(stats.swept - swept <= most_blocks);
+        if (stats.swept <= swept) {
+            CU_ASSERT_FALSE_FATAL(gv_tries_sweep_is_behind(tries));
+        }
+        GV_ASSERT_THAT(stats.swept - swept, <=, most_blocks);
         swept = stats.swept;
         slices += 1;
     } while (gv_tries_sweep_is_behind(tries));
-    CU_ASSERT_TRUE(slices >= PROMPTS * BLOCKS / most_blocks);
+    GV_ASSERT_THAT(slices, >=, PROMPTS * BLOCKS / most_blocks);
     CU_ASSERT_EQUAL(stats.blocks, 0);
     gv_tries_free(tries);
 }

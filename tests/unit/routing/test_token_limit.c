@@ -54,7 +54,7 @@ static void the_limit_is_exact_and_the_wait_is_enough(void)
     CU_ASSERT_EQUAL(spend(node, 1, LIMIT - 10, 0), 0);
     CU_ASSERT_EQUAL(spend(node, 1, 10, 10000), 0);
     uint64_t wait_ms = spend(node, 1, 2, 20000);
-    CU_ASSERT(wait_ms >= 40000 && wait_ms <= 42000);
+    GV_ASSERT_BETWEEN(wait_ms, 40000, 42000);
     CU_ASSERT_EQUAL(spend(node, 1, 2, 20000 + wait_ms - 1), 1);
     CU_ASSERT_EQUAL(spend(node, 1, 2, 20000 + wait_ms), 0);
     gv_token_limiter_free(node);
@@ -70,7 +70,7 @@ static void usage_corrects_the_estimate_and_nothing_is_a_refund(void)
         CU_ASSERT_DOUBLE_EQUAL(charge.parts[0].left, LIMIT - 501000, 0);
         gv_token_limiter_settle(node, &charge, real[id], 0, 5000);
         CU_ASSERT_EQUAL(spend(node, id, LIMIT - real[id], 5000), 0);
-        CU_ASSERT(spend(node, id, 2, 5000) > 0);
+        GV_ASSERT_THAT(spend(node, id, 2, 5000), >, 0);
     }
     gv_token_limiter_free(node);
 }
@@ -98,7 +98,7 @@ static void a_prompt_above_the_limit_passes_and_is_paid_for(void)
 {
     struct gv_token_limiter *node = open_node();
     CU_ASSERT_EQUAL(spend(node, 1, 3 * LIMIT, 0), 0);
-    CU_ASSERT(spend(node, 1, 1000, 179000) > 0);
+    GV_ASSERT_THAT(spend(node, 1, 1000, 179000), >, 0);
     CU_ASSERT_EQUAL(spend(node, 1, 1000, 187000), 0);
     gv_token_limiter_free(node);
 }
@@ -126,7 +126,8 @@ static void small_requests_do_not_starve_a_large_one(void)
             admitted_ms = retry_ms == now_ms ? now_ms : 0;
         }
     }
-    CU_ASSERT(admitted_ms > 90000 && admitted_ms <= 152000);
+    GV_ASSERT_THAT(admitted_ms, >, 90000);
+    GV_ASSERT_THAT(admitted_ms, <=, 152000);
     gv_token_limiter_free(node);
 }
 
@@ -151,7 +152,7 @@ static void accounts_and_reports_are_bounded_and_idle_ones_forgotten(void)
         waits += spend(node, id, LIMIT / 2, 0);
     }
     CU_ASSERT_EQUAL(waits, 0);
-    CU_ASSERT(spend(node, 0, 10, 0) > 0);
+    GV_ASSERT_THAT(spend(node, 0, 10, 0), >, 0);
     int rows = 0;
     gv_token_limiter_exchange(node, NODES, 0, count_report, &rows);
     CU_ASSERT_EQUAL(rows, GV_TOKEN_LIMITER_REPORTS_MAX);
@@ -218,7 +219,7 @@ static void send_one(struct cluster *cluster, uint32_t node, uint64_t now_ms)
     struct flight *flight = cluster->flights;
     while (flight->end_ms != 0) {
         flight++;
-        CU_ASSERT_FATAL(flight < cluster->flights + OPEN);
+        GV_ASSERT_THAT_FATAL(flight, <, cluster->flights + OPEN);
     }
     flight->node = node;
     flight->prompt = (uint64_t)(100 * pow(1000, draw(cluster)));
@@ -294,8 +295,8 @@ static void three_nodes_keep_the_limit_in_every_minute(void)
     for (uint64_t seed = 1; seed <= 8; seed++) {
         struct cluster *cluster = simulate(seed, 0, 0);
         struct minutes minutes = minutes_of(cluster, 0, SECONDS);
-        CU_ASSERT(minutes.most <= 1.1);
-        CU_ASSERT(minutes.mean >= 0.85);
+        GV_ASSERT_THAT(minutes.most, <=, 1.1);
+        GV_ASSERT_THAT(minutes.mean, >=, 0.85);
         free(cluster);
     }
 }
@@ -304,9 +305,10 @@ static void each_side_of_a_partition_admits_the_limit_until_it_heals(void)
 {
     struct cluster *cluster = simulate(1, 60, 300);
     struct minutes cut = minutes_of(cluster, 60, 300);
-    CU_ASSERT(cut.mean >= 1.7 && cut.most <= 2.2);
-    CU_ASSERT(minutes_of(cluster, 300, SECONDS).most <= 1.1);
-    CU_ASSERT(minutes_of(cluster, 420, SECONDS).mean >= 0.85);
+    GV_ASSERT_THAT(cut.mean, >=, 1.7);
+    GV_ASSERT_THAT(cut.most, <=, 2.2);
+    GV_ASSERT_THAT(minutes_of(cluster, 300, SECONDS).most, <=, 1.1);
+    GV_ASSERT_THAT(minutes_of(cluster, 420, SECONDS).mean, >=, 0.85);
     free(cluster);
 }
 
@@ -356,7 +358,8 @@ static void a_burst_of_unusually_long_answers_gets_less_than_twice_the_limit(voi
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         for (uint64_t seed = 1; seed <= 10; seed++) {
             double limits = burst(seed, rows[i].limit, rows[i].max_tokens, rows[i].answer_count);
-            CU_ASSERT(limits >= 1 && limits < 2);
+            GV_ASSERT_THAT(limits, >=, 1);
+            GV_ASSERT_THAT(limits, <, 2);
         }
     }
 }
@@ -373,7 +376,8 @@ static void few_long_answers_at_one_node_get_less_than_twice_a_small_limit(void)
         while (gv_token_limiter_ask(node, &charge, 0)) {
             tokens += 10 + max_tokens;
         }
-        CU_ASSERT(tokens >= limit && tokens < 2 * limit);
+        GV_ASSERT_THAT(tokens, >=, limit);
+        GV_ASSERT_THAT(tokens, <, 2 * limit);
         gv_token_limiter_free(node);
     }
 }
@@ -441,7 +445,8 @@ static void spending_outlives_its_node_and_expires_on_time_however_often_it_is_p
         for (uint64_t now_ms = 61000; now_ms < 130000; now_ms += 2000) {
             double truth = used_at(first, now_ms, &unheard);
             double counted = used_at(heir, now_ms, &told);
-            CU_ASSERT(counted >= truth && counted < truth + all / 8);
+            GV_ASSERT_THAT(counted, >=, truth);
+            GV_ASSERT_THAT(counted, <, truth + all / 8);
             gv_token_limiter_free(heir);
             heir = open_run(now_ms, wall_ms);
             gv_token_limiter_inherit(heir, &told, now_ms);
@@ -466,7 +471,8 @@ static void an_old_node_counts_once_if_it_returns_and_expires_evenly_if_not(void
     }
     CU_ASSERT_DOUBLE_EQUAL(used_at(node, 32000, &told), 400, 0);
     CU_ASSERT_DOUBLE_EQUAL(used_at(node, 62000, &told), 0, 0);
-    CU_ASSERT(told.is_departed && told.spent == 0);
+    CU_ASSERT(told.is_departed);
+    CU_ASSERT_EQUAL(told.spent, 0);
     gv_token_limiter_free(node);
 }
 

@@ -177,14 +177,15 @@ static void stamps_of_a_fast_clock_are_lowered_after_its_correction(void)
     uint64_t scratch[64];
     struct gv_tries_cursor cursor = {.key = 0};
     while (gv_tries_next(early, &cursor, 0, scratch, 64, &made)) {
-        CU_ASSERT(made.stamp <= gv_stamp_from_wall_ms(right_ms));
+        GV_ASSERT_THAT(made.stamp, <=, gv_stamp_from_wall_ms(right_ms));
         CU_ASSERT_EQUAL(gv_tries_apply(other, &made, right_ms), GV_OK);
     }
     static const uint64_t urls[3] = {71, 72, 73};
     struct gv_tries_digest digests[2];
     gv_tries_digest(early, urls, 3, &digests[0]);
     gv_tries_digest(other, urls, 3, &digests[1]);
-    CU_ASSERT(digests[0].lo == digests[1].lo && digests[0].hi == digests[1].hi);
+    CU_ASSERT_EQUAL(digests[0].lo, digests[1].lo);
+    CU_ASSERT_EQUAL(digests[0].hi, digests[1].hi);
     /* The evicted worker can be recorded again at once, with a stamp that other nodes accept. */
     CU_ASSERT(gv_tries_record(early, "regular::m", path, 2, 2, right_ms, &made));
     CU_ASSERT_EQUAL(gv_tries_apply(other, &made, right_ms), GV_OK);
@@ -337,7 +338,7 @@ static void a_failed_allocation_leaves_the_tries_consistent(void)
     size_t before = gv_mem_used(GV_MEM_TRIE);
     bool made = false;
     for (uint64_t n = 1; !made; n++) {
-        CU_ASSERT_TRUE_FATAL(n < 100);
+        GV_ASSERT_THAT_FATAL(n, <, 100);
         gv_mem_fail_nth(n);
         struct gv_tries *tries = NULL;
         struct gv_tries_limits limits = {.max_bytes = 1 << 20, .max_keys = 2};

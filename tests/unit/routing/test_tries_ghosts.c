@@ -145,7 +145,7 @@ static void the_oldest_part_of_a_prompt_is_recalled(void)
     CU_ASSERT_TRUE(recall(tries, 10, &found));
     CU_ASSERT_EQUAL(found.from, 4);
     CU_ASSERT_EQUAL(found.upto, BLOCKS);
-    CU_ASSERT_TRUE(found.newer > 285);
+    GV_ASSERT_THAT(found.newer, >, 285);
     gv_tries_free(tries);
 }
 

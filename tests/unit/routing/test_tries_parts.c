@@ -48,7 +48,7 @@ static void bucket_digests_do_not_depend_on_the_order_of_operations(void)
         used += sums[0][i] != 0;
     }
     CU_ASSERT_EQUAL(total, digest.lo);
-    CU_ASSERT(used > 30);
+    GV_ASSERT_THAT(used, >, 30);
     CU_ASSERT_FALSE(gv_tries_sums(once, "decode::m", url_hashes, 3, sums[0]));
     gv_tries_free(once);
     gv_tries_free(steps);
@@ -111,7 +111,7 @@ static void a_section_with_an_unknown_start_belongs_to_every_part(void)
     struct gv_tries_digest digests[2];
     gv_tries_digest(from, url_hashes, 3, &digests[0]);
     gv_tries_digest(to, url_hashes, 3, &digests[1]);
-    CU_ASSERT(digests[0].lo != 0);
+    CU_ASSERT_NOT_EQUAL(digests[0].lo, 0);
     CU_ASSERT_EQUAL(memcmp(&digests[0], &digests[1], sizeof digests[0]), 0);
     gv_tries_free(from);
     gv_tries_free(to);

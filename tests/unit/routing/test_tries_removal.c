@@ -161,7 +161,7 @@ static void tries_are_removed_while_others_use_them(void)
     for (uint32_t i = 0; i < THREADS; i++) {
         CU_ASSERT_EQUAL(pthread_join(threads[i], NULL), 0);
     }
-    CU_ASSERT(atomic_load(&tries->removal_count) > 0);
+    GV_ASSERT_THAT(atomic_load(&tries->removal_count), >, 0);
     (void)pass(tries, &second, 2 * GV_TRIES_EMPTY_S);
     gv_tries_free(tries); /* asserts that nothing of the budget is left in use */
 }

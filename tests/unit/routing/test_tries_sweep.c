@@ -64,14 +64,14 @@ static void memory_stays_within_its_limit_under_churn(void)
             kept_late += depth_of(tries, KEY, chain, count, worker) == count ? 1 : 0;
         }
         gv_tries_stats(tries, &stats);
-        CU_ASSERT_TRUE_FATAL(stats.bytes <= cap);
+        GV_ASSERT_THAT_FATAL(stats.bytes, <=, cap);
         gv_tries_sweep(tries, now, made, 8);
         least = stats.evictions > 0 && stats.entries < least ? stats.entries : least;
     }
-    CU_ASSERT_TRUE(recorded * 8 > 2 * cap); /* much more was recorded than fits */
-    CU_ASSERT_TRUE(kept_late > 5900);
-    CU_ASSERT_TRUE(stats.evictions > 0);
-    CU_ASSERT_TRUE(least * 8 > cap / 4); /* and the budget is not wasted */
+    GV_ASSERT_THAT(recorded * 8, >, 2 * cap); /* much more was recorded than fits */
+    GV_ASSERT_THAT(kept_late, >, 5900);
+    GV_ASSERT_THAT(stats.evictions, >, 0);
+    GV_ASSERT_THAT(least * 8, >, cap / 4); /* and the budget is not wasted */
     uint64_t sum = 0;
     for (uint32_t worker = 0; worker < 5; worker++) {
         sum += gv_tries_worker_blocks(tries, KEY, worker);
@@ -139,9 +139,10 @@ static void after_churn_exactly_the_live_prompts_match(void)
     }
     struct gv_tries_stats stats;
     gv_tries_stats(tries, &stats);
-    CU_ASSERT_TRUE(stats.evictions > 0);
-    CU_ASSERT_TRUE(stats.bytes <= 3 << 18);
-    CU_ASSERT_TRUE(live > 1000 && dead < live / 10);
+    GV_ASSERT_THAT(stats.evictions, >, 0);
+    GV_ASSERT_THAT(stats.bytes, <=, 3 << 18);
+    GV_ASSERT_THAT(live, >, 1000);
+    GV_ASSERT_THAT(dead, <, live / 10);
     gv_tries_free(tries);
 }
 
@@ -170,8 +171,8 @@ static void all_memory_is_freed_after_everything_was_evicted(void)
     gv_tries_stats(tries, &stats);
     CU_ASSERT_EQUAL(stats.blocks, 0);
     CU_ASSERT_EQUAL(stats.entries, 0);
-    CU_ASSERT_TRUE(stats.bytes <
-                   600 * 1024); /* fixed tables, pages of the run table, and a small index */
+    /* fixed tables, pages of the run table, and a small index */
+    GV_ASSERT_THAT(stats.bytes, <, 600 * 1024);
     gv_tries_free(tries);
     CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_TRIE), before);
 }

@@ -111,7 +111,7 @@ static void tries_with_the_same_operations_from_many_threads_are_equal(void)
     CU_ASSERT_EQUAL(stats.refused, 0);
     CU_ASSERT_EQUAL(a.lo, b.lo);
     CU_ASSERT_EQUAL(a.hi, b.hi);
-    CU_ASSERT_TRUE(stats.entries > 0);
+    GV_ASSERT_THAT(stats.entries, >, 0);
     gv_tries_free(mirror);
     gv_tries_free(tries);
 }
@@ -205,7 +205,7 @@ static void a_match_sees_a_held_prompt_during_concurrent_writes(void)
     struct gv_tries_stats stats;
     gv_tries_stats(tries, &stats);
     CU_ASSERT_EQUAL(stats.refused, 0);
-    CU_ASSERT_TRUE(stats.swept > 1000);
+    GV_ASSERT_THAT(stats.swept, >, 1000);
     gv_tries_free(tries);
 }
 

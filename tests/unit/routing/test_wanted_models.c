@@ -36,7 +36,7 @@ static void a_name_is_taken_once_until_it_is_settled(void)
     CU_ASSERT_EQUAL(gv_wanted_models_take(wanted, name), 0);
     memset(name, 'a', sizeof name);
     CU_ASSERT_EQUAL(gv_wanted_models_add(wanted, gv_slice_of(name, sizeof name), true), 0);
-    CU_ASSERT(gv_wanted_models_add(wanted, gv_slice_of(name, sizeof name - 1), true) != 0);
+    CU_ASSERT_NOT_EQUAL(gv_wanted_models_add(wanted, gv_slice_of(name, sizeof name - 1), true), 0);
     gv_wanted_models_free(wanted);
 }
 

@@ -70,8 +70,7 @@ static void a_capacity_watermark_keeps_about_the_capacity(void)
         gv_tries_set_capacity(tries, 1, 1000);
         CU_ASSERT_EQUAL(gv_tries_sweep(tries, WALL(1011 + spreads[s]), made, 4), 1);
         uint64_t kept = gv_tries_worker_blocks(tries, KEY, 1);
-        CU_ASSERT_TRUE(kept >= 950 &&
-                       kept <= 1050); /* within half a slot, which has about 100 blocks */
+        GV_ASSERT_BETWEEN(kept, 950, 1050); /* within half a slot, which has about 100 blocks */
         CU_ASSERT_EQUAL(kept, above(made[0].stamp));
         gv_tries_free(tries);
     }
@@ -215,9 +214,9 @@ static void dead_entries_are_freed_even_if_the_watermark_rises_every_second(void
             CU_ASSERT_EQUAL(gv_tries_apply(tries, &op, WALL(1000 + second)), GV_OK);
         }
         gv_tries_sweep(tries, WALL(1000 + second), made, 4);
-        CU_ASSERT_TRUE(blocks_of(tries) <= 20 * 22);
+        GV_ASSERT_THAT(blocks_of(tries), <=, 20 * 22);
     }
-    CU_ASSERT_TRUE(blocks_of(tries) >= 20 * 10);
+    GV_ASSERT_THAT(blocks_of(tries), >=, 20 * 10);
     gv_tries_free(tries);
 }
 

@@ -115,7 +115,7 @@ static void numbers_out_of_range_are_replaced_by_defaults(void)
         worker = usual();
         worker.cost = costs[i][0];
         CU_ASSERT_EQUAL(gv_worker_hold(&worker), costs[i][0] == costs[i][1] ? 0 : 1);
-        CU_ASSERT(worker.cost == costs[i][1]);
+        CU_ASSERT_EQUAL(worker.cost, costs[i][1]);
     }
     worker = usual();
     worker.capacity_tokens = GV_WORKER_CAPACITY_MAX;

@@ -40,7 +40,7 @@ static void on_ready(void *user)
 {
     struct world *world = user;
     world->worker_fd = accept(world->listen_fd, NULL, NULL);
-    CU_ASSERT_FATAL(world->worker_fd >= 0);
+    GV_ASSERT_THAT_FATAL(world->worker_fd, >=, 0);
     send_request(world->connection);
     send_text(world, response);
 }

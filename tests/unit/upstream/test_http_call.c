@@ -74,13 +74,13 @@ static void call_once(struct world *world, const char *response)
     CU_ASSERT_PTR_NOT_NULL(world->call);
     CU_ASSERT_EQUAL(world->calls.count, 1);
     int fd = accept(world->listen_fd, NULL, NULL); /* the kernel has connected it already */
-    CU_ASSERT_FATAL(fd >= 0);
+    GV_ASSERT_THAT_FATAL(fd, >=, 0);
     CU_ASSERT_EQUAL(send(fd, response, strlen(response), 0), (ssize_t)strlen(response));
     shutdown(fd, SHUT_WR);
     gv_loop_run(world->pool.loop);
     CU_ASSERT_EQUAL(world->done_count, 1);
     CU_ASSERT_EQUAL(world->calls.count, 0);
-    CU_ASSERT(recv(fd, world->request, sizeof world->request - 1, 0) > 0);
+    GV_ASSERT_THAT(recv(fd, world->request, sizeof world->request - 1, 0), >, 0);
     close(fd);
 }
 
@@ -189,7 +189,7 @@ static void answer_of_a_server_is_passed_on_before_its_end(void)
     gv_loop_run(world.pool.loop);
     CU_ASSERT_STRING_EQUAL(world.body, "a");
     CU_ASSERT_EQUAL(world.done_count, 0);
-    CU_ASSERT(recv(fd, world.request, sizeof world.request - 1, 0) > 0);
+    GV_ASSERT_THAT(recv(fd, world.request, sizeof world.request - 1, 0), >, 0);
     CU_ASSERT_STRING_EQUAL(
         world.request,
         "GET /v1/pods HTTP/1.1\r\nHost: api.invalid\r\nAccept: */*\r\nConnection: close\r\n\r\n");
@@ -212,7 +212,7 @@ static void key_of_the_call_replaces_that_of_the_worker(void)
     const char *sent = strstr(world.request, "Authorization: Bearer kkk");
     CU_ASSERT_PTR_NOT_NULL_FATAL(sent);
     CU_ASSERT_EQUAL(strcspn(sent, "\r"), strlen("Authorization: Bearer ") + KEY_MAX);
-    CU_ASSERT_PTR_NULL(strstr(world.request, "of-the-worker"));
+    GV_ASSERT_LACKS(world.request, "of-the-worker");
     key[KEY_MAX] = 'k';
     CU_ASSERT_EQUAL(start(&world, "/"), GV_EINVAL);
     end(&world);
