@@ -61,15 +61,36 @@ struct gv_allowlist gv_allowlist_of(const struct gv_config *config, struct gv_sl
     return row != NULL ? row->list : gv_allowlist_default(config);
 }
 
+/* Does `name` have a path segment ".." that its first `stem` bytes do not hold with its slash? */
+static bool climbs_behind(struct gv_slice name, size_t stem)
+{
+    for (size_t end = stem < 2 ? 2 : stem; end <= name.len; end++) {
+        if (memcmp(name.data + end - 2, "..", 2) == 0 && (end == 2 || name.data[end - 3] == '/') &&
+            (end == name.len || name.data[end] == '/')) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* vLLM's LoRA resolvers join a name to a folder, where "acme-sql/../lab-secret" is "lab-secret". So
+ * the star of a prefix never stands for a step up. */
+static bool has_prefix(struct gv_slice name, struct gv_slice prefix)
+{
+    return prefix.len == 0 ||
+           (prefix.len <= name.len && memcmp(prefix.data, name.data, prefix.len) == 0 &&
+            !climbs_behind(name, prefix.len));
+}
+
 bool gv_allowlist_matches(const struct gv_allowlist *list, struct gv_slice name, size_t least_bytes)
 {
     struct gv_slice pattern;
     for (struct gv_slice rest = list->patterns; next_pattern(&rest, &pattern);) {
         size_t stem = pattern.len - 1;
-        bool matches = pattern.data[stem] != '*'
-                           ? gv_slice_equal(pattern, name)
-                           : stem >= least_bytes && stem <= name.len &&
-                                 (stem == 0 || memcmp(pattern.data, name.data, stem) == 0);
+        bool matches =
+            pattern.data[stem] != '*'
+                ? gv_slice_equal(pattern, name)
+                : stem >= least_bytes && has_prefix(name, gv_slice_of(pattern.data, stem));
         if (matches) {
             return true;
         }

@@ -25,7 +25,8 @@ struct gv_allowlist gv_allowlist_of(const struct gv_config *config, struct gv_sl
 /** The list of a tenant that has none of its own. */
 struct gv_allowlist gv_allowlist_default(const struct gv_config *config);
 
-/** Does the list have `name`, or a prefix of it with at least `least_bytes`? */
+/** Does the list have `name`, or a prefix of it with at least `least_bytes`? A prefix that is not
+ * empty does not match a name whose rest has the path segment "..". */
 bool gv_allowlist_matches(const struct gv_allowlist *list, struct gv_slice name,
                           size_t least_bytes);
 

@@ -73,7 +73,7 @@ static void more_adapters_than_are_loaded_at_a_time_reach_all_ranks(void)
     world.worker_flags = ARGS(VLLM, "--lora-resolver", "tuned-", "--dp-size", "2");
     gv_world_add_worker(&world, "regular");
     struct gv_world_node *node = gv_world_add_node(&world, ARGS(NODE, "--dp-aware"));
-    GV_AWAIT_FATAL(gv_world_healthy(node) == 3);
+    GV_AWAIT_THAT(gv_world_healthy(node), ==, 3);
     for (size_t i = 0; i < sizeof fds / sizeof fds[0]; i++) {
         fds[i] = post(0, "tuned", i);
     }
@@ -123,7 +123,7 @@ static void an_adapter_outlives_its_only_engine(void)
     CU_ASSERT_EQUAL(count_copies("tuned-0"), 1);
     size_t holder = gv_talk_says(world.workers[0].port, "/v1/models", "tuned-0") ? 0 : 1;
     CU_ASSERT_EQUAL(gv_world_remove_worker(node, world.workers[holder].url), 202);
-    GV_AWAIT(gv_world_healthy(node) == 1);
+    GV_AWAIT_THAT(gv_world_healthy(node), ==, 1);
     CU_ASSERT_EQUAL(ask(0, "tuned", 0), 200);
     gv_world_end(&world);
 }
@@ -175,10 +175,52 @@ static void nothing_is_loaded_for_a_name_that_the_node_refuses(void)
     gv_world_end(&world);
 }
 
+static int ask_as(const char *key, const char *path, const char *models)
+{
+    char header[64];
+    char body[256];
+    (void)snprintf(header, sizeof header, "Authorization: Bearer %s\r\n", key);
+    (void)snprintf(body, sizeof body,
+                   "{%s,\"max_tokens\":2,\"prompt\":\"a\",\"input\":\"a\","
+                   "\"messages\":[{\"role\":\"user\",\"content\":\"a\"}]}",
+                   models);
+    return status_of(gv_talk_post_with(world.nodes[0].port, path, header, body));
+}
+
+/* The resolver joins the name to a folder, so each of these is the adapter "lab-secret". */
+static void a_tenant_reaches_no_adapter_by_a_path_through_its_own(void)
+{
+    static const char *const paths[] = {"/v1/completions", "/v1/chat/completions", "/v1/messages",
+                                        "/v1/responses",   "/v1/embeddings",       "/tokenize"};
+    static const char *const spellings[] = {
+        "\"model\":\"acme-sql/../lab-secret\"",
+        "\"model\":\"acme-sql\\/\\u002e.\\/lab-secret\"",
+        "\"model\":\"acme-sql//./../lab-secret/\"",
+        "\"model\":\"m:acme-sql/../lab-secret\"",
+        "\"model\":\"m\",\"lora_path\":\"acme-sql/\\u002e./lab-secret\"",
+    };
+    gv_world_start_with(&world, 1, ARGS(VLLM, "--model", "m", "--lora-resolver", "acme-"),
+                        ARGS(NODE, "--tenant-api-keys", "acme:key", "lab:other", "--tenant-models",
+                             "acme=m,acme-*"));
+    CU_ASSERT_EQUAL(ask_as("key", paths[0], "\"model\":\"acme-sql\""), 200);
+    for (int is_listed = 0; is_listed <= 1; is_listed++) {
+        for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
+            for (size_t j = 0; j < sizeof spellings / sizeof spellings[0]; j++) {
+                CU_ASSERT_EQUAL(ask_as("key", paths[i], spellings[j]), 404);
+            }
+        }
+        CU_ASSERT_EQUAL(count_copies("lab-secret"), is_listed);
+        /* An engine may list such a name already, from before an upgrade or for another caller. */
+        CU_ASSERT_EQUAL(ask_as("other", paths[0], spellings[0]), 200);
+    }
+    gv_world_end(&world);
+}
+
 GV_VIRTUAL_SUITE("node/adapter_loading", GV_CASE(every_adapter_is_served_from_its_first_request),
                  GV_CASE(more_adapters_than_are_loaded_at_a_time_reach_all_ranks),
                  GV_CASE(an_adapter_gets_a_second_engine_and_more_only_under_load),
                  GV_CASE(an_adapter_outlives_its_only_engine),
                  GV_CASE(an_engine_without_a_resolver_is_seldom_asked_and_fails_no_request),
                  GV_CASE(a_request_waits_for_a_slow_load_up_to_a_limit),
+                 GV_CASE(a_tenant_reaches_no_adapter_by_a_path_through_its_own),
                  GV_CASE(nothing_is_loaded_for_a_name_that_the_node_refuses))

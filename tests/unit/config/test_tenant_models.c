@@ -33,6 +33,41 @@ static void a_tenant_has_its_own_list_or_else_the_default(void)
     done(&run);
 }
 
+/* Every name of up to seven of these characters, behind each kind of prefix. */
+static void a_prefix_matches_no_name_that_steps_up_a_folder(void)
+{
+    static const char *const prefixes[] = {"acme-", "acme/", "acme/.", "acme/..", ".", "../up/"};
+    for (size_t i = 0; i < sizeof prefixes / sizeof prefixes[0]; i++) {
+        struct run run;
+        char entry[32];
+        snprintf(entry, sizeof entry, "a=%s*", prefixes[i]);
+        load(&run, FLAGS(LISTS, entry), NULL);
+        for (unsigned digits = 0; digits < 1U << 14; digits++) {
+            char name[32];
+            char slashed[40];
+            size_t len = (size_t)snprintf(name, sizeof name, "%s", prefixes[i]);
+            for (unsigned rest = digits; rest % 4 != 0; rest /= 4) {
+                name[len++] = " ./x"[rest % 4];
+            }
+            name[len] = '\0';
+            /* The operator has written the step in "../up/", and so means it. */
+            snprintf(slashed, sizeof slashed, "/%s/",
+                     name + (strncmp(name, "../up/", 6) == 0 ? 3 : 0));
+            CU_ASSERT_EQUAL_FATAL(has(&run, "a", name), strstr(slashed, "/../") == NULL);
+        }
+        done(&run);
+    }
+}
+
+static void a_model_whose_name_steps_up_is_allowed_by_that_name_or_a_lone_star(void)
+{
+    struct run run;
+    load(&run, FLAGS(LISTS, "named=models/../m", "all=*"), NULL);
+    CU_ASSERT(has(&run, "named", "models/../m"));
+    CU_ASSERT(has(&run, "all", "models/../m"));
+    done(&run);
+}
+
 static void only_the_whole_name_in_its_own_list_lets_a_tenant_leave(void)
 {
     struct run run;
@@ -52,7 +87,8 @@ static void starts_with_message(const char *const *flags, const char *text)
 {
     struct run run;
     load(&run, flags, NULL);
-    CU_ASSERT(run.outcome == GV_CONFIG_RUN && has_message(&run, text));
+    CU_ASSERT_EQUAL(run.outcome, GV_CONFIG_RUN);
+    CU_ASSERT(has_message(&run, text));
     done(&run);
 }
 
@@ -98,7 +134,7 @@ static void a_provider_has_one_limit_for_each_window(void)
 static clock_t time_to_load(int tenant_count, int alias_count)
 {
     FILE *file = fopen(write_file("trust_tenant_header: true\nmodel_alias:\n"), "a");
-    CU_ASSERT_FATAL(file != NULL);
+    CU_ASSERT_PTR_NOT_NULL_FATAL(file);
     for (int i = alias_count; i-- > 0;) {
         (void)fprintf(file, "- model-a%03d=m\n", i);
     }
@@ -123,11 +159,13 @@ static clock_t time_to_load(int tenant_count, int alias_count)
 
 static void the_costs_of_lists_and_aliases_add_up_and_do_not_multiply(void)
 {
-    CU_ASSERT(time_to_load(1500, 1000) < 3 * time_to_load(1500, 1) + time_to_load(0, 1000));
+    GV_ASSERT_THAT(time_to_load(1500, 1000), <, 3 * time_to_load(1500, 1) + time_to_load(0, 1000));
 }
 
 GV_SUITE("config/tenant_models", GV_CASE(the_costs_of_lists_and_aliases_add_up_and_do_not_multiply),
          GV_CASE(a_tenant_has_its_own_list_or_else_the_default),
+         GV_CASE(a_prefix_matches_no_name_that_steps_up_a_folder),
+         GV_CASE(a_model_whose_name_steps_up_is_allowed_by_that_name_or_a_lone_star),
          GV_CASE(only_the_whole_name_in_its_own_list_lets_a_tenant_leave),
          GV_CASE(a_list_that_is_hardly_meant_gets_a_message), GV_CASE(a_malformed_list_is_refused),
          GV_CASE(a_provider_has_one_limit_for_each_window))
