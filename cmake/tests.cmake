@@ -111,6 +111,7 @@ target_include_directories(gv_test_clock PRIVATE tests)
 target_compile_options(gv_test_clock PRIVATE -Wall -Wextra -Wconversion $<$<BOOL:${GV_WERROR}>:-Werror>)
 target_link_libraries(gv_test_clock PRIVATE ${CMAKE_DL_LIBS})
 target_link_libraries(test_integration PRIVATE gv_test_clock)
+target_link_options(test_integration PRIVATE -Wl,--wrap=gv_registry_version) # for the suite registry_churn
 target_link_libraries(test_integration PRIVATE util) # has forkpty() before glibc 2.34
 if(TARGET manual) # for the suite `install`
   add_dependencies(test_integration manual)

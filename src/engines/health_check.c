@@ -10,23 +10,6 @@
 #define SUSPICION_MS 200u  /* least time between a probe and one that a failed connection causes */
 #define CONFIRM_MS   2000u /* for an answer that costs the engine nothing */
 
-const struct gv_worker *gv_health_check_worker(struct gv_health_check *check)
-{
-    struct gv_probe *probe = check->probe;
-    struct gv_registry *registry = probe->shared->registry;
-    if (probe->view->version != gv_registry_version(registry)) {
-        gv_registry_release(registry, probe->view);
-        probe->view = gv_registry_acquire(registry);
-    }
-    const struct gv_registry_view *view = probe->view;
-    if (check->place < view->count && strcmp(view->workers[check->place].url, check->url) == 0) {
-        return &view->workers[check->place];
-    }
-    const struct gv_worker *worker = gv_registry_find(view, gv_slice_text(check->url));
-    check->place = worker != NULL ? (uint32_t)(worker - view->workers) : 0;
-    return worker;
-}
-
 uint64_t gv_health_check_now_ms(const struct gv_health_check *check)
 {
     return gv_loop_now_ms(check->probe->loop);

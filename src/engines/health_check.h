@@ -30,6 +30,7 @@
  *     outliers.c      finds engines that answer probes, but are frozen or slow
  *     ejection.c      takes stalled workers out of service, and reports their recovery
  *     canary.c        asks an engine that shows no progress for one token
+ *     views.c         finds a check's worker, and keeps it valid while the registry changes
  *     ranks.c         lets one rank of an engine ask for all of them
  *
  * Thread: everything runs on the service loop.
@@ -38,6 +39,7 @@
 #define GV_ENGINES_HEALTH_CHECK_H
 
 #include "engines/model_entries.h"
+#include "grapevine/base/buf.h"
 #include "grapevine/base/list.h"
 #include "grapevine/engines/engine.h"
 #include "grapevine/engines/probe.h"
@@ -204,6 +206,7 @@ struct gv_probe {
     struct gv_model_entries models;     /* owned */
     struct gv_adapter_loading adapters;
     const struct gv_registry_view *view; /* a reference */
+    struct gv_buf replaced_views;        /* owned: pointers, each a reference; see views.c */
     uint64_t sweep;                      /* grows by one with each tick */
     uint64_t listed_count;               /* how often a worker's first models became known */
     uint64_t swept_at_ms;
@@ -214,10 +217,27 @@ struct gv_probe {
     uint64_t models_known_at_ms; /* the lowest of the checks that this sweep has seen */
 };
 
-/* ---- health_check.c ---- */
+/* ---- views.c ---- */
 
-/** The worker as the registry has it now; NULL: it was removed. Borrowed until the next call. */
+/** The worker as the registry has it now; NULL: it was removed. It stays valid while this response
+ * or this worker's tick is handled, but probe->view may by then be another view than the worker's.
+ */
 const struct gv_worker *gv_health_check_worker(struct gv_health_check *check);
+
+/* The ranks of one engine, which are adjacent in a view. A worker that is no rank is alone. */
+struct gv_rank_range {
+    const struct gv_worker *first;
+    const struct gv_worker *own;
+    const struct gv_worker *end; /* behind the last */
+};
+
+/** That worker among its ranks, all from one view. The range is empty if the worker was removed. */
+struct gv_rank_range gv_health_check_ranks(struct gv_health_check *check);
+
+/** `owner` is the probe. No caller up the stack may hold a worker from these functions. */
+void gv_probe_release_replaced_views(void *owner);
+
+/* ---- health_check.c ---- */
 
 uint64_t gv_health_check_now_ms(const struct gv_health_check *check);
 
@@ -344,8 +364,7 @@ void gv_load_poll_tick(struct gv_health_check *check, const struct gv_worker *wo
 /** Poll out of turn, because a report has been needed since `at_ms`. Call this on each tick until
  * one arrives, which may come from another node. A poll that fails is repeated after `period_ms`.
  */
-void gv_load_poll_hurry(struct gv_health_check *check, const struct gv_worker *worker,
-                        uint64_t at_ms, uint64_t period_ms);
+void gv_load_poll_hurry(struct gv_health_check *check, uint64_t at_ms, uint64_t period_ms);
 
 /* ---- model_refresh.c ---- */
 

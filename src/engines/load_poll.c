@@ -107,13 +107,12 @@ static void report_sum(struct gv_health_check *check, const struct gv_engine_loa
     report(check, check->index, check->load_poll.in_flight[0], &sum);
 }
 
-/* For workers that are ranks: `worker`, and its siblings behind it in the view. */
-static void report_ranks(struct gv_health_check *check, const struct gv_worker *worker,
-                         const struct gv_engine_load *loads, uint32_t rank_count)
+/* For workers that are ranks: this one, and those behind it. */
+static void report_ranks(struct gv_health_check *check, const struct gv_engine_load *loads,
+                         uint32_t rank_count)
 {
-    const struct gv_registry_view *view = check->probe->view;
-    const struct gv_worker *end = view->workers + view->count;
-    for (const struct gv_worker *at = worker; at < end && gv_ranks_are_siblings(at, worker); at++) {
+    struct gv_rank_range ranks = gv_health_check_ranks(check);
+    for (const struct gv_worker *at = ranks.own; at != ranks.end; at++) {
         uint32_t rank = gv_rank_of(at);
         for (uint32_t i = 0; i < rank_count; i++) {
             if (loads[i].rank == (uint64_t)check->info.first_rank + rank) {
@@ -196,16 +195,15 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
     if (loads[0].seems_asleep) {
         gv_load_suspect(check->probe->shared->load, check->index);
     }
-    const struct gv_worker *worker = gv_health_check_worker(check);
     if (check->endpoint->uri.dp_rank < 0) {
         report_sum(check, loads, rank_count);
-    } else if (worker != NULL) {
-        report_ranks(check, worker, loads, rank_count);
+    } else {
+        report_ranks(check, loads, rank_count);
     }
 }
 
 /* Note what the cluster has in flight there before the poll. */
-static void note_in_flight(struct gv_health_check *check, const struct gv_worker *worker)
+static void note_in_flight(struct gv_health_check *check)
 {
     struct gv_load_poll *poll = &check->load_poll;
     memset(poll->in_flight, 0, sizeof poll->in_flight);
@@ -213,9 +211,8 @@ static void note_in_flight(struct gv_health_check *check, const struct gv_worker
         poll->in_flight[0] = in_flight(check, check->index);
         return;
     }
-    const struct gv_registry_view *view = check->probe->view;
-    const struct gv_worker *end = view->workers + view->count;
-    for (const struct gv_worker *at = worker; at < end && gv_ranks_are_siblings(at, worker); at++) {
+    struct gv_rank_range ranks = gv_health_check_ranks(check);
+    for (const struct gv_worker *at = ranks.own; at != ranks.end; at++) {
         uint32_t rank = gv_rank_of(at);
         if (rank < GV_ENGINE_RANKS_MAX) {
             poll->in_flight[rank] = in_flight(check, at->index);
@@ -228,7 +225,7 @@ static void ask(struct gv_health_check *check, const struct gv_worker *worker)
     struct gv_load_poll *poll = &check->load_poll;
     struct gv_http_call_request request =
         gv_health_check_get(check, worker, get_question(poll)->path, TIMEOUT_MS, on_answer);
-    note_in_flight(check, worker);
+    note_in_flight(check);
     enum gv_err ignored =
         gv_http_call_start(&check->probe->calls, check->endpoint, &request, &poll->call);
     (void)ignored; /* the next round tries again */
@@ -256,24 +253,21 @@ static bool is_polled(const struct gv_health_check *check, const struct gv_worke
            gv_outlier_get(check->probe->shared->load, worker->index).is_ejected;
 }
 
-/* The first polled rank of an engine polls for all of them. */
-static const struct gv_worker *get_poller(const struct gv_health_check *check,
-                                          const struct gv_worker *worker)
+/* The first polled rank of an engine polls for all of them. NULL: that rank has no check yet. */
+static struct gv_health_check *find_poller(struct gv_health_check *check)
 {
-    const struct gv_worker *first = check->probe->view->workers;
-    const struct gv_worker *poller = worker;
-    for (const struct gv_worker *at = worker;
-         at > first && gv_ranks_are_siblings(at - 1, worker);) {
-        at -= 1;
-        poller = is_polled(check, at) ? at : poller;
+    struct gv_rank_range ranks = gv_health_check_ranks(check);
+    for (const struct gv_worker *at = ranks.first; at != ranks.own; at++) {
+        if (is_polled(check, at)) {
+            return check->probe->by_index[at->index];
+        }
     }
-    return poller;
+    return check;
 }
 
-void gv_load_poll_hurry(struct gv_health_check *check, const struct gv_worker *worker,
-                        uint64_t at_ms, uint64_t period_ms)
+void gv_load_poll_hurry(struct gv_health_check *check, uint64_t at_ms, uint64_t period_ms)
 {
-    struct gv_health_check *poller = check->probe->by_index[get_poller(check, worker)->index];
+    struct gv_health_check *poller = find_poller(check);
     if (poller == NULL) {
         return;
     }
@@ -336,7 +330,7 @@ void gv_load_poll_tick(struct gv_health_check *check, const struct gv_worker *wo
     count_streams(check);
     if (interval_ms(check) == 0 || poll->call != NULL || !is_polled(check, worker) ||
         check->endpoint == NULL || check->probe->calls.count >= GV_HEALTH_CHECK_ACTIVE_MAX ||
-        !(poll->is_hurried || is_due(check, now_ms)) || get_poller(check, worker) != worker ||
+        !(poll->is_hurried || is_due(check, now_ms)) || find_poller(check) != check ||
         is_left_to_sleep(check, now_ms)) {
         return;
     }

@@ -102,7 +102,7 @@ static void watch_progress(struct gv_health_check *check, const struct gv_worker
                      limit_ms / GV_FREEZE_POLLS;
     uint64_t poll_at_ms = gv_freeze_poll_at_ms(&own->freeze, limit_ms);
     if (now_ms >= poll_at_ms && report->at_ms > 0 && !seems_busy) {
-        gv_load_poll_hurry(check, worker, poll_at_ms, limit_ms / GV_FREEZE_POLLS);
+        gv_load_poll_hurry(check, poll_at_ms, limit_ms / GV_FREEZE_POLLS);
     }
 }
 
@@ -147,7 +147,7 @@ static void watch_speed(struct gv_health_check *check, const struct gv_worker *w
     struct gv_speed_facts facts = speed_facts(table, worker, report, speed->slow_ratio);
     bool is_behind = speed->slow_ratio > 0 || speed->doubted_since_ms > 0;
     if (is_behind && facts.requests > 0 && report->at_ms > 0) {
-        gv_load_poll_hurry(check, worker, report->at_ms + GV_SPEED_POLL_MS, GV_SPEED_POLL_MS);
+        gv_load_poll_hurry(check, report->at_ms + GV_SPEED_POLL_MS, GV_SPEED_POLL_MS);
     }
     if (!gv_speed_step(speed, &facts, now_ms) &&
         now_ms < check->outlier_check.judged_at_ms + GV_SPEED_POLL_MS) {

@@ -64,6 +64,9 @@ static void finish(struct gv_http_call *call, enum gv_cause cause)
         response.body = gv_buf_slice(&call->body);
         response.is_truncated = call->is_truncated;
     }
+    if (call->calls->before_done != NULL) {
+        call->calls->before_done(call->calls->owner);
+    }
     call->on_done(call->owner, &response);
     free_call(call);
 }
@@ -229,8 +232,8 @@ void gv_http_call_cancel(struct gv_http_call *call)
 
 void gv_http_calls_init(struct gv_http_calls *calls)
 {
+    *calls = (struct gv_http_calls){.count = 0};
     gv_list_init(&calls->list);
-    calls->count = 0;
 }
 
 void gv_http_calls_cancel(struct gv_http_calls *calls)

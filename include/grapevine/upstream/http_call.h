@@ -62,6 +62,8 @@ struct gv_http_call;
 struct gv_http_calls {
     struct gv_list list; /* owned */
     uint32_t count;
+    void (*before_done)(void *owner); /* NULL, or called before the on_done of each call */
+    void *owner;
 };
 
 void gv_http_calls_init(struct gv_http_calls *calls);
