@@ -1,0 +1,1 @@
+"""Mutation testing: the code of tools/mutate."""
