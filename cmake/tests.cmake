@@ -8,12 +8,21 @@
 #   bench/bench_*.c       a microbenchmark each, in the target `benches`
 #
 # A suite is labelled with its kind, and with those of these that apply:
-#   thread   it runs several threads, and so also runs under ThreadSanitizer
-#   slow     tests/slow.txt names it, and only `tools/check --all` runs it
+#   thread      it runs several threads, and so also runs under ThreadSanitizer
+#   long, slow  tests/long.txt names it, or marks it as slow
+#   gate        the gate runs it in this build: a long suite in dev, and any other under AddressSanitizer
+#   statistics  the GV_STATISTICAL_CASEs of a suite, which run apart as NAME.statistics, and without sanitizers
 
 set(tests_root ${CMAKE_SOURCE_DIR}/tests)
-file(STRINGS ${tests_root}/slow.txt slow_suites REGEX "^[a-z]")
-set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${tests_root}/slow.txt)
+file(STRINGS ${tests_root}/long.txt long_suites REGEX "^[a-z]")
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${tests_root}/long.txt)
+set(quick_label "")
+set(long_label "")
+if(GV_SANITIZE MATCHES address)
+  set(quick_label gate)
+elseif(NOT GV_SANITIZE)
+  set(long_label gate)
+endif()
 
 # A suite that starts a thread by other means fails, and points here (tests/support/suite.c).
 set(starts_threads "pthread_create|gv_thread_|[\"/](fixture|test_mesh|work_queue)[.]h")
@@ -56,19 +65,35 @@ function(gv_suite group file timeout)
 
   # The longest suites begin first, so that no run ends by waiting for one of them alone.
   set(cost 1)
-  if(${group}.${name} IN_LIST slow_suites)
-    list(APPEND labels slow)
-    set(cost 3)
+  if("${group}.${name} slow" IN_LIST long_suites)
+    list(APPEND labels slow long ${long_label})
+    set(cost 4)
     math(EXPR timeout "${timeout} * 2") # They all start together, and share the cores.
-  elseif(group MATCHES "integration|model|sim")
-    set(cost 2)
+  elseif(${group}.${name} IN_LIST long_suites)
+    list(APPEND labels long ${long_label})
+    set(cost 3)
+  else()
+    list(APPEND labels ${quick_label})
+    if(group MATCHES "integration|model|sim")
+      set(cost 2)
+    endif()
   endif()
   if(GV_SANITIZE)
     math(EXPR timeout "${timeout} * 4")
   endif()
-  add_test(NAME ${group}.${name} COMMAND test_${group} ${name} WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
-  set_tests_properties(${group}.${name} PROPERTIES
-    LABELS "${labels}" COST ${cost} TIMEOUT ${timeout} SKIP_RETURN_CODE 77 ENVIRONMENT "${environment}")
+
+  set(properties COST ${cost} TIMEOUT ${timeout} SKIP_RETURN_CODE 77 WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
+  file(STRINGS ${file} statistics REGEX GV_STATISTICAL_CASE LIMIT_COUNT 1)
+  if(statistics AND NOT GV_SANITIZE)
+    add_test(NAME ${group}.${name}.statistics COMMAND test_${group} ${name})
+    set_tests_properties(${group}.${name}.statistics PROPERTIES ${properties}
+      LABELS "statistics;slow" ENVIRONMENT "${environment};GV_TEST_CASES=statistics")
+  endif()
+  if(statistics)
+    list(APPEND environment GV_TEST_CASES=others)
+  endif()
+  add_test(NAME ${group}.${name} COMMAND test_${group} ${name})
+  set_tests_properties(${group}.${name} PROPERTIES ${properties} LABELS "${labels}" ENVIRONMENT "${environment}")
 endfunction()
 
 function(gv_fuzz_target file)
@@ -78,7 +103,7 @@ function(gv_fuzz_target file)
   set_property(SOURCE ${file} PROPERTY COMPILE_DEFINITIONS
     $<$<STREQUAL:$<TARGET_PROPERTY:NAME>,test_fuzz>:LLVMFuzzerTestOneInput=gv_fuzz_${name}>)
   add_test(NAME fuzz.${name} COMMAND test_fuzz ${name} ${tests_root}/fuzz/corpus/${name})
-  set_tests_properties(fuzz.${name} PROPERTIES LABELS fuzz TIMEOUT 120)
+  set_tests_properties(fuzz.${name} PROPERTIES LABELS "fuzz;${quick_label}" TIMEOUT 120)
   if(GV_FUZZ)
     add_executable(fuzz_${name} EXCLUDE_FROM_ALL ${file})
     target_include_directories(fuzz_${name} PRIVATE src)

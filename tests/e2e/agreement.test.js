@@ -1,7 +1,7 @@
 // The overview, `top`, `status` and `doctor` say the same of real nodes, or say that they cannot tell.
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
-import { NEEDS_RELEASES, PATIENT_OVERVIEW, inMesh, releaseOf, startEngine, startMember, startNode, startReadyCluster } from './cluster.js';
+import { PATIENT_OVERVIEW, inMesh, needsReleases, releaseOf, startEngine, startMember, startNode, startReadyCluster } from './cluster.js';
 import { chat } from './requests.js';
 import { listen, sendJson } from './servers.js';
 import { readUntil } from './until.js';
@@ -42,7 +42,7 @@ test('the overview compares a state once it has rested', async (t) => {
   await overviewWhen(a, ({ state }) => state === 'healthy');
 });
 
-test('the overview says that it cannot compare an older node, and status compares it from either side', NEEDS_RELEASES, async (t) => {
+test('the overview says that it cannot compare an older node, and status compares it from either side', needsReleases('0.4.0'), async (t) => {
   const [a] = await startReadyCluster(t, 1, FLAGS);
   const old = await startNode(t, { programs: releaseOf('0.4.0') }, ...inMesh('old', a), ...PATIENT_OVERVIEW, ...FLAGS, '--retry-max-retries', '7');
   await overviewWhen(a, ({ alarms }) => /old .*vinectl status/.test(ofKind(alarms, 'incomplete')?.culprit));

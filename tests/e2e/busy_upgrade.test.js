@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KINDS, assertWhole, startClients } from './answers.js';
-import { BIN, NEEDS_RELEASES, releaseOf, startEngine } from './cluster.js';
+import { BIN, needsReleases, releaseOf, startEngine } from './cluster.js';
 import { jsonLinesOf } from './files.js';
 import { stop } from './programs.js';
 import { ask } from './releases.js';
@@ -118,6 +118,6 @@ const upgrade = async (t, release) => {
 
 describe('busy clusters', { concurrency: true }, () => {
   for (const version of ['0.3.0', '0.4.0']) {
-    test(`a rolling upgrade from ${version} with waiting requests, aliases and limits`, NEEDS_RELEASES, (t) => upgrade(t, releaseOf(version)));
+    test(`a rolling upgrade from ${version} with waiting requests, aliases and limits`, needsReleases(version), (t) => upgrade(t, releaseOf(version)));
   }
 });

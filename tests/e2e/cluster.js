@@ -7,6 +7,7 @@
 //   env          variables to add to the environment
 //   hasDefaults  the node keeps the product's thread count and drain time, or those of its configuration file
 // Other settings are passed to launch().
+import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { ENVIRONMENT, launch, printed } from './programs.js';
@@ -14,9 +15,14 @@ import { awaitMembers, awaitReady, awaitWorkers } from './views.js';
 
 export const BIN = resolve(process.env.GV_BIN ?? fileURLToPath(new URL('../../build/dev/bin', import.meta.url)));
 
-// GV_RELEASES is the folder that tools/build-releases fills. Tests that need it have NEEDS_RELEASES as their options.
+// GV_RELEASES is the folder that tools/build-releases fills, in the gate with only some of the releases. A test that
+// runs any has needsReleases() of them as its options.
+const hasRelease = (version) => existsSync(`${process.env.GV_RELEASES}/${version}`);
 export const releaseOf = (version) => `${process.env.GV_RELEASES}/${version}/bin`;
-export const NEEDS_RELEASES = { skip: !process.env.GV_RELEASES && 'needs GV_RELEASES' };
+export const needsReleases = (...versions) => {
+  const missing = versions.filter((version) => !hasRelease(version));
+  return { skip: missing.length > 0 && `needs release ${missing.join(' and ')} in GV_RELEASES` };
+};
 
 // With these settings a node shuts down in good order after its test, so that a sanitizer can look for leaks.
 export const GRACEFUL = { lastSignal: 'SIGTERM' };

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { describe, test } from 'node:test';
 import { promisify } from 'node:util';
-import { BIN, MESH, NEEDS_RELEASES, releaseOf, startEngine, startNode } from './cluster.js';
+import { BIN, MESH, needsReleases, releaseOf, startEngine, startNode } from './cluster.js';
 import { folder, replaceFile } from './files.js';
 import { startBehindName } from './named_cluster.js';
 import { freePort } from './ports.js';
@@ -357,7 +357,7 @@ describe('nodes', { concurrency: true }, () => {
   });
 
   for (const version of ['0.1.0', '0.2.0', '0.3.0']) {
-    test(`of ${version} get the flags to look for, and one newer node tries the engines for them`, NEEDS_RELEASES, async (t) => {
+    test(`of ${version} get the flags to look for, and one newer node tries the engines for them`, needsReleases(version), async (t) => {
       const { url } = await mock(t, '--hide-cached-tokens', '--kv-events', '0');
       const old = await startNode(t, { programs: releaseOf(version) }, ...MESH, '--node-name', 'old', '--worker-urls', url);
       expectRun(await doctor(old, '-o', 'table'), 4, /has no doctor.*\n  at: +old/, /No node has tested/, /--enable-cache-report/);

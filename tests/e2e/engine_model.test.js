@@ -6,7 +6,7 @@ import { createServer } from 'node:http';
 import { buffer } from 'node:stream/consumers';
 import { describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { NEEDS_RELEASES, releaseOf, startEngine, startReadyCluster, startReadyNode } from './cluster.js';
+import { needsReleases, releaseOf, startEngine, startReadyCluster, startReadyNode } from './cluster.js';
 import { makeFolder } from './files.js';
 import { freePort } from './ports.js';
 import { stop } from './programs.js';
@@ -54,7 +54,7 @@ const saveMeasurements = async (t, flags, settings = {}) => {
 
 describe('measurements end with the process of their engine', { concurrency: 4 }, () => {
   for (const kind of [VLLM, '--kind sglang']) {
-    for (const [version, options] of [[undefined, {}], ['0.5.0', NEEDS_RELEASES]]) {
+    for (const [version, options] of [[undefined, {}], ['0.5.0', needsReleases('0.5.0')]]) {
       test(`a file of ${version ?? 'today'} keeps them until a restart with an eighth of the cache: ${kind}`, options, async (t) => {
         const { engine, start } = await saveMeasurements(t, `${kind} ${UNDERSTATED}`, version && { programs: releaseOf(version) });
         const node = await start();

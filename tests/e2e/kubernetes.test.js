@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { after, describe, it } from 'node:test';
-import { GRACEFUL, MESH, NEEDS_RELEASES, inMesh, launchNode, releaseOf, startEngine, startNode } from './cluster.js';
+import { GRACEFUL, MESH, inMesh, launchNode, needsReleases, releaseOf, startEngine, startNode } from './cluster.js';
 import { folder, replaceFile } from './files.js';
 import { startKubernetes } from './kubernetes_mock.js';
 import { freePort } from './ports.js';
@@ -109,7 +109,7 @@ describe('Kubernetes', { concurrency: 8 }, () => {
   });
 
   it('an unready pod gets no requests from a node of version 0.2.0 either',
-    NEEDS_RELEASES, async (t) => {
+    needsReleases('0.2.0'), async (t) => {
       const api = await startApi(t, { a: podOf(a), b: podOf(b) });
       const old = await startNode(t, { programs: releaseOf('0.2.0'), env: api.env }, ...api.flags, ...SELECTOR, ...inMesh('old'));
       const fresh = await api.startNode(...SELECTOR, ...inMesh('fresh', old));

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { after, describe, it } from 'node:test';
-import { BIN, GRACEFUL, MESH, NEEDS_RELEASES, inMesh, launchNode, releaseOf, startEngine, startNode } from './cluster.js';
+import { BIN, GRACEFUL, MESH, inMesh, launchNode, needsReleases, releaseOf, startEngine, startNode } from './cluster.js';
 import { folder, replaceFile } from './files.js';
 import { freePort } from './ports.js';
 import { stop } from './programs.js';
@@ -231,9 +231,9 @@ describe('lists of workers', { concurrency: 4 }, () => {
   });
 
   const moves = ['0.2.0', '0.4.0'].flatMap((version) =>
-    [[`an upgrade from ${version}`, releaseOf(version), BIN], [`a downgrade to ${version}`, BIN, releaseOf(version)]]);
-  for (const [way, from, to] of moves) {
-    it(`${way} loses no worker and no request`, NEEDS_RELEASES, async (t) => {
+    [[version, `an upgrade from ${version}`, releaseOf(version), BIN], [version, `a downgrade to ${version}`, BIN, releaseOf(version)]]);
+  for (const [version, way, from, to] of moves) {
+    it(`${way} loses no worker and no request`, needsReleases(version), async (t) => {
       const path = `${folder}/${way}.json`;
       replaceFile(path, fileOf(b));
       const text = `${urls(a, ranked)}discovery_file: ${path}\ndp_aware: true\ndiscovery_settle_secs: 1\n`;
@@ -259,7 +259,7 @@ describe('lists of workers', { concurrency: 4 }, () => {
     });
   }
 
-  it('beside a node of 0.2.0 no mistake of a new node takes a worker, and removals work', NEEDS_RELEASES, async (t) => {
+  it('beside a node of 0.2.0 no mistake of a new node takes a worker, and removals work', needsReleases('0.2.0'), async (t) => {
     const cluster = await startListers(t, thrice(urls(a, b, other)), [releaseOf('0.2.0'), BIN, BIN]);
     await cluster.expect([a, b, other]);
     for (const i of [1, 2]) assert.equal((await cluster.reload(i, urls(b, other))).code, 0);
@@ -274,7 +274,7 @@ describe('lists of workers', { concurrency: 4 }, () => {
     await cluster.expect([a]);
   });
 
-  it('what was added and removed through 0.1.0 outlasts the upgrade', NEEDS_RELEASES, async (t) => {
+  it('what was added and removed through 0.1.0 outlasts the upgrade', needsReleases('0.1.0'), async (t) => {
     const cluster = await startListers(t, thrice(urls(a, b)), thrice(releaseOf('0.1.0')));
     await send(cluster.nodes[0], 'POST', '/workers', { url: other.url });
     await cluster.expect([a, b, other]);

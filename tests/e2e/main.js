@@ -68,9 +68,10 @@ const runJob = async (job) => {
   console.log(`# ${job.isTls ? 'tls:' : ''}${job.file} (${Math.round((performance.now() - began) / 1000)} s)`);
 };
 
-const wanted = process.argv.slice(2);
+const isInverted = process.argv[2] === '--without';
+const named = process.argv.slice(isInverted ? 3 : 2);
 const files = [...new Set([...LONGEST, ...readdirSync('.').filter((name) => /\.test\.js$|^test_.*\.py$/.test(name))])]
-  .filter((file) => wanted.length === 0 || wanted.includes(file));
+  .filter((file) => named.length === 0 || named.includes(file) !== isInverted);
 const jobs = files.flatMap((file) =>
   (ALSO_TLS.includes(file) ? [false, true] : [ONLY_TLS.includes(file)]).map((isTls) => ({ file, isTls })));
 

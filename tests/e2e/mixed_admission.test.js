@@ -2,7 +2,7 @@
 // default flags, so only the node that polls it sees its misses directly.
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { NEEDS_RELEASES, inMesh, releaseOf, startEngine, startReadyNode } from './cluster.js';
+import { inMesh, needsReleases, releaseOf, startEngine, startReadyNode } from './cluster.js';
 import { chat } from './requests.js';
 import { prose } from './sessions.js';
 import { readUntil, until } from './until.js';
@@ -28,7 +28,7 @@ const nextHitRate = async (engine) => {
 
 describe('a cluster with a node of 0.5.0 avoids thrashing', { concurrency: true }, () => {
   for (const poller of ['old', 'new']) {
-    test(`the ${poller} node polls the engine`, NEEDS_RELEASES, async (t) => {
+    test(`the ${poller} node polls the engine`, needsReleases('0.5.0'), async (t) => {
       const engine = await startEngine(t, '--kind', 'vllm', '--prefill-tps', '20000', '--decode-ms', '20',
         '--capacity-tokens', `${SESSIONS * SESSION_TOKENS / 2}`);
       const flagsOf = (name, seed) =>

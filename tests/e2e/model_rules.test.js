@@ -1,7 +1,7 @@
 // Rules for model names in a cluster with a node of an earlier release, which does not know them.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { NEEDS_RELEASES, inMesh, releaseOf, startMember, startNode } from './cluster.js';
+import { inMesh, needsReleases, releaseOf, startMember, startNode } from './cluster.js';
 import { ask } from './releases.js';
 import { until } from './until.js';
 import { vinectlAt } from './vinectl.js';
@@ -12,7 +12,7 @@ const json = async (node, ...args) => {
 };
 
 for (const version of ['0.1.0', '0.2.0']) {
-  test(`a node of ${version} stays in a cluster with rules, and is named`, NEEDS_RELEASES, async (t) => {
+  test(`a node of ${version} stays in a cluster with rules, and is named`, needsReleases(version), async (t) => {
     const a = await startMember(t, 'a', null);
     const old = await startNode(t, { programs: releaseOf(version) }, ...inMesh('old', a));
     for (let i = 0; i < 100; i++) { // more than the settings have room for

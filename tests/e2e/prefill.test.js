@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { NEEDS_RELEASES, inMesh, releaseOf, startCluster, startEngine, startMember, startNode } from './cluster.js';
+import { inMesh, needsReleases, releaseOf, startCluster, startEngine, startMember, startNode } from './cluster.js';
 import { makeFolder } from './files.js';
 import { freePort } from './ports.js';
 import { fail } from './requests.js';
@@ -96,7 +96,7 @@ for (const [block, engine] of [[3584, '--kind vllm'], [3584, '--kind vllm --enab
   });
 }
 
-test('a node of 0.5.0 adds partial blocks of newer nodes to the new tokens', NEEDS_RELEASES, async (t) => {
+test('a node of 0.5.0 adds partial blocks of newer nodes to the new tokens', needsReleases('0.5.0'), async (t) => {
   const { nodes } = await startCounting(t, 1, '--block-tokens 1024');
   const old = await startNode(t, { programs: releaseOf('0.5.0') }, ...inMesh('old', nodes[0]));
   await play(nodes, [{ tenant: 'good' }]);

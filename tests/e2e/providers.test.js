@@ -6,7 +6,7 @@ import { createServer as createSecureServer } from 'node:https';
 import { connect, createServer } from 'node:net';
 import { describe, test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { GRACEFUL, NEEDS_RELEASES, inMesh, releaseOf, startEngine, startMember, startNode, startNodeFor } from './cluster.js';
+import { GRACEFUL, inMesh, needsReleases, releaseOf, startEngine, startMember, startNode, startNodeFor } from './cluster.js';
 import { certificateFor, makeFile } from './files.js';
 import { KEY, admin, flagsFor, startProvider, stateOf } from './providers.js';
 import { longChat } from './queues.js';
@@ -216,7 +216,7 @@ describe('an error of a provider', { concurrency: 3 }, () => {
     assert.deepEqual(provider.got.map(({ text }) => JSON.parse(text).user), ['rejected', 'throttled', 'throttled', 'last']);
   });
 
-  test('pauses it in a cluster with a node of 0.3.0, which sends nothing there', NEEDS_RELEASES, async (t) => {
+  test('pauses it in a cluster with a node of 0.3.0, which sends nothing there', needsReleases('0.3.0'), async (t) => {
     const provider = await startProvider(t);
     const flags = [...flagsFor(provider.url), '--worker-urls', (await startHome(t)).url];
     const a = await startMember(t, 'a', null, ...flags);
@@ -231,7 +231,7 @@ describe('an error of a provider', { concurrency: 3 }, () => {
     assert.deepEqual([provider.got.length, (await read(old, 'workers')).workers.length], [2, 1]);
   });
 
-  test('pauses it for nodes of 0.4.0 and of today, whichever of them got the error', NEEDS_RELEASES, async (t) => {
+  test('pauses it for nodes of 0.4.0 and of today, whichever of them got the error', needsReleases('0.4.0'), async (t) => {
     const provider = Object.assign(await startProvider(t), { answer: error(429) });
     const flags = [...flagsFor(provider.url), '--provider-model', 'second=p:other'];
     const today = await startMember(t, 'today', null, ...flags);

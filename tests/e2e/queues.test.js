@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { describe, test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
 import OpenAI from 'openai';
-import { NEEDS_RELEASES, inMesh, releaseOf, startNode } from './cluster.js';
+import { inMesh, needsReleases, releaseOf, startNode } from './cluster.js';
 import { stop } from './programs.js';
 import { longChat, startStuckCluster } from './queues.js';
 import { until } from './until.js';
@@ -138,7 +138,7 @@ describe('requests that wait', { concurrency: true }, () => {
   }
 
   for (const version of ['0.3.0', '0.4.0']) {
-    test(`are in one order with those at a node of ${version}`, NEEDS_RELEASES, async (t) => {
+    test(`are in one order with those at a node of ${version}`, needsReleases(version), async (t) => {
       const { engine, nodes: [a], send, blocker, awaitWaiting } = await startStuckCluster(t, 1);
       const old = await startNode(t, { programs: releaseOf(version) }, ...inMesh('old', a), '--worker-urls', engine.url);
       await until('the old node knows the busy engine', async () =>
@@ -161,7 +161,7 @@ describe('requests that wait', { concurrency: true }, () => {
     });
   }
 
-  test('go at once while a node of 0.2.0 is a member', NEEDS_RELEASES, async (t) => {
+  test('go at once while a node of 0.2.0 is a member', needsReleases('0.2.0'), async (t) => {
     const { engine, nodes: [a, b], send, awaitWaiting } = await startStuckCluster(t, 2);
     const awaitState = (wanted) => until(`admission is ${wanted}`, async () =>
       (await Promise.all([a, b].map((node) => read(node, 'queues')))).every(({ state }) => state === wanted));

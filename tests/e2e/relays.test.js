@@ -4,7 +4,7 @@
 // The names of the nodes decide who is whose neighbour. Here one new node has only old neighbours, and one old node only
 // new ones, so whatever these two tell or hear has passed a relay of the other kind.
 import { describe, test } from 'node:test';
-import { NEEDS_RELEASES, inMesh, startEngine, startNode } from './cluster.js';
+import { inMesh, needsReleases, startEngine, startNode } from './cluster.js';
 import { KEY } from './releases.js';
 import { TODAY, awaitServing, beginReports, expectQuiet, expectRecords, flagsOf, prepareState, programsOf, runStages,
   writeRecords } from './shared_state.js';
@@ -71,6 +71,6 @@ const relay = async (t, releases, unreachable) => {
 };
 
 describe('a mesh of 36 nodes', () => {
-  test('with relays of 0.4.0 and 0.3.0', NEEDS_RELEASES, (t) => relay(t, ['0.4.0', '0.3.0'], []));
-  test('with relays of 0.2.0 and 0.1.0', NEEDS_RELEASES, (t) => relay(t, ['0.2.0', '0.1.0'], ['rule']));
+  test('with relays of 0.4.0 and 0.3.0', needsReleases('0.4.0', '0.3.0'), (t) => relay(t, ['0.4.0', '0.3.0'], []));
+  test('with relays of 0.2.0 and 0.1.0', needsReleases('0.2.0', '0.1.0'), (t) => relay(t, ['0.2.0', '0.1.0'], ['rule']));
 });

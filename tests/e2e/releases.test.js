@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
-import { BIN, NEEDS_RELEASES, releaseOf, startEngine } from './cluster.js';
+import { BIN, needsReleases, releaseOf, startEngine } from './cluster.js';
 import { makeFile } from './files.js';
 import { freePort } from './ports.js';
 import { run } from './programs.js';
@@ -92,10 +92,10 @@ const compare = async (t, { version, own, asIt }, [engine, spare], keyFile) => {
   });
 };
 
-test('what earlier releases offered is kept', { ...NEEDS_RELEASES, concurrency: 2 }, async (t) => {
+test('what earlier releases offered is kept', { concurrency: 2 }, async (t) => {
   const engines = [await startEngine(t, '--decode-ms', '10', '--output-tokens-max', '100000'),
     await startEngine(t, '--decode-ms', '10')];
   await offered.startEndless(engines[0].url); // some fields are there only while an engine has load
   await Promise.all(RELEASES.map((release) =>
-    t.test(release.version, { concurrency: 1 }, (one) => compare(one, release, engines, makeFile(offered.KEY)))));
+    t.test(release.version, { ...needsReleases(release.version), concurrency: 1 }, (one) => compare(one, release, engines, makeFile(offered.KEY)))));
 });

@@ -1,14 +1,14 @@
 // A rolling restart of three routers under the load of sdk_load.js loses no request.
 //
 // With GV_RELEASES, the folder that tools/build-releases fills, a cluster of each earlier release is replaced node by
-// node, too, and today's routers are started on the state directories that it has written. tools/check sets it.
+// node, too, and today's routers are started on the state directories that it has written. The gate sets it.
 import assert from 'node:assert/strict';
 import { cpSync, existsSync, readFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
-import { BIN, NEEDS_RELEASES, releaseOf, startNode } from './cluster.js';
+import { BIN, needsReleases, releaseOf, startNode } from './cluster.js';
 import { run, stop } from './programs.js';
 import { KEY, ask } from './releases.js';
 import { NODES, awaitThree, prepare, startInPlace, startSeeded, vinectl } from './restarts.js';
@@ -165,5 +165,5 @@ const RELEASES = [
   { version: '0.6.0', savesWorkers: true, savesRules: true, wanted: 3000 },
 ];
 
-test('upgrades', { ...NEEDS_RELEASES, concurrency: 2 }, (all) =>
-  Promise.all(RELEASES.map((release) => all.test(release.version, { concurrency: 1 }, (t) => upgrade(t, release)))));
+test('upgrades', { concurrency: 2 }, (all) =>
+  Promise.all(RELEASES.map((release) => all.test(release.version, { ...needsReleases(release.version), concurrency: 1 }, (t) => upgrade(t, release)))));

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { randomInt } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { describe, test } from 'node:test';
-import { NEEDS_RELEASES, inMesh, releaseOf, startCluster, startEngine, startNode, startReadyCluster } from './cluster.js';
+import { inMesh, needsReleases, releaseOf, startCluster, startEngine, startNode, startReadyCluster } from './cluster.js';
 import { stop } from './programs.js';
 import { until, untilAll } from './until.js';
 import { OPERATOR_KEY, awaitMembers, awaitWorkers, bearer, overviewWhen, read, statsOf, sumOf, workersOf } from './views.js';
@@ -213,7 +213,7 @@ describe('RL frameworks', { concurrency: true, timeout: 600_000 }, () => {
     assert.deepEqual(await reasonsOf([rollout]), ['abort']);
   });
 
-  test('an abort names the node of an older version that it could not reach, and still reaches the engines', NEEDS_RELEASES, async (t) => {
+  test('an abort names the node of an older version that it could not reach, and still reaches the engines', needsReleases('0.4.0'), async (t) => {
     const engine = await startEngine(t, ...SLOW);
     const [a] = await startReadyCluster(t, 1, ['--worker-urls', engine.url]);
     const old = await startNode(t, { programs: releaseOf('0.4.0') }, ...inMesh('old', a));

@@ -5,7 +5,7 @@ import { cpSync, mkdirSync } from 'node:fs';
 import { describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KINDS, assertWhole, startClients } from './answers.js';
-import { NEEDS_RELEASES, inMesh, releaseOf, startEngine, startNode } from './cluster.js';
+import { inMesh, needsReleases, releaseOf, startEngine, startNode } from './cluster.js';
 import { freePort } from './ports.js';
 import { stop } from './programs.js';
 import { KEY, startEndless } from './releases.js';
@@ -132,8 +132,8 @@ const shareEngineReport = async (t, poller, listener) => {
 
 describe('old and new nodes', { concurrency: true }, () => {
   for (const release of ['0.1.0', '0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0']) {
-    test(`lose nothing in an upgrade from ${release} and a rollback`, NEEDS_RELEASES, (t) => rollBothWays(t, release));
-    test(`share the reports of engines with ${release}`, NEEDS_RELEASES, (t) =>
+    test(`lose nothing in an upgrade from ${release} and a rollback`, needsReleases(release), (t) => rollBothWays(t, release));
+    test(`share the reports of engines with ${release}`, needsReleases(release), (t) =>
       Promise.all([shareEngineReport(t, release, TODAY), shareEngineReport(t, TODAY, release)]));
   }
 });

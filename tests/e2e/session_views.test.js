@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
-import { GRACEFUL, NEEDS_RELEASES, inMesh, releaseOf, startEngine, startMember, startNode, startNodeFor, startReadyCluster } from './cluster.js';
+import { GRACEFUL, inMesh, needsReleases, releaseOf, startEngine, startMember, startNode, startNodeFor, startReadyCluster } from './cluster.js';
 import { jsonLinesOf, makeFolder } from './files.js';
 import { freePort } from './ports.js';
 import { stop } from './programs.js';
@@ -296,7 +296,7 @@ test('the list names a node that records nothing or does not answer', async (t) 
   expectRun(await vinectlAt(a, 'sessions', sessions[0].id), 4, / kept /, /^PARTIAL: .*not reached: b$/m);
 });
 
-test('a node of 0.4.0 makes the list partial, and may be the endpoint', NEEDS_RELEASES, async (t) => {
+test('a node of 0.4.0 makes the list partial, and may be the endpoint', needsReleases('0.4.0'), async (t) => {
   const a = await startWithOneSession(t);
   const old = await startNode(t, { programs: releaseOf('0.4.0') }, ...inMesh('old', a));
   await awaitMembers([a, old]);

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { after, test } from 'node:test';
-import { MESH, NEEDS_RELEASES, releaseOf, startEngine, startNode, startReadyCluster } from './cluster.js';
+import { MESH, needsReleases, releaseOf, startEngine, startNode, startReadyCluster } from './cluster.js';
 import { folder } from './files.js';
 import { stop } from './programs.js';
 import { chat } from './requests.js';
@@ -138,7 +138,7 @@ test('series end at their bound, and nothing is lost behind it', async () => {
   expectRun(await at('tenants'), 0, /^beyond-1 +1 /m, /^beyond-2 +1 /m);
 });
 
-test('a node of 0.2.0 is named as too old', NEEDS_RELEASES, async () => {
+test('a node of 0.2.0 is named as too old', needsReleases('0.2.0'), async () => {
   await startNode(wholeFile, { programs: releaseOf('0.2.0') }, '--node-name', 'old', '--api-key', 'sesame', ...MESH, '--seeds', a.mesh);
   await awaitMembers([a], 4);
   expectRun(await at('tenants'), 0, /^beta +3 /m, /PARTIAL: usage at 3 nodes.*too old to count it: old/);

@@ -7,7 +7,7 @@ import { after, test } from 'node:test';
 import Anthropic from '@anthropic-ai/sdk';
 import OpenAI from 'openai';
 import { startClients } from './answers.js';
-import { BIN, MESH, NEEDS_RELEASES, releaseOf, startEngine, startNode, startReadyCluster } from './cluster.js';
+import { BIN, MESH, needsReleases, releaseOf, startEngine, startNode, startReadyCluster } from './cluster.js';
 import { folder } from './files.js';
 import { listen } from './servers.js';
 import { until, untilAll } from './until.js';
@@ -206,7 +206,7 @@ test('wrong limits are refused with their place', () => {
   }
 });
 
-test('earlier releases ignore reports of tokens, and still share a rate', NEEDS_RELEASES, async (t) => {
+test('earlier releases ignore reports of tokens, and still share a rate', needsReleases('0.1.0', '0.2.0'), async (t) => {
   const olds = await Promise.all(['0.1.0', '0.2.0'].map((version) =>
     startNode(t, { programs: releaseOf(version) }, ...common, '--node-name', `old-${version}`, ...MESH, '--mesh-peer-urls', first.mesh)));
   for (const old of olds) {

@@ -4,16 +4,27 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 const PAUSE_MIN_MS = 10;
 const PAUSE_MAX_MS = 500;
+const PATIENCE_S = 60;
+const REPORTING_MS = 3000;
+
+// After a wait has run out, the file's other tests would mostly wait in vain as well. The failed one reports first.
+const endSoon = () => setTimeout(() => {
+  console.log('not ok - the file ends here, because a wait has run out');
+  process.exit(1);
+}, REPORTING_MS).unref();
 
 // Returns the first truthy value of `condition`. Each pause is a fifth of the time waited so far, so a long wait takes
 // little CPU time from the programs that it waits for.
-export const until = async (what, condition, seconds = 60) => {
+export const until = async (what, condition, seconds = PATIENCE_S) => {
   const began = performance.now();
   for (;;) {
     const waitedMs = performance.now() - began;
     const value = await condition();
     if (value) return value;
-    assert.ok(waitedMs < seconds * 1000, `waited ${seconds} s for: ${what}`);
+    if (waitedMs >= seconds * 1000) {
+      if (seconds >= PATIENCE_S) endSoon();
+      assert.fail(`waited ${seconds} s for: ${what}`);
+    }
     await sleep(Math.min(Math.max(waitedMs / 5, PAUSE_MIN_MS), PAUSE_MAX_MS));
   }
 };

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createServer, request as httpRequest } from 'node:http';
 import { after, describe, it } from 'node:test';
-import { BIN, NEEDS_RELEASES, releaseOf, startEngine, startNode } from './cluster.js';
+import { BIN, needsReleases, releaseOf, startEngine, startNode } from './cluster.js';
 import { certificateFor, folder, replaceFile } from './files.js';
 import { NAME, NODES, startBehindName, startDnsmasq, startHaproxy } from './named_cluster.js';
 import { freePort } from './ports.js';
@@ -290,7 +290,7 @@ describe('vinectl', { concurrency: true }, () => {
   });
 
   it('nodes of both earlier releases are each reached once, and compared as far as they tell',
-    NEEDS_RELEASES, async (t) => {
+    needsReleases('0.1.0', '0.2.0'), async (t) => {
       const cluster = await startReady(t, {
         programs: (name) => ({ a: BIN, b: releaseOf('0.2.0'), c: releaseOf('0.1.0') })[name],
         options: (name) => [WORKER, ...({ b: ['queue_size: 7'], c: ['policy: random'] }[name] ?? [])] });

@@ -1,14 +1,14 @@
 // An earlier release knows no withdrawals. Beside it, refused prompts must not make the tries of the nodes differ.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { MESH, NEEDS_RELEASES, releaseOf, startEngine, startMember, startNode } from './cluster.js';
+import { MESH, needsReleases, releaseOf, startEngine, startMember, startNode } from './cluster.js';
 import { chat } from './requests.js';
 import { until } from './until.js';
 import { awaitReady, read } from './views.js';
 
 const blocksOf = async (node) => (await read(node, 'workers')).workers[0].blocks;
 
-test('a cluster with 0.2.0 agrees after refused prompts', NEEDS_RELEASES, async (t) => {
+test('a cluster with 0.2.0 agrees after refused prompts', needsReleases('0.2.0'), async (t) => {
   const engine = await startEngine(t, '--context-tokens', '1000');
   const flags = ['--worker-urls', engine.url];
   const old = await startNode(t, { programs: releaseOf('0.2.0') }, '--node-name', 'old', ...MESH, ...flags);
