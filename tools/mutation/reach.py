@@ -96,11 +96,8 @@ def run_survey(sources: Sequence[Path], suites: Sequence[Suite], folder: Path, j
         path = folder / suite.name
         path.write_bytes(bytes(len(sources) * stride))
         ending = variant.run(suite, SURVEY_LIMIT_S, {"GV_REACH_FILE": str(path)})
-        if ending.code not in (0, SKIPPED):
-            print(f"tools/mutate: {suite.name} fails without a mutant, and is left out", file=sys.stderr)
-            return
         marks = path.read_bytes()
-        known = read_cache(suite) | {"seconds": ending.seconds}
+        known = read_cache(suite) | {"seconds": ending.seconds, "passes": ending.code in (0, SKIPPED)}
         for index, source in enumerate(sources):
             known[hash_of(source)] = [line for line in range(stride) if marks[index * stride + line]]
         fresh = cache_file(suite).with_suffix(f".{os.getpid()}")
@@ -127,6 +124,9 @@ def survey(sources: Sequence[Path], suites: Sequence[Suite], folder: Path, jobs:
     found: dict[Path, dict[str, Reach]] = {source: {} for source in sources}
     for suite in suites:
         known = read_cache(suite)
+        if not known["passes"]:
+            print(f"tools/mutate: {suite.name} is left out; it failed without a mutant", file=sys.stderr)
+            continue
         for source in sources:
             if known.get(hashes[source]):
                 found[source][suite.name] = Reach(frozenset(known[hashes[source]]), known["seconds"])
