@@ -11,6 +11,7 @@
 #include <fcntl.h>
 #include <glob.h>
 #include <gnu/lib-names.h>
+#include <pthread.h>
 #include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -40,11 +41,16 @@ static struct {
 } unshared, *offsets = &unshared;
 static bool is_wrong;
 static __typeof__(epoll_pwait) *next_epoll_pwait;
+static __typeof__(pthread_cond_timedwait) *next_timedwait;
 static __typeof__(clock_gettime) *libc_clock_gettime;
 
 __attribute__((constructor)) static void attach(void)
 {
     *(void **)&next_epoll_pwait = dlsym(RTLD_NEXT, "epoll_pwait");
+    /* On x86-64, glibc before 2.36 finds an incompatible version unless it is told which. */
+    void *timedwait = dlvsym(RTLD_NEXT, "pthread_cond_timedwait", "GLIBC_2.3.2");
+    *(void **)&next_timedwait =
+        timedwait != NULL ? timedwait : dlsym(RTLD_NEXT, "pthread_cond_timedwait");
     /* The C library needs no system call for the time. RTLD_NEXT could find a sanitizer instead. */
     *(void **)&libc_clock_gettime = dlsym(dlopen(LIBC_SO, RTLD_LAZY), "clock_gettime");
     is_wrong = getenv(GV_TEST_WRONG_CLOCK) != NULL;
@@ -90,6 +96,14 @@ int epoll_pwait(int fd, struct epoll_event *events, int room, int timeout_ms, co
 int epoll_wait(int fd, struct epoll_event *events, int room, int timeout_ms)
 {
     return epoll_pwait(fd, events, room, timeout_ms, NULL);
+}
+
+/* The kernel knows nothing of the time that was skipped. A jump does not shorten this wait. */
+int pthread_cond_timedwait(pthread_cond_t *cond, pthread_mutex_t *mutex,
+                           const struct timespec *until)
+{
+    int64_t ns = until->tv_sec * NS_PER_S + until->tv_nsec - offsets->skipped_ms * 1000000;
+    return next_timedwait(cond, mutex, &(struct timespec){ns / NS_PER_S, ns % NS_PER_S});
 }
 
 void gv_test_skip_ms(uint64_t ms)

@@ -2,8 +2,8 @@
  * clock.h - virtual time for a test program and the real nodes and engines that it starts.
  *
  * Their clocks run as usual, and can also jump forward together. Event loops notice a jump at once.
- * The kernel keeps the real time, so its absolute deadlines come late by all that was skipped. That
- * delays the access log and `mockworker script`, whose suites therefore stay in real time.
+ * The kernel keeps the real time, so the absolute deadline of a timerfd comes late by all that was
+ * skipped. That delays `mockworker script`, whose suites therefore stay in real time.
  */
 #ifndef GV_TESTS_INTEGRATION_CLOCK_H
 #define GV_TESTS_INTEGRATION_CLOCK_H
