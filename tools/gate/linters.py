@@ -152,7 +152,9 @@ def counts(finding: str, main_file: str, scope: Scope) -> bool:
     """The analyzer reports where a path ends, and that may be in an old header although a new file has led there."""
     name, line, _ = finding.split(":", 2)
     lines = scope.get(os.path.normpath(name), set())
-    is_led_there = scope.get(main_file, set()) is None and "[clang-analyzer-" in finding
+    is_led_there = (
+        scope.get(main_file, set()) is None and "[clang-analyzer-" in finding and f"\n{main_file}:" in finding
+    )
     return lines is None or int(line) in lines or is_led_there or "[clang-diagnostic-error" in finding
 
 

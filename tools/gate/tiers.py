@@ -27,7 +27,7 @@ def saying(pattern: str, *prefixes: str) -> Test:
 def adds_global(changes: Changes, path: str) -> bool:
     """All threads share a variable outside the stack, also in a file that has never known of threads."""
     variable = re.compile(
-        r"^(?:\s*static |(?=[a-z]))(?!const |typedef |extern )[\w *]+ \**\w+(?:\[.*\])?(?:;| =)", re.M
+        r"^(?:\s*static |(?=[a-z]))(?!const |static |typedef |extern )[\w *]+ \**\w+(?:\[.*\])?(?:;| =)", re.M
     )
     return path.startswith(PRODUCT) and bool(
         set(variable.findall(changes.text_now(path))) - set(variable.findall(changes.text_before(path)))

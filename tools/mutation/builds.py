@@ -1,5 +1,6 @@
 """Programs in which some source files have another text, made beside a finished build without changing it."""
 
+import contextlib
 import hashlib
 import json
 import os
@@ -17,6 +18,7 @@ ROOT = Path(__file__).resolve().parents[2]
 # The integration suites start these, and they have code of src/ that matters to those suites.
 STARTED_PROGRAMS = ("grapevine", "vinectl", "vinesim")
 SKIPPED = 77
+RESIDENT_BYTES_MAX = 4 << 30  # a mutant may allocate without end
 # Linking is most of a mutant's cost, so the fastest linker is used.
 LINKER = next(([f"-fuse-ld={name}"] for name in ("mold", "gold") if shutil.which(f"ld.{name}")), [])
 
@@ -35,7 +37,7 @@ class Suite:
 
 @dataclass(frozen=True)
 class Ending:
-    code: int | None  # None: it was killed at its time limit
+    code: int | None  # None: it was killed at its limit of time or memory
     seconds: float
 
 
@@ -89,6 +91,10 @@ def last_step(preset: str, target: str) -> list[str]:
     return max(commands, key=len)
 
 
+def resident_bytes(pid: int) -> int:
+    return int(Path(f"/proc/{pid}/statm").read_text(encoding="ascii").split()[1]) * os.sysconf("SC_PAGESIZE")
+
+
 class Variant:
     """The programs of a build with other objects for some sources. Each is linked when a suite first needs it."""
 
@@ -127,9 +133,9 @@ class Variant:
             stderr=subprocess.DEVNULL,
             start_new_session=True,
         )
-        try:
-            return Ending(process.wait(limit_s), time.monotonic() - began)
-        except subprocess.TimeoutExpired:
-            os.killpg(process.pid, signal.SIGKILL)
-            process.wait()
-            return Ending(None, limit_s)
+        while time.monotonic() < began + limit_s and resident_bytes(process.pid) < RESIDENT_BYTES_MAX:
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                return Ending(process.wait(0.2), time.monotonic() - began)
+        os.killpg(process.pid, signal.SIGKILL)
+        process.wait()
+        return Ending(None, time.monotonic() - began)

@@ -11,7 +11,7 @@ import shutil
 from harness import client
 from harness.case import Case, Group, chat, expect, words
 from harness.engines import IS_NEWEST_VLLM, MODEL, NotInstalledError, Setup, llama, ollama, vllm
-from harness.fleet import Fleet, as_workers
+from harness.fleet import Fleet, as_workers, mesh
 from launcher.loopback import free_port
 from launcher.process import wait_for
 
@@ -88,6 +88,23 @@ def adapters_are_loaded_when_named(fleet: Fleet) -> str:
     return f"{len(ADAPTERS)} adapters; requests for the first by engine: {sorted(shares.values())}"
 
 
+def no_path_leads_to_another_tenants_adapter(fleet: Fleet) -> str:
+    own, foreign = ADAPTERS[:2]
+    path = f"{own}/../{foreign}"
+    tenancy = ["--tenant-api-keys", "acme:key-of-acme", "--tenant-models", f"acme={MODEL},{own}*"]
+    with mesh(fleet.setup, [*as_workers(fleet.engines), *tenancy], 1) as (router,):
+
+        def status_of(model: str) -> int:
+            return client.ask(router.port, CHAT, chat(question(0), 4, model=model), key="key-of-acme").status
+
+        expect(status_of(own) == 200, "the tenant does not get its own adapter")
+        expect(status_of(path) == 404, f"the tenant gets {path}")
+        lists = [client.ask(engine.port, "/v1/models").body.decode() for engine in fleet.engines]
+        expect(all(path not in listed for listed in lists), f"an engine has loaded {path}")
+        direct = client.ask(fleet.engines[0].port, CHAT, chat(question(0), 4, model=path)).status
+    return f"404 for {path}, which vLLM itself answers with {direct}"
+
+
 # ---- llama.cpp ----
 
 
@@ -160,7 +177,13 @@ def lists_have_the_models_of_all_hosts(fleet: Fleet) -> str:
 
 GROUPS = [
     Group([Case("vllm_dialect_ranks_of_all_hosts_are_workers", ranks_of_all_hosts_are_workers)], hybrid_hosts),
-    Group([Case("vllm_dialect_adapters_are_loaded_when_named", adapters_are_loaded_when_named)], resolving_engines),
+    Group(
+        [
+            Case("vllm_dialect_adapters_are_loaded_when_named", adapters_are_loaded_when_named),
+            Case("vllm_dialect_no_path_leads_to_another_tenants_adapter", no_path_leads_to_another_tenants_adapter),
+        ],
+        resolving_engines,
+    ),
     Group(
         [
             Case("llama_dialect_aliases_are_served", aliases_are_served),
