@@ -11,9 +11,6 @@
 
 #define RANKS 3
 
-/* No health check runs for a draining worker, so changes to this one disturb no other. */
-#define BYSTANDER "http://127.0.0.1:1"
-
 uint64_t __real_gv_registry_version(const struct gv_registry *registry);
 uint64_t __wrap_gv_registry_version(const struct gv_registry *registry);
 
@@ -23,9 +20,10 @@ static atomic_uint change_count;
 uint64_t __wrap_gv_registry_version(const struct gv_registry *registry)
 {
     if (atomic_load(&is_churning)) {
-        uint32_t tokens = 1 + atomic_fetch_add(&change_count, 1);
-        enum gv_err err = gv_registry_set_context(rig.registry, gv_slice_text(BYSTANDER), tokens);
-        CU_ASSERT_EQUAL(err, GV_OK);
+        /* After other changes the former view's memory is reused, where no sanitizer sees a fault.
+         */
+        CU_ASSERT_EQUAL(gv_registry_set_names(rig.registry, NULL), GV_OK);
+        atomic_fetch_add(&change_count, 1);
     }
     return __real_gv_registry_version(registry);
 }
@@ -60,7 +58,6 @@ static void live_through_churn(const char *kind)
     struct gv_world_worker *ranked = gv_world_add_worker(&world, "regular");
     gv_rig_init(&rig);
     rig.config.load_monitor_interval_ms = 50;
-    gv_rig_add_worker(&rig, BYSTANDER, GV_POOL_DECODE, GV_WORKER_DRAINING);
     gv_rig_add_worker(&rig, world.workers[0].url, GV_POOL_REGULAR, GV_WORKER_PENDING);
     for (int rank = 0; rank < RANKS; rank++) {
         snprintf(urls[rank], sizeof urls[rank], "%s@%d", ranked->url, rank);
