@@ -125,7 +125,8 @@ class Variant:
         own = dict(entry.split("=", 1) for entry in suite.environment)
         began = time.monotonic()
         process = subprocess.Popen(
-            [self.bin / suite.program, *suite.command[1:]],
+            # A mutant that loops must not outlive this program, however that ends.
+            ["setpriv", "--pdeathsig", "KILL", self.bin / suite.program, *suite.command[1:]],
             cwd=ROOT,
             env={**os.environ, **own, "GV_BIN": str(self.bin), **environment},
             stdin=subprocess.DEVNULL,
