@@ -271,8 +271,8 @@ static void a_dialog_finds_its_worker_in_every_api(void)
         CU_ASSERT_STRING_EQUAL(worker[0], worker[1]);
         CU_ASSERT_STRING_EQUAL(worker[0], worker[2]);
         CU_ASSERT_EQUAL(atoi(match[0]), 0);
-        GV_ASSERT_THAT(atoi(match[1]), >, 0);
-        GV_ASSERT_THAT(atoi(match[2]), >, 0);
+        GV_ASSERT_THAT(strtol(match[1], NULL, 10), >, 0);
+        GV_ASSERT_THAT(strtol(match[2], NULL, 10), >, 0);
     }
     gv_world_end(&world);
 }
@@ -354,7 +354,7 @@ static void an_emptied_cache_is_forgotten(void)
     gv_world_prompt(prompt, sizeof prompt, 1);
     send_dialog(node->port, "/v1/responses", before, prompt, "\"}", worker, match);
     send_dialog(node->port, "/v1/responses", before, prompt, "\"}", worker, match);
-    GV_ASSERT_THAT(atoi(match), >, 0);
+    GV_ASSERT_THAT(strtol(match, NULL, 10), >, 0);
     CU_ASSERT_EQUAL(ask(node->port, "POST", "/reset_prefix_cache", NULL).status, 200);
     send_dialog(node->port, "/v1/responses", before, prompt, "\"}", worker, match);
     CU_ASSERT_EQUAL(atoi(match), 0);

@@ -12,6 +12,7 @@
 
 #include <CUnit/CUnit.h>
 #include <stdbool.h>
+#include <stdlib.h>
 
 /** `op` is one of C's six comparisons, as in GV_ASSERT_THAT(count, <=, 3). */
 #define GV_ASSERT_THAT(left, op, right)       GV_COMPARE(left, op, right, false)
@@ -55,6 +56,17 @@
 #define CU_ASSERT_STRING_NOT_EQUAL(left, right)                                                    \
     gv_assert_text(GV_SITE(#left " differs from " #right, false), (const char *)(left),            \
                    GV_TEXT_DIFFERS, (const char *)(right))
+
+/* A fatal assertion does not return. This one shows that to the analyzer. */
+#undef CU_ASSERT_PTR_NOT_NULL_FATAL
+#define CU_ASSERT_PTR_NOT_NULL_FATAL(pointer)                                                      \
+    do {                                                                                           \
+        bool gv_is_set = (pointer) != NULL;                                                        \
+        gv_assert_holds(GV_SITE(#pointer " != NULL", true), gv_is_set);                            \
+        if (!gv_is_set) {                                                                          \
+            abort();                                                                               \
+        }                                                                                          \
+    } while (0)
 
 /* ---- what those macros are made of ---- */
 

@@ -335,7 +335,7 @@ static void every_answer_has_its_decision_and_metrics_count_latency(void)
         CU_ASSERT_NOT_EQUAL(value[0], '\0');
     }
     CU_ASSERT_TRUE(gv_reply_header(&reply, "x-grapevine-predicted-tokens", value, sizeof value));
-    GV_ASSERT_THAT(atoi(value), >, 150); /* all of about 225 */
+    GV_ASSERT_THAT(strtol(value, NULL, 10), >, 150); /* all of about 225 */
     CU_ASSERT_TRUE(gv_world_await_idle(&world));
     reply = gv_talk_ask(world.nodes[0].metrics_port, "GET", "/metrics", NULL, NULL);
     for (size_t i = 0; i < sizeof stages / sizeof stages[0]; i++) {

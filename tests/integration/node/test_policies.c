@@ -195,7 +195,7 @@ static void a_routing_key_has_the_same_worker_on_all_nodes(void)
     GV_ASSERT_HEADER(&reply, "x-grapevine-worker", home);
     CU_ASSERT_TRUE(
         gv_reply_header(&reply, "x-grapevine-predicted-tokens", predicted, sizeof predicted));
-    GV_ASSERT_THAT(atoi(predicted), >, 0);
+    GV_ASSERT_THAT(strtol(predicted, NULL, 10), >, 0);
     close(fd);
     gv_world_end(&world);
 }

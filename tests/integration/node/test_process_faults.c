@@ -23,13 +23,15 @@ static long used_ticks(pid_t pid)
     char text[1024] = "";
     snprintf(path, sizeof path, "/proc/%d/stat", (int)pid);
     CU_ASSERT_FATAL(gv_test_read(path, text, sizeof text));
-    long user = 0;
-    long system = 0;
     const char *at = strrchr(text, ')');
     CU_ASSERT_PTR_NOT_NULL_FATAL(at);
-    CU_ASSERT_EQUAL_FATAL(
-        sscanf(at + 2, "%*c %*d %*d %*d %*d %*d %*u %*u %*u %*u %*u %ld %ld", &user, &system), 2);
-    return user + system;
+    for (int field = 2; field < 14; field++) { /* as proc(5) numbers them */
+        at = strchr(at + 1, ' ');
+        CU_ASSERT_PTR_NOT_NULL_FATAL(at);
+    }
+    char *rest;
+    long user = strtol(at, &rest, 10);
+    return user + strtol(rest, NULL, 10);
 }
 
 /* Connections that cannot be accepted wait in the kernel, and the node does not spin. */
