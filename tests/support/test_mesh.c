@@ -30,7 +30,7 @@ void gv_test_mesh_add_seed(struct gv_test_mesh_node *node, const struct gv_test_
     node->config.seeds.count = at + 1;
 }
 
-void gv_test_mesh_start_with(struct gv_test_mesh_node *node, const struct gv_keyring *keyring)
+void gv_test_mesh_open(struct gv_test_mesh_node *node, const struct gv_keyring *keyring)
 {
     struct gv_tries_limits limits = {.max_bytes = 64 << 20,
                                      .touch_interval_s = 5,
@@ -42,16 +42,22 @@ void gv_test_mesh_start_with(struct gv_test_mesh_node *node, const struct gv_key
     CU_ASSERT_EQUAL_FATAL(gv_tries_new(limits, &node->tries), GV_OK);
     CU_ASSERT_EQUAL_FATAL(gv_load_new(&node->load), GV_OK);
     CU_ASSERT_EQUAL_FATAL(gv_loop_new(node->name, &node->loop), GV_OK);
-    struct gv_mesh_options options = {.config = &node->config,
-                                      .node = node->name,
-                                      .http_url = "http://127.0.0.1:1",
-                                      .keyring = keyring,
-                                      .registry = node->registry,
-                                      .tries = node->tries,
-                                      .load = node->load};
+    struct gv_mesh_options options = node->options;
+    options.config = &node->config;
+    options.node = node->name;
+    options.http_url = "http://127.0.0.1:1";
+    options.keyring = keyring;
+    options.registry = node->registry;
+    options.tries = node->tries;
+    options.load = node->load;
     CU_ASSERT_EQUAL_FATAL(gv_mesh_open(node->loop, &options, &node->mesh), GV_OK);
-    CU_ASSERT_EQUAL_FATAL(gv_loop_start(node->loop), GV_OK);
     node->runs = true;
+}
+
+void gv_test_mesh_start_with(struct gv_test_mesh_node *node, const struct gv_keyring *keyring)
+{
+    gv_test_mesh_open(node, keyring);
+    CU_ASSERT_EQUAL_FATAL(gv_loop_start(node->loop), GV_OK);
 }
 
 void gv_test_mesh_start(struct gv_test_mesh_node *node)

@@ -23,6 +23,7 @@ struct gv_test_mesh_node {
     char *seed_items[4];
     char state_dir[128];
     struct gv_config config;
+    struct gv_mesh_options options; /* the test may set limiters, queues and events */
     struct gv_registry *registry;
     struct gv_tries *tries;
     struct gv_load_table *load;
@@ -36,6 +37,9 @@ void gv_test_mesh_prepare(struct gv_test_mesh_node *node, const char *name);
 
 /** Add a running node to the seeds of `node`, before it starts. */
 void gv_test_mesh_add_seed(struct gv_test_mesh_node *node, const struct gv_test_mesh_node *seed);
+
+/** Open the mesh without starting its loop, so that the test is its thread. */
+void gv_test_mesh_open(struct gv_test_mesh_node *node, const struct gv_keyring *keyring);
 
 /** Start with a key ring (borrowed; NULL: none). */
 void gv_test_mesh_start_with(struct gv_test_mesh_node *node, const struct gv_keyring *keyring);
