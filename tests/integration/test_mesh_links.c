@@ -141,7 +141,7 @@ static void a_node_whose_peer_reads_nothing_leaves_after_half_a_second(void)
     struct gv_mesh_session session;
     begin_pair();
     a.runs = false; /* its loop is not turned */
-    for (int i = 0; i < 200 && gv_links_queued(b.mesh->links) < 8 * sizeof bytes; i++) {
+    for (int i = 0; i < 200 && gv_links_queued(b.mesh->links) < 14 * sizeof bytes; i++) {
         send_from_b(gv_slice_of(bytes, sizeof bytes));
     }
     CU_ASSERT_TRUE(gv_links_report(b.mesh->links));
@@ -257,6 +257,25 @@ static void a_session_is_replaced_when_its_key_is_retired_and_not_before(void)
     end_with_keys();
 }
 
+static void nodes_without_a_common_key_log_both_ids_and_a_remedy(void)
+{
+    char ours[GV_KEY_ID_TEXT_BYTES], theirs[GV_KEY_ID_TEXT_BYTES], line[128];
+    begin_with_keys();
+    CU_ASSERT_EQUAL(gv_keyring_use(new_ring, new_key), GV_OK);
+    CU_ASSERT_EQUAL(gv_keyring_remove(new_ring, old_key), GV_OK);
+    gv_test_mesh_open(&a, old_ring);
+    gv_test_mesh_add_seed(&b, &a);
+    gv_test_mesh_open(&b, new_ring);
+    PASS_UNTIL(counted_at(&a)->refused_key > 0 && counted_at(&b)->refused_key > 0);
+    (void)snprintf(line, sizeof line, "what=key ours=%s theirs=%s", gv_key_id_format(old_key, ours),
+                   gv_key_id_format(new_key, theirs));
+    CU_ASSERT_EQUAL(logged(line), 1);
+    CU_ASSERT_EQUAL(logged("--mesh-keyring file; after a rotation that of a node that took part"),
+                    2);
+    CU_ASSERT_EQUAL(logged("session.broken"), 0);
+    end_with_keys();
+}
+
 static void datagrams_use_an_older_key_only_while_most_peers_lack_the_active_one(void)
 {
     begin_with_keys();
@@ -286,4 +305,5 @@ GV_SUITE("integration/mesh_links",
          GV_CASE(a_dropped_datagram_is_counted_by_its_reason),
          GV_CASE(a_datagram_that_cannot_be_sent_is_counted),
          GV_CASE(a_session_is_replaced_when_its_key_is_retired_and_not_before),
+         GV_CASE(nodes_without_a_common_key_log_both_ids_and_a_remedy),
          GV_CASE(datagrams_use_an_older_key_only_while_most_peers_lack_the_active_one))

@@ -2,6 +2,7 @@
  * test_mesh_reports.c - what a node tells the others of itself: operations, loads, health, the
  * demands of tenants and the pauses of providers.
  */
+#include "grapevine/routing/estimation/batch_limit.h"
 #include "grapevine/routing/tenants/rate_limit.h"
 #include "grapevine/routing/tenants/token_limit.h"
 #include "integration/stepped_mesh.h"
@@ -94,6 +95,27 @@ static void an_operation_without_room_is_counted_and_published_once_there_is_som
     settle();
     CU_ASSERT_EQUAL(gv_test_mesh_summary(&a).gossip.operations_published, published);
     CU_ASSERT_EQUAL(logged("mesh.restate"), 1);
+    end();
+}
+
+static void lost_operations_are_published_again_from_the_lowest_stamp_on(void)
+{
+    uint64_t chain[GV_TEST_MESH_CHAIN];
+    struct gv_operation operation;
+    begin_with_worker();
+    uint64_t wall_ms = gv_clock_wall_ms();
+    for (uint64_t seed = 1; seed <= 200; seed++) { /* more than are published at a time */
+        gv_test_mesh_chain(chain, seed);
+        CU_ASSERT_TRUE(gv_tries_record(a.tries, GV_TEST_MESH_KEY, chain, 4, at_a,
+                                       wall_ms + (seed > 1) * 1000U + (seed > 100) * 1000U,
+                                       &operation));
+    }
+    gv_lost_operations_add(&a.mesh->commands.lost, operation.stamp - 1);
+    gv_publish_lost(a.mesh);
+    gv_lost_operations_add(&a.mesh->commands.lost, operation.stamp);
+    pass(500);
+    CU_ASSERT_EQUAL(gv_tries_live_blocks(b.tries, GV_TEST_MESH_KEY, at_b), 199 * 4);
+    CU_ASSERT_FALSE(has_prompt(&b, WORKER));
     end();
 }
 
@@ -235,6 +257,24 @@ static void measurements_travel_even_if_the_load_seems_the_same(void)
         CU_ASSERT_EQUAL(heard->tiers[tier].loaded_bytes, own.tiers[tier].loaded_bytes);
         CU_ASSERT_EQUAL(heard->tiers[tier].loaded_us, own.tiers[tier].loaded_us);
     }
+    end();
+}
+
+static void the_state_of_events_and_a_firm_batch_limit_travel(void)
+{
+    begin_with_worker();
+    const struct gv_load_prompts *heard = &b.mesh->remote_state.prompts[at_b];
+    for (int i = 0; i < 100 && !gv_batch_limit_of(a.load, at_a).is_firm; i++) {
+        gv_batch_limit_observe(a.load, at_a, 24, 5, false);
+    }
+    gv_engine_cache_set_events(gv_load_cache(a.load, at_a),
+                               &(struct gv_cache_events){.state = GV_EVENTS_DECISIVE});
+    gv_load_take(a.load, at_a, 0);
+    PASS_UNTIL(heard->listeners[GV_EVENTS_DECISIVE] == 1);
+    CU_ASSERT_EQUAL(gv_batch_limit_of(b.load, at_b).requests, 24);
+    gv_load_give(a.load, at_a, 0);
+    leave(&a);
+    CU_ASSERT_EQUAL(heard->listeners[GV_EVENTS_DECISIVE], 0);
     end();
 }
 
@@ -404,10 +444,12 @@ static void the_model_of_a_provider_keeps_its_index_and_a_gibibyte_of_prompts(vo
 GV_SUITE("integration/mesh_reports", GV_CASE(a_comparison_brings_what_was_never_published),
          GV_CASE(a_longer_prompt_and_its_withdrawal_reach_the_other_node),
          GV_CASE(an_operation_without_room_is_counted_and_published_once_there_is_some),
+         GV_CASE(lost_operations_are_published_again_from_the_lowest_stamp_on),
          GV_CASE(an_operation_beyond_a_limit_of_this_node_is_refused_and_counted),
          GV_CASE(each_part_of_a_load_travels_when_it_alone_changes),
          GV_CASE(the_report_of_an_engine_travels_from_the_node_that_has_polled_it),
          GV_CASE(measurements_travel_even_if_the_load_seems_the_same),
+         GV_CASE(the_state_of_events_and_a_firm_batch_limit_travel),
          GV_CASE(a_worker_that_another_node_finds_down_is_checked_here_once),
          GV_CASE(a_rate_is_divided_by_demand_also_after_a_reload),
          GV_CASE(spent_tokens_count_on_all_nodes_for_their_window_even_if_their_node_goes),

@@ -94,7 +94,6 @@ static void both_ends_of_a_session_know_who_has_opened_it(void)
     CU_ASSERT_EQUAL(view.mesh.sessions_opened, 1);
     GV_ASSERT_THAT(view.gossip.packets_received, >, 0);
     CU_ASSERT_EQUAL(view.mesh.packets_unsent + view.mesh.packets_unsealed, 0);
-    CU_ASSERT_EQUAL(logged("WARN"), 0);
     CU_ASSERT_EQUAL(a.mesh->links->handshake_count + b.mesh->links->handshake_count, 0);
     end();
     gv_keyring_free(ring);

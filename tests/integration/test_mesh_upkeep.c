@@ -7,6 +7,98 @@
 #include "integration/stepped_mesh.h"
 #include "mesh/sync/rule_forms.h"
 
+/* ---- the pace of the rounds ---- */
+
+/* The skipped time until `a` next compares its loads. */
+static uint64_t await_round(void)
+{
+    uint64_t last_ms = a.mesh->own_loads.compared_at_ms;
+    mark_time();
+    while (a.mesh->own_loads.compared_at_ms == last_ms && skipped_since_mark_ms < 1000) {
+        jump(1);
+    }
+    return skipped_since_mark_ms;
+}
+
+static void loads_are_compared_more_often_while_requests_are_in_flight(void)
+{
+    begin_alone();
+    add(&a, WORKER);
+    add(&a, OTHER);
+    GV_ASSERT_THAT(await_round(), <=, 26);
+    CU_ASSERT_FALSE(a.mesh->own_loads.is_busy);
+    gv_load_take(a.load, worker_at(&a, WORKER).index, 0);
+    (void)await_round();
+    for (int i = 0; i < 2; i++) {
+        GV_ASSERT_THAT(await_round(), <=, GV_MESH_BUSY_MS + 1);
+    }
+    gv_load_give(a.load, worker_at(&a, WORKER).index, 0);
+    (void)await_round();
+    CU_ASSERT_FALSE(a.mesh->own_loads.is_busy);
+    end();
+}
+
+static void many_commands_are_handled_in_rounds_and_few_at_once(void)
+{
+    begin_alone();
+    for (uint32_t count = 2; count > 0; count--) {
+        for (uint32_t i = 0; i < count; i++) {
+            gv_commands_wake(a.mesh);
+        }
+        gv_commands_handle_all(a.mesh);
+        CU_ASSERT_EQUAL(gv_commands_poll(a.mesh), count == 2);
+        CU_ASSERT_EQUAL(a.mesh->commands.is_polling, count == 2);
+        gv_test_mesh_put(&a, count == 2 ? WORKER : OTHER);
+        mark_time();
+        ASSERT_BEGINS_AFTER(0, 40, state_at(&a, count == 2 ? WORKER : OTHER) != ABSENT);
+        settle();
+    }
+    end();
+}
+
+static void a_change_is_in_the_view_without_waiting_for_the_next_refresh(void)
+{
+    struct gv_mesh_setting settings[GV_SETTINGS_MAX];
+    uint64_t chain[GV_TEST_MESH_CHAIN];
+    begin_alone();
+    gv_timer_stop(a.mesh->refresh_timer);
+    gv_mesh_set_ready(a.mesh, true);
+    PASS_UNTIL(gv_test_mesh_summary(&a).ready);
+    CU_ASSERT_FALSE(a.mesh->dirty);
+    CU_ASSERT_EQUAL(gv_mesh_put_setting(a.mesh, "x", "1"), GV_OK);
+    PASS_UNTIL(gv_mesh_settings(a.mesh, settings) == 1);
+    gv_test_mesh_chain(chain, 1);
+    gv_test_mesh_record(&a, WORKER, chain, GV_TEST_MESH_CHAIN);
+    PASS_UNTIL(gv_test_mesh_summary(&a).gossip.operations_published == 1);
+    start(&b);
+    CU_ASSERT_EQUAL(gv_test_mesh_alive(&a), 2);
+    gv_test_mesh_kill(&b);
+    PASS_UNTIL(gv_test_mesh_counters(&a).sessions_closed == 1);
+    gv_mesh_leave(a.mesh, NULL, NULL);
+    PASS_UNTIL(gv_test_mesh_summary(&a).leaving);
+    end();
+}
+
+static void a_node_without_a_mesh_waits_for_no_seed_and_publishes_nothing(void)
+{
+    begin_alone();
+    b.config.enable_mesh = 0;
+    mark_time();
+    start(&b);
+    GV_ASSERT_THAT(skipped_since_mark_ms, <, b.config.mesh_sync_timeout_ms);
+    add(&b, WORKER);
+    route_prompt(&b, WORKER);
+    gv_load_take(b.load, worker_at(&b, WORKER).index, 0);
+    act(&b, WORKER, GV_ACTION_REMOVE);
+    CU_ASSERT_FALSE(has_prompt(&b, WORKER));
+    CU_ASSERT_FALSE(b.mesh->own_loads.is_busy);
+    CU_ASSERT_EQUAL(gv_test_mesh_summary(&b).gossip.operations_published, 0);
+    mark_time();
+    gv_mesh_leave(b.mesh, NULL, NULL);
+    ASSERT_BEGINS_AFTER(0, 50, logged("mesh.left sent=true") == 1);
+    end();
+}
+
 /* ---- queues ---- */
 
 static void ignore_turn(struct gv_queued *request)
@@ -111,6 +203,47 @@ static void only_the_trie_of_a_model_that_nobody_serves_is_given_up(void)
         CU_ASSERT_EQUAL(gv_tries_has_key(a.tries, keys[i]), i == 0);
     }
     CU_ASSERT_EQUAL(gv_test_mesh_summary(&a).gossip.operations_published, 2); /* the watermarks */
+    end();
+}
+
+static void an_index_is_given_back_without_the_loads_and_the_capacity_of_its_worker(void)
+{
+    char url[GV_WORKER_URL_MAX];
+    begin_alone();
+    add(&a, WORKER "@0");
+    add(&a, OTHER);
+    struct gv_worker rank = worker_at(&a, WORKER "@0");
+    uint32_t index = worker_at(&a, OTHER).index;
+    gv_load_note_prompt(a.load, index, 4000, 900);
+    act(&a, OTHER, GV_ACTION_REMOVE);
+    gv_tries_set_capacity(a.tries, index, 77);
+    jump(1000);
+    jump(GV_RECLAIM_AFTER_MS);
+    CU_ASSERT_FALSE(gv_registry_url(a.registry, index, url));
+    CU_ASSERT_NOT_EQUAL(gv_tries_worker_capacity(a.tries, index), 77);
+    CU_ASSERT_EQUAL(a.mesh->own_loads.published[index].prompt_bytes, 0);
+    CU_ASSERT_TRUE(gv_registry_url(a.registry, rank.engine, url));
+    CU_ASSERT_TRUE(gv_registry_url(a.registry, rank.index, url));
+    end();
+}
+
+static void the_heap_is_trimmed_once_a_wave_of_removals_is_over(void)
+{
+    char url[32];
+    uint32_t index;
+    begin_alone();
+    for (int count = 63; count > 0; count -= 62) {
+        for (int i = 0; i < count; i++) {
+            (void)snprintf(url, sizeof url, "http://gone:%d", i);
+            CU_ASSERT_EQUAL(gv_registry_index(a.registry, gv_slice_text(url), &index), GV_OK);
+        }
+        jump(30000);
+        mark_time();
+        jump(GV_RECLAIM_AFTER_MS);
+        CU_ASSERT_EQUAL(a.mesh->reclaim.freed_count, count == 63 ? 63 : 64);
+    }
+    jump(29000);
+    ASSERT_BEGINS_AFTER(GV_RECLAIM_AFTER_MS + 30000, 1100, a.mesh->reclaim.freed_count == 0);
     end();
 }
 
@@ -233,9 +366,15 @@ static void a_node_whose_clock_is_right_again_drops_its_correction(void)
 }
 
 GV_SUITE("integration/mesh_upkeep",
+         GV_CASE(loads_are_compared_more_often_while_requests_are_in_flight),
+         GV_CASE(many_commands_are_handled_in_rounds_and_few_at_once),
+         GV_CASE(a_change_is_in_the_view_without_waiting_for_the_next_refresh),
+         GV_CASE(a_node_without_a_mesh_waits_for_no_seed_and_publishes_nothing),
          GV_CASE(waiting_requests_are_known_to_the_others_by_class_until_their_node_leaves),
          GV_CASE(a_retry_at_another_node_keeps_the_place_of_its_request),
          GV_CASE(only_the_trie_of_a_model_that_nobody_serves_is_given_up),
+         GV_CASE(an_index_is_given_back_without_the_loads_and_the_capacity_of_its_worker),
+         GV_CASE(the_heap_is_trimmed_once_a_wave_of_removals_is_over),
          GV_CASE(a_node_that_joins_learns_of_a_model_that_has_lost_its_last_worker),
          GV_CASE(a_rule_of_another_node_comes_into_force_and_is_reviewed_within_half_a_minute),
          GV_CASE(a_change_of_a_caches_size_by_over_a_quarter_or_of_its_use_is_logged),

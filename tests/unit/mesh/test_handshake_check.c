@@ -7,6 +7,8 @@
 
 #include <stdio.h>
 
+#define VERSION_AT 14 /* its low byte in an opening, behind the head of the frame and the magic */
+
 static struct gv_test_mesh_node node;
 static struct gv_keyring *ring;
 static struct gv_gossip_hello ours;
@@ -26,7 +28,7 @@ static void end(void)
 }
 
 /* A peer with the node's keys opens a session with these bytes as its hello. */
-static struct gv_handshake_check check_bytes(struct gv_slice hello)
+static struct gv_handshake_check check_opening(struct gv_slice hello, uint8_t version)
 {
     struct gv_session_options options = {
         .ring = ring, .identity = node.mesh->identity, .hello = hello, .max_message_bytes = 1024};
@@ -41,6 +43,7 @@ static struct gv_handshake_check check_bytes(struct gv_slice hello)
     gv_buf_clear(&opening);
     options.role = GV_SESSION_INITIATOR;
     CU_ASSERT_EQUAL_FATAL(gv_session_new(options, &opening, &peer), GV_OK);
+    opening.data[opening.start + VERSION_AT] = version;
     CU_ASSERT_EQUAL(gv_session_feed(link.session, gv_buf_slice(&opening)), GV_OK);
     CU_ASSERT_EQUAL_FATAL(gv_session_next(link.session, &event), GV_OK);
     gv_handshake_check_make(&link, &event, &check);
@@ -55,7 +58,7 @@ static struct gv_handshake_check check_hello(const struct gv_gossip_hello *hello
     uint8_t bytes[GV_SESSION_HELLO_MAX];
     size_t len = 0;
     CU_ASSERT_EQUAL_FATAL(gv_gossip_hello_encode(hello, bytes, sizeof bytes, &len), GV_OK);
-    return check_bytes(gv_slice_of(bytes, len));
+    return check_opening(gv_slice_of(bytes, len), GV_SESSION_VERSION);
 }
 
 static void a_peer_needs_one_version_of_the_protocol_in_common(void)
@@ -88,19 +91,31 @@ static void a_peer_that_names_no_fingerprint_key_is_accepted(void)
     theirs.fingerprint = 1;
     struct gv_handshake_check check = check_hello(&theirs);
     CU_ASSERT_EQUAL_FATAL(check.refusal, GV_REFUSAL_KEY);
-    GV_ASSERT_CONTAINS(gv_handshake_check_advice(&check), "the fingerprint lines");
+    GV_ASSERT_CONTAINS(gv_handshake_check_advice(&check),
+                       "lines are not: copy the whole --mesh-keyring");
     end();
 }
 
 static void a_hello_that_cannot_be_read_is_refused(void)
 {
     begin();
-    struct gv_handshake_check check = check_bytes(gv_slice_text("\xff"));
+    struct gv_handshake_check check = check_opening(gv_slice_text("\xff"), GV_SESSION_VERSION);
     CU_ASSERT_EQUAL_FATAL(check.refusal, GV_REFUSAL_HELLO);
     CU_ASSERT_STRING_EQUAL(check.what, "hello");
     CU_ASSERT_STRING_EQUAL(check.ours, "readable");
     CU_ASSERT_STRING_EQUAL(check.theirs, "nonsense");
     GV_ASSERT_CONTAINS(gv_handshake_check_advice(&check), "is this a node of grapevine?");
+    end();
+}
+
+static void a_peer_with_another_version_of_sessions_is_refused_with_both_numbers(void)
+{
+    begin();
+    struct gv_handshake_check check = check_opening(gv_slice_text(""), 7);
+    CU_ASSERT_EQUAL_FATAL(check.refusal, GV_REFUSAL_PROTOCOL);
+    CU_ASSERT_STRING_EQUAL(check.ours, "1");
+    CU_ASSERT_STRING_EQUAL(check.theirs, "7");
+    GV_ASSERT_CONTAINS(gv_handshake_check_advice(&check), "the same version");
     end();
 }
 
@@ -122,4 +137,5 @@ static void each_kind_of_refusal_has_its_counter(void)
 GV_SUITE("mesh/handshake_check", GV_CASE(a_peer_needs_one_version_of_the_protocol_in_common),
          GV_CASE(a_peer_that_names_no_fingerprint_key_is_accepted),
          GV_CASE(a_hello_that_cannot_be_read_is_refused),
+         GV_CASE(a_peer_with_another_version_of_sessions_is_refused_with_both_numbers),
          GV_CASE(each_kind_of_refusal_has_its_counter))

@@ -183,7 +183,7 @@ static void a_file_that_would_cut_the_node_off_is_logged_once_and_not_taken(void
     gv_mesh_keys_reload(node.mesh);
     CU_ASSERT_TRUE(shown().applied && gv_key_id_equal(shown().active, first));
     CU_ASSERT_EQUAL(gv_capture_lines("keyring.kept", "the ring of another cluster", ""), 1);
-    CU_ASSERT_EQUAL(gv_capture_lines("keyring.kept", "it shares no key in use", ""), 1);
+    CU_ASSERT_EQUAL(gv_capture_lines("keyring.kept", "no key in use", "rotation were skipped"), 1);
     CU_ASSERT_EQUAL(gv_capture_lines("keyring.kept", "", ""), 3);
     end();
     gv_keyring_free(foreign);

@@ -30,5 +30,17 @@ static void unauthenticated_peers_have_a_limit_over_all_of_them(void)
     CU_ASSERT_TRUE(gv_log_limit_allow_unauthenticated(&limit, "refused", "x", 120059));
 }
 
+static void a_pair_is_never_silenced_by_another(void)
+{
+    static struct gv_log_limit limit;
+    for (int i = 0; i < 8 * GV_LOG_LIMIT_PAIRS; i++) {
+        char peer[16];
+        (void)snprintf(peer, sizeof peer, "%d", i);
+        CU_ASSERT_TRUE(gv_log_limit_allow(&limit, "event", peer, 1));
+        CU_ASSERT_FALSE(gv_log_limit_allow(&limit, "event", peer, 1));
+    }
+}
+
 GV_SUITE("mesh/log_limit", GV_CASE(an_event_is_logged_once_a_minute_for_each_peer),
-         GV_CASE(unauthenticated_peers_have_a_limit_over_all_of_them))
+         GV_CASE(unauthenticated_peers_have_a_limit_over_all_of_them),
+         GV_CASE(a_pair_is_never_silenced_by_another))

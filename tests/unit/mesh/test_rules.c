@@ -305,7 +305,7 @@ static void an_edit_that_is_not_saved_holds_with_a_warning(void)
     gv_capture_open();
     start();
     CU_ASSERT_EQUAL(alias("r", "qwen"), GV_OK);
-    GV_ASSERT_CONTAINS(why, "will not survive a full stop");
+    GV_ASSERT_CONTAINS(why, "saves it, the change will not survive a full stop");
     GV_AWAIT_THAT(gv_test_mesh_counters(&node).state_failed, >, 0);
     CU_ASSERT_EQUAL(gv_capture_lines("models.unsaved", "directory", ""), 1);
     CU_ASSERT_EQUAL(rmdir(path_of("models.json.new")), 0);
