@@ -306,7 +306,7 @@ static inline struct gv_worker unusual_worker(const char *url)
 static inline void assert_settings(struct gv_worker found, struct gv_worker wanted)
 {
     CU_ASSERT_EQUAL_FATAL(found.model_count, wanted.model_count);
-    for (uint32_t i = 0; i < wanted.model_count; i++) {
+    for (uint32_t i = 0; i < found.model_count; i++) {
         CU_ASSERT_STRING_EQUAL(found.models[i], wanted.models[i]);
     }
     CU_ASSERT_EQUAL(found.pool, wanted.pool);

@@ -5,6 +5,7 @@
 #include "grapevine/mesh/keys.h"
 #include "integration/stepped_mesh.h"
 #include "mesh/transport/links.h"
+#include "support/gossip_peer.h"
 #include "support/keys.h"
 #include "support/talk.h"
 
@@ -97,6 +98,18 @@ static void send_from_b(struct gv_slice bytes)
     gv_links_carry(b.mesh->links, &effect);
 }
 
+static void the_engine_hears_at_once_of_a_session_that_its_peer_has_closed(void)
+{
+    begin_pair();
+    CU_ASSERT_TRUE(gv_peer_record(a.mesh->gossip, "b").connected);
+    gv_test_mesh_kill(&b);
+    PASS_UNTIL(counted_at(&a)->sessions_closed == 1);
+    CU_ASSERT_FALSE(gv_peer_record(a.mesh->gossip, "b").connected);
+    CU_ASSERT_EQUAL(logged("session.closed peer=b outgoing=false"), 1);
+    PASS_UNTIL(a.mesh->links->count == 0);
+    end();
+}
+
 static void a_malformed_message_ends_its_session_and_another_is_opened(void)
 {
     begin_pair();
@@ -105,6 +118,7 @@ static void a_malformed_message_ends_its_session_and_another_is_opened(void)
     PASS_UNTIL(counted_at(&a)->sessions_closed == 1);
     CU_ASSERT_EQUAL(counted_at(&a)->frames_broken, 1);
     CU_ASSERT_EQUAL(counted_at(&a)->refused_handshake, 0);
+    CU_ASSERT_FALSE(gv_peer_record(a.mesh->gossip, "b").connected);
     CU_ASSERT_EQUAL(logged("session.broken peer=b why=nonsense"), 1);
     PASS_UNTIL(counted_at(&a)->sessions_opened > 1);
     end();
@@ -298,6 +312,7 @@ GV_SUITE("integration/mesh_links",
          GV_CASE(a_silent_connection_is_no_session_and_is_closed_after_five_seconds),
          GV_CASE(a_connection_beyond_the_limit_ends_one_handshake_and_no_session),
          GV_CASE(malformed_handshakes_of_one_host_are_counted_each_and_logged_once),
+         GV_CASE(the_engine_hears_at_once_of_a_session_that_its_peer_has_closed),
          GV_CASE(a_malformed_message_ends_its_session_and_another_is_opened),
          GV_CASE(a_message_that_cannot_be_sent_ends_its_session),
          GV_CASE(a_session_that_the_engine_closes_first_sends_what_waits),

@@ -234,6 +234,17 @@ static void an_orphan_of_a_silent_source_stays_while_it_is_healthy(void)
     end();
 }
 
+static void a_list_that_a_removal_has_changed_still_says_that_its_sources_answer(void)
+{
+    begin_listing();
+    list(&b, dns_worker(WORKER));
+    list(&a, flag_worker(OTHER));
+    act(&a, OTHER, GV_ACTION_REMOVE);
+    leave(&b);
+    PASS_UNTIL(state_at(&a, WORKER) == ABSENT);
+    end();
+}
+
 static bool is_owned_by(const char *url, const char *node)
 {
     struct gv_worker worker = worker_at(&a, url);
@@ -379,6 +390,7 @@ GV_SUITE("integration/mesh_lists",
          GV_CASE(the_listers_of_a_worker_are_known_by_name_while_they_live),
          GV_CASE(an_orphan_goes_after_the_settle_time_but_its_drain_and_cache_stay),
          GV_CASE(an_orphan_of_a_silent_source_stays_while_it_is_healthy),
+         GV_CASE(a_list_that_a_removal_has_changed_still_says_that_its_sources_answer),
          GV_CASE(a_discovered_worker_passes_to_a_node_that_still_lists_it),
          GV_CASE(a_removed_worker_of_the_flags_stays_out_until_it_is_readmitted),
          GV_CASE(a_removed_worker_that_discovery_still_finds_returns_after_the_settle_time),

@@ -65,6 +65,7 @@ static inline enum gv_err carry(struct side *from, struct side *to, struct gv_se
 {
     enum gv_err err = gv_session_feed(to->session, gv_buf_slice(&from->out));
     gv_buf_clear(&from->out);
+    *event = (struct gv_session_event){.type = GV_SESSION_NONE};
     return err == GV_OK ? gv_session_next(to->session, event) : err;
 }
 

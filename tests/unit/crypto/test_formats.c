@@ -28,7 +28,7 @@ static void a_packet_has_the_layout_of_the_protocol(void)
         CU_ASSERT_EQUAL_FATAL(gv_packet_seal(&box, "to", 9, gv_slice_text("hi"), &out), GV_OK);
     }
     CU_ASSERT_NOT_EQUAL(gv_packet_seal(&box, "to", 9, gv_slice_text("hi"), &out), GV_OK);
-    const uint8_t *packet = gv_buf_slice(&out).data, *next = packet + GV_PACKET_OVERHEAD + 2;
+    const uint8_t *packet = out.data, *next = packet + GV_PACKET_OVERHEAD + 2;
     CU_ASSERT_EQUAL(memcmp(packet, "\1\1", 2), 0);
     CU_ASSERT_EQUAL(memcmp(packet + 2, id.bytes, 8), 0);
     CU_ASSERT_EQUAL(memcmp(packet + 18, boot_and_counter, 16), 0);
@@ -89,7 +89,7 @@ static const char *new_key_line(void)
     gv_buf_init(&file, GV_MEM_GENERAL, GV_KEYRING_FILE_BYTES);
     CU_ASSERT_EQUAL_FATAL(gv_keyring_format(ring, &file), GV_OK);
     size_t len = strlen("key  ") + 16 + 44;
-    memcpy(line, gv_buf_slice(&file).data + file.len - strlen(" active\n") - len, len);
+    memcpy(line, file.data + file.len - strlen(" active\n") - len, len);
     gv_keyring_wipe(&file);
     gv_keyring_free(ring);
     return line;
