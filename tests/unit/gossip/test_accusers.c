@@ -79,8 +79,8 @@ static void a_reset_session_is_an_accusation_with_the_short_timeout(void)
     pass(1000);
     CU_ASSERT_STRING_EQUAL(when("member.suspect a"), "0");
     CU_ASSERT_STRING_EQUAL(when("member.dead a"), "750");
-    CU_ASSERT_EQUAL(here->counters.suspicions, 1);
-    CU_ASSERT_EQUAL(here->counters.deaths, 1);
+    CU_ASSERT_EQUAL(COUNTED(suspicions), 1);
+    CU_ASSERT_EQUAL(COUNTED(deaths), 1);
     end();
 }
 
@@ -101,7 +101,7 @@ static void the_short_timeout_counts_from_a_later_reset(void)
     gv_gossip_closed(here, 1, NULL, true, now);
     pass(5000);
     CU_ASSERT_STRING_EQUAL(when("member.dead a"), "1900");
-    CU_ASSERT_EQUAL(here->counters.suspicions, 0); /* it was another node that raised it */
+    CU_ASSERT_EQUAL(COUNTED(suspicions), 0); /* it was another node that raised it */
     end();
 }
 

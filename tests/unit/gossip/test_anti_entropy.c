@@ -29,9 +29,9 @@ static void a_batch_reveals_a_gap_of_exactly_one_operation(void)
     CU_ASSERT_STRING_EQUAL(did("range"), "range a 20:4-4");
     send_operations(1, "a", 20, 3, 4);
     CU_ASSERT_EQUAL(gv_peer_record(here, "a").applied, 6);
-    CU_ASSERT_EQUAL(here->counters.batches_received, 3);
-    CU_ASSERT_EQUAL(here->counters.operations_applied, 6);
-    CU_ASSERT_EQUAL(here->counters.operations_duplicate, 1);
+    CU_ASSERT_EQUAL(COUNTED(batches_received), 3);
+    CU_ASSERT_EQUAL(COUNTED(operations_applied), 6);
+    CU_ASSERT_EQUAL(COUNTED(operations_duplicate), 1);
     end();
 }
 
@@ -117,8 +117,8 @@ static void a_new_peer_is_sent_the_part_of_our_log_that_it_lacks(void)
     send_state_with(3, position_of("here", 2, 4)); /* of another start */
     send_state(4, false);                          /* it takes a snapshot */
     CU_ASSERT_STRING_EQUAL(did("batch"), "batch a here:5-5; batch c here:1-5");
-    CU_ASSERT_EQUAL(here->counters.ranges_sent, 2);
-    CU_ASSERT_EQUAL(here->counters.forged, 0);
+    CU_ASSERT_EQUAL(COUNTED(ranges_sent), 2);
+    CU_ASSERT_EQUAL(COUNTED(forged), 0);
     mark();
     publish_many(1);
     pass(1000);
@@ -126,8 +126,8 @@ static void a_new_peer_is_sent_the_part_of_our_log_that_it_lacks(void)
     CU_ASSERT_STRING_EQUAL(did("digest d"), "digest d sent 6");
     CU_ASSERT_STRING_EQUAL(did("batch e"), ""); /* it has sent no State */
     CU_ASSERT_STRING_EQUAL(did("digest e"), "");
-    CU_ASSERT_EQUAL(here->counters.batches_sent, 4);
-    CU_ASSERT_EQUAL(here->counters.operations_published, 6);
+    CU_ASSERT_EQUAL(COUNTED(batches_sent), 4);
+    CU_ASSERT_EQUAL(COUNTED(operations_published), 6);
     end();
 }
 
@@ -156,7 +156,7 @@ static void a_session_is_closed_when_its_queue_is_over_twice_the_limit(void)
     gv_gossip_queued(here, 2, 2001);
     advance(0);
     CU_ASSERT_STRING_EQUAL(did("close"), "close b #2 queue full");
-    CU_ASSERT_EQUAL(here->counters.queue_overflows, 1);
+    CU_ASSERT_EQUAL(COUNTED(queue_overflows), 1);
     end();
 }
 
@@ -175,7 +175,7 @@ static void positions_are_exchanged_after_two_different_digests_in_a_row(void)
     send_digest(1, low);
     send_digest(1, low);
     CU_ASSERT_STRING_EQUAL(did(""), "vector a a=3");
-    CU_ASSERT_EQUAL(here->counters.repairs, 1);
+    CU_ASSERT_EQUAL(COUNTED(repairs), 1);
     end();
 }
 
@@ -187,7 +187,7 @@ static void different_records_are_no_reason_to_exchange_positions(void)
     send_digest(1, digest);
     send_digest(1, digest);
     CU_ASSERT_STRING_EQUAL(did("vector"), "");
-    CU_ASSERT_EQUAL(here->counters.repairs, 1);
+    CU_ASSERT_EQUAL(COUNTED(repairs), 1);
     end();
 }
 
@@ -221,9 +221,9 @@ static void a_peer_with_more_of_our_log_than_exists_causes_comparisons_for_20_s(
     begin_with("a");
     publish_many(2);
     send_position(1, position_of("here", 1, 2), true);
-    CU_ASSERT_EQUAL(here->counters.forged, 0);
+    CU_ASSERT_EQUAL(COUNTED(forged), 0);
     send_position(1, position_of("here", 1, 3), true);
-    CU_ASSERT_EQUAL(here->counters.forged, 1);
+    CU_ASSERT_EQUAL(COUNTED(forged), 1);
     chat(30);
     CU_ASSERT_STRING_EQUAL(when("digest a live demand"), "1000 5000 9000 13000 17000");
     CU_ASSERT_STRING_EQUAL(when("digest a live sent"), "21000");
@@ -240,7 +240,7 @@ static void a_silent_session_is_closed_after_30_s_or_as_soon_as_its_node_is_hear
     pass(27000);
     CU_ASSERT_STRING_EQUAL(when("close b #2 silent"), "5000");
     CU_ASSERT_STRING_EQUAL(when("close a #1 silent"), "30000");
-    CU_ASSERT_EQUAL(here->counters.sessions_silent, 2);
+    CU_ASSERT_EQUAL(COUNTED(sessions_silent), 2);
     end();
 }
 
@@ -368,6 +368,22 @@ static void a_relaying_node_sends_its_sums_after_two_different_member_digests(vo
     end();
 }
 
+static void a_session_whose_queue_is_at_the_limit_is_left_behind_until_it_drains(void)
+{
+    fixture_options.session_queue_bytes = (size_t)GV_FEED_QUEUE_BYTES + 1;
+    begin_with("ab");
+    gv_gossip_queued(here, 1, (size_t)GV_FEED_QUEUE_BYTES + 1);
+    gv_gossip_queued(here, 2, (size_t)GV_FEED_QUEUE_BYTES);
+    publish_many(2);
+    CU_ASSERT_STRING_EQUAL(did(""), "batch b here:1-2");
+    CU_ASSERT_EQUAL(COUNTED(queue_overflows), 1);
+    pass(10);
+    gv_gossip_queued(here, 1, 0);
+    pass(10);
+    CU_ASSERT_STRING_EQUAL(when("batch a here:1-2"), "10");
+    end();
+}
+
 GV_SUITE("gossip/anti_entropy", GV_CASE(a_digest_reveals_a_gap_of_exactly_one_operation),
          GV_CASE(a_batch_reveals_a_gap_of_exactly_one_operation),
          GV_CASE(a_vector_reveals_a_gap_of_exactly_one_operation),
@@ -389,4 +405,5 @@ GV_SUITE("gossip/anti_entropy", GV_CASE(a_digest_reveals_a_gap_of_exactly_one_op
          GV_CASE(the_first_node_of_a_new_cluster_tries_every_seed_before_it_is_ready),
          GV_CASE(a_state_message_has_up_to_64_members_and_else_their_sums),
          GV_CASE(sums_of_members_are_answered_with_the_buckets_that_differ),
-         GV_CASE(a_relaying_node_sends_its_sums_after_two_different_member_digests))
+         GV_CASE(a_relaying_node_sends_its_sums_after_two_different_member_digests),
+         GV_CASE(a_session_whose_queue_is_at_the_limit_is_left_behind_until_it_drains))

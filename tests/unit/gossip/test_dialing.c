@@ -259,7 +259,7 @@ static void a_hello_is_refused_with_its_reason(void)
     accept_session(2, hello);
     CU_ASSERT_STRING_EQUAL(did(""), "close a #1 incarnation far ahead of the clock; "
                                     "close a #2 incarnation far ahead of the clock");
-    CU_ASSERT_EQUAL(here->counters.malformed, 2);
+    CU_ASSERT_EQUAL(COUNTED(malformed), 2);
     mark();
     hello.incarnation -= 1;
     hello.signature[0] ^= 1;

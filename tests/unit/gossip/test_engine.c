@@ -65,12 +65,12 @@ static void every_byte_of_messages_and_datagrams_is_counted(void)
     CU_ASSERT_TRUE_FATAL(gv_gossip_next_effect(here, &effect));
     CU_ASSERT_EQUAL(effect.boot_id, 20);
     CU_ASSERT_EQUAL(effect.addr.port, 2002);
-    CU_ASSERT_EQUAL(here->counters.packet_bytes_sent, effect.bytes.len);
+    CU_ASSERT_EQUAL(COUNTED(packet_bytes_sent), effect.bytes.len);
     gv_gossip_packet(here, &effect.addr, "stranger", effect.bytes, now);
     gv_gossip_packet(here, &effect.addr, "a", gv_slice_text("junk"), now);
-    CU_ASSERT_EQUAL(here->counters.packet_bytes_received, effect.bytes.len + 4);
-    CU_ASSERT_EQUAL(here->counters.packets_unknown, 1);
-    CU_ASSERT_EQUAL(here->counters.malformed, 1);
+    CU_ASSERT_EQUAL(COUNTED(packet_bytes_received), effect.bytes.len + 4);
+    CU_ASSERT_EQUAL(COUNTED(packets_unknown), 1);
+    CU_ASSERT_EQUAL(COUNTED(malformed), 1);
     end();
 }
 
@@ -79,7 +79,7 @@ static void an_invalid_operation_is_not_published(void)
     struct gv_gossip_operation operation = {.kind = 2, .key = gv_slice_text("k")};
     begin_with("a");
     CU_ASSERT_EQUAL(gv_gossip_publish(here, &operation, now), GV_EINVAL);
-    CU_ASSERT_EQUAL(here->counters.operations_published, 0);
+    CU_ASSERT_EQUAL(COUNTED(operations_published), 0);
     end();
 }
 
@@ -157,10 +157,41 @@ static void whichever_allocation_fails_the_next_session_works_and_nothing_leaks(
     }
 }
 
+/* A millisecond passes without a tick, and the engine learns of it from this call alone. */
+#define CHECK_TAKES_TIME(call)                                                                     \
+    now.now_ms += 1;                                                                               \
+    (void)(call);                                                                                  \
+    CU_ASSERT_EQUAL(here->now.now_ms, now.now_ms)
+
+static void every_event_brings_its_own_time(void)
+{
+    struct gv_gossip_hello hello = hello_of("b", 3, 30);
+    struct gv_shared_record drain = {
+        .kind = GV_KIND_DRAIN, .key = gv_slice_text("w"), .origin = gv_slice_text("a")};
+    struct gv_node_record load = {.kind = GV_KIND_LOAD, .key = gv_slice_text("w")};
+    begin_with("a");
+    CHECK_TAKES_TIME(gv_gossip_seeds(here, NULL, 0, now));
+    CHECK_TAKES_TIME(gv_gossip_opened(here, 2, false, &hello, now));
+    CHECK_TAKES_TIME(gv_gossip_closed(here, 2, NULL, false, now));
+    CHECK_TAKES_TIME(send_nothing(1));
+    CHECK_TAKES_TIME(send_datagram("a", packet_of(MESH__PACKET_KIND__ACK, 9, "a")));
+    CHECK_TAKES_TIME(publish_prints((uint64_t[]){1}, 1));
+    CHECK_TAKES_TIME(gv_gossip_flush(here, now));
+    CHECK_TAKES_TIME(gv_gossip_compare(here, now));
+    CHECK_TAKES_TIME(gv_gossip_forget_member(here, "a", now) == GV_OK);
+    CHECK_TAKES_TIME(gv_gossip_restore_shared(here, &drain, now) == GV_OK);
+    CHECK_TAKES_TIME(gv_gossip_put_shared(here, &drain, now) == GV_OK);
+    CHECK_TAKES_TIME(gv_gossip_put_own(here, &load, now));
+    CHECK_TAKES_TIME(gv_gossip_set_ready(here, true, now));
+    CHECK_TAKES_TIME(gv_gossip_leave(here, now));
+    end();
+}
+
 GV_SUITE("gossip/engine", GV_CASE(a_node_needs_a_name_and_has_an_incarnation_above_0),
          GV_CASE(the_defaults_are_those_of_the_header_and_a_batch_fits_into_a_message),
          GV_CASE(every_byte_of_messages_and_datagrams_is_counted),
          GV_CASE(an_invalid_operation_is_not_published),
          GV_CASE(a_node_that_leaves_sends_its_waiting_operations_first),
          GV_CASE(a_start_without_memory_fails_and_leaks_nothing),
-         GV_CASE(whichever_allocation_fails_the_next_session_works_and_nothing_leaks))
+         GV_CASE(whichever_allocation_fails_the_next_session_works_and_nothing_leaks),
+         GV_CASE(every_event_brings_its_own_time))

@@ -42,7 +42,7 @@ static void every_change_of_status_is_logged_once_and_told_to_the_store(void)
     CU_ASSERT_EQUAL(last_line("member.suspect")->number, GV_LOG_WARN);
     CU_ASSERT_EQUAL(last_line("member.dead")->number, GV_LOG_WARN);
     CU_ASSERT_EQUAL(last_line("member.left")->number, GV_LOG_INFO);
-    CU_ASSERT_EQUAL(here->counters.deaths, 1);
+    CU_ASSERT_EQUAL(COUNTED(deaths), 1);
     end();
 }
 
@@ -90,7 +90,7 @@ static void an_accusation_needs_no_signature_and_changes_only_the_status(void)
     forged.gossip_addr.port = 9;
     forged.status = GV_MEMBER_SUSPECT;
     send_record(2, forged, "b");
-    CU_ASSERT_EQUAL(here->counters.forged, 0);
+    CU_ASSERT_EQUAL(COUNTED(forged), 0);
     forged.status = GV_MEMBER_LEFT;
     send_record(2, forged, "b");
     forged.status = GV_MEMBER_DEAD;
@@ -101,7 +101,7 @@ static void an_accusation_needs_no_signature_and_changes_only_the_status(void)
     send_record(2, forged, "b");
     forged.name[0] = 'x';
     send_record(2, forged, "b");
-    CU_ASSERT_EQUAL(here->counters.forged, 4);
+    CU_ASSERT_EQUAL(COUNTED(forged), 4);
     CU_ASSERT_EQUAL(gv_members_count(here), 3);
     CU_ASSERT_EQUAL(member_named("a")->status, GV_MEMBER_SUSPECT);
     CU_ASSERT_EQUAL(member_named("a")->gossip_addr.port, 2002);
@@ -154,7 +154,7 @@ static void a_record_with_another_key_makes_the_node_check_the_address_once_a_se
         send_member(1, &claim, 9);
     }
     CU_ASSERT_STRING_EQUAL(when("dial x"), "0 1000");
-    CU_ASSERT_EQUAL(here->counters.forged, 3);
+    CU_ASSERT_EQUAL(COUNTED(forged), 3);
     renew("x", GV_MEMBER_LEFT);
     claim.incarnation += 1;
     send_member(1, &claim, 9);
@@ -185,8 +185,8 @@ static void a_node_refutes_what_is_said_of_it_unless_that_is_outdated_or_true(vo
     record.signature[0] ^= 1;
     send_record(1, record, "");
     CU_ASSERT_EQUAL(member_named("here")->incarnation, first + 11);
-    CU_ASSERT_EQUAL(here->counters.forged, 1);
-    CU_ASSERT_EQUAL(here->counters.refutations, 2);
+    CU_ASSERT_EQUAL(COUNTED(forged), 1);
+    CU_ASSERT_EQUAL(COUNTED(refutations), 2);
     CU_ASSERT_EQUAL(gv_detector_health_score(here), 0); /* only a suspicion shows slowness */
     end();
 }
@@ -209,7 +209,7 @@ static void a_full_table_drops_the_member_that_has_been_gone_longest_and_has_no_
     introduce(1, "x", 7);
     introduce(1, "y", 8);
     introduce(1, "z", 9);
-    CU_ASSERT_EQUAL(refused(), 1);
+    CU_ASSERT_EQUAL(COUNTED(records_refused), 1);
     for (const char *letter = "byx"; *letter != '\0'; letter++) {
         renew((char[]){*letter, '\0'}, *letter == 'y' ? GV_MEMBER_DEAD : GV_MEMBER_LEFT);
         pass(1);
@@ -218,7 +218,7 @@ static void a_full_table_drops_the_member_that_has_been_gone_longest_and_has_no_
     CU_ASSERT_PTR_NULL(gv_members_find(here, "y"));
     CU_ASSERT_PTR_NULL(gv_members_find_boot(here, 8));
     CU_ASSERT_EQUAL(gv_members_count(here), 5);
-    CU_ASSERT_EQUAL(refused(), 1);
+    CU_ASSERT_EQUAL(COUNTED(records_refused), 1);
     end();
 }
 

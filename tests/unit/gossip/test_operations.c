@@ -202,9 +202,25 @@ static void the_signed_text_of_a_member_has_its_documented_layout(void)
     end();
 }
 
+static void the_log_may_be_full_to_the_byte(void)
+{
+    begin_with("");
+    publish_many(2);
+    size_t bytes = here->replication.log.bytes;
+    end();
+    for (size_t lacking = 0; lacking <= 1; lacking++) {
+        fixture_options.log_bytes = bytes - lacking;
+        begin_with("");
+        publish_many(2);
+        CU_ASSERT_EQUAL(here->replication.log.oldest, 1 + lacking);
+        end();
+    }
+}
+
 GV_SUITE("gossip/operations", GV_CASE(every_kind_of_operation_arrives_with_all_its_fields),
          GV_CASE(further_marks_and_the_rest_of_a_longer_note_are_dropped),
          GV_CASE(each_kind_has_its_number_of_fingerprints),
          GV_CASE(an_operation_is_kept_for_peers_until_it_is_older_than_the_limit),
          GV_CASE(operations_that_leave_the_log_before_they_were_sent_are_gone),
-         GV_CASE(the_signed_text_of_a_member_has_its_documented_layout))
+         GV_CASE(the_signed_text_of_a_member_has_its_documented_layout),
+         GV_CASE(the_log_may_be_full_to_the_byte))

@@ -180,8 +180,8 @@ static void an_own_record_that_finds_no_memory_is_refused_or_sent_later(void)
         put_load(&load);
         gv_mem_fail_nth(0);
         pass(1000);
-        CU_ASSERT_EQUAL(holds("here", GV_KIND_LOAD, "w", &load), refused() == 0);
-        refusals += refused();
+        CU_ASSERT_EQUAL(holds("here", GV_KIND_LOAD, "w", &load), COUNTED(records_refused) == 0);
+        refusals += COUNTED(records_refused);
         end();
         CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_GOSSIP), used_bytes);
     }

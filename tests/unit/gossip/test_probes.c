@@ -55,10 +55,10 @@ static void the_successor_is_probed_in_every_round_and_one_more_in_every_sixth(v
     CU_ASSERT_EQUAL(how_often("ping a"), 1);
     CU_ASSERT_EQUAL(how_often("ping v"), 18);
     CU_ASSERT_EQUAL(how_often("ping w"), 1);
-    CU_ASSERT_EQUAL(here->counters.probes_sent, 20);
-    CU_ASSERT_EQUAL(here->counters.packets_sent, 20);
-    CU_ASSERT_EQUAL(here->counters.packets_received, 20);
-    CU_ASSERT_EQUAL(here->counters.probes_failed, 0);
+    CU_ASSERT_EQUAL(COUNTED(probes_sent), 20);
+    CU_ASSERT_EQUAL(COUNTED(packets_sent), 20);
+    CU_ASSERT_EQUAL(COUNTED(packets_received), 20);
+    CU_ASSERT_EQUAL(COUNTED(probes_failed), 0);
     end();
 }
 
@@ -88,7 +88,7 @@ static void an_unanswered_probe_goes_over_the_session_and_to_three_helpers_and_f
     CU_ASSERT_EQUAL(last_line("session ping")->number, last_line("ping v")->number);
     pass(1);
     CU_ASSERT_STRING_EQUAL(when("member.suspect v"), "320");
-    CU_ASSERT_EQUAL(here->counters.probes_failed, 1);
+    CU_ASSERT_EQUAL(COUNTED(probes_failed), 1);
     end();
 }
 
@@ -124,7 +124,7 @@ static void an_answer_through_a_helper_ends_the_probe_and_is_no_round_trip(void)
     pass(60);
     answer("a", MESH__PACKET_KIND__ACK, "v");
     pass(500);
-    CU_ASSERT_EQUAL(here->counters.probes_failed, 0);
+    CU_ASSERT_EQUAL(COUNTED(probes_failed), 0);
     CU_ASSERT_EQUAL(member_named("v")->rtt_us, 0);
     CU_ASSERT_EQUAL(member_named("a")->rtt_us, 0);
     end();
@@ -190,7 +190,7 @@ static void a_node_doubts_its_own_health_only_if_no_helper_answers(void)
     pass(100);
     answer("a", MESH__PACKET_KIND__NACK, "v");
     pass(250); /* the next probe fails too, but that of a suspect proves nothing */
-    CU_ASSERT_EQUAL(here->counters.probes_failed, 2);
+    CU_ASSERT_EQUAL(COUNTED(probes_failed), 2);
     CU_ASSERT_EQUAL(gv_detector_health_score(here), 0);
     probe("w");
     pass(160);
@@ -215,7 +215,7 @@ static void each_refutation_raises_the_health_score_up_to_7_and_each_answer_lowe
         CU_ASSERT_EQUAL(gv_detector_health_score(here), i < 7 ? i : 7);
         CU_ASSERT_EQUAL(member_named("here")->incarnation, incarnation + i);
     }
-    CU_ASSERT_EQUAL(here->counters.refutations, 8);
+    CU_ASSERT_EQUAL(COUNTED(refutations), 8);
     CU_ASSERT_EQUAL(how_often("tell v here=alive"), 8);
     (void)rtt_us_after(0);
     CU_ASSERT_EQUAL(gv_detector_health_score(here), 6);
@@ -262,7 +262,7 @@ static void a_packet_with_the_record_of_another_node_is_malformed(void)
     gv_codec_member_out(member_named("b"), "", &addr, &self);
     ping.self = &self;
     send_datagram("a", ping);
-    CU_ASSERT_EQUAL(here->counters.malformed, 2);
+    CU_ASSERT_EQUAL(COUNTED(malformed), 2);
     CU_ASSERT_STRING_EQUAL(did(""), "");
     end();
 }
@@ -290,7 +290,7 @@ static void a_helper_reports_a_timeout_and_suspects_nobody(void)
     pass(500);
     CU_ASSERT_STRING_EQUAL(did(""), "ping v; session ping v; nack a about v");
     CU_ASSERT_STRING_EQUAL(when("nack"), "50");
-    CU_ASSERT_EQUAL(here->counters.probes_failed, 0);
+    CU_ASSERT_EQUAL(COUNTED(probes_failed), 0);
     end();
 }
 
@@ -360,7 +360,7 @@ static void a_muted_node_drops_its_probes_and_suspects_nobody_for_a_second(void)
     now.wall_ms += 5000;
     advance(0);
     pass(839);
-    CU_ASSERT_EQUAL(here->counters.probes_failed, 0);
+    CU_ASSERT_EQUAL(COUNTED(probes_failed), 0);
     probe("v");
     pass(1);
     probe("w");

@@ -49,7 +49,7 @@ static void an_announced_log_is_requested_after_100_ms_and_six_times_at_most(voi
     announce_log(1, X, 3);
     chat(5);
     CU_ASSERT_STRING_EQUAL(when("range a 7:1-3"), "100 600 1100 1600 2100 2600");
-    CU_ASSERT_EQUAL(here->counters.ranges_pulled, 6);
+    CU_ASSERT_EQUAL(COUNTED(ranges_pulled), 6);
     CU_ASSERT_STRING_EQUAL(did("digest a live"), "");
     mark();
     announce_log(1, X, 2);
@@ -76,9 +76,10 @@ static void the_nodes_that_announced_a_log_are_asked_in_turn_for_the_most_that_a
 
 static void a_fourth_source_replaces_one_of_three(void)
 {
-    begin_with_x("abcd");
-    for (uint64_t session = 1; session <= 4; session++) {
-        announce_log(session, X, 3);
+    begin_with_x("abc");
+    join("d", 100, NULL);
+    for (size_t i = 0; i < 4; i++) {
+        announce_log((uint64_t[]){1, 2, 3, 100}[i], X, 3);
     }
     pass(1100);
     CU_ASSERT_EQUAL(how_often("range"), 3);
@@ -151,8 +152,8 @@ static void the_log_of_a_third_node_is_taken_only_from_who_was_asked_in_the_last
     send_operations(2, "x", X, 1, 1);
     send_operations(2, "b", X, 1, 1);
     send_operations(2, "x", 30, 1, 1);
-    CU_ASSERT_EQUAL(here->counters.forged, 5);
-    CU_ASSERT_EQUAL(here->counters.operations_applied, 0);
+    CU_ASSERT_EQUAL(COUNTED(forged), 5);
+    CU_ASSERT_EQUAL(COUNTED(operations_applied), 0);
     send_operations(1, "x", X, 1, 1);
     pass(9999);
     send_operations(1, "x", X, 2, 2);
@@ -167,13 +168,13 @@ static void from_25_members_on_any_session_may_bring_any_log(void)
     begin_with_x("a");
     grow_to(24);
     send_operations(1, "x", X, 1, 1);
-    CU_ASSERT_EQUAL(here->counters.operations_applied, 0);
+    CU_ASSERT_EQUAL(COUNTED(operations_applied), 0);
     introduce(1, "y", 8);
     send_operations(1, "x", X, 1, 1);
     send_operations(1, "here", 1, 1, 2);
     send_state_of_x(1, X, 4);
-    CU_ASSERT_EQUAL(here->counters.operations_applied, 1);
-    CU_ASSERT_EQUAL(here->counters.operations_duplicate, 2);
+    CU_ASSERT_EQUAL(COUNTED(operations_applied), 1);
+    CU_ASSERT_EQUAL(COUNTED(operations_duplicate), 2);
     CU_ASSERT_EQUAL(sequence_of_x(), 4);
     end();
 }
@@ -238,7 +239,7 @@ static void the_state_of_a_third_node_is_taken_only_from_who_was_asked_in_the_la
     pass(300);
     send_state_of_x(2, X, 1);
     send_state_of_x(1, X + 1, 1); /* that of another start is only dropped */
-    CU_ASSERT_EQUAL(here->counters.forged, 2);
+    CU_ASSERT_EQUAL(COUNTED(forged), 2);
     CU_ASSERT_EQUAL(sequence_of_x(), 0);
     send_state_of_x(1, X, 1);
     pass(9999);
@@ -281,7 +282,7 @@ static void a_range_of_another_log_is_served_from_the_cache_or_is_gone(void)
     request_range(2, 20, 2, 9);
     request_range(2, 99, 1, 1);
     CU_ASSERT_STRING_EQUAL(did(""), "batch b a:1-2; batch b a:3-3");
-    CU_ASSERT_EQUAL(here->counters.ranges_sent, 2);
+    CU_ASSERT_EQUAL(COUNTED(ranges_sent), 2);
     gv_origin_raise(gv_vector_find(&here->vector, "a", 20), 4); /* as by a snapshot */
     send_operations(1, "a", 20, 5, 5);
     mark();

@@ -362,6 +362,32 @@ static void a_listed_url_has_up_to_511_bytes(void)
     end();
 }
 
+static void a_worker_that_was_never_listed_is_an_operators_if_a_member_did_not_mark_those(void)
+{
+    begin_with("");
+    join("a", 1, "0.1.0");
+    put_worker(URL, false, 0);
+    put_worker("http://once-listed", false, THEIRS);
+    list_here(0, 0);
+    reconcile_for(1000);
+    CU_ASSERT_FALSE(record_of(URL)->worker->by_operator);
+    report(1, "a", GV_MEMBER_LEFT, "");
+    reconcile_for(SETTLE_MS);
+    CU_ASSERT_TRUE(record_of(URL)->worker->by_operator);
+    CU_ASSERT_STRING_EQUAL(did("remove"), "remove http://once-listed orphan silent 0");
+    end();
+}
+
+static void a_list_that_is_not_newer_is_ignored(void)
+{
+    Mesh__WorkerList empty = MESH__WORKER_LIST__INIT;
+    begin_with_their_worker();
+    empty.version = list_version;
+    send_node_record(1, list_version + 1, gv_peer_node_record(GV_KIND_WORKER_LIST, "", &empty));
+    CU_ASSERT_TRUE(gv_gossip_may_list(here, "a", gv_slice_text(URL)));
+    end();
+}
+
 GV_SUITE("gossip/reconciler", GV_CASE(a_write_that_fails_is_repeated_after_the_settle_time),
          GV_CASE(a_worker_stays_away_for_the_settle_time_after_an_operator_has_deleted_it),
          GV_CASE(the_settle_time_counts_from_the_last_rank_that_an_operator_has_deleted),
@@ -376,4 +402,6 @@ GV_SUITE("gossip/reconciler", GV_CASE(a_write_that_fails_is_repeated_after_the_s
          GV_CASE(a_joining_node_writes_provisional_records_and_removes_nothing),
          GV_CASE(a_node_that_has_no_list_or_leaves_applies_no_rule),
          GV_CASE(lists_are_paced_to_1000_received_bytes_per_millisecond),
-         GV_CASE(a_listed_url_has_up_to_511_bytes))
+         GV_CASE(a_listed_url_has_up_to_511_bytes),
+         GV_CASE(a_worker_that_was_never_listed_is_an_operators_if_a_member_did_not_mark_those),
+         GV_CASE(a_list_that_is_not_newer_is_ignored))

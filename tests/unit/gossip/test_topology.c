@@ -67,7 +67,7 @@ static void the_nearest_peer_becomes_the_parent_and_stays_it_in_a_tie(void)
     send_tree(1, 2, false);
     send_tree(2, 2, false);
     CU_ASSERT_STRING_EQUAL(did("tree"), "tree a distance 3 child; tree b distance 3");
-    CU_ASSERT_EQUAL(here->counters.grafts, 2);
+    CU_ASSERT_EQUAL(COUNTED(grafts), 2);
     mark();
     gv_gossip_closed(here, 1, NULL, false, now);
     send_nothing(2);
@@ -111,11 +111,11 @@ static void batches_go_along_the_tree_and_are_announced_to_all_but_their_source(
     send_operations(1, "x", 7, 1, 2);
     send_operations(2, "x", 7, 1, 2);
     CU_ASSERT_STRING_EQUAL(did("batch"), "batch b x:1-2; batch d x:1-2");
-    CU_ASSERT_EQUAL(here->counters.batches_relayed, 2);
+    CU_ASSERT_EQUAL(COUNTED(batches_relayed), 2);
     pass(200);
     CU_ASSERT_STRING_EQUAL(did("announce"),
                            "announce b logs 7=2; announce c logs 7=2; announce d logs 7=2");
-    CU_ASSERT_EQUAL(here->counters.announcements_sent, 3);
+    CU_ASSERT_EQUAL(COUNTED(announcements_sent), 3);
     mark();
     publish_many(1);
     CU_ASSERT_STRING_EQUAL(did("batch"), "batch a here:1-1; batch b here:1-1; batch d here:1-1");
@@ -147,7 +147,7 @@ static void a_session_with_a_full_queue_gets_neither_batches_nor_announcements(v
     pass(200);
     CU_ASSERT_STRING_EQUAL(did("batch"), "batch d x:1-1");
     CU_ASSERT_STRING_EQUAL(did("announce b"), "");
-    CU_ASSERT_EQUAL(here->counters.queue_overflows, 1);
+    CU_ASSERT_EQUAL(COUNTED(queue_overflows), 1);
     gv_gossip_queued(here, 2, 0);
     send_operations(1, "x", 7, 2, 2);
     pass(200);
@@ -295,6 +295,30 @@ static void a_relaying_node_dials_only_its_neighbours_and_now_and_then_who_is_go
     end();
 }
 
+static void a_relaying_node_that_leaves_or_has_stopped_tends_no_sessions_and_logs(void)
+{
+    for (int has_stopped = 0; has_stopped <= 1; has_stopped++) {
+        struct gv_gossip_hello twin = hello_of("here", 1, 2);
+        begin_in_a_tree();
+        send_operations(1, "x", 7, 1, 1);
+        send_operations(1, "x", 7, 2, 2); /* to be announced */
+        send_operations(1, "x", 7, 4, 4); /* to be pulled */
+        if (has_stopped) {
+            gv_gossip_opened(here, 9, false, &twin, now);
+        } else {
+            gv_gossip_leave(here, now);
+        }
+        mark();
+        advance(60000);
+        CU_ASSERT_STRING_EQUAL(did("close"), "");
+        CU_ASSERT_STRING_EQUAL(did("dial"), "");
+        CU_ASSERT_STRING_EQUAL(did("announce"), "");
+        CU_ASSERT_STRING_EQUAL(did("range"), "");
+        CU_ASSERT_STRING_EQUAL(did("digest"), "");
+        end();
+    }
+}
+
 GV_SUITE("gossip/topology",
          GV_CASE(a_node_relays_from_33_members_on_and_until_they_were_fewer_for_ten_seconds),
          GV_CASE(the_nearest_peer_becomes_the_parent_and_stays_it_in_a_tie),
@@ -310,4 +334,5 @@ GV_SUITE("gossip/topology",
          GV_CASE(changed_members_are_forwarded_together_after_20_ms),
          GV_CASE(a_ready_peer_that_is_no_neighbour_loses_its_session_after_three_seconds),
          GV_CASE(a_relaying_node_closes_a_session_that_is_silent_for_four_seconds),
-         GV_CASE(a_relaying_node_dials_only_its_neighbours_and_now_and_then_who_is_gone))
+         GV_CASE(a_relaying_node_dials_only_its_neighbours_and_now_and_then_who_is_gone),
+         GV_CASE(a_relaying_node_that_leaves_or_has_stopped_tends_no_sessions_and_logs))

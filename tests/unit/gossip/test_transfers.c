@@ -97,7 +97,7 @@ static void a_donor_sends_its_positions_and_then_the_requested_entries(void)
     CU_ASSERT_STRING_EQUAL(store.asked, "all since 77");
     request_snapshot(0, (uint64_t[]){1, 2, 3, 4});
     CU_ASSERT_STRING_EQUAL(store.asked, "'' 1 4");
-    CU_ASSERT_EQUAL(here->counters.snapshots_sent, 2);
+    CU_ASSERT_EQUAL(COUNTED(snapshots_sent), 2);
     end();
 }
 
@@ -177,7 +177,7 @@ static void the_next_snapshot_is_requested_two_seconds_after_the_last_one_at_the
     send_range_gone(2, 30);
     CU_ASSERT_STRING_EQUAL(did("snapshot"), "snapshot a since 0; snapshot b since 0");
     CU_ASSERT_STRING_EQUAL(when("snapshot"), "0 2000");
-    CU_ASSERT_EQUAL(here->counters.snapshots_received, 2);
+    CU_ASSERT_EQUAL(COUNTED(snapshots_received), 2);
     end();
 }
 
@@ -302,7 +302,7 @@ static void sums_of_every_key_follow_two_different_live_digests_in_a_row(void)
     CU_ASSERT_STRING_EQUAL(did(""), "");
     send_digest(1, live_digest(false, false));
     CU_ASSERT_STRING_EQUAL(did(""), "sums a k; sums a l");
-    CU_ASSERT_EQUAL(here->counters.comparisons, 1);
+    CU_ASSERT_EQUAL(COUNTED(comparisons), 1);
     end();
 }
 
@@ -369,7 +369,7 @@ static void a_repair_causes_further_comparisons_unless_some_ended_in_the_last_mi
     chat(70);
     mark();
     send_repair(1, STAMP_NOW);
-    CU_ASSERT_EQUAL(here->counters.operations_mended, 2);
+    CU_ASSERT_EQUAL(COUNTED(operations_mended), 2);
     chat(79);
     send_repair(1, STAMP_NOW);
     chat(1);

@@ -305,6 +305,10 @@ static inline struct gv_gossip_detector calm_detector(void)
     return detector;
 }
 
+/* Counters do not begin at 0, so that adding to one differs from setting it. */
+#define COUNTER_START 1000
+#define COUNTED(name) (here->counters.name - COUNTER_START)
+
 /* `here` has had its first tick, so it is ready unless it expects seeds. Each letter of `peers` is
  * a peer; they have the sessions 1, 2, ... and the boot ids 20, 30, ... */
 static inline void begin_with_detector(struct gv_gossip_detector detector, const char *peers)
@@ -312,6 +316,9 @@ static inline void begin_with_detector(struct gv_gossip_detector detector, const
     fixture_options.detector = &detector;
     begin();
     fixture_options.detector = NULL;
+#define START_COUNTER(name, text) here->counters.name = COUNTER_START;
+    GV_GOSSIP_COUNTER_LIST(START_COUNTER)
+#undef START_COUNTER
     advance(0);
     for (size_t i = 0; peers[i] != '\0'; i++) {
         join((char[]){peers[i], '\0'}, i + 1, NULL);
