@@ -205,6 +205,18 @@ static void a_saved_record_from_the_future_counts_as_written_now(void)
     end();
 }
 
+/* Nodes of all releases must compute the same sums. */
+static void a_bucket_without_members_has_the_sum_0(void)
+{
+    begin_with("");
+    for (uint32_t i = 0; i < GV_MEMBERS_SUMS; i++) {
+        bool has_self = i == here->self->hash % GV_MEMBERS_SUMS;
+        CU_ASSERT_EQUAL(gv_dissemination_bucket_sums(here)[i],
+                        has_self ? gv_dissemination_digest(here) : 0);
+    }
+    end();
+}
+
 GV_SUITE("gossip/portions", GV_CASE(shared_records_leave_64_at_a_time_or_when_they_have_64_kib),
          GV_CASE(members_leave_256_at_a_time_or_when_they_have_64_kib),
          GV_CASE(a_datagram_carries_only_the_news_that_fit),
@@ -213,4 +225,5 @@ GV_SUITE("gossip/portions", GV_CASE(shared_records_leave_64_at_a_time_or_when_th
          GV_CASE(every_change_of_an_admission_limit_is_major),
          GV_CASE(a_relaying_node_repeats_its_records_with_a_refutation),
          GV_CASE(an_own_record_that_finds_no_memory_is_refused_or_sent_later),
-         GV_CASE(a_saved_record_from_the_future_counts_as_written_now))
+         GV_CASE(a_saved_record_from_the_future_counts_as_written_now),
+         GV_CASE(a_bucket_without_members_has_the_sum_0))
