@@ -166,9 +166,33 @@ static void tries_are_removed_while_others_use_them(void)
     gv_tries_free(tries); /* asserts that nothing of the budget is left in use */
 }
 
+/* Every lookup follows one of another key, and the small table has keys next to each other. */
+static void a_key_is_never_taken_for_one_that_begins_or_ends_like_it(void)
+{
+    for (size_t form = 0; form < 2; form++) {
+        struct gv_tries *tries = tries_of(16U << 20);
+        char keys[4 * MAX_KEYS][GV_KEY_MAX];
+        for (int i = 0; i < 4 * MAX_KEYS; i++) {
+            (void)snprintf(keys[i], GV_KEY_MAX, form == 0 ? "regular::m%.*s" : "regular::%.*sm", i,
+                           "0123456789abcdefghijklmnopqrstuvwxyz");
+        }
+        for (int i = 2; i < 4 * MAX_KEYS; i += 4) {
+            CU_ASSERT_FALSE_FATAL(gv_tries_has_key(tries, keys[i]));
+            CU_ASSERT(record(tries, keys[i], 100));
+            for (int other = 0; other < 4 * MAX_KEYS; other++) {
+                CU_ASSERT_EQUAL_FATAL(depth_of(tries, keys[i], path, 8, 1), 8);
+                CU_ASSERT_EQUAL_FATAL(depth_of(tries, keys[other], path, 8, 1),
+                                      other <= i && other % 4 == 2 ? 8 : 0);
+            }
+        }
+        gv_tries_free(tries);
+    }
+}
+
 GV_SUITE("routing/tries removal",
          GV_CASE(the_trie_of_a_model_that_nobody_serves_is_removed_after_ten_minutes),
          GV_CASE(a_model_that_is_served_again_in_time_keeps_its_trie),
          GV_CASE(an_unused_trie_gives_way_when_all_are_taken),
          GV_CASE(a_trie_that_has_not_changed_is_left_alone_by_the_sweep),
-         GV_CASE(tries_are_removed_while_others_use_them))
+         GV_CASE(tries_are_removed_while_others_use_them),
+         GV_CASE(a_key_is_never_taken_for_one_that_begins_or_ends_like_it))
