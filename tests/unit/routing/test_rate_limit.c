@@ -2,6 +2,7 @@
  * test_rate_limit.c - rate limits of tenants: exact at a single node, and kept approximately by
  * several nodes.
  */
+#include "grapevine/base/mem.h"
 #include "grapevine/base/prng.h"
 #include "grapevine/routing/tenants/rate_limit.h"
 #include "support/suite.h"
@@ -34,6 +35,7 @@ static void a_single_node_admits_the_limit_with_a_burst_of_one_second(void)
     for (int i = 0; i < 10; i++) {
         CU_ASSERT_TRUE(gv_rate_limiter_ask(limiter, 0, 0, &wait_s));
     }
+    CU_ASSERT_EQUAL(wait_s, 0);
     CU_ASSERT_FALSE(gv_rate_limiter_ask(limiter, 0, 0, &wait_s));
     CU_ASSERT_EQUAL(wait_s, 1);
     CU_ASSERT_FALSE(gv_rate_limiter_ask(limiter, 0, 99 * SECOND / 1000, &wait_s));
@@ -273,8 +275,55 @@ static void a_reload_refills_only_a_limit_that_has_changed(void)
     gv_rate_limiter_free(old);
 }
 
-GV_SUITE("routing/quota", GV_CASE(a_reload_refills_only_a_limit_that_has_changed),
-         GV_CASE(a_single_node_admits_the_limit_with_a_burst_of_one_second),
+static int count_admitted(struct gv_rate_limiter *limiter, uint64_t now_us)
+{
+    uint32_t wait_s;
+    int count = 0;
+    while (count < 1000 && gv_rate_limiter_ask(limiter, 0, now_us, &wait_s)) {
+        count += 1;
+    }
+    return count;
+}
+
+static void a_bucket_holds_one_second_and_an_earlier_time_adds_nothing(void)
+{
+    const struct gv_rate_limit limit = {"acme", 8};
+    struct gv_rate_limiter *limiter = NULL;
+    CU_ASSERT_EQUAL_FATAL(gv_rate_limiter_new(&limit, 1, 10 * SECOND, &limiter), GV_OK);
+    CU_ASSERT_EQUAL(gv_rate_limiter_count(limiter), 1);
+    CU_ASSERT_STRING_EQUAL(gv_rate_limiter_name(limiter, 0), "acme");
+    CU_ASSERT_EQUAL(count_admitted(limiter, 9 * SECOND), 8);
+    CU_ASSERT_EQUAL(count_admitted(limiter, 10 * SECOND), 0);
+    CU_ASSERT_EQUAL(gv_rate_limiter_demand(limiter, 0, 10 * SECOND),
+                    5000); /* It was asked 10 times. */
+    CU_ASSERT_EQUAL(count_admitted(limiter, 100 * SECOND), 8);
+    CU_ASSERT_EQUAL(count_admitted(limiter, 99 * SECOND), 0);
+    CU_ASSERT_EQUAL(count_admitted(limiter, 100 * SECOND + 3 * SECOND / 10), 2);
+    gv_rate_limiter_free(limiter);
+}
+
+static void retry_after_stays_below_a_minute_and_a_small_demand_is_still_told(void)
+{
+    struct gv_rate_limiter *limiter = open_with(0.01);
+    uint32_t wait_s = 0;
+    CU_ASSERT_EQUAL(count_admitted(limiter, 0), 1);
+    CU_ASSERT_FALSE(gv_rate_limiter_ask(limiter, 0, 40 * SECOND + SECOND / 2, &wait_s));
+    CU_ASSERT_EQUAL(wait_s, 59);
+    CU_ASSERT_FALSE(gv_rate_limiter_ask(limiter, 0, 42 * SECOND + SECOND / 2, &wait_s));
+    CU_ASSERT_EQUAL(wait_s, 58);
+    CU_ASSERT_EQUAL(gv_rate_limiter_demand(limiter, 0, 43 * SECOND), 10);
+    gv_rate_limiter_free(limiter);
+}
+
+static void when_memory_runs_out_no_limiter_is_made(void)
+{
+    struct gv_rate_limiter *limiter = NULL;
+    gv_mem_fail_nth(1);
+    CU_ASSERT_EQUAL(gv_rate_limiter_new(NULL, 0, 0, &limiter), GV_ENOMEM);
+    gv_rate_limiter_free(limiter);
+}
+
+GV_SUITE("routing/quota", GV_CASE(a_single_node_admits_the_limit_with_a_burst_of_one_second),
          GV_CASE(a_limit_below_one_per_second_sets_a_longer_retry_after),
          GV_CASE(tenants_are_independent_and_unknown_ones_have_no_limit),
          GV_CASE(invalid_names_and_limits_are_refused),
@@ -282,5 +331,9 @@ GV_SUITE("routing/quota", GV_CASE(a_reload_refills_only_a_limit_that_has_changed
          GV_CASE(a_share_falls_at_once_and_rises_with_a_delay),
          GV_CASE(several_nodes_together_admit_the_limit),
          GV_CASE(moving_demand_exceeds_the_limit_by_at_most_five_percent),
+         GV_CASE(the_share_of_a_lost_node_goes_to_the_others),
          GV_CASE(the_reported_demand_of_a_node_is_capped_at_the_limit),
-         GV_CASE(the_share_of_a_lost_node_goes_to_the_others))
+         GV_CASE(a_reload_refills_only_a_limit_that_has_changed),
+         GV_CASE(a_bucket_holds_one_second_and_an_earlier_time_adds_nothing),
+         GV_CASE(retry_after_stays_below_a_minute_and_a_small_demand_is_still_told),
+         GV_CASE(when_memory_runs_out_no_limiter_is_made))

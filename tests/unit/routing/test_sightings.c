@@ -152,5 +152,44 @@ static void threads_never_read_a_torn_entry(void)
     race(write_and_read_marks);
 }
 
+static void only_uses_of_long_enough_prompts_are_noted_and_a_later_one_replaces_them(void)
+{
+    const uint64_t chain[] = {fingerprint_of(1), fingerprint_of(2), fingerprint_of(3),
+                              fingerprint_of(4)};
+    struct gv_sightings *sightings = gv_sightings_new(1);
+    struct gv_sighting found;
+    struct gv_operation operation = {.key = KEY,
+                                     .worker = 3,
+                                     .stamp = 100,
+                                     .count = 3,
+                                     .fingerprints = chain,
+                                     .marks = {.count = 1, .list = {5, 6}}};
+    gv_sightings_note(sightings, &operation);
+    operation.count = GV_SIGHTINGS_MIN_BLOCKS;
+    operation.kind = GV_OPERATION_WITHDRAW;
+    gv_sightings_note(sightings, &operation);
+    CU_ASSERT_EQUAL(count_found(sightings, 1, 4), 0);
+    CU_ASSERT_FALSE(gv_sightings_find_prefix(sightings, 0, &found)); /* A free slot has zeros. */
+    operation.kind = GV_OPERATION_INSERT;
+    touch(sightings, 50);
+    for (operation.worker = 3; operation.worker <= 9; operation.worker++) {
+        gv_sightings_note(sightings, &operation);
+        CU_ASSERT(gv_sightings_find_prefix(sightings, chain[3], &found));
+        CU_ASSERT_EQUAL(found.worker, operation.worker);
+        CU_ASSERT_EQUAL(found.newer_blocks, 0);
+    }
+    CU_ASSERT_EQUAL(count_found(sightings, 50, 1), 1);
+    CU_ASSERT_FALSE(gv_sightings_find_mark(sightings, 6, KEY, &found));
+    CU_ASSERT(gv_sightings_find_mark(sightings, 5, KEY, &found));
+    CU_ASSERT_EQUAL(found.worker, 9);
+    CU_ASSERT_EQUAL(found.stamp, 100);
+    gv_sightings_free(sightings);
+    gv_sightings_note_marks(NULL, &operation);
+    gv_sightings_prefetch(NULL, chain, 0, 4);
+    CU_ASSERT_FALSE(gv_sightings_find_prefix(NULL, chain[3], &found));
+    CU_ASSERT_FALSE(gv_sightings_find_mark(NULL, 5, KEY, &found));
+}
+
 GV_SUITE("routing/sightings", GV_CASE(a_prompt_leaves_samples_its_end_and_its_marks),
-         GV_CASE(a_full_table_forgets_the_oldest), GV_CASE(threads_never_read_a_torn_entry))
+         GV_CASE(a_full_table_forgets_the_oldest), GV_CASE(threads_never_read_a_torn_entry),
+         GV_CASE(only_uses_of_long_enough_prompts_are_noted_and_a_later_one_replaces_them))

@@ -396,6 +396,17 @@ static void when_memory_runs_out_a_request_is_refused_and_a_report_dropped(void)
     gv_token_limiter_free(node);
 }
 
+/* Threads read the clock before they get the lock. */
+static void a_request_with_a_slightly_earlier_time_does_not_move_the_window_back(void)
+{
+    struct gv_token_limiter *node = open_node();
+    CU_ASSERT_EQUAL(spend(node, 1, 700, 2000), 0);
+    CU_ASSERT_EQUAL(spend(node, 1, 50, 1999), 0);
+    CU_ASSERT_EQUAL(spend(node, 1, 2, 2001), 0);
+    CU_ASSERT_DOUBLE_EQUAL(left_at(node), LIMIT - 752, 0);
+    gv_token_limiter_free(node);
+}
+
 GV_SUITE("routing/allowance", GV_CASE(the_limit_is_exact_and_the_wait_is_enough),
          GV_CASE(usage_corrects_the_estimate_and_nothing_is_a_refund),
          GV_CASE(a_withdrawn_request_leaves_nothing_behind),
@@ -418,4 +429,5 @@ GV_SUITE("routing/allowance", GV_CASE(the_limit_is_exact_and_the_wait_is_enough)
          GV_CASE(a_request_that_only_reservations_block_asks_again_soon),
          GV_CASE(the_limit_with_the_longest_wait_refuses_and_none_is_charged),
          GV_CASE(an_account_is_forgotten_once_it_is_empty),
-         GV_CASE(when_memory_runs_out_a_request_is_refused_and_a_report_dropped))
+         GV_CASE(when_memory_runs_out_a_request_is_refused_and_a_report_dropped),
+         GV_CASE(a_request_with_a_slightly_earlier_time_does_not_move_the_window_back))

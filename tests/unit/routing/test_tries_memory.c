@@ -55,7 +55,7 @@ static void resize(struct gv_trie *trie, uint32_t *number, uint32_t from, uint32
                             : gv_run_cut(trie, *number, to);
         }
         gv_trie_end_write(trie);
-        CU_ASSERT_FATAL(err == GV_OK || err == GV_EFULL);
+        CU_ASSERT_EQUAL_FATAL(err, err == GV_OK ? GV_OK : GV_EFULL);
         assert_run(trie, *number, err == GV_OK ? to : from);
     }
     trie->budget->max = AMPLE;
@@ -110,7 +110,7 @@ static void apply_with_least_room(struct gv_tries *tries, const struct gv_operat
         GV_ASSERT_THAT_FATAL(room, <, 1U << 20);
         tries->budget.max = tries->budget.used + room;
         err = gv_tries_apply(tries, operation, wall_ms);
-        CU_ASSERT_FATAL(err == GV_OK || err == GV_EFULL);
+        CU_ASSERT_EQUAL_FATAL(err, err == GV_OK ? GV_OK : GV_EFULL);
     }
     tries->budget.max = AMPLE;
 }
@@ -187,6 +187,90 @@ static void when_memory_runs_out_a_set_with_all_its_tables_is_not_made(void)
     gv_tries_free(tries);
 }
 
+/* ---- memory pressure ---- */
+
+static struct gv_operation made[8];
+
+/* Worker 1 has 40 prompts of 10 blocks from the second 1000 on, and worker 2 has 20. Worker 0 has
+ * the most blocks, but they are too young to be evicted at 1045. */
+static struct gv_tries *filled_to(size_t percent)
+{
+    struct gv_tries *tries = tries_of(AMPLE);
+    make_blocks();
+    for (size_t i = 0; i < 60; i++) {
+        CU_ASSERT(gv_tries_record(tries, KEY, blocks + 10 * i, 10, i % 3 == 2 ? 2 : 1,
+                                  WALL(1000 + i / 3), made));
+    }
+    CU_ASSERT(gv_tries_record(tries, KEY, blocks + 600, 500, 0, WALL(1040), made));
+    tries->limits.max_bytes = tries->budget.used / percent * 100 + 100;
+    return tries;
+}
+
+static void above_nine_tenths_of_the_budget_the_largest_old_holding_loses_a_quarter(void)
+{
+    struct gv_tries *tries = filled_to(90);
+    CU_ASSERT_EQUAL(gv_tries_sweep(tries, WALL(1045), made, 8), 0);
+    gv_tries_free(tries);
+    /* An eighth of the 1,100 entries has to go, which takes two quarters. */
+    tries = filled_to(91);
+    CU_ASSERT_EQUAL(gv_tries_sweep(tries, WALL(1045), made, 8), 2);
+    CU_ASSERT_EQUAL(made[0].reason, GV_WATERMARK_MEMORY);
+    CU_ASSERT_EQUAL(made[0].worker, 1);
+    CU_ASSERT_EQUAL(made[0].stamp, 1005);
+    CU_ASSERT_EQUAL(gv_tries_live_blocks(tries, KEY, 0), 500);
+    CU_ASSERT_EQUAL(gv_tries_live_blocks(tries, KEY, 1), 200);
+    CU_ASSERT_EQUAL(gv_tries_live_blocks(tries, KEY, 2), 200);
+    CU_ASSERT_EQUAL(tries->swept, 200); /* Under pressure, dead entries are freed at once. */
+    CU_ASSERT_EQUAL(gv_tries_sweep(tries, WALL(1045), made, 8), 0); /* That comes first. */
+    CU_ASSERT_EQUAL(gv_tries_sweep(tries, WALL(1045), made, 1), 1);
+    gv_tries_free(tries);
+}
+
+static void a_refused_allocation_causes_one_eviction_and_spare_chunks_cause_none(void)
+{
+    struct gv_tries *tries = filled_to(50);
+    tries->budget.was_refused = true;
+    CU_ASSERT_EQUAL(gv_tries_sweep(tries, WALL(1009), made, 8), 0); /* All is too young. */
+    CU_ASSERT_EQUAL(gv_tries_sweep(tries, WALL(1045), made, 8), 2);
+    CU_ASSERT_EQUAL(tries->swept, 200);
+    for (int i = 0; i < 3; i++) {
+        CU_ASSERT_EQUAL(gv_tries_sweep(tries, WALL(1045), made, 8), 0);
+    }
+    gv_tries_free(tries);
+    tries = filled_to(95);
+    tries->budget.spare += tries->budget.used / 10;
+    CU_ASSERT_EQUAL(gv_tries_sweep(tries, WALL(1045), made, 8), 0);
+    gv_tries_free(tries);
+}
+
+static void a_sweep_without_memory_keeps_what_lives_and_frees_the_rest_later(void)
+{
+    struct gv_tries *tries = tries_of(AMPLE);
+    make_blocks();
+    for (uint32_t worker = 0; worker < 3; worker++) {
+        CU_ASSERT(
+            gv_tries_record(tries, KEY, blocks, 100 + 100 * worker, worker, WALL(1000), made));
+    }
+    gv_tries_forget(tries, KEY, 2, GV_WATERMARK_REMOVED, WALL(1000), made);
+    struct gv_slabs *slabs = &gv_keyed_trie_get(gv_tries_at(tries, 0))->slabs;
+    tries->budget.max = tries->budget.used;
+    for (uint32_t words = 1; words <= GV_SLAB_WORDS_MAX; words++) {
+        while (gv_slabs_take(slabs, words) != NULL) {
+        }
+    }
+    for (int sweep = 0; sweep < 2; sweep++) {
+        (void)gv_tries_sweep(tries, WALL(1005), made, 0);
+        CU_ASSERT_EQUAL(tries->swept, sweep == 0 ? 0 : 100);
+        CU_ASSERT_EQUAL(depth_of(tries, KEY, blocks, 300, 0), 100);
+        CU_ASSERT_EQUAL(depth_of(tries, KEY, blocks, 300, 1), 200);
+        tries->budget.max = AMPLE;
+    }
+    gv_tries_free(tries);
+}
+
 GV_SUITE("routing/tries_memory", GV_CASE(a_run_keeps_its_blocks_from_any_size_to_any_other),
          GV_CASE(a_whole_prompt_or_a_withdrawal_that_was_refused_can_be_applied_again),
-         GV_CASE(when_memory_runs_out_a_set_with_all_its_tables_is_not_made))
+         GV_CASE(when_memory_runs_out_a_set_with_all_its_tables_is_not_made),
+         GV_CASE(above_nine_tenths_of_the_budget_the_largest_old_holding_loses_a_quarter),
+         GV_CASE(a_refused_allocation_causes_one_eviction_and_spare_chunks_cause_none),
+         GV_CASE(a_sweep_without_memory_keeps_what_lives_and_frees_the_rest_later))

@@ -5,6 +5,7 @@
 #include "unit/routing/tries_fixture.h"
 
 #include <stdio.h>
+#include <xxhash.h>
 
 #define OTHER "decode::m"
 
@@ -335,6 +336,72 @@ static void stamps_are_the_seconds_since_2020_within_their_range(void)
     CU_ASSERT_STRING_EQUAL(gv_watermark_reason_name(GV_WATERMARK_MEMORY), "memory");
 }
 
+static void a_match_names_the_first_worker_with_the_longest_ghost_of_a_tier(void)
+{
+    const uint32_t workers[] = {4, 3, 2, 1};
+    const struct gv_tries_query query = {KEY, path, 8, workers, 4};
+    struct gv_tries_limits limits = gv_usual_tries(8U << 20, 8, 100);
+    uint32_t depths[4];
+    limits.ghost_percent = 100;
+    CU_ASSERT_EQUAL_FATAL(gv_tries_new(limits, &tries), GV_OK);
+    for (uint32_t worker = 1; worker <= 4; worker++) {
+        CU_ASSERT(gv_tries_record(tries, KEY, path, worker == 4 ? 5 : 6, worker, WALL(1000), made));
+    }
+    for (uint32_t worker = 1; worker <= 4; worker++) {
+        give(KEY, worker, 10, 1001);
+        gv_tries_set_tiers(tries, worker, (struct gv_tier_ends){{10, worker == 3 ? 50 : 10}});
+    }
+    (void)gv_tries_sweep(tries, WALL(1001), made, 4);
+    struct gv_tries_ghost ghost = gv_tries_match_tier(tries, &query, GV_TIER_DISK, depths);
+    CU_ASSERT_EQUAL(ghost.depth, 0);
+    CU_ASSERT_EQUAL(depths[0], 5);
+    ghost = gv_tries_match_tier(tries, &query, GV_TIER_HOST, depths);
+    CU_ASSERT_EQUAL(ghost.place, 2);
+    CU_ASSERT_EQUAL(depths[1], 6);
+    ghost = gv_tries_match_tier(tries, &query, GV_TIER_DEVICE, depths);
+    CU_ASSERT_EQUAL(ghost.place, 1);
+    CU_ASSERT_EQUAL(ghost.depth, 6);
+    CU_ASSERT_EQUAL(depths[1], 0);
+    (void)gv_tries_evict(tries, 3, 1000, WALL(1001), made, 4); /* What is dead is no ghost. */
+    CU_ASSERT_EQUAL(gv_tries_match_tier(tries, &query, GV_TIER_DEVICE, depths).place, 2);
+    gv_tries_free(tries);
+}
+
+/* Each prompt is a run, and one lock covers only a part of so many. */
+static void digests_and_iterations_cover_every_entry_of_a_large_trie(void)
+{
+    static const uint64_t urls[] = {71, 72};
+    uint64_t sums[GV_TRIES_BUCKETS];
+    uint64_t scratch[5];
+    struct gv_tries_digest digest;
+    struct gv_tries_digest expected = {0, 0};
+    struct gv_tries_cursor cursor = {.key = 0};
+    tries = tries_of(8U << 20);
+    for (uint64_t block = 1; block <= 5000; block++) {
+        const uint32_t worker = (uint32_t)(block % 3); /* The URL of the third is not known. */
+        const uint64_t entry[] = {XXH3_64bits(KEY, strlen(KEY)), block, 71 + worker, 1000};
+        XXH128_hash_t hash = XXH3_128bits(entry, sizeof entry);
+        (void)gv_tries_record(tries, KEY, &block, 1, worker, WALL(1000), made);
+        expected.lo += worker < 2 ? hash.low64 : 0;
+        expected.hi += worker < 2 ? hash.high64 : 0;
+    }
+    gv_tries_digest(tries, urls, 2, &digest);
+    CU_ASSERT_EQUAL(digest.lo, expected.lo);
+    CU_ASSERT_EQUAL(digest.hi, expected.hi);
+    CU_ASSERT(gv_tries_sums(tries, KEY, urls, 2, sums));
+    for (size_t i = 0; i < GV_TRIES_BUCKETS; i++) {
+        digest.lo -= sums[i];
+    }
+    CU_ASSERT_EQUAL(digest.lo, 0);
+    uint32_t count = 0;
+    made->marks.count = 1;
+    while (gv_tries_next(tries, &cursor, 1000, scratch, 5, made)) {
+        count += made->count + made->marks.count;
+    }
+    CU_ASSERT_EQUAL(count, 5000);
+    gv_tries_free(tries);
+}
+
 GV_SUITE("routing/tries_reports", GV_CASE(statistics_add_up_over_the_keys),
          GV_CASE(blocks_are_counted_from_a_stamp_on_or_within_rounded_seconds),
          GV_CASE(the_grain_is_that_of_the_widest_histogram_with_such_recent_blocks),
@@ -349,4 +416,6 @@ GV_SUITE("routing/tries_reports", GV_CASE(statistics_add_up_over_the_keys),
          GV_CASE(the_ends_of_tiers_are_kept_from_the_first_worker_that_has_several),
          GV_CASE(a_corrected_clock_lowers_only_the_watermarks_that_are_ahead),
          GV_CASE(what_cannot_be_applied_is_counted_as_refused),
-         GV_CASE(stamps_are_the_seconds_since_2020_within_their_range))
+         GV_CASE(stamps_are_the_seconds_since_2020_within_their_range),
+         GV_CASE(a_match_names_the_first_worker_with_the_longest_ghost_of_a_tier),
+         GV_CASE(digests_and_iterations_cover_every_entry_of_a_large_trie))
