@@ -14,6 +14,16 @@
 
 static struct gv_fake *engine;
 
+static void start_a_response(void)
+{
+    CU_ASSERT_EQUAL(
+        gv_talk_status(
+            rig.port, "POST", "/v1/responses",
+            JSON "Authorization: Bearer sk-acme\r\nX-Request-Id: job-7\r\n",
+            "{\"model\":\"m\",\"input\":\"hi\",\"background\":true,\"max_output_tokens\":50}"),
+        200);
+}
+
 static void begin_with_a_running_response(void)
 {
     static char key[] = "acme@laptop:sk-acme";
@@ -29,12 +39,7 @@ static void begin_with_a_running_response(void)
     rig.config.tenant_api_keys = (struct gv_config_list){.items = keys, .count = 1};
     CU_ASSERT_EQUAL_FATAL(gv_tenants_new(&rig.config, NULL, &rig.shared.tenants), GV_OK);
     gv_rig_start(&rig);
-    CU_ASSERT_EQUAL(
-        gv_talk_status(
-            rig.port, "POST", "/v1/responses",
-            JSON "Authorization: Bearer sk-acme\r\nX-Request-Id: job-7\r\n",
-            "{\"model\":\"m\",\"input\":\"hi\",\"background\":true,\"max_output_tokens\":50}"),
-        200);
+    start_a_response();
     GV_AWAIT_THAT(gv_engine_count(engine, POLL), >, 0);
 }
 
@@ -45,10 +50,17 @@ static void end(void)
     gv_capture_close();
 }
 
+/* The request wakes the loop, which would otherwise sleep until its next tick. */
+static void skip_a_step(void)
+{
+    gv_test_skip_ms(STEP_MS);
+    (void)gv_talk_get(rig.port, "/liveness");
+}
+
 static void let_a_step_pass(void)
 {
     int polls = gv_engine_count(engine, POLL);
-    gv_test_skip_ms(STEP_MS);
+    skip_a_step();
     GV_AWAIT_THAT(gv_engine_count(engine, POLL), >, polls);
 }
 
@@ -60,7 +72,7 @@ static int bills_with(const char *text)
 static void await_bill(int status, const char *body)
 {
     gv_engine_serve(engine, POLL, status, body);
-    gv_test_skip_ms(STEP_MS);
+    skip_a_step();
     GV_AWAIT_THAT(bills_with(""), ==, 1);
 }
 
@@ -94,6 +106,25 @@ static void a_response_that_the_engine_has_lost_is_estimated_by_the_time_that_it
     end();
 }
 
+/* The polls for a younger response show that the node has had several occasions. */
+static void the_pause_between_polls_is_a_tenth_of_the_age_of_the_response(void)
+{
+    static const char young_poll[] = "GET /v1/responses/resp_2";
+    begin_with_a_running_response();
+    let_a_step_pass();
+    let_a_step_pass();
+    uint64_t from_us = gv_clock_us();
+    int polls = gv_engine_count(engine, POLL);
+    gv_engine_serve(engine, "POST /v1/responses", 200, "{\"id\":\"resp_2\",\"status\":\"queued\"}");
+    gv_engine_serve(engine, young_poll, 500, "{}");
+    start_a_response();
+    GV_AWAIT_THAT(gv_engine_count(engine, young_poll), >=, 5);
+    polls = gv_engine_count(engine, POLL) - polls;
+    /* One may have been on its way, and the next may have been due at once. */
+    GV_ASSERT_THAT(polls, <=, 2 + (int)((gv_clock_us() - from_us) / 1000 / (2 * STEP_MS / 10)));
+    end();
+}
+
 static void a_node_that_stops_bills_a_response_whose_poll_is_unanswered(void)
 {
     begin_with_a_running_response();
@@ -108,4 +139,5 @@ static void a_node_that_stops_bills_a_response_whose_poll_is_unanswered(void)
 GV_SUITE("integration/background_polls",
          GV_CASE(the_second_line_has_the_reported_counts_and_names_the_request),
          GV_CASE(a_response_that_the_engine_has_lost_is_estimated_by_the_time_that_it_ran),
+         GV_CASE(the_pause_between_polls_is_a_tenth_of_the_age_of_the_response),
          GV_CASE(a_node_that_stops_bills_a_response_whose_poll_is_unanswered))
