@@ -35,12 +35,12 @@ class Linters(ScratchTest):
 
     def places(self, only_changed: bool = True) -> list[str]:
         linters.hash_of.cache_clear()
-        files, scope = linters.choose(self.root, OLD, only_changed)
-        found = "".join(linters.lint(self.root, path, scope) for path in files)
+        files = linters.choose(self.root, OLD, only_changed)
+        found = "".join(linters.lint(self.root, path, scope) for path, scope in files.items())
         return sorted({":".join(finding.split(":")[:2]) for finding in linters.FINDING.split(found)[1:]})
 
     def test_old_code_is_left_alone(self) -> None:
-        self.assertEqual(linters.choose(self.root, OLD, True)[0], [])
+        self.assertEqual(linters.choose(self.root, OLD, True), {})
         self.assertEqual(self.places(only_changed=False), [])
 
     def test_a_finding_counts_in_each_kind_of_changed_code(self) -> None:

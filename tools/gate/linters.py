@@ -75,13 +75,13 @@ def with_includers(root: Path, chosen: Sequence[str], code: Sequence[str]) -> li
     return sorted(files)
 
 
-def choose(root: Path, old: set[str], only_changed: bool) -> tuple[list[str], Scope]:
-    """The files to give to the linters, and the lines whose findings count."""
+def choose(root: Path, old: set[str], only_changed: bool) -> dict[str, Scope]:
+    """The files to give to the linters, each with the lines whose findings count."""
     listed = git(root, "ls-files", "--cached", "--others", "--exclude-standard").splitlines()
     code = [path for path in listed if is_code(root / path)]
     scope: dict[str, set[int] | None] = {path: None for path in code if path not in old}
     if not only_changed:
-        return [path for path in scope if not path.endswith(".h")], scope
+        return {path: scope for path in scope if not path.endswith(".h")}
     try:
         changes = changes_of(root)
     except UnknownChangesError as error:
@@ -89,7 +89,10 @@ def choose(root: Path, old: set[str], only_changed: bool) -> tuple[list[str], Sc
         return choose(root, old, False)
     changed = [path for path in code if path in changes.paths]
     scope |= {path: changes.written_lines(path) for path in changed if path in old}
-    return with_includers(root, [path for path in changed if scope[path] != set()], code), scope
+    files = with_includers(root, [path for path in changed if scope[path] != set()], code)
+    # An old file may bring out findings in a header, which then are no newer than that file.
+    of_changed = {path: scope[path] for path in changed}
+    return {path: of_changed if path in old else scope for path in files}
 
 
 @cache
@@ -173,16 +176,17 @@ def main(arguments: Sequence[str]) -> int:
         print(__doc__, end="")
         return 0
     try:
-        files, scope = choose(root, old_files(root), arguments == ["--changed"])
+        files = choose(root, old_files(root), arguments == ["--changed"])
     except (OSError, subprocess.CalledProcessError):
         print("ok 1 - clang-tidy and shellcheck # SKIP without the history, no file is known to be new")
-        files, scope = [], {}
+        files = {}
     if arguments and arguments != ["--changed"]:
-        files, scope = [path for path in arguments if not path.endswith(".h")], {**scope, **dict.fromkeys(arguments)}
-    files = files or ["tools/lint/new"]  # a step that counts nothing has failed
+        named = {**next(iter(files.values()), {}), **dict.fromkeys(arguments)}
+        files = {path: named for path in arguments if not path.endswith(".h")}
+    files = files or {"tools/lint/new": {"tools/lint/new": None}}  # a step that counts nothing has failed
     failed = 0
     with ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
-        for path, findings in zip(files, pool.map(lambda path: lint(root, path, scope), files), strict=True):
+        for path, findings in zip(files, pool.map(lambda path: lint(root, path, files[path]), files), strict=True):
             failed += bool(findings)
             print(f"{findings}FAILED {path}\n" if findings else "", end="", flush=True)
     print(f"new: {len(files) - failed} passed, {failed} failed")

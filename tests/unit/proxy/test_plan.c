@@ -321,8 +321,8 @@ static void request_without_a_model_uses_the_trie_key_of_the_only_model(void)
 static void escaped_request_has_the_worker_and_the_fingerprints_of_the_plain_one(void)
 {
     struct fixture fixture;
-    struct gv_plan plain;
-    struct gv_plan escaped;
+    struct gv_plan plain = {0};
+    struct gv_plan escaped = {0};
     struct gv_decision decision;
     setup(&fixture);
     add(&fixture, "http://a:1", GV_POOL_REGULAR, "org/Gr\xc3\xbcn");
