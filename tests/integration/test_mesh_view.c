@@ -1,6 +1,7 @@
 /*
  * test_mesh_view.c - what a node shows of the cluster: its view, metrics, alarms and settings.
  */
+#include "gossip/gossip_internal.h"
 #include "grapevine/mesh/keys.h"
 #include "integration/stepped_mesh.h"
 
@@ -394,9 +395,17 @@ static void a_member_with_a_wrong_clock_is_logged_and_raises_an_alarm(void)
     end();
 }
 
+/* With equal seeds, nodes would choose the same peers and back off in step. */
+static void each_node_draws_its_own_random_numbers(void)
+{
+    begin_pair();
+    CU_ASSERT_NOT_EQUAL(a.mesh->gossip->options.seed, b.mesh->gossip->options.seed);
+    end();
+}
+
 GV_SUITE("integration/mesh_view", GV_CASE(the_view_describes_the_node_from_the_start),
          GV_CASE(members_and_sessions_are_shown_in_the_order_of_their_names),
-         GV_CASE(the_metrics_follow_the_view),
+         GV_CASE(each_node_draws_its_own_random_numbers), GV_CASE(the_metrics_follow_the_view),
          GV_CASE(exactly_one_live_node_is_chosen_for_each_task),
          GV_CASE(nodes_without_keys_share_a_secret_that_changes_with_the_members),
          GV_CASE(a_setting_reaches_the_other_nodes_and_so_does_its_end),

@@ -215,6 +215,19 @@ static void a_removal_is_remembered_for_ten_minutes(void)
     end();
 }
 
+static void all_removals_that_are_due_are_forgotten_at_once(void)
+{
+    begin_alone();
+    add(&a, WORKER);
+    add(&a, OTHER);
+    delete_now(WORKER);
+    delete_now(OTHER);
+    gv_worker_records_expire(a.mesh, marked_at_ms + 2 * GV_RECLAIM_AFTER_MS, GV_RECLAIM_AFTER_MS);
+    CU_ASSERT_FALSE(gv_worker_records_is_removed(a.mesh, gv_slice_text(WORKER)));
+    CU_ASSERT_FALSE(gv_worker_records_is_removed(a.mesh, gv_slice_text(OTHER)));
+    end();
+}
+
 static void an_opinion_does_not_outlive_its_worker_at_a_node_that_joins_later(void)
 {
     struct gv_mesh_opinion opinion;
@@ -434,6 +447,7 @@ GV_SUITE("integration/mesh_workers",
          GV_CASE(a_worker_that_is_added_again_while_it_drains_stays),
          GV_CASE(what_arrives_after_a_removal_is_forgotten_when_the_worker_returns),
          GV_CASE(a_removal_is_remembered_for_ten_minutes),
+         GV_CASE(all_removals_that_are_due_are_forgotten_at_once),
          GV_CASE(an_opinion_does_not_outlive_its_worker_at_a_node_that_joins_later),
          GV_CASE(the_ranks_of_an_engine_are_removed_with_it),
          GV_CASE(a_removed_rank_of_a_configured_engine_stays_out_until_it_is_readmitted),

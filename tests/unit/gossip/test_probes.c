@@ -398,6 +398,7 @@ static void a_node_that_leaves_tells_all_active_members_and_then_is_silent(void)
     CU_ASSERT_EQUAL(how_often("ping a") + how_often("ping v"), 2);
     CU_ASSERT_EQUAL(how_often("ping"), 2);
     mark();
+    now.wall_ms += 5000; /* a jump of its clock no longer matters */
     gv_gossip_leave(here, now);
     gv_gossip_set_ready(here, true, now);
     gv_gossip_compare(here, now);

@@ -75,6 +75,17 @@ static void the_nearest_peer_becomes_the_parent_and_stays_it_in_a_tie(void)
     end();
 }
 
+static void a_node_that_becomes_the_root_has_distance_0_and_no_parent(void)
+{
+    begin_relaying("a");
+    send_tree(1, 2, false);
+    mark();
+    gv_spanning_tree_set_root(here, here->tree.root, true);
+    send_nothing(1);
+    CU_ASSERT_STRING_EQUAL(did("tree"), "tree a distance 0");
+    end();
+}
+
 static void no_child_far_peer_or_peer_with_another_root_becomes_the_parent(void)
 {
     Mesh__Tree other = MESH__TREE__INIT;
@@ -322,6 +333,7 @@ static void a_relaying_node_that_leaves_or_has_stopped_tends_no_sessions_and_log
 GV_SUITE("gossip/topology",
          GV_CASE(a_node_relays_from_33_members_on_and_until_they_were_fewer_for_ten_seconds),
          GV_CASE(the_nearest_peer_becomes_the_parent_and_stays_it_in_a_tie),
+         GV_CASE(a_node_that_becomes_the_root_has_distance_0_and_no_parent),
          GV_CASE(no_child_far_peer_or_peer_with_another_root_becomes_the_parent),
          GV_CASE(a_parent_that_is_silent_for_2500_ms_is_replaced),
          GV_CASE(batches_go_along_the_tree_and_are_announced_to_all_but_their_source),
