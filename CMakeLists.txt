@@ -134,8 +134,11 @@ gv_embed(gv_admin src/admin/dashboard/page/*)
 gv_embed(gv_admin docs/reference/openapi.json)
 include(cmake/components.cmake)
 
-# The default target is what users run. `tests` has the test programs and their tools.
+# The default target is what users run. `tests` has the test programs and their tools, and `gate_tests` those
+# tools and the programs of the suites that the gate runs in this build.
 add_custom_target(tests)
+add_custom_target(gate_tests)
+add_dependencies(tests gate_tests)
 gv_program(grapevine src/main gv_admin gv_kvevents)
 gv_program(vinectl src/vinectl gv_verdict gv_upstream PkgConfig::JANSSON m)
 add_library(gv_tool_common STATIC EXCLUDE_FROM_ALL tools/common/flags.c tools/common/poller.c)

@@ -84,6 +84,24 @@ TIERS = (
             ),
         ),
     ),
+    Tier(
+        "openapi",
+        "the routes or their description",
+        (
+            layers("admin/", "api/formats/", "http/problem", "proxy/client/"),
+            under("docs/reference/openapi.json", "tools/generators/"),
+            under("tests/e2e/test_openapi.py", "tests/e2e/openapi_hooks.py", "tests/e2e/schemathesis.toml"),
+        ),
+    ),
+    Tier(
+        "container",
+        "the limits of memory and cores",
+        (
+            layers("base/mem"),
+            saying(r"gv_mem_limit|max_buffer_bytes|buffer_budget|cgroup", *PRODUCT),
+            under("tests/e2e/container"),
+        ),
+    ),
     Tier("packages", "the packages", (under("packaging/", "pyproject.toml", "tools/package", "tests/packages/"),)),
     Tier(
         "bench",
@@ -93,7 +111,7 @@ TIERS = (
     Tier("agents", "the tests of agents", (under("tests/agents/", "tools/launcher/", "tests/e2e/requirements.txt"),)),
     Tier("mock", "the mock engine", (under("tools/mockworker/", "tests/engines/blackbox/", "tests/recordings/"),)),
     Tier("tools", "the tools of the gate", (under("tools/lint/", "tools/muta", "tests/gate/"),)),
-    Tier("tidy", "the rules of clang-tidy", (under(".clang-tidy", "tools/gate/linters.py"),)),
+    Tier("tidy", "the rules of clang-tidy", (under(".clang-tidy"),)),
 )
 
 
