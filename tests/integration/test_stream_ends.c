@@ -191,7 +191,8 @@ static void node_that_stops_tells_the_streams_that_outlast_its_grace_period(void
 
 static void stream_that_is_late_is_told_so(void)
 {
-    const char *const flags[] = {"--request-timeout-secs", "50", NULL};
+    /* The jump would also make a keep-alive due, which may be sent before the error or not. */
+    const char *const flags[] = {"--request-timeout-secs", "50", "--sse-keepalive-secs", "0", NULL};
     struct call calls[CELLS];
     struct gv_world_node *node = begin_with(1, flags);
     hold_all(node, calls);
