@@ -138,6 +138,9 @@ add_library(gv_test_clock SHARED EXCLUDE_FROM_ALL tests/integration/clock.c)
 target_include_directories(gv_test_clock PRIVATE tests)
 target_compile_options(gv_test_clock PRIVATE -Wall -Wextra -Wconversion $<$<BOOL:${GV_WERROR}>:-Werror>)
 target_link_libraries(gv_test_clock PRIVATE ${CMAKE_DL_LIBS})
+if(CMAKE_SYSTEM_PROCESSOR MATCHES x86_64)
+  target_link_options(gv_test_clock PRIVATE -Wl,--version-script=${tests_root}/integration/clock.map)
+endif()
 target_link_libraries(test_integration PRIVATE gv_test_clock)
 target_link_options(test_integration PRIVATE -Wl,--wrap=gv_registry_version) # for the suite registry_churn
 target_link_libraries(test_integration PRIVATE util) # has forkpty() before glibc 2.34
