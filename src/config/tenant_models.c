@@ -61,7 +61,8 @@ struct gv_allowlist gv_allowlist_of(const struct gv_config *config, struct gv_sl
     return row != NULL ? row->list : gv_allowlist_default(config);
 }
 
-/* Does `name` have a path segment ".." that its first `stem` bytes do not hold with its slash? */
+/* Does `name` have a path segment ".." that ends where the prefix of `stem` bytes does, or later?
+ * An earlier one, slash included, is what the operator has written. */
 static bool climbs_behind(struct gv_slice name, size_t stem)
 {
     for (size_t end = stem < 2 ? 2 : stem; end <= name.len; end++) {
