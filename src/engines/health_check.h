@@ -47,6 +47,7 @@
 #include "grapevine/routing/health/outlier.h"
 #include "grapevine/routing/health/silence.h"
 #include "grapevine/routing/health/speed.h"
+#include "grapevine/routing/workers/former_views.h"
 #include "grapevine/upstream/http_call.h"
 
 #define GV_HEALTH_CHECK_ACTIVE_MAX 128u /* calls in progress; silence.c has as many of its own */
@@ -206,7 +207,7 @@ struct gv_probe {
     struct gv_model_entries models;     /* owned */
     struct gv_adapter_loading adapters;
     const struct gv_registry_view *view; /* a reference */
-    struct gv_buf replaced_views;        /* owned: pointers, each a reference; see views.c */
+    struct gv_former_views former_views; /* see views.c */
     uint64_t sweep;                      /* grows by one with each tick */
     uint64_t listed_count;               /* how often a worker's first models became known */
     uint64_t swept_at_ms;
@@ -235,7 +236,7 @@ struct gv_rank_range {
 struct gv_rank_range gv_health_check_ranks(struct gv_health_check *check);
 
 /** `owner` is the probe. No caller up the stack may hold a worker from these functions. */
-void gv_probe_release_replaced_views(void *owner);
+void gv_probe_release_former_views(void *owner);
 
 /* ---- health_check.c ---- */
 

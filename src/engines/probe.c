@@ -112,7 +112,7 @@ static bool tick_all(struct gv_probe *probe, const struct gv_registry_view *view
         }
         if (check != NULL) {
             tick_check(check, worker, view);
-            gv_probe_release_replaced_views(probe);
+            gv_probe_release_former_views(probe);
         }
     }
     return is_full;
@@ -147,7 +147,7 @@ static void on_tick(void *owner)
     }
     (void)gv_endpoints_sweep(probe->endpoints, view); /* the next tick goes on */
     gv_endpoints_shrink(probe->endpoints, view);
-    gv_probe_release_replaced_views(probe);
+    gv_probe_release_former_views(probe);
     gv_registry_release(registry, view);
 }
 
@@ -166,7 +166,7 @@ const char *gv_probe_model_entry(const struct gv_probe *probe, const char *model
 static void init_calls(struct gv_probe *probe, struct gv_http_calls *calls)
 {
     gv_http_calls_init(calls);
-    calls->before_done = gv_probe_release_replaced_views;
+    calls->before_done = gv_probe_release_former_views;
     calls->owner = probe;
 }
 
@@ -185,7 +185,7 @@ enum gv_err gv_probe_open(struct gv_loop *loop, const struct gv_probe_shared *sh
     init_calls(probe, &probe->calls);
     init_calls(probe, &probe->slow_calls);
     init_calls(probe, &probe->silence_calls);
-    gv_buf_init(&probe->replaced_views, GV_MEM_REGISTRY, SIZE_MAX);
+    gv_former_views_init(&probe->former_views);
     gv_model_entries_init(&probe->models);
     gv_adapter_loading_init(&probe->adapters);
     probe->by_index =
@@ -230,8 +230,7 @@ void gv_probe_close(struct gv_probe *probe)
         free_check(GV_CONTAINER(at, struct gv_health_check, link));
     }
     gv_adapter_loading_deinit(&probe->adapters);
-    gv_probe_release_replaced_views(probe);
-    gv_buf_deinit(&probe->replaced_views);
+    gv_former_views_deinit(&probe->former_views, probe->shared->registry);
     gv_registry_release(probe->shared->registry, probe->view);
     gv_endpoints_close(probe->endpoints, on_endpoints_closed, probe);
 }

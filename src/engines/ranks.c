@@ -58,21 +58,18 @@ struct gv_health_check *gv_ranks_leader(struct gv_health_check *check)
  * to that. */
 static void apply_to_others(struct gv_health_check *check, gv_rank_fn apply, const char *text)
 {
-    struct gv_probe *probe = check->probe;
-    struct gv_registry *registry = probe->shared->registry;
-    /* Each call may change the registry, and with it probe->view. */
-    const struct gv_registry_view *view = gv_registry_acquire(registry);
-    const struct gv_worker *worker = gv_registry_find(view, gv_slice_text(check->url));
-    const struct gv_worker *end = view->workers + view->count;
-    const struct gv_worker *next = worker != NULL ? worker + 1 : end; /* NULL: just removed */
-    for (const struct gv_worker *at = next; at < end && share_registration(at, worker); at++) {
-        struct gv_health_check *other = probe->by_index[at->index];
+    struct gv_rank_range ranks = gv_health_check_ranks(check);
+    if (ranks.own == NULL) {
+        return; /* The worker has just been removed. */
+    }
+    for (const struct gv_worker *at = ranks.own + 1;
+         at < ranks.end && share_registration(at, ranks.own); at++) {
+        struct gv_health_check *other = check->probe->by_index[at->index];
         if (other != NULL && other->step == GV_HEALTH_CHECK_IDLE &&
             at->state != GV_WORKER_DRAINING && learn_alike(check, other)) {
             apply(other, check, text);
         }
     }
-    gv_registry_release(registry, view);
 }
 
 void gv_ranks_apply(struct gv_health_check *check, gv_rank_fn apply, const char *text)

@@ -1,30 +1,18 @@
 /*
  * views.c - the views of the registry through which the checks see their workers.
  *
- * Any thread may change the registry at any time, and so does a check that sets a state. Looking up
- * a worker then moves on to the new view, while functions further up the stack still hold workers
- * of the former one. So a replaced view is kept until no such function can be running: until the
+ * A check that sets a state changes the registry. Former views (former_views.h) are kept until the
  * next response arrives, or the sweep reaches the next worker.
  */
 #include "engines/health_check.h"
 
 #include <string.h>
 
-/* Without memory to keep the former view, the checks go on with that one. */
-static void follow_registry(struct gv_probe *probe)
-{
-    struct gv_registry *registry = probe->shared->registry;
-    if (probe->view->version != gv_registry_version(registry) &&
-        gv_buf_append(&probe->replaced_views, gv_slice_of(&probe->view, sizeof probe->view)) ==
-            GV_OK) {
-        probe->view = gv_registry_acquire(registry);
-    }
-}
-
 const struct gv_worker *gv_health_check_worker(struct gv_health_check *check)
 {
-    follow_registry(check->probe);
-    const struct gv_registry_view *view = check->probe->view;
+    struct gv_probe *probe = check->probe;
+    (void)gv_former_views_follow(&probe->former_views, probe->shared->registry, &probe->view);
+    const struct gv_registry_view *view = probe->view;
     if (check->place < view->count && strcmp(view->workers[check->place].url, check->url) == 0) {
         return &view->workers[check->place];
     }
@@ -50,14 +38,8 @@ struct gv_rank_range gv_health_check_ranks(struct gv_health_check *check)
     return ranks;
 }
 
-void gv_probe_release_replaced_views(void *owner)
+void gv_probe_release_former_views(void *owner)
 {
     struct gv_probe *probe = owner;
-    struct gv_slice replaced = gv_buf_slice(&probe->replaced_views);
-    for (size_t at = 0; at < replaced.len; at += sizeof probe->view) {
-        const struct gv_registry_view *view;
-        memcpy(&view, replaced.data + at, sizeof view);
-        gv_registry_release(probe->shared->registry, view);
-    }
-    gv_buf_clear(&probe->replaced_views);
+    gv_former_views_release(&probe->former_views, probe->shared->registry);
 }

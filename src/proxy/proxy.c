@@ -30,9 +30,7 @@ struct command {
 static void free_proxy(struct gv_proxy *proxy)
 {
     gv_loop_remove_turn_hook(&proxy->turn_end);
-    if (proxy->view != NULL) {
-        gv_registry_release(proxy->shared->registry, proxy->view);
-    }
+    gv_proxy_release_view(proxy);
     gv_prompt_reader_free(proxy->reader);
     gv_buf_deinit(&proxy->prompt_text);
     gv_buf_deinit(&proxy->scratch);
@@ -103,6 +101,7 @@ static void on_turn_end(void *owner)
     gv_http1_resume(proxy);
     gv_http2_flush(proxy);
     gv_requests_reap(proxy);
+    gv_former_views_release(&proxy->former_views, proxy->shared->registry);
     if (proxy->client_count > 0 || proxy->call_count > 0 || proxy->ticket_count > 0 ||
         proxy->planning_count > 0) {
         return;

@@ -26,6 +26,7 @@
 #include "grapevine/proxy/plan_builder.h"
 #include "grapevine/proxy/retry.h"
 #include "grapevine/routing/health/retry_budget.h"
+#include "grapevine/routing/workers/former_views.h"
 #include "grapevine/upstream/connection.h"
 #include "grapevine/upstream/http_call.h"
 #include "proxy/client/client.h"
@@ -105,6 +106,7 @@ struct gv_proxy {
     struct gv_timer *tick;               /* owned */
     struct gv_timer *drain_timer;        /* owned; NULL unless draining */
     const struct gv_registry_view *view; /* a reference; see gv_proxy_view() */
+    struct gv_former_views former_views; /* released at the end of the turn */
     bool view_has_pairs;                 /* gv_proxy_has_pairs() of `view` */
     struct gv_list connections;          /* owned: those of clients */
     struct gv_list resuming;             /* HTTP/1.1 connections whose pipelined bytes are next */
@@ -163,8 +165,9 @@ struct gv_proxy {
 /** Make the proxy use `shared` from now on, and update what is derived from it. */
 void gv_proxy_use_shared(struct gv_proxy *proxy, const struct gv_proxy_shared *shared);
 
-/** Set proxy->view to the current registry view. The caller has released the previous view. */
+/** Take the proxy's first view of the registry, and give back its last ones. */
 void gv_proxy_acquire_view(struct gv_proxy *proxy);
+void gv_proxy_release_view(struct gv_proxy *proxy);
 
 /** Change over to the options of the last reload, see latest.h. */
 void gv_proxy_follow_reload(struct gv_proxy *proxy);
@@ -173,7 +176,7 @@ void gv_proxy_follow_reload(struct gv_proxy *proxy);
  * be freed. Call this only from a timer, where no function on the stack uses the old options. */
 void gv_proxy_confirm_reload(struct gv_proxy *proxy);
 
-/** The current registry view; borrowed until the next call. */
+/** The current registry view; borrowed until the end of the loop's turn. */
 const struct gv_registry_view *gv_proxy_view(struct gv_proxy *proxy);
 
 /** Is this router configured for pairs, or does it have a prefill or decode worker? */

@@ -79,16 +79,21 @@ bool gv_proxy_has_pairs(const struct gv_proxy_shared *shared, const struct gv_re
 
 void gv_proxy_acquire_view(struct gv_proxy *proxy)
 {
+    gv_former_views_init(&proxy->former_views);
     proxy->view = gv_registry_acquire(proxy->shared->registry);
     proxy->view_has_pairs = gv_proxy_has_pairs(proxy->shared, proxy->view);
 }
 
+void gv_proxy_release_view(struct gv_proxy *proxy)
+{
+    gv_former_views_deinit(&proxy->former_views, proxy->shared->registry);
+    gv_registry_release(proxy->shared->registry, proxy->view);
+}
+
 const struct gv_registry_view *gv_proxy_view(struct gv_proxy *proxy)
 {
-    struct gv_registry *registry = proxy->shared->registry;
-    if (proxy->view->version != gv_registry_version(registry)) {
-        gv_registry_release(registry, proxy->view);
-        gv_proxy_acquire_view(proxy);
+    if (gv_former_views_follow(&proxy->former_views, proxy->shared->registry, &proxy->view)) {
+        proxy->view_has_pairs = gv_proxy_has_pairs(proxy->shared, proxy->view);
     }
     return proxy->view;
 }

@@ -66,7 +66,7 @@ static inline void forget_detail(struct call *made)
 static inline void end(void)
 {
     forget_detail(&call);
-    gv_registry_release(shared.registry, proxy.view);
+    gv_proxy_release_view(&proxy);
     gv_loop_free(proxy.loop);
     gv_daily_tokens_free(shared.daily_tokens);
     gv_token_limiter_free(shared.token_limiter);

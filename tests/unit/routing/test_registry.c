@@ -1,5 +1,6 @@
 #include "grapevine/base/mem.h"
 #include "grapevine/routing/estimation/load.h"
+#include "grapevine/routing/workers/former_views.h"
 #include "grapevine/routing/workers/registry.h"
 #include "support/suite.h"
 
@@ -322,12 +323,40 @@ static void loads_count_requests_that_have_not_ended(void)
     gv_load_free(table);
 }
 
+static void a_thread_keeps_its_former_views_up_to_the_limit_and_until_it_releases_them(void)
+{
+    struct gv_registry *registry = registry_of(three, 3);
+    const struct gv_registry_view *view = gv_registry_acquire(registry);
+    const struct gv_worker *held = &view->workers[0];
+    struct gv_former_views former;
+    gv_former_views_init(&former);
+    CU_ASSERT_FALSE(gv_former_views_follow(&former, registry, &view));
+    CU_ASSERT_EQUAL(gv_registry_remove(registry, gv_slice_text("http://a:1")), GV_OK);
+    for (int i = 0; i <= GV_FORMER_VIEWS_MAX; i++) {
+        CU_ASSERT_EQUAL(gv_registry_set_names(registry, NULL), GV_OK);
+        CU_ASSERT_EQUAL(gv_former_views_follow(&former, registry, &view),
+                        (i < GV_FORMER_VIEWS_MAX));
+    }
+    CU_ASSERT_EQUAL(view->version + 1, gv_registry_version(registry));
+    CU_ASSERT_STRING_EQUAL(held->url, "http://a:1");
+
+    size_t used_bytes = gv_mem_used(GV_MEM_REGISTRY);
+    gv_former_views_release(&former, registry);
+    GV_ASSERT_THAT(gv_mem_used(GV_MEM_REGISTRY), <, used_bytes / 4);
+    CU_ASSERT(gv_former_views_follow(&former, registry, &view));
+    CU_ASSERT_EQUAL(view->version, gv_registry_version(registry));
+    gv_former_views_deinit(&former, registry);
+    gv_registry_release(registry, view);
+    gv_registry_free(registry);
+}
+
 GV_SUITE("routing/registry", GV_CASE(setting_models_replaces_the_old_ones),
          GV_CASE(a_view_is_sorted_by_url_and_immutable),
          GV_CASE(an_index_is_used_again_only_after_it_was_given_back),
          GV_CASE(the_index_of_an_engine_stays_while_one_of_its_ranks_is_there),
          GV_CASE(a_worker_serves_all_models_that_its_engine_lists_up_to_the_limit),
          GV_CASE(views_stay_as_they_were_whatever_changes_later),
+         GV_CASE(a_thread_keeps_its_former_views_up_to_the_limit_and_until_it_releases_them),
          GV_CASE(changing_one_worker_copies_no_other),
          GV_CASE(an_id_depends_on_the_url_only_and_finds_its_worker),
          GV_CASE(ready_workers_are_counted_by_pool),
