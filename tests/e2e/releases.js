@@ -159,6 +159,20 @@ export const changeFields = async (node, engine) => {
     [`${name}: status ${answer.status}`, ...fieldsOfText(answer.text, name)]));
 };
 
+// A conversation changes its system prompt, so that the overview names a cause of recomputed tokens. Otherwise it has one
+// only by chance, when another test has flushed the engine's cache. The first releases have no such report.
+export const causeWaste = async (node) => {
+  const messages = [{ role: 'user', content: `${node.url} ${'grape '.repeat(1000)}` }];
+  await until('the overview names a cause', async () => {
+    const system = { role: 'system', content: `It is turn ${messages.length}. ${'leaf '.repeat(200)}` };
+    await ask(node.url, 'POST', '/v1/chat/completions', JSON.stringify({ model: 'mock-model', max_tokens: 2, messages: [system, ...messages] }));
+    messages.push({ role: 'assistant', content: 'Yes.' }, { role: 'user', content: 'Go on.' });
+    const answer = await ask(node.metrics, 'GET', '/grapevine/v1/overview');
+    const report = answer.status === 404 ? undefined : JSON.parse(answer.text).prefill;
+    return report === undefined || [report.models, report.senders].every((rows) => rows.some((row) => row.cause !== null));
+  });
+};
+
 // A worker fails and is removed, so that the overview has an event. Otherwise it has one only by chance, when the
 // node has looked at a worker just as it drained. The first releases have no list of events.
 export const causeEvent = async (t, node) => {
