@@ -71,8 +71,12 @@ enum gv_err gv_address_advertise(const struct gv_config *config, const struct gv
                                  struct gv_addr *addr)
 {
     if (is_given(config->mesh_advertise_host)) {
+        /* Behind a port mapping, other nodes connect to another port than the bound one. */
+        struct gv_addr given;
+        const char *text = config->mesh_advertise_host;
+        bool is_parsed = gv_addr_parse(gv_slice_text(text), bound->port, &given) == GV_OK;
         enum gv_err err =
-            read_host("mesh-advertise-host", config->mesh_advertise_host, bound->port, addr);
+            read_host("mesh-advertise-host", text, is_parsed ? given.port : bound->port, addr);
         if (err == GV_OK && gv_addr_is_unspecified(addr)) {
             /* Event: --mesh-advertise-host is an address such as 0.0.0.0, at which no other node
              * can reach this one. */

@@ -42,6 +42,8 @@ static const char *advertised(const char *advertise_host, const char *bound_at)
 static void a_wildcard_is_never_advertised(void)
 {
     CU_ASSERT_STRING_EQUAL(advertised("127.0.0.2", "127.0.0.3"), "127.0.0.2:7");
+    CU_ASSERT_STRING_EQUAL(advertised("127.0.0.2:41000", "127.0.0.3"), "127.0.0.2:41000");
+    CU_ASSERT_STRING_EQUAL(advertised("[::1]:41000", "127.0.0.3"), "[::1]:41000");
     CU_ASSERT_STRING_EQUAL(advertised("", "127.0.0.3"), "127.0.0.3:7");
     CU_ASSERT_STRING_EQUAL(advertised("", "0.0.0.0"), "127.0.0.1:7");
     CU_ASSERT_STRING_EQUAL(advertised("0.0.0.0", "127.0.0.3"), gv_err_name(GV_EINVAL));
